@@ -49,7 +49,7 @@ void client_destroy(struct dom_client *client, bool in_callback)
 	pthread_mutex_destroy(&client->lock);
 	pthread_mutex_destroy(&client->map_lock);
 	pthread_cond_destroy(&client->resolved_cond);
-	free(client->heap.nodes);
+	timers_deinit(&client->timers);
 	free(client->router);
 	free(client);
 }
@@ -112,23 +112,10 @@ static void arm(struct event *event, uint64_t wait_ns)
 	event_add(event, &wait);
 }
 
-bool client_timer_add(struct dom_client *client, struct heap_node *node, uint64_t at_ns)
+bool client_timer_add(struct dom_client *client, struct timer *timer, uint64_t at_ns)
 {
-	struct heap *heap = &client->heap;
-	if (heap_node_queued(node)) {
-		heap_update(heap, node, at_ns);
-	} else {
-		if (heap->count == heap->capacity) {
-			size_t capacity = heap->capacity == 0 ? 256 : heap->capacity * 2;
-			struct heap_node **grown = realloc(heap->nodes, capacity * sizeof(struct heap_node *));
-			if (!grown)
-				return false;
-			heap->nodes = grown;
-			heap->capacity = capacity;
-		}
-		bool inserted = heap_insert(heap, node, at_ns);
-		assert(inserted);
-	}
+	if (!timers_set(&client->timers, timer, at_ns))
+		return false;
 	/* Armed late is wrong, armed early only costs a look: so it is moved forwards only. */
 	if (client->timer_armed_ns == 0 || at_ns < client->timer_armed_ns) {
 		uint64_t now_ns = client_now();
@@ -141,15 +128,15 @@ bool client_timer_add(struct dom_client *client, struct heap_node *node, uint64_
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
 	struct dom_client *client = arg;
-	struct heap_node *node;
+	struct timer *first;
 	(void)fd;
 	(void)what;
 	client_enter(client);
 	uint64_t now_ns = client_now();
 	client->timer_armed_ns = 0;
-	while (!client->closing && (node = heap_min(&client->heap)) && node->key <= now_ns) {
-		struct run *run = LIST_ENTRY(node, struct run, timer);
-		heap_remove(&client->heap, node);
+	while (!client->closing && (first = timers_first(&client->timers)) && first->at_ns <= now_ns) {
+		struct run *run = LIST_ENTRY(first, struct run, timer);
+		timers_cancel(&client->timers, first);
 		if (run->is_ask)
 			ask_expired(run);
 		else if (run->call->watch && !run->part)
@@ -157,10 +144,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		else
 			run_expired(run);
 	}
-	node = heap_min(&client->heap);
-	if (node && !client->closing && (client->timer_armed_ns == 0 || node->key < client->timer_armed_ns)) {
-		client->timer_armed_ns = node->key;
-		arm(client->timer, node->key > now_ns ? node->key - now_ns : 0);
+	first = timers_first(&client->timers);
+	if (first && !client->closing && (client->timer_armed_ns == 0 || first->at_ns < client->timer_armed_ns)) {
+		client->timer_armed_ns = first->at_ns;
+		arm(client->timer, first->at_ns > now_ns ? first->at_ns - now_ns : 0);
 	}
 	client_leave(client);
 }
@@ -357,7 +344,7 @@ struct dom_client *client_new(const dom_connect_options *options)
 	list_init(&client->calls);
 	list_init(&client->endpoints);
 	list_init(&client->awaiting_map);
-	heap_init(&client->heap, NULL, 0);
+	timers_init(&client->timers);
 	pthread_mutex_init(&client->lock, NULL);
 	pthread_mutex_init(&client->map_lock, NULL);
 	pthread_cond_init(&client->resolved_cond, NULL);

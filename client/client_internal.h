@@ -17,12 +17,12 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "base/heap.h"
 #include "base/list.h"
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
 #include "client/operation.h"
+#include "client/timers.h"
 #include "wire/connection.h"
 
 struct event;
@@ -122,7 +122,7 @@ void slots_free(struct slots *slots);
 struct part;
 struct run { /* one operation machine, or one question of admin.c */
 	struct operation_machine operation;
-	struct heap_node timer;
+	struct timer timer;
 	struct list slots;	  /* unanswered sends */
 	struct list awaiting_map; /* of the client */
 	struct dom_call *call;
@@ -291,8 +291,8 @@ struct dom_client {
 	struct event *tick, *timer;
 	uint64_t timer_armed_ns, tick_ns;
 	uint64_t seed;
-	struct heap heap;  /* of run.timer */
-	struct list calls; /* open */
+	struct timers timers; /* of run.timer */
+	struct list calls;    /* open */
 	_Atomic uint32_t in_flight;
 	uint32_t in_flight_max, timeout_ms, connect_timeout_ms;
 
@@ -334,7 +334,7 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 void client_enter(struct dom_client *client);
 void client_leave(struct dom_client *client); /* may free the client */
 uint64_t client_now(void);
-bool client_timer_add(struct dom_client *client, struct heap_node *node, uint64_t at_ns);
+bool client_timer_add(struct dom_client *client, struct timer *timer, uint64_t at_ns);
 void client_resolved(struct dom_client *client, bool connected, const char *why);
 
 void fetch_map(struct dom_client *client, struct endpoint *prefer);

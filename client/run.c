@@ -8,7 +8,7 @@
 
 void run_init(struct run *run, struct dom_call *call)
 {
-	run->timer = (struct heap_node){ 0 };
+	timer_init(&run->timer);
 	list_init(&run->slots);
 	list_init(&run->awaiting_map);
 	run->call = call;
@@ -19,8 +19,6 @@ void run_init(struct run *run, struct dom_call *call)
 void run_timer(struct run *run, uint64_t until_ns)
 {
 	struct dom_client *client = run->call->client;
-	if (heap_node_queued(&run->timer) && run->timer.key == until_ns)
-		return;
 	if (!client_timer_add(client, &run->timer, until_ns))
 		return; /* no memory: the connection's end, or the tick's, moves it on */
 }
@@ -28,8 +26,7 @@ void run_timer(struct run *run, uint64_t until_ns)
 void run_abandon(struct run *run)
 {
 	struct dom_client *client = run->call->client;
-	if (heap_node_queued(&run->timer))
-		heap_remove(&client->heap, &run->timer);
+	timers_cancel(&client->timers, &run->timer);
 	list_remove(&run->awaiting_map);
 	for (struct list *link; (link = list_pop_front(&run->slots));)
 		LIST_ENTRY(link, struct slot, of_owner)->run = NULL;

@@ -1,0 +1,69 @@
+/* client/timers.c: see client/timers.h. */
+#include "client/timers.h"
+
+#include <stdlib.h>
+
+enum { CAPACITY_MIN = 256 };
+
+void timers_init(struct timers *timers)
+{
+	list_init(&timers->unsorted);
+	heap_init(&timers->sorted, NULL, 0);
+	timers->count = 0;
+}
+
+void timers_deinit(struct timers *timers)
+{
+	free(timers->sorted.nodes);
+}
+
+void timer_init(struct timer *timer)
+{
+	*timer = (struct timer){ 0 };
+	list_init(&timer->unsorted);
+}
+
+static bool grow(struct heap *heap)
+{
+	size_t capacity = heap->capacity == 0 ? CAPACITY_MIN : heap->capacity * 2;
+	struct heap_node **grown = realloc(heap->nodes, capacity * sizeof(struct heap_node *));
+	if (!grown)
+		return false;
+	heap->nodes = grown;
+	heap->capacity = capacity;
+	return true;
+}
+
+bool timers_set(struct timers *timers, struct timer *timer, uint64_t at_ns)
+{
+	timers_cancel(timers, timer);
+	if (timers->count == timers->sorted.capacity && !grow(&timers->sorted))
+		return false;
+	timer->at_ns = at_ns;
+	list_push_back(&timers->unsorted, &timer->unsorted);
+	timers->count++;
+	return true;
+}
+
+void timers_cancel(struct timers *timers, struct timer *timer)
+{
+	if (list_linked(&timer->unsorted))
+		list_remove(&timer->unsorted);
+	else if (heap_node_queued(&timer->sorted))
+		heap_remove(&timers->sorted, &timer->sorted);
+	else
+		return;
+	timers->count--;
+}
+
+struct timer *timers_first(struct timers *timers)
+{
+	for (struct list *link; (link = list_pop_front(&timers->unsorted));) {
+		struct timer *timer = LIST_ENTRY(link, struct timer, unsorted);
+		bool inserted = heap_insert(&timers->sorted, &timer->sorted, timer->at_ns);
+		assert(inserted);
+	}
+	assert(timers->sorted.count == timers->count);
+	struct heap_node *first = heap_min(&timers->sorted);
+	return first ? LIST_ENTRY(first, struct timer, sorted) : NULL;
+}
