@@ -424,8 +424,7 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	if (engine->ahead.count >= AHEAD_ROWS || engine->ahead.size >= AHEAD_SIZE)
 		status = hand_over(engine);
 	if (status == STATUS_OK) {
-		for (struct list *link; (link = list_pop_front(&batch->rows));)
-			rows_put(rows, &engine->ahead, LIST_ENTRY(link, struct row, link));
+		rows_put(rows, &engine->ahead, &batch->rows);
 		engine->applied_index = index;
 		engine->applied_term = term;
 	}

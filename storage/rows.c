@@ -8,9 +8,11 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/prefetch.h"
 
 enum {
 	ROW_SIZE_EXPECTED = 256,
+	GROUP_MAX = 32,	 /* rows that are looked up together */
 	KEPT_PART = 64,	 /* of all the room is the most that one row may take */
 	CHANCES_MAX = 32 /* second ones, in one go */
 };
@@ -112,12 +114,9 @@ void rows_begin(struct rows *rows, struct rows_ahead *ahead)
 	list_init(&ahead->rows);
 }
 
-void rows_put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
+static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 {
-	struct bytes tagged = bytes_of(row->key, row->key_size);
-	row->owner = ahead->owner;
-	row->hash = hash_of(rows, row->owner, tagged);
-	struct row **at = place_of(rows, row->owner, row->hash, tagged);
+	struct row **at = place_of_row(rows, row);
 	ahead->written++;
 	ahead->size += row_size(row);
 	if (*at && (*at)->ahead) { /* the old row stays where it is, and has the new value */
@@ -135,6 +134,31 @@ void rows_put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 	row->ahead = true;
 	list_push_back(&ahead->rows, &row->link);
 	ahead->count++;
+}
+
+/* Bucket, old row and old value are three cache misses, each known only after the one before. So each is asked for for
+ * several rows before the first is needed (group prefetching: Chen, Ailamaki, Gibbons, Mowry, ICDE 2004). */
+void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch)
+{
+	while (!list_empty(batch)) {
+		struct row *group[GROUP_MAX], **buckets[GROUP_MAX];
+		unsigned count = 0;
+		for (; count < GROUP_MAX && !list_empty(batch); count++) {
+			struct row *row = group[count] = LIST_ENTRY(list_pop_front(batch), struct row, link);
+			row->owner = ahead->owner;
+			row->hash = hash_of(rows, row->owner, bytes_of(row->key, row->key_size));
+			buckets[count] = &rows->buckets[row->hash & rows->bucket_mask];
+			prefetch(buckets[count], sizeof(struct row *));
+		}
+		for (unsigned i = 0; i < count; i++)
+			if (*buckets[i])
+				prefetch(*buckets[i], sizeof(struct row) + group[i]->key_size);
+		for (unsigned i = 0; i < count; i++)
+			if (*buckets[i])
+				prefetch((*buckets[i])->value, sizeof(struct buffer));
+		for (unsigned i = 0; i < count; i++)
+			put(rows, ahead, group[i]);
+	}
 }
 
 static void may_go(struct rows *rows, struct row *row)

@@ -52,8 +52,8 @@ void row_free(struct row *row);
 
 /* Nothing is known of the engine from here on. What it had ahead is lost. */
 void rows_begin(struct rows *rows, struct rows_ahead *ahead);
-/* Takes the row over; it is the newest word on its key. */
-void rows_put(struct rows *rows, struct rows_ahead *ahead, struct row *row);
+/* Takes all rows of the list over, in its order; each is the newest word on its key. */
+void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
 /* All that is ahead was handed over. */
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead);
 /* Takes over what was read of RocksDB when so many were `written`: what came since may have changed it. */

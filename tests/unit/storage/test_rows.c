@@ -76,6 +76,20 @@ static void hand_over(struct owner *owner)
 	assert_true(rows.size <= rows.size_max);
 }
 
+/* Mostly one; else enough for several groups, with keys that stand twice. */
+static void put_some(struct owner *owner)
+{
+	struct list batch;
+	list_init(&batch);
+	for (uint64_t left = prng_below(&prng, 50) == 0 ? prng_below(&prng, 100) : 1; left > 0; left--) {
+		uint32_t key = (uint32_t)prng_below(&prng, KEYS);
+		owner->last[key] = prng_below(&prng, 4) == 0 ? 0 : 1 + (uint32_t)prng_below(&prng, 1 << 30);
+		list_push_back(&batch, &row_of(key, owner->last[key])->link);
+	}
+	rows_put(&rows, &owner->ahead, &batch);
+	assert_true(list_empty(&batch));
+}
+
 static void step(struct owner *owner)
 {
 	uint32_t key = (uint32_t)prng_below(&prng, KEYS);
@@ -83,8 +97,7 @@ static void step(struct owner *owner)
 	case 0:
 	case 1:
 	case 2:
-		owner->last[key] = prng_below(&prng, 4) == 0 ? 0 : 1 + (uint32_t)prng_below(&prng, 1 << 30);
-		rows_put(&rows, &owner->ahead, row_of(key, owner->last[key]));
+		put_some(owner);
 		break;
 	case 3: /* a read that begins now, and ends when others have written */
 		owner->reading = find(owner, key) == UINT32_MAX;
