@@ -322,7 +322,7 @@ void call_set_served_by(struct dom_call *call, uint64_t node_id)
 {
 	const struct map_node *node = map_node_find(router_map(call->client->router), node_id);
 	if (node)
-		memcpy(call->served_by, node->place.text, sizeof(call->served_by));
+		memcpy(call->served_by, node->place.text, strlen(node->place.text) + 1);
 }
 
 void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t index, uint64_t map_epoch)

@@ -275,7 +275,8 @@ struct operation_action operation_start(struct operation_machine *operation, con
 	assert(spec->operation <= OPERATION_CHANGES);
 	assert(spec->operation != OPERATION_PING);
 	assert(operation_is_write(spec->operation) == (spec->lanes != NULL));
-	memset(operation, 0, sizeof(*operation));
+	memset(operation, 0, offsetof(struct operation_machine, open));
+	operation->text[0] = '\0';
 	operation->spec = *spec;
 	operation->router = router;
 	operation->map_wanted = spec->map_epoch_min;
@@ -449,6 +450,7 @@ struct operation_action operation_replied(
 	router_node_answered(operation->router, closed.node);
 	/* What was sent before the key was bound to another policy says nothing of the shard that it is in now. */
 	if (reply->leader_node != 0 && closed.shard == operation->target.shard &&
+		reply->leader_node != router_leader(operation->router, closed.shard) &&
 		router_may_send(operation->router, operation->target.policy, reply->leader_node))
 		router_learn_leader(operation->router, operation->target.shard, reply->leader_node);
 	if (is_answer(operation, reply->status) && !others_may_know(operation, reply->status, now_ns)) {

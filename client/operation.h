@@ -79,21 +79,22 @@ struct operation_machine {
 	struct router_target target;
 	uint64_t jitter; /* state of the back-off's randomness */
 	uint64_t until_ns;
-	uint64_t second_ns;				   /* SENT: then another is asked too; 0: none is */
-	uint64_t map_wanted;				   /* do not send before the router has this epoch */
-	uint64_t hint;					   /* leader that a reply named; 0: none */
-	uint64_t tried[REPLICAS_MAX];			   /* in this round */
-	struct operation_attempt open[OPERATION_OPEN_MAX]; /* unanswered sends, open_count of them */
-	uint32_t attempt_last;				   /* numbers given */
-	uint32_t attempt_current;			   /* that we wait for; 0: none */
+	uint64_t second_ns;	  /* SENT: then another is asked too; 0: none is */
+	uint64_t map_wanted;	  /* do not send before the router has this epoch */
+	uint64_t hint;		  /* leader that a reply named; 0: none */
+	uint32_t attempt_last;	  /* numbers given */
+	uint32_t attempt_current; /* that we wait for; 0: none */
 	uint8_t state, tried_count, open_count, round, hints_left;
-	uint8_t seconds;	   /* asked so far */
-	uint8_t unknowns;	   /* answers "unknown outcome" so far */
-	bool maybe_proposed;	   /* a send that will never be answered may have been proposed */
-	bool has_nobody;	   /* the policy allows no replica of the shard */
-	bool overloaded;	   /* this round met BUSY or silence: the next one costs from the retry budget */
-	uint8_t refused;	   /* enum status: the most telling refusal so far; 0: none */
-	char text[ROUTER_WHY_MAX]; /* for people; "" when there is nothing to say */
+	uint8_t seconds;     /* asked so far */
+	uint8_t unknowns;    /* answers "unknown outcome" so far */
+	bool maybe_proposed; /* a send that will never be answered may have been proposed */
+	bool has_nobody;     /* the policy allows no replica of the shard */
+	bool overloaded;     /* this round met BUSY or silence: the next one costs from the retry budget */
+	uint8_t refused;     /* enum status: the most telling refusal so far; 0: none */
+	/* Most operations use the first item of each. The rest is not set, and so costs no room in the cache. */
+	struct operation_attempt open[OPERATION_OPEN_MAX]; /* unanswered sends, open_count of them */
+	uint64_t tried[REPLICAS_MAX];			   /* in this round, tried_count of them */
+	char text[ROUTER_WHY_MAX];			   /* for people; "" when there is nothing to say */
 };
 
 struct operation_action operation_start(struct operation_machine *operation, const struct operation_spec *spec,

@@ -320,19 +320,27 @@ struct router_node *router_node_of(const struct router *router, uint64_t id)
 	return node ? &router->in_use.nodes[node - router->in_use.map->nodes] : NULL;
 }
 
+static struct route *route_beside(const struct router *router, const struct map_shard *shard)
+{
+	return &router->in_use.routes[shard - router->in_use.map->shards];
+}
+
 struct route *router_route_of(const struct router *router, uint64_t shard_id)
 {
 	const struct map_shard *shard = map_shard_find(router->in_use.map, shard_id);
-	return shard ? &router->in_use.routes[shard - router->in_use.map->shards] : NULL;
+	return shard ? route_beside(router, shard) : NULL;
+}
+
+static uint64_t leader_guess(const struct router *router, const struct map_shard *shard)
+{
+	const struct route *route = route_beside(router, shard);
+	return route->leader != 0 ? route->leader : shard->lead_wanted;
 }
 
 uint64_t router_leader_guess(const struct router *router, uint64_t shard_id)
 {
 	const struct map_shard *shard = map_shard_find(router->in_use.map, shard_id);
-	const struct route *route = router_route_of(router, shard_id);
-	if (!shard)
-		return 0;
-	return route->leader != 0 ? route->leader : shard->lead_wanted;
+	return shard ? leader_guess(router, shard) : 0;
 }
 
 unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8_t operation, bool leader_first,
@@ -341,9 +349,9 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 	const struct map_shard *shard = map_shard_find(router->in_use.map, shard_id);
 	if (!shard)
 		return 0;
-	const struct route *route = router_route_of(router, shard_id);
+	const struct route *route = route_beside(router, shard);
 	bool write = operation >= OPERATION_PUT && operation <= OPERATION_TXN;
-	uint64_t leader = write ? router_leader_guess(router, shard_id) : 0;
+	uint64_t leader = write ? leader_guess(router, shard) : 0;
 	struct candidate candidates[REPLICAS_MAX];
 	unsigned count = 0;
 	leader_first |= now_ns < route->direct_until_ns;

@@ -82,7 +82,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		return false;
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
-	if (run->call->session)
+	if (run->call->session && !operation_is_write(message.ask.operation))
 		message.ask.session_index = session_index(run->call->session, message.ask.shard);
 	/* Nobody answered the dial before this one: ask who does, and come back when this one is up. */
 	bool unheard = endpoint->state == ENDPOINT_DIALLING && endpoint->failures > 0;
