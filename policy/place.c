@@ -63,6 +63,11 @@ bool place_within(const struct place *place, const char *prefix)
 	return place->text[size] == 0 || place->text[size] == '/';
 }
 
+void place_copy(struct place *to, const struct place *from)
+{
+	memcpy(to->text, from->text, strlen(from->text) + 1);
+}
+
 bool place_equal(const struct place *a, const struct place *b)
 {
 	return strcmp(a->text, b->text) == 0;

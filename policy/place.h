@@ -18,6 +18,7 @@ struct place {
 bool place_parse(const char *text, struct place *place, const char **why);
 bool place_within(const struct place *place, const char *prefix); /* prefix "" contains nothing; "*" everything */
 bool place_equal(const struct place *a, const struct place *b);
+void place_copy(struct place *to, const struct place *from); /* the text, and nothing behind its end */
 unsigned place_depth(const struct place *place);
 /* The first `depth` components. */
 struct place place_prefix(const struct place *place, unsigned depth);

@@ -221,7 +221,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->operation = ask->operation;
 	pending->trace = ask->trace;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
-	pending->place = who->place;
+	place_copy(&pending->place, &who->place);
 	command_live(&command, ask, policy);
 	driver_propose(
 		hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token, node->time);

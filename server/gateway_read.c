@@ -617,7 +617,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->request = message->request;
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
-	pending->place = who->place;
+	place_copy(&pending->place, &who->place);
 	pending->gateway = who->role == PEER_NODE;
 	pending->limit = ask->limit;
 	pending->operation = changes ? 0 : ask->operation; /* how long it waits says nothing of us */

@@ -97,7 +97,6 @@ struct pending {
 	uint32_t generation, next_free;
 	uint64_t connection, request, group;
 	uint64_t policy;
-	struct place place;   /* of the asker; judged again when the answer leaves */
 	bool gateway;	      /* the asker is a node */
 	struct list awaiting; /* CHANGES: in the replica's, while it waits */
 	struct buffer *key;   /* GET: the key; SCAN, CHANGES: the prefix */
@@ -119,6 +118,7 @@ struct pending {
 	uint8_t status;		 /* once it is answered */
 	struct phases phases;
 	bool answered;
+	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
 };
 
 /* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */

@@ -54,7 +54,8 @@ void pending_release(struct node *node, struct pending *pending)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
-	memset(pending, 0, sizeof(*pending));
+	memset(pending, 0, offsetof(struct pending, place));
+	pending->place.text[0] = '\0';
 	pending->generation = generation;
 	pending->next_free = node->pending_free;
 	node->pending_free = (uint32_t)(pending - node->pending) + 1;

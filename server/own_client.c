@@ -106,11 +106,12 @@ static bool keep(struct answers *answers, const struct message *message)
 void own_client_reply(struct own_client *own, const struct message *message)
 {
 	static const struct timeval at_once;
-	struct message busy = { .kind = MESSAGE_REPLY, .request = message->request };
+	struct message busy;
 	if (!own)
 		return;
 	if (message->kind == MESSAGE_REPLY && message->reply.row_count > 0 &&
 		own->waiting.size > own->server->limits.client_output) {
+		busy = (struct message){ .kind = MESSAGE_REPLY, .request = message->request };
 		busy.reply.status = STATUS_BUSY;
 		busy.reply.map_epoch = message->reply.map_epoch;
 		busy.reply.detail = bytes_text("too many answers wait at this node");
