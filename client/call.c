@@ -250,6 +250,7 @@ void call_start(struct dom_call *call)
 	}
 	memset(&spec, 0, sizeof(spec));
 	spec.operation = call->operation;
+	spec.separable = call->separable;
 	spec.level = call->level;
 	spec.staleness_max_ms = call->staleness_max_ms;
 	spec.key = call->key;

@@ -164,7 +164,7 @@ struct dom_call {
 	struct ask *ask;
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
-	bool counted, has_ticket, more, degraded, gap;
+	bool counted, has_ticket, more, degraded, gap, separable;
 	uint32_t limit, staleness_max_ms, staleness_ms;
 	uint64_t version;
 	uint64_t life_us, expires_us; /* as a request has them */

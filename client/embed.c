@@ -92,6 +92,13 @@ bool embed_read(struct dom_call *call)
 	return true;
 }
 
+uint64_t client_embed_shard(const dom_client *client, struct bytes key)
+{
+	struct router_target target;
+	char why[ROUTER_WHY_MAX];
+	return router_resolve(client->router, key, true, NULL, &target, why) == STATUS_OK ? target.shard : 0;
+}
+
 uint32_t client_embed_inflight(const dom_client *client)
 {
 	return client->in_flight;

@@ -42,6 +42,11 @@ void client_embed_answer(dom_client *client, const struct message *message);
 /* What dom_get without options but the session would answer, where its own node can tell at once: OK or NOT_FOUND.
  * Spares whoever reads much a call each. read->owner: the caller's reference. False: ask with dom_get. */
 bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read);
+/* The shard to which a write of the key would go now. 0: it would be refused, or no map is known. */
+uint64_t client_embed_shard(const dom_client *client, struct bytes key);
+/* As dom_txn_commit, of writes that may as well be made one by one. Where a transaction would wait until one of its
+ * keys has moved, this one ends as INVALID, provided that nothing of it can have been applied. */
+DOM_MUST dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options);
 uint32_t client_embed_inflight(const dom_client *client); /* calls that are open */
 /* The node's certificates were read anew; before the former context is freed. */
 void client_embed_set_tls(dom_client *client, struct tls_context *tls);

@@ -392,6 +392,10 @@ static struct operation_action refusal(
 	case STATUS_END:
 		return go_on(operation, now_ns);
 	case STATUS_STALE_MAP:
+		if (operation->spec.separable && !operation_may_have_been_proposed(operation)) {
+			set_text(operation, bytes_text("one of the keys moves to another shard; nothing was written"));
+			return give_up(operation, STATUS_INVALID);
+		}
 		/* Judged by the same map, yet different: nothing to fetch. Another node, or later. */
 		return go_on(operation, now_ns);
 	case STATUS_QUORUM_UNAVAILABLE:

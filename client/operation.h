@@ -34,8 +34,9 @@
 enum { OPERATION_OPEN_MAX = 8 };
 
 struct operation_spec {
-	uint8_t operation;	   /* enum operation; not PING */
-	uint8_t level;		   /* enum read_level, for reads */
+	uint8_t operation; /* enum operation; not PING */
+	uint8_t level;	   /* enum read_level, for reads */
+	bool separable;	   /* TXN: rather INVALID than wait for a key that moves; never if it may have been proposed */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;

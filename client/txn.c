@@ -102,7 +102,7 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 	add(txn, &(struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(key.data, key.size) });
 }
 
-dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
+static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable)
 {
 	static const struct bytes none;
 	if (txn->status == DOM_OK && txn->parts.size == 0)
@@ -112,7 +112,20 @@ dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
 	if (call && txn->status != DOM_OK)
 		call_refuse(call, txn->status, txn->flaw);
 	dom_txn_free(txn);
-	return call ? call_submit(call) : NULL;
+	if (!call)
+		return NULL;
+	call->separable = separable;
+	return call_submit(call);
+}
+
+dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
+{
+	return commit(txn, options, false);
+}
+
+dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options)
+{
+	return commit(txn, options, true);
 }
 
 bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b)

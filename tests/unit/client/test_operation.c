@@ -307,6 +307,25 @@ static void test_a_session_that_saw_a_newer_map(void **state)
 	bench_end(&bench);
 }
 
+/* Its caller writes the keys one by one then: so not after a send that may be in a log. */
+static void test_separable_does_not_wait_at_a_fence(void **state)
+{
+	(void)state;
+	for (unsigned loss = 0; loss < 2; loss++) {
+		struct bench bench;
+		bench_start(&bench, OPERATION_PUT, "eu/k");
+		bench.operation.spec.separable = true;
+		if (loss)
+			lose(&bench, true);
+		reply(&bench, bench.action.attempt, STATUS_STALE_MAP, 0, 7);
+		if (loss)
+			assert_true(sent(&bench).retry);
+		else
+			expect_finished(&bench, STATUS_INVALID);
+		bench_end(&bench);
+	}
+}
+
 static void test_newer_map(void **state)
 {
 	(void)state;
@@ -1116,6 +1135,7 @@ int main(void)
 		cmocka_unit_test(test_an_answer_counts_once),
 		cmocka_unit_test(test_hints),
 		cmocka_unit_test(test_a_session_that_saw_a_newer_map),
+		cmocka_unit_test(test_separable_does_not_wait_at_a_fence),
 		cmocka_unit_test(test_newer_map),
 		cmocka_unit_test(test_never_to_another_shard),
 		cmocka_unit_test(test_to_a_shard_that_inherits),
