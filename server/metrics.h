@@ -80,6 +80,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
 		"When this node's certificate ends, or its authority's if that is sooner")                             \
 	X(HTTP, "http_answers", COUNTER, "", "class", "By HTTP. class: 2xx (and 3xx), 4xx, 5xx")                       \
+	X(REDIS, "redis_commands", COUNTER, "", "",                                                                    \
+		"By the Redis protocol; several may be one operation of the store")                                    \
 	X(SPANS, "trace_spans", COUNTER, "", "state",                                                                  \
 		"Requests that were traced. state: kept, lost (too many in a second, or the "                          \
 		"collector took none)")

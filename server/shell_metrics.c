@@ -9,6 +9,7 @@
 #include "server/listener.h"
 #include "server/node_counts.h"
 #include "server/peers.h"
+#include "server/redis/redis.h"
 #include "server/web.h"
 
 enum { PAGE_SIZE_MAX = 2 << 20 };
@@ -75,6 +76,8 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	metrics_add(&metrics, (double)answers.good, "class", "2xx", NULL);
 	metrics_add(&metrics, (double)answers.refused, "class", "4xx", NULL);
 	metrics_add(&metrics, (double)answers.failed, "class", "5xx", NULL);
+	metrics_family(&metrics, METRIC_REDIS);
+	metrics_add(&metrics, (double)redis_commands(server->redis), NULL);
 	node_metrics(server->node, server_time(), &metrics);
 	peers_metrics(server, &metrics);
 	metrics_end(&metrics);

@@ -57,7 +57,7 @@ groups:
           action: "The node's log says why: `peer not connected`."
 
       - alert: DomicileWritesSlow
-        expr: histogram_quantile(0.9, sum by (instance, op, le) (rate(domicile_op_floor_ratio_bucket{op=~"put|cas|delete"}[10m]))) > 3
+        expr: histogram_quantile(0.9, sum by (instance, op, le) (rate(domicile_op_floor_ratio_bucket{op=~"put|cas|delete|txn"}[10m]))) > 3
         for: 10m
         labels: { severity: ticket }
         annotations:

@@ -31,6 +31,7 @@
  * waiting requests have.
  *
  *   IDLE -> READY -> READING -> WRITING -> READY ...     READY -> HELD -> READY (whole.c)     READY -> STALLED -> READY
+ *   READY -> COMBINED -> READY or WRITING (combine.c)
  */
 #include <stdlib.h>
 
@@ -323,6 +324,29 @@ static void write_value(struct line *line)
 	wait_for(line, LINE_WRITING, call, on_written);
 }
 
+void line_write_apart(struct line *line)
+{
+	assert(line->state == LINE_COMBINED);
+	call_over(line);
+	write_value(line);
+}
+
+void line_add_to(const struct line *line, dom_txn *txn)
+{
+	const struct value *value = &line->value;
+	dom_bytes key = public_bytes(line_key(line)), bytes = public_bytes(value->bytes);
+	if (line->stored)
+		dom_txn_expect(txn, key, value->version);
+	if (!value->changed)
+		return;
+	if (!value->exists)
+		dom_txn_delete(txn, key);
+	else if (value->expires_ms == EXPIRES_BY_POLICY)
+		dom_txn_put(txn, key, bytes);
+	else
+		dom_txn_put_expiring(txn, key, bytes, value->expires_ms);
+}
+
 bool line_learn(struct line *line, dom_call *call)
 {
 	enum dom_status status = dom_call_status(call);
@@ -378,9 +402,8 @@ static void keep_value(struct line *line, uint64_t version)
 	value->changed = false;
 }
 
-static void on_written(dom_call *call, void *arg)
+void line_written(struct line *line, const dom_call *call)
 {
-	struct line *line = arg;
 	enum dom_status status = dom_call_status(call);
 	call_over(line);
 	if (status == DOM_OK || (status == DOM_NOT_FOUND && !line->value.exists)) {
@@ -396,6 +419,11 @@ static void on_written(dom_call *call, void *arg)
 	} else {
 		refused(line, line->running, call);
 	}
+}
+
+static void on_written(dom_call *call, void *arg)
+{
+	line_written(arg, call);
 	dom_call_free(call);
 }
 
@@ -475,7 +503,8 @@ void line_start(struct line *line)
 		line_forget(line);
 	run_steps(line, UINT32_MAX);
 	if (line->value.changed) {
-		write_value(line);
+		if (!combine_add(line))
+			write_value(line);
 	} else if (line->running > 0 && !line->known) { /* blind ones, wrong in themselves */
 		answer_steps(line, line->running);
 		go_on(line);

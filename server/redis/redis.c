@@ -17,7 +17,14 @@
 #include "server/redis/redis_internal.h"
 #include "wire/tls.h"
 
-enum { TURN_ROUNDS_MAX = 8, TURN_WRITES_MAX = 64, TURN_READS_MAX = 1024, TICK_MS = 1000, BACKLOG = 1024 };
+enum {
+	TURN_ROUNDS_MAX = 8,
+	TURN_WRITES_MAX = 64,
+	TURN_PUTS_MAX = 256,
+	TURN_READS_MAX = 1024,
+	TICK_MS = 1000,
+	BACKLOG = 1024
+};
 
 int64_t now_ms(void)
 {
@@ -144,7 +151,7 @@ static bool may_ask(const struct redis *redis)
 
 static bool had_its_share(const struct redis *redis)
 {
-	return redis->writes >= TURN_WRITES_MAX || redis->reads >= TURN_READS_MAX ||
+	return redis->writes >= TURN_WRITES_MAX || redis->puts >= TURN_PUTS_MAX || redis->reads >= TURN_READS_MAX ||
 	       redis->answered > redis->answers_max;
 }
 
@@ -171,7 +178,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 	static const struct timeval at_once = { 0, 0 };
 	struct redis *redis = arg;
 	(void)fd, (void)what;
-	redis->writes = redis->reads = 0;
+	redis->writes = redis->puts = redis->reads = 0;
 	redis->answered = 0;
 	for (unsigned round = 0; round < TURN_ROUNDS_MAX; round++) {
 		take_callers(redis);
@@ -187,9 +194,10 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 			else
 				line_start(LIST_ENTRY(list_first(&redis->ready), struct line, of_redis));
 		}
+		combine_send(redis);
 		if (over || had_its_share(redis))
 			break;
-		if (list_empty(&redis->dirty)) {
+		if (list_empty(&redis->dirty) && !may_ask(redis)) {
 			redis->turn_due = false;
 			return;
 		}
@@ -335,6 +343,8 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 	list_init(&redis->ready);
 	list_init(&redis->holding);
 	list_init(&redis->idle);
+	list_init(&redis->gathering);
+	list_init(&redis->combined);
 	list_init(&redis->orphans);
 	redis->users = calloc(options->user_count + 1, sizeof(*redis->users));
 	if (redis->users && options->user_count > 0)
@@ -364,6 +374,11 @@ uint16_t redis_port(const struct redis *redis)
 	return redis->port;
 }
 
+uint64_t redis_commands(const struct redis *redis)
+{
+	return redis ? redis->commands : 0;
+}
+
 void redis_set_tls(struct redis *redis, struct tls_context *tls)
 {
 	assert(redis->tls);
@@ -391,6 +406,7 @@ void redis_close(struct redis *redis)
 	if (redis->listener)
 		evconnlistener_free(redis->listener);
 	lines_free(redis);
+	combine_free(redis);
 	for (struct list *link; (link = list_first(&redis->callers));)
 		caller_free(LIST_ENTRY(link, struct caller, of_redis));
 	for (struct list *link; (link = list_first(&redis->orphans));)

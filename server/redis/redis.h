@@ -72,6 +72,7 @@ struct redis_options {
 /* Borrows the options for the call, but for what they point to as `client` and `base`. *why is static. */
 enum status redis_open(const struct redis_options *options, struct redis **redis, const char **why) MUST;
 uint16_t redis_port(const struct redis *redis);
+uint64_t redis_commands(const struct redis *redis); /* taken since it was opened; of NULL: 0 */
 /* Of connections from now on; taken over. Only where there was one. */
 void redis_set_tls(struct redis *redis, struct tls_context *tls);
 /* No more is accepted; connections end when what they have asked is answered. NULL is fine, as below. */

@@ -4,6 +4,7 @@
  *   caller.c       one client: bytes in, requests, answers in their order, bytes out
  *   request.c      a command with its arguments, from arrival to answer
  *   line.c         a key's line: commands that wait for it, carried out together
+ *   combine.c      puts of several lines, written as one
  *   whole.c        commands on several keys at one point: RENAME, MSET, EXEC
  *   multi.c        MULTI, WATCH, and what is queued between
  *   scan.c         SCAN, KEYS and others that go through all keys;  cursors.c  where SCAN goes on
@@ -47,16 +48,17 @@ enum {
 /* --- lines: line.c ------------------------------------------------------------------------------------------- */
 
 enum line_state {
-	LINE_IDLE,    /* nothing waits; kept for what it knows, or gone at once */
-	LINE_READY,   /* asks the store at the end of the turn */
-	LINE_READING, /* for the first `asked` steps */
-	LINE_WRITING, /* what the first `running` steps have made */
-	LINE_HELD,    /* by a request on several keys, which stands first */
-	LINE_STALLED  /* none of those who wait takes its answers */
+	LINE_IDLE,     /* nothing waits; kept for what it knows, or gone at once */
+	LINE_READY,    /* asks the store at the end of the turn */
+	LINE_READING,  /* for the first `asked` steps */
+	LINE_WRITING,  /* what the first `running` steps have made */
+	LINE_COMBINED, /* likewise, in one call with other lines */
+	LINE_HELD,     /* by a request on several keys, which stands first */
+	LINE_STALLED   /* none of those who wait takes its answers */
 };
 struct line {
 	struct line *next;    /* of the same bucket */
-	struct list of_redis; /* ready, or idle, oldest first */
+	struct list of_redis; /* ready, or idle, oldest first; COMBINED: of those that go together */
 	struct redis *redis;
 	struct list steps; /* in the order in which they came */
 	dom_call *call;	   /* that is open */
@@ -89,6 +91,9 @@ void line_release(struct step *step); /* the request that held it is done; what 
 void line_forget(struct line *line);  /* what it knows of its key */
 /* What dom_get answered is what it knows. False: it was refused. Takes the call over if it is true. */
 bool line_learn(struct line *line, dom_call *call) MUST;
+void line_add_to(const struct line *line, dom_txn *txn);    /* what was read as expected, what was changed as written */
+void line_written(struct line *line, const dom_call *call); /* its write has ended, in whatever way */
+void line_write_apart(struct line *line);		    /* a COMBINED one, of which nothing was written */
 /* A rule refused it, which may be one command's fault; all else befalls whatever was asked with it. */
 bool is_of_one(enum dom_status status);
 void lines_tidy(struct redis *redis); /* once a second: what was idle as long is forgotten */
@@ -97,6 +102,13 @@ static inline struct bytes line_key(const struct line *line)
 {
 	return bytes_of(line->key, line->key_size);
 }
+
+/* --- write combining: combine.c ------------------------------------------------------------------------------ */
+
+/* Within a turn: what the line's steps have made goes with others of its shard. False: it has to go by itself. */
+bool combine_add(struct line *line) MUST;
+void combine_send(struct redis *redis); /* all that was added; before the turn ends */
+void combine_free(struct redis *redis); /* after the lines */
 
 /* --- requests: request.c ------------------------------------------------------------------------------------- */
 
@@ -252,6 +264,7 @@ struct redis {
 	uint16_t port;
 	uint32_t connections_max, caller_count, calls;
 	uint32_t writes;  /* asked of the store in this turn, by lines */
+	uint32_t puts;	  /* combined in this turn; together they are few of `writes` */
 	uint32_t reads;	  /* answered by it in this turn, at once */
 	size_t answered;  /* bytes of values in this turn, each as often as somebody was given it */
 	uint64_t memory;  /* of requests and their answers; above a quarter of memory_max no more are taken */
@@ -267,6 +280,7 @@ struct redis {
 	struct reader spares[SPARES_MAX];
 	uint32_t spare_count;
 	struct list ready, holding, idle; /* lines; requests that hold all of theirs; lines */
+	struct list gathering, combined;  /* combined writes: of this turn; sent */
 	struct list orphans;		  /* requests whose clients have left */
 	uint32_t idle_count;
 	struct line *buckets[LINE_BUCKETS];

@@ -361,28 +361,12 @@ static void on_committed(dom_call *call, void *arg)
 	dom_call_free(call);
 }
 
-static void put(dom_txn *txn, const struct line *line)
-{
-	const struct value *value = &line->value;
-	dom_bytes key = public_bytes(line_key(line)), bytes = public_bytes(value->bytes);
-	if (line->stored)
-		dom_txn_expect(txn, key, value->version);
-	if (!value->changed)
-		return;
-	if (!value->exists)
-		dom_txn_delete(txn, key);
-	else if (value->expires_ms == EXPIRES_BY_POLICY)
-		dom_txn_put(txn, key, bytes);
-	else
-		dom_txn_put_expiring(txn, key, bytes, value->expires_ms);
-}
-
 static void commit(struct request *request)
 {
 	dom_txn *txn = dom_txn_new(request->redis->client);
 	if (txn) {
 		for (uint32_t i = 0; i < request->step_count; i++)
-			put(txn, request->steps[i].line);
+			line_add_to(request->steps[i].line, txn);
 		request->call = dom_txn_commit(txn, &request->redis->strong);
 	}
 	if (!request->call) {

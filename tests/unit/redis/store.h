@@ -196,10 +196,11 @@ static enum dom_status store_refusal(const dom_call *call)
 		size += call->txn->parts[i].size;
 	if (store.txn_size_max > 0 && size > store.txn_size_max)
 		return DOM_TOO_LARGE;
-	return store.refused_key && call->txn && call->txn->parts[0].key_size == strlen(store.refused_key) &&
-			       memcmp(call->txn->parts[0].key, store.refused_key, call->txn->parts[0].key_size) == 0
-		       ? DOM_RESIDENCY_REFUSED
-		       : DOM_OK;
+	for (size_t i = 0; store.refused_key && call->txn && i < call->txn->count; i++)
+		if (bytes_equal(bytes_of(call->txn->parts[i].key, call->txn->parts[i].key_size),
+			    bytes_text(store.refused_key)))
+			return DOM_RESIDENCY_REFUSED;
+	return DOM_OK;
 }
 
 static void store_end(dom_call *call)
@@ -303,12 +304,23 @@ dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
 	return store_call(txn);
 }
 
+dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options)
+{
+	return dom_txn_commit(txn, options);
+}
+
 /* By what follows a dot, if anything does: else all keys are together. */
+uint64_t client_embed_shard(const dom_client *client, struct bytes key)
+{
+	const uint8_t *dot = memchr(key.data, '.', key.size);
+	(void)client;
+	return dot ? dot[1] : 1;
+}
+
 bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b)
 {
-	const char *left = memchr(a.data, '.', a.size), *right = memchr(b.data, '.', b.size);
-	(void)client;
-	return (left ? left[1] : 0) == (right ? right[1] : 0);
+	return client_embed_shard(client, bytes_of(a.data, a.size)) ==
+	       client_embed_shard(client, bytes_of(b.data, b.size));
 }
 
 dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)

@@ -84,16 +84,15 @@ static void test_calls(void **state)
 		{ "SET a 1\r\n", "+OK|", 0, 1 }, /* blind */
 		{ "GET a\r\n", "$1|1|", 1, 0 },
 		{ "SET a 1\r\nSET a 2\r\nGET a\r\nINCR a\r\n", "+OK|+OK|$1|2|:3|", 0, 1 }, /* a blind one first */
-		{ "DEL a\r\n", ":1|", 0, 1 },
-		{ "DEL a\r\n", ":0|", 0, 1 },
-		{ "SET a 1 NX\r\n", "+OK|", 1, 1 },
-		{ "SET a 1 NX\r\n", "$-1|", 1, 0 },
-		{ "MGET a b a\r\n", "*3|$1|1|$-1|$1|1|", 2, 0 },
-		{ "MSET a 1 b 2\r\n", "+OK|", 0, 1 },
-		{ "SET a x FOO\r\n", "-ERR syntax error|", 1, 0 },
-		{ "GETDEL b\r\n", "$1|2|", 1, 1 },
-		{ "RENAME a c\r\n", "+OK|", 2, 1 },
+		{ "DEL a\r\n", ":1|", 0, 1 }, { "DEL a\r\n", ":0|", 0, 1 }, { "SET a 1 NX\r\n", "+OK|", 1, 1 },
+		{ "SET a 1 NX\r\n", "$-1|", 1, 0 }, { "MGET a b a\r\n", "*3|$1|1|$-1|$1|1|", 2, 0 },
+		{ "MSET a 1 b 2\r\n", "+OK|", 0, 1 }, { "SET a x FOO\r\n", "-ERR syntax error|", 1, 0 },
+		{ "GETDEL b\r\n", "$1|2|", 1, 1 }, { "RENAME a c\r\n", "+OK|", 2, 1 },
 		{ "MULTI\r\nSET d 1\r\nINCR d\r\nEXEC\r\n", "+OK|+QUEUED|+QUEUED|*2|+OK|:2|", 0, 1 },
+		{ "SET a 1\r\nSET b 2\r\nSET c 3\r\nINCR c\r\n", "+OK|+OK|+OK|:4|", 0, 1 },	      /* combined */
+		{ "SET a.1 1\r\nSET a.2 2\r\nSET b.1 3\r\nSET b.2 4\r\n", "+OK|+OK|+OK|+OK|", 0, 2 }, /* by shard */
+		{ "INCR a\r\nINCR b\r\n", ":2|:3|", 2, 2 },
+		{ "INCR a\r\nINCR b\r\n", ":3|:4|", 0, 2 }, /* not combined: one's conflict would be the other's */
 	};
 	int fd = dial();
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -126,17 +125,12 @@ static void test_what_waits(void **state)
 {
 	(void)state;
 	int fd = dial();
-	char heard[256] = "";
-	say(fd, "SET a 1\r\nSET b 1\r\nSET a 2\r\nDBSIZE\r\nSET c 1\r\n");
-	while (store.open_count < 2)
+	say(fd, "SET a 1\r\nSET b.2 1\r\nSET a 2\r\nDBSIZE\r\nSET c 1\r\n");
+	for (uint64_t until_ns = 0; store.open_count < 2 && in_time(&until_ns);)
 		turn();
 	turn();
-	assert_int_equal(store.open_count, 2); /* a (both of them), b */
-	while (strlen(heard) < strlen("+OK|+OK|+OK|:2|+OK|")) {
-		settle();
-		hear(fd, heard, sizeof(heard));
-	}
-	assert_string_equal(heard, "+OK|+OK|+OK|:2|+OK|"); /* c came after */
+	assert_int_equal(store.open_count, 2); /* a (both of them), b.2 */
+	expect(fd, "", "+OK|+OK|+OK|:2|+OK|"); /* c came after */
 	close(fd);
 }
 
@@ -225,6 +219,24 @@ static void test_refused_together(void **state)
 	expect(one, "MGET a b\r\n", "*2|$1|1|$1|2|");
 	close(one);
 	close(other);
+}
+
+/* Nor a put those with which it was combined; but what may have happened is not made again. */
+static void test_combined_puts(void **state)
+{
+	(void)state;
+	int fd = dial();
+	expect(fd, "SET a 1 PXAT 4000000000000\r\nSET b 2\r\n", "+OK|+OK|");
+	assert_int_equal(store.writes, 1);
+	expect(fd, "PEXPIRETIME a\r\nPEXPIRETIME b\r\n", ":4000000000000|:-1|");
+	store.refused_key = "secret";
+	expect(fd, "SET a 3\r\nSET secret 4\r\nSET b 5\r\n", "+OK|-RESIDENCY as the test wants it|+OK|");
+	expect(fd, "MGET a b\r\n", "*2|$1|3|$1|5|");
+	store.lossy = 1000000;
+	store.writes = 0;
+	expect(fd, "SET a 6\r\nSET b 7\r\n", "-UNCERTAIN as the test wants it|-UNCERTAIN as the test wants it|");
+	assert_int_equal(store.writes, 1);
+	close(fd);
 }
 
 /* --- databases, transactions --------------------------------------------------------------------------------- */
@@ -604,6 +616,7 @@ static void test_closed_midway(void **state)
 		for (unsigned i = 0; i < 3; i++) {
 			fds[i] = dial();
 			say(fds[i],
+				"SET p 1\r\nSET q 1\r\n"
 				"INCR a\r\nMSET a 1 b 2\r\nGET b\r\nWATCH a\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n"
 				"MULTI\r\nINCR x.1\r\nMSET x.1 1 y.1 2\r\nINCR z.2\r\nEXEC\r\n"
 				"FLUSHALL\r\nSCAN 0\r\nKEYS *\r\nMULTI\r\nSET a 1\r\n");
@@ -639,6 +652,7 @@ int main(void)
 		TEST(test_no_life_is_short),
 		TEST(test_refused),
 		TEST(test_refused_together),
+		TEST(test_combined_puts),
 		TEST(test_databases),
 		TEST(test_unnamed_database),
 		TEST(test_scan),
