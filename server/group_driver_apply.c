@@ -459,6 +459,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	status = engine_apply(driver->engine, apply->batch, last->index, last->term);
 	if (status != STATUS_OK)
 		return status;
+	driver->flush.rows += keys;
 	driver->applied_term = last->term;
 	driver->applied = driver->engine_applied = last->index;
 	return STATUS_OK;

@@ -135,7 +135,7 @@ static bool due(struct driver *driver)
 	if (behind == 0)
 		driver->flush_due = false;
 	return driver->flush_due || behind >= FLUSH_ENTRIES || behind > FLUSH_BYTES / mean ||
-	       engine_flush_wanted(driver->engine);
+	       driver->flush.rows >= FLUSH_ROWS || engine_flush_wanted(driver->engine);
 }
 
 static void begin(struct driver *driver, struct node_time time)

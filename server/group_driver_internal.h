@@ -43,6 +43,7 @@ enum {
 	TRIM_ENTRIES = 1024,	    /* the journal is told to forget in steps of at least so many */
 	FLUSH_BYTES = 64 << 20,	    /* applied and not flushed: asks the engine to flush */
 	FLUSH_ENTRIES = 20000,	    /* so many are applied again after a crash */
+	FLUSH_ROWS = 50000,	    /* or so many rows: one transaction may write hundreds */
 	JOURNAL_PENDING_BYTES =
 		24 << 20, /* waiting for the disk: nothing more is taken (the journal refuses at 64 MiB) */
 	JOURNAL_INDEX_BYTES = 240 << 20,
@@ -129,6 +130,7 @@ struct flushing {
 	enum status label_ran;
 	bool restore_due;  /* the engine takes no writes until it is reopened and what it lost is applied again */
 	uint64_t retry_ns; /* not before; 0: at any time */
+	uint64_t rows;	   /* applied since the last one that was due began */
 };
 
 struct erasing {

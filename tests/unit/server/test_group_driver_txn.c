@@ -355,6 +355,24 @@ static void test_reads_are_held_on_every_key_that_is_written(void **state)
 	}
 }
 
+/* Few entries, few bytes, and a memtable that does not grow: still a restart would have much to apply again. */
+static void test_many_rows_are_flushed(void **state)
+{
+	(void)state;
+	static uint8_t bytes[TXN_KEYS_MAX * (TXN_PART_HEAD_MAX + 2)];
+	const struct txn_part part = putting("k", "v");
+	struct packer parts;
+	pack_init(&parts, bytes, sizeof(bytes));
+	for (unsigned i = 0; i < TXN_KEYS_MAX; i++)
+		txn_part_pack(&part, &parts);
+	const struct command command = { .kind = COMMAND_TXN, .value = pack_result(&parts) };
+	const uint64_t first = commit(&cluster, &command).index;
+	for (unsigned rows = 0; rows < 60000; rows += TXN_KEYS_MAX)
+		assert_int_equal(commit(&cluster, &command).status, STATUS_OK);
+	cluster_run(&cluster, 200);
+	assert_in_range(engine_flushed(driver_engine(driver_at(1))), first + 1, driver_applied(driver_at(1)) - 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -368,6 +386,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_conflict_is_an_answer_for_ever, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_fence_on_one_key_keeps_all_out, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_reads_are_held_on_every_key_that_is_written, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_many_rows_are_flushed, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
