@@ -91,7 +91,7 @@ void node_map_noticed(struct node *node)
 
 static void sweep_doomed(struct node *node)
 {
-	for (size_t i = 0; i < node->table_size;) {
+	for (size_t i = 0; i < node->table_size && node_may_block(node);) {
 		struct hosted *hosted = node->table[i];
 
 		/* A leader that was voted out hands over first: it leads no more within an election time. Where the

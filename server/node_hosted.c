@@ -363,6 +363,31 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 }
 
+/* Making or removing a replica holds the loop for several syncs, and one change of the map may ask for thousands. All
+ * in one go, every lease of this node would run out, and on all nodes at once. So after a part of a lease they wait for
+ * as long, and the mover comes back to them. */
+enum { BLOCKED_PART = 5 };
+
+static uint64_t blocked_ns_max(const struct node *node)
+{
+	return (uint64_t)node->options.support_us * 1000 / BLOCKED_PART;
+}
+
+bool node_may_block(const struct node *node)
+{
+	return node->blocked_ns < blocked_ns_max(node) || node->time.now_ns >= node->rested_ns;
+}
+
+static void blocked_since(struct node *node, uint64_t began_ns)
+{
+	const uint64_t now_ns = node->io.now(node->io.arg);
+
+	if (began_ns >= node->rested_ns)
+		node->blocked_ns = 0;
+	node->blocked_ns += now_ns - began_ns;
+	node->rested_ns = now_ns + blocked_ns_max(node);
+}
+
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
 	const struct membership *birth)
 {
@@ -370,13 +395,18 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 	struct driver *driver;
 	struct hosted *hosted;
 	enum status status;
+	uint64_t began_ns;
 
 	status = node_ledger_host(node, group, replica, witness, policy);
 	if (status != STATUS_OK)
 		return status;
+	if (group != META_GROUP && !node_may_block(node))
+		return STATUS_BUSY;
 	hosted_options(node, group, replica, &options);
 	options.witness = witness;
+	began_ns = node->io.now(node->io.arg);
 	status = driver_create(&options, birth, node->time, &driver);
+	blocked_since(node, began_ns);
 	if (status != STATUS_OK)
 		return status;
 	hosted = hosted_add(node, group, policy, driver);
@@ -394,6 +424,7 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 void node_unhost(struct node *node, struct hosted *hosted)
 {
 	uint64_t group = hosted->group, replica = driver_replica_id(hosted->driver);
+	const uint64_t began_ns = node->io.now(node->io.arg);
 	enum status status;
 
 	assert(hosted != node->meta);
@@ -405,6 +436,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	rebind_forget(hosted);
 	gateway_changes_end(node, hosted);
 	status = driver_destroy(hosted->driver);
+	blocked_since(node, began_ns);
 	table_remove(node, hosted);
 	free(hosted);
 	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),

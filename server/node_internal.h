@@ -200,6 +200,8 @@ struct node {
 	uint64_t features_ns;  /* likewise: which feature levels we speak */
 	bool addresses_agreed; /* the map has said what is configured here, since this start */
 	uint64_t mover_ns;     /* next run; UINT64_MAX: nothing unsettled */
+	uint64_t blocked_ns;   /* for so long making and removing replicas has held the loop since its last rest */
+	uint64_t rested_ns;    /* when it will have had its rest */
 	uint64_t tick_ns;
 	bool leads_move; /* a lead here may have to go elsewhere without anything else changing: the tick looks */
 	struct rtt_rows *rtt;
@@ -243,6 +245,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 struct hosted *node_hosted(const struct node *node, uint64_t group);
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
 	const struct membership *birth) MUST;
+bool node_may_block(const struct node *node); /* false: no replica is made or removed before the loop has had a rest */
 void node_unhost(struct node *node, struct hosted *hosted);
 void node_touch(struct node *node, struct hosted *hosted); /* after any call of its driver */
 
