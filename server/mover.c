@@ -744,6 +744,16 @@ static void withdraw(struct node *node)
 		"this node was decommissioned; to have one here again, start with an empty data directory");
 }
 
+/* A run looks at every shard. One for each election of a thousand shards takes longer than a lease, and so brings about
+ * the next thousand elections, without end. */
+void mover_soon(struct node *node)
+{
+	const uint64_t rest_ns = (uint64_t)node_map_in_force(node)->shard_count * MOVER_REST_US * 1000;
+
+	if (node->mover_ns > node->mover_ran_ns + rest_ns)
+		node->mover_ns = node->mover_ran_ns + rest_ns;
+}
+
 void mover_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -754,6 +764,7 @@ void mover_run(struct node *node)
 	if (!node->running || node->failed)
 		return;
 	node->mover_ns = UINT64_MAX;
+	node->mover_ran_ns = node->time.now_ns;
 	if (map->epoch < node->identity.map_epoch)
 		return; /* meta's log is still coming back */
 	if (!take_feature_level(node))

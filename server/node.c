@@ -216,7 +216,7 @@ static void peer_changed(struct node *node, uint64_t peer, enum liveness_change 
 			}
 		}
 	}
-	node->mover_wanted = true;
+	mover_soon(node);
 }
 
 static void liveness_carry_out(struct node *node)

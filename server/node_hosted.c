@@ -157,7 +157,7 @@ static void on_role_changed(void *arg, struct driver *driver)
 	log_debug("role", LOG_H("group", driver_group_id(driver)), LOG_B("leads", driver_leads(driver)),
 		LOG_U("leader_node", driver_leader_node(driver)),
 		LOG_U("term", group_status(driver_group(driver), node->time.now_ns).term));
-	node->mover_wanted = true;
+	mover_soon(node);
 	leader_noticed(node, hosted_of(node, driver));
 }
 
@@ -167,7 +167,7 @@ static void on_membership_changed(void *arg, struct driver *driver, bool committ
 
 	(void)driver;
 	(void)committed;
-	node->mover_wanted = true;
+	mover_soon(node);
 }
 
 static void on_forwarded(void *arg, struct driver *driver, uint16_t origin)

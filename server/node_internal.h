@@ -21,6 +21,7 @@
 enum {
 	PENDING_MAX = 65536,	 /* requests waiting for a group, all connections together */
 	MOVER_PERIOD_MS = 250,	 /* while something is unsettled */
+	MOVER_REST_US = 20,	 /* between runs, for each shard: many times what a look at it takes */
 	TICK_MS = 5000,		 /* between looks at round trips and leads */
 	LEADER_LAG_ENTRIES = 64, /* who lacks so many entries of the log may not vote or lead yet */
 	FENCE_SCAN_ROWS = 4096,	 /* keys counted before a fence report says "at least so many" */
@@ -200,6 +201,7 @@ struct node {
 	uint64_t features_ns;  /* likewise: which feature levels we speak */
 	bool addresses_agreed; /* the map has said what is configured here, since this start */
 	uint64_t mover_ns;     /* next run; UINT64_MAX: nothing unsettled */
+	uint64_t mover_ran_ns; /* last run */
 	uint64_t blocked_ns;   /* for so long making and removing replicas has held the loop since its last rest */
 	uint64_t rested_ns;    /* when it will have had its rest */
 	uint64_t tick_ns;
@@ -329,6 +331,7 @@ void search_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 /* mover.c */
+void mover_soon(struct node *node); /* for what may befall all shards, one after the other: one run serves many */
 void mover_run(struct node *node);
 /* Nothing behind this fence of ours lives here any more, by our map; the fence stays for who has an older one. */
 bool mover_fence_moved(const struct node *node, const struct hosted *hosted, const struct command *fence);
