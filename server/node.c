@@ -545,13 +545,14 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 	}
 	if (node->erasure.awaits_journal)
 		node->erasure.next_ns = node->time.now_ns;
-	for (size_t i = 0; i < node->table_size; i++) {
-		struct hosted *hosted = node->table[i];
+	LIST_EACH_SAFE(link, &node->writing)
+	{
+		struct hosted *hosted = LIST_ENTRY(link, struct hosted, writing);
 
-		if (hosted != NULL && driver_awaits_durable(hosted->driver)) {
-			driver_durable(hosted->driver, ticket, node->time);
-			node_touch(node, hosted);
-		}
+		driver_durable(hosted->driver, ticket, node->time);
+		if (!driver_awaits_durable(hosted->driver))
+			list_remove(link);
+		node_touch(node, hosted);
 	}
 	node_turn(node);
 }
@@ -651,8 +652,13 @@ void node_check(const struct node *node)
 		return;
 	liveness_check(node->liveness);
 	for (size_t i = 0; i < node->table_size; i++) {
-		if (node->table[i] != NULL)
-			driver_check(node->table[i]->driver);
+		const struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL)
+			continue;
+		driver_check(hosted->driver);
+		if (driver_awaits_durable(hosted->driver))
+			assert(list_linked(&hosted->writing));
 	}
 	if (node->map->epoch != 0)
 		meta_check(node->map);

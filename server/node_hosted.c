@@ -330,6 +330,7 @@ struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, st
 	hosted->group = group;
 	hosted->policy = policy;
 	list_init(&hosted->turns);
+	list_init(&hosted->writing);
 	list_init(&hosted->awaiting);
 	if (!table_insert(node, hosted)) {
 		free(hosted);
@@ -355,6 +356,8 @@ void node_touch(struct node *node, struct hosted *hosted)
 
 		assert(queued); /* the heap grows with the table */
 	}
+	if (driver_awaits_durable(hosted->driver) && !list_linked(&hosted->writing))
+		list_push_back(&node->writing, &hosted->writing);
 	if (erasure_goes_on(hosted))
 		node->erasure.next_ns = node->time.now_ns;
 	if (driver_needs_turn(hosted->driver) && !hosted->queued) {
@@ -437,6 +440,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	gateway_changes_end(node, hosted);
 	status = driver_destroy(hosted->driver);
 	blocked_since(node, began_ns);
+	list_remove(&hosted->writing);
 	table_remove(node, hosted);
 	free(hosted);
 	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),

@@ -53,6 +53,7 @@ struct hosted {
 	uint64_t group, policy; /* policy 0: meta */
 	struct heap_node timer;
 	struct list turns;	 /* in node->turns or node->later while it needs one */
+	struct list writing;	 /* in node->writing while it awaits the journal */
 	uint32_t reading;	 /* jobs on threads that may block: it stays until they are done */
 	bool queued, doomed;	 /* doomed: destroy at the end of the turn */
 	bool gone;		 /* so is the shard */
@@ -184,6 +185,7 @@ struct node {
 	struct heap timers;
 	struct heap_node **timer_nodes;
 	struct list turns, later; /* of hosted: want a turn; want another one, when the loop has come round */
+	struct list writing;	  /* of hosted: a flush is nothing to the others, which may be thousands */
 	size_t gathered;	  /* bytes of keys and values that clients sent since the last turn */
 	struct group_effects *effects;
 	struct codec_scratch *scratch;

@@ -348,6 +348,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	node->owner.arg = node;
 	list_init(&node->turns);
 	list_init(&node->later);
+	list_init(&node->writing);
 	heap_init(&node->timers, NULL, 0);
 	size_t data_size = strlen(options->data) + 1, name_size = strlen(options->cluster) + 1;
 
