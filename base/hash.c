@@ -30,18 +30,23 @@ uint64_t hash64_two(struct bytes head, struct bytes tail)
 	return XXH3_64bits_digest(&state);
 }
 
-uint64_t hash_key(struct bytes key)
+struct bytes hash_tag(struct bytes key)
 {
 	const char *data = key.data;
 	const char *open = key.size ? memchr(data, '{', key.size) : NULL;
 	if (!open)
-		return hash64(key);
+		return key;
 	const char *tag = open + 1;
 	size_t rest = key.size - (size_t)(tag - data);
 	const char *close = rest ? memchr(tag, '}', rest) : NULL;
 	if (!close || close == tag)
-		return hash64(key);
-	return hash64(bytes_of(tag, (size_t)(close - tag)));
+		return key;
+	return bytes_of(tag, (size_t)(close - tag));
+}
+
+uint64_t hash_key(struct bytes key)
+{
+	return hash64(hash_tag(key));
 }
 
 static uint64_t rotate(uint64_t x, unsigned bits)

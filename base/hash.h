@@ -22,6 +22,7 @@ uint64_t hash64_two(struct bytes head, struct bytes tail); /* of one after the o
 /* Where a key lives in its policy's ring: of what lies between the first `{` and the next `}` if there is such a
  * pair and it is not empty, else of the whole key. Keys with the same tag share a shard. */
 uint64_t hash_key(struct bytes key);
+struct bytes hash_tag(struct bytes key); /* the part of it that is hashed */
 
 static inline bool hash_within(uint64_t hash, uint64_t first, uint64_t last) /* both inclusive */
 {

@@ -148,6 +148,16 @@ static bool set_redis_databases(struct setter *setter, const struct yaml_node *n
 	return ok;
 }
 
+static bool set_redis_mode(struct setter *setter, const struct yaml_node *node)
+{
+	static const char *const words[] = { "standalone", "cluster" };
+	size_t at;
+	if (!schema_word(&setter->reader, node, words, COUNT(words), &at))
+		return false;
+	setter->config->redis_says_cluster = at == 1;
+	return true;
+}
+
 static bool set_redis_mset(struct setter *setter, const struct yaml_node *node)
 {
 	static const char *const words[] = { "whole", "split" };
@@ -331,6 +341,7 @@ static const struct server_config_key keys[] = {
 	{ "http.token", "file", "", "what to show to see more than metrics and health, and to reach keys" },
 	{ "redis.listen", "host:port", "off", "Redis protocol; or off" },
 	{ "redis.databases", "map", "{}", "number of a database to the prefix of its keys" },
+	{ "redis.mode", "word", "standalone", "standalone or cluster: what INFO and HELLO call the node" },
 	{ "redis.mset", "word", "whole", "whole, or split: MSET writes each key by itself" },
 	{ "redis.tls", "file", "off", "off, node for the node's certificate, or a file with another and its key" },
 	{ "redis.users", "file", "", "who may use the Redis port, with passwords" },
@@ -361,6 +372,7 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_http_token,
 	set_redis_listen,
 	set_redis_databases,
+	set_redis_mode,
 	set_redis_mset,
 	set_redis_tls,
 	set_redis_users,

@@ -197,6 +197,7 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		.databases = databases,
 		.database_count = config->redis_database_count,
 		.mset_split = config->redis_mset_split,
+		.says_cluster = config->redis_says_cluster,
 		.users = users,
 		.user_count = user_count,
 		.tls = tls,

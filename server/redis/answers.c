@@ -50,13 +50,6 @@ ANSWER(time)
 	write_bulk(reply, bytes_of(text, number_write(text, us % 1000000)));
 }
 
-/* Clients know this text, and go on as with a single server. */
-ANSWER(cluster)
-{
-	UNUSED;
-	write_error(reply, "ERR This instance has cluster support disabled");
-}
-
 ANSWER(quit)
 {
 	UNUSED;

@@ -5,16 +5,16 @@
 #include "server/redis/commands.h"
 
 /* answers.c */
-answer_fn answer_cluster, answer_echo, answer_function, answer_ping, answer_quit, answer_readonly, answer_readwrite,
-	answer_reset, answer_script, answer_select, answer_time, answer_wait, answer_dom_read;
+answer_fn answer_echo, answer_function, answer_ping, answer_quit, answer_readonly, answer_readwrite, answer_reset,
+	answer_script, answer_select, answer_time, answer_wait, answer_dom_read;
 /* answers_client.c */
 answer_fn answer_client, answer_hello;
 /* Of CLIENT: asked before it is carried out or queued. False: the error is written. */
 bool client_verb_fits(const struct bytes *arguments, uint32_t count, struct writer *error) MUST;
 /* users.c */
 answer_fn answer_acl, answer_auth;
-/* answers_server.c, answers_command.c */
-answer_fn answer_config, answer_info, answer_command;
+/* answers_server.c, answers_command.c, answers_cluster.c */
+answer_fn answer_config, answer_info, answer_command, answer_cluster;
 /* multi.c */
 answer_fn answer_discard, answer_multi, answer_unwatch;
 task_fn task_exec;

@@ -52,7 +52,7 @@ static void greet(struct caller *caller, struct writer *reply)
 	write_text(reply, "id");
 	write_number(reply, (int64_t)caller->id);
 	write_text(reply, "mode");
-	write_text(reply, "standalone");
+	write_text(reply, redis->says_cluster ? "cluster" : "standalone");
 	write_text(reply, "role");
 	write_text(reply, "master");
 	write_text(reply, "modules");

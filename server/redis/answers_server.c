@@ -33,7 +33,7 @@ static void info_server(const struct redis *redis, struct text *text)
 	uint64_t uptime_s = (clock_boot_ns() - redis->started_ns) / 1000000000;
 	field(text, "redis_version", REDIS_VERSION);
 	field(text, "domicile_version", redis->version);
-	field(text, "redis_mode", "standalone");
+	field(text, "redis_mode", redis->says_cluster ? "cluster" : "standalone");
 	field(text, "os", "Linux");
 	number_field(text, "arch_bits", sizeof(void *) * 8);
 	number_field(text, "process_id", (uint64_t)getpid());
@@ -80,8 +80,7 @@ static void info_replication(const struct redis *redis, struct text *text)
 
 static void info_cluster(const struct redis *redis, struct text *text)
 {
-	(void)redis;
-	number_field(text, "cluster_enabled", 0);
+	number_field(text, "cluster_enabled", redis->says_cluster);
 }
 
 static void info_keyspace(const struct redis *redis, struct text *text)

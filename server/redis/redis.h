@@ -59,6 +59,7 @@ struct redis_options {
 	const struct redis_database *databases;
 	uint32_t database_count;
 	bool mset_split;		/* MSET writes keys of several shards, each by itself */
+	bool says_cluster;		/* in INFO and HELLO */
 	uint32_t connections_max;	/* 0: 10000 */
 	const struct redis_user *users; /* copied */
 	uint32_t user_count;		/* 0: nobody is asked who he is */

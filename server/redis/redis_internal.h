@@ -259,7 +259,7 @@ struct redis {
 	dom_options strong; /* reads, in that session */
 	struct evconnlistener *listener;
 	struct event *turn, *tick;
-	bool turn_due, mset_split;
+	bool turn_due, mset_split, says_cluster;
 	bool is_deaf; /* accepts nobody until the next tick */
 	uint16_t port;
 	uint32_t connections_max, caller_count, calls;

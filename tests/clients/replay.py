@@ -6,7 +6,6 @@ HANDSHAKES has a block for each client: its name, and indented lines "COMMAND ->
   text [PART]       a string, with PART in it     null
   map [KEY ...]     a map, or an array that is one in RESP2, with these keys
   array N           with so many elements         error        one that begins with ERR
-  any               an answer
 """
 import os
 import shlex
@@ -54,8 +53,6 @@ def heard(stream):
 
 def fits(answer, shape):
     kind, *details = shape.split()
-    if kind == "any":
-        return True
     if kind == "error":
         return isinstance(answer, Refusal) and str(answer).startswith("ERR")
     if isinstance(answer, Refusal):
