@@ -4,8 +4,7 @@ import { begin, binary, key, large, other, refusal, run, same, url } from './ste
 
 await run('valkey-glide', async () => {
 	const { hostname: host, port } = new URL(url);
-	// Its default patience, 250 ms, is less than the disk of a busy machine takes for 1 MiB.
-	const options = { addresses: [{ host, port: Number(port) }], requestTimeout: 10000 };
+	const options = { addresses: [{ host, port: Number(port) }] };
 
 	begin('connect');
 	const client = await GlideClient.createClient(options);
@@ -56,8 +55,11 @@ await run('valkey-glide', async () => {
 	same(await client.get(name, { decoder: Decoder.Bytes }), binary);
 
 	begin('1 MiB');
-	await client.set(key('large'), large);
-	same((await client.get(key('large'), { decoder: Decoder.Bytes })).equals(large), true);
+	// Its default patience, 250 ms, is less than the disk of a busy machine takes for so much.
+	const patient = await GlideClient.createClient({ ...options, requestTimeout: 10000 });
+	await patient.set(key('large'), large);
+	same((await patient.get(key('large'), { decoder: Decoder.Bytes })).equals(large), true);
+	patient.close();
 
 	begin('errors');
 	const error = await refusal(client.incr(key('a')));
