@@ -21,6 +21,12 @@ static void print_cell(const char *text)
 	}
 }
 
+/* But for WATCH, which Redis refuses too. */
+static bool is_refused_in_multi(const struct command *command)
+{
+	return (command->flags & COMMAND_NO_MULTI) && !(command->flags & COMMAND_UNQUEUED) && command->run != run_watch;
+}
+
 static void print_group(const char *group)
 {
 	printf("\n## %c%s\n\n| command | | differs from Redis |\n|---|---|---|\n", group[0] - 'a' + 'A', group + 1);
@@ -32,7 +38,10 @@ static void print_group(const char *group)
 		print_upper(command->name);
 		printf("%s", command->syntax[0] ? " " : "");
 		print_cell(command->syntax);
-		printf("` | %s | %s |\n", command->summary, command->difference ? command->difference : "");
+		printf("` | %s | %s", command->summary, command->difference ? command->difference : "");
+		if (is_refused_in_multi(command))
+			printf("%srefused inside `MULTI`", command->difference ? "; " : "");
+		printf(" |\n");
 	}
 }
 

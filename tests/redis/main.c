@@ -234,6 +234,7 @@ int main(int argc, char **argv)
 	uint64_t began_ns = clock_boot_ns();
 	if (cases && !play_cases(&contest, cases))
 		return 2;
+	contest.commands += contest.played; /* those of the file are not random */
 	pthread_t threads[CLIENTS_MAX];
 	for (size_t i = 0; i < clients; i++)
 		if (pthread_create(&threads[i], NULL, client_run, &contest) != 0)
