@@ -165,7 +165,7 @@ struct dom_call {
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	bool counted, has_ticket, more, degraded, gap, separable;
-	uint32_t limit, staleness_max_ms, staleness_ms;
+	uint32_t limit, staleness_max_ms, staleness_ms, copies;
 	uint64_t version;
 	uint64_t life_us, expires_us; /* as a request has them */
 	struct trace_context trace;

@@ -99,6 +99,11 @@ uint64_t client_embed_shard(const dom_client *client, struct bytes key)
 	return router_resolve(client->router, key, true, NULL, &target, why) == STATUS_OK ? target.shard : 0;
 }
 
+uint32_t client_embed_copies(const dom_call *call)
+{
+	return call->copies;
+}
+
 uint32_t client_embed_inflight(const dom_client *client)
 {
 	return client->in_flight;

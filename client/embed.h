@@ -47,6 +47,8 @@ uint64_t client_embed_shard(const dom_client *client, struct bytes key);
 /* As dom_txn_commit, of writes that may as well be made one by one. Where a transaction would wait until one of its
  * keys has moved, this one ends as INVALID, provided that nothing of it can have been applied. */
 DOM_MUST dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options);
+/* Of a write that is done: on so many copies it is durable at least. 0: not known. */
+uint32_t client_embed_copies(const dom_call *call);
 uint32_t client_embed_inflight(const dom_client *client); /* calls that are open */
 /* The node's certificates were read anew; before the former context is freed. */
 void client_embed_set_tls(dom_client *client, struct tls_context *tls);

@@ -40,10 +40,13 @@ static void end_call(
 	enum status status = action->status;
 	call->version = 0;
 	call->degraded = false;
+	call->copies = 0;
 	if (action->answered) {
 		call->version = reply->version;
 		call->degraded = reply->degraded;
-		if (!operation_is_write(call->operation))
+		if (operation_is_write(call->operation))
+			call->copies = reply->copies;
+		else
 			call->staleness_ms = reply->staleness_ms;
 		if (status == STATUS_UNKNOWN_OUTCOME)
 			call_set_served_by(call, node);

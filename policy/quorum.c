@@ -188,6 +188,16 @@ bool quorum_commits(const struct membership *membership, member_set durable)
 	return true;
 }
 
+unsigned quorum_copies_min(const struct membership *membership)
+{
+	member_set data = data_of(membership, CONFIGURATION_NEW);
+	unsigned fewest = count_of(data);
+	for (member_set set = data; set != 0; set = (set - 1) & data)
+		if (count_of(set) < fewest && commits_in(membership, CONFIGURATION_NEW, set | ~data))
+			fewest = count_of(set);
+	return fewest;
+}
+
 bool quorum_elects(const struct membership *membership, member_set granted)
 {
 	for (enum configuration c = CONFIGURATION_OLD; c <= CONFIGURATION_NEW; c++)

@@ -33,6 +33,8 @@ bool membership_valid(const struct membership *membership);
 void membership_add_witness(struct membership *membership, uint64_t replica, uint64_t node);
 
 bool quorum_commits(const struct membership *membership, member_set durable);
+/* The fewest voters with data in a commit set; of a joint membership, by its new configuration. By enumeration. */
+unsigned quorum_copies_min(const struct membership *membership);
 bool quorum_elects(const struct membership *membership, member_set granted);
 /* This set meets every election set of every configuration in force: while all of it has promised to elect nobody,
  * nobody is elected. */

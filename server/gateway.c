@@ -284,6 +284,21 @@ void gateway_request(
 	}
 }
 
+/* On how many copies a committed write is for certain. It was committed by the last membership before it, or by a joint
+ * one that asks for as much; where a later one is in our log, we know that one no more. */
+static uint32_t copies_of(struct hosted *hosted, const struct driver_outcome *outcome)
+{
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+
+	if (outcome->degraded || membership->index > outcome->index)
+		return 1;
+	if (hosted->copies == 0 || hosted->copies_index != membership->index) {
+		hosted->copies = quorum_copies_min(membership);
+		hosted->copies_index = membership->index;
+	}
+	return hosted->copies;
+}
+
 void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
 {
 	struct pending *pending = pending_find(node, token);
@@ -316,6 +331,8 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	reply.reply.index = outcome->index;
 	reply.reply.duplicate = outcome->duplicate;
 	reply.reply.degraded = outcome->degraded;
+	if (outcome->status == STATUS_OK || outcome->status == STATUS_NOT_FOUND)
+		reply.reply.copies = copies_of(hosted, outcome);
 	reply.reply.row_count = outcome->key.size > 0;
 	reply.reply.rows = &differs;
 	if (outcome->meta != NULL) {

@@ -62,6 +62,8 @@ struct hosted {
 	uint64_t reported_ns;
 	uint64_t transfer_ns; /* last hand-over asked */
 	uint64_t fence_ns;
+	uint64_t copies_index; /* of the membership that the next is of */
+	uint32_t copies;       /* that a commit takes at least; 0: not computed yet */
 	struct leading leading;
 	struct cleanliness clean;
 	struct rebind rebind;

@@ -302,7 +302,10 @@ struct message_reply {
 	uint64_t index;	      /* log index the answer includes: for sessions */
 	uint64_t leader_node; /* with NOT_LEADER and with success; 0: unknown */
 	uint64_t map_epoch;   /* newest the server has: the client refetches when it is newer */
-	uint32_t staleness_ms;
+	union {
+		uint32_t staleness_ms; /* of a read */
+		uint32_t copies;       /* of a write: it is durable on so many at least; 0: not said */
+	};
 	bool more;	/* SCAN: rows are left */
 	bool duplicate; /* the write had been applied before; this is the first answer */
 	bool degraded;	/* the write is perhaps on one copy and the witness only (docs/witness.md) */

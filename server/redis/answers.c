@@ -79,7 +79,13 @@ ANSWER(select)
 	}
 }
 
-/* What was answered is on as many disks as its policy wants; more copies are nobody's promise. */
+static void write_further_copies(struct caller *caller, struct writer *reply)
+{
+	write_number(reply, caller->copies > 0 ? caller->copies - 1 : 0);
+	caller->wrote = false;
+}
+
+/* What was answered is on as many disks as its policy wants; more copies are nobody's promise, so it never waits. */
 ANSWER(wait)
 {
 	int64_t number, timeout;
@@ -91,7 +97,7 @@ ANSWER(wait)
 	else if (timeout < 0)
 		write_error(reply, "ERR timeout is negative");
 	else
-		write_number(reply, 0);
+		write_further_copies(caller, reply);
 }
 
 /* --- how fresh reads are ------------------------------------------------------------------------------------- */

@@ -402,10 +402,21 @@ static void keep_value(struct line *line, uint64_t version)
 	value->changed = false;
 }
 
+static void tell_writers(const struct line *line, const dom_call *call)
+{
+	const struct list *link = line->steps.next;
+	for (uint32_t i = 0; i < line->running; i++, link = link->next) {
+		const struct request *request = LIST_ENTRY(link, struct step, of_line)->request;
+		if (request->command->flags & COMMAND_WRITES)
+			request_wrote(request, call);
+	}
+}
+
 void line_written(struct line *line, const dom_call *call)
 {
 	enum dom_status status = dom_call_status(call);
 	call_over(line);
+	tell_writers(line, call);
 	if (status == DOM_OK || (status == DOM_NOT_FOUND && !line->value.exists)) {
 		uint64_t version = dom_call_version(call, 0);
 		answer_steps(line, line->running);
@@ -434,6 +445,7 @@ static void on_deleted(dom_call *call, void *arg)
 	struct line *line = arg;
 	enum dom_status status = dom_call_status(call);
 	call_over(line);
+	tell_writers(line, call);
 	if (status == DOM_OK || status == DOM_NOT_FOUND) {
 		first_step(line)->sum = status == DOM_OK;
 		answer_steps(line, 1);

@@ -144,6 +144,7 @@ void request_join(struct request *request);		 /* its steps their lines */
 void request_wake(struct request *request);		 /* these lines, if they have stalled */
 void request_finish(struct request *request); /* its answer is written; frees it, now or when its turn has come */
 void request_fail(struct request *request, const char *error);
+void request_wrote(const struct request *request, const dom_call *call); /* however that has ended: for WAIT */
 /* Runs it on these values of its keys, one or all of them, from the key at `first` on. */
 void request_run(const struct request *request, struct value **values, uint32_t first, uint32_t count, int64_t now,
 	int64_t *sum, struct writer *reply);
@@ -186,10 +187,12 @@ struct caller {
 	uint32_t database;
 	uint64_t id, commands, created_ns, active_ns;
 	bool reading;
-	bool ended;  /* the client sends no more */
-	bool ending; /* nothing more is taken; it closes when all answers are sent */
-	bool busy;   /* a request has it alone */
-	bool barred; /* it gave a wrong password: neither read nor answered until the next tick */
+	bool ended;	 /* the client sends no more */
+	bool ending;	 /* nothing more is taken; it closes when all answers are sent */
+	bool busy;	 /* a request has it alone */
+	bool barred;	 /* it gave a wrong password: neither read nor answered until the next tick */
+	bool wrote;	 /* since its last WAIT */
+	uint32_t copies; /* the fewest that one of these writes has for certain */
 	uint8_t protocol, silence;
 	struct multi *multi; /* NULL: none is open */
 	struct watched *watched;

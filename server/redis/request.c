@@ -6,6 +6,7 @@
  * (whole.c) have one a key too, and run when they hold all of these lines. */
 #include <stdlib.h>
 
+#include "client/embed.h"
 #include "server/redis/redis_internal.h"
 
 static bool works_apart(const struct redis *redis, const struct command *command)
@@ -122,6 +123,18 @@ void request_fail(struct request *request, const char *error)
 	writer_clear(&request->reply);
 	write_error(&request->reply, error);
 	request_finish(request);
+}
+
+void request_wrote(const struct request *request, const dom_call *call)
+{
+	struct caller *caller = request->parent ? request->parent->caller : request->caller;
+	enum dom_status status = dom_call_status(call);
+	if (!caller || (status != DOM_OK && status != DOM_NOT_FOUND && status != DOM_UNKNOWN_OUTCOME))
+		return;
+	uint32_t copies = client_embed_copies(call);
+	if (!caller->wrote || copies < caller->copies)
+		caller->copies = copies;
+	caller->wrote = true;
 }
 
 static void step_leave(struct step *step)

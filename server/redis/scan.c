@@ -356,6 +356,7 @@ static void on_deleted(dom_call *call, void *arg)
 	enum dom_status status = dom_call_status(call);
 	if (status != DOM_OK && status != DOM_NOT_FOUND)
 		store_error(call, request->walk->error);
+	request_wrote(request, call);
 	deletion->call = NULL;
 	dom_call_free(call);
 	if (--request->walk->open == 0)

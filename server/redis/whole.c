@@ -343,6 +343,9 @@ static void on_committed(dom_call *call, void *arg)
 	struct whole *whole = request->whole;
 	enum dom_status status = dom_call_status(call);
 	char text[STORE_ERROR_MAX];
+	request_wrote(request, call);
+	for (struct list *link = whole->riders.next; link != &whole->riders; link = link->next)
+		request_wrote(LIST_ENTRY(link, struct request, of_holding), call);
 	request->call = NULL;
 	redis_call_over(request->redis);
 	if (status == DOM_OK) {

@@ -226,7 +226,7 @@ static void finish(struct world *world, struct sim_client *client, struct sim_op
 			*seen = reply->index;
 		if (record->txn == 0)
 			record->version = reply->version;
-		record->staleness_ms = reply->staleness_ms;
+		record->staleness_ms = operation_is_write(record->operation) ? 0 : reply->staleness_ms;
 		if (record->operation == OPERATION_GET && action->status == STATUS_OK && reply->row_count == 1) {
 			record->value = parse_value(reply->rows[0].value);
 			record->version = reply->rows[0].version;

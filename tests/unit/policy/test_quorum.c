@@ -432,6 +432,24 @@ static void expect_flaw(struct membership m, enum survive survive, enum quorum_f
 	assert_int_equal(flaw.kind, kind);
 }
 
+static void test_fewest_copies(void **state)
+{
+	(void)state;
+	struct membership m = three();
+	assert_int_equal(quorum_copies_min(&m), 2);
+	m.rule_new = (struct quorum_rule){ .voters = 1, .copies = 1 };
+	assert_int_equal(quorum_copies_min(&m), 1);
+	m.rule_new = (struct quorum_rule){ .areas = 7 };
+	for (unsigned i = 0; i < 3; i++)
+		m.at[i].areas = (uint8_t)(1u << i);
+	assert_int_equal(quorum_copies_min(&m), 3);
+	m.at[2].role_new = ROLE_WITNESS;
+	m.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
+	assert_int_equal(quorum_copies_min(&m), 2);
+	m.rule_new.degrade = DEGRADED;
+	assert_int_equal(quorum_copies_min(&m), 1);
+}
+
 static void test_a_witness_stands_in_for_a_lost_copy(void **state)
 {
 	(void)state;
@@ -584,6 +602,7 @@ int main(void)
 		cmocka_unit_test(test_the_majority_alone_misses_commits),
 		cmocka_unit_test(test_learners_never_count),
 		cmocka_unit_test(test_a_witness_is_a_vote_and_no_copy),
+		cmocka_unit_test(test_fewest_copies),
 		cmocka_unit_test(test_a_witness_stands_in_for_a_lost_copy),
 		cmocka_unit_test(test_both_configurations_while_joint),
 		cmocka_unit_test(test_each_kind_of_flaw),

@@ -58,6 +58,7 @@ static struct store {
 	struct list open;
 	uint64_t version;
 	unsigned gets, writes, open_count; /* calls since the test set them to 0; open now */
+	uint32_t copies;		   /* that a write has */
 	uint32_t lossy, busy, at_once;	   /* per million */
 	const char *refused_key;	   /* ends as refused by residency */
 	size_t txn_size_max;		   /* of values; above it: too large. 0: none is */
@@ -450,6 +451,11 @@ int64_t dom_call_written_us(const dom_call *call, size_t row)
 bool dom_call_more(const dom_call *call)
 {
 	return call->more;
+}
+
+uint32_t client_embed_copies(const dom_call *call)
+{
+	return call->status == DOM_UNKNOWN_OUTCOME ? 0 : store.copies;
 }
 
 uint32_t dom_call_staleness_ms(const dom_call *call)

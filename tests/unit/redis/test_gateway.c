@@ -638,6 +638,33 @@ static void test_closed_midway(void **state)
 	}
 }
 
+/* Every way to write counts, and the one with the fewest copies decides. */
+static void test_wait(void **state)
+{
+	(void)state;
+	static const char *const writes[][2] = { { "INCR n\r\n", ":1|" }, { "DEL n\r\n", ":1|" },
+		{ "MSETNX a 1 b 2\r\n", ":1|" }, { "FLUSHDB\r\n", "+OK|" },
+		{ "MULTI\r\nSET a.1 1\r\nSET a.2 1\r\nEXEC\r\n", "+OK|+QUEUED|+QUEUED|*2|+OK|+OK|" } };
+	char heard[256] = "";
+	redis_close(redis);
+	open_with(&(struct redis_database){ 0, "" }, 1, true);
+	int fd = dial();
+	expect(fd, "WAIT 1 0\r\n", ":0|");
+	for (size_t i = 0; i < sizeof(writes) / sizeof(writes[0]); i++) {
+		store.copies = 2;
+		expect(fd, writes[i][0], writes[i][1]);
+		store.copies = 3;
+		expect(fd, "SET k v\r\nWAIT 2 0\r\nWAIT 2 0\r\nSET k v\r\nWAIT 2 0\r\n", "+OK|:1|:1|+OK|:2|");
+	}
+	store.lossy = 1000000;
+	say(fd, "SET k v\r\n");
+	for (uint64_t until_ns = 0; !strchr(heard, '|') && in_time(&until_ns); hear(fd, heard, sizeof(heard)))
+		settle();
+	assert_non_null(strstr(heard, "-UNCERTAIN"));
+	expect(fd, "WAIT 1 0\r\n", ":0|");
+	close(fd);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -662,6 +689,7 @@ int main(void)
 		TEST(test_who_rides_along),
 		TEST(test_linearizable),
 		TEST(test_sums),
+		TEST(test_wait),
 		TEST(test_closed_midway),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
