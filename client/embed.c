@@ -80,7 +80,7 @@ bool embed_read(struct dom_call *call)
 {
 	struct row_read read;
 	if (call->kind != CALL_OPERATION || call->operation != OPERATION_GET || call->level != READ_STRONG ||
-		call->policy[0] != '\0' || !read_now(call->client, call->key, &read))
+		call->policy[0] != '\0' || trace_is_recorded(&call->trace) || !read_now(call->client, call->key, &read))
 		return false;
 	call_saw(call, call->client->own->node, read.shard, read.index, router_epoch(call->client->router));
 	bool kept = read.status != STATUS_OK || call_set_value(call, read.row.value, read.row.version);

@@ -62,8 +62,8 @@ static void place_of(void *arg, dom_bytes given, struct redis_placement *placeme
 	memcpy(placement->policy, policy->name, sizeof(policy->name));
 	text_init(&rules, placement->rules, sizeof(placement->rules));
 	policy_describe(policy, &rules);
-	placement->may_read = policy_may_read(policy, &site);
-	placement->may_write = policy_may_write(policy, &site);
+	placement->may_read = policy_may_relay(policy, &site) && policy_may_read(policy, &site);
+	placement->may_write = policy_may_relay(policy, &site) && policy_may_write(policy, &site);
 	path_of(map, rtt_matrix_now(server->node), shard, (uint32_t)(region - map->regions), 0, &path);
 	placement->read_floor_us = floor_of(path.estimate.read_floor_us);
 	placement->write_floor_us = floor_of(path.estimate.write_floor_us);

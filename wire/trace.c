@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 
-enum { TRACEPARENT_SIZE = 55, ID_AT = 3, SPAN_AT = 36, FLAGS_AT = 53, FLAG_SAMPLED = 1 };
+enum { ID_AT = 3, SPAN_AT = 36, FLAGS_AT = 53, FLAG_SAMPLED = 1 };
 
 /* Digits in lower case, so many bytes of them. */
 static bool hex_at(struct bytes text, size_t at, size_t size, uint8_t *out)

@@ -9,6 +9,8 @@
 
 #include "base/bytes.h"
 
+enum { TRACEPARENT_SIZE = 55 }; /* later versions may have more, which means nothing here */
+
 struct trace_context {
 	uint64_t id[2]; /* both 0: no trace that anybody records */
 	uint64_t span;	/* of who asks; 0: this begins the trace */

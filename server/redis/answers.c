@@ -1,10 +1,13 @@
 /* server/redis/answers.c: commands that need no store and are short. */
 #include "server/redis/answers.h"
 
+#include <stdlib.h>
+
 #include "base/clock.h"
 #include "base/text.h"
 #include "server/redis/number.h"
 #include "server/redis/redis_internal.h"
+#include "wire/trace.h"
 
 #define ANSWER(name)                                                                                                   \
 	void answer_##name(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)
@@ -98,6 +101,19 @@ ANSWER(wait)
 		write_error(reply, "ERR timeout is negative");
 	else
 		write_further_copies(caller, reply);
+}
+
+ANSWER(dom_trace)
+{
+	struct trace_context trace;
+	UNUSED;
+	if (!trace_parse(arguments[1], &trace)) {
+		write_error(reply, "ERR a traceparent is 00-, 32 digits, -, 16 digits, -, 2 digits, all hexadecimal");
+		return;
+	}
+	free(caller->traceparent);
+	caller->traceparent = trace_is_recorded(&trace) ? strndup(arguments[1].data, TRACEPARENT_SIZE) : NULL;
+	write_state(reply, "OK"); /* without memory a span is missing, no more */
 }
 
 /* --- how fresh reads are ------------------------------------------------------------------------------------- */

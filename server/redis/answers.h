@@ -6,7 +6,7 @@
 
 /* answers.c */
 answer_fn answer_echo, answer_function, answer_ping, answer_quit, answer_readonly, answer_readwrite, answer_reset,
-	answer_script, answer_select, answer_time, answer_wait, answer_dom_read;
+	answer_script, answer_select, answer_time, answer_wait, answer_dom_read, answer_dom_trace;
 /* answers_client.c */
 answer_fn answer_client, answer_hello;
 /* Of CLIENT: asked before it is carried out or queued. False: the error is written. */
@@ -21,7 +21,7 @@ task_fn task_exec;
 /* scan.c */
 task_fn task_scan, task_keys, task_dbsize, task_randomkey, task_flushdb, task_flushall;
 /* meta.c */
-task_fn task_dom_meta, task_dom_where, task_dom_explain;
+task_fn task_dom_meta, task_dom_where, task_dom_policy, task_dom_explain;
 
 /* command: in capitals */
 void write_unknown_subcommand(struct writer *reply, const char *command, struct bytes word);

@@ -74,6 +74,7 @@ void caller_free(struct caller *caller)
 	close(caller->fd);
 	reader_free(&caller->reader);
 	writer_free(&caller->output);
+	free(caller->traceparent);
 	free(caller);
 }
 
@@ -183,7 +184,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 	uint8_t key[REDIS_PREFIX_MAX + KEY_LIMIT];
 	struct row_read read;
 	if (command->kind != COMMAND_ONE || (command->flags & COMMAND_WRITES) || caller->request_count > 0 ||
-		caller->read.read > DOM_STRONG || caller->user->place[0] != '\0')
+		caller->read.read > DOM_STRONG || caller->user->place[0] != '\0' || caller->traceparent)
 		return false;
 	struct bytes prefix = bytes_text(redis_database_find(redis, caller->user, caller->database)->prefix);
 	struct bytes name = reader->arguments[command->key_first];
@@ -217,6 +218,8 @@ static void begin(struct caller *caller, const struct command *command, bool sil
 	struct request *request = add_request(caller, command, reader->arguments, reader->count);
 	if (!request)
 		return;
+	request->traceparent = caller->traceparent;
+	caller->traceparent = NULL;
 	request->silent = silent || caller->silence == SILENCE_ALL;
 	caller->busy = (command->flags & COMMAND_ALONE) != 0;
 	if (!request_is_allowed(request, error))
@@ -573,5 +576,7 @@ void caller_reset(struct caller *caller)
 	caller->database = 0;
 	caller->silence = SILENCE_NONE;
 	caller->name[0] = '\0';
+	free(caller->traceparent);
+	caller->traceparent = NULL;
 	caller->read = caller->redis->strong;
 }

@@ -282,6 +282,15 @@ static const dom_options *level_of(const struct step *step)
 	return weaker ? &caller->read : &step->request->redis->strong;
 }
 
+/* Of a call for the first `count` steps. It is a span of one trace: the first that they have. */
+static dom_options options_of(const struct line *line, const dom_options *level, uint32_t count)
+{
+	dom_options options = *level;
+	for (const struct list *link = line->steps.next; count > 0 && !options.traceparent; count--, link = link->next)
+		options.traceparent = request_trace(LIST_ENTRY(link, struct step, of_line)->request);
+	return options;
+}
+
 static void read_value(struct line *line)
 {
 	const dom_options *level = level_of(first_step(line));
@@ -294,7 +303,8 @@ static void read_value(struct line *line)
 		line->asked++;
 	}
 	line_forget(line);
-	wait_for(line, LINE_READING, dom_get(line->redis->client, public_bytes(line_key(line)), level), on_read);
+	const dom_options options = options_of(line, level, line->asked);
+	wait_for(line, LINE_READING, dom_get(line->redis->client, public_bytes(line_key(line)), &options), on_read);
 }
 
 static void write_value(struct line *line)
@@ -302,7 +312,7 @@ static void write_value(struct line *line)
 	dom_client *client = line->redis->client;
 	const struct value *value = &line->value;
 	dom_bytes key = public_bytes(line_key(line)), bytes = public_bytes(value->bytes);
-	dom_options options = line->redis->strong;
+	dom_options options = options_of(line, &line->redis->strong, line->running);
 	dom_call *call = NULL;
 	if (value->expires_ms > 0)
 		options.expires_at_ms = value->expires_ms;
@@ -506,8 +516,8 @@ void line_start(struct line *line)
 	if (request->command->run == run_delete && first->of_line.next == &line->steps) {
 		line_forget(line);
 		line->running = 1;
-		wait_for(line, LINE_WRITING,
-			dom_delete(line->redis->client, public_bytes(line_key(line)), &line->redis->strong),
+		const dom_options options = traced(line->redis->strong, request);
+		wait_for(line, LINE_WRITING, dom_delete(line->redis->client, public_bytes(line_key(line)), &options),
 			on_deleted);
 		return;
 	}

@@ -1,5 +1,5 @@
 /* server/redis/meta.c: what this protocol has no word for: version, age and origin of an answer (DOM.META), and where a
- * key may be (DOM.WHERE, DOM.EXPLAIN), by the node's map: nothing is asked of the store. */
+ * key may be (DOM.WHERE, DOM.POLICY, DOM.EXPLAIN), by the node's map: nothing is asked of the store. */
 #include "server/redis/answers.h"
 #include "server/redis/redis_internal.h"
 
@@ -38,7 +38,8 @@ static void on_meta(dom_call *call, void *arg)
 
 void task_dom_meta(struct request *request)
 {
-	request->call = dom_get(request->redis->client, public_bytes(request->arguments[1]), &request->caller->read);
+	const dom_options options = traced(request->caller->read, request);
+	request->call = dom_get(request->redis->client, public_bytes(request->arguments[1]), &options);
 	if (request->call)
 		dom_call_on_done(request->call, on_meta, request);
 	else
@@ -76,6 +77,31 @@ void task_dom_where(struct request *request)
 	request_finish(request);
 }
 
+static void write_policy(struct writer *reply, const struct redis_placement *placement)
+{
+	write_text(reply, "policy");
+	write_text(reply, placement->policy);
+	write_text(reply, "rules");
+	write_text(reply, placement->rules);
+}
+
+void task_dom_policy(struct request *request)
+{
+	struct redis_placement placement;
+	if (!find_place(request, &placement))
+		return;
+	write_map(&request->reply, 2);
+	write_policy(&request->reply, &placement);
+	request_finish(request);
+}
+
+/* `put`, as domctl calls SET, or a command on keys. NULL: neither. */
+static const struct command *operation_of(struct bytes word)
+{
+	const struct command *command = command_find(word_is(word, "put") ? bytes_text("set") : word);
+	return command && command->run ? command : NULL;
+}
+
 static void write_floor(struct writer *reply, const char *name, int64_t floor_us)
 {
 	write_text(reply, name);
@@ -85,21 +111,32 @@ static void write_floor(struct writer *reply, const char *name, int64_t floor_us
 		write_number(reply, floor_us);
 }
 
+static void write_verdict(struct writer *reply, const struct redis_placement *placement, const struct command *command)
+{
+	bool writes = command->flags & COMMAND_WRITES;
+	bool reads = !(command->flags & COMMAND_BLIND) && command->run != run_delete;
+	write_text(reply, "allowed");
+	write_number(reply, (!writes || placement->may_write) && (!reads || placement->may_read));
+	write_floor(reply, "floor_us", writes ? placement->write_floor_us : placement->read_floor_us);
+}
+
 void task_dom_explain(struct request *request)
 {
 	struct redis_placement placement;
 	struct writer *reply = &request->reply;
 	const char *user_place = request->user->place;
+	const struct command *operation = request->argument_count == 3 ? operation_of(request->arguments[2]) : NULL;
 	char why[STORE_ERROR_MAX];
+	if (request->argument_count > 2 && !operation) {
+		request_fail(request, "ERR the operation is one word: GET, PUT or another command on keys");
+		return;
+	}
 	if (!find_place(request, &placement))
 		return;
 	placement.may_read = placement.may_read && user_may(request, request->arguments[1], false, why);
 	placement.may_write = placement.may_write && user_may(request, request->arguments[1], true, why);
-	write_map(reply, 7);
-	write_text(reply, "policy");
-	write_text(reply, placement.policy);
-	write_text(reply, "rules");
-	write_text(reply, placement.rules);
+	write_map(reply, operation ? 9 : 7);
+	write_policy(reply, &placement);
 	write_text(reply, "from");
 	write_text(reply, user_place[0] ? user_place : request->redis->place);
 	write_text(reply, "may_read");
@@ -108,5 +145,7 @@ void task_dom_explain(struct request *request)
 	write_number(reply, placement.may_write);
 	write_floor(reply, "read_floor_us", placement.read_floor_us);
 	write_floor(reply, "write_floor_us", placement.write_floor_us);
+	if (operation)
+		write_verdict(reply, &placement, operation);
 	request_finish(request);
 }

@@ -127,6 +127,7 @@ struct request {
 	struct whole *whole;	/* of several keys at one point */
 	struct walk *walk;	/* of a task that goes through keys */
 	dom_call *call;		/* of a task */
+	char *traceparent;	/* its own; NULL: none */
 	size_t size;
 	size_t gathered;			   /* of it: in `parts` */
 	uint32_t argument_count, step_count, open; /* open: steps not done, or not held yet */
@@ -197,7 +198,8 @@ struct caller {
 	struct multi *multi; /* NULL: none is open */
 	struct watched *watched;
 	uint32_t watched_count;
-	dom_options read; /* level of reads */
+	dom_options read;  /* level of reads */
+	char *traceparent; /* its own, until the next request takes it; NULL: none */
 	const struct command *last;
 	char name[NAME_SIZE_MAX], library[NAME_SIZE_MAX], library_version[NAME_SIZE_MAX], address[64];
 };
@@ -316,6 +318,16 @@ bool redis_is_named(const struct redis *redis, const struct redis_user *user, ui
 enum { STORE_ERROR_MAX = REDIS_ERROR_MAX };
 const char *store_error(const dom_call *call, char text[STORE_ERROR_MAX]);
 int64_t now_ms(void); /* rounded up: a life that begins now is not shorter than was asked for */
+
+static inline const char *request_trace(const struct request *request)
+{
+	return (request->parent ? request->parent : request)->traceparent;
+}
+static inline dom_options traced(dom_options options, const struct request *request)
+{
+	options.traceparent = request_trace(request);
+	return options;
+}
 
 static inline dom_bytes public_bytes(struct bytes bytes)
 {

@@ -96,6 +96,7 @@ void request_free(struct request *request)
 	for (uint32_t i = 0; request->parts && i < request->step_count; i++)
 		writer_free(&request->parts[i]);
 	writer_free(&request->reply);
+	free(request->traceparent);
 	free(request);
 }
 

@@ -108,8 +108,9 @@ static void next_page(struct request *request)
 		request_fail(request, "ERR there are too many keys for this command: a minute was not enough");
 		return;
 	}
+	const dom_options options = traced((dom_options)DOM_OPTIONS, request);
 	request->call = dom_scan(request->redis->client, (dom_bytes){ walk->prefix, walk->prefix_size },
-		(dom_bytes){ walk->after, walk->after_size }, (uint32_t)walk->count, NULL);
+		(dom_bytes){ walk->after, walk->after_size }, (uint32_t)walk->count, &options);
 	if (request->call)
 		dom_call_on_done(request->call, on_page, request);
 	else

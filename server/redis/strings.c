@@ -21,6 +21,22 @@ void run_strlen(struct run *run)
 	write_number(run->reply, (int64_t)run->values[0]->bytes.size);
 }
 
+void run_memory(struct run *run)
+{
+	int64_t samples = 0;
+	bool sampled = run->argument_count == 5 && word_is(run->arguments[3], "samples");
+	if (!word_is(run->arguments[1], "usage"))
+		write_error_about(run->reply, "ERR unknown subcommand '", run->arguments[1], "'. Try MEMORY HELP.");
+	else if (sampled && !number_parse(run->arguments[4], &samples))
+		write_not_integer(run->reply);
+	else if (sampled ? samples < 0 : run->argument_count > 3)
+		write_syntax_error(run->reply);
+	else if (run->values[0]->exists)
+		run_strlen(run);
+	else
+		write_null(run->reply);
+}
+
 void run_getset(struct run *run)
 {
 	if (!value_fits(run->arguments[2].size, run->reply))

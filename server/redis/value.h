@@ -51,7 +51,7 @@ typedef void run_fn(struct run *run);
 
 run_fn run_get, run_set, run_setex, run_psetex, run_setnx, run_getset, run_getdel, run_getex, run_strlen, run_append;
 run_fn run_incr, run_decr, run_incrby, run_decrby, run_incrbyfloat;
-run_fn run_getrange, run_setrange, run_getbit, run_setbit, run_lcs;
+run_fn run_getrange, run_setrange, run_getbit, run_setbit, run_lcs, run_memory;
 run_fn run_expire, run_pexpire, run_expireat, run_pexpireat, run_persist;
 run_fn run_ttl, run_pttl, run_expiretime, run_pexpiretime;
 run_fn run_exists, run_delete, run_type, run_rename, run_renamenx, run_copy, run_mset, run_msetnx, run_watch;

@@ -366,11 +366,12 @@ static void on_committed(dom_call *call, void *arg)
 
 static void commit(struct request *request)
 {
+	const dom_options options = traced(request->redis->strong, request);
 	dom_txn *txn = dom_txn_new(request->redis->client);
 	if (txn) {
 		for (uint32_t i = 0; i < request->step_count; i++)
 			line_add_to(request->steps[i].line, txn);
-		request->call = dom_txn_commit(txn, &request->redis->strong);
+		request->call = dom_txn_commit(txn, &options);
 	}
 	if (!request->call) {
 		finish(request, "OOM out of memory");
@@ -484,6 +485,7 @@ static void on_key_read(dom_call *call, void *arg)
 static void read_keys(struct request *request)
 {
 	struct whole *whole = request->whole;
+	const dom_options options = traced(request->redis->strong, request);
 	whole->open = 1;
 	whole->read = request->redis->commands;
 	whole->error[0] = '\0';
@@ -492,8 +494,7 @@ static void read_keys(struct request *request)
 		line_forget(step->line);
 		if (!needs_value(request, whole->keys[i].key))
 			continue;
-		step->line->call =
-			dom_get(request->redis->client, public_bytes(whole->keys[i].key), &request->redis->strong);
+		step->line->call = dom_get(request->redis->client, public_bytes(whole->keys[i].key), &options);
 		if (!step->line->call) {
 			memcpy(whole->error, "OOM out of memory", sizeof("OOM out of memory"));
 			continue;

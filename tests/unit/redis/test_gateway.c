@@ -665,6 +665,17 @@ static void test_wait(void **state)
 	close(fd);
 }
 
+/* The one command whose key is not its first argument. */
+static void test_memory_usage(void **state)
+{
+	(void)state;
+	int fd = dial();
+	expect(fd, "SET eu:k abc\r\nMEMORY USAGE k\r\nSELECT 1\r\nMEMORY USAGE k\r\n", "+OK|$-1|+OK|:3|");
+	expect(fd, "MULTI\r\nMEMORY USAGE k\r\nEXEC\r\n", "+OK|+QUEUED|*1|:3|");
+	expect(fd, "MEMORY USAGE k SAMPLES\r\n", "-ERR syntax error|");
+	close(fd);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -690,6 +701,7 @@ int main(void)
 		TEST(test_linearizable),
 		TEST(test_sums),
 		TEST(test_wait),
+		TEST(test_memory_usage),
 		TEST(test_closed_midway),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
