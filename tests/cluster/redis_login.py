@@ -33,7 +33,7 @@ def answers(connection, talk, password):
             connection.sendall(line.encode())
             heard.append(read(connection))
         except (ConnectionError, ssl.SSLError):
-            heard.append(b"")
+            heard.append(b" closed")  # reset or ended: a matter of timing
     return heard
 
 
