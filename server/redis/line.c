@@ -282,13 +282,13 @@ static const dom_options *level_of(const struct step *step)
 	return weaker ? &caller->read : &step->request->redis->strong;
 }
 
-/* Of a call for the first `count` steps. It is a span of one trace: the first that they have. */
-static dom_options options_of(const struct line *line, const dom_options *level, uint32_t count)
+/* A call for the first `count` steps is a span of one trace: the first that they have. NULL: none. */
+static const char *trace_of(const struct line *line, uint32_t count)
 {
-	dom_options options = *level;
-	for (const struct list *link = line->steps.next; count > 0 && !options.traceparent; count--, link = link->next)
-		options.traceparent = request_trace(LIST_ENTRY(link, struct step, of_line)->request);
-	return options;
+	const char *trace = NULL;
+	for (const struct list *link = line->steps.next; count > 0 && !trace; count--, link = link->next)
+		trace = request_trace(LIST_ENTRY(link, struct step, of_line)->request);
+	return trace;
 }
 
 static void read_value(struct line *line)
@@ -303,7 +303,8 @@ static void read_value(struct line *line)
 		line->asked++;
 	}
 	line_forget(line);
-	const dom_options options = options_of(line, level, line->asked);
+	dom_options options = *level;
+	options.traceparent = trace_of(line, line->asked);
 	wait_for(line, LINE_READING, dom_get(line->redis->client, public_bytes(line_key(line)), &options), on_read);
 }
 
@@ -312,8 +313,9 @@ static void write_value(struct line *line)
 	dom_client *client = line->redis->client;
 	const struct value *value = &line->value;
 	dom_bytes key = public_bytes(line_key(line)), bytes = public_bytes(value->bytes);
-	dom_options options = options_of(line, &line->redis->strong, line->running);
+	dom_options options = line->redis->strong;
 	dom_call *call = NULL;
+	options.traceparent = trace_of(line, line->running);
 	if (value->expires_ms > 0)
 		options.expires_at_ms = value->expires_ms;
 	else if (value->expires_ms == EXPIRES_NEVER)
@@ -525,7 +527,7 @@ void line_start(struct line *line)
 		line_forget(line);
 	run_steps(line, UINT32_MAX);
 	if (line->value.changed) {
-		if (!combine_add(line))
+		if (trace_of(line, line->running) || !combine_add(line))
 			write_value(line);
 	} else if (line->running > 0 && !line->known) { /* blind ones, wrong in themselves */
 		answer_steps(line, line->running);
