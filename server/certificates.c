@@ -108,6 +108,34 @@ static bool load(const struct server *server, struct loaded *loaded, struct serv
 	return false;
 }
 
+static bool door_fails(struct server_failure *failure, const char *name, const char *path, const char *why)
+{
+	char where[CONFIG_PATH_MAX + 64];
+	snprintf(where, sizeof(where), "%s: %s", name, path);
+	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", where, ": ", why);
+}
+
+bool certificates_for_door(const struct server *server, const char *name, const char *setting, struct tls_context **tls,
+	struct server_failure *failure)
+{
+	char certificate[CONFIG_PATH_MAX + 16], key[CONFIG_PATH_MAX + 16];
+	bool own = strcmp(setting, "node") == 0;
+	struct stat about;
+	const char *why;
+	*tls = NULL;
+	if (setting[0] == '\0')
+		return true;
+	snprintf(
+		certificate, sizeof(certificate), "%s%s", own ? server->config.certs : setting, own ? "/node.crt" : "");
+	snprintf(key, sizeof(key), "%s%s", own ? server->config.certs : setting, own ? "/node.key" : "");
+	if (stat(key, &about) != 0)
+		return door_fails(failure, name, key, "it cannot be read");
+	if (!secret_kept(&about))
+		return door_fails(failure, name, key, "it may be read by others; chmod 600 it");
+	return tls_context_new_for_guests(certificate, key, tls, &why) == STATUS_OK ||
+	       door_fails(failure, name, certificate, why);
+}
+
 /* --- revoked certificates -------------------------------------------------------------------------- */
 
 const char server_revoked[] = "the certificate is revoked";

@@ -17,5 +17,9 @@ bool certificates_load(struct server *server, struct server_failure *failure) MU
 bool certificates_begin(struct server *server) MUST; /* once the node is open: from now on time is watched */
 void certificates_reload(struct server *server);
 void certificates_map_changed(struct server *server, const struct cluster_map *map);
+/* What a door for another protocol shows, by its setting of this name: "node", a file, or "": then *tls is NULL. */
+struct tls_context;
+bool certificates_for_door(const struct server *server, const char *name, const char *setting, struct tls_context **tls,
+	struct server_failure *failure) MUST;
 
 #endif

@@ -5,20 +5,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/log.h"
-#include "base/secret.h"
 #include "base/text.h"
 #include "config/users_file.h"
 #include "policy/paths.h"
+#include "server/certificates.h"
 #include "server/own_client.h"
 #include "server/redis/redis.h"
 #include "server/rtt.h"
 #include "server/server.h"
 #include "server/server_internal.h"
 
-enum { EXIT_OTHER = 1, EXIT_CERTIFICATE = 11 };
+enum { EXIT_OTHER = 1 };
 
 static_assert(sizeof(((struct redis_placement *)0)->policy) == POLICY_NAME_MAX, "a policy's name fits");
 static_assert(sizeof(((struct redis_placement *)0)->copies[0].place) >= PLACE_TEXT_MAX, "a place fits");
@@ -92,39 +91,13 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 
 /* --- opening --------------------------------------------------------------------------------------------- */
 
-/* *tls: NULL where the configuration wants none. */
-static bool load_tls(const struct server_config *config, struct tls_context **tls, struct server_failure *failure)
-{
-	char certificate[CONFIG_PATH_MAX + 16], key[CONFIG_PATH_MAX + 16];
-	bool own = strcmp(config->redis_tls, "node") == 0;
-	struct stat about;
-	const char *why;
-	*tls = NULL;
-	if (config->redis_tls[0] == '\0')
-		return true;
-	snprintf(certificate, sizeof(certificate), "%s%s", own ? config->certs : config->redis_tls,
-		own ? "/node.crt" : "");
-	snprintf(key, sizeof(key), "%s%s", own ? config->certs : config->redis_tls, own ? "/node.key" : "");
-	if (stat(key, &about) != 0)
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", "redis.tls: ", key, " cannot be read");
-	if (!secret_kept(&about))
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", "redis.tls: ", key,
-			" may be read by others; chmod 600 it");
-	if (tls_context_new_for_guests(certificate, key, tls, &why) == STATUS_OK)
-		return true;
-	snprintf(failure->text, sizeof(failure->text), "redis.tls: %s: %s", certificate, why);
-	failure->exit_code = EXIT_CERTIFICATE;
-	failure->code = "DOM-N002";
-	return false;
-}
-
 void redis_door_renew(struct server *server)
 {
 	static struct server_failure failure;
 	struct tls_context *tls;
 	if (!server->redis || server->config.redis_tls[0] == '\0')
 		return;
-	if (load_tls(&server->config, &tls, &failure))
+	if (certificates_for_door(server, "redis.tls", server->config.redis_tls, &tls, &failure))
 		redis_set_tls(server->redis, tls);
 	else
 		log_error("the Redis port keeps its old certificate", LOG_S("code", failure.code),
@@ -180,7 +153,7 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		return true;
 	if (!load_users(config->redis_users, &users, &user_count, failure))
 		return false;
-	if (!load_tls(config, &tls, failure)) {
+	if (!certificates_for_door(server, "redis.tls", config->redis_tls, &tls, failure)) {
 		free(users);
 		return false;
 	}
