@@ -50,6 +50,11 @@ void client_embed_map(dom_client *client, uint64_t node, uint64_t epoch)
 	client_leave(client);
 }
 
+const struct cluster_map *client_embed_known(const dom_client *client)
+{
+	return router_map(client->router);
+}
+
 void client_embed_answer(dom_client *client, const struct message *message)
 {
 	client_enter(client);

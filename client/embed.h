@@ -15,6 +15,7 @@
 #include "wire/certificate.h"
 #include "wire/message.h"
 
+struct cluster_map;
 struct revocations;
 struct tls_context;
 
@@ -38,6 +39,8 @@ struct client_embed_options {
 DOM_MUST dom_client *client_embed(const struct client_embed_options *options); /* NULL: no memory */
 /* The node was admitted with this id, or has a newer map. */
 void client_embed_map(dom_client *client, uint64_t node, uint64_t epoch);
+/* The map that it goes by; epoch 0: none yet. Borrowed until the client is next called, or the loop turns. */
+const struct cluster_map *client_embed_known(const dom_client *client);
 void client_embed_answer(dom_client *client, const struct message *message);
 /* What dom_get without options but the session would answer, where its own node can tell at once: OK or NOT_FOUND.
  * Spares whoever reads much a call each. read->owner: the caller's reference. False: ask with dom_get. */

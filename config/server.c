@@ -121,6 +121,19 @@ static bool set_http_token(struct setter *setter, const struct yaml_node *node)
 	       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out"));
 }
 
+static bool set_tls(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
+{
+	out[0] = '\0';
+	return schema_is(node, "off") || (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
+						 (node->size > 0 || schema_mistake(&setter->reader, node, "a file",
+									    "write off, node or a file")));
+}
+
+static bool set_http_tls(struct setter *setter, const struct yaml_node *node)
+{
+	return set_tls(setter, node, setter->config->http_tls);
+}
+
 static bool set_redis_listen(struct setter *setter, const struct yaml_node *node)
 {
 	char *out = setter->config->redis_listen;
@@ -170,11 +183,7 @@ static bool set_redis_mset(struct setter *setter, const struct yaml_node *node)
 
 static bool set_redis_tls(struct setter *setter, const struct yaml_node *node)
 {
-	setter->config->redis_tls[0] = '\0';
-	return schema_is(node, "off") ||
-	       (schema_text(&setter->reader, node, "a file", setter->config->redis_tls, CONFIG_PATH_MAX) &&
-		       (node->size > 0 ||
-			       schema_mistake(&setter->reader, node, "a file", "write off, node or a file")));
+	return set_tls(setter, node, setter->config->redis_tls);
 }
 
 static bool set_redis_users(struct setter *setter, const struct yaml_node *node)
@@ -339,6 +348,7 @@ static const struct server_config_key keys[] = {
 	{ "advertise.from", "map", "{}", "what those of a place dial instead: { us: 203.0.113.7:7470 }" },
 	{ "http.listen", "host:port", "off", "metrics, health, console, JSON API; off: none" },
 	{ "http.token", "file", "", "what to show to see more than metrics and health, and to reach keys" },
+	{ "http.tls", "file", "off", "off, node for the node's certificate, or a file with another and its key" },
 	{ "redis.listen", "host:port", "off", "Redis protocol; or off" },
 	{ "redis.databases", "map", "{}", "number of a database to the prefix of its keys" },
 	{ "redis.mode", "word", "standalone", "standalone or cluster: what INFO and HELLO call the node" },
@@ -370,6 +380,7 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_advertise_from,
 	set_http_listen,
 	set_http_token,
+	set_http_tls,
 	set_redis_listen,
 	set_redis_databases,
 	set_redis_mode,
@@ -399,7 +410,7 @@ enum {
 	KEY_PLACE = 1,
 	KEY_ADVERTISE_DEFAULT = 3,
 	KEY_HTTP_LISTEN = 5,
-	KEY_REDIS_LISTEN = 7,
+	KEY_REDIS_LISTEN = 8,
 	KEY_HEARTBEAT = KEY_COUNT - 1
 };
 
@@ -694,10 +705,11 @@ static bool check_together(struct loader *loader)
 			"write advertise: { default: HOST:PORT }");
 		ok = false;
 	}
-	if (config->http_listen[0] && !config_listens_here_only(config->http_listen) && !config->http_token[0]) {
+	if (config->http_listen[0] && !config_listens_here_only(config->http_listen) && !config->http_token[0] &&
+		!config->http_tls[0]) {
 		key_fault(loader, KEY_HTTP_LISTEN,
 			" lets other machines look at the cluster, and nothing is asked of them",
-			"write http: { token: FILE } too, or listen at 127.0.0.1");
+			"write http: { tls: node } or { token: FILE } too, or listen at 127.0.0.1");
 		ok = false;
 	}
 	if (config->redis_listen[0] && !config_listens_here_only(config->redis_listen) && !config->redis_users[0]) {

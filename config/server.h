@@ -24,6 +24,7 @@ struct server_config {
 	struct address_list advertise; /* the first is the default, with from "" */
 	char http_listen[ADDRESS_TEXT_MAX];  /* "": off */
 	char http_token[CONFIG_PATH_MAX];    /* a file; "": none */
+	char http_tls[CONFIG_PATH_MAX];	     /* as redis_tls */
 	char redis_listen[ADDRESS_TEXT_MAX]; /* "": off */
 	uint32_t redis_database_count;
 	struct config_database redis_databases[CONFIG_DATABASES_MAX];

@@ -20,6 +20,7 @@
 #include "server/redis_door.h"
 #include "server/self_test.h"
 #include "server/server_internal.h"
+#include "server/web.h"
 #include "wire/revocations.h"
 
 enum { EXIT_CERTIFICATE = 11, WATCH_S = 10, REMINDER_S = 86400 };
@@ -214,6 +215,7 @@ static void reread_revocations(struct server *server, bool always)
 	tell_revocations(server);
 	tell_due(server);
 	listener_judge_anew(server->listener);
+	web_judge_anew(server->web);
 	peers_judge_anew(server->peers);
 	own_client_judge_anew(server->own_client);
 }
@@ -332,6 +334,7 @@ void certificates_reload(struct server *server)
 	adopt(server, &loaded);
 	node_set_certificate(server->node, loaded.issuer_spki_sha256, loaded.ends_s, ledger_certificate(server->tls));
 	redis_door_renew(server);
+	web_renew(server->web);
 	log_info("certificates reloaded", LOG_I("days_left", days_left(server)));
 	remind(server);
 }

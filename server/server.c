@@ -104,6 +104,7 @@ static void apply_map(struct server *server)
 	certificates_map_changed(server, node_directory(server->node));
 	peers_map_changed(server->peers, node_directory(server->node));
 	listener_judge_anew(server->listener);
+	web_judge_anew(server->web);
 	own_client_map_changed(server->own_client);
 	tell_manager(server);
 	log_debug("map", LOG_U("epoch", map->epoch), LOG_U("nodes", map->node_count));
@@ -371,7 +372,8 @@ static void set_limits(struct server *server)
 	server->limits.clients = memory / 4;
 	server->limits.client_output = (uint32_t)clamp(memory / 32, 4 << 20, 32 << 20);
 	server->limits.peer_output = (uint32_t)clamp(memory / 16, FRAME_SIZE_MAX_PEER + (1 << 20), 64 << 20);
-	uint64_t http = server->config.http_listen[0] ? HTTP_MEMORY : 0;
+	uint64_t http =
+		server->config.http_listen[0] ? HTTP_MEMORY + (server->config.http_tls[0] ? HTTP_TLS_MEMORY : 0) : 0;
 	log_info("memory bounds", LOG_U("total", server->config.cache_size + memory + http + PROGRAM_SIZE),
 		LOG_U("cache", server->config.cache_size), LOG_U("memory", memory), LOG_U("http", http),
 		LOG_U("requests_in_flight", server->limits.inflight), LOG_U("clients", server->limits.clients),
@@ -410,7 +412,8 @@ static uint64_t io_now(void *arg)
 static uint32_t io_connections_by(void *arg, const uint8_t issuer_spki_sha256[32])
 {
 	const struct server *server = arg;
-	return listener_connections_by(server->listener, issuer_spki_sha256);
+	return listener_connections_by(server->listener, issuer_spki_sha256) +
+	       web_connections_by(server->web, issuer_spki_sha256);
 }
 
 static uint32_t io_old_clients(void *arg)

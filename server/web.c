@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "server/certificates.h"
 #include "server/journal_thread.h"
 #include "server/node_counts.h"
 #include "server/observer.h"
@@ -25,7 +26,8 @@ struct web {
 	struct server *server;
 	struct http *http;
 	struct observer *observer;
-	struct { /* when rates were last told */
+	struct tls_context *tls; /* NULL: http.tls is off */
+	struct {		 /* when rates were last told */
 		uint64_t ns, failed, ops[COUNTS_OPS];
 	} last;
 };
@@ -131,6 +133,66 @@ static json_t *show_rates(void *arg)
 	return item;
 }
 
+/* --- certificates ---------------------------------------------------------------------------------------- */
+
+/* Whatever the port shows of itself, visitors' certificates are held against the native port's authorities and lists.
+ */
+static struct tls *tls_for_visit(void *arg)
+{
+	struct web *web = arg;
+	struct tls *tls = tls_new(web->tls, true, TLS_ALPN_NONE);
+	if (tls && tls_invite_certificate(tls, web->server->tls))
+		return tls;
+	tls_free(tls);
+	return NULL;
+}
+
+static bool identify(void *arg, struct tls *tls, struct visitor *visitor, const char **why)
+{
+	struct server *server = ((struct web *)arg)->server;
+	struct x509_st *signer = tls_peer_issuer(tls);
+	struct certificate_name name;
+	struct peer_identity who;
+	*why = "the certificate does not say who signed it";
+	if (!signer || certificate_spki_sha256(signer, visitor->issuer_spki_sha256) != STATUS_OK ||
+		certificate_name_of(tls_peer_certificate(tls), &name, why) != STATUS_OK)
+		return false;
+	*why = "the certificate's place is malformed";
+	if (!server_identity(&name, visitor->issuer_spki_sha256, &who) ||
+		server_admits(server, &name, &who, TLS_ALPN_CLIENT, why) != STATUS_OK)
+		return false;
+	*why = server_revoked;
+	if (tls_peer_revoked(tls, server->own.revocations))
+		return false;
+	visitor->certified = true;
+	visitor->role = name.role;
+	visitor->place = who.place;
+	visitor->ends_s = tls_peer_expires_s(tls);
+	*why = "the certificate has ended";
+	return visitor->ends_s >= (int64_t)(clock_wall_us() / 1000000);
+}
+
+void web_renew(struct web *web)
+{
+	static struct server_failure failure;
+	struct tls_context *tls;
+	if (!web)
+		return;
+	if (!certificates_for_door(web->server, "http.tls", web->server->config.http_tls, &tls, &failure)) {
+		log_error("the HTTP port keeps its old certificate", LOG_S("code", failure.code),
+			LOG_S("why", failure.text));
+		return;
+	}
+	tls_context_free(web->tls); /* connections keep it alive for as long as they last */
+	web->tls = tls;
+}
+
+void web_judge_anew(struct web *web)
+{
+	if (web)
+		http_judge_anew(web->http);
+}
+
 /* --- coming and going ------------------------------------------------------------------------------------ */
 
 static bool bad_token(struct server_failure *failure, const char *path, const char *why)
@@ -185,6 +247,8 @@ bool web_open(struct server *server, struct server_failure *failure)
 	if (!web)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
 	server->web = web;
+	if (!certificates_for_door(server, "http.tls", config->http_tls, &web->tls, failure))
+		return false;
 	int fd = listening_open(config->http_listen, &why);
 	if (fd < 0) {
 		snprintf(failure->text, sizeof(failure->text),
@@ -208,14 +272,20 @@ bool web_open(struct server *server, struct server_failure *failure)
 			.live = show_live,
 			.ready = show_ready,
 			.metrics = show_metrics,
-			.rates = show_rates } };
+			.rates = show_rates,
+			.tls_new = web->tls ? tls_for_visit : NULL,
+			.identify = identify } };
 	uint16_t port = listening_port(fd);
 	web->server = server;
 	web->observer = observer_new(server, on_observed, web);
 	web->http = http_open(&options);
 	if (!web->observer || !web->http)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
-	log_info("http", LOG_S("address", config->http_listen), LOG_U("port", port), LOG_B("token", token[0] != '\0'));
+	log_info("http", LOG_S("address", config->http_listen), LOG_U("port", port), LOG_B("token", token[0] != '\0'),
+		LOG_B("tls", web->tls != NULL));
+	if (!options.local && !web->tls)
+		log_warn("the token and values cross the network in the clear: the HTTP port has no TLS",
+			LOG_S("address", config->http_listen), LOG_S("cure", "write http: { tls: node }"));
 	return true;
 }
 
@@ -225,6 +295,7 @@ void web_free(struct web *web)
 		return;
 	http_close(web->http);
 	observer_free(web->observer);
+	tls_context_free(web->tls);
 	free(web);
 }
 
@@ -237,6 +308,11 @@ void web_told(struct web *web, uint64_t node, struct bytes status)
 uint32_t web_connections(const struct web *web)
 {
 	return web ? http_connections(web->http) : 0;
+}
+
+uint32_t web_connections_by(const struct web *web, const uint8_t issuer_spki_sha256[32])
+{
+	return web ? http_connections_by(web->http, issuer_spki_sha256) : 0;
 }
 
 struct http_answers web_answers(const struct web *web)

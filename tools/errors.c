@@ -156,7 +156,8 @@ const struct error_code error_codes[] = {
 		"It is malformed, too large, or has a method that the path does not take. The reason says which." },
 	{ "DOM-H003", EXIT_CONNECT, "a node does not show that to everybody",
 		"By HTTP the cluster is shown to this machine or to who shows the token, keys to who shows the token.\n"
-		"docs/http.md has the rules." },
+		"With TLS an administrator's certificate does for the cluster, a client's for keys. A browser's page\n"
+		"of another site gets neither. docs/http.md has the rules." },
 	{ "DOM-L001", EXIT_CHECK, "the audit found something",
 		"damaged, chain, torn: bytes of the ledger are not what was written, or a file is missing; torn may\n"
 		"be a crash's, until the node has started again. head, dropped: meta keeps a head that this ledger\n"

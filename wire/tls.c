@@ -34,11 +34,12 @@ struct tls_context {
 	SSL_CTX *ssl;
 	BIO_METHOD *method;
 	struct revocations *revocations; /* NULL: none */
-	bool guests;			 /* of them nothing is asked */
+	bool guests;			 /* of them nothing is demanded */
 };
 
 struct tls {
 	struct tls_context *context;
+	struct tls_context *judge; /* of a guest's certificate; NULL: it is asked for none */
 	SSL *ssl;
 	struct array in, out; /* as the socket sees them: encrypted */
 	enum status failure;  /* OK: alive */
@@ -435,12 +436,32 @@ no_memory:
 	return NULL;
 }
 
+bool tls_invite_certificate(struct tls *tls, struct tls_context *judge)
+{
+	assert(tls->context->guests);
+	assert(!tls->judge);
+	X509_STORE *store = SSL_CTX_get_cert_store(judge->ssl);
+	atomic_fetch_add(&judge->refs, 1); /* its store finds the lists through it */
+	tls->judge = judge;
+	SSL_set_verify(tls->ssl, SSL_VERIFY_PEER, on_verified);
+	SSL_set_verify_depth(tls->ssl, VERIFY_DEPTH);
+	/* Named, so that a browser that has no certificate of theirs does not ask its user for one. */
+	STACK_OF(X509) *authorities = X509_STORE_get1_all_certs(store);
+	bool good = authorities && SSL_set1_verify_cert_store(tls->ssl, store) == 1;
+	for (int i = 0; good && i < sk_X509_num(authorities); i++)
+		good = SSL_add_client_CA(tls->ssl, sk_X509_value(authorities, i)) == 1;
+	sk_X509_pop_free(authorities, X509_free);
+	ERR_clear_error();
+	return good;
+}
+
 void tls_free(struct tls *tls)
 {
 	if (!tls)
 		return;
 	SSL_free(tls->ssl);
 	tls_context_free(tls->context);
+	tls_context_free(tls->judge);
 	free(tls->in.data);
 	free(tls->out.data);
 	free(tls);

@@ -4,7 +4,7 @@
  * Profile: TLS 1.3 only, peer certificate required both ways, no tickets, no resumption, no early data, no
  * renegotiation, verify depth 3. ALPN: domicile-peer/1 between nodes, domicile/1 for clients and admins.
  *
- * A context for guests differs: a door for other protocols shows a certificate and asks for none, nor for an ALPN. */
+ * A context for guests differs: a door for other protocols shows a certificate and demands none, nor an ALPN. */
 #ifndef DOMICILE_WIRE_TLS_H
 #define DOMICILE_WIRE_TLS_H
 
@@ -46,6 +46,9 @@ struct evp_pkey_st *tls_context_key(const struct tls_context *context); /* its k
 enum status tls_context_check(const struct tls_context *context, struct x509_st **issuer, const char **why) MUST;
 
 struct tls *tls_new(struct tls_context *context, bool server, enum tls_alpn offered); /* NULL: no memory */
+/* Of a guest, before anything is fed: it may show a certificate. One that the authorities and lists of `judge` do not
+ * pass fails the handshake; without one tls_peer_certificate is NULL. False: no memory. */
+bool tls_invite_certificate(struct tls *tls, struct tls_context *judge) MUST;
 void tls_free(struct tls *tls);
 /* Bytes from the socket. Any failure is final; *why names it (certificate expired, wrong CA, no common ALPN...). */
 enum status tls_feed(struct tls *tls, struct bytes wire, const char **why) MUST;

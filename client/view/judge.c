@@ -39,6 +39,27 @@ void judge_policy(const struct policy *policy, const struct site *site, bool wri
 		"act as a client there (--as-region), or widen %s of policy %s", field, policy->name);
 }
 
+/* A place of no known region has no tags. */
+static void site_or_bare(const struct cluster_map *map, const struct place *place, struct site *site)
+{
+	if (!map_site(map, place, site))
+		*site = (struct site){ .place = *place };
+}
+
+void judge_prefix(
+	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement)
+{
+	uint64_t policies[MAP_POLICIES_MAX];
+	unsigned count = map_policies_under(map, prefix, policies, MAP_POLICIES_MAX);
+	struct site site;
+
+	assert(count <= MAP_POLICIES_MAX);
+	memset(judgement, 0, sizeof(*judgement));
+	site_or_bare(map, place, &site);
+	for (unsigned i = 0; i < count && judgement->code == NULL; i++)
+		judge_policy(map_policy_find(map, policies[i]), &site, false, judgement);
+}
+
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement)
 {
@@ -58,10 +79,7 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 	judgement->policy = map_policy_find(map, judgement->binding->policy);
 	judgement->shard = map_shard_of(map, judgement->binding->policy, key);
 	assert(judgement->policy != NULL);
-	if (!map_site(map, place, &site)) {
-		memset(&site, 0, sizeof(site));
-		site.place = *place;
-	}
+	site_or_bare(map, place, &site);
 	judge_policy(judgement->policy, &site, write, judgement);
 	if (judgement->code == NULL && write && map_binding_pending_of(map, key) != NULL) {
 		judgement->code = "DOM-R004";

@@ -17,6 +17,9 @@ struct judgement {
 /* place: of the client, from its certificate or as asked for. */
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement);
+/* For reading all keys with a prefix: the first policy that refuses it. No binding or shard is named. */
+void judge_prefix(
+	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement);
 /* The same for one policy and no map: what stands in a file. tags: of the place's region, unknown offline. */
 void judge_policy(const struct policy *policy, const struct site *site, bool write, struct judgement *judgement);
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity); /* "[eu, uk]" */

@@ -1,5 +1,6 @@
 /* server/http/changes.c: /v1/changes/PREFIX: what happens to the keys with a prefix, as events that a browser reads
- * (text/event-stream), through the client library. Who asks is a client of this node's place.
+ * (text/event-stream), through the client library. That judges this node's place; the place in a visitor's
+ * certificate is judged here, at the beginning and before each answer is told.
  *
  *     put, gone    one for each change: {"key":...,"value":...,"version":...}
  *     gap          there may have been changes that are not told: read the keys
@@ -15,6 +16,7 @@
 #include "base/text.h"
 #include "client/view/change.h"
 #include "client/view/json.h"
+#include "client/view/judge.h"
 #include "server/http/http_internal.h"
 #include "wire/message.h"
 
@@ -122,23 +124,28 @@ static void tell(struct follower *follower)
 
 /* --- answers ------------------------------------------------------------------------------------------------ */
 
-static void tell_trouble(struct follower *follower, enum dom_status status)
+static void tell_trouble(struct follower *follower, enum dom_status status, const char *why)
 {
 	json_t *data = json_object();
 
 	set(data, "status", json_string(dom_status_name(status)));
-	set(data, "why", json_string(dom_call_message(follower->call)));
+	set(data, "why", json_string(why));
 	send_event(follower, "trouble", data, "");
 }
 
 static void on_done(dom_call *call, void *arg)
 {
 	struct follower *follower = arg;
-	enum dom_status status = dom_call_status(call);
+	const struct judgement *barred =
+		kv_prefix_barred(follower->http, follower->visit, buffer_bytes(follower->prefix));
+	enum dom_status status = barred != NULL ? DOM_RESIDENCY_REFUSED : dom_call_status(call);
 	struct timeval soon = { 0, LOOK_MS * 1000 }, later = { 1, 0 };
 
 	if (!follower->streams && status != DOM_OK) {
-		kv_refuse(follower->http, follower->visit, call, buffer_bytes(follower->prefix), false);
+		if (barred != NULL)
+			kv_refuse_by_rule(follower->http, follower->visit, barred);
+		else
+			kv_refuse(follower->http, follower->visit, call, buffer_bytes(follower->prefix), false);
 		follower_free(follower);
 		return;
 	}
@@ -151,7 +158,7 @@ static void on_done(dom_call *call, void *arg)
 	if (status == DOM_OK)
 		tell(follower);
 	else
-		tell_trouble(follower, status);
+		tell_trouble(follower, status, barred != NULL ? barred->reason : dom_call_message(call));
 	follower->call = NULL;
 	dom_call_free(call);
 	if (status == DOM_OK || dom_status_retryable(status)) /* else it stays so */
@@ -211,6 +218,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	struct bytes last = http_field(request, "Last-Event-ID");
 	uint8_t prefix[KEY_SIZE_MAX], token[TOKEN_MAX];
 	size_t prefix_size, token_size = 0;
+	const struct judgement *barred;
 	struct follower *follower;
 
 	if (!http_decode(path, false, prefix, sizeof(prefix), &prefix_size)) {
@@ -222,6 +230,11 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	if (last.size > 0 && !base64_decode(token, sizeof(token), last, &token_size)) {
 		http_refuse(http, visit, 400, "DOM-K004", "Last-Event-ID is none of ours", "it is malformed",
 			"show the id of the last event that came, or none: then it begins now");
+		return;
+	}
+	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size));
+	if (barred != NULL) {
+		kv_refuse_by_rule(http, visit, barred);
 		return;
 	}
 	if (http->followers == FOLLOWERS_MAX) {

@@ -4,12 +4,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/text.h"
 #include "server/http/http_internal.h"
 #include "client/view/json.h"
 #include "wire/message.h"
+#include "wire/tls.h"
 
-enum access { ACCESS_OPEN = 1, ACCESS_LOOK, ACCESS_KEYS };
+enum access { ACCESS_OPEN = 1, ACCESS_RULES /* as LOOK, and for clients too */, ACCESS_LOOK, ACCESS_KEYS };
 struct route {
 	const char *path; /* what ends with a slash is a beginning */
 	enum access access;
@@ -118,14 +120,84 @@ static bool host_ours(const struct http *http, struct bytes host)
 	return bytes_starts_with(host, bytes_text("[")) || host_is(host, "localhost") || host_is(host, http->host);
 }
 
+/* A browser shows a certificate or a password by itself, whichever page makes it ask. It also says whose page that is,
+ * in fields that no page can set; other programs send neither. */
+static bool from_elsewhere(const struct http_request *request)
+{
+	struct bytes site = http_field(request, "Sec-Fetch-Site"), origin = http_field(request, "Origin");
+	size_t scheme = strlen(bytes_starts_with(origin, bytes_text("https://")) ? "https://" : "http://");
+
+	if (site.data != NULL)
+		return !bytes_equal(site, bytes_text("same-origin")) && !bytes_equal(site, bytes_text("none"));
+	if (origin.size <= scheme) /* as "null" is */
+		return origin.data != NULL;
+	return !bytes_equal(
+		bytes_of((const char *)origin.data + scheme, origin.size - scheme), http_field(request, "Host"));
+}
+
+/* NULL: the role has that access. */
+static const char *role_lacks(enum certificate_role role, enum access access)
+{
+	if (role == CERTIFICATE_ADMIN)
+		return access == ACCESS_KEYS ? "an administrator has no place, and touches no key" : NULL;
+	if (role == CERTIFICATE_CLIENT)
+		return access == ACCESS_LOOK ? "only an administrator looks at the cluster" : NULL;
+	return "nodes ask each other over their own protocol";
+}
+
+static bool let_in_by_certificate(struct http *http, struct visit *visit, enum access access)
+{
+	struct visitor visitor;
+	const char *why;
+
+	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why)) {
+		*visit_visitor(visit) = visitor;
+		why = role_lacks(visitor.role, access);
+		if (why == NULL)
+			return true;
+	}
+	http_refuse(http, visit, 403, "DOM-H003", "this certificate may not do that", why,
+		"show a client's certificate of this cluster for keys, an administrator's for the rest");
+	return false;
+}
+
+static bool still_counts(void *arg, struct visit *visit)
+{
+	struct http *http = arg;
+	struct visitor visitor;
+	const char *why;
+
+	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why))
+		return true;
+	log_warn("HTTP connection not admitted any more", LOG_S("place", visit_visitor(visit)->place.text),
+		LOG_S("why", why));
+	return false;
+}
+
+void http_judge_anew(struct http *http)
+{
+	visits_sift(http->visits, still_counts, http);
+}
+
 /* False: refused. */
 static bool let_in(struct http *http, struct visit *visit, const struct http_request *request, enum access access)
 {
-	if (access == ACCESS_OPEN || shows_token(http, request))
+	if (access == ACCESS_OPEN)
 		return true;
-	if (http->token[0] == '\0' && access == ACCESS_KEYS) {
-		http_refuse(http, visit, 403, "DOM-H003", "keys are not served here", "this node has no http.token",
-			"configure one: whoever shows it reads and writes as a client of this node's place");
+	if (from_elsewhere(request)) {
+		http_refuse(http, visit, 403, "DOM-H003", "a page of another site is asking",
+			"the browser says so, in Sec-Fetch-Site or Origin",
+			"use this node's console, or type the address");
+		return false;
+	}
+	if (visit_tls(visit) != NULL && tls_peer_certificate(visit_tls(visit)) != NULL)
+		return let_in_by_certificate(http, visit, access);
+	if (shows_token(http, request))
+		return true;
+	if (http->token[0] == '\0' && (access == ACCESS_KEYS || !http->local)) {
+		http_refuse(http, visit, 403, "DOM-H003", "this takes a certificate or a token",
+			"no certificate was shown, and this node has no http.token",
+			"show a certificate of the cluster (the node needs http.tls), or configure a token");
 		return false;
 	}
 	if (!http->local || access == ACCESS_KEYS) {
@@ -161,7 +233,7 @@ static const struct route routes[] = {
 	{ "/livez", ACCESS_OPEN, HTTP_GET, health_live },
 	{ "/readyz", ACCESS_OPEN, HTTP_GET, health_ready },
 	{ "/healthz", ACCESS_OPEN, HTTP_GET, health_live },
-	{ "/v1/explain", ACCESS_LOOK, HTTP_GET, pages_explain },
+	{ "/v1/explain", ACCESS_RULES, HTTP_GET, pages_explain },
 	{ "/v1/watch", ACCESS_LOOK, HTTP_GET, watch_begin },
 	{ HTTP_CHANGES_PATH, ACCESS_KEYS, HTTP_GET, changes_begin },
 	{ HTTP_KV_PATH, ACCESS_KEYS, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
@@ -214,12 +286,21 @@ static void on_malformed(void *arg, struct visit *visit, unsigned status, const 
 		"docs/http.md shows what is understood");
 }
 
+static struct tls *on_tls_new(void *arg)
+{
+	struct http *http = arg;
+
+	return http->sources.tls_new(http->sources.arg);
+}
+
 struct http *http_open(const struct http_options *options)
 {
 	struct http *http = calloc(1, sizeof(*http));
-	const struct visit_events events = {
-		.arg = http, .begun = on_begun, .come = on_come, .malformed = on_malformed
-	};
+	const struct visit_events events = { .arg = http,
+		.begun = on_begun,
+		.come = on_come,
+		.malformed = on_malformed,
+		.tls_new = options->sources.tls_new != NULL ? on_tls_new : NULL };
 
 	if (http == NULL) {
 		close(options->fd);
@@ -260,6 +341,11 @@ void http_told(struct http *http)
 uint32_t http_connections(const struct http *http)
 {
 	return visits_count(http->visits);
+}
+
+uint32_t http_connections_by(const struct http *http, const uint8_t issuer_spki_sha256[32])
+{
+	return visits_count_by(http->visits, issuer_spki_sha256);
 }
 
 struct http_answers http_answers(const struct http *http)

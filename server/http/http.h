@@ -9,7 +9,10 @@
  *     look    the rest of the cluster: who is on this machine, where only they reach the address; else with the token.
  *     keys    keys and values: with the token, always
  *
- * A page of another site that a browser here was led to is nobody on this machine: the Host field is checked.
+ * Who shows a certificate is judged by that alone: an administrator looks, a client has the keys of its place.
+ *
+ * A page of another site that a browser here was led to is nobody on this machine: the Host field is checked. Nor
+ * has it the certificate or password that the browser shows by itself: Sec-Fetch-Site and Origin are.
  *
  * One thread: the loop's. */
 #ifndef DOMICILE_SERVER_HTTP_HTTP_H
@@ -18,14 +21,17 @@
 #include "base/buffer.h"
 #include "client/domicile.h"
 #include "client/view/statuses.h"
+#include "server/http/visitor.h"
 
 #define HTTP_KV_PATH	  "/v1/kv/"
 #define HTTP_CHANGES_PATH "/v1/changes/"
 enum { HTTP_MEMORY = 64 << 20 /* at most, for bodies and answers */ };
+enum { HTTP_TLS_MEMORY = 64 << 20 /* besides, with TLS: 256 KiB a connection */ };
 enum { HTTP_CHECKS_MAX = 8, HTTP_TOKEN_MIN = 16, HTTP_TOKEN_MAX = 256 };
 
 struct event_base;
 struct http;
+struct tls;
 
 struct http_check {
 	const char *name;
@@ -43,6 +49,10 @@ struct http_sources {
 	unsigned (*ready)(void *arg, struct http_check checks[HTTP_CHECKS_MAX]);
 	struct buffer *(*metrics)(void *arg, bool open_metrics); /* NULL: no memory */
 	json_t *(*rates)(void *arg); /* an item of Rates: what this node did in the last second. Called once a second */
+	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */
+	struct tls *(*tls_new)(void *arg);
+	/* Whose the certificate is that the other side has shown. False: it does not count now; *why is static. */
+	bool (*identify)(void *arg, struct tls *tls, struct visitor *visitor, const char **why);
 };
 struct http_options {
 	struct event_base *base;
@@ -57,7 +67,9 @@ struct http_options {
 struct http *http_open(const struct http_options *options); /* NULL: no memory */
 void http_close(struct http *http);			    /* NULL is fine */
 void http_told(struct http *http);
+void http_judge_anew(struct http *http); /* whose certificate counts no more is closed */
 uint32_t http_connections(const struct http *http);
+uint32_t http_connections_by(const struct http *http, const uint8_t issuer_spki_sha256[32]);
 /* Answers by status, for the node's own metrics. */
 struct http_answers {
 	uint64_t good, refused, failed; /* 2xx and 3xx, 4xx, 5xx */

@@ -56,6 +56,11 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request);
 /* As the call ended, which was not well: the rule, where it was one. */
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write);
+/* What the place in the visitor's certificate may not read of the keys with this prefix; valid until the next call.
+ * NULL: nothing, or it has shown none. */
+struct judgement;
+const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix);
+void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement);
 
 /* files.c */
 void files_show(struct http *http, struct visit *visit, const struct http_request *request);

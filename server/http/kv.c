@@ -1,12 +1,14 @@
 /* server/http/kv.c: /v1/kv/KEY: a key by GET, PUT and DELETE, through the client library: routing, residency,
- * exactly-once and the nearest copy are its business. Who asks is a client of this node's place. A refusal by a rule
- * names the rule, as domctl does; keys and values are in no text of ours. */
+ * exactly-once and the nearest copy are its business. That judges this node's place; the place in a visitor's
+ * certificate is judged here. A refusal by a rule names the rule, as domctl does; keys and values are in no text of
+ * ours. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/units.h"
 #include "server/http/http_internal.h"
+#include "client/embed.h"
 #include "client/view/judge.h"
 #include "wire/message.h"
 
@@ -30,6 +32,48 @@ static void on_left(void *arg)
 	struct asked *asked = arg;
 
 	asked->visit = NULL;
+}
+
+/* --- the visitor's own place ----------------------------------------------------------------------------- */
+
+/* The client may have heard of newer rules from other nodes than this one has. */
+static const struct cluster_map *newest_map(const struct http *http)
+{
+	const struct cluster_map *ours = http->sources.map(http->sources.arg),
+				 *heard = client_embed_known(http->client);
+
+	return heard->epoch > ours->epoch ? heard : ours;
+}
+
+void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement)
+{
+	http_refuse(http, visit, 403, judgement->code, "a rule about places refuses it", judgement->reason,
+		"/v1/explain?key=KEY&from=PLACE has the rule");
+}
+
+/* False: refused. */
+static bool place_may(struct http *http, struct visit *visit, struct bytes key, bool write)
+{
+	const struct visitor *visitor = visit_visitor(visit);
+	static struct judgement judgement;
+
+	if (!visitor->certified)
+		return true;
+	judge(newest_map(http), key, &visitor->place, write, &judgement);
+	if (judgement.code != NULL)
+		kv_refuse_by_rule(http, visit, &judgement);
+	return judgement.code == NULL;
+}
+
+const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix)
+{
+	const struct visitor *visitor = visit_visitor(visit);
+	static struct judgement judgement;
+
+	if (!visitor->certified)
+		return NULL;
+	judge_prefix(newest_map(http), prefix, &visitor->place, &judgement);
+	return judgement.code != NULL ? &judgement : NULL;
 }
 
 /* --- the answer ------------------------------------------------------------------------------------------ */
@@ -69,7 +113,7 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 	if (status == DOM_RESIDENCY_REFUSED) {
 		judge(map, key, &http->place, write, &judgement);
 		if (judgement.code != NULL) {
-			http_refuse(http, visit, 403, judgement.code, outcome->what, judgement.reason, outcome->cure);
+			kv_refuse_by_rule(http, visit, &judgement);
 			return;
 		}
 	}
@@ -100,7 +144,9 @@ static void on_done(dom_call *call, void *arg)
 	enum dom_status status = dom_call_status(call);
 	dom_bytes value = dom_call_rows(call) > 0 ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 
-	if (asked->visit == NULL) {
+	/* The rules may have changed while it was read. */
+	if (asked->visit == NULL ||
+		(!asked->write && !place_may(asked->http, asked->visit, buffer_bytes(asked->key), false))) {
 		asked_free(asked);
 		return;
 	}
@@ -218,6 +264,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 {
 	const size_t begin = strlen(HTTP_KV_PATH);
 	struct bytes path = bytes_of((const char *)request->path.data + begin, request->path.size - begin);
+	const bool write = request->method == HTTP_PUT || request->method == HTTP_DELETE;
 	uint8_t key[KEY_SIZE_MAX];
 	size_t size;
 	struct asked *asked;
@@ -228,6 +275,8 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 			"write its bytes behind " HTTP_KV_PATH ", others than letters and digits as %NN");
 		return;
 	}
+	if (!place_may(http, visit, bytes_of(key, size), write))
+		return;
 	asked = calloc(1, sizeof(*asked));
 	if (asked != NULL)
 		asked->key = buffer_copy(bytes_of(key, size));
@@ -238,7 +287,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 	}
 	asked->http = http;
 	asked->visit = visit;
-	asked->write = request->method == HTTP_PUT || request->method == HTTP_DELETE;
+	asked->write = write;
 	asked->call = ask(http, visit, request, bytes_of(key, size));
 	if (asked->call == NULL) {
 		asked_free(asked);

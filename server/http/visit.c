@@ -11,20 +11,26 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "wire/tls.h"
 
 enum {
 	VISITS_MAX = 256,
-	ACCEPT_BUDGET = 32,    /* connections a turn */
-	INPUT_MAX = 16384,     /* read of one, but for a body that was let in */
-	OUTPUT_MAX = 40 << 20, /* on its way to all */
-	ALWAYS_MAX = 4 << 10,  /* an answer that goes out in any case */
-	BODIES_MAX = 16 << 20, /* being read of all */
+	ACCEPT_BUDGET = 32,	  /* connections a turn */
+	INPUT_MAX = 16384,	  /* read of one, but for a body that was let in */
+	OUTPUT_MAX = 40 << 20,	  /* on its way to all */
+	ALWAYS_MAX = 4 << 10,	  /* an answer that goes out in any case */
+	BODIES_MAX = 16 << 20,	  /* being read of all */
+	HANDSHAKE_MAX = 32 << 10, /* read of one until TLS stands */
+	PIECE_SIZE = 8 << 10,	  /* goes through TLS at a time */
+	SEALED_MAX =
+		128 << 10, /* waits for the socket; only one that makes TLS answer, and does not read, gets there */
 	FIELDS_MAX = 2048,
 	SWEEP_MS = 1000,
 	TAKE_S = 30,	  /* without anything taken */
@@ -40,6 +46,10 @@ struct visit {
 	struct visits *visits;
 	struct list link; /* the one that came first, or was answered first, stands first */
 	struct bufferevent *stream;
+	struct tls *tls;		 /* NULL: none */
+	struct evbuffer *input, *output; /* plain bytes: our own with TLS, else the stream's */
+	size_t input_max, handshake_size;
+	struct visitor visitor;
 	enum visit_state state;
 	uint64_t deadline_ns;
 	size_t scanned;	  /* of the head */
@@ -69,6 +79,12 @@ static void due_in(struct visit *visit, uint64_t ms)
 	visit->deadline_ns = clock_boot_ns() + ms * 1000000;
 }
 
+static void set_input_max(struct visit *visit, size_t size)
+{
+	visit->input_max = size;
+	bufferevent_setwatermark(visit->stream, EV_READ, 0, visit->tls ? INPUT_MAX : size);
+}
+
 static void visit_end(struct visit *visit)
 {
 	struct visits *visits = visit->visits;
@@ -78,9 +94,79 @@ static void visit_end(struct visit *visit)
 	visits->sending -= visit->sending;
 	visits->bodies -= visit->body_held;
 	bufferevent_free(visit->stream);
+	if (visit->tls && visit->input)
+		evbuffer_free(visit->input);
+	if (visit->tls && visit->output)
+		evbuffer_free(visit->output);
+	tls_free(visit->tls);
 	if (left)
 		left(visit->left_arg);
 	free(visit);
+}
+
+/* --- TLS ------------------------------------------------------------------------------------------------- */
+
+static struct bytes first_piece(struct evbuffer *buffer)
+{
+	size_t size = evbuffer_get_length(buffer) < PIECE_SIZE ? evbuffer_get_length(buffer) : PIECE_SIZE;
+	const uint8_t *data = evbuffer_pullup(buffer, (ssize_t)size);
+	return bytes_of(data, data ? size : 0);
+}
+
+/* What TLS has to say goes to the socket, and the next of our output; the rest when that is written. */
+static void seal(struct visit *visit)
+{
+	struct evbuffer *wire = bufferevent_get_output(visit->stream);
+	while (visit->tls) {
+		if (evbuffer_get_length(wire) < 2 * PIECE_SIZE)
+			evbuffer_drain(visit->output, tls_write(visit->tls, first_piece(visit->output)));
+		struct bytes sealed = tls_pending(visit->tls);
+		if (sealed.size == 0 || evbuffer_add(wire, sealed.data, sealed.size) != 0)
+			return;
+		tls_consumed(visit->tls, sealed.size);
+	}
+}
+
+/* One step from the socket to our input. END: nothing is there, or no room for it. Other failures are final. */
+static enum status unseal(struct visit *visit)
+{
+	struct evbuffer *wire = bufferevent_get_input(visit->stream);
+	uint8_t plain[PIECE_SIZE];
+	const char *why;
+	if (!visit->tls || evbuffer_get_length(visit->input) >= visit->input_max)
+		return STATUS_END;
+	size_t size = tls_read(visit->tls, plain, sizeof(plain));
+	if (size > 0)
+		return evbuffer_add(visit->input, plain, size) == 0 ? STATUS_OK : STATUS_NO_MEMORY;
+	struct bytes piece = first_piece(wire);
+	enum status status = tls_feed(visit->tls, piece, &why);
+	evbuffer_drain(wire, piece.size);
+	seal(visit);
+	if (!tls_established(visit->tls))
+		visit->handshake_size += piece.size;
+	if (visit->handshake_size > HANDSHAKE_MAX ||
+		evbuffer_get_length(bufferevent_get_output(visit->stream)) > SEALED_MAX)
+		return STATUS_TOO_LARGE;
+	return status == STATUS_OK && piece.size == 0 ? STATUS_END : status;
+}
+
+/* A handshake that fails has an alert for its answer, which says why. */
+static void tls_failed(struct visit *visit, enum status status)
+{
+	if (tls_established(visit->tls) || status == STATUS_TOO_LARGE || visit_unsent(visit) == 0)
+		visit_end(visit);
+	else
+		visit->state = VISIT_SENDING;
+}
+
+struct tls *visit_tls(struct visit *visit)
+{
+	return visit->tls;
+}
+
+struct visitor *visit_visitor(struct visit *visit)
+{
+	return &visit->visitor;
 }
 
 /* --- answering ------------------------------------------------------------------------------------------- */
@@ -121,7 +207,7 @@ static void unref(const void *data, size_t size, void *arg)
 
 static void put_buffer(struct visit *visit, struct buffer *buffer)
 {
-	struct evbuffer *output = bufferevent_get_output(visit->stream);
+	struct evbuffer *output = visit->output;
 	if (buffer->size > 0 &&
 		evbuffer_add_reference(output, buffer->data, buffer->size, unref, buffer_ref(buffer)) != 0)
 		buffer_unref(buffer);
@@ -129,7 +215,7 @@ static void put_buffer(struct visit *visit, struct buffer *buffer)
 
 static void put_head(struct visit *visit, unsigned status, const char *type, const char *length)
 {
-	struct evbuffer *output = bufferevent_get_output(visit->stream);
+	struct evbuffer *output = visit->output;
 	evbuffer_add_printf(output, "HTTP/1.1 %u %s\r\n", status, reason_of(status));
 	if (type)
 		evbuffer_add_printf(output, "Content-Type: %s\r\n", type);
@@ -153,7 +239,7 @@ void visit_on_left(struct visit *visit, void (*left)(void *arg), void *arg)
 /* What is left of the request goes; one whose body was not let in cannot be skipped, so its connection ends. */
 static void drop_request(struct visit *visit)
 {
-	struct evbuffer *input = bufferevent_get_input(visit->stream);
+	struct evbuffer *input = visit->input;
 	size_t size = visit->head_size + visit->body_size;
 	if (visit->head_size == 0 || evbuffer_get_length(input) < size)
 		visit->keep_alive = false;
@@ -162,7 +248,7 @@ static void drop_request(struct visit *visit)
 	visit->visits->bodies -= visit->body_held;
 	visit->head_size = visit->body_size = visit->body_held = visit->scanned = 0;
 	visit->begun = false;
-	bufferevent_setwatermark(visit->stream, EV_READ, 0, INPUT_MAX);
+	set_input_max(visit, INPUT_MAX);
 }
 
 void visit_answer(struct visit *visit, unsigned status, const char *type, struct buffer *body)
@@ -185,6 +271,7 @@ void visit_answer(struct visit *visit, unsigned status, const char *type, struct
 	put_head(visit, status, body ? type : NULL, length);
 	if (size > 0)
 		put_buffer(visit, body);
+	seal(visit);
 	visit->sending = size;
 	visits->sending += size;
 	visit->state = VISIT_SENDING;
@@ -198,6 +285,7 @@ void visit_stream(struct visit *visit, const char *type)
 	drop_request(visit);
 	visit->keep_alive = false;
 	put_head(visit, 200, type, "");
+	seal(visit);
 	visit->state = VISIT_STREAMING;
 	bufferevent_set_timeouts(visit->stream, NULL, &take);
 	due_in(visit, visit->visits->times.stream);
@@ -208,11 +296,13 @@ void visit_send(struct visit *visit, struct buffer *piece)
 	assert(visit->state == VISIT_STREAMING);
 	if (!visit->head_only)
 		put_buffer(visit, piece);
+	seal(visit);
 }
 
 size_t visit_unsent(const struct visit *visit)
 {
-	return evbuffer_get_length(bufferevent_get_output(visit->stream));
+	size_t unsealed = visit->tls ? evbuffer_get_length(visit->output) : 0;
+	return unsealed + evbuffer_get_length(bufferevent_get_output(visit->stream));
 }
 
 /* --- reading --------------------------------------------------------------------------------------------- */
@@ -229,7 +319,7 @@ static void refuse(struct visit *visit, unsigned status, const char *why)
 static bool read_head(struct visit *visit, struct http_request *request)
 {
 	const struct visit_events *events = &visit->visits->events;
-	struct evbuffer *input = bufferevent_get_input(visit->stream);
+	struct evbuffer *input = visit->input;
 	size_t size = evbuffer_get_length(input), body_max = 0;
 	const char *why;
 	if (size == 0)
@@ -273,9 +363,10 @@ static bool read_head(struct visit *visit, struct http_request *request)
 		visit->body_held = visit->body_size;
 		visit->visits->bodies += visit->body_held;
 		due_in(visit, visit->visits->times.body);
-		bufferevent_setwatermark(visit->stream, EV_READ, 0, visit->head_size + visit->body_size);
+		set_input_max(visit, visit->head_size + visit->body_size);
 		if (request->awaits_continue)
-			evbuffer_add_printf(bufferevent_get_output(visit->stream), "HTTP/1.1 100 Continue\r\n\r\n");
+			evbuffer_add_printf(visit->output, "HTTP/1.1 100 Continue\r\n\r\n");
+		seal(visit);
 	}
 	return true;
 }
@@ -283,7 +374,7 @@ static bool read_head(struct visit *visit, struct http_request *request)
 static void read_on(struct visit *visit)
 {
 	const struct visit_events *events = &visit->visits->events;
-	struct evbuffer *input = bufferevent_get_input(visit->stream);
+	struct evbuffer *input = visit->input;
 	struct http_request request;
 	const char *why;
 	if (visit->state != VISIT_READING || (!visit->begun && !read_head(visit, &request)))
@@ -303,20 +394,32 @@ static void read_on(struct visit *visit)
 	events->come(events->arg, visit, &request);
 }
 
+/* May end the visit. */
 static void on_read(struct bufferevent *stream, void *arg)
 {
 	struct visit *visit = arg;
-	if (visit->state == VISIT_STREAMING || visit->state == VISIT_LINGERING) /* nobody listens any more */
-		evbuffer_drain(bufferevent_get_input(stream), evbuffer_get_length(bufferevent_get_input(stream)));
-	else
+	struct evbuffer *wire = bufferevent_get_input(stream);
+	enum status status = STATUS_OK;
+	while (status == STATUS_OK) {
 		read_on(visit);
+		if (visit->state == VISIT_STREAMING || visit->state == VISIT_LINGERING) { /* nobody listens any more */
+			evbuffer_drain(wire, evbuffer_get_length(wire));
+			return;
+		}
+		status = unseal(visit);
+	}
+	if (status != STATUS_END)
+		tls_failed(visit, status);
 }
 
 /* All that was to be sent is. */
 static void on_written(struct bufferevent *stream, void *arg)
 {
 	struct visit *visit = arg;
-	if (visit->state != VISIT_SENDING || evbuffer_get_length(bufferevent_get_output(stream)) > 0)
+	if (visit->tls && visit->state == VISIT_SENDING && !visit->keep_alive && visit_unsent(visit) == 0)
+		tls_shutdown(visit->tls);
+	seal(visit);
+	if (visit->state != VISIT_SENDING || visit_unsent(visit) > 0)
 		return;
 	visit->visits->sending -= visit->sending;
 	visit->sending = 0;
@@ -332,7 +435,7 @@ static void on_written(struct bufferevent *stream, void *arg)
 	due_in(visit, visit->visits->times.idle);
 	list_remove(&visit->link);
 	list_push_back(&visit->visits->list, &visit->link);
-	read_on(visit); /* the next request may be here already */
+	on_read(stream, visit); /* the next request may be here already */
 }
 
 static void on_event(struct bufferevent *stream, short what, void *arg)
@@ -365,6 +468,17 @@ static bool make_room(struct visits *visits)
 	return visits->count < VISITS_MAX;
 }
 
+/* False: no memory. */
+static bool make_buffers(struct visit *visit)
+{
+	const struct visit_events *events = &visit->visits->events;
+	if (events->tls_new && (visit->tls = events->tls_new(events->arg)) == NULL)
+		return false;
+	visit->input = visit->tls ? evbuffer_new() : bufferevent_get_input(visit->stream);
+	visit->output = visit->tls ? evbuffer_new() : bufferevent_get_output(visit->stream);
+	return visit->input && visit->output;
+}
+
 static void visit_begin(struct visits *visits, int fd)
 {
 	struct visit *visit = make_room(visits) ? calloc(1, sizeof(*visit)) : NULL;
@@ -382,9 +496,13 @@ static void visit_begin(struct visits *visits, int fd)
 	visits->count++;
 	list_init(&visit->link);
 	list_push_back(&visits->list, &visit->link);
+	if (!make_buffers(visit)) {
+		visit_end(visit);
+		return;
+	}
 	due_in(visit, visit->visits->times.head);
 	bufferevent_setcb(visit->stream, on_read, on_written, on_event, visit);
-	bufferevent_setwatermark(visit->stream, EV_READ, 0, INPUT_MAX);
+	set_input_max(visit, INPUT_MAX);
 	bufferevent_enable(visit->stream, EV_READ | EV_WRITE);
 }
 
@@ -410,12 +528,13 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 {
 	struct visits *visits = arg;
 	uint64_t now_ns = clock_boot_ns();
+	int64_t now_s = (int64_t)(clock_wall_us() / 1000000);
 	(void)fd;
 	(void)what;
 	LIST_EACH_SAFE(link, &visits->list)
 	{
 		struct visit *visit = LIST_ENTRY(link, struct visit, link);
-		if (visit->deadline_ns <= now_ns)
+		if (visit->deadline_ns <= now_ns || (visit->visitor.certified && visit->visitor.ends_s < now_s))
 			visit_end(visit);
 	}
 	if (visits->deaf && event_add(visits->accept_event, NULL) == 0)
@@ -460,6 +579,27 @@ void visits_close(struct visits *visits)
 		event_free(visits->sweep_event);
 	close(visits->fd);
 	free(visits);
+}
+
+void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *visit), void *arg)
+{
+	LIST_EACH_SAFE(link, &visits->list)
+	{
+		struct visit *visit = LIST_ENTRY(link, struct visit, link);
+		if (visit->visitor.certified && !stays(arg, visit))
+			visit_end(visit);
+	}
+}
+
+uint32_t visits_count_by(const struct visits *visits, const uint8_t issuer_spki_sha256[32])
+{
+	uint32_t count = 0;
+	LIST_EACH_SAFE(link, &visits->list)
+	{
+		const struct visitor *visitor = &LIST_ENTRY(link, struct visit, link)->visitor;
+		count += visitor->certified && memcmp(visitor->issuer_spki_sha256, issuer_spki_sha256, 32) == 0;
+	}
+	return count;
 }
 
 uint32_t visits_count(const struct visits *visits)

@@ -13,14 +13,19 @@
  * makes room; 16 KiB read of each, and more only for a body that was let in; 40 MiB of answers on their way, all
  * together.
  *
+ * With TLS the handshake is part of READING: it has the 10 s in which the first byte of a head must come, and 32 KiB.
+ * A record or two are opened or sealed ahead, no more, so the bounds hold as they are.
+ *
  * One thread: the loop's. */
 #ifndef DOMICILE_SERVER_HTTP_VISIT_H
 #define DOMICILE_SERVER_HTTP_VISIT_H
 
 #include "base/buffer.h"
 #include "server/http/request.h"
+#include "server/http/visitor.h"
 
 struct event_base;
+struct tls;
 struct visit;
 struct visits;
 
@@ -32,6 +37,8 @@ struct visit_events {
 	void (*come)(void *arg, struct visit *visit, const struct http_request *request);
 	/* What cannot be read is refused, with this status. */
 	void (*malformed)(void *arg, struct visit *visit, unsigned status, const char *why);
+	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */
+	struct tls *(*tls_new)(void *arg);
 };
 struct visit_times { /* ms; looked at once a second */
 	uint32_t head, body, idle, answer, stream;
@@ -42,6 +49,13 @@ struct visits *visits_open(
 	struct event_base *base, int fd, const struct visit_events *events, const struct visit_times *times);
 void visits_close(struct visits *visits); /* and all connections; NULL is fine */
 uint32_t visits_count(const struct visits *visits);
+/* Asks about each connection with a certified visitor, and closes those that do not stay. Not from within an event. */
+void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *visit), void *arg);
+uint32_t visits_count_by(const struct visits *visits, const uint8_t issuer_spki_sha256[32]);
+
+struct tls *visit_tls(struct visit *visit); /* NULL: none */
+/* For the owner to fill in. The connection is closed when a certified visitor's time ends. */
+struct visitor *visit_visitor(struct visit *visit);
 
 /* The answer: once for each request, after its extra fields. The body is shared, NULL: none. */
 void visit_field(struct visit *visit, const char *name, const char *value);

@@ -85,7 +85,7 @@ static const char everything[] = "# all of it\n"
 				 "advertise:\n"
 				 "  default: n1.example.net:7470\n"
 				 "  from: { us: 203.0.113.7:7470, ap/sg: sg.example.net:1 }\n"
-				 "http: { listen: '0.0.0.0:7471', token: t/http }\n"
+				 "http: { listen: '0.0.0.0:7471', token: t/http, tls: t/pem }\n"
 				 "redis: { listen: 0.0.0.0:0, databases: { 0: \"\", 7: \"eu:\" }, mset: split,\n"
 				 "         tls: node, users: t/users }\n"
 				 "log: { format: json, level: debug }\n"
@@ -111,6 +111,7 @@ static void check_everything(void)
 	assert_string_equal(config.advertise.at[2].from, "ap/sg");
 	assert_string_equal(config.http_listen, "0.0.0.0:7471");
 	assert_string_equal(config.http_token, "t/http");
+	assert_string_equal(config.http_tls, "t/pem");
 	assert_string_equal(config.trace_collector, "http://localhost:4318");
 	assert_int_equal(config.trace_every, 1000);
 	assert_string_equal(config.redis_listen, "0.0.0.0:0");
@@ -149,7 +150,7 @@ static void test_json(void **state)
 	bool ok = load("{\n\t\"cluster\": \"acme\", \"place\":\"eu/ie/eu-west-1/a/n1\", \"listen\":\"[::1]:7000\",\n"
 		       "\t\"advertise\": {\"default\":\"n1.example.net:7470\",\"from\":{\"us\":\"203.0.113.7:7470\","
 		       "\"ap/sg\":\"sg.example.net:1\"}},\n"
-		       "\t\"http\":{\"listen\":\"0.0.0.0:7471\",\"token\":\"t/http\"},\n"
+		       "\t\"http\":{\"listen\":\"0.0.0.0:7471\",\"token\":\"t/http\",\"tls\":\"t/pem\"},\n"
 		       "\t\"redis\":{\"listen\":\"0.0.0.0:0\",\"tls\":\"node\",\"users\":\"t/"
 		       "users\",\"databases\":{\"0\":\"\",\"7\":\"eu:\"},\"mset\":"
 		       "\"split\"},\n"
@@ -172,8 +173,8 @@ static void test_flags_alone(void **state)
 	char *arguments[] = { "--cluster", "acme", "--place=eu/ie/eu-west-1/a/n1", "--listen", "[::1]:7000",
 		"--advertise.default=n1.example.net:7470", "--advertise.from",
 		"{us: 203.0.113.7:7470, ap/sg: sg.example.net:1}", "--http.listen=0.0.0.0:7471", "--http.token",
-		"t/http", "--redis.listen", "0.0.0.0:0", "--redis.tls=node", "--redis.users", "t/users",
-		"--redis.databases", "{0: \"\", 7: \"eu:\"}", "--redis.mset=split", "--log.format", "json",
+		"t/http", "--http.tls=t/pem", "--redis.listen", "0.0.0.0:0", "--redis.tls=node", "--redis.users",
+		"t/users", "--redis.databases", "{0: \"\", 7: \"eu:\"}", "--redis.mset=split", "--log.format", "json",
 		"--log.level=debug", "--data", "/tmp/d", "--certs=c", "--crl=c/crls.pem", "--join",
 		"[n2.example.net:7470, 10.0.0.1:7471]", "--cache=16MiB", "--memory", "64MiB", "--journal.segment=4MiB",
 		"--trace.collector=http://localhost:4318", "--trace.every", "1000", "--lease=200ms", "--heartbeat",
@@ -289,7 +290,7 @@ static void test_mistakes(void **state)
 			":4:17: '7471' is not an address; write host:port, like n1.example.net:7470" },
 		{ "http: { listen: 0.0.0.0:7471 }\n",
 			":4:17: http.listen lets other machines look at the cluster, and nothing is asked of them; "
-			"write http: { token: FILE } too, or listen at 127.0.0.1" },
+			"write http: { tls: node } or { token: FILE } too, or listen at 127.0.0.1" },
 		{ "redis:\n  listen: 7479\n",
 			":5:11: '7479' is not an address; write host:port, like n1.example.net:7470" },
 		{ "redis: { listen: 0.0.0.0:7479, tls: node }\n",
