@@ -1,6 +1,7 @@
 // tests/console/look.js: the console in a real browser, on a live cluster with three regions: tests/cluster/test_console starts
 // it inside `domctl demo wan3`. Every page shows what is there, the numbers move, a cut link is on the chart within 3 s and
-// heals, a node that falls silent is said to, and its stream comes back without a reload. Pictures stay in OUT.
+// off it within 5 s of its end, a node that falls silent is said to, and its stream comes back without a reload.
+// Pictures stay in OUT.
 // usage: node tests/console/look.js PACKAGES CHROMIUM OUT
 import { mkdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -13,7 +14,8 @@ const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
 const { DEMO_HTTP: base, DEMO_DIR: demo, DEMO_PROXY_FD: proxy_fd, DEMO_HTTP_TOKEN: token } = process.env;
 const CODE_MAX = 60 * 1024,
 	LAND_MAX = 25 * 1024,
-	SEEN_MS = 3000;
+	SEEN_MS = 3000, // both as docs/console.md promises
+	HEALED_MS = 5000;
 
 let failed = 0;
 const fail = (text) => {
@@ -145,7 +147,7 @@ async function look_at_life(page) {
 	);
 	await page.screenshot({ path: join(out, 'world-cut.png') });
 	wire('heal', 'eu-west-1', 'ap-southeast-1');
-	const healed = await within(15000, 'a healed link stays cut', (timeout) =>
+	const healed = await within(HEALED_MS, 'a healed link stays cut', (timeout) =>
 		page.waitForSelector(`${link}:not(.cut)`, { timeout, state: 'attached' }),
 	);
 
