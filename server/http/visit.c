@@ -85,6 +85,24 @@ static void set_input_max(struct visit *visit, size_t size)
 	bufferevent_setwatermark(visit->stream, EV_READ, 0, visit->tls ? INPUT_MAX : size);
 }
 
+/* libevent 2.1.12 calls on_read over and over while the input is at its watermark, unless reading is off. */
+static void read_if_room(struct visit *visit)
+{
+	size_t size = evbuffer_get_length(bufferevent_get_input(visit->stream));
+	if (size < (visit->tls ? INPUT_MAX : visit->input_max))
+		bufferevent_enable(visit->stream, EV_READ);
+	else
+		bufferevent_disable(visit->stream, EV_READ);
+}
+
+/* Nobody listens any more; it is read on to see the other side leave. */
+static void discard_input(struct visit *visit)
+{
+	struct evbuffer *wire = bufferevent_get_input(visit->stream);
+	evbuffer_drain(wire, evbuffer_get_length(wire));
+	read_if_room(visit);
+}
+
 static void visit_end(struct visit *visit)
 {
 	struct visits *visits = visit->visits;
@@ -286,6 +304,7 @@ void visit_stream(struct visit *visit, const char *type)
 	visit->keep_alive = false;
 	put_head(visit, 200, type, "");
 	seal(visit);
+	discard_input(visit);
 	visit->state = VISIT_STREAMING;
 	bufferevent_set_timeouts(visit->stream, NULL, &take);
 	due_in(visit, visit->visits->times.stream);
@@ -398,16 +417,17 @@ static void read_on(struct visit *visit)
 static void on_read(struct bufferevent *stream, void *arg)
 {
 	struct visit *visit = arg;
-	struct evbuffer *wire = bufferevent_get_input(stream);
 	enum status status = STATUS_OK;
+	(void)stream;
 	while (status == STATUS_OK) {
 		read_on(visit);
-		if (visit->state == VISIT_STREAMING || visit->state == VISIT_LINGERING) { /* nobody listens any more */
-			evbuffer_drain(wire, evbuffer_get_length(wire));
+		if (visit->state == VISIT_STREAMING || visit->state == VISIT_LINGERING) {
+			discard_input(visit);
 			return;
 		}
 		status = unseal(visit);
 	}
+	read_if_room(visit);
 	if (status != STATUS_END)
 		tls_failed(visit, status);
 }

@@ -236,6 +236,27 @@ static void a_stream_says_how_much_is_not_taken(void **state)
 	end();
 }
 
+static void the_loop_rests_while_a_full_input_waits(void **state)
+{
+	static char text[20000] = "GET /later HTTP/1.1\r\nHost: h\r\n\r\n";
+	int fd;
+
+	(void)state;
+	begin(&visit_times);
+	fd = dial();
+	waiting = NULL;
+	alarm(20); /* a loop that always has something to do never returns */
+	say(fd, text, sizeof(text));
+	while (waiting == NULL)
+		event_base_loop(loop, EVLOOP_NONBLOCK);
+	alarm(0);
+	visit_answer(waiting, 204, NULL, NULL);
+	assert_true(hear(fd, answer, NULL));
+	assert_non_null(strstr(answer, "HTTP/1.1 431")); /* it has read on */
+	close(fd);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -245,6 +266,7 @@ int main(void)
 		cmocka_unit_test(who_never_ends_is_ended),
 		cmocka_unit_test(who_leaves_before_the_answer_is_told_of),
 		cmocka_unit_test(who_only_stops_asking_has_its_answer),
+		cmocka_unit_test(the_loop_rests_while_a_full_input_waits),
 		cmocka_unit_test(the_longest_silent_makes_room),
 		cmocka_unit_test(a_stream_says_how_much_is_not_taken),
 	};
