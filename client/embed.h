@@ -47,8 +47,8 @@ void client_embed_answer(dom_client *client, const struct message *message);
 bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read);
 /* The shard to which a write of the key would go now. 0: it would be refused, or no map is known. */
 uint64_t client_embed_shard(const dom_client *client, struct bytes key);
-/* As dom_txn_commit, of writes that may as well be made one by one. Where a transaction would wait until one of its
- * keys has moved, this one ends as INVALID, provided that nothing of it can have been applied. */
+/* As dom_txn_commit, of writes without expectations that may as well be made one by one. Where a transaction would wait
+ * until one of its keys has moved, this one ends as INVALID, as soon as it is certain that nothing of it is applied. */
 DOM_MUST dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options);
 /* Of a write that is done: on so many copies it is durable at least. 0: not known. */
 uint32_t client_embed_copies(const dom_call *call);

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "client/attempt.h"
 #include "client/patience.h"
+#include "wire/txn.h"
 
 enum state { STATE_IDLE, STATE_SENT, STATE_WAITING, STATE_FETCHING, STATE_DONE };
 enum {
@@ -159,6 +160,36 @@ static struct operation_action back_off(struct operation_machine *operation, uin
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns);
 }
 
+/* A separable transaction may be in a log, and its keys have parted: no shard takes it again. But the shard of any key
+ * that is still of its policy has its record, if it was applied. So a compare-and-set that cannot succeed is sent there
+ * under the same name. The answer is the transaction's own; or CONFLICT, and then it was not applied and never will be:
+ * its shard has fenced the keys that left, before it handed the records on. False: no such key is left. */
+static bool become_inquiry(struct operation_machine *operation, struct router_target *target)
+{
+	struct operation_spec *spec = &operation->spec;
+	struct unpacker parts;
+	struct txn_part part;
+	unpack_init(&parts, spec->value);
+	while (txn_part_next(&parts, &part)) {
+		if (router_resolve(operation->router, part.key, true, spec->guard, target, operation->text) !=
+				STATUS_OK ||
+			target->policy != operation->target.policy)
+			continue;
+		spec->operation = OPERATION_CAS;
+		spec->key = part.key;
+		spec->value = bytes_of(NULL, 0);
+		spec->version = UINT64_MAX; /* no value has it */
+		return true;
+	}
+	return false;
+}
+
+static struct operation_action to_be_separated(struct operation_machine *operation)
+{
+	set_text(operation, bytes_text("one of the keys moves to another shard; nothing was written"));
+	return finished(operation, STATUS_INVALID, false);
+}
+
 /* The key under the newest map. OK: the target is of it. */
 static enum status settle(struct operation_machine *operation)
 {
@@ -177,6 +208,9 @@ static enum status settle(struct operation_machine *operation)
 			? router_resolve_txn(operation->router, spec->value, spec->guard, &target, operation->text)
 			: router_resolve(operation->router, spec->key, is_write(operation), spec->guard, &target,
 				  operation->text);
+	bool parted = status != STATUS_OK && spec->separable && operation_may_have_been_proposed(operation);
+	if (parted && become_inquiry(operation, &target))
+		status = STATUS_OK;
 	if (status != STATUS_OK)
 		return status;
 	/* A shard of another policy does not know what that one applied. One of the same was split off, or merged with
@@ -392,10 +426,8 @@ static struct operation_action refusal(
 	case STATUS_END:
 		return go_on(operation, now_ns);
 	case STATUS_STALE_MAP:
-		if (operation->spec.separable && !operation_may_have_been_proposed(operation)) {
-			set_text(operation, bytes_text("one of the keys moves to another shard; nothing was written"));
-			return give_up(operation, STATUS_INVALID);
-		}
+		if (operation->spec.separable && !operation_may_have_been_proposed(operation))
+			return to_be_separated(operation);
 		/* Judged by the same map, yet different: nothing to fetch. Another node, or later. */
 		return go_on(operation, now_ns);
 	case STATUS_QUORUM_UNAVAILABLE:
@@ -459,6 +491,8 @@ struct operation_action operation_replied(
 		router_learn_leader(operation->router, operation->target.shard, reply->leader_node);
 	if (is_answer(operation, reply->status) && !others_may_know(operation, reply->status, now_ns)) {
 		attempt_answered(operation, &closed, now_ns);
+		if (operation->spec.separable && reply->status == STATUS_CONFLICT) /* of the inquiry */
+			return to_be_separated(operation);
 		operation->text[0] = '\0';
 		struct operation_action action = finished(operation, (enum status)reply->status, true);
 		action.shard = closed.shard;

@@ -16,6 +16,7 @@
  * set from the moment that an earlier send may have been proposed, and never before;
  *   - a write that may have been proposed is never sent to another shard than that one: its outcome is then unknown;
  *   - only an answer ends a write that may have been proposed with anything but UNKNOWN_OUTCOME;
+ *   - a separable transaction ends as INVALID only if it was not applied and never will be;
  *   - an origin that lost track of a write says UNKNOWN_OUTCOME: the same write then goes to the leader, whose table
  * knows. Only the third such answer is the outcome;
  *   - a slow answer is awaited beside a second question (client/patience.h), and the first answer wins. A refusal or
@@ -34,9 +35,9 @@
 enum { OPERATION_OPEN_MAX = 8 };
 
 struct operation_spec {
-	uint8_t operation; /* enum operation; not PING */
-	uint8_t level;	   /* enum read_level, for reads */
-	bool separable;	   /* TXN: rather INVALID than wait for a key that moves; never if it may have been proposed */
+	uint8_t operation;	   /* enum operation; not PING */
+	uint8_t level;		   /* enum read_level, for reads */
+	bool separable;		   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;

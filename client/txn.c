@@ -105,6 +105,7 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable)
 {
 	static const struct bytes none;
+	assert(!separable || txn->sum.expected == 0);
 	if (txn->status == DOM_OK && txn->parts.size == 0)
 		refuse(txn, DOM_INVALID, "the transaction names no key");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;

@@ -12,6 +12,7 @@
 #include "client/operation.h"
 #include "client/patience.h"
 #include "tests/unit/client/world.h"
+#include "wire/txn.h"
 
 #define MS ((uint64_t)1000000)
 
@@ -409,6 +410,46 @@ static void test_to_a_shard_that_inherits(void **state)
 		assert_int_not_equal(ask.shard, before);
 		assert_int_equal(ask.sequence, sequence);
 		assert_true(ask.retry);
+		free(map);
+		bench_end(&bench);
+	}
+}
+
+/* Its answer was lost, and its first key went to another policy: the shard of the one that stayed tells the outcome. */
+static void test_separable_whose_keys_have_parted(void **state)
+{
+	(void)state;
+	uint8_t bytes[128];
+	struct packer parts;
+	pack_init(&parts, bytes, sizeof(bytes));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text("goes{t}") }, &parts);
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text("open/stays{t}") }, &parts);
+	for (unsigned applied = 0; applied < 2; applied++) {
+		struct bench bench;
+		struct cluster_map *map = world_map();
+		bench_start(&bench, OPERATION_PUT, "else");
+		map->epoch = 8;
+		map->bindings[map->binding_count - 1].policy = EU_OPEN;
+		assert_int_equal(world_learn(bench.router, map), STATUS_OK);
+		bench.spec.operation = OPERATION_TXN;
+		bench.spec.separable = true;
+		bench.spec.key = bytes_of(NULL, 0);
+		bench.spec.value = pack_result(&parts);
+		bench.action = operation_start(&bench.operation, &bench.spec, bench.router, 42, bench.now_ns);
+		const struct message_request first = sent(&bench);
+		map->epoch = 9;
+		map->bindings[map->binding_count - 1].policy = EVERYWHERE;
+		assert_int_equal(world_learn(bench.router, map), STATUS_OK);
+		lose(&bench, true);
+		const struct message_request inquiry = sent(&bench);
+		assert_int_equal(inquiry.operation, OPERATION_CAS);
+		assert_true(bytes_equal(inquiry.key, bytes_text("open/stays{t}")));
+		assert_int_equal(inquiry.version, UINT64_MAX);
+		assert_int_equal(inquiry.shard, first.shard);
+		assert_int_equal(inquiry.sequence, first.sequence);
+		assert_true(inquiry.retry);
+		reply(&bench, bench.action.attempt, applied ? STATUS_OK : STATUS_CONFLICT, 0, 9);
+		expect_finished(&bench, applied ? STATUS_OK : STATUS_INVALID);
 		free(map);
 		bench_end(&bench);
 	}
@@ -1136,6 +1177,7 @@ int main(void)
 		cmocka_unit_test(test_hints),
 		cmocka_unit_test(test_a_session_that_saw_a_newer_map),
 		cmocka_unit_test(test_separable_does_not_wait_at_a_fence),
+		cmocka_unit_test(test_separable_whose_keys_have_parted),
 		cmocka_unit_test(test_newer_map),
 		cmocka_unit_test(test_never_to_another_shard),
 		cmocka_unit_test(test_to_a_shard_that_inherits),
