@@ -17,22 +17,23 @@ static bool within(uint64_t since_ns, uint64_t ms, uint64_t now_ns)
 
 /* --- who writes ------------------------------------------------------------------------------------------ */
 
-void leading_wrote(struct leading *leading, uint32_t region)
+void leading_wrote(struct leading *leading, uint32_t region, uint32_t keys)
 {
+	const uint64_t weight = (uint64_t)(keys > 0 ? keys : 1) * WRITE_UNIT;
 	struct leading_region *least = &leading->regions[0];
 	assert(leading->count <= LEADING_REGIONS_MAX);
 	for (unsigned i = 0; i < leading->count; i++) {
 		if (leading->regions[i].region == region) {
-			leading->regions[i].weight += WRITE_UNIT;
+			leading->regions[i].weight += weight;
 			return;
 		}
 		if (leading->regions[i].weight < least->weight)
 			least = &leading->regions[i];
 	}
 	if (leading->count < LEADING_REGIONS_MAX)
-		leading->regions[leading->count++] = (struct leading_region){ region, WRITE_UNIT };
+		leading->regions[leading->count++] = (struct leading_region){ region, weight };
 	else
-		*least = (struct leading_region){ region, least->weight + WRITE_UNIT }; /* may have been it all along */
+		*least = (struct leading_region){ region, least->weight + weight }; /* may have been it all along */
 }
 
 void leading_decay(struct leading *leading, uint64_t now_ns)

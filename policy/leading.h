@@ -47,7 +47,7 @@ struct leading {
 };
 
 /* Zeroed memory is a leading that knows nothing. */
-void leading_wrote(struct leading *leading, uint32_t region);
+void leading_wrote(struct leading *leading, uint32_t region, uint32_t keys); /* each counts; none as one */
 /* To be called when the lead was taken or lost; again is harmless. */
 void leading_role(struct leading *leading, bool leads, uint64_t now_ns);
 void leading_decay(struct leading *leading, uint64_t now_ns);

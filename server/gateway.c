@@ -279,7 +279,7 @@ void gateway_request(
 	if (reads(ask)) {
 		gateway_read(node, hosted, connection, who, message);
 	} else {
-		leading_wrote_at(node, hosted, &who->place);
+		leading_wrote_at(node, hosted, &who->place, ask);
 		request_write(node, hosted, policy, connection, who, message);
 	}
 }

@@ -50,7 +50,7 @@ struct driver_owner {
 	/* A fence, or what moves keys, was applied here (every replica): the owner, if it leads, goes on with it. */
 	void (*fenced)(void *arg, struct driver *driver, const struct command *fence);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
-	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin);
+	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);
 	void (*fatal)(void *arg, struct driver *driver, enum status status, const char *what);
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */

@@ -169,14 +169,15 @@ static void proposals_accepted(struct driver *driver, uint32_t count)
 	struct proposals *proposals = &driver->proposals;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct entry *entry = &proposals->entries[proposals->begin + i];
+		const struct proposal *proposal = &proposals->about[proposals->begin + i];
 		assert(entry->index > 0);
 		assert(tail_find(&driver->tail, entry->index));
 		if (entry->origin != 0) {
 			if (driver->owner->forwarded)
-				driver->owner->forwarded(driver->owner->arg, driver, entry->origin);
+				driver->owner->forwarded(
+					driver->owner->arg, driver, entry->origin, buffer_bytes(proposal->body));
 			continue; /* its origin answers */
 		}
-		const struct proposal *proposal = &proposals->about[proposals->begin + i];
 		struct waiter waiter = { entry->index, entry->term, proposal->token, proposal->doubtful,
 			.times.ns = { [WRITE_HANDED] = driver->now_ns, [WRITE_LOGGED] = driver->now_ns } };
 		if (waiters_push(&driver->waiters, waiter) != STATUS_OK)

@@ -10,8 +10,10 @@
 #include <limits.h>
 
 #include "base/log.h"
+#include "wire/txn.h"
 
-void leading_wrote_at(struct node *node, struct hosted *hosted, const struct place *place)
+void leading_wrote_at(
+	struct node *node, struct hosted *hosted, const struct place *place, const struct message_request *ask)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_region *region;
@@ -20,10 +22,11 @@ void leading_wrote_at(struct node *node, struct hosted *hosted, const struct pla
 		return;
 	region = map_region_of(map, place->text[0] == '\0' ? &node->site.place : place);
 	if (region != NULL)
-		leading_wrote(&hosted->leading, (uint32_t)(region - map->regions));
+		leading_wrote(&hosted->leading, (uint32_t)(region - map->regions),
+			ask->operation == OPERATION_TXN ? txn_write_count(ask->value) : 1);
 }
 
-void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin)
+void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body)
 {
 	const struct membership *membership = group_membership(driver_group(hosted->driver));
 
@@ -34,7 +37,7 @@ void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin
 			continue;
 		there = map_node_find(node_map_in_force(node), membership->at[i].node);
 		if (there != NULL)
-			leading_wrote(&hosted->leading, there->region);
+			leading_wrote(&hosted->leading, there->region, command_rows(body));
 		return;
 	}
 }

@@ -170,13 +170,13 @@ static void on_membership_changed(void *arg, struct driver *driver, bool committ
 	mover_soon(node);
 }
 
-static void on_forwarded(void *arg, struct driver *driver, uint16_t origin)
+static void on_forwarded(void *arg, struct driver *driver, uint16_t origin, struct bytes body)
 {
 	struct node *node = arg;
 	struct hosted *hosted = hosted_of(node, driver);
 
 	if (hosted != NULL)
-		leading_forwarded(node, hosted, origin);
+		leading_forwarded(node, hosted, origin, body);
 }
 
 static void on_map_changed(void *arg, struct driver *driver)

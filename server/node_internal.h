@@ -352,8 +352,10 @@ void rebind_proposed(struct node *node, const struct hosted *hosted, const struc
 	const struct driver_outcome *outcome);
 
 /* leading.c */
-void leading_wrote_at(struct node *node, struct hosted *hosted, const struct place *place); /* of the client */
-void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin); /* low bits of a replica's id */
+/* A write at its client's place, or at its origin (low bits of a replica's id). A transaction counts by its keys. */
+void leading_wrote_at(
+	struct node *node, struct hosted *hosted, const struct place *place, const struct message_request *ask);
+void leading_forwarded(struct node *node, struct hosted *hosted, uint16_t origin, struct bytes body);
 bool leading_noticed(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, const struct map_shard *shard);
 void leading_offer(struct node *node, struct hosted *hosted, const struct map_shard *shard, uint64_t to);

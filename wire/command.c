@@ -274,17 +274,6 @@ enum status command_decode(struct bytes body, struct command *command)
 	return STATUS_CORRUPT;
 }
 
-static uint32_t parts_written(struct bytes parts)
-{
-	struct unpacker unpacker;
-	struct txn_part part;
-	uint32_t count = 0;
-	unpack_init(&unpacker, parts);
-	while (txn_part_next(&unpacker, &part))
-		count += part.kind != TXN_EXPECT;
-	return count;
-}
-
 uint32_t command_rows(struct bytes body)
 {
 	struct command command;
@@ -297,7 +286,7 @@ uint32_t command_rows(struct bytes body)
 	if (command_decode(body, &command) != STATUS_OK || command.kind == COMMAND_INHERIT)
 		return 0;
 	if (command.kind == COMMAND_TXN)
-		return parts_written(command.value);
+		return txn_write_count(command.value);
 	unpack_init(&rows, command.value);
 	while (command_row_next(command.kind, &rows, &row))
 		count++;

@@ -57,6 +57,17 @@ bool txn_writes(struct bytes parts, struct bytes key)
 	return false;
 }
 
+uint32_t txn_write_count(struct bytes parts)
+{
+	struct unpacker unpacker;
+	struct txn_part part;
+	uint32_t count = 0;
+	unpack_init(&unpacker, parts);
+	while (txn_part_next(&unpacker, &part))
+		count += part.kind != TXN_EXPECT;
+	return count;
+}
+
 bool txn_part_at(struct bytes parts, uint32_t at, struct txn_part *part)
 {
 	struct unpacker unpacker;

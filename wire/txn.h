@@ -41,6 +41,7 @@ void txn_part_pack(const struct txn_part *part, struct packer *packer);
 bool txn_part_next(struct unpacker *parts, struct txn_part *part);
 /* Whether that key is put or deleted. */
 bool txn_writes(struct bytes parts, struct bytes key);
+uint32_t txn_write_count(struct bytes parts); /* puts and deletes */
 /* The part at a position, from 0. False: there is none. */
 bool txn_part_at(struct bytes parts, uint32_t at, struct txn_part *part);
 /* False: that is more than a transaction may have; the sum is as it was. */

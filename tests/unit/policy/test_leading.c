@@ -70,7 +70,7 @@ static void run(struct shard *shard, unsigned seconds, const unsigned writes[PLA
 	for (unsigned s = 0; s < seconds; s++) {
 		for (unsigned r = 0; r < PLACES; r++)
 			for (unsigned n = 0; n < writes[r]; n++)
-				leading_wrote(&shard->leading[shard->leader], r);
+				leading_wrote(&shard->leading[shard->leader], r, 1);
 		shard->now_ns += SECOND;
 		if (shard->now_ns / SECOND % PERIOD_S != 0)
 			continue;
@@ -178,8 +178,8 @@ static void test_unknown(void **state)
 	shard_init(&shard, 0, ms);
 	struct leading *leading = &shard.leading[0];
 	for (unsigned n = 0; n < 100; n++) {
-		leading_wrote(leading, 0);
-		leading_wrote(leading, 1);
+		leading_wrote(leading, 0, 1);
+		leading_wrote(leading, 1, 1);
 	}
 	struct leading_candidate candidates[PLACES] = { { .replica = 1 }, { .replica = 2, .able = true },
 		{ .replica = 3, .able = true } };
@@ -287,13 +287,13 @@ static void test_writing_regions(void **state)
 	struct leading leading = { 0 };
 	leading_decay(&leading, 5 * SECOND);
 	for (unsigned n = 0; n < 1000; n++)
-		leading_wrote(&leading, 3);
+		leading_wrote(&leading, 3, 1);
 	leading_decay(&leading, 35 * SECOND);
 	assert_in_range(leading.regions[0].weight, 499 * 1024, 501 * 1024);
 	leading_decay(&leading, 65 * SECOND + 1);
 	assert_in_range(leading.regions[0].weight, 248 * 1024, 251 * 1024);
 	for (unsigned r = 10; r < 10 + 2 * LEADING_REGIONS_MAX; r++)
-		leading_wrote(&leading, r);
+		leading_wrote(&leading, r, 1);
 	assert_int_equal(leading.count, LEADING_REGIONS_MAX);
 	assert_int_equal(leading.regions[0].region, 3); /* the one that writes most is not pushed out */
 	leading_decay(&leading, 5000 * SECOND);

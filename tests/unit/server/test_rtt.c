@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/prng.h"
 #include "server/node_internal.h"
+#include "wire/txn.h"
 
 enum { NODES = 4, REGIONS = 3, ROW_MAX = 512 };
 #define MS UINT64_C(1000000)
@@ -224,6 +225,29 @@ static void test_damaged_rows(void **state)
 	node_done(other);
 }
 
+/* Else a region whose SETs are combined would lose the lead to one that writes far less. */
+static void test_a_transaction_weighs_its_keys(void **state)
+{
+	(void)state;
+	static struct node node;
+	static struct map_region region = { .site.place.text = "eu" };
+	struct cluster_map map = { .regions = &region, .region_count = 1 };
+	struct hosted together = { .follows = true }, apart = { .follows = true };
+	uint8_t bytes[64];
+	struct packer parts;
+	node.map = &map;
+	pack_init(&parts, bytes, sizeof(bytes));
+	for (unsigned i = 0; i < 3; i++) {
+		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text("k") }, &parts);
+		leading_wrote_at(
+			&node, &apart, &region.site.place, &(struct message_request){ .operation = OPERATION_PUT });
+	}
+	leading_wrote_at(&node, &together, &region.site.place,
+		&(struct message_request){ .operation = OPERATION_TXN, .value = pack_result(&parts) });
+	assert_int_equal(together.leading.count, 1);
+	assert_int_equal(together.leading.regions[0].weight, apart.leading.regions[0].weight);
+}
+
 /* Positions mean regions only by the same list. */
 static void test_regions_that_go(void **state)
 {
@@ -239,7 +263,7 @@ static void test_regions_that_go(void **state)
 	}
 	row(node, 2, 2, 175000);
 	assert_int_equal(rtt_matrix_now(node)->us[1][2], 175000);
-	leading_wrote(&hosted.leading, 2);
+	leading_wrote(&hosted.leading, 2, 1);
 	/* One more behind them changes nothing; and is not believed of who does not know of it. */
 	snprintf(node->map->regions[REGIONS].name, sizeof(node->map->regions[REGIONS].name), "region-new");
 	node->map->region_count++;
@@ -275,6 +299,7 @@ int main(void)
 		cmocka_unit_test(test_told_when_it_matters),
 		cmocka_unit_test(test_what_others_tell),
 		cmocka_unit_test(test_damaged_rows),
+		cmocka_unit_test(test_a_transaction_weighs_its_keys),
 		cmocka_unit_test(test_regions_that_go),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
