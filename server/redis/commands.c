@@ -200,7 +200,7 @@ const struct command commands[] = {
 	KEYS("unlink", -2, COMMAND_COUNT, W | F, -1, 1, run_delete, "generic", "4.0.0", "key [key ...]",
 		"Deletes keys.", "as DEL"),
 	CONNECTION("unwatch", 1, F | A, answer_unwatch, "2.2.0", "", "Forgets what WATCH remembered.", NULL),
-	SERVER("wait", 3, A, answer_wait, "3.0.0", "numreplicas timeout",
+	SERVER("wait", 3, A | N, answer_wait, "3.0.0", "numreplicas timeout",
 		"How many copies beside the first have this connection's writes.",
 		"never waits: it counts what `ack` has made certain, of the writes since the last WAIT"),
 	KEYS("watch", -2, COMMAND_EACH, F | A | N, -1, 1, run_watch, "transactions", "2.2.0", "key [key ...]",

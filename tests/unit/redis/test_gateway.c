@@ -662,6 +662,7 @@ static void test_wait(void **state)
 		settle();
 	assert_non_null(strstr(heard, "-UNCERTAIN"));
 	expect(fd, "WAIT 1 0\r\n", ":0|");
+	expect(fd, "MULTI\r\nWAIT 1 0\r\n", "+OK|-ERR Command not allowed inside a transaction|");
 	close(fd);
 }
 
