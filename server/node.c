@@ -89,9 +89,12 @@ void node_map_noticed(struct node *node)
 /* --- the turn -------------------------------------------------------------------------------------------------------
  */
 
+/* One goes even if new replicas have used up the time: they may be waiting for its room. */
 static void sweep_doomed(struct node *node)
 {
-	for (size_t i = 0; i < node->table_size && node_may_block(node);) {
+	const size_t before = node->hosted_count;
+
+	for (size_t i = 0; i < node->table_size && (node->hosted_count == before || node_may_block(node));) {
 		struct hosted *hosted = node->table[i];
 
 		/* A leader that was voted out hands over first: it leads no more within an election time. Where the

@@ -251,7 +251,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 struct hosted *node_hosted(const struct node *node, uint64_t group);
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
 	const struct membership *birth) MUST;
-bool node_may_block(const struct node *node); /* false: no replica is made or removed before the loop has had a rest */
+bool node_may_block(const struct node *node); /* false: the loop wants a rest from making and removing replicas */
 void node_unhost(struct node *node, struct hosted *hosted);
 void node_touch(struct node *node, struct hosted *hosted); /* after any call of its driver */
 
