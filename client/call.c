@@ -86,6 +86,7 @@ void call_unref(struct dom_call *call)
 	if (call->rows != &call->row)
 		free(call->rows);
 	free(call->owned);
+	free(call->written_for);
 	free(call);
 }
 
@@ -251,6 +252,7 @@ void call_start(struct dom_call *call)
 	memset(&spec, 0, sizeof(spec));
 	spec.operation = call->operation;
 	spec.separable = call->separable;
+	spec.written_for = call->written_for;
 	spec.level = call->level;
 	spec.staleness_max_ms = call->staleness_max_ms;
 	spec.key = call->key;

@@ -452,6 +452,16 @@ static const char *life_flaw(const dom_options *options)
 
 /* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
  * options may serve both. */
+static void write_for(struct dom_call *call, const char *place)
+{
+	const char *why;
+	call->written_for = malloc(sizeof(*call->written_for));
+	if (!call->written_for)
+		call_refuse(call, DOM_NO_MEMORY, NULL);
+	else if (!operation_is_write(call->operation) || !place_parse(place, call->written_for, &why))
+		call_refuse(call, DOM_INVALID, "options.written_for is a place, and goes with writes only");
+}
+
 static void with_options(struct dom_call *call, const dom_options *options)
 {
 	static_assert((int)DOM_STRONG == READ_STRONG && (int)DOM_SESSION == READ_SESSION, "one number in both lists");
@@ -472,6 +482,8 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		return;
 	}
 	call_guard(call, options->policy);
+	if (options->written_for)
+		write_for(call, options->written_for);
 }
 
 dom_call *client_call(dom_client *client, enum operation operation, struct bytes key, struct bytes value,

@@ -162,6 +162,7 @@ struct dom_call {
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
 	struct ask *ask;
+	struct place *written_for; /* its own; NULL: nobody else */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	bool counted, has_ticket, more, degraded, gap, separable;

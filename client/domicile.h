@@ -89,6 +89,9 @@ typedef struct {
 	uint64_t ttl_ms; /* put, cas, txn: how long the value lives, from its version's time; 0: as the policy says */
 	int64_t expires_at_ms; /* put, cas, txn, instead of ttl_ms: when the value ends, ms since 1970; 0: not given */
 	const char *traceparent; /* W3C Trace Context: if it is sampled, nodes record what the call waited for */
+	/* put, cas, delete, txn, of a program that writes for others: their place. Refuse unless write_from allows it
+	 * too, by the very rules under which the write is sent. It only narrows what the certificate may. */
+	const char *written_for;
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 #define DOM_OPTIONS                                                                                                    \

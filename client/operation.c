@@ -211,6 +211,8 @@ static enum status settle(struct operation_machine *operation)
 	bool parted = status != STATUS_OK && spec->separable && operation_may_have_been_proposed(operation);
 	if (parted && become_inquiry(operation, &target))
 		status = STATUS_OK;
+	if (status == STATUS_OK && spec->written_for)
+		status = router_may_write_for(operation->router, target.policy, spec->written_for, operation->text);
 	if (status != STATUS_OK)
 		return status;
 	/* A shard of another policy does not know what that one applied. One of the same was split off, or merged with

@@ -41,10 +41,11 @@ struct operation_spec {
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;
-	uint64_t version;	      /* CAS: expected; 0: absent */
-	uint64_t life_us, expires_us; /* PUT, CAS: as in a request */
-	uint32_t limit;		      /* SCAN: rows */
-	const char *guard;	      /* policy that the caller expects, or NULL; borrowed until DONE */
+	uint64_t version;		 /* CAS: expected; 0: absent */
+	uint64_t life_us, expires_us;	 /* PUT, CAS: as in a request */
+	uint32_t limit;			 /* SCAN: rows */
+	const char *guard;		 /* policy that the caller expects, or NULL; borrowed until DONE */
+	const struct place *written_for; /* that write_from must allow too, or NULL; likewise */
 	uint64_t deadline_ns;
 	uint64_t policy, shard, map_epoch; /* SCAN, CHANGES: one shard of a plan made with the map of that epoch */
 	uint64_t map_epoch_min;		   /* not by an older map: its session has seen this one */

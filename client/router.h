@@ -48,6 +48,9 @@ enum status router_resolve_txn(const struct router *router, struct bytes parts, 
 bool router_together(const struct router *router, struct bytes a, struct bytes b);
 /* May this client read (or write) under that policy? For scans, which name a policy and no key. */
 enum status router_may_access(const struct router *router, uint64_t policy, bool write, char why[ROUTER_WHY_MAX]) MUST;
+/* May somebody at another place write under that policy, which is in the map? */
+enum status router_may_write_for(
+	const struct router *router, uint64_t policy, const struct place *place, char why[ROUTER_WHY_MAX]) MUST;
 
 /* Nodes to try, best first: replicas of the shard with data, voters and learners, on nodes whose place the policy
  * allows, by RTT. A write is handed to the nearest, its origin; the leader goes before one that is less than a

@@ -1,7 +1,7 @@
 /* server/http/kv.c: /v1/kv/KEY: a key by GET, PUT and DELETE, through the client library: routing, residency,
  * exactly-once and the nearest copy are its business. That judges this node's place; the place in a visitor's
- * certificate is judged here. A refusal by a rule names the rule, as domctl does; keys and values are in no text of
- * ours. */
+ * certificate goes along with a write, and is judged here for a read. A refusal by a rule names the rule, as domctl
+ * does; keys and values are in no text of ours. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -144,9 +144,10 @@ static void on_done(dom_call *call, void *arg)
 	enum dom_status status = dom_call_status(call);
 	dom_bytes value = dom_call_rows(call) > 0 ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 
-	/* The rules may have changed while it was read. */
+	/* The rules may have changed while it was read. A write that the library refused gets the rule's name. */
+	bool to_judge = !asked->write || status == DOM_RESIDENCY_REFUSED;
 	if (asked->visit == NULL ||
-		(!asked->write && !place_may(asked->http, asked->visit, buffer_bytes(asked->key), false))) {
+		(to_judge && !place_may(asked->http, asked->visit, buffer_bytes(asked->key), asked->write))) {
 		asked_free(asked);
 		return;
 	}
@@ -212,6 +213,11 @@ static dom_call *delete_version(struct http *http, dom_bytes key, uint64_t versi
 	return dom_txn_commit(txn, options);
 }
 
+static bool writes(const struct http_request *request)
+{
+	return request->method == HTTP_PUT || request->method == HTTP_DELETE;
+}
+
 /* NULL: refused. */
 static dom_call *ask(struct http *http, struct visit *visit, const struct http_request *request, struct bytes key)
 {
@@ -230,6 +236,8 @@ static dom_call *ask(struct http *http, struct visit *visit, const struct http_r
 		traceparent.data == NULL ? "" : (const char *)traceparent.data);
 	if (traceparent.data != NULL && trace_parse(bytes_text(parent), &trace))
 		options.traceparent = parent;
+	if (writes(request) && visit_visitor(visit)->certified)
+		options.written_for = visit_visitor(visit)->place.text;
 
 	if (request->method == HTTP_GET || request->method == HTTP_HEAD) {
 		if (!read_level(http_field(request, "Dom-Read"), &options))
@@ -264,7 +272,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 {
 	const size_t begin = strlen(HTTP_KV_PATH);
 	struct bytes path = bytes_of((const char *)request->path.data + begin, request->path.size - begin);
-	const bool write = request->method == HTTP_PUT || request->method == HTTP_DELETE;
+	const bool write = writes(request);
 	uint8_t key[KEY_SIZE_MAX];
 	size_t size;
 	struct asked *asked;
@@ -275,7 +283,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 			"write its bytes behind " HTTP_KV_PATH ", others than letters and digits as %NN");
 		return;
 	}
-	if (!place_may(http, visit, bytes_of(key, size), write))
+	if (!write && !place_may(http, visit, bytes_of(key, size), false))
 		return;
 	asked = calloc(1, sizeof(*asked));
 	if (asked != NULL)

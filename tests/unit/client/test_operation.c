@@ -327,6 +327,28 @@ static void test_separable_does_not_wait_at_a_fence(void **state)
 	}
 }
 
+/* We are in eu and may; for whom we write may too, until a node tells of newer rules. */
+static void test_written_for_is_judged_by_each_map(void **state)
+{
+	(void)state;
+	static const struct place abroad = { "us/us-east-1" };
+	struct bench bench;
+	struct cluster_map *map = world_map();
+	bench_start(&bench, OPERATION_PUT, "else");
+	bench.spec.written_for = &abroad;
+	bench.action = operation_start(&bench.operation, &bench.spec, bench.router, 42, bench.now_ns);
+	assert_int_equal(bench.action.kind, OPERATION_SEND);
+	reply(&bench, bench.action.attempt, STATUS_STALE_MAP, 0, 8);
+	map->epoch = 8;
+	map->bindings[map->binding_count - 1].policy = EU_ONLY;
+	assert_int_equal(world_learn(bench.router, map), STATUS_OK);
+	bench.action = operation_map_arrived(&bench.operation, bench.now_ns);
+	expect_finished(&bench, STATUS_RESIDENCY_REFUSED);
+	assert_non_null(strstr(bench.operation.text, abroad.text));
+	free(map);
+	bench_end(&bench);
+}
+
 static void test_newer_map(void **state)
 {
 	(void)state;
@@ -1178,6 +1200,7 @@ int main(void)
 		cmocka_unit_test(test_a_session_that_saw_a_newer_map),
 		cmocka_unit_test(test_separable_does_not_wait_at_a_fence),
 		cmocka_unit_test(test_separable_whose_keys_have_parted),
+		cmocka_unit_test(test_written_for_is_judged_by_each_map),
 		cmocka_unit_test(test_newer_map),
 		cmocka_unit_test(test_never_to_another_shard),
 		cmocka_unit_test(test_to_a_shard_that_inherits),
