@@ -600,7 +600,7 @@ uint32_t listener_connections_by(const struct listener *listener, const uint8_t 
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < listener->slot_count; i++) {
 		const struct incoming *incoming = listener->slots[i].incoming;
-		count += incoming && incoming->state == INCOMING_OPEN && !incoming->peer &&
+		count += incoming && incoming->state == INCOMING_OPEN && incoming->who.role != PEER_NODE &&
 			 memcmp(incoming->who.issuer_spki_sha256, issuer_spki_sha256, 32) == 0;
 	}
 	return count;

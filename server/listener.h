@@ -22,7 +22,8 @@ uint16_t listener_port(const struct listener *listener);
 enum status listener_begin(struct listener *listener) MUST;  /* accepts from now on */
 void listener_stop(struct listener *listener);		     /* accepts no more; open connections stay */
 uint32_t listener_inflight(const struct listener *listener); /* requests not answered yet */
-/* Of clients and administrators, open, whose certificate this key signed. */
+/* Of clients and administrators, open, whose certificate this key signed. Not of other nodes' own clients: like peers
+ * they keep a connection over a reload, and dial again with the new certificate when it is ended. */
 uint32_t listener_connections_by(const struct listener *listener, const uint8_t issuer_spki_sha256[32]);
 /* Likewise, of programs that do not speak the newest feature level that we do. */
 uint32_t listener_old_clients(const struct listener *listener);
