@@ -3,6 +3,9 @@ usage: collector.py FILE    its port is the first line that it prints"""
 import http.server
 import json
 import sys
+import threading
+
+WRITING = threading.Lock()
 
 
 class Collector(http.server.BaseHTTPRequestHandler):
@@ -12,7 +15,7 @@ class Collector(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         good = self.path == "/v1/traces" and self.headers["Content-Type"] == "application/json"
         if good:
-            with open(sys.argv[1], "a", encoding="utf-8") as file:
+            with WRITING, open(sys.argv[1], "a", encoding="utf-8") as file:
                 print(json.dumps(json.loads(body)), file=file)
         self.send_response(200 if good else 400)
         self.send_header("Content-Length", "2")
@@ -23,6 +26,6 @@ class Collector(http.server.BaseHTTPRequestHandler):
         pass
 
 
-server = http.server.HTTPServer(("127.0.0.1", 0), Collector)
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Collector)  # each node keeps its connection
 print(server.server_port, flush=True)
 server.serve_forever()
