@@ -40,13 +40,14 @@ in_demo() { # MAP and flags of `domctl demo`; its exit code is the second act's
 any_node() { export DOMCTL_ENDPOINT="$DOMCTL_ENDPOINT_LAN_A,$DOMCTL_ENDPOINT_LAN_B,$DOMCTL_ENDPOINT_LAN_C"; }
 
 # The end of a test. When it has failed: what the nodes complained of, and at the very end what failed, again.
-failed=0 failures=()
+failed=0 failures=() BLOCKS=
 fail() {
 	printf '  FAILED: %s\n' "$*"
 	failures+=("$*")
 	failed=1
 }
 finish() {
+	[ "$failed" -eq 0 ] && [ -n "$BLOCKS" ] && all_blocks_ran
 	if [ "$failed" -ne 0 ] && inside_demo; then
 		for log in "$DEMO_DIR"/*-n[0-9]*/log; do
 			echo "  -- ${log#"$DEMO_DIR"/}"
@@ -182,12 +183,40 @@ END
 
 # --- pages ------------------------------------------------------------------------------------------------------
 
-# Each block of commands of a page becomes a file in the directory: 01, 02...
-blocks_of() { # PAGE DIR
-	awk -v dir="$2" '
-		/^```sh$/ { file = sprintf("%s/%02d", dir, ++count); next }
-		/^```$/ && file { close(file); file = ""; next }
-		file { print >file }' "$1"
+# This test answers for the page: it fails unless it has run each of its blocks of commands, but for those behind a line
+# `<!-- not run: why -->`. tests/checks/docs sees to it that every page has such a test. The blocks are files in $BLOCKS.
+page() { # its path in the tree; after `scratch`
+	BLOCKS=$SCRATCH/blocks
+	mkdir -p "$BLOCKS"
+	awk -v name="$BLOCKS/${1//\//-}" '
+		/^```$/ && file { close(file); file = "" }
+		file { print >file }
+		/^```sh$/ && before !~ /^<!-- not run: [^ ].* -->$/ { file = sprintf("%s:%04d.sh", name, NR) }
+		{ before = $0 }' "$HERE/../../$1" || fail "there is no page $1"
+}
+all_blocks_ran() {
+	local block
+	for block in "$BLOCKS"/*.sh; do
+		[ -e "$block.ran" ] || fail "nothing has run ${block##*/}: $(head -n 1 "$block")"
+	done
+}
+
+# Runs a block in this shell, as who types it does. Each command ends with 0, or as its comment `# exit N` says; else the
+# test ends here. Never as a condition (if, &&, ||), where bash does not tell of commands that fail.
+step() { # FILE
+	local -
+	set -o pipefail
+	touch "$1.ran"
+	sed 's/^/$ /' "$1" >&2
+	trap '{ fail "${1##*/} does not do what it says: exit $? of $BASH_COMMAND"; finish; } >&2' ERR
+	eval "$(sed -E 's/^(.*) # exit ([0-9]+)(:.*)?$/ends_with \2 \1/' "$1")"
+	trap - ERR
+}
+follow() { # WORDS: the one block that has them
+	local found
+	found=$(grep -lF -- "$1" "$BLOCKS"/*.sh)
+	[ -f "$found" ] || { fail "no block, or more than one, has '$1'"; finish; } >&2
+	step "$found"
 }
 
 json() { python3 -c "import json,sys; d=json.load(sys.stdin); print($1)"; }
