@@ -113,7 +113,7 @@ static void the_redis_port_opens_with_all_it_names(void **state)
 	check_start(&wrong, 1, "DOM-N013", "cannot read the file");
 	wrong.redis_users[0] = '\0';
 	snprintf(wrong.redis_tls, sizeof(wrong.redis_tls), "%s/door.pem", authority_directory);
-	check_start(&wrong, 11, "DOM-N002", "door.pem cannot be read");
+	check_start(&wrong, 11, "DOM-N002", "door.pem: it cannot be read");
 }
 
 /* A directory in which the node's own certificate stands among the authorities: whoever signs himself by that name with
