@@ -450,8 +450,6 @@ static const char *life_flaw(const dom_options *options)
 	return NULL;
 }
 
-/* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
- * options may serve both. */
 static void write_for(struct dom_call *call, const char *place)
 {
 	const char *why;
@@ -462,6 +460,8 @@ static void write_for(struct dom_call *call, const char *place)
 		call_refuse(call, DOM_INVALID, "options.written_for is a place, and goes with writes only");
 }
 
+/* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
+ * options may serve both. */
 static void with_options(struct dom_call *call, const dom_options *options)
 {
 	static_assert((int)DOM_STRONG == READ_STRONG && (int)DOM_SESSION == READ_SESSION, "one number in both lists");
