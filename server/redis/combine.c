@@ -20,9 +20,10 @@ enum {
 };
 
 struct combined {
-	struct list of_redis; /* gathering, or sent */
-	struct list lines;    /* COMBINED ones */
-	dom_call *call;	      /* once it is sent */
+	struct list of_redis;	 /* gathering, or sent */
+	struct list lines;	 /* COMBINED ones */
+	dom_call *call;		 /* once it is sent */
+	const char *written_for; /* of each line */
 	uint64_t shard;
 	size_t size; /* bytes of keys and values */
 	uint32_t count;
@@ -65,9 +66,11 @@ static void send_combined(struct redis *redis, struct combined *combined)
 {
 	dom_txn *txn = combined->count > 1 ? dom_txn_new(redis->client) : NULL;
 	if (txn) {
+		dom_options options = redis->strong;
+		options.written_for = combined->written_for;
 		for (struct list *link = combined->lines.next; link != &combined->lines; link = link->next)
 			line_add_to(LIST_ENTRY(link, struct line, of_redis), txn);
-		combined->call = client_embed_commit_separable(txn, &redis->strong);
+		combined->call = client_embed_commit_separable(txn, &options);
 	}
 	if (!combined->call) {
 		write_apart(combined);
@@ -79,18 +82,18 @@ static void send_combined(struct redis *redis, struct combined *combined)
 }
 
 /* No more are gathering than a turn has writes. NULL: no memory. */
-static struct combined *gathering_for(struct redis *redis, uint64_t shard)
+static struct combined *gathering_for(struct redis *redis, uint64_t shard, const char *written_for)
 {
 	struct combined *combined;
 	for (struct list *link = redis->gathering.next; link != &redis->gathering; link = link->next) {
 		combined = LIST_ENTRY(link, struct combined, of_redis);
-		if (combined->shard == shard)
+		if (combined->shard == shard && same_place(combined->written_for, written_for))
 			return combined;
 	}
 	combined = malloc(sizeof(*combined));
 	if (!combined)
 		return NULL;
-	*combined = (struct combined){ .shard = shard };
+	*combined = (struct combined){ .shard = shard, .written_for = written_for };
 	list_init(&combined->lines);
 	list_push_back(&redis->gathering, &combined->of_redis);
 	redis->writes++;
@@ -104,7 +107,7 @@ bool combine_add(struct line *line)
 	if (line->stored || !line->value.exists || size > PUT_SIZE_MAX)
 		return false;
 	const uint64_t shard = client_embed_shard(redis->client, line_key(line));
-	struct combined *combined = shard != 0 ? gathering_for(redis, shard) : NULL;
+	struct combined *combined = shard != 0 ? gathering_for(redis, shard, line->written_for) : NULL;
 	if (!combined)
 		return false;
 	line->state = LINE_COMBINED;

@@ -171,6 +171,15 @@ static bool is_held(const struct step *step)
 	return !request->whole && request->caller && caller_is_held(request->caller);
 }
 
+/* False: it writes for another place than a step before it, and is for the next batch. */
+static bool take_place(struct line *line, const struct request *request)
+{
+	const char *place = request->command->flags & COMMAND_WRITES ? request_place(request) : NULL;
+	if (line->running == 0 || !line->written_for)
+		line->written_for = place;
+	return !place || same_place(place, line->written_for);
+}
+
 /* Runs waiting steps, behind those that ran, until `limit` have: as long as the value is known, or need not be. */
 static void run_steps(struct line *line, uint32_t limit)
 {
@@ -192,6 +201,8 @@ static void run_steps(struct line *line, uint32_t limit)
 			return;
 		if (line->running > 0 && (share > OUTPUT_HELD_MAX || (is_held(step) && !held)))
 			return; /* it takes some of its answers first */
+		if (!take_place(line, request))
+			return;
 		now = now != 0 ? now : now_ms();
 		step_run(step, &line->value, now);
 		line->running++;
@@ -316,6 +327,7 @@ static void write_value(struct line *line)
 	dom_options options = line->redis->strong;
 	dom_call *call = NULL;
 	options.traceparent = trace_of(line, line->running);
+	options.written_for = line->written_for;
 	if (value->expires_ms > 0)
 		options.expires_at_ms = value->expires_ms;
 	else if (value->expires_ms == EXPIRES_NEVER)
@@ -518,7 +530,7 @@ void line_start(struct line *line)
 	if (request->command->run == run_delete && first->of_line.next == &line->steps) {
 		line_forget(line);
 		line->running = 1;
-		const dom_options options = traced(line->redis->strong, request);
+		const dom_options options = write_options(request);
 		wait_for(line, LINE_WRITING, dom_delete(line->redis->client, public_bytes(line_key(line)), &options),
 			on_deleted);
 		return;

@@ -60,9 +60,10 @@ struct line {
 	struct line *next;    /* of the same bucket */
 	struct list of_redis; /* ready, or idle, oldest first; COMBINED: of those that go together */
 	struct redis *redis;
-	struct list steps; /* in the order in which they came */
-	dom_call *call;	   /* that is open */
-	dom_call *answer;  /* that `value` borrows from */
+	struct list steps;	 /* in the order in which they came */
+	dom_call *call;		 /* that is open */
+	dom_call *answer;	 /* that `value` borrows from */
+	const char *written_for; /* request_place of the running steps that write */
 	struct value value;
 	uint64_t hash;
 	uint32_t running, asked;
@@ -326,6 +327,23 @@ static inline const char *request_trace(const struct request *request)
 static inline dom_options traced(dom_options options, const struct request *request)
 {
 	options.traceparent = request_trace(request);
+	return options;
+}
+
+/* The place of who asked, which write_from must allow by the rules under which a write is sent: they may be newer than
+ * those that request_is_allowed saw. NULL: it has none but the node's. One write is for one such place at most. */
+static inline const char *request_place(const struct request *request)
+{
+	return request->user->place[0] != '\0' ? request->user->place : NULL;
+}
+static inline bool same_place(const char *a, const char *b)
+{
+	return a == b || (a && b && strcmp(a, b) == 0);
+}
+static inline dom_options write_options(const struct request *request)
+{
+	dom_options options = traced(request->redis->strong, request);
+	options.written_for = request_place(request);
 	return options;
 }
 

@@ -367,6 +367,7 @@ static void on_deleted(dom_call *call, void *arg)
 static void flush_page(struct request *request, dom_call *call)
 {
 	struct walk *walk = request->walk;
+	const dom_options options = write_options(request);
 	size_t rows = dom_call_rows(call);
 	walk->open = 1; /* this function's own */
 	for (size_t row = 0; row < rows; row++) {
@@ -374,7 +375,7 @@ static void flush_page(struct request *request, dom_call *call)
 		if (!user_may(request, own_bytes(dom_call_key(call, row)), true, walk->error))
 			break;
 		deletion->request = request;
-		deletion->call = dom_delete(request->redis->client, dom_call_key(call, row), NULL);
+		deletion->call = dom_delete(request->redis->client, dom_call_key(call, row), &options);
 		if (!deletion->call) {
 			memcpy(walk->error, "OOM out of memory", sizeof("OOM out of memory"));
 			break;

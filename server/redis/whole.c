@@ -296,7 +296,8 @@ static struct request *next_rider(const struct request *request)
 	if (line->aboard->next == &line->steps)
 		return NULL;
 	struct request *next = LIST_ENTRY(line->aboard->next, struct step, of_line)->request;
-	if (!next->whole || next->whole->exec || (next->command->flags & COMMAND_SNAPSHOT))
+	if (!next->whole || next->whole->exec || (next->command->flags & COMMAND_SNAPSHOT) ||
+		!same_place(request_place(next), request_place(request)))
 		return NULL;
 	for (uint32_t i = 0; i < next->step_count; i++) {
 		const struct step *step = &next->steps[i];
@@ -364,9 +365,9 @@ static void on_committed(dom_call *call, void *arg)
 	dom_call_free(call);
 }
 
-static void commit(struct request *request)
+static void commit(struct request *request, bool writes)
 {
-	const dom_options options = traced(request->redis->strong, request);
+	const dom_options options = writes ? write_options(request) : traced(request->redis->strong, request);
 	dom_txn *txn = dom_txn_new(request->redis->client);
 	if (txn) {
 		for (uint32_t i = 0; i < request->step_count; i++)
@@ -432,7 +433,7 @@ static void carry_out(struct request *request)
 		changed = changed || request->steps[i].line->value.changed;
 	enum glance seen = changed || (request->command->flags & COMMAND_SNAPSHOT) ? GLANCE_ONE_POINT : glance(request);
 	if (changed || seen == GLANCE_BLIND || whole->conflicts == CONFLICTS_MAX) {
-		commit(request);
+		commit(request, changed);
 	} else if (seen == GLANCE_AGAIN) {
 		unboard(request);
 		whole->read_all = true;

@@ -44,7 +44,7 @@ struct dom_call {
 	dom_txn *txn;
 	dom_done_fn *fn;
 	void *arg;
-	bool freed, applied, scan, more;
+	bool freed, applied, scan, more, for_refused_place;
 	enum dom_status status;
 	uint64_t version;
 	size_t row_count;
@@ -61,6 +61,7 @@ static struct store {
 	uint32_t copies;		   /* that a write has */
 	uint32_t lossy, busy, at_once;	   /* per million */
 	const char *refused_key;	   /* ends as refused by residency */
+	const char *refused_place;	   /* likewise, what is written for it */
 	size_t txn_size_max;		   /* of values; above it: too large. 0: none is */
 	struct prng prng;
 } store;
@@ -193,6 +194,8 @@ static void store_release(dom_call *call)
 static enum dom_status store_refusal(const dom_call *call)
 {
 	size_t size = 0;
+	if (call->for_refused_place)
+		return DOM_RESIDENCY_REFUSED;
 	for (size_t i = 0; call->txn && i < call->txn->count; i++)
 		size += call->txn->parts[i].size;
 	if (store.txn_size_max > 0 && size > store.txn_size_max)
@@ -300,9 +303,11 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 
 dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
 {
-	(void)options;
+	dom_call *call = store_call(txn);
+	call->for_refused_place = store.refused_place && options && options->written_for &&
+				  strcmp(options->written_for, store.refused_place) == 0;
 	store.writes++;
-	return store_call(txn);
+	return call;
 }
 
 dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options)
@@ -358,15 +363,14 @@ dom_call *dom_put(dom_client *client, dom_bytes key, dom_bytes value, const dom_
 {
 	dom_txn *txn = dom_txn_new(client);
 	store_part(txn, STORE_PUT, key, value, 0, options ? options->expires_at_ms : 0);
-	return dom_txn_commit(txn, NULL);
+	return dom_txn_commit(txn, options);
 }
 
 dom_call *dom_delete(dom_client *client, dom_bytes key, const dom_options *options)
 {
 	dom_txn *txn = dom_txn_new(client);
-	(void)options;
 	dom_txn_delete(txn, key);
-	return dom_txn_commit(txn, NULL);
+	return dom_txn_commit(txn, options);
 }
 
 dom_call *dom_cas(dom_client *client, dom_bytes key, uint64_t version, dom_bytes value, const dom_options *options)
@@ -374,7 +378,7 @@ dom_call *dom_cas(dom_client *client, dom_bytes key, uint64_t version, dom_bytes
 	dom_txn *txn = dom_txn_new(client);
 	dom_txn_expect(txn, key, version);
 	store_part(txn, STORE_PUT, key, value, 0, options ? options->expires_at_ms : 0);
-	return dom_txn_commit(txn, NULL);
+	return dom_txn_commit(txn, options);
 }
 
 dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options)

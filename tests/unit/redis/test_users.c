@@ -24,6 +24,8 @@ static bool judge(void *arg, const char *place, dom_bytes key, bool write, char 
 {
 	struct bytes bytes = bytes_of(key.data, key.size);
 	(void)arg;
+	if (strcmp(place, "eu") == 0)
+		return true;
 	assert_string_equal(place, "us");
 	if (!bytes_starts_with(bytes, bytes_text(write ? "e" : "eu")) &&
 		(write || !bytes_starts_with(bytes, bytes_text("w"))))
@@ -48,11 +50,11 @@ static void open_with(struct tls_context *tls)
 {
 	static const struct redis_database databases[] = { { 0, "" }, { 1, "one:" } };
 	struct redis_user users[] = { user_of("default", "", ""), user_of("shop", "shop:", ""),
-		user_of("reports", "", "us") };
+		user_of("reports", "", "us"), user_of("clinic", "", "eu") };
 	gateway_open((struct redis_options){ .databases = databases,
 		.database_count = 2,
 		.users = users,
-		.user_count = tls ? 0 : 3,
+		.user_count = tls ? 0 : 4,
 		.judge = judge,
 		.tls = tls });
 }
@@ -164,6 +166,55 @@ static void test_place(void **state)
 	expect(all, "GET eu1\r\n", "$1|1|");
 	close(reports);
 	close(all);
+}
+
+#define NARROWED "-RESIDENCY as the test wants it|"
+
+static int dial_as(const char *user)
+{
+	char line[128];
+	int fd = dial();
+	snprintf(line, sizeof(line), "AUTH %s \"the password of %s\"\r\n", user, user);
+	expect(fd, line, "+OK|");
+	return fd;
+}
+
+/* The rules that this node has heard of let the user write; those under which the write is sent do not. */
+static void test_place_is_judged_again_when_a_write_is_sent(void **state)
+{
+	(void)state;
+	static const char *const writes[] = { "SET a 2\r\n", "INCR a\r\n", "DEL a\r\n", "GETDEL a\r\n",
+		"MSET a 2 b 2\r\n", "RENAME a c\r\n", "FLUSHALL\r\n" };
+	int reports = dial_as("reports");
+	expect(reports, "MSET a 1 b 1\r\n", "+OK|");
+	store.refused_place = "us";
+	for (size_t i = 0; i < sizeof(writes) / sizeof(writes[0]); i++)
+		expect(reports, writes[i], NARROWED);
+	expect(reports, "SET a 2\r\nSET b 2\r\n", NARROWED NARROWED);
+	expect(reports, "MULTI\r\nINCR a\r\nEXEC\r\n", "+OK|+QUEUED|" NARROWED);
+	/* With a key that is absent this goes through the log too, but writes nothing. */
+	expect(reports, "MULTI\r\nGET a\r\nGET b\r\nGET c\r\nEXEC\r\n",
+		"+OK|+QUEUED|+QUEUED|+QUEUED|*3|$1|1|$1|1|$-1|");
+	close(reports);
+}
+
+/* In one line, in one combined write, in one commit; whoever comes first. */
+static void test_no_place_passes_or_fails_with_another(void **state)
+{
+	(void)state;
+	static const char *const writes[][3] = { { "SET a 1\r\n", "SET a 2\r\n", "SET a 3\r\n" },
+		{ "SET a 1\r\n", "SET b 2\r\n", "SET c 3\r\n" },
+		{ "MSET a 1 b 1\r\n", "MSET a 2 b 2\r\n", "MSET a 3 b 3\r\n" } };
+	int fds[] = { dial_as("reports"), dial_as("clinic"), dial_as("default") };
+	store.refused_place = "us";
+	for (unsigned round = 0; round < 9; round++) {
+		for (unsigned i = 0; i < 3; i++)
+			say(fds[(round + i) % 3], writes[round / 3][i]);
+		for (unsigned i = 0; i < 3; i++)
+			expect(fds[i], "", i == 0 ? NARROWED : "+OK|");
+	}
+	for (unsigned i = 0; i < 3; i++)
+		close(fds[i]);
 }
 
 /* --- TLS ------------------------------------------------------------------------------------------------------ */
@@ -295,6 +346,8 @@ int main(void)
 		TEST(test_guesses_take_time),
 		TEST(test_prefix),
 		TEST(test_place),
+		TEST(test_place_is_judged_again_when_a_write_is_sent),
+		TEST(test_no_place_passes_or_fails_with_another),
 		TEST(test_tls),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
