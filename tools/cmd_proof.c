@@ -111,6 +111,26 @@ static int write_proof(const struct invocation *invocation, json_t *proof)
 	return fail(invocation, "DOM-D003", "the proof cannot be written", NULL, "%s", path == NULL ? "stdout" : path);
 }
 
+/* What was erased late is in the ledger for ever, and truly told: a proof shows it if it is of its shard. A purge that
+ * may be late now has no record that a proof could show; and any other finding puts the node's word in doubt. */
+static bool proves_nothing(const struct chain *chain, uint64_t shard)
+{
+	uint32_t count;
+	const struct audit_replica *replicas = audit_replicas(chain->audit, &count);
+	const json_t *finding;
+	bool purging = false;
+	size_t at;
+
+	for (uint32_t i = 0; i < count; i++)
+		purging = purging || (replicas[i].shard == shard && replicas[i].removed_us != 0);
+	json_array_foreach(chain->findings, at, finding)
+	{
+		if (purging || strcmp(field_text(finding, "finding"), audit_kind_name(AUDIT_LATE)) != 0)
+			return true;
+	}
+	return false;
+}
+
 static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key)
 {
 	const struct cluster_map *map = auditing->session.map;
@@ -128,7 +148,7 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		const struct audited *audited = &auditing->at[i];
 
-		if (audited->read && json_array_size(audited->chain.findings) > 0)
+		if (audited->read && proves_nothing(&audited->chain, shard->id))
 			return fail(invocation, "DOM-L001", "a ledger is not in order: it proves nothing",
 				"`domctl audit verify`", "%s", audited->chain.place.text);
 		if (audited->gone_us == 0 && (!audited->read || audited->head == NULL))
