@@ -106,11 +106,30 @@ static void name_node(uint32_t region, uint32_t k, char *name, size_t name_size,
 	text_add_u64(&text, k + 1);
 }
 
+/* The address of a flag, with any free port for port 0 and for all nodes but the `first`. */
+static int plan_address(const char *flag, const char *address, bool first, char out[ADDRESS_TEXT_MAX])
+{
+	const char *colon = strrchr(address, ':');
+	uint16_t port;
+
+	if (colon == NULL || colon - address >= ADDRESS_TEXT_MAX - 8)
+		return fail(demo.invocation, "DOM-U003", "this is not an address", "write 127.0.0.1:PORT", "--%s %s",
+			flag, address);
+	if (first && strcmp(colon, ":0") != 0) {
+		snprintf(out, ADDRESS_TEXT_MAX, "%s", address);
+		return EXIT_OK;
+	}
+	if ((port = demo_free_port()) == 0)
+		return fail(demo.invocation, "DOM-D001", "no free port on 127.0.0.1", NULL, NULL);
+	snprintf(out, ADDRESS_TEXT_MAX, "%.*s:%u", (int)(colon - address), address, port);
+	return EXIT_OK;
+}
+
 static int plan_nodes(void)
 {
 	uint64_t each = flag_number(demo.invocation, "nodes-per-region", demo.topology.nodes_per_region);
 	const char *http = flag_text(demo.invocation, "http");
-	uint16_t http_port;
+	int code;
 
 	if (each < 1 || each > DEMO_NODES_PER_REGION_MAX)
 		return fail(demo.invocation, "DOM-U003", "--nodes-per-region is out of range", "give 1 to 9", NULL);
@@ -127,13 +146,12 @@ static int plan_nodes(void)
 					place, why);
 			node->region = r;
 			node->port = demo_free_port();
-			http_port = demo_free_port();
-			if (node->port == 0 || http_port == 0)
+			if (node->port == 0)
 				return fail(demo.invocation, "DOM-D001", "no free port on 127.0.0.1", NULL, NULL);
-			if (demo.node_count == 1 && http != NULL)
-				snprintf(node->http, sizeof(node->http), "%s", http);
-			else
-				snprintf(node->http, sizeof(node->http), "127.0.0.1:%u", http_port);
+			code = plan_address(
+				"http", demo.node_count == 1 && http != NULL ? http : "127.0.0.1:0", true, node->http);
+			if (code != EXIT_OK)
+				return code;
 		}
 	}
 	for (uint32_t i = 0; i < demo.topology.region_count; i++) {
@@ -143,28 +161,14 @@ static int plan_nodes(void)
 	return EXIT_OK;
 }
 
-/* Port 0, and the ports of all regions but the first: any free one. */
 static int plan_redis(void)
 {
-	const char *address = flag_text(demo.invocation, "redis"),
-		   *colon = address == NULL ? NULL : strrchr(address, ':');
+	const char *address = flag_text(demo.invocation, "redis");
+	int code = EXIT_OK;
 
-	if (address != NULL && (colon == NULL || colon - address >= ADDRESS_TEXT_MAX - 8))
-		return fail(demo.invocation, "DOM-U003", "--redis is not an address", "write 127.0.0.1:7479", "%s",
-			address);
-	for (uint32_t r = 0; address != NULL && r < demo.topology.region_count; r++) {
-		bool any = r > 0 || strcmp(colon, ":0") == 0;
-		uint16_t port = any ? demo_free_port() : 0;
-
-		if (any && port == 0)
-			return fail(demo.invocation, "DOM-D001", "no free port on 127.0.0.1", NULL, NULL);
-		if (any)
-			snprintf(
-				demo.redis[r], sizeof(demo.redis[r]), "%.*s:%u", (int)(colon - address), address, port);
-		else
-			snprintf(demo.redis[r], sizeof(demo.redis[r]), "%s", address);
-	}
-	return EXIT_OK;
+	for (uint32_t r = 0; address != NULL && r < demo.topology.region_count && code == EXIT_OK; r++)
+		code = plan_address("redis", address, r == 0, demo.redis[r]);
+	return code;
 }
 
 /* domiciled stands beside domctl. */
