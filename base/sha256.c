@@ -27,27 +27,32 @@ static uint32_t load(const uint8_t *at)
 /* 6.2.2, for one block. */
 static void compress(uint32_t state[8], const uint8_t *block)
 {
-	uint32_t schedule[64], v[8];
+	uint32_t schedule[64];
 	for (unsigned t = 0; t < 16; t++)
 		schedule[t] = load(block + 4 * t);
 	for (unsigned t = 16; t < 64; t++) {
-		uint32_t a = schedule[t - 15], b = schedule[t - 2];
-		schedule[t] = schedule[t - 16] + (rotate(a, 7) ^ rotate(a, 18) ^ a >> 3) + schedule[t - 7] +
-			      (rotate(b, 17) ^ rotate(b, 19) ^ b >> 10);
+		uint32_t x = schedule[t - 15], y = schedule[t - 2];
+		schedule[t] = schedule[t - 16] + (rotate(x, 7) ^ rotate(x, 18) ^ x >> 3) + schedule[t - 7] +
+			      (rotate(y, 17) ^ rotate(y, 19) ^ y >> 10);
 	}
-	memcpy(v, state, sizeof(v));
+	uint32_t a = state[0], b = state[1], c = state[2], d = state[3];
+	uint32_t e = state[4], f = state[5], g = state[6], h = state[7];
 	for (unsigned t = 0; t < 64; t++) {
-		uint32_t a = v[0], e = v[4];
-		uint32_t one = v[7] + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & v[5]) ^ (~e & v[6])) +
+		uint32_t one = h + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & f) ^ (~e & g)) +
 			       constants[t] + schedule[t];
-		uint32_t two =
-			(rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & v[1]) ^ (a & v[2]) ^ (v[1] & v[2]));
-		memmove(v + 1, v, 7 * sizeof(v[0]));
-		v[4] += one;
-		v[0] = one + two;
+		uint32_t two = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
+		h = g;
+		g = f;
+		f = e;
+		e = d + one;
+		d = c;
+		c = b;
+		b = a;
+		a = one + two;
 	}
+	const uint32_t words[8] = { a, b, c, d, e, f, g, h };
 	for (unsigned i = 0; i < 8; i++)
-		state[i] += v[i];
+		state[i] += words[i];
 }
 
 void sha256_init(struct sha256 *sha256)
