@@ -49,7 +49,7 @@ static bool must_have_seen(const struct load_record *read, const struct load_rec
 {
 	uint64_t age_ns = (uint64_t)read->staleness_ms * 1000000;
 
-	if (!tells_version(other) || other->key != read->key)
+	if (other->key != read->key || !tells_version(other))
 		return false;
 	if (read->level == READ_SESSION)
 		return other->client == read->client && other->returned_ns < read->invoked_ns;
@@ -58,7 +58,7 @@ static bool must_have_seen(const struct load_record *read, const struct load_rec
 
 static void check_read(struct world *world, const struct load_record *history, size_t count, size_t at)
 {
-	const struct load_record *read = &history[at];
+	const struct load_record *read = &history[at], *other = NULL; /* the newest that it must have seen */
 	bool found = read->status == STATUS_OK;
 
 	if (read->level == READ_BOUNDED && read->staleness_ms > read->staleness_max_ms)
@@ -66,22 +66,19 @@ static void check_read(struct world *world, const struct load_record *history, s
 			read->staleness_ms);
 	world->stats.reads_checked++;
 	for (size_t i = 0; i < count; i++) {
-		const struct load_record *other = &history[i];
-
-		if (!must_have_seen(read, other) || (found && read->version >= other->version))
-			continue;
-		if (!found && deleted_since(history, count, other->version, read))
-			continue;
-		history_print(world, read->key);
-		world_fail(world,
-			"key %u: a read of client %u at level %u, %.6f..%.6f, said to be %u ms old, saw version "
-			"%" PRIu64 " and not %" PRIu64 " of client %u, operation %u at level %u, %.6f..%.6f",
-			read->key, read->client, read->level, (double)read->invoked_ns / 1e9,
-			(double)read->returned_ns / 1e9, read->staleness_ms, found ? read->version : 0, other->version,
-			other->client, other->operation, other->level, (double)other->invoked_ns / 1e9,
-			(double)other->returned_ns / 1e9);
-		return;
+		if (must_have_seen(read, &history[i]) && (other == NULL || history[i].version > other->version))
+			other = &history[i];
 	}
+	if (other == NULL ||
+		(found ? read->version >= other->version : deleted_since(history, count, other->version, read)))
+		return;
+	history_print(world, read->key);
+	world_fail(world,
+		"key %u: a read of client %u at level %u, %.6f..%.6f, said to be %u ms old, saw version "
+		"%" PRIu64 " and not %" PRIu64 " of client %u, operation %u at level %u, %.6f..%.6f",
+		read->key, read->client, read->level, (double)read->invoked_ns / 1e9, (double)read->returned_ns / 1e9,
+		read->staleness_ms, found ? read->version : 0, other->version, other->client, other->operation,
+		other->level, (double)other->invoked_ns / 1e9, (double)other->returned_ns / 1e9);
 }
 
 void freshness_check(struct world *world)
