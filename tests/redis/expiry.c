@@ -12,7 +12,7 @@
 #include "tests/redis/reply.h"
 #include "tests/redis/script.h"
 
-enum { LATE_MAX_MS = 3000, LOOK_MS = 2, FOR_EVER = 0 };
+enum { LATE_MAX_MS = 3000, LOOK_MS = 2, LIFE_MIN_MS = 100, TRIES_MAX = 50, FOR_EVER = 0 };
 
 /* The commands leave {t}N with a life of life_ms; N is the row. */
 static const struct life {
@@ -97,6 +97,32 @@ static bool look(const char *address, struct line *line, uint64_t tag, struct wa
 	return true;
 }
 
+static bool in_time(const struct watched *watched)
+{
+	return watched->set_ns - watched->began_ns < (LIFE_MIN_MS - 1) * UINT64_C(1000000);
+}
+
+/* Anew if it took so long that the value of the first command may have ended before the last. */
+static bool give_life(const char *address, struct line *line, uint64_t tag, unsigned row, struct watched *watched)
+{
+	const char *const *commands = lives[row].commands;
+	char delete[16];
+	snprintf(delete, sizeof(delete), "DEL {t}%u", row);
+	for (unsigned tries = 0; tries < TRIES_MAX; tries++) {
+		watched->began_ns = clock_boot_ns();
+		for (unsigned k = 0; k < 3 && commands[k]; k++) {
+			bool refused = reply_is_error(ask(line, commands[k], tag));
+			watched->set_ns = clock_boot_ns();
+			if (refused && in_time(watched))
+				return complain(address, commands[k], "refused");
+		}
+		if (in_time(watched))
+			return true;
+		ask(line, delete, tag);
+	}
+	return complain(address, commands[0], "never answered within the shortest life");
+}
+
 bool expiry_check(const char *address)
 {
 	uint64_t tag = script_tag();
@@ -105,13 +131,7 @@ bool expiry_check(const char *address)
 	struct line line;
 	bool waiting = true, right = line_open(&line, address) || complain(address, "", "not to be reached");
 	for (unsigned i = 0; right && i < LIVES; i++)
-		for (unsigned k = 0; right && k < 3 && lives[i].commands[k]; k++) {
-			if (k == 0)
-				watched[i].began_ns = clock_boot_ns();
-			if (reply_is_error(ask(&line, lives[i].commands[k], tag)))
-				right = complain(address, lives[i].commands[k], "refused");
-			watched[i].set_ns = clock_boot_ns();
-		}
+		right = give_life(address, &line, tag, i, &watched[i]);
 	while (right && waiting) {
 		right = look(address, &line, tag, watched, &waiting);
 		poll(NULL, 0, LOOK_MS);
