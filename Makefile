@@ -20,7 +20,7 @@ CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
 CFLAGS_asan    := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 CFLAGS_ubsan   := -O1 -g1 -fsanitize=undefined -fno-sanitize-recover=all
-CFLAGS_tsan    := -O1 -g1 -fsanitize=thread
+CFLAGS_tsan    := -Og -g1 -fsanitize=thread
 CFLAGS_nofsync := -O2 -g -DDOMICILE_TEST_NO_FDATASYNC
 ifeq ($(CFLAGS_$(VARIANT)),)
 $(error unknown VARIANT '$(VARIANT)': release, debug, asan, ubsan, tsan)
@@ -81,10 +81,11 @@ $(foreach f,$(FOLDERS),$(eval SRC_$(f) := $(filter-out $(MAINS),$(call sources,$
 .PHONY: all
 all: $(OUT)/bin/domiciled $(OUT)/bin/domctl $(OUT)/bin/dombench $(OUT)/bin/wanlab $(OUT)/lib/libdomicile.so $(OUT)/lib/libdomicile.a $(OUT)/lib/domicile.pc
 
+# The list of headers appears whole: another make may be reading these lists (tests/run-all).
 $(OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  CC      $<")
-	$(Q)$(CC) $(CFLAGS_ALL) $(CFLAGS_$(subst /,_,$(patsubst %/,%,$(dir $*)))) -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(CFLAGS_ALL) $(CFLAGS_$(subst /,_,$(patsubst %/,%,$(dir $*)))) -MMD -MP -MF $@.new -c $< -o $@ && mv $@.new $(@:.o=.d)
 
 define FOLDER_RULES
 $(OUT)/lib/lib$(1).a: $(call objects,$(SRC_$(1)))
@@ -148,19 +149,23 @@ UNIT_SOURCES := $(filter-out tests/unit/server/test_group_driver%,$(UNIT_SOURCES
 endif
 UNIT_BINS := $(patsubst tests/%.c,$(OUT)/tests/%,$(UNIT_SOURCES))
 define UNIT_RULE
-$(OUT)/tests/unit/$(1)/%: $(OUT)/obj/tests/unit/$(1)/%.o $(call archives,$(USES_$(1)))
+$(OUT)/tests/unit/$(1)/%: $(OUT)/obj/tests/unit/$(1)/%.o $(call objects,tests/lib/one_test.c) $(call archives,$(USES_$(1)))
 	$$(link) $(FAST_LINK) $$^ -lcmocka $(LIBS_$(1)) $(call libs,$(USES_$(1)))
 endef
 $(foreach f,$(FOLDERS) tools bench,$(eval $(call UNIT_RULE,$(f))))
 .PRECIOUS: $(OUT)/obj/%.o
+# To optimise a test takes longer than to run it, but for the one that tries all quorums. What they test is built as ever.
+$(call objects,$(filter-out %/test_quorum.c,$(UNIT_SOURCES))): CFLAGS_ALL += -Og
 
 .PHONY: unit
 # Under a sanitizer the randomised tests make fewer runs; the seeds that they do make are the same.
 UNIT_ENV_asan := RUNS=10 DRIVER_RUNS=4
 UNIT_ENV_ubsan := $(UNIT_ENV_asan)
 UNIT_ENV_tsan := RUNS=3 DRIVER_RUNS=2 TSAN_OPTIONS=suppressions=$(CURDIR)/tests/tsan.supp
+# A program that starts no thread, itself or by RocksDB, has no race.
+THREADED = $$(nm -uA $(1) | grep -E 'pthread_create|rocksdb_open' | cut -d: -f1 | uniq)
 unit: $(UNIT_BINS)
-	$(Q)$(UNIT_ENV_$(VARIANT)) tests/run-unit $(UNIT_BINS)
+	$(Q)$(UNIT_ENV_$(VARIANT)) tests/run-unit $(if $(filter tsan,$(VARIANT)),$(call THREADED,$^),$^)
 
 -include Makefile.checks
 -include Makefile.tests

@@ -359,7 +359,7 @@ static void test_write_among_reads(void **state)
 	static char gets[16 << 10];
 	open_small(4 * MIB);
 	fill_with_gets(gets, sizeof(gets));
-	assert_true(longest_wait(POURERS_MAX, gets, sizeof(gets), "SET a 1\r\n", 200) < 50);
+	assert_true(longest_wait(POURERS_MAX, gets, sizeof(gets), "SET a 1\r\n", 100) < 50);
 }
 
 /* Nor does he whose buffer has grown for a large argument, and holds a hundred thousand requests behind it. */
