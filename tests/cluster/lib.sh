@@ -84,11 +84,14 @@ refused() { # CODE, EXIT, command
 
 # seconds, then a command that succeeds once it is true.
 wait_until() {
-	local end=$((SECONDS + $1))
+	local end=$((SECONDS + $1)) look_us pause_us
 	shift
-	while ! "$@" >/dev/null 2>&1; do
+	while look_us=${EPOCHREALTIME/[.,]/} && ! "$@" >/dev/null 2>&1; do
 		[ "$SECONDS" -ge "$end" ] && return 1
-		sleep 0.05
+		# As long as the look took, from 50 ms to half a second: who waits leaves the processor to what it waits for.
+		pause_us=$((${EPOCHREALTIME/[.,]/} - look_us))
+		printf -v pause_us %06d $((pause_us < 50000 ? 50000 : pause_us > 500000 ? 500000 : pause_us))
+		sleep "0.$pause_us"
 	done
 }
 ended() { ! kill -0 "$1" 2>/dev/null || [ "$(state_of "$1")" = Z ]; }
@@ -219,4 +222,5 @@ follow() { # WORDS: the one block that has them
 	step "$found"
 }
 
-json() { python3 -c "import json,sys; d=json.load(sys.stdin); print($1)"; }
+# Debian's, with nothing loaded: this is called in loops, and a version manager's wrapper takes ten times as long.
+json() { /usr/bin/python3 -IS -c "import json,sys; exit=sys.exit; d=json.load(sys.stdin); print($1)"; }
