@@ -171,13 +171,15 @@ static bool is_held(const struct step *step)
 	return !request->whole && request->caller && caller_is_held(request->caller);
 }
 
-/* False: it writes for another place than a step before it, and is for the next batch. */
+/* False: it writes for another place than who has changed the value, and is for the next batch. */
 static bool take_place(struct line *line, const struct request *request)
 {
-	const char *place = request->command->flags & COMMAND_WRITES ? request_place(request) : NULL;
-	if (line->running == 0 || !line->written_for)
-		line->written_for = place;
-	return !place || same_place(place, line->written_for);
+	if (!(request->command->flags & COMMAND_WRITES))
+		return true;
+	if (line->value.changed)
+		return same_place(request_place(request), line->written_for);
+	line->written_for = request_place(request);
+	return true;
 }
 
 /* Runs waiting steps, behind those that ran, until `limit` have: as long as the value is known, or need not be. */

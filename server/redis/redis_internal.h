@@ -63,7 +63,7 @@ struct line {
 	struct list steps;	 /* in the order in which they came */
 	dom_call *call;		 /* that is open */
 	dom_call *answer;	 /* that `value` borrows from */
-	const char *written_for; /* request_place of the running steps that write */
+	const char *written_for; /* request_place of the steps that have changed `value` */
 	struct value value;
 	uint64_t hash;
 	uint32_t running, asked;
@@ -331,7 +331,7 @@ static inline dom_options traced(dom_options options, const struct request *requ
 }
 
 /* The place of who asked, which write_from must allow by the rules under which a write is sent: they may be newer than
- * those that request_is_allowed saw. NULL: it has none but the node's. One write is for one such place at most. */
+ * those that request_is_allowed saw. NULL: it has none but the node's. One write is for one such place. */
 static inline const char *request_place(const struct request *request)
 {
 	return request->user->place[0] != '\0' ? request->user->place : NULL;
