@@ -42,6 +42,14 @@ static int setup(void **state)
 	return mkdtemp(dir) ? 0 : -1;
 }
 
+/* For tests that lay out small files by hand thousands of times: a disk would add nothing but the wait for its syncs.
+ */
+static int setup_in_memory(void **state)
+{
+	snprintf(dir, sizeof(dir), "/dev/shm/domicile-journal-XXXXXX");
+	return mkdtemp(dir) ? 0 : setup(state);
+}
+
 static bool wipe_name(void *arg, const char *name)
 {
 	char path[512];
@@ -879,9 +887,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(removal_is_physical, setup, teardown),
 		cmocka_unit_test_setup_teardown(recycling, setup, teardown),
 		cmocka_unit_test_setup_teardown(narrow_flushes, setup, teardown),
-		cmocka_unit_test_setup_teardown(torn_at_each_byte, setup, teardown),
-		cmocka_unit_test_setup_teardown(flipped_byte, setup, teardown),
-		cmocka_unit_test_setup_teardown(damaged_headers, setup, teardown),
+		cmocka_unit_test_setup_teardown(torn_at_each_byte, setup_in_memory, teardown),
+		cmocka_unit_test_setup_teardown(flipped_byte, setup_in_memory, teardown),
+		cmocka_unit_test_setup_teardown(damaged_headers, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_waits, setup, teardown),
 	};
