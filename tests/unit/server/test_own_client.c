@@ -60,15 +60,25 @@ static bool is_there_at_once(const char *key)
 	return there;
 }
 
-static void it_reads_and_writes_its_own_node(void **state)
+/* Made for the first test that needs it, whichever that is. */
+static int with_cluster(void **state)
 {
 	(void)state;
+	dom_client *client = own(); /* before there is a map, as in a node */
+	if (node_map(server->node)->epoch != 0)
+		return 0;
 	dom_client *admin = administrator();
 	begin_cluster(admin);
 	apply_policies(admin);
 	dom_close(admin);
 	/* The map comes by itself. */
-	UNTIL(outcome(dom_put(own(), text("k"), text("v"), NULL)) == DOM_OK);
+	UNTIL(outcome(dom_put(client, text("k"), text("v"), NULL)) == DOM_OK);
+	return 0;
+}
+
+static void it_reads_and_writes_its_own_node(void **state)
+{
+	(void)state;
 	uint32_t accepted = server->node ? listener_inflight(server->listener) : 1;
 	assert_int_equal(accepted, 0); /* nothing went over a socket */
 	dom_call *call = wait_for(dom_get(own(), text("k"), NULL));
@@ -208,12 +218,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(without_a_cluster_there_is_no_quorum),
-		cmocka_unit_test(it_reads_and_writes_its_own_node),
-		cmocka_unit_test(many_at_once_are_each_answered),
-		cmocka_unit_test(a_node_that_the_map_does_not_know_relays_nothing),
-		cmocka_unit_test(a_map_that_is_not_here_yet_keeps_nobody_busy),
-		cmocka_unit_test(much_at_once_is_proposed_at_once),
-		cmocka_unit_test(who_follows_by_an_old_map_is_told),
+		cmocka_unit_test_setup(it_reads_and_writes_its_own_node, with_cluster),
+		cmocka_unit_test_setup(many_at_once_are_each_answered, with_cluster),
+		cmocka_unit_test_setup(a_node_that_the_map_does_not_know_relays_nothing, with_cluster),
+		cmocka_unit_test_setup(a_map_that_is_not_here_yet_keeps_nobody_busy, with_cluster),
+		cmocka_unit_test_setup(much_at_once_is_proposed_at_once, with_cluster),
+		cmocka_unit_test_setup(who_follows_by_an_old_map_is_told, with_cluster),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
