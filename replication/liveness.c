@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/prng.h"
+#include "replication/drift.h"
 
 #define NEVER UINT64_MAX
 
@@ -45,6 +46,7 @@ struct peer {
 	struct relayed {
 		uint64_t node, epoch, until_ns;
 	} relayed[RELAYS_MAX];
+	struct drift drift;
 	bool heard, held, reachable; /* reachable, held: as last told */
 	bool down_due;		     /* withdrawn; to be told */
 };
@@ -330,6 +332,7 @@ static void pinged(struct liveness *liveness, struct peer *peer, const struct me
 			acknowledge(liveness, peer, ping, map_epoch, out);
 		return;
 	}
+	drift_note(&peer->drift, ping->boot, ping->sent_ns, now_ns);
 	if (peer->granted_epoch == 0)
 		peer->granted_epoch = epoch_next(liveness);
 	uint64_t until = now_ns + longer_ns(liveness, liveness->config.support_us);
@@ -645,6 +648,12 @@ uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node)
 {
 	const struct peer *peer = peer_find(liveness, node);
 	return peer ? rtt_of(peer) : 0;
+}
+
+bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now_ns, double *ratio)
+{
+	const struct peer *peer = peer_find(liveness, node);
+	return peer && drift_ratio(&peer->drift, now_ns, ratio);
 }
 
 void liveness_check(const struct liveness *liveness)

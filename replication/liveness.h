@@ -108,6 +108,8 @@ bool liveness_alive(
 bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else it is never heard from */
 /* The shortest of the last eight round trips, at most UINT32_MAX; 0: unknown. */
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
+/* Of that node's clock against ours, by its pings (replication/drift.h). False: not known. */
+bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now_ns, double *ratio);
 void liveness_check(const struct liveness *liveness);
 
 #endif
