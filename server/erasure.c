@@ -72,6 +72,7 @@ void erasure_leaving(struct node *node, const struct hosted *hosted)
 		.policy = hosted->policy,
 		.since_us = node->time.wall_us,
 		.within_s = within_s(node, hosted->policy),
+		.size = engine_size(driver_engine(hosted->driver)),
 		.left = true };
 	store(node);
 }

@@ -157,7 +157,8 @@ struct node_service {
 	bool meta;		    /* its leader is heard, or was just now */
 	uint32_t replicas, serving; /* with data, but meta's; of them, whose leader likewise */
 };
-struct node_service node_service(struct node *node, struct node_time time);
+/* policy_name: only its replicas count; NULL: all. */
+struct node_service node_service(struct node *node, struct node_time time, const char *policy_name);
 /* Graceful stop: hand over leads; true when nothing is led here any more. */
 bool node_resign(struct node *node, struct node_time time);
 

@@ -156,6 +156,27 @@ static void round_trips(struct node *node, struct metrics *metrics)
 	}
 }
 
+static void clocks(const struct node *node, struct metrics *metrics)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	metrics_family(metrics, METRIC_DRIFT);
+	for (uint32_t region = 0; region < map->region_count; region++) {
+		double most = 0, ratio;
+		bool known = false;
+
+		for (uint32_t i = 0; i < map->node_count; i++) {
+			if (map->nodes[i].region != region ||
+				!liveness_drift(node->liveness, map->nodes[i].id, node->time.now_ns, &ratio))
+				continue;
+			known = true;
+			most = ratio * ratio > most * most ? ratio : most;
+		}
+		if (known)
+			metrics_add(metrics, most, "peer_region", map->regions[region].name, NULL);
+	}
+}
+
 static void residency(const struct node *node, struct metrics *metrics)
 {
 	metrics_family(metrics, METRIC_REFUSED);
@@ -170,17 +191,22 @@ static void residency(const struct node *node, struct metrics *metrics)
 
 static void erasure(const struct node *node, struct metrics *metrics)
 {
-	uint64_t pending[METRICS_POLICIES_MAX] = { 0 };
+	uint64_t pending[METRICS_POLICIES_MAX] = { 0 }, sizes[METRICS_POLICIES_MAX] = { 0 };
 	struct erasure_numbers numbers;
 
 	erasure_numbers(node, &numbers);
 	for (uint32_t i = 0; i < node->erasure.owed.count; i++) {
 		const struct erasure *owed = &node->erasure.owed.at[i];
+		unsigned slot;
 
-		if (erasure_pending(node, owed))
-			pending[policy_slot(node_map_in_force(node), owed->policy)]++;
+		if (!erasure_pending(node, owed))
+			continue;
+		slot = policy_slot(node_map_in_force(node), owed->policy);
+		pending[slot]++;
+		sizes[slot] += owed->size;
 	}
 	by_policy(node, metrics, METRIC_ERASE_PENDING, pending);
+	by_policy(node, metrics, METRIC_ERASE_BYTES, sizes);
 	metrics_family(metrics, METRIC_ERASE_OLDEST);
 	metrics_add(metrics, (double)numbers.oldest_s, NULL);
 	metrics_family(metrics, METRIC_ERASE_LATE);
@@ -242,6 +268,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	if (!node->running) /* it belongs to no cluster yet */
 		return;
 	round_trips(node, metrics);
+	clocks(node, metrics);
 	replicas(node, metrics);
 	erasure(node, metrics);
 	disk(node, metrics);
@@ -270,8 +297,10 @@ static bool leader_of_late(const struct node *node, const struct hosted *hosted)
 		       liveness_alive(node->liveness, hosted->leader_seen, then_ns));
 }
 
-struct node_service node_service(struct node *node, struct node_time time)
+struct node_service node_service(struct node *node, struct node_time time, const char *policy_name)
 {
+	const struct policy *policy =
+		policy_name == NULL ? NULL : map_policy_by_name(node_map_in_force(node), policy_name);
 	struct node_service service = { 0 };
 
 	node_enter(node, time);
@@ -284,6 +313,8 @@ struct node_service node_service(struct node *node, struct node_time time)
 		const struct hosted *hosted = node->table[i];
 
 		if (hosted == NULL || hosted == node->meta || hosted->doomed || driver_is_witness(hosted->driver))
+			continue;
+		if (policy_name != NULL && (policy == NULL || hosted->policy != policy->id))
 			continue;
 		service.replicas++;
 		service.serving += leader_of_late(node, hosted);

@@ -71,10 +71,10 @@ static unsigned show_live(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
 	return 2;
 }
 
-static unsigned show_ready(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
+static unsigned show_ready(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX])
 {
 	struct server *server = ((struct web *)arg)->server;
-	struct node_service service = node_service(server->node, server_time());
+	struct node_service service = node_service(server->node, server_time(), policy);
 	int64_t now_s = (int64_t)(clock_wall_us() / 1000000);
 	check(&checks[0], "certificate", server->own.ends_s > now_s, "this node's certificate has ended");
 	check(&checks[1], "map", service.epoch > 0, "this node belongs to no cluster yet");
@@ -82,7 +82,10 @@ static unsigned show_ready(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
 	check(&checks[3], "shards", service.serving > 0 || service.replicas == 0,
 		"of no shard that has a copy here the leader is heard");
 	check(&checks[4], "stopping", server->resign_ns == 0, "this node is being stopped");
-	return 5;
+	if (policy == NULL)
+		return 5;
+	check(&checks[5], "policy", service.replicas > 0, "this node has no copy under a policy of that name");
+	return 6;
 }
 
 /* --- the last second ------------------------------------------------------------------------------------- */

@@ -21,6 +21,7 @@ struct erasure {
 	/* of one that left; the caller's, not stored */
 	bool removed, late; /* its engine is; it was said that its time is over */
 	uint64_t mark;	    /* journal_erase's */
+	uint64_t size;	    /* bytes that it held */
 };
 
 struct erasures {

@@ -72,6 +72,15 @@ groups:
           summary: "{{ $labels.instance }}: the journal's disk takes {{ $value | humanizeDuration }} for one write in a hundred"
           action: "Every write waits for it."
 
+      # Half of what leases bear. For two minutes, because a way that gets longer looks like drift for ten seconds.
+      - alert: DomicileClockDrifts
+        expr: abs(domicile_clock_drift_ratio) > 0.005
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: its clock and one in {{ $labels.peer_region }} differ in rate by {{ $value | humanizePercentage }}"
+          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations.md, clocks."
+
       - alert: DomicileDiskFull
         expr: domicile_journal_full == 1
         labels: { severity: page }

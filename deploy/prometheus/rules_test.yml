@@ -71,6 +71,10 @@ tests:
         values: "0+9x240"
       - series: 'domicile_journal_full{instance="n1"}'
         values: "1x240"
+      - series: 'domicile_clock_drift_ratio{instance="n1", peer_region="slow"}'
+        values: "-0.006x240"
+      - series: 'domicile_clock_drift_ratio{instance="n1", peer_region="rerouted"}'
+        values: "0x198 0.02 0.02 0x39"
       - series: 'domicile_erase_late{instance="n1"}'
         values: "1x240"
       - series: 'domicile_ledger_head_age_seconds{instance="n1"}'
@@ -89,6 +93,7 @@ tests:
           - { labels: '{alertname="DomicilePeerLost"}', value: 2 }
           - { labels: '{alertname="DomicileWritesSlow"}', value: 1 }
           - { labels: '{alertname="DomicileDiskSlow"}', value: 1 }
+          - { labels: '{alertname="DomicileClockDrifts"}', value: 1 }
           - { labels: '{alertname="DomicileDiskFull"}', value: 1 }
           - { labels: '{alertname="DomicileEraseLate"}', value: 1 }
           - { labels: '{alertname="DomicileLedgerUncovered"}', value: 1 }

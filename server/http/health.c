@@ -59,6 +59,11 @@ void health_live(struct http *http, struct visit *visit, const struct http_reque
 void health_ready(struct http *http, struct visit *visit, const struct http_request *request)
 {
 	struct http_check checks[HTTP_CHECKS_MAX] = { 0 };
+	const bool given = http_parameter_given(request, "policy");
+	char policy[POLICY_NAME_MAX + 1] = "";
+	size_t size;
 
-	show(http, visit, request, checks, http->sources.ready(http->sources.arg, checks));
+	if (!http_parameter(request, "policy", (uint8_t *)policy, sizeof(policy) - 1, &size) || strlen(policy) != size)
+		policy[0] = '\0'; /* no policy has such a name */
+	show(http, visit, request, checks, http->sources.ready(http->sources.arg, given ? policy : NULL, checks));
 }

@@ -44,9 +44,9 @@ struct http_sources {
 	/* What the nodes said last. They are asked for as long as this is called; fresh: all have answered of late, or
 	 * had their time to. http_told follows when they have. */
 	const struct statuses *(*statuses)(void *arg, bool *fresh);
-	/* Whether the process is alive; whether it serves. The count. */
+	/* Whether the process is alive; whether it serves, keys of that policy unless NULL. The count. */
 	unsigned (*live)(void *arg, struct http_check checks[HTTP_CHECKS_MAX]);
-	unsigned (*ready)(void *arg, struct http_check checks[HTTP_CHECKS_MAX]);
+	unsigned (*ready)(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX]);
 	struct buffer *(*metrics)(void *arg, bool open_metrics); /* NULL: no memory */
 	json_t *(*rates)(void *arg); /* an item of Rates: what this node did in the last second. Called once a second */
 	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */

@@ -201,7 +201,7 @@ static void play_crowd(struct world *world)
 		story_wait_ms(world, 250);
 		for (unsigned i = 0; i < world->node_count && world->failure[0] == '\0'; i++)
 			if (story_is_outside(world, i) &&
-				!node_service(world->nodes[i].node, node_now(&world->nodes[i])).meta)
+				!node_service(world->nodes[i].node, node_now(&world->nodes[i]), NULL).meta)
 				world_fail(world, "node %u has not heard for long who leads meta", i);
 	}
 	for (unsigned i = 0; i < world->node_count; i++)

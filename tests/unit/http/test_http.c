@@ -44,6 +44,12 @@ static unsigned the_checks(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
 	return 2;
 }
 
+static unsigned the_checks_of(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX])
+{
+	assert_null(policy);
+	return the_checks(arg, checks);
+}
+
 static struct buffer *the_metrics(void *arg, bool open)
 {
 	(void)arg;
@@ -71,7 +77,7 @@ static void begin(bool local, const char *token)
 		.sources = { .map = the_map,
 			.statuses = the_statuses,
 			.live = the_checks,
-			.ready = the_checks,
+			.ready = the_checks_of,
 			.metrics = the_metrics,
 			.rates = the_rates } };
 
