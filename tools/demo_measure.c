@@ -163,6 +163,12 @@ static void show_pair(const struct demo *demo, const struct pair *pair)
 		paint(stdout, PAINT_OFF));
 }
 
+/* The tour shows figures that rest on the round trips. A command is run whatever they are. */
+static bool insists(const struct demo *demo)
+{
+	return demo->invocation->separator == demo->invocation->argument_count;
+}
+
 static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32_t count, uint32_t attempts)
 {
 	bool all = true, between = true;
@@ -181,7 +187,8 @@ static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32
 			printf("  (attempt %u of %u)\n", attempts, (unsigned)ATTEMPTS);
 		fflush(stdout);
 	}
-	if (!between) /* inside a region a busy machine alone puts them off: that is shown, and no more */
+	/* Inside a region a busy machine alone puts them off: that is shown, and no more. */
+	if (!between && insists(demo))
 		return fail(demo->invocation, "DOM-S002", "the round trips between regions are not as configured",
 			"try again with less running on this machine", "more than 2%% + 0.3 ms off in %u attempts",
 			attempts);
