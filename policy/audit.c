@@ -168,8 +168,6 @@ static void take_policy(struct audit *audit, const struct ledger_record *record)
 		return;
 	}
 	struct audit_policy *policy = &audit->policies[at];
-	if (at == audit->policy_count)
-		policy->late = 0;
 	sha256_of(record->body, digest);
 	if (memcmp(digest, record->digest, SHA256_SIZE) != 0)
 		find(audit, AUDIT_RULES, record, "the rules are not those of the digest beside them");

@@ -111,66 +111,26 @@ static int write_proof(const struct invocation *invocation, json_t *proof)
 	return fail(invocation, "DOM-D003", "the proof cannot be written", NULL, "%s", path == NULL ? "stdout" : path);
 }
 
-static void find_givers(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
-	const struct ledger_position *behind)
-{
-	(void)chain;
-	(void)encoded;
-	(void)behind;
-	if (record->kind == LEDGER_KEYS_TAKEN)
-		prove_policy(arg, record->policy);
-}
-
-/* The first ledger with a finding that may bear on a key of this policy, or NULL. What was erased late is in a ledger
- * for ever, and bears on no key that was never under that policy. A key may have been under any that has given keys
- * away; of a ledger that is not at hand nobody knows from which it took some. */
-static const struct chain *first_in_doubt(const struct auditing *auditing, uint64_t policy)
-{
-	static struct proving former;
-	bool all_known = true;
-
-	former.policy_count = 0;
-	prove_policy(&former, policy);
-	for (uint32_t i = 0; i < auditing->count; i++) {
-		if (auditing->at[i].read)
-			chain_records(&auditing->at[i].chain, find_givers, &former);
-		all_known = all_known && auditing->at[i].read && former.policy_count < MAP_POLICIES_MAX;
-	}
-	for (uint32_t i = 0; i < auditing->count; i++) {
-		const struct chain *chain = &auditing->at[i].chain;
-		uint32_t count = 0;
-		const struct audit_policy *policies = all_known ? audit_policies(chain->audit, &count) : NULL;
-		size_t of_others = 0;
-
-		for (uint32_t p = 0; p < count; p++)
-			of_others += proves_policy(&former, policies[p].id) ? 0 : policies[p].late;
-		if (json_array_size(chain->findings) > of_others)
-			return chain;
-	}
-	return NULL;
-}
-
 static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key)
 {
 	const struct cluster_map *map = auditing->session.map;
 	const struct map_binding *binding = map_binding_of(map, key);
 	const struct map_shard *shard = binding == NULL ? NULL : map_shard_of(map, binding->policy, key);
 	static struct proving proving;
-	const struct chain *doubted;
 	json_t *proof, *nodes, *absent;
 	int code;
 
 	if (shard == NULL)
 		return fail(invocation, "DOM-R001", "no binding covers the key", "`domctl binding list`", NULL);
-	if ((doubted = first_in_doubt(auditing, shard->policy)) != NULL)
-		return fail(invocation, "DOM-L001", "a ledger is not in order: it proves nothing",
-			"`domctl audit verify`", "%s", doubted->place.text);
 	proving.shard = shard->id;
 	proving.policy_count = 0;
 	prove_policy(&proving, shard->policy);
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		const struct audited *audited = &auditing->at[i];
 
+		if (audited->read && json_array_size(audited->chain.findings) > 0)
+			return fail(invocation, "DOM-L001", "a ledger is not in order: it proves nothing",
+				"`domctl audit verify`", "%s", audited->chain.place.text);
 		if (audited->gone_us == 0 && (!audited->read || audited->head == NULL))
 			return fail(invocation, "DOM-L002", "a node's part of the proof is missing",
 				"every node must answer, and have told meta a head (within 15 s of its first start)",
