@@ -49,9 +49,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(LEASE_EXPIRED, "lease_expired", COUNTER, "", "",                                                             \
 		"How often the support between this node and another lapsed, on which leases hang")                    \
 	X(DRIFT, "clock_drift_ratio", GAUGE, "", "peer_region",                                                        \
-		"By how much a clock there runs faster than ours: the one that differs most, once it was heard for "   \
-		"20 s. "                                                                                               \
-		"Leases hold from -0.01 to 0.01")                                                                      \
+		"How much faster than ours a clock there runs: the one that differs most, of those heard "             \
+		"for 20 s. Leases hold from -0.01 to 0.01")                                                            \
 	X(FSYNC, "journal_fsync_seconds", HISTOGRAM, "seconds", "", "One write of the journal, made durable")          \
 	X(JOURNAL_BYTES, "journal_bytes", GAUGE, "bytes", "", "On disk")                                               \
 	X(JOURNAL_RECORDS, "journal_records", COUNTER, "", "", "Written to the journal")                               \
@@ -75,7 +74,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(ERASE_PENDING, "erase_pending", GAUGE, "", "policy",                                                         \
 		"Replicas that left, and may still have bytes on this disk")                                           \
 	X(ERASE_BYTES, "erase_pending_bytes", GAUGE, "bytes", "policy",                                                \
-		"What these held when they left, if that was since this node's start")                                 \
+		"What replicas that are to be erased held when they left, if that was since this node's start")        \
 	X(ERASE_OLDEST, "erase_oldest_seconds", GAUGE, "seconds", "", "Since the first of them left")                  \
 	X(ERASE_LATE, "erase_late", GAUGE, "", "",                                                                     \
 		"Replicas with bytes on this disk for longer than their policy's erase_within")                        \
