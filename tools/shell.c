@@ -366,8 +366,8 @@ static char *edited_line(struct shell *shell)
 	do {
 		interrupted = 0;
 		el_resize(shell->editor);
-		el_set(shell->editor, EL_PREP_TERM,
-			1); /* before the prompt: keys that come at once are the editor's too */
+		/* Before the prompt: keys that come at once are the editor's too. */
+		el_set(shell->editor, EL_PREP_TERM, 1);
 		typed = el_gets(shell->editor, &size);
 		if (typed == NULL || size <= 0)
 			putchar('\n');

@@ -222,5 +222,5 @@ follow() { # WORDS: the one block that has them
 	step "$found"
 }
 
-# Debian's, with nothing loaded: this is called in loops, and a version manager's wrapper takes ten times as long.
+# Debian's, with nothing loaded: this is called in loops, and a version manager's wrapper takes several times as long.
 json() { /usr/bin/python3 -IS -c "import json,sys; exit=sys.exit; d=json.load(sys.stdin); print($1)"; }
