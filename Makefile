@@ -69,7 +69,13 @@ USES_redis       := redis client wire policy base
 USES_tools       := client config view wire policy base
 USES_bench       := client config wire policy base
 
-sources = $(sort $(wildcard $(call path,$(1))/*.c))
+# Files below directory $(1) whose names match $(2), at any depth.
+below = $(wildcard $(1)/$(2)) $(foreach d,$(filter %/,$(wildcard $(1)/*/)),$(call below,$(d:/=),$(2)))
+# Subfolders that are built separately from their parent.
+APART_client := $(DIR_view)/%
+APART_server := $(DIR_http)/% $(DIR_redis)/%
+APART_bench  := bench/wan/%
+sources = $(sort $(filter-out $(APART_$(1)),$(call below,$(call path,$(1)),*.c)))
 objects = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)
 libs = $(foreach f,$(1),$(LIBS_$(f))) -lpthread
@@ -167,7 +173,7 @@ THREADED = $$(nm -uA $(1) | grep -E 'pthread_create|rocksdb_open' | cut -d: -f1 
 unit: $(UNIT_BINS)
 	$(Q)$(UNIT_ENV_$(VARIANT)) tests/run-unit $(if $(filter tsan,$(VARIANT)),$(call THREADED,$^),$^)
 
--include Makefile.checks
--include Makefile.tests
--include Makefile.console
--include $(wildcard $(OUT)/obj/*/*.d $(OUT)/obj/*/*/*.d $(OUT)/obj/*/*/*/*.d)
+-include mk/checks.mk
+-include mk/tests.mk
+-include mk/console.mk
+-include $(call below,$(OUT)/obj,*.d)

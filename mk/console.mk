@@ -1,5 +1,5 @@
-# Makefile.console: the web console: plain files for a browser in build/console/, which the next `make` builds into the node.
-# Needs Node.js and npm, and nothing of them later. Included by Makefile, after Makefile.tests.
+# mk/console.mk: the web console: plain files for a browser in build/console/, which the next `make` builds into the node.
+# Needs Node.js and npm, and nothing of them later. Included by Makefile, after mk/tests.mk.
 .PHONY: console console-tests console-if-possible
 console: $(BUILD)/console/land.json
 # What tests/cluster/test_console drives a browser with.

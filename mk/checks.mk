@@ -1,4 +1,4 @@
-# Makefile.checks: help, dependencies, format, the checks of the tree, installation, and `make test`.
+# mk/checks.mk: help, dependencies, format, the checks of the tree, installation, and `make test`.
 # Included by Makefile, after the folders and their archives are known.
 
 # --- help ----------------------------------------------------------------------------------------
@@ -57,7 +57,7 @@ test-deps: deps # after it: only one apt-get runs at a time
 # --- format --------------------------------------------------------------------------------------
 CLANG_FORMAT ?= clang-format
 TREE := $(FOLDERS) tools bench docs tests
-FORMAT_FILES := $(sort $(foreach d,$(TREE),$(foreach depth,* */* */*/*,$(wildcard $(d)/$(depth).[ch]))))
+FORMAT_FILES := $(sort $(foreach d,$(TREE),$(call below,$(d),*.[ch])))
 .PHONY: format check-format
 format:
 	$(Q)$(CLANG_FORMAT) -i $(FORMAT_FILES)
@@ -89,7 +89,7 @@ check-man: all
 check-service:
 	$(Q)tests/checks/service deploy/domiciled.service
 
-DOCS := README.md $(filter-out build/% $(BUILD)/%,$(wildcard docs/*.md */README.md */*/README.md))
+DOCS := README.md $(sort $(foreach d,$(TREE) deploy,$(call below,$(d),*.md)))
 .PHONY: check-docs
 check-docs: all
 	$(Q)tests/checks/docs --bin $(OUT)/bin $(DOCS)

@@ -1,5 +1,5 @@
-# Makefile.tests: what the tests beyond unit tests are built from: fuzzers, the power-cut shim, the simulator, cluster tests,
-# the documentation's example. Included by Makefile, after Makefile.checks.
+# mk/tests.mk: what the tests beyond unit tests are built from: fuzzers, the power-cut shim, the simulator, cluster tests,
+# the documentation's example. Included by Makefile, after mk/checks.mk.
 
 # --- demo ------------------------------------------------------------------------------------------
 .PHONY: demo
@@ -28,9 +28,10 @@ FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(addprefix server/redis/,reader.c writer.c number.c value.c strings.c set.c \
 	expiry.c keys.c lcs.c) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
-$(FUZZ_OUT)/obj/%.o: %.c $(wildcard */*.h server/*/*.h)
+-include $(call below,$(FUZZ_OUT)/obj,*.d)
+$(FUZZ_OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)
-	$(Q)clang $(FUZZ_FLAGS) -c -o $@ $<
+	$(Q)clang $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
 define FUZZ_RULE
 $(FUZZ_OUT)/fuzz_$(1): $(patsubst %.c,$(FUZZ_OUT)/obj/%.o,$(FUZZ_SOURCES_$(1)))
 	@$$(if $$(filter 1,$$(V)),,echo "  FUZZ    $$@")
@@ -137,4 +138,4 @@ bench-geo: all
 	$(Q)bench/bench-geo $(if $(QUICK),--quick) --out $(BUILD)/bench-geo $(MAPS)
 bench: bench-throughput
 
--include Makefile.sim
+-include mk/sim.mk
