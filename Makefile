@@ -80,8 +80,8 @@ objects = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)
 libs = $(foreach f,$(1),$(LIBS_$(f))) -lpthread
 
-# server/main.c, client-free entry points and the like never enter an archive.
-MAINS := server/main.c
+# server/daemon/main.c, client-free entry points and the like never enter an archive.
+MAINS := server/daemon/main.c
 $(foreach f,$(FOLDERS),$(eval SRC_$(f) := $(filter-out $(MAINS),$(call sources,$(f)))))
 
 .PHONY: all
@@ -113,7 +113,7 @@ $(OUT)/lib/libhttp.a: $(OUT)/obj/console_files.o
 
 link = $(Q)mkdir -p $(@D); $(if $(filter 1,$(V)),,echo "  LINK    $@";) $(CC) $(LDFLAGS_ALL) -o $@
 
-$(OUT)/bin/domiciled: $(call objects,server/main.c) $(call archives,$(USES_server))
+$(OUT)/bin/domiciled: $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
 	$(link) $^ $(LIBS_domiciled) $(call libs,$(USES_server))
 $(OUT)/bin/domctl: $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
 	$(link) $^ $(LIBS_domctl) $(LIBS_tools) $(call libs,$(USES_tools))

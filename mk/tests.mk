@@ -25,8 +25,7 @@ FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_B
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
 FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c server/http/request.c
 FUZZ_LIBS_http       :=
-FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(addprefix server/redis/,reader.c writer.c number.c value.c strings.c set.c \
-	expiry.c keys.c lcs.c) $(FUZZ_BASE)
+FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
@@ -84,7 +83,7 @@ $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linea
 
 # The next version of the programs, as far as feature levels go: the same objects and another base/feature.o.
 NEXT_VERSION := $(call objects,tests/cluster/next_version.c)
-$(NEXT)/domiciled: $(NEXT_VERSION) $(call objects,server/main.c) $(call archives,$(USES_server))
+$(NEXT)/domiciled: $(NEXT_VERSION) $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
 	$(link) $^ $(call libs,$(USES_server))
 $(NEXT)/domctl: $(NEXT_VERSION) $(call objects,$(call sources,tools)) $(call archives,$(USES_tools))
 	$(link) $^ $(LIBS_tools) $(LIBS_domctl) $(call libs,$(USES_tools))
@@ -103,7 +102,7 @@ upgrade-from:
 	$(Q)OLD=$(OLD_TREE)/build/$(VARIANT)/bin $(MAKE) --no-print-directory cluster FILTER=test_upgrade
 
 # A node whose journal does not sync: the same objects but one.
-$(OUT)/tests/nofsync/domiciled: $(call objects,server/main.c) $(call archives,$(USES_server))
+$(OUT)/tests/nofsync/domiciled: $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
 	$(link) $(CFLAGS_ALL) -DDOMICILE_TEST_NO_FDATASYNC storage/journal_flush.c $< $(filter %.a,$^) $(call libs,$(USES_server))
 
 # The Redis protocol beside redis-server.

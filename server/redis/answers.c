@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "server/redis/number.h"
+#include "server/redis/resp/number.h"
 #include "server/redis/redis_internal.h"
 #include "wire/trace.h"
 

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "server/redis/answers.h"
-#include "server/redis/number.h"
+#include "server/redis/resp/number.h"
 #include "server/redis/redis_internal.h"
 
 enum { LIST_LINE_MAX = 640 };

@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_REDIS_COMMANDS_H
 #define DOMICILE_SERVER_REDIS_COMMANDS_H
 
-#include "server/redis/value.h"
+#include "server/redis/types/value.h"
 
 struct caller;
 struct request;

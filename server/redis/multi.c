@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "server/redis/answers.h"
-#include "server/redis/number.h"
+#include "server/redis/resp/number.h"
 #include "server/redis/redis_internal.h"
 
 enum { QUEUE_SIZE_MAX = 32 << 20, QUEUE_COUNT_MAX = 1 << 16 };

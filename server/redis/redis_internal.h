@@ -19,9 +19,9 @@
 
 #include "base/list.h"
 #include "server/redis/commands.h"
-#include "server/redis/reader.h"
+#include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
-#include "server/redis/value.h"
+#include "server/redis/types/value.h"
 
 #define REDIS_VERSION "7.2.4" /* whose answers clients may expect */
 

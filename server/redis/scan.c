@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "server/redis/answers.h"
 #include "server/redis/glob.h"
-#include "server/redis/number.h"
+#include "server/redis/resp/number.h"
 #include "server/redis/redis_internal.h"
 
 enum {

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/redis/reader.h"
-#include "server/redis/value.h"
+#include "server/redis/resp/reader.h"
+#include "server/redis/types/value.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

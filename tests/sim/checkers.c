@@ -7,8 +7,8 @@
 
 #include "base/hash.h"
 #include "replication/group_internal.h" /* read on every event: group_status would cost more than the run */
-#include "server/group_driver.h"
-#include "server/node_internal.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/ledgers.h"

@@ -5,8 +5,8 @@
 
 #include <string.h>
 
-#include "server/group_driver.h"
-#include "server/node_internal.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 

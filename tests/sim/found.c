@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/attest.h"
-#include "server/node_internal.h"
+#include "server/node/control/attest.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 
 static struct {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
 #include "tests/sim/load.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/found.h"
 
 static void rotated(struct world_knobs *knobs)

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/group_driver.h"
-#include "server/node_internal.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"

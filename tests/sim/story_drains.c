@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "server/node_internal.h"
-#include "server/rtt.h"
+#include "server/node/node_internal.h"
+#include "server/node/placement/rtt.h"
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"

@@ -2,7 +2,7 @@
  * each hears of it, erases what it has, and stops. */
 #include <stdlib.h>
 
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/story.h"
 

@@ -1,8 +1,8 @@
 /* tests/sim/story_lives.c: scenarios (tests/sim/scenarios.h): values that end by themselves. */
 #include "tests/sim/story.h"
 
-#include "server/group_driver.h"
-#include "server/node_internal.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/ranges.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "server/group_driver.h"
-#include "server/node_internal.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/load.h"
 

@@ -9,7 +9,7 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "client/router.h"
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/load.h"
 
 enum { PARTS_MAX = 512, TOLD_MAX = 1 << 16, KEYS_MAX = 256, RETRY_MS = 100, SETTLE_SECONDS = 15 };

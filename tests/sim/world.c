@@ -10,7 +10,7 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "replication/group_internal.h"
-#include "server/node_internal.h"
+#include "server/node/node_internal.h"
 #include "storage/journal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"

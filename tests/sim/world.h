@@ -16,7 +16,7 @@
 #include "base/list.h"
 #include "base/prng.h"
 #include "replication/group.h"
-#include "server/node.h"
+#include "server/node/node.h"
 #include "wire/codec.h"
 
 enum {

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "server/redis/commands.h"
-#include "server/redis/reader.h"
+#include "server/redis/resp/reader.h"
 
 /* One command a line; of the answers each line ends with a bar. RESP2. */
 static const struct transcript {

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "base/prng.h"
-#include "server/redis/reader.h"
-#include "server/redis/writer.h"
+#include "server/redis/resp/reader.h"
+#include "server/redis/resp/writer.h"
 
 /* Feeds at most `piece` bytes at a time, and writes down each request as an array of bulks, an error as one. */
 static void read_all(struct bytes input, size_t piece, struct writer *out)

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "server/redis/glob.h"
-#include "server/redis/number.h"
-#include "server/redis/writer.h"
+#include "server/redis/resp/number.h"
+#include "server/redis/resp/writer.h"
 
 static void write_all(struct writer *writer)
 {

@@ -17,8 +17,8 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "policy/quorum.h"
-#include "server/group_driver.h"
-#include "server/node.h"
+#include "server/replica/group_driver.h"
+#include "server/node/node.h"
 #include "storage/disk.h"
 #include "wire/codec.h"
 

@@ -5,9 +5,9 @@
 
 #include <event2/event.h>
 
-#include "server/listener.h"
-#include "server/server.h"
-#include "server/server_internal.h"
+#include "server/daemon/listener.h"
+#include "server/daemon/server.h"
+#include "server/daemon/server_internal.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/frame.h"
 

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "server/node.h"
+#include "server/node/node.h"
 #include "storage/identity.h"
 
 static char directory[64];

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "replication/meta.h"
-#include "server/node.h"
+#include "server/node/node.h"
 
 static char directory[64];
 static uint64_t randoms;

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "server/certificates.h"
+#include "server/daemon/certificates.h"
 #include "tests/unit/server/shell.h"
 
 #define OWN "DNS:n1.a.eu-west-1.ie.eu.place.acme"

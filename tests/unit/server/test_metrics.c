@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "server/node_internal.h"
-#include "server/shell_metrics.h"
+#include "server/node/node_internal.h"
+#include "server/daemon/shell_metrics.h"
 #include "tests/unit/server/birth.h"
 
 enum { SERIES_MAX = 3000, REGIONS = 10, POLICIES = 20 };

@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "server/notify.h"
+#include "server/daemon/notify.h"
 #include "tests/unit/server/shell.h"
 
 static int manager = -1;

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "client/embed.h"
-#include "server/node_internal.h"
-#include "server/own_client.h"
+#include "server/node/node_internal.h"
+#include "server/daemon/own_client.h"
 #include "storage/journal.h"
 #include "tests/unit/server/birth.h"
 

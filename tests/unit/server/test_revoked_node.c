@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "server/own_client.h"
+#include "server/daemon/own_client.h"
 #include "tests/unit/server/impostor.h"
 
 /* Of each authority that has one there, and one that names the node. */

@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
-#include "server/self_test.h"
+#include "server/daemon/self_test.h"
 #include "tests/unit/server/shell.h"
 
 /* --- starts that are refused -------------------------------------------------------------------------- */

@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "server/group_driver_queue.h"
-#include "server/node_internal.h"
-#include "server/own_client.h"
+#include "server/replica/group_driver_queue.h"
+#include "server/node/node_internal.h"
+#include "server/daemon/own_client.h"
 #include "tests/unit/server/birth.h"
 
 #define CANARY "canary-7c1e"

@@ -1,0 +1,117 @@
+/* server/help.c: see server/help.h. */
+#include "server/daemon/help.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/man.h"
+#include "config/server.h"
+
+enum { TERM_SIZE = 128 };
+
+static const char about[] = "a node of a Domicile cluster";
+static const char usage[] = "domiciled [--config FILE] [--KEY VALUE]...",
+		  usage_check[] = "domiciled --check-config FILE";
+static const char exit_codes[] =
+	"0 ok, 2 usage, 10 configuration, 11 certificates, 16 the data directory is another's, 1 "
+	"other";
+static const struct {
+	const char *flag, *what;
+} own_flags[] = {
+	{ "--config FILE", "YAML or JSON; flags win over DOMICILED_<KEY>, that over the file" },
+	{ "--check-config FILE", "say what is wrong with it, or nothing; exit 0 or 10" },
+	{ "--listening-file FILE", "write the bound port there once the node listens (listen may say port 0)" },
+	{ "--list-metrics", "what it says at /metrics, as docs/metrics.md" },
+	{ "--version", "print the version" },
+	{ "--help", "print this" },
+};
+enum { OWN_FLAGS = sizeof(own_flags) / sizeof(own_flags[0]) };
+
+static void key_describe(const struct server_config_key *key, char *out, size_t size)
+{
+	const char *value = key->default_value;
+	snprintf(out, size, "%s%s%s", key->what,
+		!value	   ? "; required"
+		: value[0] ? "; default "
+			   : "",
+		value ? value : "");
+}
+
+void help_print(void)
+{
+	char text[TERM_SIZE * 2];
+	uint32_t count;
+	const struct server_config_key *keys = server_config_keys(&count);
+	printf("domiciled %s: %s\n\nusage: %s\n       %s\n\n", DOMICILE_VERSION, about, usage, usage_check);
+	for (uint32_t i = 0; i < OWN_FLAGS; i++)
+		printf("  %-22s %s\n", own_flags[i].flag, own_flags[i].what);
+	printf("\nkeys:\n");
+	for (uint32_t i = 0; i < count; i++) {
+		key_describe(&keys[i], text, sizeof(text));
+		printf("  --%-20s %-10s %s\n", keys[i].name, keys[i].type, text);
+	}
+	printf("\nexit codes: %s\n", exit_codes);
+}
+
+/* dashes: as flags. */
+static void list_keys(const char *dashes)
+{
+	char term[TERM_SIZE], text[TERM_SIZE * 2];
+	uint32_t count;
+	const struct server_config_key *keys = server_config_keys(&count);
+	for (uint32_t i = 0; i < count; i++) {
+		snprintf(term, sizeof(term), "%s%s %s", dashes, keys[i].name, keys[i].type);
+		key_describe(&keys[i], text, sizeof(text));
+		man_item(stdout, term, text);
+	}
+}
+
+static void page_of_program(void)
+{
+	man_begin(stdout, "domiciled.8", about);
+	man_section(stdout, "SYNOPSIS");
+	man_literal(stdout, usage);
+	man_literal(stdout, usage_check);
+	man_section(stdout, "DESCRIPTION");
+	for (uint32_t i = 0; i < OWN_FLAGS; i++)
+		man_item(stdout, own_flags[i].flag, own_flags[i].what);
+	man_text(stdout, "Every key of `domiciled.yaml`(5) is a flag too:");
+	list_keys("--");
+	man_section(stdout, "SIGNALS");
+	man_item(stdout, "SIGTERM, SIGINT", "hand over what it leads, and stop; a second one: stop at once");
+	man_item(stdout, "SIGHUP", "read the certificates and the lists of revoked ones anew");
+	man_section(stdout, "EXIT STATUS");
+	man_text(stdout, exit_codes);
+	man_section(stdout, "SEE ALSO");
+	man_text(stdout, "`domiciled.yaml`(5), `domctl`(1)");
+}
+
+static void page_of_configuration(void)
+{
+	man_begin(stdout, "domiciled.yaml.5", "what a node of a Domicile cluster is told");
+	man_section(stdout, "DESCRIPTION");
+	man_text(stdout,
+		"YAML; JSON is accepted too. A key with a dot is nested: `log.level` is `level` in the map `log`. "
+		"Each key has a flag and a variable, `--log.level` and `DOMICILED_LOG_LEVEL`.");
+	list_keys("");
+	man_section(stdout, "FILES");
+	man_item(stdout, "/etc/domicile/domiciled.yaml", "where the service looks for it");
+	man_section(stdout, "EXAMPLES");
+	man_literal(stdout, "cluster: acme\n"
+			    "place: eu/ie/eu-west-1/a/n1\n"
+			    "advertise: { default: n1.example.net:7470 }\n"
+			    "join: [n2.example.net:7470]\n");
+	man_section(stdout, "SEE ALSO");
+	man_text(stdout, "`domiciled`(8), `domctl`(1)");
+}
+
+int help_man(const char *page)
+{
+	if (!page)
+		puts("domiciled.8\ndomiciled.yaml.5");
+	else if (strcmp(page, "domiciled.8") == 0)
+		page_of_program();
+	else if (strcmp(page, "domiciled.yaml.5") == 0)
+		page_of_configuration();
+	return 0;
+}

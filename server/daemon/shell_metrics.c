@@ -1,0 +1,88 @@
+/* server/shell_metrics.c: the page of metrics: the node's families, and those of what is around it: connections, the
+ * journal's thread, certificates. */
+#include "server/daemon/shell_metrics.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "server/http/http.h"
+#include "server/daemon/listener.h"
+#include "server/node/telemetry/node_counts.h"
+#include "server/daemon/peers.h"
+#include "server/redis/redis.h"
+#include "server/daemon/web.h"
+
+enum { PAGE_SIZE_MAX = 2 << 20 };
+
+static void peers_metrics(const struct server *server, struct metrics *metrics)
+{
+	static struct traffic traffic;
+	const struct cluster_map *map = node_map(server->node);
+	uint64_t own = node_id(server->node), queued = 0;
+	struct listener_load load = listener_load(server->listener);
+
+	traffic = server->traffic;
+	peers_traffic(server->peers, &traffic);
+	listener_traffic(server->listener, &traffic);
+	metrics_family(metrics, METRIC_PEER_NODES);
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		unsigned nodes = 0;
+		for (uint32_t n = 0; n < map->node_count; n++)
+			nodes += map->nodes[n].region == i && map->nodes[n].id != own;
+		metrics_add(metrics, nodes, "peer_region", map->regions[i].name, NULL);
+	}
+	metrics_family(metrics, METRIC_PEER_CONNECTED);
+	for (uint32_t i = 0; i < traffic.count; i++)
+		metrics_add(metrics, traffic.at[i].connected, "peer_region", place_last(&traffic.at[i].region), NULL);
+	metrics_family(metrics, METRIC_PEER_BYTES);
+	for (uint32_t i = 0; i < traffic.count; i++) {
+		const char *region = place_last(&traffic.at[i].region);
+		metrics_add(metrics, (double)traffic.at[i].sent, "peer_region", region, "direction", "out", NULL);
+		metrics_add(metrics, (double)traffic.at[i].received, "peer_region", region, "direction", "in", NULL);
+		queued += traffic.at[i].queued;
+	}
+	metrics_family(metrics, METRIC_QUEUE);
+	metrics_add(metrics, (double)load.inflight, "class", "requests", NULL);
+	metrics_add(metrics, (double)load.clients, "class", "clients", NULL);
+	metrics_add(metrics, (double)queued, "class", "peers", NULL);
+	metrics_family(metrics, METRIC_BUSY);
+	for (unsigned i = 0; i < COUNTS_BUSY; i++)
+		metrics_add(metrics, (double)node_counts(server->node)->busy[i], "reason", counts_busy_name(i), NULL);
+	metrics_add(metrics, (double)load.busy, "reason", "bytes", NULL);
+	metrics_family(metrics, METRIC_CONNECTIONS);
+	metrics_add(metrics, load.connections, "class", "clients", NULL);
+	metrics_add(metrics, web_connections(server->web), "class", "http", NULL);
+}
+
+struct buffer *shell_metrics(struct server *server, bool open)
+{
+	char *text = malloc(PAGE_SIZE_MAX);
+	struct metrics metrics;
+	struct http_answers answers = web_answers(server->web);
+	struct buffer *page = NULL;
+
+	if (!text)
+		return NULL;
+	metrics_init(&metrics, text, PAGE_SIZE_MAX, open);
+	metrics_family(&metrics, METRIC_BUILD);
+	metrics_add(&metrics, 1, "version", DOMICILE_VERSION, NULL);
+	metrics_family(&metrics, METRIC_UPTIME);
+	metrics_add(&metrics, (double)((clock_boot_ns() - server->started_ns) / 1000000) / 1000, NULL);
+	metrics_family(&metrics, METRIC_CERTIFICATE);
+	metrics_add(&metrics, (double)server->own.ends_s, "role", "node", NULL);
+	metrics_family(&metrics, METRIC_FSYNC);
+	metrics_histogram(&metrics, &server->fsyncs, &histogram_times, NULL);
+	metrics_family(&metrics, METRIC_HTTP);
+	metrics_add(&metrics, (double)answers.good, "class", "2xx", NULL);
+	metrics_add(&metrics, (double)answers.refused, "class", "4xx", NULL);
+	metrics_add(&metrics, (double)answers.failed, "class", "5xx", NULL);
+	metrics_family(&metrics, METRIC_REDIS);
+	metrics_add(&metrics, (double)redis_commands(server->redis), NULL);
+	node_metrics(server->node, server_time(), &metrics);
+	peers_metrics(server, &metrics);
+	metrics_end(&metrics);
+	if (!text_full(&metrics.text)) /* cut, it would lie */
+		page = buffer_copy(bytes_of(text, metrics.text.size));
+	free(text);
+	return page;
+}

@@ -1,0 +1,490 @@
+/* server/admin.c: what administrators and other nodes ask of this node: changes of the map (for meta's leader), the
+ * birth of a cluster, admission of a node, and this node's own view of itself.
+ *
+ * Verbs, over MESSAGE_ADMIN:
+ *   change        body: a packed change of the rules or of placement, from an administrator; from a node, over the
+ *                 peer protocol, what a shard that it holds did.
+ *   rtt           from a node, over the peer protocol: its row of round trips (server/rtt.h).
+ *   plan          body: likewise, from an administrator: what it would do (server/plan.c).
+ *   cluster.init  body: a packed INIT change without id and secret; only at a node that belongs to no cluster.
+ *   node.status   what this node says of itself (server/node_status.c); to another node as node.told.
+ *   slow.read     from an administrator: the operations that took too long here (server/slow.h).
+ *   metrics.read  likewise: the page of metrics.
+ *   residency.search  from an administrator: are certain bytes on this disk? (server/search.c).
+ *   ledger.read   from an administrator: a part of a file of this node's ledger (server/node_ledger.h).
+ *   ledger.heads  from an administrator: the heads that meta keeps. */
+#include "server/node/node_internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/log.h"
+#include "server/node/control/attest.h"
+
+enum { ADMIN_POLICIES_MAX = 256, ADMIN_BINDINGS_MAX = 2048 };
+
+static void refuse(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *reason)
+{
+	gateway_reply(node, connection, request, status, reason);
+}
+
+void admin_not_leader(struct node *node, uint64_t connection, uint64_t request)
+{
+	uint64_t leader = outside_meta_leader(node);
+	struct message reply = { .kind = MESSAGE_REPLY, .request = request };
+
+	reply.reply.status = leader == 0 ? STATUS_QUORUM_UNAVAILABLE : STATUS_NOT_LEADER;
+	reply.reply.leader_node = leader;
+	reply.reply.map_epoch = node_map_in_force(node)->epoch;
+	reply.reply.detail = bytes_text(leader == 0 ? "meta has no leader at the moment" : "another node leads meta");
+	node->io.reply(node->io.arg, connection, &reply);
+}
+
+/* Only an administrator changes rules. */
+static bool may_change(const struct peer_identity *who, uint8_t kind)
+{
+	switch (kind) {
+	case CHANGE_REGION_ADD:
+	case CHANGE_APPLY:
+	case CHANGE_BINDING_SET:
+	case CHANGE_BINDING_UNSET:
+	case CHANGE_SHARD_PLACE:
+	case CHANGE_SHARD_LEAD:
+	case CHANGE_SHARD_SPLIT:
+	case CHANGE_SHARD_MERGE:
+	case CHANGE_REBALANCE:
+	case CHANGE_NODE_STATE:
+	case CHANGE_REGION_STATE:
+	case CHANGE_REGION_REMOVE:
+	case CHANGE_NODE_REMOVE:
+	case CHANGE_CANCEL:
+	case CHANGE_AUTHORITY:
+	case CHANGE_FEATURE_LEVEL:
+	case CHANGE_NODE_ADDRESSES: /* when nodes have moved and cannot reach each other to say so */
+		return who->role == PEER_ADMIN;
+	default:
+		return false; /* reports are nodes', over their own protocol; INIT and NODE_ADMIT are made here */
+	}
+}
+
+/* A decoded change needs room for its policies and bindings: big, rare, and freed at once. */
+enum status admin_change_decode(struct bytes body, struct change *change, void **memory)
+{
+	struct change_scratch scratch = { .policy_max = ADMIN_POLICIES_MAX, .binding_max = ADMIN_BINDINGS_MAX };
+	enum status status;
+
+	*memory = calloc(
+		1, ADMIN_POLICIES_MAX * sizeof(struct policy) + ADMIN_BINDINGS_MAX * sizeof(struct change_binding));
+	if (*memory == NULL)
+		return STATUS_NO_MEMORY;
+	scratch.policies = *memory;
+	scratch.bindings = (struct change_binding *)(void *)(scratch.policies + ADMIN_POLICIES_MAX);
+	status = change_decode(body, &scratch, change);
+	if (status != STATUS_OK) {
+		free(*memory);
+		*memory = NULL;
+	}
+	return status;
+}
+
+/* Judged here, before the log, because it needs more than pure code: a region's CA must be constrained to its region.
+ */
+static enum status attest(struct map_region *region, const char *cluster, const char **why)
+{
+	return attest_ca(
+		bytes_of(region->ca_der, region->ca_size), region->site.place.text, cluster, region->spki_sha256, why);
+}
+
+/* Likewise of an authority that is to come, and who asks. */
+static enum status attest_authority(
+	const struct cluster_map *map, const struct peer_identity *who, struct change *change, const char **why)
+{
+	const struct map_region *region = change->name[0] == '\0' ? NULL : map_region_find(map, change->name);
+	struct map_authority *authority = &change->authority;
+
+	memcpy(change->asker_spki_sha256, who->issuer_spki_sha256, sizeof(change->asker_spki_sha256));
+	if (change->state != AUTHORITY_START || (change->name[0] != '\0' && region == NULL))
+		return STATUS_OK; /* no certificate comes with it; meta names a region that is not there */
+	return attest_successor(bytes_of(authority->ca_der, authority->ca_size),
+		region == NULL ? bytes_of(map->admin.ca_der, map->admin.ca_size)
+			       : bytes_of(region->ca_der, region->ca_size),
+		region == NULL ? "" : region->site.place.text, map->name, authority->spki_sha256, why);
+}
+
+/* Of what moves replicas off nodes: who does not answer gets nothing, if there is another place; and no feature level
+ * rises past him. Whom this node does not watch is as well as any. */
+void admin_name_away(const struct node *node, struct change *change)
+{
+	change->away_count = 0;
+	if (change->kind != CHANGE_NODE_STATE && change->kind != CHANGE_REGION_STATE &&
+		change->kind != CHANGE_REBALANCE && change->kind != CHANGE_FEATURE_LEVEL)
+		return;
+	for (uint32_t i = 0; i < node->map->node_count; i++) {
+		const uint64_t id = node->map->nodes[i].id;
+
+		if (id != node->identity.node && liveness_watches(node->liveness, id) &&
+			!liveness_alive(node->liveness, id, node->time.now_ns))
+			change->away[change->away_count++] = id;
+	}
+}
+
+static void propose(
+	struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind, struct change *change)
+{
+	uint64_t token;
+	struct pending *pending = pending_take(node, kind, &token);
+
+	if (pending == NULL) {
+		refuse(node, connection, request, STATUS_BUSY, "too many requests wait at this node");
+		return;
+	}
+	pending->connection = connection;
+	pending->request = request;
+	pending->group = META_GROUP;
+	change->now_us = node->time.wall_us;
+	admin_name_away(node, change);
+	driver_propose_change(node->meta->driver, change, token, node->time);
+	node_touch(node, node->meta);
+}
+
+/* Answers as if the change had been applied. */
+void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
+	const struct meta_result *result)
+{
+	struct driver_outcome outcome = { .status = STATUS_OK, .meta = result };
+	uint64_t token;
+	struct pending *pending = pending_take(node, kind, &token);
+
+	if (pending == NULL) {
+		refuse(node, connection, request, STATUS_BUSY, "too many requests wait at this node");
+		return;
+	}
+	pending->connection = connection;
+	pending->request = request;
+	gateway_proposed(node, node->meta, token, &outcome);
+}
+
+static void admin_change(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	struct change change;
+	const char *why = NULL;
+	void *memory;
+	enum status status;
+
+	if (who->role != PEER_ADMIN) { /* before a byte of it is decoded; nodes report over their own protocol */
+		refuse(node, connection, message->request, STATUS_DENIED,
+			"this certificate may not make that change; use an admin certificate");
+		return;
+	}
+	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
+		admin_not_leader(node, connection, message->request);
+		return;
+	}
+	status = admin_change_decode(message->admin.body, &change, &memory);
+	if (status != STATUS_OK) {
+		refuse(node, connection, message->request, status,
+			"the change does not decode; is this tool of another version?");
+		return;
+	}
+	if (!may_change(who, change.kind)) {
+		refuse(node, connection, message->request, STATUS_DENIED,
+			"this certificate may not make that change; use an admin certificate");
+	} else if (change.kind == CHANGE_REGION_ADD &&
+		   (status = attest(&change.region, node->map->name, &why)) != STATUS_OK) {
+		refuse(node, connection, message->request, status, why);
+	} else if (change.kind == CHANGE_AUTHORITY &&
+		   (status = attest_authority(node->map, who, &change, &why)) != STATUS_OK) {
+		refuse(node, connection, message->request, status, why);
+	} else if (change.dry_run) {
+		/* Judged by the leader's own map; nothing enters the log. */
+		struct meta_result result;
+
+		meta_apply(node->map, &change, &result);
+		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
+	} else {
+		propose(node, connection, message->request, PENDING_CHANGE, &change);
+	}
+	free(memory);
+}
+
+/* --- birth of a cluster ---------------------------------------------------------------------------------------------
+ */
+
+static void cluster_init(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	struct change change;
+	struct membership birth;
+	const char *why = NULL;
+	void *memory;
+	enum status status;
+
+	if (who->role != PEER_ADMIN) {
+		refuse(node, connection, message->request, STATUS_DENIED,
+			"only an admin certificate may begin a cluster");
+		return;
+	}
+	if (node->running || node->options.join) {
+		refuse(node, connection, message->request, STATUS_CONFLICT,
+			node->running ? "this node belongs to a cluster already"
+				      : "this node is configured to join; start one without `join`");
+		return;
+	}
+	status = admin_change_decode(message->admin.body, &change, &memory);
+	if (status != STATUS_OK || change.kind != CHANGE_INIT) {
+		refuse(node, connection, message->request, STATUS_INVALID, "not a change that begins a cluster");
+		free(status == STATUS_OK ? memory : NULL);
+		return;
+	}
+	free(memory);
+	if (strcmp(change.name, node->cluster_name) != 0) {
+		refuse(node, connection, message->request, STATUS_INVALID,
+			"the name differs from the cluster in this node's certificate");
+		return;
+	}
+	status = attest(&change.region, change.name, &why);
+	if (status == STATUS_OK && !place_within(&node->options.place, change.region.site.place.text)) {
+		status = STATUS_INVALID;
+		why = "the first region must contain the node that the cluster begins at";
+	}
+	if (status == STATUS_OK && memcmp(change.region.spki_sha256, node->options.issuer_spki_sha256, 32) != 0) {
+		status = STATUS_INVALID;
+		why = "this node's certificate was not signed by the CA given for its region";
+	}
+	if (status != STATUS_OK) {
+		refuse(node, connection, message->request, status, why);
+		return;
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		uint64_t bits = node->io.random(node->io.arg), secret = node->io.random(node->io.arg);
+
+		memcpy(change.cluster + 8 * i, &bits, 8);
+		memcpy(change.hash_secret + 8 * i, &secret, 8);
+	}
+	memcpy(change.admin_spki_sha256, who->issuer_spki_sha256, 32);
+	memset(&change.node, 0, sizeof(change.node));
+	change.node.place = node->options.place;
+	change.node.addresses = node->options.addresses;
+	change.node.incarnation = node->identity.incarnation;
+	memcpy(change.node.issuer_spki_sha256, node->options.issuer_spki_sha256, 32);
+	change.node.features = feature_range_own;
+
+	memcpy(node->identity.cluster, change.cluster, 16);
+	node->identity.node = META_FIRST_NODE;
+	status = node_begin(node, &why);
+	if (status == STATUS_OK) {
+		memset(&birth, 0, sizeof(birth));
+		birth.count = 1;
+		birth.at[0] = (struct member){
+			.replica = META_FIRST_REPLICA, .node = META_FIRST_NODE, .role_new = ROLE_VOTER
+		};
+		status = node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
+		why = "meta's first replica could not be created";
+	}
+	if (status != STATUS_OK) {
+		refuse(node, connection, message->request, status, why);
+		node->failed = true;
+		node->io.fatal(node->io.arg, status, why);
+		return;
+	}
+	/* The only voter elects itself within the first event; the change is gathered until then. */
+	driver_expired(node->meta->driver, node->time);
+	node_touch(node, node->meta);
+	node->init_change = change;
+	node->init_connection = connection;
+	node->init_request = message->request;
+	node->init_pending = true;
+}
+
+/* Called at the end of each turn until meta's first leader, this node, can take the first change. */
+void admin_init_continue(struct node *node)
+{
+	if (!node->init_pending || !driver_leads(node->meta->driver))
+		return;
+	node->init_pending = false;
+	propose(node, node->init_connection, node->init_request, PENDING_CHANGE, &node->init_change);
+}
+
+/* --- admission ------------------------------------------------------------------------------------------------------
+ */
+
+static bool admitted_already(const struct cluster_map *map, const struct map_node *asker)
+{
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (place_equal(&map->nodes[i].place, &asker->place))
+			return map->nodes[i].incarnation == asker->incarnation;
+	}
+	return false;
+}
+
+void admin_join(struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	struct unpacker unpacker;
+	struct change change;
+	const struct map_region *region;
+
+	if (who->role != PEER_NODE) {
+		refuse(node, connection, message->request, STATUS_DENIED, "only a node certificate may join");
+		return;
+	}
+	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
+		admin_not_leader(node, connection, message->request);
+		return;
+	}
+	memset(&change, 0, sizeof(change));
+	change.kind = CHANGE_NODE_ADMIT;
+	change.node.place = who->place; /* attested; what the message claims is not looked at */
+	change.node.incarnation = message->join.incarnation;
+	memcpy(change.node.issuer_spki_sha256, who->issuer_spki_sha256, 32);
+	change.node.features = message->join.features;
+	unpack_init(&unpacker, message->join.addresses);
+	if (address_list_decode(&unpacker, &change.node.addresses) != STATUS_OK || change.node.addresses.count == 0) {
+		refuse(node, connection, message->request, STATUS_INVALID,
+			"the addresses do not decode; set `advertise`");
+		return;
+	}
+	region = map_region_of(node->map, &who->place);
+	if (region == NULL) {
+		refuse(node, connection, message->request, STATUS_DENIED,
+			"no region is registered for this node's place; `domctl region add` first");
+		return;
+	}
+	if (!map_authority_counts(node->map, region, who->issuer_spki_sha256)) {
+		node->residency.refused[RESIDENCY_CERTIFICATE]++;
+		refuse(node, connection, message->request, STATUS_DENIED,
+			"this certificate was not signed by the CA pinned for its region");
+		return;
+	}
+	/* What would be refused does not enter the log, and neither does what is so already: a node that asks over and
+	 * over fills nothing. */
+	struct meta_result result;
+	bool known = admitted_already(node->map, &change.node);
+
+	change.dry_run = true;
+	meta_apply(node->map, &change, &result);
+	change.dry_run = false;
+	if (known || result.status != STATUS_OK)
+		admin_answer_judged(node, connection, message->request, PENDING_JOIN, &result);
+	else
+		propose(node, connection, message->request, PENDING_JOIN, &change);
+}
+
+static bool may_lead(const struct map_replica replicas[], unsigned count, uint64_t node)
+{
+	const struct map_replica *at = map_replica_on(replicas, count, node);
+
+	return at != NULL && at->role != ROLE_WITNESS;
+}
+
+/* Who holds a copy of a shard, or is to hold one, may lead it and report of it. What another node, or a witness, says
+ * of it could have its data removed (the move is done) or its keys re-homed (none were found). Of meta only its leader
+ * reports, and to itself. */
+static bool may_report(const struct cluster_map *map, uint64_t from, const struct change *change)
+{
+	const struct map_shard *shard;
+
+	if (change->kind == CHANGE_NODE_ADDRESSES || change->kind == CHANGE_LEDGER_HEAD ||
+		change->kind == CHANGE_NODE_ISSUER || change->kind == CHANGE_NODE_FEATURES)
+		return change->node.id == from;
+	if (change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_FENCE_REPORT &&
+		change->kind != CHANGE_MOVE_REPORT)
+		return false;
+	shard = map_shard_find(map, change->shard);
+	return shard != NULL && (may_lead(shard->replicas, shard->replica_count, from) ||
+					may_lead(shard->wanted, shard->wanted_count, from));
+}
+
+/* A report of another node, over the peer connection. */
+void admin_from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	struct change change;
+	uint64_t token;
+	struct pending *pending;
+	void *memory;
+
+	if (bytes_equal(message->admin.verb, bytes_text("rtt"))) {
+		rtt_received(node, from, message->admin.body);
+		return;
+	}
+	if (node_status_from_peer(node, from, message))
+		return;
+	if (node->meta == NULL || !driver_leads(node->meta->driver) ||
+		!bytes_equal(message->admin.verb, bytes_text("change")))
+		return;
+	if (admin_change_decode(message->admin.body, &change, &memory) != STATUS_OK)
+		return;
+	if (!may_report(node->map, from, &change)) {
+		node->dropped++;
+	} else {
+		pending = pending_take(node, PENDING_INTERNAL, &token);
+		if (pending != NULL) {
+			pending->group = META_GROUP;
+			change.now_us = node->time.wall_us;
+			driver_propose_change(node->meta->driver, &change, token, node->time);
+			node_touch(node, node->meta);
+		}
+	}
+	free(memory);
+}
+
+static void metrics_requested(struct node *node, uint64_t connection, uint64_t request)
+{
+	struct buffer *page = node->io.metrics == NULL ? NULL : node->io.metrics(node->io.arg);
+	struct message reply;
+
+	if (page == NULL) {
+		refuse(node, connection, request, STATUS_BUSY, "this node has no memory for its metrics now");
+		return;
+	}
+	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	reply.reply.detail = buffer_bytes(page);
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+	buffer_unref(page);
+}
+
+void admin_request(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	struct bytes verb = message->admin.verb;
+
+	if (bytes_equal(verb, bytes_text("node.status"))) {
+		if (who->role != PEER_ADMIN && who->role != PEER_CLIENT)
+			refuse(node, connection, message->request, STATUS_DENIED,
+				"nodes ask each other over their own protocol");
+		else
+			node_status_requested(node, connection, message->request, who->role == PEER_ADMIN);
+	} else if (bytes_equal(verb, bytes_text("change"))) {
+		admin_change(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text("plan"))) {
+		plan_request(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text("slow.read"))) {
+		if (who->role != PEER_ADMIN)
+			refuse(node, connection, message->request, STATUS_DENIED,
+				"only an administrator reads what clients waited for; use an admin certificate");
+		else
+			slow_requested(node, connection, message->request);
+	} else if (bytes_equal(verb, bytes_text("metrics.read"))) {
+		if (who->role != PEER_ADMIN)
+			refuse(node, connection, message->request, STATUS_DENIED,
+				"only an administrator reads the metrics here; by HTTP they are open");
+		else
+			metrics_requested(node, connection, message->request);
+	} else if (bytes_equal(verb, bytes_text("residency.search"))) {
+		search_requested(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
+		cluster_init(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {
+		if (who->role != PEER_ADMIN)
+			refuse(node, connection, message->request, STATUS_DENIED,
+				"only an administrator reads the ledger; use an admin certificate");
+		else
+			node_ledger_requested(node, connection, message);
+	} else {
+		refuse(node, connection, message->request, STATUS_INVALID,
+			"this node knows no such verb; is the tool newer than the node?");
+	}
+}

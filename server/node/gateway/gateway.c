@@ -1,0 +1,368 @@
+/* server/gateway.c: clients' operations at this node. A write is taken by any replica with data: the leader proposes
+ * it, another forwards it and is its origin. Reads: server/gateway_read.c. The key is resolved again with this node's
+ * own map: a client with an older map is told to refetch and nothing is stored under a rule it did not know. */
+#include "server/node/node_internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/text.h"
+#include "wire/txn.h"
+
+void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
+{
+	memset(reply, 0, sizeof(*reply));
+	reply->kind = MESSAGE_REPLY;
+	reply->request = request;
+	reply->reply.status = (uint32_t)status;
+	reply->reply.map_epoch = node_map_in_force(node)->epoch;
+}
+
+void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *detail)
+{
+	struct message reply;
+
+	gateway_reply_begin(node, &reply, request, status);
+	if (detail != NULL)
+		reply.reply.detail = bytes_text(detail);
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+}
+
+void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail)
+{
+	node->counts.busy[reason]++;
+	gateway_reply(node, connection, request, STATUS_BUSY, detail);
+}
+
+uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica)
+{
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	int at = leader_replica == 0 ? -1 : membership_find(membership, leader_replica);
+
+	(void)node;
+	return at < 0 ? 0 : membership->at[at].node;
+}
+
+void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request, uint64_t leader_node)
+{
+	struct message reply;
+
+	gateway_reply_begin(node, &reply, request, leader_node == 0 ? STATUS_QUORUM_UNAVAILABLE : STATUS_NOT_LEADER);
+	reply.reply.leader_node = leader_node;
+	reply.reply.detail = bytes_text(leader_node == 0 ? "no leader is known: the shard has no quorum at the moment"
+							 : "another replica leads");
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+}
+
+bool gateway_key_fits(const struct cluster_map *map, const struct map_shard *shard, uint64_t policy, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_of(map, key);
+
+	return binding != NULL && binding->policy == policy && map_shard_has(shard, hash_key(key));
+}
+
+static bool of_prefix(const struct message_request *ask)
+{
+	return ask->operation == OPERATION_SCAN || ask->operation == OPERATION_CHANGES;
+}
+
+static bool reads(const struct message_request *ask)
+{
+	return ask->operation == OPERATION_GET || of_prefix(ask);
+}
+
+/* The key, or each of a transaction's, is bound to that policy and lies in that shard. */
+static bool keys_fit(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (of_prefix(ask))
+		return true;
+	if (ask->operation != OPERATION_TXN)
+		return gateway_key_fits(map, shard, ask->policy, ask->key);
+	unpack_init(&parts, ask->value);
+	while (txn_part_next(&parts, &part))
+		if (!gateway_key_fits(map, shard, ask->policy, part.key))
+			return false;
+	return true;
+}
+
+/* The keys, judged by our own map. NULL: answered. */
+static const struct policy *judge_keys(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct message_request *ask = &message->ask;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, ask->shard);
+	const struct policy *policy = map_policy_find(map, ask->policy);
+	bool behind = map->epoch < ask->map_epoch;
+	bool fits = shard != NULL && policy != NULL && shard->policy == ask->policy && keys_fit(map, shard, ask);
+	char why[256];
+
+	if (!fits) {
+		if (behind)
+			gateway_busy(node, connection, message->request, BUSY_BEHIND,
+				"this node has not heard of that map yet");
+		else
+			gateway_reply(node, connection, message->request, STATUS_STALE_MAP, "a newer map is in force");
+		return NULL;
+	}
+	/* What the client wants kept by newer rules is not kept by older ones; what it judged by older ones is judged
+	 * again by the newer. */
+	if (ask->policy_epoch != 0 && policy->epoch != ask->policy_epoch) {
+		if (policy->epoch < ask->policy_epoch)
+			gateway_busy(node, connection, message->request, BUSY_BEHIND,
+				"this node has not heard of that change of the policy yet");
+		else
+			gateway_reply(node, connection, message->request, STATUS_STALE_MAP,
+				"the policy was changed since that map");
+		return NULL;
+	}
+	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why))) {
+		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
+		return NULL;
+	}
+	return policy;
+}
+
+/* How long a value lives is said in one way, or not at all. */
+static bool life_valid(const struct message_request *ask)
+{
+	bool lives = ask->life_us == LIFE_FOR_EVER || ask->life_us <= LIFE_US_MAX;
+
+	return lives && ask->expires_us <= LIFE_US_MAX && (ask->life_us == 0 || ask->expires_us == 0);
+}
+
+static enum status check_limits(const struct message_request *ask)
+{
+	if (ask->operation == OPERATION_TXN)
+		return ask->key.size > 0 || !life_valid(ask) ? STATUS_INVALID : txn_check(ask->value);
+	if (ask->key.size > KEY_SIZE_MAX || ask->value.size > VALUE_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
+		return STATUS_TOO_LARGE;
+	if (ask->operation == OPERATION_CHANGES)
+		return STATUS_OK;
+	if (ask->operation == OPERATION_SCAN)
+		return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
+	return ask->key.size > 0 && life_valid(ask) ? STATUS_OK : STATUS_INVALID;
+}
+
+static uint8_t command_of(uint8_t operation)
+{
+	switch (operation) {
+	case OPERATION_PUT:
+		return COMMAND_PUT;
+	case OPERATION_DELETE:
+		return COMMAND_DELETE;
+	case OPERATION_CAS:
+		return COMMAND_CAS;
+	default:
+		assert(operation == OPERATION_TXN);
+		return COMMAND_TXN;
+	}
+}
+
+/* What the entry says of it: the policy's word is asked for here, by the map that judged the key, and never again. */
+static void command_live(struct command *command, const struct message_request *ask, const struct policy *policy)
+{
+	if (command->kind == COMMAND_DELETE)
+		return;
+	command->expires_us = ask->expires_us;
+	if (ask->expires_us == 0 && ask->life_us == 0)
+		command->life_us = policy->ttl_ms * 1000;
+	else if (ask->life_us != LIFE_FOR_EVER)
+		command->life_us = ask->life_us;
+}
+
+static void request_write(struct node *node, struct hosted *hosted, const struct policy *policy, uint64_t connection,
+	const struct peer_identity *who, const struct message *message)
+{
+	const struct message_request *ask = &message->ask;
+	struct command command = {
+		.kind = command_of(ask->operation),
+		.retry = ask->retry,
+		.client = ask->client,
+		.sequence = ask->sequence,
+		.low_water = ask->low_water,
+		.map_epoch = ask->map_epoch,
+		.version = ask->version,
+		.key = ask->key,
+		.value = ask->value,
+	};
+	struct pending *pending;
+	uint64_t token;
+
+	bool holds = driver_leads(hosted->driver) || residency_hold(node, hosted->policy, false);
+	if (!holds)
+		node->residency.refused[RESIDENCY_STORAGE]++;
+	if (!holds || !driver_takes_writes(hosted->driver)) {
+		gateway_not_leader(node, connection, message->request, driver_leader_node(hosted->driver));
+		return;
+	}
+	if (residency_evacuates(node, hosted)) {
+		gateway_busy(node, connection, message->request, BUSY_MOVING,
+			"the shard moves to places that its policy allows; try again when it is there");
+		return;
+	}
+	pending = pending_take(node, PENDING_WRITE, &token);
+	if (pending == NULL) {
+		gateway_busy(node, connection, message->request, BUSY_REQUESTS, "too many requests wait at this node");
+		return;
+	}
+	pending->connection = connection;
+	pending->request = message->request;
+	pending->group = hosted->group;
+	pending->policy = hosted->policy;
+	pending->arrived_ns = node->time.now_ns;
+	pending->operation = ask->operation;
+	pending->trace = ask->trace;
+	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
+	place_copy(&pending->place, &who->place);
+	command_live(&command, ask, policy);
+	driver_propose(
+		hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token, node->time);
+	if (!hosted->queued) /* else its turn comes, and looks anew at all that this does */
+		node_touch(node, hosted);
+}
+
+void gateway_request(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct message_request *ask = &message->ask;
+	const struct policy *policy;
+	struct hosted *hosted;
+	enum status status;
+
+	node->requests++;
+	if (ask->operation == OPERATION_PING) {
+		gateway_reply(node, connection, message->request, STATUS_OK, NULL);
+		return;
+	}
+	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_CHANGES) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID, "no such operation");
+		return;
+	}
+	if (node_map_in_force(node)->epoch == 0) {
+		gateway_reply(node, connection, message->request, STATUS_QUORUM_UNAVAILABLE,
+			"this node belongs to no cluster yet");
+		return;
+	}
+	status = check_limits(ask);
+	if (status != STATUS_OK) {
+		gateway_reply(node, connection, message->request, status,
+			status == STATUS_TOO_LARGE
+				? "key above 4 KiB, value above 1 MiB, or too many of them in a transaction"
+				: "empty key, malformed transaction, limit out of range, or no such life");
+		return;
+	}
+	if (reads(ask) && ask->operation != OPERATION_CHANGES &&
+		(ask->level < READ_STRONG || ask->level > READ_NEAREST)) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID, "no such read level");
+		return;
+	}
+	policy = judge_keys(node, connection, who, message);
+	if (policy == NULL)
+		return;
+	hosted = node_hosted(node, ask->shard);
+	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {
+		/* Only a client with an old map comes here for a shard that moved; one with ours came before the
+		 * replica was born, or by a hint of a leader that has gone: it looks elsewhere and drops the hint. */
+		gateway_reply(node, connection, message->request,
+			node_map_in_force(node)->epoch > ask->map_epoch ? STATUS_STALE_MAP : STATUS_QUORUM_UNAVAILABLE,
+			"no copy of that shard is here");
+		return;
+	}
+	if (reads(ask)) {
+		gateway_read(node, hosted, connection, who, message);
+	} else {
+		leading_wrote_at(node, hosted, &who->place, ask);
+		request_write(node, hosted, policy, connection, who, message);
+	}
+}
+
+/* On how many copies a committed write is for certain. It was committed by the last membership before it, or by a joint
+ * one that asks for as much; where a later one is in our log, we know that one no more. */
+static uint32_t copies_of(struct hosted *hosted, const struct driver_outcome *outcome)
+{
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+
+	if (outcome->degraded || membership->index > outcome->index)
+		return 1;
+	if (hosted->copies == 0 || hosted->copies_index != membership->index) {
+		hosted->copies = quorum_copies_min(membership);
+		hosted->copies_index = membership->index;
+	}
+	return hosted->copies;
+}
+
+void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
+{
+	struct pending *pending = pending_find(node, token);
+	struct reply_row differs = { .key = outcome->key, .version = outcome->version };
+	struct message reply;
+
+	if (pending == NULL)
+		return;
+	if (pending->kind == PENDING_INTERNAL) { /* our own; the mover judges by what came of it */
+		pending_release(node, pending);
+		return;
+	}
+	if (pending->kind == PENDING_ADOPT) {
+		rebind_proposed(node, hosted, pending, outcome);
+		pending_release(node, pending);
+		return;
+	}
+	pending_answered(pending, outcome->status);
+	if (outcome->times != NULL)
+		phases_of_write(&pending->phases, outcome->times, pending->arrived_ns);
+	if (outcome->status == STATUS_NOT_LEADER) {
+		gateway_not_leader(node, pending->connection, pending->request,
+			gateway_leader_node(node, hosted, outcome->leader));
+		pending_release(node, pending);
+		return;
+	}
+	gateway_reply_begin(node, &reply, pending->request, outcome->status);
+	reply.reply.version = outcome->version;
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply.reply.index = outcome->index;
+	reply.reply.duplicate = outcome->duplicate;
+	reply.reply.degraded = outcome->degraded;
+	if (outcome->status == STATUS_OK || outcome->status == STATUS_NOT_FOUND)
+		reply.reply.copies = copies_of(hosted, outcome);
+	reply.reply.row_count = outcome->key.size > 0;
+	reply.reply.rows = &differs;
+	if (outcome->meta != NULL) {
+		/* A change of the map: the id it made, and why not when it was refused. */
+		static char text[sizeof(outcome->meta->flaw.reason) + sizeof(outcome->meta->flaw.cure) + 64];
+		struct text line;
+
+		text_init(&line, text, sizeof(text));
+		if (outcome->meta->status == STATUS_RESIDENCY_REFUSED)
+			node->residency.refused[RESIDENCY_POLICY]++;
+		if (outcome->meta->status != STATUS_OK) {
+			if (outcome->meta->flaw.line != 0) {
+				text_add(&line, "line ");
+				text_add_u64(&line, outcome->meta->flaw.line);
+				text_add(&line, ": ");
+			}
+			text_add(&line, outcome->meta->flaw.reason);
+			text_add(&line, "; ");
+			text_add(&line, outcome->meta->flaw.cure);
+		}
+		reply.reply.status = (uint32_t)outcome->meta->status;
+		reply.reply.version = outcome->meta->id;
+		reply.reply.index = outcome->meta->epoch;
+		reply.reply.detail = bytes_text(text);
+		if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK)
+			reply.reply.detail = node_map_bytes(node);
+	} else if (outcome->status == STATUS_QUORUM_UNAVAILABLE) {
+		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");
+	}
+	node->replies++;
+	node->io.reply(node->io.arg, pending->connection, &reply);
+	pending_release(node, pending);
+}

@@ -1,0 +1,190 @@
+/* server/gateway_changes.c: who follows the keys of a shard. A client asks any replica for the changes behind an index
+ * of the log. While there are none the question waits here, for CHANGES_WAIT_MS at most; so a client that is slow, or
+ * gone, costs one slot and no memory for what it has not fetched.
+ *
+ * Told is what was applied here, in the log's order, each change once. Where that cannot be done the answer is END,
+ * with the index behind which it can: the log does not reach back so far (the client then asks other replicas), or keys
+ * that may have changed have come from another shard, or gone to one. Rows that are only copied, and live elsewhere
+ * while that lasts, are no changes.
+ *
+ *     asked --> is there something? --> OK with rows, or END
+ *                  | no     ^
+ *                  v        | applied, or another map
+ *                 waits ----+----> a tick: OK without rows, and how far it was looked */
+#include "server/node/node_internal.h"
+
+#include "base/buffer.h"
+
+enum {
+	AWAITING_MAX = PENDING_MAX / 4, /* the other slots are for who waits less long */
+	ENTRIES_MAX = 4096,		/* looked at for one answer, */
+	ENTRIES_BYTES = 4 << 20,	/* which may come from the disk */
+};
+
+/* What one answer tells; one thread. */
+struct told {
+	struct reply_row rows[SCAN_ROWS_MAX];
+	struct buffer *bodies[SCAN_ROWS_MAX]; /* what they borrow from */
+	uint32_t count, body_count;
+	size_t size;
+	uint64_t index; /* up to here */
+	bool gap, full;
+};
+
+/* Of one entry: all that the asker is to hear of it, or none. */
+static void take(struct node *node, const struct hosted *hosted, const struct pending *pending,
+	struct driver_changes *changes, struct told *told)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	uint32_t count = told->count;
+	size_t size = told->size;
+
+	for (uint32_t i = 0; i < changes->count && !told->gap && !told->full; i++) {
+		const struct driver_change *change = &changes->at[i];
+		bool lives;
+
+		if (!bytes_starts_with(change->key, buffer_bytes(pending->key)))
+			continue;
+		lives = gateway_key_fits(map, shard, hosted->policy, change->key);
+		told->gap = lives == changes->moved;
+		size += change->key.size + change->value.size;
+		told->full = count == SCAN_ROWS_MAX || (told->count > 0 && size > SCAN_BYTES_MAX);
+		if (!lives || told->gap || told->full)
+			continue;
+		told->rows[count++] = (struct reply_row){ .key = change->key,
+			.value = change->value,
+			.version = changes->version,
+			.expires_us = change->gone ? ROW_GONE : change->expires_us };
+	}
+	if (told->gap || told->full)
+		return;
+	if (count > told->count) {
+		told->bodies[told->body_count++] = changes->body;
+		changes->body = NULL;
+	}
+	told->count = count;
+	told->size = size;
+}
+
+static void gather(struct node *node, const struct hosted *hosted, const struct pending *pending, struct told *told)
+{
+	static struct driver_changes changes;
+	const uint64_t applied = driver_applied(hosted->driver);
+	uint64_t read = 0;
+
+	told->count = told->body_count = 0;
+	told->size = 0;
+	told->gap = told->full = false;
+	told->index = pending->session_index;
+	for (uint32_t looked = 0; told->index < applied && looked < ENTRIES_MAX && read < ENTRIES_BYTES; looked++) {
+		if (driver_changes(hosted->driver, told->index + 1, &changes) != STATUS_OK)
+			told->gap = true;
+		else
+			take(node, hosted, pending, &changes, told);
+		read += changes.size;
+		buffer_unref(changes.body);
+		if (told->gap || told->full)
+			break;
+		told->index++;
+	}
+	if (told->gap && told->count > 0) /* first what can be told */
+		told->gap = false;
+	else if (told->gap)
+		told->index = applied;
+}
+
+static void answer(struct node *node, const struct hosted *hosted, const struct pending *pending, enum status status,
+	const struct told *told)
+{
+	struct message reply;
+
+	gateway_reply_begin(node, &reply, pending->request, status);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply.reply.index = told->index;
+	reply.reply.row_count = told->count;
+	reply.reply.rows = told->rows;
+	node->replies++;
+	node->io.reply(node->io.arg, pending->connection, &reply);
+}
+
+/* True: answered, and the slot is free. due: whatever there is. */
+static bool look(struct node *node, const struct hosted *hosted, struct pending *pending, bool due)
+{
+	static struct told told;
+	const uint64_t applied = driver_applied(hosted->driver);
+
+	if (gateway_refused(node, hosted, pending)) {
+		pending_release(node, pending);
+		return true;
+	}
+	if (pending->session_index == 0 && applied > 0) { /* from now on */
+		told.index = applied;
+		told.count = told.body_count = 0;
+		answer(node, hosted, pending, STATUS_OK, &told);
+		pending_release(node, pending);
+		return true;
+	}
+	gather(node, hosted, pending, &told);
+	/* Also when there is more to look at: it asks on at once, and others have their turn. */
+	due |= told.count > 0 || told.gap || told.index < applied;
+	if (due)
+		answer(node, hosted, pending, told.gap ? STATUS_END : STATUS_OK, &told);
+	for (uint32_t i = 0; i < told.body_count; i++)
+		buffer_unref(told.bodies[i]);
+	if (due) {
+		pending_release(node, pending);
+		return true;
+	}
+	pending->session_index = told.index;
+	return false;
+}
+
+void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending)
+{
+	if (node->awaiting_count == AWAITING_MAX) {
+		gateway_busy(node, pending->connection, pending->request, BUSY_REQUESTS,
+			"too many clients wait for changes at this node");
+		pending_release(node, pending);
+	} else if (!look(node, hosted, pending, false)) {
+		list_push_back(&hosted->awaiting, &pending->awaiting);
+		node->awaiting_count++;
+	}
+}
+
+void gateway_changes_look(struct node *node, struct hosted *hosted)
+{
+	LIST_EACH_SAFE(link, &hosted->awaiting)
+	look(node, hosted, LIST_ENTRY(link, struct pending, awaiting), false);
+}
+
+void gateway_changes_tick(struct node *node)
+{
+	const uint64_t wait_ns = (uint64_t)(CHANGES_WAIT_MS - TICK_MS) * 1000000;
+
+	for (size_t i = 0; i < node->table_size && node->awaiting_count > 0; i++) {
+		struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL)
+			continue;
+		LIST_EACH_SAFE(link, &hosted->awaiting)
+		{
+			struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
+
+			if (pending->arrived_ns + wait_ns <= node->time.now_ns)
+				look(node, hosted, pending, true);
+		}
+	}
+}
+
+void gateway_changes_end(struct node *node, struct hosted *hosted)
+{
+	LIST_EACH_SAFE(link, &hosted->awaiting)
+	{
+		struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
+
+		gateway_reply(node, pending->connection, pending->request, STATUS_QUORUM_UNAVAILABLE,
+			"the copy of that shard here is removed");
+		pending_release(node, pending);
+	}
+}

@@ -1,0 +1,147 @@
+/* server/node_counts.c: see server/node_counts.h. */
+#include "server/node/telemetry/node_counts.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "policy/paths.h"
+#include "server/node/node_internal.h"
+
+enum { ESTIMATE_FRESH_MS = 5000, FLOOR_LEAST_US = 1000 };
+
+static_assert(OPERATION_GET == 1, "operations are counted from there");
+
+const char *counts_op_name(unsigned op)
+{
+	static const char *const names[COUNTS_OPS] = {
+		[OPERATION_GET - 1] = "get",
+		[OPERATION_PUT - 1] = "put",
+		[OPERATION_DELETE - 1] = "delete",
+		[OPERATION_CAS - 1] = "cas",
+		[OPERATION_TXN - 1] = "txn",
+		[OPERATION_SCAN - 1] = "scan",
+	};
+	return names[op];
+}
+
+const char *counts_level_name(unsigned level)
+{
+	static const char *const names[COUNTS_LEVELS] = { "", "strong", "session", "bounded", "nearest" };
+
+	assert(level < COUNTS_LEVELS);
+	return names[level];
+}
+
+const char *counts_path_name(enum count_path path)
+{
+	static const char *const names[COUNTS_PATHS] = { "local", "held", "origin", "readindex" };
+
+	return names[path];
+}
+
+const char *counts_busy_name(unsigned reason)
+{
+	static const char *const names[COUNTS_BUSY] = { "requests", "memory", "behind", "moving", "group" };
+
+	return names[reason];
+}
+
+const struct latency_estimate *counts_estimate(struct node *node, struct hosted *hosted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard;
+	const struct map_region *region;
+	struct path path;
+
+	if (hosted->estimated_ns != 0 &&
+		node->time.now_ns - hosted->estimated_ns <= (uint64_t)ESTIMATE_FRESH_MS * 1000000)
+		return &hosted->estimate;
+	shard = map_shard_find(map, hosted->group);
+	region = map_region_of(map, &node->options.place);
+	memset(&hosted->estimate, 0xff, sizeof(hosted->estimate)); /* nothing is known */
+	if (shard == NULL || region == NULL)
+		return &hosted->estimate;
+	path_of(map, rtt_matrix_now(node), shard, (uint32_t)(region - map->regions), driver_leader_node(hosted->driver),
+		&path);
+	hosted->estimated_ns = node->time.now_ns;
+	hosted->estimate = path.estimate;
+	return &hosted->estimate;
+}
+
+/* How long it took, also as a multiple of what distance asks for: for a client of our region, since from elsewhere the
+ * way to us counts too, and is not measured. */
+static void add_time(
+	struct node *node, struct hosted *hosted, const struct place *place, unsigned op, bool write, uint64_t us)
+{
+	struct samples *samples = &node->counts.samples[op];
+	const struct latency_estimate *estimate;
+	uint32_t floor_us;
+
+	samples->us[samples->count++ % SAMPLES_MAX] = us < UINT32_MAX ? (uint32_t)us : UINT32_MAX;
+	if (hosted == NULL || !place_within(place, node->region.text))
+		return;
+	estimate = counts_estimate(node, hosted);
+	floor_us = write ? estimate->write_floor_us : estimate->read_floor_us;
+	if (floor_us != LATENCY_UNKNOWN && floor_us >= FLOOR_LEAST_US)
+		histogram_add(&node->counts.ratios[op], &histogram_ratios, us * 1000 / floor_us);
+}
+
+static enum count_result result_of(enum status status)
+{
+	if (status == STATUS_RESIDENCY_REFUSED)
+		return RESULT_REFUSED;
+	return status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CONFLICT ? RESULT_OK
+											      : RESULT_FAILED;
+}
+
+void counts_answered(struct node *node, const struct pending *pending)
+{
+	struct node_counts *counts = &node->counts;
+	struct hosted *hosted = node_hosted(node, pending->group);
+	const unsigned op = pending->operation - 1u;
+	const bool write = pending->kind == PENDING_WRITE;
+	const enum count_result result = result_of((enum status)pending->status);
+	uint64_t now_ns = pending->read_ns != 0 ? pending->read_ns : node->io.now(node->io.arg);
+	uint64_t us = now_ns > pending->arrived_ns ? (now_ns - pending->arrived_ns) / 1000 : 0;
+
+	assert(op < COUNTS_OPS);
+	assert(pending->path < COUNTS_PATHS);
+	histogram_add(&counts->ops[op][write ? 0 : pending->level][pending->path][result], &histogram_times, us);
+	counts->busy[BUSY_GROUP] += write && pending->status == STATUS_BUSY;
+	slow_judge(node, hosted, pending, us);
+	if (result != RESULT_OK) {
+		counts->failed += result == RESULT_FAILED;
+		return;
+	}
+	add_time(node, hosted, &pending->place, op, write, us);
+}
+
+void counts_read_at_once(struct node *node, struct hosted *hosted, const struct place *place, uint64_t us)
+{
+	const unsigned op = OPERATION_GET - 1;
+
+	histogram_add(&node->counts.ops[op][READ_STRONG][PATH_LOCAL][RESULT_OK], &histogram_times, us);
+	add_time(node, hosted, place, op, false, us);
+}
+
+void counts_stale(struct node *node, const struct pending *pending, uint32_t staleness_ms)
+{
+	unsigned at = 0;
+
+	while (at + 1 < METRICS_POLICIES_MAX && node->counts.staleness[at].policy != 0 &&
+		node->counts.staleness[at].policy != pending->policy)
+		at++;
+	if (at + 1 < METRICS_POLICIES_MAX)
+		node->counts.staleness[at].policy = pending->policy;
+	histogram_add(&node->counts.staleness[at].histogram, &histogram_times, (uint64_t)staleness_ms * 1000);
+}
+
+void counts_held(struct node *node, struct pending *pending)
+{
+	phases_upto(&pending->phases, pending->held_ns == 0 ? PHASE_FORWARD : PHASE_HOLD,
+		(node->time.now_ns - pending->arrived_ns) / 1000);
+	if (pending->held_ns == 0)
+		return;
+	histogram_add(&node->counts.hold, &histogram_times, (node->time.now_ns - pending->held_ns) / 1000);
+	pending->held_ns = 0;
+}

@@ -1,0 +1,122 @@
+/* server/group_driver_changes.c: what each of the last entries did to the shard's keys, for who follows them. The log
+ * has the keys and the values; what it cannot tell is whether a compare held, whether a write was a retry, and whether
+ * a value had ended before. That is kept beside it, two bits an entry, from the outcome of applying it.
+ *
+ * Every replica applies the same log and so tells the same changes. One that began in the middle of it (a start, a
+ * snapshot) knows nothing of the entries before, and says so. */
+#include "server/replica/group_driver_internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "wire/txn.h"
+
+enum { EFFECTS_MAX = 16384, PER_BYTE = 4 };
+
+/* --- what came of an entry -------------------------------------------------------------------------------- */
+
+void driver_effect_note(struct driver *driver, uint64_t index, enum effect effect)
+{
+	struct effects *effects = &driver->effects;
+	if (effects->first == 0 || index != effects->last + 1)
+		effects->first = index;
+	effects->last = index;
+	if (effects->last - effects->first >= EFFECTS_MAX)
+		effects->first = effects->last - EFFECTS_MAX + 1;
+	if (!effects->codes) { /* none had any yet */
+		if (effect == EFFECT_NONE)
+			return;
+		effects->codes = calloc(EFFECTS_MAX / PER_BYTE, 1);
+		if (!effects->codes) {
+			effects->first = index + 1;
+			return;
+		}
+	}
+	uint64_t slot = index % EFFECTS_MAX;
+	unsigned shift = 2 * (unsigned)(slot % PER_BYTE);
+	uint8_t *code = &effects->codes[slot / PER_BYTE];
+	*code = (uint8_t)((*code & ~(3u << shift)) | (unsigned)effect << shift);
+}
+
+/* False: it is not known any more, or never was. */
+static bool effect_of(const struct effects *effects, uint64_t index, enum effect *effect)
+{
+	if (effects->first == 0 || index < effects->first || index > effects->last)
+		return false;
+	uint64_t slot = index % EFFECTS_MAX;
+	*effect = !effects->codes
+			  ? EFFECT_NONE
+			  : (enum effect)(effects->codes[slot / PER_BYTE] >> (2 * (unsigned)(slot % PER_BYTE)) & 3);
+	return true;
+}
+
+/* --- the changes of one ------------------------------------------------------------------------------------- */
+
+static void add(struct driver_changes *changes, struct bytes key, struct bytes value, uint64_t expires_us, bool gone)
+{
+	assert(changes->count < DRIVER_CHANGES_MAX);
+	changes->at[changes->count++] =
+		(struct driver_change){ .key = key, .value = value, .expires_us = expires_us, .gone = gone };
+}
+
+static void of_txn(struct driver_changes *changes, const struct command *command)
+{
+	const uint64_t expires_us = driver_expires_us(command, changes->version);
+	struct unpacker parts;
+	struct txn_part part;
+	unpack_init(&parts, command->value);
+	while (txn_part_next(&parts, &part))
+		if (part.kind != TXN_EXPECT)
+			add(changes, part.key, part.value, part.ends ? part.expires_us : expires_us,
+				part.kind == TXN_DELETE);
+}
+
+static void of_rows(struct driver_changes *changes, const struct command *command)
+{
+	static const struct bytes none;
+	struct unpacker rows;
+	struct command_row row;
+	unpack_init(&rows, command->value);
+	while (command_row_next(command->kind, &rows, &row))
+		add(changes, row.key, none, 0, true);
+}
+
+static void of_command(struct driver_changes *changes, const struct command *command, enum effect effect)
+{
+	static const struct bytes none;
+	changes->moved = effect == EFFECT_UNTOLD || command->kind >= COMMAND_ADOPT;
+	if (command->kind == COMMAND_TXN)
+		of_txn(changes, command);
+	else if (command->kind >= COMMAND_ADOPT)
+		of_rows(changes, command);
+	else if (effect == EFFECT_ENDED || command->kind == COMMAND_DELETE || command->kind == COMMAND_EXPIRE)
+		add(changes, command->key, none, 0, true);
+	else
+		add(changes, command->key, command->value, driver_expires_us(command, changes->version), false);
+}
+
+enum status driver_changes(struct driver *driver, uint64_t index, struct driver_changes *changes)
+{
+	enum effect effect;
+	struct entry entry;
+	struct command command;
+	changes->count = changes->size = 0;
+	changes->moved = false;
+	changes->body = NULL;
+	assert(index <= driver->applied);
+	if (!effect_of(&driver->effects, index, &effect))
+		return STATUS_NOT_FOUND;
+	if (effect == EFFECT_NONE)
+		return STATUS_OK;
+	if (index <= driver->trimmed)
+		return STATUS_NOT_FOUND;
+	enum status status = driver_log_entry(driver, index, &entry, &changes->body);
+	if (status == STATUS_OK)
+		status = command_decode(buffer_bytes(changes->body), &command);
+	if (status != STATUS_OK)
+		return STATUS_NOT_FOUND;
+	changes->version = entry.version;
+	changes->size = entry.size;
+	of_command(changes, &command, effect);
+	return STATUS_OK;
+}

@@ -1,0 +1,361 @@
+/* server/group_driver_expire.c: values that end. When a value ends is in its row, put there by the log; that it is gone
+ * is an entry too: EXPIRE, about its key, which the leader proposes when its clock has passed the time. Until that is
+ * applied the key is there, for everybody, and a local reader holds its read on the entry as on a delete. No clock is
+ * asked at a read.
+ *
+ * What ends next is in a space of the engine ordered by time, the ENDS: a row is u64 when (big-endian), then the key.
+ * They follow from the keys' rows, and are each replica's own: written in the same batch as the value, in no digest and
+ * no snapshot. So what is left of values that were overwritten, which a blind put cannot know of, is cleaned away by
+ * each replica for itself: nothing of that is in the log, and no read waits for it.
+ *
+ *     the value's row says when --> ENDS: at its slot, before it ends --> at the very time --> EXPIRE proposed
+ *
+ * The slot is the end rounded down by an eighth of the life at most, and as much again before that as the key's hash
+ * wills. A value that is put again and again, its life begun anew each time, so leaves a few rows behind, not one for
+ * each put; and what was written together is not looked at together.
+ *
+ * What holds: a value that ends has a row at its slot or at its very end; any other row means nothing. No row is before
+ * `next_us`. At most EXPIRES_MAX entries are under way, and the next ones follow when all of those are decided. */
+#include "server/replica/group_driver_internal.h"
+
+#include <assert.h>
+
+#include "base/hash.h"
+#include "replication/hlc.h"
+
+enum {
+	EXPIRES_MAX = 256, /* proposed at a time, */
+	EXPIRES_BYTES = 256 << 10,
+	LOOK_ROWS = 256,       /* looked at in one go: each reads its key's row */
+	EXPIRE_RETRY_MS = 500, /* after a refusal: no room, or no leader any more */
+	TIDY_MS = 10000,       /* who does not lead only cleans, and so much later */
+	WHEN_SIZE = 8,
+	SLOT_SHIFT = 3, /* the life's eighth */
+};
+#define SLOT_MIN_US ((uint64_t)1 << 20) /* below it the very end will do */
+#define WAIT_US_MAX ((uint64_t)366 * 86400 * 1000000)
+
+/* --- rows of the ENDS --------------------------------------------------------------------------------- */
+
+struct ends_key {
+	uint8_t data[WHEN_SIZE + KEY_SIZE_MAX];
+	size_t size;
+};
+
+static void ends_key(struct ends_key *out, uint64_t when_us, struct bytes key)
+{
+	assert(key.size <= KEY_SIZE_MAX);
+	for (unsigned i = 0; i < WHEN_SIZE; i++)
+		out->data[i] = (uint8_t)(when_us >> (8 * (WHEN_SIZE - 1 - i)));
+	if (key.size > 0)
+		memcpy(out->data + WHEN_SIZE, key.data, key.size);
+	out->size = WHEN_SIZE + key.size;
+}
+
+static bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
+{
+	if (row.size <= WHEN_SIZE)
+		return false;
+	*when_us = 0;
+	for (unsigned i = 0; i < WHEN_SIZE; i++)
+		*when_us = *when_us << 8 | ((const uint8_t *)row.data)[i];
+	*key = bytes_of((const uint8_t *)row.data + WHEN_SIZE, row.size - WHEN_SIZE);
+	return true;
+}
+
+static uint64_t slot_us(struct bytes key, struct key_state state)
+{
+	uint64_t written_us = hlc_wall_us(state.version), width_us = SLOT_MIN_US;
+	uint64_t life_us = state.expires_us > written_us ? state.expires_us - written_us : 0;
+	if (life_us >> SLOT_SHIFT < width_us)
+		return state.expires_us;
+	while (width_us <= life_us >> (SLOT_SHIFT + 1))
+		width_us *= 2;
+	return (state.expires_us & ~(width_us - 1)) - (hash64(key) & (width_us - 1));
+}
+
+static void ends_put(struct engine_batch *batch, uint64_t when_us, struct bytes key)
+{
+	struct ends_key row;
+	ends_key(&row, when_us, key);
+	engine_batch_put(batch, ENGINE_SPACE_ENDS, bytes_of(row.data, row.size), bytes_of(NULL, 0));
+}
+
+static void ends_delete(struct engine_batch *batch, uint64_t when_us, struct bytes key)
+{
+	struct ends_key row;
+	ends_key(&row, when_us, key);
+	engine_batch_delete(batch, ENGINE_SPACE_ENDS, bytes_of(row.data, row.size));
+}
+
+void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state)
+{
+	if (state.expires_us == 0)
+		return;
+	uint64_t when_us = slot_us(key, state);
+	ends_put(batch, when_us, key);
+	if (when_us < driver->expiring.next_us)
+		driver->expiring.next_us = when_us;
+}
+
+void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state)
+{
+	if (state.expires_us == 0)
+		return;
+	uint64_t when_us = slot_us(key, state);
+	ends_delete(batch, when_us, key);
+	if (when_us != state.expires_us)
+		ends_delete(batch, state.expires_us, key);
+}
+
+void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes row)
+{
+	struct stored_value stored;
+	if (stored_value_decode(row, &stored) != STATUS_OK || stored.expires_us == 0 || key.size > KEY_SIZE_MAX)
+		return;
+	ends_put(batch, slot_us(key, (struct key_state){ stored.version, stored.expires_us }), key);
+}
+
+bool expire_reached(struct key_state state, uint64_t version)
+{
+	return state.expires_us != 0 && state.expires_us <= hlc_wall_us(version);
+}
+
+/* The log's time stands still ahead of all clocks where a leader's once was ahead: of an end that lay behind it when
+ * the value was written it says nothing. That is left to the EXPIRE, which comes when the leader's clock says so. */
+bool expire_found(struct key_state state, uint64_t version)
+{
+	return expire_reached(state, version) && !expire_reached(state, state.version);
+}
+
+/* --- the look ------------------------------------------------------------------------------------------ */
+
+struct look {
+	struct engine_batch *batch; /* what is cleaned */
+	uint64_t wall_us, next_us;  /* next_us: of the first row that stays */
+	uint32_t proposed;
+	size_t proposed_bytes;
+	bool waits; /* a value that has ended was not proposed: there is no room, or another leads */
+};
+
+static void stays(struct look *look, uint64_t when_us)
+{
+	if (when_us < look->next_us)
+		look->next_us = when_us;
+}
+
+static enum status value_state(struct driver *driver, struct bytes key, struct key_state *state)
+{
+	struct buffer *row = NULL;
+	struct stored_value stored = { 0 };
+	enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
+	if (status == STATUS_OK)
+		status = stored_value_decode(buffer_bytes(row), &stored);
+	buffer_unref(row);
+	*state = (struct key_state){ stored.version, stored.expires_us };
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* The row is of the value that the key has. */
+static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
+{
+	return state.expires_us != 0 && (when_us == state.expires_us || when_us == slot_us(key, state));
+}
+
+static void propose(struct driver *driver, struct look *look, struct bytes key, struct node_time time)
+{
+	const struct command command = { .kind = COMMAND_EXPIRE, .key = key };
+	if (!driver->leads || look->proposed == EXPIRES_MAX || look->proposed_bytes >= EXPIRES_BYTES ||
+		driver_room_for_proposal(driver) != STATUS_OK) {
+		look->waits = true;
+		return;
+	}
+	look->proposed++;
+	look->proposed_bytes += key.size;
+	driver->expiring.proposed++;
+	driver_propose(driver, &command, hash64(key), TOKEN_EXPIRE, time);
+}
+
+static enum status row_look(
+	struct driver *driver, struct look *look, uint64_t when_us, struct bytes key, struct node_time time)
+{
+	struct key_state state;
+	enum status status = value_state(driver, key, &state);
+	if (status != STATUS_OK)
+		return status;
+	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
+		stays(look, when_us); /* until the entry is applied */
+		propose(driver, look, key, time);
+		return STATUS_OK;
+	}
+	ends_delete(look->batch, when_us, key);
+	if (is_own(key, state, when_us)) {
+		ends_put(look->batch, state.expires_us, key);
+		stays(look, state.expires_us);
+	}
+	return STATUS_OK;
+}
+
+static enum status rows_look(struct driver *driver, struct look *look, struct node_time time)
+{
+	struct ends_key from;
+	struct engine_iter *iter = NULL;
+	struct bytes row, value, key;
+	uint64_t when_us;
+	ends_key(&from, driver->expiring.next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
+	enum status status = engine_iter_open(
+		driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(from.data, from.size), &iter);
+	for (uint32_t looked = 0; status == STATUS_OK; looked++) {
+		status = engine_iter_next(iter, &row, &value);
+		if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
+			status = STATUS_CORRUPT;
+		if (status != STATUS_OK)
+			break;
+		if (when_us > look->wall_us || looked == LOOK_ROWS) {
+			stays(look, when_us);
+			break;
+		}
+		status = row_look(driver, look, when_us, key, time);
+	}
+	if (iter)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* What cleaning has gathered. It is no entry's: the position stays. */
+static enum status clean(struct driver *driver, struct engine_batch *batch)
+{
+	if (engine_batch_size(batch) == 0)
+		return STATUS_OK;
+	return engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
+}
+
+/* False: the engine is not to be written now, or not any more. */
+static bool cleaned(struct driver *driver, enum status status)
+{
+	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
+		driver->flush.restore_due = true;
+	else if (status != STATUS_OK)
+		driver_engine_failed(driver, status, "what ends next could not be looked at");
+	return status == STATUS_OK;
+}
+
+static void retry_in(struct driver *driver, uint64_t ms, struct node_time time)
+{
+	driver->expiring.retry_ns = time.now_ns + ms * 1000000;
+}
+
+void driver_expire_look(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
+	struct look look = { .wall_us = time.wall_us, .next_us = UINT64_MAX };
+	if (driver->failed || expiring->look_ns > time.now_ns)
+		return;
+	if (!driver_rows_whole(driver) || engine_full(driver->engine)) {
+		retry_in(driver, EXPIRE_RETRY_MS, time);
+		return;
+	}
+	look.batch = engine_batch_new();
+	enum status status = look.batch ? rows_look(driver, &look, time) : STATUS_NO_MEMORY;
+	if (status == STATUS_OK)
+		status = clean(driver, look.batch);
+	engine_batch_free(look.batch);
+	if (!cleaned(driver, status))
+		return;
+	expiring->next_us = look.next_us;
+	if (look.waits && look.proposed == 0)
+		retry_in(driver, driver->leads ? EXPIRE_RETRY_MS : TIDY_MS, time);
+}
+
+void driver_expire_decided(struct driver *driver, enum status status)
+{
+	assert(driver->expiring.proposed > 0);
+	driver->expiring.proposed--;
+	if (status != STATUS_OK)
+		driver->expiring.retry_ns = driver->now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000;
+}
+
+/* --- when ---------------------------------------------------------------------------------------------- */
+
+void driver_expire_arm(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
+	expiring->look_ns = UINT64_MAX;
+	if (expiring->next_us == UINT64_MAX || expiring->proposed > 0)
+		return;
+	uint64_t wait_us = expiring->next_us > time.wall_us ? expiring->next_us - time.wall_us : 0;
+	if (!driver->leads)
+		wait_us += (uint64_t)TIDY_MS * 1000;
+	if (wait_us > WAIT_US_MAX)
+		wait_us = WAIT_US_MAX;
+	expiring->look_ns = time.now_ns + wait_us * 1000;
+	if (expiring->look_ns < expiring->retry_ns)
+		expiring->look_ns = expiring->retry_ns;
+}
+
+uint64_t driver_expire_deadline(const struct driver *driver)
+{
+	return driver->expiring.look_ns;
+}
+
+enum status expire_load(struct driver *driver)
+{
+	struct engine_iter *iter = NULL;
+	struct bytes row, value, key;
+	uint64_t when_us;
+	enum status status =
+		engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
+	if (status == STATUS_OK)
+		status = engine_iter_next(iter, &row, &value);
+	if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
+		status = STATUS_CORRUPT;
+	driver->expiring.next_us = status == STATUS_OK ? when_us : UINT64_MAX;
+	if (iter)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* --- erasure -------------------------------------------------------------------------------------------- */
+
+/* A part of the ENDS behind *after. Rows that are of no value name keys that may have been deleted. */
+enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended)
+{
+	struct engine_iter *iter = NULL;
+	struct engine_batch *batch = engine_batch_new();
+	struct buffer *last = NULL;
+	struct bytes row, value, key;
+	uint64_t when_us;
+	enum status status = batch ? engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0),
+					     buffer_bytes(*after), &iter)
+				   : STATUS_NO_MEMORY;
+	for (uint32_t looked = 0; status == STATUS_OK && looked < LOOK_ROWS; looked++) {
+		struct key_state state;
+		status = engine_iter_next(iter, &row, &value);
+		if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
+			status = STATUS_CORRUPT;
+		if (status == STATUS_OK)
+			status = value_state(driver, key, &state);
+		if (status != STATUS_OK)
+			break;
+		if (!is_own(key, state, when_us))
+			ends_delete(batch, when_us, key);
+		buffer_unref(last);
+		last = buffer_copy(row);
+		status = last ? STATUS_OK : STATUS_NO_MEMORY;
+	}
+	if (iter)
+		engine_iter_close(iter);
+	*ended = status == STATUS_END;
+	if (status == STATUS_END)
+		status = STATUS_OK;
+	if (status == STATUS_OK)
+		status = clean(driver, batch);
+	engine_batch_free(batch);
+	if (status == STATUS_OK && last) {
+		buffer_unref(*after);
+		*after = last;
+	} else {
+		buffer_unref(last);
+	}
+	return status;
+}
