@@ -1,5 +1,5 @@
 /* tools/commands.c: the table of verbs: all that parser, help, completion and docs/cli.md know. Data only. */
-#include "tools/command.h"
+#include "tools/cli/command.h"
 
 #include <string.h>
 

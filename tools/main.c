@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/command.h"
-#include "tools/errors.h"
-#include "tools/help.h"
-#include "tools/output.h"
-#include "tools/parse.h"
+#include "tools/cli/command.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/help.h"
+#include "tools/cli/output.h"
+#include "tools/cli/parse.h"
 
 int main(int argc, char **argv, char **environment)
 {

@@ -161,7 +161,7 @@ leads_all() { [ "$(domctl shard list -o json | json 'all((i["leader"] or "").sta
 
 # --- the wire, where the map has one ----------------------------------------------------------------------------
 
-proxy() { # a line of tools/proxy.h
+proxy() { # a line of tools/demo/proxy.h
 	local answer
 	echo "$*" >&"$DEMO_PROXY_FD"
 	read -r -t 5 -u "$DEMO_PROXY_FD" answer && [ "$answer" = ok ]

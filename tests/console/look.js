@@ -31,7 +31,7 @@ async function within(ms, text, wait) {
 	return Math.round(performance.now() - begin);
 }
 
-// A line of tools/proxy.h for both ways between two regions, and all nodes there.
+// A line of tools/demo/proxy.h for both ways between two regions, and all nodes there.
 function wire(what, a, b) {
 	for (const link of [1, 2, 3].flatMap((n) => [`${a}:${b}-n${n}`, `${b}:${a}-n${n}`])) {
 		writeSync(Number(proxy_fd), `${what} ${link}\n`);

@@ -7,9 +7,9 @@
 #include <stdint.h>
 
 #include "tests/unit/wire/authority.h"
-#include "tools/chain.c"
-#include "tools/errors.c"
-#include "tools/output.c"
+#include "tools/audit/chain.c"
+#include "tools/cli/errors.c"
+#include "tools/cli/output.c"
 
 #include <cmocka.h> /* behind ours: it makes a macro of `fail` */
 

@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <unistd.h>
 
-#include "tools/cmd_debug.c"
-#include "tools/tar.c"
+#include "tools/admin/cmd_debug.c"
+#include "tools/admin/tar.c"
 
 #include <cmocka.h> /* behind ours: it makes a macro of `fail` */
 

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/errors.c"
-#include "tools/form.c"
-#include "tools/output.c"
+#include "tools/cli/errors.c"
+#include "tools/cli/form.c"
+#include "tools/cli/output.c"
 
 #include <cmocka.h> /* behind ours: it makes a macro of `fail` */
 

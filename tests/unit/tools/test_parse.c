@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "tools/commands.c"
-#include "tools/parse.c"
+#include "tools/cli/parse.c"
 
 #define VERB(name)                                                                                                     \
 	int run_##name(const struct invocation *invocation)                                                            \

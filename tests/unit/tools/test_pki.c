@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "tools/cert.c"
-#include "tools/pki.c"
-#include "tools/pki_revoke.c"
+#include "tools/pki/cert.c"
+#include "tools/pki/pki.c"
+#include "tools/pki/pki_revoke.c"
 #include "wire/revocations.h"
 #include "wire/tls.h"
 

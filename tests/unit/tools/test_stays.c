@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tools/stays.c"
+#include "tools/audit/stays.c"
 
 static void take(struct stays *stays, uint8_t kind, uint8_t flags, uint64_t replica, uint64_t time_us)
 {

@@ -1,0 +1,61 @@
+/* tools/cmd_doctor.c: domctl doctor: what is wrong, why, and what to do next. */
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "client/view/diagnosis.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+#include "tools/cli/session.h"
+
+enum { TIMEOUT_MS = 3000 };
+
+static void print_advice(const json_t *items)
+{
+	const json_t *item;
+	size_t at;
+
+	json_array_foreach(items, at, item)
+	{
+		printf("\n%zu. %s%s%s\n   why  %s\n   do   %s\n", at + 1, paint(stdout, PAINT_HEAD),
+			field_text(item, "what"), paint(stdout, PAINT_OFF), field_text(item, "why"),
+			field_text(item, "do"));
+	}
+}
+
+static void print_opening(const struct session *session, const struct health *health, size_t count)
+{
+	printf("%s is %s: %u of %u nodes answer, %u of %u shards are led.", session->map->name,
+		verdict_word(health->verdict), health->alive, health->nodes, health->led, health->shards);
+	if (count == 0)
+		printf(" Nothing to do.\n");
+	else
+		printf(" %zu thing%s to look at%s:\n", count, count == 1 ? "" : "s",
+			count == 1 ? "" : ", the most urgent first");
+}
+
+int run_doctor(const struct invocation *invocation)
+{
+	static struct statuses statuses;
+	static struct health health;
+	struct session session;
+	uint64_t begin_ns;
+	json_t *items;
+	int code = session_open_with_map(&session, invocation, AS_READER);
+
+	if (code != EXIT_OK)
+		return code == EXIT_CONNECT ? EXIT_QUORUM : code; /* as `status` has it */
+	begin_ns = clock_boot_ns();
+	session_statuses(
+		&session, invocation->timeout_ms < TIMEOUT_MS ? invocation->timeout_ms : TIMEOUT_MS, &statuses);
+	health_of(session.map, &statuses, &health);
+	items = diagnosis_items(
+		session.map, &statuses, &health, clock_wall_us(), (uint32_t)((clock_boot_ns() - begin_ns) / 1000000));
+	if (!output_machine(invocation, "AdviceList", session_cluster(&session), items, "what")) {
+		print_opening(&session, &health, json_array_size(items));
+		print_advice(items);
+	}
+	json_decref(items);
+	statuses_free(&statuses);
+	session_close(&session);
+	return verdict_exit(health.verdict);
+}

@@ -1,0 +1,62 @@
+/* tools/session.h: one connection of domctl to a cluster, as an administrator or as a client of a region, with the
+ * newest map, and what every node says of itself. Functions that return int have printed their failure and return its
+ * exit code; EXIT_OK otherwise. */
+#ifndef DOMICILE_TOOLS_SESSION_H
+#define DOMICILE_TOOLS_SESSION_H
+
+#include <jansson.h>
+
+#include "client/admin.h"
+#include "tools/cli/command.h"
+#include "client/view/names.h"
+#include "client/view/health.h"
+
+enum session_as {
+	AS_ADMIN = 1, /* admin.crt */
+	AS_CLIENT,    /* client-REGION.crt */
+	AS_READER,    /* admin.crt where there is one, else a client's: for what both may see */
+};
+struct session {
+	const struct invocation *invocation;
+	dom_client *client;
+	struct cluster_map *map; /* NULL: not fetched */
+	void *map_memory;
+	struct place place;	   /* of the client; "" for an administrator */
+	bool expects_cancellation; /* A cancelled operation counts as success when waiting. */
+};
+int session_open(struct session *session, const struct invocation *invocation, enum session_as as);
+/* Connects and fetches the map. */
+int session_open_with_map(struct session *session, const struct invocation *invocation, enum session_as as);
+int session_refresh(struct session *session); /* the newest map into session->map */
+void session_close(struct session *session);
+const char *session_cluster(const struct session *session); /* its name; "" without a map */
+
+/* What a change did. Prints nothing when it succeeded. */
+struct change_answer {
+	uint64_t id, epoch; /* of what was made (an operation, a node); of the map then */
+};
+int session_change(struct session *session, struct change *change, const char *what, struct change_answer *answer);
+/* Says what a change did: its epoch, and the operation it started, for which it waits when that is wanted. */
+int session_report_change(struct session *session, const char *what, const struct change_answer *answer);
+/* Waits for operations to end, at most timeout_ms. EXIT_CONFLICT when one failed. */
+int session_wait_operations(struct session *session, const uint64_t ids[], size_t count, uint32_t timeout_ms);
+
+/* --- what the nodes say ----------------------------------------------------------------------------- */
+void session_statuses(struct session *session, uint32_t timeout_ms, struct statuses *statuses);
+int verdict_exit(enum verdict verdict); /* 0, 14 or 5 */
+/* Every node's answer to a verb, in the map's order. `why`, if it gave none; else NULL. */
+typedef void session_told_fn(void *arg, uint32_t at, struct bytes answer, const char *why);
+void session_ask_each(struct session *session, const char *verb, uint32_t timeout_ms, session_told_fn *told, void *arg);
+/* The same, in the place of the nodes' statuses. */
+void session_ask_all(struct session *session, const char *verb, uint32_t timeout_ms, struct statuses *statuses);
+/* Says on stderr who did not tell; EXIT_PARTIAL if there is one. */
+int session_silent_nodes(const struct session *session, const struct statuses *statuses);
+
+/* --- names ------------------------------------------------------------------------------------------ */
+/* By id or place; prints the failure and returns NULL. */
+const struct map_node *session_node(const struct session *session, const char *text);
+const struct map_region *session_region(const struct session *session, const char *text);
+const struct map_shard *session_shard(const struct session *session, const char *text);
+const struct policy *session_policy(const struct session *session, const char *name);
+
+#endif

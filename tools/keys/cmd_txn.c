@@ -1,0 +1,231 @@
+/* tools/cmd_txn.c: domctl key txn: several keys at once, or none of it. The flags are its parts, in their order. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/units.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/keys/freshness.h"
+#include "tools/cli/output.h"
+#include "tools/cli/session.h"
+#include "client/view/judge.h"
+
+struct part {
+	const char *flag; /* "expect", "put", "delete" */
+	uint64_t version;
+	struct owned_bytes key, value;
+};
+struct txn_call {
+	struct session session;
+	struct freshness freshness;
+	dom_options options;
+	struct part parts[GIVEN_MAX];
+	uint32_t count;
+	dom_call *call;
+};
+
+static dom_bytes view(const struct owned_bytes *bytes)
+{
+	return (dom_bytes){ bytes->data, bytes->size };
+}
+
+/* The sign between KEY and what belongs to it. What pads a key in base64 looks the same, and stands before it. */
+static const char *sign_of(const struct invocation *invocation, const char *text)
+{
+	const char *sign = strchr(text, '=');
+
+	while (sign != NULL && form_of(invocation, "key-format") == FORM_BASE64 && sign[1] == '=')
+		sign++;
+	return sign;
+}
+
+static int parse_part(const struct invocation *invocation, const char *text, struct part *part)
+{
+	bool alone = strcmp(part->flag, "delete") == 0;
+	const char *sign = alone ? NULL : sign_of(invocation, text);
+	char *key;
+	int code;
+
+	if (!alone && sign == NULL)
+		return fail(invocation, "DOM-U003", "a part of the transaction has no value",
+			"write --expect KEY=VERSION and --put KEY=VALUE; an = in a key is \\x3d", "--%s takes KEY=...",
+			part->flag);
+	if (strcmp(part->flag, "expect") == 0 && !parse_u64(sign + 1, &part->version))
+		return fail(invocation, "DOM-U003", "the version is not a number",
+			"give the version that `key get -o json` shows, or 0 for a key that is absent", NULL);
+	key = alone ? strdup(text) : strndup(text, (size_t)(sign - text));
+	if (key == NULL)
+		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+	code = argument_key(invocation, key, &part->key);
+	free(key);
+	if (code == EXIT_OK && strcmp(part->flag, "put") == 0)
+		code = argument_bytes(invocation, sign + 1, "value-format", &part->value);
+	return code;
+}
+
+static int begin(struct txn_call *call, const struct invocation *invocation)
+{
+	static const char *const flags[] = { "expect", "put", "delete" };
+	int code = EXIT_OK;
+
+	call->options = (dom_options)DOM_OPTIONS;
+	call->options.timeout_ms = invocation->timeout_ms;
+	call->options.policy = flag_text(invocation, "must-be");
+	for (uint32_t i = 0; i < invocation->given_count && code == EXIT_OK; i++) {
+		for (unsigned f = 0; f < 3 && code == EXIT_OK; f++) {
+			if (strcmp(invocation->given[i].flag->name, flags[f]) != 0)
+				continue;
+			call->parts[call->count].flag = flags[f];
+			code = parse_part(invocation, invocation->given[i].value, &call->parts[call->count++]);
+		}
+	}
+	if (code == EXIT_OK && call->count == 0)
+		code = fail(invocation, "DOM-U004", "the transaction is empty",
+			"give --put KEY=VALUE, --delete KEY or --expect KEY=VERSION, each as often as needed", NULL);
+	if (code == EXIT_OK)
+		code = argument_life(invocation, &call->options);
+	if (code == EXIT_OK)
+		code = freshness_begin(&call->freshness, invocation, &call->options);
+	if (code == EXIT_OK)
+		code = session_open(&call->session, invocation, AS_CLIENT);
+	return code;
+}
+
+static int end(struct txn_call *call, const struct invocation *invocation, int code)
+{
+	int kept;
+
+	if (call->call != NULL)
+		dom_call_free(call->call);
+	session_close(&call->session);
+	kept = freshness_end(&call->freshness, invocation);
+	for (uint32_t i = 0; i < call->count; i++) {
+		free(call->parts[i].key.data);
+		free(call->parts[i].value.data);
+	}
+	free(call);
+	return code != EXIT_OK ? code : kept;
+}
+
+/* Which rule refuses a key of it, by the newest map. False: none does. */
+static bool judged(struct txn_call *call, struct judgement *judgement)
+{
+	for (uint32_t i = 0; i < call->count; i++) {
+		judge(call->session.map, owned(&call->parts[i].key), &call->session.place, true, judgement);
+		if (judgement->code != NULL)
+			return true;
+	}
+	return false;
+}
+
+static int dry(struct txn_call *call)
+{
+	const struct invocation *invocation = call->session.invocation;
+	const char *what = "the transaction cannot be made";
+	const struct map_shard *shard = NULL;
+	struct judgement judgement;
+	int code = session_refresh(&call->session);
+
+	if (code != EXIT_OK)
+		return code;
+	if (judged(call, &judgement))
+		return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
+	for (uint32_t i = 0; i < call->count; i++) {
+		judge(call->session.map, owned(&call->parts[i].key), &call->session.place, true, &judgement);
+		if (i > 0 && judgement.shard != shard)
+			return fail(invocation, "DOM-K004", what, "give its keys the same {tag}",
+				"they lie in different shards");
+		shard = judgement.shard;
+	}
+	printf("would be sent to shard %llu of policy %s; nothing was sent\n", (unsigned long long)judgement.shard->id,
+		judgement.policy->name);
+	return EXIT_OK;
+}
+
+static int failed(struct txn_call *call)
+{
+	const struct invocation *invocation = call->session.invocation;
+	enum dom_status status = dom_call_status(call->call);
+	const char *what = "nothing of the transaction happened";
+	struct judgement judgement;
+
+	if (status == DOM_CONFLICT) {
+		dom_bytes key = dom_call_key(call->call, 0);
+		char *text = form_encode(form_of(invocation, "key-format"), bytes_of(key.data, key.size));
+		int code = fail(invocation, "DOM-K003", what, "read what it expects, decide, and repeat",
+			"the current version of %s is %llu", text, (unsigned long long)dom_call_version(call->call, 0));
+
+		free(text);
+		return code;
+	}
+	if (status == DOM_RESIDENCY_REFUSED && session_refresh(&call->session) == EXIT_OK && judged(call, &judgement))
+		return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
+	if (status == DOM_UNKNOWN_OUTCOME)
+		what = "what became of the transaction is not known";
+	return fail(invocation, error_code_of(status, false), what, NULL, "%s", dom_call_message(call->call));
+}
+
+/* One item for each key that was written. */
+static int print_written(const struct txn_call *call)
+{
+	const struct invocation *invocation = call->session.invocation;
+	json_t *items = json_array(), *version = json_id(dom_call_version(call->call, 0));
+
+	for (uint32_t i = 0; i < call->count; i++) {
+		json_t *item;
+
+		if (strcmp(call->parts[i].flag, "expect") == 0)
+			continue;
+		item = json_object();
+		set_bytes(item, "key", form_of(invocation, "key-format"), owned(&call->parts[i].key));
+		set(item, "version", json_incref(version));
+		set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call->call, 0)));
+		set(item, "served_by", json_string(dom_call_served_by(call->call)));
+		if (dom_call_degraded(call->call))
+			set(item, "degraded", json_true());
+		json_array_append_new(items, item);
+	}
+	if (dom_call_degraded(call->call))
+		fputs("degraded: a copy is lost at the moment; this write is on the other one, with the witness's "
+		      "word\n",
+			stderr);
+	if (!output_machine(invocation, "Key", NULL, items, "key"))
+		printf("ok  version %s  served by %s\n", json_string_value(version), dom_call_served_by(call->call));
+	json_decref(version);
+	json_decref(items);
+	return EXIT_OK;
+}
+
+static int commit(struct txn_call *call)
+{
+	dom_txn *txn = dom_txn_new(call->session.client);
+
+	for (uint32_t i = 0; txn != NULL && i < call->count; i++) {
+		const struct part *part = &call->parts[i];
+
+		if (strcmp(part->flag, "expect") == 0)
+			dom_txn_expect(txn, view(&part->key), part->version);
+		else if (strcmp(part->flag, "put") == 0)
+			dom_txn_put(txn, view(&part->key), view(&part->value));
+		else
+			dom_txn_delete(txn, view(&part->key));
+	}
+	call->call = txn == NULL ? NULL : dom_txn_commit(txn, &call->options);
+	if (call->call == NULL)
+		return fail(call->session.invocation, "DOM-X001", "out of memory", NULL, NULL);
+	return dom_call_wait(call->call) == DOM_OK ? print_written(call) : failed(call);
+}
+
+int run_key_txn(const struct invocation *invocation)
+{
+	struct txn_call *call = calloc(1, sizeof(*call));
+	int code;
+
+	if (call == NULL)
+		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+	code = begin(call, invocation);
+	if (code == EXIT_OK)
+		code = invocation->dry_run ? dry(call) : commit(call);
+	return end(call, invocation, code);
+}
