@@ -11,8 +11,8 @@
 #define DOMICILE_SERVER_GROUP_DRIVER_H
 
 #include "policy/change.h"
-#include "replication/group.h"
-#include "replication/meta.h"
+#include "replication/group/group.h"
+#include "replication/meta/meta.h"
 #include "replication/session.h"
 #include "storage/engine.h"
 #include "storage/journal.h"

@@ -13,7 +13,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 #include "wire/txn.h"
 
 enum { STORED_HEAD = 8 + 8 };

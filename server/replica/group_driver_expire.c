@@ -21,7 +21,7 @@
 #include <assert.h>
 
 #include "base/hash.h"
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 
 enum {
 	EXPIRES_MAX = 256, /* proposed at a time, */

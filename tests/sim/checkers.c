@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "replication/group_internal.h" /* read on every event: group_status would cost more than the run */
+#include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"

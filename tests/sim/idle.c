@@ -14,7 +14,7 @@
 #include <time.h>
 
 #include "base/heap.h"
-#include "replication/group.h"
+#include "replication/group/group.h"
 
 enum { NODES = 3, BODIES = 4, VIRTUAL_SECONDS = 60, SETTLE_SECONDS = 5, SECOND = 1000000000 };
 

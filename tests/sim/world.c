@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 #include "server/node/node_internal.h"
 #include "storage/journal.h"
 #include "tests/sim/checkers.h"

@@ -15,7 +15,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "replication/group.h"
+#include "replication/group/group.h"
 #include "server/node/node.h"
 #include "wire/codec.h"
 

@@ -19,7 +19,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 #include "storage/last_map.h"
 
 enum {

@@ -22,7 +22,7 @@
 #include <assert.h>
 
 #include "base/buffer.h"
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 
 enum {
 	ANSWER_MS = 1000,	/* to a batch, or until what was proposed is applied: then again */

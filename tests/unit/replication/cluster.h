@@ -22,7 +22,7 @@
 
 #include "base/prng.h"
 #include "policy/quorum.h"
-#include "replication/group.h"
+#include "replication/group/group.h"
 
 enum {
 	NODES_MAX = 8,

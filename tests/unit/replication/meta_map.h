@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "policy/change.h"
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 
 static const struct map_limits test_limits = { .regions = 6,
 	.nodes = 24,

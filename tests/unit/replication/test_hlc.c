@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 
 static void test_follows_the_wall_clock(void **state)
 {

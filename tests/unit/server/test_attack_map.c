@@ -1,6 +1,6 @@
 /* tests/unit/server/test_attack_map.c: a node comes back, alone, while meta's quorum is away. What it then believes of
  * the rules decides to whom it sends a shard's bytes, so it may not be rules that it has seen replaced. */
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 #include "tests/unit/server/driver_cluster.h"
 
 static struct cluster cluster;

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 #include "server/node/node.h"
 
 static char directory[64];

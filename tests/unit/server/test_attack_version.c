@@ -1,7 +1,7 @@
 /* tests/unit/server/test_attack_version.c: a node is given an older version just when the cluster's feature level
  * rises: meta's log has an entry that was right for what the node had said before. The node stops rather than go on by
  * a map that it could neither keep nor pass on. */
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 #include "tests/unit/server/driver_cluster.h"
 
 static struct cluster cluster;

@@ -1,7 +1,7 @@
 /* tests/unit/server/test_group_driver_expire.c: values that end, by the log and by no clock of a reader. */
 #include "tests/unit/server/driver_cluster.h"
 
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 #include "wire/txn.h"
 
 static struct cluster cluster;

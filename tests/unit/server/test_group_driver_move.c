@@ -1,6 +1,6 @@
 /* tests/unit/server/test_group_driver_move.c: replicas that come and go, snapshots, what crashes around them leave, and
  * meta's replicas. */
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 #include "tests/unit/server/driver_cluster.h"
 
 static struct cluster cluster;

@@ -1,7 +1,7 @@
 /* tests/unit/server/test_group_driver_txn.c: transactions: several keys at one point of the log, or none of them. */
 #include "tests/unit/server/driver_cluster.h"
 
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 #include "wire/txn.h"
 
 static struct cluster cluster;

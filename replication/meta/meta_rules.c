@@ -7,7 +7,7 @@
  * pending under an operation.
  *
  * A pending binding may come or not, so those around it and inside it are judged for both. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

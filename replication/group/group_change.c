@@ -12,7 +12,7 @@
  * A transfer: read leases are called back (L5); then no more proposals; when the target has all of the log,
  * TIMEOUT_NOW, and from then on no reads in this term. If no new leader shows up in an election time, the old one steps
  * down: it may not read, so it is of no use. A leader outside the committed membership hands over the same way. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -9,7 +9,7 @@
  *
  * What a grant says is of one roster, one set of bindings and one incarnation of the responder's log; when any of them
  * changes it is said anew, under a higher number and with a new floor. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

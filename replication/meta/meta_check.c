@@ -1,6 +1,6 @@
 /* replication/meta_check.c: what always holds of the map, asserted; and its digest, equal on replicas that applied the
  * same changes. For tests, the simulator, and anybody who has just decoded a map and wants to know. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  *
  * The regions behind it move up by one, and with them the numbers that their nodes have of them. Outside the map such
  * numbers mean something as long as the list is the same (server/rtt.h). */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -7,12 +7,12 @@
  * An answer acknowledges any prefix: a driver may send fewer entries than it was told, and the one append behind the
  * gap is refused with the follower's end as hint. Silence is met by probing again, ever more rarely, as long as
  * liveness hears the node; after that only its UP wakes us. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "replication/hlc.h"
+#include "replication/group/hlc.h"
 
 struct follower *leader_follower(struct group *group, uint64_t replica)
 {

@@ -1,7 +1,7 @@
 /* replication/meta_rebalance.c: what nodes carry is levelled, when an administrator says so. Which replicas move is
  * policy/level.h's answer; here it becomes one operation, which goes on as a drain does: who comes catches up, before
  * who goes leaves. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -19,7 +19,7 @@
 #ifndef DOMICILE_REPLICATION_GROUP_INTERNAL_H
 #define DOMICILE_REPLICATION_GROUP_INTERNAL_H
 
-#include "replication/group.h"
+#include "replication/group/group.h"
 
 #include "base/prng.h"
 #include "policy/quorum.h"

@@ -7,7 +7,7 @@
  * Why a withdrawal at the vote is enough. Let a leader count a set S of bound voters that meets every election set, and
  * let somebody be elected after its term. The first such election set meets S in a voter v. No leader came between, so
  * v was still bound to the old leader when it voted, and before that its epoch went up for ever: S does not count. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

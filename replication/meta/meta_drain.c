@@ -6,7 +6,7 @@
  *
  * A shard that an operation moves already goes elsewhere within that operation: so a move to a node that is lost ends,
  * once the node is drained. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  * of its term is committed (B6), if at that time it is still the leader. That it shows by its lease, or by a round of
  * appends sent after the read arrived (B8), answered by replicas that meet every election set. A follower asks it, each
  * time under a nonce never used before: a late answer to an earlier attempt then answers nothing. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

@@ -6,7 +6,7 @@
  * shows a certificate of the one that goes; for a node's sake they are refused, unless forced: a key that is stolen
  * waits for nobody. Meta knows that of each node by its own word (NODE_ISSUER). Of administrators it knows who asks:
  * nobody shuts himself out. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -8,7 +8,7 @@
  * In every map the shards of a policy cover all hashes once: up to the switch the new shard covers none, from there on
  * the merged one is not in the map, and its replicas are removed like any that the map does not name. While a range
  * goes, nothing else moves keys of its policy's shards, and the policy keeps its rules; replicas may move. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -7,7 +7,7 @@
  *
  * A policy that has changed is in force at once, and copies follow it: they do not go back while it says otherwise. A
  * binding, or a shard, is as before at once, until the switch; from there on it only goes forward. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

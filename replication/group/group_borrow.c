@@ -3,7 +3,7 @@
  * The lease is not a time but a claim, looked at when somebody reads: what the leader's node lent ours still stands,
  * and the leader with those whose support it relayed meets every election set. Any other term, leader or incarnation of
  * the log ends it. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -9,7 +9,7 @@
  * on what is durable: a candidate waits until its whole log and its own vote are, a voter's grant waits for its vote;
  * a voter compares with its whole log, durable or not. A pre-vote changes nothing at who is asked, except that one
  * which comes from the leader itself says that it leads no more (B9). */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

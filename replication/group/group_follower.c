@@ -2,7 +2,7 @@
  *
  * An answer says "my log is yours up to `match`, and durable": it waits for the write that it rests on, the one of the
  * term included. While it waits, later appends may come; one answer then speaks for all. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

@@ -3,7 +3,7 @@
  *
  * A note says what an append's answer says, so it leaves under the same conditions. Whoever learns of a commit set, and
  * when, changes nothing about it: what could not be undone for the leader cannot be undone for the origin. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #define DOMICILE_REPLICATION_META_INTERNAL_H
 
 #include "policy/placement.h"
-#include "replication/meta.h"
+#include "replication/meta/meta.h"
 
 enum { OPERATION_SHARDS_MAX = sizeof(((struct map_operation *)0)->shards_done) / sizeof(uint64_t) };
 

@@ -11,7 +11,7 @@
  *
  * What keeps a witness from locking a copy out: while both copies are asked for it is sent nothing above the commit
  * index, so its log is never ahead of either. While the rule is degraded it is sent everything at once. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

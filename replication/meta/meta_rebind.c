@@ -18,7 +18,7 @@
  *
  * CLOSE and SEAL put all versions to come, where the keys may be written then, above those that they had where they
  * were: what a client knows of the one place names nothing else in the other. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

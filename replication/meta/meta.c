@@ -3,7 +3,7 @@
  *
  * Each change is judged whole before the map is touched, so a refused one has nothing to undo. The epoch grows by one
  * with each change that is taken; a report that repeats what is known is OK and is not a change. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <string.h>

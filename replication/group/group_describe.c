@@ -1,5 +1,5 @@
 /* replication/group_describe.c: a group looked at from outside: its invariants, its digest, its words. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 

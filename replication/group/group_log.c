@@ -8,7 +8,7 @@
  * Memberships. A leader appends one only when the one before is committed, unless it makes a rule degrade
  * (group_rule.c): once for each configuration in force. So in any honest log all but the last three are committed, and
  * four are more than can ever be rolled back over. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* replication/group.c: see replication/group.h; the parts are listed in replication/group_internal.h. */
-#include "replication/group_internal.h"
+#include "replication/group/group_internal.h"
 
 #include <assert.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* replication/meta_feature.c: the cluster's feature level (base/feature.h). It begins as the newest of the first node,
  * and rises when an administrator says so and every node speaks the next one: each has said what it speaks, on being
  * admitted and since (NODE_FEATURES). It never falls: from then on there may be bytes that no older version reads. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 

@@ -1,6 +1,6 @@
 /* replication/meta_shards.c: operations; shards placed and led as an administrator says; what the leaders of shards
  * report. */
-#include "replication/meta_internal.h"
+#include "replication/meta/meta_internal.h"
 
 #include <assert.h>
 #include <limits.h>
