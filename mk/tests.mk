@@ -19,7 +19,7 @@ FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c) wire/c
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_policy     := $(LIBS_config) $(LIBS_base) -lm
-FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine%.c storage/ledger.c,$(call sources,storage)) $(FUZZ_BASE)
+FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/engine%.c storage/ledger.c,$(call sources,storage)) $(FUZZ_BASE)
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
@@ -103,7 +103,7 @@ upgrade-from:
 
 # A node whose journal does not sync: the same objects but one.
 $(OUT)/tests/nofsync/domiciled: $(call objects,server/daemon/main.c) $(call archives,$(USES_server))
-	$(link) $(CFLAGS_ALL) -DDOMICILE_TEST_NO_FDATASYNC storage/journal_flush.c $< $(filter %.a,$^) $(call libs,$(USES_server))
+	$(link) $(CFLAGS_ALL) -DDOMICILE_TEST_NO_FDATASYNC storage/journal/journal_flush.c $< $(filter %.a,$^) $(call libs,$(USES_server))
 
 # The Redis protocol beside redis-server.
 $(OUT)/tests/redis/differ: $(call objects,$(sort $(wildcard tests/redis/*.c))) $(call archives,base)

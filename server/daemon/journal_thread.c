@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 
 struct journal_thread {
 	pthread_t thread;

@@ -14,8 +14,8 @@
 #include "replication/group/group.h"
 #include "replication/meta/meta.h"
 #include "replication/session.h"
-#include "storage/engine.h"
-#include "storage/journal.h"
+#include "storage/engine/engine.h"
+#include "storage/journal/journal.h"
 #include "wire/command.h"
 
 struct driver;

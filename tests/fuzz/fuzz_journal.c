@@ -14,8 +14,8 @@
 #include "base/hash.h"
 #include "base/pack.h"
 #include "storage/disk.h"
-#include "storage/journal.h"
-#include "storage/journal_record.h"
+#include "storage/journal/journal.h"
+#include "storage/journal/journal_record.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 static void must(enum status status, const char *what)
 {

@@ -10,7 +10,7 @@
 #include "base/list.h"
 #include "base/pack.h"
 #include "storage/disk.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 struct row {
 	uint32_t refs;

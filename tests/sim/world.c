@@ -11,7 +11,7 @@
 #include "base/hash.h"
 #include "replication/group/group_internal.h"
 #include "server/node/node_internal.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"

@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "server/node/node_internal.h"
 #include "storage/disk.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 
 enum { LOOK_MS = 500, STORE_MS = 1000, COMPACTING_MAX = 2 };
 static const int64_t second_ns = 1000000000;

@@ -11,7 +11,7 @@
 #include "client/embed.h"
 #include "server/node/node_internal.h"
 #include "server/daemon/own_client.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 #include "tests/unit/server/birth.h"
 
 static dom_client *own(void)

@@ -16,7 +16,7 @@
 
 #include "server/daemon/block_pool.h"
 #include "server/daemon/journal_thread.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 
 enum { JOBS = 2000 };
 

@@ -14,7 +14,7 @@
 
 #include "base/prng.h"
 #include "storage/disk.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 static char dir[128], shards[160];
 static struct engine_shared *shared;

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 #include "storage/disk.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 enum { DISK_MIB = 192, VALUE_SIZE = 16 << 10 };
 

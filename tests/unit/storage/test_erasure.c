@@ -15,9 +15,9 @@
 
 #include "base/prng.h"
 #include "storage/disk.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/erasures.h"
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 
 #define CANARY "canary-5f2c9a7710bd"
 enum { GROUP = 0x1234567, OTHER = 9, INCARNATION = 77 };

@@ -14,8 +14,8 @@
 
 #include "base/prng.h"
 #include "storage/disk.h"
-#include "storage/journal.h"
-#include "storage/journal_record.h"
+#include "storage/journal/journal.h"
+#include "storage/journal/journal_record.h"
 
 enum { GROUPS = 8, ENTRIES = 4096, CORRUPT_MAX = 64 };
 

@@ -15,8 +15,8 @@
 #include <cmocka.h>
 
 #include "storage/disk.h"
-#include "storage/engine.h"
-#include "storage/journal.h"
+#include "storage/engine/engine.h"
+#include "storage/journal/journal.h"
 
 /* A sanitizer's runtime wants to be loaded before any other. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "storage/rows.h"
+#include "storage/engine/rows.h"
 
 enum { OWNERS = 2, KEYS = 300, STEPS = 200000, ROOM = 16 << 10 };
 

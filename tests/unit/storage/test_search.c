@@ -14,8 +14,8 @@
 
 #include "base/prng.h"
 #include "storage/disk.h"
-#include "storage/engine.h"
-#include "storage/journal.h"
+#include "storage/engine/engine.h"
+#include "storage/journal/journal.h"
 #include "storage/search.h"
 
 enum { SECRETS = 32, WHOLE = 1 << 30 };

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/journal_internal.h"
+#include "storage/journal/journal_internal.h"
 
 enum { WINDOW_SIZE = 1 << 20, NAME_DIGITS = 16, GAP_MAX = 1 << 20 };
 

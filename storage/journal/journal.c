@@ -1,12 +1,12 @@
 /* storage/journal.c: life, appends, reading back and trimming; see storage/journal_internal.h for the whole. */
-#include "storage/journal.h"
+#include "storage/journal/journal.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/journal_internal.h"
+#include "storage/journal/journal_internal.h"
 
 enum { RING_MIN = 64, SMALL_MARGIN = 64 << 10, READ_GUESS = 4096 };
 

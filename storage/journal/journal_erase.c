@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/pack.h"
-#include "storage/journal_internal.h"
+#include "storage/journal/journal_internal.h"
 
 /* The last segment that has anything of what was written until now. */
 static uint64_t newest(const struct journal *journal)

@@ -5,7 +5,7 @@
  * XXH3-64 of all before it, seeded with the chunk's number from 0. The hash of the whole is the chain of these
  * checksums. The applied position is not among the rows: it comes with the snapshot's name and is written last. Nor are
  * the ENDS, which each replica keeps for itself: whoever takes the rows makes them anew. */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

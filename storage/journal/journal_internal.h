@@ -17,9 +17,9 @@
 #define DOMICILE_STORAGE_JOURNAL_INTERNAL_H
 
 #include "storage/disk.h"
-#include "storage/journal.h"
-#include "storage/journal_index.h"
-#include "storage/journal_record.h"
+#include "storage/journal/journal.h"
+#include "storage/journal/journal_index.h"
+#include "storage/journal/journal_record.h"
 
 enum {
 	COPY_SIZE_MAX = 1 << 20, /* bytes moved out of the oldest segment by one flush */

@@ -20,8 +20,8 @@
 
 #include "base/list.h"
 #include "storage/disk.h"
-#include "storage/engine.h"
-#include "storage/rows.h"
+#include "storage/engine/engine.h"
+#include "storage/engine/rows.h"
 
 struct engine_shared {
 	char dir[DISK_PATH_MAX - 64]; /* .../shards */

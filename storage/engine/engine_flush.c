@@ -7,7 +7,7 @@
  * reserve; and if something else took the room meanwhile, engine_reopen.
  *
  * Sizes are under shared->lock. A memtable's is measured every MEASURE_BYTES, or MEASURE_APPLIES writes. */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 

@@ -2,7 +2,7 @@
  * <id> is an engine, <id>.incoming one that is being received, <id>.ready one that was received whole and is to take
  * the place of <id>, <id>.removing one that is being unlinked. The last three are what a crash can leave: at the next
  * start ready is put in its place, the others are unlinked. A file <id>.label says what <id> is (engine_label.c). */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* storage/engine_label.c: shards/<id>.label: what an engine is, outside of it, for when it cannot be read any more. The
  * bytes are the caller's, below u64 XXH3-64 of them; written to .label.new, synced, renamed, and the directory synced.
  */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 

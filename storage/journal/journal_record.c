@@ -1,5 +1,5 @@
 /* storage/journal_record.c: see storage/journal_record.h. */
-#include "storage/journal_record.h"
+#include "storage/journal/journal_record.h"
 
 #include <assert.h>
 #include <lz4.h>

@@ -1,5 +1,5 @@
 /* storage/journal_index.c: see storage/journal_index.h. */
-#include "storage/journal_index.h"
+#include "storage/journal/journal_index.h"
 
 #include <assert.h>
 #include <stdlib.h>

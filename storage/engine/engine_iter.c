@@ -1,5 +1,5 @@
 /* storage/engine_iter.c: rows in order, as of one moment: for scans, digests and verification. */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

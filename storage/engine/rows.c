@@ -2,7 +2,7 @@
  * changes, and the room goes with it. A new owner's number makes all rows of the old one unknown; they go when it is
  * their turn.
  */
-#include "storage/rows.h"
+#include "storage/engine/rows.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,7 @@
  * whole memtables in order. The applied position is a row in the same batch as the rows that follow from it, so the
  * position that a reopened engine shows is the truth.
  */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -18,7 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/journal_internal.h"
+#include "storage/journal/journal_internal.h"
 
 enum { ALLOCATE_STEP_MAX = 1 << 20, ALLOCATE_STEP_MIN = 256 << 10 };
 

@@ -5,7 +5,7 @@
  *
  * That it is so is not believed but looked at: none of the names that were in the directory at the begin may be there.
  */
-#include "storage/engine_internal.h"
+#include "storage/engine/engine_internal.h"
 
 #include <assert.h>
 #include <stdio.h>
