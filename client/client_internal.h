@@ -21,7 +21,7 @@
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
-#include "client/operation.h"
+#include "client/routing/operation.h"
 #include "client/timers.h"
 #include "wire/connection.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "client/operation.h"
+#include "client/routing/operation.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
 #include "tests/sim/watchers.h"

@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
-#include "client/router.h"
+#include "client/routing/router.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/load.h"
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "client/lanes.h"
+#include "client/routing/lanes.h"
 
 static void test_one_lane_while_it_has_room(void **state)
 {

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "client/operation.h"
-#include "client/patience.h"
+#include "client/routing/operation.h"
+#include "client/routing/patience.h"
 #include "tests/unit/client/world.h"
 #include "wire/txn.h"
 

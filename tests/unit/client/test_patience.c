@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "client/patience.h"
+#include "client/routing/patience.h"
 #include "tests/unit/client/world.h"
 
 #define MS ((uint64_t)1000000)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "client/operation.h"
+#include "client/routing/operation.h"
 #include "tests/unit/client/world.h"
 #include "wire/txn.h"
 

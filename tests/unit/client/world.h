@@ -3,7 +3,7 @@
 #ifndef DOMICILE_TESTS_CLIENT_WORLD_H
 #define DOMICILE_TESTS_CLIENT_WORLD_H
 
-#include "client/router.h"
+#include "client/routing/router.h"
 #include "tests/unit/policy/policies.h"
 
 enum { IE1 = 2, IE2, DE1, US1, US2 };				  /* nodes */

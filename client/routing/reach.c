@@ -5,7 +5,7 @@
  * operation may have to go there, one a second at most, each of them seldom. */
 #include <assert.h>
 
-#include "client/router_internal.h"
+#include "client/routing/router_internal.h"
 #include "policy/latency.h"
 
 enum {

@@ -3,8 +3,8 @@
 #ifndef DOMICILE_CLIENT_ROUTER_INTERNAL_H
 #define DOMICILE_CLIENT_ROUTER_INTERNAL_H
 
-#include "client/patience.h"
-#include "client/router.h"
+#include "client/routing/patience.h"
+#include "client/routing/router.h"
 
 enum { /* budgets, thousandths */
 	RETRY_MAX = 100 * 1000,

@@ -1,9 +1,9 @@
 /* client/patience.c: see client/patience.h. */
-#include "client/patience.h"
+#include "client/routing/patience.h"
 
 #include <assert.h>
 
-#include "client/router_internal.h"
+#include "client/routing/router_internal.h"
 
 enum {
 	SILENCE_READ_MS = 500, /* plus four round trips */

@@ -1,9 +1,9 @@
 /* client/attempt.c: see client/attempt.h. */
-#include "client/attempt.h"
+#include "client/routing/attempt.h"
 
 #include <assert.h>
 
-#include "client/patience.h"
+#include "client/routing/patience.h"
 
 static bool is_write(const struct operation_machine *operation)
 {

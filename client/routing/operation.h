@@ -29,8 +29,8 @@
 #ifndef DOMICILE_CLIENT_OPERATION_H
 #define DOMICILE_CLIENT_OPERATION_H
 
-#include "client/lanes.h"
-#include "client/router.h"
+#include "client/routing/lanes.h"
+#include "client/routing/router.h"
 
 enum { OPERATION_OPEN_MAX = 8 };
 

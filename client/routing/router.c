@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "client/router_internal.h"
+#include "client/routing/router_internal.h"
 #include "wire/txn.h"
 
 static size_t aligned(size_t size)

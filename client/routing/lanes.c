@@ -1,5 +1,5 @@
 /* client/lanes.c: see client/lanes.h. */
-#include "client/lanes.h"
+#include "client/routing/lanes.h"
 
 #include <assert.h>
 

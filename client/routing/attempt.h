@@ -3,7 +3,7 @@
 #ifndef DOMICILE_CLIENT_ATTEMPT_H
 #define DOMICILE_CLIENT_ATTEMPT_H
 
-#include "client/operation.h"
+#include "client/routing/operation.h"
 
 enum { OPERATION_SECONDS_MAX = 2 };
 

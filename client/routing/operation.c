@@ -2,14 +2,14 @@
  *
  * Every event ends in go_on (what next?) or finish. A write is "unresolved" while a send of it is unanswered or was
  * lost after it may have left: then only an answer, or UNKNOWN_OUTCOME, can end it. */
-#include "client/operation.h"
+#include "client/routing/operation.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "base/text.h"
-#include "client/attempt.h"
-#include "client/patience.h"
+#include "client/routing/attempt.h"
+#include "client/routing/patience.h"
 #include "wire/txn.h"
 
 enum state { STATE_IDLE, STATE_SENT, STATE_WAITING, STATE_FETCHING, STATE_DONE };
