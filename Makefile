@@ -1,7 +1,7 @@
 # Domicile: plain GNU make. `make help` lists the targets.
 #
 # Each folder is one static archive, and the archives a thing may link are the folders it may use
-# (docs/architecture.md has the graph): a wrong edge fails at link, a wrong include in `make check-layers`.
+# (docs/internals/architecture.md has the graph): a wrong edge fails at link, a wrong include in `make check-layers`.
 
 VERSION   := 0.1.0
 VARIANT   ?= release

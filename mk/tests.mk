@@ -57,7 +57,7 @@ $(BUILD)/keylog.so: tests/lib/keylog.c
 $(OUT)/tests/lib/%: $(OUT)/obj/tests/lib/%.o $(call objects,tests/lib/linearizability.c) $(call archives,storage policy base)
 	$(link) $(filter %.o %.a,$^) -lcmocka $(call libs,storage policy base)
 
-# --- the example of docs/client.md, built against the installed library --------------------------------
+# --- the example of docs/guides/client.md, built against the installed library --------------------------------
 $(OUT)/docs/hello: docs/examples/hello.c all
 	@mkdir -p $(@D)
 	$(Q)rm -rf $(OUT)/stage && $(MAKE) --no-print-directory BUILD=$(BUILD) install DESTDIR=$(abspath $(OUT)/stage) PREFIX=/usr >/dev/null

@@ -338,7 +338,7 @@ static bool check_form(const struct policy *policy, struct flaw *flaw)
 		return flaw_set(flaw, policy, REASON("ack asks for nothing, or for more than 8 areas"),
 			CURE("write ack: majority, { copies: 2 }, { regions: 2 } or { all_of: [eu/de, eu/fr] }"));
 	return flaw_set(flaw, policy, REASON(field, " has a value that it cannot have, or more than 16 entries"),
-		CURE("see docs/policy.md for what ", field, " may hold"));
+		CURE("see docs/concepts/policy.md for what ", field, " may hold"));
 }
 
 /* Each selector must leave something of store_in minus never_in, as far as texts can tell. */

@@ -1,4 +1,4 @@
-# Alerts for Domicile nodes (docs/metrics.md has the metrics). Distances differ, so what is slow is told beside what light takes there:
+# Alerts for Domicile nodes (docs/reference/metrics.md has the metrics). Distances differ, so what is slow is told beside what light takes there:
 # no threshold in here is a number of milliseconds between regions.
 #
 # Scrape every node, each by itself:
@@ -79,21 +79,21 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: its clock and one in {{ $labels.peer_region }} differ in rate by {{ $value | humanizePercentage }}"
-          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations.md, clocks."
+          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations/operations.md, clocks."
 
       - alert: DomicileDiskFull
         expr: domicile_journal_full == 1
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: the disk is full; it takes no writes"
-          action: "Make room: docs/operations.md, a full disk."
+          action: "Make room: docs/operations/operations.md, a full disk."
 
       - alert: DomicileEraseLate
         expr: domicile_erase_late > 0
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has bytes that should be gone, of {{ $value }} replicas"
-          action: "Longer than erase_within of their policy: docs/erasure.md has the causes."
+          action: "Longer than erase_within of their policy: docs/concepts/erasure.md has the causes."
 
       - alert: DomicileLedgerUncovered
         expr: domicile_ledger_head_age_seconds > 300
@@ -108,4 +108,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: its certificate ends in {{ $value | humanizeDuration }}"
-          action: "Make a new one and send the node SIGHUP: docs/operations.md, certificates."
+          action: "Make a new one and send the node SIGHUP: docs/operations/operations.md, certificates."

@@ -1,4 +1,4 @@
-// server/console/live.js: what the node tells of the cluster, kept up by its stream of events (docs/http.md), and how old
+// server/console/live.js: what the node tells of the cluster, kept up by its stream of events (docs/guides/http.md), and how old
 // that is. The stream breaks when the node restarts, a tunnel closes, a laptop sleeps: it is opened again for ever, and what
 // was heard last stays on the screen with its age. Pages read `live` and are drawn anew whenever it changes.
 import { useEffect, useReducer } from 'preact/hooks';

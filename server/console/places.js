@@ -1,4 +1,4 @@
-// server/console/places.js: which places a selector of a policy names (docs/policy.md), and which countries on the map a
+// server/console/places.js: which places a selector of a policy names (docs/concepts/policy.md), and which countries on the map a
 // place stands for: those that its parts name by two letters, as `eu/ie/eu-west-1` names Ireland, and `eu` all of the Union.
 const unions = {
 	eu: 'at be bg cy cz de dk ee es fi fr gr hr hu ie it lt lu lv mt nl pl pt ro se si sk'.split(' '),

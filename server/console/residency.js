@@ -15,7 +15,7 @@ function Presence({ here }) {
 }
 const none_wanted = (count) => (count > 0 ? html`<${Bad} /> ${count}` : html`<${Good} /> 0`);
 
-// The doors that bytes pass (docs/architecture.md), each with what all nodes counted there.
+// The doors that bytes pass (docs/internals/architecture.md), each with what all nodes counted there.
 function doors_of(nodes) {
 	const doors = new Map();
 	for (const { residency } of nodes) {

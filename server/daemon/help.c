@@ -21,7 +21,7 @@ static const struct {
 	{ "--config FILE", "YAML or JSON; flags win over DOMICILED_<KEY>, that over the file" },
 	{ "--check-config FILE", "say what is wrong with it, or nothing; exit 0 or 10" },
 	{ "--listening-file FILE", "write the bound port there once the node listens (listen may say port 0)" },
-	{ "--list-metrics", "what it says at /metrics, as docs/metrics.md" },
+	{ "--list-metrics", "what it says at /metrics, as docs/reference/metrics.md" },
 	{ "--version", "print the version" },
 	{ "--help", "print this" },
 };

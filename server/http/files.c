@@ -35,7 +35,7 @@ void files_show(struct http *http, struct visit *visit, const struct http_reques
 
 	if (file == NULL && !(http_file_count == 0 && bytes_equal(request->path, bytes_text("/")))) {
 		http_refuse(http, visit, 404, "DOM-H001", "there is no such path",
-			"neither the API nor the console has it", "docs/http.md lists the paths");
+			"neither the API nor the console has it", "docs/guides/http.md lists the paths");
 		return;
 	}
 	visit_field(visit, "Content-Security-Policy", rules);

@@ -263,7 +263,7 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 	if ((route->methods & method) == 0) {
 		visit_field(visit, "Allow", (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD");
 		http_refuse(http, visit, 405, "DOM-H002", "this path does not take that method",
-			"the Allow field has those", "docs/http.md");
+			"the Allow field has those", "docs/guides/http.md");
 		return;
 	}
 	if (!let_in(http, visit, request, route->access) || request->method != HTTP_PUT)
@@ -283,7 +283,7 @@ static void on_come(void *arg, struct visit *visit, const struct http_request *r
 static void on_malformed(void *arg, struct visit *visit, unsigned status, const char *why)
 {
 	http_refuse(arg, visit, status, "DOM-H002", "the request cannot be served as it is", why,
-		"docs/http.md shows what is understood");
+		"docs/guides/http.md shows what is understood");
 }
 
 static struct tls *on_tls_new(void *arg)

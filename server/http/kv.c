@@ -261,8 +261,8 @@ static dom_call *ask(struct http *http, struct visit *visit, const struct http_r
 		call = dom_put(http->client, name, value, &options);
 	}
 	if (why != NULL)
-		http_refuse(
-			http, visit, 400, "DOM-K004", "the request makes no sense as it stands", why, "docs/http.md");
+		http_refuse(http, visit, 400, "DOM-K004", "the request makes no sense as it stands", why,
+			"docs/guides/http.md");
 	else if (call == NULL)
 		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");
 	return call;

@@ -162,7 +162,7 @@ void pages_show(struct http *http, struct visit *visit, const struct http_reques
 		return;
 	}
 	http_refuse(http, visit, 404, "DOM-H001", "there is no such path", "the API does not have it",
-		"docs/http.md lists the paths");
+		"docs/guides/http.md lists the paths");
 }
 
 void pages_explain(struct http *http, struct visit *visit, const struct http_request *request)

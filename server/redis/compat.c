@@ -51,7 +51,8 @@ void compat_print(void)
 	printf("# Redis commands\n\n"
 	       "Made by `domiciled __compat` from the table that also drives the parser and COMMAND. What the port is, "
 	       "and what its answers\n"
-	       "promise: [redis.md](redis.md). %u commands, for values that are strings; any other is an unknown "
+	       "promise: [redis.md](../guides/redis.md). %u commands, for values that are strings; any other is an "
+	       "unknown "
 	       "command.\n",
 		command_count);
 	for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++)

@@ -14,7 +14,7 @@ const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
 const { DEMO_HTTP: base, DEMO_DIR: demo, DEMO_PROXY_FD: proxy_fd, DEMO_HTTP_TOKEN: token } = process.env;
 const CODE_MAX = 60 * 1024,
 	LAND_MAX = 25 * 1024,
-	SEEN_MS = 3000, // both as docs/console.md promises
+	SEEN_MS = 3000, // both as docs/operations/console.md promises
 	HEALED_MS = 5000;
 
 let failed = 0;

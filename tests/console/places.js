@@ -1,5 +1,5 @@
 // tests/console/places.js: which land the chart shows as a policy's own, and where bytes may rest: server/console/places.js
-// against the rules of docs/policy.md. Needs no browser.
+// against the rules of docs/concepts/policy.md. Needs no browser.
 // usage: node tests/console/places.js
 import assert from 'node:assert/strict';
 import { domicile, may_store } from '../../server/console/places.js';

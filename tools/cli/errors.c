@@ -144,20 +144,20 @@ const struct error_code error_codes[] = {
 	{ "DOM-N013", 1, "a node's Redis users cannot be used",
 		"domiciled does not start: the file that its `redis.users` names is missing, may be read by others, "
 		"or\n"
-		"has a mistake. docs/redis.md shows one." },
+		"has a mistake. docs/guides/redis.md shows one." },
 	{ "DOM-N014", EXIT_CONFLICT, "a node's version does not fit its cluster",
 		"domiciled does not start: the cluster is at a feature level that this version does not speak, and "
 		"the\n"
 		"data directory may need it. Install the version that the other nodes run: `domctl cluster version`.\n"
-		"docs/upgrade.md says which versions follow one another." },
+		"docs/operations/upgrade.md says which versions follow one another." },
 	{ "DOM-H001", EXIT_NOT_FOUND, "a node has no such page",
-		"Asked by HTTP. docs/http.md lists the paths; the console is there where it was built in." },
+		"Asked by HTTP. docs/guides/http.md lists the paths; the console is there where it was built in." },
 	{ "DOM-H002", EXIT_INVALID, "a node does not understand an HTTP request",
 		"It is malformed, too large, or has a method that the path does not take. The reason says which." },
 	{ "DOM-H003", EXIT_CONNECT, "a node does not show that to everybody",
 		"By HTTP the cluster is shown to this machine or to who shows the token, keys to who shows the token.\n"
 		"With TLS an administrator's certificate does for the cluster, a client's for keys. A browser's page\n"
-		"of another site gets neither. docs/http.md has the rules." },
+		"of another site gets neither. docs/guides/http.md has the rules." },
 	{ "DOM-L001", EXIT_CHECK, "the audit found something",
 		"damaged, chain, torn: bytes of the ledger are not what was written, or a file is missing; torn may\n"
 		"be a crash's, until the node has started again. head, dropped: meta keeps a head that this ledger\n"
@@ -169,7 +169,8 @@ const struct error_code error_codes[] = {
 		"contradict themselves, or another node recorded others. unrecorded: a replica was on the disk that\n"
 		"no record had announced. order, identity, too-many: the events do not fit each other. Keep the\n"
 		"files, and do not let the node go on before the cause is known. late: bytes that were no copy any\n"
-		"more stayed on the disk for longer than erase_within of their policy; docs/erasure.md has causes." },
+		"more stayed on the disk for longer than erase_within of their policy; docs/concepts/erasure.md has "
+		"causes." },
 	{ "DOM-L002", EXIT_PARTIAL, "not every node's ledger was read",
 		"What was read is in order. A node that does not answer is judged by its files: copy\n"
 		"DATA/ledger/*.led from it and give them to `domctl audit verify` with --cas and --heads." },
@@ -188,17 +189,18 @@ const struct error_code error_codes[] = {
 		"there are no keys and values (a log, the ledger, a file that is not Domicile's). stray: on a node\n"
 		"that the policy allows and that has no copy of the shard. missing: a node was searched and does\n"
 		"not have what it must have, so the search shows nothing about the others either; a copy that lags\n"
-		"far behind does that. docs/policy.md has what is searched." },
+		"far behind does that. docs/concepts/policy.md has what is searched." },
 	{ "DOM-S006", EXIT_PARTIAL, "not all of every node was searched",
 		"A node did not answer, is of a version that cannot search, or could not read one of its files. What\n"
 		"was searched is in order. `-o wide` names the reason for each." },
 	{ "DOM-S007", EXIT_CHECK, "something still hangs on the authority that is to go",
 		"`domctl cert rotate-ca finish` would shut it out: a node or client that shows a certificate of the\n"
 		"old authority. Or a node has not heard of the new one yet: its certificates would be refused there.\n"
-		"docs/operations.md has the steps." },
+		"docs/operations/operations.md has the steps." },
 	{ "DOM-S008", EXIT_CHECK, "something stands in the way of a new feature level",
 		"A node runs an older version or does not answer, or clients of older versions are connected, which\n"
-		"would be shut out. `domctl cluster upgrade status` names them, docs/upgrade.md has the steps." },
+		"would be shut out. `domctl cluster upgrade status` names them, docs/operations/upgrade.md has the "
+		"steps." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"There is no terminal to ask on. Give -y, or --confirm NAME where the help says so." },
 	{ "DOM-D001", EXIT_CHECK, "the demo's cluster did not come up",
