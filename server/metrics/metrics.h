@@ -21,6 +21,9 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(BUILD, "build", INFO, "", "version", "Which build this is; always 1")                                        \
 	X(UPTIME, "uptime_seconds", GAUGE, "seconds", "", "Since the process started")                                 \
 	X(MAP_EPOCH, "map_epoch", GAUGE, "", "", "Of the cluster map in force here; 0: no cluster yet")                \
+	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
+		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
+		"disk_slow, log_blocked, connection_limit, trace_export")                                              \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
 		"From a client's request to this node's answer. path: local (it leads, or holds a "                    \
 		"lease), held (likewise, behind a write of the key), origin (another one leads), "                     \

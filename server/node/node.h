@@ -16,6 +16,7 @@
 
 #include "base/status.h"
 #include "policy/map.h"
+#include "server/node/health/conditions.h"
 #include "server/replica/node_time.h"
 #include "wire/message.h"
 

@@ -229,6 +229,7 @@ struct node {
 	struct node_counts counts;
 	struct slow_log slow;
 	struct spans spans;
+	struct node_conditions conditions;
 };
 
 /* node.c */

@@ -263,6 +263,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_enter(node, time);
 	metrics_family(metrics, METRIC_MAP_EPOCH);
 	metrics_add(metrics, (double)node_map_in_force(node)->epoch, NULL);
+	node_conditions_metrics(node, metrics);
 	operations(node, metrics);
 	residency(node, metrics);
 	if (!node->running) /* it belongs to no cluster yet */

@@ -175,6 +175,8 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	json_u64(&text, "map_epoch", map->epoch);
 	text_add(&text, ",");
 	json_u64(&text, "requests", node->requests);
+	text_add(&text, ",");
+	node_conditions_json(node, &text);
 	text_add(&text, ",\"rtt_us\":{");
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		uint32_t rtt = map->nodes[i].id == node->identity.node || !node->running

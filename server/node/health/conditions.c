@@ -1,0 +1,78 @@
+/* Stores the node's conditions and reports them in the log, the node status and the metrics. */
+#include "server/node/health/conditions.h"
+
+#include <assert.h>
+
+#include "base/log.h"
+#include "base/text.h"
+#include "server/metrics/metrics.h"
+#include "server/node/node_internal.h"
+
+/* These names are an interface: client/view/ and the alert rules match them. */
+static const char *const names[CONDITION_COUNT] = {
+	[CONDITION_RECOVERING] = "recovering",
+	[CONDITION_DIVERGED] = "diverged",
+	[CONDITION_CLOCK_SKEW] = "clock_skew",
+	[CONDITION_DISK_FULL] = "disk_full",
+	[CONDITION_DISK_SLOW] = "disk_slow",
+	[CONDITION_LOG_BLOCKED] = "log_blocked",
+	[CONDITION_CONNECTION_LIMIT] = "connection_limit",
+	[CONDITION_TRACE_EXPORT] = "trace_export",
+};
+
+void node_condition_set(struct node *node, enum node_condition condition, const char *detail)
+{
+	bool was_active = node_condition_active(node, condition);
+
+	node->conditions.active[condition] = detail != NULL;
+	if (detail == NULL) {
+		if (was_active)
+			log_info("node condition cleared", LOG_S("condition", names[condition]));
+		return;
+	}
+	/* A detail may quote outside text, such as a collector's error, and ends up on terminals. */
+	text_escape(node->conditions.detail[condition], CONDITION_DETAIL_MAX, bytes_text(detail));
+	if (!was_active)
+		log_warn("node condition raised", LOG_S("condition", names[condition]), LOG_S("detail", detail));
+}
+
+bool node_condition_active(const struct node *node, enum node_condition condition)
+{
+	assert(condition < CONDITION_COUNT);
+	return node->conditions.active[condition];
+}
+
+static void add_json_escaped(struct text *text, const char *printable)
+{
+	for (const char *at = printable; *at != '\0'; at++) {
+		if (*at == '"' || *at == '\\')
+			text_add(text, "\\");
+		text_add_bytes(text, bytes_of(at, 1));
+	}
+}
+
+void node_conditions_json(const struct node *node, struct text *text)
+{
+	const char *separator = "";
+
+	text_add(text, "\"conditions\":[");
+	for (unsigned i = 0; i < CONDITION_COUNT; i++) {
+		if (!node->conditions.active[i])
+			continue;
+		text_add(text, separator);
+		text_add(text, "{\"name\":\"");
+		text_add(text, names[i]);
+		text_add(text, "\",\"detail\":\"");
+		add_json_escaped(text, node->conditions.detail[i]);
+		text_add(text, "\"}");
+		separator = ",";
+	}
+	text_add(text, "]");
+}
+
+void node_conditions_metrics(const struct node *node, struct metrics *metrics)
+{
+	metrics_family(metrics, METRIC_CONDITION);
+	for (unsigned i = 0; i < CONDITION_COUNT; i++)
+		metrics_add(metrics, node->conditions.active[i], "condition", names[i], NULL);
+}
