@@ -16,10 +16,11 @@
 #include <stdint.h>
 
 enum feature {
-	FEATURE_FIRST = 1, /* everything up to the first release */
+	FEATURE_FIRST = 1,    /* everything up to the first release */
+	FEATURE_RECOVERY = 2, /* nodes exchange disk-progress and clock evidence */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
-	FEATURE_NEWEST = FEATURE_FIRST,
+	FEATURE_NEWEST = FEATURE_RECOVERY,
 };
 struct feature_range {
 	uint8_t oldest, newest; /* levels, inclusive; from 1 */
