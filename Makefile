@@ -14,7 +14,9 @@ DESTDIR   ?=
 V         ?= 0
 Q         := $(if $(filter 1,$(V)),,@)
 
-WARNINGS  := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Werror
+WARNINGS  := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla
+# `make test` and CI set WERROR=1. Other builds must survive the new warnings of a newer compiler.
+WARNINGS  += $(if $(filter 1,$(WERROR)),-Werror)
 HARDENING := -fstack-protector-strong -fPIC -fno-semantic-interposition
 CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
