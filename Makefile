@@ -48,6 +48,9 @@ LIBS_domctl  := $(call PKG,libedit)
 # Frees on one thread what another took, all day; sanitizers bring their own.
 LIBS_domiciled := $(if $(filter asan ubsan tsan,$(VARIANT)),,$(call PKG,jemalloc))
 LIBS_bench   := -lm $(call PKG,zlib)
+# RocksDB's version header is C++, so the version comes from pkg-config.
+CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
+	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0)
 
 # --- folders ---------------------------------------------------------------------------------
 FOLDERS := base wire policy view config replication storage server client http redis
