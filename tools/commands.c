@@ -8,87 +8,87 @@
 		.name = text, .letter = short_form, .kind = type, .value = of, .help = what                            \
 	}
 
-FLAG(endpoint, "endpoint", 0, FLAG_TEXT, "HOST:PORT[,...]", "nodes to begin with; the others are learned");
-FLAG(certs, "certs", 0, FLAG_TEXT, "DIR", "admin.crt, client-REGION.crt with their keys, and cas.pem");
-FLAG(as_region, "as-region", 0, FLAG_TEXT, "REGION", "act as a client there, with client-REGION.crt");
-FLAG(timeout, "timeout", 0, FLAG_DURATION, "DURATION", "of each operation (default 10s)");
-FLAG(output, "output", 'o', FLAG_WORD, "table|wide|json|jsonl|name", "form of the answer (default table)");
-FLAG(quiet, "quiet", 'q', FLAG_SWITCH, NULL, "names or ids only, no progress");
-FLAG(yes, "yes", 'y', FLAG_SWITCH, NULL, "do not ask");
-FLAG(confirm, "confirm", 0, FLAG_TEXT, "NAME", "confirm what cannot be undone, by its name");
-FLAG(dry_run, "dry-run", 0, FLAG_SWITCH, NULL, "let the cluster judge it, change nothing");
-FLAG(color, "color", 0, FLAG_WORD, "auto|always|never", "colour (default auto: on a terminal)");
-FLAG(help, "help", 'h', FLAG_SWITCH, NULL, "explain, with an example");
+FLAG(endpoint, "endpoint", 0, FLAG_TEXT, "HOST:PORT[,...]", "seed nodes; the rest are discovered");
+FLAG(certs, "certs", 0, FLAG_TEXT, "DIR", "directory with cas.pem and admin or client certificates and keys");
+FLAG(as_region, "as-region", 0, FLAG_TEXT, "REGION", "act as a client in this region, using client-REGION.crt");
+FLAG(timeout, "timeout", 0, FLAG_DURATION, "DURATION", "timeout for each request (default 10s)");
+FLAG(output, "output", 'o', FLAG_WORD, "table|wide|json|jsonl|name", "output format (default table)");
+FLAG(quiet, "quiet", 'q', FLAG_SWITCH, NULL, "print only names or IDs, and no progress");
+FLAG(yes, "yes", 'y', FLAG_SWITCH, NULL, "do not prompt for confirmation");
+FLAG(confirm, "confirm", 0, FLAG_TEXT, "NAME", "confirm an irreversible action by naming its target");
+FLAG(dry_run, "dry-run", 0, FLAG_SWITCH, NULL, "validate the change without applying it");
+FLAG(color, "color", 0, FLAG_WORD, "auto|always|never", "when to use colour (default auto: on a terminal)");
+FLAG(help, "help", 'h', FLAG_SWITCH, NULL, "show help and an example");
 const struct flag *const global_flags[] = { &flag_endpoint, &flag_certs, &flag_as_region, &flag_timeout, &flag_output,
 	&flag_quiet, &flag_yes, &flag_confirm, &flag_dry_run, &flag_color, &flag_help, NULL };
 
 FLAG(policies, "policies", 0, FLAG_TEXT, "FILE", "policies to apply instead of the built-in ones");
-FLAG(keep, "keep", 0, FLAG_TEXT, "DIR", "leave configuration, certificates, data and logs there");
-FLAG(listening_file, "listening-file", 0, FLAG_TEXT, "FILE", "write the addresses there once the cluster is ready");
+FLAG(keep, "keep", 0, FLAG_TEXT, "DIR", "keep the cluster in this directory; resume it if it is already there");
+FLAG(listening_file, "listening-file", 0, FLAG_TEXT, "FILE",
+	"write the addresses to this file once the cluster is ready");
 FLAG(http, "http", 0, FLAG_TEXT, "ADDRESS",
-	"where the first node has its console, metrics and API (default a free port)");
-FLAG(redis, "redis", 0, FLAG_TEXT, "HOST:PORT",
-	"speak the Redis protocol there, in the first region; others: any port");
+	"address of the first node's console, metrics and API (default a free port)");
+FLAG(redis, "redis", 0, FLAG_TEXT, "HOST:PORT", "Redis address in the first region; other regions get free ports");
 FLAG(nodes_per_region, "nodes-per-region", 0, FLAG_NUMBER, "N", "1 to 9 (default 3 for wan3, 1 for the others)");
-FLAG(name, "name", 0, FLAG_TEXT, "NAME", "of the cluster, as in its certificates");
-FLAG(region, "region", 0, FLAG_TEXT, "PLACE", "a region: its place, or its name where it is known");
+FLAG(name, "name", 0, FLAG_TEXT, "NAME", "cluster name, as in its certificates");
+FLAG(region, "region", 0, FLAG_TEXT, "PLACE", "a region's place, or the name of a registered region");
 FLAG(ca, "ca", 0, FLAG_TEXT, "FILE", "certificate of the region's CA");
-FLAG(at, "at", 0, FLAG_TEXT, "LAT,LON", "where it is, in degrees: gives the floor of light in fibre");
-FLAG(tag, "tag", 0, FLAG_TEXT, "KEY=VALUE", "a tag that policies may name; repeatable");
-FLAG(floor, "floor", 0, FLAG_SWITCH, NULL, "beside it the floor of light in fibre, and the ratio");
+FLAG(at, "at", 0, FLAG_TEXT, "LAT,LON", "coordinates in degrees, used to compute the minimum possible latency");
+FLAG(tag, "tag", 0, FLAG_TEXT, "KEY=VALUE", "a tag that policies can select; repeatable");
+FLAG(floor, "floor", 0, FLAG_SWITCH, NULL, "also show the speed-of-light minimum in fibre, and the ratio to it");
 FLAG(until, "until", 0, FLAG_WORD, "healthy|settled", "what to wait for (default healthy)");
 FLAG(wait, "wait", 0, FLAG_SWITCH, NULL,
-	"wait for the operations that this starts (default on a terminal), at most --timeout (60s)");
-FLAG(detach, "detach", 0, FLAG_SWITCH, NULL, "do not wait, print the operations' ids");
-FLAG(plan, "plan", 0, FLAG_TEXT, "ID", "only if it would do just what this plan said");
-FLAG(as_of, "as-of", 0, FLAG_TEXT, "EPOCH", "the rules that were in force at that epoch of the map");
-FLAG(to, "to", 0, FLAG_TEXT, "EPOCH", "the epoch whose rules come back");
-FLAG(key, "key", 0, FLAG_TEXT, "KEY", "the key in question; `policy test` takes several");
-FLAG(from, "from", 0, FLAG_TEXT, "REGION", "the region, or place, of the client in question");
-FLAG(op, "op", 0, FLAG_WORD, "get|put", "the operation in question (default get)");
-FLAG(exact, "exact", 0, FLAG_SWITCH, NULL, "bind this one key, not a prefix; the map keeps only its keyed hash");
-FLAG(leads_only, "leads-only", 0, FLAG_SWITCH, NULL, "its replicas stay; it only stops leading: before a restart");
-FLAG(policy, "policy", 0, FLAG_TEXT, "POLICY", "only of this policy");
-FLAG(in, "in", 0, FLAG_TEXT, "NODE|REGION|auto", "who should lead; auto: as the policy says");
-FLAG(nodes, "nodes", 0, FLAG_TEXT, "NODE,...", "the nodes that should hold it, by id or place");
-FLAG(key_format, "key-format", 0, FLAG_WORD, "escape|utf8|hex|base64", "how keys are written (default escape: \\xNN)");
+	"wait for the resulting operations (default on a terminal), up to --timeout (60s)");
+FLAG(detach, "detach", 0, FLAG_SWITCH, NULL, "print the operation IDs without waiting");
+FLAG(plan, "plan", 0, FLAG_TEXT, "ID", "apply only if the result still matches this plan");
+FLAG(as_of, "as-of", 0, FLAG_TEXT, "EPOCH", "show the version that was active at this cluster map epoch");
+FLAG(to, "to", 0, FLAG_TEXT, "EPOCH", "epoch of the version to restore");
+FLAG(key, "key", 0, FLAG_TEXT, "KEY", "key to check; repeatable in `policy test`");
+FLAG(from, "from", 0, FLAG_TEXT, "REGION", "the client's region or place");
+FLAG(op, "op", 0, FLAG_WORD, "get|put", "operation to check (default get)");
+FLAG(exact, "exact", 0, FLAG_SWITCH, NULL,
+	"bind one key instead of a prefix; the cluster map stores only its keyed hash");
+FLAG(leads_only, "leads-only", 0, FLAG_SWITCH, NULL, "transfer leadership but keep the replicas; use before a restart");
+FLAG(policy, "policy", 0, FLAG_TEXT, "POLICY", "show only this policy");
+FLAG(in, "in", 0, FLAG_TEXT, "NODE|REGION|auto", "preferred leader; auto follows the policy");
+FLAG(nodes, "nodes", 0, FLAG_TEXT, "NODE,...", "nodes to hold the replicas, by ID or place");
+FLAG(key_format, "key-format", 0, FLAG_WORD, "escape|utf8|hex|base64", "key encoding (default escape: \\xNN)");
 FLAG(value_format, "value-format", 0, FLAG_WORD, "escape|utf8|hex|base64|raw",
-	"how values are written (default escape)");
+	"value encoding (default escape; utf8 takes the bytes literally)");
 FLAG(read, "read", 0, FLAG_WORD, "strong|session|bounded=MS|nearest",
-	"how fresh the answer must be (default strong; with --session session)");
-FLAG(session, "session", 0, FLAG_TEXT, "FILE", "see what commands with this file wrote and read; kept up to date");
-FLAG(limit, "limit", 0, FLAG_NUMBER, "N", "at most so many rows (default 1000)");
-FLAG(changes, "limit", 0, FLAG_NUMBER, "N",
-	"end when so many changes are shown; with --from with the answer that has them");
-FLAG(from_file, "from", 0, FLAG_TEXT, "FILE", "go on where this file says, and keep there where it is");
-FLAG(after, "after", 0, FLAG_TEXT, "KEY", "begin behind this key");
+	"read consistency (default strong, or session with --session)");
+FLAG(session, "session", 0, FLAG_TEXT, "FILE", "session token file, for read-your-writes across commands");
+FLAG(limit, "limit", 0, FLAG_NUMBER, "N", "maximum number of rows (default 1000)");
+FLAG(changes, "limit", 0, FLAG_NUMBER, "N", "stop after N changes; with --from, at the end of that batch");
+FLAG(from_file, "from", 0, FLAG_TEXT, "FILE", "resume from the cursor in this file, and keep it updated");
+FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
-FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION",
-	"how long the value lives, from 1ms; 0: for ever (default: as the policy says)");
-FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "only if the key has this version, 0: is absent; repeatable");
+FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
+FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the key (0: must not exist); repeatable");
 FLAG(put, "put", 0, FLAG_TEXT, "KEY=VALUE", "write the key; VALUE may be - or @FILE; repeatable");
-FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key, absent or not; repeatable");
+FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key if it exists; repeatable");
 FLAG(cluster, "cluster", 0, FLAG_TEXT, "NAME", "name of the cluster");
-FLAG(place, "place", 0, FLAG_TEXT, "PLACE", "of a node: region's path, zone, node; of others: the region's path");
-FLAG(ca_dir, "ca-dir", 0, FLAG_TEXT, "DIR", "directory of the authorities (default --certs)");
-FLAG(out, "out", 0, FLAG_TEXT, "DIR", "where the certificate goes (default --certs)");
-FLAG(cas, "cas", 0, FLAG_TEXT, "FILE", "the authorities to trust (default cas.pem beside the certificate)");
-FLAG(key_file, "key-file", 0, FLAG_TEXT, "FILE", "also check that this is its key, and private");
-FLAG(ca_admin, "admin", 0, FLAG_SWITCH, NULL, "the admin CA instead of a region's");
-FLAG(serial, "serial", 0, FLAG_TEXT, "HEX", "instead of FILE, with --place or --admin: its serial number");
-FLAG(days, "days", 0, FLAG_NUMBER, "N", "life in days (default 90; of an authority 1826, five years)");
-FLAG(heads, "heads", 0, FLAG_TEXT, "FILE", "with files: what `domctl audit heads -o json` said");
-FLAG(file, "file", 0, FLAG_TEXT, "FILE", "write it there instead of to standard output");
-FLAG(keys, "keys", 0, FLAG_NUMBER, "N", "canaries of each policy, 1 to 64 (default 8)");
-FLAG(keep_canaries, "keep", 0, FLAG_TEXT, "FILE", "leave the canaries, and write there what they are");
-FLAG(canaries, "canaries", 0, FLAG_TEXT, "FILE", "look for those that --keep has written there, plant none");
-FLAG(scanned_policy, "policy", 0, FLAG_TEXT, "POLICY", "of this policy; repeatable (default: all with a prefix)");
-FLAG(last, "last", 0, FLAG_DURATION, "DURATION", "what ended since then, at most an hour ago (default 15m)");
-FLAG(over_floor, "over-floor", 0, FLAG_TEXT, "Nx", "only what took so many times what distances allow at best");
-FLAG(by, "by", 0, FLAG_WORD, "shard|region", "of what (default shard)");
-FLAG(history, "history", 0, FLAG_TEXT, "FILE",
-	"keep the lines typed, with their keys and values, there (default nowhere)");
-FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "of the client or administrator");
+FLAG(place, "place", 0, FLAG_TEXT, "PLACE", "the region's place; for a node, followed by /ZONE/NODE");
+FLAG(ca_dir, "ca-dir", 0, FLAG_TEXT, "DIR", "directory of the certificate authorities (default --certs)");
+FLAG(out, "out", 0, FLAG_TEXT, "DIR", "output directory (default --certs)");
+FLAG(cas, "cas", 0, FLAG_TEXT, "FILE", "trusted CA certificates (default cas.pem next to the certificate)");
+FLAG(key_file, "key-file", 0, FLAG_TEXT, "FILE", "also check that this key matches and only its owner can read it");
+FLAG(ca_admin, "admin", 0, FLAG_SWITCH, NULL, "use the admin CA instead of a region's CA");
+FLAG(serial, "serial", 0, FLAG_TEXT, "HEX", "serial number to revoke instead of FILE; needs --place or --admin");
+FLAG(days, "days", 0, FLAG_NUMBER, "N", "validity in days (default 90; 1826 for a CA)");
+FLAG(heads, "heads", 0, FLAG_TEXT, "FILE", "output of `domctl audit heads -o json`, to check ledger files against");
+FLAG(file, "file", 0, FLAG_TEXT, "FILE", "write to this file instead of standard output");
+FLAG(keys, "keys", 0, FLAG_NUMBER, "N", "canary keys per policy, 1 to 64 (default 8)");
+FLAG(keep_canaries, "keep", 0, FLAG_TEXT, "FILE", "keep the canaries and record them in this file");
+FLAG(canaries, "canaries", 0, FLAG_TEXT, "FILE",
+	"search for the canaries recorded by --keep instead of writing new ones");
+FLAG(scanned_policy, "policy", 0, FLAG_TEXT, "POLICY",
+	"policy to scan; repeatable (default: all with a prefix binding)");
+FLAG(last, "last", 0, FLAG_DURATION, "DURATION", "how far back to look, at most 1h (default 15m)");
+FLAG(over_floor, "over-floor", 0, FLAG_TEXT, "Nx", "show only requests that took N times the minimum possible latency");
+FLAG(by, "by", 0, FLAG_WORD, "shard|region", "how to group the load (default shard)");
+FLAG(history, "history", 0, FLAG_TEXT, "FILE", "save command history, including keys and values (default: not saved)");
+FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "name of the client or administrator");
 
 #define FLAGS(...)                                                                                                     \
 	(const struct flag *const[])                                                                                   \
@@ -102,47 +102,37 @@ const struct command commands[] = {
 		.arguments = "[minimal|details]",
 		.argument_max = 1,
 		.complete = "minimal|details",
-		.summary = "is the cluster well? a verdict, the regions, residency",
-		.detail = "Asks every node at once. Exit 0: well; 14: degraded; 5: unavailable, or out of reach from "
-			  "here.",
+		.summary = "show cluster health, regions and residency",
+		.detail = "Queries all nodes in parallel. Exit 0: healthy; 14: degraded; 5: unavailable or\n"
+			  "unreachable.",
 		.example = "domctl status -o json",
 		.kind = "Status",
 		.run = run_status },
 	{ .noun = "doctor",
-		.summary = "what is wrong, why, and what to do next",
-		.detail = "Looks at what nodes say of themselves: leaders, copies, residency, erasures, certificates, "
-			  "disks, "
-			  "clocks,\n"
-			  "versions, and what clients waited for (with an admin certificate). The most urgent comes "
-			  "first. "
-			  "Exit codes\n"
-			  "are those of `status`: what is only to come soon leaves it at 0.",
+		.summary = "diagnose problems and suggest fixes",
+		.detail = "Checks leaders, replicas, residency, erasure, certificates, disks, clocks, versions\n"
+			  "and, with an admin certificate, slow requests. The most urgent finding comes first.\n"
+			  "Exit codes are those of `status`; early warnings alone exit 0.",
 		.example = "domctl doctor",
 		.kind = "AdviceList",
 		.run = run_doctor },
 	{ .noun = "slow",
-		.summary = "what clients waited for too long, and for what",
-		.detail =
-			"Each node keeps the last 2048 operations that took it longer than `slow.above` and than "
-			"`slow.factor`\n"
-			"times what distances let one expect. The time is that at the node, without a rest: queue "
-			"(until "
-			"it was\n"
-			"given to the log, or to the leader), forward (to the leader and back), journal (this node's "
-			"disk),\n"
-			"replicate (other copies), hold (a read, behind a write of its key), apply (the engine), read "
-			"(the value).\n"
-			"Never a key. --region is the clients'. Exit 15 when a node did not tell.",
+		.summary = "show slow requests and where their time went",
+		.detail = "Each node logs its last 2048 requests that exceeded both `slow.above` and\n"
+			  "`slow.factor` times the expected network latency. Time at the node is split into\n"
+			  "phases: queue (before it is proposed or forwarded), forward (to the leader and\n"
+			  "back), journal (local disk), replicate (other replicas), hold (a read waiting for a\n"
+			  "write of its key), apply (storage engine) and read (fetching the value). Keys are\n"
+			  "never logged. --region filters by the client's region. Exit 15 if a node did not\n"
+			  "respond.",
 		.example = "domctl slow --last 5m --over-floor 2x",
 		.flags = FLAGS(&flag_last, &flag_over_floor, &flag_region),
 		.kind = "SlowList",
 		.run = run_slow },
 	{ .noun = "top",
-		.summary = "where the work is just now",
-		.detail =
-			"Looks twice, two seconds apart. Writes are counted where they are led, by the growth of logs; "
-			"requests\n"
-			"where clients send them.",
+		.summary = "show current load by shard or region",
+		.detail = "Takes two samples two seconds apart. Writes are counted at the leader, from log\n"
+			  "growth. Requests are counted at the node that receives them.",
 		.example = "domctl top --by region",
 		.flags = FLAGS(&flag_by),
 		.kind = "LoadList",
@@ -151,45 +141,36 @@ const struct command commands[] = {
 		.arguments = "[lan3|eu3|wan3|wan5|FILE] [-- COMMAND...]",
 		.argument_max = ARGUMENTS_MAX,
 		.complete = "lan3|eu3|wan3|wan5",
-		.summary = "a whole cluster on this machine, with real delays between its regions",
-		.detail =
-			"Real nodes on loopback addresses, joined through a proxy that delays bytes as the distances\n"
-			"between the regions would. Without COMMAND: a tour, and on a terminal the cluster stays up "
-			"until\n"
-			"Ctrl-C. With COMMAND: runs it with DOMCTL_ENDPOINT, DOMCTL_CERTS, DOMCTL_AS_REGION and "
-			"DEMO_HTTP\n"
-			"(the URL of a node's console and API) of the map's first region, and one variant of each per\n"
-			"region, DOMCTL_ENDPOINT_EU_WEST_1; DEMO_HTTP_TOKEN opens the way to keys there. Ends with its "
-			"exit\n"
-			"code, and leaves no process and, without --keep, no file. With --redis also REDIS_URL, "
-			"likewise.",
+		.summary = "run a multi-region cluster on this machine, with simulated network latency",
+		.detail = "Starts real nodes on loopback, connected by a proxy that adds inter-region latency.\n"
+			  "Without COMMAND it gives a tour and, on a terminal, runs until Ctrl-C. Otherwise it\n"
+			  "runs COMMAND and exits with its exit code. COMMAND gets DOMCTL_ENDPOINT,\n"
+			  "DOMCTL_CERTS, DOMCTL_AS_REGION, DEMO_HTTP (console and API URL) and, with --redis,\n"
+			  "REDIS_URL for the first region, plus per-region variants such as\n"
+			  "DOMCTL_ENDPOINT_EU_WEST_1. DEMO_HTTP_TOKEN is the bearer token for the key API. On\n"
+			  "exit the nodes stop and, without --keep, their files are deleted.",
 		.example = "domctl demo wan3 -- sh -c 'domctl key put hello world && domctl key where hello'",
 		.flags = FLAGS(&flag_policies, &flag_keep, &flag_listening_file, &flag_nodes_per_region, &flag_http,
 			&flag_redis),
 		.run = run_demo },
 
 	{ .noun = "shell",
-		.summary = "commands without `domctl`, one after another",
-		.detail =
-			"On a terminal: with completion, history and what else an editor of lines has. Elsewhere it "
-			"runs the lines\n"
-			"of standard input. An error ends neither; the exit code is the last command's. Quotes and "
-			"backslashes are\n"
-			"as in a shell; a line that begins with # is a comment. \\region NAME: act as a client there, "
-			"as --as-region\n"
-			"does. \\timing: say how long each command takes, the connection that it makes included. \\q, "
-			"exit or Ctrl-D:\n"
-			"the end.",
+		.summary = "run domctl commands interactively",
+		.detail = "Offers line editing, completion and history on a terminal; otherwise reads commands\n"
+			  "from standard input. It continues after errors and exits with the last command's\n"
+			  "exit code. Quotes and backslashes work as in sh, and lines starting with # are\n"
+			  "comments. \\region NAME sets --as-region. \\timing toggles timing of each command,\n"
+			  "including connection setup. \\q, exit or Ctrl-D quits.",
 		.example = "domctl shell --history ~/.domctl_history",
 		.flags = FLAGS(&flag_history),
 		.run = run_shell },
 
 	{ .noun = "cluster",
 		.verb = "init",
-		.summary = "begin a cluster at one waiting node",
-		.detail = "Sent with an admin certificate to a node that has no data and no `join`. It becomes the "
-			  "first\n"
-			  "voter of meta; the admin CA and the region's CA are pinned.",
+		.summary = "bootstrap a cluster on its first node",
+		.detail = "Needs an admin certificate and a node with no data and no `join` setting. The node\n"
+			  "becomes the first voter of the meta group, and the admin CA and the region's CA are\n"
+			  "pinned.",
 		.example = "domctl cluster init --endpoint 10.0.0.1:7470 --name acme --region eu/ie/eu-west-1 --ca "
 			   "ca-eu-west-1.crt",
 		.flags = FLAGS(&flag_name, &flag_region, &flag_ca, &flag_at, &flag_tag),
@@ -198,23 +179,22 @@ const struct command commands[] = {
 		.run = run_cluster_init },
 	{ .noun = "cluster",
 		.verb = "show",
-		.summary = "name, id, epoch and size",
+		.summary = "show the cluster's name, ID, epoch and size",
 		.example = "domctl cluster show",
 		.kind = "Cluster",
 		.run = run_cluster_show },
 	{ .noun = "cluster",
 		.verb = "wait",
-		.summary = "wait until the cluster is as wanted",
-		.detail = "healthy: every node alive, every shard led and fully copied. settled: no operation runs "
-			  "either.\n"
-			  "Ends with exit 7 when --timeout (default 60s here) is over.",
+		.summary = "wait until the cluster is healthy or settled",
+		.detail = "healthy: every node is up, and every shard has a leader and all its replicas.\n"
+			  "settled: healthy, with no operation running. Exit 7 after --timeout (default 60s).",
 		.example = "domctl cluster wait --until settled --timeout 2m",
 		.flags = FLAGS(&flag_until),
 		.kind = "Status",
 		.run = run_cluster_wait },
 	{ .noun = "cluster",
 		.verb = "version",
-		.summary = "the cluster's feature level, and which version each node runs",
+		.summary = "show the cluster's feature level and each node's version",
 		.example = "domctl cluster version",
 		.kind = "ClusterVersion",
 		.run = run_cluster_version },
@@ -224,15 +204,12 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = "status|finalize",
-		.summary = "end an upgrade, when every node has the new version",
-		.detail =
-			"status: what stands in the way of the new feature level, exit 14 while something does. "
-			"finalize: the\n"
-			"cluster is at that level, and no node can go back to the version before. Refused while a node "
-			"of that\n"
-			"version, or one that does not answer, is in the map; and while clients of older versions are "
-			"connected,\n"
-			"unless --confirm CLUSTER shuts them out. JSON of finalize: ChangeResult.",
+		.summary = "check or finalize a rolling upgrade",
+		.detail = "status lists what blocks the new feature level and exits 14 if anything does.\n"
+			  "finalize raises the feature level; nodes cannot be downgraded afterwards. It is\n"
+			  "refused while a node runs an older version or is unreachable. It is also refused\n"
+			  "while incompatible clients are connected, unless you pass --confirm CLUSTER. The\n"
+			  "JSON kind of finalize is ChangeResult.",
 		.example = "domctl cluster upgrade finalize",
 		.kind = "ClusterVersion",
 		.mutates = true,
@@ -251,13 +228,13 @@ const struct command commands[] = {
 		.run = run_region_add },
 	{ .noun = "region",
 		.verb = "list",
-		.summary = "the regions",
+		.summary = "list regions",
 		.example = "domctl region list -o wide",
 		.kind = "RegionList",
 		.run = run_region_list },
 	{ .noun = "region",
 		.verb = "rtt",
-		.summary = "round trips between the regions, as the nodes measure them",
+		.summary = "show measured round-trip times between regions",
 		.example = "domctl region rtt --floor",
 		.flags = FLAGS(&flag_floor),
 		.kind = "RttMatrix",
@@ -268,8 +245,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_REGION,
-		.summary = "empty all nodes of a region",
-		.detail = "As `node drain` of all of them at once, and of those that come there later.",
+		.summary = "move all replicas out of a region",
+		.detail = "Like `node drain` for every node in the region, including nodes that join later.",
 		.example = "domctl region drain eu-west-1 --wait",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -281,7 +258,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_REGION,
-		.summary = "have a drained region back",
+		.summary = "return a drained region to service",
 		.example = "domctl region undrain eu-west-1",
 		.kind = "ChangeResult",
 		.mutates = true,
@@ -292,11 +269,11 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_REGION,
-		.summary = "declare a region lost",
-		.detail = "Takes --confirm REGION. Nobody listens to its nodes any more, whatever becomes of\n"
-			  "them; their replicas are replaced where a policy leaves another place, and count as\n"
-			  "down where it does not. Said again, it moves what could not move before. Shards that\n"
-			  "have no majority elsewhere stand still until `readmit`.",
+		.summary = "cut a lost region off from the cluster",
+		.detail = "Requires --confirm REGION. The cluster ignores the region's nodes, even if they\n"
+			  "return. Their replicas are replaced where the policy allows another place, and\n"
+			  "otherwise count as down. Run it again to move replicas that could not move before.\n"
+			  "Shards without a quorum elsewhere are unavailable until `region readmit`.",
 		.example = "domctl region fence us-east-1 --confirm us-east-1",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -308,8 +285,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_REGION,
-		.summary = "listen to a fenced region again",
-		.detail = "What its nodes still hold by the map catches up; what was replaced is removed there.",
+		.summary = "let a fenced region rejoin",
+		.detail = "Replicas still assigned to its nodes catch up. Replaced replicas are deleted.",
 		.example = "domctl region readmit us-east-1",
 		.kind = "ChangeResult",
 		.mutates = true,
@@ -320,10 +297,10 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_REGION,
-		.summary = "take a region without nodes out of the cluster",
-		.detail = "Takes --confirm REGION. Refused while a node is there, or a policy names what nothing but "
-			  "this\n"
-			  "region is. Certificates of its authority count for nothing from then on.",
+		.summary = "remove a region that has no nodes",
+		.detail = "Requires --confirm REGION. Refused while the region has a node, or a policy has a\n"
+			  "selector that matches only this region. Certificates from its CA are no longer\n"
+			  "accepted.",
 		.example = "domctl region remove us-east-1 --confirm us-east-1",
 		.kind = "ChangeResult",
 		.mutates = true,
@@ -331,7 +308,7 @@ const struct command commands[] = {
 
 	{ .noun = "node",
 		.verb = "list",
-		.summary = "the nodes and how they are",
+		.summary = "list nodes and their state",
 		.example = "domctl node list",
 		.kind = "NodeList",
 		.run = run_node_list },
@@ -341,7 +318,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_NODE,
-		.summary = "one node: addresses, replicas, round trips, counters",
+		.summary = "show a node's addresses, replicas, round-trip times and counters",
 		.example = "domctl node show eu-west-1/a/n1",
 		.kind = "Node",
 		.run = run_node_show },
@@ -351,10 +328,10 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_NODE,
-		.summary = "empty a node: leads at once, then its replicas",
-		.detail = "It gets no new replica, gives its leads away, and its replicas go where their policies\n"
-			  "allow, as one operation. Refused, as a whole, when a policy leaves a replica no other\n"
-			  "place. A node that is lost is drained in the same way.",
+		.summary = "move leadership and replicas off a node",
+		.detail = "The node transfers leadership immediately and gets no new replicas. One operation\n"
+			  "moves its replicas to nodes that their policies allow. The whole drain is refused if\n"
+			  "any replica has nowhere to go. Also works on a failed node.",
 		.example = "domctl node drain eu-west-1/a/n1 --wait",
 		.flags = FLAGS(&flag_leads_only, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -366,9 +343,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_NODE,
-		.summary = "have a drained node back",
-		.detail = "It takes replicas and leads again. What has left it stays where it is: `shard rebalance`\n"
-			  "gives it its share again.",
+		.summary = "return a drained node to service",
+		.detail = "The node can hold replicas and lead again. Run `shard rebalance` to move replicas\n"
+			  "back to it.",
 		.example = "domctl node undrain eu-west-1/a/n1",
 		.kind = "ChangeResult",
 		.mutates = true,
@@ -379,10 +356,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_NODE,
-		.summary = "remove a drained node from the cluster, for ever",
-		.detail =
-			"Takes --confirm NODE. Refused while it is not drained, holds a replica or votes in meta. Its\n"
-			"place is free then for another node, with an empty data directory.",
+		.summary = "permanently remove a drained node",
+		.detail = "Requires --confirm NODE. The node must be drained, hold no replica and not vote in\n"
+			  "the meta group. A new node with an empty data directory can then reuse its place.",
 		.example = "domctl node decommission eu-west-1/a/n1 --confirm eu-west-1/a/n1",
 		.kind = "ChangeResult",
 		.mutates = true,
@@ -394,14 +370,14 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_FILE,
-		.summary = "what is wrong in policy files; needs no cluster",
-		.detail = "Exit 10 when something is. Warnings, of rules without effect, leave it at 0.",
+		.summary = "check policy files for errors (offline)",
+		.detail = "Exit 10 on errors. Warnings alone exit 0.",
 		.example = "domctl policy lint policies.yaml",
 		.kind = "FlawList",
 		.run = run_policy_lint },
 	{ .noun = "policy",
 		.verb = "list",
-		.summary = "the policies in force",
+		.summary = "list active policies",
 		.example = "domctl policy list",
 		.kind = "PolicyList",
 		.run = run_policy_list },
@@ -411,7 +387,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_POLICY,
-		.summary = "one policy: rules, bindings, shards",
+		.summary = "show a policy's rules, bindings and shards",
 		.example = "domctl policy show eu-health",
 		.flags = FLAGS(&flag_as_of),
 		.kind = "Policy",
@@ -422,13 +398,11 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "what `policy apply` of this file would do; changes nothing",
-		.detail =
-			"Judged by meta's leader with the code that applies: rules before and after, copies that come "
-			"and\n"
-			"go, bytes to move and to erase, what is survived, expected latencies. Its id names just this\n"
-			"outcome: `policy apply FILE --plan ID` is refused (exit 16) when another one would come of "
-			"it.",
+		.summary = "preview what `policy apply` would do",
+		.detail = "Shows rule changes, replicas to add and remove, bytes to move and erase, fault\n"
+			  "tolerance and expected latency. The meta leader computes the plan with the code that\n"
+			  "applies it. `policy apply FILE --plan ID` is refused (exit 16) if the result would\n"
+			  "differ from the plan.",
 		.example = "domctl policy plan policies.yaml",
 		.kind = "PolicyPlan",
 		.run = run_policy_plan },
@@ -438,10 +412,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "bring policies and bindings of a file into force, all or nothing",
-		.detail = "Policies and bindings that the file does not name stay as they are. Where replicas must "
-			  "move, or a\n"
-			  "binding must be fenced, an operation is started.",
+		.summary = "atomically apply the policies and bindings in a file",
+		.detail = "Policies and bindings that are not in the file are unchanged. Starts an operation if\n"
+			  "replicas or keys must move.",
 		.example = "domctl policy apply policies.yaml --wait",
 		.flags = FLAGS(&flag_plan, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -453,10 +426,9 @@ const struct command commands[] = {
 		.argument_min = 2,
 		.argument_max = 2,
 		.complete = COMPLETE_FILE,
-		.summary = "what differs between two files, or a file and the cluster",
-		.detail = "Each is a file, or the name of a policy in the cluster. One policy on each side: those two, "
-			  "whatever they\n"
-			  "are called. Exit 0: the same; 14: they differ.",
+		.summary = "compare policies in files or in the cluster",
+		.detail = "A and B are each a file or the name of a policy in the cluster. If each side has one\n"
+			  "policy, they are compared regardless of name. Exit 0: identical; 14: different.",
 		.example = "domctl policy diff eu-health policies.yaml",
 		.kind = "PolicyDiff",
 		.run = run_policy_diff },
@@ -466,9 +438,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_POLICY,
-		.summary = "a policy's rules of before, since when, and what changed",
-		.detail = "The last 8 versions of each policy are kept before the one in force, at most 512 of all "
-			  "together.",
+		.summary = "show a policy's previous versions and what changed",
+		.detail = "The cluster keeps 8 previous versions per policy, and at most 512 in total.",
 		.example = "domctl policy history eu-health",
 		.kind = "PolicyHistory",
 		.run = run_policy_history },
@@ -478,10 +449,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_POLICY,
-		.summary = "bring rules of before into force again",
-		.detail = "A change like any other: judged by the nodes and bindings of now, and refused where they "
-			  "forbid it.\n"
-			  "Bindings stay as they are.",
+		.summary = "restore a previous version of a policy",
+		.detail = "The version is validated against the current nodes and bindings, like any other\n"
+			  "change. Bindings are unchanged.",
 		.example = "domctl policy rollback eu-health --to 12",
 		.flags = FLAGS(&flag_to, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -489,9 +459,9 @@ const struct command commands[] = {
 		.run = run_policy_rollback },
 	{ .noun = "policy",
 		.verb = "verify",
-		.summary = "are all copies that nodes hold as the rules in force say?",
-		.detail = "Asks every node what it holds. Exit 0: yes; 14: there are findings, and one is that a node "
-			  "does not answer.",
+		.summary = "check that every replica complies with its policy",
+		.detail = "Asks every node which replicas it holds. Exit 0: compliant; 14: there are findings.\n"
+			  "An unreachable node is a finding.",
 		.example = "domctl policy verify",
 		.kind = "FindingList",
 		.run = run_policy_verify },
@@ -502,7 +472,7 @@ const struct command commands[] = {
 		.complete =
 			"store_in|never_in|copies|spread|copy_in|survive|witness_in|ack|reads|lead_in|follow|read_from|"
 			"write_from|transit|isolated|erase_within|ttl",
-		.summary = "what a field of a policy means; needs no cluster",
+		.summary = "describe a policy field (offline)",
 		.example = "domctl policy explain survive",
 		.kind = "FieldList",
 		.run = run_policy_explain },
@@ -512,8 +482,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "would this file allow it? needs no cluster",
-		.detail = "Exit 0: allowed; 3: refused, or one of several keys is.",
+		.summary = "check whether a policy file allows a request (offline)",
+		.detail = "Exit 0: allowed; 3: refused for at least one key.",
 		.example = "domctl policy test policies.yaml --key pat/eu/4711 --from us/us-east-1 --op get",
 		.flags = FLAGS(&flag_key, &flag_from, &flag_op, &flag_key_format),
 		.kind = "Verdict",
@@ -521,7 +491,7 @@ const struct command commands[] = {
 
 	{ .noun = "binding",
 		.verb = "list",
-		.summary = "which prefixes and keys are bound to what",
+		.summary = "list bindings of prefixes and keys to policies",
 		.example = "domctl binding list --policy eu-health",
 		.flags = FLAGS(&flag_policy, &flag_key_format),
 		.kind = "BindingList",
@@ -533,10 +503,9 @@ const struct command commands[] = {
 		.argument_max = 2,
 		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
 		.summary = "bind a prefix, or with --exact one key, to a policy",
-		.detail =
-			"Keys that live there already are moved to the policy's shards: an operation. Reads and "
-			"writes of them wait meanwhile.\n"
-			"It fails, and all is as before, where a binding around them forbids what the new one allows.",
+		.detail = "Starts an operation that moves existing keys to the policy's shards. Reads and\n"
+			  "writes of those keys wait during the move. Fails without changes if the policy\n"
+			  "allows something that an enclosing binding forbids.",
 		.example = "domctl binding set pat/eu/ eu-health",
 		.flags = FLAGS(&flag_exact, &flag_key_format, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -548,7 +517,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.summary = "remove a binding",
-		.detail = "Its keys are moved to the policy of the next shorter one; if there is none it fails.",
+		.detail = "Its keys move to the policy of the next shorter prefix. Fails if they would have no\n"
+			  "binding.",
 		.example = "domctl binding unset pat/eu/tmp/",
 		.flags = FLAGS(&flag_exact, &flag_key_format, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -559,7 +529,7 @@ const struct command commands[] = {
 		.arguments = "KEY",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "the binding that holds a key",
+		.summary = "show which binding applies to a key",
 		.example = "domctl binding which pat/eu/4711",
 		.flags = FLAGS(&flag_key_format),
 		.kind = "BindingList",
@@ -567,7 +537,7 @@ const struct command commands[] = {
 
 	{ .noun = "shard",
 		.verb = "list",
-		.summary = "the shards, their replicas and leaders",
+		.summary = "list shards with their replicas and leaders",
 		.example = "domctl shard list --policy eu-health",
 		.flags = FLAGS(&flag_policy, &flag_region),
 		.kind = "ShardList",
@@ -578,7 +548,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_SHARD,
-		.summary = "one shard and each of its replicas",
+		.summary = "show a shard and its replicas",
 		.example = "domctl shard show 12",
 		.kind = "Shard",
 		.run = run_shard_show },
@@ -587,7 +557,7 @@ const struct command commands[] = {
 		.arguments = "KEY",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "the shard that holds a key",
+		.summary = "show which shard holds a key",
 		.example = "domctl shard of pat/eu/4711",
 		.flags = FLAGS(&flag_key_format),
 		.kind = "ShardList",
@@ -598,7 +568,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_SHARD,
-		.summary = "say who should lead a shard",
+		.summary = "set a shard's preferred leader",
 		.example = "domctl shard lead 12 --in eu-west-1",
 		.flags = FLAGS(&flag_in),
 		.kind = "ChangeResult",
@@ -610,7 +580,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_SHARD,
-		.summary = "say which nodes should hold a shard",
+		.summary = "move a shard's replicas to the given nodes",
 		.example = "domctl shard place 12 --nodes 3,5,9",
 		.flags = FLAGS(&flag_nodes, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -622,12 +592,10 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_SHARD,
-		.summary = "make two shards of one",
-		.detail =
-			"The upper half of its hashes goes to a new shard on the same nodes. Keys of that half wait "
-			"while\n"
-			"they are copied. A policy has at most 64 shards. Refused (exit 16) while an operation moves\n"
-			"the shard, or keys of its policy.",
+		.summary = "split a shard in two",
+		.detail = "The upper half of the hash range moves to a new shard on the same nodes. Requests\n"
+			  "for those keys wait during the copy. A policy has at most 64 shards. Refused (exit\n"
+			  "16) while an operation is moving the shard or its policy's keys.",
 		.example = "domctl shard split 12",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -639,10 +607,10 @@ const struct command commands[] = {
 		.argument_min = 2,
 		.argument_max = 2,
 		.complete = COMPLETE_SHARD,
-		.summary = "make one shard of two neighbours",
-		.detail = "The second one's keys go to the first, and the second goes. Its keys wait while they are "
-			  "copied.\n"
-			  "The two must be of one policy, next to each other, and on the same nodes.",
+		.summary = "merge two adjacent shards",
+		.detail = "Moves the second shard's keys to the first and removes the second. Requests for\n"
+			  "those keys wait during the copy. The shards must have the same policy, adjacent hash\n"
+			  "ranges and the same nodes.",
 		.example = "domctl shard merge 12 40",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -650,13 +618,11 @@ const struct command commands[] = {
 		.run = run_shard_merge },
 	{ .noun = "shard",
 		.verb = "rebalance",
-		.summary = "level what nodes carry",
-		.detail =
-			"Moves replicas, as few as it takes, from nodes that carry many to such as carry few, as far "
-			"as\n"
-			"their policies let them, as one operation; witnesses by themselves. What counts is how many\n"
-			"replicas a node has, not their bytes. Shards that another operation moves, splits or merges\n"
-			"stay, and so does what is on nodes that do not answer. With --dry-run: which would move.",
+		.summary = "balance replica counts across nodes",
+		.detail = "Moves as few replicas as needed, within their policies, in one operation. It\n"
+			  "balances replica counts, not bytes, and counts witnesses separately. It skips shards\n"
+			  "that another operation is changing and replicas on unreachable nodes. --dry-run\n"
+			  "lists the moves.",
 		.example = "domctl shard rebalance --dry-run",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -669,11 +635,10 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.summary = "read a key",
-		.detail = "strong: the newest value. session: all that the session has seen. bounded=MS: no older than "
-			  "that. nearest:\n"
-			  "what the nearest replica has. -o wide and json say when the value ends, how old the "
-			  "answer may be,\n"
-			  "and who gave it.",
+		.detail = "--read strong is linearizable; session includes everything the session has seen;\n"
+			  "bounded=MS is at most MS milliseconds stale; nearest returns whatever the nearest\n"
+			  "replica has. -o wide and -o json also show the expiry time, the staleness bound and\n"
+			  "the responding node.",
 		.example = "domctl key get pat/eu/4711",
 		.flags = FLAGS(KEY_FORMS, &flag_read, &flag_session, &flag_must_be),
 		.kind = "Key",
@@ -695,7 +660,7 @@ const struct command commands[] = {
 		.arguments = "KEY",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "delete a key; exit 1 when it was absent",
+		.summary = "delete a key; exit 1 if it does not exist",
 		.example = "domctl key delete pat/eu/4711",
 		.flags = FLAGS(&flag_key_format, &flag_session, &flag_must_be),
 		.kind = "Key",
@@ -707,8 +672,9 @@ const struct command commands[] = {
 		.argument_min = 3,
 		.argument_max = 3,
 		.complete = COMPLETE_NOTHING " " COMPLETE_NOTHING " " COMPLETE_FILE,
-		.summary = "write a key if its version is still this one; 0: if it is absent",
-		.detail = "Exit 16 when it is another, which is printed.",
+		.summary = "compare-and-set: write a key only if it has the given version",
+		.detail = "VERSION 0 requires that the key does not exist. On a mismatch, prints the current\n"
+			  "version and exits 16.",
 		.example = "domctl key cas pat/eu/4711 7214889871200256 @record.json",
 		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be),
 		.kind = "Key",
@@ -716,9 +682,9 @@ const struct command commands[] = {
 		.run = run_key_cas },
 	{ .noun = "key",
 		.verb = "txn",
-		.summary = "write several keys of one shard at once, or none of them",
-		.detail = "Keys with the same {tag} are in one shard. An = in a key is written \\x3d. Exit 16 when an "
-			  "expected version differs: the key is named, with its current one.",
+		.summary = "atomically write several keys in one shard",
+		.detail = "Keys with the same {tag} share a shard. Write = in a key as \\x3d. If an expected\n"
+			  "version differs, prints the key and its current version and exits 16.",
 		.example = "domctl key txn --expect 'cart{7}=0' --put 'cart{7}=new' --delete 'wish{7}'",
 		.flags = FLAGS(
 			&flag_expect, &flag_put, &flag_delete_key, &flag_ttl, KEY_FORMS, &flag_session, &flag_must_be),
@@ -731,8 +697,9 @@ const struct command commands[] = {
 		.argument_min = 2,
 		.argument_max = 2,
 		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
-		.summary = "move one key, which may be absent, to another policy",
-		.detail = "As `binding set --exact`. Back to what is around it: `binding unset --exact`.",
+		.summary = "move one key to another policy",
+		.detail = "Same as `binding set --exact`; the key need not exist. Undo it with `binding unset\n"
+			  "--exact`.",
 		.example = "domctl key rebind pat/eu/4711 eu-strict",
 		.flags = FLAGS(&flag_key_format, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -743,8 +710,8 @@ const struct command commands[] = {
 		.arguments = "PREFIX",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "the keys with a prefix, in order",
-		.detail = "Each shard's rows are as fresh as --read says. Exit 0 also when there are none.",
+		.summary = "list keys with a prefix, in order",
+		.detail = "--read applies to each shard separately. Exits 0 even if no key matches.",
 		.example = "domctl key scan pat/eu/ --limit 20",
 		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_after, &flag_read, &flag_session, &flag_must_be),
 		.kind = "KeyList",
@@ -754,13 +721,11 @@ const struct command commands[] = {
 		.arguments = "PREFIX",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "what happens to the keys with a prefix, as it happens",
-		.detail =
-			"Every change once, those of a key in their order, from a copy nearby, until it is stopped or "
-			"--limit changes\n"
-			"are shown. With --from FILE it goes on where the last one with that file was; use it for this "
-			"prefix alone.\n"
-			"A gap means that there may have been others: it was away for too long, or keys were moved.",
+		.summary = "stream changes to keys with a prefix",
+		.detail = "Prints each change once, in order per key, from a nearby replica, until interrupted\n"
+			  "or --limit is reached. --from FILE resumes an earlier watch; use one file per\n"
+			  "prefix. A gap event means changes may have been missed, because the watcher fell too\n"
+			  "far behind or keys were moved.",
 		.example = "domctl key watch stock/berlin/ -o jsonl",
 		.flags = FLAGS(KEY_FORMS, &flag_changes, &flag_from_file, &flag_must_be),
 		.run = run_key_watch },
@@ -769,8 +734,8 @@ const struct command commands[] = {
 		.arguments = "KEY...",
 		.argument_min = 1,
 		.argument_max = ARGUMENTS_MAX,
-		.summary = "which replicas hold a key, and where",
-		.detail = "Speaks of the key's shard: the key may be absent.",
+		.summary = "show where a key's replicas are",
+		.detail = "Describes the key's shard, so the key need not exist.",
 		.example = "domctl key where pat/eu/4711",
 		.flags = FLAGS(&flag_key_format),
 		.kind = "KeyPlaces",
@@ -780,10 +745,10 @@ const struct command commands[] = {
 		.arguments = "KEY",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "what would happen to an operation on a key, and why",
-		.detail = "And what reads and writes of it take from each region, beside what physics asks for. Sends "
-			  "nothing "
-			  "about the key. Exit 3 when it would be refused.",
+		.summary = "explain whether a request is allowed and how it is routed",
+		.detail = "Also shows expected read and write latency from each region, next to the\n"
+			  "speed-of-light minimum. The key is not sent to the cluster. Exit 3 if the request\n"
+			  "would be refused.",
 		.example = "domctl key explain pat/eu/4711 --op put --from us-east-1",
 		.flags = FLAGS(&flag_op, &flag_from, &flag_key_format),
 		.kind = "Explanation",
@@ -791,7 +756,7 @@ const struct command commands[] = {
 
 	{ .noun = "operation",
 		.verb = "list",
-		.summary = "long work: running and lately ended",
+		.summary = "list running and recently finished operations",
 		.example = "domctl operation list",
 		.kind = "OperationList",
 		.run = run_operation_list },
@@ -801,7 +766,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_OPERATION,
-		.summary = "one operation",
+		.summary = "show an operation",
 		.example = "domctl operation show 57",
 		.kind = "OperationList",
 		.run = run_operation_show },
@@ -811,8 +776,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 64,
 		.complete = COMPLETE_OPERATION,
-		.summary = "wait until operations have ended",
-		.detail = "Exit 16 when one failed, 7 when --timeout (default 60s here) is over first.",
+		.summary = "wait for operations to finish",
+		.detail = "Exit 16 if one failed, or 7 after --timeout (default 60s).",
 		.example = "domctl operation wait 57 --timeout 5m",
 		.kind = "OperationList",
 		.run = run_operation_wait },
@@ -822,11 +787,11 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_OPERATION,
-		.summary = "end an operation before it is done",
-		.detail = "A placement, a drain or a rebalance: shards that have not come to where they were to be go\n"
-			  "back, or go on where they may not; what was drained is had back. A binding, a split or a\n"
-			  "merge, until its keys live where they are to go: all is as before. A changed policy is in\n"
-			  "force at once: `policy rollback` takes it back. Exit 16 when it is too late, or has ended.",
+		.summary = "cancel a running operation",
+		.detail = "For a placement, drain or rebalance, unfinished moves are reversed where the policy\n"
+			  "allows it, and drained nodes return to service. A binding change, split or merge can\n"
+			  "be undone until the destination takes over the keys. A policy change takes effect\n"
+			  "immediately; use `policy rollback` instead. Exit 16 if it is too late to cancel.",
 		.example = "domctl operation cancel 57 --wait",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -835,7 +800,7 @@ const struct command commands[] = {
 
 	{ .noun = "audit",
 		.verb = "heads",
-		.summary = "how far each node's ledger goes, as meta keeps it, signed",
+		.summary = "show each node's signed ledger head, as stored in the meta group",
 		.example = "domctl audit heads -o json >heads.json",
 		.kind = "LedgerHeadList",
 		.run = run_audit_heads },
@@ -844,8 +809,8 @@ const struct command commands[] = {
 		.arguments = "[FILE...]",
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_FILE,
-		.summary = "what the nodes' ledgers say: replicas, snapshots, rules",
-		.detail = "From every node, or from the files given (DATA/ledger/*.led), which needs no cluster.",
+		.summary = "show ledger records of replicas, snapshots and policies",
+		.detail = "Reads from every node, or offline from the given files (DATA/ledger/*.led).",
 		.example = "domctl audit show --policy eu-health --region eu-west-1",
 		.flags = FLAGS(&flag_policy, &flag_region, &flag_cas, &flag_heads),
 		.kind = "LedgerRecordList",
@@ -855,14 +820,12 @@ const struct command commands[] = {
 		.arguments = "[FILE...]",
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_FILE,
-		.summary = "are the ledgers what was written, and did everything keep to the rules of its time?",
-		.detail = "Of every node, or of the files given (DATA/ledger/*.led of one or more nodes), which needs "
-			  "no\n"
-			  "cluster, only the regions' authorities: the chain, the certificates, the heads that meta "
-			  "keeps,\n"
-			  "every event against the policy in force. Exit 0: all in order; 14: something is not; 15: a "
-			  "node\n"
-			  "did not answer. A node that was decommissioned is judged by its files.",
+		.summary = "verify ledger integrity and past policy compliance",
+		.detail = "Checks the hash chain, certificates and signed heads, and checks each event against\n"
+			  "the policy active at the time. Reads from every node, or offline from the given\n"
+			  "files (DATA/ledger/*.led of one or more nodes) with the regions' CA certificates.\n"
+			  "Use files for decommissioned nodes. Exit 0: verified; 14: there are findings; 15: a\n"
+			  "node did not respond.",
 		.example = "domctl audit verify /var/lib/domicile/ledger/*.led --cas cas.pem --heads heads.json",
 		.flags = FLAGS(&flag_cas, &flag_heads),
 		.kind = "Audit",
@@ -874,12 +837,12 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_NOTHING " " COMPLETE_FILE,
-		.summary = "what every node's ledger says about the shard of a key, for somebody without the cluster",
-		.detail =
-			"Those records, of all others the digests, up to the head that each node has signed. The key\n"
-			"is not in it. It shows what was recorded about the shard, not that nothing else was: that\n"
-			"takes the whole ledgers. FILE: ledgers (DATA/ledger/*.led) of nodes that were\n"
-			"decommissioned; those of which there is none are named as left out.",
+		.summary = "export a proof of where a key's shard has been stored",
+		.detail = "The proof has each node's ledger records for the shard and digests of all other\n"
+			  "records, up to the signed head. It does not contain the key. It proves that these\n"
+			  "records exist; proving that none was omitted needs the full ledgers. Pass the\n"
+			  "ledgers of decommissioned nodes (DATA/ledger/*.led) as FILE, or the proof lists\n"
+			  "those nodes as omitted.",
 		.example = "domctl audit proof pat/eu/4711 --file proof.json",
 		.flags = FLAGS(&flag_file, &flag_key_format),
 		.run = run_audit_proof },
@@ -889,9 +852,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "does a proof hold? needs the regions' authorities and no cluster",
-		.detail = "Exit 0: it holds, and says where copies were, and when; 14: it does not; 15: it holds, but\n"
-			  "leaves out nodes that were decommissioned.",
+		.summary = "verify a proof against the regions' CA certificates (offline)",
+		.detail = "Prints where replicas were stored, and when. Exit 0: valid; 14: invalid; 15: valid,\n"
+			  "but omits decommissioned nodes.",
 		.example = "domctl audit check proof.json --cas cas.pem",
 		.flags = FLAGS(&flag_cas),
 		.kind = "ProofCheck",
@@ -902,8 +865,9 @@ const struct command commands[] = {
 		.arguments = "[FILE...]",
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_FILE,
-		.summary = "where each policy's copies were and are, by the nodes' ledgers",
-		.detail = "From every node, or from the files given (DATA/ledger/*.led). With --file a page of HTML.",
+		.summary = "report past and current replica locations for each policy",
+		.detail = "Reads the ledgers from every node, or from the given files (DATA/ledger/*.led).\n"
+			  "--file writes an HTML page.",
 		.example = "domctl report residency --file report.html",
 		.flags = FLAGS(&flag_file, &flag_cas, &flag_heads),
 		.kind = "ResidencyReport",
@@ -911,17 +875,12 @@ const struct command commands[] = {
 
 	{ .noun = "residency",
 		.verb = "scan",
-		.summary = "write canaries, and look for them on every node's disk",
-		.detail = "Random keys and values are written under a prefix of each policy, as a client of a region "
-			  "that may "
-			  "write\n"
-			  "them. Then every node looks for them in all its files, by a question that does not say what "
-			  "they "
-			  "are.\n"
-			  "Exit 0: they are where their copies are, and nowhere else; 14: elsewhere, or not where they "
-			  "must "
-			  "be; 15:\n"
-			  "some node could not be asked. They are deleted at the end, unless --keep.",
+		.summary = "write canary keys and search every node's disk for them",
+		.detail = "Writes random keys and values under a prefix of each policy, as a client in an\n"
+			  "allowed region. Every node then searches all its files, using a query that does not\n"
+			  "reveal the canaries. They are deleted afterwards unless you pass --keep. Exit 0:\n"
+			  "found on their replicas only; 14: found elsewhere, or missing from a replica; 15: a\n"
+			  "node could not be searched.",
 		.example = "domctl residency scan --policy eu-health",
 		.flags = FLAGS(&flag_scanned_policy, &flag_keys, &flag_keep_canaries, &flag_canaries),
 		.kind = "ResidencyScan",
@@ -930,24 +889,23 @@ const struct command commands[] = {
 
 	{ .noun = "cert",
 		.verb = "create-ca",
-		.summary = "make a region's certificate authority, or with --admin the admins'",
-		.detail = "A region's authority is bound to its place: it can sign nothing elsewhere. Its key belongs "
-			  "in that\n"
-			  "region and nowhere else.",
+		.summary = "create a region's certificate authority (CA), or the admin CA",
+		.detail = "A region's CA can sign only for places in that region. Keep its private key in the\n"
+			  "region.",
 		.example = "domctl cert create-ca --ca-dir ca --cluster acme --place eu/ie/eu-west-1",
 		.flags = FLAGS(&flag_ca_dir, &flag_cluster, &flag_place, &flag_ca_admin, &flag_days),
 		.only_does = true,
 		.run = run_cert_create_ca },
 	{ .noun = "cert",
 		.verb = "create-node",
-		.summary = "make a node's certificate: node.crt, node.key, cas.pem",
+		.summary = "issue a node certificate: node.crt, node.key, cas.pem",
 		.example = "domctl cert create-node --ca-dir ca --out n1 --cluster acme --place eu/ie/eu-west-1/a/n1",
 		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_days),
 		.only_does = true,
 		.run = run_cert_create_node },
 	{ .noun = "cert",
 		.verb = "create-client",
-		.summary = "make a client's certificate: client-REGION.crt",
+		.summary = "issue a client certificate: client-REGION.crt",
 		.example = "domctl cert create-client --ca-dir ca --out app --cluster acme --place eu/ie/eu-west-1 "
 			   "--name app1",
 		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_holder, &flag_days),
@@ -955,7 +913,7 @@ const struct command commands[] = {
 		.run = run_cert_create_client },
 	{ .noun = "cert",
 		.verb = "create-admin",
-		.summary = "make an administrator's certificate: admin.crt",
+		.summary = "issue an admin certificate: admin.crt",
 		.example = "domctl cert create-admin --ca-dir ca --out ops --cluster acme --name ops",
 		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_holder, &flag_days),
 		.only_does = true,
@@ -965,12 +923,10 @@ const struct command commands[] = {
 		.arguments = "[FILE]",
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "put a certificate on its authority's list: nodes let it in no more",
-		.detail = "Writes the authority's list, ca-REGION.crl in --ca-dir, and crls.pem in --out, the sum of "
-			  "all\n"
-			  "lists there. Bring crls.pem to where each node's `crl` says: within ten seconds who is "
-			  "named is\n"
-			  "out. Without FILE and --serial the list is only made anew, for --days more.",
+		.summary = "add a certificate to its CA's revocation list (CRL)",
+		.detail = "Updates ca-REGION.crl in --ca-dir and writes the combined lists to crls.pem in\n"
+			  "--out. Copy crls.pem to the path in each node's `crl` setting; it takes effect\n"
+			  "within ten seconds. Without FILE or --serial, renews the list for another --days.",
 		.example = "domctl cert revoke app1/client-eu-west-1.crt --ca-dir ca --out ca",
 		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_serial, &flag_place, &flag_ca_admin, &flag_days),
 		.only_does = true,
@@ -981,18 +937,12 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = "start|status|finish|cancel",
-		.summary = "replace an authority's key while the cluster runs",
-		.detail =
-			"start: certificates of the new authority, --ca, count beside those of the old one. status: "
-			"who "
-			"still\n"
-			"hangs on the old one, exit 14 while there is somebody. finish: the new one alone counts; who "
-			"shows a\n"
-			"certificate of the old one is out at once. cancel: instead of finish, the old one alone. Both "
-			"are\n"
-			"refused (exit 16) while a node of the region would be shut out, unless --confirm REGION says "
-			"so: for a\n"
-			"stolen key. JSON of all but status: ChangeResult.",
+		.summary = "replace a CA without downtime",
+		.detail = "start trusts the new CA (--ca) as well as the old one. status lists who still uses\n"
+			  "the old CA and exits 14 if anyone does. finish trusts only the new CA, immediately.\n"
+			  "cancel trusts only the old CA. finish and cancel are refused (exit 16) if they would\n"
+			  "lock out a node; override this with --confirm REGION if a key was stolen. Except for\n"
+			  "status, the JSON kind is ChangeResult.",
 		.example = "domctl cert rotate-ca --region eu-west-1 start --ca ca/ca-eu-west-1.crt",
 		.flags = FLAGS(&flag_region, &flag_ca_admin, &flag_ca),
 		.kind = "AuthorityRotation",
@@ -1000,8 +950,8 @@ const struct command commands[] = {
 		.run = run_cert_rotate_ca },
 	{ .noun = "cert",
 		.verb = "list",
-		.summary = "the certificates of a directory and their days left",
-		.detail = "Exit 14 when one has less than 21 days.",
+		.summary = "list the certificates in a directory and when they expire",
+		.detail = "Exit 14 if one expires in less than 21 days.",
 		.example = "domctl cert list --certs /etc/domicile/certs",
 		.flags = FLAGS(&flag_ca_dir),
 		.kind = "CertificateList",
@@ -1012,7 +962,7 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "what a certificate says: role, place, dates",
+		.summary = "show a certificate's role, place and validity",
 		.example = "domctl cert show node.crt",
 		.kind = "CertificateList",
 		.run = run_cert_show },
@@ -1022,8 +972,8 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "would a node with these authorities accept this certificate?",
-		.detail = "Exit 14 when it would not.",
+		.summary = "check that a node trusting these CAs would accept a certificate",
+		.detail = "Exit 14 if it would be rejected.",
 		.example = "domctl cert verify node.crt --cas cas.pem --key-file node.key",
 		.flags = FLAGS(&flag_cas, &flag_key_file),
 		.run = run_cert_verify },
@@ -1034,19 +984,15 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "what somebody who helps from afar needs to know of the cluster, in one file",
-		.detail =
-			"A tar.gz of what `status`, `doctor`, `slow` and the lists show, and of what each node says of "
-			"itself.\n"
-			"Never a key or a value; prefixes of bindings are hashed. Its README.txt says what is left "
-			"out, "
-			"and\n"
-			"who did not answer: exit 15.",
+		.summary = "collect cluster diagnostics into one archive",
+		.detail = "Writes a tar.gz with the output of `status`, `doctor`, `slow` and the list commands,\n"
+			  "and each node's status. It has no keys or values, and binding prefixes are hashed.\n"
+			  "Its README.txt lists what was omitted. Exit 15 if a node did not respond.",
 		.example = "domctl debug bundle domicile.tar.gz",
 		.only_does = true,
 		.run = run_debug_bundle },
 	{ .noun = "version",
-		.summary = "versions of this tool and of its library",
+		.summary = "show the versions of domctl and libdomicile",
 		.example = "domctl version -o json",
 		.kind = "Version",
 		.run = run_version },
@@ -1062,10 +1008,9 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = "bash|zsh|fish",
-		.summary = "a script that completes domctl's words in a shell",
-		.detail = "Also the names of what the cluster has, if it answers within 300 ms. `make install` and the "
-			  "packages\n"
-			  "put it where the shells look by themselves.",
+		.summary = "print a shell completion script",
+		.detail = "Also completes names from the cluster if it responds within 300 ms. `make install`\n"
+			  "and the packages install these scripts.",
 		.example = "source <(domctl completion bash)",
 		.run = run_completion },
 	{ .noun = "__complete",
@@ -1083,7 +1028,7 @@ const struct command commands[] = {
 	{ .noun = "__man",
 		.arguments = "[PAGE]",
 		.argument_max = 1,
-		.summary = "a manual page; without PAGE their names",
+		.summary = "print a manual page, or list the pages",
 		.example = "domctl __man domctl.1",
 		.hidden = true,
 		.run = run_man },
@@ -1094,19 +1039,19 @@ const size_t command_count = sizeof(commands) / sizeof(commands[0]);
 static const struct {
 	const char *noun, *summary;
 } nouns[] = {
-	{ "cluster", "begin a cluster, look at it, wait for it, upgrade it" },
-	{ "region", "regions: their authorities, their distances, losing one" },
-	{ "node", "nodes: how they are, emptying and removing them" },
-	{ "policy", "rules: where keys may be, who may read and write them" },
-	{ "binding", "which prefixes and keys are under which policy" },
-	{ "shard", "shards: where they are, who leads them, splitting them" },
-	{ "key", "read and write keys; where they are, and why" },
-	{ "operation", "long work: what runs, waiting for it, ending it" },
-	{ "audit", "what the nodes' ledgers say, and proofs of it" },
-	{ "report", "reports for people outside" },
-	{ "residency", "look for bytes where none may be" },
-	{ "cert", "certificates and their authorities" },
-	{ "debug", "what others need to help" },
+	{ "cluster", "set up, inspect and upgrade a cluster" },
+	{ "region", "add, drain, fence and remove regions" },
+	{ "node", "inspect, drain and decommission nodes" },
+	{ "policy", "manage the rules for where keys are stored, read and written" },
+	{ "binding", "assign prefixes and keys to policies" },
+	{ "shard", "inspect, move, split and merge shards" },
+	{ "key", "read, write, watch and locate keys" },
+	{ "operation", "track and cancel long-running operations" },
+	{ "audit", "inspect and verify the residency ledgers" },
+	{ "report", "generate compliance reports" },
+	{ "residency", "search disks for misplaced data" },
+	{ "cert", "manage certificates and certificate authorities" },
+	{ "debug", "collect diagnostics" },
 };
 
 const char *noun_summary(const char *noun)

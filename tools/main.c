@@ -28,7 +28,7 @@ int main(int argc, char **argv, char **environment)
 		code = invocation.command->run(&invocation);
 	if (fflush(stdout) != 0) {
 		if (errno != EPIPE) /* else whoever read the answer has what he wanted */
-			code = fail(&invocation, "DOM-D003", "the answer could not be written whole", NULL, "%s",
+			code = fail(&invocation, "DOM-D003", "cannot write to standard output", NULL, "%s",
 				strerror(errno));
 		else if (code == EXIT_OK)
 			code = EXIT_CLOSED;

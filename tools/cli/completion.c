@@ -70,6 +70,6 @@ int run_completion(const struct invocation *invocation)
 			return EXIT_OK;
 		}
 	}
-	return fail(invocation, "DOM-U004", "no completion for that shell", "there are bash, zsh and fish", "%s",
+	return fail(invocation, "DOM-U004", "no completion for that shell", "use bash, zsh or fish", "%s",
 		invocation->arguments[0]);
 }

@@ -14,204 +14,198 @@
 
 const struct error_code error_codes[] = {
 	{ "DOM-U001", EXIT_USAGE, "unknown command",
-		"The first word is a noun, the second its verb: `domctl key get`. `domctl help` lists them all; the\n"
-		"error names the nearest one." },
+		"Most commands are a noun and a verb, such as `domctl key get`. `domctl help` lists them." },
 	{ "DOM-U002", EXIT_USAGE, "unknown flag",
-		"Flags may stand anywhere, but each command knows only its own and the global ones: `domctl NOUN\n"
-		"VERB --help`. What begins with a dash and is no flag goes behind `--`." },
-	{ "DOM-U003", EXIT_USAGE, "a flag's value is missing or not of its type",
-		"Durations carry a unit (10s, 250ms), numbers are decimal digits, words are those that help lists." },
-	{ "DOM-U004", EXIT_USAGE, "too few or too many arguments", "`domctl NOUN VERB --help` shows what it takes." },
-	{ "DOM-U005", EXIT_USAGE, "bytes that do not decode",
-		"Keys and values are bytes. By default \\xNN stands for the byte NN and \\\\ for a backslash;\n"
-		"--key-format and --value-format choose utf8 (as they are), hex or base64. `-` reads standard\n"
-		"input, @FILE a file." },
+		"A command accepts its own flags and the global ones; see `domctl NOUN VERB --help`. Put\n"
+		"arguments that start with a dash after `--`." },
+	{ "DOM-U003", EXIT_USAGE, "missing or invalid flag value",
+		"Durations need a unit (10s, 250ms) and numbers are decimal. --help lists the values of each\n"
+		"flag." },
+	{ "DOM-U004", EXIT_USAGE, "too few or too many arguments",
+		"`domctl NOUN VERB --help` shows the expected arguments." },
+	{ "DOM-U005", EXIT_USAGE, "invalid key or value encoding",
+		"Keys and values are bytes. By default \\xNN means the byte NN and \\\\ a backslash.\n"
+		"--key-format and --value-format select utf8 (literal), hex or base64. `-` reads standard\n"
+		"input and @FILE reads a file." },
 	{ "DOM-U006", EXIT_USAGE, "no endpoint or no certificates given",
-		"A cluster is reached through --endpoint HOST:PORT (or DOMCTL_ENDPOINT) with certificates from\n"
-		"--certs DIR (or DOMCTL_CERTS). `domctl demo` makes a cluster and sets both for the command that it\n"
-		"runs." },
-	{ "DOM-U007", EXIT_USAGE, "the certificate for this is not in the directory",
-		"Verbs on the cluster act with admin.crt, verbs on keys with client-REGION.crt of --as-region (or\n"
-		"the first one there). Each has its .key beside it, and cas.pem holds the CAs that the nodes'\n"
-		"certificates come from." },
+		"Pass --endpoint HOST:PORT and --certs DIR, or set DOMCTL_ENDPOINT and DOMCTL_CERTS. `domctl\n"
+		"demo` starts a cluster and sets both for the command it runs." },
+	{ "DOM-U007", EXIT_USAGE, "a required certificate is missing",
+		"Administrative commands use admin.crt. Key commands use client-REGION.crt for --as-region,\n"
+		"or the first one in the directory. Each needs its .key file, and cas.pem with the CAs of the\n"
+		"nodes." },
 	{ "DOM-C001", EXIT_CONNECT, "cannot connect",
-		"No endpoint answered within the connect timeout, or the TLS handshake failed: the node is down,\n"
-		"the address is another service, the certificate has expired, or cas.pem lacks the CA of the node's\n"
-		"region. The reason given is the last one seen. `domctl cert list` shows the dates." },
+		"No endpoint responded within the connect timeout, or the TLS handshake failed. Check that\n"
+		"the node is running, the address is right, the certificate has not expired (`domctl cert\n"
+		"list`) and cas.pem includes the CA of the node's region. The message shows the last failure." },
 	{ "DOM-C002", EXIT_CONNECT, "denied",
-		"The node knows who you are and says no: only an administrator changes the map, only clients read\n"
-		"and write keys, and a certificate must come from the CA that the cluster has pinned for its\n"
-		"region." },
-	{ "DOM-C003", EXIT_CLOSED, "closed", "The client was closed while the call was open." },
+		"The certificate does not permit this request. Only administrators can change the cluster\n"
+		"map, and only clients can read and write keys. A certificate must be issued by the CA pinned\n"
+		"for its region." },
+	{ "DOM-C003", EXIT_CLOSED, "closed", "The client was closed while the request was in progress." },
 	{ "DOM-R001", EXIT_RESIDENCY, "no binding covers the key",
-		"A key that no binding covers has no policy, and so no place where it may be: it is refused before\n"
-		"a byte of it leaves this machine. Bind its prefix: `domctl binding set PREFIX POLICY`. The prefix\n"
-		"\"\" catches all." },
+		"A key without a binding has no policy and cannot be stored, so it was not sent. Bind its\n"
+		"prefix with `domctl binding set PREFIX POLICY`. The empty prefix \"\" matches every key." },
 	{ "DOM-R002", EXIT_RESIDENCY, "the policy does not let this place read the key",
-		"`read_from` of the key's policy names the places whose clients may read it; a client's place is\n"
-		"its certificate's. Refused before a byte of the key leaves this machine. Use a certificate of an\n"
-		"allowed region, or change the policy. `domctl key explain KEY` shows the rule." },
+		"The place in the client's certificate is not in the policy's `read_from`, so the key was not\n"
+		"sent. Use a certificate from an allowed region, or change the policy. `domctl key explain\n"
+		"KEY` shows the rule." },
 	{ "DOM-R003", EXIT_RESIDENCY, "the policy does not let this place write the key",
-		"`write_from` of the key's policy names the places whose clients may write it; a client's place is\n"
-		"its certificate's. Refused before a byte of the key leaves this machine. Use a certificate of an\n"
-		"allowed region, or change the policy. `domctl key explain KEY --op put` shows the rule." },
+		"The place in the client's certificate is not in the policy's `write_from`, so the key was\n"
+		"not sent. Use a certificate from an allowed region, or change the policy. `domctl key\n"
+		"explain KEY --op put` shows the rule." },
 	{ "DOM-R004", EXIT_RESIDENCY, "the key's binding is being changed",
-		"An operation decides on a new binding of this key; until it ends, writes are refused so that no\n"
-		"value can land in shards of the wrong policy. `domctl operation list` shows it." },
-	{ "DOM-R005", EXIT_RESIDENCY, "a node refused: residency",
-		"The node that was asked may not do this for the place it attests you. Its map may be newer than\n"
-		"this tool's: `domctl key explain KEY` reads the newest." },
-	{ "DOM-R006", EXIT_RESIDENCY, "rules about places forbid the change",
-		"No choice of registered nodes satisfies a policy, or a copy would lie where its policy allows\n"
-		"none, or a binding inside another would allow what that forbids: it may only tighten where bytes\n"
-		"may be and who may touch them. Nothing was changed. The reason names the rule, and what to change." },
-	{ "DOM-P001", EXIT_INVALID, "the file is wrong",
-		"Each line names file, line and column, what is wrong and what to change. `domctl policy lint FILE`\n"
-		"shows the same without a cluster." },
-	{ "DOM-P002", EXIT_INVALID, "the cluster refuses the change",
-		"The change contradicts itself or the map: quorums would not intersect, a name is taken, too few\n"
-		"nodes are named. Nothing was changed. The reason and the cure are meta's." },
+		"Writes are refused until the binding change finishes, so that no value is stored under the\n"
+		"wrong policy. `domctl operation list` shows its progress." },
+	{ "DOM-R005", EXIT_RESIDENCY, "a node refused the request under a residency rule",
+		"The policy forbids this request from the place in your certificate. The node may have a\n"
+		"newer cluster map than the client; `domctl key explain KEY` uses the latest." },
+	{ "DOM-R006", EXIT_RESIDENCY, "residency rules forbid the change",
+		"No set of registered nodes satisfies a policy, a replica would be in a forbidden place, or a\n"
+		"nested binding would be less strict than the enclosing one. Nothing was changed. The message\n"
+		"names the rule and the fix." },
+	{ "DOM-P001", EXIT_INVALID, "invalid file",
+		"Each error gives the file, line, column and fix. `domctl policy lint FILE` checks a policy\n"
+		"file offline." },
+	{ "DOM-P002", EXIT_INVALID, "the cluster rejected the change",
+		"The change is invalid: for example, quorums would not intersect, a name is taken or too few\n"
+		"nodes are listed. Nothing was changed. The message gives the reason." },
 	{ "DOM-P003", EXIT_MISMATCH, "the key is bound to another policy",
-		"The call demanded a policy (--must-be), and the key's binding names another one." },
+		"The key's policy differs from the one required by --must-be." },
 	{ "DOM-P004", EXIT_CONFLICT, "the operation failed",
-		"What it had begun is undone or stays as it was; its text says why. A binding takes its keys\n"
-		"along; it fails when one of them may not go, or another operation decides on some of them too.\n"
-		"One that was cancelled has failed too." },
-	{ "DOM-P005", EXIT_CONFLICT, "the world has changed",
-		"The change asked for a state that is no longer (or not yet) there: a cluster that exists already,\n"
-		"a shard that another operation moves, an epoch that has passed, a plan that no longer holds. Look\n"
-		"again, then repeat." },
+		"`domctl operation show ID` gives the reason. A binding change fails if a key is not allowed\n"
+		"to move, or another operation affects the same keys. A cancelled operation also counts as\n"
+		"failed." },
+	{ "DOM-P005", EXIT_CONFLICT, "the request conflicts with the current cluster state",
+		"For example, the cluster already exists, another operation is moving the shard, or the epoch\n"
+		"or plan is out of date. Check the current state, then retry." },
 	{ "DOM-Q001", EXIT_QUORUM, "no quorum",
-		"Nothing was proposed: the shard (or meta) has no majority that can hear each other. `domctl\n"
-		"status` names the nodes that do not answer. Residency wins over availability: copies never move to\n"
-		"a place that may not hold them." },
+		"A majority of the shard's replicas, or of the meta group, is unreachable. Nothing was\n"
+		"written. `domctl status` lists unreachable nodes. Replicas never move to a forbidden place\n"
+		"to restore availability." },
 	{ "DOM-Q002", EXIT_UNKNOWN, "the outcome is unknown",
-		"The write was sent and no answer came in time: it may have been applied, or may yet be. Read the\n"
-		"key before you repeat it, or repeat it with `key cas`." },
+		"The write was sent but not acknowledged in time. It may have been applied, or may still be.\n"
+		"Read the key before retrying, or retry with `key cas`." },
 	{ "DOM-Q003", EXIT_TIMED_OUT, "timed out",
-		"A read, or a write that was certainly not proposed. Repeating is safe; --timeout allows more." },
+		"A read or a wait timed out, or a write timed out before it was proposed. It is safe to\n"
+		"retry, with a longer --timeout if needed." },
 	{ "DOM-Q004", EXIT_BUSY, "busy",
-		"The node has as much in flight as its memory bound allows. Nothing happened; try again shortly." },
+		"The node has reached its memory limit for requests in flight. The request had no effect;\n"
+		"retry shortly." },
 	{ "DOM-K001", EXIT_NOT_FOUND, "no such key",
-		"The read found none at the level it asked for, or the key to delete was absent." },
+		"The key does not exist, as seen at the requested read consistency." },
 	{ "DOM-K002", EXIT_TOO_LARGE, "too large",
-		"Keys hold up to 4 KiB, values up to 1 MiB; a transaction writes up to 256 keys, of 1 MiB with their\n"
-		"values." },
-	{ "DOM-K003", EXIT_CONFLICT, "the version differs",
-		"Compare-and-set, or a transaction, found another version than the expected one. The current one is\n"
-		"printed: read, decide, repeat." },
-	{ "DOM-K004", EXIT_INVALID, "invalid",
-		"The request makes no sense as it stands: an empty key, an unsupported level of reading." },
-	{ "DOM-M001", EXIT_NOT_FOUND, "the map has no such thing",
-		"No region, node, policy, binding, shard or operation of this name. The error names the nearest\n"
-		"one; the list verb of the noun shows all." },
-	{ "DOM-N001", EXIT_INVALID, "a node's configuration is wrong",
-		"domiciled does not start: each line names file, line and column (or flag, or variable), what is\n"
-		"wrong and what to change. `domiciled --check-config FILE` shows the same without starting." },
+		"The limits are 4 KiB per key, 1 MiB per value, and 256 keys and 1 MiB per transaction." },
+	{ "DOM-K003", EXIT_CONFLICT, "version mismatch",
+		"A compare-and-set or transaction expected a different version. The message gives the current\n"
+		"one. Read the key again, then retry." },
+	{ "DOM-K004", EXIT_INVALID, "invalid request",
+		"For example, the key is empty or the read consistency is not supported. The message gives\n"
+		"the cause." },
+	{ "DOM-M001", EXIT_NOT_FOUND, "not found in the cluster",
+		"No region, node, policy, binding, shard or operation has this name. `domctl NOUN list` shows\n"
+		"those that exist." },
+	{ "DOM-N001", EXIT_INVALID, "invalid node configuration",
+		"domiciled cannot start. Each error gives the location (file and line, flag or variable) and\n"
+		"the fix. `domiciled --check-config FILE` checks a file without starting the node." },
 	{ "DOM-N002", EXIT_CONNECT, "a node's certificates cannot be read",
-		"domiciled does not start: node.crt, node.key or cas.pem of its `certs` directory is missing, not\n"
-		"ours, or the key may be read by others. `domctl cert list` and `domctl cert verify` look at them." },
-	{ "DOM-N003", EXIT_CONNECT, "a node's certificate says something else than its configuration",
-		"domiciled does not start: place and cluster must equal those in node.crt, which must be a node's.\n"
-		"A node does not choose its place: its region's authority attests it." },
-	{ "DOM-N004", EXIT_CONNECT, "no other node would accept a node's certificate",
-		"domiciled does not start: the certificate does not come from an authority in cas.pem that may sign\n"
-		"for its place, or it has expired. Make one with the region's authority: `domctl cert create-node`." },
-	{ "DOM-N005", EXIT_CONFLICT, "the data directory is another's",
-		"domiciled does not start: the directory belongs to another node or cluster, is a copy, its node\n"
-		"was decommissioned, or a process uses it. A copied directory is never a second node; a new node\n"
-		"begins with an empty one." },
+		"domiciled cannot start: node.crt, node.key or cas.pem in its `certs` directory is missing or\n"
+		"invalid, or other users can read the key. Check them with `domctl cert list` and `domctl\n"
+		"cert verify`." },
+	{ "DOM-N003", EXIT_CONNECT, "a node's certificate does not match its configuration",
+		"domiciled cannot start: node.crt must be a node certificate with the configured place and\n"
+		"cluster. Correct the configuration or issue a new certificate." },
+	{ "DOM-N004", EXIT_CONNECT, "a node's certificate is not trusted",
+		"domiciled cannot start: its certificate has expired, or was not issued by a CA in cas.pem\n"
+		"that may sign for its place. Issue one with `domctl cert create-node`." },
+	{ "DOM-N005", EXIT_CONFLICT, "the data directory belongs to another node or process",
+		"domiciled cannot start: the directory belongs to another node or cluster, is a copy, was\n"
+		"decommissioned or is in use. Start a new node with an empty directory, never a copy." },
 	{ "DOM-N006", 1, "the data directory cannot be opened",
-		"domiciled does not start: the disk refused, or what is there is damaged beyond what a peer could\n"
-		"mend." },
+		"domiciled cannot start because of an I/O error, or corruption that peers cannot repair.\n"
+		"Check the disk and permissions, or replace the node." },
 	{ "DOM-N007", 1, "a node cannot listen",
-		"The address is not of this machine, the port is taken, or the listening file cannot be written." },
-	{ "DOM-N008", 1, "a node lacks memory or threads", "The machine gave none at start." },
-	{ "DOM-N009", EXIT_CONNECT, "a node's own check of certificates does not work",
-		"domiciled refuses to start when a certificate that must be refused would be accepted: look at\n"
-		"cas.pem and at this machine's OpenSSL configuration." },
-	{ "DOM-N010", 1, "a node stopped because it can no longer keep its promises",
-		"The disk failed a write or sync, or every copy of a shard is damaged. The node stops rather than\n"
-		"answer from what may be wrong; the other copies go on. Mend the disk, or put a new node, under a\n"
-		"name of its own, in its place." },
-	{ "DOM-N011", EXIT_CONNECT, "a node's list of revoked certificates cannot be used",
-		"domiciled does not start: the file that its `crl` names is missing, torn, or holds a list that its\n"
-		"authority did not sign. A node that runs keeps the list it has, also when the new one is older or\n"
-		"lacks an authority's, and says so in its log. Make it anew with `domctl cert revoke`." },
+		"The address is not local, the port is in use, or the listening file cannot be written." },
+	{ "DOM-N008", 1, "a node lacks memory or threads",
+		"An allocation failed at startup. Check the process's memory and thread limits." },
+	{ "DOM-N009", EXIT_CONNECT, "a node's certificate self-test failed",
+		"domiciled cannot start because it would accept an invalid certificate. Check cas.pem and the\n"
+		"machine's OpenSSL configuration." },
+	{ "DOM-N010", 1, "a node stopped after a storage failure",
+		"A disk write or sync failed, or every replica of a shard is corrupt. The node stops to avoid\n"
+		"serving wrong data; other nodes keep running. Repair the disk, or replace the node with one\n"
+		"that has a new name." },
+	{ "DOM-N011", EXIT_CONNECT, "a node's certificate revocation list is invalid",
+		"domiciled cannot start: the `crl` file is missing, truncated or not signed by its CA. A\n"
+		"running node logs the problem and keeps its current list, as it does if the new list is\n"
+		"older or omits a CA. Regenerate it with `domctl cert revoke`." },
 	{ "DOM-N012", 1, "a node's HTTP token cannot be used",
-		"domiciled does not start: the file that its `http.token` names is missing, may be read by others, or\n"
-		"does not hold one line of 16 to 256 letters and digits. `openssl rand -hex 32` makes one." },
-	{ "DOM-N013", 1, "a node's Redis users cannot be used",
-		"domiciled does not start: the file that its `redis.users` names is missing, may be read by others, "
-		"or\n"
-		"has a mistake. docs/guides/redis.md shows one." },
-	{ "DOM-N014", EXIT_CONFLICT, "a node's version does not fit its cluster",
-		"domiciled does not start: the cluster is at a feature level that this version does not speak, and "
-		"the\n"
-		"data directory may need it. Install the version that the other nodes run: `domctl cluster version`.\n"
-		"docs/operations/upgrade.md says which versions follow one another." },
-	{ "DOM-H001", EXIT_NOT_FOUND, "a node has no such page",
-		"Asked by HTTP. docs/guides/http.md lists the paths; the console is there where it was built in." },
-	{ "DOM-H002", EXIT_INVALID, "a node does not understand an HTTP request",
-		"It is malformed, too large, or has a method that the path does not take. The reason says which." },
-	{ "DOM-H003", EXIT_CONNECT, "a node does not show that to everybody",
-		"By HTTP the cluster is shown to this machine or to who shows the token, keys to who shows the token.\n"
-		"With TLS an administrator's certificate does for the cluster, a client's for keys. A browser's page\n"
-		"of another site gets neither. docs/guides/http.md has the rules." },
-	{ "DOM-L001", EXIT_CHECK, "the audit found something",
-		"damaged, chain, torn: bytes of the ledger are not what was written, or a file is missing; torn may\n"
-		"be a crash's, until the node has started again. head, dropped: meta keeps a head that this ledger\n"
-		"does not lead to: its past was written anew, or its end is gone. signature, certificate: the head\n"
-		"is not signed by a certificate of this node that the ledger records, or that certificate is not to\n"
-		"be trusted. authority: a certificate was signed by whom the region had not pinned then. "
-		"against-rules: a copy or a snapshot was where the policy in force forbade it.\n"
-		"no-rules, no-region, rules, rules-differ: the rules by which something happened are missing,\n"
-		"contradict themselves, or another node recorded others. unrecorded: a replica was on the disk that\n"
-		"no record had announced. order, identity, too-many: the events do not fit each other. Keep the\n"
-		"files, and do not let the node go on before the cause is known. late: bytes that were no copy any\n"
-		"more stayed on the disk for longer than erase_within of their policy; docs/concepts/erasure.md has "
-		"causes." },
+		"domiciled cannot start: the `http.token` file is missing, readable by other users, or not\n"
+		"one line of 16 to 256 letters and digits. Generate a token with `openssl rand -hex 32`." },
+	{ "DOM-N013", 1, "a node's Redis users file cannot be used",
+		"domiciled cannot start: the `redis.users` file is missing, readable by other users or\n"
+		"invalid. See docs/guides/redis.md." },
+	{ "DOM-N014", EXIT_CONFLICT, "a node's version is incompatible with its cluster",
+		"domiciled cannot start because it does not support the cluster's feature level. Install the\n"
+		"version that the other nodes run (`domctl cluster version`). See docs/operations/upgrade.md." },
+	{ "DOM-H001", EXIT_NOT_FOUND, "no such HTTP path",
+		"docs/guides/http.md lists the paths. The console is available only in builds that include\n"
+		"it." },
+	{ "DOM-H002", EXIT_INVALID, "invalid HTTP request",
+		"The request is malformed, too large, or uses a method that the path does not support." },
+	{ "DOM-H003", EXIT_CONNECT, "HTTP access denied",
+		"Cluster information needs a local connection, the token or an admin certificate. Keys need\n"
+		"the token or a client certificate. Cross-origin browser requests are refused. See\n"
+		"docs/guides/http.md." },
+	{ "DOM-L001", EXIT_CHECK, "the audit has findings",
+		"Keep the ledger files, and stop the node until you know the cause. damaged, chain, torn: the\n"
+		"ledger was altered or a file is missing; a crash can cause torn until the node restarts.\n"
+		"head, dropped: the ledger does not reach the head stored in the meta group, so it was\n"
+		"rewritten or truncated. signature, certificate: the head is not signed by a trusted,\n"
+		"recorded certificate of the node. authority: a certificate's CA was not pinned at the time.\n"
+		"against-rules: a replica or snapshot was in a forbidden place. no-rules, no-region, rules,\n"
+		"rules-differ: the recorded policies are missing, inconsistent or differ between nodes.\n"
+		"unrecorded: a replica on disk has no record. order, identity, too-many: the events are\n"
+		"inconsistent. late: removed data stayed on disk longer than erase_within; see\n"
+		"docs/concepts/erasure.md." },
 	{ "DOM-L002", EXIT_PARTIAL, "not every node's ledger was read",
-		"What was read is in order. A node that does not answer is judged by its files: copy\n"
-		"DATA/ledger/*.led from it and give them to `domctl audit verify` with --cas and --heads." },
+		"The ledgers that were read are valid. For an unreachable node, copy its DATA/ledger/*.led\n"
+		"and pass the files to `domctl audit verify` with --cas and --heads." },
 	{ "DOM-S001", EXIT_CHECK, "degraded",
-		"Some node does not answer, some shard has fewer copies than wanted or no leader that answers, or a\n"
-		"residency counter is not 0. `domctl status details` names them." },
+		"A node is unreachable or unhealthy, a shard is under-replicated or has no leader, or a\n"
+		"residency counter is not 0. Run `domctl status details`." },
 	{ "DOM-S002", EXIT_CHECK, "measured round trips differ from the configured ones",
-		"The demo's proxy could not hold the round trips between regions within 2% + 0.3 ms, twelve\n"
-		"times: the machine is too busy for figures to mean anything. Try again with less beside it." },
-	{ "DOM-S003", EXIT_CHECK, "a certificate is not as it should be",
-		"It has expired or soon will, or its names do not stand for what was asked." },
-	{ "DOM-S004", EXIT_CHECK, "the demo found bytes where they may not be, or missed them where they must be",
-		"This is a bug in Domicile. Please report it with the demo's output; --keep DIR keeps the evidence." },
-	{ "DOM-S005", EXIT_CHECK, "canaries are where they may not be, or not where they must be",
-		"leak: bytes of a key or value are on a node where its policy allows none, or in a file in which\n"
-		"there are no keys and values (a log, the ledger, a file that is not Domicile's). stray: on a node\n"
-		"that the policy allows and that has no copy of the shard. missing: a node was searched and does\n"
-		"not have what it must have, so the search shows nothing about the others either; a copy that lags\n"
-		"far behind does that. docs/concepts/policy.md has what is searched." },
-	{ "DOM-S006", EXIT_PARTIAL, "not all of every node was searched",
-		"A node did not answer, is of a version that cannot search, or could not read one of its files. What\n"
-		"was searched is in order. `-o wide` names the reason for each." },
-	{ "DOM-S007", EXIT_CHECK, "something still hangs on the authority that is to go",
-		"`domctl cert rotate-ca finish` would shut it out: a node or client that shows a certificate of the\n"
-		"old authority. Or a node has not heard of the new one yet: its certificates would be refused there.\n"
-		"docs/operations/operations.md has the steps." },
-	{ "DOM-S008", EXIT_CHECK, "something stands in the way of a new feature level",
-		"A node runs an older version or does not answer, or clients of older versions are connected, which\n"
-		"would be shut out. `domctl cluster upgrade status` names them, docs/operations/upgrade.md has the "
-		"steps." },
+		"In twelve attempts, the demo's proxy could not keep round-trip times within 2% + 0.3 ms of\n"
+		"their targets. Retry when the machine is less busy." },
+	{ "DOM-S003", EXIT_CHECK, "certificate check failed",
+		"The certificate has expired, expires soon, or does not have the expected names." },
+	{ "DOM-S004", EXIT_CHECK, "the demo found misplaced or missing data",
+		"This is a bug in Domicile. Please report it with the demo's output. --keep DIR preserves the\n"
+		"data." },
+	{ "DOM-S005", EXIT_CHECK, "canaries are misplaced or missing",
+		"leak: a key or value is on a node that its policy forbids, or in a file that should hold no\n"
+		"user data, such as a log or the ledger. stray: it is on an allowed node that has no replica\n"
+		"of the shard. missing: it was not found on a replica, which makes the scan inconclusive; a\n"
+		"lagging replica can cause this. See docs/concepts/policy.md." },
+	{ "DOM-S006", EXIT_PARTIAL, "the residency scan is incomplete",
+		"A node was unreachable, does not support scanning, or could not read a file. No problem was\n"
+		"found elsewhere. `-o wide` gives the reason for each node." },
+	{ "DOM-S007", EXIT_CHECK, "the old CA is still in use",
+		"`domctl cert rotate-ca finish` would lock out a node or client with a certificate from the\n"
+		"old CA, or a node does not know the new CA yet. See docs/operations/certificates.md." },
+	{ "DOM-S008", EXIT_CHECK, "the upgrade cannot be finalized yet",
+		"A node runs an older version or is unreachable, or incompatible clients are connected.\n"
+		"`domctl cluster upgrade status` lists them. See docs/operations/upgrade.md." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
-		"There is no terminal to ask on. Give -y, or --confirm NAME where the help says so." },
-	{ "DOM-D001", EXIT_CHECK, "the demo's cluster did not come up",
-		"A node stopped or did not join in time; the last lines of its log are shown. --keep DIR keeps the\n"
-		"whole log." },
-	{ "DOM-D002", EXIT_INVALID, "the demo's map is wrong",
-		"The map file has a mistake, or more regions than a node has addresses for (7)." },
+		"Pass -y, or --confirm NAME if the command's help requires it." },
+	{ "DOM-D001", EXIT_CHECK, "the local cluster did not start",
+		"A node exited or did not join in time. The end of its log is shown; `demo --keep DIR`\n"
+		"preserves the full log." },
+	{ "DOM-D002", EXIT_INVALID, "invalid demo map", "The map file has an error or more than 7 regions." },
 	{ "DOM-D003", EXIT_INVALID, "a file or directory cannot be used",
-		"It cannot be read or written, or it is not empty where it must be." },
-	{ "DOM-X001", EXIT_BUG, "a bug",
-		"This should not happen. Please report it with the command line and its output." },
+		"It cannot be read or written, is in use, or has unexpected contents." },
+	{ "DOM-X001", EXIT_BUG, "internal error",
+		"This is a bug. Please report it with the command line and its output." },
 };
 const size_t error_code_count = sizeof(error_codes) / sizeof(error_codes[0]);
 

@@ -48,7 +48,7 @@ static bool unescape(const char *text, uint8_t *out, size_t *size, const char **
 			out[(*size)++] = (uint8_t)(digit(text[2]) * 16 + digit(text[3]));
 			text += 3;
 		} else {
-			*why = "a backslash begins \\xNN (two hexadecimal digits) or \\\\";
+			*why = "a backslash must start \\xNN (two hexadecimal digits) or \\\\";
 			return false;
 		}
 	}
@@ -71,10 +71,10 @@ bool form_decode(enum form form, const char *text, struct owned_bytes *out, cons
 		good = unescape(text, out->data, &out->size, why);
 	} else if (form == FORM_HEX) {
 		good = hex_decode(out->data, capacity, bytes_text(text), &out->size);
-		*why = "hexadecimal digits come in pairs of 0-9 a-f";
+		*why = "expected pairs of hexadecimal digits";
 	} else {
 		good = base64_decode(out->data, capacity, bytes_text(text), &out->size);
-		*why = "base64 is padded with = and has no spaces";
+		*why = "base64 must be padded with = and have no spaces";
 	}
 	if (!good) {
 		free(out->data);
@@ -123,7 +123,7 @@ int argument_bytes(const struct invocation *invocation, const char *argument, co
 		free(out->data);
 		*out = (struct owned_bytes){ 0 };
 		return fail(invocation, "DOM-D003", "an argument cannot be read",
-			"give - or @FILE of a file that can be read", "%s: %s",
+			"check the path after @, or use - for standard input", "%s: %s",
 			standard ? "standard input" : argument + 1, strerror(errno));
 	}
 	if (form_decode(form_of(invocation, flag), argument, out, &why))
@@ -131,8 +131,8 @@ int argument_bytes(const struct invocation *invocation, const char *argument, co
 	snprintf(what, sizeof(what), "an argument does not decode as --%s %s", flag,
 		flag_text(invocation, flag) == NULL ? "escape" : flag_text(invocation, flag));
 	return fail(invocation, "DOM-U005", what,
-		form_of(invocation, flag) == FORM_ESCAPE ? "write \\\\ for a backslash, or choose another form"
-							 : "mend the argument, or choose another form",
+		form_of(invocation, flag) == FORM_ESCAPE ? "write \\\\ for a backslash, or choose another format"
+							 : "correct the argument, or choose another format",
 		"%s", why);
 }
 
@@ -144,7 +144,7 @@ int argument_key(const struct invocation *invocation, const char *argument, stru
 		return code;
 	free(out->data);
 	*out = (struct owned_bytes){ 0 };
-	return fail(invocation, "DOM-K004", "this is no key", "name one", "a key has at least one byte");
+	return fail(invocation, "DOM-K004", "the key is empty", "pass a non-empty key", "a key has at least one byte");
 }
 
 int argument_life(const struct invocation *invocation, dom_options *options)
@@ -156,7 +156,8 @@ int argument_life(const struct invocation *invocation, dom_options *options)
 		return EXIT_OK;
 	if (!parse_duration_us(text, &us) || us % 1000 != 0)
 		return fail(invocation, "DOM-U003", "--ttl takes a duration",
-			"give a number with ms, s, m, h or d, such as 30d; 0: for ever", NULL);
+			"use a number with ms, s, m, h or d, such as 30d, or 0 for no expiry", "got '%s'",
+			flag_text(invocation, "ttl"));
 	options->ttl_ms = us == 0 ? DOM_TTL_NONE : us / 1000;
 	return EXIT_OK;
 }

@@ -52,14 +52,14 @@ static void page_of_noun(const char *noun)
 		man_literal(stdout, command->example);
 	}
 	man_section(stdout, "SEE ALSO");
-	man_text(stdout, "`domctl`(1) has the flags that all commands take, the exit codes and the forms of output.");
+	man_text(stdout, "`domctl`(1) describes the global flags, exit codes and output formats.");
 }
 
 static void page_of_all(void)
 {
 	char term[LINE_SIZE];
 
-	man_begin(stdout, "domctl.1", "look at and change a Domicile cluster, its keys and its policies");
+	man_begin(stdout, "domctl.1", "manage a Domicile cluster, its keys and its policies");
 	man_section(stdout, "SYNOPSIS");
 	man_literal(stdout, help_usage);
 	man_section(stdout, "DESCRIPTION");

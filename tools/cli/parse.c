@@ -139,9 +139,9 @@ static bool refuse_value(struct complaint *complaint, const struct flag *flag, c
 
 	snprintf(what, sizeof(what), "%s does not take '%s'", origin, value);
 	if (flag->kind == FLAG_WORD)
-		snprintf(cure, sizeof(cure), "give one of %s", flag->value);
+		snprintf(cure, sizeof(cure), "use one of %s", flag->value);
 	else
-		snprintf(cure, sizeof(cure), "give %s", flag->kind == FLAG_TEXT ? "a value" : kinds[flag->kind]);
+		snprintf(cure, sizeof(cure), "use %s", flag->kind == FLAG_TEXT ? "a value" : kinds[flag->kind]);
 	return refuse(complaint, "DOM-U003", what, "", cure);
 }
 
@@ -168,7 +168,7 @@ static bool give(struct invocation *invocation, const struct flag *flag, const c
 	if (flag->kind != FLAG_SWITCH && !value_fits(flag, value))
 		return refuse_value(complaint, flag, origin, value);
 	if (invocation->given_count == GIVEN_MAX)
-		return refuse(complaint, "DOM-U003", "too many flags", "", "");
+		return refuse(complaint, "DOM-U003", "too many flags", "", "pass at most 64");
 	invocation->given[invocation->given_count].flag = flag;
 	invocation->given[invocation->given_count++].value = value;
 	return true;
@@ -191,15 +191,14 @@ static bool unknown_flag(struct complaint *complaint, const struct command *comm
 	}
 	nearest = text_nearest(word, candidates, count);
 	if (command == NULL)
-		snprintf(what, sizeof(what), "no command has a flag --%s", word);
+		snprintf(what, sizeof(what), "unknown flag --%s", word);
 	else
 		snprintf(what, sizeof(what), "%s%s%s has no flag --%s", command->noun, command->verb == NULL ? "" : " ",
 			command->verb == NULL ? "" : command->verb, word);
 	if (nearest != NULL)
 		snprintf(cure, sizeof(cure), "did you mean --%s?", nearest);
 	else if (command == NULL)
-		snprintf(
-			cure, sizeof(cure), "see `domctl help`; what begins with a dash and is no flag goes behind --");
+		snprintf(cure, sizeof(cure), "see `domctl help`; put arguments that start with a dash after --");
 	else
 		snprintf(cure, sizeof(cure), "see `domctl help %s%s%s`", command->noun,
 			command->verb == NULL ? "" : " ", command->verb == NULL ? "" : command->verb);
@@ -257,7 +256,8 @@ static bool unknown_word(struct complaint *complaint, const char *noun, const ch
 	}
 	assert(count <= CANDIDATES_MAX);
 	nearest = strlen(word) > TEXT_WORD_MAX ? NULL : text_nearest(word, candidates, count);
-	snprintf(what, sizeof(what), noun == NULL ? "no command '%.64s'" : "%2$s has no verb '%1$.64s'", word, noun);
+	snprintf(what, sizeof(what), noun == NULL ? "unknown command '%.64s'" : "%2$s has no subcommand '%1$.64s'",
+		word, noun);
 	if (nearest != NULL)
 		snprintf(cure, sizeof(cure), "did you mean `domctl %s%s%s`?", noun == NULL ? "" : noun,
 			noun == NULL ? "" : " ", nearest);
@@ -292,7 +292,7 @@ static bool choose_command(struct invocation *invocation, struct complaint *comp
 		if (invocation->help)
 			return true;
 		snprintf(cure, sizeof(cure), "see `domctl help %s`", noun);
-		return refuse(complaint, "DOM-U001", "the command needs a verb", "", cure);
+		return refuse(complaint, "DOM-U001", "missing subcommand", "", cure);
 	}
 	words = invocation->command->verb == NULL ? 1 : 2;
 	invocation->argument_count -= words;
@@ -329,8 +329,8 @@ static bool check_flags(const struct invocation *invocation, struct complaint *c
 			return unknown_flag(complaint, invocation->command, name, strlen(name));
 	}
 	if (invocation->dry_run && invocation->command->only_does)
-		return refuse(complaint, "DOM-U002", "--dry-run is not known here",
-			"this writes files, and no cluster judges them", "leave --dry-run out, or write elsewhere");
+		return refuse(complaint, "DOM-U002", "this command does not support --dry-run",
+			"it only writes local files", "remove --dry-run; to try the command, use a scratch directory");
 	return true;
 }
 
@@ -370,7 +370,7 @@ static bool take_environment(struct invocation *invocation, char *const environm
 			continue;
 		if (flag->kind == FLAG_SWITCH && (strcmp(value, "0") == 0 || strcmp(value, "false") == 0))
 			continue;
-		snprintf(origin, sizeof(origin), "the variable of --%s", flag->name);
+		flag_variable(flag, origin, sizeof(origin));
 		if (!give(invocation, flag, origin, value, complaint))
 			return false;
 	}
@@ -424,7 +424,7 @@ bool parse_invocation(int argc, char *const argv[], char *const environment[], s
 			continue;
 		}
 		if (invocation->argument_count == ARGUMENTS_MAX)
-			return refuse(complaint, "DOM-U004", "too many arguments", "", "");
+			return refuse(complaint, "DOM-U004", "too many arguments", "", "pass at most 1024");
 		invocation->arguments[invocation->argument_count++] = argv[i];
 	}
 	if (!separated)

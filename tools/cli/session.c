@@ -74,23 +74,23 @@ static int choose_certificate(const struct invocation *invocation, enum session_
 		snprintf(stem, NAME_MAX + 1, "admin");
 		if (have_file(invocation->certs, "admin.crt"))
 			return EXIT_OK;
-		return fail(invocation, "DOM-U007", "this needs an administrator's certificate",
-			"`domctl cert create-admin` makes one", "%s/admin.crt cannot be read", invocation->certs);
+		return fail(invocation, "DOM-U007", "this command needs an admin certificate",
+			"`domctl cert create-admin` issues one", "%s/admin.crt cannot be read", invocation->certs);
 	}
 	find_clients(invocation->certs, first, all, sizeof(all));
 	if (invocation->as_region != NULL)
 		snprintf(first, sizeof(first), "%s", last_component(invocation->as_region));
 	if (first[0] == '\0')
-		return fail(invocation, "DOM-U007", "this needs a client's certificate",
-			"`domctl cert create-client` makes one", "there is no client-REGION.crt in %s",
+		return fail(invocation, "DOM-U007", "this command needs a client certificate",
+			"`domctl cert create-client` issues one", "there is no client-REGION.crt in %s",
 			invocation->certs);
 	snprintf(stem, NAME_MAX + 1, "client-%.*s", NAME_MAX - 8, first);
 	snprintf(name, sizeof(name), "%s.crt", stem);
 	if (have_file(invocation->certs, name))
 		return EXIT_OK;
-	return fail(invocation, "DOM-U007", "there is no certificate of a client in that region",
-		"choose one that is there with --as-region, or make one: `domctl cert create-client`",
-		"%s/%s is missing; there are: %s", invocation->certs, name, all[0] == '\0' ? "none" : all);
+	return fail(invocation, "DOM-U007", "no client certificate for that region",
+		"choose an available region with --as-region, or run `domctl cert create-client`",
+		"%s/%s is missing; available: %s", invocation->certs, name, all[0] == '\0' ? "none" : all);
 }
 
 /* --- the connection --------------------------------------------------------------------------------- */
@@ -127,15 +127,15 @@ int session_open(struct session *session, const struct invocation *invocation, e
 	memset(session, 0, sizeof(*session));
 	session->invocation = invocation;
 	if (invocation->endpoint == NULL)
-		return fail(invocation, "DOM-U006", "which cluster?",
-			"give --endpoint HOST:PORT, or set DOMCTL_ENDPOINT", NULL);
+		return fail(invocation, "DOM-U006", "no endpoint given",
+			"pass --endpoint HOST:PORT, or set DOMCTL_ENDPOINT", NULL);
 	if (!endpoints_valid(invocation->endpoint))
 		return fail(invocation, "DOM-U003", "--endpoint is not HOST:PORT",
-			"give HOST:PORT, several with commas: n1.example.net:7470,[2001:db8::1]:7470", "it is '%s'",
+			"use a comma-separated list of HOST:PORT: n1.example.net:7470,[2001:db8::1]:7470", "got '%s'",
 			invocation->endpoint);
 	if (invocation->certs == NULL)
-		return fail(
-			invocation, "DOM-U006", "which certificates?", "give --certs DIR, or set DOMCTL_CERTS", NULL);
+		return fail(invocation, "DOM-U006", "no certificate directory given",
+			"pass --certs DIR, or set DOMCTL_CERTS", NULL);
 	code = choose_certificate(invocation, as, stem);
 	if (code != EXIT_OK)
 		return code;
@@ -157,7 +157,7 @@ int session_open(struct session *session, const struct invocation *invocation, e
 		return EXIT_OK;
 	snprintf(what, sizeof(what), "cannot reach the cluster at %.100s", invocation->endpoint);
 	return fail(invocation, error_code_of(status, false), what,
-		"is the node up, the address a node's, its region's authority in cas.pem?", "%s",
+		"check the address, that the node is running, and that cas.pem has its region's CA", "%s",
 		dom_connect_message());
 }
 
@@ -170,8 +170,8 @@ int session_refresh(struct session *session)
 	if (call == NULL)
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
 	if (dom_call_wait(call) != DOM_OK) {
-		code = fail_call(
-			session->invocation, dom_call_status(call), dom_call_message(call), "the map cannot be read");
+		code = fail_call(session->invocation, dom_call_status(call), dom_call_message(call),
+			"cannot read the cluster map");
 		dom_call_free(call);
 		return code;
 	}
@@ -184,13 +184,13 @@ int session_refresh(struct session *session)
 	bytes = dom_call_value(call, 0);
 	if (bytes.size > 0 && cluster_map_decode(bytes_of(bytes.data, bytes.size), session->map) != STATUS_OK) {
 		dom_call_free(call);
-		return fail(session->invocation, "DOM-X001", "the map does not decode",
-			"is the cluster newer than this tool?", NULL);
+		return fail(session->invocation, "DOM-X001", "cannot decode the cluster map",
+			"use a domctl at least as new as the cluster", NULL);
 	}
 	dom_call_free(call);
 	if (session->map->epoch == 0)
-		return fail(session->invocation, "DOM-M001", "the node belongs to no cluster yet",
-			"begin one: `domctl cluster init`", NULL);
+		return fail(session->invocation, "DOM-M001", "the node is not part of a cluster yet",
+			"for a new cluster, run `domctl cluster init`", NULL);
 	return EXIT_OK;
 }
 
@@ -343,7 +343,7 @@ int session_wait_operations(struct session *session, const uint64_t ids[], size_
 		}
 		if (clock_boot_ns() >= end_ns)
 			return fail(session->invocation, "DOM-Q003", "the operation is still running",
-				"it goes on by itself: `domctl operation wait ID`", "operation %llu: %s",
+				"it continues in the background; run `domctl operation wait ID`", "operation %llu: %s",
 				(unsigned long long)running->id, running->text);
 		progress(session, running, &said_ns);
 		drawn = true;
@@ -420,7 +420,7 @@ int session_silent_nodes(const struct session *session, const struct statuses *s
 		if (statuses->at[i].json != NULL)
 			continue;
 		node_label(session->map, statuses->at[i].node, label);
-		fprintf(stderr, "%s did not tell: %s\n", label, statuses->at[i].why);
+		fprintf(stderr, "%s did not respond: %s\n", label, statuses->at[i].why);
 		code = EXIT_PARTIAL;
 	}
 	return code;

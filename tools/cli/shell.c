@@ -89,9 +89,9 @@ static const struct own_word {
 	const char *word, *what;
 	void (*run)(struct shell *shell, const char *argument); /* NULL: none was given */
 } own_words[] = {
-	{ "\\q", "end the shell", end },
-	{ "\\region", "act as a client there", set_region },
-	{ "\\timing", "say how long commands take, or no more", switch_timing },
+	{ "\\q", "quit", end },
+	{ "\\region", "act as a client in a region", set_region },
+	{ "\\timing", "toggle command timing", switch_timing },
 };
 enum { OWN_WORD_COUNT = sizeof(own_words) / sizeof(own_words[0]) };
 
@@ -103,8 +103,8 @@ static void run_own_word(struct shell *shell, const char *word, const char *argu
 			return;
 		}
 	}
-	shell->code = fail(shell->invocation, "DOM-U001", "no such word with a backslash",
-		"there are \\q, \\region [NAME] and \\timing", "\\%s", word);
+	shell->code = fail(shell->invocation, "DOM-U001", "unknown backslash command",
+		"use \\q, \\region [NAME] or \\timing", "\\%s", word);
 }
 
 static void run_line(struct shell *shell, char *line)
@@ -119,9 +119,8 @@ static void run_line(struct shell *shell, char *line)
 	own = line[0] == '\\';
 	argv = parse_words(line + (own ? 1 : 0), &argc, &open);
 	if (open != 0)
-		shell->code = fail(shell->invocation, "DOM-U004", "the line ends too early",
-			"close the quote, or write \\\\ for a backslash", "nothing follows or closes the last %c",
-			open);
+		shell->code = fail(shell->invocation, "DOM-U004", "unexpected end of line",
+			"close the quote, or write \\\\ for a backslash", "unterminated %c", open);
 	else if (own)
 		run_own_word(shell, argc > 1 ? argv[1] : "", argv[argc > 2 ? 2 : argc]);
 	else if (argc == 2 && strcmp(argv[1], "exit") == 0)
@@ -331,8 +330,8 @@ static int open_history(struct shell *shell)
 	/* What is no history is not written over. */
 	if (file != NULL && ((access(file, F_OK) == 0 && history(shell->history, &event, H_LOAD, file) < 0) ||
 				    history(shell->history, &event, H_SAVE, file) < 0))
-		return fail(shell->invocation, "DOM-D003", "the history cannot be kept there",
-			"name a file that a shell has written, or a new one", "%s", file);
+		return fail(shell->invocation, "DOM-D003", "cannot use the history file",
+			"use a new file, or one written by `domctl shell`", "%s", file);
 	return EXIT_OK;
 }
 
@@ -429,7 +428,7 @@ int run_shell(const struct invocation *invocation)
 			return code;
 		owner = take_terminal();
 		if (!invocation->quiet)
-			puts("Commands without `domctl`. `help` lists them, `help shell` tells more; Ctrl-D ends.");
+			puts("Type commands without `domctl`. `help` lists them; Ctrl-D quits.");
 	} else {
 		setvbuf(stdin, NULL, _IONBF, 0);
 	}

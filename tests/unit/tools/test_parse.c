@@ -153,7 +153,7 @@ static void unknown_words_name_the_nearest(void **state)
 		{ "key get k -z", "DOM-U002", "" },
 		{ "key get", "DOM-U004", "domctl key get" },
 		{ "key get a b", "DOM-U004", "domctl key get" },
-		{ "key scan p --limit", "DOM-U003", "at most so many rows" },
+		{ "key scan p --limit", "DOM-U003", "maximum number of rows" },
 		{ "key scan p --limit=three", "DOM-U003", "a number" },
 		{ "key get k -o yaml", "DOM-U003", "table|wide|json|jsonl|name" },
 		{ "key get k --timeout 0s", "DOM-U003", "a duration" },
