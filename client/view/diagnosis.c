@@ -55,19 +55,19 @@ static void meta(struct diagnosis *diagnosis)
 	const struct health *health = diagnosis->health;
 
 	if (health->meta_leader == 0)
-		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no leader that answers"),
-			json_sprintf("%u of its %u voters answer, and it needs more than half; rules, nodes and places "
-				     "cannot be changed meanwhile, keys can",
+		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no reachable leader"),
+			json_sprintf("%u of its %u voters are available and it needs a majority; policies, nodes and "
+				     "placement cannot be changed, but keys are still served",
 				health->meta_voters_alive, health->meta_voters),
-			"bring back nodes that do not answer; if enough do, they do not hear each other: `domctl "
-			"region "
-			"rtt`");
+			"start the nodes that are down; if a majority is up, check the network between them with "
+			"`domctl region rtt`");
 	else if (health->meta_voters < health->meta_voters_wanted)
 		advise(diagnosis, VERDICT_DEGRADED,
 			json_sprintf(
-				"meta has %u voters and wants %u", health->meta_voters, health->meta_voters_wanted),
-			json_string("one more loss could leave it without a leader"),
-			"it mends itself while nodes answer; else bring them back, or add one: `domctl node list`");
+				"meta has %u voters instead of %u", health->meta_voters, health->meta_voters_wanted),
+			json_string("one more failure could cost it its quorum"),
+			"meta promotes reachable nodes automatically; start the nodes that are down (`domctl node "
+			"list`) or add one");
 }
 
 static void shards(struct diagnosis *diagnosis)
@@ -92,16 +92,14 @@ static void shards(struct diagnosis *diagnosis)
 	if (first == NULL)
 		return;
 	advise(diagnosis, VERDICT_UNAVAILABLE,
-		json_sprintf("%u of %u shards have no leader that answers: their keys can be neither written nor read "
-			     "strongly",
+		json_sprintf("%u of %u shards have no leader: writes and strong reads of their keys fail",
 			health->shards - health->led, health->shards),
-		json_sprintf("of shard %llu, of policy %s, %u of %u voters answer", (unsigned long long)first->id,
+		json_sprintf("shard %llu (policy %s) has %u of %u voters available", (unsigned long long)first->id,
 			policy_name_of(map, first->policy), answer, voters),
-		answer * 2 > voters ? "an election takes seconds; if it stays, the voters do not hear each other: "
-				      "`domctl region rtt`"
-				    : "bring back the nodes that do not answer; a region that is lost for good: "
-				      "`domctl region fence "
-				      "REGION`");
+		answer * 2 > voters ? "wait a few seconds for the election; if no leader appears, check the network "
+				      "between the voters with `domctl region rtt`"
+				    : "start the nodes that are down; if a region is permanently lost, run `domctl "
+				      "region fence REGION`");
 }
 
 static void copies(struct diagnosis *diagnosis)
@@ -111,15 +109,15 @@ static void copies(struct diagnosis *diagnosis)
 	if (health->under_copied == 0)
 		return;
 	advise(diagnosis, VERDICT_DEGRADED,
-		json_sprintf("%u shard%s fewer live copies than the policy wants", health->under_copied,
+		json_sprintf("%u shard%s fewer live copies than the policy requires", health->under_copied,
 			health->under_copied == 1 ? " has" : "s have"),
-		json_string(health->alive < health->nodes ? "copies are on nodes that do not answer"
-			    : health->operations > 0	  ? "replicas are on their way"
+		json_string(health->alive < health->nodes ? "some replicas are on nodes that are not alive"
+			    : health->operations > 0	  ? "replicas are being moved or created"
 							  : "no node that the policy allows has room for another copy"),
-		health->alive < health->nodes ? "they catch up when their nodes are back; for a node that stays away: "
+		health->alive < health->nodes ? "they catch up when their nodes return; if a node will not return, run "
 						"`domctl node drain NODE`"
-		: health->operations > 0      ? "`domctl operation list` shows how far they are"
-					      : "`domctl policy verify` says what is missing where");
+		: health->operations > 0      ? "follow the progress with `domctl operation list`"
+					      : "run `domctl policy verify` to see which copies are missing");
 }
 
 /* A region of which nothing answers is one thing that is wrong, whatever it has of nodes. */
@@ -133,10 +131,12 @@ static void silent_nodes(struct diagnosis *diagnosis)
 
 		if (region->nodes > 1 && region->alive == 0)
 			advise(diagnosis, VERDICT_DEGRADED,
-				json_sprintf("nothing in region %s answers", map->regions[i].name),
-				json_sprintf("all of its %u nodes are silent: the region is down, or cut off from here",
+				json_sprintf("region %s is unreachable", map->regions[i].name),
+				json_sprintf("none of its %u nodes responds: the region is down or partitioned from "
+					     "this client",
 					region->nodes),
-				"look at its network first; lost for good: `domctl region fence REGION`");
+				"check its network; if the region is permanently lost, run `domctl region fence "
+				"REGION`");
 	}
 	for (uint32_t i = 0; i < diagnosis->statuses->count; i++) {
 		const struct node_status *status = &diagnosis->statuses->at[i];
@@ -147,10 +147,10 @@ static void silent_nodes(struct diagnosis *diagnosis)
 				diagnosis->health->regions[node->region].nodes > 1))
 			continue;
 		node_label(map, status->node, label);
-		advise(diagnosis, VERDICT_DEGRADED, json_sprintf("node %s does not answer", label),
+		advise(diagnosis, VERDICT_DEGRADED, json_sprintf("node %s is unreachable", label),
 			json_string(status->why),
-			"is its process there? its log says why it stopped; gone for good: `domctl node drain NODE`, "
-			"then `node decommission`");
+			"check that domiciled is running there and read its log; if the node is permanently lost, run "
+			"`domctl node drain NODE`, then `domctl node decommission NODE`");
 	}
 }
 
@@ -161,13 +161,13 @@ static void residency(struct diagnosis *diagnosis)
 	if (diagnosis->health->violation_total == 0)
 		return;
 	advise(diagnosis, VERDICT_DEGRADED,
-		json_sprintf("residency was violated, %llu time%s",
+		json_sprintf("%llu residency violation%s detected",
 			(unsigned long long)diagnosis->health->violation_total,
 			plural(diagnosis->health->violation_total)),
-		json_string("a message came about that a rule should have kept from it; this is a bug in Domicile"),
-		"`domctl status details` names the node, its log has the layer; `domctl policy verify` looks at what "
-		"is "
-		"stored");
+		json_string(
+			"a node tried to send or store data where its policy forbids it; this is a bug in Domicile"),
+		"find the node with `domctl status details` and keep its log; check the stored data with `domctl "
+		"policy verify`");
 }
 
 static void erasure(struct diagnosis *diagnosis)
@@ -175,10 +175,11 @@ static void erasure(struct diagnosis *diagnosis)
 	if (diagnosis->health->erasures_late == 0)
 		return;
 	advise(diagnosis, VERDICT_DEGRADED,
-		json_sprintf("%llu erasure%s late", (unsigned long long)diagnosis->health->erasures_late,
+		json_sprintf("%llu erasure%s overdue", (unsigned long long)diagnosis->health->erasures_late,
 			diagnosis->health->erasures_late == 1 ? " is" : "s are"),
-		json_string("bytes are on a disk for longer than erase_within promises"),
-		"a node that was away erases when it is back; else its disk is full or too slow: look into its log");
+		json_string("deleted data has stayed on disk for longer than the policy's erase_within"),
+		"a node that was down erases the data when it returns; otherwise check its log for a full or slow "
+		"disk");
 }
 
 /* Of nodes that answer. */
@@ -193,14 +194,14 @@ static void node_itself(struct diagnosis *diagnosis, const struct node_status *s
 		advise(diagnosis, VERDICT_DEGRADED,
 			json_sprintf("the disk of node %s has %lld MiB left", label,
 				(long long)json_integer_value(disk) >> 20),
-			json_string("a node without room takes no writes, and cannot clean up either"),
-			"make room there, or move shards away: `domctl shard rebalance`");
+			json_string("a node with a full disk can neither accept writes nor compact its data"),
+			"free disk space, or move shards away with `domctl shard rebalance`");
 	if (json_is_integer(days) && json_integer_value(days) < DAYS_SOON)
 		advise(diagnosis, VERDICT_WELL,
-			json_sprintf("the certificate of node %s ends in %lld days", label,
+			json_sprintf("the certificate of node %s expires in %lld days", label,
 				(long long)json_integer_value(days)),
-			json_string("nobody listens to a node whose certificate has ended"),
-			"make a new one with `domctl cert create-node`, and send the node SIGHUP");
+			json_string("peers and clients refuse a node whose certificate has expired"),
+			"issue a new one with `domctl cert create-node` and send the node SIGHUP");
 }
 
 /* All answered within took_ms: so far apart their clocks may seem to be. */
@@ -229,10 +230,9 @@ static void clocks(struct diagnosis *diagnosis)
 	node_label(diagnosis->map, ahead->node, first);
 	node_label(diagnosis->map, behind->node, last);
 	advise(diagnosis, VERDICT_WELL,
-		json_sprintf(
-			"the clock of node %s is %.1f s ahead of that of %s", first, (double)apart_ms / 1000, last),
-		json_string("no write is lost by that; but values end too early or too late, and so may certificates"),
-		"let an NTP client set the clock of each node: `timedatectl` says whether one does");
+		json_sprintf("the clock of node %s is %.1f s ahead of node %s", first, (double)apart_ms / 1000, last),
+		json_string("key expiry and certificate validation depend on the wall clock"),
+		"run an NTP client on every node; check it with `timedatectl`");
 }
 
 static void versions(struct diagnosis *diagnosis)
@@ -247,8 +247,8 @@ static void versions(struct diagnosis *diagnosis)
 		if (version[0] == '\0' || strcmp(first, version) == 0)
 			continue;
 		advise(diagnosis, VERDICT_WELL, json_sprintf("nodes run versions %s and %s", first, version),
-			json_string("an upgrade has begun and not ended"),
-			"upgrade the others, one after the other; `domctl status -o json` has the version of each");
+			json_string("a rolling upgrade is incomplete"),
+			"upgrade the remaining nodes one at a time; `domctl status -o json` shows each node's version");
 		return;
 	}
 }
@@ -327,13 +327,11 @@ static void far_leaders(struct diagnosis *diagnosis)
 	if (count > 0)
 		advise(diagnosis, VERDICT_WELL,
 			json_sprintf("%u shard%s led far from most clients", count, count == 1 ? " is" : "s are"),
-			json_sprintf(
-				"%.0f %% of all requests come to region %s; a write to shard %llu takes %.1f ms from "
-				"there, and would take %.1f if it were led there",
+			json_sprintf("%.0f %% of all requests arrive in region %s; a write to shard %llu takes %.1f ms "
+				     "from there and would take %.1f ms with a local leader",
 				share, map->regions[region].name, (unsigned long long)shard, far_ms, near_ms),
-			"`follow: true` in the policy lets leads go where writers are; one shard: `domctl shard lead "
-			"SHARD "
-			"--in REGION`");
+			"set `follow: true` in the policy so that leaders follow the writers, or move one leader with "
+			"`domctl shard lead SHARD --in REGION`");
 }
 
 /* --- what clients waited for ----------------------------------------------------------------------------- */
@@ -341,24 +339,22 @@ static void far_leaders(struct diagnosis *diagnosis)
 static const struct {
 	const char *phase, *why, *cure;
 } phases[] = {
-	{ "queue", "writes waited until somebody led the shard, or until others were done",
-		"look for leaders that come and go in the nodes' logs; steady load: `domctl top --by shard`, `domctl "
-		"shard "
-		"split`" },
-	{ "forward", "the way to the shard's leader and back took longer than the distance explains",
-		"is the leader's node busy? it can lead elsewhere: `domctl shard lead SHARD --in REGION`, or `follow: "
-		"true` "
-		"in the policy" },
-	{ "journal", "the disk of the node that was asked took long to sync",
-		"look what else writes to that disk; the metric domicile_journal_fsync_seconds has its times" },
-	{ "replicate", "other copies that the policy wants took long to have the write on disk",
-		"a node that does not answer, or answers late: `domctl status details`, `domctl region rtt --floor`" },
-	{ "hold", "strong reads waited for writes of the same keys",
-		"that is the price of `reads: local` for keys that "
-		"are written all the time" },
-	{ "apply", "the engine of the node that was asked took its writes slowly",
-		"its disk is busy merging; give it a faster one, or move shards away: `domctl shard rebalance`" },
-	{ "read", "values came from the disk slowly", "a larger `cache` keeps more of them in memory" },
+	{ "queue", "writes waited for a leader election or behind other writes",
+		"check the logs for frequent leader changes; under steady load, find the hot shard with `domctl top "
+		"--by shard` and run `domctl shard split`" },
+	{ "forward", "the round trip to the shard's leader took longer than the distance explains",
+		"check the load on the leader's node; move the leader with `domctl shard lead SHARD --in REGION`, or "
+		"set `follow: true` in the policy" },
+	{ "journal", "journal syncs were slow on the node that received the request",
+		"check what else writes to that disk; domicile_journal_fsync_seconds shows the sync times" },
+	{ "replicate", "other replicas were slow to make the write durable",
+		"look for an unreachable or slow node with `domctl status details` and `domctl region rtt --floor`" },
+	{ "hold", "strong reads waited for in-flight writes to the same keys",
+		"this is expected with `reads: local`; consider `reads: leader` for frequently written keys" },
+	{ "apply", "the storage engine was slow to apply writes on the node that received the request",
+		"its disk is busy with compaction; use a faster disk, or move shards away with `domctl shard "
+		"rebalance`" },
+	{ "read", "reads from disk were slow", "increase `cache` to keep more values in memory" },
 };
 enum { PHASES = sizeof(phases) / sizeof(phases[0]) };
 
@@ -400,12 +396,11 @@ static void slow(struct diagnosis *diagnosis)
 	}
 	if (count >= SLOW_LEAST && worst != NULL)
 		advise(diagnosis, VERDICT_WELL,
-			json_sprintf("clients waited longer than they should have: %.0f %% of the time for `%s`",
+			json_sprintf("requests were slower than expected: %.0f %% of the time was spent in `%s`",
 				100 * ms[longest] / total_ms, phases[longest].phase),
-			json_sprintf("%s; the last one: %.0f ms, a %s of policy %s, shard %s, at %s",
-				phases[longest].why, json_number_value(json_object_get(worst, "took_ms")),
-				field_text(worst, "op"), field_text(worst, "policy"), field_text(worst, "shard"),
-				field_text(worst, "label")),
+			json_sprintf("%s; latest: %.0f ms, a %s under policy %s, shard %s, at %s", phases[longest].why,
+				json_number_value(json_object_get(worst, "took_ms")), field_text(worst, "op"),
+				field_text(worst, "policy"), field_text(worst, "shard"), field_text(worst, "label")),
 			phases[longest].cure);
 	json_decref(since);
 	json_decref(items);

@@ -50,7 +50,7 @@ static void nodes_health(const struct cluster_map *map, const struct statuses *s
 			continue;
 		}
 		node_label(map, node->id, label);
-		worse(health, VERDICT_DEGRADED, "node %s does not answer", label, 0);
+		worse(health, VERDICT_DEGRADED, "node %s is unreachable", label, 0);
 	}
 }
 
@@ -81,9 +81,9 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	if (leader != NULL)
 		health->regions[leader->region].leaders++;
 	else
-		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no leader that answers", "shard ", shard->id);
+		worse(health, VERDICT_UNAVAILABLE, "%s%llu has no reachable leader", "shard ", shard->id);
 	if (under)
-		worse(health, VERDICT_DEGRADED, "%s%llu has fewer live copies than its policy wants", "shard ",
+		worse(health, VERDICT_DEGRADED, "%s%llu has fewer live copies than its policy requires", "shard ",
 			shard->id);
 }
 
@@ -93,19 +93,18 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 	nodes_health(map, statuses, health);
 	health->meta_leader = statuses_leader(statuses, META_GROUP);
 	if (health->meta_leader == 0)
-		worse(health, VERDICT_UNAVAILABLE, "meta has no leader that answers%s", "", 0);
+		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		shard_health(map, statuses, &map->shards[i], health);
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		health->operations += map->operations[i].state == OPERATION_RUNNING;
 	if (health->meta_voters < health->meta_voters_wanted)
-		worse(health, VERDICT_DEGRADED, "meta has fewer voters than wanted%s", "", 0);
+		worse(health, VERDICT_DEGRADED, "meta has too few voters%s", "", 0);
 	if (health->violation_total > 0)
-		worse(health, VERDICT_DEGRADED, "residency violated%s: %llu times; this must never happen", "",
-			health->violation_total);
+		worse(health, VERDICT_DEGRADED, "residency violations detected%s: %llu", "", health->violation_total);
 	if (health->erasures_late > 0)
 		worse(health, VERDICT_DEGRADED,
-			"erasure is late%s: %llu replicas have bytes on a disk for longer than erase_within", "",
+			"erasure is overdue%s: %llu replicas have kept deleted data for longer than erase_within", "",
 			health->erasures_late);
 }
 

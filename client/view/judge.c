@@ -34,9 +34,9 @@ void judge_policy(const struct policy *policy, const struct site *site, bool wri
 	judgement->code = write ? "DOM-R003" : "DOM-R002";
 	snprintf(judgement->reason, sizeof(judgement->reason), "policy %s has %s, and this client's place is %s",
 		policy->name, judgement->rule,
-		site->place.text[0] == '\0' ? "none (an administrator touches no key)" : site->place.text);
+		site->place.text[0] == '\0' ? "none (admin certificates cannot access keys)" : site->place.text);
 	snprintf(judgement->cure, sizeof(judgement->cure),
-		"act as a client there (--as-region), or widen %s of policy %s", field, policy->name);
+		"use a client in an allowed region (--as-region), or extend %s of policy %s", field, policy->name);
 }
 
 /* A place of no known region has no tags. */
@@ -71,7 +71,7 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 		judgement->code = "DOM-R001";
 		snprintf(judgement->rule, sizeof(judgement->rule), "no binding, no place");
 		snprintf(judgement->reason, sizeof(judgement->reason),
-			"no binding covers this key, so nothing says where it may be");
+			"no binding covers this key, so no policy applies to it");
 		snprintf(judgement->cure, sizeof(judgement->cure),
 			"bind its prefix: `domctl binding set PREFIX POLICY`");
 		return;
@@ -84,7 +84,7 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 	if (judgement->code == NULL && write && map_binding_pending_of(map, key) != NULL) {
 		judgement->code = "DOM-R004";
 		snprintf(judgement->reason, sizeof(judgement->reason),
-			"operation %llu decides on a new binding of this key",
+			"operation %llu is changing the binding of this key",
 			(unsigned long long)map_binding_pending_of(map, key)->pending_operation);
 		snprintf(judgement->cure, sizeof(judgement->cure), "wait for it: `domctl operation wait %llu`",
 			(unsigned long long)map_binding_pending_of(map, key)->pending_operation);

@@ -33,13 +33,13 @@ void node_status_take(struct node_status *status, struct bytes text)
 	node_status_drop(status);
 	status->json = json_loadb(text.data, text.size, JSON_REJECT_DUPLICATES, &error);
 	if (status->json == NULL) {
-		snprintf(status->why, sizeof(status->why), "its answer is not JSON: %.150s", error.text);
+		snprintf(status->why, sizeof(status->why), "its response is not JSON: %.150s", error.text);
 		return;
 	}
 	replicas = json_object_get(status->json, "replicas");
 	status->replicas = calloc(json_array_size(replicas) + 1, sizeof(*status->replicas));
 	if (status->replicas == NULL) {
-		snprintf(status->why, sizeof(status->why), "no memory for its answer");
+		snprintf(status->why, sizeof(status->why), "out of memory while reading its response");
 		node_status_drop(status);
 		return;
 	}

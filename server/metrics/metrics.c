@@ -138,15 +138,12 @@ void metrics_end(struct metrics *metrics)
 
 void metrics_document(struct text *text)
 {
-	text_add(text,
-		"# Metrics\n\n"
-		"What a node says at `/metrics` ([http.md](../guides/http.md)), as text for Prometheus or, where it is "
-		"asked for, as "
-		"OpenMetrics. Made by\n`domiciled --list-metrics` from the table in `server/metrics/metrics.h`. "
-		"Labels are regions, "
-		"policies and the words below: never a key, a client or\na shard.\n\n"
-		"`deploy/prometheus/rules.yml` has alerts, `deploy/grafana/domicile.json` is a dashboard.\n\n"
-		"| metric | type | labels | what it is |\n|---|---|---|---|\n");
+	text_add(text, "# Metrics\n\nEach node serves these metrics at `/metrics` ([HTTP API](../guides/http.md)) in "
+		       "the Prometheus text format, or as OpenMetrics\non request. Label values are regions, policies "
+		       "and the words listed below, never keys, clients or shards.\n\nAlert rules are in "
+		       "`deploy/prometheus/rules.yml` and a dashboard is in "
+		       "`deploy/grafana/domicile.json`.\n`domiciled --list-metrics` generates this page from "
+		       "`server/metrics/metrics.h`.\n\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n");
 	for (unsigned i = 0; i < METRICS; i++) {
 		const struct metric_family *family = &families[i];
 		const char *end = family->kind == METRIC_COUNTER ? "_total"

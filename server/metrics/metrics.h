@@ -18,81 +18,82 @@ enum { METRICS_POLICIES_MAX = 32 };
 enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO };
 /* id, name (without prefix and _total), kind, unit, labels, what it is */
 #define METRICS_LIST(X)                                                                                                \
-	X(BUILD, "build", INFO, "", "version", "Which build this is; always 1")                                        \
-	X(UPTIME, "uptime_seconds", GAUGE, "seconds", "", "Since the process started")                                 \
-	X(MAP_EPOCH, "map_epoch", GAUGE, "", "", "Of the cluster map in force here; 0: no cluster yet")                \
+	X(BUILD, "build", INFO, "", "version", "Build version; always 1")                                              \
+	X(UPTIME, "uptime_seconds", GAUGE, "seconds", "", "Time since the process started")                            \
+	X(MAP_EPOCH, "map_epoch", GAUGE, "", "",                                                                       \
+		"Epoch of this node's cluster map; 0 until the node belongs to a cluster")                             \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
 		"disk_slow, log_blocked, connection_limit, trace_export")                                              \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
-		"From a client's request to this node's answer. path: local (it leads, or holds a "                    \
-		"lease), held (likewise, behind a write of the key), origin (another one leads), "                     \
-		"readindex (the leader was asked)")                                                                    \
+		"Request latency at this node. path: local (leader or lease holder), held (local, after waiting for "  \
+		"a write to the key), origin (forwarded to the leader), readindex (confirmed with the leader)")        \
 	X(OP_RATIO, "op_floor_ratio", HISTOGRAM, "", "op",                                                             \
-		"The same as a multiple of what the distances between the copies allow; of clients in "                \
-		"this region, where that is a millisecond or more")                                                    \
+		"Request latency as a multiple of the minimum that the distances between replicas allow. Covers "      \
+		"clients in this region when that minimum is at least 1 ms")                                           \
 	X(STALENESS, "read_staleness_seconds", HISTOGRAM, "seconds", "policy",                                         \
-		"How old the state was, at most, that reads were answered from which may be old")                      \
+		"Upper bound on the age of the data returned by reads that allow staleness")                           \
 	X(HOLD, "read_hold_seconds", HISTOGRAM, "seconds", "",                                                         \
-		"How long strong reads waited for a write of their key that was not settled")                          \
-	X(RTT, "peer_rtt_seconds", GAUGE, "seconds", "peer_region", "The least round trip to a node of the region")    \
+		"Time that strong reads waited for an in-flight write to the same key")                                \
+	X(RTT, "peer_rtt_seconds", GAUGE, "seconds", "peer_region",                                                    \
+		"Lowest round-trip time to any node in the region")                                                    \
 	X(RTT_EXPECTED, "peer_rtt_expected_seconds", GAUGE, "seconds", "peer_region",                                  \
-		"What light in fibre takes between the two regions' coordinates, there and back")                      \
-	X(PEER_NODES, "peer_nodes", GAUGE, "", "peer_region", "Other nodes of the region in the map")                  \
-	X(PEER_CONNECTED, "peer_connected", GAUGE, "", "peer_region", "Of them, to how many there is a connection")    \
+		"Round-trip time of light in fibre between the two regions' coordinates")                              \
+	X(PEER_NODES, "peer_nodes", GAUGE, "", "peer_region",                                                          \
+		"Nodes in the region according to the cluster map, excluding this one")                                \
+	X(PEER_CONNECTED, "peer_connected", GAUGE, "", "peer_region",                                                  \
+		"Nodes in the region to which this node is connected")                                                 \
 	X(PEER_BYTES, "peer_bytes", COUNTER, "", "peer_region, direction",                                             \
-		"Of messages between nodes, compressed where they are. direction: out, in")                            \
-	X(REPLICAS, "replicas", GAUGE, "", "role", "That are here, meta's included")                                   \
+		"Bytes exchanged with other nodes, after compression. direction: out, in")                             \
+	X(REPLICAS, "replicas", GAUGE, "", "role", "Replicas on this node, including meta")                            \
 	X(LEADER_CHANGES, "group_leader_changes", COUNTER, "", "",                                                     \
-		"How often a replica here got another leader, the first one included")                                 \
-	X(LEADERLESS, "group_leaderless", GAUGE, "", "", "Replicas here that know of no leader that is heard")         \
+		"Leader changes seen by replicas on this node, including the first election")                          \
+	X(LEADERLESS, "group_leaderless", GAUGE, "", "", "Replicas on this node without a reachable leader")           \
 	X(UNDER_COPIED, "group_under_copied", GAUGE, "", "policy",                                                     \
-		"Shards led here with fewer copies on nodes that are heard than the policy wants")                     \
-	X(LEASE_HELD, "lease_held", GAUGE, "", "kind", "Groups for which a lease runs here. kind: lead, read")         \
+		"Shards led by this node with fewer reachable, caught-up copies than their policy requires")           \
+	X(LEASE_HELD, "lease_held", GAUGE, "", "kind",                                                                 \
+		"Raft groups for which this node holds a lease. kind: lead, read")                                     \
 	X(LEASE_EXPIRED, "lease_expired", COUNTER, "", "",                                                             \
-		"How often the support between this node and another lapsed, on which leases hang")                    \
+		"Expirations of the node-to-node liveness support on which leases depend")                             \
 	X(DRIFT, "clock_drift_ratio", GAUGE, "", "peer_region",                                                        \
-		"How much faster than ours a clock there runs: the one that differs most, of those heard "             \
-		"for 20 s. Leases hold from -0.01 to 0.01")                                                            \
-	X(FSYNC, "journal_fsync_seconds", HISTOGRAM, "seconds", "", "One write of the journal, made durable")          \
-	X(JOURNAL_BYTES, "journal_bytes", GAUGE, "bytes", "", "On disk")                                               \
-	X(JOURNAL_RECORDS, "journal_records", COUNTER, "", "", "Written to the journal")                               \
-	X(JOURNAL_FULL, "journal_full", GAUGE, "", "", "1: the disk is full, and writes are refused")                  \
-	X(ENGINE_CACHE, "engine_cache_bytes", GAUGE, "bytes", "", "Blocks of all shards in memory")                    \
+		"Largest difference in clock rate from a node in the region observed for at least 20 s; positive if "  \
+		"that node is faster. Leases are safe from -0.01 to 0.01")                                             \
+	X(FSYNC, "journal_fsync_seconds", HISTOGRAM, "seconds", "", "Time to write and sync one journal batch")        \
+	X(JOURNAL_BYTES, "journal_bytes", GAUGE, "bytes", "", "Size of the journal on disk")                           \
+	X(JOURNAL_RECORDS, "journal_records", COUNTER, "", "", "Records written to the journal")                       \
+	X(JOURNAL_FULL, "journal_full", GAUGE, "", "", "1 while the journal's disk is full and writes are refused")    \
+	X(ENGINE_CACHE, "engine_cache_bytes", GAUGE, "bytes", "", "Memory used by the block cache of all shards")      \
 	X(ENGINE_MEMTABLES, "engine_memtable_bytes", GAUGE, "bytes", "",                                               \
-		"Written to shards and not yet to their files")                                                        \
-	X(ENGINE_SIZE, "engine_size_bytes", GAUGE, "bytes", "policy", "Data of the policy's shards here")              \
+		"Memory used by writes not yet flushed to the storage engine's files")                                 \
+	X(ENGINE_SIZE, "engine_size_bytes", GAUGE, "bytes", "policy", "Size of the policy's shards on this node")      \
 	X(QUEUE, "queue_bytes", GAUGE, "bytes", "class",                                                               \
-		"That wait. class: requests (not answered), clients (answers not taken, frames not "                   \
-		"whole), peers")                                                                                       \
-	X(CONNECTIONS, "connections", GAUGE, "", "class", "class: clients (and nodes that dial this one), http")       \
+		"Queued bytes. class: requests (in progress), clients (unsent responses and partial frames), peers")   \
+	X(CONNECTIONS, "connections", GAUGE, "", "class",                                                              \
+		"Open connections. class: clients (includes inbound peers), http")                                     \
 	X(BUSY, "busy", COUNTER, "", "reason",                                                                         \
-		"Requests that were to come again. reason: requests, memory, bytes (in flight), "                      \
-		"behind (this node has not heard of a map or a session's writes), moving (the keys), "                 \
-		"group (the shard took no more)")                                                                      \
-	X(REFUSED, "residency_refused", COUNTER, "", "layer",                                                          \
-		"What a rule about places kept from happening, as it is meant to")                                     \
-	X(VIOLATION, "residency_violation", COUNTER, "", "layer",                                                      \
-		"What was found where no rule allows it. Must stay 0")                                                 \
+		"Requests rejected as busy, to be retried. reason: requests, memory, bytes (in flight), behind (this " \
+		"node lacks a newer map or a session's writes), moving (keys are being moved), group (shard "          \
+		"backpressure)")                                                                                       \
+	X(REFUSED, "residency_refused", COUNTER, "", "layer", "Actions refused by a residency rule")                   \
+	X(VIOLATION, "residency_violation", COUNTER, "", "layer", "Residency violations detected. Must stay 0")        \
 	X(ERASE_PENDING, "erase_pending", GAUGE, "", "policy",                                                         \
-		"Replicas that left, and may still have bytes on this disk")                                           \
+		"Removed replicas whose data may still be on this node's disk")                                        \
 	X(ERASE_BYTES, "erase_pending_bytes", GAUGE, "bytes", "policy",                                                \
-		"What replicas that are to be erased held when they left, if that was since this node's start")        \
-	X(ERASE_OLDEST, "erase_oldest_seconds", GAUGE, "seconds", "", "Since the first of them left")                  \
+		"Size at removal of the replicas awaiting erasure; covers removals since this process started")        \
+	X(ERASE_OLDEST, "erase_oldest_seconds", GAUGE, "seconds", "", "Age of the oldest pending erasure")             \
 	X(ERASE_LATE, "erase_late", GAUGE, "", "",                                                                     \
-		"Replicas with bytes on this disk for longer than their policy's erase_within")                        \
-	X(ERASED, "erase_finished", COUNTER, "", "", "Replicas that left and are known to be gone from the disk")      \
-	X(LEDGER_RECORDS, "ledger_records", GAUGE, "", "", "Durable in this node's ledger")                            \
+		"Replicas whose deleted data has stayed on disk for longer than their policy's erase_within")          \
+	X(ERASED, "erase_finished", COUNTER, "", "", "Removed replicas whose erasure from disk has been verified")     \
+	X(LEDGER_RECORDS, "ledger_records", GAUGE, "", "", "Durable records in this node's ledger")                    \
 	X(LEDGER_HEAD, "ledger_head_age_seconds", GAUGE, "seconds", "",                                                \
-		"Since the head that meta keeps, if records came after it; else 0")                                    \
+		"Age of the signed ledger head stored in meta if newer records exist, otherwise 0")                    \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
-		"When this node's certificate ends, or its authority's if that is sooner")                             \
-	X(HTTP, "http_answers", COUNTER, "", "class", "By HTTP. class: 2xx (and 3xx), 4xx, 5xx")                       \
+		"Expiry time of this node's certificate, or of its CA if that is earlier")                             \
+	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \
 	X(REDIS, "redis_commands", COUNTER, "", "",                                                                    \
-		"By the Redis protocol; several may be one operation of the store")                                    \
+		"Redis commands received; several may be combined into one store operation")                           \
 	X(SPANS, "trace_spans", COUNTER, "", "state",                                                                  \
-		"Requests that were traced. state: kept, lost (too many in a second, or the "                          \
-		"collector took none)")
+		"Trace spans. state: kept, lost (rate limit exceeded or export failed)")
 
 enum metric {
 #define X(id, name, kind, unit, labels, what) METRIC_##id,

@@ -24,13 +24,12 @@ static void print_advice(const json_t *items)
 
 static void print_opening(const struct session *session, const struct health *health, size_t count)
 {
-	printf("%s is %s: %u of %u nodes answer, %u of %u shards are led.", session->map->name,
+	printf("%s is %s: %u of %u nodes are alive, %u of %u shards have a leader.", session->map->name,
 		verdict_word(health->verdict), health->alive, health->nodes, health->led, health->shards);
 	if (count == 0)
-		printf(" Nothing to do.\n");
+		printf(" No problems found.\n");
 	else
-		printf(" %zu thing%s to look at%s:\n", count, count == 1 ? "" : "s",
-			count == 1 ? "" : ", the most urgent first");
+		printf(" %zu finding%s%s:\n", count, count == 1 ? "" : "s", count == 1 ? "" : ", most urgent first");
 }
 
 int run_doctor(const struct invocation *invocation)

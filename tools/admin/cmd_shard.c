@@ -40,8 +40,8 @@ int run_shard_list(const struct invocation *invocation)
 	if (code == EXIT_OK && policy_name != NULL && (policy = session_policy(&session, policy_name)) == NULL)
 		code = EXIT_NOT_FOUND;
 	if (code == EXIT_OK && region_name != NULL && (region = map_region_find(session.map, region_name)) == NULL)
-		code = fail(
-			invocation, "DOM-M001", "no such region", "`domctl region list` shows them", "%s", region_name);
+		code = fail(invocation, "DOM-M001", "no such region", "list the regions with `domctl region list`",
+			"%s", region_name);
 	if (code == EXIT_OK) {
 		items = json_array();
 		session_statuses(&session, STATUS_TIMEOUT_MS, &statuses);
@@ -81,7 +81,7 @@ int run_shard_show(const struct invocation *invocation)
 		set(item, "replicas", shard_replicas(session.map, &statuses, shard));
 		json_array_append_new(items, item);
 		if (!output_machine(invocation, "Shard", session_cluster(&session), items, "id")) {
-			char hashes[64] = "no hashes yet";
+			char hashes[64] = "no hash range yet";
 
 			if (!map_shard_empty(shard))
 				snprintf(hashes, sizeof(hashes), "hashes %016llx to %016llx",
@@ -120,8 +120,8 @@ static int lead_target(const struct session *session, const struct map_shard *sh
 		}
 	}
 	if (region != NULL)
-		return fail(session->invocation, "DOM-P002", "no voter of the shard is there",
-			"`domctl shard show` lists them", "%s", in);
+		return fail(session->invocation, "DOM-P002", "the shard has no voter in that region",
+			"list its replicas with `domctl shard show SHARD`", "%s", in);
 	named = session_node(session, in);
 	if (named == NULL)
 		return EXIT_NOT_FOUND;
@@ -139,13 +139,14 @@ int run_shard_lead(const struct invocation *invocation)
 	int code;
 
 	if (in == NULL)
-		return fail(invocation, "DOM-U003", "who should lead?", "give --in NODE, REGION or auto", NULL);
+		return fail(
+			invocation, "DOM-U003", "--in is required", "pass --in NODE, --in REGION or --in auto", NULL);
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK && (shard = session_shard(&session, invocation->arguments[0])) == NULL)
 		code = EXIT_NOT_FOUND;
 	if (code == EXIT_OK && (code = lead_target(&session, shard, in, &change.target_node)) == EXIT_OK) {
 		change.shard = shard->id;
-		code = session_change(&session, &change, "the shard's leader is not changed", &answer);
+		code = session_change(&session, &change, "cannot change the shard's leader", &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, "shard lead", &answer);
 	}
@@ -182,7 +183,7 @@ int run_shard_place(const struct invocation *invocation)
 	int code;
 
 	if (nodes == NULL)
-		return fail(invocation, "DOM-U003", "on which nodes?", "give --nodes NODE,NODE,...", NULL);
+		return fail(invocation, "DOM-U003", "--nodes is required", "pass --nodes NODE,NODE,...", NULL);
 	change.kind = CHANGE_SHARD_PLACE;
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK && (shard = session_shard(&session, invocation->arguments[0])) == NULL)
@@ -190,7 +191,7 @@ int run_shard_place(const struct invocation *invocation)
 	if (code == EXIT_OK && (code = wanted_nodes(&session, nodes, &change)) == EXIT_OK) {
 		change.shard = shard->id;
 		change.generation = shard->generation;
-		code = session_change(&session, &change, "the shard is not placed", &answer);
+		code = session_change(&session, &change, "cannot place the shard", &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, "shard place", &answer);
 	}
@@ -227,10 +228,10 @@ static int change_shards(const struct invocation *invocation, uint8_t kind, cons
 
 int run_shard_split(const struct invocation *invocation)
 {
-	return change_shards(invocation, CHANGE_SHARD_SPLIT, "the shard is not split", "shard split");
+	return change_shards(invocation, CHANGE_SHARD_SPLIT, "cannot split the shard", "shard split");
 }
 
 int run_shard_merge(const struct invocation *invocation)
 {
-	return change_shards(invocation, CHANGE_SHARD_MERGE, "the shards are not merged", "shard merge");
+	return change_shards(invocation, CHANGE_SHARD_MERGE, "cannot merge the shards", "shard merge");
 }

@@ -89,10 +89,9 @@ int run_slow(const struct invocation *invocation)
 	int code;
 
 	if (over != NULL && ratio == 0)
-		return fail(invocation, "DOM-U003", "--over-floor takes a number such as 2x", NULL, "it was given '%s'",
-			over);
+		return fail(invocation, "DOM-U003", "--over-floor takes a number such as 2x", NULL, "got '%s'", over);
 	if (last != NULL && !parse_duration_us(last, &last_us))
-		return fail(invocation, "DOM-U003", "--last takes a duration", NULL, "it was given '%s'", last);
+		return fail(invocation, "DOM-U003", "--last takes a duration such as 15m", NULL, "got '%s'", last);
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code != EXIT_OK)
 		return code;
@@ -109,7 +108,7 @@ int run_slow(const struct invocation *invocation)
 			set_waits(item);
 		}
 		if (json_array_size(items) == 0)
-			printf("nothing took longer than it should have\n");
+			printf("no slow operations\n");
 		else
 			output_table(stdout, items, columns, invocation->output == OUTPUT_WIDE);
 	}

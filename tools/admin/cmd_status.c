@@ -37,7 +37,7 @@ static void warn_of_certificates(const json_t *item)
 
 		if (!json_is_integer(left) || days >= DAYS_SOON)
 			continue;
-		printf("%scertificate%s %s's has %lld day%s left: make a new one and send its node SIGHUP\n",
+		printf("%scertificate%s %s expires in %lld day%s: issue a new one and send the node SIGHUP\n",
 			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), field_text(node, "label"), days,
 			days == 1 ? "" : "s");
 	}
@@ -75,18 +75,17 @@ static void print_status(const struct session *session, const struct health *hea
 				       json_number_value(json_object_get(worst, "floor_ms"));
 
 			if (ratio < 1)
-				printf(", less than light in fibre takes: one of them is not where its coordinates "
-				       "are");
+				printf(", faster than light in fibre: check the coordinates of both regions");
 			else
-				printf(", %.2f x the floor of light in fibre", ratio);
+				printf(", %.2f x the minimum for light in fibre", ratio);
 		}
 		printf("\n");
 	}
-	printf("residency   %llu violation%s, %llu request%s refused by rule\n",
+	printf("residency   %llu violation%s, %llu request%s refused by policy\n",
 		(unsigned long long)health->violation_total, health->violation_total == 1 ? "" : "s",
 		(unsigned long long)health->refused_total, health->refused_total == 1 ? "" : "s");
 	if (health->purges_pending > 0 || health->erasures_late > 0)
-		printf("erasure     %llu replica%s to be purged, %llu late\n",
+		printf("erasure     %llu replica%s to be purged, %llu overdue\n",
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",
 			(unsigned long long)health->erasures_late);
 	warn_of_certificates(item);
@@ -124,7 +123,7 @@ int run_status(const struct invocation *invocation)
 
 	if (depth != NULL && strcmp(depth, "minimal") != 0 && strcmp(depth, "details") != 0)
 		return fail(
-			invocation, "DOM-U004", "status takes minimal or details", NULL, "it was given '%s'", depth);
+			invocation, "DOM-U004", "the argument must be 'minimal' or 'details'", NULL, "got '%s'", depth);
 	code = session_open_with_map(&session, invocation, AS_READER);
 	if (code == EXIT_OK) {
 		session_statuses(&session,
@@ -155,8 +154,8 @@ int run_cluster_wait(const struct invocation *invocation)
 		health_of(session.map, &statuses, &health);
 		reached = health.verdict == VERDICT_WELL && (!settled || health.operations == 0);
 		if (!reached && clock_boot_ns() >= end_ns) {
-			code = fail(invocation, "DOM-Q003", "the cluster is not as wanted yet",
-				"`domctl status details`", "%s",
+			code = fail(invocation, "DOM-Q003", "timed out waiting for the cluster",
+				"run `domctl doctor`, or increase --timeout", "%s",
 				health.problem[0] == '\0' ? "operations are running" : health.problem);
 		} else if (!reached) {
 			statuses_free(&statuses);
@@ -228,14 +227,14 @@ int cluster_init_send(struct session *session, struct change *change)
 	pack_init(&packer, body, sizeof(body));
 	change_encode(change, &packer);
 	if (packer.overflow)
-		return fail(session->invocation, "DOM-X001", "the change does not fit", NULL, NULL);
+		return fail(session->invocation, "DOM-X001", "the request is too large", NULL, NULL);
 	call = client_admin(
 		session->client, ADMIN_ANY_NODE, "cluster.init", pack_result(&packer), session->invocation->timeout_ms);
 	if (call == NULL)
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
 	if (dom_call_wait(call) != DOM_OK)
-		code = fail(session->invocation, error_code_of(dom_call_status(call), true), "the cluster is not begun",
-			NULL, "%s", dom_call_message(call));
+		code = fail(session->invocation, error_code_of(dom_call_status(call), true),
+			"cannot initialize the cluster", NULL, "%s", dom_call_message(call));
 	dom_call_free(call);
 	return code;
 }
@@ -248,8 +247,8 @@ int run_cluster_init(const struct invocation *invocation)
 	int code;
 
 	if (name == NULL || strlen(name) >= sizeof(change.name) || flag_text(invocation, "region") == NULL)
-		return fail(invocation, "DOM-U003", "name and region are needed",
-			"give --name NAME --region PLACE --ca FILE", NULL);
+		return fail(invocation, "DOM-U003", "--name and --region are required",
+			"pass --name NAME --region PLACE --ca FILE", NULL);
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
 	snprintf(change.name, sizeof(change.name), "%s", name);
@@ -257,7 +256,7 @@ int run_cluster_init(const struct invocation *invocation)
 	if (code != EXIT_OK)
 		return code;
 	if (invocation->dry_run) {
-		printf("would begin cluster %s at region %s; nothing was sent\n", name, change.region.name);
+		printf("would initialize cluster %s in region %s; nothing was sent\n", name, change.region.name);
 		return EXIT_OK;
 	}
 	code = session_open(&session, invocation, AS_ADMIN);

@@ -50,7 +50,7 @@ static void store(struct node *node)
 	if (status == STATUS_OK || status == STATUS_NO_SPACE)
 		return; /* without room: tried again; what is owed is done meanwhile */
 	node->failed = true;
-	node->io.fatal(node->io.arg, status, "the list of what is to be erased could not be written");
+	node->io.fatal(node->io.arg, status, "cannot write the list of pending erasures (file ERASURES)");
 }
 
 /* --- replicas that left ---------------------------------------------------------------------------------------------
@@ -62,7 +62,7 @@ void erasure_leaving(struct node *node, const struct hosted *hosted)
 	uint64_t replica = driver_replica_id(hosted->driver);
 
 	if (erasures_get(&node->erasure.owed, replica, &erasure) != STATUS_OK) {
-		log_warn("a replica's removal is not on record: too many are owed", LOG_U("replica", replica));
+		log_warn("cannot record a replica's removal: too many erasures are pending", LOG_U("replica", replica));
 		return;
 	}
 	if (erasure->left)
@@ -182,7 +182,7 @@ static void search_judge(struct node *node, const struct purge_search *search, u
 		erasures_drop(&node->erasure.owed, search->replicas[at]);
 		return;
 	}
-	log_warn("a removed replica has bytes on the disk still", LOG_H("group", erasure->group),
+	log_warn("data of a removed replica is still on disk", LOG_H("group", erasure->group),
 		LOG_U("replica", erasure->replica), LOG_U("files", search->files[at]), LOG_U("records", records),
 		LOG_S("status", status_name(search->status)));
 	erasure->removed = false; /* once more */
@@ -290,7 +290,7 @@ static void look_at_left(struct node *node)
 		if (!erasure->late && node->time.wall_us > due_us) {
 			erasure->late = true;
 			node->erasure.late++;
-			log_warn("a purge is late", LOG_H("group", erasure->group), LOG_U("replica", erasure->replica),
+			log_warn("purge is overdue", LOG_H("group", erasure->group), LOG_U("replica", erasure->replica),
 				LOG_U("within_s", erasure->within_s));
 		}
 		node->erasure.awaits_journal = true;
@@ -487,7 +487,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	if (!clean->late && now_of(node) > due_ns) {
 		clean->late = true;
 		node->erasure.late++;
-		log_warn("deleted values of a replica are on the disk for longer than its policy allows",
+		log_warn("deleted values have stayed on disk for longer than the policy's erase_within",
 			LOG_H("group", hosted->group), LOG_U("within_s", (uint64_t)(within_ns / second_ns)));
 		node_ledger_overdue(node, hosted->group, driver_replica_id(hosted->driver));
 	}
@@ -611,7 +611,7 @@ enum status erasure_begin(struct node *node, const char **why)
 	uint64_t mark;
 
 	if (unknown) {
-		log_warn("the list of what is to be erased is damaged: all that can be erased is");
+		log_warn("the file ERASURES is corrupt; erasing all deleted data as a precaution");
 		status = STATUS_OK;
 	}
 	if (status != STATUS_OK) {

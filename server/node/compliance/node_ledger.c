@@ -386,13 +386,13 @@ enum status node_ledger_begin(struct node *node, const char **why)
 	status = ledger_open(&options, found, node->ledger, &node->ledger->ledger, &what);
 	*why = "the ledger could not be opened";
 	if (status == STATUS_CONFLICT)
-		*why = "the ledger in this data directory is another node's";
+		*why = "the ledger in this data directory belongs to another node";
 	if (status == STATUS_UNSUPPORTED)
 		*why = "the ledger in this data directory was written by another version of domiciled";
 	if (status == STATUS_CORRUPT) {
-		log_error("the ledger is not what was written", LOG_S("what", what));
-		*why = "the ledger is not what was written (`domctl audit verify` with its files says where); keep it "
-		       "for the audit and join anew with an empty directory";
+		log_error("the ledger is corrupt", LOG_S("what", what));
+		*why = "the ledger is corrupt (run `domctl audit verify` on its files to see where); keep it for the "
+		       "audit and rejoin with an empty data directory";
 	}
 	if (status == STATUS_OK && append(node, &record) != STATUS_OK)
 		status = STATUS_IO;
@@ -438,7 +438,7 @@ enum status node_ledger_reconcile(struct node *node, const char **why)
 		recorded = replica_find(ledger, hosted->group, driver_replica_id(hosted->driver));
 		if (recorded != NULL && !recorded->gone)
 			continue;
-		log_error("a replica is here that the ledger knows nothing of", LOG_H("group", hosted->group),
+		log_error("a replica on this node is missing from the ledger", LOG_H("group", hosted->group),
 			LOG_U("replica", driver_replica_id(hosted->driver)));
 		record.kind = LEDGER_CREATED;
 		record.flags = LEDGER_RECONCILED | (driver_is_witness(hosted->driver) ? LEDGER_WITNESS : 0);
@@ -462,7 +462,7 @@ void node_ledger_end(struct node *node)
 		return;
 	status = node->failed ? STATUS_OK : write_all(node);
 	if (status != STATUS_OK)
-		log_warn("the end of the ledger is not written", LOG_S("status", status_name(status)));
+		log_warn("cannot write the last ledger records at shutdown", LOG_S("status", status_name(status)));
 	ledger_close(node->ledger->ledger);
 	free(node->ledger->replicas);
 	free(node->ledger);
@@ -716,7 +716,7 @@ static void kept_head_look(struct node *node)
 		return;
 	node->failed = true;
 	node->io.fatal(node->io.arg, STATUS_CORRUPT,
-		"the ledger is shorter than the head of it that meta keeps: this data directory is an older one");
+		"the ledger is shorter than its signed head in meta: this data directory was rolled back");
 }
 
 /* Of regions that went: when one comes back, it is recorded as if it were new, for an audit may have dropped it. */
@@ -793,7 +793,7 @@ static void head_tell(struct node *node)
 		    ledger_head_text(
 			    node->identity.cluster, node->identity.node, node->identity.incarnation, head, bytes),
 		    head->signature, sizeof(head->signature), &size)) {
-		log_error("the head of the ledger cannot be signed");
+		log_error("cannot sign the ledger head");
 		return;
 	}
 	assert(size <= sizeof(head->signature));

@@ -232,9 +232,9 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 		text_init(&text, why, why_size);
 		text_add(&text, "policy ");
 		text_add(&text, policy->name);
-		text_add(&text, " lets no gateway at ");
+		text_add(&text, " does not allow a gateway at ");
 		text_add(&text, place->text);
-		text_add(&text, " relay its keys (transit: stay); ask a node of a place in store_in");
+		text_add(&text, " to relay its keys (transit: stay); connect to a node in a place listed in store_in");
 		return false;
 	}
 	if (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site))) {
@@ -245,8 +245,9 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 	text_init(&text, why, why_size);
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
-	text_add(&text, write ? " is not written from " : " is not read from ");
+	text_add(&text, write ? " does not allow writes from " : " does not allow reads from ");
 	text_add(&text, place->text[0] != '\0' ? place->text : "an identity without a place");
-	text_add(&text, write ? "; use a client of a place in write_from" : "; use a client of a place in read_from");
+	text_add(&text, write ? "; use a client in a place listed in write_from"
+			      : "; use a client in a place listed in read_from");
 	return false;
 }

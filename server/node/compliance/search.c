@@ -80,12 +80,12 @@ void search_requested(
 
 	if (who->role != PEER_ADMIN) {
 		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator has a node searched; use an admin certificate");
+			"only an administrator may search a node's disk; use an admin certificate");
 		return;
 	}
 	if (node->searching || node->time.now_ns < node->search_ns) {
 		gateway_reply(node, connection, message->request, STATUS_BUSY,
-			"this node searches for somebody, or has just done so; ask again soon");
+			"a disk search is running on this node or has just finished; retry shortly");
 		return;
 	}
 	job = calloc(1, sizeof(*job));
@@ -93,7 +93,8 @@ void search_requested(
 	if (status != STATUS_OK) {
 		gateway_reply(node, connection, message->request, status,
 			status == STATUS_BUSY ? "this node is out of memory"
-					      : "the question does not decode; is this tool of another version?");
+					      : "cannot decode the search request; check that domctl and domiciled "
+						"have the same version");
 		free(job);
 		return;
 	}
@@ -103,8 +104,7 @@ void search_requested(
 	job->began_ns = node->time.now_ns;
 	node->searching = true;
 	if (job->from.stage == SEARCH_FILES && job->from.path[0] == '\0')
-		log_info("a search of this node's files begins", LOG_S("for", who->name),
-			LOG_U("needles", job->needles.count));
+		log_info("disk search started", LOG_S("for", who->name), LOG_U("needles", job->needles.count));
 	if (node->io.block != NULL) {
 		node->io.block(node->io.arg, search_run, search_done, job);
 	} else {

@@ -169,9 +169,9 @@ void leading_offer(struct node *node, struct hosted *hosted, const struct map_sh
 	const bool asked = node_named(node, shard) != 0;
 
 	assert(driver_leads(hosted->driver));
-	log_info("lead offered", LOG_H("group", hosted->group), LOG_U("replica", to),
+	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", to),
 		LOG_S("why", node->resigning   ? "resigning"
-			     : asked	       ? "asked for"
+			     : asked	       ? "requested"
 			     : hosted->follows ? "follow"
 					       : "rank"));
 	if (!asked && !node->resigning)

@@ -541,7 +541,7 @@ static bool identity_kept(struct node *node, const struct identity *before)
 		return false;
 	}
 	node->failed = true;
-	node->io.fatal(node->io.arg, status, "the data directory's identity could not be written");
+	node->io.fatal(node->io.arg, status, "cannot write the IDENTITY file in the data directory");
 	return false;
 }
 
@@ -741,7 +741,7 @@ static void withdraw(struct node *node)
 	status = identity_store(node->data, &node->identity);
 	node->failed = true;
 	node->io.fatal(node->io.arg, status == STATUS_OK ? STATUS_DENIED : status,
-		"this node was decommissioned; to have one here again, start with an empty data directory");
+		"this node was decommissioned; to add it again, start it with an empty data directory");
 }
 
 /* A run looks at every shard. One for each election of a thousand shards takes longer than a lease, and so brings about

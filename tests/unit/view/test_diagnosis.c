@@ -111,16 +111,16 @@ static void the_most_urgent_comes_first(void **state)
 	assert_int_equal(json_array_size(items), 6);
 	assert_string_equal(urgency(items, 0), "unavailable");
 	assert_says(items, 0, "what", "1 of 1 shards have no leader");
-	assert_says(items, 0, "why", "shard 7, of policy all, 1 of 3 voters answer");
+	assert_says(items, 0, "why", "shard 7 (policy all) has 1 of 3 voters available");
 	assert_says(items, 0, "do", "region fence");
-	assert_says(items, 1, "what", "nothing in region far answers");
-	assert_says(items, 2, "what", "node near/a/n2 does not answer");
+	assert_says(items, 1, "what", "region far is unreachable");
+	assert_says(items, 2, "what", "node near/a/n2 is unreachable");
 	assert_says(items, 2, "why", "refused");
 	assert_says(items, 3, "what", "fewer live copies");
 	assert_says(items, 4, "what", "disk of node near/a/n1 has 0 MiB left");
 	assert_string_equal(urgency(items, 4), "degraded");
 	assert_string_equal(urgency(items, 5), "soon");
-	assert_says(items, 5, "what", "certificate of node near/a/n1 ends in 3 days");
+	assert_says(items, 5, "what", "certificate of node near/a/n1 expires in 3 days");
 	json_decref(items);
 }
 
@@ -133,7 +133,7 @@ static void clocks_and_versions_are_held_against_each_other(void **state)
 
 	(void)state;
 	assert_int_equal(json_array_size(items), 2);
-	assert_says(items, 0, "what", "the clock of node far/a/n3 is 2.0 s ahead of that of far/a/n4");
+	assert_says(items, 0, "what", "the clock of node far/a/n3 is 2.0 s ahead of node far/a/n4");
 	assert_says(items, 1, "what", "versions 1.0 and 1.1");
 	json_decref(items);
 }
@@ -150,7 +150,7 @@ static void leaders_belong_where_clients_are(void **state)
 	(void)state;
 	assert_int_equal(json_array_size(items), 1);
 	assert_says(items, 0, "what", "1 shard is led far from most clients");
-	assert_says(items, 0, "why", "93 % of all requests come to region near; a write to shard 7 takes 80.");
+	assert_says(items, 0, "why", "93 % of all requests arrive in region near; a write to shard 7 takes 80.");
 	json_decref(items);
 	policy.follow = true; /* it goes there by itself */
 	items = diagnose(said);
@@ -180,8 +180,8 @@ static void what_clients_waited_for_most_is_explained(void **state)
 		said, "{\"replicas\":[" FOLLOW "]," WELL "}", "{\"replicas\":[" FOLLOW "]," WELL "}", "{" WELL "}" });
 	assert_int_equal(json_array_size(items), 1);
 	assert_string_equal(urgency(items, 0), "soon");
-	assert_says(items, 0, "what", "75 % of the time for `replicate`");
-	assert_says(items, 0, "why", "the last one: 301 ms, a put of policy all, shard 7, at near/a/n1");
+	assert_says(items, 0, "what", "75 % of the time was spent in `replicate`");
+	assert_says(items, 0, "why", "latest: 301 ms, a put under policy all, shard 7, at near/a/n1");
 	json_decref(items);
 	items = slow_items(&map, &statuses);
 	assert_int_equal(json_array_size(items), 6);
