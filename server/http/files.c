@@ -3,9 +3,11 @@
  */
 #include "server/http/files.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "server/http/http_internal.h"
+#include "server/http/preconditions.h"
 
 static const char rules[] = "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 static const char absent[] = "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>domiciled</title>\n"
@@ -44,11 +46,15 @@ void files_show(struct http *http, struct visit *visit, const struct http_reques
 		http_answer(http, visit, 200, "text/html; charset=utf-8", buffer_copy(bytes_text(absent)));
 		return;
 	}
+	/* A strong tag identifies one representation, so the compressed file has its own. */
+	char etag[64];
+	snprintf(etag, sizeof(etag), "\"%s%s", zipped ? "gzip-" : "", file->etag + 1);
+	const unsigned unmet = preconditions_evaluate(request, etag);
 	visit_field(visit, "Cache-Control", "no-cache"); /* kept, and asked about */
-	visit_field(visit, "ETag", file->etag);
+	visit_field(visit, "ETag", etag);
 	visit_field(visit, "Vary", "Accept-Encoding");
-	if (http_lists(http_field(request, "If-None-Match"), file->etag)) {
-		http_answer(http, visit, 304, NULL, NULL);
+	if (unmet != 0) {
+		http_answer(http, visit, unmet, NULL, NULL);
 		return;
 	}
 	if (zipped)

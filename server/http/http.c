@@ -88,9 +88,9 @@ static bool shows_token(const struct http *http, const struct http_request *requ
 	const char *colon;
 	size_t size;
 
-	if (bytes_starts_with(given, bytes_text("Bearer ")))
+	if (http_has_prefix(given, "Bearer "))
 		return token_equal(http, bytes_of(text + 7, given.size - 7));
-	if (!bytes_starts_with(given, bytes_text("Basic ")) ||
+	if (!http_has_prefix(given, "Basic ") ||
 		!base64_decode(pair, sizeof(pair), bytes_of(text + 6, given.size - 6), &size))
 		return false;
 	colon = memchr(pair, ':', size);
@@ -269,8 +269,9 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 	if (!let_in(http, visit, request, route->access) || request->method != HTTP_PUT)
 		return;
 	*body_max = VALUE_SIZE_MAX;
-	if (request->body_size > VALUE_SIZE_MAX)
-		http_refuse(http, visit, 413, "DOM-K002", "too large", "the value has more than 1 MiB", "");
+	if (http_field(request, "Content-Range").data != NULL) /* RFC 9110, section 14.5 */
+		http_refuse(http, visit, 400, "DOM-H002", "partial PUT is not supported",
+			"the request has a Content-Range field", "send the whole value without Content-Range");
 }
 
 static void on_come(void *arg, struct visit *visit, const struct http_request *request)
@@ -282,8 +283,12 @@ static void on_come(void *arg, struct visit *visit, const struct http_request *r
 
 static void on_malformed(void *arg, struct visit *visit, unsigned status, const char *why)
 {
-	http_refuse(arg, visit, status, "DOM-H002", "the request cannot be served as it is", why,
-		"docs/guides/http.md shows what is understood");
+	if (status == 413 && visit_method(visit) == HTTP_PUT)
+		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the value exceeds 1 MiB",
+			"split it across several keys");
+	else
+		http_refuse(arg, visit, status, "DOM-H002", "the request cannot be served as it is", why,
+			"docs/guides/http.md shows what is understood");
 }
 
 static struct tls *on_tls_new(void *arg)

@@ -6,11 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/units.h"
 #include "server/http/http_internal.h"
+#include "server/http/preconditions.h"
 #include "client/embed.h"
 #include "client/view/judge.h"
 #include "wire/message.h"
+
+enum { ETAG_SIZE = 24, CONDITIONAL_WRITE_MS = 10000 };
+#define VERSION_PROBE UINT64_MAX /* No value has this version, so expecting it only reports the current one. */
 
 struct asked {
 	struct http *http;
@@ -18,7 +23,12 @@ struct asked {
 	dom_call *call;
 	struct buffer *key;
 	bool write;
+	bool conditional;     /* The request has If-Match or If-None-Match. */
+	uint64_t expected;    /* The version that the running conditional write expects; 0: no such key. */
+	uint64_t deadline_ns; /* A conditional write is not retried after this time. */
 };
+
+static void submit(struct asked *asked, const struct http_request *request);
 
 static void asked_free(struct asked *asked)
 {
@@ -95,21 +105,27 @@ static const struct outcome {
 	{ DOM_CONFLICT, 412, "DOM-K003", "the version differs",
 		"Dom-Version has the current one: read, decide, repeat" },
 	{ DOM_CLOSED, 503, "DOM-C003", "the node is being stopped", "ask another one" },
-	{ DOM_INVALID, 400, "DOM-K004", "invalid", "" },
+	{ DOM_INVALID, 400, "DOM-K004", "invalid request", "see docs/guides/http.md" },
 	{ DOM_CANNOT_CONNECT, 503, "DOM-C001", "no copy of the key is reached; nothing happened", "try again" },
 	{ DOM_NO_MEMORY, 503, "DOM-Q004", "busy; nothing happened", "try again shortly" },
 	{ DOM_OK, 500, "DOM-X001", "this should not happen", "please report it" }, /* any other */
 };
 
+static void refuse_with(struct http *http, struct visit *visit, enum dom_status status, const char *why)
+{
+	const struct outcome *outcome = &outcomes[0];
+
+	while (outcome->status != status && outcome->status != DOM_OK)
+		outcome++;
+	http_refuse(http, visit, outcome->http, outcome->code, outcome->what, why, outcome->cure);
+}
+
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
 	const enum dom_status status = dom_call_status(call);
-	const struct outcome *outcome = &outcomes[0];
 	static struct judgement judgement;
 
-	while (outcome->status != status && outcome->status != DOM_OK)
-		outcome++;
 	if (status == DOM_RESIDENCY_REFUSED) {
 		judge(map, key, &http->place, write, &judgement);
 		if (judgement.code != NULL) {
@@ -117,7 +133,21 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 			return;
 		}
 	}
-	http_refuse(http, visit, outcome->http, outcome->code, outcome->what, dom_call_message(call), outcome->cure);
+	refuse_with(http, visit, status, dom_call_message(call));
+}
+
+/* NULL for version 0, which means that the key does not exist. */
+static const char *etag_of(uint64_t version, char etag[ETAG_SIZE])
+{
+	snprintf(etag, ETAG_SIZE, "\"%llu\"", (unsigned long long)version);
+	return version == 0 ? NULL : etag;
+}
+
+static unsigned check_version(const struct http_request *request, uint64_t version)
+{
+	char etag[ETAG_SIZE];
+
+	return preconditions_evaluate(request, etag_of(version, etag));
 }
 
 static void tell(const struct asked *asked)
@@ -127,6 +157,9 @@ static void tell(const struct asked *asked)
 	if (dom_call_version(asked->call, 0) != 0) {
 		snprintf(text, sizeof(text), "%llu", (unsigned long long)dom_call_version(asked->call, 0));
 		visit_field(asked->visit, "Dom-Version", text);
+		if (dom_call_status(asked->call) == DOM_CONFLICT ||
+			(dom_call_status(asked->call) == DOM_OK && visit_method(asked->visit) != HTTP_DELETE))
+			visit_field(asked->visit, "ETag", etag_of(dom_call_version(asked->call, 0), text));
 	}
 	if (dom_call_served_by(asked->call)[0] != '\0')
 		visit_field(asked->visit, "Dom-Served-By", dom_call_served_by(asked->call));
@@ -138,11 +171,67 @@ static void tell(const struct asked *asked)
 	}
 }
 
+/* Sends an error and frees `asked`. */
+static void fail(struct asked *asked, enum dom_status status, const char *why)
+{
+	refuse_with(asked->http, asked->visit, status, why);
+	asked_free(asked);
+}
+
+/* Sends the call's result and frees `asked`. `unmet` is the result of preconditions_evaluate(). */
+static void respond(struct asked *asked, unsigned unmet)
+{
+	tell(asked);
+	if (unmet == 412) {
+		refuse_with(asked->http, asked->visit, DOM_CONFLICT,
+			dom_call_version(asked->call, 0) == 0
+				? "If-Match was given, but the key does not exist"
+				: "the key's current version does not satisfy the precondition");
+	} else if (dom_call_status(asked->call) != DOM_OK) {
+		kv_refuse(asked->http, asked->visit, asked->call, buffer_bytes(asked->key), asked->write);
+	} else if (asked->write) {
+		http_answer(asked->http, asked->visit, 204, NULL, NULL);
+	} else if (unmet == 304) {
+		visit_field(asked->visit, "Cache-Control", "no-store");
+		http_answer(asked->http, asked->visit, 304, NULL, NULL);
+	} else {
+		dom_bytes value = dom_call_value(asked->call, 0);
+		struct buffer *body = buffer_copy(bytes_of(value.data, value.size));
+
+		visit_field(asked->visit, "Cache-Control", "no-store");
+		http_answer(asked->http, asked->visit, body == NULL ? 503 : 200, "application/octet-stream", body);
+	}
+	asked_free(asked);
+}
+
+/* The call has reported the key's current version. If that satisfies a write's preconditions, the compare-and-set is
+ * repeated against it. Check and write are therefore atomic, and the client needs no permission to read. */
+static void apply_preconditions(struct asked *asked)
+{
+	const uint64_t current = dom_call_version(asked->call, 0);
+	struct http_request request;
+
+	if (!visit_request(asked->visit, &request)) {
+		fail(asked, DOM_NO_MEMORY, "the node is out of memory");
+		return;
+	}
+	const unsigned unmet = check_version(&request, current);
+	if (unmet != 0 || !asked->write) {
+		respond(asked, unmet);
+	} else if (clock_boot_ns() >= asked->deadline_ns) {
+		fail(asked, DOM_BUSY, "other clients kept changing the key for 10 s");
+	} else {
+		dom_call_free(asked->call);
+		asked->call = NULL;
+		asked->expected = current;
+		submit(asked, &request);
+	}
+}
+
 static void on_done(dom_call *call, void *arg)
 {
 	struct asked *asked = arg;
 	enum dom_status status = dom_call_status(call);
-	dom_bytes value = dom_call_rows(call) > 0 ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 
 	/* The rules may have changed while it was read. A write that the library refused gets the rule's name. */
 	bool to_judge = !asked->write || status == DOM_RESIDENCY_REFUSED;
@@ -151,18 +240,13 @@ static void on_done(dom_call *call, void *arg)
 		asked_free(asked);
 		return;
 	}
-	tell(asked);
-	if (status != DOM_OK) {
-		kv_refuse(asked->http, asked->visit, call, buffer_bytes(asked->key), asked->write);
-	} else if (asked->write) {
-		http_answer(asked->http, asked->visit, 204, NULL, NULL);
-	} else {
-		struct buffer *body = buffer_copy(bytes_of(value.data, value.size));
-
-		visit_field(asked->visit, "Cache-Control", "no-store");
-		http_answer(asked->http, asked->visit, body == NULL ? 503 : 200, "application/octet-stream", body);
-	}
-	asked_free(asked);
+	if (asked->conditional && status == (asked->write ? DOM_CONFLICT : DOM_OK))
+		apply_preconditions(asked);
+	else if (asked->conditional && status == DOM_OK && asked->expected == 0 &&
+		 visit_method(asked->visit) == HTTP_DELETE)
+		fail(asked, DOM_NOT_FOUND, "the key does not exist");
+	else
+		respond(asked, 0);
 }
 
 /* --- the question ---------------------------------------------------------------------------------------- */
@@ -188,20 +272,6 @@ static bool read_level(struct bytes field, dom_options *options)
 	return options->staleness_max_ms != 0;
 }
 
-/* A version, in the quotes of an entity tag or without. */
-static bool read_version(struct bytes field, uint64_t *version)
-{
-	const char *at = field.data;
-	char text[24];
-
-	if (field.size >= 2 && at[0] == '"' && at[field.size - 1] == '"')
-		field = bytes_of(at + 1, field.size - 2);
-	if (field.size == 0 || field.size >= sizeof(text))
-		return false;
-	snprintf(text, sizeof(text), "%.*s", (int)field.size, (const char *)field.data);
-	return parse_u64(text, version) && *version != 0;
-}
-
 static dom_call *delete_version(struct http *http, dom_bytes key, uint64_t version, const dom_options *options)
 {
 	dom_txn *txn = dom_txn_new(http->client);
@@ -218,14 +288,27 @@ static bool writes(const struct http_request *request)
 	return request->method == HTTP_PUT || request->method == HTTP_DELETE;
 }
 
-/* NULL: refused. */
-static dom_call *ask(struct http *http, struct visit *visit, const struct http_request *request, struct bytes key)
+static dom_call *start_call(const struct asked *asked, const struct http_request *request, const dom_options *options)
 {
-	struct bytes match = http_field(request, "If-Match"), absent = http_field(request, "If-None-Match");
-	dom_bytes name = { key.data, key.size }, value = { request->body.data, request->body.size };
+	dom_client *client = asked->http->client;
+	dom_bytes key = { asked->key->data, asked->key->size }, value = { request->body.data, request->body.size };
+
+	if (!asked->write)
+		return dom_get(client, key, options);
+	if (request->method == HTTP_DELETE)
+		return asked->conditional ? delete_version(asked->http, key, asked->expected, options)
+					  : dom_delete(client, key, options);
+	if (!asked->conditional)
+		return dom_put(client, key, value, options);
+	return dom_cas(
+		client, key, asked->expected, asked->expected == VERSION_PROBE ? (dom_bytes){ 0 } : value, options);
+}
+
+/* Starts the call, or sends an error and frees `asked`. */
+static void submit(struct asked *asked, const struct http_request *request)
+{
+	struct visit *visit = asked->visit;
 	dom_options options = DOM_OPTIONS;
-	dom_call *call = NULL;
-	uint64_t version = 0;
 	const char *why = NULL;
 	struct bytes traceparent = http_field(request, "traceparent");
 	struct trace_context trace;
@@ -239,33 +322,21 @@ static dom_call *ask(struct http *http, struct visit *visit, const struct http_r
 	if (writes(request) && visit_visitor(visit)->certified)
 		options.written_for = visit_visitor(visit)->place.text;
 
-	if (request->method == HTTP_GET || request->method == HTTP_HEAD) {
-		if (!read_level(http_field(request, "Dom-Read"), &options))
-			why = "Dom-Read is strong, nearest, or bounded=MS";
-		else
-			call = dom_get(http->client, name, &options);
-	} else if (match.data != NULL && !read_version(match, &version)) {
-		why = "If-Match has one version, as Dom-Version told it";
-	} else if (absent.data != NULL && (!bytes_equal(absent, bytes_text("*")) || match.data != NULL)) {
-		why = "If-None-Match is * and stands alone: only if there is no such key";
-	} else if (request->method == HTTP_DELETE) {
-		if (absent.data != NULL)
-			why = "who deletes a key does not want it to be absent";
-		else if (match.data != NULL)
-			call = delete_version(http, name, version, &options);
-		else
-			call = dom_delete(http->client, name, &options);
-	} else if (match.data != NULL || absent.data != NULL) {
-		call = dom_cas(http->client, name, version, value, &options);
-	} else {
-		call = dom_put(http->client, name, value, &options);
+	if (asked->write)
+		why = preconditions_syntax_error(request);
+	else if (!read_level(http_field(request, "Dom-Read"), &options))
+		why = "Dom-Read must be strong, nearest or bounded=MS";
+	if (why != NULL) {
+		fail(asked, DOM_INVALID, why);
+		return;
 	}
-	if (why != NULL)
-		http_refuse(http, visit, 400, "DOM-K004", "the request makes no sense as it stands", why,
-			"docs/guides/http.md");
-	else if (call == NULL)
-		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");
-	return call;
+	asked->call = start_call(asked, request, &options);
+	if (asked->call == NULL) {
+		fail(asked, DOM_NO_MEMORY, "the node is out of memory");
+		return;
+	}
+	visit_on_left(visit, on_left, asked);
+	dom_call_on_done(asked->call, on_done, asked);
 }
 
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request)
@@ -296,11 +367,12 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 	asked->http = http;
 	asked->visit = visit;
 	asked->write = write;
-	asked->call = ask(http, visit, request, bytes_of(key, size));
-	if (asked->call == NULL) {
-		asked_free(asked);
-		return;
+	asked->conditional = preconditions_present(request);
+	if (asked->conditional && write) {
+		const uint64_t guess = preconditions_first_version(request);
+
+		asked->expected = check_version(request, guess) == 0 ? guess : VERSION_PROBE;
+		asked->deadline_ns = clock_boot_ns() + (uint64_t)CONDITIONAL_WRITE_MS * 1000000;
 	}
-	visit_on_left(visit, on_left, asked);
-	dom_call_on_done(asked->call, on_done, asked);
+	submit(asked, request);
 }

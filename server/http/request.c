@@ -16,7 +16,7 @@ size_t http_head_size(struct bytes input, size_t from)
 	return 0;
 }
 
-static bool is_token(struct bytes text)
+bool http_is_token(struct bytes text)
 {
 	static const char others[] = "!#$%&'*+-.^_`|~";
 	const char *at = text.data;
@@ -81,7 +81,29 @@ static struct bytes word_of(struct bytes *line, char separator)
 	return word;
 }
 
-static unsigned first_line(struct bytes line, struct http_request *request, const char **why)
+bool http_has_prefix(struct bytes text, const char *prefix)
+{
+	return text.size >= strlen(prefix) && same_word(bytes_of(text.data, strlen(prefix)), prefix);
+}
+
+/* Accepts the origin form and the absolute form (RFC 9112, section 3.2). Only the latter sets *authority. */
+static bool parse_target(struct bytes target, struct http_request *request, struct bytes *authority)
+{
+	struct bytes path = word_of(&target, '?');
+
+	request->query = target;
+	request->path = path;
+	if (!http_has_prefix(path, "http://") && !http_has_prefix(path, "https://"))
+		return bytes_starts_with(path, bytes_text("/"));
+	word_of(&path, '/');
+	const struct bytes root = bytes_of(path.data, 1);
+	word_of(&path, '/');
+	*authority = word_of(&path, '/');
+	request->path = path.data == NULL ? root : bytes_of((const char *)path.data - 1, path.size + 1);
+	return authority->size > 0 && memchr(authority->data, '@', authority->size) == NULL;
+}
+
+static unsigned first_line(struct bytes line, struct http_request *request, struct bytes *authority, const char **why)
 {
 	static const struct {
 		const char *name;
@@ -90,7 +112,7 @@ static unsigned first_line(struct bytes line, struct http_request *request, cons
 	struct bytes method = word_of(&line, ' '), target = word_of(&line, ' ');
 
 	*why = "its first line is not METHOD /PATH HTTP/1.1";
-	if (!is_token(method) || !is_printable(target, false) || !bytes_starts_with(target, bytes_text("/")))
+	if (!http_is_token(method) || !is_printable(target, false) || !parse_target(target, request, authority))
 		return 400;
 	if (!bytes_starts_with(line, bytes_text("HTTP/")) || line.size != 8)
 		return 400;
@@ -103,8 +125,6 @@ static unsigned first_line(struct bytes line, struct http_request *request, cons
 		if (bytes_equal(method, bytes_text(methods[i].name)))
 			request->method = methods[i].method;
 	}
-	request->path = word_of(&target, '?');
-	request->query = target;
 	return 0;
 }
 
@@ -113,7 +133,7 @@ static unsigned take_field(struct http_request *request, struct bytes line, cons
 	struct bytes name = word_of(&line, ':');
 
 	*why = "a header field is malformed";
-	if (!is_token(name) || line.data == NULL || !is_printable(line, true))
+	if (!http_is_token(name) || line.data == NULL || !is_printable(line, true))
 		return 400;
 	*why = "it has too many header fields";
 	if (request->field_count == HTTP_FIELDS_MAX)
@@ -145,18 +165,48 @@ static bool parse_size_field(struct bytes text, uint64_t *size)
 	return text.size > 0 && text.size < 19; /* so it did not overflow */
 }
 
+/* RFC 9112, section 6. Ambiguous framing is rejected, because it enables request smuggling. */
+static unsigned parse_transfer_encoding(struct http_request *request, bool http_1_1, const char **why)
+{
+	unsigned codings = 0, chunked = 0;
+	struct bytes field;
+
+	if (count_of(request, "Transfer-Encoding") == 0)
+		return 0;
+	*why = "Transfer-Encoding requires HTTP/1.1";
+	if (!http_1_1)
+		return 400;
+	*why = "the request has both Transfer-Encoding and Content-Length; send only one";
+	if (count_of(request, "Content-Length") > 0)
+		return 400;
+	for (uint32_t cursor = 0; http_field_next(request, "Transfer-Encoding", &cursor, &field);) {
+		while (field.size > 0) {
+			struct bytes coding = trimmed(word_of(&field, ','));
+
+			if (coding.size == 0)
+				continue;
+			request->chunked = same_word(coding, "chunked");
+			chunked += request->chunked;
+			codings++;
+		}
+	}
+	*why = "Transfer-Encoding must list chunked once, as its last coding";
+	if (!request->chunked || chunked > 1)
+		return 400;
+	*why = "chunked is the only supported transfer coding";
+	return codings > 1 ? 501 : 0;
+}
+
 /* How the body is delimited, and what comes after the answer. */
 static unsigned judge_framing(struct http_request *request, const char **why)
 {
 	struct bytes length = http_field(request, "Content-Length"), expect = http_field(request, "Expect");
 	struct bytes connection = http_field(request, "Connection");
+	const bool http_1_1 = request->keep_alive;
 
 	*why = "the Host field must stand there once";
 	if (count_of(request, "Host") > 1 || (request->keep_alive && count_of(request, "Host") == 0))
 		return 400;
-	*why = "a body needs its Content-Length; chunks are not read here";
-	if (count_of(request, "Transfer-Encoding") > 0)
-		return 411;
 	*why = "Content-Length must be one number";
 	if (count_of(request, "Content-Length") > 1 ||
 		(length.data != NULL && !parse_size_field(length, &request->body_size)))
@@ -165,14 +215,16 @@ static unsigned judge_framing(struct http_request *request, const char **why)
 	request->awaits_continue = same_word(expect, "100-continue");
 	if (expect.data != NULL && !request->awaits_continue)
 		return 417;
+	request->awaits_continue &= http_1_1; /* HTTP/1.0 has no interim responses. */
 	request->keep_alive =
 		(request->keep_alive || http_lists(connection, "keep-alive")) && !http_lists(connection, "close");
-	return 0;
+	return parse_transfer_encoding(request, http_1_1, why);
 }
 
 unsigned http_request_parse(struct bytes head, struct http_request *request, const char **why)
 {
 	const char *data = head.data;
+	struct bytes authority = { 0 };
 	unsigned refused;
 	size_t at = 0;
 
@@ -182,19 +234,44 @@ unsigned http_request_parse(struct bytes head, struct http_request *request, con
 		if ((data[i] == '\r') != (i + 1 < head.size && data[i + 1] == '\n'))
 			return 400;
 	}
-	refused = first_line(line_at(head, &at), request, why);
+	refused = first_line(line_at(head, &at), request, &authority, why);
 	while (refused == 0 && at + 2 < head.size)
 		refused = take_field(request, line_at(head, &at), why);
+	for (uint32_t i = 0; authority.size > 0 && i < request->field_count; i++) {
+		if (same_word(request->fields[i].name, "Host")) /* An absolute target overrides it. */
+			request->fields[i].value = authority;
+	}
 	return refused != 0 ? refused : judge_framing(request, why);
+}
+
+bool http_field_next(const struct http_request *request, const char *name, uint32_t *cursor, struct bytes *value)
+{
+	for (; *cursor < request->field_count; ++*cursor) {
+		if (same_word(request->fields[*cursor].name, name)) {
+			*value = request->fields[(*cursor)++].value;
+			return true;
+		}
+	}
+	return false;
 }
 
 struct bytes http_field(const struct http_request *request, const char *name)
 {
-	for (uint32_t i = 0; i < request->field_count; i++) {
-		if (same_word(request->fields[i].name, name))
-			return request->fields[i].value;
+	struct bytes value;
+	uint32_t cursor = 0;
+
+	return http_field_next(request, name, &cursor, &value) ? value : bytes_of(NULL, 0);
+}
+
+static bool has_zero_weight(struct bytes parameters)
+{
+	while (parameters.size > 0) {
+		struct bytes value = trimmed(word_of(&parameters, ';'));
+
+		if (same_word(word_of(&value, '='), "q"))
+			return value.size > 0 && bytes_starts_with(bytes_text("0.000"), value);
 	}
-	return bytes_of(NULL, 0);
+	return false;
 }
 
 bool http_lists(struct bytes field, const char *word)
@@ -202,13 +279,13 @@ bool http_lists(struct bytes field, const char *word)
 	while (field.size > 0) {
 		struct bytes entry = word_of(&field, ',');
 
-		if (same_word(trimmed(word_of(&entry, ';')), word))
+		if (same_word(trimmed(word_of(&entry, ';')), word) && !has_zero_weight(entry))
 			return true;
 	}
 	return false;
 }
 
-static int digit_of(char c)
+int http_hex_digit(char c)
 {
 	if (c >= '0' && c <= '9')
 		return c - '0';
@@ -225,9 +302,9 @@ bool http_decode(struct bytes text, bool query, uint8_t *out, size_t capacity, s
 		if (*size == capacity)
 			return false;
 		if (at[i] == '%') {
-			if (i + 2 >= text.size || digit_of(at[i + 1]) < 0 || digit_of(at[i + 2]) < 0)
+			if (i + 2 >= text.size || http_hex_digit(at[i + 1]) < 0 || http_hex_digit(at[i + 2]) < 0)
 				return false;
-			out[(*size)++] = (uint8_t)(digit_of(at[i + 1]) * 16 + digit_of(at[i + 2]));
+			out[(*size)++] = (uint8_t)(http_hex_digit(at[i + 1]) * 16 + http_hex_digit(at[i + 2]));
 			i += 2;
 		} else {
 			out[(*size)++] = (uint8_t)(query && at[i] == '+' ? ' ' : at[i]);

@@ -23,6 +23,7 @@ enum http_method { /* bits, so that a route can name several */
 struct http_request {
 	enum http_method method;
 	bool keep_alive, awaits_continue;
+	bool chunked;		  /* The body has the chunked transfer coding; body_size is then 0. */
 	struct bytes path, query; /* as they came: percent signs stand; query without its '?' */
 	uint64_t body_size;
 	struct bytes body; /* once it is there */
@@ -39,7 +40,12 @@ unsigned http_request_parse(struct bytes head, struct http_request *request, con
 
 /* Of the field; no data when it is not there. Names differ in no case. */
 struct bytes http_field(const struct http_request *request, const char *name);
-/* A field that is a list names the word; what stands behind a semicolon is not looked at. */
+/* Iterates over the lines of a repeated field. *cursor starts at 0. */
+bool http_field_next(const struct http_request *request, const char *name, uint32_t *cursor, struct bytes *value);
+bool http_is_token(struct bytes text);
+bool http_has_prefix(struct bytes text, const char *prefix); /* Ignores case. */
+int http_hex_digit(char c);				     /* -1 if it is not one. */
+/* Whether a list field contains the word. Parameters are ignored, except that q=0 excludes it. */
 bool http_lists(struct bytes field, const char *word);
 /* Percent signs and, in a query, plus signs, read. False: malformed, or longer than capacity. */
 bool http_decode(struct bytes text, bool query, uint8_t *out, size_t capacity, size_t *size) MUST;

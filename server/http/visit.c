@@ -7,17 +7,20 @@
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
+#include <event2/util.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "server/http/chunked.h"
 #include "wire/tls.h"
 
 enum {
@@ -55,8 +58,12 @@ struct visit {
 	size_t scanned;	  /* of the head */
 	size_t head_size; /* 0: not whole yet */
 	size_t body_size, body_held, sending;
-	bool begun, head_only, keep_alive;
-	char fields[FIELDS_MAX]; /* of the answer to come */
+	bool begun, keep_alive;
+	enum http_method method;
+	bool chunks_unread; /* The request has a chunked body whose end has not been read. */
+	struct chunked decoder;
+	struct evbuffer *decoded; /* Head and decoded body of a chunked request, moved out of `input`; else NULL. */
+	char fields[FIELDS_MAX];  /* of the answer to come */
 	size_t fields_size;
 	void (*left)(void *arg);
 	void *left_arg;
@@ -116,6 +123,8 @@ static void visit_end(struct visit *visit)
 		evbuffer_free(visit->input);
 	if (visit->tls && visit->output)
 		evbuffer_free(visit->output);
+	if (visit->decoded)
+		evbuffer_free(visit->decoded);
 	tls_free(visit->tls);
 	if (left)
 		left(visit->left_arg);
@@ -196,10 +205,11 @@ static const char *reason_of(unsigned status)
 		const char *reason;
 	} reasons[] = { { 200, "OK" }, { 204, "No Content" }, { 304, "Not Modified" }, { 400, "Bad Request" },
 		{ 401, "Unauthorized" }, { 403, "Forbidden" }, { 404, "Not Found" }, { 405, "Method Not Allowed" },
-		{ 409, "Conflict" }, { 411, "Length Required" }, { 412, "Precondition Failed" },
-		{ 413, "Content Too Large" }, { 417, "Expectation Failed" }, { 421, "Misdirected Request" },
-		{ 431, "Request Header Fields Too Large" }, { 500, "Internal Server Error" }, { 502, "Bad Gateway" },
-		{ 503, "Service Unavailable" }, { 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
+		{ 409, "Conflict" }, { 412, "Precondition Failed" }, { 413, "Content Too Large" },
+		{ 417, "Expectation Failed" }, { 421, "Misdirected Request" },
+		{ 431, "Request Header Fields Too Large" }, { 500, "Internal Server Error" },
+		{ 501, "Not Implemented" }, { 502, "Bad Gateway" }, { 503, "Service Unavailable" },
+		{ 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
 	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
 		if (reasons[i].status == status)
 			return reasons[i].reason;
@@ -231,10 +241,20 @@ static void put_buffer(struct visit *visit, struct buffer *buffer)
 		buffer_unref(buffer);
 }
 
+static void put_date(struct evbuffer *output)
+{
+	const time_t now = (time_t)(clock_wall_us() / 1000000);
+	struct tm utc;
+	char date[64];
+	if (gmtime_r(&now, &utc) && evutil_date_rfc1123(date, sizeof(date), &utc) > 0)
+		evbuffer_add_printf(output, "Date: %s\r\n", date);
+}
+
 static void put_head(struct visit *visit, unsigned status, const char *type, const char *length)
 {
 	struct evbuffer *output = visit->output;
 	evbuffer_add_printf(output, "HTTP/1.1 %u %s\r\n", status, reason_of(status));
+	put_date(output);
 	if (type)
 		evbuffer_add_printf(output, "Content-Type: %s\r\n", type);
 	evbuffer_add_printf(output, "%s%.*sX-Content-Type-Options: nosniff\r\nConnection: %s\r\n\r\n", length,
@@ -254,25 +274,34 @@ void visit_on_left(struct visit *visit, void (*left)(void *arg), void *arg)
 	visit->left_arg = arg;
 }
 
+/* The buffer that starts with the current request. */
+static struct evbuffer *request_buffer(const struct visit *visit)
+{
+	return visit->decoded ? visit->decoded : visit->input;
+}
+
 /* What is left of the request goes; one whose body was not let in cannot be skipped, so its connection ends. */
 static void drop_request(struct visit *visit)
 {
-	struct evbuffer *input = visit->input;
+	struct evbuffer *input = request_buffer(visit);
 	size_t size = visit->head_size + visit->body_size;
-	if (visit->head_size == 0 || evbuffer_get_length(input) < size)
+	if (visit->head_size == 0 || visit->chunks_unread || evbuffer_get_length(input) < size)
 		visit->keep_alive = false;
 	else
 		evbuffer_drain(input, size);
 	visit->visits->bodies -= visit->body_held;
 	visit->head_size = visit->body_size = visit->body_held = visit->scanned = 0;
-	visit->begun = false;
+	visit->begun = visit->chunks_unread = false;
+	if (visit->decoded)
+		evbuffer_free(visit->decoded);
+	visit->decoded = NULL;
 	set_input_max(visit, INPUT_MAX);
 }
 
 void visit_answer(struct visit *visit, unsigned status, const char *type, struct buffer *body)
 {
 	struct visits *visits = visit->visits;
-	size_t size = body && !visit->head_only ? body->size : 0;
+	size_t size = body && visit->method != HTTP_HEAD ? body->size : 0;
 	char length[64] = "";
 	assert(visit->state == VISIT_READING || visit->state == VISIT_ANSWERING);
 	drop_request(visit);
@@ -313,7 +342,7 @@ void visit_stream(struct visit *visit, const char *type)
 void visit_send(struct visit *visit, struct buffer *piece)
 {
 	assert(visit->state == VISIT_STREAMING);
-	if (!visit->head_only)
+	if (visit->method != HTTP_HEAD)
 		put_buffer(visit, piece);
 	seal(visit);
 }
@@ -334,11 +363,59 @@ static void refuse(struct visit *visit, unsigned status, const char *why)
 	visit->visits->events.malformed(visit->visits->events.arg, visit, status, why);
 }
 
+/* Charges body bytes to the budget that all connections share. False: the request was rejected. */
+static bool reserve_body(struct visit *visit, size_t size)
+{
+	if (visit->visits->bodies + size > BODIES_MAX) {
+		refuse(visit, 503, "the node is already receiving 16 MiB of request bodies; retry shortly");
+		return false;
+	}
+	visit->body_held += size;
+	visit->visits->bodies += size;
+	return true;
+}
+
+/* False: the request was rejected. */
+static bool begin_body(struct visit *visit, const struct http_request *request, size_t body_max)
+{
+	if (request->body_size > body_max) {
+		refuse(visit, 413, body_max == 0 ? "this request must not have a body" : "the body is too large");
+		return false;
+	}
+	if (!reserve_body(visit, visit->body_size))
+		return false;
+	if (request->chunked) {
+		visit->decoder = (struct chunked){ .room = (uint32_t)body_max };
+		visit->decoded = evbuffer_new();
+		if (!visit->decoded || evbuffer_remove_buffer(visit->input, visit->decoded, visit->head_size) !=
+					       (int)visit->head_size) {
+			refuse(visit, 503, no_memory);
+			return false;
+		}
+	} else {
+		set_input_max(visit, visit->head_size + visit->body_size);
+	}
+	due_in(visit, visit->visits->times.body);
+	if (request->awaits_continue)
+		evbuffer_add_printf(visit->output, "HTTP/1.1 100 Continue\r\n\r\n");
+	seal(visit);
+	return true;
+}
+
+/* Some clients send CRLF after a body (RFC 9112, section 2.2). */
+static void skip_empty_lines(struct evbuffer *input)
+{
+	char start[2];
+	while (evbuffer_copyout(input, start, 2) == 2 && memcmp(start, "\r\n", 2) == 0)
+		evbuffer_drain(input, 2);
+}
+
 /* False: it waits for more, or was answered. */
 static bool read_head(struct visit *visit, struct http_request *request)
 {
 	const struct visit_events *events = &visit->visits->events;
 	struct evbuffer *input = visit->input;
+	skip_empty_lines(input);
 	size_t size = evbuffer_get_length(input), body_max = 0;
 	const char *why;
 	if (size == 0)
@@ -359,58 +436,90 @@ static bool read_head(struct visit *visit, struct http_request *request)
 		return false;
 	}
 	unsigned refused = http_request_parse(bytes_of(data, visit->head_size), request, &why);
+	visit->method = request->method;
 	if (refused != 0) {
 		refuse(visit, refused, why);
 		return false;
 	}
 	visit->begun = true;
 	visit->keep_alive = request->keep_alive;
-	visit->head_only = request->method == HTTP_HEAD;
+	visit->chunks_unread = request->chunked;
 	visit->body_size = request->body_size;
 	events->begun(events->arg, visit, request, &body_max);
 	if (visit->state != VISIT_READING)
 		return false;
-	if (request->body_size > body_max) {
-		refuse(visit, 413, body_max == 0 ? "nothing is to be sent here" : "what is sent is too large");
+	return (request->body_size == 0 && !request->chunked) || begin_body(visit, request, body_max);
+}
+
+/* False: the request was rejected. */
+static bool decode_piece(struct visit *visit, struct bytes *piece)
+{
+	struct bytes data;
+	const char *why;
+	unsigned refused = chunked_decode(&visit->decoder, piece, &data, &why);
+	if (refused != 0) {
+		refuse(visit, refused, why);
 		return false;
 	}
-	if (visit->visits->bodies + visit->body_size > BODIES_MAX) {
-		refuse(visit, 503, "others send too much at this moment");
+	if (!reserve_body(visit, data.size))
+		return false;
+	if (data.size > 0 && evbuffer_add(visit->decoded, data.data, data.size) != 0) {
+		refuse(visit, 503, no_memory);
 		return false;
 	}
-	if (request->body_size > 0) {
-		visit->body_held = visit->body_size;
-		visit->visits->bodies += visit->body_held;
-		due_in(visit, visit->visits->times.body);
-		set_input_max(visit, visit->head_size + visit->body_size);
-		if (request->awaits_continue)
-			evbuffer_add_printf(visit->output, "HTTP/1.1 100 Continue\r\n\r\n");
-		seal(visit);
+	visit->body_size += data.size;
+	visit->chunks_unread = visit->decoder.state != CHUNKED_DONE;
+	return true;
+}
+
+/* False: more input is needed, or the request was rejected. */
+static bool read_chunks(struct visit *visit)
+{
+	while (visit->chunks_unread) {
+		struct bytes piece = first_piece(visit->input);
+		const size_t size = piece.size;
+		if (size == 0)
+			return false;
+		while (piece.size > 0 && visit->chunks_unread) {
+			if (!decode_piece(visit, &piece))
+				return false;
+		}
+		evbuffer_drain(visit->input, size - piece.size);
 	}
+	return true;
+}
+
+enum http_method visit_method(const struct visit *visit)
+{
+	return visit->method;
+}
+
+bool visit_request(struct visit *visit, struct http_request *request)
+{
+	const char *why;
+	assert(visit->state == VISIT_ANSWERING);
+	/* It may have moved since its head was read. */
+	uint8_t *data = evbuffer_pullup(request_buffer(visit), (ssize_t)(visit->head_size + visit->body_size));
+	if (!data || http_request_parse(bytes_of(data, visit->head_size), request, &why) != 0)
+		return false;
+	request->body = bytes_of(data + visit->head_size, visit->body_size);
 	return true;
 }
 
 static void read_on(struct visit *visit)
 {
 	const struct visit_events *events = &visit->visits->events;
-	struct evbuffer *input = visit->input;
 	struct http_request request;
-	const char *why;
-	if (visit->state != VISIT_READING || (!visit->begun && !read_head(visit, &request)))
+	if (visit->state != VISIT_READING || (!visit->begun && !read_head(visit, &request)) || !read_chunks(visit))
 		return;
-	size_t size = visit->head_size + visit->body_size;
-	if (evbuffer_get_length(input) < size)
+	if (evbuffer_get_length(request_buffer(visit)) < visit->head_size + visit->body_size)
 		return;
-	/* It may have moved since its head was read. */
-	uint8_t *data = evbuffer_pullup(input, (ssize_t)size);
-	if (!data || http_request_parse(bytes_of(data, visit->head_size), &request, &why) != 0) {
-		refuse(visit, 503, no_memory);
-		return;
-	}
-	request.body = bytes_of(data + visit->head_size, visit->body_size);
 	visit->state = VISIT_ANSWERING;
 	due_in(visit, visit->visits->times.answer);
-	events->come(events->arg, visit, &request);
+	if (visit_request(visit, &request))
+		events->come(events->arg, visit, &request);
+	else
+		refuse(visit, 503, no_memory);
 }
 
 /* May end the visit. */
@@ -439,6 +548,10 @@ static void on_written(struct bufferevent *stream, void *arg)
 	if (visit->tls && visit->state == VISIT_SENDING && !visit->keep_alive && visit_unsent(visit) == 0)
 		tls_shutdown(visit->tls);
 	seal(visit);
+	if (visit->state == VISIT_STREAMING && visit->method == HTTP_HEAD && visit_unsent(visit) == 0) {
+		visit_end(visit);
+		return;
+	}
 	if (visit->state != VISIT_SENDING || visit_unsent(visit) > 0)
 		return;
 	visit->visits->sending -= visit->sending;
@@ -452,6 +565,7 @@ static void on_written(struct bufferevent *stream, void *arg)
 		return;
 	}
 	visit->state = VISIT_READING;
+	visit->method = 0;
 	due_in(visit, visit->visits->times.idle);
 	list_remove(&visit->link);
 	list_push_back(&visit->visits->list, &visit->link);

@@ -53,6 +53,11 @@ uint32_t visits_count(const struct visits *visits);
 void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *visit), void *arg);
 uint32_t visits_count_by(const struct visits *visits, const uint8_t issuer_spki_sha256[32]);
 
+/* The complete request again, between the `come` event and the answer. Valid until control returns to the event loop.
+ * False: out of memory. */
+bool visit_request(struct visit *visit, struct http_request *request) MUST;
+enum http_method visit_method(const struct visit *visit); /* 0 until the request line is parsed. */
+
 struct tls *visit_tls(struct visit *visit); /* NULL: none */
 /* For the owner to fill in. The connection is closed when a certified visitor's time ends. */
 struct visitor *visit_visitor(struct visit *visit);

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/http/chunked.h"
+#include "server/http/preconditions.h"
 #include "server/http/request.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -15,6 +17,56 @@ static void check_within(struct bytes part, const uint8_t *data, size_t size)
 	assert(part.size == 0 || (at >= data && at + part.size <= data + size));
 }
 
+enum { BODY_MAX = 300 };
+struct decoded {
+	size_t status, consumed, size;
+	uint8_t body[BODY_MAX];
+};
+
+static struct decoded decode_in_steps(const uint8_t *data, size_t size, size_t step)
+{
+	struct chunked decoder = { .room = BODY_MAX };
+	struct decoded out = { 0 };
+	const char *why;
+
+	while (out.status == 0 && out.consumed < size && decoder.state != CHUNKED_DONE) {
+		size_t offered = size - out.consumed < step ? size - out.consumed : step;
+		struct bytes input = bytes_of(data + out.consumed, offered), run;
+
+		out.status = chunked_decode(&decoder, &input, &run, &why);
+		assert(input.size < offered);
+		assert(out.size + run.size <= BODY_MAX);
+		if (run.size > 0)
+			memcpy(out.body + out.size, run.data, run.size);
+		out.size += run.size;
+		out.consumed += offered - input.size;
+	}
+	return out;
+}
+
+/* The result must not depend on how the input is split. */
+static void check_chunked(const uint8_t *data, size_t size)
+{
+	struct decoded whole = decode_in_steps(data, size, size), split = decode_in_steps(data, size, 1);
+
+	assert(whole.status == split.status);
+	assert(whole.consumed == split.consumed);
+	assert(bytes_equal(bytes_of(whole.body, whole.size), bytes_of(split.body, split.size)));
+}
+
+/* No resource satisfies the same list as both If-Match and If-None-Match. */
+static void check_preconditions(struct bytes list)
+{
+	const struct http_request request = { .method = HTTP_PUT,
+		.field_count = 2,
+		.fields = { { bytes_text("If-Match"), list }, { bytes_text("If-None-Match"), list } } };
+	unsigned status = preconditions_evaluate(&request, "\"1\"");
+
+	assert(status == 412);
+	(void)preconditions_syntax_error(&request);
+	(void)preconditions_first_version(&request);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	size_t head = http_head_size(bytes_of(data, size), 0), decoded;
@@ -23,6 +75,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const char *why;
 	unsigned refused;
 
+	check_chunked(data, size);
+	check_preconditions(bytes_of(data, size));
 	for (size_t from = 0; from < size && from < 64; from++) /* wherever it was cut */
 		assert(head == 0 || from >= head || http_head_size(bytes_of(data, size), from) == head);
 	if (head == 0)

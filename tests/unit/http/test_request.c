@@ -81,7 +81,7 @@ static void what_is_doubtful_is_refused(void **state)
 		{ "GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400 },
 		{ "GET  / HTTP/1.1\r\nHost: a\r\n\r\n", 400 },
 		{ "GET / HTTP/1.1 \r\nHost: a\r\n\r\n", 400 },
-		{ "GET http://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400 },
+		{ "GET http://user@a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400 },
 		{ "GET /\x01 HTTP/1.1\r\nHost: a\r\n\r\n", 400 },
 		{ "GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505 },
 		{ "GET / HTTP/1.1\r\nHost : a\r\n\r\n", 400 },
@@ -89,7 +89,13 @@ static void what_is_doubtful_is_refused(void **state)
 		{ "GET / HTTP/1.1\r\nHost: a\nX: y\r\n\r\n", 400 },
 		{ "GET / HTTP/1.1\r\nHost: a\rX: y\r\n\r\n", 400 },
 		{ "GET / HTTP/1.1\r\nHost: a\r\nno colon\r\n\r\n", 400 },
-		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", 411 },
+		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n", 501 },
+		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked, gzip\r\n\r\n", 400 },
+		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
+			400 },
+		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n", 400 },
+		{ "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding:\r\n\r\n", 400 },
+		{ "PUT / HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", 400 },
 		{ "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n", 400 },
 		{ "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: +1\r\n\r\n", 400 },
 		{ "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: \r\n\r\n", 400 },
@@ -154,10 +160,31 @@ static void bytes_are_decoded_or_refused(void **state)
 	assert_int_equal(size, 0);
 }
 
+static void absolute_target_overrides_host(void **state)
+{
+	struct http_request request;
+
+	(void)state;
+	assert_int_equal(parse("GET HTTP://n1:80/a/b?c HTTP/1.1\r\nHost: other\r\n\r\n", &request), 0);
+	assert_true(bytes_equal(request.path, bytes_text("/a/b")));
+	assert_true(bytes_equal(http_field(&request, "Host"), bytes_text("n1:80")));
+	assert_int_equal(parse("GET https://n1?c HTTP/1.1\r\nHost: n1\r\n\r\n", &request), 0);
+	assert_true(bytes_equal(request.path, bytes_text("/")));
+}
+
+static void zero_weight_excludes(void **state)
+{
+	(void)state;
+	assert_false(http_lists(bytes_text("br, gzip; q=0.0"), "gzip"));
+	assert_true(http_lists(bytes_text("br;q=0, gzip;q=0.001"), "gzip"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_request_is_read),
+		cmocka_unit_test(absolute_target_overrides_host),
+		cmocka_unit_test(zero_weight_excludes),
 		cmocka_unit_test(connections_are_kept_as_the_versions_say),
 		cmocka_unit_test(what_is_doubtful_is_refused),
 		cmocka_unit_test(too_many_fields_are_refused),

@@ -143,6 +143,7 @@ static void who_never_ends_is_ended(void **state)
 {
 	const struct visit_times times = { .head = 1, .body = 1, .idle = 1, .answer = 1, .stream = 1 };
 	static const char *const begins[] = { "", "GET / HT",
+		"PUT /large HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n9\r\nabc",
 		"PUT /large HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\nabc",
 		"GET /later HTTP/1.1\r\nHost: h\r\n\r\n", "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n",
 		"GET / HTTP/1.1\r\nHost: h\r\n\r\n" };
@@ -257,12 +258,33 @@ static void the_loop_rests_while_a_full_input_waits(void **state)
 	end();
 }
 
+static void chunked_body_is_decoded_at_every_split(void **state)
+{
+	static const char text[] = "PUT /large HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: Chunked\r\n\r\n"
+				   "A ;x=\"y\"\r\n01234\r\n789\r\n002\r\nab\r\n0\r\nSum: 1\r\n\r\n"
+				   "\r\nGET /never HTTP/1.1\r\nHost: h\r\n\r\n";
+
+	(void)state;
+	begin(&visit_times);
+	for (size_t cut = 1; cut < sizeof(text); cut++) {
+		int fd = dial();
+
+		say(fd, text, cut);
+		say(fd, text + cut, sizeof(text) - 1 - cut);
+		assert_false(hear(fd, answer, "/largeHTTP/1.1 403"));
+		assert_int_equal(body_seen, 12);
+		close(fd);
+	}
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(requests_of_a_connection_are_answered_in_order),
 		cmocka_unit_test(a_body_comes_only_where_it_is_let_in),
 		cmocka_unit_test(a_head_without_an_end_is_refused),
+		cmocka_unit_test(chunked_body_is_decoded_at_every_split),
 		cmocka_unit_test(who_never_ends_is_ended),
 		cmocka_unit_test(who_leaves_before_the_answer_is_told_of),
 		cmocka_unit_test(who_only_stops_asking_has_its_answer),
