@@ -51,6 +51,11 @@ static bool name_take(void *arg, const char *name)
 	return true;
 }
 
+static bool collect_manifest(void *arg, const char *name)
+{
+	return strncmp(name, "MANIFEST-", 9) != 0 || name_take(arg, name);
+}
+
 static bool name_again(void *arg, const char *name)
 {
 	struct names *names = arg;
@@ -59,13 +64,27 @@ static bool name_again(void *arg, const char *name)
 	return true;
 }
 
+/* Deletions are never disabled. Enabling them makes RocksDB delete its obsolete files before it returns. */
+static void delete_obsolete_files(struct engine *engine, char **message)
+{
+#if ROCKSDB_MAJOR >= 9
+	rocksdb_enable_file_deletions(engine->db, message);
+#else
+	rocksdb_enable_file_deletions(engine->db, 1, message);
+#endif
+}
+
+/* The MANIFEST that records a compaction still describes the tables that it replaced, so one more edit is needed. A
+ * flush is an edit in every RocksDB version; deleting a mark that never exists gives it something to write. */
 static enum status begin_list_anew(struct engine *engine)
 {
-	static const char *const keys[] = { "disable_auto_compactions" }, *const values[] = { "false" };
+	static const char unused_mark[] = { ENGINE_SPACE_MARKS, '\0' };
 	char *message = NULL;
-	rocksdb_set_options(engine->db, 1, keys, values, &message); /* as it is: but the change is listed */
+	rocksdb_delete(engine->db, engine->shared->write, unused_mark, sizeof(unused_mark), &message);
 	if (!message)
-		rocksdb_enable_file_deletions(engine->db, 1, &message); /* they are: but it looks for what may go */
+		rocksdb_flush(engine->db, engine->shared->flush, &message);
+	if (!message)
+		delete_obsolete_files(engine, &message);
 	return message ? engine_failed(engine, message) : engine_health(engine);
 }
 
@@ -123,8 +142,12 @@ enum status engine_compact_run(struct engine *engine)
 		status = names.status;
 	if (status == STATUS_OK) {
 		compact(engine);
-		status = begin_list_anew(engine);
+		status = disk_list(path, collect_manifest, &names); /* The compaction's own MANIFEST must go too. */
 	}
+	if (status == STATUS_OK)
+		status = names.status;
+	if (status == STATUS_OK)
+		status = room(engine) ? begin_list_anew(engine) : STATUS_NO_SPACE;
 	if (status == STATUS_OK)
 		status = disk_list(path, name_again, &names);
 	free(names.at);

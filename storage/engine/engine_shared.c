@@ -57,6 +57,22 @@ static enum status set_options_by_name(struct engine_shared *shared)
 	return STATUS_OK;
 }
 
+/* Late RocksDB 10 releases let the MANIFEST grow by this percentage whatever max_manifest_file_size says, which would
+ * keep erased keys on disk. Earlier releases reject the option and do not need it. */
+static void disable_manifest_growth(struct engine_shared *shared)
+{
+	char *message = NULL;
+	rocksdb_options_t *options = rocksdb_options_create();
+	rocksdb_get_options_from_string(shared->options, "max_manifest_space_amp_pct=0", options, &message);
+	if (message) {
+		rocksdb_free(message);
+		rocksdb_options_destroy(options);
+		return;
+	}
+	rocksdb_options_destroy(shared->options);
+	shared->options = options;
+}
+
 static void set_options(struct engine_shared *shared, const struct engine_options *from)
 {
 	rocksdb_options_t *options = shared->options;
@@ -284,6 +300,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	rocksdb_env_set_high_priority_background_threads(shared->env, threads);
 	rocksdb_options_set_max_background_jobs(shared->options, 2 * threads);
 	set_options(shared, options);
+	disable_manifest_growth(shared);
 	status = set_options_by_name(shared);
 	uint64_t seed = 0;
 	if (status == STATUS_OK)
