@@ -449,7 +449,8 @@ enum status endpoint_heard(struct endpoint *endpoint, const struct message *mess
 		return heard_hello(endpoint, &message->hello);
 	if (message->kind != MESSAGE_REPLY && message->kind != MESSAGE_MAP_REPLY)
 		return STATUS_INVALID;
-	if (endpoint->state != ENDPOINT_READY) {
+	/* Request 0 refuses our HELLO, and may arrive after the node's own. */
+	if (endpoint->state != ENDPOINT_READY || message->request == 0) {
 		if (message->kind != MESSAGE_REPLY)
 			return STATUS_INVALID;
 		heard_refusal(endpoint, message->reply.detail); /* an answer to nothing, before anything was asked */

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
 #include "wire/frame.h"
@@ -44,7 +45,8 @@ struct incoming {
 	struct peer_identity who;
 	uint64_t identity;	       /* hash of role, name and place; 0: not known yet */
 	uint64_t claimed, node;	       /* a peer: the id in its HELLO; the same once the map agrees, else 0 */
-	struct feature_range features; /* in its HELLO */
+	struct feature_range features; /* Cluster levels at which this connection can be served. */
+	uint8_t old_level;	       /* Result of old_client_level(); 0 for peers. */
 	uint32_t inflight;	       /* requests */
 	uint64_t inflight_size;	       /* their bytes */
 };
@@ -209,6 +211,9 @@ static enum status on_established(struct connection *connection, void *arg, cons
 		connection_set_idle_timeout(connection, 0);
 	connection_set_compress(connection, !server_same_region(server, who->place));
 	node_hello(server->node, &hello);
+	/* The client's range is not known yet, and it would hang up on a level outside it. greet() decides instead. */
+	if (!incoming->peer)
+		hello.hello.feature_level = 0;
 	return connection_send(connection, &hello);
 }
 
@@ -265,8 +270,14 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	struct server *server = incoming->listener->server;
 	const char *why = "the first message is no HELLO";
 	enum status status = STATUS_INVALID;
-	if (message->kind == MESSAGE_HELLO)
-		status = server_check_hello(server, &message->hello, &why);
+	if (message->kind == MESSAGE_HELLO) {
+		struct message_hello hello = message->hello;
+		incoming->old_level = incoming->peer ? 0 : old_client_level(&hello);
+		if (incoming->old_level != 0)
+			hello.features.newest = feature_range_own.newest;
+		incoming->features = hello.features;
+		status = server_check_hello(server, &hello, &why);
+	}
 	if (status != STATUS_OK) {
 		incoming->refused = true;
 		if (!incoming->peer)
@@ -277,7 +288,6 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	incoming->state = INCOMING_OPEN;
 	incoming->listener->greeting_count--;
 	incoming->claimed = message->hello.node;
-	incoming->features = message->hello.features;
 	if (incoming->peer) {
 		attribute(incoming);
 		supersede(incoming);
@@ -379,7 +389,7 @@ void listener_reply(struct listener *listener, uint64_t number, const struct mes
 		return;
 	answered(incoming);
 	relieve(listener);
-	enum status status = connection_send(incoming->connection, message);
+	enum status status = old_client_send(incoming->connection, incoming->old_level, message);
 	if (status == STATUS_OK || status == STATUS_CLOSED)
 		return;
 	/* An answer that carries data may be asked for again; what a write did must not be lost behind it. */
@@ -611,8 +621,7 @@ uint32_t listener_old_clients(const struct listener *listener)
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < listener->slot_count; i++) {
 		const struct incoming *incoming = listener->slots[i].incoming;
-		count += incoming && incoming->state == INCOMING_OPEN && incoming->who.role != PEER_NODE &&
-			 incoming->features.newest < feature_range_own.newest;
+		count += incoming && incoming->state == INCOMING_OPEN && incoming->old_level != 0;
 	}
 	return count;
 }

@@ -12,14 +12,14 @@ enum { STATUS_TIMEOUT_MS = 3000 };
 struct upgrade {
 	const struct cluster_map *map;
 	uint8_t next; /* the newest level that some node speaks; the one in force: nothing is to be finalized */
-	unsigned behind, silent, clients;
+	unsigned behind, silent;
 	json_t *nodes;
 };
 
 static void add_node(struct upgrade *upgrade, const struct map_node *node, const struct node_status *said)
 {
 	bool behind = !feature_range_has(node->features, upgrade->next);
-	uint64_t clients = upgrade->next == upgrade->map->feature_level ? 0 : field_u64(said->json, "old_clients");
+	uint64_t clients = field_u64(said->json, "old_clients");
 	json_t *item = json_object();
 
 	set(item, "node", json_id(node->id));
@@ -31,12 +31,10 @@ static void add_node(struct upgrade *upgrade, const struct map_node *node, const
 	set(item, "in_the_way",
 		behind		     ? json_string("its version")
 		: said->json == NULL ? json_string("does not answer")
-		: clients > 0	     ? json_string("old clients")
 				     : json_null());
 	json_array_append_new(upgrade->nodes, item);
 	upgrade->behind += behind;
 	upgrade->silent += said->json == NULL;
-	upgrade->clients += (unsigned)clients;
 }
 
 static void look(struct session *session, struct upgrade *upgrade)
@@ -63,10 +61,10 @@ static void show(const struct session *session, const struct upgrade *upgrade)
 {
 	static const struct column columns[] = { { .title = "NODE", .field = "node", .right = true },
 		{ .title = "PLACE", .field = "place" }, { .title = "VERSION", .field = "version" },
-		{ .title = "SPEAKS FROM", .field = "oldest_level", .right = true },
-		{ .title = "TO", .field = "newest_level", .right = true },
+		{ .title = "MIN LEVEL", .field = "oldest_level", .right = true },
+		{ .title = "MAX LEVEL", .field = "newest_level", .right = true },
 		{ .title = "OLD CLIENTS", .field = "old_clients", .right = true },
-		{ .title = "IN THE WAY", .field = "in_the_way" }, { 0 } };
+		{ .title = "BLOCKED BY", .field = "in_the_way" }, { 0 } };
 	const struct cluster_map *map = upgrade->map;
 	json_t *items = json_array(), *item = json_object();
 
@@ -88,13 +86,11 @@ static void show(const struct session *session, const struct upgrade *upgrade)
 static const char *obstacle(const struct upgrade *upgrade)
 {
 	if (upgrade->behind > 0)
-		return "bring these nodes to the version that the others have, one after the other";
+		return "upgrade the remaining nodes, one at a time";
 	if (upgrade->silent > 0)
-		return "start the nodes that do not answer; one that is lost for good is drained and decommissioned";
+		return "start the unreachable nodes, or drain and decommission them";
 	if (!feature_range_has(feature_range_own, upgrade->next))
-		return "this domctl is too old itself: use that of the new version";
-	if (upgrade->clients > 0)
-		return "bring the clients to the new version: they would be shut out. With --confirm CLUSTER they are";
+		return "this domctl is too old itself: finalize with the new version of domctl";
 	return NULL;
 }
 
@@ -123,20 +119,17 @@ static int upgrade_step(struct session *session, bool finalizing)
 	if (!finalizing)
 		show(session, &upgrade);
 	if (confirm != NULL && strcmp(confirm, upgrade.map->name) != 0)
-		code = fail(invocation, "DOM-A001", "that is not the cluster's name",
-			"give --confirm with its name, to shut out clients of older versions", "%s", confirm);
+		code = fail(invocation, "DOM-A001", "--confirm does not match the cluster name",
+			"omit --confirm, or pass the name shown by domctl cluster show", "%s", confirm);
 	else if (upgrade.next == upgrade.map->feature_level)
-		fprintf(stderr, "nothing to finalize: no node speaks a newer feature level than %u\n", upgrade.next);
-	else if (in_the_way != NULL && (confirm == NULL || upgrade.behind + upgrade.silent > 0 ||
-					       !feature_range_has(feature_range_own, upgrade.next)))
-		code = fail(invocation, "DOM-S008", "something stands in the way of the new feature level", in_the_way,
-			"%u nodes of an older version, %u that do not answer, %u connections of older clients",
-			upgrade.behind, upgrade.silent, upgrade.clients);
+		fprintf(stderr, "nothing to finalize: no node supports a feature level above %u\n", upgrade.next);
+	else if (in_the_way != NULL)
+		code = fail(invocation, "DOM-S008", "the upgrade cannot be finalized yet", in_the_way,
+			"%u nodes of an older version, %u that do not answer", upgrade.behind, upgrade.silent);
 	else if (finalizing)
 		code = finalize(session, &upgrade);
 	else
-		fprintf(stderr,
-			"nothing is in the way: domctl cluster upgrade finalize, after which no node can go back\n");
+		fprintf(stderr, "ready: run domctl cluster upgrade finalize; after that, nodes cannot be downgraded\n");
 	json_decref(upgrade.nodes);
 	return code;
 }
@@ -149,7 +142,7 @@ int run_cluster_upgrade(const struct invocation *invocation)
 	int code;
 
 	if (!finalizing && strcmp(step, "status") != 0)
-		return fail(invocation, "DOM-U004", "no such step", "say status or finalize", "%s", step);
+		return fail(invocation, "DOM-U004", "unknown upgrade step", "use status or finalize", "%s", step);
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK)
 		code = upgrade_step(&session, finalizing);

@@ -1,0 +1,65 @@
+/* Translates replies for older clients; see old_client.h. */
+#include "server/daemon/old_client.h"
+
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "policy/map.h"
+#include "server/replica/group_driver.h"
+
+uint8_t old_client_level(const struct message_hello *hello)
+{
+	/* The certificate does not tell: a client may use a node's. Only nodes send a boot id, and it is never 0. */
+	bool is_node = hello->boot != 0;
+	uint8_t level = hello->features.newest;
+	return !is_node && level >= feature_range_own.oldest && level < feature_range_own.newest ? level : 0;
+}
+
+/* The nodes' ranges are capped too, or an old domctl would report a finalized upgrade as still pending. */
+static void cap_levels(struct cluster_map *map, uint8_t level)
+{
+	map->feature_level = level;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		struct feature_range *range = &map->nodes[i].features;
+		range->oldest = range->oldest < level ? range->oldest : level;
+		range->newest = range->newest < level ? range->newest : level;
+	}
+}
+
+static enum status reencode_map(struct bytes encoded, uint8_t level, struct buffer **out)
+{
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+	if (!memory)
+		return STATUS_NO_MEMORY;
+	struct cluster_map *map = cluster_map_init(memory, &map_limits_default);
+	enum status status = cluster_map_decode(encoded, map);
+	if (status == STATUS_OK) {
+		cap_levels(map, level);
+		*out = map_packed(map);
+		status = *out ? STATUS_OK : STATUS_NO_MEMORY;
+	}
+	free(memory);
+	return status;
+}
+
+static bool carries_newer_map(const struct message *message, uint8_t level)
+{
+	/* An encoded map starts with its level. It is empty if the client already has this epoch. */
+	return message->kind == MESSAGE_MAP_REPLY && message->map_reply.map.size > 0 &&
+	       *(const uint8_t *)message->map_reply.map.data > level;
+}
+
+enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message)
+{
+	if (level == 0 || !carries_newer_map(message, level))
+		return connection_send(connection, message);
+	struct buffer *map = NULL;
+	enum status status = reencode_map(message->map_reply.map, level, &map);
+	if (status != STATUS_OK)
+		return status;
+	struct message translated = *message;
+	translated.map_reply.map = buffer_bytes(map);
+	status = connection_send(connection, &translated);
+	buffer_unref(map);
+	return status;
+}

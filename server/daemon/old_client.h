@@ -1,0 +1,16 @@
+/* Serves clients that are older than the cluster's feature level. A client stores nothing and replicates nothing, so a
+ * node can talk to it at any level that both support. Nodes get no such translation. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_OLD_CLIENT_H
+#define DOMICILE_SERVER_OLD_CLIENT_H
+
+#include "wire/connection.h"
+#include "wire/message.h"
+
+/* The level at which to serve the sender of a HELLO on the client protocol. 0 if there is no translation: the sender is
+ * up to date, is a node that wants to join, or is older than every level that this node supports. */
+uint8_t old_client_level(const struct message_hello *hello);
+
+/* Like connection_send(), but a map above `level` is first re-encoded at that level. Level 0 changes nothing. */
+enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message) MUST;
+
+#endif
