@@ -16,7 +16,15 @@ say() { printf '  %s\n' "$*"; }
 shown() { printf '| %s\n' "$*"; }
 skip() {
 	echo "$*"
+	[ "$failed" -eq 0 ] || finish
 	exit 77
+}
+# Ends a test whose environment is unusable: a download failed, or the machine is starved. The runner retries it once.
+# Not for anything that the product did wrong; an earlier `fail` takes precedence.
+setup_failed() {
+	echo "  setup failed: $*"
+	[ "$failed" -eq 0 ] || finish
+	exit 75
 }
 
 # The test's own directory, gone with it. Inside a demo: the demo's, which goes with that.
@@ -43,6 +51,8 @@ any_node() { export DOMCTL_ENDPOINT="$DOMCTL_ENDPOINT_LAN_A,$DOMCTL_ENDPOINT_LAN
 failed=0 failures=() BLOCKS=
 fail() {
 	printf '  FAILED: %s\n' "$*"
+	# A file, because the variables are lost when this runs in a subshell.
+	[ -z "${FAILURE_LOG:-}" ] || printf '  FAILED: %s\n' "$*" >>"$FAILURE_LOG"
 	failures+=("$*")
 	failed=1
 }
