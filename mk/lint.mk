@@ -1,0 +1,10 @@
+# Linters and type checkers. FILES="a.c b.py" checks only those files. Included after mk/console.mk.
+$(eval $(call PACKAGES_RULE,lint,tests/lint))
+LINT_PACKAGES := $(foreach p,lint console,$(BUILD)/npm/$(p)/node_modules/.package-lock.json)
+
+.PHONY: lint check-lint
+lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine)
+lint: $(LINT_PACKAGES)
+	$(Q)BUILD='$(BUILD)' tests/lint/run $(FILES)
+check-lint: $(LINT_PACKAGES)
+	$(Q)BUILD='$(BUILD)' tests/lint/selftest
