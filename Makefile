@@ -181,4 +181,6 @@ unit: $(UNIT_BINS)
 -include mk/checks.mk
 -include mk/tests.mk
 -include mk/console.mk
+-include mk/lint.mk
+-include mk/compat.mk
 -include $(call below,$(OUT)/obj,*.d)

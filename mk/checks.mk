@@ -8,7 +8,11 @@ help:
 	  'make                 server, client library, tools            build/release/{bin,lib}' \
 	  'make deps            install what is missing (Debian packages; root or sudo)' \
 	  'make test-deps       install what checks and tests need beyond that' \
-	  'make test            everything that CI runs; STAGES="unit purity" picks stages' \
+	  'make test            build, unit tests, simulator and a few cluster tests; STAGES="unit purity" picks stages' \
+	  'make test-extended   the rest of CI: lint, sanitizers, fuzzers, mutants, compat, cluster tests (.ci/run runs both)' \
+	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
+	  'make compat          data, nodes and clients of the last release against this tree (needs git history)' \
+	  'make rocksdb-versions   storage tests against RocksDB 8, 9 and 10 from conda-forge (micromamba)' \
 	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts: hours' \
 	  'make check           the quick part: format, layers, build, purity, asserts, unit' \
 	  'make unit            unit tests; FILTER=unit/base narrows the programs, UNIT_TEST=name their tests' \
@@ -42,15 +46,22 @@ DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
 	libevent-dev=pc:libevent librocksdb-dev=pc:rocksdb liblz4-dev=pc:liblz4 libxxhash-dev=pc:libxxhash \
 	libssl-dev=pc:openssl zlib1g-dev=pc:zlib libfyaml-dev=pc:libfyaml libjansson-dev=pc:jansson libedit-dev=pc:libedit \
 	libjemalloc-dev=pc:jemalloc
+# What `make test` needs besides.
+QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove mold=cmd:mold \
+	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps
 # What only the checks and tests need, also other people's programs that Domicile is held against.
-TEST_DEPS := libcmocka-dev=pc:cmocka clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
-	openssl=cmd:openssl python3=file:/usr/bin/python3 python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark mold=cmd:mold \
+TEST_DEPS := git=cmd:git patch=cmd:patch g++=cmd:g++ ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
+	clang-tidy=cmd:clang-tidy shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
+	clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
+	python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark \
 	redis-server=cmd:redis-server python3-redis=file:/usr/lib/python3/dist-packages/redis nodejs=cmd:node npm=cmd:npm \
-	mandoc=cmd:mandoc chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish curl=cmd:curl iproute2=cmd:ip iputils-ping=cmd:ping
-.PHONY: deps test-deps
+	chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish iproute2=cmd:ip iputils-ping=cmd:ping
+.PHONY: deps quick-deps test-deps
 deps:
 	$(Q)tests/checks/deps $(DEPS)
-test-deps: deps # after it: only one apt-get runs at a time
+quick-deps: deps # after it: only one apt-get runs at a time
+	$(Q)tests/checks/deps $(QUICK_DEPS)
+test-deps: quick-deps
 	$(Q)tests/checks/deps $(TEST_DEPS)
 	$(Q)tests/checks/promtool --fetch $(BUILD)/tools >/dev/null || true
 
@@ -95,7 +106,9 @@ check-docs: all
 	$(Q)tests/checks/docs --bin $(OUT)/bin $(DOCS)
 
 # The checkers themselves, shown what they must refuse.
-.PHONY: check-checks
+.PHONY: check-checks check-runner
+check-runner:
+	$(Q)tests/checks/runner-selftest
 check-checks:
 	$(Q)tests/checks/selftest
 
@@ -143,7 +156,7 @@ deb:
 VARIANTS := release debug asan ubsan tsan nofsync
 clean:
 	$(Q)rm -rf $(foreach b,$(BUILD) $(BUILD)/clang,$(addprefix $(b)/,$(VARIANTS)))
-	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision
+	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision $(BUILD)/released-* $(BUILD)/rocksdb-* $(BUILD)/lint
 	$(Q)rmdir $(BUILD)/clang $(BUILD) 2>/dev/null || true
 
 # --- by night: what takes hours ---------------------------------------------------------------------
@@ -154,6 +167,11 @@ fresh:
 	$(Q)+$(MAKE) --no-print-directory deb
 	$(Q)tests/run-fresh $(BUILD)/deb
 
+ROCKSDB_VERSIONS ?= 8 9 10
+.PHONY: rocksdb-versions
+rocksdb-versions:
+	$(Q)+BUILD='$(BUILD)' MAKE='$(MAKE)' tests/run-rocksdb $(ROCKSDB_VERSIONS)
+
 .PHONY: nightly
 nightly:
 	$(Q)+$(MAKE) --no-print-directory sim RUNS=10000 JOBS=2
@@ -163,8 +181,9 @@ nightly:
 	$(Q)+CLUSTER_SECONDS=2400 ROUNDS=20 SECONDS_EACH=60 COMMANDS=1000000 REQUESTS=100000 POLICIES=120 $(MAKE) --no-print-directory cluster NIGHTLY=1
 	$(Q)+$(MAKE) --no-print-directory upgrade-from
 	$(Q)+$(MAKE) --no-print-directory check-kubernetes fresh
+	$(Q)+$(MAKE) --no-print-directory rocksdb-versions
 
 # --- everything: the stages and their budgets are listed in tests/run-all ----------------------------
-.PHONY: test
-test:
-	$(Q)+BUILD='$(BUILD)' MAKE='$(MAKE)' STAGES='$(STAGES)' tests/run-all
+.PHONY: test test-extended
+test test-extended:
+	$(Q)+BUILD='$(BUILD)' MAKE='$(MAKE)' STAGES='$(STAGES)' tests/run-all $(if $(filter test,$@),quick,extended)

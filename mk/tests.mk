@@ -75,6 +75,12 @@ endif
 ifneq ($(FILTER),)
 CLUSTER_TESTS := $(foreach t,$(CLUSTER_TESTS),$(if $(findstring $(FILTER),$(t)),$(t)))
 endif
+# The part that `make test` runs: it needs no root, browser or network, and measures no latency.
+CLUSTER_QUICK := $(addprefix tests/cluster/test_,audit domctl example expire powercut residency scan watch)
+CLUSTER_TESTS := $(filter-out $(if $(SKIP_QUICK),$(CLUSTER_QUICK)),$(CLUSTER_TESTS))
+.PHONY: cluster-quick
+cluster-quick: all $(BUILD)/powercut.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/nofsync/domiciled
+	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_QUICK)
 cluster: all $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/cluster/hostile \
 	$(OUT)/tests/redis/differ $(OUT)/tests/nofsync/domiciled $(addprefix $(NEXT)/,domiciled domctl churn)
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_TESTS)
