@@ -496,6 +496,8 @@ static void drain(struct connection *connection)
 		in->end += got;
 		parse(connection);
 	}
+	if (connection->state == OPEN && !connection->writing && tls_pending(connection->tls).size > 0)
+		want_turn(connection); /* Reading has queued a KeyUpdate. */
 	const char *why;
 	enum status status = tls_status(connection->tls, &why);
 	if (status != STATUS_OK && connection->state != CLOSED && !connection->input_left)

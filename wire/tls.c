@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "wire/certificate.h"
 #include "wire/revocations.h"
 
@@ -37,6 +38,12 @@ struct tls_context {
 	bool guests;			 /* of them nothing is demanded */
 };
 
+struct key_usage { /* Of the current traffic key in one direction. */
+	uint64_t records;
+	uint64_t created_ns;   /* Boot time. */
+	bool update_requested; /* Receive key only: the peer has been asked to replace it. */
+};
+
 struct tls {
 	struct tls_context *context;
 	struct tls_context *judge; /* of a guest's certificate; NULL: it is asked for none */
@@ -45,6 +52,7 @@ struct tls {
 	enum status failure;  /* OK: alive */
 	uint8_t accepted;     /* of a server: bits of enum tls_alpn */
 	bool server, established, shutdown;
+	struct key_usage send_key, receive_key;
 	enum tls_alpn alpn;
 	char why[192];
 };
@@ -397,6 +405,18 @@ done:
 
 /* --- a connection -------------------------------------------------------------------------------- */
 
+/* OpenSSL reports every record header and handshake message here, in both directions. */
+static void track_key_usage(int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
+{
+	struct tls *tls = SSL_get_app_data(ssl);
+	struct key_usage *key = sent ? &tls->send_key : &tls->receive_key;
+	(void)version, (void)arg;
+	if (type == SSL3_RT_HEADER)
+		key->records++;
+	else if (type == SSL3_RT_HANDSHAKE && size > 0 && *(const uint8_t *)data == SSL3_MT_KEY_UPDATE)
+		*key = (struct key_usage){ .created_ns = clock_boot_ns() };
+}
+
 struct tls *tls_new(struct tls_context *context, bool server, enum tls_alpn offered)
 {
 	assert((offered == TLS_ALPN_NONE) == context->guests);
@@ -420,6 +440,8 @@ struct tls *tls_new(struct tls_context *context, bool server, enum tls_alpn offe
 	BIO_set_init(bio, 1);
 	SSL_set_bio(tls->ssl, bio, bio); /* takes the one reference for both directions */
 	SSL_set_app_data(tls->ssl, tls);
+	SSL_set_msg_callback(tls->ssl, track_key_usage);
+	tls->send_key.created_ns = tls->receive_key.created_ns = clock_boot_ns();
 	if (server) {
 		SSL_set_accept_state(tls->ssl);
 		return tls;
@@ -568,11 +590,37 @@ enum tls_alpn tls_alpn(const struct tls *tls)
 	return tls->alpn;
 }
 
+static bool key_is_due(const struct key_usage *key, uint64_t now_ns)
+{
+	return key->records >= TLS_REKEY_RECORDS || now_ns - key->created_ns >= (uint64_t)TLS_REKEY_AGE_S * 1000000000;
+}
+
+/* Many peers never rekey by themselves, so they are asked to, with at most one request outstanding. */
+static void rekey_if_due(struct tls *tls)
+{
+	uint64_t now_ns = clock_boot_ns();
+	bool request = !tls->receive_key.update_requested && key_is_due(&tls->receive_key, now_ns);
+	if (!request && !key_is_due(&tls->send_key, now_ns))
+		return;
+	if (tls->failure != STATUS_OK || tls->shutdown || !SSL_is_init_finished(tls->ssl))
+		return;
+	/* An update that the peer requested goes first; SSL_key_update() would overwrite it. */
+	ERR_clear_error();
+	if (SSL_get_key_update_type(tls->ssl) != SSL_KEY_UPDATE_NONE)
+		request = false;
+	if (SSL_key_update(tls->ssl, request ? SSL_KEY_UPDATE_REQUESTED : SSL_KEY_UPDATE_NOT_REQUESTED) != 1 ||
+		SSL_do_handshake(tls->ssl) != 1)
+		fail(tls, STATUS_INVALID, "TLS key update failed: ", ERR_reason_error_string(ERR_peek_error()));
+	tls->receive_key.update_requested |= request;
+}
+
 size_t tls_write(struct tls *tls, struct bytes plain)
 {
 	size_t taken = 0;
 	if (!tls->established || tls->shutdown)
 		return 0;
+	if (plain.size > 0)
+		rekey_if_due(tls);
 	while (tls->failure == STATUS_OK && taken < plain.size && array_size(&tls->out) < TLS_OUTPUT_MAX) {
 		size_t size = plain.size - taken, written = 0;
 		ERR_clear_error();
@@ -605,6 +653,10 @@ size_t tls_read(struct tls *tls, void *plain, size_t capacity)
 		}
 		size += got;
 	}
+	/* A peer link carries data one way, so its receiver cannot wait for a write. Other links rekey together with
+	 * data, because connection pools treat unexpected bytes on an idle socket as a broken connection. */
+	if (size > 0 && tls->alpn == TLS_ALPN_PEER)
+		rekey_if_due(tls);
 	return size;
 }
 

@@ -20,6 +20,10 @@ enum tls_alpn { TLS_ALPN_NONE = 0, TLS_ALPN_PEER = 1, TLS_ALPN_CLIENT = 2, TLS_A
 enum {
 	TLS_INPUT_MAX = 1 << 20,    /* bytes fed and not yet read; above it the connection fails */
 	TLS_OUTPUT_MAX = 256 << 10, /* bytes pending above which tls_write takes nothing */
+	/* A traffic key is replaced by a KeyUpdate after this many records (at most 16 GiB), or at its first use after
+	 * this age. AES-GCM allows about 24 million full records per key (RFC 8446, section 5.5). */
+	TLS_REKEY_RECORDS = 1 << 20,
+	TLS_REKEY_AGE_S = 3600,
 };
 
 /* PEM files. *why: static or per-thread text for people. CANNOT_CONNECT never; INVALID, NOT_FOUND, DENIED. */
@@ -58,7 +62,7 @@ bool tls_established(const struct tls *tls);
 enum tls_alpn tls_alpn(const struct tls *tls); /* once established */
 /* Plain bytes to the peer; returns how many were taken. Nothing before the handshake is done. */
 size_t tls_write(struct tls *tls, struct bytes plain);
-/* Plain bytes from the peer: 0 when there are none now. */
+/* Plain bytes from the peer: 0 when there are none now. May add a KeyUpdate to tls_pending. */
 size_t tls_read(struct tls *tls, void *plain, size_t capacity);
 /* Bytes for the socket: view and consume. */
 struct bytes tls_pending(struct tls *tls);

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <openssl/ssl.h>
 
+#include "base/clock.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/certificate.h"
 #include "wire/tls.h"
@@ -365,6 +366,122 @@ static enum status raw_handshake(struct raw *raw, const char **why)
 	return status;
 }
 
+/* These replace base/clock.c, so that keys can age. */
+static uint64_t now_s;
+
+uint64_t clock_boot_ns(void)
+{
+	return now_s * 1000000000;
+}
+
+uint64_t clock_wall_us(void)
+{
+	return (uint64_t)time(NULL) * 1000000;
+}
+
+static unsigned updates_by_server, updates_by_client;
+
+static void count_key_updates(int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
+{
+	(void)version, (void)size, (void)ssl, (void)arg;
+	if (type == SSL3_RT_HANDSHAKE && *(const uint8_t *)data == SSL3_MT_KEY_UPDATE)
+		++*(sent ? &updates_by_client : &updates_by_server);
+}
+
+static void raw_connect_counting(struct raw *raw)
+{
+	const char *why;
+	updates_by_server = updates_by_client = 0;
+	SSL_set_msg_callback(raw->ssl, count_key_updates);
+	assert_int_equal(raw_handshake(raw, &why), STATUS_OK);
+}
+
+/* Sends one record to the server, and one back if `reply` is set. */
+static void raw_exchange(struct raw *raw, bool reply)
+{
+	char buffer[256];
+	const char *why;
+	assert_int_equal(SSL_write(raw->ssl, "?", 1), 1);
+	int size = BIO_read(SSL_get_wbio(raw->ssl), buffer, sizeof(buffer));
+	assert_int_equal(tls_feed(raw->server, bytes_of(buffer, (size_t)size), &why), STATUS_OK);
+	assert_int_equal(tls_read(raw->server, buffer, 1), 1);
+	assert_int_equal(tls_write(raw->server, bytes_of("!", reply)), reply);
+	struct bytes pending = tls_pending(raw->server);
+	if (pending.size == 0)
+		return;
+	BIO_write(SSL_get_rbio(raw->ssl), pending.data, (int)pending.size);
+	tls_consumed(raw->server, pending.size);
+	assert_int_equal(SSL_read(raw->ssl, buffer, 1), reply ? 1 : -1);
+}
+
+static void old_keys_are_replaced_in_both_directions(void **state)
+{
+	(void)state;
+	const char *why;
+	struct tls_context *native = context_of("eu-n1"), *guests;
+	assert_int_equal(tls_context_new_for_guests(
+				 authority_path("eu-n1", ".crt"), authority_path("eu-n1", ".key"), &guests, &why),
+		STATUS_OK);
+	for (unsigned guest = 0; guest < 2; guest++) {
+		struct raw raw;
+		raw_new(&raw, native, "app", TLS1_3_VERSION);
+		if (guest) {
+			tls_free(raw.server);
+			raw.server = tls_new(guests, true, TLS_ALPN_NONE);
+		}
+		raw_connect_counting(&raw);
+		for (unsigned round = 1; round <= 3; round++) {
+			now_s += TLS_REKEY_AGE_S - 1;
+			raw_exchange(&raw, true);
+			now_s++;
+			raw_exchange(&raw, false);
+			assert_int_equal(updates_by_server, round - 1);
+			raw_exchange(&raw, true);
+			raw_exchange(&raw, true);
+			assert_int_equal(updates_by_server, round);
+			assert_int_equal(updates_by_client, round);
+		}
+		raw_free(&raw);
+	}
+	tls_context_free(native);
+	tls_context_free(guests);
+}
+
+static void a_peer_that_only_sends_is_asked_to_rekey(void **state)
+{
+	(void)state;
+	static const unsigned char protocol[] = "\017domicile-peer/1";
+	struct tls_context *server = context_of("eu-n1");
+	struct raw raw;
+	raw_new(&raw, server, "us-n1", TLS1_3_VERSION);
+	SSL_set_alpn_protos(raw.ssl, protocol, sizeof(protocol) - 1);
+	raw_connect_counting(&raw);
+	for (unsigned i = 0; i <= TLS_REKEY_RECORDS; i++)
+		raw_exchange(&raw, false);
+	assert_int_equal(updates_by_client, 1);
+	raw_free(&raw);
+	tls_context_free(server);
+}
+
+static void key_updates_may_cross_data_and_each_other(void **state)
+{
+	(void)state;
+	struct pair pair = pair_of("us-n1", "eu-n1", TLS_ALPN_PEER, TLS_ALPN_ANY);
+	struct tls *ends[2] = { pair.client, pair.server };
+	size_t sent = 0, received = 0;
+	char buffer[4096];
+	pump(pair.client, pair.server, 4096);
+	for (unsigned i = 0; i < 2000; i++) {
+		now_s += TLS_REKEY_AGE_S / 7;
+		assert_int_equal(tls_write(ends[i % 2], bytes_text("data")), 4);
+		sent += 4;
+		move(ends[i % 2], ends[1 - i % 2], i < 1998 ? 1 + i % 71 : SIZE_MAX); /* Splits records. */
+		received += tls_read(ends[1 - i % 2], buffer, sizeof(buffer));
+	}
+	assert_int_equal(received, sent);
+	pair_free(&pair);
+}
+
 static void a_client_without_a_certificate_is_refused(void **state)
 {
 	(void)state;
@@ -517,6 +634,9 @@ int main(void)
 		cmocka_unit_test(garbage_and_floods_are_refused),
 		cmocka_unit_test(a_changed_record_is_refused),
 		cmocka_unit_test(a_client_without_a_certificate_is_refused),
+		cmocka_unit_test(old_keys_are_replaced_in_both_directions),
+		cmocka_unit_test(a_peer_that_only_sends_is_asked_to_rekey),
+		cmocka_unit_test(key_updates_may_cross_data_and_each_other),
 		cmocka_unit_test(an_older_tls_is_refused),
 		cmocka_unit_test(a_session_is_never_resumed),
 		cmocka_unit_test(contexts_say_what_is_missing),
