@@ -16,6 +16,20 @@ static _Atomic int format_now = LOG_LOGFMT;
 static _Atomic int level_now = LOG_INFO;
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
+static void write_stderr(const char *line, size_t size)
+{
+	/* a log that cannot be written has nobody to tell; only an interruption is worth another try */
+	while (write(STDERR_FILENO, line, size) < 0 && errno == EINTR)
+		;
+}
+
+static log_sink_fn *_Atomic sink_now = write_stderr;
+
+void log_set_sink(log_sink_fn *sink)
+{
+	sink_now = sink;
+}
+
 void log_init(enum log_format format, enum log_level level)
 {
 	assert(format == LOG_LOGFMT || format == LOG_JSON);
@@ -211,8 +225,6 @@ void log_write(enum log_level level, const char *message, const struct log_field
 		text_add(&line, json ? ",\"cut\":true" : " cut=true");
 	text_add(&line, json ? "}\n" : "\n");
 	assert(!text_full(&line));
-	/* a log that cannot be written has nobody to tell; only an interruption is worth another try */
-	while (write(STDERR_FILENO, line.data, line.size) < 0 && errno == EINTR)
-		;
+	atomic_load (&sink_now)(line.data, line.size);
 	errno = errno_before;
 }

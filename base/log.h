@@ -34,6 +34,9 @@ struct log_field {
 #define LOG_B(field, value) ((struct log_field){ .name = (field), .kind = LOG_KIND_BOOL, .boolean = (value) })
 
 void log_init(enum log_format format, enum log_level level); /* before it: logfmt, info */
+/* Sends finished lines to `sink` instead of writing them to stderr. The sink must be thread-safe. */
+typedef void log_sink_fn(const char *line, size_t size);
+void log_set_sink(log_sink_fn *sink);
 bool log_enabled(enum log_level level);
 bool log_level_parse(const char *name, enum log_level *level); /* "error" "warn" "info" "debug" */
 void log_write(enum log_level level, const char *message, const struct log_field *fields, size_t count);

@@ -5,12 +5,12 @@
 #include <assert.h>
 #include <event2/event.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/list.h"
+#include "server/daemon/worker_thread.h"
 
 enum { SPARE_MAX = 256 };
 
@@ -88,12 +88,8 @@ static void on_event(evutil_socket_t fd, short what, void *arg)
 
 static bool start(struct block_pool *pool, uint32_t threads)
 {
-	sigset_t all, before;
-	sigfillset(&all); /* signals belong to the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	while (pool->thread_count < threads && pthread_create(&pool->threads[pool->thread_count], NULL, run, pool) == 0)
+	while (pool->thread_count < threads && worker_thread_start(&pool->threads[pool->thread_count], run, pool))
 		pool->thread_count++;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return pool->thread_count == threads;
 }
 

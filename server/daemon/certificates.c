@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -13,14 +14,15 @@
 #include "base/log.h"
 #include "base/secret.h"
 #include "base/units.h"
+#include "server/daemon/block_pool.h"
 #include "server/daemon/ledger_sign.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/peers.h"
-#include "server/daemon/redis_door.h"
 #include "server/daemon/self_test.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"
+#include "server/redis/redis.h"
 #include "wire/revocations.h"
 
 enum { EXIT_CERTIFICATE = 11, WATCH_S = 10, REMINDER_S = 86400 };
@@ -30,7 +32,30 @@ struct loaded { /* files that passed, not yet in use */
 	struct certificate_name name;
 	uint8_t issuer_spki_sha256[32];
 	int64_t ends_s;
+	char paths[3][CONFIG_PATH_MAX + 16]; /* node.crt, node.key, cas.pem */
 };
+
+struct port_certificate { /* For the HTTP or Redis port. */
+	bool readable;
+	struct tls_context *tls; /* NULL if unreadable, or if the port has no TLS. */
+	struct server_failure failure;
+};
+
+/* One reload. The files are read on the block pool, because they may be on a network or FUSE file system; the results
+ * are validated and applied on the event loop. The reading thread uses nothing of the server but its configuration. */
+struct reload {
+	struct server *server;
+	bool full; /* Read all files (SIGHUP). Otherwise read only the CRL file, and only if it has changed. */
+	bool crl_read;
+	struct file_mark crl_mark;
+	struct revocations *crl; /* NULL if it was not read or is invalid. */
+	char crl_error[256];
+	struct loaded node; /* node.tls is NULL if the files are unreadable. */
+	struct server_failure failure;
+	struct port_certificate http, redis;
+};
+
+static void reload_start(struct server *server);
 
 static bool judge_own_name(
 	const struct server_config *config, const struct certificate_name *name, struct server_failure *failure)
@@ -55,38 +80,35 @@ static bool judge_own_name(
 }
 
 /* Our own certificate, as a peer would see it. */
-static bool judge(const struct server_config *config, char paths[3][CONFIG_PATH_MAX + 16], struct loaded *loaded,
-	struct server_failure *failure)
+static bool judge(const struct server_config *config, struct loaded *loaded, struct server_failure *failure)
 {
 	struct x509_st *issuer, *own = tls_context_certificate(loaded->tls);
 	const char *why;
 	if (certificate_name_of(own, &loaded->name, &why) != STATUS_OK)
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", paths[0], ": ", why);
+		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", loaded->paths[0], ": ", why);
 	if (!judge_own_name(config, &loaded->name, failure))
 		return false;
 	if (tls_context_check(loaded->tls, &issuer, &why) != STATUS_OK || !issuer)
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N004", paths[0],
+		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N004", loaded->paths[0],
 			": no other node would accept it: ", why[0] ? why : "it signed itself");
 	if (self_test(loaded->tls, &why) != STATUS_OK)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N009",
 			"the check of certificates does not work: ", why,
 			"; look at cas.pem and at this machine's OpenSSL configuration");
 	if (certificate_spki_sha256(issuer, loaded->issuer_spki_sha256) != STATUS_OK)
-		return server_fail(
-			failure, EXIT_CERTIFICATE, "DOM-N002", paths[2], ": its authority has no usable key", "");
+		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", loaded->paths[2],
+			": its authority has no usable key", "");
 	loaded->ends_s = certificate_ends_s(own);
 	if (certificate_ends_s(issuer) < loaded->ends_s)
 		loaded->ends_s = certificate_ends_s(issuer);
 	return true;
 }
 
-static bool load(const struct server *server, struct loaded *loaded, struct server_failure *failure)
+static bool read_node_files(const struct server_config *config, struct loaded *loaded, struct server_failure *failure)
 {
 	static const char *const files[3] = { "node.crt", "node.key", "cas.pem" };
-	char paths[3][CONFIG_PATH_MAX + 16];
-	const struct server_config *config = &server->config;
+	char(*paths)[CONFIG_PATH_MAX + 16] = loaded->paths;
 	const char *why;
-	unsigned strangers;
 	struct stat about;
 	memset(loaded, 0, sizeof(*loaded));
 	for (unsigned i = 0; i < 3; i++) {
@@ -100,9 +122,18 @@ static bool load(const struct server *server, struct loaded *loaded, struct serv
 	}
 	if (tls_context_new(paths[0], paths[1], paths[2], &loaded->tls, &why) != STATUS_OK)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", config->certs, ": ", why);
+	return true;
+}
+
+/* Frees loaded->tls if the files are not valid. */
+static bool validate_node_files(const struct server *server, struct loaded *loaded, struct server_failure *failure)
+{
+	const struct server_config *config = &server->config;
+	const char *why;
+	unsigned strangers;
 	bool good = tls_context_revoke(loaded->tls, server->own.revocations, &strangers, &why) == STATUS_OK ||
 		    server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", config->crl, ": ", why);
-	if (good && judge(config, paths, loaded, failure))
+	if (good && judge(config, loaded, failure))
 		return true;
 	tls_context_free(loaded->tls);
 	loaded->tls = NULL;
@@ -185,30 +216,34 @@ static void tell_revocations(const struct server *server)
 			LOG_U("count", revocations_count(server->own.revocations)));
 }
 
-static void reread_revocations(struct server *server, bool always)
+static void read_revocations(struct reload *reload)
 {
-	const char *path = server->config.crl, *why;
-	struct revocations *fresh = NULL;
-	unsigned strangers = 0;
+	const char *path = reload->server->config.crl, *why;
 	if (!path[0])
 		return;
 	struct file_mark mark = mark_of(path); /* before it is read: what is written meanwhile is seen next time */
-	if (!always && mark_equal(&mark, &server->own.crl_mark))
-		return;
-	server->own.crl_mark = mark;
-	enum status status = revocations_read(path, &fresh, &why);
-	if (status == STATUS_OK)
-		status = revocations_follow(server->own.revocations, fresh, &why);
+	reload->crl_read = reload->full || !mark_equal(&mark, &reload->crl_mark);
+	reload->crl_mark = mark;
+	if (reload->crl_read && revocations_read(path, &reload->crl, &why) != STATUS_OK)
+		snprintf(reload->crl_error, sizeof(reload->crl_error), "%s", why);
+}
+
+static void apply_revocations(struct server *server, const struct reload *reload)
+{
+	const char *path = server->config.crl, *why = reload->crl_error;
+	struct revocations *fresh = reload->crl;
+	unsigned strangers = 0;
+	server->own.crl_mark = reload->crl_mark;
+	enum status status = fresh ? revocations_follow(server->own.revocations, fresh, &why) : STATUS_INVALID;
 	if (status == STATUS_OK)
 		status = tls_context_revoke(server->tls, fresh, &strangers, &why);
 	if (status != STATUS_OK) {
 		log_error("revoked certificates not read anew: the old list stays", LOG_S("code", "DOM-N011"),
 			LOG_S("file", path), LOG_S("why", why));
-		revocations_unref(fresh);
 		return;
 	}
 	revocations_unref(server->own.revocations);
-	server->own.revocations = fresh;
+	server->own.revocations = revocations_ref(fresh);
 	if (strangers > 0)
 		log_warn("lists of revoked certificates of authorities that are not known here",
 			LOG_U("count", strangers));
@@ -234,7 +269,8 @@ static void adopt(struct server *server, struct loaded *loaded)
 bool certificates_load(struct server *server, struct server_failure *failure)
 {
 	struct loaded loaded;
-	if (!load_revocations(server, failure) || !load(server, &loaded, failure))
+	if (!load_revocations(server, failure) || !read_node_files(&server->config, &loaded, failure) ||
+		!validate_node_files(server, &loaded, failure))
 		return false;
 	adopt(server, &loaded);
 	return true;
@@ -290,7 +326,7 @@ static void on_watch(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	if (clock_boot_ns() >= server->own.reminder_ns)
 		remind(server);
-	reread_revocations(server, false);
+	reload_start(server);
 	if (!server->own.due_told)
 		tell_due(server);
 }
@@ -319,22 +355,93 @@ static bool judge_by_map(struct server *server, const struct loaded *loaded, str
 		"/node.crt: no other node would accept it: ", why);
 }
 
-void certificates_reload(struct server *server)
+/* Hands over the port's new context. NULL: the port keeps what it has. */
+static struct tls_context *take_port_certificate(struct port_certificate *port)
 {
-	static struct server_failure failure;
-	struct loaded loaded;
-	reread_revocations(server, true);
-	if (!load(server, &loaded, &failure) || !judge_by_map(server, &loaded, &failure)) {
-		tls_context_free(loaded.tls);
-		log_error("certificates not reloaded: the old ones stay", LOG_S("code", failure.code),
-			LOG_S("why", failure.text));
+	struct tls_context *tls = port->tls;
+	if (!port->readable)
+		log_error("cannot reload a port's certificate; keeping the previous one",
+			LOG_S("code", port->failure.code), LOG_S("why", port->failure.text));
+	port->tls = NULL;
+	return tls;
+}
+
+static void apply_certificates(struct server *server, struct reload *reload)
+{
+	struct server_failure *failure = &reload->failure;
+	struct loaded *loaded = &reload->node;
+	struct tls_context *tls;
+	if (!loaded->tls || !validate_node_files(server, loaded, failure) || !judge_by_map(server, loaded, failure)) {
+		log_error("certificates not reloaded: the old ones stay", LOG_S("code", failure->code),
+			LOG_S("why", failure->text));
 		return;
 	}
-	trust_map(loaded.tls, node_directory(server->node));
-	adopt(server, &loaded);
-	node_set_certificate(server->node, loaded.issuer_spki_sha256, loaded.ends_s, ledger_certificate(server->tls));
-	redis_door_renew(server);
-	web_renew(server->web);
+	trust_map(loaded->tls, node_directory(server->node));
+	adopt(server, loaded);
+	loaded->tls = NULL;
+	node_set_certificate(server->node, loaded->issuer_spki_sha256, loaded->ends_s, ledger_certificate(server->tls));
+	if (server->redis && (tls = take_port_certificate(&reload->redis)))
+		redis_set_tls(server->redis, tls);
+	if (server->web && (tls = take_port_certificate(&reload->http)))
+		web_set_tls(server->web, tls);
 	log_info("certificates reloaded", LOG_I("days_left", days_left(server)));
 	remind(server);
+}
+
+static void reload_read(void *arg)
+{
+	struct reload *reload = arg;
+	const struct server *server = reload->server;
+	struct port_certificate *http = &reload->http, *redis = &reload->redis;
+	read_revocations(reload);
+	if (!reload->full || !read_node_files(&server->config, &reload->node, &reload->failure))
+		return;
+	http->readable = certificates_for_door(server, "http.tls", server->config.http_tls, &http->tls, &http->failure);
+	redis->readable =
+		certificates_for_door(server, "redis.tls", server->config.redis_tls, &redis->tls, &redis->failure);
+}
+
+static void reload_apply(void *arg)
+{
+	struct reload *reload = arg;
+	struct server *server = reload->server;
+	bool running = server->block_pool != NULL;
+	if (running && reload->crl_read)
+		apply_revocations(server, reload);
+	if (running && reload->full) {
+		apply_certificates(server, reload);
+		if (!server->own.full_reload_wanted)
+			server_notify_state(server);
+	}
+	revocations_unref(reload->crl);
+	tls_context_free(reload->node.tls);
+	tls_context_free(reload->http.tls);
+	tls_context_free(reload->redis.tls);
+	free(reload);
+	server->own.reloading = false;
+	if (server->own.full_reload_wanted)
+		reload_start(server);
+}
+
+static void reload_start(struct server *server)
+{
+	if (server->own.reloading)
+		log_warn("the previous read of the certificate or CRL files has not finished");
+	if (server->own.reloading || !server->block_pool)
+		return;
+	struct reload *reload = calloc(1, sizeof(*reload));
+	if (!reload)
+		return; /* The watch timer tries again. */
+	reload->server = server;
+	reload->full = server->own.full_reload_wanted;
+	reload->crl_mark = server->own.crl_mark;
+	server->own.full_reload_wanted = false;
+	server->own.reloading = true;
+	block_pool_run(server->block_pool, reload_read, reload_apply, reload);
+}
+
+void certificates_reload(struct server *server)
+{
+	server->own.full_reload_wanted = true;
+	reload_start(server);
 }

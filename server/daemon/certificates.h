@@ -15,7 +15,7 @@ enum { CERTIFICATE_DAYS_SOON = 30 }; /* days left below which the log warns */
 
 bool certificates_load(struct server *server, struct server_failure *failure) MUST; /* at start; sets server->tls */
 bool certificates_begin(struct server *server) MUST; /* once the node is open: from now on time is watched */
-void certificates_reload(struct server *server);
+void certificates_reload(struct server *server);     /* Returns at once; the files are read on the block pool. */
 void certificates_map_changed(struct server *server, const struct cluster_map *map);
 /* What a door for another protocol shows, by its setting of this name: "node", a file, or "": then *tls is NULL. */
 struct tls_context;

@@ -1,5 +1,6 @@
 /* server/main.c: domiciled's command line: its own few flags here, every key of the configuration in config/server.h.
  */
+#include <assert.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +11,9 @@
 #include <unistd.h>
 
 #include "config/server.h"
+#include "server/daemon/crash.h"
 #include "server/daemon/help.h"
+#include "server/daemon/log_queue.h"
 #include "server/metrics/metrics.h"
 #include "server/redis/compat.h"
 #include "server/daemon/server.h"
@@ -102,13 +105,36 @@ static void protect(void)
 	signal(SIGPIPE, SIG_IGN);
 }
 
+#ifdef __GLIBC__
+/* Replaces glibc's handler, which writes to stderr directly: with a full pipe, the node would hang instead of abort. */
+void __assert_fail(const char *assertion, const char *file, unsigned line, const char *function)
+{
+	log_error("assertion failed", LOG_S("what", assertion), LOG_S("file", file), LOG_U("line", line),
+		LOG_S("function", function));
+	abort();
+}
+#endif
+
+static int run_node(const struct server_config *config, const char *listening_file)
+{
+	static struct server_failure failure;
+	struct server *server;
+	char line[LOG_LINE_MAX];
+	if (!server_start(config, listening_file, &server, &failure)) {
+		snprintf(line, sizeof(line), "domiciled: %s %s\n", failure.code, failure.text);
+		log_queue_push(line, strlen(line));
+		return failure.exit_code;
+	}
+	int exit_code = server_run(server);
+	server_free(server);
+	return exit_code;
+}
+
 int main(int argc, char **argv)
 {
 	static struct command command;
 	static struct server_config config;
 	static struct config_errors errors;
-	static struct server_failure failure;
-	struct server *server;
 	if (argc == 2 && strcmp(argv[1], "__compat") == 0) {
 		compat_print();
 		return 0;
@@ -134,11 +160,12 @@ int main(int argc, char **argv)
 		return 0;
 	protect();
 	log_init(config.log_format, config.log_level);
-	if (!server_start(&config, command.listening, &server, &failure)) {
-		fprintf(stderr, "domiciled: %s %s\n", failure.code, failure.text);
-		return failure.exit_code;
+	if (!log_queue_start()) {
+		fprintf(stderr, "domiciled: DOM-N008 cannot start a thread; check TasksMax= or ulimit -u\n");
+		return EXIT_FAILURE;
 	}
-	int exit_code = server_run(server);
-	server_free(server);
+	crash_handlers_install();
+	int exit_code = run_node(&config, command.listening);
+	log_queue_flush();
 	return exit_code;
 }

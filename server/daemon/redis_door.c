@@ -91,19 +91,6 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 
 /* --- opening --------------------------------------------------------------------------------------------- */
 
-void redis_door_renew(struct server *server)
-{
-	static struct server_failure failure;
-	struct tls_context *tls;
-	if (!server->redis || server->config.redis_tls[0] == '\0')
-		return;
-	if (certificates_for_door(server, "redis.tls", server->config.redis_tls, &tls, &failure))
-		redis_set_tls(server->redis, tls);
-	else
-		log_error("the Redis port keeps its old certificate", LOG_S("code", failure.code),
-			LOG_S("why", failure.text));
-}
-
 /* On the heap; NULL with count 0 where the configuration names no file. */
 static bool load_users(const char *path, struct redis_user **users, uint32_t *count, struct server_failure *failure)
 {

@@ -8,8 +8,6 @@
 struct server;
 struct server_failure;
 
-/* Certificates are read anew; what is wrong with them changes nothing but the log. */
-void redis_door_renew(struct server *server);
 /* True also when the configuration wants none. */
 bool redis_door_open(struct server *server, struct server_failure *failure);
 

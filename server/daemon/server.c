@@ -40,7 +40,7 @@
 #include "wire/revocations.h"
 
 enum {
-	BLOCK_THREADS = 5, /* two may be compacting for long (server/erasure.c), one be searching (server/search.c) */
+	BLOCK_THREADS = 6, /* Long jobs may occupy four: two compactions, a search and a certificate reload. */
 	RESIGN_PERIOD_MS = 50,
 	RESIGN_GRACE_MS = 5000,
 	NO_SPACE_RETRY_MS = 500,
@@ -85,7 +85,7 @@ static void arm(struct server *server)
 }
 
 /* Ready is who listens and, once it belongs to a cluster, knows its map. */
-static void tell_manager(struct server *server)
+void server_notify_state(struct server *server)
 {
 	if (node_map(server->node)->epoch > 0)
 		notify_say(server->notify, NOTIFY_READY, "serves");
@@ -106,7 +106,7 @@ static void apply_map(struct server *server)
 	listener_judge_anew(server->listener);
 	web_judge_anew(server->web);
 	own_client_map_changed(server->own_client);
-	tell_manager(server);
+	server_notify_state(server);
 	log_debug("map", LOG_U("epoch", map->epoch), LOG_U("nodes", map->node_count));
 }
 
@@ -323,7 +323,6 @@ static void on_reload(evutil_socket_t number, short what, void *arg)
 	(void)what;
 	notify_say(server->notify, NOTIFY_RELOADING, "reads its certificates anew");
 	certificates_reload(server);
-	tell_manager(server);
 }
 
 static void on_signal(evutil_socket_t number, short what, void *arg)
@@ -558,7 +557,7 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	log_info("listening", LOG_S("address", server->config.listen), LOG_U("port", port),
 		LOG_U("node", node_id(server->node)), LOG_S("cluster", server->config.cluster),
 		LOG_S("place", server->config.place.text));
-	tell_manager(server);
+	server_notify_state(server);
 	return true;
 }
 

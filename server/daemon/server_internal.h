@@ -42,6 +42,8 @@ struct own_certificate { /* what server->tls shows; certificates.c */
 	struct revocations *revocations; /* NULL: none are configured */
 	struct file_mark crl_mark;	 /* of the file that was last looked at, taken or not */
 	bool due_told;			 /* that a newer list of revoked certificates was promised */
+	bool reloading;			 /* The files are being read on the block pool. */
+	bool full_reload_wanted;	 /* A SIGHUP waits for the next read. */
 	struct event *watch;
 	uint64_t reminder_ns; /* when the log is told again what will end */
 };
@@ -76,8 +78,9 @@ struct server {
 	struct trace_sender *trace_sender; /* NULL: trace.collector is off */
 };
 
-struct node_time server_time(void);	  /* a fresh read of both clocks */
-void server_after(struct server *server); /* after any node_* call: once, at the end of this turn of the loop */
+struct node_time server_time(void);		 /* a fresh read of both clocks */
+void server_after(struct server *server);	 /* after any node_* call: once, at the end of this turn of the loop */
+void server_notify_state(struct server *server); /* Tells the service manager whether the node is ready. */
 /* From a certificate. False: not a place. */
 bool server_identity(
 	const struct certificate_name *who, const uint8_t issuer_spki_sha256[32], struct peer_identity *identity) MUST;

@@ -175,17 +175,8 @@ static bool identify(void *arg, struct tls *tls, struct visitor *visitor, const 
 	return visitor->ends_s >= (int64_t)(clock_wall_us() / 1000000);
 }
 
-void web_renew(struct web *web)
+void web_set_tls(struct web *web, struct tls_context *tls)
 {
-	static struct server_failure failure;
-	struct tls_context *tls;
-	if (!web)
-		return;
-	if (!certificates_for_door(web->server, "http.tls", web->server->config.http_tls, &tls, &failure)) {
-		log_error("the HTTP port keeps its old certificate", LOG_S("code", failure.code),
-			LOG_S("why", failure.text));
-		return;
-	}
 	tls_context_free(web->tls); /* connections keep it alive for as long as they last */
 	web->tls = tls;
 }

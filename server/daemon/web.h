@@ -7,13 +7,14 @@
 #include "server/daemon/server.h"
 
 struct server;
+struct tls_context;
 struct web;
 
 /* With the node open. True: http.listen is off, or it listens. */
 bool web_open(struct server *server, struct server_failure *failure) MUST;
-void web_free(struct web *web); /* NULL is fine, for these all */
+void web_set_tls(struct web *web, struct tls_context *tls); /* For new connections. Takes ownership. */
+void web_free(struct web *web);				    /* NULL is fine, for these all */
 void web_told(struct web *web, uint64_t node, struct bytes status);
-void web_renew(struct web *web); /* its certificate is read anew; what is wrong with it changes nothing but the log */
 void web_judge_anew(struct web *web); /* the map, or who is revoked, has changed */
 uint32_t web_connections(const struct web *web);
 uint32_t web_connections_by(const struct web *web, const uint8_t issuer_spki_sha256[32]);

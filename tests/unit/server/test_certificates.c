@@ -53,6 +53,12 @@ static void was_said(const char *part)
 
 /* --- reload -------------------------------------------------------------------------------------------- */
 
+static void reload(void)
+{
+	certificates_reload(server);
+	UNTIL(!server->own.reloading);
+}
+
 static void renew(const char *leaf, const struct leaf_form *form)
 {
 	leaf_write(&cast.eu, leaf, form);
@@ -105,7 +111,7 @@ static void check_kept(const char *reason)
 {
 	struct tls_context *tls = server->tls;
 	hear();
-	certificates_reload(server);
+	reload();
 	hear_no_more();
 	was_said("certificates not reloaded: the old ones stay");
 	was_said(reason);
@@ -123,7 +129,7 @@ static void what_is_wrong_changes_nothing(void **state)
 {
 	(void)state;
 	renew("eu-n1", &(struct leaf_form){ .names = OWN });
-	certificates_reload(server);
+	reload();
 	struct guest guest = { 0 };
 	guest_begin(&guest, "app", TLS_ALPN_CLIENT);
 	UNTIL(guest.hello);
@@ -159,10 +165,10 @@ static void what_is_wrong_changes_nothing(void **state)
 	guest_end(&guest);
 	/* And what is right afterwards is taken. */
 	renew("eu-n1c", &(struct leaf_form){ .names = OWN });
-	certificates_reload(server);
+	reload();
 	assert_true(shows("eu-n1c"));
 	place_files("certs", "eu-n1");
-	certificates_reload(server);
+	reload();
 }
 
 static void a_status_says_the_days_left(void **state)
@@ -233,6 +239,7 @@ static void look(void)
 	hear();
 	event_active(server->own.watch, EV_TIMEOUT, 0);
 	event_base_loop(server->base, EVLOOP_NONBLOCK);
+	UNTIL(!server->own.reloading);
 	hear_no_more();
 }
 
@@ -298,14 +305,30 @@ static void who_is_revoked_is_out_at_once_whatever_the_role(void **state)
 		guest_end(&guests[i]);
 	/* A reload of the certificate keeps the list. */
 	renew("eu-n1", &(struct leaf_form){ .names = OWN });
-	certificates_reload(server);
+	reload();
 	assert_true(shows("eu-n1"));
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 	/* A newer list that does not name them: its authority's word. */
 	name_in_lists(NULL, NULL, NULL);
-	raise(SIGHUP);
-	event_base_loop(server->base, EVLOOP_ONCE);
+	reload();
 	assert_true(is_let_in("app", TLS_ALPN_CLIENT));
+}
+
+/* Opening a FIFO blocks until it has a writer, like a file on a hung network file system. */
+static void a_hung_crl_read_does_not_block_clients(void **state)
+{
+	(void)state;
+	assert_int_equal(unlink(config.crl), 0);
+	assert_int_equal(mkfifo(config.crl, 0600), 0);
+	certificates_reload(server);
+	assert_true(is_let_in("app", TLS_ALPN_CLIENT));
+	assert_true(server->own.reloading);
+	int writer = open(config.crl, O_WRONLY);
+	name_in_lists("app", NULL, NULL);
+	certificates_reload(server); /* Must run after the hung one. */
+	close(writer);
+	UNTIL(!server->own.reloading);
+	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 }
 
 static void check_list_kept(const char *reason)
@@ -393,6 +416,7 @@ int main(void)
 		cmocka_unit_test(an_authority_in_the_map_is_trusted_besides),
 		cmocka_unit_test(a_status_says_the_days_left),
 		cmocka_unit_test(who_is_revoked_is_out_at_once_whatever_the_role),
+		cmocka_unit_test(a_hung_crl_read_does_not_block_clients),
 		cmocka_unit_test(a_list_that_is_wrong_opens_nothing),
 		cmocka_unit_test(the_log_is_told_once_a_day_of_an_end),
 	};

@@ -96,8 +96,10 @@ static void a_server_tells_its_life(void **state)
 	assert_string_equal(heard, "STATUS=reads what its disk holds|READY=1\nSTATUS=waits for `domctl cluster init`|");
 	turn(server->base);
 	assert_int_equal(hear(), 0); /* nothing new, and no watchdog */
+	const struct tls_context *before = server->tls;
 	raise(SIGHUP);
-	UNTIL(hears("READY=1\nSTATUS=waits"));
+	UNTIL(server->tls != before);
+	assert_true(hears("READY=1\nSTATUS=waits"));
 	assert_int_equal(sscanf(heard, "RELOADING=1\nMONOTONIC_USEC=%lld\nSTATUS=reads", &since_us), 1);
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	assert_in_range(
