@@ -6,7 +6,8 @@
 
 #include "base/bytes.h"
 
-enum form { FORM_ESCAPE, FORM_UTF8, FORM_HEX, FORM_BASE64, FORM_RAW };
+/* FORM_TERMINAL is FORM_ESCAPE with visible UTF-8 left as text; both decode in the same way. */
+enum form { FORM_ESCAPE, FORM_UTF8, FORM_HEX, FORM_BASE64, FORM_RAW, FORM_TERMINAL };
 char *form_encode(enum form form, struct bytes bytes); /* for the caller to free; utf8 falls back to escape;
 							  NULL: no memory */
 /* {"key":..., "key_b64":...} into the object: text in the form, and always base64. */

@@ -22,7 +22,8 @@ enum form form_of(const struct invocation *invocation, const char *flag)
 		if (strcmp(text, names[i]) == 0)
 			return (enum form)i;
 	}
-	return FORM_ESCAPE;
+	bool json = invocation->output == OUTPUT_JSON || invocation->output == OUTPUT_JSONL;
+	return !json && on_terminal(stdout) ? FORM_TERMINAL : FORM_ESCAPE;
 }
 
 static int digit(char c)
@@ -55,6 +56,11 @@ static bool unescape(const char *text, uint8_t *out, size_t *size, const char **
 	return true;
 }
 
+static bool uses_escapes(enum form form)
+{
+	return form == FORM_ESCAPE || form == FORM_TERMINAL;
+}
+
 bool form_decode(enum form form, const char *text, struct owned_bytes *out, const char **why)
 {
 	size_t capacity = strlen(text) + 1;
@@ -67,7 +73,7 @@ bool form_decode(enum form form, const char *text, struct owned_bytes *out, cons
 	if (form == FORM_UTF8 || form == FORM_RAW) {
 		memcpy(out->data, text, capacity);
 		out->size = capacity - 1;
-	} else if (form == FORM_ESCAPE) {
+	} else if (uses_escapes(form)) {
 		good = unescape(text, out->data, &out->size, why);
 	} else if (form == FORM_HEX) {
 		good = hex_decode(out->data, capacity, bytes_text(text), &out->size);
@@ -103,10 +109,24 @@ static bool read_all(FILE *file, struct owned_bytes *out)
 	return ferror(file) == 0;
 }
 
+/* JSON and Windows paths contain backslashes that were not meant as escapes. \xNN in a key is not reported, because
+ * that is how domctl prints keys. */
+static void warn_of_escapes(const struct invocation *invocation, const char *argument, const char *flag)
+{
+	const bool is_key = strcmp(flag, "key-format") == 0;
+
+	if (flag_text(invocation, flag) != NULL || strstr(argument, is_key ? "\\\\" : "\\") == NULL)
+		return;
+	fprintf(stderr,
+		"warning: backslashes in the %s were read as escapes; use --%s utf8 for literal bytes, or --%s escape "
+		"to silence this warning\n",
+		is_key ? "key" : "value", flag, flag);
+}
+
 int argument_bytes(const struct invocation *invocation, const char *argument, const char *flag, struct owned_bytes *out)
 {
 	const char *why = "";
-	char what[128];
+	char what[128], fix[128];
 	FILE *file;
 	bool read;
 
@@ -126,14 +146,15 @@ int argument_bytes(const struct invocation *invocation, const char *argument, co
 			"check the path after @, or use - for standard input", "%s: %s",
 			standard ? "standard input" : argument + 1, strerror(errno));
 	}
-	if (form_decode(form_of(invocation, flag), argument, out, &why))
+	if (form_decode(form_of(invocation, flag), argument, out, &why)) {
+		warn_of_escapes(invocation, argument, flag);
 		return EXIT_OK;
+	}
 	snprintf(what, sizeof(what), "an argument does not decode as --%s %s", flag,
 		flag_text(invocation, flag) == NULL ? "escape" : flag_text(invocation, flag));
-	return fail(invocation, "DOM-U005", what,
-		form_of(invocation, flag) == FORM_ESCAPE ? "write \\\\ for a backslash, or choose another format"
-							 : "correct the argument, or choose another format",
-		"%s", why);
+	snprintf(fix, sizeof(fix), "use --%s utf8 for literal bytes, or %s", flag,
+		uses_escapes(form_of(invocation, flag)) ? "write \\\\ for a backslash" : "correct the argument");
+	return fail(invocation, "DOM-U005", what, fix, "%s", why);
 }
 
 int argument_key(const struct invocation *invocation, const char *argument, struct owned_bytes *out)
