@@ -74,10 +74,6 @@ typedef struct {
 	uint32_t in_flight_max;			    /* calls; 0: 4096; above it: DOM_BUSY */
 	uint32_t timeout_ms;			    /* default of an operation; 0: 10000 */
 } dom_connect_options;
-#define DOM_CONNECT_OPTIONS                                                                                            \
-	{                                                                                                              \
-		.size = sizeof(dom_connect_options)                                                                    \
-	}
 
 typedef struct {
 	size_t size;
@@ -94,10 +90,18 @@ typedef struct {
 	const char *written_for;
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
-#define DOM_OPTIONS                                                                                                    \
-	{                                                                                                              \
-		.size = sizeof(dom_options)                                                                            \
-	}
+
+/* Initialisers that set `size` and leave every other field at its default. C++17 has no designated initialisers, and
+ * -Wextra warns about omitted fields. */
+/* clang-format off */
+#if defined(__cplusplus) && __cplusplus >= 201103L
+#define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#else
+#define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
+#define DOM_OPTIONS { .size = sizeof(dom_options) }
+#endif
+/* clang-format on */
 
 DOM_API unsigned dom_version(void);
 DOM_API const char *dom_status_name(enum dom_status status);
