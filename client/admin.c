@@ -85,7 +85,7 @@ static struct endpoint *ask_endpoint(struct dom_call *call)
 		return endpoint_of_node(client, ask->node);
 	struct endpoint *endpoint = endpoint_any(client, NULL);
 	for (uint32_t i = 0; !endpoint && i < client->bootstrap_count; i++)
-		endpoint = endpoint_of_address(client, client->bootstraps[i]);
+		endpoint = endpoint_of_address(client, client->bootstraps[ask->rotate++ % client->bootstrap_count]);
 	return endpoint;
 }
 
@@ -211,7 +211,13 @@ static void answered_change(struct dom_call *call, const struct message_reply *r
 static void answered_map(struct dom_call *call, const struct message_map_reply *reply)
 {
 	if (reply->map.size == 0) {
-		call_end(call, STATUS_QUORUM_UNAVAILABLE, "the node belongs to no cluster yet");
+		char why[MESSAGE_SIZE];
+		bool uninitialised = fetch_explain_no_map(call->client, why);
+		note(call->ask, uninitialised ? STATUS_QUORUM_UNAVAILABLE : STATUS_CANNOT_CONNECT, bytes_text(why));
+		if (router_epoch(call->client->router) != 0) /* The cluster exists: ask another node. */
+			pause_ask(call, ASK_PAUSE_MS * MS_NS);
+		else
+			call_end(call, call->ask->refused, why);
 		return;
 	}
 	call->version = reply->epoch;

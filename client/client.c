@@ -161,8 +161,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	client_enter(client);
 	if (!client->closing && !client->resolved) {
 		if (now_ns >= client->connect_deadline_ns)
-			client_resolved(
-				client, false, client->why[0] != '\0' ? client->why : "no endpoint answered in time");
+			fetch_end_bootstrap(client);
 		else
 			fetch_next_bootstrap(client);
 		if (!client->resolved)

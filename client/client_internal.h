@@ -91,6 +91,7 @@ struct endpoint {
 	uint8_t state;
 	bool own; /* the node that this client lives in: READY always */
 	bool ping_open, established;
+	bool unmapped;	   /* The node last reported that it has no cluster map: it is new or was wiped. */
 	uint32_t failures; /* dials in a row */
 	uint64_t heard_ns, dialled_ns, ready_ns, redial_ns;
 	struct list slots;
@@ -166,6 +167,8 @@ struct dom_call {
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	bool counted, has_ticket, more, degraded, gap, separable;
+	bool refused_by_node;	     /* A node answered RESIDENCY_REFUSED. */
+	enum client_refusal refusal; /* See client_embed_refusal(). */
 	uint32_t limit, staleness_max_ms, staleness_ms, copies;
 	uint64_t version;
 	uint64_t life_us, expires_us; /* as a request has them */
@@ -204,6 +207,7 @@ void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t ind
 void call_unref(struct dom_call *call);
 /* embed.c: our own node told the value there and then. True: the call is done. */
 bool embed_read(struct dom_call *call);
+void embed_classify_refusal(struct dom_call *call); /* For a call that ends with RESIDENCY_REFUSED. */
 
 /* session.c, any thread. False: the session is of another cluster than the client. */
 bool session_join(dom_session *session, const uint8_t cluster[16]);
@@ -344,5 +348,8 @@ void fetch_lost(struct dom_client *client);
 void fetch_heard(struct dom_client *client, struct endpoint *from, uint64_t epoch);
 void fetch_doubted(struct dom_client *client); /* our map forbids something: is there a newer one? */
 void fetch_next_bootstrap(struct dom_client *client);
+void fetch_end_bootstrap(struct dom_client *client); /* No endpoint supplied a map, and none is left to wait for. */
+/* Explains why there is no map. True: every endpoint answered that it belongs to no cluster. */
+bool fetch_explain_no_map(struct dom_client *client, char why[MESSAGE_SIZE]);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "client/client_internal.h"
+#include "wire/txn.h"
 
 dom_client *client_embed(const struct client_embed_options *options)
 {
@@ -107,6 +108,55 @@ uint64_t client_embed_shard(const dom_client *client, struct bytes key)
 uint32_t client_embed_copies(const dom_call *call)
 {
 	return call->copies;
+}
+
+static bool may_relay_key(const struct router *router, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_of(router_map(router), key);
+	return !binding || router_may_relay(router, binding->policy);
+}
+
+static bool may_relay_call(const struct dom_call *call)
+{
+	const struct router *router = call->client->router;
+	bool allowed = true;
+	if (call->parts) {
+		uint64_t policies[MAP_POLICIES_MAX];
+		unsigned count = map_policies_under(router_map(router), call->key, policies, MAP_POLICIES_MAX);
+		for (unsigned i = 0; allowed && i < count; i++)
+			allowed = router_may_relay(router, policies[i]);
+	} else if (call->operation == OPERATION_TXN) {
+		struct unpacker parts;
+		struct txn_part part;
+		unpack_init(&parts, call->value);
+		while (allowed && txn_part_next(&parts, &part))
+			allowed = may_relay_key(router, part.key);
+	} else {
+		allowed = may_relay_key(router, call->key);
+	}
+	return allowed;
+}
+
+void embed_classify_refusal(struct dom_call *call)
+{
+	/* A watch's NEXT call inherits the result of its FEED call. */
+	if (call->refused_by_node || call->kind == CALL_ASK || call->kind == CALL_NEXT)
+		return;
+	if (!may_relay_call(call))
+		call->refusal = CLIENT_REFUSAL_TRANSIT;
+	else
+		call->refusal = operation_is_write(call->operation) ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ;
+}
+
+enum client_refusal client_embed_refusal(const dom_call *call)
+{
+	return call->refusal;
+}
+
+void client_embed_count_refusal(dom_client *client, enum client_refusal refusal)
+{
+	if (refusal != CLIENT_REFUSAL_NONE && client->embed.count_refusal)
+		client->embed.count_refusal(client->embed.arg, refusal);
 }
 
 uint32_t client_embed_inflight(const dom_client *client)

@@ -27,12 +27,16 @@ typedef enum status client_embed_ask_fn(void *arg, const struct message *message
  */
 typedef bool client_embed_read_fn(void *arg, struct bytes key, uint64_t map_epoch, struct row_read *read);
 
+/* The kind of residency rule that refused a request before it reached any node. */
+enum client_refusal { CLIENT_REFUSAL_NONE, CLIENT_REFUSAL_READ, CLIENT_REFUSAL_WRITE, CLIENT_REFUSAL_TRANSIT };
+
 struct client_embed_options {
 	struct event_base *base;
 	struct tls_context *tls;     /* the node's; the owner's, see client_embed_set_tls */
 	struct certificate_name who; /* the node's */
 	client_embed_ask_fn *ask;
-	client_embed_read_fn *read; /* NULL: it is asked every time */
+	client_embed_read_fn *read;				       /* NULL: it is asked every time */
+	void (*count_refusal)(void *arg, enum client_refusal refusal); /* May be NULL. */
 	void *arg;
 	uint32_t in_flight_max, timeout_ms; /* as in dom_connect_options */
 };
@@ -52,6 +56,11 @@ uint64_t client_embed_shard(const dom_client *client, struct bytes key);
 DOM_MUST dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options);
 /* Of a write that is done: on so many copies it is durable at least. 0: not known. */
 uint32_t client_embed_copies(const dom_call *call);
+/* NONE unless this client refused the call itself. A node counts the calls that it refuses. */
+enum client_refusal client_embed_refusal(const dom_call *call);
+/* Adds to the node's residency counters; ignores NONE. Front ends call it once per refused request, because a request
+ * may take several calls, and a call may serve several requests. */
+void client_embed_count_refusal(dom_client *client, enum client_refusal refusal);
 uint32_t client_embed_inflight(const dom_client *client); /* calls that are open */
 /* The node's certificates were read anew; before the former context is freed. */
 void client_embed_set_tls(dom_client *client, struct tls_context *tls);

@@ -111,6 +111,7 @@ static void went_down(struct endpoint *endpoint, uint64_t now_ns)
 	endpoint->state = ENDPOINT_DOWN;
 	endpoint->connection = NULL;
 	endpoint->ping_open = false;
+	endpoint->unmapped = false;
 }
 
 static bool dial(struct endpoint *endpoint)
@@ -240,7 +241,7 @@ struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *
 	{
 		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
 		bool measured;
-		if (endpoint->state != ENDPOINT_READY)
+		if (endpoint->state != ENDPOINT_READY || (endpoint->unmapped && router_epoch(client->router) != 0))
 			continue;
 		uint32_t rtt_us =
 			endpoint->node == 0 ? UINT32_MAX : router_rtt_us(client->router, endpoint->node, &measured);
@@ -427,6 +428,7 @@ static enum status heard_hello(struct endpoint *endpoint, const struct message_h
 	if (!identify(endpoint))
 		return STATUS_DENIED;
 	endpoint->state = ENDPOINT_READY;
+	endpoint->unmapped = client->resolved && hello->map_epoch == 0;
 	endpoint->ready_ns = client_now();
 	endpoint->failures = 0;
 	connection_set_frame_size_max(endpoint->connection, FRAME_SIZE_MAX_CLIENT);
@@ -456,6 +458,10 @@ enum status endpoint_heard(struct endpoint *endpoint, const struct message *mess
 		heard_refusal(endpoint, message->reply.detail); /* an answer to nothing, before anything was asked */
 		return STATUS_DENIED;
 	}
+	if (message->kind == MESSAGE_MAP_REPLY)
+		endpoint->unmapped = message->map_reply.epoch == 0;
+	else if (message->reply.map_epoch != 0)
+		endpoint->unmapped = false;
 	if (message->kind == MESSAGE_REPLY)
 		fetch_heard(client, endpoint, message->reply.map_epoch);
 	struct slot *slot = slot_at(&client->slots, (uint32_t)message->request);

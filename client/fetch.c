@@ -2,6 +2,8 @@
  * any node that is connected, whenever somebody needs a newer one or an answer told of one. One request at a time. */
 #include "client/client_internal.h"
 
+#include <stdio.h>
+
 enum {
 	FETCH_PATIENCE_MS = 1000, /* then another node is asked */
 	FETCH_PAUSE_MS = 100,	  /* between fetches that nobody waits for */
@@ -93,9 +95,14 @@ void fetch_answered(struct dom_client *client, struct endpoint *from, const stru
 {
 	uint64_t before = router_epoch(client->router);
 	if (reply->map.size > 0 && learn_map(client, reply->map) != STATUS_OK) {
-		if (!client->resolved)
-			client_resolved(client, false,
-				"the node's cluster map is malformed, of a newer format, or of another cluster");
+		if (!client->resolved) {
+			snprintf(client->why, sizeof(client->why),
+				"%.128s: the node's cluster map is malformed, in a newer format or from another "
+				"cluster",
+				from->address);
+			endpoint_close(from, "unusable cluster map");
+			fetch_next_bootstrap(client);
+		}
 		return;
 	}
 	if (router_epoch(client->router) > before) {
@@ -103,15 +110,10 @@ void fetch_answered(struct dom_client *client, struct endpoint *from, const stru
 		endpoints_map_changed(client);
 	}
 	if (!client->resolved) {
-		bool admin = client->who.role == CERTIFICATE_ADMIN;
-		if (router_epoch(client->router) == 0 && !admin)
-			client_resolved(client, false,
-				"the node belongs to no cluster yet; begin one with domctl cluster init, or let it "
-				"join");
-		else if (from->state == ENDPOINT_READY)
+		if (router_epoch(client->router) != 0 && from->state == ENDPOINT_READY && !from->unmapped)
 			client_resolved(client, true, "");
 		else
-			fetch_next_bootstrap(client); /* it was not what the map says, and is closed */
+			fetch_next_bootstrap(client);
 	}
 	wake_waiting(client);
 }
@@ -139,15 +141,76 @@ void fetch_doubted(struct dom_client *client)
 		fetch_map(client, NULL);
 }
 
-/* First contact: the addresses in their order, the next as soon as one fails. */
+static bool is_unmapped(struct dom_client *client, const char *address)
+{
+	LIST_EACH_SAFE(link, &client->endpoints)
+	{
+		const struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
+		if (endpoint->unmapped && strcmp(endpoint->address, address) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool fetch_explain_no_map(struct dom_client *client, char why[MESSAGE_SIZE])
+{
+	const char *unmapped = NULL, *failed = NULL;
+	for (uint32_t i = client->bootstrap_count; i-- > 0;) {
+		if (is_unmapped(client, client->bootstraps[i]))
+			unmapped = client->bootstraps[i];
+		else
+			failed = client->bootstraps[i];
+	}
+	if (!unmapped) {
+		snprintf(why, MESSAGE_SIZE, "%s", client->why[0] != '\0' ? client->why : "no endpoint answered");
+		return false;
+	}
+	if (!failed && router_epoch(client->router) == 0) {
+		snprintf(why, MESSAGE_SIZE,
+			"%.100s belongs to no cluster yet; if the cluster exists, add one of its nodes to the "
+			"endpoints; otherwise run `domctl cluster init`",
+			unmapped);
+		return true;
+	}
+	snprintf(why, MESSAGE_SIZE,
+		"%.80s has no cluster data (it is new or was wiped), and the other nodes are unavailable: %.150s",
+		unmapped, client->why[0] != '\0' ? client->why : "no answer");
+	return false;
+}
+
+void fetch_end_bootstrap(struct dom_client *client)
+{
+	const struct endpoint *endpoint = endpoint_any(client, NULL);
+	char why[MESSAGE_SIZE];
+	/* An administrator needs a connection to a new node in order to create the cluster. */
+	if (client->who.role == CERTIFICATE_ADMIN && endpoint && endpoint->unmapped) {
+		client_resolved(client, true, client->why);
+		return;
+	}
+	fetch_explain_no_map(client, why);
+	client_resolved(client, false, why);
+}
+
+/* First contact: the addresses in their order, the next as soon as one fails or has no map. */
 void fetch_next_bootstrap(struct dom_client *client)
 {
-	while (!client->resolved && client->bootstrap_next < client->bootstrap_count)
-		if (endpoint_of_address(client, client->bootstraps[client->bootstrap_next++]))
-			return;
-	LIST_EACH_SAFE(link, &client->endpoints)
-	if (LIST_ENTRY(link, struct endpoint, link)->state != ENDPOINT_DOWN)
+	bool waiting = false;
+	if (client->resolved)
 		return;
-	if (!client->resolved)
-		client_resolved(client, false, client->why[0] != '\0' ? client->why : "no endpoint could be dialled");
+	while (!waiting && client->bootstrap_next < client->bootstrap_count) {
+		const struct endpoint *next = endpoint_of_address(client, client->bootstraps[client->bootstrap_next++]);
+		waiting = next && !next->unmapped;
+	}
+	LIST_EACH_SAFE(link, &client->endpoints)
+	{
+		struct endpoint *endpoint = LIST_ENTRY(link, struct endpoint, link);
+		if (endpoint->state == ENDPOINT_DOWN || endpoint->unmapped)
+			continue;
+		waiting = true;
+		/* It may have connected while another endpoint was being asked. */
+		if (endpoint->state == ENDPOINT_READY && (!client->fetch || client->fetch->endpoint != endpoint))
+			fetch_map(client, endpoint);
+	}
+	if (!waiting)
+		fetch_end_bootstrap(client);
 }

@@ -139,6 +139,7 @@ void run_answered(struct run *run, struct slot *slot, const struct message *mess
 	uint64_t node = slot->endpoint->node;
 	if (message->kind != MESSAGE_REPLY)
 		return;
+	run->call->refused_by_node |= message->reply.status == STATUS_RESIDENCY_REFUSED;
 	act(run, operation_replied(&run->operation, slot->attempt, &message->reply, now_ns), &message->reply, node,
 		now_ns);
 }

@@ -286,8 +286,10 @@ void watch_call_ended(struct dom_call *call, enum status status, const char *mes
 	} else if (watch->feed == call) {
 		watch->feed = NULL;
 		watch->gap_ns = 0; /* the next one finds it again */
-		if (watch->next)
+		if (watch->next) {
+			watch->next->refusal = call->refusal;
 			call_end(watch->next, status, message);
+		}
 	}
 }
 

@@ -154,6 +154,13 @@ static void say(char why[ROUTER_WHY_MAX], const char *const parts[])
 		text_add(&text, *parts);
 }
 
+bool router_may_relay(const struct router *router, uint64_t policy_id)
+{
+	const struct cluster_map *map = router->in_use.map;
+	const struct policy *policy = map_policy_find(map, policy_id);
+	return !policy || router->in_use.access[policy - map->policies].relay;
+}
+
 enum status router_may_access(const struct router *router, uint64_t policy_id, bool write, char why[ROUTER_WHY_MAX])
 {
 	const struct cluster_map *map = router->in_use.map;

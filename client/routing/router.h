@@ -37,6 +37,8 @@ enum status router_learn_map(struct router *router, struct bytes encoded) MUST;
 const struct cluster_map *router_map(const struct router *router); /* epoch 0: none yet; valid until the next learn */
 uint64_t router_epoch(const struct router *router);
 
+/* False if this client is embedded in a node that the policy's transit rule excludes. */
+bool router_may_relay(const struct router *router, uint64_t policy_id);
 /* key -> binding -> policy -> shard. `guard`: the policy that the caller expects, or NULL. RESIDENCY_REFUSED,
  * POLICY_MISMATCH with *why; QUORUM_UNAVAILABLE while there is no map. */
 enum status router_resolve(const struct router *router, struct bytes key, bool write, const char *guard,

@@ -52,6 +52,18 @@ static bool read_now(void *arg, struct bytes key, uint64_t map_epoch, struct row
 	return own->server->node && node_read(own->server->node, &own->who, key, map_epoch, read);
 }
 
+static void count_refusal(void *arg, enum client_refusal refusal)
+{
+	static const enum residency_layer layers[] = {
+		[CLIENT_REFUSAL_READ] = RESIDENCY_READER,
+		[CLIENT_REFUSAL_WRITE] = RESIDENCY_WRITER,
+		[CLIENT_REFUSAL_TRANSIT] = RESIDENCY_TRANSIT,
+	};
+	struct own_client *own = arg;
+	if (own->server->node)
+		node_count_refusal(own->server->node, layers[refusal]);
+}
+
 /* --- answers ---------------------------------------------------------------------------------------------- */
 
 static bool reserve(struct answers *answers, size_t size)
@@ -167,9 +179,12 @@ enum status own_client_new(struct server *server, struct own_client **out)
 		return STATUS_NO_MEMORY;
 	own->server = server;
 	own->deliver = event_new(server->base, -1, 0, on_deliver, own);
-	struct client_embed_options options = {
-		.base = server->base, .tls = server->tls, .ask = ask, .read = read_now, .arg = own
-	};
+	struct client_embed_options options = { .base = server->base,
+		.tls = server->tls,
+		.ask = ask,
+		.read = read_now,
+		.count_refusal = count_refusal,
+		.arg = own };
 	enum status status = certificate_name_of(tls_context_certificate(server->tls), &options.who, &why);
 	assert(status == STATUS_OK); /* it was looked at when it was read */
 	bool placed = server_identity(&options.who, server->own.issuer_spki_sha256, &own->who);

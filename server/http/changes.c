@@ -141,6 +141,8 @@ static void on_done(dom_call *call, void *arg)
 	enum dom_status status = barred != NULL ? DOM_RESIDENCY_REFUSED : dom_call_status(call);
 	struct timeval soon = { 0, LOOK_MS * 1000 }, later = { 1, 0 };
 
+	if (barred != NULL || (follower->streams && status == DOM_RESIDENCY_REFUSED)) /* kv_refuse() counts the rest. */
+		kv_count_refusal(follower->http, call);
 	if (!follower->streams && status != DOM_OK) {
 		if (barred != NULL)
 			kv_refuse_by_rule(follower->http, follower->visit, barred);
@@ -234,6 +236,7 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	}
 	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size));
 	if (barred != NULL) {
+		kv_count_refusal(http, NULL);
 		kv_refuse_by_rule(http, visit, barred);
 		return;
 	}

@@ -60,6 +60,9 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
  * NULL: nothing, or it has shown none. */
 struct judgement;
 const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix);
+/* Counts a residency refusal: that of `call` (may be NULL) if it was refused, else a read that the place in the
+ * client's certificate does not allow. */
+void kv_count_refusal(struct http *http, const dom_call *call);
 void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement);
 
 /* files.c */

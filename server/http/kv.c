@@ -55,6 +55,13 @@ static const struct cluster_map *newest_map(const struct http *http)
 	return heard->epoch > ours->epoch ? heard : ours;
 }
 
+void kv_count_refusal(struct http *http, const dom_call *call)
+{
+	bool by_call = call != NULL && dom_call_status(call) == DOM_RESIDENCY_REFUSED;
+
+	client_embed_count_refusal(http->client, by_call ? client_embed_refusal(call) : CLIENT_REFUSAL_READ);
+}
+
 void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement)
 {
 	http_refuse(http, visit, 403, judgement->code, "a rule about places refuses it", judgement->reason,
@@ -62,7 +69,7 @@ void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judg
 }
 
 /* False: refused. */
-static bool place_may(struct http *http, struct visit *visit, struct bytes key, bool write)
+static bool place_may(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
 	const struct visitor *visitor = visit_visitor(visit);
 	static struct judgement judgement;
@@ -70,8 +77,10 @@ static bool place_may(struct http *http, struct visit *visit, struct bytes key, 
 	if (!visitor->certified)
 		return true;
 	judge(newest_map(http), key, &visitor->place, write, &judgement);
-	if (judgement.code != NULL)
+	if (judgement.code != NULL) {
+		kv_count_refusal(http, call);
 		kv_refuse_by_rule(http, visit, &judgement);
+	}
 	return judgement.code == NULL;
 }
 
@@ -127,6 +136,7 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 	static struct judgement judgement;
 
 	if (status == DOM_RESIDENCY_REFUSED) {
+		kv_count_refusal(http, call);
 		judge(map, key, &http->place, write, &judgement);
 		if (judgement.code != NULL) {
 			kv_refuse_by_rule(http, visit, &judgement);
@@ -236,7 +246,7 @@ static void on_done(dom_call *call, void *arg)
 	/* The rules may have changed while it was read. A write that the library refused gets the rule's name. */
 	bool to_judge = !asked->write || status == DOM_RESIDENCY_REFUSED;
 	if (asked->visit == NULL ||
-		(to_judge && !place_may(asked->http, asked->visit, buffer_bytes(asked->key), asked->write))) {
+		(to_judge && !place_may(asked->http, asked->visit, call, buffer_bytes(asked->key), asked->write))) {
 		asked_free(asked);
 		return;
 	}
@@ -354,7 +364,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 			"write its bytes behind " HTTP_KV_PATH ", others than letters and digits as %NN");
 		return;
 	}
-	if (!write && !place_may(http, visit, bytes_of(key, size), false))
+	if (!write && !place_may(http, visit, NULL, bytes_of(key, size), false))
 		return;
 	asked = calloc(1, sizeof(*asked));
 	if (asked != NULL)

@@ -180,6 +180,7 @@ struct residency_counters {
 };
 const char *residency_layer_name(enum residency_layer layer);
 const struct residency_counters *node_residency(const struct node *node);
+void node_count_refusal(struct node *node, enum residency_layer layer); /* For the Redis and HTTP front ends. */
 
 /* For the simulator and tests: invariants, digest, per-group view. */
 void node_check(const struct node *node);

@@ -254,7 +254,7 @@ static void refused(struct line *line, uint32_t count, const dom_call *call)
 		go_on(line);
 		return;
 	}
-	fail_steps(line, count, store_error(call, text));
+	fail_steps(line, count, store_error(first_step(line)->request, call, text));
 }
 
 /* --- asking the store ---------------------------------------------------------------------------------------- */

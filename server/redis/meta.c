@@ -31,7 +31,7 @@ static void on_meta(dom_call *call, void *arg)
 	else if (status == DOM_NOT_FOUND)
 		write_null(&request->reply);
 	else
-		write_error(&request->reply, store_error(call, text));
+		write_error(&request->reply, store_error(request, call, text));
 	request_finish(request);
 	dom_call_free(call);
 }

@@ -56,10 +56,12 @@ static const char *code_of(enum dom_status status)
 	}
 }
 
-const char *store_error(const dom_call *call, char out[STORE_ERROR_MAX])
+const char *store_error(struct request *request, const dom_call *call, char out[STORE_ERROR_MAX])
 {
 	struct text text;
 	enum dom_status status = dom_call_status(call);
+	if (status == DOM_RESIDENCY_REFUSED)
+		request_count_refusal(request, client_embed_refusal(call));
 	text_init(&text, out, STORE_ERROR_MAX);
 	text_add(&text, code_of(status));
 	text_add(&text, status == DOM_CONFLICT ? "others write this key all the time; nothing was done"

@@ -18,6 +18,7 @@
 #define DOMICILE_SERVER_REDIS_REDIS_INTERNAL_H
 
 #include "base/list.h"
+#include "client/embed.h"
 #include "server/redis/commands.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
@@ -134,6 +135,7 @@ struct request {
 	uint32_t argument_count, step_count, open; /* open: steps not done, or not held yet */
 	uint32_t database;
 	bool done, silent, blind, failed;
+	bool refusal_counted; /* It is already in the residency counters. */
 	struct writer reply;
 };
 
@@ -146,6 +148,8 @@ void request_join(struct request *request);		 /* its steps their lines */
 void request_wake(struct request *request);		 /* these lines, if they have stalled */
 void request_finish(struct request *request); /* its answer is written; frees it, now or when its turn has come */
 void request_fail(struct request *request, const char *error);
+/* Counts a residency refusal, at most once per command however many keys it has. */
+void request_count_refusal(struct request *request, enum client_refusal refusal);
 void request_wrote(const struct request *request, const dom_call *call); /* however that has ended: for WAIT */
 /* Runs it on these values of its keys, one or all of them, from the key at `first` on. */
 void request_run(const struct request *request, struct value **values, uint32_t first, uint32_t count, int64_t now,
@@ -221,7 +225,9 @@ bool caller_authenticate(struct caller *caller, struct bytes name, struct bytes 
 void users_tick(struct redis *redis); /* who is barred is so no longer */
 /* By the place of who asked. False: `error` says why not. */
 bool user_may(const struct request *request, struct bytes key, bool write, char error[REDIS_ERROR_MAX]) MUST;
-bool request_is_allowed(const struct request *request, char error[REDIS_ERROR_MAX]) MUST; /* all its keys */
+/* Like user_may(), where a refusal fails the command and is counted. */
+bool user_authorize(struct request *request, struct bytes key, bool write, char error[REDIS_ERROR_MAX]) MUST;
+bool request_is_allowed(struct request *request, char error[REDIS_ERROR_MAX]) MUST; /* all its keys */
 
 /* --- MULTI: multi.c ------------------------------------------------------------------------------------------ */
 
@@ -317,7 +323,7 @@ bool redis_is_named(const struct redis *redis, const struct redis_user *user, ui
 #define ANSWER_TOO_LARGE "ERR the answer is too large: ask for fewer keys"
 /* What the store said, as an error: residency, quorum, unknown outcome each have a code of their own. */
 enum { STORE_ERROR_MAX = REDIS_ERROR_MAX };
-const char *store_error(const dom_call *call, char text[STORE_ERROR_MAX]);
+const char *store_error(struct request *request, const dom_call *call, char text[STORE_ERROR_MAX]);
 int64_t now_ms(void); /* rounded up: a life that begins now is not shorter than was asked for */
 
 static inline const char *request_trace(const struct request *request)

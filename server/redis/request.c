@@ -126,6 +126,13 @@ void request_fail(struct request *request, const char *error)
 	request_finish(request);
 }
 
+void request_count_refusal(struct request *request, enum client_refusal refusal)
+{
+	if (!request->refusal_counted)
+		client_embed_count_refusal(request->redis->client, refusal);
+	request->refusal_counted = true;
+}
+
 void request_wrote(const struct request *request, const dom_call *call)
 {
 	struct caller *caller = request->parent ? request->parent->caller : request->caller;

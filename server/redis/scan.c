@@ -97,7 +97,7 @@ static void on_page(dom_call *call, void *arg)
 		request->walk->page(request, call);
 		return;
 	}
-	request_fail(request, store_error(call, text));
+	request_fail(request, store_error(request, call, text));
 	dom_call_free(call);
 }
 
@@ -356,7 +356,7 @@ static void on_deleted(dom_call *call, void *arg)
 	struct request *request = deletion->request;
 	enum dom_status status = dom_call_status(call);
 	if (status != DOM_OK && status != DOM_NOT_FOUND)
-		store_error(call, request->walk->error);
+		store_error(request, call, request->walk->error);
 	request_wrote(request, call);
 	deletion->call = NULL;
 	dom_call_free(call);
@@ -372,7 +372,7 @@ static void flush_page(struct request *request, dom_call *call)
 	walk->open = 1; /* this function's own */
 	for (size_t row = 0; row < rows; row++) {
 		struct deletion *deletion = &walk->deletions[row];
-		if (!user_may(request, own_bytes(dom_call_key(call, row)), true, walk->error))
+		if (!user_authorize(request, own_bytes(dom_call_key(call, row)), true, walk->error))
 			break;
 		deletion->request = request;
 		deletion->call = dom_delete(request->redis->client, dom_call_key(call, row), &options);

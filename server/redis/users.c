@@ -103,7 +103,15 @@ bool user_may(const struct request *request, struct bytes key, bool write, char 
 	return user->place[0] == '\0' || redis->judge(redis->arg, user->place, public_bytes(key), write, error);
 }
 
-bool request_is_allowed(const struct request *request, char error[STORE_ERROR_MAX])
+bool user_authorize(struct request *request, struct bytes key, bool write, char error[STORE_ERROR_MAX])
+{
+	if (user_may(request, key, write, error))
+		return true;
+	request_count_refusal(request, write ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ);
+	return false;
+}
+
+bool request_is_allowed(struct request *request, char error[STORE_ERROR_MAX])
 {
 	const struct command *command = request->command;
 	bool writes = command->flags & COMMAND_WRITES, reads;
@@ -113,8 +121,8 @@ bool request_is_allowed(const struct request *request, char error[STORE_ERROR_MA
 	uint32_t count = command_key_count(command, request->argument_count);
 	for (uint32_t i = 0; i < count; i++) {
 		struct bytes key = request->arguments[command_key_position(command, i)];
-		if ((writes && !user_may(request, key, true, error)) ||
-			(reads && !user_may(request, key, false, error)))
+		if ((writes && !user_authorize(request, key, true, error)) ||
+			(reads && !user_authorize(request, key, false, error)))
 			return false;
 	}
 	return true;

@@ -360,7 +360,7 @@ static void on_committed(dom_call *call, void *arg)
 		whole->alone = true;
 		read_keys(request);
 	} else {
-		finish(request, store_error(call, text));
+		finish(request, store_error(request, call, text));
 	}
 	dom_call_free(call);
 }
@@ -477,7 +477,7 @@ static void on_key_read(dom_call *call, void *arg)
 	step->line->call = NULL;
 	redis_call_over(step->request->redis);
 	if (!line_learn(step->line, call)) {
-		store_error(call, whole->error);
+		store_error(step->request, call, whole->error);
 		dom_call_free(call);
 	}
 	read_over(step->request);

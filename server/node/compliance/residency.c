@@ -26,6 +26,11 @@ const char *residency_layer_name(enum residency_layer layer)
 	return names[layer];
 }
 
+void node_count_refusal(struct node *node, enum residency_layer layer)
+{
+	node->residency.refused[layer]++;
+}
+
 const struct residency_counters *node_residency(const struct node *node)
 {
 	return &node->residency;
@@ -228,6 +233,8 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 		return true;
 	known = place->text[0] != '\0' && map_site(node_map_in_force(node), place, &site);
 	if (gateway && !(known && may_relay(node, policy, &site))) {
+		if (why == NULL)
+			return false;
 		node->residency.refused[RESIDENCY_TRANSIT]++;
 		text_init(&text, why, why_size);
 		text_add(&text, "policy ");
@@ -241,6 +248,8 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 		*last = (struct let_in){ map_epoch, policy->id, gateway, *place };
 		return true;
 	}
+	if (why == NULL) /* The caller only probes; the request is refused, and counted, later. */
+		return false;
 	node->residency.refused[write ? RESIDENCY_WRITER : RESIDENCY_READER]++;
 	text_init(&text, why, why_size);
 	text_add(&text, "policy ");

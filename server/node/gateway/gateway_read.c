@@ -570,7 +570,6 @@ bool node_read(
 	const struct map_shard *shard;
 	struct hosted *hosted;
 	struct at_once read;
-	char why[256];
 
 	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX)
 		return false;
@@ -579,7 +578,7 @@ bool node_read(
 	shard = policy != NULL ? map_shard_of(map, policy->id, key) : NULL;
 	hosted = shard != NULL ? node_hosted(node, shard->id) : NULL;
 	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) ||
-		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, why, sizeof(why)) ||
+		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, NULL, 0) ||
 		!read_at_once(node, hosted, key, UINT64_MAX / 2, &read))
 		return false;
 	node->requests++;

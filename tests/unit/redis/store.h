@@ -457,6 +457,18 @@ bool dom_call_more(const dom_call *call)
 	return call->more;
 }
 
+/* The model refuses as a node does, so the front end has nothing to count. */
+enum client_refusal client_embed_refusal(const dom_call *call)
+{
+	(void)call;
+	return CLIENT_REFUSAL_NONE;
+}
+
+void client_embed_count_refusal(dom_client *client, enum client_refusal refusal)
+{
+	(void)client, (void)refusal;
+}
+
 uint32_t client_embed_copies(const dom_call *call)
 {
 	return call->status == DOM_UNKNOWN_OUTCOME ? 0 : store.copies;
