@@ -317,17 +317,32 @@ static bool set_slow_factor(struct setter *setter, const struct yaml_node *node)
 
 static bool set_trace_collector(struct setter *setter, const struct yaml_node *node)
 {
-	static const char scheme[] = "http://";
-	const size_t host_at = strlen(scheme);
 	char *out = setter->config->trace_collector;
 	out[0] = '\0';
 	if (schema_is(node, "off"))
 		return true;
 	if (!schema_text(&setter->reader, node, "an address", out, CONFIG_PATH_MAX))
 		return false;
+	const char *scheme = strncmp(out, "https", strlen("https")) == 0 ? "https://" : "http://";
+	const size_t host_at = strlen(scheme);
 	return (strncmp(out, scheme, host_at) == 0 && strcspn(out + host_at, "/:?#@") > 0) ||
-	       schema_mistake(&setter->reader, node, "an address",
-		       "write http://host:port; a collector beside the node needs no TLS");
+	       schema_mistake(&setter->reader, node, "an address", "write http://host:port or https://host:port");
+}
+
+static bool set_trace_ca(struct setter *setter, const struct yaml_node *node)
+{
+	return schema_text(&setter->reader, node, "a file", setter->config->trace_ca, CONFIG_PATH_MAX);
+}
+
+static bool set_trace_headers(struct setter *setter, const struct yaml_node *node)
+{
+	char *out = setter->config->trace_headers;
+	if (!schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX))
+		return false;
+	/* A header given in place of the path would appear, with its secret, in a later error message. */
+	return !strpbrk(out, ":=") ||
+	       schema_fault(&setter->reader, node, "put `Name: value` lines in a file and give its path",
+		       "trace.headers looks like a header instead of a path");
 }
 
 static bool set_trace_every(struct setter *setter, const struct yaml_node *node)
@@ -367,7 +382,9 @@ static const struct server_config_key keys[] = {
 	{ "journal.segment", "size", "64MiB", "size of one file of the journal" },
 	{ "slow.above", "duration", "100ms", "an operation that takes longer may be slow; or off" },
 	{ "slow.factor", "number", "2", "it is, if it takes so many times what distances let one expect" },
-	{ "trace.collector", "address", "off", "where spans go by OTLP: http://host:4318; or off" },
+	{ "trace.collector", "address", "off", "http:// or https:// URL of an OTLP trace collector, or off" },
+	{ "trace.ca", "file", "", "CA certificates (PEM) that verify the collector, instead of the system's" },
+	{ "trace.headers", "file", "", "HTTP headers for the collector, one `Name: value` per line" },
 	{ "trace.every", "number", "0", "of requests without a trace one in so many gets one; 0: none" },
 	{ "lease", "duration", "1s", "of leases and of the support between nodes; 200ms to 10s" },
 	{ "heartbeat", "duration", "100ms", "how often nodes ask each other for support" },
@@ -400,6 +417,8 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_slow_above,
 	set_slow_factor,
 	set_trace_collector,
+	set_trace_ca,
+	set_trace_headers,
 	set_trace_every,
 	set_lease,
 	set_heartbeat,

@@ -44,6 +44,8 @@ struct server_config {
 	uint64_t slow_us; /* 0: off */
 	uint32_t slow_factor;
 	char trace_collector[CONFIG_PATH_MAX]; /* "": off */
+	char trace_ca[CONFIG_PATH_MAX];	       /* A PEM file; "": the system's CAs. */
+	char trace_headers[CONFIG_PATH_MAX];   /* A file of HTTP headers; "": none. */
 	uint32_t trace_every;		       /* 0: none */
 };
 

@@ -549,8 +549,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
 	if (!web_open(server, failure) || !redis_door_open(server, failure))
 		return false;
-	if (!trace_sender_begin(server))
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+	if (!trace_sender_begin(server, failure))
+		return false;
 	uint16_t port = listener_port(server->listener);
 	if (listening_file && !write_port(listening_file, port, failure))
 		return false;

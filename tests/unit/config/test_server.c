@@ -228,7 +228,7 @@ static void test_every_key_has_flag_and_variable(void **state)
 	(void)state;
 	uint32_t count;
 	const struct server_config_key *keys = server_config_keys(&count);
-	assert_int_equal(count, 30);
+	assert_int_equal(count, 32);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
 		assert_true(keys[i].what[0] != 0);
@@ -262,8 +262,7 @@ static void test_mistakes(void **state)
 				       "log, data, certs, crl, join, reactors, cache, memory, journal, slow, trace, "
 				       "lease, heartbeat" },
 		{ "trace: { collector: localhost:4318 }\n", ":4:21: 'localhost:4318' is not an address; write "
-							    "http://host:port; a collector beside the node "
-							    "needs no TLS" },
+							    "http://host:port or https://host:port" },
 		{ "crl: ''\n", ":4:6: '' is not a file; leave it out" },
 		{ "crl: [a, b]\n", ":4:6: a list is not a file" },
 		{ "log: info\n", ":4:6: 'info' is not a map of settings" },
