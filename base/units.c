@@ -21,7 +21,10 @@ static const struct unit sizes[] = {
 	{ "GB", 1000000000 },
 	{ "MB", 1000000 },
 	{ "KB", 1000 },
-	{ "kB", 1000 },
+	{ "Ti", UINT64_C(1) << 40 },
+	{ "Gi", UINT64_C(1) << 30 },
+	{ "Mi", UINT64_C(1) << 20 },
+	{ "Ki", UINT64_C(1) << 10 },
 };
 static const struct unit durations[] = {
 	{ "d", UINT64_C(86400000000) },
@@ -30,6 +33,20 @@ static const struct unit durations[] = {
 	{ "s", 1000000 },
 	{ "ms", 1000 },
 	{ "us", 1 },
+	{ "w", UINT64_C(604800000000) },
+	{ "week", UINT64_C(604800000000) },
+	{ "weeks", UINT64_C(604800000000) },
+	{ "day", UINT64_C(86400000000) },
+	{ "days", UINT64_C(86400000000) },
+	{ "hr", UINT64_C(3600000000) },
+	{ "hour", UINT64_C(3600000000) },
+	{ "hours", UINT64_C(3600000000) },
+	{ "min", 60000000 },
+	{ "minute", 60000000 },
+	{ "minutes", 60000000 },
+	{ "sec", 1000000 },
+	{ "second", 1000000 },
+	{ "seconds", 1000000 },
 };
 enum { SIZES = sizeof(sizes) / sizeof(sizes[0]), DURATIONS = sizeof(durations) / sizeof(durations[0]) };
 
@@ -56,31 +73,76 @@ bool parse_u64(const char *text, uint64_t *out)
 	return true;
 }
 
-static bool parse_scaled(const char *text, const struct unit *units, size_t count, uint64_t *out)
+static int lower_case(char c)
 {
-	uint64_t value = 0;
-	const char *name = digits(text, &value);
-	for (size_t i = 0; name && i < count; i++) {
-		if (strcmp(name, units[i].name) != 0)
-			continue;
-		if (__builtin_mul_overflow(value, units[i].scale, &value))
-			return false;
-		*out = value;
-		return true;
+	return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c;
+}
+
+/* Reads a unit in any letter case and advances *text. A lone "M" is refused: it could mean months. */
+static const struct unit *read_unit(const char **text, const struct unit *units, size_t count)
+{
+	const char *word = *text;
+	size_t size = 0;
+	while (lower_case(word[size]) >= 'a' && lower_case(word[size]) <= 'z')
+		size++;
+	if (size == 1 && word[0] == 'M')
+		return NULL;
+	*text += size;
+	for (size_t i = 0; i < count; i++) {
+		size_t same = 0;
+		while (same < size && lower_case(word[same]) == lower_case(units[i].name[same]))
+			same++;
+		if (same == size && units[i].name[size] == '\0')
+			return &units[i];
 	}
-	return false;
+	return NULL;
+}
+
+/* Reads one quantity, such as "30s" or "1.5 GiB", and advances *text. Returns its unit, or NULL if it is malformed,
+ * overflows, or is not a whole number of the smallest unit. */
+static const struct unit *read_quantity(const char **text, const struct unit *units, size_t count, uint64_t *out)
+{
+	enum { DECIMALS_MAX = 6 }; /* Keeps fraction * scale within 64 bits. */
+	uint64_t whole = 0, fraction = 0, divisor = 1;
+	const char *at = digits(*text, &whole);
+	if (!at)
+		return NULL;
+	if (*at == '.') {
+		const char *end = digits(++at, &fraction);
+		if (!end || end - at > DECIMALS_MAX)
+			return NULL;
+		for (; at < end; at++)
+			divisor *= 10;
+	}
+	*text = at + (*at == ' ');
+	const struct unit *unit = read_unit(text, units, count);
+	if (!unit || fraction * unit->scale % divisor != 0 || __builtin_mul_overflow(whole, unit->scale, out) ||
+		__builtin_add_overflow(*out, fraction * unit->scale / divisor, out))
+		return NULL;
+	return unit;
 }
 
 bool parse_size(const char *text, uint64_t *out)
 {
-	return parse_u64(text, out) || parse_scaled(text, sizes, SIZES, out);
+	uint64_t size = 0;
+	if (!parse_u64(text, &size) && (!read_quantity(&text, sizes, SIZES, &size) || *text))
+		return false;
+	*out = size;
+	return true;
 }
 
 bool parse_duration_us(const char *text, uint64_t *out)
 {
-	if (strcmp(text, "0") != 0)
-		return parse_scaled(text, durations, DURATIONS, out);
-	*out = 0;
+	uint64_t total = 0, previous_scale = UINT64_MAX;
+	for (bool more = strcmp(text, "0") != 0; more; text += *text == ' ') {
+		uint64_t part = 0;
+		const struct unit *unit = read_quantity(&text, durations, DURATIONS, &part);
+		if (!unit || unit->scale >= previous_scale || __builtin_add_overflow(total, part, &total))
+			return false;
+		previous_scale = unit->scale;
+		more = *text != '\0';
+	}
+	*out = total;
 	return true;
 }
 

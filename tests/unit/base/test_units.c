@@ -41,6 +41,9 @@ static void test_sizes(void **state)
 		{ "0", 0 },
 		{ "4096", 4096 },
 		{ "7B", 7 },
+		{ "1Gi", 1073741824 },
+		{ "64mib", 67108864 },
+		{ "1.5 GiB", 1610612736 },
 		{ "64KiB", 65536 },
 		{ "64MiB", 67108864 },
 		{ "2GiB", UINT64_C(2) << 30 },
@@ -52,8 +55,8 @@ static void test_sizes(void **state)
 		{ "1TB", UINT64_C(1000000000000) },
 		{ "16777215TiB", UINT64_C(16777215) << 40 },
 	};
-	static const char *const bad[] = { "", "MiB", "64mib", "64 MiB", "64MiB ", "1.5GiB", "-1B", "64M", "64K",
-		"16777216TiB", "18446744073709551616B", "64MiBB", "64s" };
+	static const char *const bad[] = { "", "MiB", "64MiB ", "1.5B", "1,5GiB", "1.GiB", "1GiB1MiB", "-1B", "64M",
+		"64K", "16777216TiB", "18446744073709551616B", "64MiBB", "64s" };
 	uint64_t value = 0;
 	for (size_t i = 0; i < MANY(good); i++) {
 		assert_true(parse_size(good[i].text, &value));
@@ -73,6 +76,10 @@ static void test_durations(void **state)
 		{ "0", 0 },
 		{ "0s", 0 },
 		{ "10us", 10 },
+		{ "1h30m", UINT64_C(5400000000) },
+		{ "1m 30S", 90000000 },
+		{ "1.05s", 1050000 },
+		{ "2 days", UINT64_C(172800000000) },
 		{ "250ms", 250000 },
 		{ "30s", 30000000 },
 		{ "5m", 300000000 },
@@ -80,8 +87,8 @@ static void test_durations(void **state)
 		{ "2d", UINT64_C(172800000000) },
 	};
 	/* a bare number has no unit to be right about */
-	static const char *const bad[] = { "", "30", "00", "s", "1.5s", "30 s", "30S", "-1s", "1h30m", "30sec",
-		"99999999999999d", "18446744073709551616us", "64B" };
+	static const char *const bad[] = { "", "30", "00", "s", "-1s", "1h30", "30m1h", "1s1s", "1s ", "6M", "0.5us",
+		"213503982d24h", "99999999999999d", "18446744073709551616us", "64B" };
 	uint64_t value = 0;
 	for (size_t i = 0; i < MANY(good); i++) {
 		assert_true(parse_duration_us(good[i].text, &value));
