@@ -101,7 +101,7 @@ bool topology_builtin(const char *name, struct topology *topology)
 	return true;
 }
 
-/* A decimal number, sign and up to six digits behind the point, in millionths. */
+/* A signed decimal number in millionths; further decimals are dropped. */
 static bool parse_millionths(const char *text, int64_t *out)
 {
 	char whole[12], part[7] = "000000";
@@ -114,9 +114,9 @@ static bool parse_millionths(const char *text, int64_t *out)
 	whole[whole_size] = 0;
 	if (text[whole_size] == '.') {
 		part_size = strlen(text + whole_size + 1);
-		if (part_size == 0 || part_size > 6)
+		if (part_size == 0 || strspn(text + whole_size + 1, "0123456789") != part_size)
 			return false;
-		memcpy(part, text + whole_size + 1, part_size);
+		memcpy(part, text + whole_size + 1, part_size < 6 ? part_size : 6);
 	}
 	uint64_t integer, fraction;
 	if (!parse_u64(whole, &integer) || !parse_u64(part, &fraction))
@@ -139,6 +139,11 @@ static bool read_degrees(
 
 static bool read_ms(struct schema_reader *reader, const struct yaml_node *node, uint32_t *out_us)
 {
+	uint64_t us;
+	if (node->kind == YAML_SCALAR && parse_duration_us(node->text, &us) && us <= (uint64_t)RTT_MS_MAX * 1000) {
+		*out_us = (uint32_t)us;
+		return true;
+	}
 	int64_t millionths;
 	if (node->kind != YAML_SCALAR || !parse_millionths(node->text, &millionths) || millionths < 0 ||
 		millionths > (int64_t)RTT_MS_MAX * 1000000)
@@ -157,6 +162,8 @@ static bool read_at(struct schema_reader *reader, const struct yaml_node *node, 
 
 static bool read_tags(struct schema_reader *reader, const struct yaml_node *node, struct site *site)
 {
+	struct yaml_node single[2];
+	node = schema_as_list(node, single);
 	if (!schema_is_list(reader, node, "a list of tags"))
 		return false;
 	if (node->count > TAGS_MAX)
@@ -286,7 +293,7 @@ static bool read_map(struct schema_reader *reader, const struct yaml_node *root,
 			pairs = entry;
 		else if (schema_is(entry->key, "inside_ms"))
 			ok = read_ms(reader, entry, &inside_us) && ok;
-		else
+		else if (!schema_is_extension(entry->key))
 			ok = schema_unknown(reader, entry->key, "at the top", known, COUNT(known));
 	}
 	if (!regions)

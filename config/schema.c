@@ -2,8 +2,10 @@
 #include "config/schema.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 #include "base/units.h"
@@ -21,7 +23,7 @@ bool schema_mistake(struct schema_reader *reader, const struct yaml_node *node, 
 	char quoted[YAML_QUOTE_MAX];
 	const char *found = node->kind == YAML_LIST ? "a list" : node->kind == YAML_MAP ? "a map" : NULL;
 	if (!found)
-		found = node->empty ? "nothing" : yaml_quote(quoted, bytes_of(node->text, node->size));
+		found = node->empty ? "an empty value" : yaml_quote(quoted, bytes_of(node->text, node->size));
 	yaml_fault(reader->errors, reader->source, node, cure, found, " is not ", what, NULL);
 	return false;
 }
@@ -120,7 +122,7 @@ bool schema_word(struct schema_reader *reader, const struct yaml_node *node, con
 {
 	assert(count <= KNOWN_MAX);
 	for (size_t i = 0; i < count; i++) {
-		if (!schema_is(node, words[i]))
+		if (!schema_is_keyword(node, words[i]))
 			continue;
 		*out = i;
 		return true;
@@ -145,8 +147,11 @@ bool schema_text(
 {
 	if (!schema_is_text(reader, node, what))
 		return false;
-	if (node->size >= capacity)
-		return schema_fault(reader, node, "shorten it", "the text is too long");
+	if (node->size >= capacity) {
+		char cure[64];
+		snprintf(cure, sizeof(cure), "use at most %zu bytes", capacity - 1);
+		return schema_mistake(reader, node, what, cure);
+	}
 	memcpy(out, node->text, node->size + 1);
 	return true;
 }
@@ -154,4 +159,46 @@ bool schema_text(
 bool schema_is(const struct yaml_node *node, const char *text)
 {
 	return node->kind == YAML_SCALAR && strcmp(node->text, text) == 0;
+}
+
+bool schema_is_keyword(const struct yaml_node *node, const char *keyword)
+{
+	return node->kind == YAML_SCALAR && strcasecmp(node->text, keyword) == 0;
+}
+
+bool schema_is_true(const struct yaml_node *node)
+{
+	return schema_is_keyword(node, "true") || schema_is_keyword(node, "yes") || schema_is_keyword(node, "on");
+}
+
+bool schema_is_false(const struct yaml_node *node)
+{
+	return schema_is_keyword(node, "false") || schema_is_keyword(node, "no") || schema_is_keyword(node, "off");
+}
+
+bool schema_is_null(const struct yaml_node *node)
+{
+	return node->plain && (node->empty || schema_is(node, "~") || schema_is_keyword(node, "null"));
+}
+
+bool schema_is_extension(const struct yaml_node *key)
+{
+	return strncmp(key->text, "x-", 2) == 0;
+}
+
+const struct yaml_node *schema_as_list(const struct yaml_node *node, struct yaml_node storage[2])
+{
+	/* "none" and "a, b" are not meant as one item; the caller asks for brackets. */
+	if (node->kind != YAML_SCALAR || schema_is_null(node) || schema_is_keyword(node, "none") ||
+		strchr(node->text, ','))
+		return node;
+	storage[1] = *node;
+	storage[1].next = NULL;
+	storage[0] = (struct yaml_node){ .kind = YAML_LIST,
+		.line = node->line,
+		.column = node->column,
+		.count = 1,
+		.text = "",
+		.first = &storage[1] };
+	return &storage[0];
 }

@@ -20,6 +20,8 @@ bool schema_unknown(struct schema_reader *reader, const struct yaml_node *key, c
 
 bool schema_is_map(struct schema_reader *reader, const struct yaml_node *node, const char *what);
 bool schema_is_list(struct schema_reader *reader, const struct yaml_node *node, const char *what);
+/* Returns the node, or for a single value a list of that value, which is built in `storage`. */
+const struct yaml_node *schema_as_list(const struct yaml_node *node, struct yaml_node storage[2]);
 bool schema_is_text(struct schema_reader *reader, const struct yaml_node *node, const char *what); /* not empty */
 /* No key twice; each is refused where it stands the second time. O(n log n). */
 bool schema_no_duplicates(struct schema_reader *reader, const struct yaml_node *map);
@@ -33,5 +35,13 @@ bool schema_word(struct schema_reader *reader, const struct yaml_node *node, con
 bool schema_text(
 	struct schema_reader *reader, const struct yaml_node *node, const char *what, char *out, size_t capacity);
 bool schema_is(const struct yaml_node *node, const char *text); /* a scalar of just this text */
+
+/* Keywords are recognized in any letter case. */
+bool schema_is_keyword(const struct yaml_node *node, const char *keyword);
+bool schema_is_true(const struct yaml_node *node);  /* true, yes, on */
+bool schema_is_false(const struct yaml_node *node); /* false, no, off */
+bool schema_is_null(const struct yaml_node *node);  /* No value, or an unquoted null or ~. */
+/* A top-level key that starts with "x-" is skipped; it gives anchors a place to be defined. */
+bool schema_is_extension(const struct yaml_node *key);
 
 #endif

@@ -1,6 +1,6 @@
 /* config/yaml.c: see config/yaml.h.
  *
- * Events, not libfyaml's document: they come one by one, so that an alias, an anchor, a tag, too deep a nesting or
+ * Events, not libfyaml's document: they come one by one, so that a tag, too deep a nesting or
  * one value too many stops the parser at once, and nothing of its tree building, resolving or recursive freeing runs.
  * Before it sees a byte, the text is bounded and known to be UTF-8 without control characters.
  *
@@ -45,6 +45,16 @@ void yaml_fault(struct config_errors *errors, const char *source, const struct y
 	va_end(arguments);
 }
 
+/* An alias shares the children of its anchor, but is charged as if it copied them. That bounds the work of any reader
+ * that walks the tree. A value costs NODE_COST plus its text; a key comparison in a merge costs the key's size. */
+enum { ANCHORS_MAX = 256, NODE_COST = 16, COST_MAX = 8 << 20 };
+
+struct anchor {
+	const char *name;
+	const struct yaml_node *node;
+	size_t cost; /* Of the fully expanded value; 0 until the value is complete. */
+};
+
 struct builder {
 	struct yaml *yaml;
 	struct config_errors *errors;
@@ -54,14 +64,25 @@ struct builder {
 	struct yaml_node *open[YAML_DEPTH_MAX];
 	struct yaml_node *last[YAML_DEPTH_MAX];
 	const struct yaml_node *key[YAML_DEPTH_MAX];
-	struct yaml_node here; /* only the position: of the event at hand */
-	unsigned documents;
+	struct yaml_node here;	   /* only the position: of the event at hand */
+	struct yaml_node document; /* Position at which the current document starts. */
+	struct anchor anchors[ANCHORS_MAX];
+	unsigned anchor_count;
+	size_t cost;			      /* Of the document so far. */
+	size_t cost_at_start[YAML_DEPTH_MAX]; /* The cost when each open list or map began. */
 };
 
 static bool refuse(struct builder *builder, const char *reason, const char *cure)
 {
 	yaml_fault(builder->errors, builder->yaml->source, &builder->here, cure, reason, NULL);
 	return false;
+}
+
+static bool charge(struct builder *builder, size_t cost)
+{
+	builder->cost += cost;
+	return builder->cost <= COST_MAX || refuse(builder, "aliases and merge keys expand to too many values",
+						    "use fewer aliases, or split the file");
 }
 
 static struct yaml_node *add_node(struct builder *builder, enum yaml_kind kind)
@@ -82,6 +103,12 @@ static struct yaml_node *add_node(struct builder *builder, enum yaml_kind kind)
 static bool place_node(struct builder *builder, struct yaml_node *node)
 {
 	if (builder->depth == 0) {
+		if (node->empty) /* An empty document, as after a trailing "---". */
+			return true;
+		if (builder->yaml->root) {
+			builder->here = builder->document;
+			return refuse(builder, "the file holds a second document", "keep one, without '---' lines");
+		}
 		builder->yaml->root = node;
 		return true;
 	}
@@ -108,7 +135,134 @@ static bool place_node(struct builder *builder, struct yaml_node *node)
 	return true;
 }
 
-static bool on_scalar(struct builder *builder, struct fy_token *token)
+static struct bytes token_text(struct fy_token *token)
+{
+	size_t size = 0;
+	const char *text = token ? fy_token_get_text(token, &size) : NULL;
+	return text ? bytes_of(text, size) : bytes_text("");
+}
+
+/* Returns a NUL-terminated copy owned by the tree, or NULL after reporting an error. */
+static const char *store_text(struct builder *builder, struct bytes text)
+{
+	if (text.size + 1 > builder->text_max - builder->text_size) {
+		refuse(builder, "the file's texts are too long", "split it");
+		return NULL;
+	}
+	char *copy = builder->yaml->texts + builder->text_size;
+	memcpy(copy, text.data, text.size);
+	copy[text.size] = 0;
+	builder->text_size += text.size + 1;
+	return copy;
+}
+
+static bool add_anchor(struct builder *builder, struct fy_token *token, const struct yaml_node *node, size_t cost)
+{
+	if (!token)
+		return true;
+	if (builder->anchor_count == ANCHORS_MAX)
+		return refuse(builder, "the file has more than 256 anchors", "split it");
+	const char *name = store_text(builder, token_text(token));
+	if (name)
+		builder->anchors[builder->anchor_count++] = (struct anchor){ name, node, cost };
+	return name != NULL;
+}
+
+/* Adds a shallow copy of a complete value to the open list or map. */
+static bool place_copy(struct builder *builder, const struct yaml_node *from, const struct yaml_node *position)
+{
+	struct yaml_node *node = add_node(builder, from->kind);
+	if (!node)
+		return false;
+	*node = *from;
+	node->next = NULL;
+	node->line = position->line;
+	node->column = position->column;
+	return place_node(builder, node);
+}
+
+static const char quote_star[] = "write \"*\" in quotes, like any value that starts with *";
+
+/* The errors omit the alias's name: it could be an unquoted password. */
+static bool on_alias(struct builder *builder, struct fy_token *token)
+{
+	for (unsigned i = builder->anchor_count; i-- > 0;) {
+		const struct anchor *anchor = &builder->anchors[i];
+		if (!bytes_equal(bytes_text(anchor->name), token_text(token)))
+			continue;
+		if (anchor->cost == 0)
+			return refuse(builder, "the alias refers to a value that contains it", "remove the cycle");
+		return charge(builder, anchor->cost) && place_copy(builder, anchor->node, &builder->here);
+	}
+	return refuse(builder, "the alias (*name) has no earlier anchor (&name)",
+		"define the anchor first, or write a value that starts with * in quotes");
+}
+
+/* Adds the entries of `from` whose keys `map` lacks. A key repeated within `from` is kept for the reader to report. */
+static bool merge_map(struct builder *builder, struct yaml_node *map, const struct yaml_node *from)
+{
+	const uint32_t existing = map->count;
+	if (from->kind != YAML_MAP)
+		return refuse(builder, "a merge key (<<) takes only maps", "write <<: *name or <<: [*a, *b]");
+	for (const struct yaml_node *entry = from->first; entry; entry = entry->next) {
+		const struct yaml_node *own = map->first;
+		uint32_t at = 0;
+		for (; at < existing && strcmp(own->key->text, entry->key->text) != 0; at++)
+			own = own->next;
+		if (!charge(builder, at * (entry->key->size + 1)))
+			return false;
+		if (at < existing)
+			continue;
+		builder->key[builder->depth - 1] = entry->key;
+		if (!place_copy(builder, entry, entry))
+			return false;
+	}
+	return true;
+}
+
+/* Replaces the open map's "<<" entry. The map's own keys take precedence, then the merged maps in their order. */
+static bool expand_merge_key(struct builder *builder, struct yaml_node *map)
+{
+	const struct yaml_node *merge = NULL, **link = &map->first;
+	struct yaml_node *last = NULL;
+	while (*link) {
+		struct yaml_node *entry = &builder->yaml->nodes[*link - builder->yaml->nodes];
+		if (entry->kind == YAML_SCALAR || !entry->key->plain || strcmp(entry->key->text, "<<") != 0) {
+			last = entry;
+			link = &entry->next;
+			continue;
+		}
+		builder->here = *entry->key;
+		if (merge)
+			return refuse(builder, "the map has a second merge key (<<)", "write <<: [*a, *b]");
+		merge = entry;
+		*link = entry->next;
+		map->count--;
+	}
+	builder->last[builder->depth - 1] = last;
+	if (merge && merge->kind == YAML_MAP)
+		return merge_map(builder, map, merge);
+	for (const struct yaml_node *item = merge ? merge->first : NULL; item; item = item->next)
+		if (!merge_map(builder, map, item))
+			return false;
+	return true;
+}
+
+static bool on_end(struct builder *builder)
+{
+	if (builder->depth == 0)
+		return refuse(builder, "the YAML is malformed", NULL);
+	struct yaml_node *node = builder->open[builder->depth - 1];
+	if (node->kind == YAML_MAP && !expand_merge_key(builder, node))
+		return false;
+	builder->depth--;
+	for (unsigned i = 0; i < builder->anchor_count; i++)
+		if (builder->anchors[i].node == node)
+			builder->anchors[i].cost = builder->cost - builder->cost_at_start[builder->depth];
+	return true;
+}
+
+static bool on_scalar(struct builder *builder, struct fy_token *token, struct fy_token *anchor)
 {
 	enum fy_scalar_style style = token ? fy_token_scalar_style(token) : FYSS_PLAIN;
 	if ((style == FYSS_SINGLE_QUOTED || style == FYSS_DOUBLE_QUOTED) && builder->here.column > 1)
@@ -116,26 +270,19 @@ static bool on_scalar(struct builder *builder, struct fy_token *token)
 	struct yaml_node *node = add_node(builder, YAML_SCALAR);
 	if (!node)
 		return false;
-	size_t size = 0;
-	const char *text = token ? fy_token_get_text(token, &size) : NULL;
-	if (!text)
-		size = 0;
-	node->empty = size == 0 && style == FYSS_PLAIN;
-	if (size > 0 && memchr(text, 0, size))
+	const struct bytes text = token_text(token);
+	const size_t cost = NODE_COST + text.size;
+	node->plain = style == FYSS_PLAIN;
+	node->empty = text.size == 0 && node->plain;
+	if (memchr(text.data, 0, text.size))
 		return refuse(builder, "a text holds a NUL character", "take it out");
-	if (size + 1 > builder->text_max - builder->text_size)
-		return refuse(builder, "the file's texts are too long", "split it");
-	char *copy = builder->yaml->texts + builder->text_size;
-	if (size > 0)
-		memcpy(copy, text, size);
-	copy[size] = 0;
-	builder->text_size += size + 1;
-	node->text = copy;
-	node->size = size;
-	return place_node(builder, node);
+	node->text = store_text(builder, text);
+	node->size = text.size;
+	return node->text && charge(builder, cost) && add_anchor(builder, anchor, node, cost) &&
+	       place_node(builder, node);
 }
 
-static bool on_start(struct builder *builder, enum yaml_kind kind)
+static bool on_start(struct builder *builder, enum yaml_kind kind, struct fy_token *anchor)
 {
 	if (builder->depth == YAML_DEPTH_MAX)
 		return refuse(builder, "lists and maps are nested too deeply", "no setting needs more than 8 levels");
@@ -145,8 +292,9 @@ static bool on_start(struct builder *builder, enum yaml_kind kind)
 	builder->open[builder->depth] = node;
 	builder->last[builder->depth] = NULL;
 	builder->key[builder->depth] = NULL;
+	builder->cost_at_start[builder->depth] = builder->cost;
 	builder->depth++;
-	return true;
+	return charge(builder, NODE_COST) && add_anchor(builder, anchor, node, 0);
 }
 
 static void move_to(struct builder *builder, const struct fy_mark *mark)
@@ -157,17 +305,12 @@ static void move_to(struct builder *builder, const struct fy_mark *mark)
 	builder->here.column = (uint32_t)mark->column + 1;
 }
 
-static bool plain_of(struct builder *builder, struct fy_token *anchor, struct fy_token *tag)
+static bool check_untagged(struct builder *builder, struct fy_token *tag)
 {
-	if (anchor || tag)
-		move_to(builder, fy_token_start_mark(anchor ? anchor : tag));
-	if (anchor && builder->here.column > 1)
-		builder->here.column--; /* its mark stands behind the & */
-	if (anchor)
-		return refuse(builder, "anchors (&name) are not supported", "write the value out where it is meant");
-	if (tag)
-		return refuse(builder, "tags (!name) are not supported", "leave it out: every key knows its type");
-	return true;
+	if (!tag)
+		return true;
+	move_to(builder, fy_token_start_mark(tag));
+	return refuse(builder, "tags (!name) are not supported", "leave it out: every key knows its type");
 }
 
 /* False: stop; an error has been added. */
@@ -176,27 +319,23 @@ static bool on_event(struct builder *builder, struct fy_event *event)
 	move_to(builder, fy_event_start_mark(event));
 	switch (event->type) {
 	case FYET_DOCUMENT_START:
-		if (++builder->documents > 1)
-			return refuse(builder, "the file holds a second document", "keep one, without '---' lines");
+		builder->document = builder->here;
 		return true;
 	case FYET_ALIAS:
 		builder->here.column -= builder->here.column > 1 ? 1 : 0; /* its mark stands behind the star */
-		return refuse(builder, "aliases (*name) are not supported", "write the value out where it is meant");
+		return on_alias(builder, event->alias.anchor);
 	case FYET_SCALAR:
-		return plain_of(builder, event->scalar.anchor, event->scalar.tag) &&
-		       on_scalar(builder, event->scalar.value);
+		return check_untagged(builder, event->scalar.tag) &&
+		       on_scalar(builder, event->scalar.value, event->scalar.anchor);
 	case FYET_SEQUENCE_START:
-		return plain_of(builder, event->sequence_start.anchor, event->sequence_start.tag) &&
-		       on_start(builder, YAML_LIST);
+		return check_untagged(builder, event->sequence_start.tag) &&
+		       on_start(builder, YAML_LIST, event->sequence_start.anchor);
 	case FYET_MAPPING_START:
-		return plain_of(builder, event->mapping_start.anchor, event->mapping_start.tag) &&
-		       on_start(builder, YAML_MAP);
+		return check_untagged(builder, event->mapping_start.tag) &&
+		       on_start(builder, YAML_MAP, event->mapping_start.anchor);
 	case FYET_SEQUENCE_END:
 	case FYET_MAPPING_END:
-		if (builder->depth == 0)
-			return refuse(builder, "the YAML is malformed", NULL);
-		builder->depth--;
-		return true;
+		return on_end(builder);
 	default:
 		return true;
 	}
@@ -217,7 +356,8 @@ static void add_syntax_error(struct builder *builder, struct fy_diag *diag)
 		builder->here = (struct yaml_node){ .line = (uint32_t)error->line,
 			.column = error->column > 0 ? (uint32_t)error->column : 1 };
 	yaml_fault(builder->errors, builder->yaml->source, &builder->here,
-		"check indentation, quotes and brackets near here", "the YAML is malformed: ", said, NULL);
+		strstr(said, "alias") ? quote_star : "check indentation, quotes and brackets near here",
+		"the YAML is malformed: ", said, NULL);
 }
 
 static bool run_parser(struct builder *builder, struct bytes text)
@@ -293,7 +433,8 @@ bool yaml_parse(const char *source, struct bytes text, struct yaml *yaml, struct
 		return refuse(&builder, "the file is larger than 64 KiB", "split it");
 	if (!check_characters(&builder, text))
 		return false;
-	builder.node_max = text.size + 2 < YAML_NODES_MAX ? text.size + 2 : YAML_NODES_MAX;
+	bool may_merge = text.size > 0 && memchr(text.data, '<', text.size);
+	builder.node_max = !may_merge && text.size + 2 < YAML_NODES_MAX ? text.size + 2 : YAML_NODES_MAX;
 	builder.text_max = 2 * text.size + builder.node_max; /* an escape of two bytes makes three at most */
 	yaml->nodes = calloc(builder.node_max, sizeof(*yaml->nodes));
 	yaml->texts = malloc(builder.text_max);

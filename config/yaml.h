@@ -16,6 +16,7 @@ enum yaml_kind { YAML_SCALAR = 1, YAML_LIST = 2, YAML_MAP = 3 };
 struct yaml_node {
 	uint8_t kind;
 	bool empty;	       /* a scalar that was not written at all: `key:` */
+	bool plain;	       /* A scalar written without quotes. */
 	uint32_t line, column; /* from 1 */
 	uint32_t count;	       /* of a list's items, a map's entries */
 	const char *text;      /* of a scalar, with a NUL that is not counted; holds no NUL */

@@ -272,7 +272,8 @@ static void test_mistakes(void **state)
 					"with KiB, MiB, GiB or TiB" },
 		{ "cache: -1\n", ":4:8: '-1' is not a size from 1MiB to 16TiB; write bytes, or a number with KiB, MiB, "
 				 "GiB or TiB" },
-		{ "cache:\n", ":4:1: nothing is not a size from 1MiB to 16TiB; write bytes, or a number with KiB, MiB, "
+		{ "cache:\n", ":4:1: an empty value is not a size from 1MiB to 16TiB; write bytes, or a number with "
+			      "KiB, MiB, "
 			      "GiB or TiB" },
 		{ "cache: [1MiB]\n", ":4:8: a list is not a size from 1MiB to 16TiB; write bytes, or a number with "
 				     "KiB, MiB, GiB or TiB" },
@@ -302,9 +303,6 @@ static void test_mistakes(void **state)
 		{ "listen: \"a b:1\"\n", ":4:9: 'a b:1' is not an address; write host:port, like n1.example.net:7470" },
 		{ "join: n2:7470\n", ":4:7: 'n2:7470' is not a list of addresses; write it in brackets: [a, b]" },
 		{ "join: [n2:7470, n3]\n", ":4:17: 'n3' is not an address; write host:port, like n1.example.net:7470" },
-		{ "join: &all [n2:7470]\n",
-			":4:7: anchors (&name) are not supported; write the value out where it is meant" },
-		{ "data: *x\n", ":4:7: aliases (*name) are not supported; write the value out where it is meant" },
 		{ "data: !!str x\n", ":4:7: tags (!name) are not supported; leave it out: every key knows its type" },
 		{ "data: [[[[[[[[[[1]]]]]]]]]]\n",
 			":4:14: lists and maps are nested too deeply; no setting needs more than 8 levels" },
