@@ -3,14 +3,36 @@
 #include "config/policy_file.h"
 
 #include <assert.h>
+#include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
 #include "base/units.h"
 #include "config/schema.h"
+#include "policy/prefix_lint.h"
+#include "policy/resolve.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* Suggests a valid spelling for "EU", "eu_west_1", "/eu/" or "eu/" followed by a star. */
+static bool suggest_spelling(const char *written, char *cure, size_t capacity)
+{
+	char text[SELECTOR_TEXT_MAX];
+	struct selector selector;
+	size_t size = 0;
+	for (written += strspn(written, "/ "); *written && size + 1 < sizeof(text); written++)
+		text[size++] = (char)(*written == '_' ? '-' : tolower((unsigned char)*written));
+	while (size > 0 && strchr("/* ", text[size - 1]))
+		size--;
+	text[size] = '\0';
+	if (*written || !selector_parse(text, &selector, NULL) || selector.kind != SELECTOR_PLACE ||
+		text[size - 1] == '-')
+		return false;
+	snprintf(cure, capacity, "did you mean %s?", text);
+	return true;
+}
 
 static bool read_selector(struct schema_reader *reader, const struct yaml_node *node, struct selector *selector)
 {
@@ -19,14 +41,19 @@ static bool read_selector(struct schema_reader *reader, const struct yaml_node *
 		return false;
 	if (selector_parse(node->text, selector, &why))
 		return true;
-	char quoted[YAML_QUOTE_MAX];
-	yaml_fault(reader->errors, reader->source, node, "write a place (eu/ie), a region's tag (cloud=aws) or \"*\"",
+	char quoted[YAML_QUOTE_MAX], cure[SELECTOR_TEXT_MAX + 16];
+	yaml_fault(reader->errors, reader->source, node,
+		suggest_spelling(node->text, cure, sizeof(cure))
+			? cure
+			: "write a place (eu/ie), a region's tag (cloud=aws) or \"*\"",
 		yaml_quote(quoted, bytes_of(node->text, node->size)), ": ", why, NULL);
 	return false;
 }
 
 static bool read_selectors(struct schema_reader *reader, const struct yaml_node *node, struct selectors *selectors)
 {
+	struct yaml_node single[2];
+	node = schema_as_list(node, single);
 	if (!schema_is_list(reader, node, "a list of places"))
 		return false;
 	if (node->count > SELECTORS_MAX)
@@ -120,7 +147,7 @@ static bool read_ack(struct schema_reader *reader, const struct yaml_node *node,
 	static const char *const known[] = { "copies", "regions", "all_of" };
 	static const char cure[] = "write majority, { copies: 2 }, { regions: 2 } or { all_of: [eu/de, eu/fr] }";
 	policy->ack = ACK_MAJORITY;
-	if (schema_is(node, "majority"))
+	if (schema_is_keyword(node, "majority"))
 		return true;
 	if (node->kind != YAML_MAP)
 		return schema_mistake(reader, node, "a rule of acknowledgement", cure);
@@ -173,7 +200,7 @@ static bool read_witness_in(struct schema_reader *reader, const struct yaml_node
 static bool read_isolated(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	policy->isolated_stale_ms = 0;
-	if (schema_is(node, "refuse"))
+	if (schema_is_keyword(node, "refuse"))
 		return true;
 	if (node->kind != YAML_MAP || node->count != 1 || !schema_is(node->first->key, "stale"))
 		return schema_mistake(reader, node, "refuse or { stale: 30s }", NULL);
@@ -213,12 +240,8 @@ static bool read_ttl(struct schema_reader *reader, const struct yaml_node *node,
 
 static bool read_follow(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
-	static const char *const words[] = { "false", "true" };
-	size_t at;
-	if (!schema_word(reader, node, words, COUNT(words), &at))
-		return false;
-	policy->follow = at == 1;
-	return true;
+	policy->follow = schema_is_true(node);
+	return policy->follow || schema_is_false(node) || schema_mistake(reader, node, "true or false", NULL);
 }
 
 struct field {
@@ -275,9 +298,9 @@ static bool read_policy_name(struct schema_reader *reader, const struct yaml_nod
 	return true;
 }
 
-static bool read_policy(struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy)
+static bool read_policy(
+	struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy, uint32_t *given)
 {
-	uint32_t given = 0;
 	if (!read_policy_name(reader, entry->key, "a policy's name", policy->name))
 		return false;
 	policy->line = entry->key->line;
@@ -285,14 +308,19 @@ static bool read_policy(struct schema_reader *reader, const struct yaml_node *en
 		return false;
 	bool ok = schema_no_duplicates(reader, entry);
 	for (const struct yaml_node *field = entry->first; field; field = field->next)
-		ok = read_field(reader, field, policy, &given) && ok;
+		ok = read_field(reader, field, policy, given) && ok;
 	if (!ok)
 		return false;
-	policy_complete(policy, given);
+	policy_complete(policy, *given);
 	struct flaw flaw = { 0 };
 	bool sound = policy_check(policy, &flaw);
 	if (sound && !policy_doubt(policy, &flaw))
 		return true;
+	if (!sound && policy_check_unresolved(policy, &flaw)) {
+		sound = true;
+		snprintf(flaw.cure, sizeof(flaw.cure),
+			"this may not apply once region names are resolved; check with `domctl policy plan`");
+	}
 	struct yaml_node at = { .line = entry->key->line, .column = entry->key->column };
 	if (flaw.line > 0 && flaw.column > 0)
 		at = (struct yaml_node){ .line = flaw.line, .column = flaw.column };
@@ -311,10 +339,13 @@ static bool read_policies(struct schema_reader *reader, const struct yaml_node *
 		return schema_fault(reader, node, "a cluster holds 1,000", "more than 1,000 policies");
 	bool ok = schema_no_duplicates(reader, node);
 	file->policies = calloc(node->count + 1, sizeof(*file->policies));
-	if (!file->policies)
+	file->given = calloc(node->count + 1, sizeof(*file->given));
+	if (!file->policies || !file->given)
 		return schema_fault(reader, node, NULL, "out of memory");
-	for (const struct yaml_node *entry = node->first; entry; entry = entry->next)
-		ok = read_policy(reader, entry, &file->policies[file->policy_count++]) && ok;
+	for (const struct yaml_node *entry = node->first; entry; entry = entry->next) {
+		uint32_t at = file->policy_count++;
+		ok = read_policy(reader, entry, &file->policies[at], &file->given[at]) && ok;
+	}
 	return ok;
 }
 
@@ -368,6 +399,8 @@ static bool read_binding(
 
 static bool read_bindings(struct schema_reader *reader, const struct yaml_node *node, struct policy_file *file)
 {
+	if (schema_is_null(node))
+		return true;
 	if (!schema_is_map(reader, node, "a map of prefixes to policies"))
 		return false;
 	size_t count = 0, size = 0;
@@ -405,7 +438,7 @@ static bool read_file(struct schema_reader *reader, const struct yaml_node *root
 			ok = read_policies(reader, entry, file) && ok;
 		else if (schema_is(entry->key, "bindings"))
 			ok = read_bindings(reader, entry, file) && ok;
-		else
+		else if (!schema_is_extension(entry->key))
 			ok = schema_unknown(reader, entry->key, "at the top", known, COUNT(known));
 	}
 	return ok;
@@ -438,9 +471,19 @@ bool policy_file_parse(const char *source, struct bytes text, struct policy_file
 void policy_file_free(struct policy_file *file)
 {
 	free(file->policies);
+	free(file->given);
 	free(file->bindings);
 	free(file->texts);
 	memset(file, 0, sizeof(*file));
+}
+
+void policy_file_resolve(const struct policy_file *file, const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < file->policy_count; i++) {
+		policy_resolve_names(map, &file->policies[i]);
+		if (file->given) /* The default of survive depends on which selectors are equal. */
+			policy_complete(&file->policies[i], file->given[i]);
+	}
 }
 
 static bool in_file(const struct policy_file *file, const char *name)
@@ -520,6 +563,10 @@ void policy_file_doubts(const struct policy_file *file, const char *source, stru
 		static const char *const reason[] = {
 			"the prefix looks as if it named a person, and every node and client knows all prefixes", NULL
 		};
+		struct flaw flaw;
+		if (prefix_is_suspicious(bytes_of(binding->bytes, binding->size), binding->exact, &flaw))
+			doubt(errors, source, binding->line, binding->column,
+				(const char *const[]){ flaw.reason, NULL }, flaw.cure);
 		if (!binding->exact && looks_personal(bytes_of(binding->bytes, binding->size)))
 			doubt(errors, source, binding->line, binding->column, reason,
 				"bind the key as exact, of which only a keyed hash is known, or a shorter prefix");

@@ -24,6 +24,7 @@ struct binding_text {
 };
 struct policy_file {
 	struct policy *policies; /* id and epoch 0; line set; names are unique */
+	uint32_t *given;	 /* Per policy, the fields written in the file (enum policy_field); may be NULL. */
 	uint32_t policy_count;
 	struct binding_text *bindings; /* in the file's order; no two with equal bytes and exact */
 	uint32_t binding_count;
@@ -36,6 +37,9 @@ bool policy_file_load(const char *path, struct policy_file *file, struct config_
 bool policy_file_parse(
 	const char *source, struct bytes text, struct policy_file *file, struct config_errors *errors) MUST;
 void policy_file_free(struct policy_file *file);
+
+/* Replaces region names in the policies, in place. Contradictions that involve a name can be found only after this. */
+void policy_file_resolve(const struct policy_file *file, const struct cluster_map *map);
 
 /* For lint, when asked: every binding names a policy of the file or one that `known` knows (NULL: none). */
 bool policy_file_check_bindings(const struct policy_file *file, const char *source,

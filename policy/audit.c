@@ -6,6 +6,8 @@
 
 enum { AUDIT_REGIONS_MAX = 4 * MAP_REGIONS_MAX }; /* with those that have gone */
 
+enum { AUDIT_POLICIES_MAX = 4 * MAP_POLICIES_MAX }; /* Includes deleted policies. */
+
 struct audited_region {
 	struct site site;
 	uint8_t pinned[2][SHA256_SIZE]; /* of the authority in force and its successor; all 0: none */
@@ -20,7 +22,7 @@ struct audit {
 	uint8_t cluster[16];
 	uint32_t region_count, policy_count, replica_count;
 	struct audited_region regions[AUDIT_REGIONS_MAX]; /* no two contain one another: the older of such has gone */
-	struct audit_policy policies[MAP_POLICIES_MAX];
+	struct audit_policy policies[AUDIT_POLICIES_MAX];
 	struct audit_replica replicas[MAP_SHARDS_MAX];
 };
 
@@ -163,7 +165,7 @@ static void take_policy(struct audit *audit, const struct ledger_record *record)
 	uint32_t at = 0;
 	while (at < audit->policy_count && audit->policies[at].id != record->policy)
 		at++;
-	if (at == MAP_POLICIES_MAX) {
+	if (at == AUDIT_POLICIES_MAX) {
 		find(audit, AUDIT_TOO_MANY, record, "more policies than a cluster has");
 		return;
 	}

@@ -368,6 +368,9 @@ void change_encode(const struct change *change, struct packer *packer)
 		pack_u64(packer, change->node.id);
 		features_encode(&change->node, packer);
 		return;
+	case CHANGE_POLICY_DELETE:
+		pack_text(packer, change->name);
+		return;
 	case CHANGE_FEATURE_LEVEL:
 		pack_u8(packer, change->feature_level);
 		away_encode(change, packer);
@@ -435,6 +438,9 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_NODE_FEATURES:
 		change->node.id = unpack_u64(unpacker);
 		features_decode(unpacker, &change->node);
+		return STATUS_OK;
+	case CHANGE_POLICY_DELETE:
+		unpack_text(unpacker, change->name, sizeof(change->name));
 		return STATUS_OK;
 	case CHANGE_FEATURE_LEVEL:
 		change->feature_level = unpack_u8(unpacker);

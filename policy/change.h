@@ -33,8 +33,10 @@ enum change_kind {
 	CHANGE_NODE_ISSUER = 24,   /* node: another authority has signed its certificate */
 	CHANGE_NODE_FEATURES = 25, /* node: another version runs there */
 	CHANGE_FEATURE_LEVEL = 26, /* admin: all nodes speak the next level, and may use it from here on */
+	CHANGE_POLICY_DELETE = 27, /* admin: deletes the unused policy `name`; needs FEATURE_POLICY_DELETE */
 };
-enum { CHANGE_KIND_LAST = CHANGE_FEATURE_LEVEL };
+enum { CHANGE_KIND_LAST = CHANGE_POLICY_DELETE };
+#define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
 	AUTHORITY_FINISH = 2, /* the successor is in force, alone */

@@ -116,6 +116,20 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 
 /* --- regions, nodes, policies ------------------------------------------------------------------------ */
 
+/* Length of the part of the dialler's place that `from` matches, as a path or as its region's name; 0 if none. A
+ * client's place is its region, and a node's has two more components. */
+static size_t matched_size(const struct place *dialler, const char *from)
+{
+	if (place_within(dialler, from))
+		return strlen(from);
+	for (unsigned below = 0; below <= 2 && below < place_depth(dialler); below += 2) {
+		struct place region = place_prefix(dialler, place_depth(dialler) - below);
+		if (strcmp(place_last(&region), from) == 0)
+			return strlen(region.text);
+	}
+	return 0;
+}
+
 const char *address_for(const struct address_list *list, const struct place *dialler)
 {
 	assert(list->count <= ADDRESSES_MAX);
@@ -123,8 +137,8 @@ const char *address_for(const struct address_list *list, const struct place *dia
 	size_t longest = 0;
 	for (unsigned i = 0; i < list->count; i++) {
 		const struct address_from *at = &list->at[i];
-		size_t size = strlen(at->from);
-		if (size > 0 && !place_within(dialler, at->from))
+		size_t size = at->from[0] ? matched_size(dialler, at->from) : 0;
+		if (at->from[0] && size == 0)
 			continue;
 		if (!address || size > longest) {
 			address = at->address;

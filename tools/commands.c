@@ -40,6 +40,7 @@ FLAG(until, "until", 0, FLAG_WORD, "healthy|settled", "what to wait for (default
 FLAG(wait, "wait", 0, FLAG_SWITCH, NULL,
 	"wait for the resulting operations (default on a terminal), up to --timeout (60s)");
 FLAG(detach, "detach", 0, FLAG_SWITCH, NULL, "print the operation IDs without waiting");
+FLAG(allow_unmatched, "allow-unmatched", 0, FLAG_SWITCH, NULL, "accept a selector that only resembles a place or tag");
 FLAG(plan, "plan", 0, FLAG_TEXT, "ID", "apply only if the result still matches this plan");
 FLAG(as_of, "as-of", 0, FLAG_TEXT, "EPOCH", "show the version that was active at this cluster map epoch");
 FLAG(to, "to", 0, FLAG_TEXT, "EPOCH", "epoch of the version to restore");
@@ -222,7 +223,7 @@ const struct command commands[] = {
 		.argument_max = 1,
 		.summary = "register a region and pin its certificate authority",
 		.example = "domctl region add us/us-east-1 --ca ca-us-east-1.crt --at 38.95,-77.45 --tag cloud=aws",
-		.flags = FLAGS(&flag_ca, &flag_at, &flag_tag),
+		.flags = FLAGS(&flag_ca, &flag_at, &flag_tag, &flag_allow_unmatched),
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_region_add },
@@ -404,6 +405,7 @@ const struct command commands[] = {
 			  "applies it. `policy apply FILE --plan ID` is refused (exit 16) if the result would\n"
 			  "differ from the plan.",
 		.example = "domctl policy plan policies.yaml",
+		.flags = FLAGS(&flag_allow_unmatched),
 		.kind = "PolicyPlan",
 		.run = run_policy_plan },
 	{ .noun = "policy",
@@ -416,10 +418,23 @@ const struct command commands[] = {
 		.detail = "Policies and bindings that are not in the file are unchanged. Starts an operation if\n"
 			  "replicas or keys must move.",
 		.example = "domctl policy apply policies.yaml --wait",
-		.flags = FLAGS(&flag_plan, &flag_wait, &flag_detach),
+		.flags = FLAGS(&flag_plan, &flag_allow_unmatched, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_policy_apply },
+	{ .noun = "policy",
+		.verb = "delete",
+		.arguments = "NAME",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_POLICY,
+		.summary = "delete an unused policy, its empty shards and its history",
+		.detail = "Refused (exit 16) while a binding uses the policy or an operation is moving its data,\n"
+			  "so no key is ever deleted. Requires feature level 2.",
+		.example = "domctl policy delete eu-health",
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_policy_delete },
 	{ .noun = "policy",
 		.verb = "diff",
 		.arguments = "A B",

@@ -472,6 +472,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_node_issuer(map, change, result, changed);
 	case CHANGE_NODE_FEATURES:
 		return meta_apply_node_features(map, change, result, changed);
+	case CHANGE_POLICY_DELETE:
+		return meta_apply_policy_delete(map, change, result);
 	case CHANGE_FEATURE_LEVEL:
 		return meta_apply_feature_level(map, change, result, changed);
 	}

@@ -112,4 +112,8 @@ enum { META_LEARNERS_MAX = 6 };
 /* The membership that meta should have: from the nodes' meta_voter. The nodes beyond it follow the map from outside. */
 void meta_membership_wanted(const struct cluster_map *map, unsigned learners_max, struct membership *membership);
 
+/* Called by the leader before it proposes, plans or dry-runs an administrator's change. Resolves region names in
+ * place. Returns false, with the refusal in `result`, if the change must not enter the log. */
+bool meta_prepare(const struct cluster_map *map, struct change *change, struct meta_result *result);
+
 #endif

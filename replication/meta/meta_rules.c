@@ -99,7 +99,7 @@ static struct homes homes_then(const struct trial *trial, const struct map_bindi
 
 /* The operation that takes keys of the policy's elsewhere, or brings it some, or takes them from one of its shards to
  * another, or moves one that cannot go elsewhere now; 0: none. */
-static uint64_t policy_busy(const struct cluster_map *map, uint64_t policy)
+uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy)
 {
 	uint32_t count;
 	const struct map_shard *shards = meta_shards_of(map, policy, &count);
@@ -184,7 +184,7 @@ static bool judge_policy(const struct trial *trial, uint32_t at, uint32_t *fresh
 		return true;
 	if (!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy))
 		return false;
-	const uint64_t busy = now ? policy_busy(trial->map, now->id) : 0;
+	const uint64_t busy = now ? meta_policy_busy(trial->map, now->id) : 0;
 	if (busy != 0)
 		return meta_refuse_running(result, busy, policy->line,
 			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"));

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "config/users_file.h"
 #include "policy/paths.h"
+#include "policy/resolve.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/own_client.h"
 #include "server/redis/redis.h"
@@ -81,7 +82,7 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 	const char *why;
 	if (!policy)
 		return true; /* the client says so */
-	bool known = place_parse(text, &place, &why) && map_site(map, &place, &site);
+	bool known = place_parse(text, &place, &why) && map_resolve_site(map, &place, &site);
 	if (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site)))
 		return true;
 	snprintf(error, REDIS_ERROR_MAX, "RESIDENCY policy %s is not %s from %s, where this user is", policy->name,

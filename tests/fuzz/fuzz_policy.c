@@ -10,6 +10,7 @@
 #include "config/map_file.h"
 #include "config/policy_file.h"
 #include "config/server.h"
+#include "policy/resolve.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 const char *__lsan_default_suppressions(void);
@@ -45,7 +46,7 @@ static void check_policy(const struct policy *policy)
 	struct flaw flaw;
 	struct packer packer;
 	struct unpacker unpacker;
-	bool sound = policy_check(policy, &flaw);
+	bool sound = policy_check_unresolved(policy, &flaw);
 	assert(sound);
 	pack_init(&packer, block, sizeof(block));
 	policy_encode(policy, &packer);
@@ -56,14 +57,34 @@ static void check_policy(const struct policy *policy)
 	assert(policy_equal(policy, &decoded));
 }
 
+/* Resolving names is idempotent, and every finding has a message and a fix. */
+static void check_resolution(struct policy *policy)
+{
+	static struct map_region regions[] = { { .site = { { "eu/ie/eu-west-1" }, 1, { "cloud=aws" } } },
+		{ .site.place = { "us/eu" } } };
+	static struct policy again;
+	const struct cluster_map map = { .regions = regions, .region_count = 2 };
+	struct selector_finding finding;
+	policy_resolve_names(&map, policy);
+	again = *policy;
+	policy_resolve_names(&map, &again);
+	assert(policy_equal(policy, &again));
+	for (unsigned cursor = 0; policy_next_finding(&map, NULL, policy, &cursor, &finding);)
+		assert(finding.flaw.reason[0] && finding.flaw.cure[0]);
+}
+
 static void check_policy_file(struct bytes text)
 {
 	struct policy_file file;
 	config_errors_init(&errors);
 	bool ok = policy_file_parse("fuzz", text, &file, &errors);
 	check_errors(ok);
-	for (uint32_t i = 0; i < file.policy_count; i++)
+	for (uint32_t i = 0; i < file.policy_count; i++) {
 		check_policy(&file.policies[i]);
+		check_resolution(&file.policies[i]);
+	}
+	policy_file_doubts(&file, "fuzz", &errors);
+	check_errors(ok);
 	for (uint32_t i = 0; i < file.binding_count; i++) {
 		const struct binding_text *binding = &file.bindings[i];
 		assert(binding->size <= (binding->exact ? (uint32_t)BINDING_KEY_MAX : (uint32_t)BINDING_PREFIX_MAX));

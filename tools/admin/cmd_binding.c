@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/placement.h"
+#include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -129,6 +130,8 @@ static int change_one(const struct invocation *invocation, uint8_t kind, bool ex
 	if (code == EXIT_OK && policy != NULL && exact)
 		code = judge_around(&session, owned(&bytes), policy);
 	if (code == EXIT_OK) {
+		if (kind == CHANGE_BINDING_SET)
+			rules_check_prefix(owned(&bytes), exact, 0);
 		change.kind = kind;
 		change.bindings = &binding;
 		change.binding_count = 1;

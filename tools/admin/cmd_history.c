@@ -175,6 +175,10 @@ int run_policy_diff(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = side_open(invocation, &session, invocation->arguments[1], &b);
 	if (code == EXIT_OK) {
+		if (session.map != NULL) {
+			policy_file_resolve(&a.file, session.map);
+			policy_file_resolve(&b.file, session.map);
+		}
 		differ = compare(&a, &b, items);
 		if (!output_machine(invocation, "PolicyDiff", session.map == NULL ? NULL : session_cluster(&session),
 			    items, "policy")) {

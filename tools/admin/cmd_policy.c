@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "config/policy_file.h"
+#include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -49,8 +50,10 @@ int run_policy_lint(const struct invocation *invocation)
 		struct policy_file file;
 
 		config_errors_init(&errors);
-		if (policy_file_load(invocation->arguments[i], &file, &errors)) {
-			(void)!policy_file_check_bindings(&file, invocation->arguments[i], NULL, NULL, &errors);
+		if (!policy_file_load(invocation->arguments[i], &file, &errors)) {
+			wrong = true;
+		} else {
+			wrong |= !policy_file_check_bindings(&file, invocation->arguments[i], NULL, NULL, &errors);
 			policy_file_doubts(&file, invocation->arguments[i], &errors);
 			policy_file_free(&file);
 		}
@@ -60,8 +63,9 @@ int run_policy_lint(const struct invocation *invocation)
 		for (size_t i = 0; i < json_array_size(items); i++)
 			puts(field_text(json_array_get(items, i), "text"));
 		if (!wrong)
-			printf("%u file%s, nothing wrong\n", invocation->argument_count,
-				invocation->argument_count == 1 ? "" : "s");
+			printf("%u file%s, no errors, %zu warning%s\n", invocation->argument_count,
+				invocation->argument_count == 1 ? "" : "s", json_array_size(items),
+				json_array_size(items) == 1 ? "" : "s");
 	}
 	json_decref(items);
 	if (wrong && invocation->output == OUTPUT_TABLE)
@@ -159,18 +163,24 @@ int run_policy_test(const struct invocation *invocation)
 	struct policy_file file;
 	struct site site = { 0 };
 	json_t *items;
-	bool allowed = true;
+	bool allowed = true, unresolved;
 	int code;
 
 	if (op == NULL)
 		op = "get";
-	if (!flag_given(invocation, "key") || from == NULL || !place_parse(from, &site.place, &why))
-		return fail(invocation, "DOM-U003", "which key, from where?",
-			"give --key KEY, as often as there are keys, and --from PLACE, such as eu/ie/eu-west-1", "%s",
-			why == NULL ? "both are needed" : why);
+	if (!flag_given(invocation, "key"))
+		return fail(
+			invocation, "DOM-U003", "--key is required", "pass --key KEY once for each key to test", NULL);
+	if (from == NULL)
+		return fail(invocation, "DOM-U003", "--from is required",
+			"pass the client's place, such as --from eu/ie/eu-west-1", NULL);
+	if (!place_parse(from, &site.place, &why))
+		return fail(invocation, "DOM-U003", "--from is not a valid place",
+			"pass a region name or a place, such as eu/ie/eu-west-1", "'%s': %s", from, why);
 	code = policies_load(invocation, invocation->arguments[0], &file);
 	if (code != EXIT_OK)
 		return code;
+	code = rules_resolve_client(invocation, &file, &site, &unresolved);
 	items = json_array();
 	for (int at = flag_next(invocation, "key", -1); at >= 0 && code == EXIT_OK;
 		at = flag_next(invocation, "key", at)) {
@@ -182,6 +192,10 @@ int run_policy_test(const struct invocation *invocation)
 		allowed &= test_key(invocation, &file, owned(&key), &site, op, items);
 		free(key.data);
 	}
+	if (code == EXIT_OK && !allowed && unresolved)
+		code = fail(invocation, "DOM-U003", "a region name cannot be resolved without a cluster",
+			"pass the full place, such as --from eu/ie/eu-west-1, or pass --endpoint", "--from is '%s'",
+			from);
 	if (code == EXIT_OK && !output_machine(invocation, "Verdict", NULL, items, "allowed")) {
 		for (size_t i = 0; i < json_array_size(items); i++)
 			print_verdict(json_array_get(items, i), json_array_size(items) == 1);
@@ -311,8 +325,10 @@ static int apply_planned(
 	struct session *session, const struct policy_file *file, uint64_t plan, struct change_answer *answer)
 {
 	static struct change change;
-	int code;
+	int code = rules_check_file(session, file);
 
+	if (code != EXIT_OK)
+		return code;
 	change_of(file, session->map, &change);
 	change.plan = plan;
 	code = session_change(session, &change, "the policies are not applied", answer);
@@ -357,6 +373,8 @@ int run_policy_plan(const struct invocation *invocation)
 	if (code != EXIT_OK)
 		return code;
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = rules_check_file(&session, &file);
 	if (code == EXIT_OK) {
 		change_of(&file, session.map, &change);
 		code = show_plan(&session, &change);
@@ -465,5 +483,30 @@ int run_policy_apply(const struct invocation *invocation)
 	}
 	session_close(&session);
 	policy_file_free(&file);
+	return code;
+}
+
+int run_policy_delete(const struct invocation *invocation)
+{
+	static const char failure[] = "the policy was not deleted";
+	static struct change change = { .kind = CHANGE_POLICY_DELETE };
+	const struct policy *policy = NULL;
+	struct change_answer answer;
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+
+	if (code == EXIT_OK && (policy = session_policy(&session, invocation->arguments[0])) == NULL)
+		code = EXIT_NOT_FOUND;
+	if (code == EXIT_OK && !map_feature(session.map, FEATURE_POLICY_DELETE))
+		code = fail(invocation, "DOM-P005", failure,
+			"upgrade every node, then run `domctl cluster upgrade finalize`",
+			"deleting a policy requires feature level 2");
+	if (code == EXIT_OK) {
+		snprintf(change.name, sizeof(change.name), "%s", policy->name);
+		code = session_change(&session, &change, failure, &answer);
+	}
+	if (code == EXIT_OK)
+		code = session_report_change(&session, "policy delete", &answer);
+	session_close(&session);
 	return code;
 }

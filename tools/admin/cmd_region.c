@@ -7,6 +7,7 @@
 #include "base/units.h"
 #include "policy/latency.h"
 #include "tools/admin/change_region.h"
+#include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -72,14 +73,17 @@ int change_region_fill(const struct invocation *invocation, const char *place, s
 			invocation, "DOM-U003", "which CA signs the region's certificates?", "give --ca FILE", NULL);
 	if (!place_parse(place, &site.place, &why))
 		return fail(invocation, "DOM-U003", "the region's place is not one",
-			"write it wide to narrow: eu/ie/eu-west-1", "%s", why);
+			"write it wide to narrow: eu/ie/eu-west-1", "'%s': %s", place, why);
 	if (at != NULL && !parse_coordinates(at, &latitude, &longitude))
 		return fail(invocation, "DOM-U003", "the coordinates are not ones", "write --at 53.35,-6.26", "%s", at);
 	for (int i = flag_next(invocation, "tag", -1); i >= 0; i = flag_next(invocation, "tag", i)) {
-		if (site.tag_count == TAGS_MAX ||
-			!tag_parse(invocation->given[i].value, site.tags[site.tag_count], &why))
-			return fail(invocation, "DOM-U003", "a tag is not one", "write --tag cloud=aws, at most 8",
-				"%s", why);
+		const char *tag = invocation->given[i].value;
+
+		if (site.tag_count == TAGS_MAX)
+			return fail(invocation, "DOM-U003", "too many tags", "pass --tag at most 8 times", NULL);
+		if (!tag_parse(tag, site.tags[site.tag_count], &why))
+			return fail(
+				invocation, "DOM-U003", "invalid tag", "write --tag cloud=aws", "'%s': %s", tag, why);
 		site.tag_count++;
 	}
 	return change_region_make(invocation, &site, ca, latitude, longitude, region);
@@ -98,6 +102,8 @@ int run_region_add(const struct invocation *invocation)
 	if (code != EXIT_OK)
 		return code;
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = rules_check_new_region(&session, &change.region);
 	if (code == EXIT_OK)
 		code = session_change(&session, &change, "the region is not added", &answer);
 	if (code == EXIT_OK)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/view/rule_findings.h"
 #include "policy/placement.h"
 #include "policy/plan.h"
 #include "tools/cli/errors.h"
@@ -37,6 +38,15 @@ static void found(struct verification *verification, const char *finding, uint64
 	set(item, "text", json_string(what));
 	set(item, "cure", json_string(cure));
 	json_array_append_new(verification->findings, item);
+}
+
+/* A rule that is merely unusual, such as one for a future region, does not fail the verification. */
+static void report_rule(void *arg, const struct rule_finding *finding)
+{
+	if (finding->mistake)
+		found(arg, "selector", finding->policy, 0, 0, finding->flaw->cure, finding->flaw->reason);
+	else
+		fprintf(stderr, "warning: %s; %s\n", finding->flaw->reason, finding->flaw->cure);
 }
 
 /* --- what nodes hold -------------------------------------------------------------------------------- */
@@ -237,6 +247,8 @@ int run_policy_verify(const struct invocation *invocation)
 		code = session_refresh(&session);
 		verification.map = session.map;
 		verification.findings = json_array();
+		if (code == EXIT_OK)
+			rule_findings_visit(session.map, report_rule, &verification);
 		for (uint32_t i = 0; code == EXIT_OK && i < statuses.count; i++) {
 			const struct map_node *node = map_node_find(session.map, statuses.at[i].node);
 

@@ -113,6 +113,7 @@ int run_policy_lint(const struct invocation *invocation);
 int run_policy_list(const struct invocation *invocation);
 int run_policy_show(const struct invocation *invocation);
 int run_policy_plan(const struct invocation *invocation);
+int run_policy_delete(const struct invocation *invocation);
 int run_policy_apply(const struct invocation *invocation);
 int run_policy_diff(const struct invocation *invocation);
 int run_policy_history(const struct invocation *invocation);

@@ -44,7 +44,7 @@ struct node_ledger {
 	struct ledger *ledger;
 	struct recorded_replica *replicas;
 	uint32_t replica_count, replica_capacity;
-	struct recorded_policy policies[MAP_POLICIES_MAX];
+	struct recorded_policy *policies; /* Includes deleted policies, so the map's limit does not bound it. */
 	uint32_t policy_count;
 	struct recorded_region regions[MAP_REGIONS_MAX];
 	uint32_t region_count;
@@ -106,8 +106,11 @@ static bool policy_note(struct node_ledger *ledger, const struct ledger_record *
 	struct unpacker unpacker;
 
 	if (policy == NULL) {
-		if (ledger->policy_count == MAP_POLICIES_MAX)
+		struct recorded_policy *grown = realloc(ledger->policies, (ledger->policy_count + 1) * sizeof(*grown));
+
+		if (grown == NULL)
 			return false;
+		ledger->policies = grown;
 		policy = &ledger->policies[ledger->policy_count++];
 		policy->id = record->policy;
 	}
@@ -404,6 +407,7 @@ enum status node_ledger_begin(struct node *node, const char **why)
 	if (status != STATUS_OK) {
 		ledger_close(node->ledger->ledger);
 		free(node->ledger->replicas);
+		free(node->ledger->policies);
 		free(node->ledger);
 		node->ledger = NULL;
 	}
@@ -465,6 +469,7 @@ void node_ledger_end(struct node *node)
 		log_warn("cannot write the last ledger records at shutdown", LOG_S("status", status_name(status)));
 	ledger_close(node->ledger->ledger);
 	free(node->ledger->replicas);
+	free(node->ledger->policies);
 	free(node->ledger);
 	node->ledger = NULL;
 }

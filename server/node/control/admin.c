@@ -48,6 +48,7 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 	switch (kind) {
 	case CHANGE_REGION_ADD:
 	case CHANGE_APPLY:
+	case CHANGE_POLICY_DELETE:
 	case CHANGE_BINDING_SET:
 	case CHANGE_BINDING_UNSET:
 	case CHANGE_SHARD_PLACE:
@@ -170,6 +171,7 @@ static void admin_change(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	struct change change;
+	struct meta_result result;
 	const char *why = NULL;
 	void *memory;
 	enum status status;
@@ -198,10 +200,10 @@ static void admin_change(
 	} else if (change.kind == CHANGE_AUTHORITY &&
 		   (status = attest_authority(node->map, who, &change, &why)) != STATUS_OK) {
 		refuse(node, connection, message->request, status, why);
+	} else if (!meta_prepare(node->map, &change, &result)) {
+		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
 	} else if (change.dry_run) {
 		/* Judged by the leader's own map; nothing enters the log. */
-		struct meta_result result;
-
 		meta_apply(node->map, &change, &result);
 		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
 	} else {

@@ -51,7 +51,8 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 		change->dry_run = false;
 		change->now_us = node->time.wall_us;
 		admin_name_away(node, change);
-		meta_apply(map, change, &result);
+		if (meta_prepare(map, change, &result))
+			meta_apply(map, change, &result);
 		if (result.status == STATUS_OK)
 			done = answer_map(node, connection, request, map);
 		else

@@ -258,13 +258,11 @@ static void test_mistakes(void **state)
 		{ "{}", "p.yaml:1:1: the file says nothing; write policies:, bindings: or both" },
 		{ "policys: {}\n", "p.yaml:1:1: unknown key 'policys' at the top; did you mean policies?" },
 		{ "policies: []\n", "p.yaml:1:11: a list is not a map of policies" },
-		{ "policies:\n", "p.yaml:1:1: nothing is not a map of policies" },
+		{ "policies:\n", "p.yaml:1:1: an empty value is not a map of policies" },
 		{ "policies:\n  EU: { store_in: [eu] }\n", "p.yaml:2:3: 'EU' is not a policy's name; use up to 63 of "
 							   "a-z, 0-9 and -, not starting with -" },
 		{ "policies:\n  a: { stor_in: [eu] }\n",
 			"p.yaml:2:8: unknown key 'stor_in' in a policy; did you mean store_in?" },
-		{ "policies:\n  a: { store_in: eu }\n",
-			"p.yaml:2:18: 'eu' is not a list of places; write it in brackets: [a, b]" },
 		{ "policies:\n  a:\n    store_in: [eu]\n    copies: 9\n",
 			"p.yaml:4:13: '9' is not a number from 1 to 7" },
 		{ "policies:\n  a:\n    store_in: [eu]\n    copies: 0\n",
@@ -283,8 +281,6 @@ static void test_mistakes(void **state)
 			"p.yaml:2:39: all_of names no place, or more than 8; name one to eight places" },
 		{ "policies:\n  a: { store_in: [eu], reads: everywhere }\n",
 			"p.yaml:2:31: 'everywhere' is not leader or local" },
-		{ "policies:\n  a: { store_in: [eu], witness_in: uk }\n",
-			"p.yaml:2:36: 'uk' is not a list of places; write it in brackets: [a, b]" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: 0 } }\n",
 			"p.yaml:2:43: '0' is not from 1ms to 24h; write isolated: refuse to answer nothing" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: 999us } }\n",
@@ -313,7 +309,7 @@ static void test_mistakes(void **state)
 			"its writer says otherwise; 0: for ever" },
 		{ "policies:\n  a: { store_in: [eu], ttl: soon }\n",
 			"p.yaml:2:29: 'soon' is not a duration; write a number with ms, s, m, h or d; 0: for ever" },
-		{ "policies:\n  a: { store_in: [eu], follow: no }\n", "p.yaml:2:32: 'no' is not false or true" },
+		{ "policies:\n  a: { store_in: [eu], follow: maybe }\n", "p.yaml:2:32: 'maybe' is not true or false" },
 		{ "policies:\n  a: { store_in: [eu], store_in: [us] }\n",
 			"p.yaml:2:24: the key 'store_in' stands here again, first in line 2; keep one of them" },
 		{ "policies:\n  a: { store_in: [eu] }\n  b: { store_in: [eu] }\n  a: { store_in: [us] }\n",
@@ -326,14 +322,7 @@ static void test_mistakes(void **state)
 			"p.yaml:2:9: unknown key 'exactly' in a binding; did you mean exact?" },
 		{ "bindings:\n  \"\": { exact: p }\n",
 			"p.yaml:2:3: an exact binding of the empty key; a key has at least one byte" },
-		{ "bindings:\n  x/:\n", "p.yaml:2:3: nothing is not a policy's name" },
-		{ "policies: &x { a: { store_in: [eu] } }\nbindings: *x\n",
-			"p.yaml:1:11: anchors (&name) are not supported; write the value out where it is meant" },
-		{ "policies:\n  a:\n    <<: { store_in: [eu] }\n",
-			"p.yaml:3:5: unknown key '<<' in a policy; known are store_in, never_in, copies, spread, "
-			"copy_in, survive, "
-			"witness_in, ack, reads, lead_in, follow, read_from, write_from, transit, isolated, "
-			"erase_within, ttl" },
+		{ "bindings:\n  x/:\n", "p.yaml:2:3: an empty value is not a policy's name" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char line[CONFIG_ERROR_TEXT_MAX];

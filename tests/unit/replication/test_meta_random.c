@@ -318,6 +318,9 @@ static void random_change(
 		random_authority(prng, map, change);
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
+	} else if (dice < 47) {
+		change->kind = CHANGE_POLICY_DELETE;
+		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);
 	} else if (dice < 60 || map->operation_count == 0) {
 		random_report(prng, map, out);
 	} else {

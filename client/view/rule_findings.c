@@ -1,0 +1,49 @@
+/* See client/view/rule_findings.h. */
+#include "client/view/rule_findings.h"
+
+#include "client/view/health.h"
+#include "policy/prefix_lint.h"
+#include "policy/resolve.h"
+
+void rule_findings_visit(const struct cluster_map *map, rule_finding_fn *visit, void *arg)
+{
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		const struct policy *policy = &map->policies[i];
+		struct selector_finding found;
+
+		for (unsigned cursor = 0; policy_next_finding(map, NULL, policy, &cursor, &found);) {
+			bool mistake = found.unsafe || found.problem == SELECTOR_REGION_NAME ||
+				       found.problem == SELECTOR_RESEMBLES;
+			visit(arg, &(struct rule_finding){ policy->id, mistake, found.unsafe, &found.flaw });
+		}
+	}
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+		struct flaw flaw;
+
+		if (!binding->exact &&
+			prefix_is_suspicious(bytes_of(binding->prefix, binding->prefix_size), false, &flaw))
+			visit(arg, &(struct rule_finding){ .policy = binding->policy, .flaw = &flaw });
+	}
+}
+
+struct advice_lists {
+	json_t *degraded, *soon;
+};
+
+static void add_advice(void *arg, const struct rule_finding *finding)
+{
+	const struct advice_lists *lists = arg;
+	const char *urgency = finding->unsafe ? verdict_word(VERDICT_DEGRADED) : "soon";
+	const char *why = finding->unsafe ? "data may be stored where this rule was meant to forbid it"
+					  : "the rule may not apply to the places or keys it was written for";
+
+	json_array_append_new(finding->unsafe ? lists->degraded : lists->soon,
+		json_pack("{ssssssss}", "urgency", urgency, "what", finding->flaw->reason, "why", why, "do",
+			finding->flaw->cure));
+}
+
+void rule_findings_advise(const struct cluster_map *map, json_t *degraded, json_t *soon)
+{
+	rule_findings_visit(map, add_advice, &(struct advice_lists){ degraded, soon });
+}

@@ -1,0 +1,76 @@
+/* Deletes a policy with its shards and previous versions.
+ *
+ * Keys reach a policy only through a binding, and a binding is removed only after its keys have been moved or found
+ * absent. A policy with no binding and no running operation therefore holds no keys. Nodes remove and erase its
+ * replicas as they do for a shard that was merged away. */
+#include "replication/meta/meta_internal.h"
+
+#include <string.h>
+
+bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result)
+{
+	return map_feature(map, FEATURE_POLICY_DELETE) ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("deleting a policy requires feature level 2"),
+		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
+}
+
+static bool check_unused(const struct cluster_map *map, const struct policy *policy, struct meta_result *result)
+{
+	uint32_t count;
+	const struct map_shard *shards = meta_shards_of(map, policy->id, &count);
+	uint64_t operation = meta_policy_busy(map, policy->id);
+
+	for (uint32_t i = 0; operation == 0 && i < count; i++)
+		operation = shards[i].operation;
+	if (operation != 0)
+		return meta_refuse_running(result, operation, 0,
+			TEXTS("operation ", meta_number(operation).text, " is moving data of policy ", policy->name));
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		char binding[128];
+		struct text text;
+
+		if (map->bindings[i].policy != policy->id)
+			continue;
+		text_init(&text, binding, sizeof(binding));
+		meta_binding_describe(&text, &map->bindings[i]);
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("policy ", policy->name, " is used by ", binding),
+			TEXTS("move its keys with `domctl binding set`, or delete them and run `domctl binding "
+			      "unset`"));
+	}
+	return true;
+}
+
+/* Removes `removed` elements starting at `first`, keeps the order of the rest and zeroes the freed tail. */
+static void remove_elements(void *array, uint32_t *count, size_t element_size, ptrdiff_t first, uint32_t removed)
+{
+	char *at = (char *)array + (size_t)first * element_size;
+	size_t gap = removed * element_size, tail = (*count - (size_t)first - removed) * element_size;
+
+	memmove(at, at + gap, tail);
+	memset(at + tail, 0, gap);
+	*count -= removed;
+}
+
+bool meta_apply_policy_delete(struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	const struct policy *policy = map_policy_by_name(map, change->name);
+
+	if (!meta_policy_delete_supported(map, result))
+		return false;
+	if (!policy)
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->name),
+			TEXTS("see `domctl policy list`"));
+	if (!check_unused(map, policy, result))
+		return false;
+	if (change->dry_run)
+		return true;
+
+	uint32_t count;
+	const struct map_shard *shards = meta_shards_of(map, policy->id, &count);
+	remove_elements(map->shards, &map->shard_count, sizeof(*shards), shards - map->shards, count);
+	for (uint32_t i = map->version_count; i-- > 0;)
+		if (map->versions[i].rules.id == policy->id)
+			remove_elements(map->versions, &map->version_count, sizeof(*map->versions), i, 1);
+	remove_elements(map->policies, &map->policy_count, sizeof(*policy), policy - map->policies, 1);
+	return true;
+}

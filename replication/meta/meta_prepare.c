@@ -1,0 +1,48 @@
+/* What meta's leader does to an administrator's change before proposing it. None of this may move into meta_apply():
+ * replicas of different versions must reach the same map from the same log. */
+#include "replication/meta/meta_internal.h"
+
+#include "policy/plan.h"
+#include "policy/resolve.h"
+
+static void resolve_names(const struct cluster_map *map, struct change *change)
+{
+	/* A client that does not resolve names computes its plan id from the names. */
+	bool plan_is_current = change->plan != 0 && change->plan == plan_id(map, change);
+
+	for (uint32_t i = 0; i < change->policy_count; i++)
+		policy_resolve_names(map, &change->policies[i]);
+	if (plan_is_current)
+		change->plan = plan_id(map, change);
+}
+
+/* A stored never_in rule that has only the new region's name would not keep data out of it. */
+static bool check_new_region(const struct cluster_map *map, const struct map_region *region, struct meta_result *result)
+{
+	struct selector_finding finding;
+
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		for (unsigned cursor = 0; policy_next_finding(map, region, &map->policies[i], &cursor, &finding);) {
+			if (finding.unsafe && finding.problem == SELECTOR_REGION_NAME)
+				return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0, TEXTS(finding.flaw.reason),
+					TEXTS(finding.flaw.cure, ", then add the region"));
+		}
+	}
+	return true;
+}
+
+bool meta_prepare(const struct cluster_map *map, struct change *change, struct meta_result *result)
+{
+	*result = (struct meta_result){ .epoch = map->epoch };
+	switch (change->kind) {
+	case CHANGE_APPLY:
+		resolve_names(map, change);
+		return true;
+	case CHANGE_REGION_ADD:
+		return check_new_region(map, &change->region, result);
+	case CHANGE_POLICY_DELETE: /* An older replica stops at a log entry that it cannot decode. */
+		return meta_policy_delete_supported(map, result);
+	default:
+		return true;
+	}
+}

@@ -1,0 +1,161 @@
+/* See tools/admin/rule_checks.h. */
+#include "tools/admin/rule_checks.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "policy/prefix_lint.h"
+#include "policy/resolve.h"
+#include "tools/cli/errors.h"
+
+static void warn(const struct flaw *flaw)
+{
+	fputs("warning: ", stderr);
+	if (flaw->line != 0)
+		fprintf(stderr, "line %u: ", flaw->line);
+	fprintf(stderr, "%s; %s\n", flaw->reason, flaw->cure);
+}
+
+void rules_check_prefix(struct bytes prefix, bool exact, uint32_t line)
+{
+	struct flaw flaw;
+
+	if (!prefix_is_suspicious(prefix, exact, &flaw))
+		return;
+	flaw.line = line;
+	warn(&flaw);
+}
+
+static bool already_stored(const struct policy *stored, const struct selector_finding *finding)
+{
+	const struct selector *selector;
+	const char *field;
+
+	for (unsigned i = 0; stored && (selector = policy_selector_at(stored, i, &field)) != NULL; i++)
+		if (strcmp(field, finding->field) == 0 && strcmp(selector->text, finding->selector->text) == 0)
+			return true;
+	return false;
+}
+
+static int check_policy(const struct session *session, const struct policy *policy)
+{
+	const struct policy *stored = map_policy_by_name(session->map, policy->name);
+	struct selector_finding finding;
+	struct flaw flaw;
+
+	for (unsigned cursor = 0; policy_next_finding(session->map, NULL, policy, &cursor, &finding);) {
+		bool mistake = finding.unsafe || finding.problem == SELECTOR_RESEMBLES;
+
+		/* A file that was accepted once can always be applied again. */
+		if (mistake && !already_stored(stored, &finding) && !flag_given(session->invocation, "allow-unmatched"))
+			return fail(session->invocation, "DOM-P002", "a selector looks like a mistake",
+				"correct it, or pass --allow-unmatched to `policy plan` and `policy apply` if it is "
+				"intended",
+				"%s; %s", finding.flaw.reason, finding.flaw.cure);
+		warn(&finding.flaw);
+	}
+	if (!policy_check(policy, &flaw))
+		return fail(session->invocation, "DOM-P001", "the policy file is invalid", flaw.cure,
+			"line %u: policy %s: %s", policy->line, policy->name, flaw.reason);
+	return EXIT_OK;
+}
+
+int rules_check_file(const struct session *session, const struct policy_file *file)
+{
+	int code = EXIT_OK;
+
+	policy_file_resolve(file, session->map);
+	for (uint32_t i = 0; i < file->policy_count && code == EXIT_OK; i++)
+		code = check_policy(session, &file->policies[i]);
+	for (uint32_t i = 0; i < file->binding_count && code == EXIT_OK; i++) {
+		const struct binding_text *binding = &file->bindings[i];
+		rules_check_prefix(bytes_of(binding->bytes, binding->size), binding->exact, binding->line);
+	}
+	return code;
+}
+
+int rules_check_new_region(const struct session *session, const struct map_region *region)
+{
+	const struct cluster_map *map = session->map;
+	struct selector_finding finding;
+
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		for (unsigned cursor = 0; policy_next_finding(map, region, &map->policies[i], &cursor, &finding);) {
+			bool certain = finding.problem == SELECTOR_REGION_NAME;
+
+			if (finding.unsafe && (certain || !flag_given(session->invocation, "allow-unmatched")))
+				return fail(session->invocation, error_code_of(DOM_RESIDENCY_REFUSED, true),
+					"a never_in rule would not keep data out of the new region",
+					certain ? "correct the policy first, then add the region"
+						: "correct the policy first, or pass --allow-unmatched if the rule "
+						  "means another place",
+					"%s; %s", finding.flaw.reason, finding.flaw.cure);
+			warn(&finding.flaw);
+		}
+	}
+	return EXIT_OK;
+}
+
+/* Whether the file uses a plain word, such as "asia", at the top of a path. */
+static bool is_top_level_place(const struct policy_file *file, const char *word)
+{
+	const struct selector *selector;
+	const char *field;
+	struct place place;
+
+	if (strpbrk(word, "-0123456789"))
+		return false;
+	for (uint32_t i = 0; i < file->policy_count; i++)
+		for (unsigned j = 0; (selector = policy_selector_at(&file->policies[i], j, &field)) != NULL; j++)
+			if (place_parse(selector->text, &place, NULL) && place_within(&place, word))
+				return true;
+	return false;
+}
+
+/* A full place shows where its own region is, which is all that a verdict about this client depends on. */
+static void resolve_from_place(const struct policy_file *file, const struct place *place)
+{
+	for (unsigned depth = 2; depth <= place_depth(place); depth++) {
+		struct map_region region = { .site.place = place_prefix(place, depth) };
+		unsigned below = place_depth(place) - depth; /* Nothing, or a zone and a node. */
+
+		if ((below == 0 || below == 2) && place_may_be_region_name(place_last(&region.site.place)))
+			policy_file_resolve(file, &(struct cluster_map){ .regions = &region, .region_count = 1 });
+	}
+}
+
+static int resolve_from_cluster(const struct session *session, const struct policy_file *file, struct site *client)
+{
+	struct site resolved;
+
+	policy_file_resolve(file, session->map);
+	if (map_resolve_site(session->map, &client->place, &resolved)) {
+		*client = resolved;
+		return EXIT_OK;
+	}
+	for (uint32_t i = 0; i < session->map->region_count; i++)
+		if (place_within(&session->map->regions[i].site.place, client->place.text))
+			return EXIT_OK;
+	if (is_top_level_place(file, client->place.text))
+		return EXIT_OK;
+	return session_region(session, client->place.text) ? EXIT_OK : EXIT_NOT_FOUND;
+}
+
+int rules_resolve_client(
+	const struct invocation *invocation, const struct policy_file *file, struct site *client, bool *unresolved)
+{
+	bool is_name = place_depth(&client->place) == 1 && place_may_be_region_name(client->place.text);
+	struct session session;
+
+	*unresolved = false;
+	if (!is_name || invocation->endpoint == NULL) {
+		*unresolved = is_name && !is_top_level_place(file, client->place.text);
+		resolve_from_place(file, &client->place);
+		return EXIT_OK;
+	}
+	int code = session_open_with_map(&session, invocation, AS_READER);
+	if (code == EXIT_OK)
+		code = resolve_from_cluster(&session, file, client);
+	session_close(&session);
+	return code;
+}
