@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/units.h"
 #include "config/schema.h"
+#include "config/sections.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 enum { INSIDE_US = 500, RTT_MS_MAX = 10000 };
@@ -214,7 +215,7 @@ static bool read_region(struct schema_reader *reader, const struct yaml_node *en
 	return ok;
 }
 
-static bool read_regions(struct schema_reader *reader, const struct yaml_node *node, struct topology *topology)
+bool topology_read_regions(struct schema_reader *reader, const struct yaml_node *node, struct topology *topology)
 {
 	if (!schema_is_map(reader, node, "a map of regions") || !schema_no_duplicates(reader, node))
 		return false;
@@ -298,7 +299,7 @@ static bool read_map(struct schema_reader *reader, const struct yaml_node *root,
 	}
 	if (!regions)
 		return schema_fault(reader, root, "write regions:", "the map names no region");
-	if (!read_regions(reader, regions, topology) || !read_pairs(reader, root, pairs, topology))
+	if (!topology_read_regions(reader, regions, topology) || !read_pairs(reader, root, pairs, topology))
 		return false;
 	for (uint32_t i = 0; i < topology->region_count; i++)
 		set_rtt(topology, i, i, inside_us);

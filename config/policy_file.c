@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "base/units.h"
 #include "config/schema.h"
+#include "config/sections.h"
 #include "policy/prefix_lint.h"
 #include "policy/resolve.h"
 
@@ -421,6 +422,13 @@ static bool read_bindings(struct schema_reader *reader, const struct yaml_node *
 		ok = read_binding(reader, entry, &texts, file) && ok;
 	assert(file->binding_count <= count);
 	return ok;
+}
+
+bool policy_file_read_section(struct schema_reader *reader, const struct yaml_node *entry, struct policy_file *file)
+{
+	if (schema_is(entry->key, "policies"))
+		return read_policies(reader, entry, file);
+	return read_bindings(reader, entry, file);
 }
 
 static bool read_file(struct schema_reader *reader, const struct yaml_node *root, struct policy_file *file)
