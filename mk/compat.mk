@@ -7,5 +7,5 @@ $(RELEASED)/built: tests/compat/build-release
 	$(Q)CC='$(CC)' $< $(RELEASE_COMMIT) $(@D) && touch $@
 
 .PHONY: compat
-compat: $(RELEASED)/built all $(OUT)/tests/cluster/churn
+compat: $(RELEASED)/built all $(OUT)/tests/cluster/churn $(NEXT)/domctl
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) RELEASED=$(RELEASED) CLUSTER_JOBS=1 tests/run-cluster $(COMPAT_TESTS)
