@@ -9,6 +9,9 @@
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/conditions.h"
+#include "client/view/states.h"
+#include "client/view/writable.h"
 #include "wire/message.h"
 
 enum {
@@ -87,7 +90,8 @@ static void shards(struct diagnosis *diagnosis)
 		if (first->replicas[i].role == ROLE_LEARNER)
 			continue;
 		voters++;
-		answer += statuses_replica(diagnosis->statuses, first->replicas[i].node, first->id) != NULL;
+		answer += replica_health_of(diagnosis->statuses, first->replicas[i].node, first->id, 0) ==
+			  REPLICA_HEALTH_OK;
 	}
 	if (first == NULL)
 		return;
@@ -102,23 +106,68 @@ static void shards(struct diagnosis *diagnosis)
 				      "region fence REGION`");
 }
 
+static bool has_unhealthy_replica(const struct diagnosis *diagnosis)
+{
+	for (uint32_t i = 0; i < diagnosis->map->shard_count; i++) {
+		const struct map_shard *shard = &diagnosis->map->shards[i];
+		uint64_t leader = statuses_leader(diagnosis->statuses, shard->id);
+
+		for (unsigned j = 0; j < shard->replica_count; j++) {
+			if (replica_health_of(diagnosis->statuses, shard->replicas[j].node, shard->id, leader) !=
+				REPLICA_HEALTH_OK)
+				return true;
+		}
+	}
+	return false;
+}
+
 static void copies(struct diagnosis *diagnosis)
 {
 	const struct health *health = diagnosis->health;
+	const char *why = "no node that the policy allows has room for another copy";
+	const char *fix = "run `domctl policy verify` to see which copies are missing";
 
 	if (health->under_copied == 0)
 		return;
+	if (health->alive < health->nodes) {
+		why = "some replicas are on nodes that are not alive";
+		fix = "they catch up when their nodes return; if a node will not return, run `domctl node drain NODE`";
+	} else if (health->operations > 0) {
+		why = "replicas are being moved or created";
+		fix = "follow the progress with `domctl operation list`";
+	} else if (has_unhealthy_replica(diagnosis)) {
+		why = "replicas that are missing, recovering, diverged or behind do not count";
+		fix = "find them with `domctl shard list` and `domctl shard show SHARD`";
+	}
 	advise(diagnosis, VERDICT_DEGRADED,
 		json_sprintf("%u shard%s fewer live copies than the policy requires", health->under_copied,
 			health->under_copied == 1 ? " has" : "s have"),
-		json_string(health->alive < health->nodes ? "some replicas are on nodes that are not alive"
-			    : health->operations > 0	  ? "replicas are being moved or created"
-							  : "no node that the policy allows has room for another copy"),
-		health->alive < health->nodes ? "they catch up when their nodes return; if a node will not return, run "
-						"`domctl node drain NODE`"
-		: health->operations > 0      ? "follow the progress with `domctl operation list`"
-					      : "run `domctl policy verify` to see which copies are missing");
+		json_string(why), fix);
 }
+
+static void writability(struct diagnosis *diagnosis)
+{
+	const struct write_obstacle *obstacle = write_obstacle_find(diagnosis->map);
+
+	if (obstacle != NULL)
+		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("no key can be written"),
+			json_string(obstacle->reason), obstacle->fix);
+}
+
+static bool region_is_down(const struct region_health *region)
+{
+	return region->nodes > 1 && region->down == region->nodes;
+}
+
+static const char *const node_fixes[] = {
+	[NODE_HEALTH_DOWN] = "check that domiciled is running there and read its log; if the node is permanently lost, "
+			     "run `domctl node drain NODE`, then `domctl node decommission NODE`",
+	[NODE_HEALTH_ISOLATED] = "look for `peer not connected` in its peers' logs; if its certificate is revoked or "
+				 "expired, issue a new one and send the node SIGHUP; otherwise check the network",
+	[NODE_HEALTH_WIPED] = "if its data volume is not mounted, mount it and restart the node; if the data is lost, "
+			      "add a node under a new name, then run `domctl node drain NODE` and `domctl node "
+			      "decommission NODE` for the old one",
+};
 
 /* A region of which nothing answers is one thing that is wrong, whatever it has of nodes. */
 static void silent_nodes(struct diagnosis *diagnosis)
@@ -129,7 +178,7 @@ static void silent_nodes(struct diagnosis *diagnosis)
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct region_health *region = &diagnosis->health->regions[i];
 
-		if (region->nodes > 1 && region->alive == 0)
+		if (region_is_down(region))
 			advise(diagnosis, VERDICT_DEGRADED,
 				json_sprintf("region %s is unreachable", map->regions[i].name),
 				json_sprintf("none of its %u nodes responds: the region is down or partitioned from "
@@ -141,16 +190,14 @@ static void silent_nodes(struct diagnosis *diagnosis)
 	for (uint32_t i = 0; i < diagnosis->statuses->count; i++) {
 		const struct node_status *status = &diagnosis->statuses->at[i];
 		const struct map_node *node = map_node_find(map, status->node);
+		enum node_health state = node_health_of(status);
 
-		if (status->json != NULL || node == NULL ||
-			(diagnosis->health->regions[node->region].alive == 0 &&
-				diagnosis->health->regions[node->region].nodes > 1))
+		if (state == NODE_HEALTH_ALIVE || node == NULL ||
+			region_is_down(&diagnosis->health->regions[node->region]))
 			continue;
 		node_label(map, status->node, label);
-		advise(diagnosis, VERDICT_DEGRADED, json_sprintf("node %s is unreachable", label),
-			json_string(status->why),
-			"check that domiciled is running there and read its log; if the node is permanently lost, run "
-			"`domctl node drain NODE`, then `domctl node decommission NODE`");
+		advise(diagnosis, VERDICT_DEGRADED, json_sprintf("node %s %s", label, node_health_phrase(state)),
+			json_string(status->why), node_fixes[state]);
 	}
 }
 
@@ -180,6 +227,44 @@ static void erasure(struct diagnosis *diagnosis)
 		json_string("deleted data has stayed on disk for longer than the policy's erase_within"),
 		"a node that was down erases the data when it returns; otherwise check its log for a full or slow "
 		"disk");
+}
+
+static void node_conditions(struct diagnosis *diagnosis, const struct node_status *status)
+{
+	const json_t *conditions = json_object_get(status->json, "conditions");
+	char label[PLACE_TEXT_MAX];
+
+	node_label(diagnosis->map, status->node, label);
+	for (size_t i = 0; i < json_array_size(conditions); i++) {
+		const char *name = field_text(json_array_get(conditions, i), "name");
+		const char *detail = field_text(json_array_get(conditions, i), "detail");
+		const struct condition_info *info = condition_lookup(name);
+
+		advise(diagnosis, info->degrades ? VERDICT_DEGRADED : VERDICT_WELL,
+			json_sprintf("node %s %s", label, info->phrase),
+			json_sprintf("%s (%s: %s)", info->effect, name, detail), info->fix);
+	}
+}
+
+static void replicas_behind(struct diagnosis *diagnosis, const struct node_status *status)
+{
+	char label[PLACE_TEXT_MAX];
+	unsigned behind = 0;
+
+	for (uint32_t i = 0; i < status->replica_count; i++) {
+		uint64_t shard = status->replicas[i].shard;
+
+		behind += replica_health_of(diagnosis->statuses, status->node, shard,
+				  statuses_leader(diagnosis->statuses, shard)) == REPLICA_HEALTH_BEHIND;
+	}
+	if (behind == 0)
+		return;
+	node_label(diagnosis->map, status->node, label);
+	advise(diagnosis, VERDICT_DEGRADED,
+		json_sprintf("node %s has %u replica%s behind the leader", label, behind, plural(behind)),
+		json_string("entries committed more than 5 s ago have not reached its disk"),
+		"after a restart, wait for it to catch up; otherwise check its log, its disk and its links (`domctl "
+		"region rtt`), or move the replicas with `domctl node drain NODE`");
 }
 
 /* Of nodes that answer. */
@@ -414,8 +499,13 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 
 	meta(&diagnosis);
 	shards(&diagnosis);
+	writability(&diagnosis);
 	residency(&diagnosis);
 	silent_nodes(&diagnosis);
+	for (uint32_t i = 0; i < statuses->count; i++) {
+		node_conditions(&diagnosis, &statuses->at[i]);
+		replicas_behind(&diagnosis, &statuses->at[i]);
+	}
 	copies(&diagnosis);
 	erasure(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++) {

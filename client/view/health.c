@@ -7,6 +7,9 @@
 #include "policy/latency.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/conditions.h"
+#include "client/view/states.h"
+#include "client/view/writable.h"
 #include "wire/message.h"
 
 const char *verdict_word(enum verdict verdict)
@@ -14,6 +17,11 @@ const char *verdict_word(enum verdict verdict)
 	static const char *const words[] = { "well", "degraded", "unavailable" };
 
 	return words[verdict];
+}
+
+const char *verdict_text(enum verdict verdict)
+{
+	return verdict == VERDICT_WELL ? "healthy" : verdict_word(verdict);
 }
 
 static void worse(struct health *health, enum verdict verdict, const char *format, const char *text, uint64_t number)
@@ -24,33 +32,55 @@ static void worse(struct health *health, enum verdict verdict, const char *forma
 	snprintf(health->problem, sizeof(health->problem), format, text, (unsigned long long)number);
 }
 
+static void node_problem(struct health *health, const struct cluster_map *map, uint64_t node, const char *phrase)
+{
+	char label[PLACE_TEXT_MAX], problem[sizeof(health->problem)];
+
+	node_label(map, node, label);
+	snprintf(problem, sizeof(problem), "node %s %s", label, phrase);
+	worse(health, VERDICT_DEGRADED, "%s", problem, 0);
+}
+
+static void conditions_health(const struct cluster_map *map, const struct node_status *status, struct health *health)
+{
+	const json_t *conditions = json_object_get(status->json, "conditions");
+
+	for (size_t i = 0; i < json_array_size(conditions); i++) {
+		const struct condition_info *info = condition_lookup(field_text(json_array_get(conditions, i), "name"));
+
+		if (info->degrades)
+			node_problem(health, map, status->node, info->phrase);
+	}
+}
+
 static void nodes_health(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
 {
 	for (uint32_t i = 0; i < statuses->count; i++) {
-		const struct map_node *node = map_node_find(map, statuses->at[i].node);
+		const struct node_status *status = &statuses->at[i];
+		const struct map_node *node = map_node_find(map, status->node);
 		struct region_health *region = node == NULL ? NULL : &health->regions[node->region];
-		char label[PLACE_TEXT_MAX];
+		enum node_health state = node_health_of(status);
 
 		if (node == NULL)
 			continue;
 		health->nodes++;
 		region->nodes++;
+		health->alive += state == NODE_HEALTH_ALIVE;
+		region->alive += state == NODE_HEALTH_ALIVE;
+		region->down += state == NODE_HEALTH_DOWN;
 		health->meta_voters_wanted += node->meta_voter;
 		health->meta_voters += node->meta_voting;
-		if (statuses->at[i].json != NULL) {
-			health->alive++;
-			region->alive++;
-			health->meta_voters_alive += node->meta_voting;
-			health->refused_total += field_u64(statuses->at[i].json, "residency.refused_total");
-			health->violation_total += field_u64(statuses->at[i].json, "residency.violation_total");
-			health->purges_pending += field_u64(statuses->at[i].json, "erasure.purges_pending");
-			health->purges_total += field_u64(statuses->at[i].json, "erasure.purges_total");
-			health->erasures_late += field_u64(statuses->at[i].json, "erasure.late");
-			health->erasures_late_total += field_u64(statuses->at[i].json, "erasure.late_total");
-			continue;
-		}
-		node_label(map, node->id, label);
-		worse(health, VERDICT_DEGRADED, "node %s is unreachable", label, 0);
+		health->meta_voters_alive += node->meta_voting && replica_health_of(statuses, node->id, META_GROUP,
+									  health->meta_leader) == REPLICA_HEALTH_OK;
+		health->refused_total += field_u64(status->json, "residency.refused_total");
+		health->violation_total += field_u64(status->json, "residency.violation_total");
+		health->purges_pending += field_u64(status->json, "erasure.purges_pending");
+		health->purges_total += field_u64(status->json, "erasure.purges_total");
+		health->erasures_late += field_u64(status->json, "erasure.late");
+		health->erasures_late_total += field_u64(status->json, "erasure.late_total");
+		if (state != NODE_HEALTH_ALIVE)
+			node_problem(health, map, node->id, node_health_phrase(state));
+		conditions_health(map, status, health);
 	}
 }
 
@@ -60,11 +90,8 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	const struct map_node *leader = map_node_find(map, statuses_leader(statuses, shard->id));
 	bool counted[MAP_REGIONS_MAX] = { false }, under;
-	unsigned copies = 0;
+	unsigned copies = shard_live_copies(statuses, shard, leader == NULL ? 0 : leader->id);
 
-	for (unsigned i = 0; i < shard->replica_count; i++)
-		copies += shard->replicas[i].role == ROLE_VOTER &&
-			  statuses_replica(statuses, shard->replicas[i].node, shard->id) != NULL;
 	under = policy != NULL && copies < policy->copies;
 	health->shards++;
 	health->under_copied += under;
@@ -90,8 +117,8 @@ static void shard_health(const struct cluster_map *map, const struct statuses *s
 void health_of(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
 {
 	memset(health, 0, sizeof(*health));
-	nodes_health(map, statuses, health);
 	health->meta_leader = statuses_leader(statuses, META_GROUP);
+	nodes_health(map, statuses, health);
 	if (health->meta_leader == 0)
 		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
 	for (uint32_t i = 0; i < map->shard_count; i++)
@@ -100,6 +127,8 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		health->operations += map->operations[i].state == OPERATION_RUNNING;
 	if (health->meta_voters < health->meta_voters_wanted)
 		worse(health, VERDICT_DEGRADED, "meta has too few voters%s", "", 0);
+	if (health->meta_voters_alive < health->meta_voters)
+		worse(health, VERDICT_DEGRADED, "%s", "a meta voter is not up to date", 0);
 	if (health->violation_total > 0)
 		worse(health, VERDICT_DEGRADED, "residency violations detected%s: %llu", "", health->violation_total);
 	if (health->erasures_late > 0)
@@ -145,7 +174,7 @@ static json_t *nodes_json(const struct cluster_map *map, const struct statuses *
 		set(item, "place", json_string(node == NULL ? "" : node->place.text));
 		set(item, "region", json_string(region_of_node(map, status->node)));
 		set(item, "answers", json_boolean(status->json != NULL));
-		set(item, "why", status->json == NULL ? json_string(status->why) : json_null());
+		node_health_describe(item, status);
 		set(item, "map_epoch", json_integer((json_int_t)field_u64(status->json, "map_epoch")));
 		set(item, "replicas",
 			json_integer((json_int_t)json_array_size(json_object_get(status->json, "replicas"))));
@@ -192,6 +221,7 @@ static void set_worst_rtt(json_t *item, const struct cluster_map *map, const str
 
 json_t *health_item(const struct cluster_map *map, const struct statuses *statuses, const struct health *health)
 {
+	const struct write_obstacle *obstacle = write_obstacle_find(map);
 	json_t *item = json_object(), *regions = json_array(), *residency = json_object(), *erasure = json_object();
 	char label[PLACE_TEXT_MAX];
 
@@ -218,6 +248,7 @@ json_t *health_item(const struct cluster_map *map, const struct statuses *status
 	set(erasure, "late_total", json_integer((json_int_t)health->erasures_late_total));
 	set(item, "verdict", json_string(verdict_word(health->verdict)));
 	set(item, "problem", health->problem[0] == '\0' ? json_null() : json_string(health->problem));
+	set(item, "unwritable", obstacle == NULL ? json_null() : json_string(obstacle->reason));
 	set(item, "epoch", json_integer((json_int_t)map->epoch));
 	set(item, "nodes_total", json_integer(health->nodes));
 	set(item, "nodes_alive", json_integer(health->alive));

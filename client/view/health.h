@@ -6,7 +6,7 @@
 
 enum verdict { VERDICT_WELL = 0, VERDICT_DEGRADED = 1, VERDICT_UNAVAILABLE = 2 };
 struct region_health {
-	uint32_t nodes, alive, shards, leaders, under_copied;
+	uint32_t nodes, alive, down, shards, leaders, under_copied;
 };
 struct health {
 	enum verdict verdict;
@@ -22,5 +22,7 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 json_t *health_item(
 	const struct cluster_map *map, const struct statuses *statuses, const struct health *health); /* of Status */
 const char *verdict_word(enum verdict verdict);							      /* "well" */
+/* For human-readable output: "healthy". */
+const char *verdict_text(enum verdict verdict);
 
 #endif

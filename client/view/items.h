@@ -20,5 +20,7 @@ json_t *shard_replicas(const struct cluster_map *map, const struct statuses *sta
 json_t *operation_item(const struct cluster_map *map, const struct map_operation *operation);
 /* What clients waited for too long, at all nodes that told, the newest first. */
 json_t *slow_items(const struct cluster_map *map, const struct statuses *statuses);
+/* Recent request latency, one item per node. */
+json_t *latency_items(const struct cluster_map *map, const struct statuses *statuses);
 
 #endif

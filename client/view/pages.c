@@ -84,4 +84,5 @@ const struct page pages_list[PAGES] = {
 	{ "rtt", "RttMatrix", true, rtt_items },
 	{ "operations", "OperationList", false, operations_items },
 	{ "slow", "SlowList", true, slow_items },
+	{ "latency", "LatencyList", true, latency_items },
 };

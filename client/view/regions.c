@@ -7,6 +7,7 @@
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/states.h"
 #include "wire/message.h"
 
 /* What the node is there for, as the map has it; whether it answers is another question. */
@@ -69,17 +70,13 @@ static const char *meta_duty(const struct statuses *statuses, const struct map_n
 
 json_t *node_item(const struct cluster_map *map, const struct statuses *statuses, const struct map_node *node)
 {
-	json_t *item = json_object(), *addresses = json_array(), *json = NULL;
-	const char *why = "", *address;
+	const struct node_status *status = statuses_node(statuses, node->id);
+	const json_t *json = status == NULL ? NULL : status->json;
+	json_t *item = json_object(), *addresses = json_array();
+	const char *address;
 	size_t led = 0, at;
 	json_t *replica;
 
-	for (uint32_t i = 0; i < statuses->count; i++) {
-		if (statuses->at[i].node == node->id) {
-			json = statuses->at[i].json;
-			why = statuses->at[i].why;
-		}
-	}
 	json_array_foreach(json_object_get(json, "replicas"), at, replica)
 	{
 		led += strcmp(field_text(replica, "role"), "leader") == 0;
@@ -95,10 +92,8 @@ json_t *node_item(const struct cluster_map *map, const struct statuses *statuses
 	set(item, "id", json_id(node->id));
 	set(item, "place", json_string(node->place.text));
 	set(item, "region", json_string(region_of_node(map, node->id)));
-	set(item, "alive", json_boolean(json != NULL));
-	set(item, "state", json_string(json != NULL ? "alive" : "DOWN"));
+	node_health_describe(item, status);
 	set(item, "service", json_string(node_service(map, node)));
-	set(item, "why", json != NULL ? json_null() : json_string(why));
 	set(item, "meta", json_string(meta_duty(statuses, node)));
 	set(item, "replicas", json_integer((json_int_t)json_array_size(json_object_get(json, "replicas"))));
 	set(item, "leads", json_integer((json_int_t)led));

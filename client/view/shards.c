@@ -5,6 +5,7 @@
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/states.h"
 
 static bool listed(const json_t *array, const char *text)
 {
@@ -36,6 +37,20 @@ static uint64_t operation_of(const struct cluster_map *map, const struct map_sha
 	return shard->operation;
 }
 
+/* The distinct health values of the replicas that are not ok. */
+static json_t *replica_problems(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader)
+{
+	json_t *problems = json_array();
+
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		enum replica_health health = replica_health_of(statuses, shard->replicas[i].node, shard->id, leader);
+
+		if (health != REPLICA_HEALTH_OK && !listed(problems, replica_health_name(health)))
+			json_array_append_new(problems, json_string(replica_health_name(health)));
+	}
+	return problems;
+}
+
 json_t *shard_item(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
 {
 	json_t *item = json_object(), *nodes = json_array(), *regions = json_array(), *labels = json_array();
@@ -64,6 +79,7 @@ json_t *shard_item(const struct cluster_map *map, const struct statuses *statuse
 	set(item, "hash_first", map_shard_empty(shard) ? json_null() : hex_id(shard->hash_first));
 	set(item, "hash_last", map_shard_empty(shard) ? json_null() : hex_id(shard->hash_last));
 	set(item, "copies", json_integer(voters));
+	set(item, "copies_live", json_integer(shard_live_copies(statuses, shard, leader)));
 	set(item, "copies_wanted", json_integer(policy == NULL ? 0 : policy->copies));
 	set(item, "generation", json_integer((json_int_t)shard->generation));
 	if (leader != 0)
@@ -75,6 +91,7 @@ json_t *shard_item(const struct cluster_map *map, const struct statuses *statuse
 	set(item, "nodes", nodes);
 	set(item, "labels", labels);
 	set(item, "sizes", sizes);
+	set(item, "problems", replica_problems(statuses, shard, leader));
 	operation = operation_of(map, shard);
 	set(item, "operation", operation == 0 ? json_null() : json_id(operation));
 	return item;
@@ -82,6 +99,7 @@ json_t *shard_item(const struct cluster_map *map, const struct statuses *statuse
 
 json_t *shard_replicas(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
 {
+	uint64_t leader = statuses_leader(statuses, shard->id);
 	json_t *list = json_array();
 
 	for (unsigned i = 0; i < shard->replica_count; i++) {
@@ -98,6 +116,9 @@ json_t *shard_replicas(const struct cluster_map *map, const struct statuses *sta
 		set(item, "role", json_string(role_name(replica->role)));
 		set(item, "duty", json_string(duty_name(replica->role, false)));
 		set(item, "state", said == NULL ? json_string("no answer") : json_string(field_text(said, "role")));
+		set(item, "health",
+			json_string(
+				replica_health_name(replica_health_of(statuses, replica->node, shard->id, leader))));
 		set(item, "term", json_integer((json_int_t)field_u64(said, "term")));
 		set(item, "last", json_integer((json_int_t)field_u64(said, "last")));
 		set(item, "commit", json_integer((json_int_t)field_u64(said, "commit")));

@@ -22,6 +22,16 @@ void node_status_drop(struct node_status *status)
 	status->json = NULL;
 	status->replicas = NULL;
 	status->replica_count = 0;
+	status->wiped = false;
+	status->isolated = false;
+}
+
+void node_status_mark_wiped(struct node_status *status)
+{
+	node_status_drop(status);
+	status->wiped = true;
+	snprintf(status->why, sizeof(status->why),
+		"it is running with an empty data directory and has lost its identity and replicas");
 }
 
 void node_status_take(struct node_status *status, struct bytes text)
@@ -34,6 +44,10 @@ void node_status_take(struct node_status *status, struct bytes text)
 	status->json = json_loadb(text.data, text.size, JSON_REJECT_DUPLICATES, &error);
 	if (status->json == NULL) {
 		snprintf(status->why, sizeof(status->why), "its response is not JSON: %.150s", error.text);
+		return;
+	}
+	if (strcmp(field_text(status->json, "node"), "0") == 0) {
+		node_status_mark_wiped(status);
 		return;
 	}
 	replicas = json_object_get(status->json, "replicas");
@@ -68,13 +82,20 @@ static const json_t *replica_of(const struct node_status *status, uint64_t shard
 	return found == NULL ? NULL : found->json;
 }
 
-const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard)
+const struct node_status *statuses_node(const struct statuses *statuses, uint64_t node)
 {
 	for (uint32_t i = 0; i < statuses->count; i++) {
 		if (statuses->at[i].node == node)
-			return replica_of(&statuses->at[i], shard);
+			return &statuses->at[i];
 	}
 	return NULL;
+}
+
+const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard)
+{
+	const struct node_status *status = statuses_node(statuses, node);
+
+	return status == NULL ? NULL : replica_of(status, shard);
 }
 
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard)

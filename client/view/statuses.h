@@ -16,6 +16,8 @@ struct node_status {
 	uint64_t node;
 	json_t *json; /* NULL: no answer */
 	char why[192];
+	bool wiped;			 /* It responded without a node id; `json` is NULL. */
+	bool isolated;			 /* Set by statuses_mark_isolated(). */
 	struct replica_status *replicas; /* by shard */
 	uint32_t replica_count;
 };
@@ -26,8 +28,10 @@ struct statuses {
 /* In the place of what the node said before. What is no JSON counts as no answer, and `why` says so. */
 void node_status_take(struct node_status *status, struct bytes text);
 void node_status_drop(struct node_status *status); /* it has not said anything */
+void node_status_mark_wiped(struct node_status *status);
 void statuses_free(struct statuses *statuses);
 
+const struct node_status *statuses_node(const struct statuses *statuses, uint64_t node); /* NULL if unknown. */
 /* The replica's entry in its node's status; NULL: the node does not answer or does not host it. */
 const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard);
 /* The node that leads the shard, by the highest term; 0: none says so. */

@@ -19,6 +19,7 @@
 #include "wire/frame.h"
 
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MAX_MS = 1000 };
+enum { WIPED_VALID_MS = 5 * BACKOFF_MAX_MS }; /* Spans several reconnection attempts. */
 
 struct peer {
 	struct peers *peers;
@@ -30,6 +31,7 @@ struct peer {
 	bool up, kept, down_logged;
 	uint32_t attempts; /* since it was last up */
 	uint32_t backoff_ms;
+	uint64_t wiped_until_ns; /* Its last HELLO had no node id; reported until this time. */
 	struct event *timer;
 };
 
@@ -94,6 +96,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	if (peer->up || message->kind != MESSAGE_HELLO)
 		return STATUS_INVALID;
 	enum status status = server_check_hello(server, &message->hello, &why);
+	peer->wiped_until_ns = message->hello.node == 0 ? server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000 : 0;
 	if (status == STATUS_OK && message->hello.node != peer->id) {
 		status = STATUS_CONFLICT;
 		why = "it has another id, or none yet";
@@ -279,6 +282,12 @@ void peers_heard(struct peers *peers, uint64_t node)
 	peer->attempts = 0; /* to the map's address */
 	if (!peer->connection)
 		event_active(peer->timer, EV_TIMEOUT, 0);
+}
+
+bool peers_is_wiped(const struct peers *peers, uint64_t node)
+{
+	const struct peer *peer = peer_find(peers, node);
+	return peer && server_time().now_ns < peer->wiped_until_ns;
 }
 
 void peers_judge_anew(struct peers *peers)

@@ -3,7 +3,7 @@
  *
  *     rates                        once a second: what this node did in it
  *     status, rtt, operations      when they differ from the last ones
- *     map                          when the map, a leader, or who answers is another
+ *     map                          when the map, a leader, a node's reachability or a replica's health changes
  *     gap                          {"dropped":N}: so many events were left out since this watcher did not take them
  *
  * Who comes, and who comes back after a gap, is told everything anew. An event is made once for all watchers; one of
@@ -18,6 +18,7 @@
 #include "server/http/http_internal.h"
 #include "client/view/json.h"
 #include "client/view/pages.h"
+#include "client/view/states.h"
 
 enum { WATCHERS_MAX = 32, UNSENT_MAX = 256 << 10, TICK_MS = 1000 };
 
@@ -86,6 +87,12 @@ static uint64_t map_digest(const struct cluster_map *map, const struct statuses 
 		uint64_t leader = statuses_leader(statuses, map->shards[i].id);
 
 		digest = hash64_seeded(bytes_of(&leader, sizeof(leader)), digest);
+		for (unsigned j = 0; j < map->shards[i].replica_count; j++) {
+			uint64_t health =
+				replica_health_of(statuses, map->shards[i].replicas[j].node, map->shards[i].id, leader);
+
+			digest = hash64_seeded(bytes_of(&health, sizeof(health)), digest);
+		}
 	}
 	return digest;
 }

@@ -51,6 +51,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(LEADERLESS, "group_leaderless", GAUGE, "", "", "Replicas on this node without a reachable leader")           \
 	X(UNDER_COPIED, "group_under_copied", GAUGE, "", "policy",                                                     \
 		"Shards led by this node with fewer reachable, caught-up copies than their policy requires")           \
+	X(BEHIND, "group_replicas_behind", GAUGE, "", "",                                                              \
+		"Voters in groups led by this node that lack entries committed more than 5 s ago")                     \
 	X(LEASE_HELD, "lease_held", GAUGE, "", "kind",                                                                 \
 		"Raft groups for which this node holds a lease. kind: lead, read")                                     \
 	X(LEASE_EXPIRED, "lease_expired", COUNTER, "", "",                                                             \

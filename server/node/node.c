@@ -467,6 +467,7 @@ void node_expired(struct node *node, struct node_time time)
 	if (node->tick_ns <= time.now_ns) {
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
 		rtt_tick(node);
+		lag_tick(node);
 		node_ledger_tick(node);
 		gateway_changes_tick(node);
 		node->mover_wanted = node->mover_wanted || node->leads_move;

@@ -12,6 +12,7 @@
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node.h"
+#include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/placement/rtt.h"
@@ -65,6 +66,7 @@ struct hosted {
 	uint64_t copies_index; /* of the membership that the next is of */
 	uint32_t copies;       /* that a commit takes at least; 0: not computed yet */
 	struct leading leading;
+	struct lag_samples lag;
 	struct cleanliness clean;
 	struct rebind rebind;
 	uint64_t estimated_ns;		  /* when the next was; 0: never */

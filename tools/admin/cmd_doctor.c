@@ -25,7 +25,7 @@ static void print_advice(const json_t *items)
 static void print_opening(const struct session *session, const struct health *health, size_t count)
 {
 	printf("%s is %s: %u of %u nodes are alive, %u of %u shards have a leader.", session->map->name,
-		verdict_word(health->verdict), health->alive, health->nodes, health->led, health->shards);
+		verdict_text(health->verdict), health->alive, health->nodes, health->led, health->shards);
 	if (count == 0)
 		printf(" No problems found.\n");
 	else

@@ -11,10 +11,10 @@ enum { STATUS_TIMEOUT_MS = 3000 };
 
 const struct column shard_columns[] = { { .title = "ID", .field = "id", .right = true },
 	{ .title = "POLICY", .field = "policy" }, { .title = "HASHES", .field = "hash_first", .wide = true },
-	{ .title = "COPIES", .field = "copies", .right = true },
+	{ .title = "COPIES", .field = "copies_live", .right = true },
 	{ .title = "OF", .field = "copies_wanted", .right = true }, { .title = "LEADER", .field = "leader" },
 	{ .title = "REGIONS", .field = "regions" }, { .title = "NODES", .field = "labels", .wide = true },
-	{ .title = "OPERATION", .field = "operation" }, { 0 } };
+	{ .title = "OPERATION", .field = "operation" }, { .title = "PROBLEMS", .field = "problems" }, { 0 } };
 
 static bool in_region(const struct session *session, const struct map_shard *shard, const struct map_region *region)
 {
@@ -66,7 +66,8 @@ int run_shard_show(const struct invocation *invocation)
 		{ .title = "STATE", .field = "state" }, { .title = "TERM", .field = "term", .right = true },
 		{ .title = "LAST", .field = "last", .right = true },
 		{ .title = "COMMIT", .field = "commit", .right = true },
-		{ .title = "APPLIED", .field = "applied", .right = true }, { 0 } };
+		{ .title = "APPLIED", .field = "applied", .right = true }, { .title = "HEALTH", .field = "health" },
+		{ 0 } };
 	static struct statuses statuses;
 	const struct map_shard *shard;
 	struct session session;
@@ -87,8 +88,9 @@ int run_shard_show(const struct invocation *invocation)
 				snprintf(hashes, sizeof(hashes), "hashes %016llx to %016llx",
 					(unsigned long long)shard->hash_first, (unsigned long long)shard->hash_last);
 			printf("shard %s of policy %s, %s, %llu of %llu copies, leader %s\n", field_text(item, "id"),
-				field_text(item, "policy"), hashes, (unsigned long long)field_u64(item, "copies"),
-				(unsigned long long)field_u64(item, "copies_wanted"), field_text(item, "leader"));
+				field_text(item, "policy"), hashes, (unsigned long long)field_u64(item, "copies_live"),
+				(unsigned long long)field_u64(item, "copies_wanted"),
+				json_is_null(json_object_get(item, "leader")) ? "none" : field_text(item, "leader"));
 			output_table(
 				stdout, json_object_get(item, "replicas"), columns, invocation->output == OUTPUT_WIDE);
 		}

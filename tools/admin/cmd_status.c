@@ -20,7 +20,7 @@ static void print_verdict(const struct session *session, const struct health *he
 								 : PAINT_BAD;
 
 	printf("%s%s %s%s   %u of %u nodes, %u of %u shards led%s%s\n", paint(stdout, color), session->map->name,
-		verdict_word(health->verdict), paint(stdout, PAINT_OFF), health->alive, health->nodes, health->led,
+		verdict_text(health->verdict), paint(stdout, PAINT_OFF), health->alive, health->nodes, health->led,
 		health->shards, health->problem[0] == '\0' ? "" : "   ! ", health->problem);
 }
 
@@ -43,6 +43,33 @@ static void warn_of_certificates(const json_t *item)
 	}
 }
 
+static void print_node_problems(const json_t *node)
+{
+	const json_t *condition;
+	size_t at;
+
+	if (!json_is_true(json_object_get(node, "alive")))
+		printf("%snode%s        %s %s: %s\n", paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF),
+			field_text(node, "label"), field_text(node, "state"), field_text(node, "why"));
+	json_array_foreach(json_object_get(node, "conditions"), at, condition)
+	{
+		printf("%s%-11s%s %s %s: %s\n", paint(stdout, PAINT_WARN), field_text(condition, "severity"),
+			paint(stdout, PAINT_OFF), field_text(node, "label"), field_text(condition, "name"),
+			field_text(condition, "detail"));
+	}
+}
+
+static void print_problems(const json_t *item)
+{
+	const json_t *nodes = json_object_get(item, "nodes");
+
+	for (size_t i = 0; i < json_array_size(nodes); i++)
+		print_node_problems(json_array_get(nodes, i));
+	if (field_text(item, "unwritable")[0] != '\0')
+		printf("%swarning%s     no key can be written: %s\n", paint(stdout, PAINT_WARN),
+			paint(stdout, PAINT_OFF), field_text(item, "unwritable"));
+}
+
 static void print_status(const struct session *session, const struct health *health, const json_t *item, bool details)
 {
 	static const struct column regions[] = { { .title = "REGION", .field = "region" },
@@ -52,7 +79,7 @@ static void print_status(const struct session *session, const struct health *hea
 		{ .title = "LEADERS", .field = "leaders", .right = true },
 		{ .title = "UNDER-COPIED", .field = "under_copied", .right = true }, { 0 } };
 	static const struct column nodes[] = { { .title = "NODE", .field = "node", .right = true },
-		{ .title = "PLACE", .field = "place" }, { .title = "ANSWERS", .field = "answers" },
+		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "state" },
 		{ .title = "REPLICAS", .field = "replicas", .right = true },
 		{ .title = "EPOCH", .field = "map_epoch", .right = true },
 		{ .title = "REFUSED", .field = "residency.refused_total", .right = true },
@@ -88,6 +115,7 @@ static void print_status(const struct session *session, const struct health *hea
 		printf("erasure     %llu replica%s to be purged, %llu overdue\n",
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",
 			(unsigned long long)health->erasures_late);
+	print_problems(item);
 	warn_of_certificates(item);
 	if (details) {
 		printf("\n");
@@ -246,9 +274,12 @@ int run_cluster_init(const struct invocation *invocation)
 	struct session session;
 	int code;
 
-	if (name == NULL || strlen(name) >= sizeof(change.name) || flag_text(invocation, "region") == NULL)
+	if (name == NULL || flag_text(invocation, "region") == NULL)
 		return fail(invocation, "DOM-U003", "--name and --region are required",
 			"pass --name NAME --region PLACE --ca FILE", NULL);
+	if (strlen(name) >= sizeof(change.name))
+		return fail(invocation, "DOM-U003", "the cluster name is too long", "choose a shorter --name",
+			"'%s' has more than %zu characters", name, sizeof(change.name) - 1);
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_INIT;
 	snprintf(change.name, sizeof(change.name), "%s", name);

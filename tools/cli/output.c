@@ -76,6 +76,8 @@ static void cell(char out[CELL_MAX], const json_t *value, uint8_t form)
 		}
 		if (json_array_size(value) == 0)
 			text_add(&text, "-");
+	} else if (json_is_string(json_object_get(value, "name"))) {
+		text_add(&text, field_text(value, "name"));
 	} else {
 		text_add(&text, "{}");
 	}

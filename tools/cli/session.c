@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/units.h"
+#include "client/view/states.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/pki/pki.h"
@@ -169,7 +170,14 @@ int session_refresh(struct session *session)
 
 	if (call == NULL)
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
-	if (dom_call_wait(call) != DOM_OK) {
+	if (dom_call_wait(call) == DOM_QUORUM_UNAVAILABLE) { /* A map request needs no quorum: the map was empty. */
+		dom_call_free(call);
+		return fail(session->invocation, "DOM-Q001", "the cluster is not initialized",
+			"for a new cluster, run `domctl cluster init`; if the cluster already exists, this node was "
+			"wiped or has not joined yet, so pass another node to --endpoint",
+			"the node at %s belongs to no cluster yet", session->invocation->endpoint);
+	}
+	if (dom_call_status(call) != DOM_OK) {
 		code = fail_call(session->invocation, dom_call_status(call), dom_call_message(call),
 			"cannot read the cluster map");
 		dom_call_free(call);
@@ -408,6 +416,7 @@ int verdict_exit(enum verdict verdict)
 void session_statuses(struct session *session, uint32_t timeout_ms, struct statuses *statuses)
 {
 	session_ask_all(session, "node.status", timeout_ms, statuses);
+	statuses_mark_isolated(statuses);
 }
 
 int session_silent_nodes(const struct session *session, const struct statuses *statuses)

@@ -75,9 +75,11 @@ static void add_time(
 {
 	struct samples *samples = &node->counts.samples[op];
 	const struct latency_estimate *estimate;
+	const uint32_t clamped_us = us < UINT32_MAX ? (uint32_t)us : UINT32_MAX;
 	uint32_t floor_us;
 
-	samples->us[samples->count++ % SAMPLES_MAX] = us < UINT32_MAX ? (uint32_t)us : UINT32_MAX;
+	samples->us[samples->count++ % SAMPLES_MAX] = clamped_us;
+	latency_history_add(&node->counts.history[op], node->time.now_ns, clamped_us);
 	if (hosted == NULL || !place_within(place, node->region.text))
 		return;
 	estimate = counts_estimate(node, hosted);

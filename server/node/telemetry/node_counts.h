@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_NODE_COUNTS_H
 
 #include "base/status.h"
+#include "server/metrics/latency_history.h"
 #include "server/metrics/metrics.h"
 #include "wire/message.h"
 
@@ -42,6 +43,7 @@ struct node_counts {
 		struct histogram histogram;
 	} staleness[METRICS_POLICIES_MAX];
 	struct samples samples[COUNTS_OPS];
+	struct latency_history history[COUNTS_OPS];
 	uint64_t failed; /* answers that were neither OK nor a rule's refusal */
 	uint64_t busy[COUNTS_BUSY];
 	uint64_t leader_changes, lease_expired;

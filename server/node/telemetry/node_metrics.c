@@ -82,8 +82,20 @@ static bool under_copied(const struct node *node, const struct hosted *hosted)
 	unsigned copies = 0;
 
 	for (unsigned i = 0; i < membership->count; i++)
-		copies += membership->at[i].role_new == ROLE_VOTER && heard(node, membership->at[i].node);
+		copies += membership->at[i].role_new == ROLE_VOTER && heard(node, membership->at[i].node) &&
+			  !lag_is_behind(node, hosted, membership->at[i].replica);
 	return policy != NULL && copies < policy->copies;
+}
+
+static unsigned voters_behind(const struct node *node, const struct hosted *hosted)
+{
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	unsigned behind = 0;
+
+	for (unsigned i = 0; i < membership->count; i++)
+		behind += membership->at[i].role_new == ROLE_VOTER &&
+			  lag_is_behind(node, hosted, membership->at[i].replica);
+	return behind;
 }
 
 static void replicas(const struct node *node, struct metrics *metrics)
@@ -91,7 +103,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	static const char *const roles[] = { "leader", "follower", "learner", "witness" };
 	const struct cluster_map *map = node_map_in_force(node);
 	uint64_t under[METRICS_POLICIES_MAX] = { 0 }, sizes[METRICS_POLICIES_MAX] = { 0 };
-	uint32_t counts[4] = { 0 }, leaderless = 0, leads = 0, reads = 0;
+	uint32_t counts[4] = { 0 }, leaderless = 0, leads = 0, reads = 0, behind = 0;
 
 	for (size_t i = 0; i < node->table_size; i++) {
 		const struct hosted *hosted = node->table[i];
@@ -106,6 +118,7 @@ static void replicas(const struct node *node, struct metrics *metrics)
 			: driver_is_witness(hosted->driver)			 ? 3
 			: own >= 0 && membership->at[own].role_new == ROLE_VOTER ? 1
 										 : 2]++;
+		behind += driver_leads(hosted->driver) ? voters_behind(node, hosted) : 0;
 		leaderless += !node_leader_heard(node, hosted);
 		leads += driver_leads(hosted->driver) && driver_may_read(hosted->driver, node->time.now_ns);
 		reads += !driver_leads(hosted->driver) && driver_may_read(hosted->driver, node->time.now_ns);
@@ -121,6 +134,8 @@ static void replicas(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, leaderless, NULL);
 	metrics_family(metrics, METRIC_LEADER_CHANGES);
 	metrics_add(metrics, (double)node->counts.leader_changes, NULL);
+	metrics_family(metrics, METRIC_BEHIND);
+	metrics_add(metrics, behind, NULL);
 	by_policy(node, metrics, METRIC_UNDER_COPIED, under);
 	by_policy(node, metrics, METRIC_ENGINE_SIZE, sizes);
 	metrics_family(metrics, METRIC_LEASE_HELD);

@@ -70,6 +70,8 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	text_add(text, status.lead_until_ns > node->time.now_ns ? "true" : "false");
 	if (status.role == GROUP_LEADER) {
 		text_add(text, status.degraded ? ",\"degraded\":true" : "");
+		text_add(text, ",");
+		json_u64(text, "due_index", lag_due_index(node, hosted));
 		text_add(text, ",\"members\":[");
 		for (unsigned i = 0; i < membership->count; i++) {
 			struct group_progress progress = { 0 };
@@ -157,6 +159,18 @@ static void status_old_authorities(const struct node *node, struct text *text)
 	text_add(text, "]");
 }
 
+static void status_latency(const struct node *node, struct text *text)
+{
+	text_add(text, ",\"latency\":{");
+	for (unsigned op = 0; op < COUNTS_OPS; op++) {
+		text_add(text, op == 0 ? "\"" : ",\"");
+		text_add(text, counts_op_name(op));
+		text_add(text, "\":");
+		latency_history_json(&node->counts.history[op], node->time.now_ns, text);
+	}
+	text_add(text, "}");
+}
+
 static struct buffer *status_make(const struct node *node, bool slow)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -177,6 +191,8 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	json_u64(&text, "requests", node->requests);
 	text_add(&text, ",");
 	node_conditions_json(node, &text);
+	if (slow)
+		status_latency(node, &text);
 	text_add(&text, ",\"rtt_us\":{");
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		uint32_t rtt = map->nodes[i].id == node->identity.node || !node->running

@@ -11,6 +11,7 @@
 #include "client/view/diagnosis.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
+#include "client/view/states.h"
 
 enum { NODES = 4 };
 #define NOW_US 1790000000000000 /* 2026-09-21 */
@@ -24,6 +25,7 @@ enum { NODES = 4 };
 static struct map_region regions[2];
 static struct map_node nodes[NODES];
 static struct policy policy;
+static struct map_binding binding = { .policy = 5 };
 static struct map_shard shard;
 static struct cluster_map map;
 static struct statuses statuses;
@@ -57,6 +59,8 @@ static int set_up(void **state)
 		.node_count = NODES,
 		.policies = &policy,
 		.policy_count = 1,
+		.bindings = &binding,
+		.binding_count = 1,
 		.shards = &shard,
 		.shard_count = 1 };
 	return 0;
@@ -72,6 +76,7 @@ static json_t *diagnose(const char *const said[NODES])
 		if (said[i] != NULL)
 			node_status_take(&statuses.at[i], bytes_text(said[i]));
 	}
+	statuses_mark_isolated(&statuses);
 	health_of(&map, &statuses, &health);
 	return diagnosis_items(&map, &statuses, &health, NOW_US, 100);
 }
@@ -192,9 +197,133 @@ static void what_clients_waited_for_most_is_explained(void **state)
 	statuses_free(&statuses);
 }
 
+/* Diagnoses a cluster that is normal except for n3. The leader, n1, expects index 50 on every voter. */
+static json_t *diagnose_third(const char *third, unsigned match, const char *alive_at_n1, const char *alive_at_n2)
+{
+	char first[512], second[256];
+
+	snprintf(first, sizeof(first),
+		"{\"alive\":[%s],\"replicas\":[" META
+		",{\"shard\":\"7\",\"role\":\"leader\",\"commit\":9000,\"due_index\":50,\"members\":[{\"node\":\"3\","
+		"\"role\":\"voter\",\"match\":%u}]}]}",
+		alive_at_n1, match);
+	snprintf(second, sizeof(second), "{\"alive\":[%s],\"replicas\":[" FOLLOW "]}", alive_at_n2);
+	return diagnose((const char *const[NODES]){ first, second, third, "{\"alive\":[\"4\"]}" });
+}
+
+#define THIRD(fields) "{\"replicas\":[{\"shard\":\"7\"," fields "}]}"
+#define ALL	      "\"1\",\"2\",\"3\""
+#define NOT_THIRD     "\"1\",\"2\""
+
+static void only_healthy_replicas_count_as_copies(void **state)
+{
+	static const struct {
+		const char *status;
+		unsigned match;
+		const char *alive_at_n1, *alive_at_n2, *replica, *node, *finding;
+	} cases[] = {
+		{ THIRD("\"last\":50"), 50, ALL, ALL, "ok", "alive", NULL },
+		{ THIRD("\"last\":50"), 50, ALL, NOT_THIRD, "ok", "alive", NULL },
+		{ THIRD("\"last\":50"), 50, NOT_THIRD, NOT_THIRD, "isolated", "ISOLATED", "n3 is isolated" },
+		{ THIRD("\"last\":49"), 9000, ALL, ALL, "behind", "alive", "n3 has 1 replica behind" },
+		{ THIRD("\"last\":9000"), 49, ALL, ALL, "behind", "alive", "n3 has 1 replica behind" },
+		{ THIRD("\"state\":\"recovering\""), 50, ALL, ALL, "recovering", "alive", "fewer live copies" },
+		{ THIRD("\"state\":\"diverged\""), 50, ALL, ALL, "diverged", "alive", "fewer live copies" },
+		{ "{\"node\":\"3\"}", 50, ALL, ALL, "missing", "alive", "fewer live copies" },
+		{ "{\"node\":\"0\"}", 50, NOT_THIRD, NOT_THIRD, "wiped", "WIPED", "n3 was wiped" },
+		{ NULL, 50, NOT_THIRD, NOT_THIRD, "down", "DOWN", "n3 is unreachable" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		json_t *items =
+			diagnose_third(cases[i].status, cases[i].match, cases[i].alive_at_n1, cases[i].alive_at_n2);
+		json_t *row = shard_item(&map, &statuses, &shard), *replicas = shard_replicas(&map, &statuses, &shard);
+		json_t *node = node_item(&map, &statuses, &nodes[2]);
+		bool healthy = cases[i].finding == NULL;
+
+		assert_string_equal(field_text(json_array_get(replicas, 2), "health"), cases[i].replica);
+		assert_string_equal(field_text(node, "state"), cases[i].node);
+		assert_int_equal(field_u64(row, "copies_live"), healthy ? 3 : 2);
+		assert_int_equal(health.verdict, healthy ? VERDICT_WELL : VERDICT_DEGRADED);
+		/* No peer hears n4, but it shares no group with them and is alive. */
+		assert_int_equal(health.alive, strcmp(cases[i].node, "alive") == 0 ? 4 : 3);
+		if (healthy)
+			assert_int_equal(json_array_size(items), 0);
+		else
+			assert_says(items, 0, "what", cases[i].finding);
+		json_decref(node);
+		json_decref(replicas);
+		json_decref(row);
+		json_decref(items);
+	}
+}
+
+static void each_condition_has_a_verdict_and_a_fix(void **state)
+{
+	static const struct {
+		const char *name, *fix;
+		enum verdict verdict;
+	} cases[] = {
+		{ "recovering", "other replicas", VERDICT_DEGRADED },
+		{ "diverged", "safekeeping", VERDICT_DEGRADED },
+		{ "clock_skew", "timedatectl", VERDICT_DEGRADED },
+		{ "disk_full", "free space", VERDICT_DEGRADED },
+		{ "disk_slow", "I/O", VERDICT_DEGRADED },
+		{ "log_blocked", "journald", VERDICT_WELL },
+		{ "connection_limit", "LimitNOFILE", VERDICT_WELL },
+		{ "trace_export", "collector", VERDICT_WELL },
+		{ "from_a_newer_node", "version", VERDICT_WELL },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		char status[256];
+		json_t *items;
+
+		snprintf(status, sizeof(status),
+			"{\"replicas\":[{\"shard\":\"7\",\"last\":50}],\"conditions\":[{\"name\":\"%s\",\"detail\":"
+			"\"100%%s\"}]}",
+			cases[i].name);
+		items = diagnose_third(status, 50, ALL, ALL);
+		assert_int_equal(health.verdict, cases[i].verdict);
+		assert_int_equal(json_array_size(items), 1);
+		assert_says(items, 0, "what", "far/a/n3");
+		assert_says(items, 0, "why", cases[i].name);
+		assert_says(items, 0, "why", "100%s");
+		assert_says(items, 0, "do", cases[i].fix);
+		json_decref(items);
+	}
+}
+
+static void assert_unwritable(const char *reason)
+{
+	json_t *items = diagnose_third(THIRD("\"last\":50"), 50, ALL, ALL);
+
+	assert_says(items, 0, "what", "no key can be written");
+	assert_says(items, 0, "why", reason);
+	assert_int_equal(health.verdict, VERDICT_WELL); /* `cluster wait` precedes the first `policy apply`. */
+	json_decref(items);
+}
+
+static void a_cluster_without_writable_keys_is_reported(void **state)
+{
+	(void)state;
+	assert_true(selector_parse("us", &policy.write_from.at[0], NULL));
+	assert_unwritable("allows writes from");
+	map.binding_count = 0;
+	assert_unwritable("is bound");
+	map.policy_count = 0;
+	map.shard_count = 0;
+	assert_unwritable("has no policy");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
+		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
+		cmocka_unit_test_setup(a_cluster_without_writable_keys_is_reported, set_up),
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),
 		cmocka_unit_test_setup(the_most_urgent_comes_first, set_up),
 		cmocka_unit_test_setup(clocks_and_versions_are_held_against_each_other, set_up),

@@ -1,0 +1,64 @@
+/* The severity, explanation and suggested fix of each node condition, shared by domctl and the console. */
+#include "client/view/conditions.h"
+
+#include <string.h>
+
+#include "client/view/json.h"
+
+static const struct condition_info known[] = {
+	{ "recovering", true, "is recovering",
+		"it lost part of its disk state and does not vote until it has caught up from a leader",
+		"start the nodes that hold the other replicas, then wait with `domctl cluster wait`" },
+	{ "diverged", true, "has a diverged replica",
+		"the replica holds committed entries that conflict with the leader's; it keeps them and has stopped "
+		"serving",
+		"copy the node's data directory for safekeeping, then run `domctl node drain NODE` and replace the "
+		"node" },
+	{ "clock_skew", true, "has a skewed clock",
+		"its clock's offset or rate disagrees with the majority, so it does not lead or use leases",
+		"repair time synchronization on the node; check it with `timedatectl`" },
+	{ "disk_full", true, "has a full disk", "it cannot store writes and transfers leadership away",
+		"enlarge the volume or free space on it, but do not delete files in the data directory" },
+	{ "disk_slow", true, "has a slow disk", "its journal syncs are slow, so it transfers leadership away",
+		"check the disk for errors and competing I/O; to move the replicas away, run `domctl node drain "
+		"NODE`" },
+	{ "log_blocked", false, "is dropping log lines", "its standard error is not being read fast enough",
+		"check the process that reads the node's log, such as journald or the container runtime" },
+	{ "connection_limit", false, "is at its connection limit", "new client connections may be refused",
+		"close idle clients, or raise the file descriptor limit (LimitNOFILE, `ulimit -n`) and restart the "
+		"node" },
+	{ "trace_export", false, "cannot export traces", "spans may be lost; requests are not affected",
+		"check the trace collector and the trace settings in the node's configuration" },
+};
+
+const struct condition_info *condition_lookup(const char *name)
+{
+	static const struct condition_info unknown = { "", false, "reports an unknown condition",
+		"the node runs a newer version", "run `domctl doctor` from the node's version" };
+
+	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+		if (strcmp(known[i].name, name) == 0)
+			return &known[i];
+	}
+	return &unknown;
+}
+
+json_t *condition_items(const json_t *status)
+{
+	const json_t *reported = json_object_get(status, "conditions");
+	json_t *items = json_array();
+
+	for (size_t i = 0; i < json_array_size(reported); i++) {
+		const json_t *condition = json_array_get(reported, i);
+		const struct condition_info *info = condition_lookup(field_text(condition, "name"));
+		json_t *item = json_object();
+
+		set(item, "name", json_string(field_text(condition, "name")));
+		set(item, "detail", json_string(field_text(condition, "detail")));
+		set(item, "severity", json_string(info->degrades ? "degraded" : "warning"));
+		set(item, "effect", json_string(info->effect));
+		set(item, "fix", json_string(info->fix));
+		json_array_append_new(items, item);
+	}
+	return items;
+}

@@ -1,0 +1,156 @@
+/* Derives the health of nodes and replicas from what the nodes report about themselves and each other. */
+#include "client/view/states.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/view/conditions.h"
+#include "client/view/json.h"
+
+static bool is_member(const struct replica_status *replica)
+{
+	return strcmp(field_text(replica->json, "member"), "none") != 0;
+}
+
+/* Only nodes that share a Raft group exchange heartbeats. Both replica lists are sorted by shard. */
+static bool share_group(const struct node_status *a, const struct node_status *b)
+{
+	uint32_t j = 0;
+
+	for (uint32_t i = 0; i < a->replica_count; i++) {
+		while (j < b->replica_count && b->replicas[j].shard < a->replicas[i].shard)
+			j++;
+		if (j < b->replica_count && b->replicas[j].shard == a->replicas[i].shard &&
+			is_member(&a->replicas[i]) && is_member(&b->replicas[j]))
+			return true;
+	}
+	return false;
+}
+
+static bool contains_id(const json_t *ids, uint64_t id)
+{
+	for (size_t i = 0; i < json_array_size(ids); i++) {
+		if (field_u64(json_array_get(ids, i), "") == id)
+			return true;
+	}
+	return false;
+}
+
+/* A majority decides, so one broken link isolates nobody, and revoked nodes cannot vouch for each other. */
+void statuses_mark_isolated(struct statuses *statuses)
+{
+	for (uint32_t i = 0; i < statuses->count; i++) {
+		struct node_status *status = &statuses->at[i];
+		unsigned peers = 0;
+		unsigned without_contact = 0;
+
+		for (uint32_t j = 0; j < statuses->count; j++) {
+			const json_t *alive = json_object_get(statuses->at[j].json, "alive");
+
+			if (j == i || alive == NULL || !share_group(status, &statuses->at[j]))
+				continue;
+			peers++;
+			without_contact += !contains_id(alive, status->node);
+		}
+		status->isolated = 2 * without_contact > peers;
+		if (status->isolated)
+			snprintf(status->why, sizeof(status->why),
+				"it responds to this client, but %u of %u responding peers refuse it or cannot reach "
+				"it",
+				without_contact, peers);
+	}
+}
+
+enum node_health node_health_of(const struct node_status *status)
+{
+	if (status == NULL)
+		return NODE_HEALTH_DOWN;
+	if (status->json == NULL)
+		return status->wiped ? NODE_HEALTH_WIPED : NODE_HEALTH_DOWN;
+	return status->isolated ? NODE_HEALTH_ISOLATED : NODE_HEALTH_ALIVE;
+}
+
+static const struct {
+	const char *name, *phrase;
+	enum replica_health replicas; /* What the node's health implies for its replicas. */
+} node_healths[] = {
+	[NODE_HEALTH_ALIVE] = { "alive", "is alive", REPLICA_HEALTH_OK },
+	[NODE_HEALTH_DOWN] = { "DOWN", "is unreachable", REPLICA_HEALTH_DOWN },
+	[NODE_HEALTH_ISOLATED] = { "ISOLATED", "is isolated from its peers", REPLICA_HEALTH_ISOLATED },
+	[NODE_HEALTH_WIPED] = { "WIPED", "was wiped", REPLICA_HEALTH_WIPED },
+};
+
+const char *node_health_phrase(enum node_health health)
+{
+	return node_healths[health].phrase;
+}
+
+void node_health_describe(json_t *item, const struct node_status *status)
+{
+	enum node_health health = node_health_of(status);
+
+	set(item, "alive", json_boolean(health == NODE_HEALTH_ALIVE));
+	set(item, "state", json_string(node_healths[health].name));
+	set(item, "why", health == NODE_HEALTH_ALIVE ? json_null() : json_string(status == NULL ? "" : status->why));
+	set(item, "conditions", condition_items(status == NULL ? NULL : status->json));
+}
+
+/* Both views matter: the leader's match index overstates a follower whose disk was rolled back, and the follower's last
+ * index includes entries that it could not sync. */
+static bool is_behind(const json_t *replica, uint64_t node, const json_t *leader)
+{
+	const json_t *members = json_object_get(leader, "members");
+	uint64_t due_index = field_u64(leader, "due_index");
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		const json_t *member = json_array_get(members, i);
+
+		if (field_u64(member, "node") == node && strcmp(field_text(member, "role"), "voter") == 0)
+			return field_u64(member, "match") < due_index || field_u64(replica, "last") < due_index;
+	}
+	return false;
+}
+
+enum replica_health replica_health_of(const struct statuses *statuses, uint64_t node, uint64_t shard, uint64_t leader)
+{
+	enum node_health host = node_health_of(statuses_node(statuses, node));
+	const json_t *replica = statuses_replica(statuses, node, shard);
+	const char *state = field_text(replica, "state");
+
+	if (host != NODE_HEALTH_ALIVE)
+		return node_healths[host].replicas;
+	if (replica == NULL)
+		return REPLICA_HEALTH_MISSING;
+	if (strcmp(state, "diverged") == 0)
+		return REPLICA_HEALTH_DIVERGED;
+	if (strcmp(state, "recovering") == 0)
+		return REPLICA_HEALTH_RECOVERING;
+	return is_behind(replica, node, statuses_replica(statuses, leader, shard)) ? REPLICA_HEALTH_BEHIND
+										   : REPLICA_HEALTH_OK;
+}
+
+const char *replica_health_name(enum replica_health health)
+{
+	static const char *const names[] = {
+		[REPLICA_HEALTH_OK] = "ok",
+		[REPLICA_HEALTH_DOWN] = "down",
+		[REPLICA_HEALTH_ISOLATED] = "isolated",
+		[REPLICA_HEALTH_WIPED] = "wiped",
+		[REPLICA_HEALTH_MISSING] = "missing",
+		[REPLICA_HEALTH_RECOVERING] = "recovering",
+		[REPLICA_HEALTH_DIVERGED] = "diverged",
+		[REPLICA_HEALTH_BEHIND] = "behind",
+	};
+
+	return names[health];
+}
+
+unsigned shard_live_copies(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader)
+{
+	unsigned copies = 0;
+
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		copies += shard->replicas[i].role == ROLE_VOTER &&
+			  replica_health_of(statuses, shard->replicas[i].node, shard->id, leader) == REPLICA_HEALTH_OK;
+	return copies;
+}

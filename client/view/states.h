@@ -1,0 +1,41 @@
+/* Classifies nodes and replicas from the collected node statuses. Every count of live nodes or copies that domctl and
+ * the console show uses these definitions. A field that an older node does not send counts as normal. */
+#ifndef DOMICILE_VIEW_STATES_H
+#define DOMICILE_VIEW_STATES_H
+
+#include "client/view/statuses.h"
+
+enum node_health {
+	NODE_HEALTH_ALIVE,
+	NODE_HEALTH_DOWN,     /* Did not respond. */
+	NODE_HEALTH_ISOLATED, /* Responded, but most of its peers have no contact with it. */
+	NODE_HEALTH_WIPED,    /* Responded without an identity: its data directory is empty. */
+};
+
+enum replica_health {
+	REPLICA_HEALTH_OK,
+	REPLICA_HEALTH_DOWN,
+	REPLICA_HEALTH_ISOLATED,
+	REPLICA_HEALTH_WIPED,
+	REPLICA_HEALTH_MISSING, /* The node is alive but does not host the replica. */
+	REPLICA_HEALTH_RECOVERING,
+	REPLICA_HEALTH_DIVERGED,
+	REPLICA_HEALTH_BEHIND, /* A voter that lacks entries committed more than 5 s ago. */
+};
+
+/* Compares the nodes' views of each other. Call it once after collecting statuses over client connections, which can
+ * reach a node that its peers refuse. */
+void statuses_mark_isolated(struct statuses *statuses);
+
+enum node_health node_health_of(const struct node_status *status); /* NULL counts as down. */
+const char *node_health_phrase(enum node_health health);	   /* Completes "node NAME ...". */
+/* Sets the "alive", "state", "why" and "conditions" members of a node's item. */
+void node_health_describe(json_t *item, const struct node_status *status);
+
+/* `leader` is the result of statuses_leader() for the shard. */
+enum replica_health replica_health_of(const struct statuses *statuses, uint64_t node, uint64_t shard, uint64_t leader);
+const char *replica_health_name(enum replica_health health);
+/* Voters with data whose health is REPLICA_HEALTH_OK. */
+unsigned shard_live_copies(const struct statuses *statuses, const struct map_shard *shard, uint64_t leader);
+
+#endif
