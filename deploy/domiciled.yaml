@@ -1,4 +1,4 @@
-# /etc/domicile/domiciled.yaml: one storage node. domiciled.yaml(5) has every key; docs/operations/operations.md the way from here to
+# /etc/domicile/domiciled.yaml: one storage node. domiciled.yaml(5) has every key; docs/operations/install.md the way from here to
 # a cluster. Check it with: domiciled --check-config /etc/domicile/domiciled.yaml
 cluster: acme
 place: eu/ie/eu-west-1/a/n1        # region's path, zone, node; as in the certificate

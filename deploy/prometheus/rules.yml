@@ -79,14 +79,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: its clock and one in {{ $labels.peer_region }} differ in rate by {{ $value | humanizePercentage }}"
-          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations/operations.md, clocks."
+          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations/install.md#clocks."
 
       - alert: DomicileDiskFull
         expr: domicile_journal_full == 1
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: the disk is full; it takes no writes"
-          action: "Make room: docs/operations/operations.md, a full disk."
+          action: "Make room: docs/operations/recovery.md#full-disk."
 
       - alert: DomicileEraseLate
         expr: domicile_erase_late > 0
@@ -108,4 +108,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: its certificate ends in {{ $value | humanizeDuration }}"
-          action: "Make a new one and send the node SIGHUP: docs/operations/operations.md, certificates."
+          action: "Make a new one and send the node SIGHUP: docs/operations/certificates.md."
