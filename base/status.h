@@ -13,9 +13,9 @@
 #define STATUS_LIST(X)                                                                                                 \
 	X(OK, 0, "ok", false, false)                                                                                   \
 	X(NOT_FOUND, 1, "not found", false, false)                                                                     \
-	X(RESIDENCY_REFUSED, 3, "refused by residency", false, false)                                                  \
+	X(RESIDENCY_REFUSED, 3, "refused by a residency rule", false, false)                                           \
 	X(POLICY_MISMATCH, 4, "the key is bound to another policy", true, false)                                       \
-	X(QUORUM_UNAVAILABLE, 5, "no quorum is known", true, false)                                                    \
+	X(QUORUM_UNAVAILABLE, 5, "no quorum is available", true, false)                                                \
 	X(UNKNOWN_OUTCOME, 6, "the outcome is unknown", false, true)                                                   \
 	X(TIMED_OUT, 7, "timed out", true, false)                                                                      \
 	X(BUSY, 8, "busy", true, false)                                                                                \
@@ -27,10 +27,10 @@
 	X(NO_MEMORY, 17, "out of memory", false, false)                                                                \
 	X(CANCELLED, 18, "cancelled", false, false)                                                                    \
 	/* below: inside the product; never reaches a client as a final answer */                                      \
-	X(NOT_LEADER, 40, "another replica leads", true, false)                                                        \
-	X(STALE_MAP, 41, "a newer map is in force", true, false)                                                       \
+	X(NOT_LEADER, 40, "this replica is not the leader", true, false)                                               \
+	X(STALE_MAP, 41, "the cluster map is out of date", true, false)                                                \
 	X(CORRUPT, 42, "data failed its checksum", false, false)                                                       \
-	X(IO, 43, "the disk refused", false, false)                                                                    \
+	X(IO, 43, "disk I/O error", false, false)                                                                      \
 	X(NO_SPACE, 44, "the disk is full", true, false)                                                               \
 	X(DENIED, 45, "denied", false, false)                                                                          \
 	X(UNSUPPORTED, 46, "not supported", false, false)                                                              \

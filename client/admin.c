@@ -46,7 +46,7 @@ static void end_unanswered(struct dom_call *call, enum status status)
 	struct ask *ask = call->ask;
 	if (ask->maybe_proposed && !ask->repeatable) {
 		call_end(call, STATUS_UNKNOWN_OUTCOME,
-			"it was sent and no answer came: look whether it was done before asking again");
+			"the request was sent but not answered; check whether it took effect before you retry");
 		return;
 	}
 	call_end(call, status, ask->why);
@@ -156,7 +156,7 @@ void ask_lost(struct run *run, bool delivered)
 	ask->open_ns = 0;
 	if (delivered)
 		ask->maybe_proposed = true;
-	note(ask, STATUS_CANNOT_CONNECT, bytes_text("the connection to the node broke"));
+	note(ask, STATUS_CANNOT_CONNECT, bytes_text("the connection to the node was lost"));
 	if (ask->maybe_proposed && !ask->repeatable)
 		end_unanswered(call, STATUS_CANNOT_CONNECT);
 	else if (ask->kind == ASK_CHANGE || ask->node == ADMIN_ANY_NODE)
@@ -175,7 +175,7 @@ static void answered_change(struct dom_call *call, const struct message_reply *r
 		if (reply->leader_node != 0 && reply->leader_node != node) {
 			ask->node = reply->leader_node;
 			ask->rotate++;
-			note(ask, STATUS_QUORUM_UNAVAILABLE, bytes_text("meta's leader cannot be reached"));
+			note(ask, STATUS_QUORUM_UNAVAILABLE, bytes_text("the meta leader is unreachable"));
 			if (ask->rotate % 4 != 0) { /* leaders that name each other: not without end */
 				ask_again(call);
 				return;
@@ -303,7 +303,7 @@ static dom_call *ask_new(dom_client *client, unsigned kind, uint64_t node, const
 	if (fits)
 		memcpy(ask->verb, verb, strlen(verb) + 1);
 	else
-		call_refuse(call, DOM_TOO_LARGE, "the request is larger than a node takes; split the file");
+		call_refuse(call, DOM_TOO_LARGE, "the request exceeds the size limit; split the file");
 	return call_submit(call);
 }
 

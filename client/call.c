@@ -144,6 +144,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 {
 	struct dom_client *client = call->client;
 	assert(!call->done);
+	if (status == STATUS_RESIDENCY_REFUSED && client->own)
+		embed_classify_refusal(call);
 	run_abandon(&call->run);
 	if (call->parts)
 		parts_stop(call->parts);
@@ -154,8 +156,6 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	list_remove(&call->link);
 	call->status = public_status(status);
 	set_message(call, status, message);
-	if (status == STATUS_RESIDENCY_REFUSED && client->own)
-		embed_classify_refusal(call);
 	if (status == STATUS_RESIDENCY_REFUSED)
 		fetch_doubted(client);
 	if (call->watch)
@@ -184,7 +184,7 @@ void call_guard(struct dom_call *call, const char *policy)
 	if (!policy)
 		return;
 	if (strlen(policy) >= sizeof(call->policy))
-		call_refuse(call, DOM_POLICY_MISMATCH, "no policy has so long a name");
+		call_refuse(call, DOM_POLICY_MISMATCH, "options.policy is too long to be a policy name");
 	else
 		memcpy(call->policy, policy, strlen(policy) + 1);
 }
@@ -200,8 +200,8 @@ dom_call *call_submit(struct dom_call *call)
 	if (call->counted &&
 		atomic_fetch_add_explicit(&client->in_flight, 1, memory_order_relaxed) >= client->in_flight_max) {
 		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
-		return end_unsubmitted(
-			call, DOM_BUSY, "this client has in_flight_max calls open; wait for some to end");
+		return end_unsubmitted(call, DOM_BUSY,
+			"this client has reached in_flight_max; wait for calls to complete, or raise the limit");
 	}
 	if (queue_on_loop(call->queue) && !client->closing) {
 		client_enter(client);
@@ -230,7 +230,7 @@ void call_start(struct dom_call *call)
 	}
 	if (call->session && router_epoch(client->router) != 0 &&
 		!session_join(call->session, router_map(client->router)->cluster)) {
-		call_end(call, STATUS_INVALID, "the session is of another cluster: its token says nothing here");
+		call_end(call, STATUS_INVALID, "the session belongs to another cluster; start a new session");
 		return;
 	}
 	if (client->own && embed_read(call))
@@ -270,7 +270,8 @@ void call_start(struct dom_call *call)
 	if (operation_is_write(call->operation)) {
 		call->has_ticket = lanes_take(&client->lanes, &call->ticket);
 		if (!call->has_ticket) {
-			call_end(call, STATUS_BUSY, "too many writes are open in this client; wait for some to end");
+			call_end(call, STATUS_BUSY,
+				"this client has too many writes in flight; wait for some to complete");
 			return;
 		}
 		spec.lanes = &client->lanes;
@@ -408,7 +409,7 @@ enum dom_status dom_call_status(const dom_call *call)
 const char *dom_call_message(const dom_call *call)
 {
 	if (!is_done(call))
-		return "the call is not done";
+		return "the call has not completed";
 	return call->status == DOM_OK ? "" : call->message;
 }
 

@@ -208,7 +208,7 @@ void client_resolved(struct dom_client *client, bool connected, const char *why)
 
 static enum status parse_endpoints(struct dom_client *client, const char *text, const char **why)
 {
-	*why = "endpoints: give \"host:port\", or several with commas between, at most 64";
+	*why = "endpoints must be a comma-separated list of 1 to 64 host:port addresses";
 	if (!text)
 		return STATUS_INVALID;
 	for (;;) {
@@ -246,7 +246,7 @@ static bool region_agrees(const char *place, const char *region)
 static enum status open_identity(struct dom_client *client, const dom_connect_options *options, const char **why)
 {
 	if (!options->ca_file || !options->cert_file || !options->key_file) {
-		*why = "ca_file, cert_file and key_file must be given: both sides of a connection show a certificate";
+		*why = "ca_file, cert_file and key_file are required: connections use mutual TLS";
 		return STATUS_INVALID;
 	}
 	enum status status =
@@ -257,11 +257,12 @@ static enum status open_identity(struct dom_client *client, const dom_connect_op
 	if (status != STATUS_OK)
 		return STATUS_CANNOT_CONNECT;
 	if (options->region && !region_agrees(client->who.place, options->region)) {
-		*why = "region: the certificate's place is another; a client's place is what its certificate says";
+		*why = "region does not match the place in the certificate; leave it unset, or use a certificate for "
+		       "that region";
 		return STATUS_INVALID;
 	}
 	if (client->who.role == CERTIFICATE_NODE) {
-		*why = "the certificate is a node's: use a client's or an administrator's";
+		*why = "this is a node certificate; use a client or admin certificate";
 		return STATUS_INVALID;
 	}
 	return STATUS_OK;
@@ -427,13 +428,13 @@ static struct bytes bytes_from(dom_bytes bytes)
 static const char *read_flaw(const dom_options *options)
 {
 	if (options->read == DOM_BOUNDED && options->staleness_max_ms == 0)
-		return "DOM_BOUNDED needs options.staleness_max_ms, at least 1; for none at all read DOM_STRONG";
+		return "DOM_BOUNDED needs options.staleness_max_ms of at least 1; use DOM_STRONG to allow no staleness";
 	if (options->read != DOM_BOUNDED && options->staleness_max_ms != 0)
-		return "options.staleness_max_ms is for DOM_BOUNDED; another read level has no use for it";
+		return "options.staleness_max_ms is valid only with DOM_BOUNDED";
 	if (options->read == DOM_SESSION && !options->session)
 		return "DOM_SESSION needs options.session";
 	if ((int)options->read < 0 || options->read > DOM_NEAREST)
-		return "no such read level";
+		return "unknown read level; use strong, session, bounded or nearest";
 	return NULL;
 }
 
@@ -441,11 +442,11 @@ static const char *life_flaw(const dom_options *options)
 {
 	const uint64_t ms_max = LIFE_US_MAX / 1000;
 	if (options->ttl_ms != 0 && options->expires_at_ms != 0)
-		return "options.ttl_ms and options.expires_at_ms say two things of one value; give one of them";
+		return "options.ttl_ms and options.expires_at_ms are both set; set only one";
 	if (options->ttl_ms != DOM_TTL_NONE && options->ttl_ms > ms_max)
-		return "options.ttl_ms is longer than any value lives; DOM_TTL_NONE is for ever";
+		return "options.ttl_ms is too large; use DOM_TTL_NONE for no expiry";
 	if (options->expires_at_ms < 0 || (uint64_t)options->expires_at_ms > ms_max)
-		return "options.expires_at_ms is no time after 1970";
+		return "options.expires_at_ms is out of range; give milliseconds since 1970";
 	return NULL;
 }
 
@@ -455,8 +456,10 @@ static void write_for(struct dom_call *call, const char *place)
 	call->written_for = malloc(sizeof(*call->written_for));
 	if (!call->written_for)
 		call_refuse(call, DOM_NO_MEMORY, NULL);
-	else if (!operation_is_write(call->operation) || !place_parse(place, call->written_for, &why))
-		call_refuse(call, DOM_INVALID, "options.written_for is a place, and goes with writes only");
+	else if (!operation_is_write(call->operation))
+		call_refuse(call, DOM_INVALID, "options.written_for is valid only for writes");
+	else if (!place_parse(place, call->written_for, &why))
+		call_refuse(call, DOM_INVALID, "options.written_for must be a place, such as eu/ie/eu-west-1");
 }
 
 /* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
@@ -475,7 +478,7 @@ static void with_options(struct dom_call *call, const dom_options *options)
 	call->life_us = options->ttl_ms == DOM_TTL_NONE ? LIFE_FOR_EVER : options->ttl_ms * 1000;
 	call->expires_us = (uint64_t)options->expires_at_ms * 1000;
 	if (!flaw && options->traceparent && !trace_parse(bytes_text(options->traceparent), &call->trace))
-		flaw = "options.traceparent is none: 00-, 32 digits, -, 16 digits, -, 2 digits, all hexadecimal";
+		flaw = "options.traceparent must have the form 00-<32 hex digits>-<16 hex digits>-<2 hex digits>";
 	if (flaw) {
 		call_refuse(call, DOM_INVALID, flaw);
 		return;
@@ -500,6 +503,13 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 	return call;
 }
 
+static void refuse_size(struct dom_call *call, const char *subject, size_t size, const char *limit)
+{
+	char message[MESSAGE_SIZE];
+	snprintf(message, sizeof(message), "the %s has %zu bytes; the limit is %s", subject, size, limit);
+	call_refuse(call, DOM_TOO_LARGE, message);
+}
+
 static dom_call *begin(dom_client *client, enum operation operation, struct bytes key, struct bytes value,
 	struct bytes after, uint64_t version, uint32_t limit, const dom_options *options)
 {
@@ -512,10 +522,12 @@ static dom_call *begin(dom_client *client, enum operation operation, struct byte
 		return NULL;
 	call->version = version;
 	call->limit = limit;
-	if (!key_fits || !value_fits)
-		call_refuse(call, DOM_TOO_LARGE, key_fits ? "a value is at most 1 MiB" : "a key is at most 4 KiB");
+	if (!key_fits)
+		refuse_size(call, "key", key.size > after.size ? key.size : after.size, "4 KiB");
+	else if (!value_fits)
+		refuse_size(call, "value", value.size, "1 MiB");
 	else if (key.size == 0 && operation != OPERATION_SCAN)
-		call_refuse(call, DOM_INVALID, "a key has at least one byte");
+		call_refuse(call, DOM_INVALID, "the key is empty");
 	return call_submit(call);
 }
 

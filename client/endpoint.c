@@ -355,15 +355,15 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	assert(connection == endpoint->connection);
 	memcpy(endpoint->issuer_spki_sha256, issuer_spki_sha256, 32);
 	if (who->role != CERTIFICATE_NODE) {
-		*why = "its certificate is not a node's";
+		*why = "the server did not present a node certificate";
 		return STATUS_DENIED;
 	}
 	if (strcmp(who->cluster, client->who.cluster) != 0) {
-		*why = "its certificate is of another cluster than ours";
+		*why = "the node's certificate belongs to another cluster";
 		return STATUS_DENIED;
 	}
 	if (endpoint->node != 0 && !is_node(endpoint, endpoint->node)) {
-		*why = "its certificate is not of the place that the cluster map gives that node";
+		*why = "the place in the node's certificate, or its CA, does not match the cluster map";
 		return STATUS_DENIED;
 	}
 	const struct map_region *ours = NULL;
@@ -559,7 +559,7 @@ static enum status never_established(struct connection *connection, void *arg, c
 	(void)arg;
 	(void)who;
 	(void)issuer_spki_sha256;
-	*why = "no longer wanted";
+	*why = "the connection is no longer needed";
 	return STATUS_CLOSED;
 }
 static void closed_unheard(struct connection *connection, void *arg, enum status status, const char *why)
@@ -629,7 +629,7 @@ static bool is_another(struct endpoint *endpoint, const struct revocations *revo
 
 void endpoints_map_changed(struct dom_client *client)
 {
-	close_each(client, is_another, NULL, "not the node that the cluster map knows");
+	close_each(client, is_another, NULL, "the node's identity does not match the cluster map");
 }
 
 /* While hands are being shaken the certificate may have been looked at already, by the list of before. */
@@ -700,6 +700,6 @@ void endpoints_tend(struct dom_client *client)
 	}
 	for (unsigned i = 0; i < quiet_count; i++)
 		endpoint_ping(quiet[i]);
-	close_all(silent, silent_count, "no answer for too long");
+	close_all(silent, silent_count, "timed out waiting for the node");
 	probe(client, now_ns);
 }

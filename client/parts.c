@@ -188,16 +188,14 @@ bool parts_plan(struct dom_call *call)
 	parts->failed = STATUS_OK;
 	parts->map_epoch = map->epoch;
 	if (count > POLICIES_MAX)
-		parts_fail(call, NULL, STATUS_INVALID,
-			"more than 32 policies may hold keys with this prefix; give a longer one");
+		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans more than 32 policies; use a longer prefix");
 	else if (count == 0)
 		parts_fail(call, NULL, STATUS_RESIDENCY_REFUSED, "no binding covers any key with this prefix");
 	else
 		judge(call, policies, count);
 	uint32_t shards = parts->failed == STATUS_OK ? count_shards(map, policies, count) : 0;
 	if (shards > PARTS_MAX)
-		parts_fail(call, NULL, STATUS_INVALID,
-			"too many shards may hold keys with this prefix; give a longer one");
+		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans too many shards; use a longer prefix");
 	if (parts->failed == STATUS_OK) {
 		parts->at = calloc(shards == 0 ? 1 : shards, sizeof(*parts->at));
 		if (!parts->at)

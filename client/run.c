@@ -54,7 +54,7 @@ static void end_call(
 			call_saw(call, node, action->shard, reply->index, run->operation.target.map_epoch);
 		if (status == STATUS_OK && call->operation == OPERATION_GET) {
 			if (reply->row_count != 1) {
-				call_end(call, STATUS_INVALID, "the node's answer holds no value");
+				call_end(call, STATUS_INVALID, "the node's reply has no value");
 				return;
 			}
 			if (!call_set_value(call, reply->rows[0].value, reply->rows[0].version)) {
@@ -183,5 +183,5 @@ void run_expired(struct run *run)
 	act(run, operation_expired(&run->operation, now_ns), NULL, 0, now_ns); /* run may be gone */
 	for (unsigned i = 0; i < count; i++)
 		if (endpoint_is_stuck(stuck[i])) /* not closed and dialled anew meanwhile */
-			endpoint_close(stuck[i], "no answer for too long");
+			endpoint_close(stuck[i], "timed out waiting for the node");
 }

@@ -79,7 +79,7 @@ void scan_part_done(
 			call->staleness_ms = reply->staleness_ms;
 		call_set_served_by(call, node);
 		if (status != STATUS_OK)
-			parts_fail(call, part, status, "the node's answer is malformed");
+			parts_fail(call, part, status, "the node's reply is malformed");
 	} else {
 		parts_fail(call, part, status, run->operation.text);
 	}

@@ -104,13 +104,13 @@ static enum status token_open(struct bytes token, struct unpacker *in, dom_sessi
 	if (data[0] > TOKEN_VERSION) {
 		struct text out;
 		text_init(&out, session_message, sizeof(session_message));
-		text_add(&out, "the session token is of version ");
+		text_add(&out, "the session token has version ");
 		text_add_u64(&out, data[0]);
 		text_add(&out, "; this library reads up to version ");
 		text_add_u64(&out, TOKEN_VERSION);
 		return STATUS_INVALID;
 	}
-	say("the session token is damaged, or is none");
+	say("the session token is damaged or invalid");
 	if (data[0] == TOKEN_VERSION_FIRST)
 		head -= 16 + 8, tail = 0;
 	else if (data[0] == TOKEN_VERSION_NO_EPOCH)
@@ -199,7 +199,7 @@ enum dom_status dom_session_merge(dom_session *session, dom_bytes token)
 		return (enum dom_status)status;
 	pthread_mutex_lock(&session->lock);
 	if (!joins(session, other->cluster)) {
-		say("the session token is of another cluster than the session");
+		say("the session token belongs to another cluster");
 		status = STATUS_INVALID;
 	}
 	/* No memory half-way: more was seen than was asked for, which only makes a read wait. */

@@ -60,14 +60,15 @@ static void add(struct dom_txn *txn, const struct txn_part *part)
 	if (txn->status != DOM_OK)
 		return;
 	if (key.size == 0)
-		refuse(txn, DOM_INVALID, "a key has at least one byte");
+		refuse(txn, DOM_INVALID, "the key is empty");
 	else if (key.size > KEY_SIZE_MAX || value.size > VALUE_SIZE_MAX)
-		refuse(txn, DOM_TOO_LARGE, "a key is at most 4 KiB, a value at most 1 MiB");
+		refuse(txn, DOM_TOO_LARGE,
+			key.size > KEY_SIZE_MAX ? "the key exceeds 4 KiB" : "the value exceeds 1 MiB");
 	else if (!txn_sum_add(&txn->sum, part))
 		refuse(txn, DOM_TOO_LARGE,
-			"a transaction expects at most 256 keys and writes at most 256, all of 1 MiB together");
+			"the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total");
 	else if (!room_for(&txn->parts, TXN_PART_HEAD_MAX + key.size + value.size))
-		refuse(txn, DOM_NO_MEMORY, "no memory for the transaction");
+		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	else
 		txn_part_pack(part, &txn->parts);
 }
@@ -94,7 +95,7 @@ void dom_txn_put_expiring(dom_txn *txn, dom_bytes key, dom_bytes value, int64_t 
 	if (expires_at_ms >= 0 && (uint64_t)expires_at_ms <= LIFE_US_MAX / 1000)
 		add(txn, &part);
 	else if (txn->status == DOM_OK)
-		refuse(txn, DOM_INVALID, "expires_at_ms is no time after 1970");
+		refuse(txn, DOM_INVALID, "expires_at_ms is out of range; give milliseconds since 1970");
 }
 
 void dom_txn_delete(dom_txn *txn, dom_bytes key)
@@ -107,7 +108,7 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 	static const struct bytes none;
 	assert(!separable || txn->sum.expected == 0);
 	if (txn->status == DOM_OK && txn->parts.size == 0)
-		refuse(txn, DOM_INVALID, "the transaction names no key");
+		refuse(txn, DOM_INVALID, "the transaction is empty");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;
 	struct dom_call *call = client_call(txn->client, OPERATION_TXN, none, parts, none, options);
 	if (call && txn->status != DOM_OK)

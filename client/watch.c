@@ -247,7 +247,8 @@ void watch_next_start(struct dom_call *call)
 {
 	struct dom_watch *watch = call->watch;
 	if (watch->next) {
-		call_end(call, STATUS_INVALID, "somebody waits for this watch already: one dom_watch_next at a time");
+		call_end(call, STATUS_INVALID,
+			"this watch already has a pending call; use one dom_watch_next at a time");
 		return;
 	}
 	if (watch->feed && strcmp(watch->feed->policy, call->policy) != 0)
@@ -321,7 +322,7 @@ dom_call *dom_watch_next(dom_watch *watch, const dom_options *given)
 		return NULL;
 	call_guard(call, options.policy);
 	if (watch->prefix_size > KEY_SIZE_MAX)
-		call_refuse(call, DOM_TOO_LARGE, "a prefix is at most 4 KiB");
+		call_refuse(call, DOM_TOO_LARGE, "the prefix exceeds 4 KiB");
 	return call_submit(call);
 }
 

@@ -74,10 +74,10 @@ enum status certificate_name_parse(const char *dns, struct certificate_name *nam
 {
 	struct labels labels;
 	memset(name, 0, sizeof(*name));
-	*why = "the name is not of lower-case letters, digits and dashes, parted by dots";
+	*why = "the name must consist of lower-case letters, digits and dashes, separated by dots";
 	if (strlen(dns) > DNS_SIZE_MAX || !labels_split(dns, &labels))
 		return STATUS_INVALID;
-	*why = "the name is none of NODE.ZONE.REGION.place.CLUSTER, NAME.client.REGION.place.CLUSTER, "
+	*why = "the name must be NODE.ZONE.REGION.place.CLUSTER, NAME.client.REGION.place.CLUSTER or "
 	       "NAME.admin.CLUSTER";
 	if (labels.count < 3)
 		return STATUS_INVALID;
@@ -176,7 +176,7 @@ static enum status only_dns_name(X509 *certificate, char *dns, size_t capacity, 
 	int critical = 0;
 	GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, &critical, NULL);
 	if (!names) {
-		*why = critical == -2 ? "the certificate has more than one list of names"
+		*why = critical == -2 ? "the certificate has more than one subjectAltName extension"
 				      : "the certificate has no subject alternative name";
 		return status;
 	}
@@ -186,7 +186,7 @@ static enum status only_dns_name(X509 *certificate, char *dns, size_t capacity, 
 	else if (first->type != GEN_DNS)
 		*why = "the certificate's subject alternative name is not a DNS name";
 	else if (!ia5_text(first->d.dNSName, dns, capacity))
-		*why = "the certificate's name is too long or holds a NUL";
+		*why = "the certificate's name is too long or contains a NUL";
 	else
 		status = STATUS_OK;
 	GENERAL_NAMES_free(names);
@@ -207,7 +207,7 @@ static enum status leaf_form(X509 *certificate, const char **why)
 	uint32_t flags = X509_get_extension_flags(certificate);
 	/* The flag too: X509_check_ca passes over CA:TRUE when the key usage does not allow signing. */
 	if (X509_check_ca(certificate) != 0 || (flags & EXFLAG_CA))
-		*why = "the certificate is an authority's";
+		*why = "this is a CA certificate; use a node, client or admin certificate";
 	else if (flags & EXFLAG_INVALID)
 		*why = "the certificate's extensions are malformed";
 	else if (!extension_critical(certificate, NID_key_usage))
@@ -284,16 +284,16 @@ enum status certificate_check_region_ca(X509 *ca, const char *place, const char 
 	bool fits = place[0] ? certificate_subtree_of(place, cluster, subtree, sizeof(subtree))
 			     : snprintf(subtree, sizeof(subtree), "admin.%s", cluster) < (int)sizeof(subtree);
 	if (!fits)
-		*why = "the place does not fit into a certificate's name";
+		*why = "the place is too long for a certificate name";
 	else if (X509_check_ca(ca) != 1 || !(X509_get_key_usage(ca) & KU_KEY_CERT_SIGN))
-		*why = "the certificate is no authority's: basicConstraints CA:TRUE and keyCertSign are needed";
+		*why = "not a CA certificate: basicConstraints CA:TRUE and keyCertSign are required";
 	else if (X509_verify(ca, X509_get0_pubkey(ca)) != 1)
-		*why = "the authority's certificate is not signed by itself";
+		*why = "the CA certificate is not self-signed";
 	else if (!constraints || critical != 1)
-		*why = "the authority has no critical name constraint";
+		*why = "the CA has no critical name constraint";
 	else if (!constraint_is(constraints, subtree))
-		*why = place[0] ? "the authority's name constraint is not exactly its region's place"
-				: "the authority's name constraint is not exactly admin.CLUSTER";
+		*why = place[0] ? "the CA's name constraint is not exactly its region's place"
+				: "the CA's name constraint is not exactly admin.CLUSTER";
 	else
 		status = STATUS_OK;
 	NAME_CONSTRAINTS_free(constraints);

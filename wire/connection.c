@@ -77,7 +77,7 @@ struct connection {
 /* A message lives until the next decode on its thread, and callbacks do not nest. */
 static _Thread_local struct codec_scratch scratch;
 
-static const char certificate_ended[] = "the other side's certificate has ended since";
+static const char certificate_ended[] = "the peer's certificate has expired";
 
 static void on_readable(evutil_socket_t fd, short what, void *arg);
 static void on_writable(evutil_socket_t fd, short what, void *arg);
@@ -400,10 +400,11 @@ static enum status deliver(struct connection *connection, const uint8_t *frame, 
 	if (status == STATUS_OK) {
 		status = connection->options.events->received(connection, connection->options.arg, &message);
 		if (status != STATUS_OK)
-			fail(connection, status, "refused by the receiver of the message");
+			fail(connection, status, "the receiver rejected a message");
 	} else {
 		fail(connection, status,
-			status == STATUS_UNSUPPORTED ? "a message of an unknown kind" : "a malformed message");
+			status == STATUS_UNSUPPORTED ? "received a message of an unknown kind"
+						     : "received a malformed message");
 	}
 done:
 	free(expanded);
@@ -424,9 +425,9 @@ static void parse(struct connection *connection)
 		enum status status = frame_header_decode(frame, connection->options.frame_size_max, &header);
 		if (status != STATUS_OK) {
 			fail(connection, status,
-				status == STATUS_TOO_LARGE     ? "a frame above the size that is allowed"
-				: status == STATUS_UNSUPPORTED ? "a frame of an unknown newer version"
-							       : "bytes that are no frame");
+				status == STATUS_TOO_LARGE     ? "received a frame above the size limit"
+				: status == STATUS_UNSUPPORTED ? "received a frame from a newer version of the protocol"
+							       : "received data that is not a valid frame");
 			return;
 		}
 		if (array_size(in) - FRAME_HEADER_SIZE < header.wire_size)
@@ -452,7 +453,7 @@ static void arm_idle_timer(struct connection *connection)
 
 static void establish(struct connection *connection)
 {
-	const char *why = "the certificate does not say who signed it";
+	const char *why = "cannot determine the certificate's issuer";
 	uint8_t issuer[32];
 	struct x509_st *signer = tls_peer_issuer(connection->tls);
 	enum status status = signer ? certificate_spki_sha256(signer, issuer) : STATUS_DENIED;
@@ -486,7 +487,7 @@ static void drain(struct connection *connection)
 		enum status reserved = reserve(connection, in, array_size(in) < 4096 ? 4096 : array_size(in));
 		if (reserved != STATUS_OK) {
 			fail(connection, reserved,
-				reserved == STATUS_BUSY ? "no room for so large a frame at the moment"
+				reserved == STATUS_BUSY ? "not enough buffer memory for a frame of this size"
 							: "out of memory");
 			return;
 		}
@@ -540,8 +541,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 		if (got < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			break;
 		if (got <= 0) {
-			fail(connection, STATUS_CLOSED,
-				got == 0 ? "the other side closed the connection" : strerror(errno));
+			fail(connection, STATUS_CLOSED, got == 0 ? "the peer closed the connection" : strerror(errno));
 			return;
 		}
 		fed(connection, bytes_of(wire, (size_t)got));
@@ -680,9 +680,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	if (connection->state != OPEN)
 		fail(connection, STATUS_TIMED_OUT,
-			connection->state == HANDSHAKE ? "no handshake in time" : "no connection in time");
+			connection->state == HANDSHAKE ? "the TLS handshake timed out"
+						       : "the connection attempt timed out");
 	else if (!connection->active)
-		fail(connection, STATUS_TIMED_OUT, "nothing came for too long");
+		fail(connection, STATUS_TIMED_OUT, "the connection was idle for too long");
 	connection->active = false;
 }
 

@@ -32,13 +32,13 @@ int listening_open(const char *address, const char **why)
 {
 	struct resolve *resolve;
 	int fd = -1;
-	*why = "not host:port";
+	*why = "the address must be host:port";
 	if (resolve_start(address, true, &resolve) != STATUS_OK)
 		return -1;
 	struct pollfd wait = { .fd = resolve_fd(resolve), .events = POLLIN };
 	while (!resolve_done(resolve) && poll(&wait, 1, RESOLVE_TIMEOUT_MS) < 0 && errno == EINTR)
 		;
-	*why = "its name is not resolved in time";
+	*why = "DNS resolution timed out";
 	const struct addrinfo *at = resolve_done(resolve) ? resolve_answer(resolve, why) : NULL;
 	for (; at && fd < 0; at = at->ai_next)
 		fd = bind_to(at, why);

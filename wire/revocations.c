@@ -23,7 +23,7 @@ static void say(const char **why, const X509_CRL *list, const char *what)
 	static _Thread_local char text[240];
 	char name[120] = "?";
 	X509_NAME_get_text_by_NID(X509_CRL_get_issuer(list), NID_commonName, name, (int)sizeof(name));
-	snprintf(text, sizeof(text), "the list of '%s' %s", name, what);
+	snprintf(text, sizeof(text), "the CRL of '%s' %s", name, what);
 	*why = text;
 }
 
@@ -62,16 +62,16 @@ static bool same_authority(const X509_CRL *a, const X509_CRL *b)
 static enum status add(struct revocations *made, X509_CRL *list, const char **why)
 {
 	if (X509_CRL_get_ext_by_critical(list, 1, -1) >= 0) { /* of some certificates only, or since another list */
-		say(why, list, "has an extension that is not understood; write a full one (domctl cert revoke)");
+		say(why, list, "has an unsupported extension; create a full CRL (domctl cert revoke)");
 		return STATUS_INVALID;
 	}
 	for (unsigned i = 0; i < made->count; i++)
 		if (same_authority(made->lists[i], list)) {
-			say(why, list, "is there twice; leave the newer one");
+			say(why, list, "appears twice; keep only the newer one");
 			return STATUS_INVALID;
 		}
 	if (made->count == LISTS_MAX) {
-		*why = "more than 256 lists";
+		*why = "the file has more than 256 CRLs";
 		return STATUS_TOO_LARGE;
 	}
 	X509_CRL_up_ref(list);
@@ -114,7 +114,7 @@ enum status revocations_read(const char *file, struct revocations **out, const c
 	fclose(from);
 	ERR_clear_error();
 	if (status == STATUS_OK && (!whole || made->count == 0)) {
-		*why = whole ? "it holds no list of revoked certificates" : "a list in it is damaged or not whole";
+		*why = whole ? "the file contains no CRL" : "a CRL in the file is damaged or truncated";
 		status = STATUS_INVALID;
 	}
 	if (status == STATUS_OK)
@@ -166,8 +166,8 @@ enum status revocations_judge(
 		if (signature != SIGNATURE_WRONG && signature != SIGNATURE_FORBIDDEN)
 			continue;
 		say(why, revocations->lists[i],
-			signature == SIGNATURE_WRONG ? "is not signed by that authority"
-						     : "is of an authority that may sign none (cRLSign)");
+			signature == SIGNATURE_WRONG ? "is not signed by that CA"
+						     : "comes from a CA without the cRLSign key usage");
 		status = STATUS_INVALID;
 	}
 	ERR_clear_error();
@@ -196,10 +196,10 @@ enum status revocations_follow(const struct revocations *old, const struct revoc
 		while (fresh && at < fresh->count && !same_authority(old->lists[i], fresh->lists[at]))
 			at++;
 		if (!fresh || at == fresh->count) {
-			say(why, old->lists[i], "is missing; what it names would be let in again");
+			say(why, old->lists[i], "is missing; its revoked certificates would be accepted again");
 			status = STATUS_CONFLICT;
 		} else if (is_older(fresh->lists[at], old->lists[i])) {
-			say(why, old->lists[i], "is older than the one in force");
+			say(why, old->lists[i], "is older than the active one");
 			status = STATUS_CONFLICT;
 		}
 	}

@@ -235,15 +235,15 @@ static enum status load_files(
 	}
 	if (SSL_CTX_use_PrivateKey_file(ssl, key_file, SSL_FILETYPE_PEM) != 1) {
 		bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH;
-		*why = mismatch ? "the private key is not the certificate's" : "the private key cannot be read";
+		*why = mismatch ? "the private key does not match the certificate" : "the private key cannot be read";
 		return mismatch ? STATUS_INVALID : STATUS_NOT_FOUND;
 	}
 	if (SSL_CTX_check_private_key(ssl) != 1) {
-		*why = "the private key is not the certificate's";
+		*why = "the private key does not match the certificate";
 		return STATUS_INVALID;
 	}
 	if (ca_file && SSL_CTX_load_verify_file(ssl, ca_file) != 1) {
-		*why = "the certificate authorities cannot be read";
+		*why = "the CA certificates cannot be read";
 		return STATUS_NOT_FOUND;
 	}
 	return STATUS_OK;
@@ -267,7 +267,7 @@ static enum status make_context(const char *cert_file, const char *key_file, con
 	if (!made->method || !made->ssl)
 		goto undo;
 	if (!set_profile(made->ssl, made->guests)) {
-		*why = "this OpenSSL does not know TLS 1.3 as it is wanted here";
+		*why = "this OpenSSL build does not support the required TLS 1.3 settings";
 		status = STATUS_UNSUPPORTED;
 		goto undo;
 	}
@@ -494,7 +494,7 @@ static enum status fail(struct tls *tls, enum status status, const char *prefix,
 	assert(status != STATUS_OK);
 	if (tls->failure == STATUS_OK) {
 		tls->failure = status;
-		snprintf(tls->why, sizeof(tls->why), "%s%s", prefix, text ? text : "for no stated reason");
+		snprintf(tls->why, sizeof(tls->why), "%s%s", prefix, text ? text : "no reason given");
 	}
 	return tls->failure;
 }
@@ -512,18 +512,18 @@ static enum status judge(struct tls *tls, int result)
 	if (kind == SSL_ERROR_WANT_READ)
 		return STATUS_OK;
 	if (kind == SSL_ERROR_ZERO_RETURN)
-		return fail(tls, STATUS_CLOSED, "", "the other side closed the connection");
+		return fail(tls, STATUS_CLOSED, "", "the peer closed the connection");
 	unsigned long error = ERR_peek_error();
 	long verified = SSL_get_verify_result(tls->ssl);
 	const char *reason = ERR_reason_error_string(error);
 	if (kind == SSL_ERROR_SSL && is_alert(error))
-		fail(tls, STATUS_DENIED, "the other side refused: ", reason);
+		fail(tls, STATUS_DENIED, "the peer refused: ", reason);
 	else if (kind == SSL_ERROR_SSL && !tls->established && verified != X509_V_OK)
 		fail(tls, STATUS_DENIED, "certificate refused: ", X509_verify_cert_error_string(verified));
 	else if (ERR_GET_REASON(error) == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
-		fail(tls, STATUS_DENIED, "", "the other side has no certificate");
+		fail(tls, STATUS_DENIED, "", "the peer presented no certificate");
 	else if (ERR_GET_REASON(error) == SSL_R_NO_APPLICATION_PROTOCOL)
-		fail(tls, STATUS_DENIED, "", "the other side speaks no protocol that is spoken here");
+		fail(tls, STATUS_DENIED, "", "the peer offered no supported protocol (ALPN)");
 	else if (ERR_GET_REASON(error) == ERR_R_MALLOC_FAILURE)
 		fail(tls, STATUS_NO_MEMORY, "", "out of memory");
 	else
@@ -547,10 +547,10 @@ static enum status finish_handshake(struct tls *tls)
 	else if (size == alpn_client[0] && memcmp(name, alpn_client + 1, size) == 0)
 		tls->alpn = TLS_ALPN_CLIENT;
 	if (!(tls->alpn & tls->accepted))
-		return fail(tls, STATUS_DENIED, "", "the other side speaks no protocol that is spoken here");
+		return fail(tls, STATUS_DENIED, "", "the peer offered no supported protocol (ALPN)");
 	X509 *peer = SSL_get0_peer_certificate(tls->ssl);
 	if (!peer || SSL_get_verify_result(tls->ssl) != X509_V_OK)
-		return fail(tls, STATUS_DENIED, "", "the other side has no certificate");
+		return fail(tls, STATUS_DENIED, "", "the peer presented no certificate");
 	assert(SSL_version(tls->ssl) == TLS1_3_VERSION);
 	tls->established = true;
 	return STATUS_OK;
@@ -560,7 +560,7 @@ enum status tls_feed(struct tls *tls, struct bytes wire, const char **why)
 {
 	if (tls->failure == STATUS_OK && wire.size > 0) {
 		if (array_size(&tls->in) + wire.size > TLS_INPUT_MAX)
-			fail(tls, STATUS_TOO_LARGE, "", "more bytes were fed than read");
+			fail(tls, STATUS_TOO_LARGE, "", "the TLS input buffer is full");
 		else if (!array_append(&tls->in, wire.data, wire.size))
 			fail(tls, STATUS_NO_MEMORY, "", "out of memory");
 	}

@@ -82,9 +82,8 @@ static struct operation_action finished(struct operation_machine *operation, enu
 static struct operation_action give_up(struct operation_machine *operation, enum status status)
 {
 	if (operation_may_have_been_proposed(operation)) {
-		set_text(operation,
-			bytes_text("the write was sent and no answer came: it may have been applied, or may yet "
-				   "be; read the key before writing again"));
+		set_text(operation, bytes_text("the write was sent but not answered: it may have been applied, or may "
+					       "be later; read the key before you retry"));
 		return finished(operation, STATUS_UNKNOWN_OUTCOME, false);
 	}
 	return finished(operation, status, false);
@@ -94,7 +93,7 @@ static struct operation_action out_of_time(struct operation_machine *operation)
 {
 	if (operation->refused != STATUS_OK)
 		return give_up(operation, (enum status)operation->refused);
-	set_text(operation, bytes_text("no answer in time; nothing was changed"));
+	set_text(operation, bytes_text("the request timed out; nothing was changed"));
 	return give_up(operation, STATUS_TIMED_OUT);
 }
 
@@ -186,7 +185,7 @@ static bool become_inquiry(struct operation_machine *operation, struct router_ta
 
 static struct operation_action to_be_separated(struct operation_machine *operation)
 {
-	set_text(operation, bytes_text("one of the keys moves to another shard; nothing was written"));
+	set_text(operation, bytes_text("one of the keys is moving to another shard; nothing was written"));
 	return finished(operation, STATUS_INVALID, false);
 }
 
@@ -254,7 +253,9 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		return until(operation, STATE_FETCHING, OPERATION_FETCH_MAP, now_ns + (uint64_t)MAP_WAIT_MS * 1000000);
 	enum status status = settle(operation);
 	if (status == STATUS_QUORUM_UNAVAILABLE) {
-		remember(operation, status, bytes_text("the policy has no shards yet, or no map is known"));
+		remember(operation, status,
+			bytes_text(router_epoch(operation->router) == 0 ? "no cluster map is known yet"
+									: "the policy has no shards yet"));
 		return back_off(operation, now_ns);
 	}
 	if (status != STATUS_OK)
@@ -265,7 +266,7 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		return send(operation, node, next, false, now_ns);
 	if (operation->has_nobody)
 		remember(operation, STATUS_QUORUM_UNAVAILABLE,
-			bytes_text("no replica of the shard is where its policy allows this key to be sent"));
+			bytes_text("no replica of the shard is in a place that the key's policy allows"));
 	return back_off(operation, now_ns);
 }
 
@@ -472,10 +473,9 @@ static struct operation_action unknown(
 	operation->unknowns++;
 	if (operation->unknowns < UNKNOWNS_MAX)
 		return go_on(operation, now_ns);
-	set_text(operation, reply->detail.size > 0
-				    ? reply->detail
-				    : bytes_text("the leader changed while the write was under way: it may have been "
-						 "applied; read the key before writing again"));
+	set_text(operation, reply->detail.size > 0 ? reply->detail
+						   : bytes_text("the leader changed during the write: it may have been "
+								"applied; read the key before you retry"));
 	return finished(operation, STATUS_UNKNOWN_OUTCOME, true);
 }
 
@@ -538,7 +538,7 @@ void operation_withdrawn(struct operation_machine *operation, uint32_t attempt)
 struct operation_action operation_refused(struct operation_machine *operation, uint32_t attempt, uint64_t now_ns)
 {
 	struct message_reply reply = { .status = STATUS_BUSY,
-		.detail = bytes_text("the connection to the node is full; send less at a time") };
+		.detail = bytes_text("the send buffer for the node is full; reduce the number of requests in flight") };
 	return operation_replied(operation, attempt, &reply, now_ns);
 }
 

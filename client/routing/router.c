@@ -171,15 +171,18 @@ enum status router_may_access(const struct router *router, uint64_t policy_id, b
 	}
 	const struct access *access = &router->in_use.access[policy - map->policies];
 	if (!access->relay) {
-		say(why, (const char *[]){ "policy ", policy->name, " lets no gateway at ", router->place.text,
-				 " relay its keys (transit: stay); ask a node of a place in store_in", NULL });
+		say(why, (const char *[]){ "policy ", policy->name, " does not allow a gateway at ", router->place.text,
+				 " to relay its keys (transit: stay); connect to a node in a place listed in store_in",
+				 NULL });
 		return STATUS_RESIDENCY_REFUSED;
 	}
 	if (write ? access->write : access->read)
 		return STATUS_OK;
-	say(why, (const char *[]){ "policy ", policy->name, write ? " is not written from " : " is not read from ",
+	say(why, (const char *[]){ "policy ", policy->name,
+			 write ? " does not allow writes from " : " does not allow reads from ",
 			 router->place.text[0] != '\0' ? router->place.text : "an identity without a place",
-			 write ? "; use a client of a place in write_from" : "; use a client of a place in read_from",
+			 write ? "; use a client in a place listed in write_from"
+			       : "; use a client in a place listed in read_from",
 			 NULL });
 	return STATUS_RESIDENCY_REFUSED;
 }
@@ -192,7 +195,7 @@ enum status router_may_write_for(
 	assert(policy);
 	if (map_site(router->in_use.map, place, &site) && policy_may_write(policy, &site))
 		return STATUS_OK;
-	say(why, (const char *[]){ "policy ", policy->name, " is not written from ", place->text, NULL });
+	say(why, (const char *[]){ "policy ", policy->name, " does not allow writes from ", place->text, NULL });
 	return STATUS_RESIDENCY_REFUSED;
 }
 
@@ -242,14 +245,13 @@ enum status router_resolve_txn(const struct router *router, struct bytes parts, 
 			continue;
 		}
 		if (next.policy != target->policy) {
-			say(why,
-				(const char *[]){ "the transaction's keys are bound to different policies; write those "
-						  "of each policy in a transaction of its own",
-					NULL });
+			say(why, (const char *[]){ "the transaction's keys are bound to different policies; use one "
+						   "transaction per policy",
+					 NULL });
 			status = STATUS_INVALID;
 		} else if (next.shard != target->shard) {
-			say(why, (const char *[]){ "the transaction's keys lie in different shards; give them the same "
-						   "{tag} in their names, which brings them together",
+			say(why, (const char *[]){
+					 "the transaction's keys are in different shards; give them the same {tag}",
 					 NULL });
 			status = STATUS_INVALID;
 		}

@@ -224,14 +224,13 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 	struct follower *follower;
 
 	if (!http_decode(path, false, prefix, sizeof(prefix), &prefix_size)) {
-		http_refuse(http, visit, 400, "DOM-K004", "this is no beginning of a key",
-			"it is longer than 4 KiB, or malformed",
-			"write its bytes behind " HTTP_CHANGES_PATH ", others than letters and digits as %NN");
+		http_refuse(http, visit, 400, "DOM-K004", "invalid prefix", kv_key_error(path, prefix_size),
+			"append it to " HTTP_CHANGES_PATH ", percent-encoded (%NN)");
 		return;
 	}
 	if (last.size > 0 && !base64_decode(token, sizeof(token), last, &token_size)) {
-		http_refuse(http, visit, 400, "DOM-K004", "Last-Event-ID is none of ours", "it is malformed",
-			"show the id of the last event that came, or none: then it begins now");
+		http_refuse(http, visit, 400, "DOM-K004", "invalid Last-Event-ID", "it is not valid base64",
+			"send the id of the last event received, or omit the field to start from now");
 		return;
 	}
 	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size));
@@ -241,14 +240,14 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 		return;
 	}
 	if (http->followers == FOLLOWERS_MAX) {
-		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "too many follow keys here already",
-			"close one, or ask another node");
+		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "the limit of 32 key watches is reached",
+			"close a stream, or use another node");
 		return;
 	}
 	follower = follower_new(http, visit, bytes_of(prefix, prefix_size), bytes_of(token, token_size));
 	if (follower == NULL) {
-		http_refuse(http, visit, 400, "DOM-K004", "the watch cannot begin", dom_session_message(),
-			"show the id of the last event that came, or none: then it begins now");
+		http_refuse(http, visit, 400, "DOM-K004", "cannot start the watch", dom_session_message(),
+			"send the id of the last event received, or omit the field to start from now");
 		return;
 	}
 	visit_on_left(visit, on_left, follower);

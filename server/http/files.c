@@ -12,9 +12,8 @@
 static const char rules[] = "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 static const char absent[] = "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>domiciled</title>\n"
 			     "<h1>A node of a Domicile cluster</h1>\n"
-			     "<p>This build has no console: <code>make console</code> builds it, with Node.js, and the "
-			     "next <code>make</code> puts it "
-			     "in here.</p>\n"
+			     "<p>This build has no console. To include it, install Node.js and run <code>make "
+			     "console</code>, then <code>make</code>.</p>\n"
 			     "<ul><li><a href=\"/v1/status\">/v1/status</a><li><a href=\"/v1/map\">/v1/map</a>"
 			     "<li><a href=\"/metrics\">/metrics</a><li><a href=\"/readyz?verbose\">/readyz</a></ul>\n";
 
@@ -36,8 +35,8 @@ void files_show(struct http *http, struct visit *visit, const struct http_reques
 		file != NULL && file->zip_begin != NULL && http_lists(http_field(request, "Accept-Encoding"), "gzip");
 
 	if (file == NULL && !(http_file_count == 0 && bytes_equal(request->path, bytes_text("/")))) {
-		http_refuse(http, visit, 404, "DOM-H001", "there is no such path",
-			"neither the API nor the console has it", "docs/guides/http.md lists the paths");
+		http_refuse(http, visit, 404, "DOM-H001", "path not found",
+			"it is neither an API route nor a console file", "docs/guides/http.md lists the paths");
 		return;
 	}
 	visit_field(visit, "Content-Security-Policy", rules);

@@ -139,10 +139,10 @@ static bool from_elsewhere(const struct http_request *request)
 static const char *role_lacks(enum certificate_role role, enum access access)
 {
 	if (role == CERTIFICATE_ADMIN)
-		return access == ACCESS_KEYS ? "an administrator has no place, and touches no key" : NULL;
+		return access == ACCESS_KEYS ? "an admin certificate has no place and cannot access keys" : NULL;
 	if (role == CERTIFICATE_CLIENT)
-		return access == ACCESS_LOOK ? "only an administrator looks at the cluster" : NULL;
-	return "nodes ask each other over their own protocol";
+		return access == ACCESS_LOOK ? "only an administrator can view the cluster" : NULL;
+	return "a node certificate cannot be used for this request";
 }
 
 static bool let_in_by_certificate(struct http *http, struct visit *visit, enum access access)
@@ -156,8 +156,8 @@ static bool let_in_by_certificate(struct http *http, struct visit *visit, enum a
 		if (why == NULL)
 			return true;
 	}
-	http_refuse(http, visit, 403, "DOM-H003", "this certificate may not do that", why,
-		"show a client's certificate of this cluster for keys, an administrator's for the rest");
+	http_refuse(http, visit, 403, "DOM-H003", "the certificate is not authorized for this request", why,
+		"use a client certificate of this cluster for keys, and an admin certificate for other routes");
 	return false;
 }
 
@@ -169,8 +169,8 @@ static bool still_counts(void *arg, struct visit *visit)
 
 	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why))
 		return true;
-	log_warn("HTTP connection not admitted any more", LOG_S("place", visit_visitor(visit)->place.text),
-		LOG_S("why", why));
+	log_warn("closing HTTP connection: certificate no longer accepted",
+		LOG_S("place", visit_visitor(visit)->place.text), LOG_S("why", why));
 	return false;
 }
 
@@ -185,9 +185,9 @@ static bool let_in(struct http *http, struct visit *visit, const struct http_req
 	if (access == ACCESS_OPEN)
 		return true;
 	if (from_elsewhere(request)) {
-		http_refuse(http, visit, 403, "DOM-H003", "a page of another site is asking",
-			"the browser says so, in Sec-Fetch-Site or Origin",
-			"use this node's console, or type the address");
+		http_refuse(http, visit, 403, "DOM-H003", "cross-site request refused",
+			"Sec-Fetch-Site or Origin names another site",
+			"use this node's console, or enter the URL directly");
 		return false;
 	}
 	if (visit_tls(visit) != NULL && tls_peer_certificate(visit_tls(visit)) != NULL)
@@ -195,23 +195,23 @@ static bool let_in(struct http *http, struct visit *visit, const struct http_req
 	if (shows_token(http, request))
 		return true;
 	if (http->token[0] == '\0' && (access == ACCESS_KEYS || !http->local)) {
-		http_refuse(http, visit, 403, "DOM-H003", "this takes a certificate or a token",
-			"no certificate was shown, and this node has no http.token",
-			"show a certificate of the cluster (the node needs http.tls), or configure a token");
+		http_refuse(http, visit, 403, "DOM-H003", "a certificate or token is required",
+			"no certificate was presented, and this node has no http.token",
+			"present a certificate of the cluster (requires http.tls), or configure http.token");
 		return false;
 	}
 	if (!http->local || access == ACCESS_KEYS) {
 		visit_field(visit, "WWW-Authenticate", "Basic realm=\"domicile\", charset=\"UTF-8\"");
 		http_refuse(http, visit, 401, "DOM-H003", "the token is missing or wrong",
-			"this is not for everybody who reaches the address",
-			"send `Authorization: Bearer TOKEN`, with what is in the node's http.token file");
+			"this route requires authentication",
+			"send `Authorization: Bearer TOKEN` with the contents of the node's http.token file");
 		return false;
 	}
 	if (host_ours(http, http_field(request, "Host")))
 		return true;
-	http_refuse(http, visit, 421, "DOM-H003", "this node is not called that",
-		"the Host field has a name that is not this node's: a page of another site may be asking",
-		"ask by address or localhost, or show the token");
+	http_refuse(http, visit, 421, "DOM-H003", "unknown host name",
+		"the Host field does not name this node, which may indicate DNS rebinding",
+		"use an IP address or localhost, or send the token");
 	return false;
 }
 
@@ -262,8 +262,8 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 	*body_max = 0;
 	if ((route->methods & method) == 0) {
 		visit_field(visit, "Allow", (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD");
-		http_refuse(http, visit, 405, "DOM-H002", "this path does not take that method",
-			"the Allow field has those", "docs/guides/http.md");
+		http_refuse(http, visit, 405, "DOM-H002", "method not allowed",
+			"the Allow field lists the methods for this path", "docs/guides/http.md");
 		return;
 	}
 	if (!let_in(http, visit, request, route->access) || request->method != HTTP_PUT)
@@ -287,8 +287,8 @@ static void on_malformed(void *arg, struct visit *visit, unsigned status, const 
 		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the value exceeds 1 MiB",
 			"split it across several keys");
 	else
-		http_refuse(arg, visit, status, "DOM-H002", "the request cannot be served as it is", why,
-			"docs/guides/http.md shows what is understood");
+		http_refuse(arg, visit, status, "DOM-H002", "the request was rejected", why,
+			"see docs/guides/http.md for the supported requests and limits");
 }
 
 static struct tls *on_tls_new(void *arg)

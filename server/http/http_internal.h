@@ -53,6 +53,8 @@ void watch_begin(struct http *http, struct visit *visit, const struct http_reque
 void changes_begin(struct http *http, struct visit *visit, const struct http_request *request);
 
 /* kv.c */
+/* Why a key was rejected, given the size at which http_decode() stopped. */
+const char *kv_key_error(struct bytes encoded, size_t decoded_size);
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request);
 /* As the call ended, which was not well: the rule, where it was one. */
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write);

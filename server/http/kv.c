@@ -64,8 +64,8 @@ void kv_count_refusal(struct http *http, const dom_call *call)
 
 void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement)
 {
-	http_refuse(http, visit, 403, judgement->code, "a rule about places refuses it", judgement->reason,
-		"/v1/explain?key=KEY&from=PLACE has the rule");
+	http_refuse(http, visit, 403, judgement->code, "refused by a residency rule", judgement->reason,
+		"see /v1/explain?key=KEY&from=PLACE for the rule");
 }
 
 /* False: refused. */
@@ -103,21 +103,21 @@ static const struct outcome {
 	const char *code, *what, *cure;
 } outcomes[] = {
 	{ DOM_NOT_FOUND, 404, "DOM-K001", "no such key", "" },
-	{ DOM_RESIDENCY_REFUSED, 403, "DOM-R005", "a rule about places refuses it",
-		"/v1/explain?key=KEY has the rule" },
-	{ DOM_QUORUM_UNAVAILABLE, 503, "DOM-Q001", "no quorum; nothing happened", "try again" },
-	{ DOM_UNKNOWN_OUTCOME, 504, "DOM-Q002", "the outcome is unknown: it may have been applied, or may yet be",
-		"read the key before you repeat it" },
-	{ DOM_TIMED_OUT, 504, "DOM-Q003", "timed out; nothing happened", "try again" },
-	{ DOM_BUSY, 503, "DOM-Q004", "busy; nothing happened", "try again shortly" },
-	{ DOM_TOO_LARGE, 413, "DOM-K002", "too large", "keys hold up to 4 KiB, values up to 1 MiB" },
-	{ DOM_CONFLICT, 412, "DOM-K003", "the version differs",
-		"Dom-Version has the current one: read, decide, repeat" },
-	{ DOM_CLOSED, 503, "DOM-C003", "the node is being stopped", "ask another one" },
+	{ DOM_RESIDENCY_REFUSED, 403, "DOM-R005", "refused by a residency rule",
+		"see /v1/explain?key=KEY for the rule" },
+	{ DOM_QUORUM_UNAVAILABLE, 503, "DOM-Q001", "no quorum; nothing was changed", "try again" },
+	{ DOM_UNKNOWN_OUTCOME, 504, "DOM-Q002",
+		"the outcome is unknown: the write may have been applied, or may be later",
+		"read the key before you retry" },
+	{ DOM_TIMED_OUT, 504, "DOM-Q003", "timed out; nothing was changed", "try again" },
+	{ DOM_BUSY, 503, "DOM-Q004", "busy; nothing was changed", "try again shortly" },
+	{ DOM_TOO_LARGE, 413, "DOM-K002", "too large", "keep keys within 4 KiB and values within 1 MiB" },
+	{ DOM_CONFLICT, 412, "DOM-K003", "precondition failed", "read the key again and retry with its current ETag" },
+	{ DOM_CLOSED, 503, "DOM-C003", "the node is shutting down", "use another node" },
 	{ DOM_INVALID, 400, "DOM-K004", "invalid request", "see docs/guides/http.md" },
-	{ DOM_CANNOT_CONNECT, 503, "DOM-C001", "no copy of the key is reached; nothing happened", "try again" },
-	{ DOM_NO_MEMORY, 503, "DOM-Q004", "busy; nothing happened", "try again shortly" },
-	{ DOM_OK, 500, "DOM-X001", "this should not happen", "please report it" }, /* any other */
+	{ DOM_CANNOT_CONNECT, 503, "DOM-C001", "no replica of the key is reachable; nothing was changed", "try again" },
+	{ DOM_NO_MEMORY, 503, "DOM-Q004", "busy; nothing was changed", "try again shortly" },
+	{ DOM_OK, 500, "DOM-X001", "internal error", "please report it" }, /* any other */
 };
 
 static void refuse_with(struct http *http, struct visit *visit, enum dom_status status, const char *why)
@@ -349,6 +349,13 @@ static void submit(struct asked *asked, const struct http_request *request)
 	dom_call_on_done(asked->call, on_done, asked);
 }
 
+const char *kv_key_error(struct bytes encoded, size_t decoded_size)
+{
+	if (encoded.size == 0)
+		return "it is empty";
+	return decoded_size == KEY_SIZE_MAX ? "it exceeds 4 KiB" : "it has a % without two hexadecimal digits";
+}
+
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request)
 {
 	const size_t begin = strlen(HTTP_KV_PATH);
@@ -359,9 +366,8 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 	struct asked *asked;
 
 	if (!http_decode(path, false, key, sizeof(key), &size) || size == 0) {
-		http_refuse(http, visit, 400, "DOM-K004", "this is no key",
-			"it is empty, longer than 4 KiB, or malformed",
-			"write its bytes behind " HTTP_KV_PATH ", others than letters and digits as %NN");
+		http_refuse(http, visit, 400, "DOM-K004", "invalid key", kv_key_error(path, size),
+			"append it to " HTTP_KV_PATH ", percent-encoded (%NN)");
 		return;
 	}
 	if (!write && !place_may(http, visit, NULL, bytes_of(key, size), false))

@@ -161,7 +161,7 @@ void pages_show(struct http *http, struct visit *visit, const struct http_reques
 		answer_when_told(http->pages, waiting);
 		return;
 	}
-	http_refuse(http, visit, 404, "DOM-H001", "there is no such path", "the API does not have it",
+	http_refuse(http, visit, 404, "DOM-H001", "path not found", "it is not an API route",
 		"docs/guides/http.md lists the paths");
 }
 
@@ -174,16 +174,17 @@ void pages_explain(struct http *http, struct visit *visit, const struct http_req
 	bool known = true;
 
 	if (!http_parameter(request, "key", key, sizeof(key), &key_size) || key_size == 0) {
-		http_refuse(http, visit, 400, "DOM-K004", "which key?",
+		http_refuse(http, visit, 400, "DOM-K004", "invalid key",
 			"the parameter `key` is missing, empty or malformed",
-			"send ?key=KEY, bytes as %NN, at most 4 KiB");
+			"send ?key=KEY, percent-encoded, with at most 4 KiB");
 		return;
 	}
 	if (http_parameter_given(request, "op") &&
 		(!http_parameter(request, "op", op, sizeof(op), &op_size) ||
 			(!bytes_equal(bytes_of(op, op_size), bytes_text("put")) &&
 				!bytes_equal(bytes_of(op, op_size), bytes_text("get"))))) {
-		http_refuse(http, visit, 400, "DOM-H002", "which operation?", "the parameter `op` is get or put", "");
+		http_refuse(
+			http, visit, 400, "DOM-H002", "invalid operation", "the parameter `op` must be get or put", "");
 		return;
 	}
 	waiting = waiting_new(http, visit);
@@ -199,8 +200,9 @@ void pages_explain(struct http *http, struct visit *visit, const struct http_req
 	waiting->key = buffer_copy(bytes_of(key, key_size));
 	if (!known || waiting->key == NULL) {
 		waiting_free(waiting);
-		http_refuse(http, visit, 404, "DOM-M001", "no such region", "the parameter `from` names none",
-			"/v1/map has the regions; a place has a slash");
+		http_refuse(http, visit, 404, "DOM-M001", "no such region",
+			"the parameter `from` is neither a region nor a place",
+			"use a region from /v1/map, or a full place such as eu/ie/eu-west-1");
 		return;
 	}
 	answer_when_told(http->pages, waiting);

@@ -111,12 +111,12 @@ static unsigned first_line(struct bytes line, struct http_request *request, stru
 	} methods[] = { { "GET", HTTP_GET }, { "HEAD", HTTP_HEAD }, { "PUT", HTTP_PUT }, { "DELETE", HTTP_DELETE } };
 	struct bytes method = word_of(&line, ' '), target = word_of(&line, ' ');
 
-	*why = "its first line is not METHOD /PATH HTTP/1.1";
+	*why = "the request line must have the form METHOD /PATH HTTP/1.1";
 	if (!http_is_token(method) || !is_printable(target, false) || !parse_target(target, request, authority))
 		return 400;
 	if (!bytes_starts_with(line, bytes_text("HTTP/")) || line.size != 8)
 		return 400;
-	*why = "only HTTP/1.0 and HTTP/1.1 are spoken here";
+	*why = "only HTTP/1.0 and HTTP/1.1 are supported";
 	request->keep_alive = bytes_equal(line, bytes_text("HTTP/1.1"));
 	if (!request->keep_alive && !bytes_equal(line, bytes_text("HTTP/1.0")))
 		return 505;
@@ -135,7 +135,7 @@ static unsigned take_field(struct http_request *request, struct bytes line, cons
 	*why = "a header field is malformed";
 	if (!http_is_token(name) || line.data == NULL || !is_printable(line, true))
 		return 400;
-	*why = "it has too many header fields";
+	*why = "the request has more than 64 header fields";
 	if (request->field_count == HTTP_FIELDS_MAX)
 		return 431;
 	request->fields[request->field_count].name = name;
@@ -204,14 +204,14 @@ static unsigned judge_framing(struct http_request *request, const char **why)
 	struct bytes connection = http_field(request, "Connection");
 	const bool http_1_1 = request->keep_alive;
 
-	*why = "the Host field must stand there once";
+	*why = "the request must have exactly one Host field";
 	if (count_of(request, "Host") > 1 || (request->keep_alive && count_of(request, "Host") == 0))
 		return 400;
 	*why = "Content-Length must be one number";
 	if (count_of(request, "Content-Length") > 1 ||
 		(length.data != NULL && !parse_size_field(length, &request->body_size)))
 		return 400;
-	*why = "only 100-continue can be expected";
+	*why = "Expect supports only 100-continue";
 	request->awaits_continue = same_word(expect, "100-continue");
 	if (expect.data != NULL && !request->awaits_continue)
 		return 417;

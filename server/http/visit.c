@@ -432,7 +432,7 @@ static bool read_head(struct visit *visit, struct http_request *request)
 	visit->scanned = size;
 	if (visit->head_size == 0) {
 		if (size == HTTP_HEAD_MAX)
-			refuse(visit, 431, "the request's head is longer than 8 KiB");
+			refuse(visit, 431, "the request line and header fields exceed 8 KiB");
 		return false;
 	}
 	unsigned refused = http_request_parse(bytes_of(data, visit->head_size), request, &why);

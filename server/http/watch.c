@@ -241,8 +241,8 @@ void watch_begin(struct http *http, struct visit *visit, const struct http_reque
 
 	(void)request;
 	if (watcher == NULL) {
-		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "too many watch it already",
-			"close one, or watch another node");
+		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy",
+			"the limit of 32 cluster watches is reached", "close a stream, or use another node");
 		return;
 	}
 	watcher->watch = watch;

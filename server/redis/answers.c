@@ -108,7 +108,8 @@ ANSWER(dom_trace)
 	struct trace_context trace;
 	UNUSED;
 	if (!trace_parse(arguments[1], &trace)) {
-		write_error(reply, "ERR a traceparent is 00-, 32 digits, -, 16 digits, -, 2 digits, all hexadecimal");
+		write_error(
+			reply, "ERR traceparent must have the form 00-<32 hex digits>-<16 hex digits>-<2 hex digits>");
 		return;
 	}
 	free(caller->traceparent);

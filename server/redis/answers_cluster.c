@@ -107,7 +107,7 @@ static void write_slot(struct bytes key, struct writer *reply)
 	struct bytes tag = hash_tag(key);
 	unsigned crc = 0;
 	if (key.size > KEY_LIMIT) {
-		write_error(reply, "ERR a key is at most 4 KiB");
+		write_error(reply, "ERR the key exceeds 4 KiB");
 		return;
 	}
 	for (size_t i = 0; i < tag.size; i++) {

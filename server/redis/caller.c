@@ -319,7 +319,7 @@ static void send_away(struct caller *caller)
 		caller->sent = 0;
 	} else {
 		reader_free(&caller->reader);
-		caller->reader.error = "OOM too many large requests are on their way to this node";
+		caller->reader.error = "OOM this node is receiving too many large requests; retry shortly";
 	}
 	count_buffers(caller);
 	redis_dirty(caller);

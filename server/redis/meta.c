@@ -56,7 +56,7 @@ static bool find_place(struct request *request, struct redis_placement *placemen
 		redis->place_of(redis->arg, public_bytes(request->arguments[1]), placement);
 	if (placement->policy[0] != '\0')
 		return true;
-	request_fail(request, "RESIDENCY no binding covers this key, so nothing says where it may be");
+	request_fail(request, "RESIDENCY no binding covers this key; bind its prefix to a policy");
 	return false;
 }
 
@@ -128,7 +128,7 @@ void task_dom_explain(struct request *request)
 	const struct command *operation = request->argument_count == 3 ? operation_of(request->arguments[2]) : NULL;
 	char why[STORE_ERROR_MAX];
 	if (request->argument_count > 2 && !operation) {
-		request_fail(request, "ERR the operation is one word: GET, PUT or another command on keys");
+		request_fail(request, "ERR the operation must be GET, PUT or the name of another key command");
 		return;
 	}
 	if (!find_place(request, &placement))

@@ -95,7 +95,7 @@ void multi_queue(struct caller *caller, const struct command *command, const str
 	if (command->flags & COMMAND_NO_MULTI)
 		error = "ERR Command not allowed inside a transaction";
 	else if (multi->count == QUEUE_COUNT_MAX || multi->size > QUEUE_SIZE_MAX)
-		error = "ERR too much was queued since MULTI";
+		error = "ERR the transaction exceeds 65536 commands or 32 MiB";
 	if (!error && multi->refused) { /* EXEC will do nothing */
 		write_state(reply, "QUEUED");
 		return;
@@ -116,7 +116,7 @@ void multi_queue(struct caller *caller, const struct command *command, const str
 	list_push_back(&multi->queue, &request->of_caller);
 	make_room(redis);
 	if (multi->refused)
-		write_error(reply, "OOM too much is queued between MULTI and EXEC");
+		write_error(reply, "OOM open transactions use too much memory on this node");
 	else
 		write_state(reply, "QUEUED");
 }

@@ -64,7 +64,7 @@ const char *store_error(struct request *request, const dom_call *call, char out[
 		request_count_refusal(request, client_embed_refusal(call));
 	text_init(&text, out, STORE_ERROR_MAX);
 	text_add(&text, code_of(status));
-	text_add(&text, status == DOM_CONFLICT ? "others write this key all the time; nothing was done"
+	text_add(&text, status == DOM_CONFLICT ? "too many concurrent writes to this key; nothing was changed"
 					       : dom_call_message(call));
 	for (char *at = out; *at; at++)
 		if (*at == '\r' || *at == '\n')
@@ -261,7 +261,7 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
 static void on_accept_error(struct evconnlistener *listener, void *arg)
 {
 	struct redis *redis = arg;
-	log_warn("the Redis port takes no connection", LOG_S("why", strerror(errno)));
+	log_warn("the Redis port cannot accept connections", LOG_S("why", strerror(errno)));
 	evconnlistener_disable(listener);
 	redis->is_deaf = true;
 	redis_tick_soon(redis);
@@ -289,7 +289,7 @@ static enum status listen_at(struct redis *redis, const char *listen, const char
 	socklen_t size = sizeof(bound);
 	struct addrinfo *address = look_up(listen);
 	if (!address) {
-		*why = "redis.listen: write an address and a port, like 127.0.0.1:7479";
+		*why = "redis.listen must be host:port, such as 127.0.0.1:7479";
 		return STATUS_INVALID;
 	}
 	redis->listener = evconnlistener_new_bind(redis->base, on_accept, redis,
@@ -297,7 +297,7 @@ static enum status listen_at(struct redis *redis, const char *listen, const char
 		(int)address->ai_addrlen);
 	freeaddrinfo(address);
 	if (!redis->listener) {
-		*why = "redis.listen: the address cannot be had: another program has the port, or the host is not ours";
+		*why = "redis.listen: cannot bind; check that the port is free and the address is local";
 		return STATUS_IO;
 	}
 	evconnlistener_set_error_cb(redis->listener, on_accept_error);

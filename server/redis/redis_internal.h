@@ -320,7 +320,7 @@ const struct redis_database *redis_database_find(
 	const struct redis *redis, const struct redis_user *user, uint64_t number);
 bool redis_is_named(const struct redis *redis, const struct redis_user *user, uint32_t number);
 
-#define ANSWER_TOO_LARGE "ERR the answer is too large: ask for fewer keys"
+#define ANSWER_TOO_LARGE "ERR the reply is too large; request fewer keys"
 /* What the store said, as an error: residency, quorum, unknown outcome each have a code of their own. */
 enum { STORE_ERROR_MAX = REDIS_ERROR_MAX };
 const char *store_error(struct request *request, const dom_call *call, char text[STORE_ERROR_MAX]);

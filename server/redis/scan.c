@@ -64,7 +64,7 @@ static void set_prefix(struct request *request)
 static bool set_pattern(struct request *request, struct bytes pattern)
 {
 	if (pattern.size > PATTERN_MAX) {
-		write_error(&request->reply, "ERR the pattern is longer than that of any key");
+		write_error(&request->reply, "ERR the pattern is too long");
 		return false;
 	}
 	request->walk->pattern = pattern;
@@ -105,7 +105,7 @@ static void next_page(struct request *request)
 {
 	const struct walk *walk = request->walk;
 	if (!request->caller || clock_boot_ns() > walk->deadline_ns) {
-		request_fail(request, "ERR there are too many keys for this command: a minute was not enough");
+		request_fail(request, "ERR the command timed out after 60 s because there are too many keys; use SCAN");
 		return;
 	}
 	const dom_options options = traced((dom_options)DOM_OPTIONS, request);
@@ -248,8 +248,8 @@ static bool is_allowed(struct request *request)
 {
 	if (redis_is_named(request->redis, request->user, request->database))
 		return true;
-	request_fail(request, "NOPERM this command needs a database that redis.databases names: without one, this is "
-			      "every key of the cluster");
+	request_fail(request, "NOPERM this command would cover every key in the cluster; select a database listed in "
+			      "redis.databases");
 	return false;
 }
 
@@ -266,7 +266,7 @@ static void keys_page(struct request *request, dom_call *call)
 	bool more = go_behind(walk, call);
 	dom_call_free(call);
 	if (walk->keys.size > request->redis->answer_max) {
-		request_fail(request, "ERR there are too many keys for one answer: use SCAN");
+		request_fail(request, "ERR too many keys for one reply; use SCAN");
 	} else if (more) {
 		next_page(request);
 	} else {

@@ -69,7 +69,7 @@ void users_tick(struct redis *redis)
 		count++;
 	}
 	if (count > 0)
-		log_warn("wrong passwords at the Redis port", LOG_U("count", count), LOG_S("last_from", from));
+		log_warn("failed logins on the Redis port", LOG_U("count", count), LOG_S("last_from", from));
 }
 
 void answer_auth(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)

@@ -83,7 +83,7 @@ static const char *add_key(struct request *request, struct bytes key)
 		if (bytes_equal(whole->keys[i].key, key))
 			return NULL;
 	if (request->step_count == KEYS_TOGETHER_MAX)
-		return "ERR at most 256 keys can be changed at one point";
+		return "ERR at most 256 keys can be changed atomically";
 	if (request->step_count > 0 && !(request->command->flags & COMMAND_SNAPSHOT) &&
 		!dom_keys_together(request->redis->client, public_bytes(whole->keys[0].key), public_bytes(key)))
 		return crossed;
@@ -99,7 +99,7 @@ static const char *add_keys_of(struct request *request, const struct request *fr
 	const char *error = NULL;
 	uint32_t count = key_count_of(from);
 	if (from->command->kind == COMMAND_WHOLE && count > KEYS_TOGETHER_MAX)
-		return "ERR at most 256 keys can be changed at one point";
+		return "ERR at most 256 keys can be changed atomically";
 	for (uint32_t i = 0; i < count && !error; i++)
 		error = add_key(request, key_of(from, i));
 	return error;

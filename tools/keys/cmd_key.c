@@ -148,7 +148,7 @@ int run_key_get(const struct invocation *invocation)
 		if (!output_machine(invocation, "Key", NULL, items, NULL)) {
 			print_value(invocation, bytes_of(value.data, value.size));
 			if (invocation->output == OUTPUT_WIDE)
-				printf("version %s  written %s  ends %s  served by %s  at most %u ms old\n",
+				printf("version %s  written %s  expires %s  served by %s  at most %u ms old\n",
 					field_text(item, "version"), field_text(item, "written_at"),
 					dom_call_expires_ms(call.call, 0) == 0 ? "never"
 									       : field_text(item, "expires_at"),
@@ -188,8 +188,8 @@ static int written(struct key_call *call, const char *what)
 	set_outcome(item, call->call);
 	if (dom_call_degraded(call->call)) {
 		set(item, "degraded", json_true());
-		fputs("degraded: a copy is lost at the moment; this write is on the other one, with the witness's "
-		      "word\n",
+		fputs("degraded: one replica is unavailable; this write is stored on the other and acknowledged by the "
+		      "witness\n",
 			stderr);
 	}
 	return print_item(invocation, item);
@@ -231,7 +231,7 @@ int run_key_cas(const struct invocation *invocation)
 
 	if (!parse_u64(invocation->arguments[1], &version))
 		return fail(invocation, "DOM-U003", "the version is not a number",
-			"give the version that `key get -o json` shows", NULL);
+			"give the version that `key get -o json` shows", "got '%s'", invocation->arguments[1]);
 	code = begin(&call, invocation, invocation->arguments[2]);
 	if (code == EXIT_OK && invocation->dry_run) {
 		code = dry(&call, "the key cannot be written");
@@ -239,7 +239,7 @@ int run_key_cas(const struct invocation *invocation)
 		call.call = dom_cas(call.session.client, view(&call.key), version, view(&call.value), &call.options);
 		if (call.call != NULL && dom_call_wait(call.call) == DOM_CONFLICT)
 			code = fail(invocation, "DOM-K003", "the key was not written",
-				"read it, decide, and repeat with its version",
+				"read the key again and retry with its current version",
 				"expected version %llu, the current one is %llu", (unsigned long long)version,
 				(unsigned long long)dom_call_version(call.call, 0));
 		else

@@ -53,7 +53,8 @@ static int parse_part(const struct invocation *invocation, const char *text, str
 			part->flag);
 	if (strcmp(part->flag, "expect") == 0 && !parse_u64(sign + 1, &part->version))
 		return fail(invocation, "DOM-U003", "the version is not a number",
-			"give the version that `key get -o json` shows, or 0 for a key that is absent", NULL);
+			"give the version that `key get -o json` shows, or 0 for a key that is absent", "got '%s'",
+			sign + 1);
 	key = alone ? strdup(text) : strndup(text, (size_t)(sign - text));
 	if (key == NULL)
 		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
@@ -122,7 +123,7 @@ static bool judged(struct txn_call *call, struct judgement *judgement)
 static int dry(struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
-	const char *what = "the transaction cannot be made";
+	const char *what = "the transaction would be rejected";
 	const struct map_shard *shard = NULL;
 	struct judgement judgement;
 	int code = session_refresh(&call->session);
@@ -135,7 +136,7 @@ static int dry(struct txn_call *call)
 		judge(call->session.map, owned(&call->parts[i].key), &call->session.place, true, &judgement);
 		if (i > 0 && judgement.shard != shard)
 			return fail(invocation, "DOM-K004", what, "give its keys the same {tag}",
-				"they lie in different shards");
+				"the keys are in different shards");
 		shard = judgement.shard;
 	}
 	printf("would be sent to shard %llu of policy %s; nothing was sent\n", (unsigned long long)judgement.shard->id,
@@ -147,13 +148,14 @@ static int failed(struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
 	enum dom_status status = dom_call_status(call->call);
-	const char *what = "nothing of the transaction happened";
+	const char *what = "the transaction was not applied";
 	struct judgement judgement;
 
 	if (status == DOM_CONFLICT) {
 		dom_bytes key = dom_call_key(call->call, 0);
 		char *text = form_encode(form_of(invocation, "key-format"), bytes_of(key.data, key.size));
-		int code = fail(invocation, "DOM-K003", what, "read what it expects, decide, and repeat",
+		int code = fail(invocation, "DOM-K003", what,
+			"read the expected keys again and retry with their current versions",
 			"the current version of %s is %llu", text, (unsigned long long)dom_call_version(call->call, 0));
 
 		free(text);
@@ -162,7 +164,7 @@ static int failed(struct txn_call *call)
 	if (status == DOM_RESIDENCY_REFUSED && session_refresh(&call->session) == EXIT_OK && judged(call, &judgement))
 		return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
 	if (status == DOM_UNKNOWN_OUTCOME)
-		what = "what became of the transaction is not known";
+		what = "the outcome of the transaction is unknown";
 	return fail(invocation, error_code_of(status, false), what, NULL, "%s", dom_call_message(call->call));
 }
 
@@ -187,8 +189,8 @@ static int print_written(const struct txn_call *call)
 		json_array_append_new(items, item);
 	}
 	if (dom_call_degraded(call->call))
-		fputs("degraded: a copy is lost at the moment; this write is on the other one, with the witness's "
-		      "word\n",
+		fputs("degraded: one replica is unavailable; this write is stored on the other and acknowledged by the "
+		      "witness\n",
 			stderr);
 	if (!output_machine(invocation, "Key", NULL, items, "key"))
 		printf("ok  version %s  served by %s\n", json_string_value(version), dom_call_served_by(call->call));

@@ -64,7 +64,7 @@ static int show(struct watching *watching, const dom_watch *watch, const dom_cal
 	if (dom_call_gap(call) && watching->placed) {
 		if (in_json(watching->invocation))
 			show_json(json_pack("{s:s}", "event", "gap"));
-		fputs("gap: there may have been changes that are not shown; read the keys\n", stderr);
+		fputs("gap: some changes may have been missed; read the keys again\n", stderr);
 	}
 	watching->placed = true;
 	/* A place lies behind whole answers. */
@@ -85,7 +85,7 @@ static int trouble(struct watching *watching, const dom_call *call)
 
 	if (status == DOM_RESIDENCY_REFUSED)
 		return fail(watching->invocation, "DOM-R002", "the keys cannot be watched",
-			"act as a client there (--as-region), or watch a narrower prefix", "%s",
+			"use a client in an allowed region (--as-region), or watch a longer prefix", "%s",
 			dom_call_message(call));
 	if (!dom_status_retryable(status))
 		return fail_call(watching->invocation, status, dom_call_message(call), "the keys cannot be watched");

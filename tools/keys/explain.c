@@ -33,7 +33,7 @@ static void print_path(const struct explanation *explanation, const char *head)
 			estimate->commit_us / 1000.0);
 	else
 		printf("%-10s replica %s, which %s: %.1f ms expected, floor %.1f ms\n", head, label,
-			total == floor ? "answers alone" : "asks the leader", total / 1000.0, floor / 1000.0);
+			total == floor ? "reads locally" : "asks the leader", total / 1000.0, floor / 1000.0);
 }
 
 static void print_ms(const json_t *item, const char *field, const char *allowed)
@@ -164,7 +164,7 @@ int run_key_explain(const struct invocation *invocation)
 		.from = session.place };
 	if (code == EXIT_OK && from != NULL && !explanation_from(session.map, from, &explanation.from))
 		code = fail(invocation, "DOM-M001", "no such region",
-			"`domctl region list` shows them; a place has a slash", "%s", from);
+			"use a region from `domctl region list`, or a full place such as eu/ie/eu-west-1", "%s", from);
 	if (code == EXIT_OK) {
 		session_statuses(&session, STATUS_TIMEOUT_MS, &statuses);
 		explain(&explanation, &statuses);

@@ -18,8 +18,8 @@ enum { TOKEN_SIZE_MAX = 256 << 10, LOCK_TRIES = 16 };
 
 static int unusable(const struct invocation *invocation, const char *path, const char *why)
 {
-	return fail(invocation, "DOM-D003", "the session's file cannot be used",
-		"name another file, or remove this one to begin a fresh session", "%s: %s", path, why);
+	return fail(invocation, "DOM-D003", "cannot use the token file",
+		"use another file, or delete this one to start again", "%s: %s", path, why);
 }
 
 /* The file's bytes, for the caller to free. NULL: errno says why. */
@@ -96,7 +96,7 @@ int freshness_begin(struct freshness *freshness, const struct invocation *invoca
 		options->read = DOM_STRONG;
 	if (options->read == DOM_BOUNDED && (!parse_u64(read + 8, &bound_ms) || bound_ms == 0 || bound_ms > UINT32_MAX))
 		return fail(invocation, "DOM-U003", "--read bounded=MS takes milliseconds",
-			"give a whole number from 1 on; for none at all `--read strong`", NULL);
+			"give a whole number of at least 1, or use `--read strong` to allow no staleness", NULL);
 	options->staleness_max_ms = (uint32_t)bound_ms;
 	if (freshness->path != NULL) {
 		int code = load(freshness, invocation);
@@ -158,7 +158,7 @@ static const char *replace(const char *path, dom_bytes token)
 	char fresh[PATH_MAX];
 
 	if (snprintf(fresh, sizeof(fresh), "%s.new", path) >= (int)sizeof(fresh))
-		return "its name is too long";
+		return "the file name is too long";
 	if (token.size == 0)
 		return "out of memory";
 	return write_whole(fresh, token) && rename(fresh, path) == 0 ? NULL : strerror(errno);

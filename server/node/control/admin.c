@@ -38,7 +38,9 @@ void admin_not_leader(struct node *node, uint64_t connection, uint64_t request)
 	reply.reply.status = leader == 0 ? STATUS_QUORUM_UNAVAILABLE : STATUS_NOT_LEADER;
 	reply.reply.leader_node = leader;
 	reply.reply.map_epoch = node_map_in_force(node)->epoch;
-	reply.reply.detail = bytes_text(leader == 0 ? "meta has no leader at the moment" : "another node leads meta");
+	reply.reply.detail =
+		bytes_text(leader == 0 ? "the meta group has no leader; check that a majority of its voters is running"
+				       : "this node is not the meta leader");
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
@@ -138,7 +140,8 @@ static void propose(
 	struct pending *pending = pending_take(node, kind, &token);
 
 	if (pending == NULL) {
-		refuse(node, connection, request, STATUS_BUSY, "too many requests wait at this node");
+		refuse(node, connection, request, STATUS_BUSY,
+			"too many requests are pending on this node; retry shortly");
 		return;
 	}
 	pending->connection = connection;
@@ -159,7 +162,8 @@ void admin_answer_judged(struct node *node, uint64_t connection, uint64_t reques
 	struct pending *pending = pending_take(node, kind, &token);
 
 	if (pending == NULL) {
-		refuse(node, connection, request, STATUS_BUSY, "too many requests wait at this node");
+		refuse(node, connection, request, STATUS_BUSY,
+			"too many requests are pending on this node; retry shortly");
 		return;
 	}
 	pending->connection = connection;
@@ -188,7 +192,7 @@ static void admin_change(
 	status = admin_change_decode(message->admin.body, &change, &memory);
 	if (status != STATUS_OK) {
 		refuse(node, connection, message->request, status,
-			"the change does not decode; is this tool of another version?");
+			"cannot decode the change; check that domctl and the node have the same version");
 		return;
 	}
 	if (!may_change(who, change.kind)) {
@@ -226,31 +230,32 @@ static void cluster_init(
 
 	if (who->role != PEER_ADMIN) {
 		refuse(node, connection, message->request, STATUS_DENIED,
-			"only an admin certificate may begin a cluster");
+			"only an admin certificate can initialise a cluster");
 		return;
 	}
 	if (node->running || node->options.join) {
 		refuse(node, connection, message->request, STATUS_CONFLICT,
-			node->running ? "this node belongs to a cluster already"
-				      : "this node is configured to join; start one without `join`");
+			node->running ? "this node already belongs to a cluster"
+				      : "this node is configured to join a cluster; run `cluster init` on a node "
+					"without `join`");
 		return;
 	}
 	status = admin_change_decode(message->admin.body, &change, &memory);
 	if (status != STATUS_OK || change.kind != CHANGE_INIT) {
-		refuse(node, connection, message->request, STATUS_INVALID, "not a change that begins a cluster");
+		refuse(node, connection, message->request, STATUS_INVALID, "the cluster init request is malformed");
 		free(status == STATUS_OK ? memory : NULL);
 		return;
 	}
 	free(memory);
 	if (strcmp(change.name, node->cluster_name) != 0) {
 		refuse(node, connection, message->request, STATUS_INVALID,
-			"the name differs from the cluster in this node's certificate");
+			"--name does not match the cluster name in this node's certificate");
 		return;
 	}
 	status = attest(&change.region, change.name, &why);
 	if (status == STATUS_OK && !place_within(&node->options.place, change.region.site.place.text)) {
 		status = STATUS_INVALID;
-		why = "the first region must contain the node that the cluster begins at";
+		why = "the first region must contain this node; set --region to the node's region";
 	}
 	if (status == STATUS_OK && memcmp(change.region.spki_sha256, node->options.issuer_spki_sha256, 32) != 0) {
 		status = STATUS_INVALID;
@@ -284,7 +289,7 @@ static void cluster_init(
 			.replica = META_FIRST_REPLICA, .node = META_FIRST_NODE, .role_new = ROLE_VOTER
 		};
 		status = node_host(node, META_GROUP, META_FIRST_REPLICA, false, 0, &birth);
-		why = "meta's first replica could not be created";
+		why = "cannot create the first meta replica; see the node's log";
 	}
 	if (status != STATUS_OK) {
 		refuse(node, connection, message->request, status, why);
@@ -345,13 +350,13 @@ void admin_join(struct node *node, uint64_t connection, const struct peer_identi
 	unpack_init(&unpacker, message->join.addresses);
 	if (address_list_decode(&unpacker, &change.node.addresses) != STATUS_OK || change.node.addresses.count == 0) {
 		refuse(node, connection, message->request, STATUS_INVALID,
-			"the addresses do not decode; set `advertise`");
+			"the node's addresses are missing or malformed; set `advertise`");
 		return;
 	}
 	region = map_region_of(node->map, &who->place);
 	if (region == NULL) {
 		refuse(node, connection, message->request, STATUS_DENIED,
-			"no region is registered for this node's place; `domctl region add` first");
+			"no region is registered for this node's place; run `domctl region add` first");
 		return;
 	}
 	if (!map_authority_counts(node->map, region, who->issuer_spki_sha256)) {
@@ -438,7 +443,7 @@ static void metrics_requested(struct node *node, uint64_t connection, uint64_t r
 	struct message reply;
 
 	if (page == NULL) {
-		refuse(node, connection, request, STATUS_BUSY, "this node has no memory for its metrics now");
+		refuse(node, connection, request, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
 	gateway_reply_begin(node, &reply, request, STATUS_OK);
@@ -456,7 +461,7 @@ void admin_request(
 	if (bytes_equal(verb, bytes_text("node.status"))) {
 		if (who->role != PEER_ADMIN && who->role != PEER_CLIENT)
 			refuse(node, connection, message->request, STATUS_DENIED,
-				"nodes ask each other over their own protocol");
+				"a node certificate cannot be used for this request");
 		else
 			node_status_requested(node, connection, message->request, who->role == PEER_ADMIN);
 	} else if (bytes_equal(verb, bytes_text("change"))) {
@@ -466,13 +471,14 @@ void admin_request(
 	} else if (bytes_equal(verb, bytes_text("slow.read"))) {
 		if (who->role != PEER_ADMIN)
 			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator reads what clients waited for; use an admin certificate");
+				"only an administrator can read the slow log; use an admin certificate");
 		else
 			slow_requested(node, connection, message->request);
 	} else if (bytes_equal(verb, bytes_text("metrics.read"))) {
 		if (who->role != PEER_ADMIN)
 			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator reads the metrics here; by HTTP they are open");
+				"only an administrator can read metrics on this port; use an admin certificate, or "
+				"/metrics over HTTP");
 		else
 			metrics_requested(node, connection, message->request);
 	} else if (bytes_equal(verb, bytes_text("residency.search"))) {
@@ -482,11 +488,11 @@ void admin_request(
 	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {
 		if (who->role != PEER_ADMIN)
 			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator reads the ledger; use an admin certificate");
+				"only an administrator can read the ledger; use an admin certificate");
 		else
 			node_ledger_requested(node, connection, message);
 	} else {
 		refuse(node, connection, message->request, STATUS_INVALID,
-			"this node knows no such verb; is the tool newer than the node?");
+			"unknown admin command; check whether domctl is newer than the node");
 	}
 }

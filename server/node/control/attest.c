@@ -17,7 +17,7 @@ enum status attest_ca(
 	enum status status;
 
 	if (ca == NULL) {
-		*why = "the CA is not a certificate; give the CA's own file";
+		*why = "the CA is not a valid certificate; give the CA's certificate file";
 		return STATUS_INVALID;
 	}
 	status = certificate_check_region_ca(ca, place, cluster, why);
@@ -34,8 +34,8 @@ enum status attest_successor(struct bytes der, struct bytes old, const char *pla
 	X509 *ca = decode(der), *before = decode(old);
 
 	if (status == STATUS_OK && before != NULL && !certificate_distinct(ca, before)) {
-		*why = "the new CA has the old one's name, and not both say which key they have; make one with a "
-		       "subjectKeyIdentifier, or with a name of its own";
+		*why = "the new CA has the same name as the old one, and one lacks a subjectKeyIdentifier; add that "
+		       "extension or use a different name";
 		status = STATUS_INVALID;
 	}
 	X509_free(ca);

@@ -209,7 +209,7 @@ static void keep_done(void *arg)
 	node->outside.keeping = false;
 	/* On a full disk it is in force all the same, as at a member of meta: it may say what makes room. */
 	if (keeping->status != STATUS_OK && keeping->status != STATUS_NO_SPACE) { /* it is asked for again */
-		log_warn("a newer map could not be written", LOG_S("status", status_text(keeping->status)));
+		log_warn("cannot save the new cluster map", LOG_S("status", status_text(keeping->status)));
 	} else if (is_news(node, keeping->map)) {
 		const uint64_t kept = node->outside.kept_epoch;
 
@@ -318,9 +318,10 @@ void outside_told(struct node *node, uint64_t from, const struct message *messag
 	if (status == STATUS_UNSUPPORTED) {
 		node->failed = true;
 		node->io.fatal(node->io.arg, status,
-			"this version is too old for the cluster's feature level: install the one that its nodes run");
+			"this version is too old for the cluster's feature level; install the version that the other "
+			"nodes run");
 	} else if (status != STATUS_OK) {
-		log_warn("a newer map could not be taken", LOG_U("from", from), LOG_S("status", status_text(status)));
+		log_warn("cannot apply the new cluster map", LOG_U("from", from), LOG_S("status", status_text(status)));
 	}
 }
 
@@ -342,9 +343,9 @@ enum status outside_begin(struct node *node, const char **why)
 	free(map);
 	buffer_unref(bytes);
 	if (status == STATUS_CORRUPT) /* members have it anew; until then IDENTITY keeps us from acting by older ones */
-		log_warn("the newest map that this node was given, MAP, cannot be read: it asks for another");
+		log_warn("cannot read the saved cluster map (file MAP); requesting it from a peer");
 	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
 		return STATUS_OK;
-	*why = "the newest map that this node was given, MAP, cannot be read";
+	*why = "cannot read the saved cluster map (file MAP)";
 	return status;
 }

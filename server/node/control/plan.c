@@ -81,10 +81,10 @@ void plan_request(
 	status = admin_change_decode(message->admin.body, &change, &memory);
 	if (status != STATUS_OK)
 		gateway_reply(node, connection, message->request, status,
-			"the change does not decode; is this tool of another version?");
+			"cannot decode the change; check that domctl and the node have the same version");
 	else if (!plannable(change.kind))
 		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only changes of rules and of placement can be planned");
+			"only policy and placement changes can be planned");
 	else if (!plan(node, connection, message->request, &change))
 		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
 	free(memory);

@@ -53,7 +53,7 @@ void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request
 	gateway_reply_begin(node, &reply, request, leader_node == 0 ? STATUS_QUORUM_UNAVAILABLE : STATUS_NOT_LEADER);
 	reply.reply.leader_node = leader_node;
 	reply.reply.detail = bytes_text(leader_node == 0 ? "no leader is known: the shard has no quorum at the moment"
-							 : "another replica leads");
+							 : "this replica is not the leader");
 	node->replies++;
 	node->io.reply(node->io.arg, connection, &reply);
 }
@@ -107,9 +107,10 @@ static const struct policy *judge_keys(
 	if (!fits) {
 		if (behind)
 			gateway_busy(node, connection, message->request, BUSY_BEHIND,
-				"this node has not heard of that map yet");
+				"this node has not received the client's cluster map yet; retry shortly");
 		else
-			gateway_reply(node, connection, message->request, STATUS_STALE_MAP, "a newer map is in force");
+			gateway_reply(
+				node, connection, message->request, STATUS_STALE_MAP, "the cluster map is out of date");
 		return NULL;
 	}
 	/* What the client wants kept by newer rules is not kept by older ones; what it judged by older ones is judged
@@ -117,10 +118,10 @@ static const struct policy *judge_keys(
 	if (ask->policy_epoch != 0 && policy->epoch != ask->policy_epoch) {
 		if (policy->epoch < ask->policy_epoch)
 			gateway_busy(node, connection, message->request, BUSY_BEHIND,
-				"this node has not heard of that change of the policy yet");
+				"this node has not received the policy change yet; retry shortly");
 		else
 			gateway_reply(node, connection, message->request, STATUS_STALE_MAP,
-				"the policy was changed since that map");
+				"the policy has changed since the client fetched the cluster map");
 		return NULL;
 	}
 	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why))) {
@@ -130,25 +131,44 @@ static const struct policy *judge_keys(
 	return policy;
 }
 
-/* How long a value lives is said in one way, or not at all. */
-static bool life_valid(const struct message_request *ask)
+static enum status check_expiry(const struct message_request *ask, const char **why)
 {
-	bool lives = ask->life_us == LIFE_FOR_EVER || ask->life_us <= LIFE_US_MAX;
-
-	return lives && ask->expires_us <= LIFE_US_MAX && (ask->life_us == 0 || ask->expires_us == 0);
+	if (ask->life_us != LIFE_FOR_EVER && ask->life_us > LIFE_US_MAX)
+		*why = "the TTL is too large";
+	else if (ask->expires_us > LIFE_US_MAX)
+		*why = "the expiry time is too far in the future";
+	else if (ask->life_us != 0 && ask->expires_us != 0)
+		*why = "both a TTL and an expiry time are set; set only one";
+	else
+		return STATUS_OK;
+	return STATUS_INVALID;
 }
 
-static enum status check_limits(const struct message_request *ask)
+static enum status check_transaction(const struct message_request *ask, const char **why)
+{
+	if (check_expiry(ask, why) != STATUS_OK)
+		return STATUS_INVALID;
+	enum status status = ask->key.size > 0 ? STATUS_INVALID : txn_check(ask->value);
+	*why = status == STATUS_TOO_LARGE
+		       ? "the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total"
+		       : "the transaction is malformed";
+	return status;
+}
+
+static enum status check_limits(const struct message_request *ask, const char **why)
 {
 	if (ask->operation == OPERATION_TXN)
-		return ask->key.size > 0 || !life_valid(ask) ? STATUS_INVALID : txn_check(ask->value);
+		return check_transaction(ask, why);
+	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
 	if (ask->key.size > KEY_SIZE_MAX || ask->value.size > VALUE_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
 		return STATUS_TOO_LARGE;
 	if (ask->operation == OPERATION_CHANGES)
 		return STATUS_OK;
+	*why = "the scan limit must be between 1 and 1000";
 	if (ask->operation == OPERATION_SCAN)
 		return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
-	return ask->key.size > 0 && life_valid(ask) ? STATUS_OK : STATUS_INVALID;
+	*why = "the key is empty";
+	return ask->key.size > 0 ? check_expiry(ask, why) : STATUS_INVALID;
 }
 
 static uint8_t command_of(uint8_t operation)
@@ -205,12 +225,13 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	}
 	if (residency_evacuates(node, hosted)) {
 		gateway_busy(node, connection, message->request, BUSY_MOVING,
-			"the shard moves to places that its policy allows; try again when it is there");
+			"the shard is moving to places that its policy allows; retry after the move");
 		return;
 	}
 	pending = pending_take(node, PENDING_WRITE, &token);
 	if (pending == NULL) {
-		gateway_busy(node, connection, message->request, BUSY_REQUESTS, "too many requests wait at this node");
+		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+			"too many requests are pending on this node; retry shortly");
 		return;
 	}
 	pending->connection = connection;
@@ -235,6 +256,7 @@ void gateway_request(
 	const struct message_request *ask = &message->ask;
 	const struct policy *policy;
 	struct hosted *hosted;
+	const char *why;
 	enum status status;
 
 	node->requests++;
@@ -243,7 +265,8 @@ void gateway_request(
 		return;
 	}
 	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_CHANGES) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "no such operation");
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"unknown operation; check whether the client is newer than the node");
 		return;
 	}
 	if (node_map_in_force(node)->epoch == 0) {
@@ -251,17 +274,15 @@ void gateway_request(
 			"this node belongs to no cluster yet");
 		return;
 	}
-	status = check_limits(ask);
+	status = check_limits(ask, &why);
 	if (status != STATUS_OK) {
-		gateway_reply(node, connection, message->request, status,
-			status == STATUS_TOO_LARGE
-				? "key above 4 KiB, value above 1 MiB, or too many of them in a transaction"
-				: "empty key, malformed transaction, limit out of range, or no such life");
+		gateway_reply(node, connection, message->request, status, why);
 		return;
 	}
 	if (reads(ask) && ask->operation != OPERATION_CHANGES &&
 		(ask->level < READ_STRONG || ask->level > READ_NEAREST)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "no such read level");
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"unknown read level; use strong, session, bounded or nearest");
 		return;
 	}
 	policy = judge_keys(node, connection, who, message);
@@ -273,7 +294,7 @@ void gateway_request(
 		 * replica was born, or by a hint of a leader that has gone: it looks elsewhere and drops the hint. */
 		gateway_reply(node, connection, message->request,
 			node_map_in_force(node)->epoch > ask->map_epoch ? STATUS_STALE_MAP : STATUS_QUORUM_UNAVAILABLE,
-			"no copy of that shard is here");
+			"this node has no replica of the shard");
 		return;
 	}
 	if (reads(ask)) {

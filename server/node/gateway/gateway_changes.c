@@ -144,7 +144,7 @@ void gateway_changes(struct node *node, struct hosted *hosted, struct pending *p
 {
 	if (node->awaiting_count == AWAITING_MAX) {
 		gateway_busy(node, pending->connection, pending->request, BUSY_REQUESTS,
-			"too many clients wait for changes at this node");
+			"too many watches are pending on this node; retry shortly");
 		pending_release(node, pending);
 	} else if (!look(node, hosted, pending, false)) {
 		list_push_back(&hosted->awaiting, &pending->awaiting);
@@ -184,7 +184,7 @@ void gateway_changes_end(struct node *node, struct hosted *hosted)
 		struct pending *pending = LIST_ENTRY(link, struct pending, awaiting);
 
 		gateway_reply(node, pending->connection, pending->request, STATUS_QUORUM_UNAVAILABLE,
-			"the copy of that shard here is removed");
+			"this node's replica of the shard is being removed");
 		pending_release(node, pending);
 	}
 }

@@ -97,7 +97,7 @@ static bool still_allowed(struct node *node, struct pending *pending)
 		residency_reader(node, policy, &pending->place, pending->gateway, false, why, sizeof(why)))
 		return true;
 	answer_refuse(node, pending, policy == NULL ? STATUS_STALE_MAP : STATUS_RESIDENCY_REFUSED,
-		policy == NULL ? "a newer map is in force" : why);
+		policy == NULL ? "the cluster map is out of date" : why);
 	return false;
 }
 
@@ -225,11 +225,12 @@ static bool refused(struct node *node, const struct hosted *hosted, struct pendi
 	if (fences == STATUS_OK && range_differs(node, hosted, pending))
 		fences = STATUS_STALE_MAP;
 	if (map_too_old(node, hosted, pending))
-		answer_busy(node, pending, BUSY_BEHIND, "this node has not heard of that map yet");
+		answer_busy(node, pending, BUSY_BEHIND,
+			"this node has not received the client's cluster map yet; retry shortly");
 	else if (fences == STATUS_BUSY)
 		answer_busy(node, pending, BUSY_MOVING, "the key is being moved to another shard");
 	else if (fences != STATUS_OK)
-		answer_refuse(node, pending, fences, "a newer map is in force");
+		answer_refuse(node, pending, fences, "the cluster map is out of date");
 	else
 		return false;
 	return true;
@@ -420,7 +421,7 @@ static void serve(struct node *node, struct hosted *hosted, struct pending *pend
 	bool done = true;
 
 	if (pending->session_index > index)
-		answer_busy(node, pending, BUSY_BEHIND, "this replica has not applied what the session saw");
+		answer_busy(node, pending, BUSY_BEHIND, "this replica has not caught up with the session yet");
 	else if (!refused(node, hosted, pending))
 		done = pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
 						     : answer_scan(node, hosted, pending, token, index);
@@ -609,7 +610,8 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 						  : PENDING_SCAN,
 		&token);
 	if (pending == NULL) {
-		gateway_busy(node, connection, message->request, BUSY_REQUESTS, "too many requests wait at this node");
+		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+			"too many requests are pending on this node; retry shortly");
 		return;
 	}
 	pending->connection = connection;

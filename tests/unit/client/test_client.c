@@ -623,10 +623,10 @@ static void test_transactions_refused_here(void **state)
 		static const struct {
 			enum dom_status status;
 			const char *says;
-		} cases[] = { { DOM_INVALID, "names no key" }, { DOM_INVALID, "at least one byte" },
-			{ DOM_TOO_LARGE, "at most 4 KiB" }, { DOM_TOO_LARGE, "at most 256" },
-			{ DOM_TOO_LARGE, "1 MiB together" }, { DOM_INVALID, "different policies" },
-			{ DOM_RESIDENCY_REFUSED, "no binding" }, { DOM_INVALID, "after 1970" } };
+		} cases[] = { { DOM_INVALID, "transaction is empty" }, { DOM_INVALID, "key is empty" },
+			{ DOM_TOO_LARGE, "exceeds 4 KiB" }, { DOM_TOO_LARGE, "256 written keys" },
+			{ DOM_TOO_LARGE, "1 MiB in total" }, { DOM_INVALID, "different policies" },
+			{ DOM_RESIDENCY_REFUSED, "no binding" }, { DOM_INVALID, "since 1970" } };
 		dom_txn *txn = dom_txn_new(client);
 		if (i > 0)
 			dom_txn_put(txn, text("k/{t}"), text("v"));

@@ -24,8 +24,10 @@ static void test_resolving(void **state)
 		{ "eu/ie/eu-west-1", "eu/1", NULL, false, STATUS_OK, EU_ONLY, NULL },
 		{ "eu/ie/eu-west-1", "eu/1", "eu-only", true, STATUS_OK, EU_ONLY, NULL },
 		{ "eu/ie/eu-west-1", "eu/1", "everywhere", true, STATUS_POLICY_MISMATCH, 0, "eu-only" },
-		{ "us/us-east-1", "eu/1", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "not read from us/us-east-1" },
-		{ "us/us-east-1", "eu/1", NULL, true, STATUS_RESIDENCY_REFUSED, 0, "not written from us/us-east-1" },
+		{ "us/us-east-1", "eu/1", NULL, false, STATUS_RESIDENCY_REFUSED, 0,
+			"not allow reads from us/us-east-1" },
+		{ "us/us-east-1", "eu/1", NULL, true, STATUS_RESIDENCY_REFUSED, 0,
+			"not allow writes from us/us-east-1" },
 		{ "us/us-east-1", "open/1", NULL, true, STATUS_OK, EU_OPEN, NULL },
 		{ "us/us-east-1", "else", NULL, true, STATUS_OK, EVERYWHERE, NULL },
 		{ "us/us-east-1", "a-single-key", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "eu-only" },
@@ -77,7 +79,7 @@ static void test_a_gateway_relays_what_it_may(void **state)
 		assert_int_equal(
 			router_resolve(router, bytes_text(cases[i].key), false, NULL, &target, why), cases[i].status);
 		if (cases[i].status != STATUS_OK)
-			assert_non_null(strstr(why, "lets no gateway at us/us-east-1/a/n1 relay"));
+			assert_non_null(strstr(why, "does not allow a gateway at us/us-east-1/a/n1 to relay"));
 		free(map);
 		free(router);
 	}

@@ -83,7 +83,8 @@ static void test_queues(void **state)
 	int hoarder = dial(), other = dial();
 	expect(hoarder, "MULTI\r\n", "+OK|");
 	for (unsigned i = 1; i <= 20; i++)
-		expect(hoarder, long_set("k"), i == 5 ? "-OOM too much is queued between MULTI and EXEC|" : "+QUEUED|");
+		expect(hoarder, long_set("k"),
+			i == 5 ? "-OOM open transactions use too much memory on this node|" : "+QUEUED|");
 	assert_true(info(other, "memory", "used_memory") < LINE_SIZE); /* none of it is kept */
 	expect(other, "SET a 1\r\nGET a\r\n", "+OK|$1|1|");
 	expect(hoarder, "EXEC\r\n", aborted);
@@ -140,7 +141,7 @@ static void test_no_room(void **state)
 	say(fd, long_set("k"));
 	for (unsigned i = 0; i < 20; i++)
 		turn();
-	expect(fd, "", "$-1|-OOM too many large requests are on their way to this node|");
+	expect(fd, "", "$-1|-OOM this node is receiving too many large requests; retry shortly|");
 	close(fd);
 }
 
@@ -159,7 +160,7 @@ static void test_amid_a_value(void **state)
 	expect(other, "PING\r\n", "+PONG|");
 	say(second, "xxxx"); /* for whose value there is no room beside the first's */
 	say(first, behind);  /* heard in the same turn */
-	expect(first, "", "-OOM too many large requests are on their way to this node|");
+	expect(first, "", "-OOM this node is receiving too many large requests; retry shortly|");
 	expect(other, "GET stolen\r\n", "$-1|");
 	close(first);
 	close(second);
@@ -197,7 +198,7 @@ static void test_patterns(void **state)
 {
 	(void)state;
 	char command[10000];
-	static const char error[] = "-ERR the pattern is longer than that of any key|";
+	static const char error[] = "-ERR the pattern is too long|";
 	redis_close(redis);
 	const struct redis_database all = { 0, "" };
 	gateway_open((struct redis_options){ .databases = &all, .database_count = 1 });
@@ -436,7 +437,7 @@ static void test_stalled(void **state)
 static void test_too_many_values(void **state)
 {
 	(void)state;
-	static const char error[] = "-ERR the answer is too large: ask for fewer keys|";
+	static const char error[] = "-ERR the reply is too large; request fewer keys|";
 	char answers[128] = "+OK|+QUEUED|+QUEUED|";
 	open_small(8 * MIB);
 	int fd = dial();

@@ -262,9 +262,8 @@ static void test_unnamed_database(void **state)
 	redis_close(redis);
 	open_with(NULL, 0, false);
 	fd = dial();
-	static const char refused[] =
-		"-NOPERM this command needs a database that redis.databases names: without one, this "
-		"is every key of the cluster|";
+	static const char refused[] = "-NOPERM this command would cover every key in the cluster; "
+				      "select a database listed in redis.databases|";
 	expect(fd, "FLUSHALL\r\n", refused);
 	expect(fd, "FLUSHDB\r\n", refused);
 	expect(fd, "KEYS *\r\n", refused);

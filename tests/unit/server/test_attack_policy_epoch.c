@@ -203,7 +203,7 @@ static void test_a_node_that_lags_takes_nothing_under_rules_it_does_not_know(voi
 	/* Judged by what both know, the request comes as far as the shard, which has no leader yet. */
 	assert_int_equal(ask(node, map, epoch), STATUS_QUORUM_UNAVAILABLE);
 	assert_int_equal(ask(node, map, epoch + 1), STATUS_BUSY);
-	assert_non_null(strstr(last_detail, "that change of the policy"));
+	assert_non_null(strstr(last_detail, "the policy change"));
 	assert_int_equal(ask(node, map, epoch - 1), STATUS_STALE_MAP);
 	node_close(node);
 	free(map);

@@ -140,10 +140,10 @@ static void what_is_wrong_changes_nothing(void **state)
 	check_kept("the private key cannot be read");
 	place_files("certs", "eu-n1");
 	in_certs("cp ../app.key node.key");
-	check_kept("the private key is not the certificate's");
+	check_kept("the private key does not match the certificate");
 	place_files("certs", "eu-n1");
 	in_certs("echo nothing >cas.pem");
-	check_kept("the certificate authorities cannot be read");
+	check_kept("the CA certificates cannot be read");
 	in_certs("rm cas.pem");
 	check_kept("cas.pem cannot be read: No such file");
 	place_files("certs", "eu-n1");
@@ -352,18 +352,18 @@ static void a_list_that_is_wrong_opens_nothing(void **state)
 	unlink(path);
 	check_list_kept("it cannot be read");
 	list_write(&cast.eu, "crl", "w", &(struct list_form){ .number = 900 });
-	check_list_kept("the list of 'ca-us' is missing");
+	check_list_kept("the CRL of 'ca-us' is missing");
 	list_write(&cast.us, "crl", "a", &(struct list_form){ .number = 900 });
 	list_write(&cast.admin, "crl", "a", &(struct list_form){ .number = 2 });
-	check_list_kept("the list of 'ca-admin' is older");
+	check_list_kept("the CRL of 'ca-admin' is older");
 	list_write(&cast.eu, "crl", "w", &(struct list_form){ .number = 900, .key = cast.foreign.key });
 	list_write(&cast.us, "crl", "a", &(struct list_form){ .number = 900 });
 	list_write(&cast.admin, "crl", "a", &(struct list_form){ .number = 900 });
-	check_list_kept("the list of 'ca-eu' is not signed by that authority");
+	check_list_kept("the CRL of 'ca-eu' is not signed by that CA");
 	assert_int_equal(truncate(path, 500), 0);
-	check_list_kept("not whole");
+	check_list_kept("truncated");
 	assert_int_equal(truncate(path, 0), 0);
-	check_list_kept("holds no list");
+	check_list_kept("contains no CRL");
 	/* Right again, and past its time: a warning, no more. */
 	list_write(&cast.eu, "crl", "w",
 		&(struct list_form){ .number = 901, .from_s = -200000, .to_s = -180000, .revoked = { "app" } });

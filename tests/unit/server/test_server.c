@@ -63,10 +63,10 @@ static void wrong_starts_are_refused_by_name(void **state)
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", "/nowhere/crl.pem");
 	check_start(&wrong, 11, "DOM-N011", "/nowhere/crl.pem: it cannot be read");
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", authority_path("cas", ".pem"));
-	check_start(&wrong, 11, "DOM-N011", "holds no list");
+	check_start(&wrong, 11, "DOM-N011", "contains no CRL");
 	list_write(&cast.eu, "forged", "w", &(struct list_form){ .number = 1, .key = cast.us.key });
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", authority_path("forged", ".pem"));
-	check_start(&wrong, 11, "DOM-N011", "the list of 'ca-eu' is not signed by that authority");
+	check_start(&wrong, 11, "DOM-N011", "the CRL of 'ca-eu' is not signed by that CA");
 	list_write(&cast.eu, "self", "w", &(struct list_form){ .number = 1, .revoked = { "eu-n1" } });
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", authority_path("self", ".pem"));
 	check_start(&wrong, 11, "DOM-N004", "no other node would accept it: certificate revoked");

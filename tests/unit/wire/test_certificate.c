@@ -126,7 +126,7 @@ static void leaves_are_judged_by_their_form(void **state)
 	check_leaf(&(struct leaf_form){ .names = RIGHT, .usage = "digitalSignature" }, "critical");
 	check_leaf(&(struct leaf_form){ .names = RIGHT, .usage = "critical,keyAgreement" }, "lacks digitalSignature");
 	check_leaf(&(struct leaf_form){ .names = RIGHT, .usage = "critical,digitalSignature,cRLSign" }, "signing");
-	check_leaf(&(struct leaf_form){ .names = RIGHT, .basic = "critical,CA:TRUE" }, "an authority's");
+	check_leaf(&(struct leaf_form){ .names = RIGHT, .basic = "critical,CA:TRUE" }, "is a CA certificate");
 }
 
 /* A NUL in the name must not end it: n1...acme\0.evil. */
@@ -164,7 +164,7 @@ static void a_second_list_of_names_is_refused(void **state)
 		add_extension(leaf, cast.eu.certificate, NID_subject_alt_name, second[i]);
 		X509_sign(leaf, cast.eu.key, EVP_sha256());
 		assert_int_equal(certificate_name_of(leaf, &name, &why), STATUS_DENIED);
-		if (!strstr(why, "more than one list") && !strstr(why, "malformed"))
+		if (!strstr(why, "more than one subjectAltName") && !strstr(why, "malformed"))
 			fail_msg("'%s'", why);
 		assert_int_equal(name.role, 0);
 		X509_free(leaf);
@@ -197,7 +197,7 @@ static void a_regions_authority_is_bound_to_exactly_its_place(void **state)
 	check_authority("critical,permitted;email:eu-west-1.ie.eu.place.acme", "not exactly");
 	X509 *leaf = certificate_load(authority_path("eu-n1", ".crt"));
 	assert_int_equal(certificate_check_region_ca(leaf, "eu/ie/eu-west-1", "acme", &why), STATUS_INVALID);
-	assert_non_null(strstr(why, "no authority's"));
+	assert_non_null(strstr(why, "not a CA certificate"));
 	X509_free(leaf);
 }
 

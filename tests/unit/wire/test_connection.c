@@ -368,7 +368,7 @@ static void closing_tells_both_sides(void **state)
 	assert_int_equal(server.status, STATUS_CLOSED);
 	assert_string_equal(server.why, "enough");
 	assert_int_equal(client.status, STATUS_CLOSED);
-	assert_string_equal(client.why, "the other side closed the connection");
+	assert_string_equal(client.why, "the peer closed the connection");
 }
 
 static void a_refusal_at_the_door_closes(void **state)
@@ -414,7 +414,7 @@ static void a_wrong_certificate_closes_with_its_reason(void **state)
 	assert_non_null(strstr(server.why, "expired"));
 	assert_false(server.established);
 	assert_int_equal(client.status, STATUS_DENIED);
-	assert_non_null(strstr(client.why, "the other side refused"));
+	assert_non_null(strstr(client.why, "the peer refused"));
 	assert_non_null(strstr(client.why, "expired"));
 	tls_context_free(past);
 }
@@ -477,7 +477,7 @@ static void wrong_frames_close(void **state)
 {
 	(void)state;
 	uint8_t frame[1000], payload[600];
-	check_frame("GET / HTTP/1.1\r\n\r\n", 18, STATUS_INVALID, "no frame");
+	check_frame("GET / HTTP/1.1\r\n\r\n", 18, STATUS_INVALID, "not a valid frame");
 	memset(payload, 0xee, sizeof(payload));
 	size_t size = frame_encode(bytes_of(payload, sizeof(payload)), false, frame, sizeof(frame));
 	check_frame(frame, size, STATUS_UNSUPPORTED, "unknown kind");
@@ -545,7 +545,7 @@ static void a_silent_peer_is_timed_out(void **state)
 	assert_int_equal(connection_dial(&options, listen_address, &client.connection), STATUS_OK);
 	UNTIL(client.closed);
 	assert_int_equal(client.status, STATUS_TIMED_OUT);
-	assert_string_equal(client.why, "no handshake in time");
+	assert_string_equal(client.why, "the TLS handshake timed out");
 	close(listen_fd);
 	options = options_of(&client, false);
 	server_options.idle_timeout_ms = 50;
@@ -592,7 +592,7 @@ static void an_ended_certificate_closes(void **state)
 	UNTIL(server.closed);
 	assert_true(request > 1); /* it was good at first */
 	assert_int_equal(server.status, STATUS_DENIED);
-	assert_non_null(strstr(server.why, "has ended"));
+	assert_non_null(strstr(server.why, "has expired"));
 	finish(&client, &server);
 	tls_context_free(brief);
 }

@@ -68,9 +68,9 @@ static void files_that_are_no_lists_are_named(void **state)
 	(void)state;
 	check_unread(STATUS_NOT_FOUND, "cannot be read");
 	edit(": >list.pem");
-	check_unread(STATUS_INVALID, "holds no list");
+	check_unread(STATUS_INVALID, "contains no CRL");
 	edit("cp cas.pem list.pem");
-	check_unread(STATUS_INVALID, "holds no list");
+	check_unread(STATUS_INVALID, "contains no CRL");
 	/* Torn at any byte of the second list: never taken for one that names fewer. */
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1 });
 	FILE *file = fopen(authority_path("list", ".pem"), "r");
@@ -86,13 +86,13 @@ static void files_that_are_no_lists_are_named(void **state)
 		file = fopen(authority_path("list", ".pem"), "w");
 		fwrite(whole, 1, (size_t)cut, file);
 		fclose(file);
-		check_unread(STATUS_INVALID, "damaged or not whole");
+		check_unread(STATUS_INVALID, "damaged or truncated");
 	}
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1 });
 	list_write(&cast.eu, "list", "a", &(struct list_form){ .number = 2 });
-	check_unread(STATUS_INVALID, "the list of 'ca-eu' is there twice");
+	check_unread(STATUS_INVALID, "the CRL of 'ca-eu' appears twice");
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1, .extension = "critical,onlyuser:TRUE" });
-	check_unread(STATUS_INVALID, "not understood");
+	check_unread(STATUS_INVALID, "unsupported extension");
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1 });
 	edit("truncate -s 16777217 list.pem");
 	check_unread(STATUS_TOO_LARGE, "larger than 16 MiB");
@@ -122,7 +122,7 @@ static void an_older_or_missing_list_does_not_follow(void **state)
 	assert_int_equal(revocations_follow(NULL, eu, &why), STATUS_OK);
 	assert_int_equal(revocations_follow(eu, both, &why), STATUS_OK);
 	assert_int_equal(revocations_follow(eu, us, &why), STATUS_CONFLICT);
-	assert_non_null(strstr(why, "the list of 'ca-eu' is missing"));
+	assert_non_null(strstr(why, "the CRL of 'ca-eu' is missing"));
 	assert_int_equal(revocations_follow(both, us, &why), STATUS_CONFLICT);
 	revocations_unref(eu);
 	revocations_unref(us);
@@ -259,7 +259,7 @@ static void only_the_authority_itself_revokes(void **state)
 	struct revocations *forged =
 		list_of(&cast.eu, &(struct list_form){ .number = 1, .revoked = { "app" }, .key = cast.us.key });
 	assert_int_equal(tls_context_revoke(door, forged, &strangers, &why), STATUS_INVALID);
-	assert_non_null(strstr(why, "the list of 'ca-eu' is not signed by that authority"));
+	assert_non_null(strstr(why, "the CRL of 'ca-eu' is not signed by that CA"));
 	assert_true(lets_in(door, "app"));
 	/* Of an authority of the same name with another key, in no cas.pem: it names nobody of the first one's. */
 	struct authority twin = authority_new("twin", "critical,permitted;DNS:eu-west-1.ie.eu.place.acme");

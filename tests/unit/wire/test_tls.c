@@ -218,7 +218,7 @@ static void check_refused(const char *name, const char *reason)
 		fail_msg("%s: '%s' does not say '%s'", name, why, reason);
 	assert_int_equal(tls_read(pair.client, window, sizeof(window)), 0);
 	assert_int_equal(tls_status(pair.client, &why), STATUS_DENIED);
-	assert_non_null(strstr(why, "the other side refused"));
+	assert_non_null(strstr(why, "the peer refused"));
 	pair_free(&pair);
 	/* And as a server it is refused by the client. */
 	pair = pair_of("eu-n1", name, TLS_ALPN_PEER, TLS_ALPN_ANY);
@@ -274,7 +274,7 @@ static void no_common_protocol_is_refused(void **state)
 	struct pair pair = pair_of("us-n1", "eu-n1", TLS_ALPN_PEER, TLS_ALPN_CLIENT);
 	pump(pair.client, pair.server, 4096);
 	assert_int_equal(tls_status(pair.server, &why), STATUS_DENIED);
-	assert_non_null(strstr(why, "no protocol"));
+	assert_non_null(strstr(why, "no supported protocol"));
 	assert_int_equal(tls_status(pair.client, &why), STATUS_DENIED);
 	pair_free(&pair);
 }
@@ -548,9 +548,9 @@ static void contexts_say_what_is_missing(void **state)
 	assert_int_equal(tls_context_new(cert, "/nowhere", cas, &context, &why), STATUS_NOT_FOUND);
 	assert_non_null(strstr(why, "private key"));
 	assert_int_equal(tls_context_new(cert, key, "/nowhere", &context, &why), STATUS_NOT_FOUND);
-	assert_non_null(strstr(why, "authorities"));
+	assert_non_null(strstr(why, "CA certificates"));
 	assert_int_equal(tls_context_new(cert, authority_path("us-n1", ".key"), cas, &context, &why), STATUS_INVALID);
-	assert_non_null(strstr(why, "not the certificate's"));
+	assert_non_null(strstr(why, "does not match"));
 	assert_null(context);
 }
 
