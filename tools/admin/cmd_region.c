@@ -194,7 +194,8 @@ int run_node_list(const struct invocation *invocation)
 		{ .title = "REPLICAS", .field = "replicas", .right = true },
 		{ .title = "LEADS", .field = "leads", .right = true },
 		{ .title = "EPOCH", .field = "map_epoch", .right = true }, { .title = "ADDRESS", .field = "address" },
-		{ .title = "WHY", .field = "why", .wide = true }, { 0 } };
+		{ .title = "CONDITIONS", .field = "conditions" }, { .title = "WHY", .field = "why", .wide = true },
+		{ 0 } };
 	static struct statuses statuses;
 	struct session session;
 	json_t *items;
@@ -219,8 +220,9 @@ static void print_node(const json_t *item)
 		{ .title = "TERM", .field = "term", .right = true },
 		{ .title = "LAST", .field = "last", .right = true },
 		{ .title = "COMMIT", .field = "commit", .right = true },
-		{ .title = "APPLIED", .field = "applied", .right = true }, { 0 } };
-	const json_t *addresses = json_object_get(item, "addresses"), *address,
+		{ .title = "APPLIED", .field = "applied", .right = true }, { .title = "STATE", .field = "state" },
+		{ 0 } };
+	const json_t *addresses = json_object_get(item, "addresses"), *address, *condition,
 		     *status = json_object_get(item, "status");
 	size_t at;
 
@@ -231,13 +233,17 @@ static void print_node(const json_t *item)
 		printf("dial      %s%s%s\n", field_text(address, "address"),
 			field_text(address, "from")[0] == '\0' ? "" : "   from ", field_text(address, "from"));
 	}
+	json_array_foreach(json_object_get(item, "conditions"), at, condition)
+	{
+		printf("condition %s: %s\n", field_text(condition, "name"), field_text(condition, "detail"));
+	}
+	if (!json_is_true(json_object_get(item, "alive")))
+		printf("why       %s\n", field_text(item, "why"));
 	if (json_is_object(status)) {
 		printf("residency %llu violations, %llu refused\n\n",
 			(unsigned long long)field_u64(status, "residency.violation_total"),
 			(unsigned long long)field_u64(status, "residency.refused_total"));
 		output_table(stdout, json_object_get(status, "replicas"), replicas, false);
-	} else {
-		printf("why       %s\n", field_text(item, "why"));
 	}
 }
 
