@@ -3,9 +3,8 @@
 
 #include <stdlib.h>
 
-#include "base/buffer.h"
+#include "base/pack.h"
 #include "policy/map.h"
-#include "server/replica/group_driver.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
 {
@@ -26,7 +25,7 @@ static void cap_levels(struct cluster_map *map, uint8_t level)
 	}
 }
 
-static enum status reencode_map(struct bytes encoded, uint8_t level, struct buffer **out)
+static enum status reencode_map(struct bytes encoded, uint8_t level, struct packer *out)
 {
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	if (!memory)
@@ -35,8 +34,8 @@ static enum status reencode_map(struct bytes encoded, uint8_t level, struct buff
 	enum status status = cluster_map_decode(encoded, map);
 	if (status == STATUS_OK) {
 		cap_levels(map, level);
-		*out = map_packed(map);
-		status = *out ? STATUS_OK : STATUS_NO_MEMORY;
+		cluster_map_encode(map, out);
+		status = out->overflow ? STATUS_TOO_LARGE : STATUS_OK;
 	}
 	free(memory);
 	return status;
@@ -53,13 +52,19 @@ enum status old_client_send(struct connection *connection, uint8_t level, const 
 {
 	if (level == 0 || !carries_newer_map(message, level))
 		return connection_send(connection, message);
-	struct buffer *map = NULL;
-	enum status status = reencode_map(message->map_reply.map, level, &map);
-	if (status != STATUS_OK)
-		return status;
-	struct message translated = *message;
-	translated.map_reply.map = buffer_bytes(map);
-	status = connection_send(connection, &translated);
-	buffer_unref(map);
+	/* Levels only add fields, so the older encoding is never longer. */
+	struct bytes encoded = message->map_reply.map;
+	uint8_t *memory = malloc(encoded.size);
+	if (!memory)
+		return STATUS_NO_MEMORY;
+	struct packer packer;
+	pack_init(&packer, memory, encoded.size);
+	enum status status = reencode_map(encoded, level, &packer);
+	if (status == STATUS_OK) {
+		struct message translated = *message;
+		translated.map_reply.map = pack_result(&packer);
+		status = connection_send(connection, &translated);
+	}
+	free(memory);
 	return status;
 }
