@@ -473,7 +473,7 @@ static void test_damaged_bytes(void **state)
 	memcpy(bad, bytes, encoded.size);
 	for (unsigned version = 1; version < 256; version++) { /* newer ones, and older ones, are refused by name */
 		bad[0] = (uint8_t)version;
-		if (version == bytes[0])
+		if (feature_range_has(feature_range_own, bad[0]))
 			continue;
 		assert_int_equal(cluster_map_decode(bytes_of(bad, encoded.size), copy), STATUS_UNSUPPORTED);
 		expect_empty(copy);
