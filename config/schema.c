@@ -150,7 +150,7 @@ bool schema_text(
 	if (node->size >= capacity) {
 		char cure[64];
 		snprintf(cure, sizeof(cure), "use at most %zu bytes", capacity - 1);
-		return schema_mistake(reader, node, what, cure);
+		return schema_fault(reader, node, cure, "the value is too long");
 	}
 	memcpy(out, node->text, node->size + 1);
 	return true;

@@ -19,6 +19,19 @@ struct setter {
 	bool advertise_default;
 };
 
+static bool is_off(const struct yaml_node *node)
+{
+	return schema_is_false(node) || schema_is_keyword(node, "none") || (schema_is_null(node) && !node->empty);
+}
+
+static bool set_optional_file(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
+{
+	out[0] = '\0';
+	return is_off(node) ||
+	       (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
+		       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out")));
+}
+
 static bool set_cluster(struct setter *setter, const struct yaml_node *node)
 {
 	char *out = setter->config->cluster;
@@ -112,21 +125,20 @@ static bool set_advertise_from(struct setter *setter, const struct yaml_node *no
 static bool set_http_listen(struct setter *setter, const struct yaml_node *node)
 {
 	setter->config->http_listen[0] = '\0';
-	return schema_is(node, "off") || set_address(setter, node, true, setter->config->http_listen);
+	return is_off(node) || set_address(setter, node, true, setter->config->http_listen);
 }
 
 static bool set_http_token(struct setter *setter, const struct yaml_node *node)
 {
-	return schema_text(&setter->reader, node, "a file", setter->config->http_token, CONFIG_PATH_MAX) &&
-	       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out"));
+	return set_optional_file(setter, node, setter->config->http_token);
 }
 
 static bool set_tls(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
 {
-	out[0] = '\0';
-	return schema_is(node, "off") || (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
-						 (node->size > 0 || schema_mistake(&setter->reader, node, "a file",
-									    "write off, node or a file")));
+	if (!schema_is_true(node) && !schema_is_keyword(node, "node"))
+		return set_optional_file(setter, node, out);
+	memcpy(out, "node", sizeof("node"));
+	return true;
 }
 
 static bool set_http_tls(struct setter *setter, const struct yaml_node *node)
@@ -138,7 +150,7 @@ static bool set_redis_listen(struct setter *setter, const struct yaml_node *node
 {
 	char *out = setter->config->redis_listen;
 	out[0] = '\0';
-	return schema_is(node, "off") || set_address(setter, node, true, out);
+	return is_off(node) || set_address(setter, node, true, out);
 }
 
 static bool set_redis_databases(struct setter *setter, const struct yaml_node *node)
@@ -188,8 +200,7 @@ static bool set_redis_tls(struct setter *setter, const struct yaml_node *node)
 
 static bool set_redis_users(struct setter *setter, const struct yaml_node *node)
 {
-	return schema_text(&setter->reader, node, "a file", setter->config->redis_users, CONFIG_PATH_MAX) &&
-	       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out"));
+	return set_optional_file(setter, node, setter->config->redis_users);
 }
 
 static bool set_log_format(struct setter *setter, const struct yaml_node *node)
@@ -227,13 +238,14 @@ static bool set_certs(struct setter *setter, const struct yaml_node *node)
 
 static bool set_crl(struct setter *setter, const struct yaml_node *node)
 {
-	return schema_text(&setter->reader, node, "a file", setter->config->crl, CONFIG_PATH_MAX) &&
-	       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out"));
+	return set_optional_file(setter, node, setter->config->crl);
 }
 
 static bool set_join(struct setter *setter, const struct yaml_node *node)
 {
 	struct server_config *config = setter->config;
+	struct yaml_node single[2];
+	node = schema_as_list(node, single);
 	if (!schema_is_list(&setter->reader, node, "a list of addresses"))
 		return false;
 	if (node->count > CONFIG_JOIN_MAX)
@@ -302,8 +314,8 @@ static bool set_heartbeat(struct setter *setter, const struct yaml_node *node)
 static bool set_slow_above(struct setter *setter, const struct yaml_node *node)
 {
 	setter->config->slow_us = 0;
-	return schema_is(node, "off") || set_duration(setter, node, 1000, 60000000,
-						 "a duration from 1ms to 60s, or off", &setter->config->slow_us);
+	return is_off(node) || set_duration(setter, node, 1000, 60000000, "a duration from 1ms to 60s, or off",
+				       &setter->config->slow_us);
 }
 
 static bool set_slow_factor(struct setter *setter, const struct yaml_node *node)
@@ -319,7 +331,7 @@ static bool set_trace_collector(struct setter *setter, const struct yaml_node *n
 {
 	char *out = setter->config->trace_collector;
 	out[0] = '\0';
-	if (schema_is(node, "off"))
+	if (is_off(node))
 		return true;
 	if (!schema_text(&setter->reader, node, "an address", out, CONFIG_PATH_MAX))
 		return false;
@@ -331,13 +343,13 @@ static bool set_trace_collector(struct setter *setter, const struct yaml_node *n
 
 static bool set_trace_ca(struct setter *setter, const struct yaml_node *node)
 {
-	return schema_text(&setter->reader, node, "a file", setter->config->trace_ca, CONFIG_PATH_MAX);
+	return set_optional_file(setter, node, setter->config->trace_ca);
 }
 
 static bool set_trace_headers(struct setter *setter, const struct yaml_node *node)
 {
 	char *out = setter->config->trace_headers;
-	if (!schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX))
+	if (!set_optional_file(setter, node, out))
 		return false;
 	/* A header given in place of the path would appear, with its secret, in a later error message. */
 	return !strpbrk(out, ":=") ||
@@ -535,6 +547,9 @@ static bool load_unknown(struct loader *loader, const struct yaml_node *key, con
 	char names[KEY_COUNT][FLAG_NAME_MAX], where[FLAG_NAME_MAX + 8];
 	const char *known[KEY_COUNT];
 	size_t count = names_in(group, names, known);
+	if (!group[0] && strpbrk(key->text, "._-"))
+		for (count = 0; count < KEY_COUNT; count++)
+			known[count] = keys[count].name;
 	struct text text;
 	text_init(&text, where, sizeof(where));
 	text_add(&text, group[0] ? "in " : "at the top");
@@ -548,7 +563,8 @@ static bool load_map(struct loader *loader, const struct yaml_node *map, const c
 	struct schema_reader reader = { .source = loader->path, .errors = loader->errors };
 	if (!schema_is_map(&reader, map, group[0] ? "a map of settings" : "a map of settings, like place: eu/ie/..."))
 		return false;
-	bool ok = schema_no_duplicates(&reader, map);
+	const bool unique = schema_no_duplicates(&reader, map);
+	bool ok = unique;
 	for (const struct yaml_node *entry = map->first; entry; entry = entry->next) {
 		char name[2 * FLAG_NAME_MAX];
 		struct text text;
@@ -557,12 +573,17 @@ static bool load_map(struct loader *loader, const struct yaml_node *map, const c
 		text_add(&text, group[0] ? "." : "");
 		text_add(&text, entry->key->text);
 		size_t key = key_find(name);
-		if (key < KEY_COUNT && !strchr(entry->key->text, '.')) {
+		if (key < KEY_COUNT) {
+			if (unique && loader->origins[key].given) {
+				yaml_fault(loader->errors, loader->path, entry->key, "keep one of them", name,
+					" is set twice, as a dotted key and as a nested key", NULL);
+				ok = false;
+			}
 			loader->origins[key].label[0] = 0;
 			ok = set_key(loader, key, loader->path, entry) && ok;
 		} else if (!group[0] && key_is_group(name)) {
-			ok = load_map(loader, entry, name) && ok;
-		} else {
+			ok = (schema_is_null(entry) || load_map(loader, entry, name)) && ok;
+		} else if (group[0] || !schema_is_extension(entry->key)) {
 			ok = load_unknown(loader, entry->key, group);
 		}
 	}

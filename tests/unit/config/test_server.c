@@ -257,10 +257,9 @@ static void test_mistakes(void **state)
 	} table[] = {
 		{ "cahce: 1GiB\n", ":4:1: unknown key 'cahce' at the top; did you mean cache?" },
 		{ "log: { levle: info }\n", ":4:8: unknown key 'levle' in log; did you mean level?" },
-		{ "log.level: info\n", ":4:1: unknown key 'log.level' at the top; known are cluster, place, listen, "
-				       "advertise, http, redis, "
-				       "log, data, certs, crl, join, reactors, cache, memory, journal, slow, trace, "
-				       "lease, heartbeat" },
+		{ "log.levl: info\n", ":4:1: unknown key 'log.levl' at the top level; did you mean log.level?" },
+		{ "log: { level: warn }\nlog.level: info\n",
+			":5:1: log.level is set twice, as a dotted key and as a nested key; keep one of them" },
 		{ "trace: { collector: localhost:4318 }\n", ":4:21: 'localhost:4318' is not an address; write "
 							    "http://host:port or https://host:port" },
 		{ "crl: ''\n", ":4:6: '' is not a file; leave it out" },
@@ -301,7 +300,7 @@ static void test_mistakes(void **state)
 		{ "listen: 7470\n", ":4:9: '7470' is not an address; write host:port, like n1.example.net:7470" },
 		{ "listen: a:70000\n", ":4:9: 'a:70000' is not an address; write host:port, like n1.example.net:7470" },
 		{ "listen: \"a b:1\"\n", ":4:9: 'a b:1' is not an address; write host:port, like n1.example.net:7470" },
-		{ "join: n2:7470\n", ":4:7: 'n2:7470' is not a list of addresses; write it in brackets: [a, b]" },
+		{ "join: n2:1, n3:1\n", ":4:7: 'n2:1, n3:1' is not a list of addresses; write it in brackets: [a, b]" },
 		{ "join: [n2:7470, n3]\n", ":4:17: 'n3' is not an address; write host:port, like n1.example.net:7470" },
 		{ "data: !!str x\n", ":4:7: tags (!name) are not supported; leave it out: every key knows its type" },
 		{ "data: [[[[[[[[[[1]]]]]]]]]]\n",
