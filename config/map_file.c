@@ -63,7 +63,7 @@ static bool set_place(struct topology_region *region, const char *text, const ch
 	if (!place_parse(text, &region->site.place, why))
 		return false;
 	if (place_depth(&region->site.place) + 2 > PLACE_DEPTH_MAX) {
-		*why = "it leaves no room for zone and node";
+		*why = "the place has more than 6 components, which leaves no room for a zone and a node";
 		return false;
 	}
 	struct text name;
@@ -148,7 +148,7 @@ static bool read_ms(struct schema_reader *reader, const struct yaml_node *node, 
 	int64_t millionths;
 	if (node->kind != YAML_SCALAR || !parse_millionths(node->text, &millionths) || millionths < 0 ||
 		millionths > (int64_t)RTT_MS_MAX * 1000000)
-		return schema_mistake(reader, node, "a round trip in ms from 0 to 10000", "write 68, or 0.5");
+		return schema_mistake(reader, node, "a round-trip time from 0 to 10000 ms", "write 68, or 0.5");
 	*out_us = (uint32_t)(millionths / 1000);
 	return true;
 }
@@ -168,7 +168,7 @@ static bool read_tags(struct schema_reader *reader, const struct yaml_node *node
 	if (!schema_is_list(reader, node, "a list of tags"))
 		return false;
 	if (node->count > TAGS_MAX)
-		return schema_fault(reader, node, "keep eight", "more than 8 tags");
+		return schema_fault(reader, node, "use at most 8", "more than 8 tags");
 	site->tag_count = 0;
 	for (const struct yaml_node *item = node->first; item; item = item->next) {
 		struct selector selector;
@@ -206,7 +206,8 @@ static bool read_region(struct schema_reader *reader, const struct yaml_node *en
 			if (!set_place(region, field->text, &why))
 				ok = schema_fault(reader, field, "write a path like eu/ie/eu-west-1", why);
 			else if (!schema_is(entry->key, region->name))
-				ok = schema_fault(reader, field, "name the region as its place ends",
+				ok = schema_fault(reader, field,
+					"make the region's name the last component of its place",
 					"the place does not end in the region's name");
 		}
 	}
@@ -220,7 +221,7 @@ bool topology_read_regions(struct schema_reader *reader, const struct yaml_node 
 	if (!schema_is_map(reader, node, "a map of regions") || !schema_no_duplicates(reader, node))
 		return false;
 	if (node->count == 0 || node->count > TOPOLOGY_REGIONS_MAX)
-		return schema_fault(reader, node, "name 1 to 16", "no region, or more than 16");
+		return schema_fault(reader, node, "list 1 to 16 regions", "the number of regions is out of range");
 	bool ok = true;
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next)
 		ok = read_region(reader, entry, &topology->regions[topology->region_count++]) && ok;
@@ -247,9 +248,10 @@ static bool read_pair(struct schema_reader *reader, const struct yaml_node *item
 	if (b == topology->region_count)
 		return schema_mistake(reader, second, "a region of this map", NULL);
 	if (a == b)
-		return schema_fault(reader, item, "inside_ms says it for all", "the pair names one region twice");
+		return schema_fault(reader, item, "set the round-trip time within a region with inside_ms",
+			"the pair names one region twice");
 	if (seen[a][b])
-		return schema_fault(reader, item, "keep one of them", "the pair stands here again");
+		return schema_fault(reader, item, "keep one of them", "duplicate pair of regions");
 	if (!read_ms(reader, second->next, &rtt_us))
 		return false;
 	seen[a][b] = seen[b][a] = true;
@@ -271,7 +273,7 @@ static bool read_pairs(struct schema_reader *reader, const struct yaml_node *roo
 			if (seen[a][b])
 				continue;
 			yaml_fault(reader->errors, reader->source, node ? node : root,
-				"write a line for every pair of regions", "no round trip between ",
+				"write a line for every pair of regions", "missing round-trip time between ",
 				topology->regions[a].name, " and ", topology->regions[b].name, NULL);
 			ok = false;
 		}
@@ -295,10 +297,10 @@ static bool read_map(struct schema_reader *reader, const struct yaml_node *root,
 		else if (schema_is(entry->key, "inside_ms"))
 			ok = read_ms(reader, entry, &inside_us) && ok;
 		else if (!schema_is_extension(entry->key))
-			ok = schema_unknown(reader, entry->key, "at the top", known, COUNT(known));
+			ok = schema_unknown(reader, entry->key, "at the top level", known, COUNT(known));
 	}
 	if (!regions)
-		return schema_fault(reader, root, "write regions:", "the map names no region");
+		return schema_fault(reader, root, "add a regions: section", "the map has no regions");
 	if (!topology_read_regions(reader, regions, topology) || !read_pairs(reader, root, pairs, topology))
 		return false;
 	for (uint32_t i = 0; i < topology->region_count; i++)

@@ -58,7 +58,7 @@ static bool read_selectors(struct schema_reader *reader, const struct yaml_node 
 	if (!schema_is_list(reader, node, "a list of places"))
 		return false;
 	if (node->count > SELECTORS_MAX)
-		return schema_fault(reader, node, "name a wider place, or a tag", "more than 16 places in one list");
+		return schema_fault(reader, node, "use a broader place or a tag", "more than 16 places in one list");
 	bool ok = true;
 	selectors->count = 0;
 	for (const struct yaml_node *item = node->first; item; item = item->next)
@@ -111,7 +111,7 @@ static bool read_copy_in(struct schema_reader *reader, const struct yaml_node *n
 	if (!schema_is_map(reader, node, "a map of places to numbers, like { eu/de: 1 }"))
 		return false;
 	if (node->count > COPY_RULES_MAX)
-		return schema_fault(reader, node, "keep eight at most", "more than 8 places in copy_in");
+		return schema_fault(reader, node, "use at most 8", "more than 8 places in copy_in");
 	bool ok = schema_no_duplicates(reader, node);
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next) {
 		struct copy_rule *rule = &policy->copy_in[policy->copy_in_count++];
@@ -151,9 +151,9 @@ static bool read_ack(struct schema_reader *reader, const struct yaml_node *node,
 	if (schema_is_keyword(node, "majority"))
 		return true;
 	if (node->kind != YAML_MAP)
-		return schema_mistake(reader, node, "a rule of acknowledgement", cure);
+		return schema_mistake(reader, node, "an ack rule", cure);
 	if (node->count != 1)
-		return schema_fault(reader, node, cure, "ack takes one rule");
+		return schema_fault(reader, node, cure, "ack takes exactly one rule");
 	const struct yaml_node *rule = node->first;
 	if (schema_is(rule->key, "copies")) {
 		policy->ack = ACK_COPIES;
@@ -169,7 +169,8 @@ static bool read_ack(struct schema_reader *reader, const struct yaml_node *node,
 	if (!read_selectors(reader, rule, &policy->ack_areas))
 		return false;
 	if (policy->ack_areas.count == 0 || policy->ack_areas.count > AREAS_MAX)
-		return schema_fault(reader, rule, "name one to eight places", "all_of names no place, or more than 8");
+		return schema_fault(
+			reader, rule, "list 1 to 8 places", "the number of places in all_of is out of range");
 	return true;
 }
 
@@ -208,9 +209,11 @@ static bool read_isolated(struct schema_reader *reader, const struct yaml_node *
 	const struct yaml_node *stale = node->first;
 	uint64_t us;
 	if (stale->kind != YAML_SCALAR || !parse_duration_us(stale->text, &us))
-		return schema_mistake(reader, stale, "a duration", "write a number with us, ms, s, m, h or d");
+		return schema_mistake(
+			reader, stale, "a duration", "write a number with a unit, such as 500ms or 1m30s");
 	if (us < 1000 || us > (uint64_t)ISOLATED_STALE_MS_MAX * 1000)
-		return schema_mistake(reader, stale, "from 1ms to 24h", "write isolated: refuse to answer nothing");
+		return schema_mistake(
+			reader, stale, "a duration from 1ms to 24h", "to disable stale reads, write isolated: refuse");
 	policy->isolated_stale_ms = (uint32_t)(us / 1000);
 	return true;
 }
@@ -219,10 +222,10 @@ static bool read_erase_within(struct schema_reader *reader, const struct yaml_no
 {
 	uint64_t us;
 	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
-		return schema_mistake(reader, node, "a duration", "write a number with s, m, h or d");
+		return schema_mistake(reader, node, "a duration", "write a number with a unit, such as 24h or 30d");
 	if (us % 1000000 != 0 || us / 1000000 < ERASE_WITHIN_S_MIN || us / 1000000 > ERASE_WITHIN_S_MAX)
-		return schema_mistake(reader, node, "whole seconds from 10s to 366d",
-			"write how long bytes that are no copy any more may stay on a disk, for example 24h");
+		return schema_mistake(reader, node, "a whole number of seconds from 10s to 366d",
+			"set the deadline for erasing deleted data from disk, such as 24h");
 	policy->erase_within_s = (uint32_t)(us / 1000000);
 	return true;
 }
@@ -231,10 +234,11 @@ static bool read_ttl(struct schema_reader *reader, const struct yaml_node *node,
 {
 	uint64_t us;
 	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
-		return schema_mistake(reader, node, "a duration", "write a number with ms, s, m, h or d; 0: for ever");
+		return schema_mistake(
+			reader, node, "a duration", "write a number with a unit, such as 1h30m, or 0 for no expiry");
 	if (us % 1000 != 0 || us / 1000 > TTL_MS_MAX)
-		return schema_mistake(reader, node, "0, or from 1ms to 36500d",
-			"write how long a value lives unless its writer says otherwise; 0: for ever");
+		return schema_mistake(reader, node, "a whole number of milliseconds from 1ms to 36500d",
+			"set the default TTL, such as 30d, or 0 for no expiry");
 	policy->ttl_ms = us / 1000;
 	return true;
 }
@@ -302,7 +306,7 @@ static bool read_policy_name(struct schema_reader *reader, const struct yaml_nod
 static bool read_policy(
 	struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy, uint32_t *given)
 {
-	if (!read_policy_name(reader, entry->key, "a policy's name", policy->name))
+	if (!read_policy_name(reader, entry->key, "a policy name", policy->name))
 		return false;
 	policy->line = entry->key->line;
 	if (!schema_is_map(reader, entry, "a map of rules"))
@@ -337,7 +341,7 @@ static bool read_policies(struct schema_reader *reader, const struct yaml_node *
 	if (!schema_is_map(reader, node, "a map of policies"))
 		return false;
 	if (node->count > MAP_POLICIES_MAX)
-		return schema_fault(reader, node, "a cluster holds 1,000", "more than 1,000 policies");
+		return schema_fault(reader, node, "share policies between prefixes", "more than 1,000 policies");
 	bool ok = schema_no_duplicates(reader, node);
 	file->policies = calloc(node->count + 1, sizeof(*file->policies));
 	file->given = calloc(node->count + 1, sizeof(*file->given));
@@ -360,12 +364,14 @@ static bool add_binding(struct schema_reader *reader, const struct yaml_node *ke
 	bool exact, struct text_store *texts, struct policy_file *file)
 {
 	struct binding_text *binding = &file->bindings[file->binding_count];
-	if (!read_policy_name(reader, policy, "a policy's name", binding->policy))
+	if (!read_policy_name(reader, policy, "a policy name", binding->policy))
 		return false;
 	if (exact && key->size == 0)
-		return schema_fault(reader, key, "a key has at least one byte", "an exact binding of the empty key");
+		return schema_fault(reader, key, "write \"\": POLICY to bind all keys",
+			"an exact binding cannot have an empty key");
 	if (key->size > (exact ? (size_t)BINDING_KEY_MAX : (size_t)BINDING_PREFIX_MAX))
-		return schema_fault(reader, key, "a prefix has at most 256 bytes, a key 4096", "the text is too long");
+		return schema_fault(reader, key, "use at most 256 bytes for a prefix, or 4096 for an exact key",
+			"the binding is too long");
 	assert(key->size <= texts->left);
 	memcpy(texts->at, key->text, key->size);
 	binding->bytes = texts->at;
@@ -387,7 +393,7 @@ static bool read_binding(
 		return add_binding(reader, entry->key, entry, false, texts, file);
 	if (entry->kind != YAML_MAP || entry->count == 0)
 		return schema_mistake(
-			reader, entry, "a policy's name", "write \"prefix/\": POLICY, or \"key\": { exact: POLICY }");
+			reader, entry, "a policy name", "write \"prefix/\": POLICY, or \"key\": { exact: POLICY }");
 	bool ok = schema_no_duplicates(reader, entry);
 	for (const struct yaml_node *part = entry->first; ok && part; part = part->next) {
 		if (schema_is(part->key, "exact") || schema_is(part->key, "prefix"))
@@ -411,7 +417,7 @@ static bool read_bindings(struct schema_reader *reader, const struct yaml_node *
 		size += entry->key->size * each;
 	}
 	if (node->count > MAP_BINDINGS_MAX || count > MAP_BINDINGS_MAX)
-		return schema_fault(reader, node, "a cluster holds 10,000", "more than 10,000 bindings");
+		return schema_fault(reader, node, "use fewer, shorter prefixes", "more than 10,000 bindings");
 	bool ok = schema_no_duplicates(reader, node);
 	file->bindings = calloc(count + 1, sizeof(*file->bindings));
 	file->texts = malloc(size + 1);
@@ -437,7 +443,8 @@ static bool read_file(struct schema_reader *reader, const struct yaml_node *root
 	if (!schema_is_map(reader, root, "a map with policies and bindings"))
 		return false;
 	if (root->count == 0)
-		return schema_fault(reader, root, "write policies:, bindings: or both", "the file says nothing");
+		return schema_fault(
+			reader, root, "write policies:, bindings: or both", "the file has no policies or bindings");
 	if (!schema_no_duplicates(reader, root))
 		return false;
 	bool ok = true;
@@ -447,7 +454,7 @@ static bool read_file(struct schema_reader *reader, const struct yaml_node *root
 		else if (schema_is(entry->key, "bindings"))
 			ok = read_bindings(reader, entry, file) && ok;
 		else if (!schema_is_extension(entry->key))
-			ok = schema_unknown(reader, entry->key, "at the top", known, COUNT(known));
+			ok = schema_unknown(reader, entry->key, "at the top level", known, COUNT(known));
 	}
 	return ok;
 }
@@ -512,7 +519,7 @@ bool policy_file_check_bindings(const struct policy_file *file, const char *sour
 		if (in_file(file, binding->policy) || (known && known(context, binding->policy)))
 			continue;
 		const struct yaml_node at = { .line = binding->line, .column = binding->column };
-		yaml_fault(errors, source, &at, "define it under policies:, or correct the name", "no policy is named ",
+		yaml_fault(errors, source, &at, "define it under policies:, or correct the name", "unknown policy ",
 			binding->policy, NULL);
 		ok = false;
 	}
@@ -561,22 +568,22 @@ void policy_file_doubts(const struct policy_file *file, const char *source, stru
 {
 	for (uint32_t i = 0; file->binding_count > 0 && i < file->policy_count; i++) {
 		const struct policy *policy = &file->policies[i];
-		const char *const reason[] = { "policy ", policy->name, ": no binding of the file names it", NULL };
+		const char *const reason[] = { "policy ", policy->name, ": no binding in this file uses it", NULL };
 		if (!is_bound(file, policy->name))
 			doubt(errors, source, policy->line, 1, reason,
-				"bind a prefix to it, or take it out if nothing in the cluster is bound to it");
+				"bind a prefix to it, or remove it if it is unused");
 	}
 	for (uint32_t i = 0; i < file->binding_count; i++) {
 		const struct binding_text *binding = &file->bindings[i];
-		static const char *const reason[] = {
-			"the prefix looks as if it named a person, and every node and client knows all prefixes", NULL
-		};
+		static const char *const reason[] = { "the prefix appears to contain personal data, and prefixes are "
+						      "visible to every node and client",
+			NULL };
 		struct flaw flaw;
 		if (prefix_is_suspicious(bytes_of(binding->bytes, binding->size), binding->exact, &flaw))
 			doubt(errors, source, binding->line, binding->column,
 				(const char *const[]){ flaw.reason, NULL }, flaw.cure);
 		if (!binding->exact && looks_personal(bytes_of(binding->bytes, binding->size)))
 			doubt(errors, source, binding->line, binding->column, reason,
-				"bind the key as exact, of which only a keyed hash is known, or a shorter prefix");
+				"use a shorter prefix, or an exact binding, which stores only a keyed hash");
 	}
 }

@@ -35,7 +35,7 @@ bool schema_unknown(struct schema_reader *reader, const struct yaml_node *key, c
 	const char *nearest = text_nearest(key->text, known, count);
 	struct text text;
 	text_init(&text, cure, sizeof(cure));
-	text_add(&text, nearest ? "did you mean " : "known are ");
+	text_add(&text, nearest ? "did you mean " : "valid keys are ");
 	for (size_t i = 0; i < count && !nearest; i++) {
 		text_add(&text, i ? ", " : "");
 		text_add(&text, known[i]);
@@ -100,9 +100,8 @@ bool schema_no_duplicates(struct schema_reader *reader, const struct yaml_node *
 		struct text text;
 		text_init(&text, line, sizeof(line));
 		text_add_u64(&text, before->line);
-		yaml_fault(reader->errors, reader->source, key, "keep one of them", "the key ",
-			yaml_quote(quoted, bytes_of(key->text, key->size)), " stands here again, first in line ", line,
-			NULL);
+		yaml_fault(reader->errors, reader->source, key, "keep one of them", "duplicate key ",
+			yaml_quote(quoted, bytes_of(key->text, key->size)), ", first defined on line ", line, NULL);
 		ok = false;
 	}
 	free(sorted);

@@ -27,20 +27,20 @@ static bool is_off(const struct yaml_node *node)
 static bool set_optional_file(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
 {
 	out[0] = '\0';
-	return is_off(node) ||
-	       (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
-		       (node->size > 0 || schema_mistake(&setter->reader, node, "a file", "leave it out")));
+	return is_off(node) || (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
+				       (node->size > 0 || schema_mistake(&setter->reader, node, "a file",
+								  "give a path, or omit the setting")));
 }
 
 static bool set_cluster(struct setter *setter, const struct yaml_node *node)
 {
 	char *out = setter->config->cluster;
-	if (!schema_text(&setter->reader, node, "a cluster's name", out, CLUSTER_NAME_MAX))
+	if (!schema_text(&setter->reader, node, "a cluster name", out, CLUSTER_NAME_MAX))
 		return false;
 	size_t good = strspn(out, "abcdefghijklmnopqrstuvwxyz0123456789-");
 	if (out[0] && out[0] != '-' && out[good] == 0)
 		return true;
-	return schema_mistake(&setter->reader, node, "a cluster's name", "use a-z, 0-9 and -, not starting with -");
+	return schema_mistake(&setter->reader, node, "a cluster name", "use a-z, 0-9 and -, not starting with -");
 }
 
 static bool set_place(struct setter *setter, const struct yaml_node *node)
@@ -51,12 +51,12 @@ static bool set_place(struct setter *setter, const struct yaml_node *node)
 	if (!schema_is_text(&setter->reader, node, "a place"))
 		return false;
 	if (!place_parse(node->text, &place, &why)) {
-		yaml_fault(setter->reader.errors, setter->reader.source, node, cure, "the place is malformed: ", why,
-			NULL);
+		yaml_fault(setter->reader.errors, setter->reader.source, node, cure, "invalid place: ", why, NULL);
 		return false;
 	}
 	if (place_depth(&place) < 3)
-		return schema_fault(&setter->reader, node, cure, "a node's place has at least region, zone and node");
+		return schema_fault(
+			&setter->reader, node, cure, "a node's place must include a region, a zone and a node");
 	setter->config->place = place;
 	return true;
 }
@@ -105,7 +105,7 @@ static bool set_advertise_from(struct setter *setter, const struct yaml_node *no
 	if (!schema_is_map(&setter->reader, node, "a map of places to addresses"))
 		return false;
 	if (node->count > ADDRESSES_MAX - 1)
-		return schema_fault(&setter->reader, node, "keep seven", "more than 7 places in advertise.from");
+		return schema_fault(&setter->reader, node, "use at most 7", "more than 7 places in advertise.from");
 	bool ok = schema_no_duplicates(&setter->reader, node);
 	list->count = 1;
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next) {
@@ -114,7 +114,7 @@ static bool set_advertise_from(struct setter *setter, const struct yaml_node *no
 		const char *why = NULL;
 		if (!place_parse(entry->key->text, &place, &why) || entry->key->size >= sizeof(from->from))
 			ok = schema_mistake(&setter->reader, entry->key, "a place",
-				"write a place's path, like eu or us/us-east-1");
+				"write a place or a region name, such as eu or us-east-1");
 		else
 			memcpy(from->from, entry->key->text, entry->key->size + 1);
 		ok = set_address(setter, entry, false, from->address) && ok;
@@ -159,14 +159,14 @@ static bool set_redis_databases(struct setter *setter, const struct yaml_node *n
 	if (!schema_is_map(&setter->reader, node, "a map of numbers to prefixes"))
 		return false;
 	if (node->count > CONFIG_DATABASES_MAX)
-		return schema_fault(&setter->reader, node, "keep 64", "more than 64 databases");
+		return schema_fault(&setter->reader, node, "use at most 64", "more than 64 databases");
 	bool ok = schema_no_duplicates(&setter->reader, node);
 	config->redis_database_count = 0;
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next) {
 		struct config_database *database = &config->redis_databases[config->redis_database_count++];
 		uint64_t number = 0;
 		if (!parse_u64(entry->key->text, &number) || number >= REDIS_DATABASE_END)
-			ok = schema_mistake(&setter->reader, entry->key, "a database's number", "write 0 to 9999");
+			ok = schema_mistake(&setter->reader, entry->key, "a database number", "write 0 to 9999");
 		database->number = (uint32_t)number;
 		ok = schema_text(&setter->reader, entry, "a prefix", database->prefix, CONFIG_PREFIX_MAX) && ok;
 	}
@@ -249,7 +249,8 @@ static bool set_join(struct setter *setter, const struct yaml_node *node)
 	if (!schema_is_list(&setter->reader, node, "a list of addresses"))
 		return false;
 	if (node->count > CONFIG_JOIN_MAX)
-		return schema_fault(&setter->reader, node, "a few are enough", "more than 16 addresses in join");
+		return schema_fault(&setter->reader, node, "list at most 16; one reachable node is enough",
+			"more than 16 addresses in join");
 	bool ok = true;
 	config->join_count = 0;
 	for (const struct yaml_node *item = node->first; item; item = item->next)
@@ -263,8 +264,8 @@ static bool set_reactors(struct setter *setter, const struct yaml_node *node)
 	if (!schema_number(&setter->reader, node, "a number from 1 to 64", 1, 64, &number))
 		return false;
 	setter->config->reactors = (uint32_t)number;
-	return number == 1 || schema_fault(&setter->reader, node, "write 1, or leave it out",
-				      "reactors other than 1 is not supported yet");
+	return number == 1 ||
+	       schema_fault(&setter->reader, node, "write 1, or omit the setting", "only one reactor is supported");
 }
 
 static bool set_size(struct setter *setter, const struct yaml_node *node, uint64_t min, uint64_t max, const char *what,
@@ -367,39 +368,42 @@ static bool set_trace_every(struct setter *setter, const struct yaml_node *node)
 }
 
 static const struct server_config_key keys[] = {
-	{ "cluster", "name", NULL, "name of the cluster; must equal the certificate's" },
-	{ "place", "place", NULL, "where this node is: region's path, zone, node; must equal the certificate's" },
-	{ "listen", "host:port", "0.0.0.0:7470", "where clients and peers connect" },
+	{ "cluster", "name", NULL, "cluster name; must match the node's certificate" },
+	{ "place", "place", NULL, "this node's region path, zone and name; must match its certificate" },
+	{ "listen", "host:port", "0.0.0.0:7470", "listen address for clients and peers" },
 	{ "advertise.default", "host:port", "",
-		"what others dial; the default is listen, if that names a host and port" },
-	{ "advertise.from", "map", "{}", "what those of a place dial instead: { us: 203.0.113.7:7470 }" },
-	{ "http.listen", "host:port", "off", "metrics, health, console, JSON API; off: none" },
-	{ "http.token", "file", "", "what to show to see more than metrics and health, and to reach keys" },
-	{ "http.tls", "file", "off", "off, node for the node's certificate, or a file with another and its key" },
-	{ "redis.listen", "host:port", "off", "Redis protocol; or off" },
-	{ "redis.databases", "map", "{}", "number of a database to the prefix of its keys" },
-	{ "redis.mode", "word", "standalone", "standalone or cluster: what INFO and HELLO call the node" },
-	{ "redis.mset", "word", "whole", "whole, or split: MSET writes each key by itself" },
-	{ "redis.tls", "file", "off", "off, node for the node's certificate, or a file with another and its key" },
-	{ "redis.users", "file", "", "who may use the Redis port, with passwords" },
+		"address that others connect to; defaults to listen if that is a specific address" },
+	{ "advertise.from", "map", "{}", "addresses for callers in specific places: { us: 203.0.113.7:7470 }" },
+	{ "http.listen", "host:port", "off",
+		"listen address for metrics, health, the console and the JSON API, or off" },
+	{ "http.token", "file", "", "file with the bearer token required for everything except metrics and health" },
+	{ "http.tls", "file", "off",
+		"off, node (use the node's certificate), or a PEM file with a certificate and key" },
+	{ "redis.listen", "host:port", "off", "listen address for the Redis protocol, or off" },
+	{ "redis.databases", "map", "{}", "key prefix for each Redis database number" },
+	{ "redis.mode", "word", "standalone", "mode reported by INFO and HELLO: standalone or cluster" },
+	{ "redis.mset", "word", "whole", "whole (MSET is atomic) or split (MSET writes each key separately)" },
+	{ "redis.tls", "file", "off",
+		"off, node (use the node's certificate), or a PEM file with a certificate and key" },
+	{ "redis.users", "file", "", "file with the Redis users and their passwords" },
 	{ "log.format", "word", "logfmt", "logfmt or json" },
 	{ "log.level", "word", "info", "error, warn, info or debug" },
-	{ "data", "directory", "/var/lib/domicile", "journal and shards" },
-	{ "certs", "directory", "/etc/domicile/certs", "node.crt, node.key, cas.pem" },
-	{ "crl", "file", "", "revoked certificates: lists signed by the authorities (PEM)" },
-	{ "join", "list", "[]", "addresses of nodes to ask for admission; its own does not count" },
-	{ "reactors", "number", "1", "event loops" },
-	{ "cache", "size", "256MiB", "rows and blocks of all shards in memory" },
-	{ "memory", "size", "512MiB", "bytes in flight: requests, replies, entries on their way" },
-	{ "journal.segment", "size", "64MiB", "size of one file of the journal" },
-	{ "slow.above", "duration", "100ms", "an operation that takes longer may be slow; or off" },
-	{ "slow.factor", "number", "2", "it is, if it takes so many times what distances let one expect" },
+	{ "data", "directory", "/var/lib/domicile", "data directory for the journal and shards" },
+	{ "certs", "directory", "/etc/domicile/certs", "directory with node.crt, node.key and cas.pem" },
+	{ "crl", "file", "", "PEM file with the CAs' certificate revocation lists" },
+	{ "join", "list", "[]", "addresses of existing nodes to join through; the node's own is ignored" },
+	{ "reactors", "number", "1", "number of event loops" },
+	{ "cache", "size", "256MiB", "row and block cache shared by all shards" },
+	{ "memory", "size", "512MiB", "memory limit for in-flight requests, replies and log entries" },
+	{ "journal.segment", "size", "64MiB", "size of a journal segment file" },
+	{ "slow.above", "duration", "100ms", "minimum duration of an operation in the slow log, or off" },
+	{ "slow.factor", "number", "2", "minimum ratio of actual to expected latency in the slow log" },
 	{ "trace.collector", "address", "off", "http:// or https:// URL of an OTLP trace collector, or off" },
 	{ "trace.ca", "file", "", "CA certificates (PEM) that verify the collector, instead of the system's" },
 	{ "trace.headers", "file", "", "HTTP headers for the collector, one `Name: value` per line" },
-	{ "trace.every", "number", "0", "of requests without a trace one in so many gets one; 0: none" },
-	{ "lease", "duration", "1s", "of leases and of the support between nodes; 200ms to 10s" },
-	{ "heartbeat", "duration", "100ms", "how often nodes ask each other for support" },
+	{ "trace.every", "number", "0", "sample one in this many untraced requests; 0 disables sampling" },
+	{ "lease", "duration", "1s", "lease duration, 200ms to 10s" },
+	{ "heartbeat", "duration", "100ms", "interval between heartbeats to other nodes" },
 };
 static bool (*const setters[])(struct setter *setter, const struct yaml_node *node) = {
 	set_cluster,
@@ -552,7 +556,7 @@ static bool load_unknown(struct loader *loader, const struct yaml_node *key, con
 			known[count] = keys[count].name;
 	struct text text;
 	text_init(&text, where, sizeof(where));
-	text_add(&text, group[0] ? "in " : "at the top");
+	text_add(&text, group[0] ? "in " : "at the top level");
 	text_add(&text, group);
 	struct schema_reader reader = { .source = loader->path, .errors = loader->errors };
 	return schema_unknown(&reader, key, where, known, count);
@@ -649,7 +653,7 @@ static bool unknown_flag(struct loader *loader, const char *flag, const char *na
 	const char *nearest = text_nearest(name, known, KEY_COUNT);
 	struct text text;
 	text_init(&text, cure, sizeof(cure));
-	text_add(&text, nearest ? "did you mean --" : "--help lists them");
+	text_add(&text, nearest ? "did you mean --" : "see --help");
 	text_add(&text, nearest ? nearest : "");
 	text_add(&text, nearest ? "?" : "");
 	return flag_fault(loader, flag, "unknown flag ", cure);
@@ -663,7 +667,7 @@ static bool load_flags(struct loader *loader, char *const arguments[])
 		char name[FLAG_NAME_MAX], label[LABEL_MAX];
 		struct text text;
 		if (strncmp(flag, "--", 2) != 0) {
-			ok = flag_fault(loader, flag, "not a flag: ", "flags are --key value or --key=value");
+			ok = flag_fault(loader, flag, "unexpected argument ", "flags are --key value or --key=value");
 			continue;
 		}
 		size_t name_size = strcspn(flag + 2, "=");
@@ -679,10 +683,10 @@ static bool load_flags(struct loader *loader, char *const arguments[])
 			continue;
 		}
 		if (!value)
-			return flag_fault(loader, flag, "no value after ", NULL);
+			return flag_fault(loader, flag, "missing value for ", NULL);
 		i += separate ? 1 : 0;
 		if (seen[key]) {
-			ok = flag_fault(loader, flag, "given twice: ", "keep one");
+			ok = flag_fault(loader, flag, "duplicate flag ", "keep one");
 			continue;
 		}
 		seen[key] = true;
@@ -741,24 +745,24 @@ static bool check_together(struct loader *loader)
 	}
 	if (!loader->setter.advertise_default && listens_everywhere(config->listen)) {
 		key_fault(loader, KEY_ADVERTISE_DEFAULT,
-			" is missing, and listen names no address that others could dial",
+			" is required when listen is a wildcard address or uses port 0",
 			"write advertise: { default: HOST:PORT }");
 		ok = false;
 	}
 	if (config->http_listen[0] && !config_listens_here_only(config->http_listen) && !config->http_token[0] &&
 		!config->http_tls[0]) {
-		key_fault(loader, KEY_HTTP_LISTEN,
-			" lets other machines look at the cluster, and nothing is asked of them",
-			"write http: { tls: node } or { token: FILE } too, or listen at 127.0.0.1");
+		key_fault(loader, KEY_HTTP_LISTEN, " accepts remote connections without authentication",
+			"set http.tls or http.token, or listen on 127.0.0.1");
 		ok = false;
 	}
 	if (config->redis_listen[0] && !config_listens_here_only(config->redis_listen) && !config->redis_users[0]) {
-		key_fault(loader, KEY_REDIS_LISTEN, " lets other machines reach keys, and nothing is asked of them",
-			"write redis: { users: FILE } too, or listen at 127.0.0.1");
+		key_fault(loader, KEY_REDIS_LISTEN, " accepts remote connections without authentication",
+			"set redis.users, or listen on 127.0.0.1");
 		ok = false;
 	}
 	if (config->heartbeat_us * 2 > config->lease_us) {
-		key_fault(loader, KEY_HEARTBEAT, " is more than half of lease: one lost message would end every lease",
+		key_fault(loader, KEY_HEARTBEAT,
+			" is more than half of lease, so one lost message would let leases expire",
 			"lower heartbeat or raise lease");
 		ok = false;
 	}

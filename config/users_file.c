@@ -14,7 +14,8 @@ static bool read_name(struct schema_reader *reader, const struct yaml_node *key,
 	for (size_t i = 0; i < key->size && good; i++)
 		good = key->text[i] > ' ' && key->text[i] <= '~';
 	if (!good)
-		return schema_mistake(reader, key, "a user's name", "write 1 to 63 letters, digits and signs");
+		return schema_mistake(
+			reader, key, "a user name", "use 1 to 63 printable ASCII characters without spaces");
 	memcpy(name, key->text, key->size + 1);
 	return true;
 }
@@ -23,7 +24,8 @@ static bool read_name(struct schema_reader *reader, const struct yaml_node *key,
 static bool read_password(struct schema_reader *reader, const struct yaml_node *node, uint8_t digest[SHA256_SIZE])
 {
 	if (node->kind != YAML_SCALAR || node->size < PASSWORD_SIZE_MIN || node->size > PASSWORD_SIZE_MAX)
-		return schema_fault(reader, node, "`openssl rand -hex 32` makes one", "a password has 16 to 256 bytes");
+		return schema_fault(reader, node, "generate one with `openssl rand -hex 32`",
+			"a password must have 16 to 256 bytes");
 	sha256_of(bytes_of(node->text, node->size), digest);
 	return true;
 }
@@ -33,7 +35,7 @@ static bool read_place(struct schema_reader *reader, const struct yaml_node *nod
 	const char *why = NULL;
 	if (node->kind == YAML_SCALAR && place_parse(node->text, place, &why))
 		return true;
-	return schema_mistake(reader, node, "a place", "write a region's path, like eu/ie/eu-west-1");
+	return schema_mistake(reader, node, "a place", "write a region's name or place, such as eu/ie/eu-west-1");
 }
 
 static bool read_user(struct schema_reader *reader, const struct yaml_node *node, struct config_user *user)
@@ -43,7 +45,7 @@ static bool read_user(struct schema_reader *reader, const struct yaml_node *node
 	if (!read_name(reader, node->key, user->name))
 		return false;
 	if (node->kind != YAML_MAP)
-		return schema_fault(reader, node, "write NAME: { password: ... }", "a user is a map");
+		return schema_fault(reader, node, "write NAME: { password: ... }", "a user must be a map");
 	bool ok = schema_no_duplicates(reader, node);
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next) {
 		if (schema_is(entry->key, "password")) {
@@ -54,7 +56,7 @@ static bool read_user(struct schema_reader *reader, const struct yaml_node *node
 		} else if (schema_is(entry->key, "place")) {
 			ok = read_place(reader, entry, &user->place) && ok;
 		} else {
-			ok = schema_unknown(reader, entry->key, "of a user", known, 3);
+			ok = schema_unknown(reader, entry->key, "in a user", known, 3);
 		}
 	}
 	return has_password ? ok : schema_fault(reader, node, "write password: ...", "the user has no password");
@@ -63,9 +65,9 @@ static bool read_user(struct schema_reader *reader, const struct yaml_node *node
 static bool read_users(struct schema_reader *reader, const struct yaml_node *root, struct users_file *file)
 {
 	if (root->kind != YAML_MAP || root->count == 0)
-		return schema_fault(reader, root, "write NAME: { password: ... }", "the file names no user");
+		return schema_fault(reader, root, "write NAME: { password: ... }", "the file defines no users");
 	if (root->count > CONFIG_USERS_MAX)
-		return schema_fault(reader, root, "keep 256", "more than 256 users");
+		return schema_fault(reader, root, "use at most 256", "more than 256 users");
 	file->users = calloc(root->count, sizeof(*file->users));
 	if (!file->users)
 		return schema_fault(reader, root, NULL, "out of memory");
@@ -82,7 +84,7 @@ bool users_file_load(const char *path, struct users_file *file, struct config_er
 	struct yaml yaml;
 	*file = (struct users_file){ 0 };
 	if (stat(path, &about) == 0 && !secret_kept(&about)) {
-		yaml_fault(errors, path, NULL, "chmod 600 it", "the file may be read by others", NULL);
+		yaml_fault(errors, path, NULL, "run chmod 600 on it", "the file is readable by other users", NULL);
 		return false;
 	}
 	if (!yaml_load(path, &yaml, errors))

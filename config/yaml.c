@@ -88,7 +88,7 @@ static bool charge(struct builder *builder, size_t cost)
 static struct yaml_node *add_node(struct builder *builder, enum yaml_kind kind)
 {
 	if (builder->node_count == builder->node_max) {
-		refuse(builder, "the file holds too many values", "split it");
+		refuse(builder, "the file has too many values", "split it");
 		return NULL;
 	}
 	struct yaml_node *node = &builder->yaml->nodes[builder->node_count++];
@@ -107,7 +107,8 @@ static bool place_node(struct builder *builder, struct yaml_node *node)
 			return true;
 		if (builder->yaml->root) {
 			builder->here = builder->document;
-			return refuse(builder, "the file holds a second document", "keep one, without '---' lines");
+			return refuse(builder, "the file has a second YAML document",
+				"merge the documents and remove the '---' line");
 		}
 		builder->yaml->root = node;
 		return true;
@@ -116,7 +117,7 @@ static bool place_node(struct builder *builder, struct yaml_node *node)
 	struct yaml_node *parent = builder->open[at];
 	if (parent->kind == YAML_MAP && !builder->key[at]) {
 		if (node->kind != YAML_SCALAR)
-			return refuse(builder, "a list or a map stands as a key", "keys are plain or quoted text");
+			return refuse(builder, "a list or map is used as a key", "quote a key that starts with [ or {");
 		builder->key[at] = node;
 		return true;
 	}
@@ -146,7 +147,7 @@ static struct bytes token_text(struct fy_token *token)
 static const char *store_text(struct builder *builder, struct bytes text)
 {
 	if (text.size + 1 > builder->text_max - builder->text_size) {
-		refuse(builder, "the file's texts are too long", "split it");
+		refuse(builder, "the file's strings are too long", "split it");
 		return NULL;
 	}
 	char *copy = builder->yaml->texts + builder->text_size;
@@ -275,7 +276,7 @@ static bool on_scalar(struct builder *builder, struct fy_token *token, struct fy
 	node->plain = style == FYSS_PLAIN;
 	node->empty = text.size == 0 && node->plain;
 	if (memchr(text.data, 0, text.size))
-		return refuse(builder, "a text holds a NUL character", "take it out");
+		return refuse(builder, "a string contains a NUL character", "remove it");
 	node->text = store_text(builder, text);
 	node->size = text.size;
 	return node->text && charge(builder, cost) && add_anchor(builder, anchor, node, cost) &&
@@ -285,7 +286,7 @@ static bool on_scalar(struct builder *builder, struct fy_token *token, struct fy
 static bool on_start(struct builder *builder, enum yaml_kind kind, struct fy_token *anchor)
 {
 	if (builder->depth == YAML_DEPTH_MAX)
-		return refuse(builder, "lists and maps are nested too deeply", "no setting needs more than 8 levels");
+		return refuse(builder, "lists and maps are nested too deeply", "use at most 8 levels");
 	struct yaml_node *node = add_node(builder, kind);
 	if (!node || !place_node(builder, node))
 		return false;
@@ -310,7 +311,7 @@ static bool check_untagged(struct builder *builder, struct fy_token *tag)
 	if (!tag)
 		return true;
 	move_to(builder, fy_token_start_mark(tag));
-	return refuse(builder, "tags (!name) are not supported", "leave it out: every key knows its type");
+	return refuse(builder, "tags (!name) are not supported", "remove the tag, or quote a value that starts with !");
 }
 
 /* False: stop; an error has been added. */
@@ -412,10 +413,10 @@ static bool check_characters(struct builder *builder, struct bytes text)
 	for (size_t at = 0; at < text.size;) {
 		size_t size = utf8_size(data + at, text.size - at);
 		if (size == 0)
-			return refuse(builder, "the file is not UTF-8 here", "save it as UTF-8");
+			return refuse(builder, "invalid UTF-8", "save it as UTF-8");
 		bool space = data[at] == '\t' || data[at] == '\n' || data[at] == '\r';
 		if ((data[at] < 0x20 && !space) || data[at] == 0x7f)
-			return refuse(builder, "a control character stands here", "take it out");
+			return refuse(builder, "unexpected control character", "remove it");
 		builder->here.column++;
 		if (data[at] == '\n')
 			builder->here = (struct yaml_node){ .line = builder->here.line + 1, .column = 1 };

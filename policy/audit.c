@@ -111,7 +111,7 @@ static void take_region(struct audit *audit, const struct ledger_record *record)
 	const struct place *place = &region.site.place;
 	memcpy(region.pinned[0], record->digest, SHA256_SIZE);
 	if (ledger_region_decode(record->body, &region.site, region.pinned[1]) != STATUS_OK) {
-		find(audit, AUDIT_RULES, record, "what is said of a region does not decode");
+		find(audit, AUDIT_RULES, record, "a region record cannot be decoded");
 		return;
 	}
 	uint32_t kept = 0;
@@ -122,7 +122,7 @@ static void take_region(struct audit *audit, const struct ledger_record *record)
 	}
 	audit->region_count = kept;
 	if (kept == AUDIT_REGIONS_MAX)
-		find(audit, AUDIT_TOO_MANY, record, "more regions than a cluster has");
+		find(audit, AUDIT_TOO_MANY, record, "the ledger has more regions than an audit can track");
 	else
 		audit->regions[audit->region_count++] = region;
 }
@@ -166,19 +166,19 @@ static void take_policy(struct audit *audit, const struct ledger_record *record)
 	while (at < audit->policy_count && audit->policies[at].id != record->policy)
 		at++;
 	if (at == AUDIT_POLICIES_MAX) {
-		find(audit, AUDIT_TOO_MANY, record, "more policies than a cluster has");
+		find(audit, AUDIT_TOO_MANY, record, "the ledger has more policies than an audit can track");
 		return;
 	}
 	struct audit_policy *policy = &audit->policies[at];
 	sha256_of(record->body, digest);
 	if (memcmp(digest, record->digest, SHA256_SIZE) != 0)
-		find(audit, AUDIT_RULES, record, "the rules are not those of the digest beside them");
+		find(audit, AUDIT_RULES, record, "the recorded policy does not match its digest");
 	if (at < audit->policy_count && record->policy_epoch <= policy->epoch)
-		find(audit, AUDIT_RULES, record, "rules were taken that are not newer than those in force");
+		find(audit, AUDIT_RULES, record, "the recorded policy is not newer than the active version");
 	unpack_init(&unpacker, record->body);
 	if (policy_decode(&unpacker, &policy->rules) != STATUS_OK || !unpack_end(&unpacker) ||
 		policy->rules.id != record->policy || policy->rules.epoch != record->policy_epoch) {
-		find(audit, AUDIT_RULES, record, "the rules do not decode, or are another policy's");
+		find(audit, AUDIT_RULES, record, "the recorded policy cannot be decoded or has the wrong id or epoch");
 		if (at < audit->policy_count) /* what stood there is overwritten: nothing is known of it any more */
 			audit->policies[at] = audit->policies[--audit->policy_count];
 		return;
@@ -202,9 +202,9 @@ static void judge_place(struct audit *audit, const struct ledger_record *record,
 		return; /* meta */
 	const struct audit_policy *policy = policy_of(audit, policy_id);
 	if (!policy)
-		find(audit, AUDIT_NO_RULES, record, "it happened by rules that are not recorded before it");
+		find(audit, AUDIT_NO_RULES, record, "the record refers to a policy that was not recorded earlier");
 	else if (!site_of(audit, place, &site))
-		find(audit, AUDIT_NO_REGION, record, "no region that is recorded before it contains the place");
+		find(audit, AUDIT_NO_REGION, record, "the place is not in any region recorded earlier");
 	else if (!may_be(&policy->rules, &site, witness))
 		find(audit, AUDIT_AGAINST_RULES, record, what);
 }
@@ -223,19 +223,19 @@ static void take_created(struct audit *audit, const struct ledger_record *record
 {
 	bool witness = (record->flags & LEDGER_WITNESS) != 0;
 	if (record->flags & LEDGER_RECONCILED)
-		find(audit, AUDIT_UNRECORDED, record, "a replica was on the disk that no record had announced");
+		find(audit, AUDIT_UNRECORDED, record, "a replica was found on disk without a creation record");
 	else
 		judge_place(audit, record, record->policy, witness, &audit->place,
 			"a replica was created where its policy forbids it");
 	const struct audit_policy *policy = policy_of(audit, record->policy);
 	if (record->policy != 0 && policy && policy->epoch != record->policy_epoch)
-		find(audit, AUDIT_NO_RULES, record, "it names another epoch of its policy than the one in force");
+		find(audit, AUDIT_NO_RULES, record, "the record's policy epoch differs from the active one");
 	if (replica_of(audit, record)) {
-		find(audit, AUDIT_ORDER, record, "this replica was created before");
+		find(audit, AUDIT_ORDER, record, "the replica was already created");
 		return;
 	}
 	if (audit->replica_count == MAP_SHARDS_MAX) {
-		find(audit, AUDIT_TOO_MANY, record, "more replicas than a node holds");
+		find(audit, AUDIT_TOO_MANY, record, "the ledger has more replicas than a node can hold");
 		return;
 	}
 	audit->replicas[audit->replica_count++] = (struct audit_replica){ .shard = record->shard,
@@ -249,7 +249,7 @@ static void take_removed(struct audit *audit, const struct ledger_record *record
 {
 	struct audit_replica *replica = replica_of(audit, record);
 	if (!replica || replica->removed_us != 0) {
-		find(audit, AUDIT_ORDER, record, "a replica was removed that was not there");
+		find(audit, AUDIT_ORDER, record, "a removal refers to an unknown replica");
 		return;
 	}
 	const struct audit_policy *policy = policy_of(audit, replica->policy);
@@ -278,12 +278,11 @@ static void take_purged(struct audit *audit, const struct ledger_record *record)
 {
 	struct audit_replica *replica = replica_of(audit, record);
 	if (!replica || replica->removed_us == 0) {
-		find(audit, AUDIT_ORDER, record, "a replica was purged that was not removed before");
+		find(audit, AUDIT_ORDER, record, "a replica was purged without being removed first");
 		return;
 	}
 	if (purge_late(replica, record->time_us))
-		find_late(audit, replica, record,
-			"a replica that was removed was purged later than erase_within of its policy allowed");
+		find_late(audit, replica, record, "a removed replica was purged after its erase_within deadline");
 	*replica = audit->replicas[--audit->replica_count];
 }
 
@@ -292,27 +291,25 @@ static void take_overdue(struct audit *audit, const struct ledger_record *record
 	struct audit_replica *replica = replica_of(audit, record);
 	bool begins = record->kind == LEDGER_OVERDUE;
 	if (!replica || replica->removed_us != 0 || replica->overdue == begins) {
-		find(audit, AUDIT_ORDER, record,
-			"what was deleted in a replica was late, or not any more, out of turn");
+		find(audit, AUDIT_ORDER, record, "an overdue-erasure record is out of order");
 		return;
 	}
 	replica->overdue = begins;
 	if (begins)
-		find_late(audit, replica, record,
-			"what was deleted in a replica stayed longer than erase_within of its policy allowed");
+		find_late(audit, replica, record, "deleted data stayed in a replica past its erase_within deadline");
 }
 
 static void take_snapshot(struct audit *audit, const struct ledger_record *record)
 {
 	const struct audit_replica *replica = replica_of(audit, record);
 	if (!replica || replica->removed_us != 0)
-		find(audit, AUDIT_ORDER, record, "a snapshot of a replica that was not there");
+		find(audit, AUDIT_ORDER, record, "a snapshot refers to an unknown replica");
 	else if (record->kind == LEDGER_SNAPSHOT_SENT)
 		judge_place(audit, record, replica->policy, false, &record->place,
-			"a snapshot was sent to where its policy forbids it");
+			"a snapshot was sent to a place that its policy forbids");
 	else
 		judge_place(audit, record, replica->policy, false, &audit->place,
-			"a snapshot was taken where its policy forbids it");
+			"a snapshot was received in a place that its policy forbids");
 }
 
 /* Keys of one policy come to be of another: to where they went the new one must allow them, and so it must here. */
@@ -321,36 +318,37 @@ static void take_keys(struct audit *audit, const struct ledger_record *record)
 	const struct audit_replica *replica = replica_of(audit, record);
 	bool sent = record->kind == LEDGER_KEYS_SENT;
 	if (!replica || replica->removed_us != 0) {
-		find(audit, AUDIT_ORDER, record, "keys of a replica that was not there");
+		find(audit, AUDIT_ORDER, record, "a key transfer refers to an unknown replica");
 		return;
 	}
 	if (replica->witness)
-		find(audit, AUDIT_AGAINST_RULES, record, "a witness had keys");
+		find(audit, AUDIT_AGAINST_RULES, record, "a witness held keys");
 	if (!sent) {
 		judge_place(audit, record, replica->policy, false, &audit->place,
-			"keys were taken where their new policy forbids them");
+			"keys were received in a place that their new policy forbids");
 		return;
 	}
 	judge_place(audit, record, record->policy, false, &record->place,
-		"keys were sent to where their new policy forbids them");
+		"keys were sent to a place that their new policy forbids");
 	const struct audit_policy *policy = policy_of(audit, record->policy);
 	if (policy && policy->epoch != record->policy_epoch)
-		find(audit, AUDIT_NO_RULES, record, "it names another epoch of the new policy than the one in force");
+		find(audit, AUDIT_NO_RULES, record,
+			"the record's epoch of the destination policy differs from the active one");
 }
 
 static void take_started(struct audit *audit, const struct ledger_record *record)
 {
 	bool first = audit->node == 0;
 	if (!place_equal(&record->place, &audit->place))
-		find(audit, AUDIT_IDENTITY, record, "it started as a node of another place");
+		find(audit, AUDIT_IDENTITY, record, "the node started with a different place");
 	if (record->body.size != sizeof(audit->cluster)) {
-		find(audit, AUDIT_IDENTITY, record, "it started without the id of a cluster");
+		find(audit, AUDIT_IDENTITY, record, "the node started without a cluster id");
 		return;
 	}
 	/* A first start that was cut off before it held anything is begun anew, in another cluster even. */
 	if (!first && audit->replica_count > 0 &&
 		(record->node != audit->node || memcmp(record->body.data, audit->cluster, sizeof(audit->cluster)) != 0))
-		find(audit, AUDIT_IDENTITY, record, "it started as another node, or in another cluster");
+		find(audit, AUDIT_IDENTITY, record, "the node started with a different node id or cluster id");
 	audit->node = record->node;
 	memcpy(audit->cluster, record->body.data, sizeof(audit->cluster));
 }
@@ -359,7 +357,7 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 {
 	audit->last_us = record->time_us;
 	if (audit->node == 0 && record->kind != LEDGER_STARTED)
-		find(audit, AUDIT_IDENTITY, record, "the ledger does not begin with a start");
+		find(audit, AUDIT_IDENTITY, record, "the ledger does not begin with a start record");
 	switch ((enum ledger_kind)record->kind) {
 	case LEDGER_STARTED:
 		take_started(audit, record);
@@ -394,7 +392,7 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 	case LEDGER_CERTIFICATE:
 		if (!audit_pins(audit, record->digest))
 			find(audit, AUDIT_AUTHORITY, record,
-				"the authority that signed this certificate was not pinned for the region then");
+				"the CA that signed this certificate was not pinned for the region at the time");
 		return;
 	case LEDGER_KINDS:
 		return;
@@ -413,7 +411,7 @@ void audit_end(struct audit *audit, uint64_t read_us)
 			.replica = replica->replica };
 		if (purge_late(replica, at_us))
 			find_late(audit, replica, &record,
-				"a replica that was removed is not purged, and erase_within of its policy is over");
+				"a removed replica is past its erase_within deadline and has not been purged");
 	}
 }
 

@@ -184,9 +184,9 @@ static enum status scan_end(struct bytes file, bool newest, bool sealed, struct 
 	if (zeroes(file, behind, file.size))
 		return STATUS_OK;
 	if (!newest)
-		return damaged(scan, scan->end, "a batch is not what was written");
+		return damaged(scan, scan->end, "a batch is corrupt");
 	if (proof_behind(file, scan->end, &scan->at))
-		return damaged(scan, scan->end, "a batch that was durable is not what was written");
+		return damaged(scan, scan->end, "a batch that was already synced is corrupt");
 	scan->torn = true;
 	return STATUS_OK;
 }
@@ -199,8 +199,8 @@ enum status ledger_segment_scan(
 	enum status status = ledger_segment_decode(file, &segment);
 	if (status != STATUS_OK) {
 		(void)damaged(scan, 0,
-			status == STATUS_UNSUPPORTED ? "another version wrote it"
-						     : "the header is not what was written");
+			status == STATUS_UNSUPPORTED ? "the segment has an unsupported format version"
+						     : "the segment header is corrupt");
 		return status;
 	}
 	scan->at = segment.before;
@@ -217,7 +217,7 @@ enum status ledger_segment_scan(
 		struct bytes bytes = bytes_of((const uint8_t *)file.data + records, head.size);
 		status = batch_records(bytes, &head, NULL, NULL);
 		if (status == STATUS_UNSUPPORTED) {
-			(void)damaged(scan, scan->end, "a newer version wrote a record");
+			(void)damaged(scan, scan->end, "a record was written by a newer version");
 			return status;
 		}
 		if (status != STATUS_OK)

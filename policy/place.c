@@ -18,20 +18,19 @@ static const char *path_flaw(const char *text)
 	for (const char *c = text; *c; c++) {
 		if (*c == '/') {
 			if (component == 0)
-				return "a component is empty: write eu/ie, without a slash at the begin or the end";
+				return "a place cannot have a leading or doubled slash";
 			component = 0;
 			if (++depth > PLACE_DEPTH_MAX)
 				return "a place has at most 8 components";
 			continue;
 		}
 		if (!component_char(*c))
-			return "a component holds only a-z, 0-9 and -";
+			return "a place may contain only a-z, 0-9, - and /";
 		if (++component > 63)
 			return "a component has at most 63 characters";
 	}
 	if (component == 0)
-		return depth == 1 ? "a place is not empty"
-				  : "a component is empty: write eu/ie, without a slash at the end";
+		return depth == 1 ? "a place cannot be empty" : "a place cannot end with a slash";
 	return NULL;
 }
 
@@ -119,12 +118,12 @@ bool tag_parse(const char *text, char tag[TAG_TEXT_MAX], const char **why)
 	const char *flaw = NULL;
 	size_t size = key;
 	if (key == 0 || text[key] != '=') {
-		flaw = "a tag is key=value, the key of a-z, 0-9, - and _";
+		flaw = "a tag must be key=value, with only a-z, 0-9, - and _ in the key";
 	} else {
 		for (size = key + 1; tag_value_char(text[size]);)
 			size++;
 		if (text[size] != 0 || size == key + 1)
-			flaw = "a tag is key=value, the value of letters, digits, - . and _";
+			flaw = "a tag's value must consist of letters, digits, -, . and _";
 		else if (size >= TAG_TEXT_MAX)
 			flaw = "a tag has at most 63 characters";
 	}

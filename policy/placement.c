@@ -236,14 +236,14 @@ static bool lacks_nodes(const struct policy *policy, const struct placement_sear
 	number_text(there, count);
 	if (search->count == 0)
 		return !flaw_set(flaw, policy,
-			REASON("no registered node lies where ", policy->name,
-				" allows bytes (store_in without never_in)"),
+			REASON("no registered node is in a place where ", policy->name,
+				" allows data (store_in minus never_in)"),
 			CURE("start nodes in those places, or widen store_in"));
 	if (count < policy->copies)
 		return !flaw_set(flaw, policy,
-			REASON(policy->name, " needs ", copies, " copies, no two on one ", spread_name(policy->spread),
-				", but only ", there, " ", domain_name(policy->spread, count),
-				" with nodes lie where it allows bytes"),
+			REASON(policy->name, " needs ", copies, " copies, at most one per ",
+				spread_name(policy->spread), ", but only ", there, " ",
+				domain_name(policy->spread, count), " with nodes can store its data"),
 			CURE("start nodes in ", copies, " ", domain_name(policy->spread, policy->copies),
 				" of store_in, widen store_in, or lower copies or spread"));
 	return false;
@@ -263,7 +263,7 @@ static bool lacks_copy_in(const struct policy *policy, const struct placement_se
 		return !flaw_set(flaw, policy,
 			REASON("copy_in of ", policy->name, " asks for ", needed, " copies in ", rule->in.text,
 				", but only ", there, " ", domain_name(policy->spread, count),
-				" with nodes there may hold one"),
+				" with nodes there can store a copy"),
 			CURE("start nodes in ", rule->in.text, ", or lower its number in copy_in"));
 	}
 	return false;
@@ -276,8 +276,8 @@ static bool lacks_ack(const struct policy *policy, const struct placement_search
 		if (domains(search, 0, (uint8_t)(1u << i)) == 0)
 			return !flaw_set(flaw, policy,
 				REASON("ack of ", policy->name, " asks for a copy in ", area,
-					", but no node there may hold one"),
-				CURE("start a node in ", area, ", or take it out of ack"));
+					", but no node there can store one"),
+				CURE("start a node in ", area, ", or remove it from ack"));
 	}
 	return false;
 }
@@ -287,8 +287,7 @@ static bool lacks_leader(const struct policy *policy, const struct placement_sea
 	for (unsigned i = 0; i < search->count; i++)
 		if (search->at[i].lead_rank != UINT_MAX)
 			return false;
-	return !flaw_set(flaw, policy,
-		REASON("lead_in of ", policy->name, " names no place in which a registered node may hold a copy"),
+	return !flaw_set(flaw, policy, REASON("lead_in of ", policy->name, " matches no node that can store a copy"),
 		CURE("start a node there, or widen lead_in"));
 }
 
@@ -301,8 +300,8 @@ static void blame(const struct policy *policy, struct placement_search *search, 
 	if (placement_search(search)) {
 		flaw_set(flaw, policy,
 			REASON(policy->name, " cannot survive the loss of a ", survive_name(policy->survive),
-				": wherever its copies are put, one such loss stops writes or elections, or loses what "
-				"was acknowledged"),
+				": in every possible placement, such a failure stops writes or elections, or loses "
+				"acknowledged writes"),
 			CURE("start nodes in more regions or zones of store_in, or lower survive"));
 		return;
 	}
@@ -415,10 +414,8 @@ static bool choose_witness(const struct cluster_map *map, const struct policy *p
 	if (placement->witness != 0)
 		return true;
 	return flaw_set(flaw, policy,
-		REASON("witness_in of ", policy->name,
-			" names no place in which a registered node may be the witness: in a region with a copy "
-			"it would be lost with it"),
-		CURE("start a node there, or name in witness_in a region that holds no copy"));
+		REASON("witness_in of ", policy->name, " matches no node outside the regions that hold the copies"),
+		CURE("start a node there, or add a region without a copy to witness_in"));
 }
 
 uint8_t placement_replicas(const struct placement *placement, struct map_replica replicas[REPLICAS_MAX])

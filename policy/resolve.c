@@ -44,12 +44,23 @@ static bool matches_cluster(const struct cluster_map *map, const struct selector
 	return false;
 }
 
-/* Expands a leading region name. False if there is none, or if text already is a path into a region. */
+/* Whether text is a path below one of the cluster's top-level places. Such a path never starts with a region name. */
+static bool has_known_root(const struct cluster_map *map, const char *text)
+{
+	const char *slash = strchr(text, '/');
+
+	for (uint32_t i = 0; slash && i < map->region_count; i++)
+		if (strncmp(map->regions[i].site.place.text, text, (size_t)(slash - text) + 1) == 0)
+			return true;
+	return false;
+}
+
+/* Expands a leading region name. False if there is none, or if text already is a full path. */
 static bool expand_name(const struct cluster_map *map, const char *text, struct place *full)
 {
 	struct place written;
 
-	if (!place_parse(text, &written, NULL) || map_region_of(map, &written))
+	if (!place_parse(text, &written, NULL) || has_known_root(map, text))
 		return false;
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct place *region = &map->regions[i].site.place;
@@ -82,10 +93,10 @@ bool map_resolve_site(const struct cluster_map *map, const struct place *place, 
 	return map_site(map, place, site) || (expand_name(map, place->text, &full) && map_site(map, &full, site));
 }
 
-static enum selector_problem classify(
-	const struct cluster_map *map, const struct selector *selector, bool matches, struct place *suggestion)
+static enum selector_problem classify(const struct cluster_map *map, const struct selector *selector, bool is_path,
+	bool matches, struct place *suggestion)
 {
-	if (expand_name(map, selector->text, suggestion))
+	if (!is_path && expand_name(map, selector->text, suggestion))
 		return matches ? SELECTOR_AMBIGUOUS : SELECTOR_REGION_NAME;
 	if (matches)
 		return SELECTOR_OK;
@@ -159,7 +170,8 @@ bool policy_next_finding(const struct cluster_map *map, const struct map_region 
 			return false;
 		bool matches = matches_cluster(map, selector) || matches_cluster(&only_added, selector);
 		finding->selector = selector;
-		finding->problem = classify(added ? &only_added : map, selector, matches, &finding->suggestion);
+		finding->problem = classify(added ? &only_added : map, selector, has_known_root(map, selector->text),
+			matches, &finding->suggestion);
 		bool covered = field_covers_suggestion(policy, finding);
 		if (covered && finding->problem != SELECTOR_REGION_NAME) {
 			finding->problem = matches ? SELECTOR_OK : SELECTOR_UNMATCHED;

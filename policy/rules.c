@@ -318,27 +318,27 @@ static bool check_form(const struct policy *policy, struct flaw *flaw)
 		return true;
 	if (strcmp(field, "name") == 0)
 		return flaw_set(flaw, policy,
-			REASON("the name of a policy is a-z, 0-9 and -, begins with no -, and has 1 to 63 characters"),
+			REASON("a policy name must have 1 to 63 characters from a-z, 0-9 and -, and cannot start with "
+			       "-"),
 			CURE("rename it"));
 	if (strcmp(field, "store_in") == 0 && policy->store_in.count == 0)
-		return flaw_set(flaw, policy, REASON("store_in is empty, so no byte of the keys could be anywhere"),
+		return flaw_set(flaw, policy, REASON("store_in is empty or missing"),
 			CURE("name the places, for example store_in: [eu], or [\"*\"] for all"));
 	if (strcmp(field, "copies") == 0) {
 		char number[NUMBER_TEXT_MAX];
 		return flaw_set(flaw, policy,
-			REASON("copies is ", number_text(number, policy->copies), ", and a policy has 1 to 7"),
-			CURE("set copies: 3, or 5 to lose two at once"));
+			REASON("copies is ", number_text(number, policy->copies), ", but must be from 1 to 7"),
+			CURE("set copies: 3, or 5 to tolerate two failures"));
 	}
 	if (strcmp(field, "copy_in") == 0)
 		return flaw_set(flaw, policy,
-			REASON("copy_in asks for no copy in a place, or names no place or tag, or has more than 8 "
-			       "entries"),
-			CURE("write copy_in: { eu/de: 1 }; leave out what asks for nothing"));
+			REASON("copy_in must map at most 8 places or tags to counts of at least 1"),
+			CURE("write copy_in: { eu/de: 1 }"));
 	if (strcmp(field, "ack") == 0)
-		return flaw_set(flaw, policy, REASON("ack asks for nothing, or for more than 8 areas"),
+		return flaw_set(flaw, policy, REASON("ack must have a count of at least 1, or 1 to 8 places"),
 			CURE("write ack: majority, { copies: 2 }, { regions: 2 } or { all_of: [eu/de, eu/fr] }"));
-	return flaw_set(flaw, policy, REASON(field, " has a value that it cannot have, or more than 16 entries"),
-		CURE("see docs/concepts/policy.md for what ", field, " may hold"));
+	return flaw_set(flaw, policy, REASON(field, " has an invalid value"),
+		CURE("run `domctl policy explain ", field, "` for the valid values"));
 }
 
 /* Each selector must leave something of store_in minus never_in, as far as texts can tell. */
@@ -349,12 +349,11 @@ static bool check_reachable(
 	for (unsigned i = 0; i < policy->store_in.count; i++)
 		touches |= selectors_touch(selector, &policy->store_in.at[i]);
 	if (!touches)
-		return flaw_set(flaw, policy,
-			REASON(field, " names ", selector->text, ", where store_in allows no byte"),
-			CURE("add ", selector->text, " to store_in, or take it out of ", field));
+		return flaw_set(flaw, policy, REASON(field, " names ", selector->text, ", which is outside store_in"),
+			CURE("add ", selector->text, " to store_in, or remove it from ", field));
 	if (selectors_cover(&policy->never_in, selector))
 		return flaw_set(flaw, policy, REASON(field, " names ", selector->text, ", which never_in forbids"),
-			CURE("take ", selector->text, " out of ", field, ", or out of never_in"));
+			CURE("remove ", selector->text, " from ", field, " or from never_in"));
 	return true;
 }
 
@@ -446,7 +445,7 @@ static bool check_numbers(const struct policy *policy, struct flaw *flaw)
 			CURE("set copies: ", asked, ", or ack: { copies: ", copies, " } or fewer"));
 	if (policy->ack == ACK_REGIONS && policy->ack_count > policy->copies)
 		return flaw_set(flaw, policy,
-			REASON("ack asks for ", asked, " regions, but ", copies, " copies lie in at most so many"),
+			REASON("ack asks for ", asked, " regions, but ", copies, " copies cannot span that many"),
 			CURE("set copies: ", asked, " with spread: region, or ask for fewer regions"));
 	return true;
 }
@@ -463,25 +462,25 @@ static bool check_survive(const struct policy *policy, struct flaw *flaw)
 			if (policy->witness_in.count > 0)
 				return flaw_set(flaw, policy,
 					REASON("survive is ", fault,
-						", but ack asks for both copies always: writes would stop when one is "
-						"lost"),
-					CURE("leave ack out, so that one copy and the witness will do meanwhile, or "
-					     "leave survive out"));
+						", but ack always requires both copies, so writes would stop when one "
+						"is lost"),
+					CURE("remove ack so that one copy and the witness can commit, or remove "
+					     "survive"));
 			return flaw_set(flaw, policy,
-				REASON("survive is ", fault, ", but of ", copies,
-					" copies, ack needs more than are left when one is lost: writes would stop"),
-				CURE("set copies: 3 or more with ack: majority, or leave survive out"));
+				REASON("survive is ", fault, ", but with ", copies,
+					" copies, losing one leaves too few for ack: writes would stop"),
+				CURE("set copies: 3 or more with ack: majority, or remove survive"));
 		case QUORUM_LOSS_STOPS_ELECTIONS:
 			return flaw_set(flaw, policy,
 				REASON("survive is ", fault,
 					", but ack asks for so few copies that no leader can be elected when one is "
 					"lost"),
-				CURE("raise ack, for example ack: majority, or leave survive out"));
+				CURE("raise ack, for example to majority, or remove survive"));
 		case QUORUM_LOSS_LOSES_DATA:
 			return flaw_set(flaw, policy,
 				REASON("survive is ", fault,
 					", but a write acknowledged by one copy is lost with that copy"),
-				CURE("set ack: majority, or leave survive out"));
+				CURE("set ack: majority, or remove survive"));
 		default:
 			return flaw_set(flaw, policy, REASON("ack cannot be met by all ", copies, " copies together"),
 				CURE("set ack: majority, or raise copies"));
@@ -493,7 +492,8 @@ static bool check_survive(const struct policy *policy, struct flaw *flaw)
 	if (shares && policy->copies < votes + 2u)
 		return flaw_set(flaw, policy,
 			REASON("survive is ", fault, ", but spread is ", spread_name(policy->spread), ": two of the ",
-				copies, " copies could be lost with one ", fault, ", and ack can spare only one"),
+				copies, " copies could be lost with one ", fault,
+				", and ack tolerates the loss of only one"),
 			CURE("set spread: ", fault, ", or copies: 5"));
 	return true;
 }
@@ -504,15 +504,13 @@ static bool check_witness(const struct policy *policy, struct flaw *flaw)
 	if (policy->witness_in.count == 0)
 		return true;
 	if (policy->copies != WITNESSED_COPIES || policy->spread != SPREAD_REGION)
-		return flaw_set(flaw, policy,
-			REASON("witness_in is for two copies in two regions: copies: 2 with spread: region"),
-			CURE("leave copies and spread out, or leave witness_in out and keep three copies or more"));
+		return flaw_set(flaw, policy, REASON("witness_in requires copies: 2 and spread: region"),
+			CURE("remove copies and spread, or remove witness_in and use at least 3 copies"));
 	bool both = (policy->ack == ACK_COPIES || policy->ack == ACK_REGIONS) && policy->ack_count == WITNESSED_COPIES;
 	if (policy->ack != ACK_MAJORITY && !both)
 		return flaw_set(flaw, policy,
-			REASON("with witness_in, ack is majority (both copies, or one and the witness while the "
-			       "other is lost), { copies: 2 } or { regions: 2 } (both copies, always)"),
-			CURE("leave ack out, or write { copies: 2 }"));
+			REASON("with witness_in, ack must be majority, { copies: 2 } or { regions: 2 }"),
+			CURE("remove ack, or write { copies: 2 } to always require both copies"));
 	return true;
 }
 
@@ -536,24 +534,22 @@ bool policy_doubt(const struct policy *policy, struct flaw *flaw)
 			continue;
 		flaw_set(flaw, policy,
 			REASON("witness_in names ", selector->text,
-				", where copies may be: in a region with a copy the witness would be lost with "
-				"it, so it is never put there"),
+				", which may also hold copies; a witness is never placed in a region with a copy"),
 			CURE("name a place outside store_in"));
 		return true;
 	}
 	if (!policy->follow)
 		return false;
 	if (policy->copies == 1) {
-		flaw_set(flaw, policy, REASON("follow has no effect: there is one copy, and it leads"),
-			CURE("raise copies, or leave follow out"));
+		flaw_set(flaw, policy, REASON("follow has no effect with a single copy"),
+			CURE("raise copies, or remove follow"));
 		return true;
 	}
 	const struct selector *only = &policy->lead_in.at[0];
 	if (policy->lead_in.count != 1 || only->kind != SELECTOR_PLACE || strchr(only->text, '/') == NULL)
 		return false;
 	flaw_set(flaw, policy,
-		REASON("follow has no effect if ", only->text,
-			" is one region: it is the only place that lead_in names"),
-		CURE("name a second place in lead_in, or leave follow out"));
+		REASON("follow has no effect if ", only->text, " is one region, because lead_in lists no other place"),
+		CURE("add a second place to lead_in, or remove follow"));
 	return true;
 }

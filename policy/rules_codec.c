@@ -211,7 +211,7 @@ void policy_describe(const struct policy *policy, struct text *text)
 	if (policy->copies == 1) {
 		text_add(text, " copy");
 	} else {
-		text_add(text, " copies, no two on one ");
+		text_add(text, " copies, at most one per ");
 		text_add(text, spread_name(policy->spread));
 	}
 	for (unsigned i = 0; i < policy->copy_in_count; i++) {

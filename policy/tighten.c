@@ -23,7 +23,7 @@ static bool refuse(const struct comparison *comparison, const char *field, const
 	const struct policy *inner = comparison->inner;
 	const char *outer = comparison->outer->name;
 	return flaw_set(comparison->flaw, inner,
-		REASON(field, " of ", inner->name, " loosens ", outer, " around it: ", what, why),
+		REASON(field, " of ", inner->name, " loosens ", outer, ", the enclosing policy: ", what, why),
 		CURE("narrow ", field, " of ", inner->name, " to what ", outer, " allows, or widen ", outer, " first"));
 }
 
@@ -34,7 +34,7 @@ static bool sites_allow_no_more(const struct comparison *comparison, const char 
 	for (unsigned i = 0; i < comparison->site_count; i++) {
 		const struct site *site = &comparison->sites[i];
 		if (allows(comparison->inner, site) && !allows(comparison->outer, site))
-			return refuse(comparison, field, site->place.text, " is allowed by it and not there");
+			return refuse(comparison, field, site->place.text, " is allowed only by the inner policy");
 	}
 	return true;
 }
@@ -63,7 +63,7 @@ static bool texts_within(const struct comparison *comparison, const char *field,
 			continue;
 		if (selector->kind == SELECTOR_TAG && tag_allowed(comparison, selector, allows))
 			continue;
-		return refuse(comparison, field, selector->text, " is within nothing that it names");
+		return refuse(comparison, field, selector->text, " is outside every selector of the enclosing policy");
 	}
 	return true;
 }
@@ -87,7 +87,8 @@ static bool never_kept(const struct comparison *comparison)
 		for (unsigned j = 0; j < inner->store_in.count; j++) {
 			const struct selector *store = &inner->store_in.at[j];
 			if (!apart(store, never) && !selectors_cover(&inner->never_in, store))
-				return refuse(comparison, "never_in", never->text, " is forbidden there and not by it");
+				return refuse(comparison, "never_in", never->text,
+					" is forbidden only by the enclosing policy");
 		}
 	}
 	return true;
@@ -105,7 +106,8 @@ static bool witnesses_within(const struct comparison *comparison)
 	for (unsigned i = 0; i < comparison->site_count; i++) {
 		const struct site *site = &comparison->sites[i];
 		if (policy_may_witness(inner, site) && !may_witness_or_store(outer, site))
-			return refuse(comparison, "witness_in", site->place.text, " is allowed by it and not there");
+			return refuse(
+				comparison, "witness_in", site->place.text, " is allowed only by the inner policy");
 	}
 	for (unsigned i = 0; i < inner->witness_in.count; i++) {
 		const struct selector *selector = &inner->witness_in.at[i];
@@ -116,7 +118,8 @@ static bool witnesses_within(const struct comparison *comparison)
 			continue;
 		if (selector->kind == SELECTOR_TAG && tag_allowed(comparison, selector, may_witness_or_store))
 			continue;
-		return refuse(comparison, "witness_in", selector->text, " is within nothing that it names");
+		return refuse(
+			comparison, "witness_in", selector->text, " is outside every selector of the enclosing policy");
 	}
 	return true;
 }
@@ -142,11 +145,11 @@ bool policy_tightens(const struct policy *inner, const struct policy *outer, con
 	if (!texts_within(&comparison, "write_from", &inner->write_from, &outer->write_from, policy_may_write))
 		return false;
 	if (inner->transit == TRANSIT_ANY && outer->transit != TRANSIT_ANY)
-		return refuse(&comparison, "transit", "any", " gateway may relay values under it");
+		return refuse(&comparison, "transit", "any", " gateway may relay the inner policy's values");
 	if (inner->erase_within_s > outer->erase_within_s) {
 		char within[UNITS_TEXT_MAX];
 		format_duration(within, sizeof(within), (uint64_t)inner->erase_within_s * 1000000);
-		return refuse(&comparison, "erase_within", within, " is longer than there");
+		return refuse(&comparison, "erase_within", within, " is longer than the enclosing policy allows");
 	}
 	return true;
 }

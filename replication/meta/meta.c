@@ -66,7 +66,7 @@ static bool judge_coordinates(const struct map_region *region, struct meta_resul
 	bool on_earth = region->latitude >= -90 && region->latitude <= 90 && region->longitude >= -180 &&
 			region->longitude <= 180;
 	if (given && !on_earth)
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the region's coordinates are not on earth"),
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the region's coordinates are out of range"),
 			TEXTS("give latitude -90..90 and longitude -180..180, or neither"));
 	return true;
 }
@@ -74,7 +74,8 @@ static bool judge_coordinates(const struct map_region *region, struct meta_resul
 static bool judge_tags(const struct map_region *region, struct meta_result *result)
 {
 	if (region->site.tag_count > TAGS_MAX)
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("a region has at most 8 tags"), TEXTS("drop some"));
+		return meta_refuse(
+			result, STATUS_INVALID, 0, TEXTS("a region has at most 8 tags"), TEXTS("remove some tags"));
 	for (unsigned i = 0; i < region->site.tag_count; i++) {
 		struct selector selector;
 		const char *why = "it is too long";
@@ -83,8 +84,8 @@ static bool judge_tags(const struct map_region *region, struct meta_result *resu
 		if (parsed && selector.kind != SELECTOR_TAG)
 			why = "it has no =";
 		if (!parsed || selector.kind != SELECTOR_TAG)
-			return meta_refuse(result, STATUS_INVALID, 0,
-				TEXTS("a tag of the region is no key=value: ", why), TEXTS("write it like cloud=aws"));
+			return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid region tag: ", why),
+				TEXTS("write it like cloud=aws"));
 	}
 	return true;
 }
@@ -96,29 +97,27 @@ static bool judge_region(const struct cluster_map *map, const struct map_region 
 	const char *why = "it is too long";
 	const char *text = region->site.place.text;
 	if (!ended(text, sizeof(region->site.place.text)) || !place_parse(text, &place, &why))
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the region's place is no place: ", why),
-			TEXTS("write a path, wide to narrow, like eu/ie/eu-west-1"));
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid region place: ", why),
+			TEXTS("write a path from broad to specific, such as eu/ie/eu-west-1"));
 	if (place_depth(&place) + NODE_DEPTH > PLACE_DEPTH_MAX)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the region's place is so deep that no zone and node fit below"),
+			TEXTS("the region's place is too deep to add a zone and a node"),
 			TEXTS("use at most 6 components"));
 	if (region->ca_size == 0 || region->ca_size > CERTIFICATE_SIZE_MAX)
-		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("region ", text, " comes without the certificate of its CA"),
-			TEXTS("give it with --ca FILE"));
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("region ", text, " has no CA certificate"),
+			TEXTS("pass --ca FILE"));
 	if (!judge_tags(region, result) || !judge_coordinates(region, result))
 		return false;
 	if (map->region_count == map->region_max)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the cluster has ", meta_number(map->region_count).text, " regions, the most it takes"),
-			TEXTS("use the regions that are there"));
+			TEXTS("the cluster has ", meta_number(map->region_count).text, " regions, which is the limit"),
+			TEXTS("remove an unused region with `domctl region remove`"));
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *other = &map->regions[i];
 		if (place_within(&place, other->site.place.text) || place_within(&other->site.place, place.text))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("region ", text, " and the registered ", other->site.place.text,
-					" contain one another"),
-				TEXTS("register places apart from one another; a region is a leaf, `eu` is not"));
+				TEXTS("region ", text, " and the existing region ", other->site.place.text, " overlap"),
+				TEXTS("choose a place that neither contains nor is inside another region"));
 		if (strcmp(place_last(&place), other->name) == 0)
 			return meta_refuse(result, STATUS_CONFLICT, 0,
 				TEXTS("the name ", other->name, " is taken by region ", other->site.place.text),
@@ -149,8 +148,8 @@ static bool judge_region_against_bindings(
 			       (policy_may_write(a, site) && !policy_may_write(b, site));
 		if (loosens)
 			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
-				TEXTS("in region ", site->place.text, " policy ", a->name, " would allow what ",
-					b->name, " around it forbids"),
+				TEXTS("in region ", site->place.text, " policy ", a->name,
+					" would allow what the enclosing policy ", b->name, " forbids"),
 				TEXTS("narrow ", a->name,
 					" first, or register the region without the tag that it names"));
 	}
@@ -184,7 +183,7 @@ static bool judge_addresses(const struct address_list *list, struct meta_result 
 		good = list->at[i].address[0] != 0 && ended(list->at[i].address, ADDRESS_TEXT_MAX) &&
 		       ended(list->at[i].from, SELECTOR_TEXT_MAX);
 	if (!good)
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the node says no address at which it is reached"),
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the node advertises no valid address"),
 			TEXTS("set `advertise` in its configuration"));
 	return true;
 }
@@ -195,16 +194,16 @@ static bool judge_node_place(const struct map_region *region, const struct place
 	struct place parsed;
 	const char *why = "it is too long";
 	if (!ended(place->text, sizeof(place->text)) || !place_parse(place->text, &parsed, &why))
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the node's place is no place: ", why),
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid node place: ", why),
 			TEXTS("write it like eu/ie/eu-west-1/a/n1"));
 	if (!region)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
-			TEXTS("the place ", place->text, " lies in no registered region"),
+			TEXTS("the place ", place->text, " is not in a registered region"),
 			TEXTS("register its region first: domctl region add"));
 	if (!place_within(&parsed, region->site.place.text) ||
 		place_depth(&parsed) != place_depth(&region->site.place) + NODE_DEPTH)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the place ", place->text, " is not zone and node below region ",
+			TEXTS("the place ", place->text, " must be a zone and a node under region ",
 				region->site.place.text),
 			TEXTS("name the node ", region->site.place.text, "/ZONE/NODE"));
 	return true;
@@ -231,18 +230,18 @@ static struct map_node *node_add(struct cluster_map *map, const struct map_node 
 static bool apply_init(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	if (map->epoch != 0)
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("this cluster exists already: ", map->name),
-			TEXTS("start nodes with `join` to have them in it"));
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the cluster is already initialized: ", map->name),
+			TEXTS("add nodes by starting them with `join`"));
 	if (!ended(change->name, sizeof(change->name)) || change->name[0] == 0)
 		return meta_refuse(
-			result, STATUS_INVALID, 0, TEXTS("a cluster needs a name"), TEXTS("give --name NAME"));
+			result, STATUS_INVALID, 0, TEXTS("a cluster needs a name"), TEXTS("pass --name NAME"));
 	if (!judge_region(map, &change->region, result) ||
 		!judge_node_place(&change->region, &change->node.place, result) ||
 		!judge_addresses(&change->node.addresses, result))
 		return false;
 	if (!feature_range_valid(change->node.features))
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the first node does not say which feature levels it speaks"),
+			TEXTS("the first node did not report its supported feature levels"),
 			TEXTS("start it with a released version"));
 	result->id = META_FIRST_NODE;
 	if (change->dry_run)
@@ -287,16 +286,17 @@ static bool apply_node_admit(
 			continue;
 		if (node->incarnation != from->incarnation)
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("the place ", node->place.text, " is taken by another incarnation of that node"),
-				TEXTS("start the node with its own data directory, or under a place of its own"));
+				TEXTS("the place ", node->place.text,
+					" is taken by a node with a different data directory (incarnation)"),
+				TEXTS("start the node with its original data directory, or give it a new place"));
 		result->id = node->id;
 		*changed = false;
 		return true;
 	}
 	if (map->node_count == map->node_max)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the cluster has ", meta_number(map->node_count).text, " nodes, the most it takes"),
-			TEXTS("use the nodes that are there"));
+			TEXTS("the cluster has ", meta_number(map->node_count).text, " nodes, which is the limit"),
+			TEXTS("remove an unused node with `domctl node decommission`"));
 	result->id = map->id_next;
 	if (change->dry_run)
 		return true;
@@ -326,7 +326,7 @@ struct map_node *meta_node(struct cluster_map *map, uint64_t id)
 bool meta_refuse_node(struct meta_result *result, uint64_t node)
 {
 	return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no node ", meta_number(node).text),
-		TEXTS("domctl node list shows those there are"));
+		TEXTS("see `domctl node list`"));
 }
 
 static bool apply_node_addresses(
@@ -358,8 +358,8 @@ static bool apply_ledger_head(
 		(head->at.sequence == kept->sequence && memcmp(head->at.hash, kept->hash, SHA256_SIZE) != 0))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("the ledger of node ", meta_number(node->id).text,
-				" does not continue the one at sequence ", meta_number(kept->sequence).text),
-			TEXTS("domctl audit verify; do not let this node go on"));
+				" does not extend its recorded head at sequence ", meta_number(kept->sequence).text),
+			TEXTS("stop the node and run `domctl audit verify`"));
 	result->id = node->id;
 	if (!change->dry_run && head->at.sequence > kept->sequence)
 		node->ledger = *head;
@@ -375,7 +375,8 @@ static bool apply_meta_report(
 		const struct map_node *node = map_node_find(map, change->replicas[i].node);
 		if (!node || node->meta_replica != change->replicas[i].replica)
 			return meta_refuse(result, STATUS_INVALID, 0,
-				TEXTS("replica ", meta_number(change->replicas[i].replica).text, " is none of meta's"),
+				TEXTS("replica ", meta_number(change->replicas[i].replica).text,
+					" is not a meta replica"),
 				TEXTS("report the membership as it was committed"));
 	}
 	*changed = false;
@@ -477,20 +478,20 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_FEATURE_LEVEL:
 		return meta_apply_feature_level(map, change, result, changed);
 	}
-	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("a change of a kind that this version does not know"),
+	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
 		TEXTS("upgrade this node"));
 }
 
 static bool judge_epoch(const struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	if (map->epoch == 0 && change->kind != CHANGE_INIT)
-		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("there is no cluster yet"),
-			TEXTS("begin it: domctl cluster init"));
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the cluster is not initialized"),
+			TEXTS("run `domctl cluster init`"));
 	if (change->epoch != 0 && change->epoch != map->epoch)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("the change was made for epoch ", meta_number(change->epoch).text, ", and the map is at ",
-				meta_number(map->epoch).text),
-			TEXTS("look at the newest map and try again"));
+			TEXTS("the change was made for epoch ", meta_number(change->epoch).text,
+				", but the map is at epoch ", meta_number(map->epoch).text),
+			TEXTS("fetch the current map and try again"));
 	return true;
 }
 
@@ -509,9 +510,8 @@ static bool judge_plan(const struct cluster_map *map, const struct change *chang
 	text_init(&text, now, sizeof(now));
 	text_add_hex64(&text, id);
 	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS("the plan ", named,
-			" no longer holds: nodes, rules, copies, or the file itself have changed since"),
-		TEXTS("look at what it would do now, plan ", now, ": domctl policy plan"));
+		TEXTS("plan ", named, " is out of date: the nodes, rules, replicas or the file have changed"),
+		TEXTS("review the current plan, ", now, ", with `domctl policy plan`"));
 }
 
 /* What meta's leader does not hear is known for the time of the change only: every replica applies the same. */

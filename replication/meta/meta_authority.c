@@ -86,21 +86,19 @@ static bool start(struct cluster_map *map, struct map_region *region, const stru
 	const struct map_authority *wanted = &change->authority;
 	const uint8_t *there = region ? region->spki_sha256 : map->admin.spki_sha256;
 	if (wanted->ca_size == 0 || wanted->ca_size > CERTIFICATE_SIZE_MAX)
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the new authority comes without its certificate"),
-			TEXTS("give it with --ca FILE"));
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the new CA's certificate is missing"),
+			TEXTS("pass --ca FILE"));
 	if (same_key(wanted->spki_sha256, there))
-		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("this certificate has the key that is pinned already: there is nothing to replace"),
-			TEXTS("to replace the key make another authority: domctl cert create-ca; one that was only "
-			      "renewed is brought to nodes and clients in cas.pem"));
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this certificate's key is already pinned"),
+			TEXTS("create a CA with a new key (`domctl cert create-ca`); a renewed CA certificate only "
+			      "needs to be distributed in cas.pem"));
 	if (successor->since_epoch != 0 && same_key(wanted->spki_sha256, successor->authority.spki_sha256)) {
 		*changed = false;
 		return true;
 	}
 	if (successor->since_epoch != 0)
-		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("two authorities are pinned already: the one in force and another that is to come"),
-			TEXTS("end that first: domctl cert rotate-ca finish, or cancel"));
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a CA rotation is already in progress"),
+			TEXTS("run `domctl cert rotate-ca finish` or `cancel` first"));
 	if (change->dry_run)
 		return true;
 	recall(map, region, wanted);
@@ -114,16 +112,17 @@ static bool judge_users(const struct cluster_map *map, const struct map_region *
 {
 	if (!region && same_key(change->asker_spki_sha256, goes->spki_sha256))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("you ask with a certificate of the authority that goes: you would shut yourself out"),
-			TEXTS("ask with one of the other authority: domctl cert create-admin, --certs DIR"));
+			TEXTS("your certificate was issued by the CA being removed, so you would be locked out"),
+			TEXTS("create one from the other CA with `domctl cert create-admin` and pass it with --certs "
+			      "DIR"));
 	for (uint32_t i = 0; region && !change->forced && i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		if (&map->regions[node->region] != region || node->state == NODE_GONE ||
 			!same_key(node->issuer_spki_sha256, goes->spki_sha256))
 			continue;
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("node ", node->place.text, " still shows a certificate of the authority that goes"),
-			TEXTS("give it one of the other authority and reload it; or shut out all who show one: "
+			TEXTS("node ", node->place.text, " still uses a certificate from the CA being removed"),
+			TEXTS("install and reload a certificate from the other CA, or lock such nodes out with "
 			      "--confirm ",
 				region->name));
 	}
@@ -137,7 +136,7 @@ bool meta_apply_authority(
 	struct map_region *region = found ? &map->regions[found - map->regions] : NULL;
 	if (change->name[0] && !region)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
-			TEXTS("domctl region list shows those there are"));
+			TEXTS("see `domctl region list`"));
 	if (change->state == AUTHORITY_START)
 		return start(map, region, change, result, changed);
 	assert(change->state == AUTHORITY_FINISH || change->state == AUTHORITY_CANCEL);
@@ -148,16 +147,15 @@ bool meta_apply_authority(
 		return true;
 	}
 	if (successor->since_epoch == 0)
-		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("one authority is pinned, and none is to come: there is nothing to end"),
-			TEXTS("begin with the new authority's certificate: domctl cert rotate-ca start --ca FILE"));
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("no CA rotation is in progress"),
+			TEXTS("start one with `domctl cert rotate-ca start --ca FILE`"));
 	const struct map_authority next = successor->authority, before = in_force(map, region);
 	const struct map_authority *goes = change->state == AUTHORITY_FINISH ? &before : &next;
 	const struct map_authority *stays = goes == &before ? &next : &before;
 	if (!same_key(change->authority.spki_sha256, stays->spki_sha256))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("another authority than you named would stay: somebody else has replaced one meanwhile"),
-			TEXTS("see who: domctl cert rotate-ca status; then decide again"));
+			TEXTS("the pinned CAs changed after this request was made"),
+			TEXTS("check `domctl cert rotate-ca status` and try again"));
 	if (!judge_users(map, region, change, goes, result))
 		return false;
 	if (change->dry_run)
@@ -177,8 +175,8 @@ bool meta_apply_node_issuer(
 		return meta_refuse_node(result, change->node.id);
 	if (!map_authority_counts(map, &map->regions[node->region], change->node.issuer_spki_sha256))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("no authority that is pinned for the node's region signed its certificate"),
-			TEXTS("domctl cert rotate-ca status shows those that are"));
+			TEXTS("the node's certificate was not signed by a CA pinned for its region"),
+			TEXTS("see `domctl cert rotate-ca status`"));
 	result->id = node->id;
 	*changed = !same_key(node->issuer_spki_sha256, change->node.issuer_spki_sha256);
 	if (!change->dry_run)

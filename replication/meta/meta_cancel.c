@@ -67,11 +67,11 @@ static void go_back(struct cluster_map *map, struct map_operation *operation)
 	text_init(&text, operation->text + said, sizeof(operation->text) - said);
 	text_add(&text, "; cancelled: ");
 	text_add_u64(&text, back);
-	text_add(&text, " of those that had not come to where they were to be go back");
+	text_add(&text, " unfinished moves are reverted");
 	if (on > 0) {
 		text_add(&text, ", ");
 		text_add_u64(&text, on);
-		text_add(&text, " may not and go on");
+		text_add(&text, " cannot be reverted and continue");
 	}
 }
 
@@ -83,10 +83,10 @@ static bool cancel_place(
 		if (map->shards[i].operation == operation->id && !returns(map, &map->shards[i], &placement))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
 				TEXTS("shard ", meta_number(map->shards[i].id).text,
-					" may not be where it was any more, by its policy or since a node there "
-					"takes no replicas"),
-				TEXTS("let it go on: domctl operation wait ", meta_number(operation->id).text,
-					"; or drain the node that it shall not go to"));
+					" cannot move back: its policy or a drained node rules out the previous "
+					"placement"),
+				TEXTS("let it finish: domctl operation wait ", meta_number(operation->id).text,
+					"; or drain the destination node"));
 	if (!dry_run)
 		go_back(map, operation);
 	return true;
@@ -99,8 +99,8 @@ static bool cancel_drain(
 	struct map_region *region = operation->node == 0 ? &map->regions[operation->region] : NULL;
 	if (region && region->state == REGION_FENCED)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("region ", region->site.place.text, " is declared lost, and what was there is replaced"),
-			TEXTS("if it lives, have it back first: domctl region readmit ", region->name));
+			TEXTS("region ", region->site.place.text, " is fenced and its replicas are being replaced"),
+			TEXTS("if it has recovered, readmit it first: domctl region readmit ", region->name));
 	if (dry_run)
 		return true;
 	const bool changes = region ? region->state == REGION_DRAINING : node && node->state == NODE_DRAINING;
@@ -126,8 +126,8 @@ static bool refuse_policy(
 			before = map->versions[i].rules.epoch;
 	assert(policy);
 	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS("policy ", policy->name, " as it was changed is in force, and its copies go where it wants them"),
-		TEXTS("take the change back, while they move or later: domctl policy rollback ", policy->name, " --to ",
+		TEXTS("policy ", policy->name, " has already changed, and its replicas must move to satisfy it"),
+		TEXTS("revert the policy instead: domctl policy rollback ", policy->name, " --to ",
 			before != 0 ? meta_number(before).text : "EPOCH"));
 }
 
@@ -136,11 +136,12 @@ static bool cancel_keys(struct cluster_map *map, struct map_operation *operation
 {
 	if (operation->phase == PHASE_ABORT)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("it is given up already, and what was copied is being removed"),
-			TEXTS("wait until it is: domctl operation wait ", meta_number(operation->id).text));
+			TEXTS("the operation is already aborting and removing the copied keys"),
+			TEXTS("wait for it: domctl operation wait ", meta_number(operation->id).text));
 	if (operation->phase >= PHASE_PURGE)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("its keys live where they were to go, and it only goes forward"),
+			TEXTS("the keys have already switched to their destination, so the operation cannot be "
+			      "cancelled"),
 			TEXTS("wait until it is done, then move them back: domctl operation wait ",
 				meta_number(operation->id).text));
 	if (change->dry_run)
@@ -157,7 +158,7 @@ bool meta_apply_cancel(struct cluster_map *map, const struct change *change, str
 	if (!operation)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
 			TEXTS("there is no operation ", meta_number(change->operation).text),
-			TEXTS("domctl operation list shows those there are"));
+			TEXTS("see `domctl operation list`"));
 	result->id = operation->id;
 	*changed = !operation->cancelled;
 	if (operation->cancelled)
@@ -166,7 +167,7 @@ bool meta_apply_cancel(struct cluster_map *map, const struct change *change, str
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("operation ", meta_number(operation->id).text,
 				operation->state == OPERATION_DONE ? " is done" : " has failed", " already"),
-			TEXTS("domctl operation show ", meta_number(operation->id).text, " says what it did"));
+			TEXTS("domctl operation show ", meta_number(operation->id).text, " shows the result"));
 	switch ((enum operation_kind)operation->kind) {
 	case OPERATION_POLICY:
 		return refuse_policy(map, operation, result);

@@ -146,8 +146,8 @@ static bool refuse_placeless(struct meta_result *result, const char *what, const
 {
 	struct flaw flaw = result->flaw;
 	return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
-		TEXTS("without ", what, " the copies of policy ", policy->name, " have no place: ", flaw.reason),
-		TEXTS(flaw.cure, "; or drain it of leads only"));
+		TEXTS("without ", what, " the copies of policy ", policy->name, " cannot be placed: ", flaw.reason),
+		TEXTS(flaw.cure, "; or drain only its leaders"));
 }
 
 /* Meta can be had back from a region that nobody listens to only by those of its voters that are elsewhere. They are
@@ -166,10 +166,8 @@ static bool judge_meta(const struct cluster_map *map, const char *what, struct m
 	if (2 * heard[0] > voters[0] && 2 * heard[1] > voters[1])
 		return true;
 	return meta_refuse(result, STATUS_CONFLICT, 0,
-		TEXTS("with ", what,
-			" fenced, nobody would listen to a majority of meta's voters, and nothing could be "
-			"changed ever again"),
-		TEXTS("drain it instead, or wait until meta's voters are elsewhere: domctl node list"));
+		TEXTS("with ", what, " fenced, meta would permanently lose a majority of its voters"),
+		TEXTS("drain it instead, or wait until meta's voters have moved: domctl node list"));
 }
 
 /* On the map as it would be. */
@@ -179,8 +177,7 @@ static bool judge_moves(const struct cluster_map *map, const char *what, struct 
 	for (uint32_t i = 0; i < map->node_count; i++)
 		anybody |= map_node_takes_replicas(map, &map->nodes[i]);
 	if (!anybody)
-		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("without ", what, " there is no node that carries meta"),
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("without ", what, " no node is left to host meta"),
 			TEXTS("start another node first"));
 	const struct policy *judged = NULL;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
@@ -189,12 +186,12 @@ static bool judge_moves(const struct cluster_map *map, const char *what, struct 
 			continue;
 		if (shard->operation != 0 && !meta_shard_turns(shard))
 			return meta_refuse_running(result, shard->operation, 0,
-				TEXTS("operation ", meta_number(shard->operation).text, " moves shard ",
+				TEXTS("operation ", meta_number(shard->operation).text, " is moving its shard ",
 					meta_number(shard->id).text,
-					" of it, and too many of its replicas come and go already"));
+					", which already has too many pending replica changes"));
 		if (shard->operation == 0 && meta_operations_free(map) == 0)
 			return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("too many operations are running"),
-				TEXTS("wait until some are done: domctl operation list"));
+				TEXTS("wait for some to finish: domctl operation list"));
 		const struct policy *policy = map_policy_find(map, shard->policy);
 		assert(policy);
 		if (policy != judged && !meta_policy_placeable(map, policy, result))
@@ -292,7 +289,7 @@ static bool take_state(struct cluster_map *map, const struct change *change, uin
 
 static bool refuse_state(struct meta_result *result)
 {
-	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("a state that this version does not know"),
+	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested state"),
 		TEXTS("upgrade this node"));
 }
 
@@ -316,7 +313,7 @@ bool meta_apply_region_state(
 	const struct map_region *found = map_region_find(map, change->name);
 	if (!found)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
-			TEXTS("domctl region list shows those there are"));
+			TEXTS("see `domctl region list`"));
 	if (change->state > REGION_FENCED)
 		return refuse_state(result);
 	struct map_region *region = &map->regions[found - map->regions];
@@ -343,7 +340,7 @@ bool meta_apply_node_remove(
 	assert(!node->meta_voter); /* drained */
 	if (node->meta_voting)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS(place, " still votes in meta"),
-			TEXTS("wait until another node votes for it: domctl node list"));
+			TEXTS("wait until another node replaces it as a voter: domctl node list"));
 	result->id = node->id;
 	*changed = node->state != NODE_GONE;
 	if (!change->dry_run)

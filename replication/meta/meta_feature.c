@@ -10,11 +10,11 @@ bool meta_judge_features(const struct cluster_map *map, const struct map_node *n
 	const char *refusal = feature_refusal(node->features, map->feature_level);
 	if (!feature_range_valid(node->features))
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the node does not say which feature levels it speaks"),
+			TEXTS("the node did not report its supported feature levels"),
 			TEXTS("start it with a released version"));
 	if (refusal)
 		return meta_refuse(result, STATUS_UNSUPPORTED, 0, TEXTS("the node's version is ", refusal),
-			TEXTS("domctl cluster version shows what the others run"));
+			TEXTS("see `domctl cluster version` for the other nodes' versions"));
 	return true;
 }
 
@@ -41,8 +41,8 @@ bool meta_apply_feature_level(
 	if (level < map->feature_level)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("the cluster is at feature level ", meta_number(map->feature_level).text,
-				" already, and that never falls"),
-			TEXTS("domctl cluster upgrade status"));
+				", which cannot be lowered"),
+			TEXTS("see `domctl cluster upgrade status`"));
 	*changed = level > map->feature_level;
 	for (uint32_t i = 0; *changed && i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
@@ -50,15 +50,15 @@ bool meta_apply_feature_level(
 			continue;
 		if (!feature_range_has(node->features, level))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("node ", node->place.text, " speaks feature levels ",
+				TEXTS("node ", node->place.text, " supports feature levels ",
 					meta_number(node->features.oldest).text, " to ",
 					meta_number(node->features.newest).text, ", not ", meta_number(level).text),
-				TEXTS("bring it to the version that the others have, then finalize"));
+				TEXTS("upgrade that node, then finalize"));
 		if (node->away)
 			return meta_refuse(result, STATUS_CONFLICT, 0,
 				TEXTS("node ", node->place.text,
-					" does not answer: it may come back with an older version"),
-				TEXTS("start it; one that is lost for good is drained and removed"));
+					" is unreachable and might restart with an older version"),
+				TEXTS("start it, or drain and decommission it if it is permanently lost"));
 	}
 	if (!change->dry_run)
 		map->feature_level = level;

@@ -74,9 +74,9 @@ static void say(struct map_operation *operation, uint32_t replicas, bool complet
 	text_add_u64(&text, operation->steps);
 	text_add(&text, operation->steps == 1 ? " shard" : " shards");
 	text_add(&text, replicas == 1 ? " moves" : " move");
-	text_add(&text, " so that nodes carry alike");
+	text_add(&text, " to balance replica counts");
 	if (!complete)
-		text_add(&text, "; more may have to: rebalance again when this is done");
+		text_add(&text, "; run rebalance again afterwards, as more moves may be needed");
 }
 
 bool meta_apply_rebalance(
@@ -90,7 +90,7 @@ bool meta_apply_rebalance(
 	*changed = plan.count > 0;
 	if (plan.count > 0 && meta_operations_free(map) == 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("too many operations are running"),
-			TEXTS("wait until some are done: domctl operation list"));
+			TEXTS("wait for some to finish: domctl operation list"));
 	if (plan.count == 0)
 		result->id = still_levelling(map);
 	if (change->dry_run)

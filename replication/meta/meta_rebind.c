@@ -176,16 +176,16 @@ static void end(struct map_operation *operation, enum operation_state state, uin
 static void fail_fenced(
 	struct cluster_map *map, struct map_operation *operation, uint64_t now_us, const char *why, const char *cure)
 {
-	say(operation, TEXTS(" stays as it was: ", meta_number(operation->keys).text, " such keys live there, and ",
-			       why, "; ", cure));
+	say(operation, TEXTS(" is unchanged: ", meta_number(operation->keys).text, " keys exist under it, and ", why,
+			       "; ", cure));
 	meta_binding_settle(map, operation, true);
 	end(operation, OPERATION_FAILED, now_us);
 }
 
 static void settle(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
 {
-	say(operation, TEXTS(operation->keys == 0 ? " has changed; no key lived there"
-						  : " has changed, and its keys stay where they are"));
+	say(operation, TEXTS(operation->keys == 0 ? " has changed; there were no keys to move"
+						  : " has changed; its keys did not need to move"));
 	meta_binding_settle(map, operation, false);
 	operation->steps_done = operation->steps; /* it may have waited: no shard has anything to do any more */
 	end(operation, OPERATION_DONE, now_us);
@@ -207,21 +207,21 @@ static void copy_begin(struct cluster_map *map, struct map_operation *operation,
 {
 	assert(!inside(map, operation));
 	if (find_targets(map, operation, 0)) {
-		fail_fenced(map, operation, now_us, "they may belong to any of more than 8 policies then",
-			"bind the key to the policy that it should have");
+		fail_fenced(map, operation, now_us, "they have more than 8 possible destination policies",
+			"bind the key directly to the intended policy");
 	} else if (operation->target_count == 0 && operation->keys == 0) {
 		settle(map, operation, now_us);
 	} else if (operation->target_count == 0 && operation->exact && binds_prefix(map)) {
 		/* It stays if one of those prefixes, all of its policy, is around it. Who has the key looks. */
 		phase_begin(map, operation, PHASE_COPY, operation->sources);
-		say(operation, TEXTS(" changes: who has the key is asked what is around it"));
+		say(operation, TEXTS(" is changing: looking up the key's enclosing prefix"));
 	} else if (operation->target_count == 0) {
 		fail_fenced(map, operation, now_us, "no binding would cover them",
-			"delete them, or bind a prefix around them first");
+			"delete them, or bind an enclosing prefix first");
 	} else {
 		phase_begin(map, operation, PHASE_COPY, operation->sources);
-		say(operation, TEXTS(" changes: ", meta_number(operation->keys).text,
-				       " keys are copied to where they will live"));
+		say(operation, TEXTS(" is changing: ", meta_number(operation->keys).text,
+				       " keys are being copied to their destination"));
 	}
 }
 
@@ -240,8 +240,8 @@ static void fenced(struct cluster_map *map, struct map_operation *operation, uin
 	const struct map_operation *first = inside(map, operation);
 	if (first) {
 		phase_begin(map, operation, PHASE_WAIT, operation->sources);
-		say(operation, TEXTS(" changes when operation ", meta_number(first->id).text,
-				       " is done, which decides on some of its keys"));
+		say(operation, TEXTS(" is waiting for operation ", meta_number(first->id).text,
+				       ", which affects some of its keys"));
 	} else if (operation->keys > 0) {
 		copy_begin(map, operation, now_us);
 	} else {
@@ -310,7 +310,7 @@ static void give_up(struct cluster_map *map, struct map_operation *operation, co
 		return;
 	}
 	meta_binding_settle(map, operation, true);
-	say(operation, TEXTS(" stays as it was: ", why));
+	say(operation, TEXTS(" is unchanged: ", why));
 	if (operation->target_count == 0) { /* nothing was to go anywhere */
 		end(operation, OPERATION_FAILED, now_us);
 		wake(map, now_us);
@@ -329,7 +329,7 @@ bool meta_rebind_cancel(struct cluster_map *map, struct map_operation *operation
 		give_up(map, operation, "it was cancelled", now_us);
 	} else { /* nothing was copied */
 		meta_binding_settle(map, operation, true);
-		say(operation, TEXTS(" stays as it was: it was cancelled"));
+		say(operation, TEXTS(" is unchanged: it was cancelled"));
 		end(operation, OPERATION_FAILED, now_us);
 		wake(map, now_us);
 	}
@@ -392,7 +392,7 @@ static void phase_end(struct cluster_map *map, struct map_operation *operation, 
 		meta_binding_settle(map, operation, false);
 		phase_begin(map, operation, PHASE_PURGE, operation->sources);
 		say(operation, TEXTS(" has changed: ", meta_number(operation->keys).text,
-				       " keys live where it says, and are removed from where they were"));
+				       " keys were copied and are being removed from the source shards"));
 		return;
 	case PHASE_SEAL:
 		seal_begin(map, operation, operation->targets[operation->target_count - 1], now_us);
@@ -427,7 +427,7 @@ static struct map_operation *reported(struct cluster_map *map, const struct chan
 	if (!operation && (change->operation == 0 || change->operation >= map->id_next)) {
 		*good = meta_refuse(result, STATUS_NOT_FOUND, 0,
 			TEXTS("there is no operation ", meta_number(change->operation).text),
-			TEXTS("fetch the newest map"));
+			TEXTS("fetch the current map"));
 		return NULL;
 	}
 	if (!operation || operation->state != OPERATION_RUNNING)
@@ -439,9 +439,9 @@ static struct map_operation *reported(struct cluster_map *map, const struct chan
 		return NULL; /* late */
 	if (!asked) {
 		*good = meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("operation ", meta_number(change->operation).text, " asked shard ",
-				meta_number(change->shard).text, " for no such step"),
-			TEXTS("fetch the newest map"));
+			TEXTS("operation ", meta_number(change->operation).text, " does not expect shard ",
+				meta_number(change->shard).text, " to report this step"),
+			TEXTS("fetch the current map"));
 		return NULL;
 	}
 	return map_operation_awaits(operation, change->shard) ? operation : NULL;
@@ -480,18 +480,18 @@ bool meta_apply_move_report(
 	bool good;
 	struct map_operation *operation = NULL;
 	if (change->phase < PHASE_COPY && change->phase != PHASE_BIRTH)
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("no step of moving keys is reported that way"),
-			TEXTS("report the phase that the operation is in"));
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the move report has an invalid phase"),
+			TEXTS("report the operation's current phase"));
 	operation = reported(map, change, (enum operation_phase)change->phase, result, &good);
 	*changed = operation != NULL;
 	if (!operation || change->dry_run)
 		return good;
 	if (change->phase < PHASE_PURGE && change->keys_found > 0)
 		give_up(map, operation,
-			operation_of_range(operation->kind) ? "a key of it was refused where it goes"
-							    : "a key of it would be covered by no binding, or by a "
-							      "policy that allows more than the "
-							      "one around it, or was refused where it goes",
+			operation_of_range(operation->kind)
+				? "the destination shard refused a key"
+				: "a key has no valid destination; check that a binding covers it and that its policy "
+				  "is no looser than the enclosing one",
 			change->now_us);
 	else
 		step(map, operation, change);

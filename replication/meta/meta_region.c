@@ -36,8 +36,8 @@ static bool judge_selector(const struct cluster_map *map, const struct map_regio
 		return true;
 	return meta_refuse(result, STATUS_CONFLICT, 0,
 		TEXTS("policy ", policy->name, " names ", selector->text, " in ", field, ", and without region ",
-			region->site.place.text, " nothing would be there"),
-		TEXTS("take it out of the policy first: domctl policy apply"));
+			region->site.place.text, " it would match nothing"),
+		TEXTS("remove it from the policy first: domctl policy apply"));
 }
 
 /* What never_in names is forbidden with or without it. */
@@ -68,8 +68,8 @@ static bool judge_nodes(const struct cluster_map *map, const struct map_region *
 			continue;
 		if (node->state == NODE_GONE)
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("node ", node->place.text, " was decommissioned and is not out of meta yet"),
-				TEXTS("wait a moment: domctl node list"));
+				TEXTS("node ", node->place.text, " was decommissioned but is still a member of meta"),
+				TEXTS("wait until it disappears from `domctl node list`"));
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("node ", node->place.text, " belongs to region ", region->name),
 			TEXTS("drain and decommission it first: domctl node drain, domctl node decommission"));
@@ -89,8 +89,8 @@ static bool judge_operations(const struct cluster_map *map, const struct map_reg
 		const struct map_operation *operation = &map->operations[i];
 		if (operation->state == OPERATION_RUNNING && drains(operation, (uint32_t)(region - map->regions)))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS("operation ", meta_number(operation->id).text, " that drains region ",
-					region->name, " is not over"),
+				TEXTS("operation ", meta_number(operation->id).text, " to drain region ", region->name,
+					" is still running"),
 				TEXTS("wait for it: domctl operation wait ", meta_number(operation->id).text));
 	}
 	return true;
@@ -101,7 +101,7 @@ bool meta_apply_region_remove(struct cluster_map *map, const struct change *chan
 	const struct map_region *region = map_region_find(map, change->name);
 	if (!region)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no region ", change->name),
-			TEXTS("domctl region list shows those there are"));
+			TEXTS("see `domctl region list`"));
 	if (!judge_nodes(map, region, result) || !judge_operations(map, region, result))
 		return false;
 	for (uint32_t i = 0; i < map->policy_count; i++)

@@ -162,8 +162,7 @@ bool meta_policy_placeable(const struct cluster_map *map, const struct policy *p
 	struct quorum_flaw flaw;
 	if (!quorum_check(&membership, (enum survive)policy->survive, &flaw))
 		return meta_refuse(result, STATUS_INVALID, policy->line,
-			TEXTS("the quorums of ", policy->name,
-				" do not survive what it promises on any nodes there are"),
+			TEXTS("the quorums of ", policy->name, " cannot meet its survive rule on the available nodes"),
 			TEXTS("lower survive or change ack, or start nodes in more regions"));
 	return true;
 }
@@ -204,14 +203,14 @@ static bool judge_policies(const struct trial *trial, uint32_t *moving)
 		return meta_refuse(trial->result, STATUS_INVALID, 0,
 			TEXTS("there would be ",
 				meta_number(map->shard_count + (uint64_t)fresh * SHARDS_PER_POLICY).text,
-				" shards, more than the cluster takes"),
-			TEXTS("merge some that hold little: domctl shard merge; or bind more prefixes to fewer "
-			      "policies"));
+				" shards, which exceeds the cluster's limit"),
+			TEXTS("merge small shards (`domctl shard merge`) or delete unused policies (`domctl policy "
+			      "delete`)"));
 	if (fresh > map->policy_max - map->policy_count)
 		return meta_refuse(trial->result, STATUS_INVALID, 0,
 			TEXTS("there would be ", meta_number(map->policy_count + fresh).text,
-				" policies, more than the cluster takes"),
-			TEXTS("bind more prefixes to fewer policies"));
+				" policies, which exceeds the cluster's limit"),
+			TEXTS("share policies between prefixes, and delete unused ones with `domctl policy delete`"));
 	return true;
 }
 
@@ -298,7 +297,7 @@ static struct binding_name name_of(const struct map_binding *binding)
 static bool refuse_pending(const struct trial *trial, const struct map_binding *binding, uint32_t line)
 {
 	return meta_refuse(trial->result, STATUS_CONFLICT, line,
-		TEXTS("operation ", meta_number(binding->pending_operation).text, " has not decided yet on ",
+		TEXTS("operation ", meta_number(binding->pending_operation).text, " is still changing ",
 			name_of(binding).text),
 		TEXTS("wait until it is done: domctl operation wait"));
 }
@@ -348,7 +347,7 @@ static bool mark_binding(const struct trial *trial, uint32_t at)
 	}
 	if (!unset && !policy_then_by_name(trial, from->policy))
 		return meta_refuse(trial->result, STATUS_NOT_FOUND, from->line,
-			TEXTS(name_of(&binding).text, " names policy ", from->policy, ", which there is not"),
+			TEXTS(name_of(&binding).text, " names policy ", from->policy, ", which does not exist"),
 			TEXTS("define the policy in the same file, or apply it first"));
 	uint32_t position = meta_binding_position(map, &binding, &found);
 	if (found) {
@@ -360,12 +359,12 @@ static bool mark_binding(const struct trial *trial, uint32_t at)
 	}
 	if (unset)
 		return meta_refuse(trial->result, STATUS_NOT_FOUND, from->line,
-			TEXTS("there is no ", name_of(&binding).text),
-			TEXTS("domctl binding list shows those there are"));
+			TEXTS("there is no ", name_of(&binding).text), TEXTS("see `domctl binding list`"));
 	if (map->binding_count == map->binding_max)
 		return meta_refuse(trial->result, STATUS_INVALID, from->line,
-			TEXTS("the cluster has ", meta_number(map->binding_count).text, " bindings, the most it takes"),
-			TEXTS("bind shorter prefixes"));
+			TEXTS("the cluster has ", meta_number(map->binding_count).text,
+				" bindings, which is the limit"),
+			TEXTS("use fewer, shorter prefixes"));
 	const struct map_binding *cover = from->exact ? NULL : cover_now(map, prefix_of(&binding));
 	if (cover && cover->pending_operation != 0 && !is_marked(cover))
 		return refuse_pending(trial, cover, from->line);
@@ -444,9 +443,8 @@ static bool judge_exact(const struct trial *trial, const struct map_binding *bin
 		return true; /* no prefix is bound: nothing is around it */
 	return meta_refuse(trial->result, STATUS_RESIDENCY_REFUSED, mark_of(trial, binding)->line,
 		TEXTS("policy ", policy->name,
-			" for an exact key loosens every policy that a prefix is bound to, so "
-			"also the one around the key"),
-		TEXTS("bind the key to a policy that allows nothing more than the one around it"));
+			" loosens every policy bound to a prefix, including the one that encloses this exact key"),
+		TEXTS("bind the key to a policy at least as strict as the enclosing one"));
 }
 
 static bool judge_tighten(struct trial *trial)
@@ -543,17 +541,16 @@ static bool judge_room(const struct trial *trial, uint32_t moving)
 		struct fenced fenced = fenced_by(trial, &map->bindings[i]);
 		if (fenced.too_many)
 			return meta_refuse(trial->result, STATUS_INVALID, mark_of(trial, &map->bindings[i])->line,
-				TEXTS("the exact key may live under any of more than 8 policies, and all would have to "
-				      "be "
-				      "asked"),
-				TEXTS("bind a prefix instead: what is around it is known"));
+				TEXTS("an exact key cannot be rebound while prefixes are bound to more than 8 policies "
+				      "that could hold it"),
+				TEXTS("bind a prefix instead"));
 		needed += fenced.count > 0;
 	}
 	if (needed > meta_operations_free(map))
 		return meta_refuse(trial->result, STATUS_CONFLICT, 0,
 			TEXTS("the change would start ", meta_number(needed).text,
 				" operations, and there is room for ", meta_number(meta_operations_free(map)).text),
-			TEXTS("wait until running ones are done, or change fewer bindings at a time"));
+			TEXTS("wait for running operations to finish, or change fewer bindings at a time"));
 	return true;
 }
 
@@ -616,9 +613,9 @@ static void operation_overtaken(struct cluster_map *map, uint64_t id, uint64_t b
 	operation->ended_us = now_us;
 	struct text text;
 	text_init(&text, operation->text, sizeof(operation->text));
-	text_add(&text, "overtaken: the policy has changed since, and operation ");
+	text_add(&text, "superseded: the policy changed again, and operation ");
 	text_add_u64(&text, by);
-	text_add(&text, " moves what this one moved");
+	text_add(&text, " took over these moves");
 }
 
 static void shards_move(struct trial *trial, const struct policy *policy)
@@ -647,7 +644,7 @@ static void shards_move(struct trial *trial, const struct policy *policy)
 	text_add_u64(&text, operation->steps);
 	text_add(&text, operation->steps == 1 ? " shard of " : " shards of ");
 	text_add(&text, policy->name);
-	text_add(&text, " move to where the changed policy wants them");
+	text_add(&text, " must move to satisfy the changed policy");
 	if (trial->result->id == 0)
 		trial->result->id = operation->id;
 }
@@ -711,12 +708,12 @@ static void operation_describe(struct map_operation *operation, const struct map
 	struct text text;
 	text_init(&text, operation->text, sizeof(operation->text));
 	meta_binding_describe(&text, binding);
-	text_add(&text, policy ? " goes to policy " : " goes away");
+	text_add(&text, policy ? " is moving to policy " : " is being removed");
 	if (policy)
 		text_add(&text, policy);
 	text_add(&text, ": ");
 	text_add_u64(&text, operation->steps);
-	text_add(&text, " shards are asked for the keys that live there");
+	text_add(&text, " shards are counting the affected keys");
 }
 
 static void commit_binding(struct trial *trial, struct map_binding *binding, const struct fenced *fenced)
@@ -771,7 +768,7 @@ static bool judge_moves(const struct trial *trial)
 			is_marked(binding) ? meta_rebind_under_way(trial->map, binding) : NULL;
 		if (operation)
 			return meta_refuse(trial->result, STATUS_CONFLICT, mark_of(trial, binding)->line,
-				TEXTS("operation ", meta_number(operation->id).text, " moves keys that ",
+				TEXTS("operation ", meta_number(operation->id).text, " is moving keys that ",
 					name_of(binding).text, " may cover"),
 				TEXTS("wait until it is done: domctl operation wait"));
 	}
@@ -797,7 +794,8 @@ static bool judge_ranges(const struct trial *trial)
 		if (operation)
 			return meta_refuse(trial->result, STATUS_CONFLICT, mark_of(trial, binding)->line,
 				TEXTS("operation ", meta_number(operation->id).text,
-					" splits or merges a shard that keys of ", name_of(binding).text, " may be in"),
+					" is splitting or merging a shard that keys of ", name_of(binding).text,
+					" may be in"),
 				TEXTS("wait until it is done: domctl operation wait ",
 					meta_number(operation->id).text));
 	}
@@ -808,7 +806,7 @@ static bool judge_counts(const struct change *change, struct meta_result *result
 {
 	bool one = change->kind == CHANGE_BINDING_SET || change->kind == CHANGE_BINDING_UNSET;
 	if (one && (change->binding_count != 1 || change->policy_count != 0))
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the change names no binding, or more than one"),
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the change must contain exactly one binding"),
 			TEXTS("send one at a time, or apply a file"));
 	return true;
 }

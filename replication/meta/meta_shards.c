@@ -14,7 +14,7 @@ bool meta_refuse_running(struct meta_result *result, uint64_t operation, uint32_
 {
 	return meta_refuse(result, STATUS_CONFLICT, line, reason,
 		TEXTS("wait until it is done: domctl operation wait ", meta_number(operation).text,
-			"; or end it: domctl operation cancel ", meta_number(operation).text));
+			"; or cancel it: domctl operation cancel ", meta_number(operation).text));
 }
 
 uint32_t meta_operations_free(const struct cluster_map *map)
@@ -210,7 +210,7 @@ static struct map_shard *find_shard(struct cluster_map *map, uint64_t id)
 static bool refuse_shard(struct meta_result *result, uint64_t shard)
 {
 	return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no shard ", meta_number(shard).text),
-		TEXTS("domctl shard list shows those there are"));
+		TEXTS("see `domctl shard list`"));
 }
 
 /* Two of the nodes stand too close for the policy's spread; *a and *b then say which. */
@@ -237,15 +237,15 @@ static bool judge_place_counts(const struct policy *policy, const struct map_nod
 	if (count != policy->copies)
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("policy ", policy->name, " has copies: ", meta_number(policy->copies).text,
-				"; nodes named: ", meta_number(count).text),
+				"; nodes given: ", meta_number(count).text),
 			TEXTS("name as many nodes as the policy has copies"));
 	const struct map_node *a, *b;
 	if (too_close(policy, nodes, count, &a, &b))
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS(a->place.text, " and ", b->place.text, " are in one ",
+			TEXTS(a->place.text, " and ", b->place.text, " are in the same ",
 				policy->spread == SPREAD_ZONE ? "zone" : "region", ", which spread of policy ",
 				policy->name, " forbids"),
-			TEXTS("name nodes further apart"));
+			TEXTS("choose nodes in different zones or regions"));
 	for (unsigned i = 0; i < policy->copy_in_count; i++) {
 		const struct copy_rule *rule = &policy->copy_in[i];
 		unsigned inside = 0;
@@ -253,8 +253,8 @@ static bool judge_place_counts(const struct policy *policy, const struct map_nod
 			inside += selector_matches(&rule->in, &sites[j].place, sites[j].tags, sites[j].tag_count);
 		if (inside < rule->copies)
 			return meta_refuse(result, STATUS_INVALID, 0,
-				TEXTS("copy_in of policy ", policy->name, " wants ", meta_number(rule->copies).text,
-					" in ", rule->in.text, ", and ", meta_number(inside).text,
+				TEXTS("copy_in of policy ", policy->name, " requires ", meta_number(rule->copies).text,
+					" in ", rule->in.text, ", but only ", meta_number(inside).text,
 					" of the nodes are there"),
 				TEXTS("name more nodes in ", rule->in.text));
 	}
@@ -279,7 +279,7 @@ static bool judge_witness(const struct cluster_map *map, const struct map_shard 
 		if (node->region == witness->region)
 			return meta_refuse(result, STATUS_INVALID, 0,
 				TEXTS("the shard's witness is on ", witness->place.text, ", in the region of ",
-					node->place.text, ": both would be lost at once"),
+					node->place.text, ", so one region failure would lose both"),
 				TEXTS("name nodes in other regions"));
 	}
 	return true;
@@ -304,8 +304,8 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 		assert(known);
 		if (!map_node_takes_replicas(map, nodes[i]))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS(nodes[i]->place.text, " is drained and takes no replica"),
-				TEXTS("name another node, or have it back first: domctl node undrain"));
+				TEXTS(nodes[i]->place.text, " is drained and accepts no replicas"),
+				TEXTS("choose another node, or run `domctl node undrain` first"));
 		if (!policy_may_store(policy, &sites[i]))
 			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
 				TEXTS("policy ", policy->name, " allows no copy on ", nodes[i]->place.text),
@@ -333,7 +333,8 @@ static bool judge_place(const struct cluster_map *map, const struct change *chan
 	if (!quorum_check(&membership, (enum survive)policy->survive, &flaw))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("on these nodes shard ", meta_number(change->shard).text,
-				" would not survive what policy ", policy->name, " promises"),
+				" would not tolerate the failures that policy ", policy->name,
+				" requires it to survive"),
 			TEXTS("spread the nodes over more zones or regions"));
 	return true;
 }
@@ -349,10 +350,10 @@ bool meta_apply_shard_place(struct cluster_map *map, const struct change *change
 		return false;
 	if (shard->operation != 0)
 		return meta_refuse_running(result, shard->operation, 0,
-			TEXTS("operation ", meta_number(shard->operation).text, " moves this shard already"));
+			TEXTS("operation ", meta_number(shard->operation).text, " is already moving this shard"));
 	if (meta_operations_free(map) == 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("too many operations are running"),
-			TEXTS("wait until some are done: domctl operation list"));
+			TEXTS("wait for some to finish: domctl operation list"));
 	if (change->dry_run)
 		return true;
 	struct placement placement = { .count = change->replica_count, .witness = witness_of(shard) };
@@ -364,7 +365,7 @@ bool meta_apply_shard_place(struct cluster_map *map, const struct change *change
 	meta_operation_add_shard(operation, shard->id);
 	meta_join(operation->text, sizeof(operation->text),
 		TEXTS("shard ", meta_number(shard->id).text, " of ", policy->name,
-			" moves to where an administrator placed it"));
+			" is moving to the nodes chosen by an administrator"));
 	shard->operation = operation->id;
 	result->id = operation->id;
 	return true;
@@ -386,8 +387,8 @@ bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change,
 				TEXTS("name one of the shard's nodes, or move the shard there first"));
 		if (!map_node_takes_leads(map, node))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
-				TEXTS(node->place.text, " is drained and leads nothing"),
-				TEXTS("name another node, or have it back first: domctl node undrain"));
+				TEXTS(node->place.text, " is drained and cannot be a leader"),
+				TEXTS("choose another node, or run `domctl node undrain` first"));
 		const struct policy *policy = map_policy_find(map, shard->policy);
 		struct site site;
 		bool known = map_site(map, &node->place, &site);
@@ -395,7 +396,8 @@ bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change,
 		assert(known);
 		if (policy_lead_rank(policy, &site) == UINT_MAX)
 			return meta_refuse(result, STATUS_INVALID, 0,
-				TEXTS("lead_in of policy ", policy->name, " lets nobody lead on ", node->place.text),
+				TEXTS("lead_in of policy ", policy->name, " does not allow a leader on ",
+					node->place.text),
 				TEXTS("name a node inside lead_in, or change the policy"));
 	}
 	if (!change->dry_run)
@@ -443,7 +445,7 @@ bool meta_apply_shard_report(
 	}
 	if (change->generation != shard->generation + 1 || change->membership_index < shard->membership_index)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the report is stale"),
-			TEXTS("report again from the newest map"));
+			TEXTS("report again using the current map"));
 	if (!judge_reported(shard, change))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("the report names replicas that shard ", meta_number(shard->id).text, " never had"),

@@ -97,17 +97,17 @@ static bool judge_shard(
 {
 	if (!shard)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no shard ", meta_number(id).text),
-			TEXTS("domctl shard list shows those there are"));
+			TEXTS("see `domctl shard list`"));
 	const struct map_operation *holder = holder_of(map, shard);
 	if (holder)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("operation ", meta_number(holder->id).text, " moves shard ", meta_number(id).text,
-				" or keys of it"),
+			TEXTS("operation ", meta_number(holder->id).text, " is moving shard ", meta_number(id).text,
+				" or some of its keys"),
 			TEXTS("wait until it is done: domctl operation wait ", meta_number(holder->id).text));
 	assert(!map_shard_empty(shard)); /* else an operation makes it */
 	if (meta_operations_free(map) == 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("too many operations are running"),
-			TEXTS("wait until some are done: domctl operation list"));
+			TEXTS("wait for some to finish: domctl operation list"));
 	return true;
 }
 
@@ -119,17 +119,17 @@ static bool judge_room(const struct cluster_map *map, const struct map_shard *sh
 	meta_shards_of(map, shard->policy, &count);
 	if (shard->hash_last - shard->hash_first < 2 * SHARD_WIDTH_MIN - 1)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("shard ", meta_number(shard->id).text, " is as narrow as a shard may be"),
+			TEXTS("shard ", meta_number(shard->id).text, " already has the smallest allowed hash range"),
 			TEXTS("split another one: domctl shard list --policy ", policy->name));
 	if (count >= SHARDS_PER_POLICY_MAX)
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("policy ", policy->name, " has ", meta_number(count).text,
-				" shards, the most it may have"),
-			TEXTS("merge some that hold little: domctl shard merge"));
+				" shards, which is the limit per policy"),
+			TEXTS("merge small shards with `domctl shard merge`"));
 	if (map->shard_count == map->shard_max)
 		return meta_refuse(result, STATUS_INVALID, 0,
-			TEXTS("the cluster has ", meta_number(map->shard_count).text, " shards, the most it takes"),
-			TEXTS("merge some that hold little: domctl shard merge"));
+			TEXTS("the cluster has ", meta_number(map->shard_count).text, " shards, which is the limit"),
+			TEXTS("merge small shards with `domctl shard merge`"));
 	return true;
 }
 
@@ -152,8 +152,8 @@ static bool judge_pair(const struct map_shard *kept, const struct map_shard *gon
 	if (kept->policy != gone->policy || (!above && !below))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("shards ", meta_number(kept->id).text, " and ", meta_number(gone->id).text,
-				" are no neighbours of one policy"),
-			TEXTS("name two whose hashes follow each other: domctl shard list -o wide"));
+				" are not adjacent shards of one policy"),
+			TEXTS("choose two with adjacent hash ranges: domctl shard list -o wide"));
 	if (!wanted_alike(kept, gone))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("shards ", meta_number(kept->id).text, " and ", meta_number(gone->id).text,
@@ -171,9 +171,9 @@ static void say(struct map_operation *operation, const char *const parts[])
 	text_add(&text, "shard ");
 	text_add_u64(&text, operation->shard_from);
 	if (operation->kind == OPERATION_SPLIT) {
-		text_add(&text, " is split: ");
+		text_add(&text, " split: ");
 	} else {
-		text_add(&text, " goes into shard ");
+		text_add(&text, " merge into shard ");
 		text_add_u64(&text, operation->shard_to);
 		text_add(&text, ": ");
 	}
@@ -185,16 +185,16 @@ void meta_range_say(struct map_operation *operation)
 	const struct number keys = meta_number(operation->keys), to = meta_number(operation->shard_to);
 	switch ((enum operation_phase)operation->phase) {
 	case PHASE_BIRTH:
-		say(operation, TEXTS("the new shard, ", to.text, ", is awaited"));
+		say(operation, TEXTS("waiting for the new shard ", to.text, " to start"));
 		return;
 	case PHASE_FENCE:
-		say(operation, TEXTS("it is asked for the keys that live there"));
+		say(operation, TEXTS("counting the keys to move"));
 		return;
 	case PHASE_COPY:
-		say(operation, TEXTS(keys.text, " keys are copied to shard ", to.text));
+		say(operation, TEXTS(keys.text, " keys are being copied to shard ", to.text));
 		return;
 	case PHASE_PURGE:
-		say(operation, TEXTS(keys.text, " keys live in shard ", to.text));
+		say(operation, TEXTS(keys.text, " keys moved to shard ", to.text));
 		return;
 	case PHASE_ABORT:
 	case PHASE_CLOSE:
@@ -207,7 +207,7 @@ void meta_range_say(struct map_operation *operation)
 
 void meta_range_stays(struct map_operation *operation, const char *why)
 {
-	say(operation, TEXTS("not so: ", why));
+	say(operation, TEXTS("aborted: ", why));
 }
 
 /* --- the beginning ----------------------------------------------------------------------------------------- */

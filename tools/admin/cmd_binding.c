@@ -54,7 +54,7 @@ int run_binding_which(const struct invocation *invocation)
 		return code;
 	code = session_open_with_map(&session, invocation, AS_READER);
 	if (code == EXIT_OK && (binding = map_binding_of(session.map, owned(&key))) == NULL)
-		code = fail(invocation, "DOM-R001", "the key has no place",
+		code = fail(invocation, "DOM-R001", "the key has no policy",
 			"bind its prefix: `domctl binding set PREFIX POLICY`", "no binding covers it");
 	if (code == EXIT_OK) {
 		items = json_array();
@@ -99,7 +99,7 @@ static int judge_around(const struct session *session, struct bytes key, const c
 		outer = map_policy_find(session->map, around->policy);
 		if (inner == outer || placement_tightens(session->map, inner, outer, &flaw))
 			return EXIT_OK;
-		return fail(session->invocation, "DOM-R006", "the binding would loosen what is around the key",
+		return fail(session->invocation, "DOM-R006", "the binding would loosen the key's enclosing policy",
 			flaw.cure, "%s", flaw.reason);
 	}
 	return EXIT_OK;
@@ -147,17 +147,17 @@ static int change_one(const struct invocation *invocation, uint8_t kind, bool ex
 int run_binding_set(const struct invocation *invocation)
 {
 	return change_one(invocation, CHANGE_BINDING_SET, flag_given(invocation, "exact"), invocation->arguments[1],
-		"binding set", "the binding is not set");
+		"binding set", "the binding was not set");
 }
 
 int run_binding_unset(const struct invocation *invocation)
 {
 	return change_one(invocation, CHANGE_BINDING_UNSET, flag_given(invocation, "exact"), NULL, "binding unset",
-		"the binding is not removed");
+		"the binding was not removed");
 }
 
 int run_key_rebind(const struct invocation *invocation)
 {
 	return change_one(invocation, CHANGE_BINDING_SET, true, invocation->arguments[1], "key rebound",
-		"the key stays where it is");
+		"the key was not rebound");
 }

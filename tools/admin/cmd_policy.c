@@ -69,7 +69,7 @@ int run_policy_lint(const struct invocation *invocation)
 	}
 	json_decref(items);
 	if (wrong && invocation->output == OUTPUT_TABLE)
-		return fail(invocation, "DOM-P001", "the policies cannot be applied like this", NULL, NULL);
+		return fail(invocation, "DOM-P001", "the policy files have errors", NULL, NULL);
 	return wrong ? EXIT_INVALID : EXIT_OK;
 }
 
@@ -83,7 +83,7 @@ int policies_load(const struct invocation *invocation, const char *path, struct 
 		return EXIT_OK;
 	for (uint32_t i = 0; i < errors.count; i++)
 		fprintf(stderr, "%s\n", config_error_format(&errors.at[i], text, sizeof(text)));
-	return fail(invocation, "DOM-P001", "the policy file is wrong", "mend it at the places above", "%s", path);
+	return fail(invocation, "DOM-P001", "the policy file is invalid", "fix the errors listed above", "%s", path);
 }
 
 /* Longest match in a file: the exact key, else the longest prefix. */
@@ -116,12 +116,12 @@ static void file_judge(const struct policy_file *file, struct bytes key, const s
 	}
 	judgement->code = "DOM-R001";
 	if (*binding == NULL)
-		snprintf(judgement->reason, sizeof(judgement->reason), "no binding of the file covers this key");
+		snprintf(judgement->reason, sizeof(judgement->reason), "no binding in the file covers this key");
 	else
 		snprintf(judgement->reason, sizeof(judgement->reason),
-			"line %u binds it to policy %s, which the file does not have", (*binding)->line,
+			"line %u binds it to policy %s, which the file does not define", (*binding)->line,
 			(*binding)->policy);
-	snprintf(judgement->cure, sizeof(judgement->cure), "add a binding; the prefix \"\" catches every key");
+	snprintf(judgement->cure, sizeof(judgement->cure), "add a binding; the prefix \"\" covers every key");
 }
 
 /* One key; false: refused. */
@@ -249,7 +249,7 @@ static void print_policy(const struct session *session, const struct policy *pol
 			continue;
 		text = form_encode(FORM_ESCAPE, bytes_of(binding->prefix, binding->prefix_size));
 		if (binding->exact)
-			printf(" one key,");
+			printf(" (exact key)");
 		else
 			printf(" \"%s\"", text);
 		free(text);
@@ -331,7 +331,7 @@ static int apply_planned(
 		return code;
 	change_of(file, session->map, &change);
 	change.plan = plan;
-	code = session_change(session, &change, "the policies are not applied", answer);
+	code = session_change(session, &change, "the policies were not applied", answer);
 	free(change.bindings);
 	return code;
 }
@@ -468,8 +468,8 @@ int run_policy_apply(const struct invocation *invocation)
 	int code;
 
 	if (!plan_given(flag_text(invocation, "plan"), &plan))
-		return fail(invocation, "DOM-U003", "--plan is not the id of a plan",
-			"`domctl policy plan FILE` prints it: 16 hexadecimal digits", "it is '%s'",
+		return fail(invocation, "DOM-U003", "--plan is not a valid plan id",
+			"pass the 16 hexadecimal digits printed by `domctl policy plan FILE`", "got '%s'",
 			flag_text(invocation, "plan"));
 	code = policies_load(invocation, invocation->arguments[0], &file);
 	if (code != EXIT_OK)

@@ -30,8 +30,8 @@ int authority_load(
 		fclose(file);
 	if (pem_size == 0 || pem_size == sizeof(pem) ||
 		certificate_pem_to_der(bytes_of(pem, pem_size), der, CERTIFICATE_SIZE_MAX, &der_size) != STATUS_OK)
-		return fail(invocation, "DOM-D003", "the authority's certificate cannot be read",
-			"give --ca FILE, a PEM certificate made by `domctl cert create-ca`", "%s", path);
+		return fail(invocation, "DOM-D003", "cannot read the CA certificate",
+			"pass --ca FILE, a PEM certificate from `domctl cert create-ca`", "%s", path);
 	*size = (uint32_t)der_size;
 	return EXIT_OK;
 }
@@ -69,13 +69,14 @@ int change_region_fill(const struct invocation *invocation, const char *place, s
 	struct site site = { 0 };
 
 	if (ca == NULL)
-		return fail(
-			invocation, "DOM-U003", "which CA signs the region's certificates?", "give --ca FILE", NULL);
+		return fail(invocation, "DOM-U003", "--ca is required",
+			"pass --ca FILE, the certificate of the region's CA", NULL);
 	if (!place_parse(place, &site.place, &why))
-		return fail(invocation, "DOM-U003", "the region's place is not one",
-			"write it wide to narrow: eu/ie/eu-west-1", "'%s': %s", place, why);
+		return fail(invocation, "DOM-U003", "invalid region place",
+			"write a path from broad to specific, such as eu/ie/eu-west-1", "'%s': %s", place, why);
 	if (at != NULL && !parse_coordinates(at, &latitude, &longitude))
-		return fail(invocation, "DOM-U003", "the coordinates are not ones", "write --at 53.35,-6.26", "%s", at);
+		return fail(invocation, "DOM-U003", "invalid coordinates",
+			"pass latitude and longitude in degrees, such as --at 53.35,-6.26", "%s", at);
 	for (int i = flag_next(invocation, "tag", -1); i >= 0; i = flag_next(invocation, "tag", i)) {
 		const char *tag = invocation->given[i].value;
 
@@ -105,7 +106,7 @@ int run_region_add(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = rules_check_new_region(&session, &change.region);
 	if (code == EXIT_OK)
-		code = session_change(&session, &change, "the region is not added", &answer);
+		code = session_change(&session, &change, "the region was not added", &answer);
 	if (code == EXIT_OK)
 		code = session_report_change(&session, "region add", &answer);
 	session_close(&session);
@@ -230,7 +231,7 @@ static void print_node(const json_t *item)
 		field_text(item, "state"), field_text(item, "service"), field_text(item, "meta"));
 	json_array_foreach(addresses, at, address)
 	{
-		printf("dial      %s%s%s\n", field_text(address, "address"),
+		printf("address   %s%s%s\n", field_text(address, "address"),
 			field_text(address, "from")[0] == '\0' ? "" : "   from ", field_text(address, "from"));
 	}
 	json_array_foreach(json_object_get(item, "conditions"), at, condition)

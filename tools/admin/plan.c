@@ -28,8 +28,8 @@ static int take_map(struct session *session, dom_call *call, struct plan *plan)
 		plan->after = cluster_map_init(plan->memory, &map_limits_default);
 	}
 	if (cluster_map_decode(bytes_of(bytes.data, bytes.size), plan->after) != STATUS_OK)
-		return fail(session->invocation, "DOM-X001", "the planned map does not decode",
-			"is the cluster newer than this tool?", NULL);
+		return fail(session->invocation, "DOM-X001", "cannot decode the planned cluster map",
+			"use a domctl version that matches the cluster", NULL);
 	return EXIT_OK;
 }
 
@@ -54,7 +54,7 @@ static int ask_once(struct session *session, const struct change *change, struct
 		plan->code = error_code_of(status, true);
 		snprintf(plan->refusal, sizeof(plan->refusal), "%s", dom_call_message(call));
 	} else {
-		code = fail(session->invocation, error_code_of(status, true), "nothing could be planned", NULL, "%s",
+		code = fail(session->invocation, error_code_of(status, true), "cannot compute the plan", NULL, "%s",
 			dom_call_message(call));
 	}
 	dom_call_free(call);
@@ -74,9 +74,9 @@ int plan_ask(struct session *session, struct change *change, struct plan *plan)
 			code = ask_once(session, change, plan, &again);
 	}
 	if (code == EXIT_OK && again)
-		code = fail(session->invocation, "DOM-Q004", "nothing could be planned",
-			"wait until it is settled: `domctl cluster wait --until settled`",
-			"the map changes faster than it can be read");
+		code = fail(session->invocation, "DOM-Q004", "cannot compute the plan",
+			"run `domctl cluster wait --until settled` and try again",
+			"the cluster map kept changing during planning");
 	if (code == EXIT_OK && plan->code == NULL)
 		plan->id = plan_id(session->map, change);
 	if (code != EXIT_OK || plan->code != NULL) {
@@ -560,7 +560,7 @@ static void print_leads(const json_t *policy)
 	json_t *leads = json_object_get(policy, "leads_after"), *count;
 	const char *region;
 
-	printf("    led in      ");
+	printf("    leaders     ");
 	json_object_foreach(leads, region, count)
 	{
 		printf(" %s %lld", region, (long long)json_integer_value(count));
@@ -576,8 +576,8 @@ static void print_latencies(const json_t *policy)
 	json_array_foreach(json_object_get(policy, "latencies"), at, region)
 	{
 		if (at == 0)
-			printf("    %-20s %9s%9s%9s   %9s%9s%9s\n", "ms from", "write", "then", "floor", "read", "then",
-				"floor");
+			printf("    %-20s %9s%9s%9s   %9s%9s%9s\n", "ms from", "write", "after", "floor", "read",
+				"after", "floor");
 		printf("      %-18s ", field_text(region, "region"));
 		print_time(region, "before", "write_ms", "may_write");
 		print_time(region, "after", "write_ms", "may_write");
@@ -611,7 +611,7 @@ static void print_policy(const json_t *policy)
 		(unsigned long long)field_u64(policy, "shards_moving"),
 		(unsigned long long)field_u64(policy, "shards"));
 	printf("    survives     the loss of %s%s%s%s   quorums %s\n", strcmp(after, "none") == 0 ? "" : "a ", after,
-		before[0] == '\0' ? "" : ", now of ", before,
+		before[0] == '\0' ? "" : ", currently: ", before,
 		json_is_true(json_object_get(policy, "quorums_intersect")) ? "intersect" : "DO NOT INTERSECT");
 	print_leads(policy);
 	print_latencies(policy);
@@ -626,16 +626,16 @@ static void print_binding(const json_t *binding)
 		strcmp(action, "keep") == 0 ? "="
 		: before[0] == '\0'	    ? "+"
 					    : "~",
-		exact ? "of one key" : "\"", exact ? "" : field_text(binding, "prefix"), exact ? "" : "\"",
-		field_text(binding, "policy_after"), before[0] == '\0' ? "" : ", now ", before,
+		exact ? "of an exact key" : "\"", exact ? "" : field_text(binding, "prefix"), exact ? "" : "\"",
+		field_text(binding, "policy_after"), before[0] == '\0' ? "" : ", currently ", before,
 		strcmp(action, "keep") == 0 ? ": unchanged" : "");
 	if (strcmp(action, "move") == 0) {
 		const json_t *from = json_object_get(binding, "moves_from");
 
-		printf(": takes its keys along from");
+		printf(": moves its keys from");
 		for (size_t i = 0; i < json_array_size(from); i++)
 			printf("%s %s", i > 0 ? "," : "", json_string_value(json_array_get(from, i)));
-		printf(" (%llu shards are asked)", (unsigned long long)field_u64(binding, "shards_to_ask"));
+		printf(" (%llu source shards)", (unsigned long long)field_u64(binding, "shards_to_ask"));
 	}
 	printf("\n");
 }
@@ -654,9 +654,9 @@ void plan_print(const json_t *item)
 	}
 	json_array_foreach(json_object_get(item, "policies"), at, one) print_policy(one);
 	json_array_foreach(json_object_get(item, "bindings"), at, one) print_binding(one);
-	printf("to move in all: %s", size_text(json_object_get(item, "bytes_to_move"), size));
+	printf("total to move: %s", size_text(json_object_get(item, "bytes_to_move"), size));
 	printf("; to erase: %s\n", size_text(json_object_get(item, "bytes_to_erase"), size));
-	printf("plan %s at epoch %llu. To do just this:\n    domctl policy apply %s --plan %s\n",
+	printf("plan %s at epoch %llu. To apply exactly this plan:\n    domctl policy apply %s --plan %s\n",
 		field_text(item, "id"), (unsigned long long)field_u64(item, "epoch"), field_text(item, "file"),
 		field_text(item, "id"));
 }

@@ -60,22 +60,22 @@ static void verify_copy(struct verification *verification, const struct map_node
 
 	verification->copies += !witness;
 	if (policy == NULL) {
-		found(verification, "stray", 0, id, node->id, "it goes by itself when the node has the newest map",
-			"the node holds a copy of a shard that the map does not have");
+		found(verification, "stray", 0, id, node->id, "wait: the node removes it once it has the current map",
+			"the node holds a copy of a shard that is not in the cluster map");
 		return;
 	}
 	if (!map_site(map, &node->place, &site) ||
 		!(witness ? policy_may_witness(policy, &site) : policy_may_store(policy, &site)))
 		found(verification, "residency", shard->policy, id, node->id,
-			shard->operation != 0 ? "an operation moves it: `domctl operation list`"
-					      : "`domctl shard place` elsewhere, and look into the node's log",
-			witness ? "the node holds a witness where the policy allows none"
-				: "the node holds a copy where the policy allows no byte");
+			shard->operation != 0 ? "wait for the running move: `domctl operation list`"
+					      : "move it with `domctl shard place`, and check the node's log",
+			witness ? "the node holds a witness in a place that the policy forbids"
+				: "the node holds a copy in a place that the policy forbids");
 	else if (map_replica_on(shard->replicas, shard->replica_count, node->id) == NULL &&
 		 map_replica_on(shard->wanted, shard->wanted_count, node->id) == NULL)
 		found(verification, "left-over", shard->policy, id, node->id,
-			"it goes by itself once its removal is settled; if it stays, look into the node's log",
-			"the node holds a copy that the shard no longer has there");
+			"wait for its removal; if it persists, check the node's log",
+			"the node holds a copy but is no longer a member of the shard");
 }
 
 static void verify_node(struct verification *verification, const struct map_node *node, const struct node_status *said)
@@ -86,8 +86,8 @@ static void verify_node(struct verification *verification, const struct map_node
 	size_t at;
 
 	if (said->json == NULL) {
-		found(verification, "unknown", 0, 0, node->id, "bring it back and verify again",
-			"the node does not answer: nobody can say what it holds");
+		found(verification, "unknown", 0, 0, node->id, "restart the node and verify again",
+			"the node is unreachable, so its replicas cannot be verified");
 		return;
 	}
 	json_array_foreach(json_object_get(said->json, "replicas"), at, replica)
@@ -98,9 +98,8 @@ static void verify_node(struct verification *verification, const struct map_node
 	}
 	if (violations == 0)
 		return;
-	snprintf(what, sizeof(what), "the node has counted %llu residency violations, which must be 0",
-		(unsigned long long)violations);
-	found(verification, "violation", 0, 0, node->id, "look into its log; this is a bug in Domicile", what);
+	snprintf(what, sizeof(what), "the node has counted %llu residency violations", (unsigned long long)violations);
+	found(verification, "violation", 0, 0, node->id, "check its log and report this as a bug in Domicile", what);
 }
 
 /* --- what shards are -------------------------------------------------------------------------------- */
@@ -169,8 +168,8 @@ static void verify_presence(struct verification *verification, const struct map_
 				   verification->statuses->at[j].json != NULL;
 		if (answers && statuses_replica(verification->statuses, node, shard->id) == NULL)
 			found(verification, "missing", shard->policy, shard->id, node,
-				"wait until it is settled; if it stays, look into the node's log",
-				"the node does not hold the copy that the shard has there");
+				"wait for the replica to be created; if it stays missing, check the node's log",
+				"the node lacks a copy that the cluster map assigns to it");
 	}
 }
 
@@ -178,8 +177,8 @@ static void verify_shard(struct verification *verification, const struct map_sha
 {
 	const struct cluster_map *map = verification->map;
 	const struct policy *policy = map_policy_find(map, shard->policy);
-	const char *cure = shard->operation != 0 ? "an operation moves it: `domctl operation list`"
-						 : "`domctl shard place`, or apply the policy again";
+	const char *cure = shard->operation != 0 ? "wait for the running move: `domctl operation list`"
+						 : "run `domctl shard place`, or apply the policy again";
 	const struct copy_rule *rule;
 	enum survive survives;
 	char what[400];
@@ -193,12 +192,13 @@ static void verify_shard(struct verification *verification, const struct map_sha
 	for (unsigned i = 0; i < shard->replica_count; i++)
 		voters += shard->replicas[i].role == ROLE_VOTER;
 	if (voters != policy->copies) {
-		snprintf(what, sizeof(what), "the shard has %u copies, and the policy says %u", voters, policy->copies);
+		snprintf(what, sizeof(what), "the shard has %u copies, but the policy requires %u", voters,
+			policy->copies);
 		found(verification, "copies", shard->policy, shard->id, 0, cure, what);
 	}
 	if (!spread(map, policy, shard))
 		found(verification, "spread", shard->policy, shard->id, 0, cure,
-			"two copies are nearer to one another than spread allows");
+			"two copies share a failure domain, which spread forbids");
 	rule = lacking(map, policy, shard);
 	if (rule != NULL) {
 		snprintf(what, sizeof(what), "fewer than %u copies are in %s", rule->copies, rule->in.text);
@@ -207,8 +207,8 @@ static void verify_shard(struct verification *verification, const struct map_sha
 	survives = plan_survives(map, policy, shard->replicas, shard->replica_count, &sound);
 	if (!sound || (unsigned)survives < policy->survive)
 		found(verification, "survive", shard->policy, shard->id, 0, cure,
-			sound ? "its copies do not survive what the policy promises"
-			      : "a set that elects need not meet each that commits");
+			sound ? "the placement does not meet the policy's survive rule"
+			      : "election and commit quorums do not always intersect");
 }
 
 /* --- the verb --------------------------------------------------------------------------------------- */
@@ -223,7 +223,7 @@ static int report(struct verification *verification)
 	size_t count = json_array_size(verification->findings);
 
 	if (count == 0 && session->invocation->output == OUTPUT_TABLE && !session->invocation->quiet) {
-		printf("%llu copies at %u nodes and %llu shards are as the %u policies say\n",
+		printf("%llu copies on %u nodes and %llu shards comply with the %u policies\n",
 			(unsigned long long)verification->copies, verification->statuses->count,
 			(unsigned long long)verification->shards, verification->map->policy_count);
 		json_decref(verification->findings);

@@ -106,12 +106,12 @@ static void test_mistakes(void **state)
 	static const struct {
 		const char *text, *error;
 	} table[] = {
-		{ "rtt_ms: []\n", "maps/m.yaml:1:1: the map names no region; write regions:" },
-		{ "regions: {}\n", "maps/m.yaml:1:10: no region, or more than 16; name 1 to 16" },
+		{ "rtt_ms: []\n", "maps/m.yaml:1:1: the map has no regions; add a regions: section" },
+		{ "regions: {}\n", "maps/m.yaml:1:10: the number of regions is out of range; list 1 to 16 regions" },
 		{ "regions: { a: { at: [0, 0] } }\n",
 			"maps/m.yaml:1:12: the region has no place; write place: eu/ie/eu-west-1" },
 		{ "regions: { a: { place: x/b } }\n", "maps/m.yaml:1:24: the place does not end in the region's name; "
-						      "name the region as its place ends" },
+						      "make the region's name the last component of its place" },
 		{ "regions: { a: { place: x/a, lat: 1 } }\n",
 			"maps/m.yaml:1:29: unknown key 'lat' in a region; did you mean at?" },
 		{ "regions: { a: { place: x/a, at: [91, 0] } }\n",
@@ -120,20 +120,21 @@ static void test_mistakes(void **state)
 			"maps/m.yaml:1:33: a list is not a latitude and a longitude; write [53.35, -6.26]" },
 		{ "regions: { a: { place: x/a, tags: [aws] } }\n",
 			"maps/m.yaml:1:36: 'aws' is not a tag; write key=value, like cloud=aws" },
-		{ TWO, "maps/m.yaml:1:1: no round trip between a and b; write a line for every pair of regions" },
-		{ TWO "rtt_ms: []\n",
-			"maps/m.yaml:2:9: no round trip between a and b; write a line for every pair of regions" },
+		{ TWO, "maps/m.yaml:1:1: missing round-trip time between a and b; write a line for every pair of "
+		       "regions" },
+		{ TWO "rtt_ms: []\n", "maps/m.yaml:2:9: missing round-trip time between a and b; write a line for "
+				      "every pair of regions" },
 		{ TWO "rtt_ms: [[a, c, 1]]\n", "maps/m.yaml:2:14: 'c' is not a region of this map" },
-		{ TWO "rtt_ms: [[a, a, 1]]\n",
-			"maps/m.yaml:2:10: the pair names one region twice; inside_ms says it for all" },
+		{ TWO "rtt_ms: [[a, a, 1]]\n", "maps/m.yaml:2:10: the pair names one region twice; set the round-trip "
+					       "time within a region with inside_ms" },
 		{ TWO "rtt_ms: [[a, b, 1], [b, a, 2]]\n",
-			"maps/m.yaml:2:21: the pair stands here again; keep one of them" },
+			"maps/m.yaml:2:21: duplicate pair of regions; keep one of them" },
 		{ TWO "rtt_ms: [[a, b, -1]]\n",
-			"maps/m.yaml:2:17: '-1' is not a round trip in ms from 0 to 10000; write 68, or 0.5" },
-		{ TWO "rtt_ms: [[a, b, 1.0000001]]\n",
-			"maps/m.yaml:2:17: '1.0000001' is not a round trip in ms from 0 to 10000; write 68, or 0.5" },
+			"maps/m.yaml:2:17: '-1' is not a round-trip time from 0 to 10000 ms; write 68, or 0.5" },
+		{ TWO "rtt_ms: [[a, b, 1.0.1]]\n",
+			"maps/m.yaml:2:17: '1.0.1' is not a round-trip time from 0 to 10000 ms; write 68, or 0.5" },
 		{ TWO "rtt_ms: [[a, b, 1]]\ninside_m: 1\n",
-			"maps/m.yaml:3:1: unknown key 'inside_m' at the top; did you mean inside_ms?" },
+			"maps/m.yaml:3:1: unknown key 'inside_m' at the top level; did you mean inside_ms?" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char line[CONFIG_ERROR_TEXT_MAX];

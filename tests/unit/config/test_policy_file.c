@@ -161,12 +161,11 @@ static void test_warnings(void **state)
 	assert_int_equal(errors.count, 2);
 	assert_true(errors.at[0].warning);
 	assert_string_equal(config_error_format(&errors.at[0], line, sizeof(line)),
-		"p.yaml:2:3: warning: policy a: follow has no effect: there is one copy, and it leads; raise copies, "
-		"or "
-		"leave follow out");
+		"p.yaml:2:3: warning: policy a: follow has no effect with a single copy; raise copies, or remove "
+		"follow");
 	assert_string_equal(config_error_format(&errors.at[1], line, sizeof(line)),
-		"p.yaml:3:3: warning: policy b: follow has no effect if eu/de is one region: it is the only place that "
-		"lead_in names; name a second place in lead_in, or leave follow out");
+		"p.yaml:3:3: warning: policy b: follow has no effect if eu/de is one region, because lead_in lists no "
+		"other place; add a second place to lead_in, or remove follow");
 	assert_int_equal(file.policies[3].isolated_stale_ms, 24 * 3600 * 1000);
 	policy_file_free(&file);
 }
@@ -185,11 +184,10 @@ static void test_doubts(void **state)
 	for (uint32_t i = 0; i < 3; i++)
 		assert_true(errors.at[i].warning);
 	assert_string_equal(config_error_format(&errors.at[0], line, sizeof(line)),
-		"p.yaml:3:1: warning: policy idle: no binding of the file names it; bind a prefix to it, or take it "
-		"out if "
-		"nothing in the cluster is bound to it");
+		"p.yaml:3:1: warning: policy idle: no binding in this file uses it; bind a prefix to it, or remove it "
+		"if it is unused");
 	assert_int_equal(errors.at[1].line, 6);
-	assert_non_null(strstr(errors.at[1].reason, "named a person"));
+	assert_non_null(strstr(errors.at[1].reason, "personal data"));
 	assert_int_equal(errors.at[2].line, 7);
 	policy_file_free(&file);
 	/* A file of policies alone changes rules of what is bound already. */
@@ -255,12 +253,12 @@ static void test_mistakes(void **state)
 	static const struct {
 		const char *text, *error;
 	} table[] = {
-		{ "{}", "p.yaml:1:1: the file says nothing; write policies:, bindings: or both" },
-		{ "policys: {}\n", "p.yaml:1:1: unknown key 'policys' at the top; did you mean policies?" },
+		{ "{}", "p.yaml:1:1: the file has no policies or bindings; write policies:, bindings: or both" },
+		{ "policys: {}\n", "p.yaml:1:1: unknown key 'policys' at the top level; did you mean policies?" },
 		{ "policies: []\n", "p.yaml:1:11: a list is not a map of policies" },
 		{ "policies:\n", "p.yaml:1:1: an empty value is not a map of policies" },
-		{ "policies:\n  EU: { store_in: [eu] }\n", "p.yaml:2:3: 'EU' is not a policy's name; use up to 63 of "
-							   "a-z, 0-9 and -, not starting with -" },
+		{ "policies:\n  EU: { store_in: [eu] }\n",
+			"p.yaml:2:3: 'EU' is not a policy name; use up to 63 of a-z, 0-9 and -, not starting with -" },
 		{ "policies:\n  a: { stor_in: [eu] }\n",
 			"p.yaml:2:8: unknown key 'stor_in' in a policy; did you mean store_in?" },
 		{ "policies:\n  a:\n    store_in: [eu]\n    copies: 9\n",
@@ -272,57 +270,58 @@ static void test_mistakes(void **state)
 		{ "policies:\n  a: { store_in: [eu], spread: continent }\n",
 			"p.yaml:2:32: 'continent' is not node, zone or region" },
 		{ "policies:\n  a: { store_in: [eu], ack: all }\n",
-			"p.yaml:2:29: 'all' is not a rule of acknowledgement; write majority, { copies: 2 }, { "
-			"regions: 2 } or { "
+			"p.yaml:2:29: 'all' is not an ack rule; write majority, { copies: 2 }, { regions: 2 } or { "
 			"all_of: [eu/de, eu/fr] }" },
 		{ "policies:\n  a: { store_in: [eu], ack: { copis: 2 } }\n",
 			"p.yaml:2:31: unknown key 'copis' in ack; did you mean copies?" },
 		{ "policies:\n  a: { store_in: [eu], ack: { all_of: [] } }\n",
-			"p.yaml:2:39: all_of names no place, or more than 8; name one to eight places" },
+			"p.yaml:2:39: the number of places in all_of is out of range; list 1 to 8 places" },
 		{ "policies:\n  a: { store_in: [eu], reads: everywhere }\n",
 			"p.yaml:2:31: 'everywhere' is not leader or local" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: 0 } }\n",
-			"p.yaml:2:43: '0' is not from 1ms to 24h; write isolated: refuse to answer nothing" },
+			"p.yaml:2:43: '0' is not a duration from 1ms to 24h; to disable stale reads, write isolated: "
+			"refuse" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: 999us } }\n",
-			"p.yaml:2:43: '999us' is not from 1ms to 24h; write isolated: refuse to answer nothing" },
+			"p.yaml:2:43: '999us' is not a duration from 1ms to 24h; to disable stale reads, write "
+			"isolated: refuse" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: 25h } }\n",
-			"p.yaml:2:43: '25h' is not from 1ms to 24h; write isolated: refuse to answer nothing" },
+			"p.yaml:2:43: '25h' is not a duration from 1ms to 24h; to disable stale reads, write isolated: "
+			"refuse" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { stale: long } }\n",
-			"p.yaml:2:43: 'long' is not a duration; write a number with us, ms, s, m, h or d" },
+			"p.yaml:2:43: 'long' is not a duration; write a number with a unit, such as 500ms or 1m30s" },
 		{ "policies:\n  a: { store_in: [eu], isolated: { fresh: 30s } }\n",
 			"p.yaml:2:34: a map is not refuse or { stale: 30s }" },
 		{ "policies:\n  a: { store_in: [eu], isolated: serve }\n",
 			"p.yaml:2:34: 'serve' is not refuse or { stale: 30s }" },
 		{ "policies:\n  a: { store_in: [eu], erase_within: 9s }\n",
-			"p.yaml:2:38: '9s' is not whole seconds from 10s to 366d; write how long bytes that are no "
-			"copy any "
-			"more may stay on a disk, for example 24h" },
+			"p.yaml:2:38: '9s' is not a whole number of seconds from 10s to 366d; set the deadline for "
+			"erasing deleted data from disk, such as 24h" },
 		{ "policies:\n  a: { store_in: [eu], erase_within: 10500ms }\n",
-			"p.yaml:2:38: '10500ms' is not whole seconds from 10s to 366d; write how long bytes that are "
-			"no copy "
-			"any more may stay on a disk, for example 24h" },
+			"p.yaml:2:38: '10500ms' is not a whole number of seconds from 10s to 366d; set the deadline "
+			"for erasing deleted data from disk, such as 24h" },
 		{ "policies:\n  a: { store_in: [eu], ttl: 36501d }\n",
-			"p.yaml:2:29: '36501d' is not 0, or from 1ms to 36500d; write how long a value lives unless "
-			"its writer says otherwise; 0: for ever" },
+			"p.yaml:2:29: '36501d' is not a whole number of milliseconds from 1ms to 36500d; set the "
+			"default TTL, such as 30d, or 0 for no expiry" },
 		{ "policies:\n  a: { store_in: [eu], ttl: 1us }\n",
-			"p.yaml:2:29: '1us' is not 0, or from 1ms to 36500d; write how long a value lives unless "
-			"its writer says otherwise; 0: for ever" },
+			"p.yaml:2:29: '1us' is not a whole number of milliseconds from 1ms to 36500d; set the default "
+			"TTL, such as 30d, or 0 for no expiry" },
 		{ "policies:\n  a: { store_in: [eu], ttl: soon }\n",
-			"p.yaml:2:29: 'soon' is not a duration; write a number with ms, s, m, h or d; 0: for ever" },
+			"p.yaml:2:29: 'soon' is not a duration; write a number with a unit, such as 1h30m, or 0 for no "
+			"expiry" },
 		{ "policies:\n  a: { store_in: [eu], follow: maybe }\n", "p.yaml:2:32: 'maybe' is not true or false" },
 		{ "policies:\n  a: { store_in: [eu], store_in: [us] }\n",
-			"p.yaml:2:24: the key 'store_in' stands here again, first in line 2; keep one of them" },
+			"p.yaml:2:24: duplicate key 'store_in', first defined on line 2; keep one of them" },
 		{ "policies:\n  a: { store_in: [eu] }\n  b: { store_in: [eu] }\n  a: { store_in: [us] }\n",
-			"p.yaml:4:3: the key 'a' stands here again, first in line 2; keep one of them" },
+			"p.yaml:4:3: duplicate key 'a', first defined on line 2; keep one of them" },
 		{ "bindings:\n  x/: p\n  \"x/\": p\n",
-			"p.yaml:3:3: the key 'x/' stands here again, first in line 2; keep one of them" },
-		{ "bindings:\n  x/: [p]\n", "p.yaml:2:7: a list is not a policy's name; write \"prefix/\": POLICY, or "
+			"p.yaml:3:3: duplicate key 'x/', first defined on line 2; keep one of them" },
+		{ "bindings:\n  x/: [p]\n", "p.yaml:2:7: a list is not a policy name; write \"prefix/\": POLICY, or "
 					    "\"key\": { exact: POLICY }" },
 		{ "bindings:\n  x/: { exactly: p }\n",
 			"p.yaml:2:9: unknown key 'exactly' in a binding; did you mean exact?" },
 		{ "bindings:\n  \"\": { exact: p }\n",
-			"p.yaml:2:3: an exact binding of the empty key; a key has at least one byte" },
-		{ "bindings:\n  x/:\n", "p.yaml:2:3: an empty value is not a policy's name" },
+			"p.yaml:2:3: an exact binding cannot have an empty key; write \"\": POLICY to bind all keys" },
+		{ "bindings:\n  x/:\n", "p.yaml:2:3: an empty value is not a policy name" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char line[CONFIG_ERROR_TEXT_MAX];
@@ -387,7 +386,7 @@ static void test_bindings_to_unknown_policies(void **state)
 	assert_false(policy_file_check_bindings(&file, "p.yaml", knows_one, "b", &errors));
 	assert_int_equal(errors.count, 1);
 	assert_string_equal(config_error_format(&errors.at[0], line, sizeof(line)),
-		"p.yaml:5:7: no policy is named c; define it under policies:, or correct the name");
+		"p.yaml:5:7: unknown policy c; define it under policies:, or correct the name");
 	config_errors_init(&errors);
 	assert_false(policy_file_check_bindings(&file, "p.yaml", NULL, NULL, &errors));
 	assert_int_equal(errors.count, 2);
@@ -414,7 +413,7 @@ static void test_limits(void **state)
 	text[size + BINDING_PREFIX_MAX] = 'k';
 	snprintf(text + size + BINDING_PREFIX_MAX + 1, 10, "\": p}");
 	assert_false(parse(text));
-	assert_string_equal(errors.at[0].reason, "the text is too long");
+	assert_string_equal(errors.at[0].reason, "the binding is too long");
 	snprintf(text + size + BINDING_PREFIX_MAX + 1, 24, "\": {exact: p}}");
 	assert_true(parse(text));
 	policy_file_free(&file);

@@ -255,14 +255,14 @@ static void test_mistakes(void **state)
 		const char *text; /* behind SMALLEST, so the first line is 4 */
 		const char *error;
 	} table[] = {
-		{ "cahce: 1GiB\n", ":4:1: unknown key 'cahce' at the top; did you mean cache?" },
+		{ "cahce: 1GiB\n", ":4:1: unknown key 'cahce' at the top level; did you mean cache?" },
 		{ "log: { levle: info }\n", ":4:8: unknown key 'levle' in log; did you mean level?" },
 		{ "log.levl: info\n", ":4:1: unknown key 'log.levl' at the top level; did you mean log.level?" },
 		{ "log: { level: warn }\nlog.level: info\n",
 			":5:1: log.level is set twice, as a dotted key and as a nested key; keep one of them" },
 		{ "trace: { collector: localhost:4318 }\n", ":4:21: 'localhost:4318' is not an address; write "
 							    "http://host:port or https://host:port" },
-		{ "crl: ''\n", ":4:6: '' is not a file; leave it out" },
+		{ "crl: ''\n", ":4:6: '' is not a file; give a path, or omit the setting" },
 		{ "crl: [a, b]\n", ":4:6: a list is not a file" },
 		{ "log: info\n", ":4:6: 'info' is not a map of settings" },
 		{ "log: { level: loud }\n", ":4:15: 'loud' is not error, warn, info or debug" },
@@ -277,39 +277,39 @@ static void test_mistakes(void **state)
 		{ "cache: [1MiB]\n", ":4:8: a list is not a size from 1MiB to 16TiB; write bytes, or a number with "
 				     "KiB, MiB, GiB or TiB" },
 		{ "cache: 1GiB\ncache: 2GiB\n",
-			":5:1: the key 'cache' stands here again, first in line 4; keep one of them" },
+			":5:1: duplicate key 'cache', first defined on line 4; keep one of them" },
 		{ "lease: 11s\n",
 			":4:8: '11s' is not a duration from 200ms to 10s; write a number with us, ms, s or m" },
-		{ "heartbeat: 600ms\n", ":4:12: heartbeat is more than half of lease: one lost message would end every "
-					"lease; lower heartbeat or "
-					"raise lease" },
-		{ "reactors: 2\n", ":4:11: reactors other than 1 is not supported yet; write 1, or leave it out" },
+		{ "heartbeat: 600ms\n", ":4:12: heartbeat is more than half of lease, so one lost message would let "
+					"leases expire; lower heartbeat or raise lease" },
+		{ "reactors: 2\n", ":4:11: only one reactor is supported; write 1, or omit the setting" },
 		{ "reactors: many\n", ":4:11: 'many' is not a number from 1 to 64" },
 		{ "http: { listen: 7471 }\n",
 			":4:17: '7471' is not an address; write host:port, like n1.example.net:7470" },
 		{ "http: { listen: 0.0.0.0:7471 }\n",
-			":4:17: http.listen lets other machines look at the cluster, and nothing is asked of them; "
-			"write http: { tls: node } or { token: FILE } too, or listen at 127.0.0.1" },
+			":4:17: http.listen accepts remote connections without authentication; set http.tls or "
+			"http.token, or listen on 127.0.0.1" },
 		{ "redis:\n  listen: 7479\n",
 			":5:11: '7479' is not an address; write host:port, like n1.example.net:7470" },
 		{ "redis: { listen: 0.0.0.0:7479, tls: node }\n",
-			":4:18: redis.listen lets other machines reach keys, and nothing is asked of them; write "
-			"redis: { users: FILE } too, or listen at 127.0.0.1" },
-		{ "redis: { databases: { eu: \"eu:\" } }\n",
-			":4:23: 'eu' is not a database's number; write 0 to 9999" },
+			":4:18: redis.listen accepts remote connections without authentication; set redis.users, or "
+			"listen on 127.0.0.1" },
+		{ "redis: { databases: { eu: \"eu:\" } }\n", ":4:23: 'eu' is not a database number; write 0 to 9999" },
 		{ "listen: 7470\n", ":4:9: '7470' is not an address; write host:port, like n1.example.net:7470" },
 		{ "listen: a:70000\n", ":4:9: 'a:70000' is not an address; write host:port, like n1.example.net:7470" },
 		{ "listen: \"a b:1\"\n", ":4:9: 'a b:1' is not an address; write host:port, like n1.example.net:7470" },
 		{ "join: n2:1, n3:1\n", ":4:7: 'n2:1, n3:1' is not a list of addresses; write it in brackets: [a, b]" },
 		{ "join: [n2:7470, n3]\n", ":4:17: 'n3' is not an address; write host:port, like n1.example.net:7470" },
-		{ "data: !!str x\n", ":4:7: tags (!name) are not supported; leave it out: every key knows its type" },
+		{ "data: !!str x\n",
+			":4:7: tags (!name) are not supported; remove the tag, or quote a value that starts with !" },
 		{ "data: [[[[[[[[[[1]]]]]]]]]]\n",
-			":4:14: lists and maps are nested too deeply; no setting needs more than 8 levels" },
-		{ "? [a]\n: b\n", ":4:3: a list or a map stands as a key; keys are plain or quoted text" },
-		{ "---\na: b\n", ":4:1: the file holds a second document; keep one, without '---' lines" },
-		{ "data: a\x01z\n", ":4:8: a control character stands here; take it out" },
-		{ "data: \xff\n", ":4:7: the file is not UTF-8 here; save it as UTF-8" },
-		{ "data: \"a\\0b\"\n", ":4:7: a text holds a NUL character; take it out" },
+			":4:14: lists and maps are nested too deeply; use at most 8 levels" },
+		{ "? [a]\n: b\n", ":4:3: a list or map is used as a key; quote a key that starts with [ or {" },
+		{ "---\na: b\n",
+			":4:1: the file has a second YAML document; merge the documents and remove the '---' line" },
+		{ "data: a\x01z\n", ":4:8: unexpected control character; remove it" },
+		{ "data: \xff\n", ":4:7: invalid UTF-8; save it as UTF-8" },
+		{ "data: \"a\\0b\"\n", ":4:7: a string contains a NUL character; remove it" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char text[1024], line[CONFIG_ERROR_TEXT_MAX];
@@ -337,15 +337,14 @@ static void test_whole_file_mistakes(void **state)
 			": place is missing; write place: eu/ie/eu-west-1/a/n1" },
 		{ "place: eu/ie/eu-west-1/a/n1\nadvertise: { default: a:1 }\n",
 			": cluster is missing; write cluster: NAME" },
-		{ "cluster: acme\nplace: eu/ie/eu-west-1/a/n1\n", ": advertise.default is missing, and listen names no "
-								  "address that others could dial; write advertise: "
-								  "{ default: HOST:PORT }" },
+		{ "cluster: acme\nplace: eu/ie/eu-west-1/a/n1\n",
+			": advertise.default is required when listen is a wildcard address or uses port 0; write "
+			"advertise: { default: HOST:PORT }" },
 		{ "cluster: Acme\nplace: eu/ie/eu-west-1/a/n1\nadvertise: { default: a:1 }\n",
-			":1:10: 'Acme' is not a cluster's name; use a-z, 0-9 and -, not starting with -" },
+			":1:10: 'Acme' is not a cluster name; use a-z, 0-9 and -, not starting with -" },
 		{ "cluster: acme\nplace: eu/n1\nadvertise: { default: a:1 }\n",
-			":2:8: a node's place has at least region, zone and node; write the region's path, zone and "
-			"node: "
-			"eu/ie/eu-west-1/a/n1" },
+			":2:8: a node's place must include a region, a zone and a node; write the region's path, zone "
+			"and node: eu/ie/eu-west-1/a/n1" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char line[CONFIG_ERROR_TEXT_MAX];
@@ -380,17 +379,16 @@ static void test_flag_mistakes(void **state)
 		const char *error;
 	} table[] = {
 		{ { "--cahce", "1GiB" }, "flags: unknown flag '--cahce'; did you mean --cache?" },
-		{ { "--zzz" }, "flags: unknown flag '--zzz'; --help lists them" },
-		{ { "--cache" }, "flags: no value after '--cache'" },
-		{ { "cache" }, "flags: not a flag: 'cache'; flags are --key value or --key=value" },
-		{ { "--cache=1MiB", "--cache=2MiB" }, "flags: given twice: '--cache=2MiB'; keep one" },
+		{ { "--zzz" }, "flags: unknown flag '--zzz'; see --help" },
+		{ { "--cache" }, "flags: missing value for '--cache'" },
+		{ { "cache" }, "flags: unexpected argument 'cache'; flags are --key value or --key=value" },
+		{ { "--cache=1MiB", "--cache=2MiB" }, "flags: duplicate flag '--cache=2MiB'; keep one" },
 		{ { "--cache=1" },
 			"flag --cache: '1' is not a size from 1MiB to 16TiB; write bytes, or a number with KiB, "
 			"MiB, GiB or TiB" },
 		{ { "--join=[a" }, NULL },
-		{ { "--heartbeat=900ms" },
-			"flag --heartbeat: heartbeat is more than half of lease: one lost message would "
-			"end every lease; lower heartbeat or raise lease" },
+		{ { "--heartbeat=900ms" }, "flag --heartbeat: heartbeat is more than half of lease, so one lost "
+					   "message would let leases expire; lower heartbeat or raise lease" },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char *arguments[5] = { NULL }, line[CONFIG_ERROR_TEXT_MAX];

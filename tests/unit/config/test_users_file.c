@@ -59,22 +59,23 @@ static void test_mistakes(void **state)
 		const char *text, *error;
 		mode_t mode;
 	} table[] = {
-		{ "a: { password: " PASSWORD " }\n", ": the file may be read by others; chmod 600 it", 0640 },
+		{ "a: { password: " PASSWORD " }\n", ": the file is readable by other users; run chmod 600 on it",
+			0640 },
 		{ "a: { password: 3c9bbcd6e1a05f7 }\n",
-			":1:16: a password has 16 to 256 bytes; `openssl rand -hex 32` makes one", 0600 },
+			":1:16: a password must have 16 to 256 bytes; generate one with `openssl rand -hex 32`", 0600 },
 		{ "a: { password: [" PASSWORD "] }\n",
-			":1:16: a password has 16 to 256 bytes; `openssl rand -hex 32` makes one", 0600 },
-		{ "a: " PASSWORD "\n", ":1:4: a user is a map; write NAME: { password: ... }", 0600 },
-		{ PASSWORD "\n", ":1:1: the file names no user; write NAME: { password: ... }", 0600 },
+			":1:16: a password must have 16 to 256 bytes; generate one with `openssl rand -hex 32`", 0600 },
+		{ "a: " PASSWORD "\n", ":1:4: a user must be a map; write NAME: { password: ... }", 0600 },
+		{ PASSWORD "\n", ":1:1: the file defines no users; write NAME: { password: ... }", 0600 },
 		{ "a: { prefix: \"a:\" }\n", ":1:4: the user has no password; write password: ...", 0600 },
 		{ "a: { password: " PASSWORD ", pasword: " PASSWORD " }\n",
-			":1:34: unknown key 'pasword' of a user; did you mean password?", 0600 },
+			":1:34: unknown key 'pasword' in a user; did you mean password?", 0600 },
 		{ "a: { password: " PASSWORD ", place: Eu }\n",
-			":1:41: 'Eu' is not a place; write a region's path, like eu/ie/eu-west-1", 0600 },
+			":1:41: 'Eu' is not a place; write a region's name or place, such as eu/ie/eu-west-1", 0600 },
 		{ "\"a b\": { password: " PASSWORD " }\n",
-			":1:1: 'a b' is not a user's name; write 1 to 63 letters, digits and signs", 0600 },
+			":1:1: 'a b' is not a user name; use 1 to 63 printable ASCII characters without spaces", 0600 },
 		{ "a: { password: " PASSWORD " }\na: { password: " PASSWORD " }\n",
-			":2:1: the key 'a' stands here again, first in line 1; keep one of them", 0600 },
+			":2:1: duplicate key 'a', first defined on line 1; keep one of them", 0600 },
 	};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		char line[CONFIG_ERROR_TEXT_MAX];

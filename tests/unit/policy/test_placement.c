@@ -562,7 +562,7 @@ static void test_a_witness_is_put_apart(void **state)
 
 	p.witness_in = selectors("eu us");
 	assert_false(placement_choose(map, &p, NULL, &placement, &flaw));
-	assert_non_null(strstr(flaw.reason, "witness_in of p names no place"));
+	assert_non_null(strstr(flaw.reason, "witness_in of p matches no node"));
 	p.store_in = selectors("ap us");
 	p.witness_in = selectors("eu");
 	current.replicas[2].node = map->nodes[6].id; /* the first in ap */

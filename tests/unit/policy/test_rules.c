@@ -105,8 +105,8 @@ static void test_malformed(void **state)
 	REFUSE(p.spread = 4, "spread");
 	REFUSE(p.survive = 4, "survive");
 	REFUSE(p.ack = 4, "ack");
-	REFUSE(p.ack = ACK_COPIES, "ack asks for nothing");
-	REFUSE(p.ack = ACK_ALL_OF, "ack asks for nothing");
+	REFUSE(p.ack = ACK_COPIES, "ack must have a count");
+	REFUSE(p.ack = ACK_ALL_OF, "ack must have a count");
 	REFUSE(p.reads = 2, "reads");
 	REFUSE(p.transit = 2, "transit");
 	REFUSE(p.isolated_stale_ms = ISOLATED_STALE_MS_MAX + 1, "isolated");
@@ -144,12 +144,13 @@ static void test_contradictions(void **state)
 	REFUSE(p.survive = SURVIVE_REGION, "survive is region, but spread is node");
 	REFUSE((p.survive = SURVIVE_REGION, p.spread = SPREAD_ZONE), "survive is region, but spread is zone");
 	REFUSE((p.survive = SURVIVE_REGION, p.copies = 4), "survive is region, but spread is node");
-	REFUSE(p.witness_in = selectors("uk"), "witness_in is for two copies");
-	REFUSE((p.witness_in = selectors("uk"), p.copies = 2), "witness_in is for two copies");
-	REFUSE((witnessed(&p), p.ack = ACK_COPIES, p.ack_count = 1), "with witness_in, ack is majority");
-	REFUSE((witnessed(&p), p.ack = ACK_ALL_OF, p.ack_areas = selectors("eu")), "with witness_in, ack is majority");
-	REFUSE((witnessed(&p), p.ack = ACK_COPIES, p.ack_count = 2), "ack asks for both copies always");
-	REFUSE((witnessed(&p), p.ack = ACK_REGIONS, p.ack_count = 2), "ack asks for both copies always");
+	REFUSE(p.witness_in = selectors("uk"), "witness_in requires copies: 2");
+	REFUSE((p.witness_in = selectors("uk"), p.copies = 2), "witness_in requires copies: 2");
+	REFUSE((witnessed(&p), p.ack = ACK_COPIES, p.ack_count = 1), "with witness_in, ack must be majority");
+	REFUSE((witnessed(&p), p.ack = ACK_ALL_OF, p.ack_areas = selectors("eu")),
+		"with witness_in, ack must be majority");
+	REFUSE((witnessed(&p), p.ack = ACK_COPIES, p.ack_count = 2), "ack always requires both copies");
+	REFUSE((witnessed(&p), p.ack = ACK_REGIONS, p.ack_count = 2), "ack always requires both copies");
 }
 
 static void accept(struct policy policy)
@@ -424,9 +425,8 @@ static void test_describe(void **state)
 	struct policy p = complete(policy_named("p", "eu us"), FIELD_STORE_IN);
 	text_init(&text, out, sizeof(out));
 	policy_describe(&p, &text);
-	assert_string_equal(out,
-		"store_in eu, us; 3 copies, no two on one node; survives the loss of a node; ack majority; "
-		"reads leader; read_from eu, us; write_from eu, us; transit stay");
+	assert_string_equal(out, "store_in eu, us; 3 copies, at most one per node; survives the loss of a node; ack "
+				 "majority; reads leader; read_from eu, us; write_from eu, us; transit stay");
 	p.lead_in = selectors("eu us");
 	p.follow = true;
 	p.reads = READS_LOCAL;
@@ -435,11 +435,9 @@ static void test_describe(void **state)
 	p.ttl_ms = 90000;
 	text_init(&text, out, sizeof(out));
 	policy_describe(&p, &text);
-	assert_string_equal(out,
-		"store_in eu, us; 3 copies, no two on one node; survives the loss of a node; ack majority; reads "
-		"local; "
-		"lead_in eu, us; follow; read_from eu, us; write_from eu, us; transit stay; isolated stale 90s; erase "
-		"within 1h; ttl 90s");
+	assert_string_equal(out, "store_in eu, us; 3 copies, at most one per node; survives the loss of a node; ack "
+				 "majority; reads local; lead_in eu, us; follow; read_from eu, us; write_from eu, us; "
+				 "transit stay; isolated stale 90s; erase within 1h; ttl 90s");
 	p = complete(policy_named("p", "eu us"), FIELD_STORE_IN);
 	p.ack = ACK_COPIES;
 	p.ack_count = 2;

@@ -18,9 +18,9 @@ static void test_init(void **state)
 	struct cluster_map *map = map_new();
 	struct change change;
 	change_node(&change, "eu/ie/eu-west-1/a/n1", 1);
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "no cluster yet");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "not initialized");
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/n1");
-	assert_refused(apply(map, &change), STATUS_INVALID, "zone and node");
+	assert_refused(apply(map, &change), STATUS_INVALID, "a zone and a node");
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
 	change.region.ca_size = 0;
 	assert_refused(apply(map, &change), STATUS_INVALID, "CA");
@@ -34,7 +34,7 @@ static void test_init(void **state)
 	assert_true(map->nodes[0].meta_voter);
 	assert_string_equal(map->regions[0].name, "eu-west-1");
 	assert_string_equal(map->name, "acme");
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "exists already");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "already initialized");
 	free(map);
 }
 
@@ -42,9 +42,9 @@ static void test_regions_stand_apart(void **state)
 {
 	(void)state;
 	struct cluster_map *map = cluster();
-	assert_refused(add_region(map, "eu/ie", NULL), STATUS_CONFLICT, "contain one another");
-	assert_refused(add_region(map, "eu/ie/eu-west-1", NULL), STATUS_CONFLICT, "contain one another");
-	assert_refused(add_region(map, "eu/ie/eu-west-1/x", NULL), STATUS_CONFLICT, "contain one another");
+	assert_refused(add_region(map, "eu/ie", NULL), STATUS_CONFLICT, "overlap");
+	assert_refused(add_region(map, "eu/ie/eu-west-1", NULL), STATUS_CONFLICT, "overlap");
+	assert_refused(add_region(map, "eu/ie/eu-west-1/x", NULL), STATUS_CONFLICT, "overlap");
 	assert_refused(add_region(map, "uk/us-east-1", NULL), STATUS_CONFLICT, "name");
 	assert_refused(add_region(map, "UK", NULL), STATUS_INVALID, "place");
 	assert_refused(add_region(map, "a/b/c/d/e/f/g", NULL), STATUS_INVALID, "deep");
@@ -56,7 +56,7 @@ static void test_regions_stand_apart(void **state)
 	change.region.latitude = change.region.longitude = __builtin_nan("");
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_int_equal(add_region(map, "europe/e-1", NULL).status, STATUS_OK); /* `eu` is no prefix of it */
-	assert_refused(add_region(map, "za/za-1", NULL), STATUS_INVALID, "most it takes");
+	assert_refused(add_region(map, "za/za-1", NULL), STATUS_INVALID, "is the limit");
 	free(map);
 }
 
@@ -72,13 +72,13 @@ static void test_admit(void **state)
 	assert_int_equal(first.id, again.id);
 	assert_int_equal(first.epoch, again.epoch);
 	change.node.incarnation = 6;
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "another incarnation");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "different data directory");
 	change_node(&change, "mars/m-1/a/n1", 1);
-	assert_refused(apply(map, &change), STATUS_NOT_FOUND, "no registered region");
+	assert_refused(apply(map, &change), STATUS_NOT_FOUND, "not in a registered region");
 	change_node(&change, "eu/ie/eu-west-1/n1", 1);
-	assert_refused(apply(map, &change), STATUS_INVALID, "zone and node");
+	assert_refused(apply(map, &change), STATUS_INVALID, "a zone and a node");
 	change_node(&change, "eu/ie/eu-west-1/a/b/n1", 1);
-	assert_refused(apply(map, &change), STATUS_INVALID, "zone and node");
+	assert_refused(apply(map, &change), STATUS_INVALID, "a zone and a node");
 	change_node(&change, "eu/ie/eu-west-1/a/n10", 1);
 	change.node.addresses.count = 0;
 	assert_refused(apply(map, &change), STATUS_INVALID, "address");
@@ -126,10 +126,10 @@ static void test_ledger_heads_go_on(void **state)
 	assert_int_equal(apply(map, &change).status, STATUS_OK); /* told again */
 	struct ledger_head kept = *head;
 	head->at.hash[0] = 2; /* another past */
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "does not continue the one at sequence 10");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "does not extend its recorded head at sequence 10");
 	head->at.sequence = 9;
 	head->at.hash[0] = 1;
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "does not continue");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "does not extend");
 	assert_memory_equal(&map_node_find(map, 2)->ledger, &kept, sizeof(kept));
 	head->at.sequence = 11;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
@@ -219,7 +219,7 @@ static void test_meta_report(void **state)
 	assert_int_equal(apply(map, &change).epoch, epoch + 2);
 	assert_false(other->meta_voting);
 	change.replicas[1].replica++;
-	assert_refused(apply(map, &change), STATUS_INVALID, "none of meta's");
+	assert_refused(apply(map, &change), STATUS_INVALID, "not a meta replica");
 	free(map);
 }
 
@@ -300,10 +300,10 @@ static void test_apply_refuses_as_a_whole(void **state)
 	assert_refused(apply_rules(map, policies, 2, bindings, 2), STATUS_INVALID, "copies");
 	/* What there is not enough of is said by its name. */
 	map->shard_max = SHARDS_PER_POLICY - 1;
-	assert_refused(apply_rules(map, policies, 1, bindings, 1), STATUS_INVALID, "shards, more than");
+	assert_refused(apply_rules(map, policies, 1, bindings, 1), STATUS_INVALID, "shards, which exceeds");
 	map->shard_max = test_limits.shards;
 	map->policy_max = 0;
-	assert_refused(apply_rules(map, policies, 1, bindings, 1), STATUS_INVALID, "policies, more than");
+	assert_refused(apply_rules(map, policies, 1, bindings, 1), STATUS_INVALID, "policies, which exceeds");
 	map->policy_max = test_limits.policies;
 	assert_int_equal(map->policy_count, 0);
 	assert_int_equal(map->binding_count, 0);
@@ -430,7 +430,7 @@ static void test_shard_place(void **state)
 	assert_int_equal(result.status, STATUS_OK);
 	assert_int_equal(map_operation_find(map, result.id)->kind, OPERATION_PLACE);
 	assert_int_equal(shard->operation, result.id);
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "moves this shard");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "moving this shard");
 	struct change report = report_of(shard, 4);
 	assert_int_equal(apply(map, &report).status, STATUS_OK);
 	assert_int_equal(map_operation_find(map, result.id)->state, OPERATION_DONE);
@@ -486,9 +486,9 @@ static void test_malformed_changes(void **state)
 	(void)state;
 	struct cluster_map *map = ruled();
 	struct change change = { .kind = 99 };
-	assert_refused(apply(map, &change), STATUS_INVALID, "kind");
+	assert_refused(apply(map, &change), STATUS_INVALID, "does not support");
 	change = (struct change){ .kind = CHANGE_BINDING_SET };
-	assert_refused(apply(map, &change), STATUS_INVALID, "no binding");
+	assert_refused(apply(map, &change), STATUS_INVALID, "exactly one binding");
 	struct change_binding binding = binding_of("a", "eu");
 	binding.prefix_size = BINDING_PREFIX_MAX + 1;
 	assert_refused(set_binding(map, binding), STATUS_INVALID, "256");
@@ -577,7 +577,7 @@ static void plan_and_apply(struct cluster_map *map, struct policy *policies, uin
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_int_equal(meta_digest(map), meta_digest(after));
 	if (plan_id(map, &change) != change.plan)
-		assert_refused(apply(map, &change), STATUS_CONFLICT, "no longer holds");
+		assert_refused(apply(map, &change), STATUS_CONFLICT, "out of date");
 	free(after);
 }
 
@@ -627,12 +627,12 @@ static void test_a_plan_is_stale_when_the_world_has_moved(void **state)
 	struct change change = { .kind = CHANGE_APPLY, .policies = &home, .policy_count = 1 };
 	change.plan = plan_id(map, &change);
 	home.copies = 2; /* another file */
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "no longer holds");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "out of date");
 	home.copies = 3;
 	/* A node has come: copies might go there. */
 	uint64_t before = change.plan;
 	add_node(map, "eu/de/eu-central-1/c/n9");
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "no longer holds");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "out of date");
 	assert_null(map_policy_by_name(map, "home"));
 	change.plan = plan_id(map, &change);
 	assert_int_not_equal(change.plan, before);

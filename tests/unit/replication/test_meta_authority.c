@@ -78,21 +78,19 @@ static void test_one_two_one(void **state)
 	struct cluster_map *map = cluster();
 	assert_true(counts(map, "eu-west-1", 'e'));
 	assert_false(counts(map, "eu-west-1", 'N')); /* not before START */
-	assert_refused(says(map, "n1", 'N'), STATUS_CONFLICT, "no authority that is pinned");
+	assert_refused(says(map, "n1", 'N'), STATUS_CONFLICT, "not signed by a CA pinned");
 	assert_int_equal(step(map, "eu-west-1", AUTHORITY_START, 'N').status, STATUS_OK);
 	assert_int_equal(map_region_find(map, "eu-west-1")->successor.since_epoch, map->epoch);
 	assert_true(counts(map, "eu-west-1", 'e') && counts(map, "eu-west-1", 'N'));
 	assert_false(counts(map, "eu-central-1", 'N')); /* there alone */
 	assert_false(counts(map, "", 'N'));
 	/* One node after the other. */
-	assert_refused(
-		step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "eu/ie/eu-west-1/a/n1 still shows");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "eu/ie/eu-west-1/a/n1 still uses");
 	assert_int_equal(says(map, "n1", 'N').status, STATUS_OK);
 	uint64_t epoch = map->epoch;
 	assert_int_equal(says(map, "n1", 'N').status, STATUS_OK); /* again: nothing new */
 	assert_int_equal(map->epoch, epoch);
-	assert_refused(
-		step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "eu/ie/eu-west-1/b/n2 still shows");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "eu/ie/eu-west-1/b/n2 still uses");
 	assert_int_equal(says(map, "n2", 'N').status, STATUS_OK);
 	map = reopened(map);
 	assert_int_equal(step(map, "eu/ie/eu-west-1", AUTHORITY_FINISH, 0).status, STATUS_OK);
@@ -123,7 +121,7 @@ static void test_another_successor_stays_out(void **state)
 	late.forced = true;
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_CANCEL, 0).status, STATUS_OK);
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_START, 'M').status, STATUS_OK);
-	assert_refused(apply(map, &late), STATUS_CONFLICT, "another authority than you named");
+	assert_refused(apply(map, &late), STATUS_CONFLICT, "pinned CAs changed");
 	assert_true(counts(map, "us-east-1", 'u') && counts(map, "us-east-1", 'M'));
 	free(map);
 }
@@ -133,17 +131,17 @@ static void test_what_is_refused(void **state)
 	(void)state;
 	struct cluster_map *map = cluster();
 	assert_refused(step(map, "mars-1", AUTHORITY_START, 'N'), STATUS_NOT_FOUND, "no region mars-1");
-	assert_refused(step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "nothing to end");
-	assert_refused(step(map, "eu-west-1", AUTHORITY_CANCEL, 0), STATUS_CONFLICT, "nothing to end");
-	assert_refused(step(map, "eu-west-1", AUTHORITY_START, 'e'), STATUS_INVALID, "has the key that is pinned");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_FINISH, 0), STATUS_CONFLICT, "no CA rotation");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_CANCEL, 0), STATUS_CONFLICT, "no CA rotation");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_START, 'e'), STATUS_INVALID, "already pinned");
 	struct change bare = step_of("eu-west-1", AUTHORITY_START, 'N');
 	bare.authority.ca_size = 0;
-	assert_refused(apply(map, &bare), STATUS_INVALID, "without its certificate");
+	assert_refused(apply(map, &bare), STATUS_INVALID, "certificate is missing");
 	assert_int_equal(step(map, "eu-west-1", AUTHORITY_START, 'N').status, STATUS_OK);
 	uint64_t epoch = map->epoch;
 	assert_int_equal(step(map, "eu-west-1", AUTHORITY_START, 'N').status, STATUS_OK); /* said twice */
 	assert_int_equal(map->epoch, epoch);
-	assert_refused(step(map, "eu-west-1", AUTHORITY_START, 'T'), STATUS_CONFLICT, "two authorities are pinned");
+	assert_refused(step(map, "eu-west-1", AUTHORITY_START, 'T'), STATUS_CONFLICT, "already in progress");
 	struct change stranger = { .kind = CHANGE_NODE_ISSUER, .node.id = 999 };
 	assert_refused(apply(map, &stranger), STATUS_NOT_FOUND, "no node 999");
 	free(map);
@@ -156,7 +154,7 @@ static void test_cancel(void **state)
 	struct cluster_map *map = cluster();
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_START, 'N').status, STATUS_OK);
 	assert_int_equal(says(map, "n8", 'N').status, STATUS_OK);
-	assert_refused(step(map, "us-east-1", AUTHORITY_CANCEL, 0), STATUS_CONFLICT, "us/us-east-1/b/n8 still shows");
+	assert_refused(step(map, "us-east-1", AUTHORITY_CANCEL, 0), STATUS_CONFLICT, "us/us-east-1/b/n8 still uses");
 	assert_int_equal(says(map, "n8", 'u').status, STATUS_OK);
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_CANCEL, 0).status, STATUS_OK);
 	assert_true(counts(map, "us-east-1", 'u'));
@@ -177,7 +175,7 @@ static void test_forced(void **state)
 	assert_int_equal(forced(map, "us-east-1", AUTHORITY_FINISH).status, STATUS_OK);
 	assert_false(counts(map, "us-east-1", 'u'));
 	assert_memory_equal(map_node_by_place(map, "n8")->issuer_spki_sha256, key_of('u'), 32);
-	assert_refused(says(map, "n8", 'u'), STATUS_CONFLICT, "no authority that is pinned");
+	assert_refused(says(map, "n8", 'u'), STATUS_CONFLICT, "not signed by a CA pinned");
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_START, 'M').status, STATUS_OK);
 	assert_int_equal(says(map, "n7", 'M').status, STATUS_OK);
 	assert_int_equal(step(map, "us-east-1", AUTHORITY_FINISH, 0).status, STATUS_OK);
@@ -191,17 +189,17 @@ static void test_administrators(void **state)
 	(void)state;
 	struct cluster_map *map = cluster();
 	memset(map->admin.spki_sha256, 'A', 32); /* as INIT has it: its certificate is in cas.pem alone */
-	assert_refused(step(map, "", AUTHORITY_START, 'A'), STATUS_INVALID, "has the key that is pinned");
+	assert_refused(step(map, "", AUTHORITY_START, 'A'), STATUS_INVALID, "already pinned");
 	assert_false(counts(map, "", 'B'));
 	assert_int_equal(step(map, "", AUTHORITY_START, 'B').status, STATUS_OK);
 	assert_true(counts(map, "", 'A') && counts(map, "", 'B'));
 	assert_false(counts(map, "eu-west-1", 'B'));
 	struct change own = step_of("", AUTHORITY_FINISH, 'A');
 	name_who_stays(map, &own);
-	assert_refused(apply(map, &own), STATUS_CONFLICT, "shut yourself out");
+	assert_refused(apply(map, &own), STATUS_CONFLICT, "locked out");
 	own.forced = true;
-	assert_refused(apply(map, &own), STATUS_CONFLICT, "shut yourself out");
-	assert_refused(step(map, "", AUTHORITY_CANCEL, 'B'), STATUS_CONFLICT, "shut yourself out");
+	assert_refused(apply(map, &own), STATUS_CONFLICT, "locked out");
+	assert_refused(step(map, "", AUTHORITY_CANCEL, 'B'), STATUS_CONFLICT, "locked out");
 	assert_int_equal(step(map, "", AUTHORITY_FINISH, 'B').status, STATUS_OK);
 	assert_false(counts(map, "", 'A'));
 	assert_true(counts(map, "", 'B'));

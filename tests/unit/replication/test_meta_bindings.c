@@ -52,16 +52,16 @@ static void test_binding_waits_for_the_fence(void **state)
 	assert_false(map_operation_fence(operation, map_policy_by_name(map, "eu")->id, &exact, hash, &prefix));
 	/* The same again is under way; another policy has to wait. */
 	assert_int_equal(set_binding(map, binding_of("pat/", "eu")).id, result.id);
-	assert_refused(set_binding(map, binding_of("pat/", "default")), STATUS_CONFLICT, "not decided");
-	assert_refused(set_binding(map, binding_of("pat/x/", "default")), STATUS_CONFLICT, "not decided");
-	assert_refused(unset_binding(map, "pat/"), STATUS_CONFLICT, "not decided");
+	assert_refused(set_binding(map, binding_of("pat/", "default")), STATUS_CONFLICT, "still changing");
+	assert_refused(set_binding(map, binding_of("pat/x/", "default")), STATUS_CONFLICT, "still changing");
+	assert_refused(unset_binding(map, "pat/"), STATUS_CONFLICT, "still changing");
 	/* A repeated report counts once. */
 	uint64_t shard = operation->shards_done[3], other = shard_of(map, "eu", 0)->id;
 	assert_int_equal(report_fence(map, result.id, shard, 0).status, STATUS_OK);
 	uint64_t epoch = map->epoch;
 	assert_int_equal(report_fence(map, result.id, shard, 0).epoch, epoch);
 	assert_int_equal(operation->steps_done, 1);
-	assert_refused(report_fence(map, result.id, other, 0), STATUS_INVALID, "no such step");
+	assert_refused(report_fence(map, result.id, other, 0), STATUS_INVALID, "does not expect");
 	assert_refused(report_fence(map, 1000000, shard, 0), STATUS_NOT_FOUND, "no operation");
 	finish_phase(map, result.id, PHASE_FENCE);
 	/* Nothing moves; but what is written there from now on must have higher versions than what was here had. */
@@ -116,16 +116,17 @@ static void test_keys_go_along_with_the_binding(void **state)
 	assert_int_equal(map_operation_moves(map, operation, usual, bytes_text("par/x"), &target), MOVE_STAYS);
 	assert_int_equal(map_operation_moves(map, operation, eu, bytes_text("pat/x"), &target), MOVE_STAYS);
 	/* Nothing that could cover one of the keys changes meanwhile, whatever else does. */
-	assert_refused(set_binding(map, binding_of("pat/x/", "eu")), STATUS_CONFLICT, "not decided");
-	assert_refused(set_binding(map, binding_of("p", "eu")), STATUS_CONFLICT, "moves keys");
-	assert_refused(set_binding(map, exact_of(5, "eu")), STATUS_CONFLICT, "moves keys");
+	assert_refused(set_binding(map, binding_of("pat/x/", "eu")), STATUS_CONFLICT, "still changing");
+	assert_refused(set_binding(map, binding_of("p", "eu")), STATUS_CONFLICT, "moving keys");
+	assert_refused(set_binding(map, exact_of(5, "eu")), STATUS_CONFLICT, "moving keys");
 	assert_int_equal(set_binding(map, binding_of("q", "eu")).status, STATUS_OK);
 	/* Only steps of the phase count, once, of the shards asked. */
 	uint64_t shard = operation->shards_done[2], epoch = map->epoch;
 	assert_int_equal(report_move(map, id, PHASE_CLOSE, shard, 0).epoch, epoch);
 	assert_int_equal(report_fence(map, id, shard, 0).epoch, epoch);
-	assert_refused(report_move(map, id, PHASE_COPY, shard_of(map, "eu", 0)->id, 0), STATUS_INVALID, "no such step");
-	assert_refused(report_move(map, id, PHASE_FENCE, shard, 0), STATUS_INVALID, "no step");
+	assert_refused(
+		report_move(map, id, PHASE_COPY, shard_of(map, "eu", 0)->id, 0), STATUS_INVALID, "does not expect");
+	assert_refused(report_move(map, id, PHASE_FENCE, shard, 0), STATUS_INVALID, "invalid phase");
 	finish_phase(map, id, PHASE_COPY);
 	assert_string_equal(home_of(map, "pat/x"), "default");
 	assert_true(map_operation_awaits(operation, shard_of(map, "eu", 0)->id));
@@ -140,7 +141,7 @@ static void test_keys_go_along_with_the_binding(void **state)
 	assert_true(map_moves_under(map, map->shards, bytes_text("pat/x/")));
 	assert_false(map_moves_under(map, map->shards, bytes_text("pb")));
 	assert_true(map_fence_moved(map, id, usual, false, (uint64_t[2]){ 0 }, bytes_text("pat/")));
-	assert_refused(unset_binding(map, "pat/"), STATUS_CONFLICT, "moves keys");
+	assert_refused(unset_binding(map, "pat/"), STATUS_CONFLICT, "moving keys");
 	finish_phase(map, id, PHASE_PURGE);
 	assert_int_equal(operation->state, OPERATION_DONE);
 	assert_int_equal(operation->ended_us, 8000);
@@ -174,7 +175,7 @@ static void test_keys_that_cannot_go_keep_the_binding(void **state)
 	assert_null(binding_at(map, "pat/"));
 	assert_string_equal(home_of(map, "pat/x"), "default");
 	assert_true(map_moves_under(map, map->shards, bytes_text("pat/")));
-	assert_refused(set_binding(map, binding_of("pat/", "eu")), STATUS_CONFLICT, "moves keys");
+	assert_refused(set_binding(map, binding_of("pat/", "eu")), STATUS_CONFLICT, "moving keys");
 	finish_phase(map, id, PHASE_ABORT);
 	assert_int_equal(operation->state, OPERATION_FAILED);
 	/* Nothing would cover them. */
@@ -205,8 +206,8 @@ static void test_what_may_change_while_keys_move(void **state)
 	uint64_t drained = apply(map, &drain).id;
 	assert_true(drained != 0);
 	assert_int_equal(map_operation_find(map, drained)->kind, OPERATION_DRAIN);
-	assert_refused(
-		report_move(map, drained, PHASE_COPY, shard_of(map, "eu", 0)->id, 0), STATUS_INVALID, "no such step");
+	assert_refused(report_move(map, drained, PHASE_COPY, shard_of(map, "eu", 0)->id, 0), STATUS_INVALID,
+		"does not expect");
 	assert_refused(apply_rules(map, &tighter, 1, NULL, 0), STATUS_CONFLICT, "");
 	assert_refused(apply_rules(map, &open, 1, NULL, 0), STATUS_CONFLICT, "");
 	assert_int_equal(apply_rules(map, &new, 1, NULL, 0).status, STATUS_OK);
@@ -242,10 +243,11 @@ static void test_the_closer_binding_goes_first(void **state)
 	const struct map_operation *waiting = map_operation_find(map, outer);
 	assert_int_equal(waiting->phase, PHASE_WAIT);
 	assert_true(map_operation_fences(waiting));
-	assert_non_null(strstr(waiting->text, "when operation"));
+	assert_non_null(strstr(waiting->text, "waiting for operation"));
 	/* No shard has anything to say of that, and nobody else comes in between. */
-	assert_refused(report_move(map, outer, PHASE_WAIT, waiting->shards_done[0], 0), STATUS_INVALID, "no step");
-	assert_refused(set_binding(map, exact_of(5, "eu")), STATUS_CONFLICT, "moves keys");
+	assert_refused(
+		report_move(map, outer, PHASE_WAIT, waiting->shards_done[0], 0), STATUS_INVALID, "invalid phase");
+	assert_refused(set_binding(map, exact_of(5, "eu")), STATUS_CONFLICT, "moving keys");
 	finish_fence(map, inner);
 	assert_int_equal(map_operation_find(map, inner)->state, OPERATION_DONE);
 	/* What was counted is of before: the other one copies whatever there is. */
@@ -562,7 +564,7 @@ static void test_pending_bindings_count_both_ways(void **state)
 	/* Policies of a running operation stay as they are. */
 	struct policy wider = policy_of("de", "*", 2, SPREAD_ZONE);
 	assert_refused(apply_rules(map, &wider, 1, NULL, 0), STATUS_CONFLICT, "still running");
-	assert_refused(set_binding(map, binding_of("eu/se/", "se")), STATUS_CONFLICT, "not decided");
+	assert_refused(set_binding(map, binding_of("eu/se/", "se")), STATUS_CONFLICT, "still changing");
 	/* `` -> se would be inside nothing, but around eu/ in both its forms. */
 	assert_refused(set_binding(map, binding_of("", "de")), STATUS_RESIDENCY_REFUSED, "loosens");
 	finish_fence(map, id);

@@ -246,14 +246,14 @@ static void test_a_policy_changes_while_its_shards_move(void **state)
 	uint32_t steps = operation_of(map, first)->steps;
 	assert_true(steps > 1);
 	struct meta_result refused = cancel(map, first);
-	assert_refused(refused, STATUS_CONFLICT, "is in force");
+	assert_refused(refused, STATUS_CONFLICT, "already changed");
 	char cure[64];
 	snprintf(cure, sizeof(cure), "domctl policy rollback p --to %u", (unsigned)wide_epoch);
 	assert_non_null(strstr(refused.flaw.cure, cure));
 	uint64_t second = apply_rules(map, &wide, 1, NULL, 0).id;
 	assert_true(second > first);
 	assert_int_equal(operation_of(map, first)->state, OPERATION_FAILED);
-	assert_non_null(strstr(operation_of(map, first)->text, "overtaken"));
+	assert_non_null(strstr(operation_of(map, first)->text, "superseded"));
 	assert_int_equal(operation_of(map, second)->state, OPERATION_RUNNING);
 	assert_int_equal(operation_of(map, second)->steps, steps);
 	for (uint32_t i = 0; i < map->shard_count; i++)
@@ -332,7 +332,7 @@ static void test_a_placement_may_have_no_way_back(void **state)
 	const struct map_shard *shard = placed(map);
 	uint64_t id = place(map, shard, "n1", "n3", "n7").id;
 	assert_int_equal(set_node(map, "n5", NODE_DRAINING).status, STATUS_OK);
-	assert_refused(cancel(map, id), STATUS_CONFLICT, "may not be where it was");
+	assert_refused(cancel(map, id), STATUS_CONFLICT, "cannot move back");
 	assert_false(operation_of(map, id)->cancelled);
 	assert_int_equal(set_node(map, "n5", NODE_ACTIVE).status, STATUS_OK);
 	assert_int_equal(cancel(map, id).status, STATUS_OK);
@@ -398,7 +398,7 @@ static void test_a_fence_is_not_cancelled(void **state)
 	uint64_t id = set_region(map, "us-east-1", REGION_FENCED).id;
 	assert_int_not_equal(id, 0);
 	struct meta_result result = cancel(map, id);
-	assert_refused(result, STATUS_CONFLICT, "declared lost");
+	assert_refused(result, STATUS_CONFLICT, "is fenced");
 	assert_non_null(strstr(result.flaw.cure, "region readmit us-east-1"));
 	assert_int_equal(set_region(map, "us-east-1", REGION_ACTIVE).status, STATUS_OK);
 	assert_int_equal(cancel(map, id).status, STATUS_OK);
@@ -532,7 +532,7 @@ static void test_a_binding_goes_only_forward_from_the_switch_on(void **state)
 	finish_phase(map, id, 0);
 	finish_phase(map, id, 0);
 	assert_int_equal(operation_of(map, id)->phase, PHASE_PURGE);
-	assert_refused(cancel(map, id), STATUS_CONFLICT, "only goes forward");
+	assert_refused(cancel(map, id), STATUS_CONFLICT, "cannot be cancelled");
 	assert_string_equal(home_of(map, "pat/x"), "eu");
 	finish_phase(map, id, 0);
 	assert_int_equal(operation_of(map, id)->state, OPERATION_DONE);

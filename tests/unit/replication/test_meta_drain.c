@@ -96,8 +96,8 @@ static void test_residency_wins_over_a_drain(void **state)
 	settle(map);
 	/* `eu` wants three regions of the EU: without its last node there, one would be missing. */
 	struct meta_result result = set_node(map, "n4", NODE_DRAINING);
-	assert_refused(result, STATUS_RESIDENCY_REFUSED, "copies of policy eu have no place");
-	assert_non_null(strstr(result.flaw.cure, "leads only"));
+	assert_refused(result, STATUS_RESIDENCY_REFUSED, "copies of policy eu cannot be placed");
+	assert_non_null(strstr(result.flaw.cure, "only its leaders"));
 	assert_refused(set_region(map, "eu-north-1", REGION_DRAINING), STATUS_RESIDENCY_REFUSED, "policy eu");
 	assert_int_equal(set_node(map, "n4", NODE_LEADLESS).status, STATUS_OK);
 	assert_true(wanted_on(map, id_of(map, "n4")) > 0);
@@ -124,7 +124,7 @@ static void test_what_is_drained_takes_nothing(void **state)
 	assert_int_equal(apply(map, &place).status, STATUS_OK);
 	settle(map);
 	struct change lead = { .kind = CHANGE_SHARD_LEAD, .shard = shard->id, .target_node = id_of(map, "n3") };
-	assert_refused(apply(map, &lead), STATUS_CONFLICT, "leads nothing");
+	assert_refused(apply(map, &lead), STATUS_CONFLICT, "cannot be a leader");
 	lead.target_node = id_of(map, "n2");
 	assert_int_equal(apply(map, &lead).status, STATUS_OK);
 	free(map);
@@ -143,7 +143,7 @@ static void test_a_region_is_left_as_one(void **state)
 	uint64_t late = add_node(map, "eu/de/eu-central-1/c/n9");
 	assert_false(map_node_takes_replicas(map, map_node_find(map, late)));
 	assert_refused(set_region(map, "eu-central-9", REGION_DRAINING), STATUS_NOT_FOUND, "no region");
-	assert_refused(set_region(map, "eu-central-1", 7), STATUS_INVALID, "does not know");
+	assert_refused(set_region(map, "eu-central-1", 7), STATUS_INVALID, "does not support");
 	settle(map);
 	assert_int_equal(set_region(map, "eu-central-1", REGION_ACTIVE).status, STATUS_OK);
 	assert_true(map_node_takes_replicas(map, map_node_find(map, late)));
@@ -170,7 +170,7 @@ static void test_metas_voters_go_elsewhere(void **state)
 	assert_int_equal(votes(map, "n1") + votes(map, "n2"), 1);
 	assert_int_equal(set_node(map, "n1", NODE_DRAINING).status, STATUS_OK);
 	assert_true(votes(map, "n2"));
-	assert_refused(set_node(map, "n2", NODE_DRAINING), STATUS_CONFLICT, "no node that carries meta");
+	assert_refused(set_node(map, "n2", NODE_DRAINING), STATUS_CONFLICT, "host meta");
 	free(map);
 }
 
@@ -283,16 +283,16 @@ static void test_metas_majority_is_not_fenced(void **state)
 {
 	(void)state;
 	struct cluster_map *map = cluster(); /* n1, n3, n5 are to vote; as yet n1 alone does */
-	assert_refused(set_region(map, "eu-west-1", REGION_FENCED), STATUS_CONFLICT, "majority of meta's voters");
+	assert_refused(set_region(map, "eu-west-1", REGION_FENCED), STATUS_CONFLICT, "majority of its voters");
 	meta_is_on(map, (const char *const[]){ "n1", "n3", "n5" }, 3);
 	assert_int_equal(set_region(map, "eu-west-1", REGION_FENCED).status, STATUS_OK); /* n7 is to vote for n1 */
 	/* Not moved yet, n1 votes still, and nobody hears it. */
-	assert_refused(set_region(map, "eu-north-1", REGION_FENCED), STATUS_CONFLICT, "majority of meta's voters");
+	assert_refused(set_region(map, "eu-north-1", REGION_FENCED), STATUS_CONFLICT, "majority of its voters");
 	/* Nor may most of those be lost that it may be on the way to. */
 	assert_int_equal(set_node(map, "n3", NODE_DRAINING).status, STATUS_OK);
 	assert_int_equal(set_node(map, "n4", NODE_DRAINING).status, STATUS_OK); /* n5, n6 and n7 are to vote */
 	meta_is_on(map, (const char *const[]){ "n3", "n4", "n7" }, 3);
-	assert_refused(set_region(map, "eu-north-1", REGION_FENCED), STATUS_CONFLICT, "majority of meta's voters");
+	assert_refused(set_region(map, "eu-north-1", REGION_FENCED), STATUS_CONFLICT, "majority of its voters");
 	meta_is_on(map, (const char *const[]){ "n5", "n6", "n7" }, 3);
 	assert_int_equal(set_region(map, "us-east-1", REGION_FENCED).status, STATUS_OK);
 	/* What is fenced already stays so. */

@@ -43,10 +43,10 @@ static void test_all_nodes_or_none(void **state)
 	(void)state;
 	struct cluster_map *map = half_upgraded();
 	const uint64_t last = map->nodes[map->node_count - 1].id, first = map->nodes[0].id;
-	assert_refused(rise(map, 2, 0), STATUS_CONFLICT, "us/us-east-1/b/n8 speaks feature levels 1 to 1, not 2");
+	assert_refused(rise(map, 2, 0), STATUS_CONFLICT, "us/us-east-1/b/n8 supports feature levels 1 to 1, not 2");
 	assert_int_equal(says(map, last, 1, 2).status, STATUS_OK);
-	assert_refused(rise(map, 2, first), STATUS_CONFLICT, "eu/ie/eu-west-1/a/n1 does not answer");
-	assert_refused(rise(map, 3, 0), STATUS_CONFLICT, "speaks feature levels 1 to 2, not 3");
+	assert_refused(rise(map, 2, first), STATUS_CONFLICT, "eu/ie/eu-west-1/a/n1 is unreachable");
+	assert_refused(rise(map, 3, 0), STATUS_CONFLICT, "supports feature levels 1 to 2, not 3");
 	assert_true(map_feature(map, FEATURE_FIRST));
 	assert_false(map_feature(map, (enum feature)2));
 	uint64_t epoch = map->epoch;
@@ -55,7 +55,7 @@ static void test_all_nodes_or_none(void **state)
 	assert_true(map_feature(map, (enum feature)2));
 	assert_int_equal(rise(map, 2, first).status, STATUS_OK); /* asked again: the answer was lost */
 	assert_int_equal(map->epoch, epoch + 1);
-	assert_refused(rise(map, 1, 0), STATUS_CONFLICT, "never falls");
+	assert_refused(rise(map, 1, 0), STATUS_CONFLICT, "cannot be lowered");
 	map = reopened(map);
 	assert_int_equal(map->feature_level, 2);
 	free(map);
@@ -73,7 +73,7 @@ static void test_who_does_not_fit_stays_out(void **state)
 	assert_int_equal(rise(map, 2, 0).status, STATUS_OK);
 	assert_refused(says(map, first, 1, 1), STATUS_UNSUPPORTED, "too old");
 	assert_refused(says(map, first, 3, 4), STATUS_UNSUPPORTED, "too new");
-	assert_refused(says(map, first, 0, 0), STATUS_INVALID, "does not say");
+	assert_refused(says(map, first, 0, 0), STATUS_INVALID, "did not report");
 	assert_refused(says(map, 999, 1, 2), STATUS_NOT_FOUND, "no node 999");
 	change_node(&change, "us/us-east-1/c/n9", 1);
 	change.node.features = (struct feature_range){ 1, 1 };

@@ -97,7 +97,7 @@ static void test_a_node_had_back_gets_its_share(void **state)
 	const struct map_operation *operation = map_operation_find(map, id);
 	assert_non_null(operation);
 	assert_int_equal(operation->kind, OPERATION_REBALANCE);
-	assert_non_null(strstr(operation->text, "so that nodes carry alike"));
+	assert_non_null(strstr(operation->text, "to balance replica counts"));
 	for (uint32_t i = 0; i < map->shard_count; i++) /* who is to go is there until who comes has caught up */
 		assert_int_equal(map->shards[i].replica_count, 3);
 	settle(map);

@@ -49,7 +49,7 @@ static void empty(struct cluster_map *map, const char *region)
 		struct change gone = { .kind = CHANGE_NODE_REMOVE, .target_node = map->nodes[i].id };
 		assert_int_equal(apply(map, &gone).status, STATUS_OK);
 	}
-	assert_refused(remove_region(map, region), STATUS_CONFLICT, "not out of meta yet");
+	assert_refused(remove_region(map, region), STATUS_CONFLICT, "still a member of meta");
 	report_meta_without(map, region);
 }
 

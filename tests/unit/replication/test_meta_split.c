@@ -262,7 +262,7 @@ static void test_until_the_switch_it_is_cancelled(void **state)
 		assert_int_equal(cancel(map, id).status, STATUS_OK);
 		assert_int_equal(map_operation_find(map, id)->state, OPERATION_FAILED);
 		assert_true(map_operation_find(map, id)->cancelled);
-		assert_non_null(strstr(map_operation_find(map, id)->text, "not so: it was cancelled"));
+		assert_non_null(strstr(map_operation_find(map, id)->text, "aborted: it was cancelled"));
 		assert_null(map_shard_find(map, child));
 		assert_int_equal(map_shard_find(map, parent.id)->hash_last, parent.hash_last);
 	}
@@ -281,7 +281,7 @@ static void test_until_the_switch_it_is_cancelled(void **state)
 	uint64_t id = split(map, parent.id).id;
 	for (unsigned i = 0; i < 4; i++)
 		step(map, id, phases[i], 0);
-	assert_refused(cancel(map, id), STATUS_CONFLICT, "only goes forward");
+	assert_refused(cancel(map, id), STATUS_CONFLICT, "cannot be cancelled");
 	free(map);
 }
 
@@ -303,7 +303,7 @@ static void test_a_shard_goes_while_it_moves(void **state)
 	step(map, id, PHASE_COPY, 1);
 	assert_int_equal(map_operation_find(map, drains)->steps, moved);
 	assert_int_equal(map_operation_find(map, drains)->steps_done, 1);
-	assert_refused(split(map, parent.id), STATUS_CONFLICT, "moves shard");
+	assert_refused(split(map, parent.id), STATUS_CONFLICT, "moving shard");
 	free(map);
 }
 
@@ -340,21 +340,21 @@ static void test_what_stands_against_it(void **state)
 		       other = shard_of(map, "default", 0)->id;
 	assert_refused(split(map, 4242), STATUS_NOT_FOUND, "4242");
 	assert_refused(merge(map, a, 4242), STATUS_NOT_FOUND, "4242");
-	assert_refused(merge(map, a, c), STATUS_INVALID, "no neighbours");
-	assert_refused(merge(map, a, a), STATUS_INVALID, "no neighbours");
-	assert_refused(merge(map, a, other), STATUS_INVALID, "no neighbours");
+	assert_refused(merge(map, a, c), STATUS_INVALID, "not adjacent");
+	assert_refused(merge(map, a, a), STATUS_INVALID, "not adjacent");
+	assert_refused(merge(map, a, other), STATUS_INVALID, "not adjacent");
 	uint64_t id = split(map, a).id, child = map_operation_find(map, id)->shard_to;
-	assert_refused(split(map, a), STATUS_CONFLICT, "moves shard");
-	assert_refused(split(map, child), STATUS_CONFLICT, "moves shard");
-	assert_refused(merge(map, a, child), STATUS_CONFLICT, "moves shard");
+	assert_refused(split(map, a), STATUS_CONFLICT, "moving shard");
+	assert_refused(split(map, child), STATUS_CONFLICT, "moving shard");
+	assert_refused(merge(map, a, child), STATUS_CONFLICT, "moving shard");
 	/* Keys neither come to the policy nor leave it meanwhile, nor do its rules change; another policy's may. */
 	struct change_binding binding = binding_of("pat/", "eu");
 	struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "splits or merges");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "splitting or merging");
 	binding = binding_of("eu/x/", "default");
 	change.kind = CHANGE_BINDING_UNSET;
 	binding = binding_of("eu/", "");
-	assert_refused(apply(map, &change), STATUS_CONFLICT, "splits or merges");
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "splitting or merging");
 	struct policy rules = policy_of("eu", "eu", 2, SPREAD_REGION);
 	assert_refused(apply_rules(map, &rules, 1, NULL, 0), STATUS_CONFLICT, "still running");
 	assert_int_equal(split(map, c).status, STATUS_OK); /* beside it */
@@ -367,8 +367,8 @@ static void test_what_stands_against_it(void **state)
 	change.kind = CHANGE_BINDING_SET;
 	binding = binding_of("pat/", "eu");
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
-	assert_refused(split(map, a), STATUS_CONFLICT, "keys of it");
-	assert_refused(split(map, other), STATUS_CONFLICT, "keys of it");
+	assert_refused(split(map, a), STATUS_CONFLICT, "its keys");
+	assert_refused(split(map, other), STATUS_CONFLICT, "its keys");
 	free(map);
 }
 
@@ -391,7 +391,7 @@ static void test_not_on_the_same_nodes(void **state)
 	assert_non_null(away);
 	assert_int_equal(apply(map, &place).status, STATUS_OK);
 	struct change report = report_of(map_shard_find(map, place.shard), 5);
-	assert_refused(merge(map, a->id, b->id), STATUS_CONFLICT, "moves shard");
+	assert_refused(merge(map, a->id, b->id), STATUS_CONFLICT, "moving shard");
 	assert_int_equal(apply(map, &report).status, STATUS_OK);
 	assert_refused(merge(map, a->id, b->id), STATUS_CONFLICT, "same nodes");
 	place.replicas[0].node = a->wanted[0].node;
@@ -412,7 +412,7 @@ static void test_there_is_an_end_to_it(void **state)
 	while ((result = split(map, id)).status == STATUS_OK)
 		steps(map, result.id, 1);
 	assert_int_equal(result.status, STATUS_INVALID);
-	assert_non_null(strstr(result.flaw.reason, "narrow"));
+	assert_non_null(strstr(result.flaw.reason, "smallest"));
 	assert_int_equal(map_shard_find(map, id)->hash_last, SHARD_WIDTH_MIN - 1);
 	/* And the widest of them, until there are too many. */
 	for (;;) {
