@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "client/routing/router_internal.h"
+#include "policy/resolve.h"
 #include "wire/txn.h"
 
 static size_t aligned(size_t size)
@@ -193,7 +194,7 @@ enum status router_may_write_for(
 	const struct policy *policy = map_policy_find(router->in_use.map, policy_id);
 	struct site site;
 	assert(policy);
-	if (map_site(router->in_use.map, place, &site) && policy_may_write(policy, &site))
+	if (map_resolve_site(router->in_use.map, place, &site) && policy_may_write(policy, &site))
 		return STATUS_OK;
 	say(why, (const char *[]){ "policy ", policy->name, " does not allow writes from ", place->text, NULL });
 	return STATUS_RESIDENCY_REFUSED;

@@ -10,6 +10,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "client/view/conditions.h"
+#include "client/view/rule_findings.h"
 #include "client/view/states.h"
 #include "client/view/writable.h"
 #include "wire/message.h"
@@ -516,6 +517,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	slow(&diagnosis);
 	far_leaders(&diagnosis);
 	versions(&diagnosis);
+	rule_findings_advise(map, diagnosis.items[VERDICT_DEGRADED], diagnosis.items[VERDICT_WELL]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_DEGRADED]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_WELL]);
 	json_decref(diagnosis.items[VERDICT_DEGRADED]);
