@@ -19,7 +19,7 @@ help:
 	  'make sim             simulator; SEED=n replays one run, RUNS=n makes many, JOBS=n at once; SCENARIO=name' \
 	  'make mutants         known bugs brought back, each killed by a test; FILTER=name' \
 	  'make idle            what ten thousand idle groups cost' \
-	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service' \
+	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header' \
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
 	  'make format          rewrite the sources in the house format' \
 	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, man pages, systemd unit' \
@@ -87,6 +87,10 @@ PURE_SOURCES := $(SRC_policy) $(SRC_replication) $(addprefix base/,status.c hash
 	$(wildcard wire/message*.c wire/command*.c wire/txn*.c wire/codec*.c)
 check-purity: $(call objects,$(PURE_SOURCES))
 	$(Q)tests/checks/purity $^
+
+.PHONY: check-header
+check-header:
+	$(Q)tests/checks/header
 
 check-asserts:
 	$(Q)tests/checks/asserts $(FORMAT_FILES)
