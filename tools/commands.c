@@ -29,6 +29,11 @@ FLAG(listening_file, "listening-file", 0, FLAG_TEXT, "FILE",
 FLAG(http, "http", 0, FLAG_TEXT, "ADDRESS",
 	"address of the first node's console, metrics and API (default a free port)");
 FLAG(redis, "redis", 0, FLAG_TEXT, "HOST:PORT", "Redis address in the first region; other regions get free ports");
+FLAG(dev_http, "http", 0, FLAG_TEXT, "HOST:PORT",
+	"address of the console, metrics and API (default: as last time, or a free port)");
+FLAG(dev_redis, "redis", 0, FLAG_TEXT, "HOST:PORT", "Redis address (default: as last time, or a free port)");
+FLAG(own_region, "region", 0, FLAG_TEXT, "REGION", "prepare only this region's CA, nodes and client; repeatable");
+FLAG(own_admin, "admin", 0, FLAG_SWITCH, NULL, "prepare only the admin CA and certificate; combines with --region");
 FLAG(nodes_per_region, "nodes-per-region", 0, FLAG_NUMBER, "N", "1 to 9 (default 3 for wan3, 1 for the others)");
 FLAG(name, "name", 0, FLAG_TEXT, "NAME", "cluster name, as in its certificates");
 FLAG(region, "region", 0, FLAG_TEXT, "PLACE", "a region's place, or the name of a registered region");
@@ -138,6 +143,22 @@ const struct command commands[] = {
 		.flags = FLAGS(&flag_by),
 		.kind = "LoadList",
 		.run = run_top },
+	{ .noun = "dev",
+		.arguments = "DIR [-- COMMAND...]",
+		.argument_min = 1,
+		.argument_max = ARGUMENTS_MAX,
+		.complete = COMPLETE_FILE,
+		.summary = "run one persistent node for development",
+		.detail = "Starts a node on loopback with certificates, a default policy, the Redis port and\n"
+			  "the console. DIR must be new, empty or from an earlier run, whose data, policies and\n"
+			  "ports are kept. Without COMMAND it prints the addresses and runs until Ctrl-C.\n"
+			  "Otherwise it runs COMMAND with the variables that `demo` sets, including REDIS_URL,\n"
+			  "then stops the node and exits with COMMAND's exit code. DOMICILED_* variables\n"
+			  "override the node's other settings.",
+		.example = "domctl dev ./data --redis 127.0.0.1:6379",
+		.flags = FLAGS(&flag_dev_redis, &flag_dev_http),
+		.only_does = true,
+		.run = run_dev },
 	{ .noun = "demo",
 		.arguments = "[lan3|eu3|wan3|wan5|FILE] [-- COMMAND...]",
 		.argument_max = ARGUMENTS_MAX,
@@ -166,6 +187,39 @@ const struct command commands[] = {
 		.flags = FLAGS(&flag_history),
 		.run = run_shell },
 
+	{ .noun = "cluster",
+		.verb = "prepare",
+		.arguments = "FILE DIR",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_FILE,
+		.summary = "generate certificates and node configurations from a topology file",
+		.detail = "Writes the CAs to DIR/ca, admin and client certificates to DIR/certs, and each\n"
+			  "node's /etc/domicile to DIR/nodes/NAME. It is safe to repeat: CAs are kept,\n"
+			  "certificates are renewed only in their last 30 days, and configurations are\n"
+			  "rewritten. To keep each CA key with its owner, run it in each region with --region\n"
+			  "and once with --admin; it exits 15 until you have exchanged the ca-*.crt files.\n"
+			  "docs/operations/install.md describes FILE.",
+		.example = "domctl cluster prepare cluster.yaml acme",
+		.flags = FLAGS(&flag_own_region, &flag_own_admin),
+		.only_does = true,
+		.run = run_cluster_prepare },
+	{ .noun = "cluster",
+		.verb = "up",
+		.arguments = "FILE DIR",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_FILE,
+		.summary = "form the cluster in a topology file from its running nodes",
+		.detail = "Initializes the cluster, registers its regions, waits for every node and applies the\n"
+			  "policies. It uses the addresses in FILE and the certificates that `cluster prepare`\n"
+			  "wrote to DIR, not --endpoint and --certs, and needs no CA key. Run it again to\n"
+			  "resume, or after adding regions or nodes; it removes nothing. If the cluster already\n"
+			  "has policies, changing them needs --yes. Exit 7 after --timeout (default 2m).",
+		.example = "domctl cluster up cluster.yaml acme",
+		.kind = "Cluster",
+		.only_does = true,
+		.run = run_cluster_up },
 	{ .noun = "cluster",
 		.verb = "init",
 		.summary = "bootstrap a cluster on its first node",

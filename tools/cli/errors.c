@@ -204,6 +204,10 @@ const struct error_code error_codes[] = {
 	{ "DOM-D002", EXIT_INVALID, "invalid demo map", "The map file has an error or more than 7 regions." },
 	{ "DOM-D003", EXIT_INVALID, "a file or directory cannot be used",
 		"It cannot be read or written, is in use, or has unexpected contents." },
+	{ "DOM-D004", EXIT_PARTIAL, "CA certificates must be exchanged",
+		"`domctl cluster prepare` with --region or --admin has created your CA. To issue\n"
+		"certificates it also needs the public certificate of every other CA. Copy their ca-*.crt\n"
+		"files into DIR/ca and run it again. Never copy a ca-*.key file." },
 	{ "DOM-X001", EXIT_BUG, "internal error",
 		"This is a bug. Please report it with the command line and its output." },
 };

@@ -330,7 +330,7 @@ static bool check_flags(const struct invocation *invocation, struct complaint *c
 	}
 	if (invocation->dry_run && invocation->command->only_does)
 		return refuse(complaint, "DOM-U002", "this command does not support --dry-run",
-			"it only writes local files", "remove --dry-run; to try the command, use a scratch directory");
+			"it cannot validate its changes without making them", "remove --dry-run");
 	return true;
 }
 

@@ -116,7 +116,8 @@ static bool endpoints_valid(const char *text)
 	}
 }
 
-int session_open(struct session *session, const struct invocation *invocation, enum session_as as)
+static int connect_session(
+	struct session *session, const struct invocation *invocation, enum session_as as, bool required)
 {
 	dom_connect_options options = DOM_CONNECT_OPTIONS;
 	char stem[NAME_MAX + 1], ca[PKI_PATH_MAX], cert[PKI_PATH_MAX], key[PKI_PATH_MAX], what[160], reason[128];
@@ -154,7 +155,7 @@ int session_open(struct session *session, const struct invocation *invocation, e
 	if (invocation->timeout_ms < 3000)
 		options.connect_timeout_ms = invocation->timeout_ms;
 	status = dom_connect(&options, &session->client);
-	if (status == DOM_OK)
+	if (status == DOM_OK || (status == DOM_CANNOT_CONNECT && !required))
 		return EXIT_OK;
 	snprintf(what, sizeof(what), "cannot reach the cluster at %.100s", invocation->endpoint);
 	return fail(invocation, error_code_of(status, false), what,
@@ -162,7 +163,17 @@ int session_open(struct session *session, const struct invocation *invocation, e
 		dom_connect_message());
 }
 
-int session_refresh(struct session *session)
+int session_open(struct session *session, const struct invocation *invocation, enum session_as as)
+{
+	return connect_session(session, invocation, as, true);
+}
+
+int session_try_open(struct session *session, const struct invocation *invocation, enum session_as as)
+{
+	return connect_session(session, invocation, as, false);
+}
+
+int session_fetch_map(struct session *session)
 {
 	dom_call *call = client_map(session->client, session->invocation->timeout_ms);
 	dom_bytes bytes;
@@ -170,14 +181,8 @@ int session_refresh(struct session *session)
 
 	if (call == NULL)
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
-	if (dom_call_wait(call) == DOM_QUORUM_UNAVAILABLE) { /* A map request needs no quorum: the map was empty. */
-		dom_call_free(call);
-		return fail(session->invocation, "DOM-Q001", "the cluster is not initialized",
-			"for a new cluster, run `domctl cluster init`; if the cluster already exists, this node was "
-			"wiped or has not joined yet, so pass another node to --endpoint",
-			"the node at %s belongs to no cluster yet", session->invocation->endpoint);
-	}
-	if (dom_call_status(call) != DOM_OK) {
+	/* A map request needs no quorum, so DOM_QUORUM_UNAVAILABLE means that the node's map is empty. */
+	if (dom_call_wait(call) != DOM_OK && dom_call_status(call) != DOM_QUORUM_UNAVAILABLE) {
 		code = fail_call(session->invocation, dom_call_status(call), dom_call_message(call),
 			"cannot read the cluster map");
 		dom_call_free(call);
@@ -189,16 +194,28 @@ int session_refresh(struct session *session)
 			abort();
 		session->map = cluster_map_init(session->map_memory, &map_limits_default);
 	}
-	bytes = dom_call_value(call, 0);
+	bytes = dom_call_status(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 	if (bytes.size > 0 && cluster_map_decode(bytes_of(bytes.data, bytes.size), session->map) != STATUS_OK) {
 		dom_call_free(call);
 		return fail(session->invocation, "DOM-X001", "cannot decode the cluster map",
 			"use a domctl at least as new as the cluster", NULL);
 	}
 	dom_call_free(call);
+	return EXIT_OK;
+}
+
+int session_refresh(struct session *session)
+{
+	int code = session_fetch_map(session);
+
+	if (code != EXIT_OK)
+		return code;
 	if (session->map->epoch == 0)
-		return fail(session->invocation, "DOM-M001", "the node is not part of a cluster yet",
-			"for a new cluster, run `domctl cluster init`", NULL);
+		return fail(session->invocation, "DOM-Q001", "the cluster is not initialized",
+			"for a new cluster, run `domctl cluster init` or `domctl cluster up`; if the cluster already "
+			"exists, this node was "
+			"wiped or has not joined yet, so pass another node to --endpoint",
+			"the node at %s belongs to no cluster yet", session->invocation->endpoint);
 	return EXIT_OK;
 }
 

@@ -25,6 +25,10 @@ struct session {
 	bool expects_cancellation; /* A cancelled operation counts as success when waiting. */
 };
 int session_open(struct session *session, const struct invocation *invocation, enum session_as as);
+/* Like session_open, but an unreachable endpoint is not an error: it leaves session->client NULL. */
+int session_try_open(struct session *session, const struct invocation *invocation, enum session_as as);
+/* Like session_refresh, but a node without a cluster is not an error: the map's epoch is 0. */
+int session_fetch_map(struct session *session);
 /* Connects and fetches the map. */
 int session_open_with_map(struct session *session, const struct invocation *invocation, enum session_as as);
 int session_refresh(struct session *session); /* the newest map into session->map */

@@ -7,10 +7,11 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "tools/admin/change_region.h"
+#include "tools/admin/bootstrap.h"
 #include "tools/cli/output.h"
 #include "tools/admin/policies.h"
 #include "client/view/health.h"
@@ -58,12 +59,12 @@ void demo_endpoints(const struct demo *of, uint32_t region, char *out, size_t ca
 
 /* --- the plan ---------------------------------------------------------------------------------------- */
 
-static int load_topology(const char *name)
+static int load_topology(const struct invocation *invocation, const char *name, struct topology *topology)
 {
 	static struct config_errors errors;
 	char text[CONFIG_ERROR_TEXT_MAX];
 
-	if (!topology_builtin(name, &demo.topology)) {
+	if (!topology_builtin(name, topology)) {
 		config_errors_init(&errors);
 		if (strchr(name, '/') == NULL && strchr(name, '.') == NULL && access(name, R_OK) != 0) {
 			uint32_t count;
@@ -73,19 +74,19 @@ static int load_topology(const char *name)
 
 			snprintf(cure, sizeof(cure),
 				nearest == NULL ? "lan3, eu3, wan3, wan5, or a map file" : "did you mean %s?", nearest);
-			return fail(demo.invocation, "DOM-D002", "no such map", cure,
-				"%s is neither built in nor a file", name);
+			return fail(
+				invocation, "DOM-D002", "no such map", cure, "%s is neither built in nor a file", name);
 		}
-		if (!topology_load(name, &demo.topology, &errors)) {
+		if (!topology_load(name, topology, &errors)) {
 			for (uint32_t i = 0; i < errors.count; i++)
 				fprintf(stderr, "%s\n", config_error_format(&errors.at[i], text, sizeof(text)));
-			return fail(demo.invocation, "DOM-D002", "the map file is wrong", "mend it at the places above",
-				NULL);
+			return fail(
+				invocation, "DOM-D002", "the map file is wrong", "mend it at the places above", NULL);
 		}
 	}
-	if (demo.topology.region_count > DEMO_REGIONS_MAX)
-		return fail(demo.invocation, "DOM-D002", "the map has too many regions", "take at most 7", "it has %u",
-			demo.topology.region_count);
+	if (topology->region_count > DEMO_REGIONS_MAX)
+		return fail(invocation, "DOM-D002", "the map has too many regions", "take at most 7", "it has %u",
+			topology->region_count);
 	return EXIT_OK;
 }
 
@@ -106,33 +107,13 @@ static void name_node(uint32_t region, uint32_t k, char *name, size_t name_size,
 	text_add_u64(&text, k + 1);
 }
 
-/* The address of a flag, with any free port for port 0 and for all nodes but the `first`. */
-static int plan_address(const char *flag, const char *address, bool first, char out[ADDRESS_TEXT_MAX])
-{
-	const char *colon = strrchr(address, ':');
-	uint16_t port;
-
-	if (colon == NULL || colon - address >= ADDRESS_TEXT_MAX - 8)
-		return fail(demo.invocation, "DOM-U003", "this is not an address", "write 127.0.0.1:PORT", "--%s %s",
-			flag, address);
-	if (first && strcmp(colon, ":0") != 0) {
-		snprintf(out, ADDRESS_TEXT_MAX, "%s", address);
-		return EXIT_OK;
-	}
-	if ((port = demo_free_port()) == 0)
-		return fail(demo.invocation, "DOM-D001", "no free port on 127.0.0.1", NULL, NULL);
-	snprintf(out, ADDRESS_TEXT_MAX, "%.*s:%u", (int)(colon - address), address, port);
-	return EXIT_OK;
-}
-
 static int plan_nodes(void)
 {
 	uint64_t each = flag_number(demo.invocation, "nodes-per-region", demo.topology.nodes_per_region);
-	const char *http = flag_text(demo.invocation, "http");
-	int code;
 
 	if (each < 1 || each > DEMO_NODES_PER_REGION_MAX)
-		return fail(demo.invocation, "DOM-U003", "--nodes-per-region is out of range", "give 1 to 9", NULL);
+		return fail(demo.invocation, "DOM-U003", "--nodes-per-region is out of range", "use 1 to 9", "got %llu",
+			(unsigned long long)each);
 	demo.nodes_per_region = (uint32_t)each;
 	for (uint32_t r = 0; r < demo.topology.region_count; r++) {
 		for (uint32_t k = 0; k < each; k++) {
@@ -145,13 +126,6 @@ static int plan_nodes(void)
 				return fail(demo.invocation, "DOM-D002", "a node's place is not one", NULL, "%s: %s",
 					place, why);
 			node->region = r;
-			node->port = demo_free_port();
-			if (node->port == 0)
-				return fail(demo.invocation, "DOM-D001", "no free port on 127.0.0.1", NULL, NULL);
-			code = plan_address(
-				"http", demo.node_count == 1 && http != NULL ? http : "127.0.0.1:0", true, node->http);
-			if (code != EXIT_OK)
-				return code;
 		}
 	}
 	for (uint32_t i = 0; i < demo.topology.region_count; i++) {
@@ -159,16 +133,6 @@ static int plan_nodes(void)
 			demo.proxied |= demo.topology.rtt_us[i][j] > 0;
 	}
 	return EXIT_OK;
-}
-
-static int plan_redis(void)
-{
-	const char *address = flag_text(demo.invocation, "redis");
-	int code = EXIT_OK;
-
-	for (uint32_t r = 0; address != NULL && r < demo.topology.region_count && code == EXIT_OK; r++)
-		code = plan_address("redis", address, r == 0, demo.redis[r]);
-	return code;
 }
 
 /* domiciled stands beside domctl. */
@@ -206,7 +170,7 @@ void demo_step(const struct demo *of, const char *what, const char *format, ...)
 	char text[256];
 	va_list list;
 
-	if (of->invocation->quiet)
+	if (of->invocation->quiet || of->options.serve_only)
 		return;
 	va_start(list, format);
 	vsnprintf(text, sizeof(text), format, list);
@@ -216,37 +180,40 @@ void demo_step(const struct demo *of, const char *what, const char *format, ...)
 	fflush(stdout);
 }
 
-static int fill_region(uint32_t region, struct map_region *out)
-{
-	const struct topology_region *of = &demo.topology.regions[region];
-	char ca[DEMO_PATH_MAX + REGION_NAME_MAX + 32];
-
-	snprintf(ca, sizeof(ca), "%s/ca/ca-%s.crt", demo.root, of->name);
-	return change_region_make(demo.invocation, &of->site, ca, of->latitude, of->longitude, out);
-}
-
 static int begin_cluster(void)
 {
-	static struct change change;
 	static struct invocation admin;
-	struct change_answer answer;
+	char ca_dir[PKI_PATH_MAX];
 	struct session session;
 	int code;
 
+	snprintf(ca_dir, sizeof(ca_dir), "%s/ca", demo.root);
 	demo_act(&demo, -1, &admin);
 	code = session_open(&session, &admin, AS_ADMIN);
-	for (uint32_t i = 0; i < demo.topology.region_count && code == EXIT_OK; i++) {
-		memset(&change, 0, sizeof(change));
-		change.kind = i == 0 ? CHANGE_INIT : CHANGE_REGION_ADD;
-		snprintf(change.name, sizeof(change.name), "%s", DEMO_CLUSTER);
-		code = fill_region(i, &change.region);
-		if (code == EXIT_OK && i == 0)
-			code = cluster_init_send(&session, &change);
-		else if (code == EXIT_OK)
-			code = session_change(&session, &change, "a region is not added", &answer);
-	}
+	if (code == EXIT_OK)
+		code = bootstrap_regions(&session, demo.options.cluster, &demo.topology, 0, ca_dir);
 	session_close(&session);
+	if (code == EXIT_OK)
+		demo_step(&demo, "cluster", "%s on %s; %u regions registered", demo.resumed ? "resumed" : "initialized",
+			demo.nodes[0].name, demo.topology.region_count);
 	return code;
+}
+
+/* A resumed node publishes changed addresses only after the meta group has elected a leader. */
+static bool addresses_published(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < demo.node_count; i++) {
+		const struct demo_node *node = &demo.nodes[i];
+		const struct map_node *member = map_node_by_place(map, node->place.text);
+		const char *published = member == NULL ? NULL : address_for(&member->addresses, &node->place);
+		char wanted[ADDRESS_TEXT_MAX];
+
+		snprintf(wanted, sizeof(wanted), "127.0.0.1:%u",
+			demo.proxied ? node->from_port[node->region] : node->port);
+		if (published == NULL || strcmp(published, wanted) != 0)
+			return false;
+	}
+	return true;
 }
 
 static uint32_t voters_wanted(void)
@@ -258,7 +225,7 @@ static uint32_t voters_wanted(void)
 
 /* Until every node is in and answers by the newest map, meta has its voters, and every shard its copies and a leader.
  */
-static int wait_until_well(struct session *session, uint32_t shards_min)
+static int wait_until_well(struct session *session, uint32_t shards_min, bool starting)
 {
 	static struct statuses statuses;
 	static struct health health;
@@ -270,10 +237,18 @@ static int wait_until_well(struct session *session, uint32_t shards_min)
 
 		if ((code = demo_check_nodes(&demo)) != EXIT_OK || (code = session_refresh(session)) != EXIT_OK)
 			return code;
+		if (starting && !addresses_published(session->map) && clock_boot_ns() < end_ns) {
+			usleep(STEP_MS * 1000);
+			continue;
+		}
 		session_statuses(session, STATUS_TIMEOUT_MS, &statuses);
 		health_of(session->map, &statuses, &health);
 		well = health.verdict == VERDICT_WELL && health.nodes == demo.node_count &&
 		       health.meta_voters >= voters_wanted() && health.shards >= shards_min && health.operations == 0;
+		/* A warning, such as a slow disk, must not keep developers from their data. */
+		if (demo.options.serve_only)
+			well = health.meta_leader != 0 && health.shards >= shards_min && health.led == health.shards &&
+			       health.operations == 0;
 		for (uint32_t i = 0; i < statuses.count; i++)
 			well &= field_u64(statuses.at[i].json, "map_epoch") == session->map->epoch;
 		statuses_free(&statuses);
@@ -281,7 +256,7 @@ static int wait_until_well(struct session *session, uint32_t shards_min)
 			return EXIT_OK;
 		if (clock_boot_ns() >= end_ns)
 			return fail(demo.invocation, "DOM-D001", "the cluster does not become well",
-				"--keep DIR keeps the logs", "%s",
+				demo.keep ? "see the log in each node's directory" : "--keep DIR keeps the logs", "%s",
 				health.problem[0] != '\0' ? health.problem : "nodes or voters are missing");
 		usleep(STEP_MS * 1000);
 	}
@@ -296,7 +271,12 @@ static int apply_policies(struct session *session)
 	char text[2048];
 	int code;
 
-	demo_builtin_policies(&demo, text, sizeof(text));
+	if (path == NULL && session->map->policy_count > 0)
+		return EXIT_OK; /* A resumed cluster keeps its policies. */
+	if (demo.options.policies != NULL)
+		snprintf(text, sizeof(text), "%s", demo.options.policies);
+	else
+		demo_builtin_policies(&demo, text, sizeof(text));
 	if (path != NULL) {
 		code = policies_load(demo.invocation, path, &file);
 	} else {
@@ -310,7 +290,8 @@ static int apply_policies(struct session *session)
 		return code;
 	code = policies_apply(session, &file, &answer);
 	if (code == EXIT_OK)
-		code = wait_until_well(session, file.policy_count * SHARDS_PER_POLICY);
+		code = wait_until_well(
+			session, demo.resumed ? file.policy_count : file.policy_count * SHARDS_PER_POLICY, true);
 	policy_file_free(&file);
 	if (code == EXIT_OK)
 		demo_step(&demo, "policies", "%s",
@@ -324,13 +305,26 @@ static int start_nodes(void)
 
 	for (uint32_t i = 0; i < demo.node_count && code == EXIT_OK; i++) {
 		code = demo_start_node(&demo, &demo.nodes[i]);
-		if (code == EXIT_OK && i == 0)
+		/* A new cluster must exist before nodes can join it; a resumed one needs them for its quorum. */
+		if (code == EXIT_OK && i == (demo.resumed ? demo.node_count - 1 : 0))
 			code = begin_cluster();
-		if (code == EXIT_OK && i == 0)
-			demo_step(&demo, "cluster", "begun at %s; %u regions registered", demo.nodes[0].name,
-				demo.topology.region_count);
 	}
 	return code;
+}
+
+/* Resumed nodes connect over the direct addresses that go_direct left in the map, and keep those connections. Restart
+ * them once the map has the proxy's addresses, or replication would bypass the simulated latency. */
+static int reconnect_through_proxy(struct session *session)
+{
+	const struct invocation *admin = session->invocation;
+
+	session_close(session);
+	int code = demo_stop_nodes(&demo);
+	for (uint32_t i = 0; i < demo.node_count && code == EXIT_OK; i++)
+		code = demo_start_node(&demo, &demo.nodes[i]);
+	if (code == EXIT_OK)
+		code = session_open(session, admin, AS_ADMIN);
+	return code == EXIT_OK ? wait_until_well(session, 0, true) : code;
 }
 
 static int make_files(void)
@@ -339,6 +333,10 @@ static int make_files(void)
 
 	pthread_mutex_lock(&demo.lock);
 	code = demo_make_root(&demo);
+	if (code == EXIT_OK)
+		code = demo_choose_ports(&demo);
+	if (code == EXIT_OK && demo.proxied)
+		code = demo_link_all(&demo);
 	if (code == EXIT_OK)
 		code = demo_make_certificates(&demo);
 	if (code == EXIT_OK)
@@ -358,14 +356,14 @@ static int bring_up(void)
 	struct session session;
 	int code;
 
-	if (demo.proxied && (code = demo_link_all(&demo)) != EXIT_OK)
-		return code;
 	if ((code = make_files()) != EXIT_OK || (code = start_nodes()) != EXIT_OK)
 		return code;
 	demo_act(&demo, -1, &admin);
 	code = session_open_with_map(&session, &admin, AS_ADMIN);
 	if (code == EXIT_OK)
-		code = wait_until_well(&session, 0);
+		code = wait_until_well(&session, 0, true);
+	if (code == EXIT_OK && demo.resumed && demo.proxied)
+		code = reconnect_through_proxy(&session);
 	if (code == EXIT_OK) {
 		demo_step(&demo, "nodes", "%u joined, TLS on every connection; meta has %u voters", demo.node_count,
 			voters_wanted());
@@ -374,7 +372,7 @@ static int bring_up(void)
 	session_close(&session);
 	if (code == EXIT_OK)
 		code = demo_delay(&demo, true);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK && !demo.options.serve_only)
 		code = demo_measure(&demo);
 	return code;
 }
@@ -411,7 +409,7 @@ static int go_direct(void)
 		code = session_change(&session, &change, "a node's address is not changed", &answer);
 	}
 	if (code == EXIT_OK)
-		code = wait_until_well(&session, 0);
+		code = wait_until_well(&session, 0, false);
 	session_close(&session);
 	for (uint32_t i = 0; i < demo.node_count && code == EXIT_OK; i++)
 		code = demo_write_configuration(&demo, &demo.nodes[i], true);
@@ -422,7 +420,7 @@ static int go_direct(void)
 
 static void announce(void)
 {
-	if (demo.invocation->quiet)
+	if (demo.invocation->quiet || demo.options.serve_only)
 		return;
 	printf("%sDomicile%s  %s: %u nodes in %u regions on this machine%s\n\n", paint(stdout, PAINT_HEAD),
 		paint(stdout, PAINT_OFF), demo.topology.name, demo.node_count, demo.topology.region_count,
@@ -430,21 +428,46 @@ static void announce(void)
 	fflush(stdout);
 }
 
-static _Noreturn void stay(void)
+static void print_shell_word(const char *text)
+{
+	putchar('\'');
+	for (; *text != '\0'; text++) {
+		if (*text == '\'')
+			fputs("'\\'", stdout);
+		putchar(*text);
+	}
+	putchar('\'');
+}
+
+/* Runs until a signal ends the process. Returns only if the node of `domctl dev` exits. */
+static int stay(void)
 {
 	char endpoints[1024];
+	siginfo_t child;
+	int code = EXIT_OK;
 
+	pthread_mutex_lock(&demo.lock);
+	demo.staying = true;
+	pthread_mutex_unlock(&demo.lock);
 	demo_endpoints(&demo, 0, endpoints, sizeof(endpoints));
-	printf("\nThe cluster stays up until Ctrl-C. In another terminal:\n\n"
-	       "  export DOMCTL_ENDPOINT=%s\n  export DOMCTL_CERTS=%s DOMCTL_AS_REGION=%s\n  domctl status\n",
-		endpoints, demo.certs, demo.topology.regions[0].name);
-	printf("\nConsole, metrics, API: http://%s/\n", demo.nodes[0].http);
+	printf("%sDomicile is ready. Press Ctrl-C to stop it. In another terminal:\n\n",
+		demo.options.serve_only ? "" : "\n");
+	printf("  export DOMCTL_ENDPOINT=%s\n  export DOMCTL_CERTS=", endpoints);
+	print_shell_word(demo.certs);
+	printf(" DOMCTL_AS_REGION=%s\n  domctl status\n", demo.topology.regions[0].name);
 	if (demo.redis[0][0] != '\0')
 		printf("  redis-cli -u redis://%s\n", demo.redis[0]);
+	printf("\nConsole, metrics, API: http://%s/\nAPI token: %s/http.token\n", demo.nodes[0].http, demo.root);
 	fflush(stdout);
-	demo.staying = true;
-	for (;;)
+	while (!demo.options.serve_only)
 		pause(); /* the thread that waits for signals ends us */
+	while (code == EXIT_OK) {
+		waitid(P_PID, (id_t)demo.nodes[0].pid, &child, WEXITED | WNOWAIT);
+		pthread_mutex_lock(&demo.lock);
+		code = demo_check_nodes(&demo);
+		pthread_mutex_unlock(&demo.lock);
+	}
+	return code;
 }
 
 static int show_or_run(void)
@@ -461,25 +484,29 @@ static int show_or_run(void)
 		argv[count++] = (char *)(uintptr_t)invocation->arguments[i];
 	if (count > 0)
 		return demo_run(&demo, argv, NULL);
+	if (demo.options.serve_only)
+		return stay();
 	code = demo_tour(&demo);
 	if (code == EXIT_OK && on_terminal(stdin) && on_terminal(stdout))
-		stay();
+		return stay();
 	return code;
 }
 
-int run_demo(const struct invocation *invocation)
+int demo_launch(
+	const struct invocation *invocation, const struct topology *topology, const struct demo_options *options)
 {
-	const char *map = invocation->separator > 0 ? invocation->arguments[0] : "wan3", *listening;
+	const char *listening;
 	int code;
 
-	if (invocation->separator > 1)
-		return fail(invocation, "DOM-U004", "demo takes one map", "put the command behind --", NULL);
 	demo.invocation = invocation;
+	demo.topology = *topology;
+	demo.options = *options;
+	demo.keep = options->directory != NULL;
 	demo.began_ns = clock_boot_ns();
-	demo.control_fd = -1;
+	demo.control_fd = demo.directory_lock = -1;
 	pthread_mutex_init(&demo.lock, NULL);
-	if ((code = load_topology(map)) != EXIT_OK || (code = plan_nodes()) != EXIT_OK ||
-		(code = plan_redis()) != EXIT_OK || (code = find_programs()) != EXIT_OK)
+	if ((code = plan_nodes()) != EXIT_OK || (code = demo_check_address(&demo, "http")) != EXIT_OK ||
+		(code = demo_check_address(&demo, "redis")) != EXIT_OK || (code = find_programs()) != EXIT_OK)
 		return code;
 	clear_environment();
 	announce();
@@ -495,8 +522,25 @@ int run_demo(const struct invocation *invocation)
 	pthread_mutex_lock(&demo.lock);
 	demo_clean_up(&demo);
 	listening = flag_text(invocation, "listening-file");
-	if (listening != NULL)
+	if (listening != NULL && demo.root_made)
 		unlink(listening);
 	pthread_mutex_unlock(&demo.lock);
 	return code;
+}
+
+int run_demo(const struct invocation *invocation)
+{
+	static struct topology topology;
+	const struct demo_options options = {
+		.cluster = "demo",
+		.directory = flag_text(invocation, "keep"),
+		.redis = flag_text(invocation, "redis"),
+		.settings = "",
+	};
+
+	if (invocation->separator > 1)
+		return fail(invocation, "DOM-U004", "demo takes one map", "put the command after --",
+			"unexpected argument '%s'", invocation->arguments[1]);
+	int code = load_topology(invocation, invocation->separator > 0 ? invocation->arguments[0] : "wan3", &topology);
+	return code == EXIT_OK ? demo_launch(invocation, &topology, &options) : code;
 }

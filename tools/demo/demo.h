@@ -22,7 +22,16 @@ enum {
 	DEMO_NODES_MAX = DEMO_REGIONS_MAX * DEMO_NODES_PER_REGION_MAX,
 	DEMO_PATH_MAX = 512,
 };
-#define DEMO_CLUSTER "demo"
+
+/* What differs between `domctl demo` and `domctl dev`. */
+struct demo_options {
+	const char *cluster;   /* The cluster's name. */
+	const char *directory; /* Persistent directory, or NULL for a temporary one. */
+	const char *redis;     /* Redis address of the first node, or NULL for none. */
+	const char *policies;  /* YAML applied to a new cluster, or NULL for the tour's policies. */
+	const char *settings;  /* YAML appended to each node's configuration. */
+	bool serve_only;       /* Skip progress output, measurements and the tour. */
+};
 
 struct demo_node {
 	char name[REGION_NAME_MAX + 8]; /* "eu-west-1-n2": its directory too */
@@ -37,13 +46,16 @@ struct demo_node {
 };
 struct demo {
 	const struct invocation *invocation;
+	struct demo_options options;
+	int directory_lock; /* Descriptor that locks options.directory, or -1. */
+	bool resumed;	    /* An earlier run created the directory. */
 	struct topology topology;
 	uint32_t nodes_per_region, node_count;
 	struct demo_node nodes[DEMO_NODES_MAX];
 	char redis[DEMO_REGIONS_MAX][ADDRESS_TEXT_MAX]; /* where the first node of each region speaks it; "": nowhere */
 	char root[DEMO_PATH_MAX], certs[DEMO_PATH_MAX + 16];
 	bool keep, proxied;
-	char http_token[72]; /* of all nodes */
+	char http_token[260]; /* of all nodes */
 	char domiciled[DEMO_PATH_MAX], domctl[DEMO_PATH_MAX];
 	int control_fd; /* of the proxy; -1: none */
 	pid_t proxy_pid, command_pid;
@@ -54,6 +66,17 @@ struct demo {
 	bool root_made, cleaned, staying;
 };
 
+/* Starts or resumes the cluster, runs the command or the tour, and stops the cluster. Returns the exit code. */
+int demo_launch(
+	const struct invocation *invocation, const struct topology *topology, const struct demo_options *options);
+
+/* directory.c: locks options.directory and sets `root` and `resumed`. */
+int demo_open_directory(struct demo *demo);
+
+/* ports.c: --http and --redis must pass demo_check_address before ports are chosen. */
+int demo_check_address(const struct demo *demo, const char *flag);
+int demo_choose_ports(struct demo *demo);
+
 /* demo_files.c: all return EXIT_OK or have printed why not. */
 int demo_make_root(struct demo *demo);
 int demo_make_certificates(struct demo *demo);
@@ -61,6 +84,8 @@ int demo_make_token(struct demo *demo);
 int demo_write_configuration(const struct demo *demo, const struct demo_node *node, bool direct);
 int demo_write_listening(const struct demo *demo, const char *path);
 int demo_builtin_policies(struct demo *demo, char *text, size_t capacity);
+/* Reads ROOT/NAME as a string. Returns false if it cannot be opened. */
+bool demo_read_file(const struct demo *demo, const char *name, char *out, size_t capacity);
 void demo_remove_tree(const char *path);
 /* Where the bytes stand in files below the node's directory: how many files hold them. */
 unsigned demo_search(const struct demo_node *node, struct bytes needle);
@@ -75,7 +100,7 @@ void demo_watch_signals(struct demo *demo);			/* from here on a signal cleans up
 void demo_clean_up(struct demo *demo);
 /* Runs a program with the demo's environment. domctl's own words are shown through `indent` when it is not NULL. */
 int demo_run(struct demo *demo, char *const argv[], const char *indent);
-uint16_t demo_free_port(void); /* nobody else's until domctl ends; 0: there is none */
+int demo_stop_nodes(struct demo *demo);
 
 /* demo_measure.c */
 int demo_measure(struct demo *demo); /* the matrix, checked against the map's */

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/random.h"
+#include "config/yaml_write.h"
+#include "tools/pki/provision.h"
 
 enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20 };
 
@@ -21,38 +23,33 @@ static int trouble(const struct demo *demo, const char *path)
 		demo->invocation, "DOM-D003", "the demo cannot make its files", NULL, "%s: %s", path, strerror(errno));
 }
 
-static bool empty_directory(const char *path)
+bool demo_read_file(const struct demo *demo, const char *name, char *out, size_t capacity)
 {
-	DIR *dir = opendir(path);
-	unsigned count = 0;
+	char path[PKI_PATH_MAX];
 
-	while (dir != NULL && readdir(dir) != NULL)
-		count++;
-	if (dir != NULL)
-		closedir(dir);
-	return dir != NULL && count <= 2;
+	snprintf(path, sizeof(path), "%s/%s", demo->root, name);
+	FILE *file = fopen(path, "re");
+	if (file == NULL)
+		return false;
+	out[fread(out, 1, capacity - 1, file)] = '\0';
+	fclose(file);
+	return true;
 }
 
 int demo_make_root(struct demo *demo)
 {
-	const char *keep = flag_text(demo->invocation, "keep"), *tmp = getenv("TMPDIR");
-	char absolute[PATH_MAX];
+	const char *tmp = getenv("TMPDIR");
 
-	if (keep == NULL) {
+	if (!demo->keep) {
 		snprintf(demo->root, sizeof(demo->root), "%.400s/domicile-demo.XXXXXX",
 			tmp != NULL && tmp[0] != '\0' ? tmp : "/tmp");
 		if (mkdtemp(demo->root) == NULL)
 			return trouble(demo, demo->root);
 	} else {
-		if (mkdir(keep, 0700) != 0 && errno != EEXIST)
-			return trouble(demo, keep);
-		if (!empty_directory(keep))
-			return fail(demo->invocation, "DOM-D003", "the directory of --keep is not empty",
-				"name another one", "%s", keep);
-		if (realpath(keep, absolute) == NULL || strlen(absolute) >= sizeof(demo->root))
-			return trouble(demo, keep);
-		snprintf(demo->root, sizeof(demo->root), "%.*s", DEMO_PATH_MAX - 1, absolute);
-		demo->keep = true;
+		int code = demo_open_directory(demo);
+
+		if (code != EXIT_OK)
+			return code;
 	}
 	demo->root_made = true;
 	snprintf(demo->certs, sizeof(demo->certs), "%s/certs", demo->root);
@@ -64,71 +61,70 @@ int demo_make_root(struct demo *demo)
 		text_add(&dir, demo->root);
 		text_add(&dir, "/");
 		text_add(&dir, node->name);
-		if (mkdir(node->dir, 0700) != 0)
+		if (mkdir(node->dir, 0700) != 0 && errno != EEXIST)
 			return trouble(demo, node->dir);
 	}
 	return EXIT_OK;
 }
 
-static int issue(
-	const struct demo *demo, const char *ca, const char *out, uint8_t role, const char *place, const char *name)
+static bool provision_certificates(const struct demo *demo, struct text *why)
 {
-	struct certificate_name who = { .role = (enum certificate_role)role };
-	char reason[512];
-	struct text why;
+	char ca_dir[PKI_PATH_MAX], out[PKI_PATH_MAX];
+	struct provision_ca cas[DEMO_REGIONS_MAX + 1];
+	const uint32_t regions = demo->topology.region_count;
+	bool ok = true;
 
-	text_init(&why, reason, sizeof(reason));
-	snprintf(who.place, sizeof(who.place), "%s", place);
-	snprintf(who.name, sizeof(who.name), "%s", name);
-	snprintf(who.cluster, sizeof(who.cluster), "%s", DEMO_CLUSTER);
-	if (pki_issue(ca, out, &who, 0, &why) == STATUS_OK)
-		return EXIT_OK;
-	return fail(demo->invocation, "DOM-D003", "the demo cannot make its certificates", NULL, "%s", reason);
+	snprintf(ca_dir, sizeof(ca_dir), "%s/ca", demo->root);
+	for (uint32_t i = 0; i <= regions && ok; i++) {
+		cas[i] = (struct provision_ca){ ca_dir, demo->options.cluster,
+			i < regions ? &demo->topology.regions[i].site.place : NULL };
+		ok = provision_ca(&cas[i], why);
+	}
+	for (uint32_t i = 0; i <= regions && ok; i++)
+		ok = provision_user(&cas[i], demo->certs, demo->options.cluster, why);
+	for (uint32_t i = 0; i < demo->node_count && ok; i++) {
+		snprintf(out, sizeof(out), "%s/certs", demo->nodes[i].dir);
+		ok = provision_node(&cas[demo->nodes[i].region], out, &demo->nodes[i].place, why);
+	}
+	return ok;
 }
 
 int demo_make_certificates(struct demo *demo)
 {
-	char ca[DEMO_PATH_MAX + 16], out[DEMO_PATH_MAX + 128], reason[512];
+	char reason[2 * PKI_PATH_MAX];
 	struct text why;
-	int code = EXIT_OK;
 
 	text_init(&why, reason, sizeof(reason));
-	snprintf(ca, sizeof(ca), "%s/ca", demo->root);
-	for (uint32_t i = 0; i < demo->topology.region_count; i++) {
-		if (pki_create_region_ca(ca, DEMO_CLUSTER, demo->topology.regions[i].site.place.text, 0, &why) !=
-			STATUS_OK)
-			return fail(demo->invocation, "DOM-D003", "the demo cannot make its authorities", NULL, "%s",
-				reason);
-	}
-	if (pki_create_admin_ca(ca, DEMO_CLUSTER, 0, &why) != STATUS_OK)
-		return fail(demo->invocation, "DOM-D003", "the demo cannot make its authorities", NULL, "%s", reason);
-	for (uint32_t i = 0; i < demo->node_count && code == EXIT_OK; i++) {
-		snprintf(out, sizeof(out), "%s/certs", demo->nodes[i].dir);
-		code = issue(
-			demo, ca, out, CERTIFICATE_NODE, demo->nodes[i].place.text, place_last(&demo->nodes[i].place));
-	}
-	for (uint32_t i = 0; i < demo->topology.region_count && code == EXIT_OK; i++)
-		code = issue(
-			demo, ca, demo->certs, CERTIFICATE_CLIENT, demo->topology.regions[i].site.place.text, "demo");
-	return code != EXIT_OK ? code : issue(demo, ca, demo->certs, CERTIFICATE_ADMIN, "", "demo");
+	if (!provision_certificates(demo, &why))
+		return fail(demo->invocation, "DOM-D003", "cannot create the certificates", NULL, "%s", reason);
+	return EXIT_OK;
+}
+
+static void write_path(FILE *file, const char *before, const char *dir, const char *name)
+{
+	char path[PKI_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", dir, name);
+	fputs(before, file);
+	yaml_write_text(file, path);
 }
 
 /* direct: without the proxy, as the cluster is left by --keep. */
 int demo_write_configuration(const struct demo *demo, const struct demo_node *node, bool direct)
 {
 	const struct demo_node *first = &demo->nodes[0];
-	char path[sizeof(node->dir) + 32];
+	char path[sizeof(node->dir) + 32], temporary[PKI_PATH_MAX];
 	FILE *file;
 	bool proxied = demo->proxied && !direct;
 
 	snprintf(path, sizeof(path), "%s/domiciled.yaml", node->dir);
-	file = fopen(path, "w");
+	snprintf(temporary, sizeof(temporary), "%s.new", path);
+	file = fopen(temporary, "w");
 	if (file == NULL)
 		return trouble(demo, path);
-	fprintf(file,
-		"# A node of `domctl demo`. Start it with: domiciled --config %s\ncluster: %s\nplace: %s\nlisten: "
-		"127.0.0.1:%u\n",
-		path, DEMO_CLUSTER, node->place.text, node->port);
+	fputs("# Rewritten by domctl at each start. Override settings with DOMICILED_* variables.\n", file);
+	fprintf(file, "cluster: %s\nplace: %s\nlisten: 127.0.0.1:%u\n", demo->options.cluster, node->place.text,
+		node->port);
 	fprintf(file, "advertise:\n  default: 127.0.0.1:%u\n", node->port);
 	if (proxied) {
 		fprintf(file, "  from:\n");
@@ -136,15 +132,18 @@ int demo_write_configuration(const struct demo *demo, const struct demo_node *no
 			fprintf(file, "    %s: 127.0.0.1:%u\n", demo->topology.regions[i].site.place.text,
 				node->from_port[i]);
 	}
-	fprintf(file, "http: { listen: \"%s\", token: %s/http.token }\n", node->http, demo->root);
-	fprintf(file, "data: %s/data\ncerts: %s/certs\n", node->dir, node->dir);
+	fprintf(file, "http: { listen: \"%s\"", node->http);
+	write_path(file, ", token: ", demo->root, "http.token");
+	write_path(file, " }\ndata: ", node->dir, "data");
+	write_path(file, "\ncerts: ", node->dir, "certs");
+	fprintf(file, "\n%s", demo->options.settings);
 	if (node != first)
 		fprintf(file, "join: [\"127.0.0.1:%u\"]\n", proxied ? first->from_port[node->region] : first->port);
 	if (demo->redis[node->region][0] != '\0' && strcmp(place_last(&node->place), "n1") == 0)
 		fprintf(file, "redis: { listen: \"%s\", databases: { 0: \"\" } }\n", demo->redis[node->region]);
 	if (demo->node_count > 3)
 		fprintf(file, "cache: 32MiB\njournal: { segment: 16MiB }\n");
-	if (fclose(file) != 0)
+	if (fclose(file) != 0 || rename(temporary, path) != 0)
 		return trouble(demo, path);
 	return EXIT_OK;
 }
@@ -156,8 +155,13 @@ int demo_make_token(struct demo *demo)
 	uint8_t random[32];
 	int fd;
 
+	if (demo_read_file(demo, "http.token", demo->http_token, sizeof(demo->http_token)) &&
+		demo->http_token[0] != '\0') {
+		demo->http_token[strcspn(demo->http_token, "\r\n")] = '\0';
+		return EXIT_OK;
+	}
 	snprintf(path, sizeof(path), "%s/http.token", demo->root);
-	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd < 0 || random_bytes(random, sizeof(random)) != STATUS_OK ||
 		hex_encode(demo->http_token, sizeof(demo->http_token), bytes_of(random, sizeof(random))) == 0 ||
 		dprintf(fd, "%s\n", demo->http_token) < 0 || close(fd) != 0)

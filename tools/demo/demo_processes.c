@@ -2,11 +2,9 @@
 #define _GNU_SOURCE
 #include "tools/demo/demo.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -18,13 +16,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/random.h"
 #include "tools/cli/output.h"
 #include "tools/demo/proxy.h"
 
 enum {
-	PORT_FIRST = 10240,
-	PORT_LAST = 32000, /* below what the kernel gives to outgoing connections */
 	CONTROL_TIMEOUT_MS = 5000,
 	LISTEN_TIMEOUT_MS = 15000,
 	POLL_MS = 10,
@@ -48,32 +43,6 @@ static void child_begin(pid_t parent, bool own_group)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		_exit(125);
-}
-
-/* The port stays bound to a socket that never listens: a node can still listen there, since both allow an address in
- * use, and another demo finds it taken, also while the node is down. */
-uint16_t demo_free_port(void)
-{
-	struct sockaddr_in address = { .sin_family = AF_INET };
-	int on = 1;
-
-	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	for (unsigned attempt = 0; attempt < 200; attempt++) {
-		uint16_t random;
-		int fd;
-
-		if (random_bytes(&random, sizeof(random)) != STATUS_OK)
-			return 0;
-		random = (uint16_t)(PORT_FIRST + random % (PORT_LAST - PORT_FIRST));
-		address.sin_port = htons(random);
-		fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-		if (fd >= 0 && bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
-			setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0)
-			return random; /* fd: until domctl ends */
-		if (fd >= 0)
-			close(fd);
-	}
-	return 0;
 }
 
 static void node_log_tail(const struct demo_node *node)
@@ -156,7 +125,10 @@ int demo_start_node(struct demo *demo, struct demo_node *node)
 		dup2(null, 0);
 		dup2(fd, 1);
 		dup2(fd, 2);
-		close_range(3, ~0U, 0);
+		/* The node shares the lock, so the directory stays locked until it exits even if domctl is killed. */
+		bool locked =
+			demo->directory_lock >= 0 && dup2(demo->directory_lock, 3) == 3 && fcntl(3, F_SETFD, 0) == 0;
+		close_range(locked ? 4 : 3, ~0U, 0);
 		execv(argv[0], argv);
 		_exit(126);
 	}
@@ -244,8 +216,8 @@ int demo_link_all(struct demo *demo)
 			unsigned port = 0;
 
 			snprintf(name, sizeof(name), "%s:%s", demo->topology.regions[from].name, node->name);
-			snprintf(line, sizeof(line), "link %s %u\n", name,
-				demo->topology.rtt_us[from][node->region] / 2);
+			snprintf(line, sizeof(line), "link %s %u %u\n", name,
+				demo->topology.rtt_us[from][node->region] / 2, node->from_port[from]);
 			code = ask(demo, line, answer);
 			if (code == EXIT_OK && sscanf(answer, "link %*s %u", &port) != 1)
 				code = fail(demo->invocation, "DOM-X001", "the delay proxy answers something else",
@@ -483,6 +455,15 @@ static bool wait_for_nodes(struct demo *demo, uint32_t timeout_ms)
 	return !left;
 }
 
+int demo_stop_nodes(struct demo *demo)
+{
+	pthread_mutex_lock(&demo->lock);
+	signal_children(demo, SIGTERM, false);
+	bool stopped = wait_for_nodes(demo, END_TIMEOUT_MS);
+	pthread_mutex_unlock(&demo->lock);
+	return stopped ? EXIT_OK : fail(demo->invocation, "DOM-D001", "a node did not stop in time", NULL, NULL);
+}
+
 static void remove_pids(const struct demo *demo)
 {
 	char path[sizeof(demo->nodes[0].dir) + 8];
@@ -499,7 +480,7 @@ void demo_clean_up(struct demo *demo)
 	if (demo->cleaned)
 		return;
 	demo->cleaned = true;
-	if (demo->keep) {
+	if (demo->keep && demo->root_made) {
 		/* While the proxy still stands, so that they can hand over what they lead. */
 		signal_children(demo, SIGTERM, false);
 		(void)wait_for_nodes(demo, END_TIMEOUT_MS);

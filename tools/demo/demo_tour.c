@@ -155,7 +155,7 @@ int demo_tour(struct demo *demo)
 	char raw[CANARY_SIZE], canary[2 * CANARY_SIZE + 1];
 	int code;
 
-	if (flag_text(demo->invocation, "policies") != NULL) {
+	if (demo->resumed || flag_text(demo->invocation, "policies") != NULL) {
 		/* Other people's policies: what they bind is theirs to show. */
 		demo_heading("The cluster", "");
 		code = show(demo, "status", EXIT_OK);

@@ -324,9 +324,10 @@ static struct proxy_link *find_link(struct proxy *proxy, const char *name)
 	return NULL;
 }
 
-static void add_link(struct proxy *proxy, const char *name, uint64_t delay_us)
+static void add_link(struct proxy *proxy, const char *name, uint64_t delay_us, uint16_t port)
 {
-	struct sockaddr_in address = { .sin_family = AF_INET };
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(port) };
+	const int reuse = port != 0;
 	socklen_t size = sizeof(address);
 	struct proxy_link *link = proxy->link_count == LINKS_MAX ? NULL : calloc(1, sizeof(*link));
 	char text[NAME_MAX_SIZE + 32];
@@ -341,8 +342,9 @@ static void add_link(struct proxy *proxy, const char *name, uint64_t delay_us)
 	link->delay_ns = delay_us * 1000;
 	link->fd = socket(AF_INET, SOCK_STREAM, 0);
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	if (link->fd < 0 || bind(link->fd, (struct sockaddr *)&address, sizeof(address)) != 0 ||
-		listen(link->fd, 256) != 0 || getsockname(link->fd, (struct sockaddr *)&address, &size) != 0) {
+	if (link->fd < 0 || setsockopt(link->fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse)) != 0 ||
+		bind(link->fd, (struct sockaddr *)&address, sizeof(address)) != 0 || listen(link->fd, 256) != 0 ||
+		getsockname(link->fd, (struct sockaddr *)&address, &size) != 0) {
 		if (link->fd >= 0)
 			close(link->fd);
 		free(link);
@@ -407,10 +409,11 @@ static void command(struct proxy *proxy, char *line)
 {
 	char name[NAME_MAX_SIZE], way[8];
 	unsigned long long number;
+	unsigned short port = 0;
 	struct proxy_link *link;
 
-	if (sscanf(line, "link %127s %llu", name, &number) == 2) {
-		add_link(proxy, name, number);
+	if (sscanf(line, "link %127s %llu %hu", name, &number, &port) >= 2) {
+		add_link(proxy, name, number, port);
 	} else if (sscanf(line, "target %127s %llu", name, &number) == 2 && (link = find_link(proxy, name)) != NULL) {
 		link->target = (uint16_t)number;
 		answer(proxy, "ok\n");

@@ -3,7 +3,7 @@
  * the wire is slow and the sender is not. Both directions have half of the pair's round trip.
  *
  * Runs in a process of its own, told what to do over a control descriptor, one line a command:
- *   link NAME DELAY_US        a listener on an ephemeral loopback port; answers "link NAME PORT"
+ *   link NAME DELAY_US [PORT] a listener on loopback, by default on an ephemeral port; answers "link NAME PORT"
  *   target NAME PORT          where NAME leads; until then its connections are closed at once
  *   delay on | delay off      at first off, so that a cluster comes up quickly; answers "ok"
  *   cut NAME | heal NAME      new connections are refused and open ones dropped; answers "ok"

@@ -1,0 +1,27 @@
+/* Merges layers of domiciled.yaml settings and renders them as one file. Internal to config/. */
+#ifndef DOMICILE_CONFIG_NODE_SETTINGS_H
+#define DOMICILE_CONFIG_NODE_SETTINGS_H
+
+#include "config/schema.h"
+
+enum { NODE_SETTINGS_MAX = 64 };
+
+struct node_settings {
+	/* Borrowed values, indexed like server_config_keys(). NULL leaves the server's default. */
+	const struct yaml_node *values[NODE_SETTINGS_MAX];
+};
+
+/* `name` must be a key of domiciled.yaml, dotted if nested. */
+void node_settings_set(struct node_settings *settings, const char *name, const struct yaml_node *value);
+
+/* Overrides settings with those in `map`, which may be NULL. Refuses the keys that the topology determines. */
+bool node_settings_merge(struct schema_reader *reader, struct node_settings *settings, const struct yaml_node *map);
+
+/* Validates with the server's own parser. Errors point at the bad value, or at `node` for a missing one. */
+bool node_settings_validate(
+	struct schema_reader *reader, const struct node_settings *settings, const struct yaml_node *node);
+
+/* Returns the text of domiciled.yaml, which the caller frees. */
+char *node_settings_render(const struct node_settings *settings);
+
+#endif

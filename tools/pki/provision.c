@@ -1,0 +1,159 @@
+/* See provision.h. */
+#include "tools/pki/provision.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/file.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/pki/pki_internal.h"
+
+enum { RENEW_BEFORE_S = 30 * 86400, LOCK_ATTEMPTS = 100, LOCK_RETRY_US = 10000 };
+
+const char *provision_ca_path(const struct provision_ca *ca, const char *extension, char path[PKI_PATH_MAX])
+{
+	snprintf(path, PKI_PATH_MAX, "%s/ca-%s.%s", ca->dir, ca->region ? place_last(ca->region) : "admin", extension);
+	return path;
+}
+
+static bool check_subject(const struct pki_info *info, const char *cluster, const char *place, struct text *why)
+{
+	if (strcmp(info->name.cluster, cluster) != 0) {
+		pki_explain(why, info->file, " is for cluster ", info->name.cluster);
+		pki_explain(why, ", not ", cluster, "; correct the name or use another directory");
+		return false;
+	}
+	if (strcmp(info->name.place, place) != 0) {
+		pki_explain(why, info->file, " is for place '", info->name.place);
+		pki_explain(why, "', not '", place, "'; a place cannot change, so restore it or use a new name");
+		return false;
+	}
+	return true;
+}
+
+bool provision_read_ca(const struct provision_ca *ca, struct pki_info *info, struct text *why)
+{
+	char path[PKI_PATH_MAX];
+
+	if (pki_read(provision_ca_path(ca, "crt", path), info, why) != STATUS_OK)
+		return false;
+	if (info->kind == PKI_LEAF) {
+		pki_explain(why, path, " is not a CA certificate", "");
+		return false;
+	}
+	return check_subject(info, ca->cluster, ca->region ? ca->region->text : "", why);
+}
+
+bool provision_ca(const struct provision_ca *ca, struct text *why)
+{
+	char path[PKI_PATH_MAX];
+	struct pki_info info;
+
+	if (access(provision_ca_path(ca, "crt", path), F_OK) == 0)
+		return provision_read_ca(ca, &info, why);
+	if (ca->region == NULL)
+		return pki_create_admin_ca(ca->dir, ca->cluster, 0, why) == STATUS_OK;
+	return pki_create_region_ca(ca->dir, ca->cluster, ca->region->text, 0, why) == STATUS_OK;
+}
+
+/* Renames a superseded certificate to FILE.SERIAL, because revoking it needs the serial number. */
+static bool archive_certificate(const struct pki_info *info, struct text *why)
+{
+	char serial[2 * sizeof(info->serial) + 1], path[PKI_PATH_MAX + sizeof(serial)];
+
+	hex_encode(serial, sizeof(serial), bytes_of(info->serial, info->serial_size));
+	snprintf(path, sizeof(path), "%s.%s", info->file, serial);
+	if (rename(info->file, path) == 0)
+		return true;
+	pki_explain(why, info->file, " cannot be renamed: ", strerror(errno));
+	return false;
+}
+
+static bool provision_leaf(const struct provision_ca *ca, const char *out, const char *stem,
+	struct certificate_name *name, struct text *why)
+{
+	char certificate[PKI_PATH_MAX], key[PKI_PATH_MAX], issuer[PKI_PATH_MAX], scratch[1];
+	struct pki_info info;
+	struct text ignored;
+
+	text_init(&ignored, scratch, sizeof(scratch));
+	snprintf(name->cluster, sizeof(name->cluster), "%s", ca->cluster);
+	if (!pki_path_of(certificate, out, stem, ".crt", why) || !pki_path_of(key, out, stem, ".key", why))
+		return false;
+	if (pki_read(certificate, &info, &ignored) == STATUS_OK) {
+		if (!check_subject(&info, name->cluster, name->place, why))
+			return false;
+		if (info.not_after_s - time(NULL) >= RENEW_BEFORE_S &&
+			pki_verify(certificate, key, provision_ca_path(ca, "crt", issuer), &ignored) == STATUS_OK)
+			return pki_write_cas(ca->dir, out, why) == STATUS_OK;
+		if (!archive_certificate(&info, why))
+			return false;
+	}
+	/* An interrupted run may have left either file. pki_issue reports one that cannot be removed. */
+	unlink(certificate);
+	unlink(key);
+	return pki_issue(ca->dir, out, name, 0, why) == STATUS_OK;
+}
+
+bool provision_node(const struct provision_ca *ca, const char *out, const struct place *node, struct text *why)
+{
+	struct certificate_name subject = { .role = CERTIFICATE_NODE };
+
+	snprintf(subject.place, sizeof(subject.place), "%s", node->text);
+	return provision_leaf(ca, out, "node", &subject, why);
+}
+
+bool provision_user(const struct provision_ca *ca, const char *out, const char *name, struct text *why)
+{
+	struct certificate_name subject = { .role = ca->region ? CERTIFICATE_CLIENT : CERTIFICATE_ADMIN };
+	char stem[PLACE_TEXT_MAX] = "admin";
+
+	snprintf(subject.name, sizeof(subject.name), "%s", name);
+	if (ca->region != NULL) {
+		snprintf(subject.place, sizeof(subject.place), "%s", ca->region->text);
+		snprintf(stem, sizeof(stem), "client-%s", place_last(ca->region));
+	}
+	return provision_leaf(ca, out, stem, &subject, why);
+}
+
+int provision_lock(const char *dir, struct text *why)
+{
+	if (pki_make_directory(dir, why) != STATUS_OK)
+		return -1;
+	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0) {
+		pki_explain(why, dir, " cannot be opened: ", strerror(errno));
+		return -1;
+	}
+	/* A holder that was just killed keeps the lock until the kernel has finished tearing it down. */
+	for (unsigned attempt = 1; flock(fd, LOCK_EX | LOCK_NB) != 0; attempt++) {
+		if (errno == EWOULDBLOCK && attempt < LOCK_ATTEMPTS) {
+			usleep(LOCK_RETRY_US);
+			continue;
+		}
+		if (errno == EWOULDBLOCK)
+			pki_explain(why, dir, " is in use by another domctl; ", "stop it or use another directory");
+		else
+			pki_explain(why, dir, " cannot be locked: ", strerror(errno));
+		close(fd);
+		return -1;
+	}
+	return fd;
+}
+
+bool provision_file(const char *dir, const char *name, const char *contents, unsigned mode, struct text *why)
+{
+	char path[PKI_PATH_MAX], temporary[PKI_PATH_MAX];
+	enum status status;
+
+	if (!pki_path_of(path, dir, name, "", why) || !pki_path_of(temporary, dir, name, ".new", why))
+		return false;
+	unlink(temporary);
+	FILE *file = pki_create_file(temporary, mode, &status, why);
+	if (file == NULL)
+		return false;
+	status = pki_finish(file, temporary, fputs(contents, file) >= 0, why);
+	return pki_put(temporary, path, status, why) == STATUS_OK;
+}
