@@ -182,8 +182,6 @@ static bool place_copy(struct builder *builder, const struct yaml_node *from, co
 	return place_node(builder, node);
 }
 
-static const char quote_star[] = "write \"*\" in quotes, like any value that starts with *";
-
 /* The errors omit the alias's name: it could be an unquoted password. */
 static bool on_alias(struct builder *builder, struct fy_token *token)
 {
@@ -342,8 +340,22 @@ static bool on_event(struct builder *builder, struct fy_event *event)
 	}
 }
 
+/* Text pasted from a web page breaks the syntax in ways that the parser's message does not explain. */
+static const char *syntax_advice(const char *message, struct bytes text)
+{
+	const char *data = text.data;
+	if (strstr(message, "alias"))
+		return "write \"*\" in quotes, like any value that starts with *";
+	if (strstr(message, "'`'"))
+		return "remove Markdown code fences (```) and backticks";
+	for (size_t i = 0; i + 1 < text.size; i++)
+		if (memcmp(data + i, "\u00a0", 2) == 0)
+			return "the file contains non-breaking spaces (U+00A0): replace them with ordinary spaces";
+	return "check indentation, quotes and brackets near here";
+}
+
 /* libfyaml's own words, from its first collected error. */
-static void add_syntax_error(struct builder *builder, struct fy_diag *diag)
+static void add_syntax_error(struct builder *builder, struct fy_diag *diag, struct bytes text)
 {
 	void *previous = NULL;
 	const struct fy_diag_error *error = fy_diag_errors_iterate(diag, &previous);
@@ -356,8 +368,7 @@ static void add_syntax_error(struct builder *builder, struct fy_diag *diag)
 	if (error->line > 0)
 		builder->here = (struct yaml_node){ .line = (uint32_t)error->line,
 			.column = error->column > 0 ? (uint32_t)error->column : 1 };
-	yaml_fault(builder->errors, builder->yaml->source, &builder->here,
-		strstr(said, "alias") ? quote_star : "check indentation, quotes and brackets near here",
+	yaml_fault(builder->errors, builder->yaml->source, &builder->here, syntax_advice(said, text),
 		"the YAML is malformed: ", said, NULL);
 }
 
@@ -380,7 +391,7 @@ static bool run_parser(struct builder *builder, struct bytes text)
 		fy_parser_event_free(parser, event);
 	}
 	if (ok && (fy_parser_get_stream_error(parser) || builder->depth > 0)) {
-		add_syntax_error(builder, diag);
+		add_syntax_error(builder, diag, text);
 		ok = false;
 	}
 	if (parser)

@@ -65,6 +65,10 @@ static void test_errors_name_the_fix(void **state)
 	expect_message("did you mean eu?");
 	assert_false(parse("policies: { a: { store_in: eu, never_in: null } }"));
 	expect_message("brackets");
+	assert_false(parse("policies:\n  a:\n    copies: 3\n    store_in:\u00a0eu\n    ttl: 1h\n"));
+	expect_message("non-breaking spaces");
+	assert_false(parse("```yaml\npolicies: {}\n```\n"));
+	expect_message("code fences");
 }
 
 static void test_literal_bindings_warn(void **state)
