@@ -262,9 +262,8 @@ const struct command commands[] = {
 		.summary = "check or finalize a rolling upgrade",
 		.detail = "status lists what blocks the new feature level and exits 14 if anything does.\n"
 			  "finalize raises the feature level; nodes cannot be downgraded afterwards. It is\n"
-			  "refused while a node runs an older version or is unreachable. It is also refused\n"
-			  "while incompatible clients are connected, unless you pass --confirm CLUSTER. The\n"
-			  "JSON kind of finalize is ChangeResult.",
+			  "refused while a node runs an older version or is unreachable. Older clients keep\n"
+			  "working. The JSON kind of finalize is ChangeResult.",
 		.example = "domctl cluster upgrade finalize",
 		.kind = "ClusterVersion",
 		.mutates = true,

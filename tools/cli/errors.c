@@ -194,7 +194,7 @@ const struct error_code error_codes[] = {
 		"`domctl cert rotate-ca finish` would lock out a node or client with a certificate from the\n"
 		"old CA, or a node does not know the new CA yet. See docs/operations/certificates.md." },
 	{ "DOM-S008", EXIT_CHECK, "the upgrade cannot be finalized yet",
-		"A node runs an older version or is unreachable, or incompatible clients are connected.\n"
+		"A node runs an older version or is unreachable, or this domctl is too old.\n"
 		"`domctl cluster upgrade status` lists them. See docs/operations/upgrade.md." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"Pass -y, or --confirm NAME if the command's help requires it." },
