@@ -22,13 +22,13 @@ help:
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header' \
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
 	  'make format          rewrite the sources in the house format' \
-	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, man pages, systemd unit' \
+	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, man pages, systemd unit' \
 	  'make deb             Debian packages in build/deb; needs debhelper' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         real processes through faults; FILTER=kill narrows them' \
 	  'make upgrade-from    a cluster of an older commit is upgraded to this tree; REVISION=HEAD~1' \
-	  'make fuzz            FUZZ_SECONDS=60 each: frames, policy files, journal segments, ledgers, HTTP, Redis' \
+	  'make fuzz            FUZZ_SECONDS=60 each: frames, policy and topology files, journal segments, ledgers, HTTP, Redis' \
 	  'make fresh           the tutorial and the packages in new Debian roots (root, debhelper, debootstrap)' \
 	  'make tsan-lan3 idle  three nodes under ThreadSanitizer; 10,000 idle groups' \
 	  'make wanlab          the WAN lab alone (bench/wan; root to run it)' \
@@ -132,7 +132,11 @@ LIBDIR ?= lib
 # Where bash, zsh and fish look; packages of Debian put the second into share/zsh/vendor-completions.
 COMPLETIONS ?= share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d
 .PHONY: install
+# The console is compiled into domiciled. It is built here unless CONSOLE names a prebuilt one.
 install: all
+	$(Q)+if [ '$(origin CONSOLE)' = file ] && command -v npm >/dev/null && $(MAKE) --no-print-directory console; then \
+	  $(MAKE) --no-print-directory all; fi
+	$(Q)[ -e $(CONSOLE)/land.json ] || echo 'install: warning: installing without the web console; building it needs npm and its registry, or pass CONSOLE=DIR' >&2
 	$(Q)$(INSTALL) -d $(addprefix $(DESTDIR)$(PREFIX)/,bin $(LIBDIR)/pkgconfig lib/systemd/system lib/sysusers.d lib/tmpfiles.d include $(COMPLETIONS))
 	$(Q)$(INSTALL) -m 755 $(addprefix $(OUT)/bin/,domiciled domctl dombench) $(DESTDIR)$(PREFIX)/bin/
 	$(Q)$(INSTALL) -m 755 $(OUT)/lib/libdomicile.so.0 $(DESTDIR)$(PREFIX)/$(LIBDIR)/
