@@ -14,11 +14,13 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := frame policy journal ledger http redis
+FUZZERS := frame policy topology journal ledger http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c) wire/command.c wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_policy     := $(LIBS_config) $(LIBS_base) -lm
+FUZZ_SOURCES_topology := tests/fuzz/fuzz_topology.c $(filter-out tests/%,$(FUZZ_SOURCES_policy))
+FUZZ_LIBS_topology   := $(FUZZ_LIBS_policy)
 FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/engine%.c storage/ledger.c,$(call sources,storage)) $(FUZZ_BASE)
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
@@ -60,7 +62,7 @@ $(OUT)/tests/lib/%: $(OUT)/obj/tests/lib/%.o $(call objects,tests/lib/linearizab
 # --- the example of docs/guides/client.md, built against the installed library --------------------------------
 $(OUT)/docs/hello: docs/examples/hello.c all
 	@mkdir -p $(@D)
-	$(Q)rm -rf $(OUT)/stage && $(MAKE) --no-print-directory BUILD=$(BUILD) install DESTDIR=$(abspath $(OUT)/stage) PREFIX=/usr >/dev/null
+	$(Q)rm -rf $(OUT)/stage && $(MAKE) --no-print-directory BUILD=$(BUILD) CONSOLE=$(CONSOLE) install DESTDIR=$(abspath $(OUT)/stage) PREFIX=/usr >/dev/null
 	$(Q)PKG_CONFIG_PATH=$(abspath $(OUT)/stage)/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$(abspath $(OUT)/stage) \
 	  sh -c '$(CC) -Wall -Wextra -Werror -o $@ $< $$(pkg-config --cflags --libs domicile)'
 

@@ -1,0 +1,63 @@
+/* Fuzzes the topology file. A refused file must have an error, and an accepted one must generate valid YAML for every
+ * node. The first byte selects a valid file with a hole for the other bytes, so short inputs reach every section. */
+#include <assert.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "config/cluster_file.h"
+#include "config/yaml.h"
+
+#define NODES "cluster: c\nregions: { r: { place: eu/r } }\nnodes:\n n: { region: r, zone: a, address: h }\n"
+
+static const char *const templates[][2] = {
+	{ "", "" },
+	{ NODES, "" },
+	{ NODES " ", ": { region: r, zone: a, address: i }" },
+	{ NODES " m: { region: r, zone: a, address: ", " }" },
+	{ NODES " m: { region: r, address: i, zone: ", " }" },
+	{ NODES "settings: ", "" },
+	{ NODES "settings:\n data: ", "" },
+	{ NODES "settings:\n redis.databases:\n  1: ", "" },
+};
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* libfyaml 0.7.12 leaks on some quoted scalars; see config/README.md. */
+const char *__lsan_default_suppressions(void) /* NOLINT: the sanitizer defines this name. */
+{
+	return "leak:libfyaml.so\n";
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static struct cluster_file file;
+	static struct config_errors errors;
+	static char buffer[YAML_SIZE_MAX];
+	struct text input;
+
+	if (size == 0)
+		return 0;
+	const char *const *around = templates[data[0] % (sizeof(templates) / sizeof(templates[0]))];
+	text_init(&input, buffer, sizeof(buffer));
+	text_add(&input, around[0]);
+	text_add_bytes(&input, bytes_of(data + 1, size - 1));
+	text_add(&input, around[1]);
+	config_errors_init(&errors);
+	if (!cluster_file_parse("fuzz", bytes_of(buffer, input.size), &file, &errors)) {
+		assert(errors.count > 0);
+		return 0;
+	}
+	assert(file.node_count > 0);
+	for (uint32_t i = 0; i < file.node_count; i++) {
+		struct yaml generated;
+		const bool valid =
+			yaml_parse("generated", bytes_text(file.nodes[i].configuration), &generated, &errors);
+
+		assert(valid);
+		assert(file.nodes[i].region < file.topology.region_count);
+		assert(strchr(file.nodes[i].place.text, '.') == NULL);
+		yaml_free(&generated);
+	}
+	cluster_file_free(&file);
+	return 0;
+}
