@@ -55,9 +55,12 @@ static int create(const struct invocation *invocation, create_fn *make, bool nee
 
 	if (args.ca_dir == NULL || args.cluster == NULL || (needs_place && args.place == NULL))
 		return fail(invocation, "DOM-U003", what,
-			needs_place ? "give --ca-dir DIR --cluster NAME --place PLACE"
-				    : "give --ca-dir DIR --cluster NAME",
-			"a directory%s and the cluster's name are needed", needs_place ? ", the place" : "");
+			needs_place ? "pass --ca-dir DIR --cluster NAME --place PLACE"
+				    : "pass --ca-dir DIR --cluster NAME",
+			"%s is missing",
+			args.ca_dir == NULL    ? "--ca-dir"
+			: args.cluster == NULL ? "--cluster"
+					       : "--place");
 	text_init(&text, text_data, sizeof(text_data));
 	status = make(&args, &text);
 	if (status != STATUS_OK)
@@ -68,22 +71,22 @@ static int create(const struct invocation *invocation, create_fn *make, bool nee
 
 int run_cert_create_ca(const struct invocation *invocation)
 {
-	return create(invocation, cert_create_ca, !flag_given(invocation, "admin"), "the authority is not made");
+	return create(invocation, cert_create_ca, !flag_given(invocation, "admin"), "cannot create the CA");
 }
 
 int run_cert_create_node(const struct invocation *invocation)
 {
-	return create(invocation, cert_create_node, true, "the node's certificate is not made");
+	return create(invocation, cert_create_node, true, "cannot issue the node certificate");
 }
 
 int run_cert_create_client(const struct invocation *invocation)
 {
-	return create(invocation, cert_create_client, true, "the client's certificate is not made");
+	return create(invocation, cert_create_client, true, "cannot issue the client certificate");
 }
 
 int run_cert_create_admin(const struct invocation *invocation)
 {
-	return create(invocation, cert_create_admin, false, "the administrator's certificate is not made");
+	return create(invocation, cert_create_admin, false, "cannot issue the admin certificate");
 }
 
 int run_cert_revoke(const struct invocation *invocation)
@@ -94,12 +97,12 @@ int run_cert_revoke(const struct invocation *invocation)
 	enum status status;
 
 	if (args.ca_dir == NULL || (args.file == NULL && args.place == NULL && !args.admin))
-		return fail(invocation, "DOM-U003", "nothing is revoked", "give FILE --ca-dir DIR",
-			"the authorities' directory is needed, and the certificate, or whose authority it is");
+		return fail(invocation, "DOM-U003", "cannot update the revocation list", "pass FILE --ca-dir DIR",
+			"%s is missing", args.ca_dir == NULL ? "--ca-dir" : "FILE, --place or --admin");
 	text_init(&text, text_data, sizeof(text_data));
 	status = cert_revoke(&args, &text);
 	if (status != STATUS_OK)
-		return fail(invocation, code_of(status), "nothing is revoked", NULL, "%s", text_data);
+		return fail(invocation, code_of(status), "cannot update the revocation list", NULL, "%s", text_data);
 	printf("%s\n", text_data);
 	return EXIT_OK;
 }
@@ -149,7 +152,7 @@ int run_cert_list(const struct invocation *invocation)
 		abort();
 	if (args.ca_dir == NULL) {
 		free(infos);
-		return fail(invocation, "DOM-U006", "which directory?", "give --certs DIR", NULL);
+		return fail(invocation, "DOM-U006", "no certificate directory given", "pass --certs DIR", NULL);
 	}
 	text_init(&why, reason, sizeof(reason));
 	status = pki_list(args.ca_dir, infos, LISTED_MAX, &count, &why);
@@ -165,7 +168,7 @@ int run_cert_list(const struct invocation *invocation)
 	}
 	output_items(invocation, "CertificateList", NULL, items, certificate_columns, "file");
 	if (soon > 0)
-		return fail(invocation, "DOM-S003", "a certificate has expired or soon will", "make a new one",
+		return fail(invocation, "DOM-S003", "a certificate has expired or expires soon", "issue a new one",
 			"%zu with less than %d days", soon, DAYS_SOON);
 	return EXIT_OK;
 }
@@ -208,7 +211,7 @@ int run_cert_verify(const struct invocation *invocation)
 	status = cert_verify(&args, &text);
 	if (status != STATUS_OK)
 		return fail(invocation, status == STATUS_NOT_FOUND ? "DOM-D003" : "DOM-S003",
-			status == STATUS_NOT_FOUND ? "the certificate cannot be judged"
+			status == STATUS_NOT_FOUND ? "the certificate cannot be verified"
 						   : "the certificate would be refused",
 			NULL, "%s", text_data);
 	printf("%s%s", text_data, text.size > 0 && text_data[text.size - 1] == '\n' ? "" : "\n");

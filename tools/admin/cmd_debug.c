@@ -136,19 +136,18 @@ static void add_readme(struct bundle *bundle, const char *made_at)
 		"Nodes:\n",
 		bundle->map->name, made_at, bundle->map->feature_level, (unsigned long long)bundle->map->epoch);
 	list_nodes(bundle, out);
-	fprintf(out, "\nInside, as `domctl -o json` and a node's /v1/ give it (docs/schema/KIND.json has the shapes):\n"
+	fprintf(out, "\n"
+		     "Contents, in the format of `domctl -o json` (schemas: docs/schema/KIND.json):\n"
 		     "  doctor.json  AdviceList\n");
 	for (size_t i = 0; i < PAGES; i++)
 		fprintf(out, "  %s.json  %s\n", pages_list[i].name, pages_list[i].kind);
-	fprintf(out,
-		"  node-ID.json  what the node says of itself, as it says it\n"
-		"  node-ID.metrics  its metrics, as Prometheus reads them\n\n"
-		"There are names, places and addresses of nodes in it, and names of policies.\n\n"
-		"Left out:\n"
-		"  keys and values. Prefixes of bindings are beginnings of keys: a keyed hash, hidden-..., stands\n"
-		"  for each, the same in all bundles of this cluster. Texts of operations that name one are gone.\n"
-		"  configuration and logs: they are on the nodes' machines, and the configuration names files\n"
-		"  with secrets. Logs have no keys and values either.\n");
+	fprintf(out, "  node-ID.json  the node's raw status\n"
+		     "  node-ID.metrics  its Prometheus metrics\n\n"
+		     "The bundle includes node names, places and addresses, and policy names.\n\n"
+		     "Left out:\n"
+		     "  keys and values. Each binding prefix is replaced by a keyed hash, hidden-..., which is\n"
+		     "  the same in all bundles of this cluster. Operation texts with a prefix are removed.\n"
+		     "  configuration and logs, which stay on the nodes. Logs contain no keys or values.\n");
 	if (fclose(out) != 0)
 		abort();
 	add_file(bundle, "README.txt", text);
@@ -186,7 +185,7 @@ static int write_bundle(
 	add_nodes(bundle);
 	session_ask_each(session, "metrics.read", TIMEOUT_MS, add_metrics, bundle);
 	if (!tar_close(&bundle->tar))
-		return fail(invocation, "DOM-D003", "the bundle could not be written whole", NULL, "%s", path);
+		return fail(invocation, "DOM-D003", "the bundle was only partly written", NULL, "%s", path);
 	return EXIT_OK;
 }
 
@@ -211,7 +210,7 @@ int run_debug_bundle(const struct invocation *invocation)
 	code = write_bundle(invocation, &session, &bundle, took_ms);
 	if (code == EXIT_OK) {
 		if (!invocation->quiet)
-			printf("%s has no keys and no values; its README.txt says what is in it\n",
+			printf("%s has no keys and no values; its README.txt lists the contents\n",
 				invocation->arguments[0]);
 		code = session_silent_nodes(&session, &statuses);
 		if (code == EXIT_OK)

@@ -13,8 +13,8 @@ static int confirm(const struct invocation *invocation, const char *place)
 	if (invocation->dry_run ||
 		(given != NULL && (strcmp(given, invocation->arguments[0]) == 0 || strcmp(given, place) == 0)))
 		return EXIT_OK;
-	return fail(invocation, "DOM-A001", "this may lose what was written, or cannot be undone",
-		"give --confirm with its name", "%s", place);
+	return fail(invocation, "DOM-A001", "this action can lose data or cannot be undone",
+		"pass --confirm with the name of the node or region", "%s", place);
 }
 
 /* What a region's state may become by this verb: a fenced one is not had back as if it had only been drained. */
@@ -26,8 +26,8 @@ static int check_region(const struct invocation *invocation, const struct map_re
 		return confirm(invocation, region->site.place.text);
 	if (readmit != (region->state == REGION_FENCED))
 		return fail(invocation, "DOM-P005", readmit ? "the region is not fenced" : "the region is fenced",
-			readmit ? "`domctl region list` shows those that are"
-				: "have it back with `domctl region readmit`",
+			readmit ? "`domctl region list` shows which regions are fenced"
+				: "return it to service with `domctl region readmit`",
 			"%s", region->site.place.text);
 	return EXIT_OK;
 }

@@ -42,9 +42,10 @@ int run_policy_explain(const struct invocation *invocation)
 
 		json_decref(items);
 		nearest = text_nearest(wanted, names, policy_field_count);
-		snprintf(cure, sizeof(cure), nearest == NULL ? "`domctl policy explain` lists them%s" : "is it %s?",
+		snprintf(cure, sizeof(cure),
+			nearest == NULL ? "`domctl policy explain` lists them%s" : "did you mean %s?",
 			nearest == NULL ? "" : nearest);
-		return fail(invocation, "DOM-U003", "a policy has no such field", cure, "%s", wanted);
+		return fail(invocation, "DOM-U003", "unknown policy field", cure, "%s", wanted);
 	}
 	if (!output_machine(invocation, "FieldList", NULL, items, "field")) {
 		for (size_t i = 0; i < json_array_size(items); i++) {
@@ -235,7 +236,7 @@ static void print_history(const json_t *items)
 		bool current = json_is_null(json_object_get(item, "until"));
 
 		printf("epoch %-6llu %s%s\n", (unsigned long long)field_u64(item, "epoch"), field_text(item, "at"),
-			current ? "   in force" : "");
+			current ? "   active" : "");
 		if (json_array_size(json_object_get(item, "differences")) == 0)
 			printf("    %s\n", field_text(item, "summary"));
 		print_differences(json_object_get(item, "differences"));
@@ -271,13 +272,13 @@ int policies_as_of(const struct session *session, const char *name, const char *
 	if (policy == NULL)
 		return EXIT_NOT_FOUND;
 	if (!parse_u64(epoch_text, &epoch))
-		return fail(invocation, "DOM-U003", "an epoch is a number", "`domctl policy history NAME` lists them",
-			"it is '%s'", epoch_text);
+		return fail(invocation, "DOM-U003", "the epoch must be a number",
+			"`domctl policy history NAME` lists them", "got '%s'", epoch_text);
 	then = map_policy_as_of(session->map, policy->id, epoch, &since_us, &until_us);
 	if (then == NULL) {
-		snprintf(cure, sizeof(cure), "`domctl policy history %.64s` lists those that are kept", name);
-		return fail(invocation, "DOM-M001", "no rules of that policy are known of that epoch", cure,
-			"the last %u versions of a policy are kept, and %u of all together", POLICY_VERSIONS_MAX,
+		snprintf(cure, sizeof(cure), "`domctl policy history %.64s` lists the stored versions", name);
+		return fail(invocation, "DOM-M001", "no version of the policy is stored for that epoch", cure,
+			"the last %u versions of a policy are kept, and %u in total", POLICY_VERSIONS_MAX,
 			MAP_VERSIONS_MAX);
 	}
 	*rules = *then;
@@ -295,8 +296,8 @@ int run_policy_rollback(const struct invocation *invocation)
 	int code;
 
 	if (to == NULL)
-		return fail(invocation, "DOM-U003", "back to which rules?",
-			"give --to EPOCH; `domctl policy history NAME` lists them", NULL);
+		return fail(invocation, "DOM-U003", "no version given",
+			"pass --to EPOCH; `domctl policy history NAME` lists them", NULL);
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK)
 		code = policies_as_of(&session, invocation->arguments[0], to, &rules);

@@ -79,7 +79,7 @@ static int show_moves(struct session *session, struct change *change)
 	int code = plan_ask(session, change, &plan);
 
 	if (code == EXIT_OK && plan.code != NULL)
-		code = fail(invocation, plan.code, "nothing is moved", NULL, "%s", plan.refusal);
+		code = fail(invocation, plan.code, "cannot rebalance", NULL, "%s", plan.refusal);
 	if (code == EXIT_OK) {
 		moves = moves_between(session, plan.after);
 		set(item, "what", json_string("shard rebalance"));
@@ -110,7 +110,7 @@ int run_shard_rebalance(const struct invocation *invocation)
 	if (code == EXIT_OK && invocation->dry_run) {
 		code = show_moves(&session, &change);
 	} else if (code == EXIT_OK) {
-		code = session_change(&session, &change, "nothing is moved", &answer);
+		code = session_change(&session, &change, "cannot rebalance", &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session,
 				answer.id == 0 ? "shard rebalance: no replica has to move" : "shard rebalance",

@@ -71,14 +71,13 @@ static void add_node(struct rotation *rotation, const struct map_node *node, con
 static const char *next_step(const struct rotation *rotation)
 {
 	if (rotation->unaware > 0)
-		return "wait until every node knows the new authority; one that is lost is drained and decommissioned";
+		return "wait until every node knows the new CA; drain and decommission any failed node";
 	if (rotation->old_nodes > 0)
-		return "give the nodes with old certificates new ones, and reload each: domctl cert create-node";
+		return "issue new certificates to the remaining nodes and reload them: domctl cert create-node";
 	if (rotation->connections > 0)
-		return rotation->region == NULL
-			       ? "administrators still work with old certificates: domctl cert create-admin"
-			       : "clients still work with old certificates: domctl cert create-client";
-	return "nothing hangs on the old one: domctl cert rotate-ca finish";
+		return rotation->region == NULL ? "administrators still use old certificates: domctl cert create-admin"
+						: "clients still use old certificates: domctl cert create-client";
+	return "the old CA is no longer in use: domctl cert rotate-ca finish";
 }
 
 static int show(struct session *session, const struct map_region *region)
@@ -104,12 +103,12 @@ static int show(struct session *session, const struct map_region *region)
 	statuses_free(&statuses);
 	output_items(invocation, "AuthorityRotation", session_cluster(session), rotation.items, columns, "node");
 	if (rotation.successor->since_epoch == 0) {
-		fprintf(stderr, "one authority is pinned, and none is to come\n");
+		fprintf(stderr, "no CA rotation is in progress\n");
 		return EXIT_OK;
 	}
 	if (rotation.unaware + rotation.old_nodes + rotation.connections > 0)
-		return fail(invocation, "DOM-S007", "something still hangs on the old authority", next_step(&rotation),
-			"%u nodes with its certificates, %u that do not know the new one, %u connections",
+		return fail(invocation, "DOM-S007", "the old CA is still in use", next_step(&rotation),
+			"%u nodes have old certificates, %u do not know the new CA, %u connections use the old CA",
 			rotation.old_nodes, rotation.unaware, rotation.connections);
 	fprintf(stderr, "%s\n", next_step(&rotation));
 	return EXIT_OK;
@@ -122,8 +121,8 @@ static int load_authority(const struct invocation *invocation, struct map_author
 	const char *path = flag_text(invocation, "ca");
 
 	if (path == NULL)
-		return fail(invocation, "DOM-U003", "which authority is to come?",
-			"give --ca FILE, its certificate: `domctl cert create-ca` makes one", NULL);
+		return fail(invocation, "DOM-U003", "no new CA given",
+			"create one with `domctl cert create-ca` and pass its certificate as --ca FILE", NULL);
 	return authority_load(invocation, path, authority->ca_der, &authority->ca_size);
 }
 
@@ -136,9 +135,9 @@ static int confirmed(const struct invocation *invocation, const struct map_regio
 	if (given == NULL ||
 		(region != NULL && (strcmp(given, region->name) == 0 || strcmp(given, region->site.place.text) == 0)))
 		return EXIT_OK;
-	return fail(invocation, "DOM-A001", "that is not the region's name",
-		region == NULL ? "leave out --confirm: no node hangs on the administrators' authority"
-			       : "give --confirm with the region's name, to shut out its nodes that are not ready",
+	return fail(invocation, "DOM-A001", "--confirm does not match the region's name",
+		region == NULL ? "remove --confirm: nodes do not use the admin CA"
+			       : "pass --confirm with the region's name to lock out nodes that are not ready",
 		"%s", given);
 }
 
@@ -194,10 +193,11 @@ int run_cert_rotate_ca(const struct invocation *invocation)
 	while (at < 4 && strcmp(invocation->arguments[0], steps[at].word) != 0)
 		at++;
 	if (at == 4)
-		return fail(invocation, "DOM-U004", "no such step", "say start, status, finish or cancel", "%s",
-			invocation->arguments[0]);
+		return fail(invocation, "DOM-U004", "unknown rotation step", "use start, status, finish or cancel",
+			"%s", invocation->arguments[0]);
 	if ((name != NULL) == flag_given(invocation, "admin"))
-		return fail(invocation, "DOM-U003", "whose authority?", "give either --region REGION or --admin", NULL);
+		return fail(invocation, "DOM-U003", "specify which CA to rotate",
+			"pass either --region REGION or --admin", NULL);
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK && name != NULL && (region = session_region(&session, name)) == NULL)
 		code = EXIT_NOT_FOUND;

@@ -15,7 +15,7 @@ enum { STATUS_TIMEOUT_MS = 3000 };
 
 static int no_binding(const struct invocation *invocation)
 {
-	return fail(invocation, "DOM-R001", "the key has no place",
+	return fail(invocation, "DOM-R001", "the key has no policy",
 		"bind its prefix: `domctl binding set PREFIX POLICY`", "no binding covers it");
 }
 

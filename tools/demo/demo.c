@@ -80,12 +80,11 @@ static int load_topology(const struct invocation *invocation, const char *name, 
 		if (!topology_load(name, topology, &errors)) {
 			for (uint32_t i = 0; i < errors.count; i++)
 				fprintf(stderr, "%s\n", config_error_format(&errors.at[i], text, sizeof(text)));
-			return fail(
-				invocation, "DOM-D002", "the map file is wrong", "mend it at the places above", NULL);
+			return fail(invocation, "DOM-D002", "the map file is invalid", "fix the errors above", NULL);
 		}
 	}
 	if (topology->region_count > DEMO_REGIONS_MAX)
-		return fail(invocation, "DOM-D002", "the map has too many regions", "take at most 7", "it has %u",
+		return fail(invocation, "DOM-D002", "the map has too many regions", "use at most 7", "it has %u",
 			topology->region_count);
 	return EXIT_OK;
 }
@@ -123,8 +122,8 @@ static int plan_nodes(void)
 
 			name_node(r, k, node->name, sizeof(node->name), place, sizeof(place));
 			if (!place_parse(place, &node->place, &why))
-				return fail(demo.invocation, "DOM-D002", "a node's place is not one", NULL, "%s: %s",
-					place, why);
+				return fail(
+					demo.invocation, "DOM-D002", "invalid node place", NULL, "%s: %s", place, why);
 			node->region = r;
 		}
 	}
@@ -142,13 +141,13 @@ static int find_programs(void)
 	ssize_t size = readlink("/proc/self/exe", path, sizeof(path) - 1);
 
 	if (size <= 0)
-		return fail(demo.invocation, "DOM-X001", "domctl cannot find itself", NULL, NULL);
+		return fail(demo.invocation, "DOM-X001", "cannot read /proc/self/exe", NULL, NULL);
 	path[size] = '\0';
 	snprintf(demo.domctl, sizeof(demo.domctl), "%s", path);
 	snprintf(demo.domiciled, sizeof(demo.domiciled), "%s/domiciled", dirname(path));
 	if (access(demo.domiciled, X_OK) != 0)
-		return fail(demo.invocation, "DOM-D001", "domiciled is missing", "build or install it beside domctl",
-			"%s", demo.domiciled);
+		return fail(demo.invocation, "DOM-D001", "domiciled is missing",
+			"build or install it in the same directory as domctl", "%s", demo.domiciled);
 	return EXIT_OK;
 }
 
@@ -255,7 +254,7 @@ static int wait_until_well(struct session *session, uint32_t shards_min, bool st
 		if (well)
 			return EXIT_OK;
 		if (clock_boot_ns() >= end_ns)
-			return fail(demo.invocation, "DOM-D001", "the cluster does not become well",
+			return fail(demo.invocation, "DOM-D001", "the cluster did not become healthy in time",
 				demo.keep ? "see the log in each node's directory" : "--keep DIR keeps the logs", "%s",
 				health.problem[0] != '\0' ? health.problem : "nodes or voters are missing");
 		usleep(STEP_MS * 1000);
@@ -295,7 +294,7 @@ static int apply_policies(struct session *session)
 	policy_file_free(&file);
 	if (code == EXIT_OK)
 		demo_step(&demo, "policies", "%s",
-			path != NULL ? path : "built in; every shard has its copies and a leader");
+			path != NULL ? path : "built in; every shard has its replicas and a leader");
 	return code;
 }
 
@@ -345,7 +344,7 @@ static int make_files(void)
 		code = demo_write_configuration(&demo, &demo.nodes[i], false);
 	pthread_mutex_unlock(&demo.lock);
 	if (code == EXIT_OK)
-		demo_step(&demo, "certificates", "%u authorities, %u nodes, %u clients, 1 administrator",
+		demo_step(&demo, "certificates", "%u CAs, %u nodes, %u clients, 1 administrator",
 			demo.topology.region_count + 1, demo.node_count, demo.topology.region_count);
 	return code;
 }
@@ -406,7 +405,7 @@ static int go_direct(void)
 		text_init(&address, change.node.addresses.at[0].address, ADDRESS_TEXT_MAX);
 		text_add(&address, "127.0.0.1:");
 		text_add_u64(&address, demo.nodes[i].port);
-		code = session_change(&session, &change, "a node's address is not changed", &answer);
+		code = session_change(&session, &change, "cannot update a node's address", &answer);
 	}
 	if (code == EXIT_OK)
 		code = wait_until_well(&session, 0, false);
@@ -424,7 +423,7 @@ static void announce(void)
 		return;
 	printf("%sDomicile%s  %s: %u nodes in %u regions on this machine%s\n\n", paint(stdout, PAINT_HEAD),
 		paint(stdout, PAINT_OFF), demo.topology.name, demo.node_count, demo.topology.region_count,
-		demo.proxied ? ", with the delays of the distances between them" : "");
+		demo.proxied ? ", with simulated latency between regions" : "");
 	fflush(stdout);
 }
 

@@ -19,8 +19,8 @@ enum { DEPTH_MAX = 16, SEARCH_CHUNK = 1 << 20 };
 
 static int trouble(const struct demo *demo, const char *path)
 {
-	return fail(
-		demo->invocation, "DOM-D003", "the demo cannot make its files", NULL, "%s: %s", path, strerror(errno));
+	return fail(demo->invocation, "DOM-D003", "cannot write the cluster's files", NULL, "%s: %s", path,
+		strerror(errno));
 }
 
 bool demo_read_file(const struct demo *demo, const char *name, char *out, size_t capacity)

@@ -79,7 +79,7 @@ static int ping(const struct demo *demo, struct pair *pair, uint32_t round)
 	if (call == NULL)
 		abort();
 	if (dom_call_wait(call) != DOM_OK)
-		code = fail(demo->invocation, "DOM-D001", "a ping got no answer", NULL, "%s to %s: %s",
+		code = fail(demo->invocation, "DOM-D001", "a ping failed", NULL, "%s to %s: %s",
 			demo->topology.regions[pair->from].name, demo->topology.regions[pair->to].name,
 			dom_call_message(call));
 	else if (round < PINGS)
@@ -178,7 +178,7 @@ static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32
 		between &= pairs[i].settled || pairs[i].from == pairs[i].to;
 	}
 	if (!demo->invocation->quiet || !all) {
-		demo_heading("How far apart the regions are", "round trips in ms, median of 21 pings");
+		demo_heading("Round-trip times between regions", "in ms, median of 21 pings");
 		printf("%s  %-34s %10s %10s %16s%s\n", paint(stdout, PAINT_DIM), "", "configured", "measured",
 			"light in fibre", paint(stdout, PAINT_OFF));
 		for (uint32_t i = 0; i < count; i++)
@@ -190,8 +190,7 @@ static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32
 	/* Inside a region a busy machine alone puts them off: that is shown, and no more. */
 	if (!between && insists(demo))
 		return fail(demo->invocation, "DOM-S002", "the round trips between regions are not as configured",
-			"try again with less running on this machine", "more than 2%% + 0.3 ms off in %u attempts",
-			attempts);
+			"retry when this machine is less busy", "more than 2%% + 0.3 ms off in %u attempts", attempts);
 	return EXIT_OK;
 }
 
@@ -332,11 +331,12 @@ static void show_latencies(const struct demo *demo, struct timed *timed, const s
 			path.estimate.read_floor_us);
 	}
 	node_label(map, leader, label);
-	printf("%s  leader: %s. The nearest copy takes a write, and answers it as soon as it is safe;\n  %s\n"
-	       "  floor: a put, the nearest set of copies that commits; a get, the nearest copy.%s\n",
+	printf("%s  leader: %s. The nearest replica accepts a write and acknowledges it once it commits;\n"
+	       "  %s\n"
+	       "  floor: the round trip to the nearest quorum (put) or the nearest replica (get).%s\n",
 		paint(stdout, PAINT_DIM), label,
-		local ? "strong reads are answered by the nearest copy alone, so a write waits for all copies."
-		      : "strong reads ask the leader from the nearest copy.",
+		local ? "the nearest replica serves strong reads locally, so a write waits for all replicas."
+		      : "for a strong read, the nearest replica checks with the leader.",
 		paint(stdout, PAINT_OFF));
 	fflush(stdout);
 }
@@ -362,7 +362,7 @@ int demo_measure_latencies(struct demo *demo, const char *key_prefix)
 		pthread_join(threads[i], NULL);
 	for (uint32_t i = 0; i < demo->topology.region_count && code == EXIT_OK; i++) {
 		if (timed[i].why[0] != '\0')
-			code = fail(demo->invocation, "DOM-D001", "an operation of the tour failed", NULL, "%s: %s",
+			code = fail(demo->invocation, "DOM-D001", "a request in the tour failed", NULL, "%s: %s",
 				demo->topology.regions[i].name, timed[i].why);
 	}
 	if (code == EXIT_OK && (code = session_refresh(session)) == EXIT_OK) {

@@ -73,9 +73,9 @@ static int node_ended(struct demo *demo, struct demo_node *node, int status)
 	fprintf(stderr, "last lines of the log of %s:\n", node->name);
 	node_log_tail(node);
 	if (WIFSIGNALED(status))
-		return fail(demo->invocation, "DOM-D001", "a node ended", NULL, "%s was ended by signal %d", node->name,
-			WTERMSIG(status));
-	return fail(demo->invocation, "DOM-D001", "a node ended", NULL, "%s ended with exit code %d", node->name,
+		return fail(demo->invocation, "DOM-D001", "a node exited", NULL, "%s was killed by signal %d",
+			node->name, WTERMSIG(status));
+	return fail(demo->invocation, "DOM-D001", "a node exited", NULL, "%s exited with code %d", node->name,
 		WEXITSTATUS(status));
 }
 
@@ -145,7 +145,8 @@ int demo_start_node(struct demo *demo, struct demo_node *node)
 			return code;
 		if (clock_boot_ns() >= end_ns) {
 			node_log_tail(node);
-			return fail(demo->invocation, "DOM-D001", "a node does not listen", NULL, "%s", node->name);
+			return fail(demo->invocation, "DOM-D001", "a node did not start listening in time", NULL, "%s",
+				node->name);
 		}
 		usleep(POLL_MS * 1000);
 	}
@@ -187,20 +188,20 @@ static int ask(struct demo *demo, const char *line, char answer[160])
 	struct pollfd poll_fd = { .fd = demo->control_fd, .events = POLLIN };
 
 	if (send(demo->control_fd, line, size, MSG_NOSIGNAL) != (ssize_t)size)
-		return fail(demo->invocation, "DOM-D001", "the delay proxy is gone", NULL, "%s", strerror(errno));
+		return fail(demo->invocation, "DOM-D001", "the delay proxy exited", NULL, "%s", strerror(errno));
 	while (got == 0 || answer[got - 1] != '\n') {
 		ssize_t count;
 
 		if (poll(&poll_fd, 1, CONTROL_TIMEOUT_MS) == 0 || got + 1 >= 160)
-			return fail(demo->invocation, "DOM-D001", "the delay proxy does not answer", NULL, NULL);
+			return fail(demo->invocation, "DOM-D001", "the delay proxy is not responding", NULL, NULL);
 		count = recv(demo->control_fd, answer + got, 159 - got, 0);
 		if (count == 0 || (count < 0 && errno != EINTR))
-			return fail(demo->invocation, "DOM-D001", "the delay proxy is gone", NULL, NULL);
+			return fail(demo->invocation, "DOM-D001", "the delay proxy exited", NULL, NULL);
 		got += count > 0 ? (size_t)count : 0;
 	}
 	answer[got] = '\0';
 	if (strncmp(answer, "error", 5) == 0)
-		return fail(demo->invocation, "DOM-D001", "the delay proxy refuses", NULL, "%s", line);
+		return fail(demo->invocation, "DOM-D001", "the delay proxy rejected a command", NULL, "%s", line);
 	return EXIT_OK;
 }
 
@@ -220,7 +221,7 @@ int demo_link_all(struct demo *demo)
 				demo->topology.rtt_us[from][node->region] / 2, node->from_port[from]);
 			code = ask(demo, line, answer);
 			if (code == EXIT_OK && sscanf(answer, "link %*s %u", &port) != 1)
-				code = fail(demo->invocation, "DOM-X001", "the delay proxy answers something else",
+				code = fail(demo->invocation, "DOM-X001", "the delay proxy sent an unexpected reply",
 					NULL, "%s", answer);
 			node->from_port[from] = (uint16_t)port;
 			snprintf(line, sizeof(line), "target %s %u\n", name, node->port);
@@ -353,7 +354,7 @@ int demo_run(struct demo *demo, char *const argv[], const char *indent)
 	pid_t parent = getpid(), pid;
 
 	if (indent != NULL && pipe(pipe_fds) != 0)
-		return fail(demo->invocation, "DOM-X001", "no pipe", NULL, "%s", strerror(errno));
+		return fail(demo->invocation, "DOM-X001", "cannot create a pipe", NULL, "%s", strerror(errno));
 	fflush(stdout);
 	fflush(stderr);
 	pthread_mutex_lock(&demo->lock);

@@ -38,7 +38,7 @@ static int show(struct demo *demo, const char *words, int wanted)
 	fflush(stdout);
 	if (code == wanted)
 		return EXIT_OK;
-	return fail(demo->invocation, "DOM-D001", "a command of the tour ended otherwise than it should", NULL,
+	return fail(demo->invocation, "DOM-D001", "a tour command returned an unexpected exit code", NULL,
 		"exit %d instead of %d", code, wanted);
 }
 
@@ -61,8 +61,8 @@ static int show_key(struct demo *demo, const char *canary)
 	char words[400];
 	int code;
 
-	demo_heading("A key with a domicile", "");
-	printf("  policy %s-only: store_in [%s], no two copies in one zone; bound to \"pat/%s/\"\n", demo->home_label,
+	demo_heading("Write a key under a residency policy", "");
+	printf("  policy %s-only: store_in [%s], one replica per zone; bound to \"pat/%s/\"\n", demo->home_label,
 		demo->home, demo->home_label);
 	snprintf(words, sizeof(words), "--as-region %s key put pat/%s/4711 %s", home_region(demo), demo->home_label,
 		canary);
@@ -78,7 +78,7 @@ static int show_refusals(struct demo *demo)
 	char words[400];
 	int code = EXIT_OK;
 
-	demo_heading("Who may not touch it", "refused before a byte of the key leaves the client");
+	demo_heading("Access from other regions", "refused before the key leaves the client");
 	for (uint32_t i = 0; i < demo->topology.region_count && code == EXIT_OK && shown < 2; i++) {
 		const struct topology_region *region = &demo->topology.regions[i];
 
@@ -102,7 +102,7 @@ static int show_explanation(struct demo *demo)
 
 		if (place_within(&region->site.place, demo->home))
 			continue;
-		demo_heading("Why", "");
+		demo_heading("Explain the refusal", "");
 		snprintf(words, sizeof(words), "key explain pat/%s/4711 --op put --from %s", demo->home_label,
 			region->name);
 		return show(demo, words, EXIT_RESIDENCY);
@@ -116,7 +116,7 @@ static int show_bytes(struct demo *demo, const char *canary)
 	uint64_t end_ns = clock_boot_ns() + (uint64_t)SEARCH_TIMEOUT_MS * 1000000;
 	unsigned inside, outside, home_nodes, counts[DEMO_NODES_MAX];
 
-	demo_heading("Where its bytes are", "the value, searched in every file of every node");
+	demo_heading("Check the disks", "search every file on every node for the value");
 	do {
 		inside = outside = home_nodes = 0;
 		for (uint32_t i = 0; i < demo->node_count; i++) {
@@ -144,8 +144,9 @@ static int show_bytes(struct demo *demo, const char *canary)
 	fflush(stdout);
 	if (inside == 0 || outside > 0)
 		return fail(demo->invocation, "DOM-S004",
-			outside > 0 ? "bytes were found where they may not be" : "the bytes were not found", NULL,
-			"%u nodes inside, %u outside hold them", inside, outside);
+			outside > 0 ? "the value was found in a forbidden region"
+				    : "the value was not found on any replica",
+			NULL, "found on %u allowed and %u forbidden nodes", inside, outside);
 	printf("  found on %u nodes in %s, on none elsewhere\n", inside, demo->home);
 	return EXIT_OK;
 }
@@ -162,19 +163,19 @@ int demo_tour(struct demo *demo)
 		return code != EXIT_OK ? code : show(demo, "policy list", EXIT_OK);
 	}
 	if (random_bytes(raw, sizeof(raw)) != STATUS_OK)
-		return fail(demo->invocation, "DOM-X001", "no random bytes", NULL, NULL);
+		return fail(demo->invocation, "DOM-X001", "cannot generate random bytes", NULL, NULL);
 	hex_encode(canary, sizeof(canary), bytes_of(raw, sizeof(raw)));
 	if ((code = show_key(demo, canary)) != EXIT_OK || (code = show_refusals(demo)) != EXIT_OK ||
 		(code = show_explanation(demo)) != EXIT_OK)
 		return code;
-	demo_heading("What it costs", "an open key, copies in three regions; median of 9, in ms");
+	demo_heading("Latency", "an unrestricted key, replicas in three regions; median of 9, in ms");
 	if ((code = demo_measure_latencies(demo, "tour/{x}")) != EXIT_OK)
 		return code;
-	demo_heading("The same, reads: local", "strong reads at every copy");
+	demo_heading("Latency with reads: local", "every replica serves linearizable reads");
 	if ((code = demo_measure_latencies(demo, "local/{x}")) != EXIT_OK)
 		return code;
 	if ((code = show_bytes(demo, canary)) != EXIT_OK)
 		return code;
-	demo_heading("How it is", "");
+	demo_heading("Cluster health", "");
 	return show(demo, "status", EXIT_OK);
 }

@@ -22,7 +22,7 @@ static bool given(const char *value, const char *what, struct text *out)
 enum status cert_create_ca(const struct cert_args *args, struct text *out)
 {
 	enum status status;
-	if (!given(args->ca_dir, "the directory for the authority", out) ||
+	if (!given(args->ca_dir, "the CA directory (--ca-dir)", out) ||
 		!given(args->cluster, "the cluster's name", out))
 		return STATUS_INVALID;
 	if (args->admin) {
@@ -35,13 +35,13 @@ enum status cert_create_ca(const struct cert_args *args, struct text *out)
 	if (status != STATUS_OK)
 		return status;
 	const char *slash = args->admin ? NULL : strrchr(args->place, '/');
-	text_add(out, "made ");
+	text_add(out, "created ");
 	text_add(out, args->ca_dir);
 	text_add(out, "/ca-");
 	text_add(out, args->admin ? "admin" : slash ? slash + 1 : args->place);
 	text_add(out, ".crt and its key");
-	text_add(out, args->admin ? "; whoever has the key administers the cluster"
-				  : "; the key stays in the region: whoever has it can admit nodes there");
+	text_add(out, args->admin ? "; protect the key: it grants admin access to the cluster"
+				  : "; keep the key in the region: it can admit nodes there");
 	return STATUS_OK;
 }
 
@@ -61,7 +61,8 @@ static enum status issue(
 {
 	struct certificate_name name = { .role = role };
 	const char *to = args->out ? args->out : args->ca_dir;
-	if (!given(args->ca_dir, "the authorities' directory", out) || !given(args->cluster, "the cluster's name", out))
+	if (!given(args->ca_dir, "the CA directory (--ca-dir)", out) ||
+		!given(args->cluster, "the cluster's name", out))
 		return STATUS_INVALID;
 	if (role != CERTIFICATE_ADMIN && !given(args->place, "the place", out))
 		return STATUS_INVALID;
@@ -72,7 +73,7 @@ static enum status issue(
 	enum status status = pki_issue(args->ca_dir, to, &name, args->days, out);
 	if (status != STATUS_OK)
 		return status;
-	text_add(out, "made the ");
+	text_add(out, "created the ");
 	text_add(out, role == CERTIFICATE_NODE ? "node" : role == CERTIFICATE_CLIENT ? "client" : "admin");
 	text_add(out, " certificate, its key and cas.pem in ");
 	text_add(out, to);
@@ -99,10 +100,10 @@ enum status cert_revoke(const struct cert_args *args, struct text *out)
 	struct pki_revocation revocation = {
 		.file = args->file, .serial = args->serial, .place = args->admin ? "" : args->place, .days = args->days
 	};
-	if (!given(args->ca_dir, "the authorities' directory", out))
+	if (!given(args->ca_dir, "the CA directory (--ca-dir)", out))
 		return STATUS_INVALID;
 	if (args->file ? args->serial || args->place || args->admin : !args->place == !args->admin) {
-		text_add(out, "give the certificate's file, or else either --place or --admin");
+		text_add(out, "pass exactly one of FILE, --place and --admin");
 		return STATUS_INVALID;
 	}
 	return pki_revoke(args->ca_dir, args->out ? args->out : args->ca_dir, &revocation, out);
@@ -146,7 +147,7 @@ static void add_who(const struct pki_info *info, struct text *out)
 static void add_left(const struct pki_info *info, int64_t now_s, struct text *out)
 {
 	text_add_i64(out, cert_days_left(info, now_s));
-	text_add(out, info->not_after_s < now_s ? " days: over" : " days left");
+	text_add(out, info->not_after_s < now_s ? " days: expired" : " days left");
 }
 
 enum status cert_list(const struct cert_args *args, int64_t now_s, struct text *out)
@@ -195,7 +196,7 @@ enum status cert_show(const struct cert_args *args, int64_t now_s, struct text *
 		return status;
 	text_add(out, "kind        ");
 	text_add(out, cert_kind_name(&info));
-	text_add(out, "\nwho         ");
+	text_add(out, "\nsubject     ");
 	add_who(&info, out);
 	text_add(out, "\nsigned by   ");
 	text_add(out, info.issuer);

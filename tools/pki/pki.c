@@ -64,7 +64,7 @@ enum status pki_make_directory(const char *dir, struct text *why)
 			continue;
 		path[i] = '\0';
 		if (mkdir(path, 0700) != 0 && errno != EEXIST && errno != EISDIR) {
-			pki_explain(why, path, " cannot be made: ", strerror(errno));
+			pki_explain(why, path, " cannot be created: ", strerror(errno));
 			return STATUS_IO;
 		}
 		path[i] = dir[i];
@@ -82,8 +82,8 @@ FILE *pki_create_file(const char *path, mode_t mode, enum status *status, struct
 		close(fd);
 	*status = errno == EEXIST ? STATUS_CONFLICT : STATUS_IO;
 	if (errno == EEXIST)
-		pki_explain(why, path, " is there already and is not overwritten; ",
-			"move it away first, or give another directory");
+		pki_explain(why, path, " already exists and is not overwritten; ",
+			"move it away first, or use another directory");
 	else
 		pki_explain(why, path, " cannot be written: ", strerror(errno));
 	return NULL;
@@ -118,8 +118,8 @@ static enum status write_pair(const char *dir, const char *name, const struct pk
 	if (!pki_path_of(key_path, dir, name, ".key", why) || !pki_path_of(path, dir, name, ".crt", why))
 		return STATUS_INVALID;
 	if (access(path, F_OK) == 0) {
-		pki_explain(why, path, " is there already and is not overwritten; ",
-			"move it away first, or give another directory");
+		pki_explain(why, path, " already exists and is not overwritten; ",
+			"move it away first, or use another directory");
 		return STATUS_CONFLICT;
 	}
 	FILE *file = pki_create_file(key_path, 0600, &status, why);
@@ -213,7 +213,7 @@ bool pki_days_valid(uint32_t *days, uint32_t fallback, struct text *why)
 		*days = fallback;
 	if (*days <= PKI_DAYS_MAX)
 		return true;
-	pki_explain(why, "a certificate lasts at most 7305 days (twenty years)", "", "");
+	pki_explain(why, "a certificate can be valid for at most 7305 days (twenty years)", "", "");
 	return false;
 }
 
@@ -228,7 +228,8 @@ static bool cluster_valid(const char *cluster, struct text *why)
 		valid = certificate_dns_of(&name, dns, sizeof(dns));
 	}
 	if (!valid)
-		pki_explain(why, "the cluster's name is not of 1 to 63 lower-case letters, digits and dashes", "", "");
+		pki_explain(
+			why, "invalid cluster name '", cluster, "'; use 1 to 63 lower-case letters, digits and dashes");
 	return valid;
 }
 
@@ -252,7 +253,7 @@ static enum status create_ca(const char *dir, const char *file, const char *comm
 	if (made)
 		status = write_pair(dir, file, &pair, why);
 	else
-		pki_explain(why, "OpenSSL could not make the certificate", "", "");
+		pki_explain(why, "OpenSSL could not create the certificate", "", "");
 	pki_key_pair_free(&pair);
 	ERR_clear_error();
 	return status;
@@ -272,12 +273,13 @@ enum status pki_create_region_ca(
 	}
 	if (place_depth(&region) > PLACE_DEPTH_MAX - 2 ||
 		!certificate_subtree_of(region.text, cluster, subtree, sizeof(subtree))) {
-		pki_explain(why, "the region's place is too deep: zone and node come below it, eight components in all",
+		pki_explain(why,
+			"the region's place is too deep: use at most six components, to leave room for zone and node",
 			"", "");
 		return STATUS_INVALID;
 	}
 	if (strcmp(place_last(&region), "admin") == 0) {
-		pki_explain(why, "a region cannot be called admin: ca-admin is the administrators' authority", "", "");
+		pki_explain(why, "a region cannot be called admin: the name is reserved for the admin CA", "", "");
 		return STATUS_INVALID;
 	}
 	snprintf(file, sizeof(file), "ca-%s", place_last(&region));
@@ -326,9 +328,9 @@ enum status pki_load_authority(const char *dir, const char *file, const char *su
 		char cure[PKI_PATH_MAX];
 
 		text_init(&at, cure, sizeof(cure));
-		text_add(&at, subtree_place ? "make the authority of region " : "make the administrators' authority");
+		text_add(&at, subtree_place ? "create the CA of region " : "create the admin CA");
 		text_add(&at, subtree_place ? subtree_place : "");
-		text_add(&at, " first (domctl cert create-ca), or give its directory");
+		text_add(&at, " first (domctl cert create-ca), or pass its directory as --ca-dir");
 		pki_explain(why, ca->certificate ? key_path : path, " cannot be read; ", cure);
 		return STATUS_NOT_FOUND;
 	}
@@ -375,16 +377,19 @@ enum status pki_issue(
 	if (!cluster_valid(name->cluster, why) || !pki_days_valid(&days, PKI_DAYS_LEAF, why))
 		return STATUS_INVALID;
 	if (!admin && !pki_region_of(name, &region)) {
-		pki_explain(why, "the place is malformed; a node's is its region's path, zone and node: ",
-			"eu/ie/eu-west-1/a/n1; a client's its region's: ", "eu/ie/eu-west-1");
+		pki_explain(why, "malformed place '", name->place,
+			name->role == CERTIFICATE_NODE
+				? "'; use the region's place, zone and node, such as eu/ie/eu-west-1/a/n1"
+				: "'; use the region's place, such as eu/ie/eu-west-1");
 		return STATUS_INVALID;
 	}
 	if (name->role == CERTIFICATE_NODE)
 		snprintf(full.name, sizeof(full.name), "%s", strrchr(name->place, '/') + 1);
 	if (!certificate_dns_of(&full, dns, sizeof(dns))) {
-		pki_explain(why,
-			"no certificate's name can be made of this: components are of a-z, 0-9 and -, at most 63 each ",
-			"and 253 together; a zone is not called client", "");
+		pki_explain(why, "invalid certificate name '",
+			name->role == CERTIFICATE_NODE ? name->place : name->name,
+			"'; use a-z, 0-9 and -, at most 63 characters per component and 253 in total, and no zone "
+			"called client");
 		return STATUS_INVALID;
 	}
 	if (!admin) {
@@ -400,7 +405,7 @@ enum status pki_issue(
 	if (status == STATUS_OK) {
 		status = make_leaf(&ca, &full, dns, days, &leaf);
 		if (status != STATUS_OK)
-			pki_explain(why, "OpenSSL could not make the certificate", "", "");
+			pki_explain(why, "OpenSSL could not create the certificate", "", "");
 	}
 	if (status == STATUS_OK)
 		status = write_pair(out, file, &leaf, why);
@@ -464,7 +469,7 @@ enum status pki_write_cas(const char *dir, const char *out, struct text *why)
 	unsigned copied = copy_authorities(dir, file, why);
 	status = pki_finish(file, fresh, true, why);
 	if (status == STATUS_OK && copied == 0) {
-		pki_explain(why, dir, " holds no authority (ca-*.crt); make one first: ", "domctl cert create-ca");
+		pki_explain(why, dir, " has no CA certificate (ca-*.crt); create one first: ", "domctl cert create-ca");
 		status = STATUS_NOT_FOUND;
 	}
 	return pki_put(fresh, path, status, why);
@@ -515,10 +520,11 @@ enum status pki_read(const char *file, struct pki_info *info, struct text *why)
 	snprintf(info->file, sizeof(info->file), "%s", file);
 	X509 *certificate = pki_load_certificate(file);
 	if (!certificate) {
-		pki_explain(why, file, access(file, R_OK) == 0 ? " holds no certificate" : " cannot be read", "");
+		pki_explain(why, file, access(file, R_OK) == 0 ? " contains no certificate" : " cannot be read", "");
 		return access(file, R_OK) == 0 ? STATUS_INVALID : STATUS_NOT_FOUND;
 	}
-	const char *reason = "an authority without the one name constraint that a region's or the administrators' has";
+	const char *reason =
+		"not a Domicile CA: it needs exactly one name constraint, for a region or for administrators";
 	bool known;
 	if (X509_check_ca(certificate) == 1) {
 		known = authority_name(certificate, info);
@@ -581,7 +587,7 @@ static enum status verify_chain(X509 *certificate, const char *cas, struct text 
 		status = STATUS_OK;
 	} else {
 		pki_explain(
-			why, X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)), " (authorities: ", cas);
+			why, X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)), " (trusted CAs: ", cas);
 		text_add(why, ")");
 	}
 	X509_STORE_CTX_free(check);

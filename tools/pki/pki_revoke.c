@@ -51,7 +51,7 @@ static enum status choose_by_file(struct revoking *revoking, const char *file, s
 	if (status != STATUS_OK)
 		return status;
 	if (info.kind != PKI_LEAF || (info.name.role != CERTIFICATE_ADMIN && !pki_region_of(&info.name, &region))) {
-		pki_explain(why, file, " is an authority's certificate: ", "only what one has signed is revoked");
+		pki_explain(why, file, " is a CA certificate: ", "replace a CA with `domctl cert rotate-ca`");
 		return STATUS_INVALID;
 	}
 	status = choose_authority(revoking, region.text, why);
@@ -77,8 +77,8 @@ static enum status choose_by_serial(struct revoking *revoking, const char *seria
 		revoking->serial = BN_to_ASN1_INTEGER(number, NULL);
 	BN_free(number);
 	if (!revoking->serial)
-		pki_explain(
-			why, "a serial number is of 1 to 40 hexadecimal digits; ", "domctl cert show has it: ", serial);
+		pki_explain(why, "a serial number has 1 to 40 hexadecimal digits; ",
+			"domctl cert show prints it; got: ", serial);
 	return revoking->serial ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -98,8 +98,8 @@ static enum status load_old_list(struct revoking *revoking, struct text *why)
 	bool own = revoking->old && X509_CRL_verify(revoking->old, X509_get0_pubkey(revoking->ca.certificate)) == 1;
 	ERR_clear_error();
 	if (!own)
-		pki_explain(why, path, revoking->old ? " is of another authority; " : " is damaged or cannot be read; ",
-			"what it names would be let in again. Bring the right one back, or move it away");
+		pki_explain(why, path, revoking->old ? " belongs to another CA; " : " is damaged or cannot be read; ",
+			"replacing it would undo its revocations. Restore the correct file, or move it away");
 	return own ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -190,7 +190,7 @@ static enum status replace_list(struct revoking *revoking, struct text *why)
 		return status;
 	status = load_old_list(revoking, why);
 	if (status == STATUS_OK && !make_list(revoking)) {
-		pki_explain(why, "OpenSSL could not make the list", "", "");
+		pki_explain(why, "OpenSSL could not create the CRL", "", "");
 		status = STATUS_NO_MEMORY;
 	}
 	enum status written =
@@ -244,13 +244,13 @@ static void say_revoked(const struct revoking *revoking, const char *out, struct
 	char *hex = number ? BN_bn2hex(number) : NULL;
 	for (char *at = hex; at && *at; at++)
 		*at = (char)(*at >= 'A' && *at <= 'F' ? *at - 'A' + 'a' : *at);
-	pki_explain(said, hex ? "revoked " : "nobody more is revoked", hex ? hex : "", "; ");
+	pki_explain(said, hex ? "revoked " : "no new revocations", hex ? hex : "", "; ");
 	pki_explain(said, revoking->dir, "/", revoking->file);
-	text_add(said, ".crl names ");
+	text_add(said, ".crl lists ");
 	text_add_u64(said, entries ? (uint64_t)sk_X509_REVOKED_num(entries) : 0);
-	text_add(said, " and is to be made anew within ");
+	text_add(said, " revoked and must be renewed within ");
 	text_add_u64(said, revoking->days);
-	pki_explain(said, " days; bring ", out, "/crls.pem to where each node's `crl` says");
+	pki_explain(said, " days; copy ", out, "/crls.pem to the path in each node's `crl` setting");
 	OPENSSL_free(hex);
 	BN_free(number);
 }
@@ -274,8 +274,8 @@ enum status pki_revoke(const char *dir, const char *out, const struct pki_revoca
 	if (status == STATUS_OK) {
 		status = write_lists(dir, out, said);
 		if (status != STATUS_OK)
-			pki_explain(said, "; the authority's own list is written, ",
-				"only crls.pem is not: ", "mend this and repeat");
+			pki_explain(said, "; the CA's own CRL was written, ",
+				"but crls.pem was not: ", "fix the cause and retry");
 	}
 	if (status == STATUS_OK)
 		say_revoked(&revoking, out, said);

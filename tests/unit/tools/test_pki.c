@@ -79,8 +79,8 @@ static void leaves_are_accepted_by_nodes(void **state)
 	struct tls_context *node, *client;
 	const char *why;
 	struct cert_args n1 = args_of("n1", "eu/ie/eu-west-1/a/n1"), app = args_of("app", "us/us-east-1");
-	check(cert_create_node(&n1, fresh()), STATUS_OK, "made the node certificate");
-	check(cert_create_client(&app, fresh()), STATUS_OK, "made the client certificate");
+	check(cert_create_node(&n1, fresh()), STATUS_OK, "created the node certificate");
+	check(cert_create_client(&app, fresh()), STATUS_OK, "created the client certificate");
 	assert_int_equal(tls_context_new(under("n1/node.crt"), under("n1/node.key"), under("n1/cas.pem"), &node, &why),
 		STATUS_OK);
 	assert_int_equal(tls_context_new(under("app/client-us-east-1.crt"), under("app/client-us-east-1.key"),
@@ -115,7 +115,7 @@ static void keys_are_private_and_nothing_is_overwritten(void **state)
 	check(cert_create_node(&n3, fresh()), STATUS_OK, NULL);
 	assert_int_equal(mode_of(under("a/b/n3")), 0700);
 	n3.out = under("n2/node.crt/n3");
-	check(cert_create_node(&n3, fresh()), STATUS_IO, "n2/node.crt/n3 cannot be made: Not a directory");
+	check(cert_create_node(&n3, fresh()), STATUS_IO, "n2/node.crt/n3 cannot be created: Not a directory");
 	assert_int_equal(mode_of(under("n2")), 0700);
 	assert_int_equal(mode_of(under("n2/node.key")), 0600);
 	assert_int_equal(mode_of(under("cas/ca-eu-west-1.key")), 0600);
@@ -153,7 +153,7 @@ static void wrong_names_are_refused(void **state)
 	check(cert_create_node(&args, fresh()), STATUS_INVALID, "missing");
 	args = args_of("wrong", "eu/ie/eu-west-1");
 	args.name = "a.b";
-	check(cert_create_client(&args, fresh()), STATUS_INVALID, "components");
+	check(cert_create_client(&args, fresh()), STATUS_INVALID, "per component");
 	args.name = NULL;
 	args.days = PKI_DAYS_MAX + 1;
 	check(cert_create_client(&args, fresh()), STATUS_INVALID, "twenty years");
@@ -193,18 +193,18 @@ static void certificates_are_listed_shown_and_verified(void **state)
 	check(cert_list(&list, now, fresh()), STATUS_OK, "admin CA  acme  1825 days left");
 	check(STATUS_OK, STATUS_OK, "region CA  eu/ie/eu-west-1 in acme  1825 days left");
 	list.ca_dir = under("ops");
-	check(cert_list(&list, now + 20 * 86400, fresh()), STATUS_OK, "admin  ops in acme  -11 days: over");
+	check(cert_list(&list, now + 20 * 86400, fresh()), STATUS_OK, "admin  ops in acme  -11 days: expired");
 	list.ca_dir = under("nowhere");
 	check(cert_list(&list, now, fresh()), STATUS_NOT_FOUND, "cannot be read");
 	struct cert_args one = { .file = under("ops/admin.crt"), .key = under("ops/admin.key") };
-	check(cert_show(&one, now, fresh()), STATUS_OK, "who         ops in acme\nsigned by   admin CA");
+	check(cert_show(&one, now, fresh()), STATUS_OK, "subject     ops in acme\nsigned by   admin CA");
 	check(cert_verify(&one, fresh()), STATUS_OK, "would be accepted");
 	assert_int_equal(chmod(under("ops/admin.key"), 0644), 0);
 	check(cert_verify(&one, fresh()), STATUS_DENIED, "read by others");
 	one.key = under("n1/node.key");
 	check(cert_verify(&one, fresh()), STATUS_DENIED, "not the certificate's key");
 	one.file = under("ops/admin.key");
-	check(cert_show(&one, now, fresh()), STATUS_INVALID, "holds no certificate");
+	check(cert_show(&one, now, fresh()), STATUS_INVALID, "contains no certificate");
 }
 
 /* --- revoking ------------------------------------------------------------------------------------------- */
@@ -252,18 +252,18 @@ static void what_is_revoked_is_on_a_list_that_nodes_take(void **state)
 	check(cert_create_node(&r2, fresh()), STATUS_OK, NULL);
 	check(cert_create_admin(&admin, fresh()), STATUS_OK, NULL);
 	struct cert_args revoke_r1 = { .ca_dir = under("cas"), .out = under("bring"), .file = under("r1/node.crt") };
-	check(cert_revoke(&revoke_r1, fresh()), STATUS_OK, "ca-eu-west-1.crl names 1 and");
+	check(cert_revoke(&revoke_r1, fresh()), STATUS_OK, "ca-eu-west-1.crl lists 1 revoked and");
 	struct revocations *lists = lists_now();
 	assert_true(is_named(lists, "r1/node.crt", eu));
 	assert_false(is_named(lists, "r2/node.crt", us));
 	/* Again: nothing more. Another authority: its own list, both in the sum. */
-	check(cert_revoke(&revoke_r1, fresh()), STATUS_OK, "ca-eu-west-1.crl names 1 and");
+	check(cert_revoke(&revoke_r1, fresh()), STATUS_OK, "ca-eu-west-1.crl lists 1 revoked and");
 	lists = next_lists(lists);
 	struct cert_args revoke_r2 = revoke_r1, revoke_admin = revoke_r1;
 	revoke_r2.file = under("r2/node.crt");
 	revoke_admin.file = under("r3/admin.crt");
-	check(cert_revoke(&revoke_r2, fresh()), STATUS_OK, "ca-us-east-1.crl names 1 and");
-	check(cert_revoke(&revoke_admin, fresh()), STATUS_OK, "ca-admin.crl names 1 and");
+	check(cert_revoke(&revoke_r2, fresh()), STATUS_OK, "ca-us-east-1.crl lists 1 revoked and");
+	check(cert_revoke(&revoke_admin, fresh()), STATUS_OK, "ca-admin.crl lists 1 revoked and");
 	lists = next_lists(lists);
 	assert_true(is_named(lists, "r1/node.crt", eu));
 	assert_true(is_named(lists, "r2/node.crt", us));
@@ -272,11 +272,11 @@ static void what_is_revoked_is_on_a_list_that_nodes_take(void **state)
 	struct cert_args by_number = { .ca_dir = under("cas"), .out = under("bring"), .place = "eu/ie/eu-west-1" };
 	by_number.serial = "0fF3";
 	check(cert_revoke(&by_number, fresh()), STATUS_OK, "revoked 0ff3; ");
-	check(STATUS_OK, STATUS_OK, "ca-eu-west-1.crl names 2 and");
+	check(STATUS_OK, STATUS_OK, "ca-eu-west-1.crl lists 2 revoked and");
 	by_number.serial = NULL;
 	by_number.days = 7;
-	check(cert_revoke(&by_number, fresh()), STATUS_OK, "nobody more is revoked");
-	check(STATUS_OK, STATUS_OK, "names 2 and is to be made anew within 7 days");
+	check(cert_revoke(&by_number, fresh()), STATUS_OK, "no new revocations");
+	check(STATUS_OK, STATUS_OK, "lists 2 revoked and must be renewed within 7 days");
 	lists = next_lists(lists);
 	int64_t left = revocations_due_s(lists) - (int64_t)time(NULL);
 	assert_true(left > 6 * 86400 && left <= 7 * 86400);
@@ -306,11 +306,11 @@ static void what_cannot_be_revoked_leaves_the_list_alone(void **state)
 	struct cert_args args = { .ca_dir = under("cas"), .out = under("bring"), .file = under("r1/node.crt") };
 	shell("cp ca-eu-west-1.crl kept && cp ../bring/crls.pem sum");
 	args.file = under("cas/ca-eu-west-1.crt");
-	check(cert_revoke(&args, fresh()), STATUS_INVALID, "an authority's certificate");
+	check(cert_revoke(&args, fresh()), STATUS_INVALID, "a CA certificate");
 	args.file = under("nowhere.crt");
 	check(cert_revoke(&args, fresh()), STATUS_NOT_FOUND, "cannot be read");
 	args.file = NULL;
-	check(cert_revoke(&args, fresh()), STATUS_INVALID, "either --place or --admin");
+	check(cert_revoke(&args, fresh()), STATUS_INVALID, "exactly one of");
 	args.place = "eu/ie/eu-west-1";
 	static const char *const wrong[] = { "", "0", "xyz", "-1", "12 ", "00000000000000000000000000000000000000001" };
 	for (unsigned i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
@@ -336,11 +336,11 @@ static void what_cannot_be_revoked_leaves_the_list_alone(void **state)
 	shell("head -c 300 kept >ca-eu-west-1.crl && cp ca-eu-west-1.crl torn");
 	check(cert_revoke(&args, fresh()), STATUS_INVALID, "is damaged or cannot be read");
 	shell("cmp ca-eu-west-1.crl torn && cp ca-us-east-1.crl ca-eu-west-1.crl");
-	check(cert_revoke(&args, fresh()), STATUS_INVALID, "is of another authority");
+	check(cert_revoke(&args, fresh()), STATUS_INVALID, "belongs to another CA");
 	shell("cmp ca-eu-west-1.crl ca-us-east-1.crl && cp kept ca-eu-west-1.crl");
 	/* Another one revokes at this moment. */
 	shell("touch ca-eu-west-1.crl.new");
-	check(cert_revoke(&args, fresh()), STATUS_CONFLICT, "ca-eu-west-1.crl.new is there already");
+	check(cert_revoke(&args, fresh()), STATUS_CONFLICT, "ca-eu-west-1.crl.new already exists");
 	shell("rm ca-eu-west-1.crl.new && cmp ca-eu-west-1.crl kept && cmp ../bring/crls.pem sum && ! ls *.new");
 	/* The sum is not made without one of its parts. */
 	shell("cp ca-us-east-1.crl us && head -c 300 us >ca-us-east-1.crl");
