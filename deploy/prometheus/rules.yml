@@ -1,7 +1,7 @@
-# Alerts for Domicile nodes (docs/reference/metrics.md has the metrics). Distances differ, so what is slow is told beside what light takes there:
-# no threshold in here is a number of milliseconds between regions.
+# Alert rules for Domicile; docs/reference/metrics.md describes the metrics. Latency thresholds between regions are relative
+# to the speed of light in fibre, so they suit any topology.
 #
-# Scrape every node, each by itself:
+# Scrape every node directly:
 #   scrape_configs:
 #     - job_name: domicile
 #       static_configs: [{ targets: ["n1.example.net:7471", "n2.example.net:7471"] }]
@@ -12,41 +12,41 @@ groups:
         expr: domicile_residency_violation_total > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: bytes were found where no rule allows them ({{ $labels.layer }})"
-          action: "This must never happen. `domctl residency scan`, `domctl audit verify`; keep the node's disk and log."
+          summary: "{{ $labels.instance }} detected a residency violation ({{ $labels.layer }})"
+          action: "Preserve the node's disk and log. Run `domctl residency scan` and `domctl audit verify`."
 
       - alert: DomicileNodeDown
         expr: up{job="domicile"} == 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "`domctl status details` says whether its shards go on."
+          summary: "{{ $labels.instance }} is unreachable"
+          action: "Run `domctl doctor` to see whether its shards are still available."
 
       - alert: DomicileShardsWithoutLeader
         expr: domicile_group_leaderless > 0
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} hears no leader of {{ $value }} shards"
-          action: "On all nodes: a quorum is lost. On one: it is cut off from the others. `domctl status details`."
+          summary: "{{ $labels.instance }} cannot reach the leader of {{ $value }} shards"
+          action: "If all nodes report this, quorum is lost. If one does, it is partitioned or refused by its peers. Run `domctl doctor`."
 
       - alert: DomicileShardsUnderCopied
         expr: sum by (policy) (domicile_group_under_copied) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} shards of policy {{ $labels.policy }} have fewer copies than it wants"
-          action: "`domctl shard list --policy {{ $labels.policy }}`; a lost node is replaced with `domctl node decommission`."
+          summary: "{{ $value }} shards of policy {{ $labels.policy }} have too few live copies"
+          action: "Run `domctl shard list --policy {{ $labels.policy }}`. Remove a lost node with `domctl node drain`, then `domctl node decommission`."
 
-      # Cables are no straight lines: 1.3 times the light in fibre between continents, up to 2.4 inside Europe.
+      # Typical ratios to light in fibre are 1.3 between continents and up to 2.4 within Europe.
       - alert: DomicilePeerFar
         expr: domicile_peer_rtt_seconds > 3 * domicile_peer_rtt_expected_seconds + 0.005
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} from {{ $labels.peer_region }}, more than three times what light takes"
-          action: "The traffic takes a detour, or waits. `domctl region rtt --floor` shows all pairs."
+          summary: "The round trip from {{ $labels.instance }} to {{ $labels.peer_region }} is {{ $value | humanizeDuration }}, over three times the minimum in fibre"
+          action: "Check for congestion or a routing detour. `domctl region rtt --floor` shows all pairs."
 
       - alert: DomicilePeerLost
         expr: domicile_peer_nodes - (domicile_peer_connected or domicile_peer_nodes * 0) > 0
@@ -54,58 +54,97 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has no connection to {{ $value }} nodes in {{ $labels.peer_region }}"
-          action: "The node's log says why: `peer not connected`."
+          action: "Run `domctl doctor`, which names down, isolated and wiped nodes. Search this node's log for `peer not connected`."
 
       - alert: DomicileWritesSlow
         expr: histogram_quantile(0.9, sum by (instance, op, le) (rate(domicile_op_floor_ratio_bucket{op=~"put|cas|delete|txn"}[10m]))) > 3
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: one {{ $labels.op }} in ten takes more than {{ $value | humanize }} times what the distances allow"
-          action: "`domctl key explain KEY --op put` has the path. Disks (domicile_journal_fsync_seconds) and leaders far from writers are the usual causes."
+          summary: "{{ $labels.instance }}: p90 {{ $labels.op }} latency is {{ $value | humanize }} times the minimum for the distances"
+          action: "Check for slow disks (domicile_journal_fsync_seconds) and leaders far from writers (`domctl key explain KEY --op put`)."
 
       - alert: DomicileDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(domicile_journal_fsync_seconds_bucket[10m]))) > 0.1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: the journal's disk takes {{ $value | humanizeDuration }} for one write in a hundred"
-          action: "Every write waits for it."
+          summary: "{{ $labels.instance }}: p99 journal sync time is {{ $value | humanizeDuration }}"
+          action: "Check the disk for errors and competing I/O."
 
-      # Half of what leases bear. For two minutes, because a way that gets longer looks like drift for ten seconds.
+      # Half the drift that leases tolerate. A route change looks like drift for about ten seconds, hence the delay.
       - alert: DomicileClockDrifts
         expr: abs(domicile_clock_drift_ratio) > 0.005
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: its clock and one in {{ $labels.peer_region }} differ in rate by {{ $value | humanizePercentage }}"
-          action: "Beyond 1 % a strong read may be stale. Stop the node that differs from all regions, and look at its clock: docs/operations/install.md#clocks."
+          summary: "The clock rates of {{ $labels.instance }} and a node in {{ $labels.peer_region }} differ by {{ $value | humanizePercentage }}"
+          action: "Leases assume at most 1 % drift. Repair the clock of the node that differs from all regions. See docs/operations/install.md#clocks."
 
       - alert: DomicileDiskFull
         expr: domicile_journal_full == 1
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: the disk is full; it takes no writes"
-          action: "Make room: docs/operations/recovery.md#full-disk."
+          summary: "{{ $labels.instance }} has a full disk and refuses writes"
+          action: "Enlarge the volume or free space on it. Do not delete files in the data directory. See docs/operations/recovery.md#full-disk."
 
       - alert: DomicileEraseLate
         expr: domicile_erase_late > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} has bytes that should be gone, of {{ $value }} replicas"
-          action: "Longer than erase_within of their policy: docs/concepts/erasure.md has the causes."
+          summary: "{{ $labels.instance }}: erasure of {{ $value }} replicas is overdue"
+          action: "Deleted data has outlived the policy's erase_within. See docs/concepts/erasure.md for the causes."
 
       - alert: DomicileLedgerUncovered
         expr: domicile_ledger_head_age_seconds > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: what its ledger says since {{ $value | humanizeDuration }} is covered by no head that meta keeps"
-          action: "Meta has no leader, or this node does not reach it: `domctl audit heads`."
+          summary: "{{ $labels.instance }}: meta has stored no new ledger head for {{ $value | humanizeDuration }}"
+          action: "Check that meta has a leader and that this node can reach it. Run `domctl audit heads`."
 
       - alert: DomicileCertificateEnds
         expr: domicile_cert_not_after_timestamp_seconds - time() < 21 * 86400
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }}: its certificate ends in {{ $value | humanizeDuration }}"
-          action: "Make a new one and send the node SIGHUP: docs/operations/certificates.md."
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Issue a new one with `domctl cert create-node` and send the node SIGHUP. See docs/operations/certificates.md."
+
+      - alert: DomicileReplicaDiverged
+        expr: domicile_node_condition{condition="diverged"} == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} holds committed entries that conflict with the leader's"
+          action: "Copy its data directory for safekeeping, then drain and replace the node."
+
+      - alert: DomicileNodeRecovering
+        expr: domicile_node_condition{condition="recovering"} == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} lost part of its disk state and does not vote"
+          action: "Start the nodes that hold the other replicas and wait for it to catch up."
+
+      - alert: DomicileClockSkew
+        expr: domicile_node_condition{condition="clock_skew"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} disagrees with the majority, so the node does not lead or use leases"
+          action: "Repair time synchronization on the node."
+
+      - alert: DomicileNodeCondition
+        expr: domicile_node_condition{condition!~"diverged|recovering|clock_skew"} == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} reports the condition {{ $labels.condition }}"
+          action: "Run `domctl doctor` for details and a suggested fix."
+
+      - alert: DomicileReplicasBehind
+        expr: domicile_group_replicas_behind > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} followers of {{ $labels.instance }} are not catching up"
+          action: "Run `domctl doctor` to find their nodes."

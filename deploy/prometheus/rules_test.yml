@@ -32,6 +32,12 @@ tests:
         values: "0x240"
       - series: 'domicile_erase_late{instance="n1"}'
         values: "0x240"
+      - series: 'domicile_node_condition{instance="n1", condition="diverged"}'
+        values: "0x240"
+      - series: 'domicile_node_condition{instance="n1", condition="recovering"}'
+        values: "1x4 0x235"
+      - series: 'domicile_group_replicas_behind{instance="n1"}'
+        values: "2x4 0x235"
     promql_expr_test:
       - { eval_time: 1m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
       - { eval_time: 9m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
@@ -81,10 +87,33 @@ tests:
         values: "0+15x240"
       - series: 'domicile_cert_not_after_timestamp_seconds{instance="n1", role="node"}'
         values: "1728000x240"
+      - series: 'domicile_node_condition{instance="n1", condition="recovering"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="diverged"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="clock_skew"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="disk_full"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="disk_slow"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="log_blocked"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="connection_limit"}'
+        values: "1x240"
+      - series: 'domicile_node_condition{instance="n1", condition="trace_export"}'
+        values: "1x240"
+      - series: 'domicile_group_replicas_behind{instance="n1"}'
+        values: "2x240"
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 50m
         exp_samples:
+          - { labels: '{alertname="DomicileReplicaDiverged"}', value: 1 }
+          - { labels: '{alertname="DomicileNodeRecovering"}', value: 1 }
+          - { labels: '{alertname="DomicileClockSkew"}', value: 1 }
+          - { labels: '{alertname="DomicileNodeCondition"}', value: 5 }
+          - { labels: '{alertname="DomicileReplicasBehind"}', value: 1 }
           - { labels: '{alertname="DomicileResidencyViolated"}', value: 1 }
           - { labels: '{alertname="DomicileNodeDown"}', value: 1 }
           - { labels: '{alertname="DomicileShardsWithoutLeader"}', value: 1 }
