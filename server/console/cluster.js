@@ -16,7 +16,7 @@ export function regions_of({ map, status }) {
 			.filter((node) => node.region === region.name)
 			.map((node) => {
 				const told = status?.nodes.find((one) => one.node === node.id);
-				return { ...node, alive: told ? told.answers : node.alive, told };
+				return { ...node, alive: told ? told.alive : node.alive, told };
 			});
 		const alive = nodes.filter((node) => node.alive).length;
 		return {
@@ -87,10 +87,10 @@ export function strays_of({ map, status }) {
 
 const problems = {
 	placement: 'placement',
-	replication_send: 'sent to a copy',
-	replication_receive: 'received from a copy',
+	replication_send: 'replication, outbound',
+	replication_receive: 'replication, inbound',
 	storage: 'storage',
-	transit: 'relayed',
+	transit: 'transit',
 	reader: 'readers',
 	writer: 'writers',
 	policy: 'policy',

@@ -41,8 +41,8 @@ function Verdict({ explained }) {
 	if (policy === null) return html`<p class="lead" role="status"><${Bad} /> ${reason}. <span class="faint">${fix}</span></p>`;
 	return html`<p class="lead" role="status">
 		${allowed ? html`<${Good} /> Allowed by ` : html`<${Bad} /> Refused by `}<b>${rule}</b>${' of policy '}
-		<a href=${`#/world/${encodeURIComponent(policy)}`}>${policy}</a>, which holds by ${binding}.
-		${!allowed && html`${' '}No byte of it leaves the client.${' '}<span class="faint">To allow it: ${fix}.</span>`}</p>`;
+		<a href=${`#/world/${encodeURIComponent(policy)}`}>${policy}</a>, selected by the ${binding}.
+		${!allowed && html`${' '}The request never leaves the client.${' '}<span class="faint">To allow it: ${fix}.</span>`}</p>`;
 }
 
 // What it takes beside what physics asks for.
@@ -59,7 +59,7 @@ const cost_columns = (most) => [
 ];
 
 function described(replica) {
-	return replica.label + (replica.leads ? ' (leads)' : replica.role === 'witness' ? ' (witness, no data)' : '');
+	return replica.label + (replica.leads ? ' (leader)' : replica.role === 'witness' ? ' (witness, no data)' : '');
 }
 
 function Explained({ explained, regions }) {
@@ -69,7 +69,7 @@ function Explained({ explained, regions }) {
 		${
 			explained.policy !== null &&
 			html`<${Timetable} explained=${explained} regions=${regions} />
-			<${Table} caption="From each region, in ms, beside the floor: what physics asks of any protocol"
+			<${Table} caption="Expected latency from each region in ms; in grey, the minimum for any protocol"
 				rows=${rows} columns=${cost_columns(most)} />
 			<dl><div><dt>Shard</dt><dd>${explained.shard} on ${explained.replicas.map(described).join(', ')}</dd></div>
 				<div><dt>Rules</dt><dd>${explained.rules}</dd></div></dl>`
@@ -106,8 +106,8 @@ export function Key() {
 		${
 			!explained &&
 			!error &&
-			html`<p class="lead faint">Type a key, also one that does not exist: which policy holds for it, which way an
-			operation takes, what it costs from every region. Nothing is read or written.</p>`
+			html`<p class="lead faint">Enter a key to see its policy, the path of a request and the latency from each region.${' '}
+			The key need not exist. Nothing is read or written.</p>`
 		}
 		${error && html`<p class="notice" role="alert">${error.message}. ${error.why} ${error.cure}</p>`}
 		${explained && html`<${Explained} explained=${explained} regions=${regions} />`}

@@ -1,9 +1,9 @@
 // server/console/latency.js: how far the regions are apart, what that makes of an operation under each policy, and what
-// operations took at this node just now. Every figure stands beside its floor.
+// operations took at each node recently. Every figure stands beside its floor.
 import { html } from 'htm/preact';
-import { links_of, ms, regions_of } from './cluster.js';
+import { links_of, ms, plural, regions_of } from './cluster.js';
 import { useCosts } from './costs.js';
-import { live, pair, useLive } from './live.js';
+import { live, pair, useLive, usePolled } from './live.js';
 import { Command, useSize } from './parts.js';
 
 const SPARK = 60; // rounds, each about a second
@@ -38,7 +38,7 @@ function Matrix({ regions, rtt, links }) {
 		return html`<td class=${`measured ${link.grade}`}><b>${ms(link.rtt_ms)}</b><${Spark} values=${live.history.rtt.get(key) ?? []} /></td>`;
 	};
 	return html`<div class="scroll" tabindex="0" role="region" aria-label="Round trips"><table class="matrix">
-		<caption>Round trips${' '}<span class="faint">ms; below the diagonal: how many times light in fibre</span></caption>
+		<caption>Round trips${' '}<span class="faint">ms; below the diagonal: ratio to light in fibre</span></caption>
 		<thead><tr><td></td>${regions.map(({ name }) => html`<th scope="col">${name}</th>`)}</tr></thead>
 		<tbody>${regions.map(
 			({ name }, row) =>
@@ -52,7 +52,7 @@ function Links({ links }) {
 	const listed = links.filter((link) => !link.cut && link.ratio != null).sort((a, b) => b.ratio - a.ratio);
 	const longest = Math.max(1, ...listed.map((link) => link.rtt_ms));
 	const part = (time) => ({ width: `${(100 * time) / longest}%` });
-	return html`<section class="links"><h2>Light in fibre, and the rest${' '}<span class="faint">farthest above the floor first</span></h2>
+	return html`<section class="links"><h2>Fibre minimum + network overhead${' '}<span class="faint">highest ratio first</span></h2>
 		${listed.slice(0, BARS_MAX).map((link) => {
 			const rest = Math.max(0, link.rtt_ms - link.floor_ms);
 			return html`<div key=${`${link.from} ${link.to}`} class=${link.grade}><span>${link.from} – ${link.to}</span>
@@ -70,7 +70,7 @@ function Costs({ costs, regions }) {
 	const cells = (one) => html`<td><${Beside} value=${one?.write_ms} floor=${one?.write_floor_ms} /></td>
 		<td><${Beside} value=${one?.read_ms} floor=${one?.read_floor_ms} /></td>`;
 	return html`<div class="scroll" tabindex="0" role="region" aria-label="Expected times"><table class="paired">
-		<caption>Expected of an operation${' '}<span class="faint">ms, beside the floor that physics sets to any protocol</span></caption>
+		<caption>Expected latency${' '}<span class="faint">ms; in grey, the floor: the minimum for any protocol at these distances</span></caption>
 		<thead>
 			<tr><td></td>${regions.map(({ name }) => html`<th scope="colgroup" colspan="2">from ${name}</th>`)}</tr>
 			<tr><th scope="col">Policy</th>${regions.map(() => html`<th scope="col">write</th><th scope="col">strong read</th>`)}</tr>
@@ -82,25 +82,18 @@ function Costs({ costs, regions }) {
 	</table></div>`;
 }
 
-// Each second of one operation at one node: a dot where half of them were done, a line up to where all but one of a hundred were.
-function Plot({ op, node, floor }) {
+// One kind of operation at one node. Each five-second window is a dot at p50 with a line up to p99.
+function Plot({ op, windows, floor }) {
 	const [ref, { width }] = useSize();
 	const height = 132;
-	const seconds = live.history.rates.flatMap(({ at, items }) => {
-		const found = items.find((item) => item.node === node)?.ops.find((one) => one.op === op);
-		const age = (Date.now() - at) / PLOTTED_MS;
-		return found?.count > 0 && age < 1 ? [{ ...found, age }] : [];
-	});
-	const last = seconds.at(-1);
-	const high = Math.max(1, floor ?? 0, ...seconds.map((second) => second.p99_ms));
+	const points = windows.map((one) => ({ ...one, age: one.age_ms / PLOTTED_MS }));
+	const last = points.at(-1);
+	const total = points.reduce((sum, { count }) => sum + count, 0);
+	const high = Math.max(1, floor ?? 0, ...points.map((point) => point.p99_ms));
 	const x = (age) => (40 + (1 - age) * Math.max(0, width - 46)).toFixed(1);
 	const y = (value) => (height - 20 - (value / high) * (height - 40)).toFixed(1);
 	return html`<figure ref=${ref}>
-		<figcaption><b>${op}</b>${' '}${
-			last
-				? html`p50 <b>${ms(last.p50_ms)}</b>, p99 <b>${ms(last.p99_ms)}</b> ms`
-				: html`<span class="faint">none in the last three minutes</span>`
-		}</figcaption>
+		<figcaption><b>${op}</b>${' '}${plural(total, 'request')}; latest p50 <b>${ms(last.p50_ms)}</b>, p99 <b>${ms(last.p99_ms)}</b> ms</figcaption>
 		<svg width=${width} height=${height} aria-hidden="true">
 			<path class="tick" d=${`M${x(1)} ${y(0)}H${x(0)}M${x(1)} ${y(high)}H${x(0)}`} />
 			<text x="34" y=${+y(0) + 4} text-anchor="end">0</text><text x="34" y=${+y(high) + 4} text-anchor="end">${ms(high)}</text>
@@ -110,7 +103,7 @@ function Plot({ op, node, floor }) {
 				html`<path class="floor" d=${`M${x(1)} ${y(floor)}H${x(0)}`} />
 					<text class="floor-name" x="44" y=${+y(floor) + (floor < high / 4 ? -5 : 13)}>floor ${ms(floor)}</text>`
 			}
-			${seconds.map(
+			${points.map(
 				({ age, p50_ms, p99_ms }) => html`<path class="spread" d=${`M${x(age)} ${y(p50_ms)}V${y(p99_ms)}`} />
 					<circle class="half" cx=${x(age)} cy=${y(p50_ms)} r="2" />`,
 			)}
@@ -121,20 +114,28 @@ function Operations({ item, map, costs }) {
 	const region = map.nodes.find((node) => node.id === item.node)?.region;
 	const cost = costs.find(({ name }) => name === everything)?.regions.get(region);
 	const floors = { put: cost?.write_floor_ms, get: cost?.read_floor_ms };
-	const ops = [...new Set(['put', 'get', ...item.ops.map((one) => one.op)])];
-	return html`<section><h2>Operations at ${item.place}${' '}
+	return html`<section><h2>Requests at ${item.label}${' '}
 			<span class="faint">dots p50, lines to p99${cost ? `; floors of policy ${everything}` : ''}</span></h2>
-		<div class="plots">${ops.map((op) => html`<${Plot} key=${op} op=${op} node=${item.node} floor=${floors[op]} />`)}</div></section>`;
+		<div class="plots">${item.ops.map(({ op, windows }) => html`<${Plot} key=${op} op=${op} windows=${windows} floor=${floors[op]} />`)}</div></section>`;
+}
+function Traffic({ map, costs }) {
+	const nodes = usePolled('v1/latency');
+	if (!nodes) return html`<p class="faint">Loading request latency.</p>`;
+	const active = nodes.filter(({ ops }) => ops?.length > 0);
+	const unknown = nodes.filter(({ ops }) => ops === null).map(({ label }) => label);
+	return html`${active.map((item) => html`<${Operations} key=${item.node} item=${item} map=${map} costs=${costs} />`)}
+		${active.length === 0 && html`<p class="faint">No requests were reported in the last three minutes.</p>`}
+		${unknown.length > 0 && html`<p class="warn">No latency data from ${unknown.join(', ')}.</p>`}`;
 }
 
 export function Latency() {
-	const { map, rtt, rates } = useLive();
+	const { map, rtt } = useLive();
 	const regions = regions_of(live);
 	const links = links_of(live, regions);
 	const costs = useCosts(map);
 	return html`
 		<div class="beside"><${Matrix} regions=${regions} rtt=${rtt} links=${links} /><${Links} links=${links} /></div>
 		<${Costs} costs=${costs} regions=${regions} />
-		${rates.map((item) => html`<${Operations} key=${item.node} item=${item} map=${map} costs=${costs} />`)}
+		<${Traffic} map=${map} costs=${costs} />
 		<${Command} line="domctl region rtt" />`;
 }

@@ -1,10 +1,11 @@
 // server/console/live.js: what the node tells of the cluster, kept up by its stream of events (docs/guides/http.md), and how old
 // that is. The stream breaks when the node restarts, a tunnel closes, a laptop sleeps: it is opened again for ever, and what
 // was heard last stays on the screen with its age. Pages read `live` and are drawn anew whenever it changes.
-import { useEffect, useReducer } from 'preact/hooks';
+import { useEffect, useReducer, useState } from 'preact/hooks';
 
 const SILENT_MS = 3500; // an event comes every second
 const AGAIN_MS = 1500; // between two attempts
+const POLL_MS = 2000;
 const KEPT = 180; // rounds of history, about a second each
 
 export const live = {
@@ -12,11 +13,10 @@ export const live = {
 	map: null,
 	rtt: [],
 	operations: [],
-	rates: [],
 	cluster: null,
 	heard_ms: 0, // performance.now() of the last event; 0: none yet
 	refused: null, // why the node does not talk to us, in its words
-	history: { rates: [], rtt: new Map() },
+	history: { rtt: new Map() },
 };
 const listeners = new Set();
 export function changed() {
@@ -38,12 +38,33 @@ export async function ask(path) {
 	const answer = await fetch(path, { headers: { Accept: 'application/json' } });
 	const body = await answer.json().catch(() => null);
 	if (!answer.ok || !body?.items)
-		throw Object.assign(new Error(body?.what ?? `the node answers ${answer.status}`), {
+		throw Object.assign(new Error(body?.what ?? `HTTP status ${answer.status}`), {
 			why: body?.why ?? '',
 			cure: body?.do ?? '',
 			code: body?.code ?? '',
 		});
 	return body.items;
+}
+
+// The items of an API path, refreshed while the calling page is visible; null until the first response.
+export function usePolled(path) {
+	const [items, set_items] = useState(null);
+	useEffect(() => {
+		let stopped = false,
+			timer = 0;
+		const look = async () => {
+			const found = document.hidden || silent() ? null : await ask(path).catch(() => null);
+			if (stopped) return;
+			if (found) set_items(found);
+			timer = setTimeout(look, POLL_MS);
+		};
+		look();
+		return () => {
+			stopped = true;
+			clearTimeout(timer);
+		};
+	}, [path]);
+	return items;
 }
 
 export const pair = (a, b) => (a < b ? `${a} ${b}` : `${b} ${a}`);
@@ -69,10 +90,7 @@ const takes = {
 			keep(live.history.rtt.get(key), rtt_ms);
 		}
 	},
-	rates: (items) => {
-		live.rates = items;
-		keep(live.history.rates, { at: Date.now(), items });
-	},
+	rates: () => {}, // Sent every second, so it serves as the stream's heartbeat.
 };
 
 let source = null,

@@ -1,6 +1,7 @@
 // server/console/main.js: the frame around the pages: which one is open, how the cluster is, and how old that is.
 import { html, render } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
+import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
 import { Key } from './key.js';
@@ -15,6 +16,7 @@ const pages = [
 	['world', 'World', World],
 	['latency', 'Latency', Latency],
 	['residency', 'Residency', Residency],
+	['bindings', 'Bindings', Bindings],
 	['key', 'Key', Key],
 	['shards', 'Shards', Shards],
 	['slow', 'Slow', Slow],
@@ -29,24 +31,28 @@ function read_address() {
 
 // What stands between the reader and a true picture, worst first; null when nothing does.
 function notice() {
-	if (live.refused) return `This node refuses to tell: ${live.refused.message}. ${live.refused.why}`;
+	if (live.refused) return `This node refused the request: ${live.refused.message}. ${live.refused.why}`;
 	if (live.heard_ms === 0)
-		return age_ms() === Infinity && performance.now() > 4000 ? 'This node does not answer yet. Trying again.' : null;
-	if (silent()) return `No word from this node for ${duration(age_ms() / 1000)}. What you see is as old as that. Trying again.`;
+		return age_ms() === Infinity && performance.now() > 4000 ? 'This node has not responded yet. Retrying.' : null;
+	if (silent()) return `No response from this node for ${duration(age_ms() / 1000)}. The data shown is stale. Retrying.`;
+	if (live.status?.epoch === 0) return 'This node belongs to no cluster yet. Let it join one, or run domctl cluster init.';
 	if (live.status && live.status.meta_leader === null)
-		return 'This node cannot hear meta: who may store what is as it was when it last could.';
+		return 'This node cannot reach the meta leader. Policies and placement may be out of date.';
+	if (live.status?.unwritable) return `No key can be written: ${live.status.unwritable}.`;
 	return null;
 }
 
-const verdicts = { well: 'Well', degraded: 'Degraded', unavailable: 'Unavailable' };
+const verdicts = { well: 'Healthy', degraded: 'Degraded', unavailable: 'Unavailable' };
 function Verdict({ status }) {
-	if (!status) return html`<p class="verdict waiting">Listening</p>`;
+	if (!status) return html`<p class="verdict waiting">Connecting</p>`;
 	const old = silent(),
 		cut = links_of(live, regions_of(live)).filter((link) => link.cut && !link.a.lost && !link.b.lost);
+	const conditions = status.nodes.flatMap((node) => node.conditions).length;
 	const well = `${status.nodes_alive} of ${status.nodes_total} nodes, ${status.shards_led} of ${status.shards} shards led`;
 	return html`<p class=${`verdict ${old ? 'waiting' : status.verdict}`} role="status">
-		<b>${old ? 'Last heard: ' : ''}${verdicts[status.verdict]}</b>
+		<b>${old ? 'Last known: ' : ''}${verdicts[status.verdict]}</b>
 		<span>${status.problem ?? well}${cut.length > 0 && html`, <b class="cut">${plural(cut.length, 'link')} cut</b>`}</span>
+		${conditions > 0 && html`<a class="warn" href="#/nodes">${plural(conditions, 'condition')}</a>`}
 	</p>`;
 }
 
@@ -58,7 +64,7 @@ function Theme() {
 		localStorage.setItem('theme', theme);
 	}, [theme]);
 	const next = themes[(themes.indexOf(theme) + 1) % themes.length];
-	return html`<button class="theme" onClick=${() => set_theme(next)} aria-label=${`Colours: ${theme}. Change to ${next}`}>
+	return html`<button class="theme" onClick=${() => set_theme(next)} aria-label=${`Theme: ${theme}. Change to ${next}`}>
 		<svg viewBox="0 0 14 14" aria-hidden="true"><circle cx="7" cy="7" r="6" /><path d="M7 1a6 6 0 0 1 0 12z" /></svg>
 		${theme}</button>`;
 }
@@ -83,7 +89,7 @@ function Console() {
 		<a class="skip" href="#page" onClick=${(event) => {
 			event.preventDefault();
 			document.getElementById('page').focus();
-		}}>To the page</a>
+		}}>Skip to content</a>
 		<header>
 			<h1><a href="#/world">Domicile</a><span>${cluster ?? ''}</span></h1>
 			<nav aria-label="Pages">
@@ -96,7 +102,7 @@ function Console() {
 			${
 				live.map
 					? html`<${Page} chosen=${address.chosen} choose=${choose} />`
-					: !problem && html`<p class="faint">Asking the nodes.</p>`
+					: !problem && html`<p class="faint">Loading.</p>`
 			}
 		</main>`;
 }

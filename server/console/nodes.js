@@ -14,14 +14,28 @@ function Load({ node, most }) {
 function Days({ days }) {
 	return days == null ? '–' : html`<span class=${days < SOON_DAYS ? 'warn' : ''}>${days} days</span>`;
 }
+function State({ node }) {
+	const { state, why, conditions } = node.told ?? node;
+	if (!node.alive) return html`<span class="refused" title=${why}><${Bad} /> ${state.toLowerCase()}</span>`;
+	if (conditions.length > 0) return html`<span class="warn">${conditions.map(({ name }) => name).join(', ')}</span>`;
+	return html`<${Good} /> alive`;
+}
+const condition_columns = [
+	['Node', ({ label }) => label],
+	['Condition', ({ name }) => name],
+	['Severity', ({ severity }) => severity],
+	['Detail', ({ detail }) => detail, 'prose'],
+	['Effect', ({ effect }) => effect, 'prose'],
+	['Suggested fix', ({ fix }) => fix, 'prose'],
+];
 const columns = (map, most) => [
 	['Place', (node) => node.place],
-	['Answers', (node) => (node.alive ? html`<${Good} /> yes` : html`<span class="refused"><${Bad} /> no</span>`)],
+	['State', (node) => html`<${State} node=${node} />`],
 	['Service', (node) => node.service],
 	['Meta', (node) => node.meta],
-	['Replicas, and leads among them', (node) => html`<${Load} node=${node} most=${most} />`],
+	['Replicas, leaders', (node) => html`<${Load} node=${node} most=${most} />`],
 	[
-		'Map',
+		'Map epoch',
 		({ told }) => html`<span class=${told?.map_epoch === map.epoch ? '' : 'warn'}>${told?.map_epoch || '–'}</span>`,
 		'number',
 	],
@@ -32,8 +46,12 @@ const columns = (map, most) => [
 ];
 
 export function Nodes() {
-	const { map } = useLive();
+	const { map, status } = useLive();
 	const nodes = regions_of(live).flatMap((region) => region.nodes);
 	const most = Math.max(1, ...nodes.map((node) => node.replicas));
-	return html`<${Table} caption="Nodes" rows=${nodes} columns=${columns(map, most)} /><${Command} line="domctl node list" />`;
+	const conditions = (status?.nodes ?? []).flatMap(({ label, conditions }) =>
+		conditions.map((condition) => ({ ...condition, label, id: `${label} ${condition.name}` })),
+	);
+	return html`${conditions.length > 0 && html`<${Table} caption="Conditions" rows=${conditions} columns=${condition_columns} />`}
+		<${Table} caption="Nodes" rows=${nodes} columns=${columns(map, most)} /><${Command} line="domctl node list" />`;
 }

@@ -10,7 +10,7 @@ function Presence({ here }) {
 	if (!here.allowed && here.copies > 0) return html`<span class="breach"><${Bad} /> ${here.copies}</span>`;
 	if (here.witnesses > 0) return html`<span class="faint">${plural(here.witnesses, 'witness')}, no data</span>`;
 	if (!here.allowed) return html`<span class="never"><${Good} /> 0</span>`;
-	if (here.copies === 0) return html`<span class="faint">may</span>`;
+	if (here.copies === 0) return html`<span class="faint">allowed</span>`;
 	return html`<b>${here.copies}</b>${here.leads > 0 && html`${' '}<span class="faint">leads ${here.leads}</span>`}`;
 }
 const none_wanted = (count) => (count > 0 ? html`<${Bad} /> ${count}` : html`<${Good} /> 0`);
@@ -31,21 +31,21 @@ function doors_of(nodes) {
 
 const policy_columns = (regions) => [
 	['Policy', ({ name }) => html`<a href=${`#/world/${encodeURIComponent(name)}`}>${name}</a>`],
-	['May rest in', (policy) => selectors(policy.store_in, policy.never_in)],
+	['Stored in', (policy) => selectors(policy.store_in, policy.never_in)],
 	...regions.map(({ name }) => [name, (policy) => html`<${Presence} here=${policy.found.get(name)} />`]),
 	['Erased within', (policy) => duration(policy.erase_within_s), 'number'],
 ];
 const door_columns = [
-	['Door', (door) => layer_name(door.name)],
+	['Check', (door) => layer_name(door.name)],
 	['Refused', (door) => door.refused.toLocaleString('en'), 'number'],
-	['Got through', (door) => none_wanted(door.passed), 'number'],
+	['Violations', (door) => none_wanted(door.passed), 'number'],
 ];
 const erasure_columns = [
 	['Node', (node) => node.label],
 	['Pending', ({ erasure }) => erasure.purges_pending, 'number'],
 	['Oldest', ({ erasure }) => (erasure.purges_pending > 0 ? duration(erasure.oldest_purge_s) : '–'), 'number'],
 	['Done', ({ erasure }) => erasure.purges_total, 'number'],
-	['Late', ({ erasure }) => none_wanted(erasure.late), 'number'],
+	['Overdue', ({ erasure }) => none_wanted(erasure.late), 'number'],
 ];
 const ledger_columns = [
 	['Node', (node) => node.label],
@@ -62,15 +62,15 @@ export function Residency() {
 	const policies = map.policies.map((policy) => ({ ...policy, found: presence(map, policy) }));
 	return html`
 		<p class=${`claim ${strays > 0 ? 'bad' : ''}`}><b>${strays}</b>
-			<span>copies where they may not be, and bytes that crossed a border they may not cross,<br />
-			by the map and the counters of ${plural(nodes.length - mute, 'node')}.
-			${mute > 0 && html`${' '}<span class="warn">${plural(mute, 'node')} silent.</span>`}</span></p>
+			<span>residency violations (misplaced copies or forbidden transfers),<br />
+			according to the cluster map and the counters of ${plural(nodes.length - mute, 'node')}.
+			${mute > 0 && html`${' '}<span class="warn">${plural(mute, 'node')} did not report.</span>`}</span></p>
 		<${Table} caption="Copies, by policy and region" rows=${policies} columns=${policy_columns(regions)} />
 		<div class="columns">
-			<${Table} caption="Refused at the doors" rows=${doors_of(nodes)} columns=${door_columns} empty="no node has told yet" />
-			<${Table} caption="Erasures" rows=${nodes.filter((node) => node.erasure)} columns=${erasure_columns} empty="no node has told yet" />
-			<${Table} caption="Ledgers: their last signed heads" rows=${nodes.filter((node) => node.ledger)} columns=${ledger_columns}
-				empty="none is signed yet" />
+			<${Table} caption="Residency checks" rows=${doors_of(nodes)} columns=${door_columns} empty="No node has reported yet." />
+			<${Table} caption="Erasures" rows=${nodes.filter((node) => node.erasure)} columns=${erasure_columns} empty="No node has reported yet." />
+			<${Table} caption="Latest signed ledger heads" rows=${nodes.filter((node) => node.ledger)} columns=${ledger_columns}
+				empty="None signed yet." />
 		</div>
 		<${Command} line="domctl policy verify" />`;
 }

@@ -7,12 +7,12 @@ import { Command, Table } from './parts.js';
 const LISTED_MAX = 200;
 const WIDTH = 1000; // of a range, in its own units
 
-const silent = (shard) => shard.replicas.filter((replica) => replica.state === 'no answer').length;
+const replica_label = ({ label, health }) => (health === 'ok' ? label : `${label} (${health})`);
 // What is wrong with it, worst first, and how it is coloured; null: nothing.
 function trouble(shard) {
 	if (shard.leader === null) return { text: 'no leader', kind: 'leaderless' };
-	if (shard.copies < shard.copies_wanted) return { text: 'too few copies', kind: 'under' };
-	if (silent(shard) > 0) return { text: `${plural(silent(shard), 'replica')} silent`, kind: 'under' };
+	if (shard.problems.length > 0) return { text: `replica ${shard.problems.join(', ')}`, kind: 'under' };
+	if (shard.copies_live < shard.copies_wanted) return { text: 'too few copies', kind: 'under' };
 	return shard.operation ? { text: 'moving', kind: 'moving' } : null;
 }
 
@@ -38,11 +38,11 @@ function Range({ policy, map, regions }) {
 
 const shard_columns = [
 	['Shard', (shard) => shard.id],
-	['What', (shard) => trouble(shard).text],
+	['State', (shard) => trouble(shard).text],
 	['Policy', (shard) => shard.policy],
-	['Copies', (shard) => `${shard.copies} of ${shard.copies_wanted}`, 'number'],
+	['Live copies', (shard) => `${shard.copies_live} of ${shard.copies_wanted}`, 'number'],
 	['Leader', (shard) => shard.leader ?? '–'],
-	['On', (shard) => shard.labels.join(', ')],
+	['Replicas', (shard) => shard.replicas.map(replica_label).join(', ')],
 	['Operation', (shard) => shard.operation ?? '–', 'number'],
 ];
 
@@ -62,8 +62,8 @@ const operation_columns = [
 		<progress max=${Math.max(1, one.steps)} value=${one.steps_done} aria-label=${`operation ${one.id}`}></progress>
 		<span>${one.steps_done} of ${one.steps}</span></span>`,
 	],
-	['Left', left, 'number'],
-	['What', (one) => one.text],
+	['Remaining', left, 'number'],
+	['Description', (one) => one.text],
 ];
 
 export function Shards() {
@@ -72,16 +72,22 @@ export function Shards() {
 	const leading = regions.filter((region) => map.shards.some((shard) => shard.leader?.startsWith(region + '/')));
 	const troubled = map.shards.filter(trouble);
 	const running = operations.filter((one) => one.state === 'running' || one.state === 'cancelling');
-	const newest = [...operations].sort((a, b) => Number(b.id) - Number(a.id)).slice(0, LISTED_MAX);
+	const finished = operations.filter((one) => !running.includes(one));
+	const failed = finished.filter((one) => one.state === 'failed').length;
+	const newest = (list) => [...list].sort((a, b) => Number(b.id) - Number(a.id)).slice(0, LISTED_MAX);
 	return html`
-		<section><h2>${plural(map.shards.length, 'shard')}, each policy's over the range of hashes${' '}
-			<span class="faint">led from ${leading.map((region) => html`<i class=${`swatch ${colour(regions, region)}`}></i>${` ${region} `}`)}</span></h2>
+		<section><h2>${plural(map.shards.length, 'shard')} by policy and hash range${' '}
+			<span class="faint">leader in ${leading.map((region) => html`<i class=${`swatch ${colour(regions, region)}`}></i>${` ${region} `}`)}</span></h2>
 			<div class="ranges">
 				${map.policies.map((policy) => html`<${Range} key=${policy.name} policy=${policy} map=${map} regions=${regions} />`)}</div>
 		</section>
-		<${Table} caption=${troubled.length > 0 ? `${plural(troubled.length, 'shard')} to watch` : 'Shards to watch'}
+		<${Table} caption=${troubled.length > 0 ? `${plural(troubled.length, 'shard')} needing attention` : 'Shards needing attention'}
 			rows=${troubled.slice(0, LISTED_MAX)} columns=${shard_columns} empty="None: every shard has its copies and a leader." />
-		<${Table} caption=${running.length > 0 ? `${plural(running.length, 'operation')} under way` : 'Operations'}
-			rows=${newest} columns=${operation_columns} empty="None, and none ended lately." />
+		<${Table} caption=${running.length > 0 ? `${plural(running.length, 'operation')} running` : 'Running operations'}
+			rows=${newest(running)} columns=${operation_columns} empty="None." />
+		<details class="tables finished" hidden=${finished.length === 0}>
+			<summary>${plural(finished.length, 'finished operation')}${failed > 0 && html`, <span class="warn">${failed} failed</span>`}</summary>
+			<${Table} caption="Finished operations" rows=${newest(finished)} columns=${operation_columns} />
+		</details>
 		<${Command} line=${running.length > 0 ? 'domctl operation list' : 'domctl shard list'} />`;
 }

@@ -73,13 +73,13 @@ function Sea({ land, view, allowed }) {
 // --- regions ---
 
 function site_note(region, here, policy, alone) {
-	if (region.lost) return 'does not answer';
+	if (region.lost) return 'unreachable';
 	if (alone) return 'cut off';
 	if (region.service !== 'full') return region.service;
 	if (!here) return region.leaders > 0 ? `leads ${region.leaders} of ${region.shards}` : plural(region.shards, 'shard');
 	if (here.leads > 0) return `leads ${here.leads} of ${policy.shards}`;
-	if (here.copies > 0) return policy.reads === 'local' ? 'answers reads' : 'copies';
-	return here.witnesses > 0 ? 'witness, no data' : here.allowed ? 'allowed, no copy' : 'never here';
+	if (here.copies > 0) return policy.reads === 'local' ? 'serves reads' : 'copies';
+	return here.witnesses > 0 ? 'witness, no data' : here.allowed ? 'allowed, no copy' : 'not allowed';
 }
 
 // Where regions stand, and how large. Those without coordinates (a laboratory, a factory) stand in a ring, without land.
@@ -221,7 +221,7 @@ export function Sheet({ regions, links, policy, found, flow }) {
 		return told && boxes.length > 0 ? find_room(boxes, taken, view) : null;
 	});
 	return html`<div class="chart" ref=${ref}>
-		<svg width=${width} height=${height} role="img" aria-label="Map of the regions and the round trips between them; below as tables">
+		<svg width=${width} height=${height} role="img" aria-label="Map of the regions and the round trips between them; the same data follows as tables">
 			${
 				view.schematic
 					? html`<rect class="sea bounded" width=${width} height=${height} />`
@@ -240,7 +240,7 @@ export function Sheet({ regions, links, policy, found, flow }) {
 			!view.schematic &&
 			homes.length > 0 &&
 			homes.length < regions.length &&
-			html`<button class="closer" onClick=${() => set_near(!near)}>${near ? 'whole chart' : 'closer'}</button>`
+			html`<button class="closer" onClick=${() => set_near(!near)}>${near ? 'zoom out' : 'zoom in'}</button>`
 		}
 	</div>`;
 }

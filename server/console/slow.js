@@ -1,42 +1,20 @@
 // server/console/slow.js: operations that took a node longer than they should have, and what they waited for: a piece of the
 // bar for each phase, and a mark where it should have ended.
 import { html } from 'htm/preact';
-import { useEffect, useState } from 'preact/hooks';
 import { ms } from './cluster.js';
-import { ask, silent } from './live.js';
+import { usePolled } from './live.js';
 import { Command, Table } from './parts.js';
 
-const LOOK_MS = 2000;
 const phases = {
-	queue: 'until it was given to the log, or to the leader',
-	forward: 'to the leader and back',
-	journal: 'the disk of this node',
-	replicate: 'other copies',
-	hold: 'a write of the same key',
-	apply: 'the engine',
-	read: 'the value',
+	queue: 'waiting to be proposed',
+	forward: 'round trip to the leader',
+	journal: 'local disk sync',
+	replicate: 'waiting for other replicas',
+	hold: 'waiting for a write to the key',
+	apply: 'storage engine write',
+	read: 'storage engine read',
 };
-const colour = (phase) => `lead-${Object.keys(phases).indexOf(phase) % 6}`; // no operation has both queue and read
-
-function useSlow() {
-	const [slow, set_slow] = useState(null);
-	useEffect(() => {
-		let stopped = false,
-			timer = 0;
-		const look = async () => {
-			const found = document.hidden || silent() ? null : await ask('v1/slow').catch(() => null);
-			if (stopped) return;
-			if (found) set_slow(found);
-			timer = setTimeout(look, LOOK_MS);
-		};
-		look();
-		return () => {
-			stopped = true;
-			clearTimeout(timer);
-		};
-	}, []);
-	return slow;
-}
+const colour = (phase) => `phase-${phase}`;
 
 function Waits({ one, longest }) {
 	const part = (time) => `${(100 * time) / longest}%`;
@@ -46,22 +24,22 @@ function Waits({ one, longest }) {
 		<span>${one.waited_for} ${ms(one.phases_ms[one.waited_for])}</span></span>`;
 }
 const columns = (longest) => [
-	['At', (one) => new Date(one.at).toLocaleTimeString()],
+	['Time', (one) => new Date(one.at).toLocaleTimeString()],
 	['Operation', (one) => [one.read, one.op].filter(Boolean).join(' ')],
 	['Client in', (one) => one.region ?? '–'],
 	['Node', (one) => one.label],
 	['Policy', (one) => one.policy],
 	['Shard', (one) => one.shard, 'number'],
-	['Took, ms', (one) => ms(one.took_ms), 'number'],
+	['Latency, ms', (one) => ms(one.took_ms), 'number'],
 	['Expected', (one) => ms(one.expected_ms), 'number'],
-	['Waited most for', (one) => html`<${Waits} one=${one} longest=${longest} />`],
+	['Longest phase', (one) => html`<${Waits} one=${one} longest=${longest} />`],
 ];
 
 export function Slow() {
-	const slow = useSlow();
+	const slow = usePolled('v1/slow');
 	const longest = Math.max(1, ...(slow ?? []).map((one) => one.took_ms));
-	return html`<p>${Object.entries(phases).map(([phase, what]) => html`<i class=${`swatch ${colour(phase)}`}></i>${` ${phase}: ${what} `}`)}</p>
-		<${Table} caption="Took longer than it should have" rows=${slow ?? []} columns=${columns(longest)}
-			empty=${slow ? 'Nothing: each node tells its last 32.' : 'Asking the nodes.'} />
+	return html`<p class="phases">${Object.entries(phases).map(([phase, what]) => html`<span><i class=${`swatch ${colour(phase)}`}></i>${` ${phase}: ${what}`}</span>`)}</p>
+		<${Table} caption="Slow operations" rows=${slow ?? []} columns=${columns(longest)}
+			empty=${slow ? 'None. Each node reports its latest 32.' : 'Loading.'} />
 		<${Command} line="domctl slow" />`;
 }

@@ -88,7 +88,7 @@ export function Timetable({ explained, regions }) {
 	const y = (name) => TOP + 14 + rows.indexOf(name) * GAP;
 	const duty = (name) =>
 		[name === origin && 'client', name === leader ? 'leader' : copies.includes(name) && 'copy'].filter(Boolean).join(', ');
-	const told = answered ? `answered after ${ms(explained.expected_ms)} ms` : explained.allowed ? 'nobody leads' : 'refused';
+	const told = answered ? `answered after ${ms(explained.expected_ms)} ms` : explained.allowed ? 'no leader' : 'refused';
 	return html`<div class="timetable" ref=${ref}>
 		<svg width=${width} height=${height} role="img" aria-label=${`From ${origin}: ${told}`}>
 			${answered && html`<${Axis} last=${last} width=${width} height=${height} x=${x} />`}

@@ -10,11 +10,11 @@ import { Sheet } from './sheet.js';
 
 function Legend({ policy }) {
 	return html`<div class="legend" aria-hidden="true">
-		<span>Round trips in ms, and how many times light in fibre:</span>
+		<span>Round trips in ms, and ratio to light in fibre:</span>
 		${grades.map(([name, text]) => html`<span><i class=${`stroke ${name}`}></i>${text}</span>`)}
 		<span><i class="stroke cut"></i>cut</span>
-		<span><svg width="16" height="14" viewBox="0 0 16 14"><path class="flare" d="M1 13c1-7 8-12 14-12c0 6-6 11-14 12z" /></svg>leads</span>
-		${policy && html`<span><i class="patch"></i>where its bytes may rest</span>`}
+		<span><svg width="16" height="14" viewBox="0 0 16 14"><path class="flare" d="M1 13c1-7 8-12 14-12c0 6-6 11-14 12z" /></svg>leader</span>
+		${policy && html`<span><i class="patch"></i>storage allowed</span>`}
 	</div>`;
 }
 
@@ -53,19 +53,19 @@ const policy_facts = (policy, map) => [
 			.map(bound_keys)
 			.join(', ') || 'none yet',
 	],
-	['May rest in', selectors(policy.store_in, policy.never_in)],
+	['Stored in', selectors(policy.store_in, policy.never_in)],
 	['Copies', `${policy.copies}, each in its own ${policy.spread}`],
 	['Survives', policy.survive ? `the loss of a ${policy.survive}` : 'no loss'],
-	['Reads', policy.reads === 'local' ? 'answered by every copy, at once' : 'answered by the leader'],
+	['Reads', policy.reads === 'local' ? 'served locally by every copy' : 'served by the leader'],
 	['Readers in', selectors(policy.read_from)],
 	['Writers in', selectors(policy.write_from)],
 ];
 const cluster_facts = (status) => [
-	['Refused', `${plural(status.residency.refused_total, 'request')}, by rule`],
-	['Missing', `copies of ${plural(status.under_copied, 'shard')}`],
-	['Under way', html`<a href="#/shards">${plural(status.operations_running, 'operation')}</a>`],
+	['Refused', `${plural(status.residency.refused_total, 'request')}, by policy`],
+	['Degraded', plural(status.under_copied, 'shard')],
+	['Running', html`<a href="#/shards">${plural(status.operations_running, 'operation')}</a>`],
 	['Erasing', plural(status.erasure.purges_pending, 'replica')],
-	['Meta', `${status.meta_voters_alive} of ${status.meta_voters} voters answer`],
+	['Meta', `${status.meta_voters_alive} of ${status.meta_voters} voters alive`],
 ];
 
 function Expected({ map, policy, regions }) {
@@ -90,13 +90,13 @@ function Expected({ map, policy, regions }) {
 const region_columns = (policy, found) => [
 	['Region', (region) => region.name],
 	['Place', (region) => region.place],
-	['Nodes that answer', (region) => `${region.alive} of ${region.nodes.length}`, 'number'],
+	['Nodes alive', (region) => `${region.alive} of ${region.nodes.length}`, 'number'],
 	['Shards', (region) => region.shards, 'number'],
-	['Leads', (region) => region.leaders, 'number'],
+	['Leaders', (region) => region.leaders, 'number'],
 	...(policy
 		? [
 				[`Copies of ${policy.name}`, (region) => found.get(region.name).copies, 'number'],
-				['Its bytes may rest there', (region) => (found.get(region.name).allowed ? 'yes' : 'never')],
+				['Storage allowed', (region) => (found.get(region.name).allowed ? 'yes' : 'never')],
 			]
 		: []),
 ];
@@ -120,7 +120,7 @@ export function World({ chosen, choose }) {
 		<section class="sheet">
 			<${Sheet} regions=${regions} links=${links} policy=${policy} found=${found} flow=${flow} />
 			<${Legend} policy=${policy} />
-			<details class="tables"><summary>The chart as tables</summary>
+			<details class="tables"><summary>Show the map as tables</summary>
 				<${Table} caption="Regions" rows=${regions} columns=${region_columns(policy, found)} />
 				<${Table} caption="Links" rows=${links} columns=${link_columns} />
 			</details>
@@ -128,11 +128,11 @@ export function World({ chosen, choose }) {
 		</section>
 		<aside>
 			<p class=${strays > 0 ? 'claim bad' : 'claim'}><b>${strays}</b>
-				<span>${strays > 0 ? html`<${Bad} />` : html`<${Good} />`} copies or bytes outside their domicile</span></p>
+				<span>${strays > 0 ? html`<${Bad} />` : html`<${Good} />`} residency violations</span></p>
 			<${Policies} map=${map} chosen=${policy?.name ?? null} choose=${choose} />
 			${policy && html`<${Facts} rows=${policy_facts(policy, map)} /><${Expected} map=${map} policy=${policy} regions=${regions} />`}
 			${!policy && status && html`<${Facts} rows=${cluster_facts(status)} />`}
-			<p class="rate"><b>${ms(rate)}</b> writes a second
+			<p class="rate"><b>${ms(rate)}</b> writes per second
 				${policy && ` under ${policy.name}`}</p>
 		</aside>`;
 }

@@ -3,6 +3,7 @@
 // off it within 5 s of its end, a node that falls silent is said to, and its stream comes back without a reload.
 // Pictures stay in OUT.
 // usage: node tests/console/look.js PACKAGES CHROMIUM OUT
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
@@ -92,12 +93,13 @@ async function judge(page, name, first) {
 // What each page must show of this cluster, besides being fit for everybody.
 const pages = {
 	world: ['.site >> nth=2', '[data-link="us-east-1 eu-west-1"]', '.claim:has-text("0")'],
-	'world/eu-only': ['.land.home >> nth=20', '.site.barred >> nth=1', 'text=never here'],
-	latency: ['.matrix td.measured >> nth=2', 'text=refused'],
+	'world/eu-only': ['.land.home >> nth=20', '.site.barred >> nth=1', 'text=not allowed'],
+	latency: ['.matrix td.measured >> nth=2', 'text=refused', 'section:has(h2:has-text("Requests at eu-west-1")) circle'],
+	bindings: ['tr:has(code:text-is("eu/")) a:text-is("eu-only")', 'text=all other keys'],
 	residency: ['.never >> nth=1', 'td:has-text("leads 8")'],
 	key: ['form input[type=text]'],
-	shards: ['.range rect >> nth=23'],
-	slow: ['caption:has-text("longer than it should")', 'text=other copies'],
+	shards: ['.range rect >> nth=23', 'details.finished:not([open]) td:text-is("done")'],
+	slow: ['caption:has-text("Slow operations")', 'text=other replicas'],
 	nodes: ['tbody tr >> nth=8'],
 };
 
@@ -119,6 +121,10 @@ async function look_at_pages(page, theme) {
 				.waitForSelector('.answer', { timeout: 5000, state: 'attached' })
 				.catch(() => fail('an allowed write has no answer'));
 			check(!page.url().includes('4711'), 'the key is in the address');
+		}
+		if (name === 'slow') {
+			const colours = await page.$$eval('.swatch', (all) => all.map((one) => getComputedStyle(one).backgroundColor));
+			check(new Set(colours).size === 7, `the seven phases do not have seven colours: ${colours}`);
 		}
 		await judge(page, `${name}, ${theme}`, theme === 'light');
 		await page.screenshot({ path: join(out, `${name.replace('/', '-')}-${theme}.png`) });
@@ -154,7 +160,7 @@ async function look_at_life(page) {
 	const node = Number(readFileSync(join(demo, 'us-east-1-n1', 'pid'), 'utf8'));
 	process.kill(node, 'SIGSTOP');
 	await within(8000, 'nobody says that the node is silent', (timeout) =>
-		page.waitForSelector('.notice:has-text("No word from this node")', { timeout }),
+		page.waitForSelector('.notice:has-text("No response from this node")', { timeout }),
 	);
 	await page.screenshot({ path: join(out, 'world-silent.png') });
 	process.kill(node, 'SIGCONT');
@@ -165,8 +171,30 @@ async function look_at_life(page) {
 	console.log(`| a cut is seen after ${cut} ms, its end after ${healed} ms; a silent node's stream is back after ${back} ms`);
 }
 
+// Replays the live cluster's events with a condition and a diverged replica added.
+async function look_at_faults(page) {
+	const load = async (name) => (await fetch(`${base}/v1/${name}`)).json();
+	const events = { status: await load('status'), map: await load('map') };
+	const detail = '<b>index 7</b>';
+	events.status.items[0].nodes[1].conditions = [{ name: 'diverged', severity: 'degraded', detail, effect: 'stopped', fix: 'drain' }];
+	Object.assign(events.status.items[0].nodes[2], { alive: false, state: 'WIPED' });
+	Object.assign(events.map.items[0].shards[0], { copies_live: 2, problems: ['diverged'] }).replicas[0].health = 'diverged';
+	const body = Object.entries(events).map(([name, data]) => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
+	await page.route('**/v1/watch', (route) => route.fulfill({ contentType: 'text/event-stream', body: body.join('') }));
+	for (const [name, texts] of Object.entries({ nodes: [detail, 'wiped'], shards: ['2 of 3', '(diverged)'] })) {
+		await page.goto(`${base}/#/${name}`);
+		for (const text of texts)
+			await within(10000, `${name} lacks ${text}`, (timeout) => page.waitForSelector(`td:has-text("${text}")`, { timeout }));
+		await page.screenshot({ path: join(out, `${name}-faults.png`) });
+	}
+	await page.close();
+}
+
 mkdirSync(out, { recursive: true });
 await weigh();
+// The Latency page must show this write, although it precedes the browser and goes to another node than the console's.
+execFileSync('domctl', ['--as-region', 'eu-west-1', 'key', 'put', 'eu/early', 'x']);
+execFileSync('domctl', ['binding', 'set', 'clinic/', 'eu-only', '--yes', '--wait']); // Leaves a finished operation.
 const browser = await chromium.launch({
 	executablePath: chromium_path,
 	args: process.getuid() === 0 ? ['--no-sandbox'] : [],
@@ -181,6 +209,7 @@ try {
 	page.on('request', (request) => request.url().startsWith(base) || fail(`asks ${request.url()}`));
 	await look_at_pages(page, 'light');
 	await look_at_pages(page, 'dark');
+	await look_at_faults(await browser.newPage());
 	await look_at_life(page);
 	await page.setViewportSize({ width: 390, height: 844 });
 	check(
