@@ -278,6 +278,27 @@ static void chunked_body_is_decoded_at_every_split(void **state)
 	end();
 }
 
+static void chunked_bodies_share_the_memory_budget(void **state)
+{
+	static const char large[] =
+		"PUT /large HTTP/1.1\r\nHost: h\r\nContent-Length: 1048576\r\nExpect: 100-continue\r\n\r\n";
+	static const char chunked[] = "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n";
+	int uploads[16];
+
+	(void)state;
+	begin(&visit_times);
+	for (unsigned i = 0; i < 16; i++) {
+		assert_int_equal(status_of(ask("PUT /large", chunked)), 200);
+		uploads[i] = dial();
+		say(uploads[i], large, sizeof(large) - 1);
+		assert_false(hear(uploads[i], answer, "100 Continue"));
+	}
+	assert_int_equal(status_of(ask("PUT /large", chunked)), 503);
+	for (unsigned i = 0; i < 16; i++)
+		close(uploads[i]);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -285,6 +306,7 @@ int main(void)
 		cmocka_unit_test(a_body_comes_only_where_it_is_let_in),
 		cmocka_unit_test(a_head_without_an_end_is_refused),
 		cmocka_unit_test(chunked_body_is_decoded_at_every_split),
+		cmocka_unit_test(chunked_bodies_share_the_memory_budget),
 		cmocka_unit_test(who_never_ends_is_ended),
 		cmocka_unit_test(who_leaves_before_the_answer_is_told_of),
 		cmocka_unit_test(who_only_stops_asking_has_its_answer),
