@@ -28,7 +28,7 @@ static json_t *load(const char *directory)
 	snprintf(path, sizeof(path), "%s/summary.json", directory);
 	json = json_load_file(path, 0, &error);
 	if (json == NULL || !json_is_array(json_object_get(json, "rows"))) {
-		fprintf(stderr, "dombench: %s is no summary of a run: %s\n", path,
+		fprintf(stderr, "dombench: %s is not a benchmark summary: %s\n", path,
 			json == NULL ? error.text : "it has no rows");
 		json_decref(json);
 		return NULL;
@@ -76,12 +76,12 @@ static void note_marks(const char *directory, const json_t *summary)
 	const char *region;
 
 	if (json_is_true(json_object_get(summary, "saturated")) || json_is_true(json_object_get(summary, "suspect")))
-		printf("note: %s is marked: its figures are no figures\n", directory);
+		printf("note: %s is marked as unreliable\n", directory);
 	json_object_foreach(workers, region, worker)
 	{
 		if (json_is_true(json_object_get(worker, "saturated")) ||
 			json_is_true(json_object_get(worker, "suspect")))
-			printf("note: %s is marked in %s\n", directory, region);
+			printf("note: %s is marked as unreliable in %s\n", directory, region);
 	}
 }
 
@@ -115,7 +115,7 @@ static void compare_latency(struct comparison *comparison, const char *label, co
 		worse	 ? "WORSE"
 		: better ? "better"
 			 : "same",
-		band == BAND_OVERLAPS  ? ", within the noise of its seconds"
+		band == BAND_OVERLAPS  ? ", within the noise between seconds"
 		: band == BAND_UNKNOWN ? ", noise not known"
 				       : "");
 }
@@ -185,12 +185,13 @@ int bench_compare(int argc, char **argv)
 {
 	uint64_t tolerance = 10, least_us = 300;
 	const struct flag flags[] = {
-		FLAG_NUMBER("tolerance", &tolerance, 1, 1000, "percent by which a figure may be worse (10)"),
-		FLAG_NUMBER("least-us", &least_us, 0, 1000000, "differences up to so many microseconds are none (300)"),
+		FLAG_NUMBER("tolerance", &tolerance, 1, 1000, "allowed regression in percent (default 10)"),
+		FLAG_NUMBER("least-us", &least_us, 0, 1000000,
+			"ignore differences up to this many microseconds (default 300)"),
 	};
 	int left = flags_parse(argc, argv,
-		"dombench compare DIR DIR: the second directory of results against the first\n\n"
-		"Ends with 14 when a figure is worse than the tolerance allows.",
+		"dombench compare DIR DIR: compare the second result directory with the first\n\n"
+		"Exits with 14 if a result is worse than the tolerance allows.",
 		flags, sizeof(flags) / sizeof(flags[0]));
 	struct comparison comparison = { (double)tolerance / 100, (double)least_us / 1000, 0, 0, 0 };
 	json_t *a, *b;
@@ -198,15 +199,15 @@ int bench_compare(int argc, char **argv)
 	if (left < 0)
 		return left == -1 ? 0 : 2;
 	if (left != 2) {
-		fputs("dombench: compare takes two directories\n", stderr);
+		fputs("dombench: compare requires two result directories\n", stderr);
 		return 2;
 	}
 	a = load(argv[1]);
 	b = load(argv[2]);
 	if (a == NULL || b == NULL || strcmp(text_of(a, "kind"), text_of(b, "kind")) != 0) {
 		if (a != NULL && b != NULL)
-			fprintf(stderr, "dombench: one is a %s, the other a %s\n", text_of(a, "kind"),
-				text_of(b, "kind"));
+			fprintf(stderr, "dombench: cannot compare a %s with a %s; use results of the same benchmark\n",
+				text_of(a, "kind"), text_of(b, "kind"));
 		json_decref(a);
 		json_decref(b);
 		return 10;

@@ -98,7 +98,7 @@ failed_to:
 	close(to[0]);
 	close(to[1]);
 failed:
-	fprintf(stderr, "dombench: a worker cannot be started: %s\n", strerror(errno));
+	fprintf(stderr, "dombench: cannot start a worker: %s\n", strerror(errno));
 	return false;
 }
 
@@ -128,7 +128,7 @@ bool crew_await_ready(struct crew *crew, uint64_t timeout_ns)
 
 			if (left_ms == 0 || poll(&waiting, 1, left_ms) < 0 ||
 				(waiting.revents != 0 && !heard_ready(member))) {
-				fprintf(stderr, "dombench: the worker of %s is not ready\n", member->name);
+				fprintf(stderr, "dombench: the worker for %s did not become ready\n", member->name);
 				return false;
 			}
 		}

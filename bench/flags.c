@@ -48,7 +48,7 @@ static bool set(const struct flag *flag, const char *value)
 			*flag->number = number;
 			return true;
 		}
-		fprintf(stderr, "dombench: --%s: '%s' is no number from %" PRIu64 " to %" PRIu64 "\n", flag->name,
+		fprintf(stderr, "dombench: --%s: '%s' is not a number from %" PRIu64 " to %" PRIu64 "\n", flag->name,
 			value, flag->min, flag->max);
 		return false;
 	case FLAG_MS:
@@ -56,7 +56,7 @@ static bool set(const struct flag *flag, const char *value)
 			*flag->number = number / 1000;
 			return true;
 		}
-		fprintf(stderr, "dombench: --%s: '%s' is no duration from 1ms to 1h\n", flag->name, value);
+		fprintf(stderr, "dombench: --%s: '%s' is not a duration from 1ms to 1h\n", flag->name, value);
 		return false;
 	}
 	return false;

@@ -45,8 +45,9 @@ static void print_floors(const struct topology *topology, const struct floors *f
 	enum { COLUMNS = sizeof(columns) / sizeof(columns[0]) };
 	uint32_t leaders[COLUMNS];
 
-	printf("a put by the fastest majority, with a copy in each region of %s, ms\n\n%-16s", topology->name,
-		"client");
+	printf("minimum write latency in ms, using the fastest majority with one replica in each region of %s\n\n"
+	       "%-16s",
+		topology->name, "client");
 	for (unsigned c = 0; c < COLUMNS; c++) {
 		leaders[c] = floor_best_leader(floors, columns[c].formula);
 		printf(" %12s", columns[c].name);
@@ -82,7 +83,7 @@ static void print_policies(const struct topology *topology, const struct floors 
 		   *loc = topology->regions[floor_best_leader(floors, floor_all_acks)].site.place.text;
 	char rest[PLACE_TEXT_MAX + 64];
 
-	printf("# For `dombench geo %s`: a copy in each region, the leader where bench/floor.h says it does best.\n"
+	printf("# For `dombench geo %s`: one replica per region, and the leader where mean latency is lowest.\n"
 	       "policies:\n",
 		topology->name);
 	snprintf(rest, sizeof(rest), "lead_in: [%s]", maj);
@@ -106,15 +107,16 @@ int bench_floors(int argc, char **argv)
 	static struct floors floors;
 	bool policies = false;
 	const struct flag flags[] = {
-		FLAG_ON("policies", &policies, "the policies with which geo measures, as a policy file"),
+		FLAG_ON("policies", &policies, "print the policy file for `dombench geo`"),
 	};
-	int left = flags_parse(argc, argv, "dombench floors MAP: what physics allows on a map, before anything runs",
-		flags, sizeof(flags) / sizeof(flags[0]));
+	int left = flags_parse(argc, argv,
+		"dombench floors MAP: compute the lowest latencies that a map's round-trip times allow", flags,
+		sizeof(flags) / sizeof(flags[0]));
 
 	if (left < 0)
 		return left == -1 ? 0 : 2;
 	if (left != 1) {
-		fputs("dombench: floors takes one map\n", stderr);
+		fputs("dombench: floors requires one map: lan3, eu3, wan3, wan5 or a map file\n", stderr);
 		return 2;
 	}
 	settings.map = argv[1];

@@ -17,15 +17,16 @@
 enum { READY_TIMEOUT_S = 120, LEAD_MS = 1500, TICK_US = 2000, AFTER_S = 60 };
 
 static const char about[] =
-	"dombench geo MAP: what clients in every region of a map meet, beside the floor\n\n"
-	"MAP is lan3, eu3, wan3, wan5 or a map file. The endpoints of a region are DOMCTL_ENDPOINT_<REGION>, as a "
-	"demo\n"
-	"sets them: domctl demo wan3 -- dombench geo wan3. --enter starts each region's worker inside that region.\n"
-	"Reads of the mix: strong, session, bounded, nearest. Workloads: mix (any key from anywhere), home (95 % of a\n"
-	"region's operations on its own keys), roam (users move to the next region in the middle of the run with "
+	"dombench geo MAP: measure client latency in every region and compare it with the theoretical minimum\n\n"
+	"MAP is lan3, eu3, wan3, wan5 or a map file. Each region's endpoints come from DOMCTL_ENDPOINT_<REGION>, "
+	"which\n"
+	"the demo sets: domctl demo wan3 -- dombench geo wan3. --enter starts each worker inside its region.\n"
+	"Read levels for --mix: strong, session, bounded, nearest. Workloads: mix (any key from any region), home (95 "
+	"%\n"
+	"of a region's operations use its own keys), roam (users move to the next region halfway through and keep "
 	"their\n"
-	"session's token), sun (the load follows the day from region to region).\n"
-	"Events: lines SECONDS LABEL COMMAND, run by sh while the load goes on.";
+	"session token), sun (the load moves from region to region).\n"
+	"The --events file has lines of the form SECONDS LABEL COMMAND; sh runs each command during the benchmark.";
 
 /* --- workers ----------------------------------------------------------------------------------------- */
 
@@ -54,9 +55,8 @@ static bool start_worker(const struct geo_run *run, struct crew *crew, const cha
 
 	if (program[0] == '\0' && (endpoints == NULL || settings->load.certs == NULL)) {
 		fprintf(stderr,
-			"dombench: no endpoints for %s, or no --certs (a demo sets them: domctl demo %s -- dombench "
-			"geo "
-			"%s)\n",
+			"dombench: %s requires --endpoint and --certs (the demo sets them: domctl demo %s -- dombench "
+			"geo %s)\n",
 			region, settings->map, settings->map);
 		return false;
 	}
@@ -113,7 +113,7 @@ static bool await_end(struct geo_run *run, struct crew *crew)
 
 	while (!crew_ended(crew)) {
 		if (clock_boot_ns() > give_up_ns) {
-			fputs("dombench: the workers do not end\n", stderr);
+			fputs("dombench: timed out waiting for the workers to exit\n", stderr);
 			return false;
 		}
 		geo_events_tend(run, clock_boot_ns());
@@ -122,7 +122,7 @@ static bool await_end(struct geo_run *run, struct crew *crew)
 	for (uint32_t i = 0; i < crew->count; i++) {
 		if (crew->members[i].code == 0)
 			continue;
-		fprintf(stderr, "dombench: the worker of %s ended with %d\n", crew->members[i].name,
+		fprintf(stderr, "dombench: the worker for %s exited with status %d\n", crew->members[i].name,
 			crew->members[i].code);
 		show_log(run, crew->members[i].name);
 		all = false;
@@ -225,32 +225,39 @@ int bench_geo(int argc, char **argv)
 	const char *events = NULL;
 	bool filled = false;
 	const struct flag flags[] = {
-		FLAG_TEXT("out", &settings.out, "directory of results (geo-MAP)"),
+		FLAG_TEXT("out", &settings.out, "result directory (default geo-MAP)"),
+		FLAG_TEXT("endpoint", &settings.load.endpoints,
+			"endpoints for regions without DOMCTL_ENDPOINT_<REGION> (default DOMCTL_ENDPOINT)"),
+		FLAG_TEXT("certs", &settings.load.certs, "certificate directory (default DOMCTL_CERTS)"),
+		FLAG_TEXT("enter", &run.enter,
+			"command prefix for each worker; %s is the region name (default DOMBENCH_ENTER)"),
+		FLAG_TEXT("prefix", &settings.prefix, "key prefix; its binding selects the policy (default geo/)"),
+		FLAG_TEXT("workload", &settings.workload_text, "mix, home, roam or sun (default mix)"),
+		FLAG_TEXT("mix", &settings.mix_text,
+			"operation mix in percent (default put=20,strong=40,session=20,bounded=20)"),
+		FLAG_NUMBER(
+			"rate", &settings.load.rate, 1, 100000, "operations per second in each region (default 50)"),
+		FLAG_NUMBER("connections", &settings.load.connections, 1, LOAD_CONNECTIONS_MAX,
+			"connections per region (default 4)"),
+		FLAG_NUMBER("depth", &settings.load.depth, 1, LOAD_DEPTH_MAX,
+			"operations in flight per connection (default 256)"),
+		FLAG_NUMBER("seconds", &settings.load.seconds, 1, 3600, "measurement time in seconds (default 60)"),
+		FLAG_NUMBER("warmup", &settings.load.warmup, 0, 600, "warm-up time in seconds (default 15)"),
+		FLAG_MS("timeout", &settings.load.timeout_ms, "timeout per operation (default 10s)"),
+		FLAG_NUMBER("keys", &settings.keys, 1, 10000000,
+			"number of keys; per region for the home workload (default 400)"),
+		FLAG_NUMBER("value-size", &settings.value_size, 16, 1 << 20, "value size in bytes (default 128)"),
+		FLAG_NUMBER("users", &settings.users, 1, 1000, "sessions per region (default 8)"),
+		FLAG_MS("staleness", &settings.staleness_ms, "maximum staleness of bounded reads (default 10s)"),
+		FLAG_NUMBER("seed", &settings.seed, 0, 1000000000, "random seed for keys and operations (default 42)"),
+		FLAG_ON("filled", &filled, "skip loading; an earlier run wrote the keys"),
+		FLAG_TEXT("events", &events, "file of commands to run during the benchmark"),
+		FLAG_TEXT("leader", &run.leader_name, "the leader's region, if domctl cannot report it"),
+		FLAG_TEXT("worker-program", &run.program, "alternative program that implements the worker protocol"),
+		FLAG_TEXT("system", &run.system, "system name for the table heading (default domicile)"),
+		FLAG_TEXT("worker", &settings.worker, "internal: run as the worker for this region"),
 		FLAG_TEXT(
-			"endpoint", &settings.load.endpoints, "of regions without one of their own (DOMCTL_ENDPOINT)"),
-		FLAG_TEXT("certs", &settings.load.certs, "directory (DOMCTL_CERTS)"),
-		FLAG_TEXT("enter", &run.enter, "prefix of a region's worker, %s its name (DOMBENCH_ENTER)"),
-		FLAG_TEXT("prefix", &settings.prefix, "of every key; its binding decides the policy (geo/)"),
-		FLAG_TEXT("workload", &settings.workload_text, "mix, home, roam, sun (mix)"),
-		FLAG_TEXT("mix", &settings.mix_text, "percents (put=20,strong=40,session=20,bounded=20)"),
-		FLAG_NUMBER("rate", &settings.load.rate, 1, 100000, "operations a second in each region (50)"),
-		FLAG_NUMBER("connections", &settings.load.connections, 1, LOAD_CONNECTIONS_MAX, "of each region (4)"),
-		FLAG_NUMBER("depth", &settings.load.depth, 1, LOAD_DEPTH_MAX, "in flight per connection (256)"),
-		FLAG_NUMBER("seconds", &settings.load.seconds, 1, 3600, "measured time (60)"),
-		FLAG_NUMBER("warmup", &settings.load.warmup, 0, 600, "seconds before it (15)"),
-		FLAG_MS("timeout", &settings.load.timeout_ms, "of an operation (10s)"),
-		FLAG_NUMBER("keys", &settings.keys, 1, 10000000, "of the run; home: of each region (400)"),
-		FLAG_NUMBER("value-size", &settings.value_size, 16, 1 << 20, "bytes (128)"),
-		FLAG_NUMBER("users", &settings.users, 1, 1000, "sessions of each region (8)"),
-		FLAG_MS("staleness", &settings.staleness_ms, "that bounded reads allow (10s)"),
-		FLAG_NUMBER("seed", &settings.seed, 0, 1000000000, "of keys and mix (42)"),
-		FLAG_ON("filled", &filled, "the keys were written by an earlier run: do not write them first"),
-		FLAG_TEXT("events", &events, "file of events"),
-		FLAG_TEXT("leader", &run.leader_name, "region that leads, where domctl cannot tell"),
-		FLAG_TEXT("worker-program", &run.program, "other program that speaks as a worker"),
-		FLAG_TEXT("system", &run.system, "what is measured, for the table's head (domicile)"),
-		FLAG_TEXT("worker", &settings.worker, "be the worker of this region; the coordinator says so"),
-		FLAG_TEXT("as-region", &settings.load.region, "of a worker"),
+			"as-region", &settings.load.region, "internal: the region of the worker's client certificate"),
 	};
 	char out[GEO_PATH_MAX];
 	int code;
@@ -266,7 +273,7 @@ int bench_geo(int argc, char **argv)
 	if (code < 0)
 		return code == -1 ? 0 : 2;
 	if (code != 1) {
-		fputs("dombench: geo takes one map\n", stderr);
+		fputs("dombench: geo requires one map: lan3, eu3, wan3, wan5 or a map file\n", stderr);
 		return 2;
 	}
 	settings.map = argv[1];

@@ -77,7 +77,7 @@ static void describe(const struct history_operation *operations, const struct hi
 	snprintf(why, 256,
 		"key %" PRIu64 ": %s: a %s of region %" PRIu32 " at %" PRIu64 "..%" PRIu64
 		" against a %s of region %" PRIu32 " at %" PRIu64 "..%" PRIu64,
-		report->key, report->why == NULL ? "no order explains it" : report->why,
+		report->key, report->why == NULL ? "no linearizable order exists" : report->why,
 		later->kind == HISTORY_READ ? "get" : "put", later->client, later->invoked, later->returned,
 		before->kind == HISTORY_READ ? "get" : "put", before->client, before->invoked, before->returned);
 }
@@ -208,10 +208,9 @@ static void judge_stale(
 
 	if ((older || beyond) && verdict->stale_violations++ == 0 && verdict->why[0] == '\0')
 		snprintf(verdict->why, sizeof(verdict->why),
-			"a read of key %" PRIu64 " in region %u said %" PRIu32 " ms, %s", record->key, record->region,
-			record->staleness_ms,
-			beyond ? "more than it may be"
-			       : "but what it returned had been overwritten for longer when it was asked");
+			"a read of key %" PRIu64 " in region %u reported a staleness of %" PRIu32 " ms, %s",
+			record->key, record->region, record->staleness_ms,
+			beyond ? "which exceeds the bound" : "but the value had been overwritten earlier than that");
 }
 
 static void check_staleness(const struct records *records, uint32_t bound_ms, struct geo_verdict *verdict)

@@ -47,7 +47,7 @@ bool geo_events_read(struct geo_run *run, const char *path)
 		if (run->event_count == GEO_EVENTS_MAX || !parse_line(line, event) ||
 			(run->event_count > 0 && event->at_s < event[-1].at_s)) {
 			fprintf(stderr,
-				"dombench: %s:%u: write SECONDS LABEL COMMAND, in order of time, at most %d lines\n",
+				"dombench: %s:%u: expected SECONDS LABEL COMMAND, in time order, on at most %d lines\n",
 				path, number, GEO_EVENTS_MAX);
 			fclose(file);
 			return false;
@@ -94,7 +94,7 @@ void geo_events_tend(struct geo_run *run, uint64_t now_ns)
 		event->end_ns = now_ns;
 		event->code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 		if (event->code != 0)
-			fprintf(stderr, "dombench: event %s ended with %d: %s\n", event->label, event->code,
+			fprintf(stderr, "dombench: event %s exited with status %d: %s\n", event->label, event->code,
 				event->command);
 	}
 }

@@ -100,7 +100,7 @@ bool records_read(struct records *records, const char *path, uint8_t region)
 		record = records_add(records);
 		record->region = region;
 		if (!parse_record(line, record)) {
-			fprintf(stderr, "dombench: %s:%zu is no record\n", path, number);
+			fprintf(stderr, "dombench: %s:%zu: malformed history record\n", path, number);
 			records->count--;
 			fclose(file);
 			return false;

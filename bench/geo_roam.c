@@ -79,7 +79,7 @@ static void arrive(struct geo_worker *worker, struct geo_user *user)
 	fclose(file);
 	user->session = dom_session_new((dom_bytes){ token, size });
 	if (user->session == NULL) {
-		fprintf(stderr, "dombench: %s is no session's token\n", path);
+		fprintf(stderr, "dombench: %s does not contain a valid session token\n", path);
 		exit(DOM_INVALID);
 	}
 	user->here = true;

@@ -24,7 +24,7 @@ static bool load_map(struct geo_settings *settings)
 		return true;
 	for (uint32_t i = 0; i < errors.count; i++)
 		fprintf(stderr, "%s\n", config_error_format(&errors.at[i], text, sizeof(text)));
-	return complain("no such map", settings->map, "lan3, eu3, wan3, wan5, or a file");
+	return complain("cannot load map", settings->map, "use lan3, eu3, wan3, wan5 or a map file");
 }
 
 /* "put=10,strong=90": percents of the mix. */
@@ -34,7 +34,7 @@ static bool parse_mix(struct geo_settings *settings)
 	uint64_t sum = 0;
 
 	if (strlen(settings->mix_text) >= sizeof(text))
-		return complain("no mix", settings->mix_text, "it is too long");
+		return complain("invalid --mix", settings->mix_text, "the limit is 255 bytes");
 	memset(settings->percent, 0, sizeof(settings->percent));
 	snprintf(text, sizeof(text), "%s", settings->mix_text);
 	for (char *word = strtok_r(text, ",", &state); word != NULL; word = strtok_r(NULL, ",", &state)) {
@@ -42,17 +42,18 @@ static bool parse_mix(struct geo_settings *settings)
 		unsigned class = 0;
 
 		if (value == NULL)
-			return complain("no share of a mix", word, "write put=10,strong=90");
+			return complain("invalid --mix entry", word, "use NAME=PERCENT, as in put=10,strong=90");
 		*value++ = '\0';
 		while (class < GEO_ROAMED && strcmp(word, geo_class_labels[class]) != 0)
 			class ++;
 		if (class == GEO_ROAMED)
-			return complain("a mix has no", word, "put, strong, session, bounded, nearest");
+			return complain(
+				"unknown --mix operation", word, "use put, strong, session, bounded or nearest");
 		if (!parse_u64(value, &settings->percent[class]) || settings->percent[class] > 100)
-			return complain("no percent", value, "0 to 100");
+			return complain("invalid --mix percentage", value, "use 0 to 100");
 		sum += settings->percent[class];
 	}
-	return sum == 100 || complain("the shares do not make 100:", settings->mix_text, "");
+	return sum == 100 || complain("the percentages must add up to 100 in --mix", settings->mix_text, "");
 }
 
 static bool parse_workload(struct geo_settings *settings)
@@ -64,7 +65,7 @@ static bool parse_workload(struct geo_settings *settings)
 	while (workload < NAMES && strcmp(names[workload], settings->workload_text) != 0)
 		workload++;
 	if (workload == NAMES)
-		return complain("no such workload", settings->workload_text, "mix, home, roam or sun");
+		return complain("unknown workload", settings->workload_text, "use mix, home, roam or sun");
 	settings->workload = (uint8_t)workload;
 	return true;
 }
@@ -72,7 +73,7 @@ static bool parse_workload(struct geo_settings *settings)
 /* They are handed on to the workers as words. */
 static bool no_spaces(const char *text)
 {
-	return text == NULL || strpbrk(text, " \t") == NULL || complain("white space does not do in", text, "");
+	return text == NULL || strpbrk(text, " \t") == NULL || complain("whitespace is not allowed in", text, "");
 }
 
 bool geo_settings_complete(struct geo_settings *settings)
@@ -83,8 +84,8 @@ bool geo_settings_complete(struct geo_settings *settings)
 	if (!load_map(settings) || !parse_mix(settings) || !parse_workload(settings))
 		return false;
 	if (strlen(settings->prefix) > 128)
-		return complain("the prefix is too long", settings->prefix, "at most 128 bytes");
+		return complain("invalid --prefix", settings->prefix, "the limit is 128 bytes");
 	if (settings->load.rate == 0)
-		return complain("no rate", "0", "geo is an open loop");
+		return complain("invalid --rate", "0", "geo runs an open loop and needs a rate of at least 1");
 	return true;
 }

@@ -304,7 +304,7 @@ static int run(struct geo_worker *worker)
 	if (code != 0)
 		return code;
 	if (!await_go(&load.start_ns)) {
-		fputs("dombench: nobody said go\n", stderr);
+		fputs("dombench: the worker received no start signal from the coordinator\n", stderr);
 		return DOM_CANCELLED;
 	}
 	worker->measure_ns = load.start_ns + load.warmup * 1000000000;

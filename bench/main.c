@@ -11,16 +11,16 @@ static const struct subcommand {
 	const char *name, *arguments, *what;
 	int (*run)(int argc, char **argv);
 } subcommands[] = {
-	{ "throughput", "[flags]", "closed or open loop against one cluster", bench_throughput },
-	{ "ycsb", "a|b|c|d|e|f", "the core workloads of YCSB", bench_ycsb },
-	{ "geo", "MAP", "clients in every region of a map, beside the floor", bench_geo },
-	{ "floors", "MAP", "what physics allows on a map, before anything runs", bench_floors },
-	{ "peer", "etcd MAP", "the table of geo for etcd in the same lab", bench_peer },
-	{ "compare", "DIR DIR", "two directories of results, figure by figure", bench_compare },
+	{ "throughput", "[flags]", "measure throughput with a closed or open loop", bench_throughput },
+	{ "ycsb", "a|b|c|d|e|f", "run the YCSB core workloads", bench_ycsb },
+	{ "geo", "MAP", "measure client latency in every region of a map", bench_geo },
+	{ "floors", "MAP", "compute the lowest possible latencies for a map", bench_floors },
+	{ "peer", "etcd MAP", "run the geo benchmark against etcd", bench_peer },
+	{ "compare", "DIR DIR", "compare two result directories", bench_compare },
 };
 enum { SUBCOMMANDS = sizeof(subcommands) / sizeof(subcommands[0]) };
 
-static const char about[] = "load for Domicile";
+static const char about[] = "load generator for Domicile";
 
 static int usage(FILE *out)
 {
@@ -28,7 +28,9 @@ static int usage(FILE *out)
 	for (size_t i = 0; i < SUBCOMMANDS; i++)
 		fprintf(out, "  dombench %-11s %-12s %s\n", subcommands[i].name, subcommands[i].arguments,
 			subcommands[i].what);
-	fputs("  dombench version\n\nEach has --help.\n", out);
+	fputs("  dombench version\n\n"
+	      "Run a subcommand with --help to see its flags.\n",
+		out);
 	return out == stdout ? 0 : 2;
 }
 
@@ -80,6 +82,6 @@ int main(int argc, char **argv)
 	if (argc >= 2 && (strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0))
 		return usage(stdout);
 	if (argc >= 2)
-		fprintf(stderr, "dombench: no subcommand '%s'\n", argv[1]);
+		fprintf(stderr, "dombench: unknown subcommand '%s'\n", argv[1]);
 	return usage(stderr);
 }

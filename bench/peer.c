@@ -15,11 +15,11 @@
 
 enum { PATH_SIZE = 1024 };
 
-static const char about[] =
-	"dombench peer etcd MAP [flags of geo]: the same table for etcd, in the WAN lab, its leader where it does "
-	"best\n\n"
-	"Run from the source tree, as root: it needs wanlab (`make wanlab`), etcd-server, etcd-client, golang-go and\n"
-	"golang-etcd-server-dev. DOMBENCH_PEERS names another directory than bench/peer.";
+static const char about[] = "dombench peer etcd MAP [geo flags]: run the geo benchmark against etcd in the WAN lab, "
+			    "with its leader in the best region\n\n"
+			    "Run it from the source tree as root. It needs wanlab (`make wanlab`), etcd-server, "
+			    "etcd-client, golang-go and\n"
+			    "golang-etcd-server-dev. DOMBENCH_PEERS overrides the directory bench/peer.";
 
 static int usage(FILE *out)
 {
@@ -59,6 +59,6 @@ int bench_peer(int argc, char **argv)
 	snprintf(script, sizeof(script), "%s/%s/geo", peers, argv[1]);
 	argv[1] = script;
 	execv(script, argv + 1);
-	fprintf(stderr, "dombench: %s: %s; peers: etcd, in the source tree\n", script, strerror(errno));
+	fprintf(stderr, "dombench: %s: %s; run `dombench peer etcd` from the source tree\n", script, strerror(errno));
 	return 2;
 }

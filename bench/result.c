@@ -11,7 +11,7 @@ bool result_directory(const char *directory)
 {
 	if (mkdir(directory, 0777) == 0 || errno == EEXIST)
 		return true;
-	fprintf(stderr, "dombench: the directory %s cannot be made: %s\n", directory, strerror(errno));
+	fprintf(stderr, "dombench: cannot create directory %s: %s\n", directory, strerror(errno));
 	return false;
 }
 
@@ -101,7 +101,7 @@ json_t *result_classes(const struct workload *workload, const struct load_result
 void result_marks(const struct load_settings *settings, const struct load_result *result, FILE *out)
 {
 	if (result->saturated)
-		fprintf(out, "   SATURATED: %.1f of %" PRIu64 " op/s came back in time", result->rate, settings->rate);
+		fprintf(out, "   SATURATED: %.1f of %" PRIu64 " op/s completed in time", result->rate, settings->rate);
 	if (result->unsent > 0)
 		fprintf(out, "   %" PRIu64 " were never sent", result->unsent);
 	if (result->suspect)

@@ -9,9 +9,8 @@ bool run_flags_complete(const struct run_flags *run)
 {
 	if (run->load.endpoints != NULL && run->load.certs != NULL && run->load.region != NULL)
 		return true;
-	fputs("dombench: --endpoint, --certs and --as-region are needed (a demo sets them: domctl demo lan3 -- "
-	      "dombench "
-	      "...)\n",
+	fputs("dombench: --endpoint, --certs and --as-region are required (the demo sets them: domctl demo lan3 -- "
+	      "dombench ...)\n",
 		stderr);
 	return false;
 }

@@ -29,19 +29,21 @@ struct run_flags {
 		}                                                                                                      \
 	}
 #define RUN_FLAGS_TABLE(run)                                                                                           \
-	FLAG_TEXT("endpoint", &(run).load.endpoints, "HOST:PORT[,...], nodes to begin with (DOMCTL_ENDPOINT)"),        \
-		FLAG_TEXT("certs", &(run).load.certs, "directory, as domctl uses it (DOMCTL_CERTS)"),                  \
-		FLAG_TEXT("as-region", &(run).load.region, "client-REGION.crt (DOMCTL_AS_REGION)"),                    \
+	FLAG_TEXT("endpoint", &(run).load.endpoints, "seed nodes as HOST:PORT[,...] (default DOMCTL_ENDPOINT)"),       \
+		FLAG_TEXT("certs", &(run).load.certs, "certificate directory (default DOMCTL_CERTS)"),                 \
+		FLAG_TEXT(                                                                                             \
+			"as-region", &(run).load.region, "connect with client-REGION.crt (default DOMCTL_AS_REGION)"), \
 		FLAG_NUMBER("connections", &(run).load.connections, 1, LOAD_CONNECTIONS_MAX,                           \
-			"clients, each with its own connections (64)"),                                                \
-		FLAG_NUMBER("depth", &(run).load.depth, 1, LOAD_DEPTH_MAX, "operations in flight per client (1)"),     \
+			"number of clients, each with its own connections (default 64)"),                              \
+		FLAG_NUMBER(                                                                                           \
+			"depth", &(run).load.depth, 1, LOAD_DEPTH_MAX, "operations in flight per client (default 1)"), \
 		FLAG_NUMBER("rate", &(run).load.rate, 0, 10000000,                                                     \
-			"open loop: operations a second, all clients together (0: closed loop)"),                      \
-		FLAG_NUMBER("seconds", &(run).load.seconds, 1, 86400, "measured time (30)"),                           \
-		FLAG_NUMBER("warmup", &(run).load.warmup, 0, 3600, "seconds before it (5)"),                           \
-		FLAG_MS("timeout", &(run).load.timeout_ms, "of an operation (10s)"),                                   \
+			"total operations per second for an open loop (default 0: closed loop)"),                      \
+		FLAG_NUMBER("seconds", &(run).load.seconds, 1, 86400, "measurement time in seconds (default 30)"),     \
+		FLAG_NUMBER("warmup", &(run).load.warmup, 0, 3600, "warm-up time in seconds (default 5)"),             \
+		FLAG_MS("timeout", &(run).load.timeout_ms, "timeout per operation (default 10s)"),                     \
 		FLAG_TEXT("out", &(run).out, "directory for summary.txt, summary.json, latencies.hlog and plots"),     \
-		FLAG_ON("quiet", &(run).load.quiet, "no line per second")
+		FLAG_ON("quiet", &(run).load.quiet, "do not print progress every second")
 
 /* False: says what is missing. */
 bool run_flags_complete(const struct run_flags *run);

@@ -80,16 +80,17 @@ int bench_throughput(int argc, char **argv)
 	const char *json_file = NULL;
 	const struct flag flags[] = {
 		RUN_FLAGS_TABLE(run),
-		FLAG_NUMBER("reads", &mix.reads_percent, 0, 100, "percent of strong gets among the operations (0)"),
-		FLAG_NUMBER("keys", &mix.keys, 1, UINT64_C(1) << 40, "number of keys (100000)"),
-		FLAG_NUMBER("key-size", &mix.key_size, 1, KEY_TEXT_MAX, "bytes (24)"),
-		FLAG_NUMBER("value-size", &mix.value_size, 0, 1 << 20, "bytes (128)"),
-		FLAG_TEXT("prefix", &mix.prefix, "of every key (bench/)"),
-		FLAG_NUMBER("seed", &mix.seed, 0, UINT64_MAX, "of keys and values (1)"),
-		FLAG_TEXT("json", &json_file, "write the figures here"),
+		FLAG_NUMBER("reads", &mix.reads_percent, 0, 100,
+			"percentage of operations that are strong reads (default 0)"),
+		FLAG_NUMBER("keys", &mix.keys, 1, UINT64_C(1) << 40, "number of keys (default 100000)"),
+		FLAG_NUMBER("key-size", &mix.key_size, 1, KEY_TEXT_MAX, "key size in bytes (default 24)"),
+		FLAG_NUMBER("value-size", &mix.value_size, 0, 1 << 20, "value size in bytes (default 128)"),
+		FLAG_TEXT("prefix", &mix.prefix, "key prefix (default bench/)"),
+		FLAG_NUMBER("seed", &mix.seed, 0, UINT64_MAX, "random seed for keys and values (default 1)"),
+		FLAG_TEXT("json", &json_file, "write the results to this file"),
 	};
-	int code = flags_parse(argc, argv, "dombench throughput: operations a second against one cluster", flags,
-		sizeof(flags) / sizeof(flags[0]));
+	int code = flags_parse(argc, argv, "dombench throughput: measure operations per second against one cluster",
+		flags, sizeof(flags) / sizeof(flags[0]));
 	struct workload workload = { .arg = &mix,
 		.names = class_names,
 		.class_count = 2,
@@ -100,7 +101,7 @@ int bench_throughput(int argc, char **argv)
 	if (code != 0 || !run_flags_complete(&run))
 		return code == -1 ? 0 : 2;
 	if (strlen(mix.prefix) + 1 > mix.key_size) {
-		fputs("dombench: --key-size must exceed the prefix\n", stderr);
+		fputs("dombench: --key-size must be greater than the length of --prefix\n", stderr);
 		return 2;
 	}
 	prng_seed(&mix.prng, mix.seed);

@@ -31,7 +31,7 @@ static const struct recipe {
 	{ 'a', "update heavy: 50 % reads, 50 % updates", { 50, 50, 0, 0, 0 }, false },
 	{ 'b', "read mostly: 95 % reads, 5 % updates", { 95, 5, 0, 0, 0 }, false },
 	{ 'c', "read only", { 100, 0, 0, 0, 0 }, false },
-	{ 'd', "read latest: 95 % reads of what came last, 5 % inserts", { 95, 0, 5, 0, 0 }, true },
+	{ 'd', "read latest: 95 % reads of recent records, 5 % inserts", { 95, 0, 5, 0, 0 }, true },
 	{ 'e', "short ranges: 95 % scans, 5 % inserts", { 0, 0, 5, 95, 0 }, false },
 	{ 'f', "read-modify-write: 50 % reads, 50 % reads and compare-and-sets", { 50, 0, 0, 0, 50 }, false },
 };
@@ -291,7 +291,7 @@ static int run_recipe(struct ycsb *ycsb, const struct run_flags *run, bool fille
 		printf("scan     %.1f records each\n",
 			(double)ycsb->scanned / ((double)result.classes[CLASS_SCAN].good + 0.5));
 	if (ycsb->conflicts > 0)
-		printf("rmw      %" PRIu64 " conflicts, each started over\n", ycsb->conflicts);
+		printf("rmw      %" PRIu64 " conflicts, each retried\n", ycsb->conflicts);
 	return code;
 }
 
@@ -302,12 +302,13 @@ int bench_ycsb(int argc, char **argv)
 	bool filled = false;
 	const struct flag flags[] = {
 		RUN_FLAGS_TABLE(run),
-		FLAG_NUMBER("records", &ycsb.records, 1, UINT64_C(1) << 32, "in the store before the run (100000)"),
-		FLAG_NUMBER("fields", &ycsb.fields, 1, 1000, "of a record (10)"),
-		FLAG_NUMBER("field-size", &ycsb.field_size, 1, 1 << 20, "bytes (100)"),
-		FLAG_TEXT("prefix", &ycsb.prefix, "of every key (ycsb/)"),
-		FLAG_NUMBER("seed", &ycsb.seed, 0, UINT64_MAX, "of keys and values (1)"),
-		FLAG_ON("filled", &filled, "the records are there from an earlier run"),
+		FLAG_NUMBER("records", &ycsb.records, 1, UINT64_C(1) << 32,
+			"records to load before the run (default 100000)"),
+		FLAG_NUMBER("fields", &ycsb.fields, 1, 1000, "fields per record (default 10)"),
+		FLAG_NUMBER("field-size", &ycsb.field_size, 1, 1 << 20, "field size in bytes (default 100)"),
+		FLAG_TEXT("prefix", &ycsb.prefix, "key prefix (default ycsb/)"),
+		FLAG_NUMBER("seed", &ycsb.seed, 0, UINT64_MAX, "random seed for keys and values (default 1)"),
+		FLAG_ON("filled", &filled, "skip loading; an earlier run wrote the records"),
 	};
 	int code = flags_parse(argc, argv,
 		"dombench ycsb a|b|c|d|e|f: the core workloads of YCSB\n\n"
@@ -321,9 +322,10 @@ int bench_ycsb(int argc, char **argv)
 	ycsb.value_size = ycsb.fields * ycsb.field_size;
 	if (ycsb.recipe == NULL || ycsb.value_size > 1 << 20 || strlen(ycsb.prefix) > KEY_SIZE - 32 ||
 		strpbrk(ycsb.prefix, "{}") != NULL) {
-		fputs(ycsb.recipe == NULL	    ? "dombench: ycsb takes one of a b c d e f\n"
-			: ycsb.value_size > 1 << 20 ? "dombench: a record is at most 1 MiB\n"
-						    : "dombench: the prefix is at most 160 bytes, without braces\n",
+		fputs(ycsb.recipe == NULL ? "dombench: ycsb requires one workload: a, b, c, d, e or f\n"
+			: ycsb.value_size > 1 << 20
+				? "dombench: a record would exceed 1 MiB; use fewer or smaller fields\n"
+				: "dombench: --prefix must be at most 160 bytes and contain no braces\n",
 			stderr);
 		return 2;
 	}

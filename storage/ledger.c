@@ -316,13 +316,13 @@ static enum status file_judge(struct ledger *ledger, size_t at, struct bytes fil
 	enum status status = ledger_segment_decode(file, &segment);
 	if (status == STATUS_OK &&
 		(segment.incarnation != ledger->incarnation || !place_equal(&segment.place, &ledger->place))) {
-		*why = "the ledger is another node's";
+		*why = "the ledger belongs to another node; check the `data` setting";
 		return STATUS_CONFLICT;
 	}
 	if (status == STATUS_OK && (segment.before.sequence + 1 != ledger->files[at].first ||
 					   segment.before.sequence != ledger->durable.sequence ||
 					   memcmp(segment.before.hash, ledger->durable.hash, SHA256_SIZE) != 0)) {
-		*why = "files of the ledger are missing or out of order";
+		*why = "ledger files are missing or out of order";
 		return STATUS_CORRUPT;
 	}
 	status = ledger_segment_scan(file, at + 1 == ledger->file_count, found, arg, scan);
@@ -366,7 +366,7 @@ enum status ledger_open(
 	const struct ledger_options *options, ledger_record_fn *found, void *arg, struct ledger **out, const char **why)
 {
 	*out = NULL;
-	*why = "the ledger could not be opened";
+	*why = "cannot open the ledger";
 	struct ledger *ledger = calloc(1, sizeof(*ledger));
 	if (!ledger)
 		return STATUS_NO_MEMORY;

@@ -56,10 +56,10 @@ static bool split(char *line, struct words *words, struct text *why)
 	words->count = words->next = 0;
 	for (char *word = strtok_r(line, " \t\r", &state); word != NULL; word = strtok_r(NULL, " \t\r", &state)) {
 		if (words->count == WORDS_MAX)
-			return complain(why, "too many words", NULL, NULL);
+			return complain(why, "too many arguments", NULL, NULL);
 		words->at[words->count++] = word;
 	}
-	return words->count > 0 || complain(why, "an empty line", NULL, NULL);
+	return words->count > 0 || complain(why, "empty command", NULL, NULL);
 }
 
 /* --- values ------------------------------------------------------------------------------------------- */
@@ -143,31 +143,31 @@ static bool parse_value(
 {
 	switch (setting) {
 	case SET_DELAY:
-		*wanted = "write 34ms, or 500us; at most 10s";
+		*wanted = "use a duration up to 10s, such as 34ms or 500us";
 		return parse_delay(word, &settings->delay_us);
 	case SET_JITTER:
-		*wanted = "write 1ms, or 500us; at most 10s";
+		*wanted = "use a duration up to 10s, such as 1ms or 500us";
 		return parse_delay(word, &settings->jitter_us);
 	case SET_BY:
-		*wanted = "write 1ms, or 500us; at most 10s";
+		*wanted = "use a duration up to 10s, such as 1ms or 500us";
 		return parse_delay(word, &settings->reorder_by_us);
 	case SET_LOSS:
-		*wanted = "write 0.1%, from 0% to 100%";
+		*wanted = "use a percentage from 0% to 100%, such as 0.1%";
 		return parse_percent(word, &settings->loss_ppm);
 	case SET_DUPLICATE:
-		*wanted = "write 0.1%, from 0% to 100%";
+		*wanted = "use a percentage from 0% to 100%, such as 0.1%";
 		return parse_percent(word, &settings->duplicate_ppm);
 	case SET_REORDER:
-		*wanted = "write 0.1%, from 0% to 100%";
+		*wanted = "use a percentage from 0% to 100%, such as 0.1%";
 		return parse_percent(word, &settings->reorder_ppm);
 	case SET_RATE:
-		*wanted = "write 100mbit, from 1kbit to 100gbit, or unlimited";
+		*wanted = "use a rate from 1kbit to 100gbit, or unlimited";
 		return parse_rate(word, &settings->rate_bits);
 	case SET_QUEUE:
-		*wanted = "write 1MiB; at most 16MiB";
+		*wanted = "use a size up to 16MiB, such as 1MiB";
 		return parse_bytes(word, &settings->queue_bytes);
 	case SET_BURST:
-		*wanted = "write 32KiB; at most 16MiB";
+		*wanted = "use a size up to 16MiB, such as 32KiB";
 		return parse_bytes(word, &settings->burst_bytes);
 	}
 	return false;
@@ -181,7 +181,7 @@ static bool parse_region(
 	const char *word = next_word(words);
 
 	if (word == NULL)
-		return complain(why, "two regions are wanted", NULL, "write for example: cut eu-west-1 us-east-1");
+		return complain(why, "two regions are required", NULL, "for example: cut eu-west-1 us-east-1");
 	if (strcmp(word, "*") == 0) {
 		*out = COMMAND_ANY;
 		return true;
@@ -218,16 +218,16 @@ static bool parse_settings(struct words *words, struct command *command, struct 
 		while (setting < SETTINGS && strcmp(name, setting_names[setting]) != 0)
 			setting++;
 		if (setting == SETTINGS)
-			return complain(why, "a link has no", name, text_nearest(name, setting_names, SETTINGS));
+			return complain(why, "unknown link setting", name, text_nearest(name, setting_names, SETTINGS));
 		if ((value = next_word(words)) == NULL)
-			return complain(why, "a value is wanted after", name, NULL);
+			return complain(why, "missing value after", name, NULL);
 		if (!parse_value((enum link_setting)setting, value, &command->settings, &wanted))
 			return complain(why, name, value, wanted);
 		if (command->set & 1u << setting)
 			return complain(why, "twice", name, NULL);
 		command->set |= 1u << setting;
 	}
-	return command->set != 0 || complain(why, "nothing to set", NULL, "write for example: delay 34ms loss 0.1%");
+	return command->set != 0 || complain(why, "nothing to set", NULL, "for example: delay 34ms loss 0.1%");
 }
 
 static bool parse_delays(struct words *words, struct command *command, struct text *why)
@@ -235,7 +235,7 @@ static bool parse_delays(struct words *words, struct command *command, struct te
 	const char *word = next_word(words);
 
 	if (word == NULL || (strcmp(word, "on") != 0 && strcmp(word, "off") != 0))
-		return complain(why, "on or off is wanted after", "delays", NULL);
+		return complain(why, "expected on or off after", "delays", NULL);
 	command->kind = strcmp(word, "on") == 0 ? COMMAND_DELAYS_ON : COMMAND_DELAYS_OFF;
 	return true;
 }
@@ -269,7 +269,7 @@ bool command_parse(
 		ok = parse_delays(&words, command, why);
 	if (ok && command->kind == COMMAND_LINK)
 		ok = parse_settings(&words, command, why);
-	return ok && (words.next == words.count || complain(why, "one word too many", words.at[words.next], NULL));
+	return ok && (words.next == words.count || complain(why, "unexpected argument", words.at[words.next], NULL));
 }
 
 bool command_merge(const struct command *command, struct link_settings *settings, struct text *why)
@@ -312,7 +312,7 @@ bool command_merge(const struct command *command, struct link_settings *settings
 		}
 	}
 	if (merged.jitter_us > merged.delay_us)
-		return complain(why, "jitter is more than the delay", NULL, "set it to the delay at most");
+		return complain(why, "jitter exceeds the delay", NULL, "lower the jitter or raise the delay");
 	*settings = merged;
 	return true;
 }

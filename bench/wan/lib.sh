@@ -12,7 +12,7 @@ PATH=$(dirname "$WANLAB_PROGRAM"):$PATH
 export PATH
 
 on() { wanlab exec "$@"; } # host, command
-ctl() { wanlab ctl "$@" >/dev/null || die 1 "the lab refuses: $*"; }
+ctl() { wanlab ctl "$@" >/dev/null || die 1 "wanlab ctl failed: $*"; }
 suffix_of() { tr 'a-z-' 'A-Z_' <<<"$1"; }
 region_value() { # WANLAB_NAME, region: the value of WANLAB_NAME_<REGION>
 	local name

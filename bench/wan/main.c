@@ -16,16 +16,21 @@
 
 static int usage(FILE *out)
 {
-	fputs("wanlab: unmodified programs as if in several regions (root, Linux)\n\n"
-	      "  wanlab run MAP [flags] [--] COMMAND...     a lab around a command; MAP: eu3, wan3, wan5, lan3 or a "
-	      "file\n"
-	      "      --nodes-per-region N                   1 to 9; default as the map says\n"
-	      "      --check refuse|mark|off                round trips off before the command: default refuse (14)\n"
-	      "      --report FILE                          settings, counts, check as JSON when it is over\n"
+	fputs("wanlab: run unmodified programs on an emulated multi-region network (needs root and Linux)\n\n"
+	      "  wanlab run MAP [flags] [--] COMMAND...     run a command in a new lab; MAP: eu3, wan3, wan5, lan3 or "
+	      "a file\n"
+	      "      --nodes-per-region N                   1 to 9 (default: from the map)\n"
+	      "      --check refuse|mark|off                what to do if round-trip times are wrong (default refuse: "
+	      "exit 14)\n"
+	      "      --report FILE                          write settings, counters and the check result as JSON on "
+	      "exit\n"
 	      "      --seed N  --mtu N  --quiet\n"
-	      "  wanlab exec [--lab L] REGION|HOST CMD...   a command on a host: eu-west-1 (its client), eu-west-1-n1\n"
-	      "  wanlab ctl [--lab L] WORD...               link, cut, heal, delays, show, stats, reset\n"
-	      "  wanlab ping [--lab L] [--json]             round trips beside the configured ones; 14 when off\n"
+	      "  wanlab exec [--lab L] REGION|HOST CMD...   run a command on a host: eu-west-1 (client host), "
+	      "eu-west-1-n1\n"
+	      "  wanlab ctl [--lab L] WORD...               control the links: link, cut, heal, delays, show, stats, "
+	      "reset\n"
+	      "  wanlab ping [--lab L] [--json]             check round-trip times against the map; exit 14 if they "
+	      "differ\n"
 	      "  wanlab list | clean | version\n",
 		out);
 	return out == stdout ? WANLAB_OK : WANLAB_USAGE;
@@ -99,7 +104,7 @@ int wanlab_exec(int argc, char **argv)
 		return WANLAB_FAILED;
 	host = argv[optind];
 	if (strlen(host) > REGION_NAME_MAX + 8 || strchr(host, '/') != NULL) {
-		fprintf(stderr, "wanlab: '%s' is no host\n", host);
+		fprintf(stderr, "wanlab: invalid host name '%s'; use a region or a node, such as eu-west-1-n1\n", host);
 		return WANLAB_USAGE;
 	}
 	lab_netns_path(name, host, path, sizeof(path));
@@ -110,7 +115,7 @@ int wanlab_exec(int argc, char **argv)
 	}
 	error = state_read_environment(name);
 	if (error != 0)
-		fprintf(stderr, "wanlab: the environment of %s: %s\n", name, strerror(error));
+		fprintf(stderr, "wanlab: cannot load the environment of %s: %s\n", name, strerror(error));
 	state_mark(name);
 	set_region(host);
 	execvp(argv[optind + 1], argv + optind + 1);
@@ -151,6 +156,6 @@ int main(int argc, char **argv)
 	if (argc == 2 && (strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0))
 		return usage(stdout);
 	if (argc >= 2)
-		fprintf(stderr, "wanlab: no subcommand '%s'\n", argv[1]);
+		fprintf(stderr, "wanlab: unknown subcommand '%s'\n", argv[1]);
 	return usage(stderr);
 }

@@ -32,16 +32,16 @@ const char *namespace_unavailable(void)
 	int own, fd;
 
 	if (geteuid() != 0)
-		return "not root: network namespaces and TUN devices need it";
+		return "network namespaces and TUN devices require root";
 	fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
 	if (fd < 0) {
-		snprintf(reason, sizeof(reason), "no TUN devices here: /dev/net/tun: %s", strerror(errno));
+		snprintf(reason, sizeof(reason), "TUN devices are unavailable: /dev/net/tun: %s", strerror(errno));
 		return reason;
 	}
 	close(fd);
 	own = open(OWN, O_RDONLY | O_CLOEXEC);
 	if (own < 0 || unshare(CLONE_NEWNET) != 0) {
-		snprintf(reason, sizeof(reason), "no network namespaces here: %s", strerror(errno));
+		snprintf(reason, sizeof(reason), "network namespaces are unavailable: %s", strerror(errno));
 		if (own >= 0)
 			close(own);
 		return reason;

@@ -111,7 +111,7 @@ static int open_socket(const json_t *host, struct sockaddr_in *at)
 		return -1;
 	fd = namespace_udp(netns, ntohl(in.s_addr), 0);
 	if (fd < 0 || getsockname(fd, (struct sockaddr *)at, &size) != 0) {
-		fprintf(stderr, "wanlab: a socket in %s: %s\n", netns, strerror(errno));
+		fprintf(stderr, "wanlab: cannot open a socket in %s: %s\n", netns, strerror(errno));
 		return -1;
 	}
 	return fd;

@@ -57,7 +57,13 @@ static int failed(const char *what, int error)
 
 static int bad_flag(const char *text)
 {
-	fprintf(stderr, "wanlab run: %s; `wanlab help` says how\n", text);
+	fprintf(stderr, "wanlab run: %s; see `wanlab help`\n", text);
+	return WANLAB_USAGE;
+}
+
+static int bad_value(const char *value, const char *rule)
+{
+	fprintf(stderr, "wanlab run: invalid value '%s': %s\n", value, rule);
 	return WANLAB_USAGE;
 }
 
@@ -74,17 +80,18 @@ static int take_flag(struct run *run, int flag, const char *value)
 	case 'n':
 		return number(value, 1, LAB_NODES_PER_REGION_MAX, &run->nodes_per_region)
 			       ? WANLAB_OK
-			       : bad_flag("--nodes-per-region wants 1 to 9");
+			       : bad_value(value, "--nodes-per-region must be from 1 to 9");
 	case 's':
-		return number(value, 0, UINT64_MAX, &run->seed) ? WANLAB_OK : bad_flag("--seed wants a number");
+		return number(value, 0, UINT64_MAX, &run->seed) ? WANLAB_OK
+								: bad_value(value, "--seed must be a number");
 	case 'm':
 		return number(value, NAMESPACE_MTU_MIN, NAMESPACE_MTU_MAX, &run->mtu)
 			       ? WANLAB_OK
-			       : bad_flag("--mtu wants 576 to 9000");
+			       : bad_value(value, "--mtu must be from 576 to 9000");
 	case 't':
 		return parse_duration_us(value, &run->tolerance_us)
 			       ? WANLAB_OK
-			       : bad_flag("--tolerance wants a duration, like 300us");
+			       : bad_value(value, "--tolerance must be a duration, such as 300us");
 	case 'r':
 		run->report_file = value;
 		return WANLAB_OK;
@@ -98,9 +105,9 @@ static int take_flag(struct run *run, int flag, const char *value)
 				return WANLAB_OK;
 			}
 		}
-		return bad_flag("--check wants refuse, mark or off");
+		return bad_value(value, "--check must be refuse, mark or off");
 	default:
-		return bad_flag("what flag is this?");
+		return bad_flag("invalid flag");
 	}
 }
 
@@ -113,7 +120,7 @@ static int parse_flags(struct run *run, int argc, char **argv)
 	int flag, code;
 
 	if (argc < 2 || argv[1][0] == '-')
-		return bad_flag("a map is wanted first: eu3, wan3, wan5, lan3, or a file");
+		return bad_flag("the first argument must be a map: eu3, wan3, wan5, lan3 or a map file");
 	run->map = argv[1];
 	optind = 2;
 	while ((flag = getopt_long(argc, argv, "+q", options, NULL)) != -1) {
@@ -121,7 +128,7 @@ static int parse_flags(struct run *run, int argc, char **argv)
 			return code;
 	}
 	if (optind >= argc)
-		return bad_flag("a command is wanted");
+		return bad_flag("a command is required");
 	run->command = argv + optind;
 	return WANLAB_OK;
 }
@@ -138,8 +145,7 @@ static int load_map(const char *name, struct topology *topology)
 		return WANLAB_OK;
 	for (uint32_t i = 0; i < errors.count; i++)
 		fprintf(stderr, "%s\n", config_error_format(&errors.at[i], text, sizeof(text)));
-	fprintf(stderr, "wanlab: %s is no map: give eu3, wan3, wan5, lan3, or a file as config/map_file.h has it\n",
-		name);
+	fprintf(stderr, "wanlab: cannot load map %s; use eu3, wan3, wan5, lan3 or a map file\n", name);
 	return WANLAB_USAGE;
 }
 
@@ -246,7 +252,7 @@ static int make_lab(struct run *run)
 			return failed(host->netns, error);
 	}
 	if ((error = emulator_init(&run->emulator, &run->lab)) != 0)
-		return failed("the emulator", error);
+		return failed("emulator failure", error);
 	if ((error = emulator_watch(&run->emulator, &run->signals)) != 0)
 		return failed("signals", error);
 	lab_path(run->lab.name, "control", path, sizeof(path));
@@ -274,8 +280,8 @@ static int check_lab(struct run *run)
 		return WANLAB_OK;
 	}
 	if (code == WANLAB_OFF)
-		fprintf(stderr, "wanlab: the round trips are not as configured: the command is not run; "
-				"less running on this machine, --tolerance 1ms or --check mark\n");
+		fprintf(stderr, "wanlab: the round trips are not as configured, so the command was not run; reduce "
+				"this machine's load, or pass --tolerance 1ms or --check mark\n");
 	run->verdict = code == WANLAB_OK ? "ok" : "off";
 	return code;
 }
@@ -287,7 +293,7 @@ static int run_command(struct run *run)
 	if (error == 0)
 		error = state_read_environment(run->lab.name);
 	state_mark(run->lab.name);
-	return error != 0 ? failed("the environment", error) : run_child(run, run->command);
+	return error != 0 ? failed("cannot set up the environment", error) : run_child(run, run->command);
 }
 
 static void carry_on(void *arg)

@@ -132,7 +132,7 @@ static void end_processes(const char *lab_name, const struct names *names, void 
 		took_ms = (clock_boot_ns() - begin_ns) / 1000000;
 		ending.kill = took_ms > GRACE_MS;
 	} while (took_ms < LIMIT_MS);
-	fprintf(stderr, "wanlab: processes of the lab are left that cannot be killed\n");
+	fprintf(stderr, "wanlab: some of the lab's processes could not be killed\n");
 }
 
 void state_end(const char *lab_name, void (*meanwhile)(void *arg), void *arg)
@@ -176,7 +176,7 @@ static unsigned each_lab(bool dead, void (*each)(const char *lab_name, void *arg
 static void clear_away(const char *lab_name, void *arg)
 {
 	(void)arg;
-	fprintf(stderr, "wanlab: clears away %s, whose process is gone\n", lab_name);
+	fprintf(stderr, "wanlab: removing stale lab %s\n", lab_name);
 	state_end(lab_name, NULL, NULL);
 }
 
@@ -236,19 +236,21 @@ bool state_find(const char *given, char out[LAB_NAME_MAX])
 	if (given != NULL && given[0] != '\0') {
 		if (strncmp(given, PREFIX, strlen(PREFIX)) != 0 || strlen(given) >= LAB_NAME_MAX ||
 			strchr(given, '/') != NULL) {
-			fprintf(stderr, "wanlab: '%s' is no lab's name; `wanlab list` shows them\n", given);
+			fprintf(stderr, "wanlab: invalid lab name '%s'; see `wanlab list`\n", given);
 			return false;
 		}
 		snprintf(out, LAB_NAME_MAX, "%s", given);
 		lab_path(out, "control", path, sizeof(path));
 		if (access(path, F_OK) == 0)
 			return true;
-		fprintf(stderr, "wanlab: no lab %s runs here\n", given);
+		fprintf(stderr, "wanlab: lab %s is not running; see `wanlab list`\n", given);
 		return false;
 	}
 	running = state_running(keep_name, out);
 	if (running != 1)
-		fprintf(stderr, running == 0 ? "wanlab: no lab runs here; `wanlab run` starts one\n"
-					     : "wanlab: several labs run here; say --lab NAME (`wanlab list`)\n");
+		fprintf(stderr,
+			running == 0
+				? "wanlab: no lab is running; start one with `wanlab run`\n"
+				: "wanlab: several labs are running; choose one from `wanlab list` with --lab NAME\n");
 	return running == 1;
 }

@@ -62,8 +62,8 @@ static bool judge_own_name(
 {
 	char both[700];
 	if (name->role != CERTIFICATE_NODE)
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N003", "certs: node.crt is no node's certificate",
-			"; make one with domctl cert create-node", "");
+		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N003", "certs: node.crt is not a node certificate",
+			"; create one with `domctl cert create-node`", "");
 	if (strcmp(name->place, config->place.text) != 0) {
 		snprintf(both, sizeof(both), "the configuration says %s, the certificate says %s", config->place.text,
 			name->place);
@@ -90,14 +90,14 @@ static bool judge(const struct server_config *config, struct loaded *loaded, str
 		return false;
 	if (tls_context_check(loaded->tls, &issuer, &why) != STATUS_OK || !issuer)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N004", loaded->paths[0],
-			": no other node would accept it: ", why[0] ? why : "it signed itself");
+			": other nodes would reject this certificate: ", why[0] ? why : "it is self-signed");
 	if (self_test(loaded->tls, &why) != STATUS_OK)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N009",
-			"the check of certificates does not work: ", why,
-			"; look at cas.pem and at this machine's OpenSSL configuration");
+			"the certificate verification self-test failed: ", why,
+			"; check cas.pem and this machine's OpenSSL configuration");
 	if (certificate_spki_sha256(issuer, loaded->issuer_spki_sha256) != STATUS_OK)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", loaded->paths[2],
-			": its authority has no usable key", "");
+			": the issuing CA has no usable public key", "");
 	loaded->ends_s = certificate_ends_s(own);
 	if (certificate_ends_s(issuer) < loaded->ends_s)
 		loaded->ends_s = certificate_ends_s(issuer);
@@ -118,7 +118,7 @@ static bool read_node_files(const struct server_config *config, struct loaded *l
 				failure, EXIT_CERTIFICATE, "DOM-N002", paths[i], " cannot be read: ", strerror(errno));
 		if (i == 1 && !secret_kept(&about))
 			return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", paths[i],
-				" may be read by others; chmod 600 it", "");
+				" is readable by other users; run chmod 600 on it", "");
 	}
 	if (tls_context_new(paths[0], paths[1], paths[2], &loaded->tls, &why) != STATUS_OK)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", config->certs, ": ", why);
@@ -161,9 +161,9 @@ bool certificates_for_door(const struct server *server, const char *name, const 
 		certificate, sizeof(certificate), "%s%s", own ? server->config.certs : setting, own ? "/node.crt" : "");
 	snprintf(key, sizeof(key), "%s%s", own ? server->config.certs : setting, own ? "/node.key" : "");
 	if (stat(key, &about) != 0)
-		return door_fails(failure, name, key, "it cannot be read");
+		return door_fails(failure, name, key, strerror(errno));
 	if (!secret_kept(&about))
-		return door_fails(failure, name, key, "it may be read by others; chmod 600 it");
+		return door_fails(failure, name, key, "readable by other users; run chmod 600 on it");
 	return tls_context_new_for_guests(certificate, key, tls, &why) == STATUS_OK ||
 	       door_fails(failure, name, certificate, why);
 }
@@ -204,15 +204,15 @@ static void tell_due(struct server *server)
 	int64_t due_s = revocations_due_s(server->own.revocations), now_s = (int64_t)(clock_wall_us() / 1000000);
 	server->own.due_told = server->own.revocations && due_s < now_s;
 	if (server->own.due_told)
-		log_warn("a list of revoked certificates is past its time", LOG_S("file", server->config.crl),
+		log_warn("a CRL has expired", LOG_S("file", server->config.crl),
 			LOG_I("days", days_until(now_s, due_s)),
-			LOG_S("cure", "make it anew with domctl cert revoke; whom it names stays out"));
+			LOG_S("cure", "renew it with `domctl cert revoke`; the certificates it lists stay revoked"));
 }
 
 static void tell_revocations(const struct server *server)
 {
 	if (server->own.revocations)
-		log_info("revoked certificates", LOG_S("file", server->config.crl),
+		log_info("CRL file loaded", LOG_S("file", server->config.crl),
 			LOG_U("count", revocations_count(server->own.revocations)));
 }
 
@@ -238,15 +238,14 @@ static void apply_revocations(struct server *server, const struct reload *reload
 	if (status == STATUS_OK)
 		status = tls_context_revoke(server->tls, fresh, &strangers, &why);
 	if (status != STATUS_OK) {
-		log_error("revoked certificates not read anew: the old list stays", LOG_S("code", "DOM-N011"),
+		log_error("cannot reload the CRL file; keeping the previous CRLs", LOG_S("code", "DOM-N011"),
 			LOG_S("file", path), LOG_S("why", why));
 		return;
 	}
 	revocations_unref(server->own.revocations);
 	server->own.revocations = revocations_ref(fresh);
 	if (strangers > 0)
-		log_warn("lists of revoked certificates of authorities that are not known here",
-			LOG_U("count", strangers));
+		log_warn("the CRL file contains CRLs from unknown CAs", LOG_U("count", strangers));
 	tell_revocations(server);
 	tell_due(server);
 	listener_judge_anew(server->listener);
@@ -279,7 +278,7 @@ bool certificates_load(struct server *server, struct server_failure *failure)
 static void trust(struct tls_context *tls, const uint8_t *der, uint32_t size, const char *whose)
 {
 	if (size > 0 && tls_context_trust(tls, bytes_of(der, size)) != STATUS_OK)
-		log_error("an authority of the map cannot be trusted", LOG_S("of", whose));
+		log_error("cannot load a CA certificate from the cluster map", LOG_S("of", whose));
 }
 
 /* The authorities in the map are trusted from now on; which key may sign for which place, node_admits judges. So one
@@ -314,8 +313,8 @@ static void remind(struct server *server)
 	int64_t days = days_left(server);
 	server->own.reminder_ns = clock_boot_ns() + (uint64_t)REMINDER_S * 1000000000;
 	if (days < CERTIFICATE_DAYS_SOON)
-		log_warn("the node's certificate ends soon", LOG_I("days_left", days),
-			LOG_S("cure", "put a new one into its place and send SIGHUP"));
+		log_warn("the node certificate expires soon", LOG_I("days_left", days),
+			LOG_S("cure", "replace node.crt and node.key, then send SIGHUP"));
 	tell_due(server);
 }
 
@@ -352,7 +351,7 @@ static bool judge_by_map(struct server *server, const struct loaded *loaded, str
 		node_admits(server->node, &identity, &why) == STATUS_OK)
 		return true;
 	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N004", server->config.certs,
-		"/node.crt: no other node would accept it: ", why);
+		"/node.crt: other nodes would reject this certificate: ", why);
 }
 
 /* Hands over the port's new context. NULL: the port keeps what it has. */
@@ -372,7 +371,7 @@ static void apply_certificates(struct server *server, struct reload *reload)
 	struct loaded *loaded = &reload->node;
 	struct tls_context *tls;
 	if (!loaded->tls || !validate_node_files(server, loaded, failure) || !judge_by_map(server, loaded, failure)) {
-		log_error("certificates not reloaded: the old ones stay", LOG_S("code", failure->code),
+		log_error("cannot reload certificates; keeping the previous ones", LOG_S("code", failure->code),
 			LOG_S("why", failure->text));
 		return;
 	}

@@ -9,21 +9,21 @@
 
 enum { TERM_SIZE = 128 };
 
-static const char about[] = "a node of a Domicile cluster";
+static const char about[] = "run a Domicile storage node";
 static const char usage[] = "domiciled [--config FILE] [--KEY VALUE]...",
 		  usage_check[] = "domiciled --check-config FILE";
-static const char exit_codes[] =
-	"0 ok, 2 usage, 10 configuration, 11 certificates, 16 the data directory is another's, 1 "
-	"other";
+static const char exit_codes[] = "0 success, 1 other error, 2 invalid usage, 10 invalid configuration, 11 certificate "
+				 "error, 16 the data directory is in use, incompatible or owned by another node";
 static const struct {
 	const char *flag, *what;
 } own_flags[] = {
-	{ "--config FILE", "YAML or JSON; flags win over DOMICILED_<KEY>, that over the file" },
-	{ "--check-config FILE", "say what is wrong with it, or nothing; exit 0 or 10" },
-	{ "--listening-file FILE", "write the bound port there once the node listens (listen may say port 0)" },
-	{ "--list-metrics", "what it says at /metrics, as docs/reference/metrics.md" },
+	{ "--config FILE", "read settings from a YAML or JSON file; DOMICILED_<KEY> variables override it, and flags "
+			   "override both" },
+	{ "--check-config FILE", "validate the configuration and exit: 0 if valid, 10 if not" },
+	{ "--listening-file FILE", "write the bound port to FILE once the node is listening (useful with port 0)" },
+	{ "--list-metrics", "describe the metrics served at /metrics, as Markdown" },
 	{ "--version", "print the version" },
-	{ "--help", "print this" },
+	{ "--help", "print this help" },
 };
 enum { OWN_FLAGS = sizeof(own_flags) / sizeof(own_flags[0]) };
 
@@ -75,11 +75,12 @@ static void page_of_program(void)
 	man_section(stdout, "DESCRIPTION");
 	for (uint32_t i = 0; i < OWN_FLAGS; i++)
 		man_item(stdout, own_flags[i].flag, own_flags[i].what);
-	man_text(stdout, "Every key of `domiciled.yaml`(5) is a flag too:");
+	man_text(stdout, "Every key of `domiciled.yaml`(5) is also a flag:");
 	list_keys("--");
 	man_section(stdout, "SIGNALS");
-	man_item(stdout, "SIGTERM, SIGINT", "hand over what it leads, and stop; a second one: stop at once");
-	man_item(stdout, "SIGHUP", "read the certificates and the lists of revoked ones anew");
+	man_item(
+		stdout, "SIGTERM, SIGINT", "transfer leadership and shut down; a second signal shuts down immediately");
+	man_item(stdout, "SIGHUP", "reload the certificates and certificate revocation lists");
 	man_section(stdout, "EXIT STATUS");
 	man_text(stdout, exit_codes);
 	man_section(stdout, "SEE ALSO");
@@ -88,14 +89,14 @@ static void page_of_program(void)
 
 static void page_of_configuration(void)
 {
-	man_begin(stdout, "domiciled.yaml.5", "what a node of a Domicile cluster is told");
+	man_begin(stdout, "domiciled.yaml.5", "configuration file of a Domicile node");
 	man_section(stdout, "DESCRIPTION");
-	man_text(stdout,
-		"YAML; JSON is accepted too. A key with a dot is nested: `log.level` is `level` in the map `log`. "
-		"Each key has a flag and a variable, `--log.level` and `DOMICILED_LOG_LEVEL`.");
+	man_text(stdout, "The file is YAML or JSON. A dot in a key denotes nesting: `log.level` is `level` in the map "
+			 "`log`. Each key also has a flag and an environment variable, such as `--log.level` and "
+			 "`DOMICILED_LOG_LEVEL`.");
 	list_keys("");
 	man_section(stdout, "FILES");
-	man_item(stdout, "/etc/domicile/domiciled.yaml", "where the service looks for it");
+	man_item(stdout, "/etc/domicile/domiciled.yaml", "the configuration file that the systemd service reads");
 	man_section(stdout, "EXAMPLES");
 	man_literal(stdout, "cluster: acme\n"
 			    "place: eu/ie/eu-west-1/a/n1\n"

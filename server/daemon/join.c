@@ -47,11 +47,11 @@ static void tell(struct join *join, const char *address, enum status status, str
 		return;
 	memcpy(join->told, why, sizeof(why));
 	if (node_id(join->server->node) == 0)
-		log_warn("not admitted yet", LOG_S("by", address), LOG_S("status", status_text(status)),
-			LOG_S("why", why));
+		log_warn("cannot join the cluster yet; retrying", LOG_S("by", address),
+			LOG_S("status", status_text(status)), LOG_S("why", why));
 	else
-		log_warn("no newer map yet", LOG_S("by", address), LOG_S("status", status_text(status)),
-			LOG_S("why", why));
+		log_warn("cannot fetch a newer cluster map yet; retrying", LOG_S("by", address),
+			LOG_S("status", status_text(status)), LOG_S("why", why));
 }
 
 static enum status on_established(struct connection *connection, void *arg, const struct certificate_name *who,
@@ -60,7 +60,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	struct join *join = arg;
 	struct peer_identity identity;
 	struct message hello;
-	*why = "no node's certificate";
+	*why = "the server did not present a node certificate";
 	if (!server_identity(who, issuer, &identity) || identity.role != PEER_NODE)
 		return STATUS_DENIED;
 	enum status status = server_admits(join->server, who, &identity, TLS_ALPN_CLIENT, why);
@@ -89,7 +89,7 @@ static enum status answered(struct join *join, const struct message *message)
 	} else {
 		tell(join, address, status, message->reply.detail);
 	}
-	connection_close(join->connection, "the answer to JOIN is here");
+	connection_close(join->connection, "JOIN reply received");
 	return STATUS_OK;
 }
 
@@ -102,8 +102,8 @@ static void mapped(struct join *join, const struct message *message)
 	if (status != STATUS_OK)
 		tell(join, address, status, bytes_text(why));
 	else
-		log_info("the map is here", LOG_U("node", node_id(join->server->node)), LOG_S("by", address));
-	connection_close(join->connection, "the map is here");
+		log_info("cluster map received", LOG_U("node", node_id(join->server->node)), LOG_S("by", address));
+	connection_close(join->connection, "cluster map received");
 }
 
 /* Where the hint leads. A map that does not decode, or lacks the leader, is no reason to stop: others are asked. */
@@ -117,7 +117,7 @@ static void follow_hint(struct join *join, const struct message *message)
 		snprintf(join->hint, sizeof(join->hint), "%s", address ? address : "");
 	}
 	free(memory);
-	connection_close(join->connection, "another node leads");
+	connection_close(join->connection, "redirected to the leader");
 }
 
 static enum status on_received(struct connection *connection, void *arg, const struct message *message)
@@ -234,7 +234,7 @@ static void dial(struct join *join)
 	enum status status = connection_dial(&options, address, &join->connection);
 	if (status != STATUS_OK) {
 		join->connection = NULL;
-		tell(join, address, status, bytes_text("the address cannot be dialled"));
+		tell(join, address, status, bytes_text("cannot start a connection to this address"));
 		wait_to_dial(join, BACKOFF_MAX_MS);
 		return;
 	}
@@ -248,7 +248,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	if (join->connection)
-		connection_close(join->connection, "no answer to JOIN in time");
+		connection_close(join->connection, "timed out waiting for the JOIN reply");
 	else if (wanted(join))
 		dial(join);
 }

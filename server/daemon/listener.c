@@ -163,7 +163,7 @@ static void send_status(struct incoming *incoming, uint64_t request, enum status
 	message.reply.detail = bytes_text(detail);
 	/* Once more than its bound waits for this connection, nobody reads the answers. */
 	if (connection_send(incoming->connection, &message) != STATUS_OK)
-		connection_close(incoming->connection, "answers are not read");
+		connection_close(incoming->connection, "the client is not reading its replies");
 }
 
 static enum status admit(
@@ -183,7 +183,7 @@ static enum status admit(
 	}
 	uint64_t identity = identity_of(&incoming->who);
 	if (identity_crowded(listener, identity)) {
-		*why = "too many connections with this certificate's name";
+		*why = "too many connections use this certificate name; the limit is 1024 per node";
 		return STATUS_BUSY;
 	}
 	incoming->identity = identity;
@@ -237,7 +237,7 @@ static void supersede(struct incoming *incoming)
 	for (uint32_t i = 0; incoming->node != 0 && i < listener->slot_count; i++) {
 		struct incoming *other = listener->slots[i].incoming;
 		if (other && other != incoming && other->peer && other->node == incoming->node)
-			connection_close(other->connection, "a newer connection of the same node is here");
+			connection_close(other->connection, "replaced by a newer connection from the same node");
 	}
 }
 
@@ -261,14 +261,15 @@ static void relieve(struct listener *listener)
 			return;
 		largest->evicted = true; /* gone at the end of the turn */
 		used = used > size ? used - size : 0;
-		connection_close(largest->connection, "answers are not read or a frame is not ended, and others wait");
+		connection_close(
+			largest->connection, "closed to free memory held by unread replies or an incomplete frame");
 	}
 }
 
 static enum status greet(struct incoming *incoming, const struct message *message)
 {
 	struct server *server = incoming->listener->server;
-	const char *why = "the first message is no HELLO";
+	const char *why = "the first message must be HELLO";
 	enum status status = STATUS_INVALID;
 	if (message->kind == MESSAGE_HELLO) {
 		struct message_hello hello = message->hello;
@@ -320,7 +321,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	case MESSAGE_ADMIN:
 		if (incoming->who.role == PEER_NODE) {
 			send_status(incoming, message->request, STATUS_DENIED,
-				"a node administers nothing; use an administrator's certificate");
+				"a node certificate cannot run admin commands; use an administrator certificate");
 			return STATUS_OK;
 		}
 		break;
@@ -394,9 +395,9 @@ void listener_reply(struct listener *listener, uint64_t number, const struct mes
 		return;
 	/* An answer that carries data may be asked for again; what a write did must not be lost behind it. */
 	if (message->kind == MESSAGE_REPLY && message->reply.row_count > 0)
-		send_status(incoming, message->request, STATUS_BUSY, "answers are not read fast enough");
+		send_status(incoming, message->request, STATUS_BUSY, "the client is reading its replies too slowly");
 	else
-		connection_close(incoming->connection, "answers are not read");
+		connection_close(incoming->connection, "the client is not reading its replies");
 }
 
 static void on_closed(struct connection *connection, void *arg, enum status status, const char *why)
@@ -533,7 +534,7 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 		struct incoming *incoming = listener->slots[i].incoming;
 		if (incoming && incoming->state == INCOMING_GREETING &&
 			now_ns - incoming->accepted_ns > (uint64_t)GREETING_TIMEOUT_MS * 1000000)
-			connection_close(incoming->connection, "no HELLO in time");
+			connection_close(incoming->connection, "timed out waiting for HELLO");
 	}
 }
 
@@ -647,7 +648,7 @@ void listener_judge_anew(struct listener *listener)
 			continue;
 		if (connection_revoked(incoming->connection, server->own.revocations) ||
 			node_admits(server->node, &incoming->who, &why) != STATUS_OK || outgrown(incoming, &why)) {
-			log_warn("connection not admitted any more",
+			log_warn("closing a connection that is no longer authorized",
 				LOG_S("address", connection_address(incoming->connection)),
 				LOG_S("place", incoming->who.place.text), LOG_S("name", incoming->who.name),
 				LOG_S("why", why));

@@ -64,10 +64,12 @@ static bool parse(struct command *command, int argc, char **argv)
 			command->help = true;
 		else if (command->key_count < ARGUMENTS_MAX - 1)
 			command->keys[command->key_count++] = argv[at];
-		else
-			missing = true;
+		else {
+			fprintf(stderr, "domiciled: more than %d arguments; use --config FILE\n", ARGUMENTS_MAX - 1);
+			return false;
+		}
 		if (missing)
-			fprintf(stderr, "domiciled: %s: its value is missing; see domiciled --help\n", flag);
+			fprintf(stderr, "domiciled: %s requires a value; see domiciled --help\n", flag);
 	}
 	return !missing;
 }

@@ -99,7 +99,7 @@ enum status notify_new(struct event_base *base, struct notify **out)
 		return STATUS_NO_MEMORY;
 	}
 	if (!address_take(notify, address)) {
-		log_warn("the service manager is not told: NOTIFY_SOCKET is neither a path nor @NAME");
+		log_warn("service manager notifications are disabled: NOTIFY_SOCKET must be an absolute path or @NAME");
 		notify_free(notify);
 		return STATUS_OK;
 	}

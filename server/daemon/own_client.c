@@ -126,7 +126,7 @@ void own_client_reply(struct own_client *own, const struct message *message)
 		busy = (struct message){ .kind = MESSAGE_REPLY, .request = message->request };
 		busy.reply.status = STATUS_BUSY;
 		busy.reply.map_epoch = message->reply.map_epoch;
-		busy.reply.detail = bytes_text("too many answers wait at this node");
+		busy.reply.detail = bytes_text("too many replies are queued on this node");
 		message = &busy;
 	}
 	/* Without memory the call ends by its own time, as if the answer had been lost on a wire. Told in the loop's

@@ -73,7 +73,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
 	struct message hello;
-	*why = "the node at this address is not the one of this place";
+	*why = "the node at this address has a certificate for a different place";
 	if (!server_identity(who, issuer, &peer->who) || !place_equal(&peer->who.place, &peer->place))
 		return STATUS_DENIED;
 	enum status status = server_admits(server, who, &peer->who, TLS_ALPN_PEER, why);
@@ -99,7 +99,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	peer->wiped_until_ns = message->hello.node == 0 ? server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000 : 0;
 	if (status == STATUS_OK && message->hello.node != peer->id) {
 		status = STATUS_CONFLICT;
-		why = "it has another id, or none yet";
+		why = "the node at this address has a different ID or has not joined yet";
 	}
 	if (status == STATUS_OK) /* its certificate was looked at by the map of then, however long ago that is */
 		status = node_admits(server->node, &peer->who, &why);
@@ -172,7 +172,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	if (status == STATUS_OK)
 		return;
 	if (!peer->down_logged)
-		log_warn("peer not dialled", LOG_U("node", peer->id), LOG_S("address", address),
+		log_warn("cannot start a connection to a peer", LOG_U("node", peer->id), LOG_S("address", address),
 			LOG_S("status", status_text(status)));
 	peer->down_logged = true;
 	peer->connection = NULL;
@@ -234,7 +234,7 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 	peer->place = node->place;
 	snprintf(peer->address, sizeof(peer->address), "%s", address ? address : "");
 	if (!address)
-		log_warn("the map has no address of a node for this place", LOG_U("node", peer->id),
+		log_warn("a peer advertises no address for this node's place", LOG_U("node", peer->id),
 			LOG_S("place", peer->place.text));
 	if (peer->up && node_admits(server->node, &peer->who, &why) != STATUS_OK)
 		connection_close(peer->connection, why);
@@ -246,7 +246,7 @@ void peers_map_changed(struct peers *peers, const struct cluster_map *map)
 	uint64_t own = node_id(peers->server->node);
 	uint32_t count = 0;
 	if (!at) {
-		log_error("out of memory", LOG_S("what", "the list of peers stays as it was"));
+		log_error("out of memory", LOG_S("what", "cannot update the peer list"));
 		return;
 	}
 	for (uint32_t i = 0; own != 0 && i < map->node_count; i++) {

@@ -85,8 +85,8 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 	bool known = place_parse(text, &place, &why) && map_resolve_site(map, &place, &site);
 	if (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site)))
 		return true;
-	snprintf(error, REDIS_ERROR_MAX, "RESIDENCY policy %s is not %s from %s, where this user is", policy->name,
-		write ? "written" : "read", text);
+	snprintf(error, REDIS_ERROR_MAX, "RESIDENCY policy %s does not allow keys to be %s from %s, this user's place",
+		policy->name, write ? "written" : "read", text);
 	return false;
 }
 
@@ -116,7 +116,7 @@ static bool load_users(const char *path, struct redis_user **users, uint32_t *co
 		memcpy(to->place, from->place.text, sizeof(to->place));
 	}
 	users_file_free(&file);
-	return *users || server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+	return *users || server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 }
 
 static void tell(const struct server *server, uint32_t user_count)
@@ -125,8 +125,8 @@ static void tell(const struct server *server, uint32_t user_count)
 	log_info("Redis protocol", LOG_S("address", config->redis_listen), LOG_U("port", redis_port(server->redis)),
 		LOG_U("users", user_count), LOG_B("tls", config->redis_tls[0] != '\0'));
 	if (!config_listens_here_only(config->redis_listen) && config->redis_tls[0] == '\0')
-		log_warn("passwords and values cross the network in the clear: the Redis port has no TLS",
-			LOG_S("address", config->redis_listen), LOG_S("cure", "write redis: { tls: node }"));
+		log_warn("the Redis port has no TLS; passwords and values are sent unencrypted",
+			LOG_S("address", config->redis_listen), LOG_S("cure", "set redis: { tls: node }"));
 }
 
 bool redis_door_open(struct server *server, struct server_failure *failure)

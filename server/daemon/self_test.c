@@ -82,12 +82,12 @@ done:
 enum status self_test(struct tls_context *context, const char **why)
 {
 	enum status status = try_impostor(context, false);
-	*why = status == STATUS_DENIED ? "a connection without a certificate was let in"
-				       : "the self-test could not be made";
+	*why = status == STATUS_DENIED ? "a connection without a certificate was accepted"
+				       : "cannot set up the test connection";
 	if (status != STATUS_OK)
 		return status;
 	status = try_impostor(context, true);
-	*why = status == STATUS_DENIED ? "a certificate that no authority signed was let in"
-				       : "the self-test could not be made";
+	*why = status == STATUS_DENIED ? "a certificate that no trusted CA signed was accepted"
+				       : "cannot set up the test connection";
 	return status;
 }

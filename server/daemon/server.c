@@ -88,13 +88,13 @@ static void arm(struct server *server)
 void server_notify_state(struct server *server)
 {
 	if (node_map(server->node)->epoch > 0)
-		notify_say(server->notify, NOTIFY_READY, "serves");
+		notify_say(server->notify, NOTIFY_READY, "serving");
 	else if (node_id(server->node) != 0)
-		notify_say(server->notify, NOTIFY_STARTING, "asks the other nodes for the cluster's map");
+		notify_say(server->notify, NOTIFY_STARTING, "fetching the cluster map");
 	else if (server->config.join_count > 0)
-		notify_say(server->notify, NOTIFY_READY, "asks to be admitted to its cluster");
+		notify_say(server->notify, NOTIFY_READY, "joining the cluster");
 	else
-		notify_say(server->notify, NOTIFY_READY, "waits for `domctl cluster init`");
+		notify_say(server->notify, NOTIFY_READY, "waiting for `domctl cluster init`");
 }
 
 static void apply_map(struct server *server)
@@ -206,10 +206,10 @@ static void io_map_changed(void *arg, const struct cluster_map *map)
 static void io_fatal(void *arg, enum status status, const char *what)
 {
 	struct server *server = arg;
-	log_error("the node stops: it can no longer keep its promises", LOG_S("code", "DOM-N010"), LOG_S("what", what),
+	log_error("fatal error; shutting down", LOG_S("code", "DOM-N010"), LOG_S("what", what),
 		LOG_S("status", status_text(status)));
 	server->exit_code = EXIT_OTHER;
-	notify_say(server->notify, NOTIFY_STOPPING, "stops: it can no longer keep its promises; its log says why");
+	notify_say(server->notify, NOTIFY_STOPPING, "shutting down after a fatal error; see the log");
 	event_base_loopbreak(server->base);
 }
 
@@ -235,7 +235,7 @@ static uint64_t io_random(void *arg)
 	uint64_t number;
 	(void)arg;
 	if (random_bytes(&number, sizeof(number)) != STATUS_OK) {
-		log_error("the kernel gives no random numbers", LOG_S("code", "DOM-N010"));
+		log_error("cannot get random bytes from the kernel", LOG_S("code", "DOM-N010"));
 		abort(); /* ids that may repeat are worse than no node */
 	}
 	return number;
@@ -260,11 +260,11 @@ enum status server_admits(struct server *server, const struct certificate_name *
 	const struct peer_identity *identity, enum tls_alpn alpn, const char **why)
 {
 	if (strcmp(who->cluster, server->config.cluster) != 0) {
-		*why = "the certificate is of another cluster";
+		*why = "the certificate belongs to another cluster";
 		return STATUS_DENIED;
 	}
 	if (alpn == TLS_ALPN_PEER && identity->role != PEER_NODE) {
-		*why = "only nodes speak the peer protocol";
+		*why = "the peer protocol requires a node certificate";
 		return STATUS_DENIED;
 	}
 	return node_admits_counted(server->node, identity, why);
@@ -283,12 +283,13 @@ enum status server_check_hello(struct server *server, const struct message_hello
 		return STATUS_UNSUPPORTED;
 	}
 	if (level != 0 && !feature_range_has(feature_range_own, level)) {
-		*why = "this node is too old for the cluster's feature level: install the version that the others run";
+		*why = "this node is too old for the cluster's feature level: upgrade it to the version that the other "
+		       "nodes run";
 		return STATUS_UNSUPPORTED;
 	}
 	if (memcmp(hello->cluster, unknown, 16) == 0 || memcmp(own.hello.cluster, unknown, 16) == 0)
 		return STATUS_OK;
-	*why = "another cluster of the same name";
+	*why = "cluster ID mismatch: the other side belongs to a different cluster with the same name";
 	return memcmp(hello->cluster, own.hello.cluster, 16) == 0 ? STATUS_OK : STATUS_CONFLICT;
 }
 
@@ -312,7 +313,7 @@ static void on_resign(evutil_socket_t fd, short what, void *arg)
 		(!resigned || listener_inflight(server->listener) > 0 || own_client_inflight(server->own_client) > 0))
 		return;
 	if (!resigned)
-		log_warn("not every lead could be handed over in time");
+		log_warn("timed out transferring leadership; shutting down anyway");
 	event_base_loopexit(server->base, NULL);
 }
 
@@ -321,7 +322,7 @@ static void on_reload(evutil_socket_t number, short what, void *arg)
 	struct server *server = arg;
 	(void)number;
 	(void)what;
-	notify_say(server->notify, NOTIFY_RELOADING, "reads its certificates anew");
+	notify_say(server->notify, NOTIFY_RELOADING, "reloading certificates");
 	certificates_reload(server);
 }
 
@@ -330,14 +331,14 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
 	struct server *server = arg;
 	(void)what;
 	if (server->resign_ns != 0) {
-		log_warn("stopped at once", LOG_I("signal", number));
+		log_warn("second signal received; shutting down immediately", LOG_I("signal", number));
 		event_base_loopbreak(server->base);
 		return;
 	}
 	struct timeval period = { 0, RESIGN_PERIOD_MS * 1000 };
 	log_info("stopping", LOG_I("signal", number));
 	server->resign_ns = clock_boot_ns() + (uint64_t)RESIGN_GRACE_MS * 1000000;
-	notify_say(server->notify, NOTIFY_STOPPING, "hands over what it leads");
+	notify_say(server->notify, NOTIFY_STOPPING, "transferring leadership");
 	listener_stop(server->listener);
 	redis_stop(server->redis);
 	event_add(server->resign, &period);
@@ -507,7 +508,8 @@ static bool write_port(const char *path, uint16_t port, struct server_failure *f
 		written = false;
 	if (written && rename(fresh, path) == 0)
 		return true;
-	return server_fail(failure, EXIT_OTHER, "DOM-N007", "the listening file cannot be written: ", path, "");
+	return server_fail(
+		failure, EXIT_OTHER, "DOM-N007", path, ": cannot write the listening file: ", strerror(errno));
 }
 
 /* In the order of what fails most often; nothing is accepted, joined or announced before all of it stands. */
@@ -519,11 +521,12 @@ static bool start(struct server *server, const char *listening_file, struct serv
 		return false;
 	server->base = event_base_new();
 	if (!server->base || !make_events(server) || notify_new(server->base, &server->notify) != STATUS_OK)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "the event loop cannot be made", "", "");
-	notify_say(server->notify, NOTIFY_STARTING, "reads what its disk holds");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008",
+			"cannot create the event loop; check the memory and file descriptor limits", "", "");
+	notify_say(server->notify, NOTIFY_STARTING, "opening the data directory");
 	if (listener_new(server, server->config.listen, &server->listener, &why) != STATUS_OK) {
-		snprintf(failure->text, sizeof(failure->text),
-			"listen: %s: %s; give an address of this machine and a free port", server->config.listen, why);
+		snprintf(failure->text, sizeof(failure->text), "listen: %s: %s; use a local address and a free port",
+			server->config.listen, why);
 		failure->exit_code = EXIT_OTHER;
 		failure->code = "DOM-N007";
 		return false;
@@ -532,7 +535,9 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	if (!server->peers ||
 		journal_thread_new(server->base, on_flushed, server, &server->journal_thread) != STATUS_OK ||
 		block_pool_new(server->base, BLOCK_THREADS, &server->block_pool) != STATUS_OK)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "threads or memory are not to be had", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008",
+			"cannot start worker threads; check the memory and thread limits (TasksMax=, ulimit -u)", "",
+			"");
 	set_limits(server);
 	if (!open_node(server, failure))
 		return false;
@@ -540,13 +545,14 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	server_after(server);
 	server->join = join_begin(server);
 	if (!server->join)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!certificates_begin(server) || listener_begin(server->listener) != STATUS_OK)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "the event loop takes no more events", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008",
+			"cannot register with the event loop; check free memory and fs.epoll.max_user_watches", "", "");
 	/* Only its doors for other protocols need one. */
 	if ((server->config.http_listen[0] || server->config.redis_listen[0]) &&
 		own_client_new(server, &server->own_client) != STATUS_OK)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!web_open(server, failure) || !redis_door_open(server, failure))
 		return false;
 	if (!trace_sender_begin(server, failure))

@@ -67,7 +67,7 @@ static unsigned show_live(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
 	bool stuck = journal_thread_busy(server->journal_thread) &&
 		     journal_thread_took_ns(server->journal_thread) > (uint64_t)DISK_STUCK_MS * 1000000;
 	check(&checks[0], "loop", true, "");
-	check(&checks[1], "disk", !stuck, "a write to the journal has not ended for 30 s");
+	check(&checks[1], "disk", !stuck, "a journal write has been running for more than 30 s");
 	return 2;
 }
 
@@ -76,15 +76,15 @@ static unsigned show_ready(void *arg, const char *policy, struct http_check chec
 	struct server *server = ((struct web *)arg)->server;
 	struct node_service service = node_service(server->node, server_time(), policy);
 	int64_t now_s = (int64_t)(clock_wall_us() / 1000000);
-	check(&checks[0], "certificate", server->own.ends_s > now_s, "this node's certificate has ended");
-	check(&checks[1], "map", service.epoch > 0, "this node belongs to no cluster yet");
-	check(&checks[2], "meta", service.meta, "the leader of meta is not heard");
+	check(&checks[0], "certificate", server->own.ends_s > now_s, "this node's certificate has expired");
+	check(&checks[1], "map", service.epoch > 0, "this node has not joined a cluster yet");
+	check(&checks[2], "meta", service.meta, "the meta leader is unreachable");
 	check(&checks[3], "shards", service.serving > 0 || service.replicas == 0,
-		"of no shard that has a copy here the leader is heard");
-	check(&checks[4], "stopping", server->resign_ns == 0, "this node is being stopped");
+		"no shard with a replica on this node has a reachable leader");
+	check(&checks[4], "stopping", server->resign_ns == 0, "this node is shutting down");
 	if (policy == NULL)
 		return 5;
-	check(&checks[5], "policy", service.replicas > 0, "this node has no copy under a policy of that name");
+	check(&checks[5], "policy", service.replicas > 0, "this node has no replica for that policy");
 	return 6;
 }
 
@@ -156,7 +156,7 @@ static bool identify(void *arg, struct tls *tls, struct visitor *visitor, const 
 	struct x509_st *signer = tls_peer_issuer(tls);
 	struct certificate_name name;
 	struct peer_identity who;
-	*why = "the certificate does not say who signed it";
+	*why = "cannot determine the certificate's issuer";
 	if (!signer || certificate_spki_sha256(signer, visitor->issuer_spki_sha256) != STATUS_OK ||
 		certificate_name_of(tls_peer_certificate(tls), &name, why) != STATUS_OK)
 		return false;
@@ -171,7 +171,7 @@ static bool identify(void *arg, struct tls *tls, struct visitor *visitor, const 
 	visitor->role = name.role;
 	visitor->place = who.place;
 	visitor->ends_s = tls_peer_expires_s(tls);
-	*why = "the certificate has ended";
+	*why = "the certificate has expired";
 	return visitor->ends_s >= (int64_t)(clock_wall_us() / 1000000);
 }
 
@@ -200,7 +200,9 @@ static bool read_token(const char *path, char token[HTTP_TOKEN_MAX + 2], struct 
 	struct stat about;
 	FILE *file = fopen(path, "re");
 	if (!file)
-		return bad_token(failure, path, " cannot be read");
+		return bad_token(failure, path,
+			errno == ENOENT ? " cannot be read: no such file"
+					: " cannot be read; check its owner and permissions");
 	size_t size = fread(token, 1, HTTP_TOKEN_MAX + 1, file);
 	bool open = fstat(fileno(file), &about) != 0 || !secret_kept(&about);
 	fclose(file);
@@ -208,11 +210,12 @@ static bool read_token(const char *path, char token[HTTP_TOKEN_MAX + 2], struct 
 		size--;
 	token[size] = '\0';
 	if (open)
-		return bad_token(failure, path, " may be read by others; chmod 600 it");
+		return bad_token(failure, path, " is readable by other users; run chmod 600 on it");
 	if (size < HTTP_TOKEN_MIN || size > HTTP_TOKEN_MAX ||
 		strspn(token, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~+/=") != size)
 		return bad_token(failure, path,
-			" must hold one line of 16 to 256 letters and digits; `openssl rand -hex 32` makes one");
+			" must contain one line of 16 to 256 letters and digits; generate one with `openssl rand -hex "
+			"32`");
 	return true;
 }
 
@@ -239,15 +242,14 @@ bool web_open(struct server *server, struct server_failure *failure)
 		return false;
 	struct web *web = calloc(1, sizeof(*web));
 	if (!web)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	server->web = web;
 	if (!certificates_for_door(server, "http.tls", config->http_tls, &web->tls, failure))
 		return false;
 	int fd = listening_open(config->http_listen, &why);
 	if (fd < 0) {
 		snprintf(failure->text, sizeof(failure->text),
-			"http.listen: %s: %s; give an address of this machine and a free port", config->http_listen,
-			why);
+			"http.listen: %s: %s; use a local address and a free port", config->http_listen, why);
 		failure->exit_code = EXIT_OTHER;
 		failure->code = "DOM-N007";
 		return false;
@@ -274,12 +276,12 @@ bool web_open(struct server *server, struct server_failure *failure)
 	web->observer = observer_new(server, on_observed, web);
 	web->http = http_open(&options);
 	if (!web->observer || !web->http)
-		return server_fail(failure, EXIT_OTHER, "DOM-N008", "memory is not to be had", "", "");
+		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	log_info("http", LOG_S("address", config->http_listen), LOG_U("port", port), LOG_B("token", token[0] != '\0'),
 		LOG_B("tls", web->tls != NULL));
 	if (!options.local && !web->tls)
-		log_warn("the token and values cross the network in the clear: the HTTP port has no TLS",
-			LOG_S("address", config->http_listen), LOG_S("cure", "write http: { tls: node }"));
+		log_warn("the HTTP port has no TLS; the token and values are sent unencrypted",
+			LOG_S("address", config->http_listen), LOG_S("cure", "set http: { tls: node }"));
 	return true;
 }
 

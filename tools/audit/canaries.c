@@ -71,7 +71,7 @@ static dom_bytes view(const void *data, size_t size)
 
 static int random_failed(const struct canaries *canaries)
 {
-	return fail(canaries->session->invocation, "DOM-X001", "the kernel gives no random numbers", NULL, NULL);
+	return fail(canaries->session->invocation, "DOM-X001", "cannot get random bytes from the kernel", NULL, NULL);
 }
 
 static const struct map_shard *nth_shard(const struct cluster_map *map, uint64_t policy, uint32_t n)
@@ -139,16 +139,16 @@ static int choose_of(struct canaries *canaries, const struct policy *policy, uin
 	const struct map_binding *binding = prefix_of(canaries->session->map, policy->id);
 
 	if (binding == NULL)
-		return fail(invocation, "DOM-M001", "no canary can be planted",
-			"bind a prefix to it (`domctl binding set`), or wait for the operation that does",
-			"policy %s has no prefix whose keys are its own", policy->name);
+		return fail(invocation, "DOM-M001", "cannot choose canary keys",
+			"bind a prefix to the policy (`domctl binding set`), or wait for a running rebind to finish",
+			"policy %s has no active binding", policy->name);
 	for (uint32_t i = 0; i < canaries->policy_count; i++) {
 		if (canaries->policies[i] == policy->id)
 			return EXIT_OK; /* named twice */
 	}
 	if (canaries->count + keys > CANARIES_MAX)
 		return fail(invocation, "DOM-U003", "too many canaries for one scan",
-			"give fewer --keys, or name some of the policies with --policy", "at most %u together",
+			"lower --keys, or select fewer policies with --policy", "the limit is %u across all policies",
 			(unsigned)CANARIES_MAX);
 	canaries->policies[canaries->policy_count++] = policy->id;
 	for (uint32_t i = 0; i < keys; i++) {
@@ -167,7 +167,8 @@ int canaries_choose(struct canaries *canaries)
 	int code = EXIT_OK;
 
 	if (keys == 0 || keys > KEYS_MAX)
-		return fail(invocation, "DOM-U003", "--keys is out of range", "give 1 to 64", NULL);
+		return fail(invocation, "DOM-U003", "--keys is out of range", "use a value from 1 to 64", "got %llu",
+			(unsigned long long)keys);
 	for (int i = flag_next(invocation, "policy", -1); i >= 0 && code == EXIT_OK;
 		i = flag_next(invocation, "policy", i)) {
 		const struct policy *policy = session_policy(canaries->session, invocation->given[i].value);
@@ -179,7 +180,7 @@ int canaries_choose(struct canaries *canaries)
 			code = choose_of(canaries, &map->policies[i], (uint32_t)keys);
 	}
 	if (code == EXIT_OK && canaries->count == 0)
-		return fail(invocation, "DOM-M001", "no canary can be planted",
+		return fail(invocation, "DOM-M001", "cannot choose canary keys",
 			"bind a prefix: `domctl binding set PREFIX POLICY`", "no prefix is bound to any policy");
 	return code;
 }
@@ -235,13 +236,12 @@ static int writer_of(struct canaries *canaries, uint64_t policy_id, struct canar
 	if (chosen != NULL)
 		return open_writer(canaries, chosen->name, out);
 	if (policy == NULL)
-		return fail(invocation, "DOM-M001", "the policy of a canary is gone", NULL, NULL);
+		return fail(invocation, "DOM-M001", "a canary's policy no longer exists", NULL, NULL);
 	selectors_text(&policy->write_from, list, sizeof(list));
-	return fail(invocation, "DOM-R003", "no canary can be written",
-		"put a client-REGION.crt of a region that may write into --certs (`domctl cert create-client`), or "
-		"name "
+	return fail(invocation, "DOM-R003", "cannot write canary keys",
+		"add a client-REGION.crt for an allowed region to --certs (`domctl cert create-client`), or select "
 		"other policies with --policy",
-		"policy %s has write_from = %s, and there is no certificate of a client there", policy->name, list);
+		"policy %s has write_from = %s, and no client certificate matches", policy->name, list);
 }
 
 int canaries_describe(struct canaries *canaries, const char *verb)
@@ -430,10 +430,10 @@ static void await_copies(struct canaries *canaries)
 
 int canaries_write(struct canaries *canaries)
 {
-	int code = each(canaries, start_put, end_put, "a canary cannot be written");
+	int code = each(canaries, start_put, end_put, "cannot write a canary key");
 
 	if (code == EXIT_OK)
-		code = each(canaries, start_get, end_get, "a canary that was written cannot be read");
+		code = each(canaries, start_get, end_get, "cannot read back a canary key");
 	if (code == EXIT_OK)
 		await_copies(canaries);
 	return code;
@@ -441,15 +441,15 @@ int canaries_write(struct canaries *canaries)
 
 int canaries_delete(struct canaries *canaries)
 {
-	int code = each(canaries, start_delete, end_delete, "a canary cannot be deleted");
+	int code = each(canaries, start_delete, end_delete, "cannot delete a canary key");
 	uint32_t left = 0;
 
 	for (uint32_t i = 0; i < canaries->count; i++)
 		left += canaries->at[i].written;
 	if (left > 0)
 		fprintf(stderr,
-			"%u canaries may be left behind: harmless keys that begin with a bound prefix and %s; "
-			"`domctl key scan PREFIX%s` shows them\n",
+			"%u canary keys may remain. They are harmless and start with a bound prefix followed by %s; "
+			"list them with `domctl key scan PREFIX%s`\n",
 			left, CANARY_WORD, CANARY_WORD);
 	return code;
 }
@@ -484,8 +484,8 @@ int canaries_store(const struct canaries *canaries, const char *path)
 	json_decref(list);
 	if (written)
 		return EXIT_OK;
-	return fail(invocation, "DOM-D003", "the canaries cannot be written down",
-		"give --keep a path where there is no file yet", "%s: %s", path, strerror(errno));
+	return fail(invocation, "DOM-D003", "cannot save the canary list",
+		"pass --keep a writable path that does not exist yet", "%s: %s", path, strerror(errno));
 }
 
 static bool load_item(struct canaries *canaries, const json_t *item, struct canary *canary)
@@ -517,20 +517,22 @@ int canaries_load(struct canaries *canaries, const char *path)
 	size_t at;
 
 	if (why == NULL && (strcmp(field_text(list, "kind"), "CanaryList") != 0 || field_u64(list, "v") != 1))
-		why = "it is no list of canaries that this version knows";
+		why = "not a canary list, or an unsupported version";
 	if (why == NULL && strcmp(field_text(list, "cluster"), session_cluster(canaries->session)) != 0)
-		why = "it is of another cluster";
-	if (why == NULL && (json_array_size(items) == 0 || json_array_size(items) > CANARIES_MAX))
-		why = "it lists none, or too many";
+		why = "the list belongs to another cluster";
+	if (why == NULL && json_array_size(items) == 0)
+		why = "the list is empty";
+	if (why == NULL && json_array_size(items) > CANARIES_MAX)
+		why = "the list has too many entries";
 	json_array_foreach(items, at, item)
 	{
 		if (why == NULL && !load_item(canaries, item, &canaries->at[canaries->count]))
-			why = "an entry is malformed, or of a policy that is gone";
+			why = "an entry is malformed or names a deleted policy";
 		canaries->count += why == NULL;
 	}
 	json_decref(list);
 	if (why == NULL)
 		return EXIT_OK;
-	return fail(canaries->session->invocation, "DOM-D003", "the canaries cannot be read",
-		"give a file that `domctl residency scan --keep FILE` has written", "%s: %s", path, why);
+	return fail(canaries->session->invocation, "DOM-D003", "cannot read the canary list",
+		"use a file written by `domctl residency scan --keep FILE`", "%s: %s", path, why);
 }

@@ -2,6 +2,7 @@
 #include "tools/audit/chain.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 #include <stdio.h>
@@ -20,6 +21,7 @@ enum { WHY_SIZE = 192 };
 int trusted_load(const struct invocation *invocation, const char *path, struct trusted *trusted)
 {
 	FILE *file = fopen(path, "re");
+	const char *problem = file == NULL ? strerror(errno) : "no PEM certificate found";
 	X509 *ca;
 
 	memset(trusted, 0, sizeof(*trusted));
@@ -29,8 +31,8 @@ int trusted_load(const struct invocation *invocation, const char *path, struct t
 		fclose(file);
 	if (trusted->count > 0)
 		return EXIT_OK;
-	return fail(invocation, "DOM-D003", "the authorities cannot be read", "give --cas FILE: certificates in PEM",
-		"%s", path);
+	return fail(invocation, "DOM-D003", "cannot read the CA certificates", "pass --cas a file of PEM certificates",
+		"%s: %s", path, problem);
 }
 
 static void trusted_add(struct trusted *trusted, const uint8_t *der, uint32_t size, uint64_t until_epoch)
@@ -68,17 +70,17 @@ bool trusted_certificate(const struct trusted *trusted, X509 *certificate, const
 	struct certificate_name name;
 	struct place region;
 
-	*why = "the ledger's place is no node's";
+	*why = "the ledger's place is not a valid node place";
 	if (place_depth(place) < 3)
 		return false;
 	region = place_prefix(place, place_depth(place) - 2);
 	if (certificate_name_of(certificate, &name, why) != STATUS_OK)
 		return false;
 	if (name.role != CERTIFICATE_NODE || strcmp(name.place, place->text) != 0) {
-		*why = "it is not a certificate of this node";
+		*why = "it does not belong to this node";
 		return false;
 	}
-	*why = "no trusted authority that is bound to its region has signed it";
+	*why = "it is not signed by a trusted CA of its region";
 	for (unsigned i = 0; i < trusted->count; i++) {
 		const struct trusted_authority *authority = &trusted->at[i];
 		EVP_PKEY *key = X509_get0_pubkey(authority->certificate);
@@ -91,9 +93,9 @@ bool trusted_certificate(const struct trusted *trusted, X509 *certificate, const
 			continue;
 		if (certificate_spki_sha256(authority->certificate, spki_sha256) != STATUS_OK ||
 			memcmp(spki_sha256, issuer, SHA256_SIZE) != 0)
-			*why = "another authority has signed it than is recorded beside it";
+			*why = "its issuer differs from the CA recorded in the ledger";
 		else if (authority->until_epoch != 0 && map_epoch >= authority->until_epoch)
-			*why = "its authority was replaced before";
+			*why = "its CA had already been replaced";
 		else
 			return true;
 	}
@@ -156,14 +158,14 @@ int chain_load(const struct invocation *invocation, const char *path, struct cha
 	uint8_t *bytes = malloc(LEDGER_FILE_MAX + 1);
 	size_t size = file == NULL || bytes == NULL ? 0 : fread(bytes, 1, LEDGER_FILE_MAX + 1, file);
 	bool read = file != NULL && bytes != NULL && !ferror(file);
+	const char *problem = read ? "too large to be a ledger file" : strerror(errno);
 
 	if (file != NULL)
 		fclose(file);
 	if (!read || size > LEDGER_FILE_MAX) {
 		free(bytes);
-		return fail(invocation, "DOM-D003", "a file of the ledger cannot be read",
-			"give the files of one or more nodes: DATA/ledger/*.led", "%s%s", path,
-			read ? ": too large for one" : "");
+		return fail(invocation, "DOM-D003", "cannot read a ledger file",
+			"pass the ledger files of one or more nodes: DATA/ledger/*.led", "%s: %s", path, problem);
 	}
 	if (!chain_add(chain, bytes, size, path))
 		abort();
@@ -203,7 +205,7 @@ static bool fetch_part(struct session *session, uint64_t node, uint64_t sequence
 			memcpy(out + offset, part.data, part.size);
 		*got = part.size;
 		if (!good)
-			snprintf(why, WHY_SIZE, "its answer does not decode");
+			snprintf(why, WHY_SIZE, "the node sent a malformed reply");
 	}
 	dom_call_free(call);
 	return good;
@@ -230,7 +232,7 @@ bool chain_fetch(struct session *session, uint64_t node, const char *name, struc
 		if (!chain_add(chain, bytes, (size_t)offset, name))
 			abort();
 		if (next != 0 && next <= sequence) {
-			snprintf(why, WHY_SIZE, "its answer goes in a circle");
+			snprintf(why, WHY_SIZE, "the node returned ledger files out of order");
 			return false;
 		}
 	}
@@ -258,13 +260,13 @@ static void take_certificate(struct chain *chain, const struct ledger_record *re
 {
 	const unsigned char *at = record->body.data;
 	X509 *certificate = d2i_X509(NULL, &at, (long)record->body.size);
-	const char *why = "it does not decode";
+	const char *why = "it is not a valid X.509 certificate";
 
 	if (certificate == NULL || at != (const unsigned char *)record->body.data + record->body.size ||
 		!trusted_certificate(trusted, certificate, &chain->place, record->digest, record->map_epoch, &why)) {
 		char what[256];
 
-		snprintf(what, sizeof(what), "the recorded certificate is not to be trusted: %s", why);
+		snprintf(what, sizeof(what), "the recorded certificate is not trusted: %s", why);
 		chain_find(chain, record->sequence, "certificate", what);
 		X509_free(certificate);
 		return;
@@ -371,7 +373,8 @@ static bool judge_file(struct chain *chain, uint32_t at, struct judging *judging
 		(segment.before.sequence != chain->at.sequence ||
 			memcmp(segment.before.hash, chain->at.hash, SHA256_SIZE) != 0 ||
 			segment.incarnation != chain->incarnation || !place_equal(&segment.place, &chain->place))) {
-		snprintf(what, sizeof(what), "%s does not continue what is before it: a file is missing or another's",
+		snprintf(what, sizeof(what),
+			"%s does not continue the hash chain: a file is missing or belongs to another node",
 			file->name);
 		chain_find(chain, chain->at.sequence + 1, "chain", what);
 		return false;
@@ -383,7 +386,7 @@ static bool judge_file(struct chain *chain, uint32_t at, struct judging *judging
 	}
 	if (scan.torn) {
 		snprintf(what, sizeof(what),
-			"%s, from byte %zu: no record, but not empty either: torn by a crash, or changed", file->name,
+			"%s, from byte %zu: incomplete record, caused by a crash or by modification", file->name,
 			scan.end);
 		chain_find(chain, chain->at.sequence + 1, "torn", what);
 	}
@@ -414,13 +417,13 @@ void chain_judge_head(struct chain *chain, const struct kept_head *kept)
 	if (head->at.sequence == 0)
 		return;
 	if (node != kept->node)
-		chain_find(chain, 0, "head", "the head that meta keeps is another node's");
+		chain_find(chain, 0, "head", "the head stored in meta belongs to another node");
 	if (head->at.sequence > chain->at.sequence)
 		chain_find(chain, chain->at.sequence + 1, "dropped",
-			"the ledger ends before the head that meta keeps: its last records are gone");
+			"the ledger ends before the head stored in meta: its last records are missing");
 	else if (memcmp(chain->positions[head->at.sequence - 1].hash, head->at.hash, SHA256_SIZE) != 0)
 		chain_find(chain, head->at.sequence, "head",
-			"the head that meta keeps is of another past than this ledger's: it was written anew");
+			"the ledger's hash differs from the head stored in meta: the ledger was rewritten");
 	for (uint32_t i = chain->certificate_count; i > 0; i--) {
 		const struct chain_certificate *by = &chain->certificates[i - 1];
 
@@ -430,7 +433,7 @@ void chain_judge_head(struct chain *chain, const struct kept_head *kept)
 			return;
 	}
 	chain_find(chain, head->at.sequence, "signature",
-		"no certificate in this ledger that counted then has signed the head that meta keeps");
+		"the head stored in meta is not signed by a certificate that was valid at that point in the ledger");
 }
 
 struct records {

@@ -74,7 +74,7 @@ int heads_fetch(struct session *session, struct heads *heads)
 	heads->count = 0;
 	if (dom_call_wait(call) != DOM_OK) {
 		code = fail(session->invocation, error_code_of(dom_call_status(call), false),
-			"the heads that meta keeps cannot be had", NULL, "%s", dom_call_message(call));
+			"cannot fetch the ledger heads from meta", NULL, "%s", dom_call_message(call));
 		dom_call_free(call);
 		return code;
 	}
@@ -94,8 +94,8 @@ int heads_fetch(struct session *session, struct heads *heads)
 			heads->at[heads->count++] = kept;
 	}
 	if (!unpack_end(&unpacker))
-		code = fail(session->invocation, "DOM-X001", "the heads do not decode",
-			"is this domctl of another version than the cluster?", NULL);
+		code = fail(session->invocation, "DOM-X001", "cannot decode the ledger heads",
+			"use a domctl version that matches the cluster", NULL);
 	dom_call_free(call);
 	return code;
 }
@@ -162,8 +162,8 @@ static int heads_load(const struct invocation *invocation, const char *path, str
 	json_decref(root);
 	if (good)
 		return EXIT_OK;
-	return fail(invocation, "DOM-D003", "the heads cannot be read",
-		"make the file with `domctl audit heads -o json`", "%s", path);
+	return fail(invocation, "DOM-D003", "cannot read the ledger heads file",
+		"create the file with `domctl audit heads -o json`", "%s", path);
 }
 
 int run_audit_heads(const struct invocation *invocation)
@@ -218,12 +218,13 @@ static int load_files(const struct invocation *invocation, struct auditing *audi
 				audited = &auditing->at[j];
 		}
 		if (code == EXIT_OK && audited != NULL && auditing->online && audited->read && audited->gone_us == 0)
-			code = fail(invocation, "DOM-D003", "the ledger of this file was read from its node",
-				"give files of nodes that have left the cluster: `domctl audit heads` names them", "%s",
+			code = fail(invocation, "DOM-D003",
+				"this file belongs to a ledger that was already fetched from its node",
+				"pass files only for decommissioned nodes; `domctl audit heads` lists them", "%s",
 				invocation->arguments[i]);
 		if (code == EXIT_OK && audited == NULL && (audited = audited_add(auditing)) == NULL)
-			code = fail(invocation, "DOM-U004", "the ledgers of too many nodes", NULL, "at most %d",
-				AUDITED_MAX);
+			code = fail(invocation, "DOM-U004", "too many ledgers for one audit", NULL,
+				"the limit is %d nodes", AUDITED_MAX);
 		if (code == EXIT_OK) {
 			if (!chain_add(&audited->chain, one.files[0].bytes, one.files[0].size, one.files[0].name))
 				abort();
@@ -247,8 +248,8 @@ int audit_trust(const struct invocation *invocation, struct trusted *trusted)
 		cas = path;
 	}
 	if (cas == NULL)
-		return fail(invocation, "DOM-U006", "whom to trust?",
-			"give --cas FILE, the regions' authorities, or --certs DIR with cas.pem", NULL);
+		return fail(invocation, "DOM-U006", "no trusted CA certificates were given",
+			"pass --cas FILE with the regions' CA certificates, or --certs DIR containing cas.pem", NULL);
 	return trusted_load(invocation, cas, trusted);
 }
 
@@ -299,7 +300,7 @@ static int begin_with_cluster(const struct invocation *invocation, struct auditi
 		audited->gone_us = kept->gone_us;
 		audited->chain.incarnation = kept->incarnation;
 		audited->chain.place = kept->place;
-		snprintf(audited->why, sizeof(audited->why), "decommissioned: judged by the files of its ledger");
+		snprintf(audited->why, sizeof(audited->why), "decommissioned: pass its ledger files to verify it");
 	}
 	return EXIT_OK;
 }
@@ -357,13 +358,14 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 		unread += !auditing->at[i].read && auditing->at[i].gone_us == 0;
 	}
 	if (findings > 0)
-		return fail(invocation, "DOM-L001", "the audit found something",
-			"`domctl audit verify` lists all, `domctl help DOM-L001` says what each means", "%zu finding%s",
-			findings, findings == 1 ? "" : "s");
+		return fail(invocation, "DOM-L001", "the audit found problems",
+			"list them with `domctl audit verify`; `domctl help DOM-L001` explains each kind",
+			"%zu finding%s", findings, findings == 1 ? "" : "s");
 	if (unread > 0)
-		return fail(invocation, "DOM-L002", "not every node's ledger was read",
-			"bring its files here: `domctl audit verify DATA/ledger/*.led --heads FILE`", "%zu of %u nodes",
-			unread, auditing->count);
+		return fail(invocation, "DOM-L002", "some ledgers could not be read",
+			"copy the ledger files from those nodes, then run `domctl audit verify DATA/ledger/*.led "
+			"--heads FILE`",
+			"%zu of %u nodes", unread, auditing->count);
 	return EXIT_OK;
 }
 
@@ -377,7 +379,7 @@ static void compare_with(struct chain *chain, const struct audit_policy *policy,
 		if (others[i].id != policy->id || others[i].epoch != policy->epoch ||
 			memcmp(others[i].digest, policy->digest, SHA256_SIZE) == 0)
 			continue;
-		snprintf(what, sizeof(what), "policy %s of epoch %llu is another than in the ledger of %s",
+		snprintf(what, sizeof(what), "policy %s at epoch %llu differs from the version in the ledger of %s",
 			policy->rules.name, (unsigned long long)policy->epoch, other->place.text);
 		chain_find(chain, 0, "rules-differ", what);
 	}

@@ -108,7 +108,9 @@ static int write_proof(const struct invocation *invocation, json_t *proof)
 		written = false;
 	if (written)
 		return EXIT_OK;
-	return fail(invocation, "DOM-D003", "the proof cannot be written", NULL, "%s", path == NULL ? "stdout" : path);
+	return fail(invocation, "DOM-D003", "cannot write the proof",
+		"check that the directory exists, is writable and has free space", "%s",
+		path == NULL ? "stdout" : path);
 }
 
 static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key)
@@ -121,7 +123,8 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 	int code;
 
 	if (shard == NULL)
-		return fail(invocation, "DOM-R001", "no binding covers the key", "`domctl binding list`", NULL);
+		return fail(invocation, "DOM-R001", "no binding covers the key",
+			"see the bound prefixes with `domctl binding list`", NULL);
 	proving.shard = shard->id;
 	proving.policy_count = 0;
 	prove_policy(&proving, shard->policy);
@@ -129,13 +132,15 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 		const struct audited *audited = &auditing->at[i];
 
 		if (audited->read && json_array_size(audited->chain.findings) > 0)
-			return fail(invocation, "DOM-L001", "a ledger is not in order: it proves nothing",
-				"`domctl audit verify`", "%s", audited->chain.place.text);
+			return fail(invocation, "DOM-L001",
+				"cannot build a proof from a ledger that fails verification",
+				"list the findings with `domctl audit verify`", "%s", audited->chain.place.text);
 		if (audited->gone_us == 0 && (!audited->read || audited->head == NULL))
 			return fail(invocation, "DOM-L002", "a node's part of the proof is missing",
-				"every node must answer, and have told meta a head (within 15 s of its first start)",
+				"make sure every node is reachable; a new node takes up to 15 s to publish its first "
+				"ledger head",
 				"%s: %s", audited->chain.place.text,
-				audited->read ? "meta keeps no head of it" : audited->why);
+				audited->read ? "meta has no ledger head for this node" : audited->why);
 	}
 	proof = json_object();
 	nodes = json_array();
@@ -289,7 +294,7 @@ static bool check_node(struct checking *checking, const json_t *node)
 		chain_end(&chain);
 		chain_judge_head(&chain, &kept);
 		if (audit_node(chain.audit, cluster) == 0 || memcmp(cluster, checking->cluster, sizeof(cluster)) != 0)
-			chain_find(&chain, 0, "identity", "this ledger is of another cluster");
+			chain_find(&chain, 0, "identity", "this ledger belongs to another cluster");
 		add_stays(checking, &chain, &stays);
 	}
 	stays_free(&stays);
@@ -311,16 +316,16 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 		    audit_unhex(field_text(proof, "cluster_id"), checking->cluster, sizeof(checking->cluster));
 
 	if (good && field_u64(proof, "v") != PROOF_VERSION)
-		return fail(invocation, "DOM-D003", "the proof is of another version",
-			"check it with the domctl that made it, or a newer one", "v %llu",
+		return fail(invocation, "DOM-D003", "unsupported proof version",
+			"check it with the domctl version that created it, or a newer one", "v %llu",
 			(unsigned long long)field_u64(proof, "v"));
 	checking->shard = field_u64(proof, "shard");
 	json_array_foreach(nodes, at, node) good = good && check_node(checking, node);
 	good = good && json_is_array(absent);
 	json_array_foreach(absent, at, node) good = good && add_absent(checking, node);
 	if (!good)
-		return fail(invocation, "DOM-L001", "this is no proof: it does not read as one",
-			"make it with `domctl audit proof KEY --file FILE`", "%s", invocation->arguments[0]);
+		return fail(invocation, "DOM-L001", "the file is not a well-formed residency proof",
+			"create one with `domctl audit proof KEY --file FILE`", "%s", invocation->arguments[0]);
 	json_array_foreach(checking->items, at, node)
 	{
 		const json_t *findings = json_object_get(node, "findings");
@@ -331,11 +336,11 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 	output_items(
 		invocation, "ProofCheck", field_text(proof, "cluster"), json_incref(checking->items), columns, "place");
 	if (checking->findings > 0)
-		return fail(invocation, "DOM-L001", "the proof does not hold", NULL, "%s", first);
+		return fail(invocation, "DOM-L001", "the proof failed verification", NULL, "%s", first);
 	if (json_array_size(absent) > 0)
-		return fail(invocation, "DOM-L002", "the proof holds and leaves out nodes that were decommissioned",
-			"make it anew with the files of their ledgers: `domctl audit proof KEY LEDGER...`",
-			"%zu of %zu", json_array_size(absent), json_array_size(absent) + json_array_size(nodes));
+		return fail(invocation, "DOM-L002", "the proof is valid but omits decommissioned nodes",
+			"create it again with their ledger files: `domctl audit proof KEY LEDGER...`", "%zu of %zu",
+			json_array_size(absent), json_array_size(absent) + json_array_size(nodes));
 	return EXIT_OK;
 }
 
@@ -348,8 +353,8 @@ int run_audit_check(const struct invocation *invocation)
 	int code;
 
 	if (proof == NULL)
-		return fail(invocation, "DOM-D003", "the proof cannot be read", NULL, "%s: %s",
-			invocation->arguments[0], error.text);
+		return fail(invocation, "DOM-D003", "cannot read the proof", NULL, "%s: %s", invocation->arguments[0],
+			error.text);
 	code = audit_trust(invocation, &trusted);
 	if (code == EXIT_OK) {
 		checking.items = json_array();

@@ -203,12 +203,12 @@ static void page_policy(FILE *out, const struct auditing *auditing, const json_t
 		char within[UNITS_TEXT_MAX];
 
 		fprintf(out,
-			"</p><p>Bytes that are no copy any more are to be gone within %s; late: how many times a "
-			"node's ledger says that they were not.",
+			"</p><p>The data of a removed replica must be erased within %s. The late column counts the "
+			"missed deadlines in each node's ledger.",
 			format_duration(within, sizeof(within), (uint64_t)policy->rules.erase_within_s * 1000000));
 	}
-	fputs("</p><table><tr><th>node<th>copies now<th>ever<th>to leave<th>to purge<th>purged<th>longest, ms<th>late"
-	      "<th>from<th>until<th>snapshots in<th>out</tr>\n",
+	fputs("</p><table><tr><th>node<th>current copies<th>total copies<th>awaiting removal<th>awaiting "
+	      "purge<th>purged<th>longest, ms<th>late<th>from<th>until<th>snapshots received<th>snapshots sent</tr>\n",
 		out);
 	json_array_foreach(rows, at, row)
 	{
@@ -261,11 +261,11 @@ static bool write_page(const char *path, const struct auditing *auditing, const 
 	      "max-width:72em;margin:2em auto}table{border-collapse:collapse}th,td{text-align:left;padding:.2em .8em;"
 	      "border-bottom:1px solid #ccc}</style>\n<h1>Residency</h1><p>Cluster ",
 		out);
-	html(out, auditing->online ? session_cluster(&auditing->session) : "(by files)");
+	html(out, auditing->online ? session_cluster(&auditing->session) : "(from ledger files)");
 	fputs(", ", out);
 	html(out, json_string_value(now));
-	fputs(". By the nodes' own ledgers; times are the nodes' clocks. A ledger proves that nobody changed it since, "
-	      "and who signed it; not that a machine stands where its certificate says.</p>\n",
+	fputs(". This report is based on each node's own ledger and clock. A ledger proves who signed it and that it "
+	      "has not changed since. It does not prove that a machine is located where its certificate says.</p>\n",
 		out);
 	json_array_foreach(rows, at, row)
 	{
@@ -310,7 +310,8 @@ int run_report_residency(const struct invocation *invocation)
 			node_rows(&auditing.at[i].chain, rows);
 	}
 	if (code == EXIT_OK && path != NULL && !write_page(path, &auditing, rows))
-		code = fail(invocation, "DOM-D003", "the report cannot be written", NULL, "%s", path);
+		code = fail(invocation, "DOM-D003", "cannot write the report",
+			"check that the directory exists, is writable and has free space", "%s", path);
 	else if (code == EXIT_OK && path == NULL)
 		code = output_items(invocation, "ResidencyReport",
 			auditing.online ? session_cluster(&auditing.session) : NULL, json_incref(rows), columns,

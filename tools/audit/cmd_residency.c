@@ -41,7 +41,8 @@ static int make_needles(struct scan *scan)
 	} secret;
 
 	if (random_bytes(&secret, sizeof(secret)) != STATUS_OK)
-		return fail(scan->session.invocation, "DOM-X001", "the kernel gives no random numbers", NULL, NULL);
+		return fail(
+			scan->session.invocation, "DOM-X001", "cannot get random bytes from the kernel", NULL, NULL);
 	needles_init(&scan->needles, secret.salt, secret.multiplier);
 	for (uint32_t i = 0; i < scan->canaries.count; i++) {
 		const struct canary *canary = &scan->canaries.at[i];
@@ -302,22 +303,22 @@ static int report(struct scan *scan)
 	output_items(invocation, "ResidencyScan", session_cluster(&scan->session), scan->items, columns, "label");
 	fflush(stdout);
 	if (scan->leaks > 0)
-		return fail(invocation, "DOM-S005", "canaries are where they may not be",
-			"keep that node's directory as it is; -o wide names the first file and the offset",
-			"%u times a node has some where its policy, or any, forbids it", scan->leaks);
+		return fail(invocation, "DOM-S005", "canaries were found in a forbidden location",
+			"preserve that node's data directory as evidence; -o wide shows the first file and offset",
+			"violations: %u", scan->leaks);
 	if (scan->strays > 0)
-		return fail(invocation, "DOM-S005", "canaries are on nodes without a copy",
-			"is a shard on its way (`domctl operation list`)? Then scan again", "%u times", scan->strays);
+		return fail(invocation, "DOM-S005", "canaries were found on nodes without a replica",
+			"if `domctl operation list` shows a shard move, scan again after it finishes",
+			"occurrences: %u", scan->strays);
 	if (scan->missing > 0)
-		return fail(invocation, "DOM-S005", "the scan has proved nothing",
-			"a copy that lags is no cause for alarm: scan again",
-			"%u times a node was searched in vain for what it must have", scan->missing);
+		return fail(invocation, "DOM-S005", "the scan is inconclusive", "a replica may be lagging; scan again",
+			"expected canaries were missing in %u searches", scan->missing);
 	if (scan->unasked > 0)
-		return fail(invocation, "DOM-S006", "not all of every node was searched",
-			"-o wide says why; what was searched is in order", "%u of %u rows", scan->unasked,
+		return fail(invocation, "DOM-S006", "some nodes were not searched completely",
+			"-o wide shows why; the searched data had no violations", "%u of %u rows", scan->unasked,
 			scan->count * scan->canaries.policy_count);
 	if (!invocation->quiet)
-		fprintf(stderr, "%u canaries found where they must be, and nowhere else: %u nodes, %s searched\n",
+		fprintf(stderr, "%u canaries found on the expected nodes and nowhere else: %u nodes, %s searched\n",
 			scan->canaries.count, scan->count, format_size(text, sizeof(text), size >> 20 << 20));
 	return EXIT_OK;
 }

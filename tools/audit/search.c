@@ -142,7 +142,8 @@ static uint32_t answered(const struct session *session, struct searched *node, s
 		bytes = dom_call_value(asking->call, 0);
 		if (search_slice_decode(bytes_of(bytes.data, bytes.size), &slice) == STATUS_OK)
 			return take(node, asking, &slice);
-		snprintf(node->why, sizeof(node->why), "its answer does not decode: is it of another version?");
+		snprintf(node->why, sizeof(node->why),
+			"cannot decode the node's reply; check that its version matches domctl");
 		node->wanted = false;
 		return 0;
 	}

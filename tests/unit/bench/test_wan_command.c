@@ -98,17 +98,17 @@ static void test_what_is_refused(void **state)
 	refuses("cut us-east-1", "two regions");
 	refuses("cut us-east-1 us-west-1", "no such region 'us-west-1'");
 	refuses("cut us-east-1 eu-west-2", "eu-west-1");
-	refuses("cut us-east-1 eu-west-1 both", "one word too many 'both'");
-	refuses("show all", "one word too many");
+	refuses("cut us-east-1 eu-west-1 both", "unexpected argument 'both'");
+	refuses("show all", "unexpected argument");
 	refuses("delays", "on or off");
 	refuses("delays maybe", "on or off");
 	refuses("link us-east-1 eu-west-1", "nothing to set");
-	refuses("link us-east-1 eu-west-1 dely 3ms", "a link has no 'dely': delay");
-	refuses("link us-east-1 eu-west-1 delay", "a value is wanted after 'delay'");
+	refuses("link us-east-1 eu-west-1 dely 3ms", "unknown link setting 'dely': delay");
+	refuses("link us-east-1 eu-west-1 delay", "missing value after 'delay'");
 	refuses("link us-east-1 eu-west-1 delay 34", "delay '34': write 34ms");
-	refuses("link us-east-1 eu-west-1 delay 11s", "at most 10s");
+	refuses("link us-east-1 eu-west-1 delay 11s", "up to 10s");
 	refuses("link us-east-1 eu-west-1 delay 1ms delay 2ms", "twice 'delay'");
-	refuses("link us-east-1 eu-west-1 queue 17MiB", "at most 16MiB");
+	refuses("link us-east-1 eu-west-1 queue 17MiB", "up to 16MiB");
 	for (size_t i = 0; i < sizeof(bad_percents) / sizeof(bad_percents[0]); i++) {
 		snprintf(line, sizeof(line), "link us-east-1 eu-west-1 loss %s", bad_percents[i]);
 		refuses(line, "from 0% to 100%");
@@ -121,7 +121,7 @@ static void test_what_is_refused(void **state)
 	for (size_t i = 1; i < sizeof(line); i += 2)
 		line[i] = ' ';
 	line[sizeof(line) - 1] = '\0';
-	refuses(line, "too many words");
+	refuses(line, "too many arguments");
 }
 
 static void test_merging_replaces_only_what_is_named(void **state)

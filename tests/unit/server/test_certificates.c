@@ -113,7 +113,7 @@ static void check_kept(const char *reason)
 	hear();
 	reload();
 	hear_no_more();
-	was_said("certificates not reloaded: the old ones stay");
+	was_said("cannot reload certificates; keeping the previous ones");
 	was_said(reason);
 	assert_ptr_equal(server->tls, tls);
 }
@@ -148,7 +148,7 @@ static void what_is_wrong_changes_nothing(void **state)
 	check_kept("cas.pem cannot be read: No such file");
 	place_files("certs", "eu-n1");
 	in_certs("chmod 644 node.key");
-	check_kept("node.key may be read by others");
+	check_kept("node.key is readable by other users");
 	renew("eu-n2", &(struct leaf_form){ .names = "DNS:n2.a.eu-west-1.ie.eu.place.acme" });
 	check_kept("the configuration says eu/ie/eu-west-1/a/n1, the certificate says eu/ie/eu-west-1/a/n2");
 	renew("two", &(struct leaf_form){ .names = OWN "," OWN });
@@ -156,10 +156,10 @@ static void what_is_wrong_changes_nothing(void **state)
 	renew("past", &(struct leaf_form){ .names = OWN, .from_s = -7200, .to_s = -3600 });
 	check_kept("expired");
 	place_files("certs", "app");
-	check_kept("no node's certificate");
+	check_kept("not a node certificate");
 	leaf_write(&cast.foreign, "foreign", &(struct leaf_form){ .names = OWN });
 	place_files("certs", "foreign");
-	check_kept("no other node would accept it");
+	check_kept("other nodes would reject this certificate");
 	assert_true(shows("eu-n1"));
 	pings(&guest);
 	guest_end(&guest);
@@ -288,9 +288,9 @@ static void who_is_revoked_is_out_at_once_whatever_the_role(void **state)
 	UNTIL(silent.hello);
 	name_in_lists("app", "us-n1", "ops");
 	look();
-	was_said("revoked certificates");
+	was_said("CRL file loaded");
 	was_said("count=3");
-	was_said("connection not admitted any more");
+	was_said("no longer authorized");
 	was_said("why=\"the certificate is revoked\"");
 	UNTIL(guests[0].closed && guests[1].closed && guests[2].closed && silent.closed);
 	assert_false(guests[3].closed);
@@ -321,12 +321,12 @@ static void a_hung_crl_read_does_not_block_clients(void **state)
 	assert_int_equal(unlink(config.crl), 0);
 	assert_int_equal(mkfifo(config.crl, 0600), 0);
 	certificates_reload(server);
-	assert_true(is_let_in("app", TLS_ALPN_CLIENT));
-	assert_true(server->own.reloading);
+	bool served_during_read = is_let_in("app", TLS_ALPN_CLIENT) && server->own.reloading;
 	int writer = open(config.crl, O_WRONLY);
 	name_in_lists("app", NULL, NULL);
 	certificates_reload(server); /* Must run after the hung one. */
 	close(writer);
+	assert_true(served_during_read);
 	UNTIL(!server->own.reloading);
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 }
@@ -334,7 +334,7 @@ static void a_hung_crl_read_does_not_block_clients(void **state)
 static void check_list_kept(const char *reason)
 {
 	look();
-	was_said("revoked certificates not read anew: the old list stays");
+	was_said("cannot reload the CRL file; keeping the previous CRLs");
 	was_said(reason);
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 	look(); /* said once, not every ten seconds */
@@ -370,7 +370,7 @@ static void a_list_that_is_wrong_opens_nothing(void **state)
 	list_write(&cast.us, "crl", "a", &(struct list_form){ .number = 901 });
 	list_write(&cast.admin, "crl", "a", &(struct list_form){ .number = 901 });
 	look();
-	was_said("a list of revoked certificates is past its time");
+	was_said("a CRL has expired");
 	was_said("days=2");
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 	assert_true(is_let_in("ops", TLS_ALPN_CLIENT));
@@ -378,13 +378,13 @@ static void a_list_that_is_wrong_opens_nothing(void **state)
 	assert_string_equal(heard, "");
 	server->own.reminder_ns = clock_boot_ns(); /* a day later */
 	look();
-	was_said("a list of revoked certificates is past its time");
+	was_said("a CRL has expired");
 	/* Our own certificate named: the others are told so, and a reload with it is refused. */
 	list_write(&cast.eu, "crl", "w", &(struct list_form){ .number = 902, .revoked = { "eu-n1" } });
 	list_write(&cast.us, "crl", "a", &(struct list_form){ .number = 902 });
 	list_write(&cast.admin, "crl", "a", &(struct list_form){ .number = 902 });
 	look();
-	check_kept("no other node would accept it: certificate revoked");
+	check_kept("other nodes would reject this certificate: certificate revoked");
 	lists_made = 1000;
 	name_in_lists(NULL, NULL, NULL);
 	look();
@@ -401,9 +401,9 @@ static void the_log_is_told_once_a_day_of_an_end(void **state)
 	event_active(server->own.watch, EV_TIMEOUT, 0);
 	event_base_loop(server->base, EVLOOP_NONBLOCK);
 	hear_no_more();
-	const char *first = strstr(heard, "the node's certificate ends soon");
+	const char *first = strstr(heard, "the node certificate expires soon");
 	assert_non_null(first);
-	assert_null(strstr(first + 1, "the node's certificate ends soon"));
+	assert_null(strstr(first + 1, "the node certificate expires soon"));
 	was_said("days_left=0");
 	assert_true(server->own.reminder_ns > clock_boot_ns() + UINT64_C(86000) * 1000000000);
 }

@@ -93,20 +93,21 @@ static void a_server_tells_its_life(void **state)
 	long long since_us = 0;
 	(void)state;
 	hear();
-	assert_string_equal(heard, "STATUS=reads what its disk holds|READY=1\nSTATUS=waits for `domctl cluster init`|");
+	assert_string_equal(
+		heard, "STATUS=opening the data directory|READY=1\nSTATUS=waiting for `domctl cluster init`|");
 	turn(server->base);
 	assert_int_equal(hear(), 0); /* nothing new, and no watchdog */
 	const struct tls_context *before = server->tls;
 	raise(SIGHUP);
 	UNTIL(server->tls != before);
-	assert_true(hears("READY=1\nSTATUS=waits"));
-	assert_int_equal(sscanf(heard, "RELOADING=1\nMONOTONIC_USEC=%lld\nSTATUS=reads", &since_us), 1);
+	assert_true(hears("READY=1\nSTATUS=waiting"));
+	assert_int_equal(sscanf(heard, "RELOADING=1\nMONOTONIC_USEC=%lld\nSTATUS=reloading", &since_us), 1);
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	assert_in_range(
 		(uint64_t)since_us, (uint64_t)(now.tv_sec - 10) * 1000000, (uint64_t)(now.tv_sec + 1) * 1000000);
 	raise(SIGTERM);
 	assert_int_equal(server_run(server), 0);
-	assert_true(hears("STOPPING=1\nSTATUS=hands over"));
+	assert_true(hears("STOPPING=1\nSTATUS=transferring"));
 	assert_null(strstr(heard, "READY"));
 }
 
@@ -152,7 +153,7 @@ static void the_loop_feeds_the_watchdog(void **state)
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
 	notify_say(notify, NOTIFY_READY, "serves");
 	hear();
-	assert_string_equal(heard, "READY=1\nSTATUS=serves|WATCHDOG=1|");
+	assert_string_equal(heard, "READY=1\nSTATUS=serving|WATCHDOG=1|");
 	for (unsigned i = 0; i < 5; i++) {
 		assert_int_equal(hear(), 0); /* a loop that stands still is silent */
 		event_base_loop(base, EVLOOP_ONCE);
@@ -165,7 +166,7 @@ static void the_loop_feeds_the_watchdog(void **state)
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
 	notify_say(notify, NOTIFY_READY, "serves");
 	hear();
-	assert_string_equal(heard, "READY=1\nSTATUS=serves|");
+	assert_string_equal(heard, "READY=1\nSTATUS=serving|");
 	notify_free(notify);
 	event_base_free(base);
 	hang_up();

@@ -46,10 +46,10 @@ static void wrong_starts_are_refused_by_name(void **state)
 	snprintf(key, sizeof(key), "%s/open/node.key", authority_directory);
 	assert_int_equal(chmod(key, 0640), 0);
 	wrong = config_of("open");
-	check_start(&wrong, 11, "DOM-N002", "node.key may be read by others");
+	check_start(&wrong, 11, "DOM-N002", "node.key is readable by other users");
 	place_files("client", "app");
 	wrong = config_of("client");
-	check_start(&wrong, 11, "DOM-N003", "no node's certificate");
+	check_start(&wrong, 11, "DOM-N003", "not a node certificate");
 	leaf_write(&cast.eu, "past",
 		&(struct leaf_form){ .names = "DNS:n1.a.eu-west-1.ie.eu.place.acme", .from_s = -7200, .to_s = -3600 });
 	place_files("past", "past");
@@ -58,7 +58,7 @@ static void wrong_starts_are_refused_by_name(void **state)
 	leaf_write(&cast.foreign, "foreign", &(struct leaf_form){ .names = "DNS:n1.a.eu-west-1.ie.eu.place.acme" });
 	place_files("foreign", "foreign");
 	wrong = config_of("foreign");
-	check_start(&wrong, 11, "DOM-N004", "no other node would accept it");
+	check_start(&wrong, 11, "DOM-N004", "other nodes would reject this certificate");
 	wrong = config;
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", "/nowhere/crl.pem");
 	check_start(&wrong, 11, "DOM-N011", "/nowhere/crl.pem: it cannot be read");
@@ -69,7 +69,7 @@ static void wrong_starts_are_refused_by_name(void **state)
 	check_start(&wrong, 11, "DOM-N011", "the CRL of 'ca-eu' is not signed by that CA");
 	list_write(&cast.eu, "self", "w", &(struct list_form){ .number = 1, .revoked = { "eu-n1" } });
 	snprintf(wrong.crl, sizeof(wrong.crl), "%s", authority_path("self", ".pem"));
-	check_start(&wrong, 11, "DOM-N004", "no other node would accept it: certificate revoked");
+	check_start(&wrong, 11, "DOM-N004", "other nodes would reject this certificate: certificate revoked");
 	check_start(&config, 16, "DOM-N005", "another process uses this data directory");
 	wrong = config;
 	strcpy(wrong.listen, address);
@@ -82,7 +82,7 @@ static void a_token_is_the_nodes_alone(void **state)
 		const char *line, *reason;
 		mode_t mode;
 	} cases[] = {
-		{ "0123456789abcdef\n", "may be read by others", 0640 },
+		{ "0123456789abcdef\n", "readable by other users", 0640 },
 		{ "0123456789abcde\n", "one line of 16 to 256", 0600 },
 		{ "0123456789abcdef\n0123456789abcdef\n", "one line of 16 to 256", 0600 },
 		{ "", "one line of 16 to 256", 0600 },
@@ -113,7 +113,7 @@ static void the_redis_port_opens_with_all_it_names(void **state)
 	check_start(&wrong, 1, "DOM-N013", "cannot read the file");
 	wrong.redis_users[0] = '\0';
 	snprintf(wrong.redis_tls, sizeof(wrong.redis_tls), "%s/door.pem", authority_directory);
-	check_start(&wrong, 11, "DOM-N002", "door.pem: it cannot be read");
+	check_start(&wrong, 11, "DOM-N002", "door.pem: No such file");
 }
 
 /* A directory in which the node's own certificate stands among the authorities: whoever signs himself by that name with
@@ -190,7 +190,7 @@ static void a_node_administers_nothing(void **state)
 	assert_int_equal(connection_send(guest.connection, &message), STATUS_OK);
 	UNTIL(guest.replies == 1);
 	assert_int_equal(guest.status, STATUS_DENIED);
-	assert_non_null(strstr(guest.detail, "administers nothing"));
+	assert_non_null(strstr(guest.detail, "cannot run admin commands"));
 	assert_false(guest.closed);
 	guest_end(&guest);
 }
@@ -219,7 +219,7 @@ static void the_first_message_is_a_hello_of_a_version_that_fits(void **state)
 	(void)state;
 	struct message wrong[4] = { ping_of(1), { .kind = MESSAGE_HELLO }, { .kind = MESSAGE_HELLO },
 		{ .kind = MESSAGE_HELLO } };
-	static const char *const reasons[4] = { "no HELLO", "too new", "too old", "this node is too old" };
+	static const char *const reasons[4] = { "must be HELLO", "too new", "too old", "this node is too old" };
 	wrong[1].hello.feature_level = FEATURE_NEWEST;
 	wrong[1].hello.features = (struct feature_range){ FEATURE_NEWEST + 1, FEATURE_NEWEST + 2 };
 	wrong[2].hello.feature_level = FEATURE_NEWEST + 1; /* heard of elsewhere */
