@@ -130,14 +130,14 @@ static int change_one(const struct invocation *invocation, uint8_t kind, bool ex
 	if (code == EXIT_OK && policy != NULL && exact)
 		code = judge_around(&session, owned(&bytes), policy);
 	if (code == EXIT_OK) {
-		if (kind == CHANGE_BINDING_SET)
-			rules_check_prefix(owned(&bytes), exact, 0);
 		change.kind = kind;
 		change.bindings = &binding;
 		change.binding_count = 1;
 		code = session_change(&session, &change, failure, &answer);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, what, &answer);
+		if (code == EXIT_OK && kind == CHANGE_BINDING_SET)
+			rules_warn_prefix(owned(&bytes), exact, 0);
 	}
 	free(bytes.data);
 	session_close(&session);

@@ -332,6 +332,8 @@ static int apply_planned(
 	change_of(file, session->map, &change);
 	change.plan = plan;
 	code = session_change(session, &change, "the policies were not applied", answer);
+	if (code == EXIT_OK)
+		rules_warn_file(session->map, file);
 	free(change.bindings);
 	return code;
 }
@@ -378,6 +380,8 @@ int run_policy_plan(const struct invocation *invocation)
 	if (code == EXIT_OK) {
 		change_of(&file, session.map, &change);
 		code = show_plan(&session, &change);
+		if (code == EXIT_OK)
+			rules_warn_file(session.map, &file);
 		free(change.bindings);
 	}
 	session_close(&session);

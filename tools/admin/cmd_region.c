@@ -107,8 +107,10 @@ int run_region_add(const struct invocation *invocation)
 		code = rules_check_new_region(&session, &change.region);
 	if (code == EXIT_OK)
 		code = session_change(&session, &change, "the region was not added", &answer);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK) {
+		rules_warn_new_region(session.map, &change.region);
 		code = session_report_change(&session, "region add", &answer);
+	}
 	session_close(&session);
 	return code;
 }

@@ -16,7 +16,7 @@ static void warn(const struct flaw *flaw)
 	fprintf(stderr, "%s; %s\n", flaw->reason, flaw->cure);
 }
 
-void rules_check_prefix(struct bytes prefix, bool exact, uint32_t line)
+void rules_warn_prefix(struct bytes prefix, bool exact, uint32_t line)
 {
 	struct flaw flaw;
 
@@ -52,7 +52,6 @@ static int check_policy(const struct session *session, const struct policy *poli
 				"correct it, or pass --allow-unmatched to `policy plan` and `policy apply` if it is "
 				"intended",
 				"%s; %s", finding.flaw.reason, finding.flaw.cure);
-		warn(&finding.flaw);
 	}
 	if (!policy_check(policy, &flaw))
 		return fail(session->invocation, "DOM-P001", "the policy file is invalid", flaw.cure,
@@ -67,11 +66,31 @@ int rules_check_file(const struct session *session, const struct policy_file *fi
 	policy_file_resolve(file, session->map);
 	for (uint32_t i = 0; i < file->policy_count && code == EXIT_OK; i++)
 		code = check_policy(session, &file->policies[i]);
-	for (uint32_t i = 0; i < file->binding_count && code == EXIT_OK; i++) {
-		const struct binding_text *binding = &file->bindings[i];
-		rules_check_prefix(bytes_of(binding->bytes, binding->size), binding->exact, binding->line);
-	}
 	return code;
+}
+
+static void warn_policies(
+	const struct cluster_map *map, const struct map_region *added, const struct policy *policies, uint32_t count)
+{
+	struct selector_finding finding;
+
+	for (uint32_t i = 0; i < count; i++)
+		for (unsigned cursor = 0; policy_next_finding(map, added, &policies[i], &cursor, &finding);)
+			warn(&finding.flaw);
+}
+
+void rules_warn_new_region(const struct cluster_map *map, const struct map_region *region)
+{
+	warn_policies(map, region, map->policies, map->policy_count);
+}
+
+void rules_warn_file(const struct cluster_map *map, const struct policy_file *file)
+{
+	warn_policies(map, NULL, file->policies, file->policy_count);
+	for (uint32_t i = 0; i < file->binding_count; i++) {
+		const struct binding_text *binding = &file->bindings[i];
+		rules_warn_prefix(bytes_of(binding->bytes, binding->size), binding->exact, binding->line);
+	}
 }
 
 int rules_check_new_region(const struct session *session, const struct map_region *region)
@@ -90,7 +109,6 @@ int rules_check_new_region(const struct session *session, const struct map_regio
 						: "correct the policy first, or pass --allow-unmatched if the rule "
 						  "means another place",
 					"%s; %s", finding.flaw.reason, finding.flaw.cure);
-			warn(&finding.flaw);
 		}
 	}
 	return EXIT_OK;

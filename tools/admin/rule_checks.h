@@ -12,7 +12,10 @@ int rules_check_file(const struct session *session, const struct policy_file *fi
 /* Refuses a new region that a stored never_in rule seems to mean but would not match. */
 int rules_check_new_region(const struct session *session, const struct map_region *region);
 
-void rules_check_prefix(struct bytes prefix, bool exact, uint32_t line);
+/* Call these once the change is accepted: after a failure with -o json, stderr must hold only the JSON error. */
+void rules_warn_file(const struct cluster_map *map, const struct policy_file *file);
+void rules_warn_new_region(const struct cluster_map *map, const struct map_region *region);
+void rules_warn_prefix(struct bytes prefix, bool exact, uint32_t line);
 
 /* For `policy test`: resolves region names in the client's place and in the file. Contacts the cluster only if the
  * place may be a name. Sets *unresolved if it may be one and no cluster is configured. */
