@@ -19,7 +19,8 @@ static const struct {
 } own_flags[] = {
 	{ "--config FILE", "read settings from a YAML or JSON file; DOMICILED_<KEY> variables override it, and flags "
 			   "override both" },
-	{ "--check-config FILE", "validate the configuration and exit: 0 if valid, 10 if not" },
+	{ "--check-config FILE", "check the configuration and the files it names; exit 0 or 10" },
+	{ "--syntax-only", "with --check-config: check only the settings, as for another machine" },
 	{ "--listening-file FILE", "write the bound port to FILE once the node is listening (useful with port 0)" },
 	{ "--list-metrics", "describe the metrics served at /metrics, as Markdown" },
 	{ "--version", "print the version" },

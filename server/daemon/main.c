@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "config/server.h"
+#include "server/daemon/check_config.h"
 #include "server/daemon/crash.h"
 #include "server/daemon/help.h"
 #include "server/daemon/log_queue.h"
@@ -24,7 +25,7 @@ enum { EXIT_USAGE = 2, EXIT_INVALID = 10, ARGUMENTS_MAX = 256 };
 
 struct command {
 	const char *config, *check, *listening;
-	bool version, help, metrics;
+	bool version, help, metrics, syntax_only;
 	char *keys[ARGUMENTS_MAX]; /* flags that are keys, ended with a NULL */
 	int key_count;
 };
@@ -56,6 +57,8 @@ static bool parse(struct command *command, int argc, char **argv)
 			command->check = value;
 		else if ((value = flag_value("--listening-file", argv, argc, &at, &missing)))
 			command->listening = value;
+		else if (strcmp(flag, "--syntax-only") == 0)
+			command->syntax_only = true;
 		else if (strcmp(flag, "--version") == 0)
 			command->version = true;
 		else if (strcmp(flag, "--list-metrics") == 0)
@@ -70,6 +73,10 @@ static bool parse(struct command *command, int argc, char **argv)
 		}
 		if (missing)
 			fprintf(stderr, "domiciled: %s requires a value; see domiciled --help\n", flag);
+	}
+	if (command->syntax_only && !command->check) {
+		fprintf(stderr, "domiciled: --syntax-only requires --check-config FILE\n");
+		return false;
 	}
 	return !missing;
 }
@@ -158,9 +165,9 @@ int main(int argc, char **argv)
 	if (!config_server_load(
 		    command.check ? command.check : command.config, command.keys, environ, &config, &errors))
 		return print_errors(&errors);
-	if (command.check)
-		return 0;
 	protect();
+	if (command.check)
+		return command.syntax_only || check_config_can_start(&config) ? 0 : EXIT_INVALID;
 	log_init(config.log_format, config.log_level);
 	if (!log_queue_start()) {
 		fprintf(stderr, "domiciled: DOM-N008 cannot start a thread; check TasksMax= or ulimit -u\n");

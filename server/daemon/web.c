@@ -219,6 +219,12 @@ static bool read_token(const char *path, char token[HTTP_TOKEN_MAX + 2], struct 
 	return true;
 }
 
+bool web_check_token(const char *path, struct server_failure *failure)
+{
+	char token[HTTP_TOKEN_MAX + 2];
+	return read_token(path, token, failure);
+}
+
 static void on_observed(void *arg)
 {
 	struct web *web = arg;

@@ -10,6 +10,8 @@ struct server;
 struct tls_context;
 struct web;
 
+/* Validates the http.token file without opening the port. */
+bool web_check_token(const char *path, struct server_failure *failure) MUST;
 /* With the node open. True: http.listen is off, or it listens. */
 bool web_open(struct server *server, struct server_failure *failure) MUST;
 void web_set_tls(struct web *web, struct tls_context *tls); /* For new connections. Takes ownership. */
