@@ -105,7 +105,7 @@ static void test_what_is_refused(void **state)
 	refuses("link us-east-1 eu-west-1", "nothing to set");
 	refuses("link us-east-1 eu-west-1 dely 3ms", "unknown link setting 'dely': delay");
 	refuses("link us-east-1 eu-west-1 delay", "missing value after 'delay'");
-	refuses("link us-east-1 eu-west-1 delay 34", "delay '34': write 34ms");
+	refuses("link us-east-1 eu-west-1 delay 34", "delay '34': use a duration");
 	refuses("link us-east-1 eu-west-1 delay 11s", "up to 10s");
 	refuses("link us-east-1 eu-west-1 delay 1ms delay 2ms", "twice 'delay'");
 	refuses("link us-east-1 eu-west-1 queue 17MiB", "up to 16MiB");

@@ -151,7 +151,7 @@ static void the_loop_feeds_the_watchdog(void **state)
 	setenv("WATCHDOG_PID", own, 1);
 	setenv("WATCHDOG_USEC", "30000", 1);
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
-	notify_say(notify, NOTIFY_READY, "serves");
+	notify_say(notify, NOTIFY_READY, "serving");
 	hear();
 	assert_string_equal(heard, "READY=1\nSTATUS=serving|WATCHDOG=1|");
 	for (unsigned i = 0; i < 5; i++) {
@@ -164,7 +164,7 @@ static void the_loop_feeds_the_watchdog(void **state)
 	/* Meant for another process: no beats, but the rest. */
 	setenv("WATCHDOG_PID", "1", 1);
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
-	notify_say(notify, NOTIFY_READY, "serves");
+	notify_say(notify, NOTIFY_READY, "serving");
 	hear();
 	assert_string_equal(heard, "READY=1\nSTATUS=serving|");
 	notify_free(notify);
@@ -182,7 +182,7 @@ static void a_path_is_an_address_and_other_things_are_none(void **state)
 	snprintf(path, sizeof(path), "/tmp/domicile-notify-%d", (int)getpid());
 	listen_at(path);
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
-	notify_say(notify, NOTIFY_READY, "serves");
+	notify_say(notify, NOTIFY_READY, "serving");
 	assert_true(hears("READY=1"));
 	notify_free(notify);
 	unlink(path);
