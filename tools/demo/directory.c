@@ -59,6 +59,33 @@ static int require_empty(const struct demo *demo)
 	return code;
 }
 
+static bool has_unmarked_node(const struct demo *demo, const char *node)
+{
+	static const char header[] = "# A node of `domctl demo`";
+	char name[NAME_MAX + 32], found[sizeof(header)];
+
+	snprintf(name, sizeof(name), "%s/domiciled.yaml", node);
+	return demo_read_file(demo, name, found, sizeof(found)) && strcmp(found, header) == 0;
+}
+
+/* The first release wrote no marker. Its directories are recognized by having exactly the wanted nodes. */
+static bool is_unmarked_demo(const struct demo *demo)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < demo->node_count; i++) {
+		if (!has_unmarked_node(demo, demo->nodes[i].name))
+			return false;
+	}
+	DIR *dir = opendir(demo->root);
+	if (dir == NULL)
+		return false;
+	for (const struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir))
+		count += has_unmarked_node(demo, entry->d_name);
+	closedir(dir);
+	return count == demo->node_count;
+}
+
 int demo_open_directory(struct demo *demo)
 {
 	char path[PATH_MAX], reason[2 * PKI_PATH_MAX], wanted[MARKER_SIZE], found[MARKER_SIZE];
@@ -76,7 +103,8 @@ int demo_open_directory(struct demo *demo)
 	describe_layout(demo, wanted);
 	demo->resumed = demo_read_file(demo, MARKER, found, sizeof(found));
 	if (!demo->resumed) {
-		int code = require_empty(demo);
+		demo->resumed = is_unmarked_demo(demo);
+		int code = demo->resumed ? EXIT_OK : require_empty(demo);
 
 		if (code == EXIT_OK && !provision_file(demo->root, MARKER, wanted, 0644, &why))
 			return unusable(demo, reason);
