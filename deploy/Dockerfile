@@ -1,7 +1,7 @@
-# The image of a node and its tools: the Debian packages, and nothing else. From the source tree, after `make deb`:
+# Image with the node and its tools, installed from the Debian packages. In the source tree, after `make deb`:
 #   docker build -f deploy/Dockerfile -t domicile:0.1.0 build/deb
 FROM debian:bookworm-slim
 COPY domicile-server_*.deb domicile-tools_*.deb /packages/
-RUN apt-get update && apt-get install -y --no-install-recommends systemd-standalone-sysusers /packages/*.deb && rm -rf /packages /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates systemd-standalone-sysusers /packages/*.deb && rm -rf /packages /var/lib/apt/lists/*
 USER 7470:7470
 CMD ["domiciled", "--config", "/etc/domicile/domiciled.yaml"]

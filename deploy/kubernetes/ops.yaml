@@ -1,6 +1,6 @@
-# Where an administrator stands: domctl beside the nodes, for as long as there is something to do.
+# A temporary pod for running domctl next to the nodes:
 #   kubectl exec ops -- domctl status
-# Its secret `ops` is an administrator's certificate with its key: delete both when the work is done.
+# The secret `ops` holds an administrator certificate and key. Delete the pod and the secret when you are done.
 apiVersion: v1
 kind: Pod
 metadata: { name: ops }

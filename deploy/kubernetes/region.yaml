@@ -1,19 +1,20 @@
-# One region of a cluster in Kubernetes: three nodes, each in a zone of its own. README.md has the commands around it.
-# PLACE and REGION are put in on the way: sed 's|PLACE/|eu/ie/eu-west-1/|; s|REGION|eu-west-1|' region.yaml
+# One region of a cluster: three nodes, each in its own zone. See README.md for the setup commands.
+# Substitute PLACE and REGION before applying: sed 's|PLACE/|eu/ie/eu-west-1/|; s|REGION|eu-west-1|' region.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: domicile, namespace: domicile-REGION }
 data:
-  # The same in all regions. What differs from node to node is in the StatefulSet's `env`.
+  # Identical in all regions. Per-node settings are in the StatefulSet's `env`.
   domiciled.yaml: |
     cluster: acme
     listen: 0.0.0.0:7470
     http: { listen: "0.0.0.0:7471", token: /etc/domicile/http/token }
-    data: /var/lib/domicile/data       # a volume's own directory may hold a lost+found
-    # Whoever is there already. The first of all nodes is alone in this list, and waits for `domctl cluster init`.
+    data: /var/lib/domicile/data       # the volume's root may contain lost+found
+    crl: /etc/domicile/crl/crls.pem
+    # Nodes to join through. The first node finds only itself here and waits for `domctl cluster init`.
     join: ["domicile-0.domicile.domicile-eu-west-1.svc.cluster.local:7470"]
 ---
-# A name for each node, also while it is not ready: it becomes ready by talking to the others.
+# Gives each node a DNS name even before it is ready, because it must reach its peers to become ready.
 apiVersion: v1
 kind: Service
 metadata: { name: domicile, namespace: domicile-REGION }
@@ -25,7 +26,7 @@ spec:
     - { name: domicile, port: 7470 }
     - { name: http, port: 7471 }
 ---
-# Where clients of this region begin. They learn the nodes' own names from the first that answers.
+# The seed address for this region's clients. They learn the individual nodes' names from the first node that replies.
 apiVersion: v1
 kind: Service
 metadata: { name: clients, namespace: domicile-REGION }
@@ -48,9 +49,9 @@ metadata: { name: domicile, namespace: domicile-REGION }
 spec:
   serviceName: domicile
   replicas: 3
-  # All at once: after a loss of power none becomes ready without the others.
+  # Start all pods together: after a power loss, no node becomes ready without a quorum.
   podManagementPolicy: Parallel
-  # An upgrade restarts nothing by itself: a budget knows one region, and a policy may have one copy in each.
+  # No automatic rolling restart: a disruption budget covers one region, but a shard may have one replica per region.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app.kubernetes.io/name: domicile }
@@ -59,7 +60,7 @@ spec:
       labels: { app.kubernetes.io/name: domicile }
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "7471" }
     spec:
-      # The certificate says where a node is. This is what makes it true.
+      # Keeps each node in the region that its certificate names.
       nodeSelector: { topology.kubernetes.io/region: REGION }
       affinity:
         podAntiAffinity:
@@ -69,7 +70,7 @@ spec:
                 matchLabels: { app.kubernetes.io/name: domicile }
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # On SIGTERM a node hands over what it leads, for up to 5 s, and flushes.
+      # On SIGTERM a node transfers leadership for up to 5 s, then flushes.
       terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
@@ -93,8 +94,8 @@ spec:
           ports:
             - { name: domicile, containerPort: 7470 }
             - { name: http, containerPort: 7471 }
-          # The port opens when the disk is read, however long that takes; then only a loop that stands still is a reason to
-          # start it anew, and never that others are away.
+          # The port opens after recovery from disk, which may take long. From then on, only a stalled event loop or disk
+          # causes a restart; unreachable peers never do.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
@@ -118,11 +119,13 @@ spec:
             - { name: config, mountPath: /etc/domicile/domiciled.yaml, subPath: domiciled.yaml }
             - { name: certs, mountPath: /etc/domicile/certs }
             - { name: http, mountPath: /etc/domicile/http }
+            # No subPath: Kubernetes would not update the file when the secret changes.
+            - { name: crl, mountPath: /etc/domicile/crl }
             - { name: data, mountPath: /var/lib/domicile }
       volumes:
         - name: config
           configMap: { name: domicile }
-        # A StatefulSet gives all of its pods the same volumes: each sees the region's three, and uses its own.
+        # All pods of a StatefulSet get the same volumes, so each sees all three certificates and uses its own.
         - name: certs
           projected:
             defaultMode: 0440
@@ -147,6 +150,8 @@ spec:
                     - { key: cas.pem, path: domicile-2/cas.pem }
         - name: http
           secret: { secretName: http, defaultMode: 0440 }
+        - name: crl
+          secret: { secretName: crl, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
