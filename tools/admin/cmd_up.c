@@ -140,6 +140,7 @@ static int wait_until_settled(struct up *up)
 /* Describes the first policy or binding of the file that is not active in the cluster. */
 static bool find_difference(const struct cluster_map *map, const struct policy_file *file, char reason[REASON_SIZE])
 {
+	policy_file_resolve(file, map);
 	for (uint32_t i = 0; i < file->policy_count; i++) {
 		const struct policy *active = map_policy_by_name(map, file->policies[i].name);
 
