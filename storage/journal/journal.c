@@ -32,6 +32,7 @@ static enum status take_options(struct journal *journal, const struct journal_op
 	memcpy(journal->dir, options->dir, length + 1);
 	memcpy(journal->cluster, options->cluster, sizeof(journal->cluster));
 	journal->incarnation = options->incarnation;
+	journal->flush_next = options->first_flush != 0 ? options->first_flush : 1;
 	journal->segment_size = or_default(options->segment_size, 64 << 20);
 	journal->reserve = journal->segment_size / 4 < RESERVE_MAX ? journal->segment_size / 4 : RESERVE_MAX;
 	journal->segments_kept = (uint32_t)or_default(options->segments_kept, 4);
@@ -58,6 +59,8 @@ enum status journal_open(
 		status = disk_make_dir(journal->dir);
 	if (status == STATUS_OK)
 		status = journal_recover(journal, recovery ? recovery : &nobody);
+	if (status == STATUS_OK && recovery && recovery->finished)
+		status = recovery->finished(recovery->arg, journal_flushes(journal));
 	/* A segment of our own from here on: what was cut can never be taken for something again. */
 	struct journal_flush *flush;
 	uint64_t ticket;
@@ -193,6 +196,7 @@ enum status journal_push_state(struct journal *journal, struct group_log *log, u
 		.index = log->base_index,
 		.key_hash = log->base_term,
 		.term = log->term,
+		.request = log->commit_hint,
 		.version = log->vote };
 	enum status status = journal_push(journal, log, &record, NULL);
 	if (status == STATUS_OK)
@@ -229,6 +233,19 @@ enum status journal_append_state(struct journal *journal, uint64_t group, uint64
 		log->term = old_term;
 		log->vote = old_vote;
 	}
+	return status;
+}
+
+enum status journal_append_commit_hint(struct journal *journal, uint64_t group, uint64_t hint)
+{
+	struct group_log *log = index_find(&journal->index, group);
+	if (!log)
+		return STATUS_INVALID;
+	uint64_t old_hint = log->commit_hint;
+	log->commit_hint = hint;
+	enum status status = journal_append_state(journal, group, log->term, log->vote);
+	if (status != STATUS_OK)
+		log->commit_hint = old_hint;
 	return status;
 }
 
@@ -527,8 +544,14 @@ enum status journal_read_state(const struct journal *journal, uint64_t group, st
 		.vote = log->vote,
 		.base_index = log->base_index,
 		.base_term = log->base_term,
+		.commit_hint = log->commit_hint,
 		.last = log->last };
 	return STATUS_OK;
+}
+
+uint64_t journal_flushes(const struct journal *journal)
+{
+	return journal->previous_sequence == 0 ? 0 : journal->flush_next - 1;
 }
 
 bool journal_removing(const struct journal *journal, uint64_t group)

@@ -36,6 +36,7 @@ struct journal_state {
 	uint64_t group, term, vote;
 	uint64_t base_index, base_term; /* the log begins behind it */
 	uint64_t last;			/* the last index, lost ones included; base_index: empty */
+	uint64_t commit_hint;		/* See journal_append_commit_hint; 0 if there is none. */
 };
 
 /* Zero means the default, where one is named. */
@@ -48,6 +49,7 @@ struct journal_options {
 	uint64_t pending_size_max; /* bytes appended and not yet durable; default 64 MiB */
 	uint64_t index_size_max;   /* bytes of the index of positions in memory; default 256 MiB */
 	uint64_t flush_size_max;   /* bytes written by one flush; default 8 MiB, at least one record */
+	uint64_t first_flush;	   /* Number of the first flush if the directory is empty; default 1. */
 };
 
 /* What journal_open found, group by group in rising order of their ids, each group as it ended: removed, if a REMOVE of
@@ -64,6 +66,8 @@ struct journal_recovery {
 	void (*reset)(void *arg, uint64_t group, uint64_t index, uint64_t term);
 	void (*removed)(void *arg, uint64_t group);
 	void (*corrupt)(void *arg, uint64_t group, uint64_t index, uint64_t term);
+	/* Called last, before the journal writes anything, with journal_flushes as found. A failure ends the open. */
+	enum status (*finished)(void *arg, uint64_t flushes);
 }; /* NULL: not wanted */
 
 /* CONFLICT: another cluster's or node's directory. UNSUPPORTED: written by a newer version. INVALID: options. What is
@@ -77,6 +81,9 @@ void journal_close(struct journal *journal);
  * stops entries). TOO_LARGE: no segment holds it. INVALID: an index that does not follow, or a group that is not there.
  * NO_MEMORY. In all these cases nothing changed. IO: a flush has failed, for ever. */
 enum status journal_append_state(struct journal *journal, uint64_t group, uint64_t term, uint64_t vote) MUST;
+/* Stores a number with the group's term and vote. Unlike them it is written only once, so damage may bring back an
+ * earlier value. */
+enum status journal_append_commit_hint(struct journal *journal, uint64_t group, uint64_t hint) MUST;
 /* At last + 1 (1 in a new group). With a body buffer the journal takes a reference and entry->body is not looked at;
  * without one the bytes of entry->body are copied. */
 enum status journal_append_entry(struct journal *journal, const struct journal_entry *entry, struct buffer *body) MUST;
@@ -92,6 +99,8 @@ enum status journal_trim(struct journal *journal, uint64_t group, uint64_t index
 
 uint64_t journal_ticket(const struct journal *journal);	 /* covers all appended so far; 0: nothing ever */
 uint64_t journal_durable(const struct journal *journal); /* the last ticket that is on disk */
+/* Number of the last durable flush; 0 if there is none. Unlike a ticket, it keeps counting across restarts. */
+uint64_t journal_flushes(const struct journal *journal);
 /* The last flush found the disk full. What it wrote, and what follows while there is journal_room, goes into a reserve
  * that is allocated ahead: term and vote must be written then too. */
 bool journal_full(const struct journal *journal);

@@ -168,6 +168,8 @@ static void apply_state(struct recover *recover, struct group_log *log, const st
 	log->base_term = record->key_hash;
 	log->term = record->term;
 	log->vote = record->version;
+	if (record->request != 0)
+		log->commit_hint = record->request;
 	index_state_at(index, log, recover->at->sequence);
 }
 
@@ -791,7 +793,6 @@ enum status journal_recover(struct journal *journal, const struct journal_recove
 {
 	struct recover recover = { .journal = journal, .status = STATUS_OK };
 	journal->sequence_next = 1;
-	journal->flush_next = 1;
 	recover.window.data = malloc(WINDOW_SIZE);
 	recover.window.capacity = WINDOW_SIZE;
 	if (!recover.window.data)
