@@ -36,6 +36,7 @@ struct server_config {
 	char data[CONFIG_PATH_MAX];
 	char certs[CONFIG_PATH_MAX];
 	char crl[CONFIG_PATH_MAX]; /* "": none */
+	bool accept_data_loss;	   /* A flag only, never a key: it must not outlive one start. */
 	uint32_t join_count;
 	char join[CONFIG_JOIN_MAX][ADDRESS_TEXT_MAX];
 	uint32_t reactors;

@@ -19,6 +19,7 @@ struct audit {
 	struct place place;
 	uint64_t node;
 	uint64_t last_us; /* of the last record */
+	uint64_t gap_end; /* Sequence of the last gap record; consecutive ones make one finding. */
 	uint8_t cluster[16];
 	uint32_t region_count, policy_count, replica_count;
 	struct audited_region regions[AUDIT_REGIONS_MAX]; /* no two contain one another: the older of such has gone */
@@ -49,6 +50,8 @@ const char *audit_kind_name(enum audit_kind kind)
 		return "late";
 	case AUDIT_AUTHORITY:
 		return "authority";
+	case AUDIT_GAP:
+		return "gap";
 	}
 	return "?";
 }
@@ -64,7 +67,7 @@ struct audit *audit_init(void *memory, const struct place *place, audit_fn *fn, 
 	audit->fn = fn;
 	audit->arg = arg;
 	audit->place = *place;
-	audit->node = audit->last_us = 0;
+	audit->node = audit->last_us = audit->gap_end = 0;
 	memset(audit->cluster, 0, sizeof(audit->cluster));
 	audit->region_count = audit->policy_count = audit->replica_count = 0;
 	return audit;
@@ -393,6 +396,12 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 		if (!audit_pins(audit, record->digest))
 			find(audit, AUDIT_AUTHORITY, record,
 				"the CA that signed this certificate was not pinned for the region at the time");
+		return;
+	case LEDGER_GAP:
+		if (record->sequence != audit->gap_end + 1)
+			find(audit, AUDIT_GAP, record,
+				"the data directory was rolled back; earlier records may be missing");
+		audit->gap_end = record->sequence;
 		return;
 	case LEDGER_KINDS:
 		return;

@@ -33,6 +33,7 @@ static const struct {
 	[LEDGER_ERASED] = { "erased", HAS_SHARD },
 	[LEDGER_KEYS_SENT] = { "keys-sent", HAS_SHARD | HAS_POLICY | HAS_NODE | HAS_PLACE | HAS_RANGE },
 	[LEDGER_KEYS_TAKEN] = { "keys-taken", HAS_SHARD | HAS_POLICY | HAS_NODE | HAS_PLACE | HAS_RANGE },
+	[LEDGER_GAP] = { "gap", 0 },
 };
 
 const char *ledger_kind_name(uint8_t kind)

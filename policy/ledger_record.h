@@ -36,8 +36,9 @@ enum ledger_kind {
 	 * operation leaves, or is taken. last: the operation */
 	LEDGER_KEYS_SENT = 12, /* shard, replica: ours; to shard `first` of policy, its epoch; node, place: to whom */
 	LEDGER_KEYS_TAKEN =
-		13, /* shard, replica: ours; from shard `first` of policy, its epoch; node, place: from whom */
-	LEDGER_KINDS = 14,
+		13,	 /* shard, replica: ours; from shard `first` of policy, its epoch; node, place: from whom */
+	LEDGER_GAP = 14, /* Level 2: the data directory was rolled back, so records may be missing before this one. */
+	LEDGER_KINDS = 15,
 };
 enum ledger_flag {
 	LEDGER_RECONCILED = 1, /* found at a start, a crash had come between the event and its record */

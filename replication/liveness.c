@@ -47,6 +47,7 @@ struct peer {
 		uint64_t node, epoch, until_ns;
 	} relayed[RELAYS_MAX];
 	struct drift drift;
+	bool impaired, rate_differs; /* See liveness_set_health. */
 	bool heard, held, reachable; /* reachable, held: as last told */
 	bool down_due;		     /* withdrawn; to be told */
 };
@@ -57,6 +58,8 @@ struct liveness {
 	uint64_t epoch;			 /* last one given out */
 	struct relay relays[RELAYS_MAX]; /* of the last pong */
 	uint32_t count;			 /* slots used, free ones among them */
+	bool impaired;			 /* This node is. */
+	uint32_t rates_differing;	 /* Number of peers with rate_differs set. */
 	struct peer peers[LIVENESS_PEERS_MAX];
 };
 
@@ -128,6 +131,7 @@ static struct peer *peer_add(struct liveness *liveness, uint64_t node, uint64_t 
 			return NULL;
 		peer = &liveness->peers[liveness->count++];
 	}
+	liveness->rates_differing -= peer->rate_differs;
 	memset(peer, 0, sizeof(*peer));
 	peer->node = node;
 	peer->ping_at_ns = NEVER;
@@ -275,7 +279,8 @@ static uint64_t epoch_next(struct liveness *liveness)
 
 static void relay_add(struct liveness *liveness, const struct peer *peer, uint64_t now_ns, uint32_t *count)
 {
-	if (peer->node == 0 || !peer->held || peer->held_until_ns <= now_ns || *count == RELAYS_MAX)
+	if (peer->node == 0 || !peer->held || peer->held_until_ns <= now_ns || peer->rate_differs ||
+		*count == RELAYS_MAX)
 		return;
 	liveness->relays[(*count)++] = (struct relay){
 		.node = peer->node, .epoch = peer->held_epoch, .remaining_us = (peer->held_until_ns - now_ns) / 1000
@@ -654,6 +659,43 @@ bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now
 {
 	const struct peer *peer = peer_find(liveness, node);
 	return peer && drift_ratio(&peer->drift, now_ns, ratio);
+}
+
+bool liveness_set_health(struct liveness *liveness, uint64_t node, bool impaired, bool rate_differs)
+{
+	struct peer *peer = peer_find(liveness, node);
+	if (impaired == liveness_impaired(liveness, node) && rate_differs == liveness_rate_differs(liveness, node))
+		return false;
+	if (node == liveness->config.node) {
+		assert(!rate_differs);
+		liveness->impaired = impaired;
+		return true;
+	}
+	if (!peer)
+		return false;
+	liveness->rates_differing = liveness->rates_differing - peer->rate_differs + rate_differs;
+	peer->impaired = impaired;
+	peer->rate_differs = rate_differs;
+	return true;
+}
+
+bool liveness_impaired(const struct liveness *liveness, uint64_t node)
+{
+	if (node == liveness->config.node)
+		return liveness->impaired;
+	const struct peer *peer = peer_find(liveness, node);
+	return peer && peer->impaired;
+}
+
+bool liveness_any_rate_differs(const struct liveness *liveness)
+{
+	return liveness->rates_differing > 0;
+}
+
+bool liveness_rate_differs(const struct liveness *liveness, uint64_t node)
+{
+	const struct peer *peer = liveness_any_rate_differs(liveness) ? peer_find(liveness, node) : NULL;
+	return peer && peer->rate_differs;
 }
 
 void liveness_check(const struct liveness *liveness)

@@ -110,6 +110,12 @@ bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
 /* Of that node's clock against ours, by its pings (replication/drift.h). False: not known. */
 bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now_ns, double *ratio);
+/* What health probes found, for the groups to act on. `impaired`: the node, which may be this one, should neither lead
+ * nor hold read leases. `rate_differs`: its clock and ours break the drift bound. Returns whether either changed. */
+bool liveness_set_health(struct liveness *liveness, uint64_t node, bool impaired, bool rate_differs);
+bool liveness_impaired(const struct liveness *liveness, uint64_t node);
+bool liveness_rate_differs(const struct liveness *liveness, uint64_t node);
+bool liveness_any_rate_differs(const struct liveness *liveness);
 void liveness_check(const struct liveness *liveness);
 
 #endif

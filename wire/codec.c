@@ -13,12 +13,12 @@
 
 bool message_is_group(uint8_t kind)
 {
-	return kind >= MESSAGE_APPEND && kind <= MESSAGE_FORWARD_REPLY;
+	return kind >= MESSAGE_APPEND && kind <= MESSAGE_RECOVER_REPLY;
 }
 
 static bool message_is_known(uint8_t kind)
 {
-	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_ADOPT_REPLY;
+	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_HEALTH_REPLY;
 	bool client = kind >= MESSAGE_REQUEST && kind <= MESSAGE_ADMIN;
 	return message_is_group(kind) || node || client;
 }
@@ -323,6 +323,12 @@ static void other_message_encode(const struct message *message, struct packer *p
 	case MESSAGE_ADOPT_REPLY:
 		adopt_reply_encode(&message->adopt_reply, packer);
 		break;
+	case MESSAGE_HEALTH:
+		health_encode(&message->health, packer);
+		break;
+	case MESSAGE_HEALTH_REPLY:
+		health_reply_encode(&message->health_reply, packer);
+		break;
 	case MESSAGE_REQUEST:
 		request_encode(&message->ask, packer);
 		break;
@@ -372,6 +378,12 @@ static void other_message_decode(struct unpacker *unpacker, struct codec_scratch
 		break;
 	case MESSAGE_ADOPT_REPLY:
 		adopt_reply_decode(unpacker, &message->adopt_reply);
+		break;
+	case MESSAGE_HEALTH:
+		health_decode(unpacker, &message->health);
+		break;
+	case MESSAGE_HEALTH_REPLY:
+		health_reply_decode(unpacker, &message->health_reply);
 		break;
 	case MESSAGE_REQUEST:
 		request_decode(unpacker, &message->ask);

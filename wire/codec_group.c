@@ -164,6 +164,8 @@ static void chunk_encode(const struct message_snapshot_chunk *chunk, struct pack
 	if (chunk->sequence == 0)
 		membership_encode(&chunk->membership, packer);
 	pack_bytes(packer, chunk->data);
+	if (chunk->terms.size > 0)
+		pack_bytes(packer, chunk->terms);
 }
 
 static void chunk_decode(struct unpacker *unpacker, struct message_snapshot_chunk *chunk)
@@ -178,6 +180,10 @@ static void chunk_decode(struct unpacker *unpacker, struct message_snapshot_chun
 	if (chunk->sequence == 0 && membership_decode(unpacker, &chunk->membership) != STATUS_OK)
 		unpacker->bad = true;
 	chunk->data = unpack_bytes(unpacker, SNAPSHOT_CHUNK_SIZE_MAX);
+	if (!unpack_end(unpacker)) {
+		chunk->terms = unpack_bytes(unpacker, TERM_HISTORY_SIZE_MAX);
+		unpacker->bad = unpacker->bad || chunk->terms.size == 0;
+	}
 }
 
 static void grant_encode(const struct message_grant *grant, struct packer *packer)
@@ -242,6 +248,8 @@ void group_message_encode(const struct message *message, struct packer *packer)
 	switch (message->kind) {
 	case MESSAGE_APPEND:
 		append_encode(&message->append, packer);
+		if (message->append.prev_term_id != 0)
+			pack_u64(packer, message->append.prev_term_id);
 		break;
 	case MESSAGE_APPEND_REPLY:
 		pack_u64(packer, message->append_reply.match);
@@ -250,6 +258,8 @@ void group_message_encode(const struct message *message, struct packer *packer)
 		pack_u64(packer, message->append_reply.support_epoch);
 		pack_u64(packer, message->append_reply.incarnation);
 		pack_flag(packer, message->append_reply.rejected);
+		if (message->append_reply.polling)
+			pack_flag(packer, true);
 		break;
 	case MESSAGE_VOTE:
 		pack_u64(packer, message->vote.last_index);
@@ -293,6 +303,12 @@ void group_message_encode(const struct message *message, struct packer *packer)
 	case MESSAGE_REPAIR_REPLY:
 		append_encode(&message->repair_reply, packer);
 		break;
+	case MESSAGE_RECOVER:
+		pack_u64(packer, message->recover.nonce);
+		break;
+	case MESSAGE_RECOVER_REPLY:
+		recover_reply_encode(&message->recover_reply, packer);
+		break;
 	case MESSAGE_GRANT:
 		grant_encode(&message->grant, packer);
 		break;
@@ -324,6 +340,10 @@ void group_message_decode(struct unpacker *unpacker, struct codec_scratch *scrat
 	switch (message->kind) {
 	case MESSAGE_APPEND:
 		append_decode(unpacker, scratch, &message->append);
+		if (!unpack_end(unpacker)) {
+			message->append.prev_term_id = unpack_u64(unpacker);
+			unpacker->bad = unpacker->bad || message->append.prev_term_id == 0;
+		}
 		break;
 	case MESSAGE_APPEND_REPLY:
 		message->append_reply.match = unpack_u64(unpacker);
@@ -332,6 +352,10 @@ void group_message_decode(struct unpacker *unpacker, struct codec_scratch *scrat
 		message->append_reply.support_epoch = unpack_u64(unpacker);
 		message->append_reply.incarnation = unpack_u64(unpacker);
 		message->append_reply.rejected = unpack_flag(unpacker);
+		if (!unpack_end(unpacker)) {
+			message->append_reply.polling = unpack_flag(unpacker);
+			unpacker->bad = unpacker->bad || !message->append_reply.polling;
+		}
 		break;
 	case MESSAGE_VOTE:
 		message->vote.last_index = unpack_u64(unpacker);
@@ -376,6 +400,12 @@ void group_message_decode(struct unpacker *unpacker, struct codec_scratch *scrat
 		break;
 	case MESSAGE_REPAIR_REPLY:
 		append_decode(unpacker, scratch, &message->repair_reply);
+		break;
+	case MESSAGE_RECOVER:
+		message->recover.nonce = unpack_u64(unpacker);
+		break;
+	case MESSAGE_RECOVER_REPLY:
+		recover_reply_decode(unpacker, &message->recover_reply);
 		break;
 	case MESSAGE_GRANT:
 		grant_decode(unpacker, &message->grant);

@@ -23,4 +23,11 @@ bool message_is_group(uint8_t kind); /* travels between replicas: carries group,
 void group_message_encode(const struct message *message, struct packer *packer);
 void group_message_decode(struct unpacker *unpacker, struct codec_scratch *scratch, struct message *message);
 
+void health_encode(const struct message_health *health, struct packer *packer);
+void health_decode(struct unpacker *unpacker, struct message_health *health);
+void health_reply_encode(const struct message_health_reply *reply, struct packer *packer);
+void health_reply_decode(struct unpacker *unpacker, struct message_health_reply *reply);
+void recover_reply_encode(const struct message_recover_reply *reply, struct packer *packer);
+void recover_reply_decode(struct unpacker *unpacker, struct message_recover_reply *reply);
+
 #endif

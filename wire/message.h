@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "base/bytes.h"
+#include "base/disk_mark.h"
 #include "base/feature.h"
 #include "base/membership.h"
 #include "base/status.h"
@@ -34,6 +35,7 @@ enum {
 	ADMIN_SIZE_MAX = 3 << 20,	    /* bytes of an ADMIN's body */
 	SNAPSHOT_CHUNK_SIZE_MAX = 16 << 20, /* bytes of data in one chunk */
 	RELAYS_MAX = 64,		    /* third nodes in one PONG */
+	TERM_HISTORY_SIZE_MAX = 1024,	    /* bytes of an encoded term history */
 	CHANGES_WAIT_MS = 10000,	    /* a node answers a CHANGES within this time, whatever happens */
 };
 
@@ -55,6 +57,15 @@ struct entry {
 	uint8_t kind;	   /* enum entry_kind */
 };
 
+struct log_position {
+	uint64_t index, term;
+};
+/* Whether a log that ends at `a` is less up to date than one that ends at `b` (Raft, section 5.4.1). */
+static inline bool log_position_before(struct log_position a, struct log_position b)
+{
+	return a.term != b.term ? a.term < b.term : a.index < b.index;
+}
+
 enum message_kind {
 	/* groups: replica to replica */
 	MESSAGE_APPEND = 1,
@@ -74,6 +85,8 @@ enum message_kind {
 	MESSAGE_NOTE = 15,	    /* acceptor to origin: what is durable here */
 	MESSAGE_FORWARD = 16,	    /* driver to driver: origin to leader, writes of its clients */
 	MESSAGE_FORWARD_REPLY = 17, /* driver to driver: none of these was proposed */
+	MESSAGE_RECOVER = 18,	    /* level 2: a replica that lost state asks for term and log end */
+	MESSAGE_RECOVER_REPLY = 19,
 	/* nodes */
 	MESSAGE_HELLO = 20, /* first on every connection, both ways */
 	MESSAGE_PING = 21,
@@ -84,6 +97,9 @@ enum message_kind {
 	/* nodes: keys whose binding changes */
 	MESSAGE_ADOPT = 26,	  /* leader of the shard that they leave, to the leader of the one that they come to */
 	MESSAGE_ADOPT_REPLY = 27, /* they are there, committed and applied; or why not */
+	/* nodes, level 2: disk progress, clocks and fitness to lead */
+	MESSAGE_HEALTH = 28,
+	MESSAGE_HEALTH_REPLY = 29,
 	/* clients */
 	MESSAGE_REQUEST = 40, /* an operation on keys */
 	MESSAGE_REPLY = 41,   /* answers REQUEST, ADMIN and JOIN */
@@ -97,7 +113,8 @@ struct message_append {
 	uint64_t first, last;	     /* first..last follow; last < first: none. The core sets these; */
 	const struct entry *entries; /* the driver fills in entries and bodies before it encodes */
 	const struct bytes *bodies;
-	uint64_t probe; /* echoed: tells the leader which of its sends was answered */
+	uint64_t probe;	       /* echoed: tells the leader which of its sends was answered */
+	uint64_t prev_term_id; /* Level 2: identifies the leader of prev_term (term_history.h); 0 if unknown. */
 };
 struct message_append_reply {
 	uint64_t match;	 /* durable and equal to the leader's up to here; when rejected: a hint, try here */
@@ -106,6 +123,7 @@ struct message_append_reply {
 	uint64_t support_epoch; /* the epoch of node-level support to which this voter bound itself; 0: not bound */
 	uint64_t incarnation;	/* of this replica's log in memory */
 	bool rejected;
+	bool polling; /* Level 2: the follower may have forgotten a higher term, so it counts towards no quorum. */
 };
 struct message_vote {
 	uint64_t last_index, last_term; /* the candidate's durable log */
@@ -164,6 +182,7 @@ struct message_snapshot_chunk {
 	uint64_t count, hash; /* in the last chunk: totals */
 	bool last;
 	struct membership membership; /* only in chunk 0 */
+	struct bytes terms;	      /* Level 2, chunk 0: the encoded term history of the snapshot; may be empty. */
 	struct bytes data;
 };
 struct message_snapshot_ack {
@@ -173,6 +192,30 @@ struct message_snapshot_ack {
 };
 struct message_repair {
 	uint64_t first, last;
+};
+
+struct message_recover {
+	uint64_t nonce;
+};
+struct message_recover_reply {
+	uint64_t nonce;
+	struct log_position last;
+	bool recovering;	      /* The sender lost state too. */
+	struct membership membership; /* The latest in the sender's log; may be empty. */
+};
+
+struct message_health {
+	uint64_t boot, sent_ns;
+	struct disk_mark held; /* The receiver's mark, as the sender has stored it. */
+};
+struct message_health_reply {
+	struct message_health echo; /* The probe being answered. */
+	struct message_health own;  /* The same fields for the answering node. */
+	struct disk_mark mark;	    /* The answering node's current mark, to replace echo.held. */
+	uint64_t system_us;	    /* Its system clock, since 1970. */
+	uint64_t confirmed_us;	    /* The wall time that it uses, if a majority has confirmed it; else 0. */
+	uint64_t current_epoch;	    /* From meta's leader: no newer map exists. 0 from other nodes. */
+	bool impaired;		    /* The answering node should neither lead nor hold read leases. */
 };
 
 /* Node-level support (replication/liveness.h). A ping asks for support and names what it has heard. */
@@ -342,6 +385,10 @@ struct message {
 		struct message_snapshot_ack snapshot_ack;
 		struct message_repair repair;
 		struct message_append repair_reply; /* entries and bodies */
+		struct message_recover recover;
+		struct message_recover_reply recover_reply;
+		struct message_health health;
+		struct message_health_reply health_reply;
 		struct message_ping ping;
 		struct message_pong pong;
 		struct message_hello hello;

@@ -100,6 +100,8 @@ static void restored(struct group *group, const struct group_event *event)
 	group->durable = group->last;
 	group->corrupt_below = event->restored.corrupt_below;
 	group->corrupt_match = event->restored.applied;
+	group->recovery.integrity = event->restored.integrity;
+	group->recovery.commit_hint = min_u64(event->restored.commit_hint, group->last);
 	group->restored = true;
 	/* A snapshot came in just before the end, the term that it came with did not: no vote was cast in it. */
 	if (log_last_term(group) > group->term)
@@ -124,6 +126,8 @@ static void received(struct group *group, const struct group_event *event, struc
 	if (message->group != group->config.group || message->to != group->config.replica)
 		return;
 	if (message->from == 0 || message->from == group->config.replica || message->term == 0 || message->term > bound)
+		return;
+	if (group->recovery.integrity == GROUP_DIVERGED)
 		return;
 	switch (message->kind) {
 	case MESSAGE_APPEND:
@@ -247,6 +251,15 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 	case GROUP_INSTALLED:
 		follower_installed(group, event, out);
 		break;
+	case GROUP_STATE_LOST:
+		recovery_begin(group, out);
+		break;
+	case GROUP_POLLED:
+		recovery_polled(group, event->polled.term, event->polled.floor, out);
+		break;
+	case GROUP_CONFLICT:
+		recovery_diverge(group, out);
+		break;
 	case GROUP_TRANSFER:
 		transfer_begin(group, event->transfer.to, out);
 		break;
@@ -357,6 +370,7 @@ void group_step(struct group *group, const struct group_event *event, struct gro
 	if (lease_lapse(group) && group->role == GROUP_FOLLOWER && group->leader != 0)
 		leader_gone(group, out);
 	dispatch(group, event, out);
+	recovery_settle(group);
 	settle(group, out);
 	if (role != group->role || term != group->term || leader != group->leader || event->kind == GROUP_RESTORED) {
 		struct group_effect *effect = effect_new(out, GROUP_ROLE);
@@ -402,4 +416,9 @@ struct group_status group_status(const struct group *group, uint64_t now_ns)
 const struct membership *group_membership(const struct group *group)
 {
 	return membership_in_force(group);
+}
+
+uint64_t group_version_max(const struct group *group)
+{
+	return group->version_max;
 }

@@ -68,6 +68,14 @@ struct group_config {
 	uint32_t drift_ppm;
 };
 
+/* Whether a replica still has everything that it promised to keep (group_recovery.c). */
+enum group_integrity {
+	GROUP_INTACT = 0,
+	GROUP_POLLING, /* It lost state and does not know how much. It takes entries but counts towards no quorum. */
+	GROUP_CATCHING_UP, /* It knows a bound on what it lost. It votes accordingly but does not campaign. */
+	GROUP_DIVERGED,	   /* A leader's log conflicts with its committed entries. It takes part in nothing. */
+};
+
 enum group_event_kind {
 	GROUP_RESTORED = 1, /* what the journal held at start; the first event, exactly once */
 	GROUP_RECEIVED,	    /* a message of this group (MESSAGE_APPEND .. MESSAGE_SNAPSHOT) */
@@ -81,6 +89,9 @@ enum group_event_kind {
 	GROUP_COMPACTED,    /* entries up to index are no longer in the journal */
 	GROUP_INSTALLED,    /* the snapshot of the INSTALL effect is in place (or, failed: not) */
 	GROUP_TRANSFER,	    /* give the lead to replica `to` */
+	GROUP_STATE_LOST,   /* the disk turns out to lack votes or entries that were durable */
+	GROUP_POLLED,	    /* all other voters have answered a recovery poll */
+	GROUP_CONFLICT,	    /* the driver found that the leader's history contradicts this log */
 };
 struct group_event {
 	enum group_event_kind kind;
@@ -100,6 +111,8 @@ struct group_event {
 			uint32_t membership_count;
 			uint64_t corrupt_below; /* not 0: an entry at or below it was lost and is awaited from a peer:
 						   the replica does not campaign until group_repaired */
+			uint64_t commit_hint;	/* Entries up to here are known to be committed. */
+			enum group_integrity integrity;
 		} restored;
 		struct {
 			const struct message *message;
@@ -136,6 +149,10 @@ struct group_event {
 		struct {
 			uint64_t to;
 		} transfer;
+		struct {
+			uint64_t term;
+			struct log_position floor;
+		} polled; /* see struct recovery_poll */
 	};
 };
 
@@ -228,6 +245,11 @@ void group_end(struct group *group); /* the replica goes: its liveness is told t
 uint64_t group_deadline(const struct group *group); /* UINT64_MAX: idle, costs nothing */
 struct group_status group_status(const struct group *group, uint64_t now_ns);
 const struct membership *group_membership(const struct group *group); /* in force */
+uint64_t group_version_max(const struct group *group);		      /* Of the applied state and the log. */
+enum group_integrity group_integrity(const struct group *group);
+struct log_position group_last_position(const struct group *group);
+/* The last entry known to be committed, including by an earlier process. Its term is 0 if unknown. */
+struct log_position group_committed_position(const struct group *group);
 bool group_may_read(const struct group *group, uint64_t now_ns);
 bool group_hands_over(const struct group *group); /* leads, and takes nothing more: soon another does, or it goes on */
 bool group_progress(const struct group *group, uint64_t replica, struct group_progress *progress);

@@ -43,6 +43,8 @@ uint64_t borrow_until(const struct group *group)
 	if (leader < 0 || roster->count != borrowed->count)
 		return 0;
 	uint64_t node = roster->at[leader].node;
+	if (recovery_polling(group) || liveness_rate_differs(group->config.liveness, node))
+		return 0;
 	uint64_t lent = liveness_borrowed_until_ns(group->config.liveness, node, borrowed->lent_epoch);
 	return min_u64(lent, excluded_until(group, roster, node));
 }

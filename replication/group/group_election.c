@@ -36,7 +36,7 @@ static bool may_lead(const struct group *group)
 
 bool may_campaign(const struct group *group)
 {
-	return may_lead(group) && log_has_room(group, group->term + 1);
+	return group->recovery.integrity == GROUP_INTACT && may_lead(group) && log_has_room(group, group->term + 1);
 }
 
 static member_set own_set(const struct group *group)
@@ -91,6 +91,9 @@ void election_arm(struct group *group, bool soon)
 	from = max_u64(from, liveness_elections_from_ns(group->config.liveness));
 	uint64_t election_ns = us_ns(group->config.election_us);
 	uint64_t wait = turn_ns(group, election_ns) + (soon ? 0 : max_u64(election_ns, 2 * round_ns(group)));
+	/* An impaired node lets every other voter try first, but still leads if none of them can. */
+	if (liveness_impaired(group->config.liveness, group->config.node) && !group->abdicated)
+		wait += 2 * election_ns + 4 * round_ns(group);
 	if (group->role == GROUP_FOLLOWER && quorum_elects(membership_in_force(group), own_set(group)))
 		wait = 0;
 	group->election_at_ns = from + wait;
@@ -374,7 +377,7 @@ void election_vote(struct group *group, const struct message *message, struct gr
 		reads_leader_lost(group, out);
 		election_arm(group, true);
 	}
-	if (!takes_part(group, message)) {
+	if (!takes_part(group, message) || !recovery_allows_vote(group, vote)) {
 		if (group->role == GROUP_LEADER)
 			recall(group, message);
 		return;

@@ -23,6 +23,9 @@ void follower_acknowledge(struct group *group, struct group_effects *out)
 	reply->append_reply.commit = group->commit;
 	reply->append_reply.probe = group->probe_seen;
 	reply->append_reply.incarnation = group->incarnation;
+	reply->append_reply.polling = recovery_polling(group);
+	if (recovery_polling(group))
+		return;
 	if (lease_bound(group) && group->bound.leader == group->leader && group->bound.term == group->term)
 		reply->append_reply.support_epoch = group->bound.epoch;
 	notes_send(group, match, out);
@@ -32,6 +35,7 @@ static void reject(struct group *group, const struct message *message, uint64_t 
 {
 	struct message *reply = message_new(group, out, MESSAGE_APPEND_REPLY, message->from);
 	reply->append_reply.rejected = true;
+	reply->append_reply.polling = recovery_polling(group);
 	reply->append_reply.match = hint;
 	reply->append_reply.commit = group->commit;
 	reply->append_reply.probe = message->append.probe;
@@ -174,6 +178,10 @@ void follower_append(struct group *group, const struct group_event *event, struc
 	}
 	if (append->probe > group->probe_seen)
 		group->probe_seen = append->probe;
+	if (recovery_append_conflicts(group, append)) {
+		recovery_diverge(group, out);
+		return;
+	}
 	if (!meets(group, message, out))
 		return;
 	uint64_t matched = append->prev_index;
@@ -212,6 +220,10 @@ void follower_snapshot(struct group *group, const struct message *message, struc
 		return;
 	if (!membership_valid(&snapshot->membership) || !follow(group, message, out))
 		return;
+	if (recovery_position_conflicts(group, snapshot->index, snapshot->term)) {
+		recovery_diverge(group, out);
+		return;
+	}
 	if (covered(group, snapshot->index, snapshot->term)) {
 		group->verified = max_u64(group->verified, snapshot->index);
 		commit_to(group, snapshot->index); /* a snapshot holds nothing else */

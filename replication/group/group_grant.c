@@ -52,6 +52,15 @@ static void grant_free(struct group *group, struct grant *grant)
 	memset(grant, 0, sizeof(*grant));
 }
 
+/* Every write waits for every lease holder, so a healthy leader gives an impaired node no lease. */
+static bool fit_for_lease(const struct group *group, uint64_t node)
+{
+	const struct liveness *liveness = group->config.liveness;
+	if (liveness_rate_differs(liveness, node))
+		return false;
+	return !liveness_impaired(liveness, node) || liveness_impaired(liveness, group->config.node);
+}
+
 /* L1, L4, L5: who is to have a lease, whatever the state of its log. */
 static bool wanted(const struct group *group, uint64_t replica)
 {
@@ -59,6 +68,8 @@ static bool wanted(const struct group *group, uint64_t replica)
 	if (replica == group->config.replica || group->commit < group->noop_index)
 		return false;
 	if (group->transfer_to != 0 || group->leaving || leaves(group, now) || !is_responder(now, replica))
+		return false;
+	if (!fit_for_lease(group, now->at[membership_find(now, replica)].node))
 		return false;
 	const struct membership *next = &group->change_wanted;
 	return !group->change_waiting || (is_responder(next, replica) && !leaves(group, next));
@@ -185,7 +196,7 @@ void grants_drop(struct group *group)
 static bool ready(const struct grant *grant, const struct follower *follower)
 {
 	return follower->active && follower->state == FOLLOWER_REPLICATE && follower->incarnation != 0 &&
-	       grant->caught_up;
+	       grant->caught_up && !follower->polling;
 }
 
 /* Whether grants_send says it when its time comes: a deadline is of that only. */

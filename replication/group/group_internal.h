@@ -12,6 +12,7 @@
  *   group_grant.c        a leader's read leases to responders, and the cover they make
  *   group_borrow.c       a responder's side of them
  *   group_note.c         origin acks: notes to origins, and what an origin commits by them
+ *   group_recovery.c     lost state and conflicts with committed entries
  *   group_describe.c     invariants, digest, words
  *
  * A step: the event goes to its duty, then group_settle does what follows from the new state, whatever the event was
@@ -66,8 +67,9 @@ struct follower {
 	uint32_t inflight[GROUP_WINDOW_MAX]; /* probe numbers, low bits: a ring */
 	uint8_t inflight_begin, inflight_count;
 	uint8_t state, backoff;
-	bool active; /* false: unreachable, left alone until liveness says UP */
-	bool poke;   /* wants an append even if it lacks nothing */
+	bool active;  /* false: unreachable, left alone until liveness says UP */
+	bool poke;    /* wants an append even if it lacks nothing */
+	bool polling; /* It reported GROUP_POLLING: its answers count towards no quorum. */
 };
 
 /* The leader's word to one responder (docs/leases.md, L1..L6). */
@@ -114,11 +116,18 @@ struct waiting_read {
 
 enum campaign { CAMPAIGN_NONE = 0, CAMPAIGN_NORMAL, CAMPAIGN_TRANSFER };
 
+struct group_recovery {
+	enum group_integrity integrity;
+	struct log_position floor; /* CATCHING_UP: a log this up to date has every committed entry that was lost. */
+	uint64_t commit_hint;	   /* The commit index found at start. It guards entries; it never applies them. */
+};
+
 struct group {
 	struct group_config config;
 	struct prng prng;
 	uint64_t now_ns, wall_us;
 	bool restored;
+	struct group_recovery recovery;
 
 	enum group_role role;
 	uint64_t term, vote;
@@ -310,6 +319,21 @@ void leader_map_followers(struct group *group); /* the membership in force is an
 struct follower *leader_follower(struct group *group, uint64_t replica);
 bool leader_quiescent(const struct group *group);
 uint64_t leader_deadline(const struct group *group);
+
+/* group_recovery.c */
+void recovery_begin(struct group *group, struct group_effects *out);
+void recovery_polled(struct group *group, uint64_t term, struct log_position floor, struct group_effects *out);
+void recovery_diverge(struct group *group, struct group_effects *out);
+void recovery_settle(struct group *group);
+bool recovery_allows_vote(const struct group *group, const struct message_vote *vote);
+bool recovery_position_conflicts(const struct group *group, uint64_t index, uint64_t term);
+bool recovery_append_conflicts(const struct group *group, const struct message_append *append);
+void recovery_follower_replied(
+	struct group *group, struct follower *follower, const struct message_append_reply *reply);
+static inline bool recovery_polling(const struct group *group)
+{
+	return group->recovery.integrity == GROUP_POLLING;
+}
 
 /* group_rule.c */
 bool rule_degraded(const struct membership *membership);

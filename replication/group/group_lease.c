@@ -123,9 +123,31 @@ uint64_t lease_lead_until(const struct group *group, uint64_t now_ns)
 	return until;
 }
 
+/* A voter whose clock runs at another rate may end its promise early, so a read must not depend on that promise. It
+ * still counts for CheckQuorum, which needs no exact timing. */
+static bool supported_by_sound_clocks(const struct group *group, uint64_t now_ns)
+{
+	const struct liveness *liveness = group->config.liveness;
+	if (!liveness_any_rate_differs(liveness))
+		return true;
+	for (uint32_t m = memberships_oldest(group); m < group->membership_count; m++) {
+		const struct membership *membership = &group->memberships[m];
+		member_set sound = 0;
+		for (unsigned i = 0; i < membership->count; i++)
+			if (!liveness_rate_differs(liveness, membership->at[i].node) &&
+				supported_until(group, membership->at[i].replica, now_ns) > now_ns)
+				sound |= (member_set)1 << i;
+		if (!quorum_blocks_elections(membership, sound))
+			return false;
+	}
+	return true;
+}
+
 bool lease_may_read(const struct group *group, uint64_t now_ns)
 {
 	if (group->role != GROUP_LEADER || group->transfer_sent || group->leaving)
+		return false;
+	if (!supported_by_sound_clocks(group, now_ns))
 		return false;
 	return group->commit >= group->noop_index && lease_lead_until(group, now_ns) > now_ns;
 }
@@ -148,7 +170,8 @@ bool lease_blocks(const struct group *group, uint64_t above_probe)
 			uint64_t replica = membership->at[i].replica;
 			int at = membership_find(membership_in_force(group), replica);
 			bool own = replica == group->config.replica;
-			if (own || (at >= 0 && group->followers[at].probe_acked > above_probe))
+			if (own || (at >= 0 && group->followers[at].probe_acked > above_probe &&
+					   !group->followers[at].polling))
 				answered |= (member_set)1 << i;
 		}
 		if (!quorum_blocks_elections(membership, answered))

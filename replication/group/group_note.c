@@ -118,7 +118,7 @@ void notes_advance(struct group *group)
 	const struct membership *membership = membership_in_force(group);
 	if (group->role != GROUP_FOLLOWER || group->leader == 0 || group->noted[0].replica == 0)
 		return;
-	if (membership->joint || membership->index > group->verified)
+	if (membership->joint || membership->index > group->verified || recovery_polling(group))
 		return;
 	if (group_term_of(group, group->commit) != group->term) /* P18: its no-op is not known to be committed */
 		return;

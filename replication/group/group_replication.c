@@ -158,7 +158,7 @@ void leader_advance(struct group *group)
 			continue;
 		member_set durable = 0;
 		for (unsigned j = 0; j < membership->count; j++)
-			if (group->followers[j].match >= index)
+			if (group->followers[j].match >= index && !group->followers[j].polling)
 				durable |= (member_set)1 << j;
 		if (quorum_commits(membership, durable))
 			commit_to(group, index);
@@ -190,7 +190,7 @@ static bool lacks(const struct group *group, const struct follower *follower)
 	if (is_own(group, follower) || follower->state == FOLLOWER_SNAPSHOT)
 		return false;
 	const uint64_t upto = rule_send_max(group, (unsigned)(follower - group->followers));
-	if (follower->match < upto || follower->commit < group->commit)
+	if (follower->match < upto || follower->commit < group->commit || follower->polling)
 		return true;
 	return lacks_binding(group, follower) || reads_await(group, follower->probe_acked);
 }
@@ -370,6 +370,7 @@ void leader_reply(struct group *group, const struct message *message, struct gro
 			(reply->rejected || reply->match <= group->last);
 	if (!possible)
 		return;
+	recovery_follower_replied(group, follower, reply);
 	if (reply->probe >= follower->probe_acked)
 		follower->incarnation = reply->incarnation;
 	const bool news = reply->probe > follower->probe_acked || reply->match > follower->match;

@@ -57,7 +57,7 @@ static bool copy_lost(const struct group *group, const struct membership *member
 		const struct member *member = &membership->at[i];
 		if (!holds_data(member, old) || member->replica == group->config.replica)
 			continue;
-		if (!liveness_alive(group->config.liveness, member->node, group->now_ns))
+		if (!liveness_alive(group->config.liveness, member->node, group->now_ns) || group->followers[i].polling)
 			return true;
 	}
 	return false;

@@ -22,6 +22,7 @@ static const struct {
 	{ "--check-config FILE", "check the configuration and the files it names; exit 0 or 10" },
 	{ "--syntax-only", "with --check-config: check only the settings, as for another machine" },
 	{ "--listening-file FILE", "write the bound port to FILE once the node is listening (useful with port 0)" },
+	{ "--accept-data-loss", "resume after a write quorum lost data; let diverged replicas be deleted" },
 	{ "--list-metrics", "describe the metrics served at /metrics, as Markdown" },
 	{ "--version", "print the version" },
 	{ "--help", "print this help" },

@@ -25,7 +25,7 @@ enum { EXIT_USAGE = 2, EXIT_INVALID = 10, ARGUMENTS_MAX = 256 };
 
 struct command {
 	const char *config, *check, *listening;
-	bool version, help, metrics, syntax_only;
+	bool version, help, metrics, accept_data_loss, syntax_only;
 	char *keys[ARGUMENTS_MAX]; /* flags that are keys, ended with a NULL */
 	int key_count;
 };
@@ -59,6 +59,8 @@ static bool parse(struct command *command, int argc, char **argv)
 			command->listening = value;
 		else if (strcmp(flag, "--syntax-only") == 0)
 			command->syntax_only = true;
+		else if (strcmp(flag, "--accept-data-loss") == 0)
+			command->accept_data_loss = true;
 		else if (strcmp(flag, "--version") == 0)
 			command->version = true;
 		else if (strcmp(flag, "--list-metrics") == 0)
@@ -165,6 +167,7 @@ int main(int argc, char **argv)
 	if (!config_server_load(
 		    command.check ? command.check : command.config, command.keys, environ, &config, &errors))
 		return print_errors(&errors);
+	config.accept_data_loss = command.accept_data_loss;
 	protect();
 	if (command.check)
 		return command.syntax_only || check_config_can_start(&config) ? 0 : EXIT_INVALID;

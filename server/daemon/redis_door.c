@@ -129,6 +129,12 @@ static void tell(const struct server *server, uint32_t user_count)
 			LOG_S("address", config->redis_listen), LOG_S("cure", "set redis: { tls: node }"));
 }
 
+static uint64_t cluster_time_us(void *arg)
+{
+	const struct server *server = arg;
+	return node_cluster_time_us(server->node, server_time());
+}
+
 bool redis_door_open(struct server *server, struct server_failure *failure)
 {
 	const struct server_config *config = &server->config;
@@ -164,6 +170,7 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		.tls = tls,
 		.place_of = place_of,
 		.judge = judge,
+		.wall_us = cluster_time_us,
 		.arg = server,
 		.memory_max = server->limits.clients,
 	};

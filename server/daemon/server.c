@@ -479,6 +479,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.now_ns = now.now_ns,
 		.wall_us = now.wall_us,
 		.join = config->join_count > 0,
+		.accept_data_loss = config->accept_data_loss,
 	};
 	const char *why = "";
 	memcpy(options.issuer_spki_sha256, server->own.issuer_spki_sha256, 32);

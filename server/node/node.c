@@ -89,6 +89,12 @@ void node_map_noticed(struct node *node)
 /* --- the turn -------------------------------------------------------------------------------------------------------
  */
 
+/* A diverged replica may hold the only copy of acknowledged writes. */
+static bool may_delete(const struct node *node, const struct hosted *hosted)
+{
+	return !driver_diverged(hosted->driver) || node->options.accept_data_loss;
+}
+
 /* One goes even if new replicas have used up the time: they may be waiting for its room. */
 static void sweep_doomed(struct node *node)
 {
@@ -100,7 +106,7 @@ static void sweep_doomed(struct node *node)
 		/* A leader that was voted out hands over first: it leads no more within an election time. Where the
 		 * whole shard is gone there is nobody to hand over to. */
 		if (hosted != NULL && hosted->doomed && hosted->reading == 0 && hosted != node->meta &&
-			(hosted->gone || !driver_leads(hosted->driver)))
+			may_delete(node, hosted) && (hosted->gone || !driver_leads(hosted->driver)))
 			node_unhost(node, hosted); /* another may have moved into slot i */
 		else
 			i++;
@@ -222,6 +228,11 @@ static void peer_changed(struct node *node, uint64_t peer, enum liveness_change 
 	mover_soon(node);
 }
 
+void node_peer_changed(struct node *node, uint64_t peer)
+{
+	peer_changed(node, peer, LIVENESS_UP);
+}
+
 static void liveness_carry_out(struct node *node)
 {
 	/* peer_changed may make a group withdraw support, never send a ping: the list is stable while we walk it. */
@@ -258,10 +269,16 @@ static void wall_look(struct node *node)
 	}
 }
 
+uint64_t node_cluster_time_us(struct node *node, struct node_time time)
+{
+	return cluster_clock_read(&node->clock, time.now_ns, time.wall_us);
+}
+
 void node_enter(struct node *node, struct node_time time)
 {
 	assert(time.now_ns >= node->time.now_ns);
 	node->time = time;
+	node->time.wall_us = node_cluster_time_us(node, time);
 	wall_look(node);
 }
 
@@ -345,7 +362,14 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	case MESSAGE_NOTE:
 	case MESSAGE_FORWARD:
 	case MESSAGE_FORWARD_REPLY:
-		group_received(node, from, message);
+	case MESSAGE_RECOVER:
+	case MESSAGE_RECOVER_REPLY:
+		if (probes_admit(node, from))
+			group_received(node, from, message);
+		break;
+	case MESSAGE_HEALTH:
+	case MESSAGE_HEALTH_REPLY:
+		probes_received(node, from, message);
 		break;
 	case MESSAGE_PING:
 	case MESSAGE_PONG:
@@ -448,6 +472,7 @@ void node_peer_connected(struct node *node, uint64_t peer, struct node_time time
 	node_enter(node, time);
 	if (!node->running || node->failed)
 		return;
+	probes_connected(node, peer);
 	peer_changed(node, peer, LIVENESS_UP); /* leaders probe: what was on the old connection may be lost */
 	node_turn(node);
 }
@@ -464,6 +489,7 @@ void node_expired(struct node *node, struct node_time time)
 		liveness_carry_out(node);
 	}
 	outside_expired(node);
+	probes_expired(node);
 	if (node->tick_ns <= time.now_ns) {
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
 		rtt_tick(node);
@@ -480,7 +506,7 @@ void node_expired(struct node *node, struct node_time time)
 		if (first == NULL || first->key > time.now_ns)
 			break;
 		hosted = LIST_ENTRY(first, struct hosted, timer);
-		driver_expired(hosted->driver, time);
+		driver_expired(hosted->driver, node->time);
 		node_touch(node, hosted);
 	}
 	if (node->probe_ns <= time.now_ns) {
@@ -507,6 +533,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = first->key;
 	if (node->probe_ns < deadline)
 		deadline = node->probe_ns;
+	if (probes_deadline(node) < deadline)
+		deadline = probes_deadline(node);
 	if (node->tick_ns < deadline)
 		deadline = node->tick_ns;
 	if (node->outside.next_ns < deadline)
@@ -518,7 +546,10 @@ uint64_t node_deadline(const struct node *node)
 
 bool node_flush_begin(struct node *node, struct journal_flush **flush)
 {
-	return node->running && !node->failed && journal_flush_begin(node->journal, flush);
+	if (!node->running || node->failed || !journal_flush_begin(node->journal, flush))
+		return false;
+	fitness_flush_began(node);
+	return true;
 }
 
 void node_journal_judged(struct node *node)
@@ -540,6 +571,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 
 	node_enter(node, time);
 	node_journal_judged(node);
+	fitness_flush_ended(node);
 	if (ended == STATUS_NO_SPACE)
 		return;
 	if (ended != STATUS_OK) {
@@ -647,6 +679,8 @@ bool node_resign(struct node *node, struct node_time time)
 			mover_hand_over(node, hosted);
 	}
 	node_turn(node);
+	if (!leads)
+		disk_loss_stopping(node);
 	return !leads;
 }
 

@@ -84,6 +84,8 @@ struct node_options {
 	uint64_t now_ns, wall_us;
 	bool join;	       /* configured with nodes to join: never waits for init */
 	bool meta_voters_only; /* meta has no other members, as if the cluster were large; the same at all nodes */
+	bool accept_data_loss; /* Finish recovery after a write quorum lost state, and let diverged replicas be removed.
+				*/
 };
 /* CONFLICT: the directory is another node's, another cluster's, a copy, or in use. *why: a text, valid until the
  * next call on this thread. */
@@ -117,6 +119,8 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 /* What the owner of connections asks. */
 const struct cluster_map *node_map(const struct node *node); /* epoch 0: no cluster yet */
 uint64_t node_id(const struct node *node);		     /* 0: not admitted */
+/* The wall time to use instead of time.wall_us, which differs from it while the system clock is wrong. */
+uint64_t node_cluster_time_us(struct node *node, struct node_time time);
 void node_hello(const struct node *node, struct message *message);
 /* May this certificate's holder speak to us as that role under the pins of the newest map that we know? DENIED with a
  * reason otherwise. Before there is a map: only what the local cas.pem says (checked by TLS). */

@@ -314,6 +314,8 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->tail_size_max = node->options.memory_size / 16;
 	options->effects = node->effects;
 	options->scratch = node->scratch;
+	options->recovery_enabled = disk_loss_enabled(node);
+	options->accept_data_loss = node->options.accept_data_loss;
 	memcpy(options->hash_secret, node_map_in_force(node)->hash_secret, sizeof(options->hash_secret));
 }
 
@@ -340,6 +342,11 @@ struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, st
 		node->meta = hosted;
 	node->erasure.next_ns = node->time.now_ns;
 	return hosted;
+}
+
+bool hosted_recovering(const struct node *node, const struct hosted *hosted)
+{
+	return driver_recovering(hosted->driver) && !hosted->doomed && !(hosted == node->meta && node->outside.is);
 }
 
 void node_touch(struct node *node, struct hosted *hosted)
@@ -407,6 +414,7 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 		return STATUS_BUSY;
 	hosted_options(node, group, replica, &options);
 	options.witness = witness;
+	options.state_lost = disk_loss_suspects(node, group);
 	began_ns = node->io.now(node->io.arg);
 	status = driver_create(&options, birth, node->time, &driver);
 	blocked_since(node, began_ns);

@@ -9,6 +9,10 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "policy/leading.h"
+#include "replication/cluster_clock.h"
+#include "server/node/health/disk_loss.h"
+#include "server/node/health/fitness.h"
+#include "server/node/health/probes.h"
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node.h"
@@ -231,12 +235,22 @@ struct node {
 	struct node_counts counts;
 	struct slow_log slow;
 	struct spans spans;
+	struct cluster_clock clock; /* Turns the system clock into time.wall_us. */
+	struct fitness fitness;
+	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
+	struct probes *probes;	     /* NULL until the node is admitted. */
 	struct node_conditions conditions;
 };
 
 /* node.c */
 void node_enter(struct node *node, struct node_time time); /* the begin of every entry point */
 void node_turn(struct node *node);			   /* and its end */
+void node_peer_changed(struct node *node, uint64_t peer);  /* Its health did: the groups shared with it take a step. */
+/* The time of the current event on a wall clock with one of the offsets in node->clock. */
+static inline uint64_t node_wall_us(const struct node *node, int64_t offset_us)
+{
+	return node->time.now_ns / 1000 + (uint64_t)offset_us;
+}
 void node_map_noticed(struct node *node);
 void node_journal_judged(struct node *node);
 const struct cluster_map *node_map_in_force(const struct node *node);
@@ -254,6 +268,8 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 struct hosted *node_hosted(const struct node *node, uint64_t group);
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,
 	const struct membership *birth) MUST;
+/* Recovering, and expected to finish: no leader feeds a removed replica, or meta's on a node outside meta. */
+bool hosted_recovering(const struct node *node, const struct hosted *hosted);
 bool node_may_block(const struct node *node); /* false: the loop wants a rest from making and removing replicas */
 void node_unhost(struct node *node, struct hosted *hosted);
 void node_touch(struct node *node, struct hosted *hosted); /* after any call of its driver */

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "replication/group/hlc.h"
 #include "wire/codec.h"
 
 /* --- opening --------------------------------------------------------------------------------------------------------
@@ -22,6 +23,7 @@ struct recovery {
 	bool distrusted;  /* something durable was lost and even its group with it */
 	uint32_t orphans; /* groups with records and no engine: a removal was cut short */
 	uint64_t orphan[ORPHANS_MAX];
+	const char *refusal; /* Why recover_finished failed, if it did. */
 };
 
 static struct driver *recovered(void *arg, uint64_t group)
@@ -87,6 +89,15 @@ static void recover_corrupt(void *arg, uint64_t group, uint64_t index, uint64_t 
 		driver_recovered_corrupt(driver, index, term);
 }
 
+static enum status recover_finished(void *arg, uint64_t flushes)
+{
+	struct recovery *recovery = arg;
+
+	recovery->status =
+		disk_loss_check(recovery->node, flushes, recovery->orphan, recovery->orphans, &recovery->refusal);
+	return recovery->status;
+}
+
 static bool found_engine(void *arg, uint64_t replica)
 {
 	struct recovery *recovery = arg;
@@ -127,6 +138,10 @@ static enum status start_replicas(struct node *node, const char **why)
 			return status;
 		}
 		node_touch(node, node->table[i]);
+		const uint64_t stored_us = hlc_wall_us(group_version_max(driver_group(node->table[i]->driver)));
+
+		if (stored_us > node->clock.stored_us)
+			node->clock.stored_us = stored_us;
 	}
 	return STATUS_OK;
 }
@@ -152,6 +167,7 @@ enum status node_begin(struct node *node, const char **why)
 		.cut = recover_cut,
 		.reset = recover_reset,
 		.corrupt = recover_corrupt,
+		.finished = recover_finished,
 	};
 	struct engine_options engines = { .cache_size = node->options.cache_size,
 		.write_buffer_budget = node->options.memory_size / 4 };
@@ -200,7 +216,19 @@ enum status node_begin(struct node *node, const char **why)
 		*why = "a shard engine could not be opened";
 		return status;
 	}
+	status = disk_loss_open(node, &journal.first_flush, why);
+	if (status != STATUS_OK)
+		return status;
+	node->probes = probes_new(disk_loss_enabled(node));
+	if (node->probes == NULL) {
+		*why = "out of memory";
+		return STATUS_NO_MEMORY;
+	}
 	status = journal_open(&journal, &callbacks, &node->journal);
+	if (recovery.status != STATUS_OK) {
+		*why = recovery.refusal;
+		return recovery.status;
+	}
 	if (status != STATUS_OK) {
 		*why = status == STATUS_CONFLICT ? "the journal is another node's or another cluster's"
 						 : "the journal could not be opened";
@@ -321,10 +349,13 @@ static void unbegin(struct node *node)
 	assert(node->hosted_count == 0);
 	node_ledger_end(node);
 	erasure_end(node);
+	disk_loss_close(node);
+	free(node->probes);
 	journal_close(node->journal);
 	engine_shared_close(node->engines);
 	node->journal = NULL;
 	node->engines = NULL;
+	node->probes = NULL;
 	node->identity.node = 0;
 	node->running = false;
 }
@@ -342,6 +373,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	node->io = *io;
 	node->mover_ns = node->probe_ns = node->erasure.next_ns = UINT64_MAX;
 	node->time = (struct node_time){ options->now_ns, options->wall_us };
+	cluster_clock_init(&node->clock, options->now_ns, options->wall_us);
 	node->boot = io->random(io->arg) | 1;
 	node->adopt_number = node->boot; /* no answer to what an earlier process asked passes for one to us */
 	node->owner = hosted_callbacks;
@@ -401,6 +433,8 @@ void node_close(struct node *node)
 	}
 	node_ledger_end(node);
 	erasure_end(node);
+	disk_loss_close(node);
+	free(node->probes);
 	if (node->journal != NULL)
 		journal_close(node->journal);
 	if (node->engines != NULL)

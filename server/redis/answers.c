@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "base/text.h"
 #include "server/redis/resp/number.h"
 #include "server/redis/redis_internal.h"
@@ -46,7 +45,7 @@ ANSWER(echo)
 ANSWER(time)
 {
 	char text[NUMBER_SIZE_MAX];
-	int64_t us = (int64_t)clock_wall_us();
+	int64_t us = (int64_t)redis_wall_us(caller->redis);
 	UNUSED;
 	write_array(reply, 2);
 	write_bulk(reply, bytes_of(text, number_write(text, us / 1000000)));

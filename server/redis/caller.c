@@ -201,7 +201,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 		.argument_count = reader->count,
 		.values = (struct value *[]){ &value },
 		.value_count = 1,
-		.now_ms = now_ms(),
+		.now_ms = now_ms(caller->redis),
 		.reply = &caller->output };
 	command->run(&run);
 	if (read.owner)

@@ -205,7 +205,7 @@ static void run_steps(struct line *line, uint32_t limit)
 			return; /* it takes some of its answers first */
 		if (!take_place(line, request))
 			return;
-		now = now != 0 ? now : now_ms();
+		now = now != 0 ? now : now_ms(line->redis);
 		step_run(step, &line->value, now);
 		line->running++;
 		line->known = line->known || line->value.changed;

@@ -26,9 +26,14 @@ enum {
 	BACKLOG = 1024
 };
 
-int64_t now_ms(void)
+uint64_t redis_wall_us(const struct redis *redis)
 {
-	return (int64_t)((clock_wall_us() + 999) / 1000);
+	return redis->wall_us ? redis->wall_us(redis->arg) : clock_wall_us();
+}
+
+int64_t now_ms(const struct redis *redis)
+{
+	return (int64_t)((redis_wall_us(redis) + 999) / 1000);
 }
 
 /* --- statuses ------------------------------------------------------------------------------------------------ */
@@ -335,6 +340,7 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 	redis->answers_max = redis->memory_max / 16 < ANSWERS_SIZE_MAX ? redis->memory_max / 16 : ANSWERS_SIZE_MAX;
 	redis->place_of = options->place_of;
 	redis->judge = options->judge;
+	redis->wall_us = options->wall_us;
 	redis->arg = options->arg;
 	redis->started_ns = clock_boot_ns();
 	copy_text(redis->place, sizeof(redis->place), options->place);

@@ -66,6 +66,7 @@ struct redis_options {
 	struct tls_context *tls;	/* for guests; taken over, also on failure. NULL: none */
 	redis_place_fn *place_of;	/* called with `arg`, as is the next */
 	redis_judge_fn *judge;		/* NULL: no user has a place */
+	uint64_t (*wall_us)(void *arg); /* The time that TTLs count from. NULL: the system clock. */
 	void *arg;
 	uint64_t memory_max; /* 0: 256 MiB: requests and answers of all connections */
 };

@@ -306,6 +306,7 @@ struct redis {
 	struct tls_context *tls; /* NULL: connections are plain */
 	redis_place_fn *place_of;
 	redis_judge_fn *judge;
+	uint64_t (*wall_us)(void *arg); /* See struct redis_options. */
 	void *arg;
 };
 
@@ -324,7 +325,8 @@ bool redis_is_named(const struct redis *redis, const struct redis_user *user, ui
 /* What the store said, as an error: residency, quorum, unknown outcome each have a code of their own. */
 enum { STORE_ERROR_MAX = REDIS_ERROR_MAX };
 const char *store_error(struct request *request, const dom_call *call, char text[STORE_ERROR_MAX]);
-int64_t now_ms(void); /* rounded up: a life that begins now is not shorter than was asked for */
+uint64_t redis_wall_us(const struct redis *redis);
+int64_t now_ms(const struct redis *redis); /* rounded up: a life that begins now is not shorter than was asked for */
 
 static inline const char *request_trace(const struct request *request)
 {

@@ -277,7 +277,7 @@ static bool run_one(struct request *request, const struct request *what, int64_t
 static bool run_all(struct request *request)
 {
 	struct whole *whole = request->whole;
-	int64_t now = now_ms();
+	int64_t now = now_ms(request->redis);
 	writer_clear(&request->reply);
 	if (!whole->exec)
 		return run_one(request, request, now, &request->reply);
@@ -311,7 +311,7 @@ static struct request *next_rider(const struct request *request)
 /* What others want of the same keys next is done with it: one commit for all, as in a line of one key. */
 static void take_riders(struct request *request)
 {
-	int64_t now = now_ms();
+	int64_t now = now_ms(request->redis);
 	for (uint32_t i = 0; i < request->step_count; i++)
 		request->steps[i].line->aboard = &request->steps[i].of_line;
 	if (request->step_count == 0 || request->whole->alone || (request->command->flags & COMMAND_SNAPSHOT))

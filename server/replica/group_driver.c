@@ -208,6 +208,8 @@ void driver_step(struct driver *driver, struct group_event *event, struct node_t
 	}
 	repair_settle(driver);
 	reseed_settle(driver);
+	polling_settle(driver);
+	divergence_settle(driver);
 }
 
 /* --- events --------------------------------------------------------------------------------------- */
@@ -278,6 +280,10 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 	if (message->from == 0 || message->from == message->to || !node_learned(driver, message->from, from_node))
 		return;
 	driver->now_ns = time.now_ns;
+	if (message->kind != MESSAGE_RECOVER_REPLY)
+		polling_wake(driver, message->from);
+	if (!divergence_admits(driver, message, time))
+		return;
 	switch (message->kind) {
 	case MESSAGE_APPEND:
 	case MESSAGE_APPEND_REPLY:
@@ -305,6 +311,12 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		break;
 	case MESSAGE_REPAIR_REPLY:
 		driver_repair_received(driver, message, time);
+		break;
+	case MESSAGE_RECOVER:
+		polling_answer(driver, message);
+		break;
+	case MESSAGE_RECOVER_REPLY:
+		polling_answered(driver, message, time);
 		break;
 	default: /* MESSAGE_SNAPSHOT is made here, never received */
 		break;
@@ -336,6 +348,8 @@ void driver_expired(struct driver *driver, struct node_time time)
 	driver_repair_expired(driver, time);
 	driver_forward_expired(driver, time);
 	driver_reseed_expired(driver, time);
+	polling_expired(driver, time);
+	divergence_expired(driver);
 	driver_expire_look(driver, time);
 	if (!driver->failed &&
 		(driver_flush_deadline(driver) <= time.now_ns || driver_erase_deadline(driver) <= time.now_ns))
@@ -370,6 +384,10 @@ uint64_t driver_deadline(const struct driver *driver)
 		deadline = forward;
 	if (driver_patience_ns(driver) < deadline)
 		deadline = driver_patience_ns(driver);
+	if (polling_deadline(driver) < deadline)
+		deadline = polling_deadline(driver);
+	if (divergence_deadline(driver) < deadline)
+		deadline = divergence_deadline(driver);
 	if (reseed < deadline)
 		deadline = reseed;
 	if (expire < deadline)
@@ -383,6 +401,7 @@ void driver_peer(struct driver *driver, uint64_t node, enum liveness_change chan
 		return;
 	if (change == LIVENESS_RESTARTED)
 		driver_snapshot_peer_restarted(driver, node);
+	polling_wake(driver, 0);
 	struct group_event event = { .kind = GROUP_PEER };
 	event.peer.node = node;
 	event.peer.change = change;
@@ -443,6 +462,7 @@ static void driver_free(struct driver *driver)
 	free(driver->hold_slots);
 	free(driver->effects.codes);
 	free(driver->missing);
+	free(driver->polling);
 	if (driver->group)
 		group_end(driver->group);
 	free(driver->group);

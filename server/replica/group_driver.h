@@ -74,6 +74,9 @@ struct driver_options {
 					  append's answer */
 	bool witness; /* a replica that holds no data (docs/witness.md): told at its birth, from then on its own word */
 	uint8_t hash_secret[16]; /* the cluster's; kept with the replica at its birth, from then on its own counts */
+	bool recovery_enabled;	 /* The cluster has FEATURE_RECOVERY; see also driver_enable_recovery. */
+	bool state_lost;	 /* The replica starts out recovering; see also driver_state_lost. */
+	bool accept_data_loss;	 /* Recovery may finish even if a whole write quorum lost state. */
 };
 
 struct node_time;
@@ -156,6 +159,13 @@ void driver_turn(struct driver *driver, struct node_time time);
 enum status driver_change_membership(
 	struct driver *driver, const struct membership *wanted, struct node_time time) MUST;
 void driver_transfer(struct driver *driver, uint64_t to_replica, struct node_time time);
+
+void driver_enable_recovery(struct driver *driver);
+/* The disk lacks votes or entries that were durable. May be called before driver_started. */
+void driver_state_lost(struct driver *driver, struct node_time time);
+bool driver_recovering(const struct driver *driver);
+bool driver_quorum_lost(const struct driver *driver); /* Recovery waits for `accept_data_loss`. */
+bool driver_diverged(const struct driver *driver);
 
 const struct group *driver_group(const struct driver *driver);
 struct engine *driver_engine(const struct driver *driver);

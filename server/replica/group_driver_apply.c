@@ -456,6 +456,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	}
 	const struct entry *last = &apply->at[apply->count - 1].entry;
 	state_put_mark(driver, apply->batch);
+	divergence_put_terms(driver, apply->batch, last->index);
 	status = engine_apply(driver->engine, apply->batch, last->index, last->term);
 	if (status != STATUS_OK)
 		return status;

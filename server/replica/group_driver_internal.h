@@ -16,6 +16,8 @@
  *   group_driver_repair.c    entries that the disk lost, fetched from peers
  *   group_driver_reseed.c    an engine that the disk damaged, replaced by a peer's state
  *   group_driver_label.c     what a replica knows of itself outside of its engine, for that
+ *   polling.c                recovery after the disk lost votes or entries
+ *   divergence.c             evidence of conflicts with committed entries
  *
  * A failure that this replica cannot live with (driver_fail) is told to the owner once; from then on every call does
  * nothing, so callers inside need not unwind: they check `failed` where it matters. */
@@ -25,10 +27,12 @@
 #include "server/replica/group_driver.h"
 
 #include "base/buffer.h"
+#include "server/replica/divergence.h"
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
 #include "server/replica/node_time.h"
+#include "server/replica/polling.h"
 #include "wire/codec.h"
 
 enum {
@@ -277,6 +281,9 @@ struct driver {
 	bool repairing; /* the group waits for group_repaired */
 	bool repaired_membership;
 	uint64_t repair_deadline_ns;
+
+	struct polling *polling; /* NULL unless the replica is recovering. */
+	struct divergence divergence;
 };
 
 static inline bool driver_is_meta(const struct driver *driver)

@@ -139,6 +139,7 @@ static enum status write_entries(struct driver *driver, uint64_t first, uint64_t
 			return status;
 		const struct tail_entry *at = tail_find(&driver->tail, index);
 		assert(at);
+		divergence_note_entry(driver, &at->entry, group_term_of(driver->group, index - 1));
 		struct journal_entry entry = journal_entry_of(driver, &at->entry);
 		status = journal_append_entry(driver->options.journal, &entry, at->body);
 		if (status != STATUS_OK)
@@ -157,6 +158,7 @@ void driver_log_write(struct driver *driver, const struct group_effect *effect)
 	if (status == STATUS_OK && effect->write.cut_from != 0) {
 		assert(effect->write.cut_from > driver->applied);
 		tail_cut(&driver->tail, effect->write.cut_from);
+		term_history_truncate(&driver->divergence.terms, effect->write.cut_from);
 		repair_cut(driver, effect->write.cut_from);
 		status = journal_append_cut(journal, group, effect->write.cut_from);
 	}
@@ -204,6 +206,7 @@ bool driver_awaits_durable(const struct driver *driver)
 void driver_log_reset(struct driver *driver, uint64_t index, uint64_t term)
 {
 	tail_reset(&driver->tail, index);
+	term_history_truncate(&driver->divergence.terms, index + 1);
 	repair_cut(driver, 1);
 	enum status status = journal_append_reset(driver->options.journal, driver->options.group, index, term);
 	if (status != STATUS_OK) {
@@ -309,6 +312,8 @@ void driver_log_send_entries(struct driver *driver, struct message *message, str
 void driver_log_send_append(struct driver *driver, const struct message *given)
 {
 	struct message message = *given;
+	if (!is_witness(driver, message.to))
+		message.append.prev_term_id = term_history_id(&driver->divergence.terms, message.append.prev_term);
 	driver_log_send_entries(driver, &message, &message.append);
 }
 

@@ -81,6 +81,7 @@ enum status meta_checkpoint(struct driver *driver)
 		if (driver->membership.count > 0)
 			state_put_membership(batch, &driver->membership);
 		state_put_mark(driver, batch);
+		divergence_put_terms(driver, batch, driver->applied);
 		status = engine_apply(driver->engine, batch, driver->applied, driver->applied_term);
 	}
 	if (status == STATUS_OK)
@@ -124,7 +125,8 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	driver->applied = entry->index; /* what the owner sees from within the callbacks */
 	/* A node that comes back must not act on rules that it has seen replaced: the log above the checkpoint is its
 	 * own again only when meta's quorum says so. Nor on a feature level that the next version does not read. */
-	if (map->epoch != epoch && (meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_FEATURE_LEVEL))
+	if (map->epoch != epoch && (meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_POLICY_DELETE ||
+					   meta->change.kind == CHANGE_FEATURE_LEVEL))
 		driver->flush_due = true;
 	if (map->epoch != epoch)
 		driver->owner->map_changed(driver->owner->arg, driver);

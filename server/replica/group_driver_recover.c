@@ -296,6 +296,8 @@ static enum status restore(struct driver *driver, const struct log_start *start,
 	event.restored.memberships = recovered->memberships ? recovered->memberships + membership_skip : NULL;
 	event.restored.membership_count = recovered->membership_count - membership_skip;
 	event.restored.corrupt_below = driver->missing_count > 0 ? driver->missing[driver->missing_count - 1].index : 0;
+	event.restored.integrity = driver->options.state_lost ? GROUP_POLLING : GROUP_INTACT;
+	divergence_restore(driver, &event);
 	driver->repairing = driver->missing_count > 0;
 	if (driver->repairing)
 		driver->repair_deadline_ns = time.now_ns;

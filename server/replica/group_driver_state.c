@@ -9,6 +9,7 @@
  *   marks   "membership"                 as of the applied index
  *   marks   "move"                       version u8, newest map by which keys were moved, and by which a fence was
  *                                        lifted; absent: never
+ *   marks   "terms"                      the term history (divergence.c); feature level 2
  *   marks   "fence/" operation           the FENCE command
  *   sessions client, slot (big-endian)   version u8, client, sequence, version, index, status, part
  *
@@ -448,6 +449,8 @@ enum status state_load(struct driver *driver)
 		status = load_mark(driver);
 	if (status == STATUS_OK)
 		status = load_move(driver);
+	if (status == STATUS_OK)
+		status = divergence_load_terms(driver);
 	if (status == STATUS_OK)
 		status = load_membership(driver);
 	if (status == STATUS_OK)

@@ -52,6 +52,7 @@ struct node_ledger {
 	uint64_t map_epoch;		  /* recorded */
 	bool map_due;			  /* the map in force was not recorded as a whole: too much waits */
 	uint64_t head_ns;		  /* when a head was last told */
+	uint64_t head_max;		  /* No head of this chain with a higher sequence was ever reported to meta. */
 	uint8_t body[LEDGER_BODY_MAX];
 };
 
@@ -196,6 +197,7 @@ static bool note(struct node_ledger *ledger, const struct ledger_record *record)
 			replica_note(ledger, replica, record);
 		return true;
 	case LEDGER_STARTED:
+	case LEDGER_GAP:
 	case LEDGER_SNAPSHOT_SENT:
 	case LEDGER_SNAPSHOT_TAKEN:
 	case LEDGER_KEYS_SENT:
@@ -397,6 +399,8 @@ enum status node_ledger_begin(struct node *node, const char **why)
 		*why = "the ledger is corrupt (run `domctl audit verify` on its files to see where); keep it for the "
 		       "audit and rejoin with an empty data directory";
 	}
+	if (status == STATUS_OK)
+		node->ledger->head_max = ledger_appended(node->ledger->ledger);
 	if (status == STATUS_OK && append(node, &record) != STATUS_OK)
 		status = STATUS_IO;
 	if (status == STATUS_OK) {
@@ -756,7 +760,8 @@ void node_ledger_map(struct node *node)
 	(void)certificate_record(node); /* it may have waited for its region's */
 	node->ledger->map_due = !whole;
 	node->ledger->map_epoch = map->epoch;
-	kept_head_look(node);
+	if (!disk_loss_enabled(node) && !map_feature(map, FEATURE_RECOVERY))
+		kept_head_look(node);
 	write_begin(node);
 }
 
@@ -769,6 +774,34 @@ uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us)
 
 	*time_us = by_map ? own->ledger.time_us : node->outside.head_us;
 	return by_map ? own->ledger.at.sequence : node->outside.head_sequence;
+}
+
+bool node_ledger_behind_head(const struct node *node)
+{
+	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
+	const struct ledger_position end = ledger_durable(node->ledger->ledger);
+	uint64_t kept_us;
+
+	if (node_ledger_kept(node, &kept_us) > node->ledger->head_max)
+		return true;
+	return own != NULL && own->ledger.at.sequence == end.sequence &&
+	       end.sequence == ledger_appended(node->ledger->ledger) &&
+	       memcmp(own->ledger.at.hash, end.hash, SHA256_SIZE) != 0;
+}
+
+/* Meta accepts only heads that go beyond the one it has, so gap records fill the chain up to there. */
+void node_ledger_rolled_back(struct node *node)
+{
+	uint64_t kept_us;
+	const uint64_t kept = node_ledger_kept(node, &kept_us);
+	struct ledger_record record = { .kind = LEDGER_GAP };
+	enum status status = append(node, &record);
+
+	while (status == STATUS_OK && record.sequence <= kept)
+		status = append(node, &record);
+	if (status == STATUS_OK && kept > node->ledger->head_max)
+		node->ledger->head_max = kept;
+	write_begin(node);
 }
 
 static void head_tell(struct node *node)
@@ -787,12 +820,16 @@ static void head_tell(struct node *node)
 	if (node_ledger_kept(node, &kept_us) == ledger_durable(node->ledger->ledger).sequence ||
 		(node->ledger->head_ns != 0 && node->time.now_ns - node->ledger->head_ns < period_ns))
 		return;
+	if (node_ledger_behind_head(node) && disk_loss_enabled(node))
+		return; /* The old head is the evidence of a gap that is not recorded yet. */
 	node->ledger->head_ns = node->time.now_ns;
 	memset(&change, 0, sizeof(change));
 	change.kind = CHANGE_LEDGER_HEAD;
 	change.node.id = node->identity.node;
 	head = &change.node.ledger;
 	head->at = ledger_durable(node->ledger->ledger);
+	if (head->at.sequence > node->ledger->head_max)
+		node->ledger->head_max = head->at.sequence;
 	head->time_us = node->time.wall_us;
 	if (!node->io.sign(node->io.arg,
 		    ledger_head_text(

@@ -289,7 +289,7 @@ void gateway_request(
 	if (policy == NULL)
 		return;
 	hosted = node_hosted(node, ask->shard);
-	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {
+	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) || driver_diverged(hosted->driver)) {
 		/* Only a client with an old map comes here for a shard that moved; one with ours came before the
 		 * replica was born, or by a hint of a leader that has gone: it looks elsewhere and drops the hint. */
 		gateway_reply(node, connection, message->request,

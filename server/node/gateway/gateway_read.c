@@ -578,7 +578,7 @@ bool node_read(
 	policy = binding != NULL ? map_policy_find(map, binding->policy) : NULL;
 	shard = policy != NULL ? map_shard_of(map, policy->id, key) : NULL;
 	hosted = shard != NULL ? node_hosted(node, shard->id) : NULL;
-	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) ||
+	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) || driver_diverged(hosted->driver) ||
 		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, NULL, 0) ||
 		!read_at_once(node, hosted, key, UINT64_MAX / 2, &read))
 		return false;

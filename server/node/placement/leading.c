@@ -48,6 +48,7 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	struct group_progress progress;
 
 	return member->role_new == ROLE_VOTER && liveness_alive(node->liveness, member->node, node->time.now_ns) &&
+	       (node->resigning || !liveness_impaired(node->liveness, member->node)) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node->time.now_ns) &&
 	       group_progress(group, member->replica, &progress) &&
 	       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node->time.now_ns).last;
@@ -142,7 +143,7 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		if (is_own || liveness_alive(node->liveness, member->node, node->time.now_ns))
 			there |= (member_set)1 << i;
 	}
-	if (node->resigning) { /* whoever else may, and at once */
+	if (node->resigning || fitness_impaired(node)) { /* whoever else may, and at once */
 		candidates[own].rank = UINT_MAX;
 		to = leading_best_rank(candidates, membership->count, (unsigned)own);
 		return (struct leading_choice){ (int)to == own ? 0 : candidates[to].replica, false };
@@ -170,11 +171,12 @@ void leading_offer(struct node *node, struct hosted *hosted, const struct map_sh
 
 	assert(driver_leads(hosted->driver));
 	log_info("transferring leadership", LOG_H("group", hosted->group), LOG_U("replica", to),
-		LOG_S("why", node->resigning   ? "resigning"
-			     : asked	       ? "requested"
-			     : hosted->follows ? "follow"
-					       : "rank"));
-	if (!asked && !node->resigning)
+		LOG_S("why", node->resigning	      ? "resigning"
+			     : fitness_impaired(node) ? "impaired"
+			     : asked		      ? "requested"
+			     : hosted->follows	      ? "follow"
+						      : "rank"));
+	if (!asked && !node->resigning && !fitness_impaired(node))
 		leading_tried(&hosted->leading, policy != NULL && policy->follow, node->time.now_ns);
 	driver_transfer(hosted->driver, to, node->time);
 	node_touch(node, hosted);

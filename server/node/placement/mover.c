@@ -485,6 +485,8 @@ static bool move_meta(struct node *node)
 			report_meta(node, membership);
 		settled = false;
 	}
+	if (fitness_impaired(node))
+		mover_hand_over(node, meta);
 	/* Kept, and offered in each period, while no other voter can take it. */
 	if (own != NULL && !map_node_takes_leads(map, own) && meta_may_go(node, membership)) {
 		mover_hand_over(node, meta);
@@ -565,6 +567,8 @@ static bool take_feature_level(struct node *node)
 
 	if (node_map_in_force(node)->epoch == 0 || node_map_in_force(node)->feature_level <= before.feature_level)
 		return true;
+	if (map_feature(node_map_in_force(node), FEATURE_RECOVERY) && !disk_loss_enable(node))
+		return false;
 	node->identity.feature_level = node_map_in_force(node)->feature_level;
 	return identity_kept(node, &before);
 }

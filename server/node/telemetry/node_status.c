@@ -68,6 +68,10 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	json_id(text, "leader_node", driver_leader_node(hosted->driver));
 	text_add(text, ",\"lease\":");
 	text_add(text, status.lead_until_ns > node->time.now_ns ? "true" : "false");
+	if (hosted_recovering(node, hosted))
+		text_add(text, ",\"state\":\"recovering\"");
+	if (driver_diverged(hosted->driver))
+		text_add(text, ",\"state\":\"diverged\"");
 	if (status.role == GROUP_LEADER) {
 		text_add(text, status.degraded ? ",\"degraded\":true" : "");
 		text_add(text, ",");
@@ -238,7 +242,7 @@ static struct buffer *status_make(const struct node *node, bool slow)
 	text_add(&text, ",");
 	json_u64(&text, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
 	text_add(&text, ",");
-	json_u64(&text, "wall_us", node->time.wall_us);
+	json_u64(&text, "wall_us", node_wall_us(node, node->clock.system_offset_us));
 	text_add(&text, ",");
 	slow_json(node, slow ? SLOW_TOLD : 0, &text);
 	text_add(&text, ",\"version\":\"" DOMICILE_VERSION "\"}");

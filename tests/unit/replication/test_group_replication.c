@@ -529,7 +529,9 @@ static void test_terms_below_the_base_do_not_come_back(void **state)
 	assert_int_equal(status_of(cluster, follower).commit, before.commit);
 	propose(cluster, leader, 1); /* and the honest ones go on */
 	run_ms(cluster, 100);
-	assert_int_equal(status_of(cluster, follower).last, before.last + 1);
+	assert_int_equal(status_of(cluster, leader).commit, before.last + 1);
+	assert_int_equal(status_of(cluster, follower).last, before.last);
+	assert_int_equal(group_integrity(cluster->nodes[follower].group), GROUP_DIVERGED);
 	cluster_free(cluster);
 }
 

@@ -61,7 +61,8 @@ struct cluster {
 	struct answer answers[TOKENS_MAX];
 	uint64_t token, chunks_sent, repairs_sent, retries_sent;
 	struct driver_owner owners[NODES + 1];
-	uint64_t unanswered; /* the node that hears no answer to its appends; 0: none */
+	uint64_t unanswered;			 /* the node that hears no answer to its appends; 0: none */
+	bool recovery_enabled, accept_data_loss; /* For replicas opened from now on. */
 };
 
 static struct group_effects test_effects;
@@ -248,6 +249,8 @@ static inline struct driver_options node_options_of(struct test_node *node, uint
 		.drift_ppm = 10000,
 		.inflight_max = 1024,
 		.tail_size_max = 8 << 20,
+		.recovery_enabled = node->cluster->recovery_enabled,
+		.accept_data_loss = node->cluster->accept_data_loss,
 		.effects = &test_effects,
 		.scratch = &test_scratch_out,
 		.hash_secret = { 1, 2, 3, 4, 5 } };

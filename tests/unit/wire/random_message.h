@@ -31,6 +31,10 @@ static const uint8_t message_kinds[] = {
 	MESSAGE_NOTE,
 	MESSAGE_FORWARD,
 	MESSAGE_FORWARD_REPLY,
+	MESSAGE_RECOVER,
+	MESSAGE_RECOVER_REPLY,
+	MESSAGE_HEALTH,
+	MESSAGE_HEALTH_REPLY,
 	MESSAGE_HELLO,
 	MESSAGE_PING,
 	MESSAGE_PONG,
@@ -215,6 +219,11 @@ static void any_reply(struct random_source *source, struct message_reply *reply)
 	reply->detail = any_bytes(source, 100);
 }
 
+static struct message_health any_health(struct random_source *source)
+{
+	return (struct message_health){ any64(source), any64(source), { any64(source), any64(source), any64(source) } };
+}
+
 static void any_node_message(struct random_source *source, struct message *message)
 {
 	switch (message->kind) {
@@ -259,6 +268,13 @@ static void any_node_message(struct random_source *source, struct message *messa
 		message->adopt_reply =
 			(struct message_adopt_reply){ any64(source), any64(source), any64(source), STATUS_STALE_MAP };
 		break;
+	case MESSAGE_HEALTH:
+		message->health = any_health(source);
+		break;
+	case MESSAGE_HEALTH_REPLY:
+		message->health_reply = (struct message_health_reply){ any_health(source), any_health(source),
+			any_health(source).held, any64(source), any64(source), any64(source), any_flag(source) };
+		break;
 	case MESSAGE_REQUEST:
 		any_request(source, &message->ask);
 		break;
@@ -279,13 +295,14 @@ static void any_group_message(struct random_source *source, struct message *mess
 	switch (message->kind) {
 	case MESSAGE_APPEND:
 		any_append(source, &message->append);
+		message->append.prev_term_id = any64(source);
 		break;
 	case MESSAGE_REPAIR_REPLY:
 		any_append(source, &message->repair_reply);
 		break;
 	case MESSAGE_APPEND_REPLY:
 		message->append_reply = (struct message_append_reply){ any64(source), any64(source), any64(source),
-			any64(source), any64(source), any_flag(source) };
+			any64(source), any64(source), any_flag(source), any_flag(source) };
 		break;
 	case MESSAGE_VOTE:
 		message->vote =
@@ -310,6 +327,7 @@ static void any_group_message(struct random_source *source, struct message *mess
 		break;
 	case MESSAGE_SNAPSHOT_CHUNK:
 		any_chunk(source, &message->chunk);
+		message->chunk.terms = any_bytes(source, 64);
 		break;
 	case MESSAGE_SNAPSHOT_ACK:
 		message->snapshot_ack =
@@ -326,6 +344,15 @@ static void any_group_message(struct random_source *source, struct message *mess
 		break;
 	case MESSAGE_GRANT_REPLY:
 		message->grant_reply = (struct message_grant_reply){ any64(source), any64(source), any_flag(source) };
+		break;
+	case MESSAGE_RECOVER:
+		message->recover.nonce = any64(source);
+		break;
+	case MESSAGE_RECOVER_REPLY:
+		message->recover_reply.nonce = any64(source);
+		message->recover_reply.last = (struct log_position){ any64(source), any64(source) };
+		message->recover_reply.recovering = any_flag(source);
+		any_membership(source, &message->recover_reply.membership);
 		break;
 	case MESSAGE_NOTE:
 		message->note.match = any64(source);
@@ -347,7 +374,7 @@ static void random_message(struct random_source *source, uint8_t kind, struct me
 {
 	memset(message, 0, sizeof(*message));
 	message->kind = kind;
-	if (kind <= MESSAGE_FORWARD_REPLY) {
+	if (kind <= MESSAGE_RECOVER_REPLY) {
 		message->group = any64(source);
 		message->from = any64(source);
 		message->to = any64(source);
@@ -406,6 +433,7 @@ static void assert_messages(struct message a, struct message b)
 		break;
 	case MESSAGE_SNAPSHOT_CHUNK:
 		SAME_BYTES(chunk.data);
+		SAME_BYTES(chunk.terms);
 		break;
 	case MESSAGE_HELLO:
 		SAME_BYTES(hello.place);

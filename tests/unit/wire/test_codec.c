@@ -24,6 +24,20 @@ static uint8_t *encode_exact(const struct message *message, size_t *size)
 	return data;
 }
 
+/* The size without the optional fields of level 2, which is where a valid message may end too. */
+static size_t level_1_size(struct message message)
+{
+	size_t size;
+	if (message.kind == MESSAGE_APPEND)
+		message.append.prev_term_id = 0;
+	if (message.kind == MESSAGE_APPEND_REPLY)
+		message.append_reply.polling = false;
+	if (message.kind == MESSAGE_SNAPSHOT_CHUNK)
+		message.chunk.terms.size = 0;
+	free(encode_exact(&message, &size));
+	return size;
+}
+
 static void test_round_trip(void **state)
 {
 	(void)state;
@@ -58,8 +72,9 @@ static void test_truncation(void **state)
 			size_t traced = message.kind == MESSAGE_REQUEST && trace_is_recorded(&message.ask.trace)
 						? TRACE_SIZE
 						: SIZE_MAX;
+			const size_t released = level_1_size(message);
 			for (size_t cut = 0; cut < size; cut++) {
-				if (size - cut == traced)
+				if (size - cut == traced || cut == released)
 					continue;
 				uint8_t *part = malloc(cut ? cut : 1);
 				assert_non_null(part);

@@ -1,0 +1,78 @@
+/* See poll.h. */
+#include "replication/recovery/poll.h"
+
+#include "policy/quorum.h"
+
+void poll_begin(struct recovery_poll *poll, uint64_t nonce)
+{
+	*poll = (struct recovery_poll){ .nonce = nonce };
+}
+
+/* Returns answer_count if the replica has not answered. */
+static uint32_t find_answer(const struct recovery_poll *poll, uint64_t replica)
+{
+	uint32_t at = 0;
+	while (at < poll->answer_count && poll->answers[at].replica != replica)
+		at++;
+	return at;
+}
+
+bool poll_has_answer(const struct recovery_poll *poll, uint64_t replica)
+{
+	return find_answer(poll, replica) < poll->answer_count;
+}
+
+void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const struct message_recover_reply *reply)
+{
+	uint32_t at = find_answer(poll, replica);
+	if (reply->nonce != poll->nonce || at == POLL_ANSWERS_MAX || term > UINT64_MAX / 2 || reply->last.term > term)
+		return;
+	poll->answers[at] = (struct poll_answer){ replica, reply->recovering };
+	if (at == poll->answer_count)
+		poll->answer_count++;
+	if (term > poll->term)
+		poll->term = term;
+	if (log_position_before(poll->floor, reply->last))
+		poll->floor = reply->last;
+	if (membership_valid(&reply->membership) && !log_position_before(reply->last, poll->roster_from)) {
+		poll->roster = reply->membership;
+		poll->roster_from = reply->last;
+	}
+}
+
+/* Whether `members` alone could commit under one configuration of the roster, with its rule at the weakest. */
+static bool could_commit(const struct membership *roster, bool old, member_set members)
+{
+	struct membership plain = *roster;
+	plain.joint = false;
+	if (old) {
+		plain.rule_new = roster->rule_old;
+		for (unsigned i = 0; i < plain.count; i++)
+			plain.at[i].role_new = roster->at[i].role_old;
+	}
+	if (plain.rule_new.degrade == DEGRADE_MAY)
+		plain.rule_new.degrade = DEGRADED;
+	return quorum_commits(&plain, members);
+}
+
+enum poll_result poll_result(const struct recovery_poll *poll)
+{
+	const struct membership *roster = &poll->roster;
+	const member_set voters = membership_voters(roster);
+	member_set answered = 0, recovering = 0;
+	for (unsigned i = 0; i < roster->count; i++) {
+		uint32_t at = find_answer(poll, roster->at[i].replica);
+		if (at == poll->answer_count)
+			continue;
+		answered |= (member_set)1 << i;
+		if (poll->answers[at].recovering)
+			recovering |= (member_set)1 << i;
+	}
+	if (voters == 0 || !quorum_elects(roster, answered))
+		return POLL_WAITING;
+	if ((voters & ~answered) != 0)
+		return POLL_PARTIAL;
+	if (could_commit(roster, false, recovering) || (roster->joint && could_commit(roster, true, recovering)))
+		return POLL_QUORUM_LOST;
+	return POLL_COMPLETE;
+}

@@ -1,0 +1,354 @@
+/* See disk_loss.h and docs/internals/recovery.md. One invariant orders everything here: evidence of a loss is not
+ * replaced until PROGRESS durably says that the node is recovering. */
+#include "server/node/health/disk_loss.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/node/node_internal.h"
+#include "storage/progress.h"
+
+static const uint64_t STORE_PERIOD_NS = 1000000000;
+/* A journal that replaces a lost one counts its flushes from a multiple of 2^40, so that the lost one is recognised as
+ * outdated if it reappears, for example when a volume is mounted late. */
+enum { FLUSHES_PER_GENERATION_BITS = 40 };
+
+struct disk_loss {
+	struct progress progress;
+	bool enabled;		    /* The cluster has FEATURE_RECOVERY. */
+	bool on_disk;		    /* PROGRESS exists and is readable. */
+	bool detected;		    /* This process has found a loss. */
+	uint64_t stored_generation; /* The generation in the file. */
+	uint64_t current_epoch;	    /* No map that this node can have forgotten is newer; 0 until meta's leader says. */
+	bool dirty;		    /* `progress` differs from the file. */
+	uint64_t store_ns;	    /* The earliest time for the next write. */
+	struct {
+		struct buffer *bytes; /* NULL unless a write is under way. */
+		uint64_t generation;
+		enum status status;
+	} write;
+};
+
+/* --- the file ----------------------------------------------------------------------------------------- */
+
+static bool write_begin(struct node *node)
+{
+	struct disk_loss *loss = node->disk_loss;
+	if (loss->write.bytes != NULL)
+		return false;
+	loss->write.bytes = progress_encode(&loss->progress);
+	loss->write.generation = loss->progress.generation;
+	loss->write.status = STATUS_CANCELLED;
+	loss->dirty = loss->write.bytes == NULL;
+	loss->store_ns = node->time.now_ns + STORE_PERIOD_NS;
+	return loss->write.bytes != NULL;
+}
+
+static void write_run(void *arg)
+{
+	const struct node *node = arg;
+	struct disk_loss *loss = node->disk_loss;
+	loss->write.status = small_file_store(&progress_file, node->data, buffer_bytes(loss->write.bytes));
+}
+
+static void write_end(void *arg)
+{
+	struct disk_loss *loss = ((struct node *)arg)->disk_loss;
+	buffer_unref(loss->write.bytes);
+	loss->write.bytes = NULL;
+	if (loss->write.status == STATUS_OK) {
+		loss->on_disk = true;
+		loss->stored_generation = loss->write.generation;
+		return;
+	}
+	loss->dirty = true;
+	if (loss->write.status != STATUS_NO_SPACE && loss->write.status != STATUS_CANCELLED)
+		log_warn("cannot write PROGRESS in the data directory",
+			LOG_S("status", status_name(loss->write.status)));
+}
+
+static enum status store_now(struct node *node)
+{
+	if (!write_begin(node))
+		return STATUS_BUSY;
+	write_run(node);
+	write_end(node);
+	return node->disk_loss->write.status;
+}
+
+static void store_when_due(struct node *node)
+{
+	if (!node->disk_loss->dirty || node->time.now_ns < node->disk_loss->store_ns)
+		return;
+	if (node->io.block == NULL)
+		(void)store_now(node);
+	else if (write_begin(node))
+		node->io.block(node->io.arg, write_run, write_end, node);
+}
+
+static void store_soon(struct node *node)
+{
+	node->disk_loss->dirty = true;
+	node->disk_loss->store_ns = 0;
+	store_when_due(node);
+}
+
+static void note_flushes(struct node *node)
+{
+	struct disk_loss *loss = node->disk_loss;
+	loss->dirty = loss->dirty || loss->progress.flushes != journal_flushes(node->journal);
+	loss->progress.flushes = journal_flushes(node->journal);
+}
+
+/* --- detection ---------------------------------------------------------------------------------------- */
+
+static void enable_replicas(struct node *node)
+{
+	node->disk_loss->enabled = true;
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL)
+			driver_enable_recovery(node->table[i]->driver);
+}
+
+static void recover_suspects(struct node *node)
+{
+	for (size_t i = 0; i < node->table_size; i++) {
+		struct hosted *hosted = node->table[i];
+		if (hosted == NULL || !disk_loss_suspects(node, hosted->group))
+			continue;
+		driver_state_lost(hosted->driver, node->time);
+		if (node->running)
+			node_touch(node, hosted);
+	}
+}
+
+static void record_loss(struct disk_loss *loss, uint64_t generation_seen, const char *evidence)
+{
+	log_warn("the data directory has lost state; replicas will not vote until they have recovered from their peers",
+		LOG_S("evidence", evidence));
+	progress_next_generation(&loss->progress, generation_seen);
+	loss->detected = true;
+	loss->current_epoch = 0;
+}
+
+enum status disk_loss_open(struct node *node, uint64_t *first_flush, const char **why)
+{
+	if (node->meta == NULL && node->identity.map_epoch != 0) {
+		*why = "the replica of the meta group is missing from the data directory; mount or restore its files, "
+		       "or replace this node";
+		return STATUS_CORRUPT;
+	}
+	struct disk_loss *loss = node->disk_loss = calloc(1, sizeof(*loss));
+	struct buffer *bytes = NULL;
+	*why = "cannot read PROGRESS in the data directory";
+	if (loss == NULL)
+		return STATUS_NO_MEMORY;
+	enum status status = small_file_load(&progress_file, node->data, &bytes);
+	if (status == STATUS_OK)
+		status = progress_decode(buffer_bytes(bytes), &loss->progress);
+	buffer_unref(bytes);
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CORRUPT)
+		return status;
+	loss->on_disk = status == STATUS_OK;
+	if (status != STATUS_NOT_FOUND || node->identity.feature_level >= FEATURE_RECOVERY) {
+		enable_replicas(node);
+		*first_flush = (loss->progress.generation + 1) << FLUSHES_PER_GENERATION_BITS;
+	}
+	return STATUS_OK;
+}
+
+/* What in the data directory itself shows a loss; NULL if nothing does. */
+static const char *local_evidence(const struct node *node, uint64_t flushes)
+{
+	const struct disk_loss *loss = node->disk_loss;
+	if (flushes == 0 && node->hosted_count > 0)
+		return "there are replicas but no journal";
+	if (flushes < loss->progress.flushes)
+		return "the journal ends before the point recorded in PROGRESS";
+	return loss->enabled && !loss->on_disk ? "PROGRESS is missing or damaged" : NULL;
+}
+
+enum status disk_loss_check(
+	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why)
+{
+	struct disk_loss *loss = node->disk_loss;
+	const char *evidence = local_evidence(node, flushes);
+	progress_add_start(&loss->progress, node->boot, flushes);
+	if (!loss->enabled) {
+		*why = "the journal is missing, and recovery from peers needs feature level 2; mount or restore "
+		       "journal/, or replace this node";
+		return evidence == NULL ? STATUS_OK : STATUS_CORRUPT;
+	}
+	if (evidence != NULL)
+		record_loss(loss, 0, evidence);
+	/* Either a removal was interrupted or the engine's files are lost. The current map will tell which. */
+	for (uint32_t i = 0; i < count; i++)
+		suspects_add(&loss->progress.suspects, orphans[i]);
+	if (count >= PROGRESS_SUSPECTS_MAX)
+		loss->progress.suspects.all = true;
+	recover_suspects(node);
+	*why = "cannot write PROGRESS in the data directory";
+	enum status status = store_now(node);
+	loss->store_ns = 0; /* The journal is about to begin a segment, which should be on record soon. */
+	return status;
+}
+
+void disk_loss_stopping(struct node *node)
+{
+	note_flushes(node);
+	if (node->disk_loss->enabled && node->disk_loss->dirty)
+		(void)store_now(node);
+}
+
+void disk_loss_close(struct node *node)
+{
+	free(node->disk_loss);
+	node->disk_loss = NULL;
+}
+
+bool disk_loss_enable(struct node *node)
+{
+	if (!node->disk_loss->enabled)
+		enable_replicas(node);
+	return node->disk_loss->on_disk || store_now(node) == STATUS_OK;
+}
+
+bool disk_loss_enabled(const struct node *node)
+{
+	return node->disk_loss != NULL && node->disk_loss->enabled;
+}
+
+bool disk_loss_suspects(const struct node *node, uint64_t group)
+{
+	return suspects_contain(&node->disk_loss->progress.suspects, group);
+}
+
+bool disk_loss_unbounded(const struct node *node)
+{
+	return node->disk_loss->progress.suspects.all;
+}
+
+/* --- evidence kept by peers --------------------------------------------------------------------------- */
+
+struct disk_mark disk_loss_own_mark(const struct node *node)
+{
+	const struct disk_loss *loss = node->disk_loss;
+	if (!loss->on_disk || loss->stored_generation != loss->progress.generation)
+		return (struct disk_mark){ 0 };
+	return (struct disk_mark){ loss->progress.generation, node->boot, journal_flushes(node->journal) };
+}
+
+static struct progress_peer *find_peer(struct progress *progress, uint64_t peer)
+{
+	for (uint32_t i = 0; i < progress->peer_count; i++)
+		if (progress->peers[i].node == peer)
+			return &progress->peers[i];
+	return NULL;
+}
+
+/* The table is as large as the map's, so a full one holds a node that has left. */
+static struct progress_peer *free_slot(const struct node *node, struct progress *progress)
+{
+	if (progress->peer_count < MAP_NODES_MAX)
+		return &progress->peers[progress->peer_count++];
+	uint32_t at = 0;
+	while (at + 1 < MAP_NODES_MAX && map_node_find(node_directory(node), progress->peers[at].node) != NULL)
+		at++;
+	return &progress->peers[at];
+}
+
+struct disk_mark disk_loss_peer_mark(const struct node *node, uint64_t peer)
+{
+	const struct progress_peer *found = find_peer(&node->disk_loss->progress, peer);
+	return found == NULL ? (struct disk_mark){ 0 } : found->mark;
+}
+
+void disk_loss_compare(struct node *node, struct disk_mark held_by_peer)
+{
+	note_flushes(node);
+	if (progress_covers(&node->disk_loss->progress, held_by_peer))
+		return;
+	record_loss(node->disk_loss, held_by_peer.generation, "a peer has seen a later state of this disk");
+	node_ledger_rolled_back(node);
+	recover_suspects(node);
+	store_soon(node);
+}
+
+void disk_loss_replied(struct node *node, uint64_t peer, const struct message_health_reply *reply)
+{
+	struct disk_loss *loss = node->disk_loss;
+	const struct disk_mark held = disk_loss_peer_mark(node, peer);
+	disk_loss_compare(node, reply->own.held);
+	if (loss->current_epoch == 0)
+		loss->current_epoch = reply->current_epoch;
+	/* A mark is replaced only after its owner has compared its disk with that very mark. */
+	if (reply->mark.boot == 0 || !disk_mark_equal(reply->echo.held, held) || disk_mark_equal(reply->mark, held))
+		return;
+	struct progress_peer *slot = find_peer(&loss->progress, peer);
+	*(slot != NULL ? slot : free_slot(node, &loss->progress)) = (struct progress_peer){ peer, reply->mark };
+	loss->dirty = true;
+	if (reply->mark.boot != held.boot)
+		store_soon(node);
+}
+
+/* --- the end of recovery ------------------------------------------------------------------------------ */
+
+uint64_t disk_loss_current_epoch(const struct node *node)
+{
+	const struct driver *meta = node->meta == NULL ? NULL : node->meta->driver;
+	if (meta == NULL || !driver_leads(meta) || !driver_may_read(meta, node->time.now_ns))
+		return 0;
+	return driver_applied(meta) >= group_committed_position(driver_group(meta)).index ? node->map->epoch : 0;
+}
+
+/* Whether the map names a replica of the shard here that has not been created, or not again. */
+static bool replica_missing(const struct node *node, const struct map_shard *shard)
+{
+	const struct map_replica *own = map_replica_on(shard->replicas, shard->replica_count, node->identity.node);
+	const struct hosted *hosted = node_hosted(node, shard->id);
+	if (own == NULL)
+		own = map_replica_on(shard->wanted, shard->wanted_count, node->identity.node);
+	return own != NULL && (hosted == NULL || driver_replica_id(hosted->driver) != own->replica);
+}
+
+/* The disk may have forgotten whole replicas. Only a current map tells which ones. */
+static void narrow_suspects(struct node *node)
+{
+	struct disk_loss *loss = node->disk_loss;
+	const struct cluster_map *map = node_map_in_force(node);
+	if (loss->current_epoch == 0)
+		loss->current_epoch = disk_loss_current_epoch(node);
+	if (loss->current_epoch == 0 || map->epoch < loss->current_epoch)
+		return;
+	struct suspects left = { 0 };
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL && driver_recovering(node->table[i]->driver))
+			suspects_add(&left, node->table[i]->group);
+	for (uint32_t i = 0; i < map->shard_count; i++)
+		if (replica_missing(node, &map->shards[i]) && disk_loss_suspects(node, map->shards[i].id))
+			suspects_add(&left, map->shards[i].id);
+	if (left.all == loss->progress.suspects.all && left.count == loss->progress.suspects.count)
+		return;
+	loss->progress.suspects = left;
+	store_soon(node);
+}
+
+void disk_loss_tick(struct node *node)
+{
+	struct disk_loss *loss = node->disk_loss;
+	if (!loss->enabled)
+		return;
+	note_flushes(node);
+	if (node_ledger_behind_head(node)) {
+		if (!loss->detected) {
+			record_loss(loss, 0, "the ledger lacks records that this node had reported to meta");
+			recover_suspects(node);
+			store_soon(node);
+		}
+		if (loss->stored_generation == loss->progress.generation)
+			node_ledger_rolled_back(node);
+	}
+	if (loss->progress.suspects.all || loss->progress.suspects.count > 0)
+		narrow_suspects(node);
+	store_when_due(node);
+}

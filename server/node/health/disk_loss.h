@@ -1,0 +1,35 @@
+/* Detects that this node's disk lost state, and keeps the affected replicas recovering until they have it back, also
+ * across restarts. Owns the PROGRESS file. Event loop; periodic writes go to the block pool. */
+#ifndef DOMICILE_SERVER_NODE_HEALTH_DISK_LOSS_H
+#define DOMICILE_SERVER_NODE_HEALTH_DISK_LOSS_H
+
+#include "wire/message.h"
+
+struct node;
+struct disk_loss;
+
+/* At start, after the engines are open and before the journal is. Sets the number for an empty journal's first flush.
+ */
+enum status disk_loss_open(struct node *node, uint64_t *first_flush, const char **why) MUST;
+/* Then, before anything is written to the journal. `orphans` are the groups that have a log but no engine. */
+enum status disk_loss_check(
+	struct node *node, uint64_t flushes, const uint64_t orphans[], uint32_t count, const char **why) MUST;
+void disk_loss_stopping(struct node *node); /* Stores the latest marks before an orderly stop. */
+void disk_loss_close(struct node *node);
+
+/* The cluster has FEATURE_RECOVERY. Returns whether PROGRESS exists, which IDENTITY's feature level then vouches for.
+ */
+bool disk_loss_enable(struct node *node);
+bool disk_loss_enabled(const struct node *node);
+bool disk_loss_suspects(const struct node *node, uint64_t group); /* A new replica of it must start out recovering. */
+bool disk_loss_unbounded(const struct node *node);		  /* It is not known yet which replicas are affected. */
+
+struct disk_mark disk_loss_own_mark(const struct node *node);
+struct disk_mark disk_loss_peer_mark(const struct node *node, uint64_t peer);
+void disk_loss_compare(struct node *node, struct disk_mark held_by_peer);
+void disk_loss_replied(struct node *node, uint64_t peer, const struct message_health_reply *reply);
+/* The newest map epoch in the cluster, if this node leads meta and can be sure of it; else 0. */
+uint64_t disk_loss_current_epoch(const struct node *node);
+void disk_loss_tick(struct node *node);
+
+#endif

@@ -1,0 +1,120 @@
+/* See fitness.h. */
+#include "server/node/health/fitness.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "server/node/node_internal.h"
+
+static const uint64_t NS_PER_MS = 1000000;
+enum {
+	SLOW_FLUSH_MS = 200,
+	SLOW_FLUSHES = 5,     /* In a row: a single stall is no reason to move every leader. */
+	SLOW_HOLD_MS = 10000, /* A slow disk counts as healthy again after this long without a slow flush. */
+	SKEW_GRACE_MS = 1200, /* If all clocks step together, the next two rounds of probes show it. */
+};
+
+void fitness_flush_began(struct node *node)
+{
+	node->fitness.flush_began_ns = node->io.now(node->io.arg);
+}
+
+void fitness_flush_ended(struct node *node)
+{
+	struct fitness *fitness = &node->fitness;
+	const uint64_t now_ns = node->time.now_ns;
+	if (now_ns < fitness->flush_began_ns + SLOW_FLUSH_MS * NS_PER_MS) {
+		fitness->slow_flushes = 0;
+		return;
+	}
+	fitness->slow_flush_ms = (now_ns - fitness->flush_began_ns) / NS_PER_MS;
+	if (++fitness->slow_flushes >= SLOW_FLUSHES)
+		fitness->slow_until_ns = now_ns + SLOW_HOLD_MS * NS_PER_MS;
+}
+
+struct replica_counts {
+	unsigned recovering, quorum_lost, diverged, full;
+};
+
+static struct replica_counts count_replicas(const struct node *node)
+{
+	struct replica_counts counts = { 0 };
+	for (size_t i = 0; i < node->table_size; i++) {
+		const struct hosted *hosted = node->table[i];
+		if (hosted == NULL)
+			continue;
+		counts.recovering += hosted_recovering(node, hosted);
+		counts.quorum_lost += hosted_recovering(node, hosted) && driver_quorum_lost(hosted->driver);
+		counts.diverged += driver_diverged(hosted->driver);
+		counts.full += engine_full(driver_engine(hosted->driver));
+	}
+	return counts;
+}
+
+/* Each of these returns whether it has raised a condition. */
+
+static bool check_recovery(struct node *node, struct replica_counts counts)
+{
+	char detail[CONDITION_DETAIL_MAX] = "waiting for the current cluster map";
+	const bool active = counts.recovering > 0 || disk_loss_unbounded(node);
+	if (counts.quorum_lost > 0)
+		snprintf(detail, sizeof(detail),
+			"a whole write quorum lost state in %u of this node's groups; to continue from the best "
+			"surviving copy, restart the recovering nodes with --accept-data-loss",
+			counts.quorum_lost);
+	else if (counts.recovering > 0)
+		snprintf(detail, sizeof(detail), "replicas waiting for their peers: %u", counts.recovering);
+	node_condition_set(node, CONDITION_RECOVERING, active ? detail : NULL);
+	return active;
+}
+
+static bool check_divergence(struct node *node, struct replica_counts counts)
+{
+	char detail[CONDITION_DETAIL_MAX];
+	snprintf(
+		detail, sizeof(detail), "replicas with committed entries that their leader lacks: %u", counts.diverged);
+	node_condition_set(node, CONDITION_DIVERGED, counts.diverged > 0 ? detail : NULL);
+	return counts.diverged > 0;
+}
+
+static bool check_disk(struct node *node, struct replica_counts counts)
+{
+	char detail[CONDITION_DETAIL_MAX];
+	const bool full = node->disk_full || counts.full > 0, slow = node->time.now_ns < node->fitness.slow_until_ns;
+	snprintf(detail, sizeof(detail), "journal syncs take %" PRIu64 " ms", node->fitness.slow_flush_ms);
+	node_condition_set(node, CONDITION_DISK_SLOW, slow ? detail : NULL);
+	node_condition_set(node, CONDITION_DISK_FULL, full ? "no space left in the data directory" : NULL);
+	return full || slow;
+}
+
+static bool check_clock(struct node *node, bool rate_differs)
+{
+	char detail[CONDITION_DETAIL_MAX] = "the clock's rate differs from the other nodes' by more than leases allow";
+	const int64_t ahead_ms = (node->clock.system_offset_us - node->clock.offset_us) / 1000;
+	if (node->clock.follows_system)
+		node->fitness.clock_agreed_ns = node->time.now_ns;
+	const bool skewed = node->time.now_ns - node->fitness.clock_agreed_ns > SKEW_GRACE_MS * NS_PER_MS;
+	if (skewed)
+		snprintf(detail, sizeof(detail), "the system clock is %" PRId64 " ms %s the cluster's time",
+			ahead_ms < 0 ? -ahead_ms : ahead_ms, ahead_ms < 0 ? "behind" : "ahead of");
+	node_condition_set(node, CONDITION_CLOCK_SKEW, skewed || rate_differs ? detail : NULL);
+	return skewed || rate_differs;
+}
+
+void fitness_update(struct node *node, bool rate_differs)
+{
+	const struct replica_counts counts = count_replicas(node);
+	bool impaired = check_recovery(node, counts);
+	impaired |= check_divergence(node, counts);
+	impaired |= check_disk(node, counts);
+	impaired |= check_clock(node, rate_differs);
+	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
+	impaired &= disk_loss_enabled(node);
+	if (liveness_set_health(node->liveness, node->identity.node, impaired, false) || impaired)
+		mover_soon(node);
+}
+
+bool fitness_impaired(const struct node *node)
+{
+	return liveness_impaired(node->liveness, node->identity.node);
+}

@@ -1,0 +1,164 @@
+/* See probes.h. */
+#include "server/node/health/probes.h"
+
+#include <stdlib.h>
+
+#include "server/node/node_internal.h"
+
+enum { PERIOD_MAX_US = 500000 };
+
+struct probed_peer {
+	uint64_t node;
+	uint64_t probed_ns; /* When the last probe was sent. */
+	bool answered;	    /* It has answered a probe of this process. */
+	struct peer_clock clock;
+};
+
+struct probes {
+	bool restarted;
+	uint64_t next_ns; /* When the next round is due. */
+	uint32_t count;
+	struct probed_peer peers[MAP_NODES_MAX];
+};
+
+struct probes *probes_new(bool restarted)
+{
+	struct probes *probes = calloc(1, sizeof(*probes));
+	if (probes != NULL)
+		probes->restarted = restarted;
+	return probes;
+}
+
+/* Adds the peer if it is new. A full table gives up the peer that was probed longest ago. */
+static struct probed_peer *peer_entry(struct probes *probes, uint64_t node)
+{
+	struct probed_peer *peer = &probes->peers[0];
+	for (uint32_t i = 0; i < probes->count; i++) {
+		if (probes->peers[i].node == node)
+			return &probes->peers[i];
+		if (probes->peers[i].probed_ns < peer->probed_ns)
+			peer = &probes->peers[i];
+	}
+	if (probes->count < MAP_NODES_MAX)
+		peer = &probes->peers[probes->count++];
+	*peer = (struct probed_peer){ .node = node };
+	return peer;
+}
+
+static struct message_health probe_for(const struct node *node, uint64_t peer)
+{
+	return (struct message_health){ node->boot, node->time.now_ns, disk_loss_peer_mark(node, peer) };
+}
+
+static void send_probe(struct node *node, struct probed_peer *peer)
+{
+	struct message message = { .kind = MESSAGE_HEALTH, .health = probe_for(node, peer->node) };
+	peer->probed_ns = node->time.now_ns;
+	node->io.send(node->io.arg, peer->node, &message);
+}
+
+void probes_connected(struct node *node, uint64_t peer)
+{
+	if (disk_loss_enabled(node))
+		send_probe(node, peer_entry(node->probes, peer));
+}
+
+static void probe_again(struct node *node, struct probed_peer *peer)
+{
+	if (!peer->answered && node->time.now_ns - peer->probed_ns >= node->options.heartbeat_us * 1000)
+		send_probe(node, peer);
+}
+
+bool probes_admit(struct node *node, uint64_t peer)
+{
+	if (!node->probes->restarted)
+		return true;
+	struct probed_peer *entry = peer_entry(node->probes, peer);
+	probe_again(node, entry);
+	return entry->answered;
+}
+
+static bool is_probed(const struct node *node, const struct map_node *other)
+{
+	return disk_loss_enabled(node) && other->id != node->identity.node &&
+	       (other->meta_voting || other->id == outside_meta_leader(node) ||
+		       liveness_watches(node->liveness, other->id));
+}
+
+/* Returns whether this node's clock rate differs from that of at least half of the nodes. */
+static bool compare_clocks(struct node *node)
+{
+	const struct cluster_map *map = node_directory(node);
+	const struct peer_clock *clocks[MAP_NODES_MAX];
+	unsigned count = 0, rates_differing = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (!is_probed(node, &map->nodes[i]))
+			continue;
+		clocks[count] = &peer_entry(node->probes, map->nodes[i].id)->clock;
+		rates_differing += clocks[count++]->rate_differs;
+	}
+	cluster_clock_vote(&node->clock, clocks, count, node->time.now_ns);
+	node->time.wall_us = node_wall_us(node, node->clock.offset_us);
+	return 2 * rates_differing > count;
+}
+
+static void answer(struct node *node, uint64_t peer, const struct message_health *probe)
+{
+	/* A probe proves that the cluster is at level 2, even if this disk was rolled back to before the upgrade. */
+	if (!disk_loss_enabled(node))
+		(void)disk_loss_enable(node);
+	disk_loss_compare(node, probe->held);
+	struct message message = { .kind = MESSAGE_HEALTH_REPLY };
+	message.health_reply = (struct message_health_reply){
+		.echo = *probe,
+		.own = probe_for(node, peer),
+		.mark = disk_loss_own_mark(node),
+		.system_us = node_wall_us(node, node->clock.system_offset_us),
+		.confirmed_us = node->clock.confirmed ? node->time.wall_us : 0,
+		.current_epoch = disk_loss_current_epoch(node),
+		.impaired = fitness_impaired(node),
+	};
+	node->io.send(node->io.arg, peer, &message);
+	probe_again(node, peer_entry(node->probes, peer));
+}
+
+static void take_reply(struct node *node, uint64_t from, const struct message_health_reply *reply)
+{
+	struct probed_peer *peer = peer_entry(node->probes, from);
+	const bool first = !peer->answered;
+	disk_loss_replied(node, from, reply);
+	peer_clock_sample(&peer->clock, reply, node->time.now_ns, node->options.drift_ppm);
+	peer->answered = true;
+	const bool changed = liveness_set_health(node->liveness, from, reply->impaired, peer->clock.rate_differs);
+	if (first)
+		(void)compare_clocks(node);
+	if (changed) /* Leaders reconsider its read leases, and whether it should lead. */
+		node_peer_changed(node, from);
+}
+
+void probes_received(struct node *node, uint64_t peer, const struct message *message)
+{
+	if (message->kind == MESSAGE_HEALTH)
+		answer(node, peer, &message->health);
+	else if (message->health_reply.echo.boot == node->boot)
+		take_reply(node, peer, &message->health_reply);
+}
+
+void probes_expired(struct node *node)
+{
+	const uint64_t period_us = node->options.support_us / 2;
+	if (node->probes->next_ns > node->time.now_ns)
+		return;
+	node->probes->next_ns = node->time.now_ns + (period_us < PERIOD_MAX_US ? period_us : PERIOD_MAX_US) * 1000;
+	disk_loss_tick(node);
+	fitness_update(node, compare_clocks(node));
+	const struct cluster_map *map = node_directory(node);
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (is_probed(node, &map->nodes[i]))
+			send_probe(node, peer_entry(node->probes, map->nodes[i].id));
+}
+
+uint64_t probes_deadline(const struct node *node)
+{
+	return node->probes->next_ns;
+}

@@ -1,0 +1,22 @@
+/* Health probes (feature level 2). Twice per lease a node asks the nodes that it shares a group with, and meta's
+ * voters, for their disk marks, clocks and fitness to lead. The same timer drives disk_loss.c and fitness.c. Event
+ * loop. */
+#ifndef DOMICILE_SERVER_NODE_HEALTH_PROBES_H
+#define DOMICILE_SERVER_NODE_HEALTH_PROBES_H
+
+#include "wire/message.h"
+
+struct node;
+struct probes;
+
+/* `restarted`: peers may hold marks of an earlier process. Returns NULL if out of memory; release with free(). */
+struct probes *probes_new(bool restarted);
+void probes_connected(struct node *node, uint64_t peer);
+void probes_received(struct node *node, uint64_t peer, const struct message *message);
+/* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
+ * probe, since it may know that this node's disk or clock is wrong. */
+bool probes_admit(struct node *node, uint64_t peer);
+void probes_expired(struct node *node);
+uint64_t probes_deadline(const struct node *node);
+
+#endif

@@ -1,0 +1,33 @@
+/* Keeps the evidence that lets a replica notice a leader whose log contradicts its committed entries: the commit index
+ * in the journal, and the term history in the engine. Both need feature level 2. Part of the driver; event loop. */
+#ifndef DOMICILE_SERVER_REPLICA_DIVERGENCE_H
+#define DOMICILE_SERVER_REPLICA_DIVERGENCE_H
+
+#include "replication/recovery/term_history.h"
+#include "server/replica/node_time.h"
+
+struct driver;
+struct engine_batch;
+struct group_event;
+
+struct divergence {
+	struct term_history terms; /* Of the applied state and the log above it. Empty on a witness. */
+	uint64_t hint;		   /* The commit hint last given to the journal. */
+	uint64_t hint_due_ns;	   /* When to write the next one; 0 if the journal's is current. */
+	bool reported;		   /* The divergence has been logged. */
+};
+
+/* Fills in what the journal says about commits and divergence, and notes the terms of the restored entries. */
+void divergence_restore(struct driver *driver, struct group_event *restored);
+void divergence_note_entry(struct driver *driver, const struct entry *entry, uint64_t previous_term);
+/* Adds the term history to a batch that applies entries up to `last_index`, if a term begins among them. */
+void divergence_put_terms(const struct driver *driver, struct engine_batch *batch, uint64_t last_index);
+enum status divergence_load_terms(struct driver *driver) MUST;
+
+/* False if the message must be dropped, because the replica has diverged or the message shows that it has. */
+bool divergence_admits(struct driver *driver, const struct message *message, struct node_time time);
+void divergence_settle(struct driver *driver); /* After each step of the group. */
+void divergence_expired(struct driver *driver);
+uint64_t divergence_deadline(const struct driver *driver);
+
+#endif

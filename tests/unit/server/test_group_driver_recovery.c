@@ -1,0 +1,295 @@
+/* Replicas with real journals and engines whose directory is rolled back, with and without anyone noticing. */
+#include "tests/unit/server/driver_cluster.h"
+
+static struct cluster cluster;
+static uint64_t keeper, laggard, victim; /* Node ids. The keeper leads at first. */
+
+static int setup(void **state)
+{
+	(void)state;
+	cluster_open(&cluster);
+	cluster.recovery_enabled = true;
+	cluster_of_three(&cluster, SLOT_SHARD);
+	keeper = cluster_leader(&cluster, SLOT_SHARD);
+	laggard = keeper % 3 + 1;
+	victim = laggard % 3 + 1;
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	cluster_close(&cluster);
+	return 0;
+}
+
+static struct driver *replica(uint64_t node)
+{
+	return cluster.nodes[node].drivers[SLOT_SHARD];
+}
+
+static struct group_status status_of(uint64_t node)
+{
+	return group_status(driver_group(replica(node)), cluster.time.now_ns);
+}
+
+static void stop(uint64_t node)
+{
+	node_stop(&cluster.nodes[node], false);
+}
+
+static void start(uint64_t node)
+{
+	node_start(&cluster.nodes[node]);
+}
+
+static void start_recovering(uint64_t node)
+{
+	start(node);
+	driver_state_lost(replica(node), cluster.time);
+}
+
+static void write_key(const char *key, unsigned times)
+{
+	const struct command command = put(key, "value");
+	for (unsigned i = 0; i < times; i++)
+		assert_int_equal(commit(&cluster, &command).status, STATUS_OK);
+	cluster_run(&cluster, 250);
+}
+
+static bool has_key(uint64_t node, const char *key)
+{
+	char value[16];
+	return read_at(&cluster, node, key, value, sizeof(value)) != 0;
+}
+
+static void take_image(uint64_t node)
+{
+	stop(node);
+	shell("cp -a '%s' '%s.image'", &cluster.nodes[node]);
+	start(node);
+	assert_converged(&cluster, SLOT_SHARD);
+	cluster_run(&cluster, 1000);
+}
+
+static void restore_image(uint64_t node)
+{
+	stop(node);
+	shell("rm -r '%s' && cp -a '%s.image' '%s'", &cluster.nodes[node]);
+}
+
+static void assert_no_leader(void)
+{
+	cluster_run(&cluster, 5000);
+	for (uint64_t node = 1; node <= 3; node++)
+		assert_false(cluster.nodes[node].up && driver_leads(replica(node)));
+}
+
+/* Leaves all three down, and the acknowledged key "paid" on the keeper only. */
+static void lose_acknowledged_write(bool in_new_term)
+{
+	write_key("base", 1);
+	take_image(victim);
+	stop(laggard);
+	if (in_new_term) {
+		stop(keeper);
+		start(keeper);
+	}
+	write_key("paid", 3);
+	stop(keeper);
+	restore_image(victim);
+}
+
+static void test_no_vote_before_recovery(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(false);
+	start(laggard);
+	start_recovering(victim);
+	assert_no_leader();
+	start(keeper);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(has_key(victim, "paid"));
+	cluster_run(&cluster, 1000);
+	assert_false(driver_recovering(replica(victim)));
+	stop(keeper);
+	write_key("after", 1); /* Needs the victim's vote and acknowledgement. */
+}
+
+/* The keeper answers the poll but fails before it can send its log. */
+static void test_no_vote_below_the_floor(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(false);
+	start(keeper);
+	start(laggard);
+	start_recovering(victim);
+	cluster_run(&cluster, 50);
+	assert_int_equal(group_integrity(driver_group(replica(victim))), GROUP_CATCHING_UP);
+	stop(keeper);
+	assert_no_leader();
+}
+
+static void test_no_second_vote_in_a_term(void **state)
+{
+	struct journal_state stored;
+	(void)state;
+	lose_acknowledged_write(true);
+	start(keeper);
+	start(laggard);
+	start_recovering(victim);
+	assert_true(status_of(victim).term < status_of(keeper).term);
+	cluster_run(&cluster, 50);
+	assert_int_equal(journal_read_state(cluster.nodes[victim].journal, SHARD_GROUP, &stored), STATUS_OK);
+	assert_int_equal(stored.term, status_of(keeper).term);
+	assert_int_equal(stored.vote, replica_of(victim, SLOT_SHARD));
+}
+
+/* The keeper is frozen while the others elect a new leader, and wakes up to a victim that has forgotten this. */
+static void test_deposed_leader_gets_no_quorum(void **state)
+{
+	const struct command command = put("stale", "value");
+	(void)state;
+	take_image(victim);
+	cluster.nodes[keeper].up = false;
+	write_key("paid", 1);
+	stop(laggard);
+	restore_image(victim);
+	start_recovering(victim);
+	cluster.nodes[keeper].up = true;
+	assert_true(driver_leads(replica(keeper)));
+	const uint64_t committed = status_of(keeper).commit, read = token_next(&cluster);
+	(void)propose(&cluster, keeper, &command);
+	driver_read(replica(keeper), read, cluster.time);
+	assert_int_not_equal(await(&cluster, read)->outcome.status, STATUS_OK);
+	assert_no_leader();
+	assert_true(status_of(victim).last > committed);
+	assert_int_equal(status_of(keeper).commit, committed);
+	start(laggard);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(has_key(keeper, "paid"));
+}
+
+static void test_leader_forgets_progress_of_rolled_back_follower(void **state)
+{
+	(void)state;
+	take_image(victim);
+	write_key("paid", 5);
+	const uint64_t term = status_of(keeper).term;
+	restore_image(victim);
+	start(victim);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_int_equal(status_of(keeper).term, term);
+}
+
+static void test_lost_quorum_waits_for_the_operator(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(false);
+	start(keeper);
+	start_recovering(laggard);
+	start_recovering(victim);
+	assert_no_leader();
+	assert_true(driver_quorum_lost(replica(victim)));
+	stop(victim);
+	cluster.accept_data_loss = true;
+	start_recovering(victim);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(has_key(laggard, "paid"));
+}
+
+static void test_operator_can_give_up_on_a_dead_voter(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(false);
+	cluster.accept_data_loss = true;
+	start(keeper);
+	start_recovering(victim);
+	assert_no_leader();
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(has_key(victim, "paid"));
+}
+
+static void test_one_round_is_not_enough(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(false);
+	start(laggard);
+	start_recovering(victim);
+	cluster_run(&cluster, 1000);
+	stop(laggard);
+	start(keeper);
+	assert_no_leader();
+}
+
+/* Nobody notices the rollback, so the other two write a history of their own. */
+static void assert_keeper_diverges(bool same_term, bool by_snapshot)
+{
+	lose_acknowledged_write(same_term);
+	start(laggard);
+	start(victim);
+	write_key("other", 10);
+	if (by_snapshot)
+		assert_int_equal(
+			driver_flush(replica(cluster_leader(&cluster, SLOT_SHARD)), 0, cluster.time), STATUS_OK);
+	start(keeper);
+	const struct log_position before = group_last_position(driver_group(replica(keeper)));
+	assert_int_equal(before.term == status_of(victim).term, same_term);
+	cluster_run(&cluster, 2000);
+	assert_int_equal(cluster.chunks_sent > 0, by_snapshot);
+	assert_true(driver_diverged(replica(keeper)));
+	write_key("after", 1);
+	stop(keeper);
+	start(keeper);
+	assert_true(driver_diverged(replica(keeper)));
+	const struct log_position after = group_last_position(driver_group(replica(keeper)));
+	assert_memory_equal(&after, &before, sizeof(after));
+	const uint64_t read = token_next(&cluster);
+	driver_read(replica(keeper), read, cluster.time);
+	assert_int_not_equal(await(&cluster, read)->outcome.status, STATUS_OK);
+}
+
+static void test_committed_entries_are_not_truncated(void **state)
+{
+	(void)state;
+	assert_keeper_diverges(false, false);
+}
+
+static void test_committed_entries_survive_a_snapshot(void **state)
+{
+	(void)state;
+	assert_keeper_diverges(false, true);
+}
+
+static void test_reused_term_in_an_append(void **state)
+{
+	(void)state;
+	assert_keeper_diverges(true, false);
+}
+
+static void test_reused_term_in_a_snapshot(void **state)
+{
+	(void)state;
+	assert_keeper_diverges(true, true);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_no_vote_before_recovery),
+		TEST(test_no_vote_below_the_floor),
+		TEST(test_no_second_vote_in_a_term),
+		TEST(test_deposed_leader_gets_no_quorum),
+		TEST(test_leader_forgets_progress_of_rolled_back_follower),
+		TEST(test_lost_quorum_waits_for_the_operator),
+		TEST(test_operator_can_give_up_on_a_dead_voter),
+		TEST(test_one_round_is_not_enough),
+		TEST(test_committed_entries_are_not_truncated),
+		TEST(test_committed_entries_survive_a_snapshot),
+		TEST(test_reused_term_in_an_append),
+		TEST(test_reused_term_in_a_snapshot),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,57 @@
+/* Bodies of the messages added by feature level 2: health probes between nodes and recovery polls between replicas. */
+#include "wire/codec_internal.h"
+
+void health_encode(const struct message_health *health, struct packer *packer)
+{
+	pack_u64(packer, health->boot);
+	pack_u64(packer, health->sent_ns);
+	disk_mark_pack(packer, health->held);
+}
+
+void health_decode(struct unpacker *unpacker, struct message_health *health)
+{
+	health->boot = unpack_u64(unpacker);
+	health->sent_ns = unpack_u64(unpacker);
+	health->held = disk_mark_unpack(unpacker);
+}
+
+void health_reply_encode(const struct message_health_reply *reply, struct packer *packer)
+{
+	health_encode(&reply->echo, packer);
+	health_encode(&reply->own, packer);
+	disk_mark_pack(packer, reply->mark);
+	pack_u64(packer, reply->system_us);
+	pack_u64(packer, reply->confirmed_us);
+	pack_u64(packer, reply->current_epoch);
+	pack_flag(packer, reply->impaired);
+}
+
+void health_reply_decode(struct unpacker *unpacker, struct message_health_reply *reply)
+{
+	health_decode(unpacker, &reply->echo);
+	health_decode(unpacker, &reply->own);
+	reply->mark = disk_mark_unpack(unpacker);
+	reply->system_us = unpack_u64(unpacker);
+	reply->confirmed_us = unpack_u64(unpacker);
+	reply->current_epoch = unpack_u64(unpacker);
+	reply->impaired = unpack_flag(unpacker);
+}
+
+void recover_reply_encode(const struct message_recover_reply *reply, struct packer *packer)
+{
+	pack_u64(packer, reply->nonce);
+	pack_u64(packer, reply->last.index);
+	pack_u64(packer, reply->last.term);
+	pack_flag(packer, reply->recovering);
+	membership_encode(&reply->membership, packer);
+}
+
+void recover_reply_decode(struct unpacker *unpacker, struct message_recover_reply *reply)
+{
+	reply->nonce = unpack_u64(unpacker);
+	reply->last.index = unpack_u64(unpacker);
+	reply->last.term = unpack_u64(unpacker);
+	reply->recovering = unpack_flag(unpacker);
+	if (membership_decode(unpacker, &reply->membership) != STATUS_OK)
+		unpacker->bad = true;
+}
