@@ -14,7 +14,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := frame policy topology journal ledger http redis
+FUZZERS := frame recovery policy topology journal ledger http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c) wire/command.c wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -23,6 +23,8 @@ FUZZ_SOURCES_topology := tests/fuzz/fuzz_topology.c $(filter-out tests/%,$(FUZZ_
 FUZZ_LIBS_topology   := $(FUZZ_LIBS_policy)
 FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/engine%.c storage/ledger.c,$(call sources,storage)) $(FUZZ_BASE)
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
+FUZZ_SOURCES_recovery := tests/fuzz/fuzz_recovery.c storage/progress.c replication/recovery/term_history.c $(FUZZ_BASE)
+FUZZ_LIBS_recovery   := $(LIBS_base)
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
 FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c) base/units.c base/text.c
@@ -44,7 +46,7 @@ fuzz: $(foreach f,$(FUZZERS),$(FUZZ_OUT)/fuzz_$(f))
 	$(Q)tests/run-fuzz $(FUZZ_SECONDS) $(FUZZ_OUT) $^
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------
-$(BUILD)/powercut.so: tests/lib/powercut.c
+$(BUILD)/powercut.so $(BUILD)/sick.so: $(BUILD)/%.so: tests/lib/%.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  SHIM    $@")
 	$(Q)$(CC) -std=gnu11 -O2 -g $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lpthread
@@ -83,7 +85,7 @@ CLUSTER_TESTS := $(filter-out $(if $(SKIP_QUICK),$(CLUSTER_QUICK)),$(CLUSTER_TES
 .PHONY: cluster-quick
 cluster-quick: all $(BUILD)/powercut.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/nofsync/domiciled
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_QUICK)
-cluster: all $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/cluster/hostile \
+cluster: all $(BUILD)/sick.so $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/cluster/hostile \
 	$(OUT)/tests/redis/differ $(OUT)/tests/nofsync/domiciled $(addprefix $(NEXT)/,domiciled domctl churn)
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_TESTS)
 $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linearizability.c) $(call archives,$(USES_client))

@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
+#include "replication/group/hlc.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
@@ -116,6 +117,11 @@ void checkers_crashed(struct world *world, struct world_node *node)
 		world->checkers->groups[i].seen[node->slot] = 0;
 }
 
+void checkers_rolled_back(struct world *world, const struct world_node *node)
+{
+	ledgers_forget(world->checkers->ledgers, node->slot);
+}
+
 static struct group_watch *watch_of(struct checkers *checkers, uint64_t group)
 {
 	unsigned at = (unsigned)(group * UINT64_C(0x9e3779b97f4a7c15) >> 54) % BUCKETS;
@@ -193,8 +199,13 @@ static void look_at_group(struct world *world, struct world_node *node, const st
 		if (group->term > watch->commit_term)
 			watch->commit_term = group->term;
 	}
+	if (group->recovery.integrity == GROUP_DIVERGED)
+		world_fail(world, "node %u has diverged in group %llx", node->slot, (unsigned long long)hosted->group);
 	if (group->role != GROUP_LEADER)
 		return;
+	if (world->knobs.clock_steps &&
+		hlc_wall_us(group->version_max) > world_wall_us(world) + 2 * (uint64_t)CLOCK_TOLERANCE_US)
+		world_fail(world, "node %u assigned a version from a clock that is ahead", node->slot);
 	look_at_leader(world, node, group, watch);
 	if (driver_is_witness(hosted->driver))
 		world_fail(world, "node %u, a witness of group %llx, leads it", node->slot,
@@ -209,6 +220,8 @@ void checkers_observe(struct world *world, struct world_node *node)
 		if (node->node->table[i] != NULL)
 			look_at_group(world, node, node->node->table[i]);
 	}
+	if (node->node->running && disk_loss_unbounded(node->node) && !node->lost_state && !node->flipped)
+		world_fail(world, "node %u reports a loss of state that did not happen", node->slot);
 	ledgers_observe(world, world->checkers->ledgers, node);
 	if (world->checkers->observed++ % CHECK_EVERY == 0)
 		node_check(node->node);

@@ -13,6 +13,7 @@ struct checkers *checkers_new(struct world *world);
 void checkers_free(struct checkers *checkers);
 void checkers_started(struct world *world, struct world_node *node);
 void checkers_crashed(struct world *world, struct world_node *node);
+void checkers_rolled_back(struct world *world, const struct world_node *node);
 void checkers_observe(struct world *world, struct world_node *node);
 void checkers_sent(
 	struct world *world, const struct world_node *from, const struct world_node *to, const struct message *message);

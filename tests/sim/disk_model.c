@@ -3,6 +3,7 @@
 #include "tests/sim/disk_model.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -382,6 +383,52 @@ void disk_model_files(const char *dir, const char *part, disk_model_file_fn *fn,
 			fn(arg, path, press(inode));
 		}
 	}
+}
+
+static struct inode *inode_copy(const struct inode *from)
+{
+	struct inode *copy = must(calloc(1, sizeof(*copy)));
+
+	*copy = (struct inode){ .number = from->number, .size = from->size, .written = from->written };
+	for (uint64_t i = 0; i < from->page_count; i++)
+		if (from->pages[i] != NULL)
+			bytes_set(copy, i * PAGE, from->pages[i], PAGE);
+	return copy;
+}
+
+void disk_model_copy(const char *from, const char *to)
+{
+	const struct names none = { 0 };
+	char path[2 * DISK_PATH_MAX];
+
+	for (struct directory *old = directories; old != NULL; old = old->next) {
+		if (!under(old->path, to))
+			continue;
+		names_copy(&old->current, &none);
+		names_copy(&old->durable, &none);
+	}
+	for (const struct directory *source = directories; source != NULL; source = source->next) {
+		if (!under(source->path, from))
+			continue;
+		snprintf(path, sizeof(path), "%s%s", to, source->path + strlen(from));
+		struct directory *copy = directory_of(path);
+
+		for (size_t i = 0; i < source->current.count; i++) {
+			const struct name *name = &source->current.at[i];
+
+			names_set(&copy->current, name->text, name->inode == NULL ? NULL : inode_copy(name->inode));
+		}
+		names_copy(&copy->durable, &copy->current);
+	}
+}
+
+void disk_model_delete(const char *path)
+{
+	char parent[DISK_PATH_MAX];
+
+	(void)split(path, parent);
+	if (disk_remove(path) != STATUS_OK || disk_sync_dir(parent) != STATUS_OK)
+		abort();
 }
 
 void disk_model_reset(void)

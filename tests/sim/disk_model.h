@@ -25,6 +25,9 @@ bool disk_model_flip(const char *dir, const char *part, struct prng *prng);
  * are left out. */
 typedef void disk_model_file_fn(void *arg, const char *path, struct bytes content);
 void disk_model_files(const char *dir, const char *part, disk_model_file_fn *fn, void *arg);
+/* Replaces everything under `to` with a durable copy of what is under `from`, inode numbers included. */
+void disk_model_copy(const char *from, const char *to);
+void disk_model_delete(const char *path); /* Durably. */
 void disk_model_reset(void);
 uint64_t disk_model_syncs(void);
 

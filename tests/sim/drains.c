@@ -30,7 +30,7 @@ void drains_replace(struct world *world)
  * when a node's disk has forgotten what it held, or its engine has, for who is being mended does not lead. */
 static unsigned may_be_lost(const struct world *world)
 {
-	return world->knobs.bit_flips || world->knobs.damages || world->knobs.loses
+	return world->knobs.bit_flips || world->knobs.damages || world->knobs.loses || world->knobs.disk_accidents
 		       ? WORLD_REGIONS_MAX
 		       : (unsigned)(world->seed % world->knobs.regions);
 }

@@ -337,6 +337,34 @@ void engine_model_crash(const char *dir)
 	}
 }
 
+void engine_model_delete_except(const char *dir, uint64_t id)
+{
+	struct shelf *shelf = shelf_of(dir);
+
+	for (struct list *at = shelf->engines.next, *next; at != &shelf->engines; at = next) {
+		struct stored *stored = LIST_ENTRY(at, struct stored, link);
+
+		next = at->next;
+		assert(stored->open == NULL);
+		if (stored->id != id)
+			stored_free(stored);
+	}
+}
+
+void engine_model_copy(const char *from, const char *to)
+{
+	struct shelf *source = shelf_of(from);
+
+	engine_model_delete_except(to, 0);
+	for (struct list *at = source->engines.next; at != &source->engines; at = at->next) {
+		const struct stored *stored = LIST_ENTRY(at, struct stored, link);
+		struct stored *copy = stored_add(shelf_of(to), stored->id);
+
+		copy->flushed = stored->flushed == NULL ? table_new() : table_ref(stored->flushed);
+		copy->label = stored->label == NULL ? NULL : buffer_ref(stored->label);
+	}
+}
+
 void engine_model_rows(const char *dir, engine_model_row_fn *fn, void *arg)
 {
 	struct shelf *shelf = shelf_of(dir);

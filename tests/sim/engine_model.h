@@ -26,6 +26,9 @@ bool engine_model_damage(const char *dir, struct prng *prng);
 bool engine_model_damaged(void); /* some engine anywhere, found or not */
 /* From now on one read in so many finds nothing in the cache; 0: none. */
 void engine_model_cold(unsigned one_in);
-void engine_model_reset(void); /* forget everything: a new run */
+/* Replaces the engines under `to` with what is flushed under `from`. */
+void engine_model_copy(const char *from, const char *to);
+void engine_model_delete_except(const char *dir, uint64_t id); /* None may be open. */
+void engine_model_reset(void);				       /* forget everything: a new run */
 
 #endif

@@ -6,6 +6,7 @@
 #include "policy/change.h"
 #include "server/replica/group_driver.h"
 #include "server/node/node_internal.h"
+#include "tests/sim/accidents.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/drains.h"
 #include "tests/sim/engine_model.h"
@@ -72,7 +73,7 @@ static void crash_region(struct world *world, unsigned region, bool power)
 			continue;
 		node_crash(world, i, power);
 		if (power && !flipped && world->knobs.bit_flips &&
-			disk_model_flip(world->nodes[i].dir, "journal", &world->faults)) {
+			disk_model_flip(world->nodes[i].dir, ".seg", &world->faults)) {
 			flipped = true;
 			world->nodes[i].flipped = true;
 			world_log(world, "a bit of node %u's journal flips", i);
@@ -375,6 +376,7 @@ void faults_start(struct world *world)
 		drains_start(world);
 	if (world->knobs.ranges)
 		ranges_start(world);
+	accidents_start(world);
 	faults_start_compactions(world);
 }
 

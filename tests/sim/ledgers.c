@@ -189,6 +189,13 @@ void ledgers_came(
 	seen_first(world, ledgers, node, seen);
 }
 
+void ledgers_forget(struct ledgers *ledgers, unsigned slot)
+{
+	for (uint32_t at = 0; at < SEEN_SLOTS; at++)
+		if (ledgers->seen[at].slot == slot)
+			ledgers->seen[at].life = WORLD_FORMER_MAX + 1;
+}
+
 void ledgers_sent(struct world *world, const struct world_node *from, const struct message *message)
 {
 	bool leave = message->kind == MESSAGE_ADOPT;
@@ -220,6 +227,8 @@ static void on_finding(void *arg, const struct audit_finding *finding)
 {
 	const struct judged *judged = arg;
 
+	if (finding->kind == AUDIT_GAP && judged->node->lost_state)
+		return;
 	if (finding->kind == AUDIT_LATE && !judged->world->knobs.erased_in_time)
 		return; /* whose disk is full, who is paused or away is late, and says so */
 	world_fail(judged->world, "audit of node %u, record %llu (%s): %s: %s", judged->node->slot,
@@ -291,7 +300,7 @@ static void check_former(struct world *world, struct ledgers *ledgers, const str
 	look.audit = audit_init(ledgers->audit_memory, &node->who.place, on_finding, &judged);
 	read_all(world, node, &files, &look);
 	/* 0: gone before it told of any. */
-	if (look.wanted.sequence != 0 && !look.passed)
+	if (look.wanted.sequence != 0 && !look.passed && !node->lost_state)
 		world_fail(world, "what meta keeps of node %u's life %u is not of its ledger", node->slot, life);
 }
 

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "tests/sim/accidents.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
@@ -58,7 +59,8 @@ static void heal_and_check(struct world *world)
 		return;
 	load_stop(world);
 	end_ns = world->now_ns + HEAL_SECONDS * (uint64_t)WORLD_SECOND;
-	while (!load_idle(world) || !drains_done(world) || !checkers_settled(world) || !checkers_converged(world)) {
+	while (!load_idle(world) || !drains_done(world) || !checkers_settled(world) || !checkers_converged(world) ||
+		!accidents_recovered(world)) {
 		if (world->failure[0] != '\0')
 			return;
 		if (world->now_ns > end_ns) {
@@ -68,8 +70,9 @@ static void heal_and_check(struct world *world)
 					  : !drains_done(world)
 						  ? "an operation never ends after healing, or what was drained "
 						    "still holds replicas, or leads"
-					  : !checkers_settled(world) ? "keys that move do not arrive after healing"
-								     : "replicas do not become equal after healing");
+					  : !accidents_recovered(world) ? "a node is still recovering after healing"
+					  : !checkers_settled(world)	? "keys that move do not arrive after healing"
+									: "replicas do not become equal after healing");
 			return;
 		}
 		if (!world_run_until(world, world->now_ns + WORLD_SECOND / 2))
@@ -162,6 +165,8 @@ static void report(const struct totals *totals, double seconds)
 		stats->transfers, stats->moves, stats->rebinds, stats->ranges, stats->moved, stats->aborted,
 		stats->drains, stats->cancels, stats->levellings, stats->decommissions, stats->removals, stats->damages,
 		stats->compactions, stats->degraded);
+	printf("disk rollbacks %" PRIu64 ", losses of files %" PRIu64 ", clock steps %" PRIu64 "\n", stats->rollbacks,
+		stats->lost_files, stats->clock_steps);
 }
 
 /* Seeds first, first + step, ... One child of --jobs. */

@@ -226,7 +226,7 @@ static uint64_t disk_latency_ns(struct world_node *node)
 		us += prng_below(&world->disk, world->knobs.disk_stall_us + 1);
 		world->stats.stalls++;
 	}
-	return us * 1000;
+	return (us + node->sync_delay_us) * 1000;
 }
 
 /* --- jobs that may block: they run when a thread comes to them, and the node hears of it later ----------------------
@@ -450,7 +450,8 @@ static void on_peer_delivery(struct world *world, void *arg, uint64_t route, str
 	}
 	node_received(to->node, from->id, &from->who, &message, node_now(to));
 	/* Most messages are of liveness. What groups do about it is seen at the node's next event. */
-	kick(to, message.kind != MESSAGE_PING && message.kind != MESSAGE_PONG);
+	kick(to, message.kind != MESSAGE_PING && message.kind != MESSAGE_PONG && message.kind != MESSAGE_HEALTH &&
+			 message.kind != MESSAGE_HEALTH_REPLY);
 }
 
 static void io_send(void *arg, uint64_t to_id, const struct message *message)
@@ -462,6 +463,8 @@ static void io_send(void *arg, uint64_t to_id, const struct message *message)
 
 	to = world_node_by_id(world, to_id);
 	if (to == NULL || from->dead)
+		return;
+	if (message->kind == MESSAGE_HEALTH && world->now_ns < world->health_lost_until_ns)
 		return;
 	checkers_sent(world, from, to, message);
 	if (world->verbose && message->group != 0 && message->group == world->trace_group)
@@ -859,6 +862,8 @@ void world_heal(struct world *world)
 	world->mute = false;
 	for (unsigned i = 0; i < world->node_count; i++) {
 		world->nodes[i].slow_disk = false;
+		if (world->knobs.clock_jumps || world->knobs.clock_steps)
+			world->nodes[i].wall_error_us = 0;
 		disk_model_quota(world->nodes[i].dir, UINT64_MAX);
 		disk_model_fail_sync(world->nodes[i].dir, false);
 		engine_model_fail(world->nodes[i].dir, 0);
@@ -945,6 +950,8 @@ void world_knobs_from_seed(struct world *world)
 	knobs->txns = prng_below(&prng, 3) == 0;
 	knobs->watched = prng_below(&prng, 3) == 0;
 	knobs->outside = prng_below(&prng, 3) == 0;
+	knobs->disk_accidents = prng_below(&prng, 2) == 0 && !knobs->bit_flips && !knobs->damages;
+	knobs->clock_steps = prng_below(&prng, 2) == 0 && !knobs->clock_jumps;
 	if (!knobs->crashes && !knobs->power_cuts && !knobs->partitions && !knobs->pauses)
 		knobs->crashes = true;
 }
@@ -969,6 +976,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	world->drains = prng_fork(&root, 6);
 	world->ranges = prng_fork(&root, 7);
 	world->lives = prng_fork(&root, 8);
+	prng_seed(&world->accidents, ~seed);
 	world->event_pool = calloc(WORLD_EVENTS_MAX, sizeof(struct world_event));
 	world->event_nodes = calloc(WORLD_EVENTS_MAX, sizeof(struct heap_node *));
 	if (world->event_pool == NULL || world->event_nodes == NULL)
@@ -981,8 +989,11 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	world_knobs_from_seed(world);
 	if (adjust != NULL) {
 		world->knobs.txns = false; /* scenarios name their keys */
+		world->knobs.disk_accidents = world->knobs.clock_steps = false;
 		adjust(&world->knobs);
 	}
+	if (world->knobs.clock_steps && adjust == NULL)
+		world->knobs.wall_error_ms = CLOCK_TOLERANCE_US / 2000;
 	engine_model_cold(world->knobs.cold);
 	for (unsigned a = 0; a < WORLD_REGIONS_MAX; a++) {
 		for (unsigned b = 0; b < WORLD_REGIONS_MAX; b++)

@@ -63,14 +63,16 @@ struct world_knobs {
 	/* fault classes in force in this run */
 	bool crashes, power_cuts, all_power_cut, partitions, one_way, pauses, clock_jumps, disk_slow, disk_full, moves,
 		transfers, bindings, bit_flips, splits, compactions, overlap, congestion, damages;
-	bool witness; /* the EU's policy: two copies, and a witness outside */
-	bool drains;  /* nodes and regions are drained, had back, decommissioned, and started anew */
-	bool loses;   /* nodes are lost for ever; then no region is declared lost beside */
-	bool ranges;  /* shards are split and merged */
-	bool watched; /* somebody follows the keys */
-	bool txns;    /* clients write two keys at once; then keys have tags */
-	bool outside; /* meta has no members but its voters: the other nodes follow the map from outside */
-	bool follow;  /* the world's policy: leaders follow the writers, who shift */
+	bool witness;	     /* the EU's policy: two copies, and a witness outside */
+	bool drains;	     /* nodes and regions are drained, had back, decommissioned, and started anew */
+	bool loses;	     /* nodes are lost for ever; then no region is declared lost beside */
+	bool ranges;	     /* shards are split and merged */
+	bool watched;	     /* somebody follows the keys */
+	bool txns;	     /* clients write two keys at once; then keys have tags */
+	bool outside;	     /* meta has no members but its voters: the other nodes follow the map from outside */
+	bool follow;	     /* the world's policy: leaders follow the writers, who shift */
+	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
+	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
 };
 
 struct world_node {
@@ -98,12 +100,15 @@ struct world_node {
 	bool lost;	      /* for ever, with its disk: until another is started in its place */
 	struct prng prng;
 	uint64_t join_ns;
+	uint64_t sync_delay_us; /* Added to every sync. */
+	bool lost_state;	/* Its disk has had an accident. No other node may report a loss. */
 };
 
 struct world_stats {
 	uint64_t events, messages, dropped, faults, operations, acknowledged, refused, unknown, reads_checked;
 	uint64_t crashes, power_cuts, partitions, pauses, moves, transfers, stalls, compactions, rebinds, damages,
 		drains, decommissions, cancels, levellings, removals, ranges, txns, told, gaps;
+	uint64_t rollbacks, lost_files, clock_steps;
 	uint64_t degraded;	 /* times that a witness stood in for a copy */
 	uint64_t moved, aborted; /* changes of bindings and ranges that took keys along, or tried */
 };
@@ -111,7 +116,7 @@ struct world_stats {
 struct world {
 	uint64_t seed, now_ns, end_ns;
 	struct world_knobs knobs;
-	struct prng network, disk, faults, load, clocks, drains, ranges, lives;
+	struct prng network, disk, faults, load, clocks, drains, ranges, lives, accidents;
 	struct heap events;
 	struct heap_node **event_nodes;
 	struct world_event *event_pool;
@@ -123,6 +128,7 @@ struct world {
 	bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* [from][to] */
 	bool cut_clients[WORLD_NODES_MAX];	    /* clients of other regions do not reach it */
 	bool mute;				    /* no answer reaches a client */
+	uint64_t health_lost_until_ns;		    /* Health probes are dropped until then. */
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */

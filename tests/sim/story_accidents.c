@@ -1,0 +1,195 @@
+/* Scenarios: a disk that lost acknowledged writes, and a leader with a bad disk or clock. */
+#include "tests/sim/story.h"
+
+#include "server/node/node_internal.h"
+#include "tests/sim/accidents.h"
+#include "tests/sim/disk_model.h"
+
+/* The three nodes in the EU, which hold every shard of the policy `eu-only`. */
+enum { KEEPER = 0, LAGGARD = 1, VICTIM = 3 };
+
+static void plain(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->follow = knobs->outside = knobs->clock_jumps = false;
+	knobs->support_us = 1000000;
+	knobs->heartbeat_us = 100000;
+}
+
+static void expect_condition(struct world *world, unsigned slot, enum node_condition condition, bool active)
+{
+	const struct node *node = world->nodes[slot].node;
+	if (node == NULL || node_condition_active(node, condition) != active)
+		world_fail(world, "node %u: condition %d should be %s", slot, condition, active ? "raised" : "clear");
+}
+
+static void write_without_laggard(struct world *world)
+{
+	story_wait_ms(world, 4000);
+	story_kill(world, LAGGARD, false);
+	story_wait_ms(world, 10000);
+	story_kill(world, KEEPER, false);
+}
+
+/* The two nodes that lack the last writes are a majority. If they elect a leader, the checkers fail the run. */
+static void return_without_keeper(struct world *world)
+{
+	story_start(world, LAGGARD);
+	story_start(world, VICTIM);
+	story_wait_ms(world, 8000);
+	story_kill(world, VICTIM, true); /* A restart must not end the recovery. */
+	story_start(world, VICTIM);
+	story_wait_ms(world, 8000);
+	story_start(world, KEEPER);
+	story_wait_ms(world, 15000);
+	expect_condition(world, VICTIM, CONDITION_RECOVERING, false);
+}
+
+static void play_lost_journal(struct world *world)
+{
+	write_without_laggard(world);
+	accidents_lose_files(world, VICTIM, LOST_JOURNAL);
+	story_cut_regions(world, 1U << world->nodes[VICTIM].region);
+	story_start(world, VICTIM);
+	story_wait_ms(world, 1000);
+	expect_condition(world, VICTIM, CONDITION_RECOVERING, true); /* By local evidence alone. */
+	story_whole_again(world);
+	return_without_keeper(world);
+}
+
+static void play_lost_engines(struct world *world)
+{
+	write_without_laggard(world);
+	accidents_lose_files(world, VICTIM, LOST_ENGINES);
+	return_without_keeper(world);
+}
+
+/* Raft messages arrive for a while before the first health message does. */
+static void play_rollback(struct world *world)
+{
+	story_wait_ms(world, 2000);
+	accidents_take_image(world, VICTIM);
+	write_without_laggard(world);
+	accidents_restore_image(world, VICTIM);
+	story_kill(world, 2, false); /* Only the laggard can know, and only from its disk. */
+	world->health_lost_until_ns = world->now_ns + 4 * (uint64_t)WORLD_SECOND;
+	story_start(world, LAGGARD);
+	story_start(world, VICTIM);
+	story_wait_ms(world, 8000);
+	expect_condition(world, VICTIM, CONDITION_RECOVERING, true);
+	story_start(world, 2);
+	return_without_keeper(world);
+}
+
+static unsigned groups_led(const struct world *world, unsigned slot)
+{
+	const struct node *node = world->nodes[slot].node;
+	unsigned count = 0;
+	for (size_t i = 0; node != NULL && i < node->table_size; i++)
+		count += node->table[i] != NULL && driver_leads(node->table[i]->driver);
+	return count;
+}
+
+/* The operator names the victim as leader. Its impairment must override that. */
+static void make_victim_lead(struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	for (uint32_t i = 0; i < map->shard_count; i++)
+		story_name_leader(world, map->shards[i].id, world->nodes[VICTIM].id);
+	story_wait_ms(world, 8000);
+	if (groups_led(world, VICTIM) == 0)
+		world_fail(world, "node %u leads nothing to begin with", VICTIM);
+}
+
+static void expect_transfer(struct world *world, enum node_condition condition)
+{
+	story_wait_ms(world, 10000);
+	for (unsigned i = 0; i < 100; i++) {
+		if (groups_led(world, VICTIM) > 0)
+			world_fail(world, "the impaired node leads %u groups", groups_led(world, VICTIM));
+		story_wait_ms(world, 100);
+	}
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		expect_condition(world, slot, condition, slot == VICTIM);
+}
+
+static void expect_return(struct world *world, enum node_condition condition, uint64_t within_ms)
+{
+	story_wait_ms(world, within_ms);
+	expect_condition(world, VICTIM, condition, false);
+	if (groups_led(world, VICTIM) == 0)
+		world_fail(world, "the repaired node does not lead again");
+}
+
+static void play_slow_disk(struct world *world)
+{
+	make_victim_lead(world);
+	world->nodes[VICTIM].sync_delay_us = 300000;
+	expect_transfer(world, CONDITION_DISK_SLOW);
+	world->nodes[VICTIM].sync_delay_us = 0;
+	expect_return(world, CONDITION_DISK_SLOW, 20000);
+}
+
+static void play_full_disk(struct world *world)
+{
+	const struct world_node *victim = &world->nodes[VICTIM];
+	make_victim_lead(world);
+	for (unsigned i = 0; i < 300 && !node_condition_active(victim->node, CONDITION_DISK_FULL); i++) {
+		disk_model_quota(victim->dir, 0);
+		story_wait_ms(world, 100);
+	}
+	expect_transfer(world, CONDITION_DISK_FULL);
+	disk_model_quota(victim->dir, UINT64_MAX);
+	expect_return(world, CONDITION_DISK_FULL, 20000);
+}
+
+static void stepping(struct world_knobs *knobs)
+{
+	plain(knobs);
+	knobs->lives = knobs->clock_steps = true;
+	knobs->wall_error_ms = 100;
+}
+
+static void play_clock_step(struct world *world)
+{
+	for (int64_t sign = 1; sign >= -1; sign -= 2) {
+		make_victim_lead(world);
+		world->nodes[VICTIM].wall_error_us = sign * 8 * 3600 * 1000000;
+		expect_transfer(world, CONDITION_CLOCK_SKEW);
+		story_kill(world, VICTIM, false); /* Now only its peers can tell it the time. */
+		story_start(world, VICTIM);
+		expect_transfer(world, CONDITION_CLOCK_SKEW);
+		world->nodes[VICTIM].wall_error_us = 0;
+		expect_return(world, CONDITION_CLOCK_SKEW, 10000);
+	}
+}
+
+static void with_read_leases(struct world_knobs *knobs)
+{
+	plain(knobs);
+	knobs->local_reads = true;
+}
+
+static void play_clock_rate(struct world *world)
+{
+	struct world_node *victim = &world->nodes[VICTIM];
+	make_victim_lead(world);
+	victim->rate -= 0.1;
+	victim->offset_ns += world->now_ns / 10; /* The clock does not jump. */
+	expect_transfer(world, CONDITION_CLOCK_SKEW);
+	for (size_t i = 0; i < victim->node->table_size; i++)
+		if (victim->node->table[i] != NULL &&
+			driver_may_read(victim->node->table[i]->driver, node_now(victim).now_ns))
+			world_fail(world, "a node with a slow clock holds a read lease");
+}
+
+static const struct scenario scenarios[] = {
+	{ "lost-journal", "one of the two nodes with the last writes loses its journal", plain, play_lost_journal },
+	{ "lost-engines", "the same, but it loses the engines of its shards", plain, play_lost_engines },
+	{ "rollback", "the same, but it is restored from an older image", plain, play_rollback },
+	{ "slow-leader", "a leader's syncs take 300 ms", plain, play_slow_disk },
+	{ "full-leader", "a leader's disk fills up", plain, play_full_disk },
+	{ "clock-step", "a leader's wall clock is 8 hours ahead, then behind", stepping, play_clock_step },
+	{ "clock-rate", "a leader's monotonic clock runs 10% slow", with_read_leases, play_clock_rate },
+};
+const struct stories stories_accidents = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
