@@ -229,12 +229,18 @@ static void assert_keeper_diverges(bool same_term, bool by_snapshot)
 	start(laggard);
 	start(victim);
 	write_key("other", 10);
+	const uint64_t term = status_of(victim).term;
+	/* The next leader looks for the keeper's log end from above, without sending the first entry of `term`. */
+	const uint64_t leader = cluster_leader(&cluster, SLOT_SHARD);
+	stop(leader);
+	start(leader);
+	write_key("other", 1);
 	if (by_snapshot)
 		assert_int_equal(
 			driver_flush(replica(cluster_leader(&cluster, SLOT_SHARD)), 0, cluster.time), STATUS_OK);
 	start(keeper);
 	const struct log_position before = group_last_position(driver_group(replica(keeper)));
-	assert_int_equal(before.term == status_of(victim).term, same_term);
+	assert_int_equal(before.term == term, same_term);
 	cluster_run(&cluster, 2000);
 	assert_int_equal(cluster.chunks_sent > 0, by_snapshot);
 	assert_true(driver_diverged(replica(keeper)));
