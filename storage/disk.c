@@ -17,6 +17,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/io_error.h"
+
 struct disk_file {
 	int fd;
 };
@@ -48,7 +50,7 @@ static enum status status_of(int error)
 	case ENOMEM:
 		return STATUS_NO_MEMORY;
 	default:
-		return STATUS_IO;
+		return io_error_record(error);
 	}
 }
 

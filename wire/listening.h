@@ -4,6 +4,11 @@
 
 #include <stdint.h>
 
+struct port_usage {
+	uint32_t open, limit; /* Connections. */
+	uint64_t rejected;    /* Connections refused or closed because of the limit, since the start. */
+};
+
 /* Non-blocking; looks a name up, which may take seconds: for the start only. -1: *why, static or per-thread text. */
 int listening_open(const char *address, const char **why);
 uint16_t listening_port(int fd);

@@ -20,10 +20,10 @@
 #include "wire/listening.h"
 
 enum {
-	CONNECTIONS_MAX = 16384,
-	GREETING_MAX = 512,  /* connections between accept and HELLO */
-	IDENTITY_MAX = 1024, /* connections of one certificate's name */
-	INFLIGHT_MAX = 256,  /* requests of one connection; above it is not read */
+	CONNECTIONS_MAX = 32768, /* Size limit of the slot table; above any sum of connection_limits. */
+	SHED_MAX = 256,		 /* Connections closed at once when the limits shrink. */
+	IDENTITY_MAX = 1024,	 /* connections of one certificate's name */
+	INFLIGHT_MAX = 256,	 /* requests of one connection; above it is not read */
 	INFLIGHT_RESUME = 192,
 	MEMORY_KEPT = 128 << 10, /* bytes of a connection that is not closed for others' sake */
 	RELIEF_MAX = 64,	 /* connections closed at once for it */
@@ -42,6 +42,7 @@ struct incoming {
 	enum incoming_state state;
 	bool peer, paused, evicted, refused; /* refused: at the door, with an answer that says why */
 	uint64_t accepted_ns;
+	uint64_t last_used; /* listener->use_clock at admission or at the latest request. */
 	struct peer_identity who;
 	uint64_t identity;	       /* hash of role, name and place; 0: not known yet */
 	uint64_t claimed, node;	       /* a peer: the id in its HELLO; the same once the map agrees, else 0 */
@@ -63,6 +64,10 @@ struct listener {
 	struct slot *slots;
 	uint32_t slot_count, first_free; /* first_free: slot + 1 */
 	uint32_t count, greeting_count, refusals_logged;
+	struct connection_limits limits;
+	uint64_t rejected;	/* Connections refused or closed because of the limits. */
+	uint64_t use_clock;	/* Counts admissions and requests. */
+	bool exhaustion_logged; /* Cleared by the next successful accept. */
 	uint64_t inflight_size, busy;
 	uint32_t inflight;
 	struct connection_budget budget; /* of all clients */
@@ -155,6 +160,101 @@ static bool identity_crowded(const struct listener *listener, uint64_t identity)
 	return same >= IDENTITY_MAX;
 }
 
+struct census { /* Of the authenticated connections. */
+	uint32_t total, clients;
+	struct incoming *idlest; /* The first to close; never the replication link of a cluster member. May be NULL. */
+};
+
+static bool is_idler(const struct incoming *a, const struct incoming *b)
+{
+	if ((a->inflight == 0) != (b->inflight == 0))
+		return a->inflight == 0;
+	return a->last_used < b->last_used;
+}
+
+static struct census take_census(const struct listener *listener)
+{
+	struct census census = { 0 };
+	for (uint32_t i = 0; i < listener->slot_count; i++) {
+		struct incoming *incoming = listener->slots[i].incoming;
+		if (!incoming || incoming->identity == 0 || incoming->evicted)
+			continue;
+		census.total++;
+		census.clients += incoming->who.role == PEER_CLIENT;
+		if (incoming->node == 0 && (!census.idlest || is_idler(incoming, census.idlest)))
+			census.idlest = incoming;
+	}
+	return census;
+}
+
+static uint32_t authenticated_max(const struct listener *listener)
+{
+	return listener->limits.clients + listener->limits.privileged;
+}
+
+static void close_for_limit(struct incoming *incoming)
+{
+	incoming->evicted = true;
+	incoming->listener->rejected++;
+	connection_close(incoming->connection, "closed to stay within the connection limit");
+}
+
+/* At the limit a client is refused, while a node or an administrator replaces the idlest connection. */
+static bool claim_slot(struct incoming *incoming)
+{
+	struct listener *listener = incoming->listener;
+	incoming->last_used = ++listener->use_clock;
+	if (listener->count <= listener->limits.clients)
+		return true;
+	struct census census = take_census(listener);
+	bool full = census.total >= authenticated_max(listener);
+	if (incoming->who.role == PEER_CLIENT && (full || census.clients >= listener->limits.clients)) {
+		listener->rejected++;
+		return false;
+	}
+	if (full && census.idlest)
+		close_for_limit(census.idlest);
+	return true;
+}
+
+/* Unauthenticated connections have their own slots, and may borrow those that authenticated ones leave free. Beyond
+ * that the oldest are closed, so that silent sockets keep nobody out. Leaves room for `arriving` more. */
+static void trim_handshakes(struct listener *listener, uint32_t arriving)
+{
+	uint32_t open = listener->count - listener->greeting_count, max = listener->limits.handshakes;
+	if (open < authenticated_max(listener))
+		max += authenticated_max(listener) - open;
+	if (max > HANDSHAKES_MAX)
+		max = HANDSHAKES_MAX;
+	for (uint32_t waiting = listener->greeting_count; waiting + arriving > max; waiting--) {
+		struct incoming *oldest = NULL;
+		waiting = 0; /* greeting_count includes connections that were closed in this loop iteration. */
+		for (uint32_t i = 0; i < listener->slot_count; i++) {
+			struct incoming *incoming = listener->slots[i].incoming;
+			if (!incoming || incoming->state == INCOMING_OPEN || incoming->evicted)
+				continue;
+			waiting++;
+			if (!oldest || incoming->accepted_ns < oldest->accepted_ns)
+				oldest = incoming;
+		}
+		if (!oldest || waiting + arriving <= max)
+			return;
+		close_for_limit(oldest);
+	}
+}
+
+struct port_usage listener_limit_connections(struct listener *listener, const struct connection_limits *limits)
+{
+	listener->limits = *limits;
+	struct census census = take_census(listener);
+	for (unsigned i = 0; i < SHED_MAX && census.total > authenticated_max(listener) && census.idlest; i++) {
+		close_for_limit(census.idlest);
+		census = take_census(listener);
+	}
+	trim_handshakes(listener, 0);
+	return (struct port_usage){ census.clients, limits->clients, listener->rejected };
+}
+
 static void send_status(struct incoming *incoming, uint64_t request, enum status status, const char *detail)
 {
 	struct message message = { .kind = MESSAGE_REPLY, .request = request };
@@ -184,6 +284,10 @@ static enum status admit(
 	uint64_t identity = identity_of(&incoming->who);
 	if (identity_crowded(listener, identity)) {
 		*why = "too many connections use this certificate name; the limit is 1024 per node";
+		return STATUS_BUSY;
+	}
+	if (!claim_slot(incoming)) {
+		*why = "the node is at its connection limit; close idle connections or raise its file descriptor limit";
 		return STATUS_BUSY;
 	}
 	incoming->identity = identity;
@@ -337,6 +441,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 		send_status(incoming, message->request, STATUS_BUSY, "too many bytes in flight on this node");
 		return STATUS_OK;
 	}
+	incoming->last_used = ++listener->use_clock;
 	incoming->inflight++;
 	incoming->inflight_size += size;
 	listener->inflight++;
@@ -460,34 +565,19 @@ static void back_off(struct listener *listener)
 /* Out of descriptors: the reserve takes one connection off the queue and closes it, so that its owner knows. */
 static void on_exhausted(struct listener *listener)
 {
-	log_warn("out of file descriptors", LOG_U("connections", listener->count),
-		LOG_S("cure", "raise the limit (LimitNOFILE=, ulimit -n)"));
+	if (!listener->exhaustion_logged)
+		log_warn("out of file descriptors", LOG_U("connections", listener->count),
+			LOG_S("cure", "raise the limit (LimitNOFILE=, ulimit -n)"));
+	listener->exhaustion_logged = true;
 	if (listener->reserve_fd >= 0) {
 		close(listener->reserve_fd);
 		int fd = accept4(listener->fd, NULL, NULL, SOCK_CLOEXEC);
 		if (fd >= 0)
 			close(fd);
-		listener->reserve_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+		listener->rejected += fd >= 0;
 	}
+	listener->reserve_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	back_off(listener);
-}
-
-/* Who opens connections and says nothing must not keep others out: the one that has been silent longest makes room. It
- * is gone at the end of the turn, so at most one turn's worth stands above the bound. */
-static bool evict_oldest(struct listener *listener)
-{
-	struct incoming *oldest = NULL;
-	for (uint32_t i = 0; i < listener->slot_count; i++) {
-		struct incoming *incoming = listener->slots[i].incoming;
-		if (incoming && incoming->state != INCOMING_OPEN && !incoming->evicted &&
-			(!oldest || incoming->accepted_ns < oldest->accepted_ns))
-			oldest = incoming;
-	}
-	if (!oldest || listener->greeting_count >= GREETING_MAX + ACCEPT_BUDGET)
-		return false;
-	oldest->evicted = true;
-	connection_close(oldest->connection, "others wait; no HELLO came");
-	return true;
 }
 
 static void on_acceptable(evutil_socket_t listen_fd, short what, void *arg)
@@ -495,12 +585,10 @@ static void on_acceptable(evutil_socket_t listen_fd, short what, void *arg)
 	struct listener *listener = arg;
 	(void)what;
 	for (unsigned i = 0; i < ACCEPT_BUDGET; i++) {
-		if (listener->greeting_count >= GREETING_MAX && !evict_oldest(listener)) {
-			back_off(listener); /* the kernel's queue holds the rest */
-			return;
-		}
 		int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 		if (fd >= 0) {
+			listener->exhaustion_logged = false;
+			trim_handshakes(listener, 1);
 			accept_one(listener, fd);
 		} else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
 			on_exhausted(listener);

@@ -3,13 +3,15 @@
  *
  * A connection's life: accepted (TLS) -> greeting (HELLO within 5 s, frames of at most 16 KiB) -> open. Its number is a
  * slot and a generation, so that an answer to a connection that is gone goes nowhere.
- * Bounds: 512 connections on their way to HELLO (then the oldest makes room), 1,024 of one identity, 256 requests in
+ * Bounds: those of server/daemon/connection_limits.h, 1,024 connections of one identity, 256 requests in
  * flight on one connection (then it is not read), bytes in flight of all together (then BUSY), bytes queued per
  * connection. */
 #ifndef DOMICILE_SERVER_LISTENER_H
 #define DOMICILE_SERVER_LISTENER_H
 
 #include "base/status.h"
+#include "server/daemon/connection_limits.h"
+#include "wire/listening.h"
 #include "wire/message.h"
 
 struct listener;
@@ -18,6 +20,8 @@ struct traffic;
 
 /* Binds and listens, accepts nothing yet. *why: static or per-thread text. */
 enum status listener_new(struct server *server, const char *address, struct listener **listener, const char **why) MUST;
+/* Sets the limits and closes the idlest connections above them. Returns the usage by clients. */
+struct port_usage listener_limit_connections(struct listener *listener, const struct connection_limits *limits);
 uint16_t listener_port(const struct listener *listener);
 enum status listener_begin(struct listener *listener) MUST;  /* accepts from now on */
 void listener_stop(struct listener *listener);		     /* accepts no more; open connections stay */

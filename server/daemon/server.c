@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/io_error.h"
 #include "base/random.h"
 #include "base/text.h"
 #include "base/units.h"
@@ -32,6 +33,7 @@
 #include "server/daemon/peers.h"
 #include "server/redis/redis.h"
 #include "server/daemon/redis_door.h"
+#include "server/daemon/resources.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/shell_metrics.h"
 #include "server/daemon/trace_sender.h"
@@ -106,6 +108,8 @@ static void apply_map(struct server *server)
 	listener_judge_anew(server->listener);
 	web_judge_anew(server->web);
 	own_client_map_changed(server->own_client);
+	if (server->resources)
+		resources_update(server->resources);
 	server_notify_state(server);
 	log_debug("map", LOG_U("epoch", map->epoch), LOG_U("nodes", map->node_count));
 }
@@ -207,7 +211,7 @@ static void io_fatal(void *arg, enum status status, const char *what)
 {
 	struct server *server = arg;
 	log_error("fatal error; shutting down", LOG_S("code", "DOM-N010"), LOG_S("what", what),
-		LOG_S("status", status_text(status)));
+		LOG_S("status", io_error_text(status)));
 	server->exit_code = EXIT_OTHER;
 	notify_say(server->notify, NOTIFY_STOPPING, "shutting down after a fatal error; see the log");
 	event_base_loopbreak(server->base);
@@ -493,7 +497,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		return server_fail(failure, EXIT_CONFLICT, "DOM-N005", config->data, ": ", why);
 	if (status == STATUS_UNSUPPORTED)
 		return server_fail(failure, EXIT_CONFLICT, "DOM-N014", config->data, ": ", why);
-	snprintf(failure->text, sizeof(failure->text), "%s: %s (%s)", config->data, why, status_text(status));
+	snprintf(failure->text, sizeof(failure->text), "%s: %s (%s)", config->data, why, io_error_text(status));
 	failure->exit_code = EXIT_OTHER;
 	failure->code = "DOM-N006";
 	return false;
@@ -518,7 +522,7 @@ static bool start(struct server *server, const char *listening_file, struct serv
 {
 	const char *why;
 	server->region = place_prefix(&server->config.place, place_depth(&server->config.place) - 2);
-	if (!certificates_load(server, failure))
+	if (!resources_check_limit(failure) || !certificates_load(server, failure))
 		return false;
 	server->base = event_base_new();
 	if (!server->base || !make_events(server) || notify_new(server->base, &server->notify) != STATUS_OK)
@@ -556,6 +560,9 @@ static bool start(struct server *server, const char *listening_file, struct serv
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!web_open(server, failure) || !redis_door_open(server, failure))
 		return false;
+	server->resources = resources_new(server);
+	if (!server->resources)
+		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!trace_sender_begin(server, failure))
 		return false;
 	uint16_t port = listener_port(server->listener);
@@ -630,6 +637,7 @@ void server_free(struct server *server)
 	}
 	journal_thread_free(server->journal_thread);
 	block_pool_free(server->block_pool);
+	resources_free(server->resources);
 	redis_close(server->redis);
 	own_client_free(server->own_client);
 	server->own_client = NULL;

@@ -60,6 +60,7 @@ struct server {
 	struct own_client *own_client; /* NULL: there is no door that needs one */
 	struct redis *redis;	       /* NULL: off */
 	struct join *join;
+	struct resources *resources;
 	struct notify *notify; /* NULL: no service manager listens */
 	struct journal_thread *journal_thread;
 	struct block_pool *block_pool;

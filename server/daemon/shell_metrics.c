@@ -9,6 +9,7 @@
 #include "server/daemon/listener.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/daemon/peers.h"
+#include "server/daemon/resources.h"
 #include "server/redis/redis.h"
 #include "server/daemon/web.h"
 
@@ -49,9 +50,6 @@ static void peers_metrics(const struct server *server, struct metrics *metrics)
 	for (unsigned i = 0; i < COUNTS_BUSY; i++)
 		metrics_add(metrics, (double)node_counts(server->node)->busy[i], "reason", counts_busy_name(i), NULL);
 	metrics_add(metrics, (double)load.busy, "reason", "bytes", NULL);
-	metrics_family(metrics, METRIC_CONNECTIONS);
-	metrics_add(metrics, load.connections, "class", "clients", NULL);
-	metrics_add(metrics, web_connections(server->web), "class", "http", NULL);
 }
 
 struct buffer *shell_metrics(struct server *server, bool open)
@@ -80,6 +78,7 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	metrics_add(&metrics, (double)redis_commands(server->redis), NULL);
 	node_metrics(server->node, server_time(), &metrics);
 	peers_metrics(server, &metrics);
+	resources_metrics(server->resources, &metrics);
 	metrics_end(&metrics);
 	if (!text_full(&metrics.text)) /* cut, it would lie */
 		page = buffer_copy(bytes_of(text, metrics.text.size));

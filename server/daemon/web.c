@@ -307,6 +307,11 @@ void web_told(struct web *web, uint64_t node, struct bytes status)
 		observer_told(web->observer, node, status);
 }
 
+struct port_usage web_limit_connections(struct web *web, uint32_t limit)
+{
+	return http_limit_connections(web->http, limit);
+}
+
 uint32_t web_connections(const struct web *web)
 {
 	return web ? http_connections(web->http) : 0;

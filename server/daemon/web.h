@@ -14,6 +14,7 @@ struct web;
 bool web_check_token(const char *path, struct server_failure *failure) MUST;
 /* With the node open. True: http.listen is off, or it listens. */
 bool web_open(struct server *server, struct server_failure *failure) MUST;
+struct port_usage web_limit_connections(struct web *web, uint32_t limit);
 void web_set_tls(struct web *web, struct tls_context *tls); /* For new connections. Takes ownership. */
 void web_free(struct web *web);				    /* NULL is fine, for these all */
 void web_told(struct web *web, uint64_t node, struct bytes status);

@@ -343,6 +343,11 @@ void http_told(struct http *http)
 	watch_told(http->watch);
 }
 
+struct port_usage http_limit_connections(struct http *http, uint32_t limit)
+{
+	return visits_limit(http->visits, limit);
+}
+
 uint32_t http_connections(const struct http *http)
 {
 	return visits_count(http->visits);

@@ -22,6 +22,7 @@
 #include "client/domicile.h"
 #include "client/view/statuses.h"
 #include "server/http/visitor.h"
+#include "wire/listening.h"
 
 #define HTTP_KV_PATH	  "/v1/kv/"
 #define HTTP_CHANGES_PATH "/v1/changes/"
@@ -68,6 +69,8 @@ struct http *http_open(const struct http_options *options); /* NULL: no memory *
 void http_close(struct http *http);			    /* NULL is fine */
 void http_told(struct http *http);
 void http_judge_anew(struct http *http); /* whose certificate counts no more is closed */
+/* Sets the connection limit and closes the idlest connections above it. */
+struct port_usage http_limit_connections(struct http *http, uint32_t limit);
 uint32_t http_connections(const struct http *http);
 uint32_t http_connections_by(const struct http *http, const uint8_t issuer_spki_sha256[32]);
 /* Answers by status, for the node's own metrics. */

@@ -75,10 +75,11 @@ struct visits {
 	int fd;
 	struct event *accept_event, *sweep_event;
 	struct list list;
-	uint32_t count;
-	size_t sending; /* bytes of answers on their way */
-	size_t bodies;	/* bytes that were let in and are not dealt with */
-	bool deaf;	/* no descriptors were left */
+	uint32_t count, limit;
+	uint64_t rejected; /* Connections refused or closed because of the limit. */
+	size_t sending;	   /* bytes of answers on their way */
+	size_t bodies;	   /* bytes that were let in and are not dealt with */
+	bool deaf;	   /* no descriptors were left */
 };
 
 static void due_in(struct visit *visit, uint64_t ms)
@@ -586,20 +587,30 @@ static void on_event(struct bufferevent *stream, short what, void *arg)
 /* --- coming and going ------------------------------------------------------------------------------------ */
 
 /* Who has been asking longest makes room, or has its last answer; else who has been taking an answer longest. */
-static bool make_room(struct visits *visits)
+static bool make_room(struct visits *visits, uint32_t count_max)
 {
-	for (unsigned pass = 0; visits->count == VISITS_MAX && pass < 2; pass++) {
+	for (unsigned pass = 0; visits->count > count_max && pass < 2; pass++) {
 		LIST_EACH_SAFE(link, &visits->list)
 		{
 			struct visit *visit = LIST_ENTRY(link, struct visit, link);
 			bool asks = visit->state == VISIT_READING || visit->state == VISIT_LINGERING;
 			if (pass == 0 ? asks : visit->state == VISIT_SENDING) {
 				visit_end(visit);
-				break;
+				visits->rejected++;
 			}
+			if (visits->count <= count_max)
+				break;
 		}
 	}
-	return visits->count < VISITS_MAX;
+	return visits->count <= count_max;
+}
+
+struct port_usage visits_limit(struct visits *visits, uint32_t limit)
+{
+	assert(limit > 0);
+	visits->limit = limit < VISITS_MAX ? limit : VISITS_MAX;
+	make_room(visits, visits->limit);
+	return (struct port_usage){ visits->count, visits->limit, visits->rejected };
 }
 
 /* False: no memory. */
@@ -615,11 +626,12 @@ static bool make_buffers(struct visit *visit)
 
 static void visit_begin(struct visits *visits, int fd)
 {
-	struct visit *visit = make_room(visits) ? calloc(1, sizeof(*visit)) : NULL;
+	struct visit *visit = make_room(visits, visits->limit - 1) ? calloc(1, sizeof(*visit)) : NULL;
 	int on = 1;
 	if (visit)
 		visit->stream = bufferevent_socket_new(visits->base, fd, BEV_OPT_CLOSE_ON_FREE);
 	if (!visit || !visit->stream) {
+		visits->rejected++;
 		free(visit);
 		close(fd);
 		return;
@@ -689,6 +701,7 @@ struct visits *visits_open(
 	visits->events = *events;
 	visits->times = *times;
 	visits->fd = fd;
+	visits->limit = VISITS_MAX;
 	visits->accept_event = event_new(base, fd, EV_READ | EV_PERSIST, on_acceptable, visits);
 	visits->sweep_event = event_new(base, -1, EV_PERSIST, on_sweep, visits);
 	if (!visits->accept_event || !visits->sweep_event || event_add(visits->accept_event, NULL) != 0 ||

@@ -23,6 +23,7 @@
 #include "base/buffer.h"
 #include "server/http/request.h"
 #include "server/http/visitor.h"
+#include "wire/listening.h"
 
 struct event_base;
 struct tls;
@@ -48,6 +49,8 @@ extern const struct visit_times visit_times; /* those above */
 struct visits *visits_open(
 	struct event_base *base, int fd, const struct visit_events *events, const struct visit_times *times);
 void visits_close(struct visits *visits); /* and all connections; NULL is fine */
+/* Sets the connection limit and closes the idlest connections above it. */
+struct port_usage visits_limit(struct visits *visits, uint32_t limit);
 uint32_t visits_count(const struct visits *visits);
 /* Asks about each connection with a certified visitor, and closes those that do not stay. Not from within an event. */
 void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *visit), void *arg);

@@ -71,7 +71,12 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(QUEUE, "queue_bytes", GAUGE, "bytes", "class",                                                               \
 		"Queued bytes. class: requests (in progress), clients (unsent responses and partial frames), peers")   \
 	X(CONNECTIONS, "connections", GAUGE, "", "class",                                                              \
-		"Open connections. class: clients (includes inbound peers), http")                                     \
+		"Open inbound connections. class: clients (the native port, including other nodes), http, redis")      \
+	X(CONNECTIONS_LIMIT, "connections_limit", GAUGE, "", "class",                                                  \
+		"Client connections allowed, derived from the file descriptor limit; 0 if the port is disabled")       \
+	X(CONNECTIONS_REJECTED, "connections_rejected", COUNTER, "", "class",                                          \
+		"Connections refused or closed because of a connection limit")                                         \
+	X(LOG_DROPPED, "log_lines_dropped", COUNTER, "", "", "Log lines lost because stderr did not accept them")      \
 	X(BUSY, "busy", COUNTER, "", "reason",                                                                         \
 		"Requests rejected as busy, to be retried. reason: requests, memory, bytes (in flight), behind (this " \
 		"node lacks a newer map or a session's writes), moving (keys are being moved), group (shard "          \

@@ -259,6 +259,7 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
 		text_add(&text, port);
 	}
 	redis->accepted++;
+	redis->rejected += redis->caller_count >= redis->connections_max;
 	caller_accept(redis, fd, address);
 }
 

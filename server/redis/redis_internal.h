@@ -275,14 +275,15 @@ struct redis {
 	bool is_deaf; /* accepts nobody until the next tick */
 	uint16_t port;
 	uint32_t connections_max, caller_count, calls;
-	uint32_t writes;  /* asked of the store in this turn, by lines */
-	uint32_t puts;	  /* combined in this turn; together they are few of `writes` */
-	uint32_t reads;	  /* answered by it in this turn, at once */
-	size_t answered;  /* bytes of values in this turn, each as often as somebody was given it */
-	uint64_t memory;  /* of requests and their answers; above a quarter of memory_max no more are taken */
-	uint64_t queued;  /* of requests between MULTI and EXEC; above another quarter the largest queue goes */
-	uint64_t buffers; /* of requests that have not come whole, and answers that are not taken; above half of
-			   * memory_max who has most of them is sent away */
+	uint64_t rejected; /* Connections refused or closed because of connections_max. */
+	uint32_t writes;   /* asked of the store in this turn, by lines */
+	uint32_t puts;	   /* combined in this turn; together they are few of `writes` */
+	uint32_t reads;	   /* answered by it in this turn, at once */
+	size_t answered;   /* bytes of values in this turn, each as often as somebody was given it */
+	uint64_t memory;   /* of requests and their answers; above a quarter of memory_max no more are taken */
+	uint64_t queued;   /* of requests between MULTI and EXEC; above another quarter the largest queue goes */
+	uint64_t buffers;  /* of requests that have not come whole, and answers that are not taken; above half of
+			    * memory_max who has most of them is sent away */
 	uint64_t memory_max;
 	size_t answer_max;  /* of one that is put together from many values */
 	size_t answers_max; /* so many bytes are expected of the store at a time */

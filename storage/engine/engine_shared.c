@@ -5,11 +5,13 @@
 #include "storage/engine/engine_internal.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/io_error.h"
 #include "base/random.h"
 
 enum { ID_DIGITS = 16, MEMTABLE_ARENA_MIN = 64 << 10, ROWS_PART = 4 /* of the cache are rows */ };
@@ -26,11 +28,15 @@ void engine_path(const struct engine_shared *shared, uint64_t id, const char *su
 enum status engine_failed(struct engine *engine, char *message)
 {
 	assert(message);
-	enum status status = STATUS_IO;
-	if (strncmp(message, "Corruption", 10) == 0 || strstr(message, "Corruption:"))
+	enum status status;
+	if (strstr(message, "Too many open files")) /* First, because RocksDB may wrap it in a Corruption. */
+		status = io_error_record(strstr(message, "open files in system") ? ENFILE : EMFILE);
+	else if (strncmp(message, "Corruption", 10) == 0 || strstr(message, "Corruption:"))
 		status = STATUS_CORRUPT;
 	else if (strstr(message, "No space left"))
 		status = STATUS_NO_SPACE;
+	else
+		status = io_error_record(EIO);
 	rocksdb_free(message);
 	int none = STATUS_OK;
 	if (engine)

@@ -64,4 +64,9 @@ void counts_read_at_once(struct node *node, struct hosted *hosted, const struct 
 void counts_stale(struct node *node, const struct pending *pending, uint32_t staleness_ms);
 void counts_held(struct node *node, struct pending *pending); /* a strong read that was held goes on */
 
+struct storage_counts { /* What keeps files open. */
+	uint64_t replicas, journal_segments;
+};
+struct storage_counts node_storage_counts(const struct node *node);
+
 #endif

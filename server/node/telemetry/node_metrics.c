@@ -268,6 +268,15 @@ static void ledger(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, uncovered_s(node), NULL);
 }
 
+struct storage_counts node_storage_counts(const struct node *node)
+{
+	struct journal_stats stats = { 0 };
+
+	if (node->journal != NULL)
+		journal_stats(node->journal, &stats);
+	return (struct storage_counts){ node->hosted_count, stats.segments };
+}
+
 const struct node_counts *node_counts(const struct node *node)
 {
 	return &node->counts;

@@ -1,0 +1,58 @@
+/* Storage gets its worst case whenever the limit allows. Small replicas need a fraction of that, so under a low limit
+ * the ports still get a quarter of what small replicas leave, instead of nothing. */
+#include "server/daemon/connection_limits.h"
+
+enum {
+	/* Standard streams, listening sockets, the event loop, the ledger, trace export and temporary files. */
+	PROCESS_DESCRIPTORS = 48,
+	SMALL_REPLICA_DESCRIPTORS = 12, /* RocksDB keeps 7 open, plus its table files. */
+	LARGE_REPLICA_DESCRIPTORS = 80, /* A full table cache (64), plus a flush, a compaction and a snapshot. */
+	SPARE_REPLICAS = 2,		/* Covers replicas created before the limits are next derived. */
+	INBOUND_PER_PEER = 3,		/* Replication, the peer's embedded client and one reconnect. */
+	OUTBOUND_PER_PEER = 5,		/* Replication, our embedded client and DNS lookups. */
+	SHARE_MIN = 4,
+	PORT_DESCRIPTORS_MIN = 8 * SHARE_MIN,
+	ADMINS_MAX = 64,
+	CLIENTS_MAX = 16384,
+	HTTP_MAX = 256,
+	REDIS_MAX = 10000,
+};
+
+/* Descriptors left for the ports if every replica uses `per_replica`. */
+static uint64_t remaining(const struct descriptor_demand *demand, uint64_t per_replica)
+{
+	uint64_t reserved = PROCESS_DESCRIPTORS + demand->journal_segments +
+			    demand->peers * (INBOUND_PER_PEER + OUTBOUND_PER_PEER) +
+			    (demand->replicas + SPARE_REPLICAS) * per_replica;
+
+	return demand->limit > reserved ? demand->limit - reserved : 0;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+static uint32_t share(uint64_t wanted, uint32_t max)
+{
+	return wanted > max ? max : (uint32_t)larger(wanted, SHARE_MIN);
+}
+
+struct connection_limits connection_limits_derive(const struct descriptor_demand *demand)
+{
+	uint64_t if_small = remaining(demand, SMALL_REPLICA_DESCRIPTORS);
+	uint64_t if_large = remaining(demand, LARGE_REPLICA_DESCRIPTORS);
+	uint64_t available = larger(larger(if_large, if_small / 4), PORT_DESCRIPTORS_MIN);
+	uint32_t admins = share(available / 16, ADMINS_MAX);
+	struct connection_limits limits = {
+		.privileged = admins + (uint32_t)demand->peers * INBOUND_PER_PEER,
+		.handshakes = share(available / 8, HANDSHAKES_MAX),
+		.http = demand->http ? share(available / 8, HTTP_MAX) : 0,
+		.starved = if_small < PORT_DESCRIPTORS_MIN,
+	};
+
+	available -= admins + limits.handshakes + limits.http;
+	limits.redis = demand->redis ? share(available / 2, REDIS_MAX) : 0;
+	limits.clients = share(available - limits.redis, CLIENTS_MAX);
+	return limits;
+}

@@ -1,0 +1,27 @@
+/* Divides the process's file descriptor limit between storage, peers and the listening ports. Pure. */
+#ifndef DOMICILE_SERVER_DAEMON_CONNECTION_LIMITS_H
+#define DOMICILE_SERVER_DAEMON_CONNECTION_LIMITS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { HANDSHAKES_MAX = 512 }; /* Concurrent handshakes on the native port, however high the descriptor limit is. */
+
+struct descriptor_demand {
+	uint64_t limit; /* RLIMIT_NOFILE. */
+	uint64_t replicas, journal_segments, peers;
+	bool http, redis; /* Whether the port is enabled. */
+};
+
+/* Maximum numbers of connections. Each port has its own share, so a full port does not affect the others. */
+struct connection_limits {
+	uint32_t clients;     /* Native port: connections with a client certificate. */
+	uint32_t privileged;  /* Native port: additional slots for nodes and administrators. */
+	uint32_t handshakes;  /* Native port: additional slots for connections that are not authenticated yet. */
+	uint32_t http, redis; /* 0 if the port is disabled. */
+	bool starved;	      /* The descriptor limit is too low for this many replicas and peers. */
+};
+
+struct connection_limits connection_limits_derive(const struct descriptor_demand *demand);
+
+#endif

@@ -1,0 +1,117 @@
+/* How the descriptor limit is divided, who gets into a full native port, and how exhaustion is reported. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <sys/resource.h>
+
+#include "base/io_error.h"
+#include "server/daemon/resources.h"
+#include "storage/engine/engine_internal.h"
+#include "tests/unit/server/shell.h"
+
+static uint64_t total(struct connection_limits limits)
+{
+	return (uint64_t)limits.clients + limits.privileged + limits.handshakes + limits.http + limits.redis;
+}
+
+static void ports_leave_room_for_storage_and_peers(void **state)
+{
+	(void)state;
+	for (uint64_t limit = 64; limit <= 1 << 20; limit *= 2) {
+		uint64_t previous = UINT64_MAX;
+		for (uint64_t replicas = 0; replicas <= 2000; replicas++) {
+			struct descriptor_demand demand = { limit, replicas, 10, 8, true, true };
+			struct connection_limits limits = connection_limits_derive(&demand);
+			uint64_t others = total(limits) + demand.journal_segments + 2 * demand.peers + 32;
+			assert_true(total(limits) <= previous);
+			assert_true(limits.clients > 0 && limits.privileged > 2 * demand.peers);
+			assert_true(limits.starved || others + 12 * replicas <= limit);
+			if (limit >= 1024 + 128 * replicas)
+				assert_true(!limits.starved && others + 80 * replicas <= limit);
+			previous = total(limits);
+		}
+	}
+}
+
+static void a_high_limit_gives_each_port_its_maximum(void **state)
+{
+	struct descriptor_demand demand = { RLIM_INFINITY, 1000, 10, 8, true, true };
+	struct connection_limits limits = connection_limits_derive(&demand);
+
+	(void)state;
+	assert_int_equal(limits.clients, 16384);
+	assert_int_equal(limits.redis, 10000);
+	assert_int_equal(limits.http, 256);
+}
+
+static bool connects(struct guest *guest, const char *certificate, enum tls_alpn alpn)
+{
+	guest_begin(guest, certificate, alpn);
+	UNTIL(guest->hello || guest->closed);
+	return guest->hello;
+}
+
+static void a_full_port_admits_administrators_and_peers(void **state)
+{
+	struct connection_limits limits = { .clients = 2, .privileged = 1, .handshakes = 4 };
+	static struct guest active, idle, refused, admin, peer;
+	struct message ping = ping_of(1);
+
+	(void)state;
+	resources_free(server->resources); /* It would restore the real limits. */
+	server->resources = NULL;
+	listener_limit_connections(server->listener, &limits);
+	assert_true(connects(&active, "app", TLS_ALPN_CLIENT));
+	assert_true(connects(&idle, "app", TLS_ALPN_CLIENT));
+	assert_false(connects(&refused, "app", TLS_ALPN_CLIENT));
+	assert_int_equal(refused.status, STATUS_BUSY);
+	assert_non_null(strstr(refused.detail, "connection limit"));
+
+	assert_true(connects(&admin, "ops", TLS_ALPN_CLIENT));
+	assert_int_equal(connection_send(active.connection, &ping), STATUS_OK);
+	UNTIL(active.replies == 1);
+	assert_false(idle.closed);
+	assert_true(connects(&peer, "us-n1", TLS_ALPN_PEER));
+	UNTIL(idle.closed);
+
+	limits.clients = 1;
+	assert_int_equal(listener_limit_connections(server->listener, &limits).rejected, 3);
+	UNTIL(admin.closed);
+	assert_false(active.closed || peer.closed);
+	guest_end(&active);
+	guest_end(&idle);
+	guest_end(&refused);
+	guest_end(&admin);
+	guest_end(&peer);
+}
+
+static void exhaustion_is_not_reported_as_a_disk_fault(void **state)
+{
+	struct rlimit files;
+
+	(void)state;
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ 0, files.rlim_max }), 0);
+	enum status status = disk_sync_dir(config.data);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
+	assert_non_null(strstr(io_error_text(status), "out of file descriptors"));
+
+	status = engine_failed(NULL, strdup("IO error: 000007.sst: Input/output error"));
+	assert_string_equal(io_error_text(status), status_text(STATUS_IO));
+	status = engine_failed(NULL, strdup("Corruption: IO error: 000007.sst: Too many open files"));
+	assert_non_null(strstr(io_error_text(status), "out of file descriptors"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(ports_leave_room_for_storage_and_peers),
+		cmocka_unit_test(a_high_limit_gives_each_port_its_maximum),
+		cmocka_unit_test(a_full_port_admits_administrators_and_peers),
+		cmocka_unit_test(exhaustion_is_not_reported_as_a_disk_fault),
+	};
+	return cmocka_run_group_tests(tests, set_up, tear_down);
+}
