@@ -144,7 +144,7 @@ static bool plot_bars(const struct geo_run *run)
 	char title[256];
 	struct plot plot;
 
-	snprintf(title, sizeof(title), "%s %s, policy %s: what clients met beside the floor", run->system,
+	snprintf(title, sizeof(title), "%s %s, policy %s: client latency and its floor", run->system,
 		run->settings->map, run->policy);
 	if (!plot_begin(&plot, run->settings->out, "floors", title))
 		return false;

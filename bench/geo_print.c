@@ -133,10 +133,10 @@ static void print_verdict(const struct geo_run *run, FILE *out)
 
 	fprintf(out, "linearizable: %s (%zu operations, %zu keys%s)\n", verdict->linearizable ? "yes" : "NO",
 		verdict->operations, verdict->keys,
-		verdict->search_undecided ? "; by versions, the search for an order gave up" : "");
+		verdict->search_undecided ? "; checked by version only, the order search hit its limit" : "");
 	if (verdict->session_reads > 0)
-		fprintf(out, "sessions: %zu reads, %zu of them older than what the session knew\n",
-			verdict->session_reads, verdict->session_violations);
+		fprintf(out, "sessions: %zu reads, %zu violated the session guarantee\n", verdict->session_reads,
+			verdict->session_violations);
 	if (verdict->stale_reads > 0)
 		fprintf(out,
 			"staleness told: p99 %" PRIu32 " ms, max %" PRIu32

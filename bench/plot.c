@@ -72,15 +72,14 @@ bool plot_end(struct plot *plot)
 	code = draw(plot);
 	if (code == NOT_FOUND) {
 		if (!told)
-			fputs("dombench: no pictures: gnuplot is not installed (apt-get install gnuplot-nox); the "
-			      "scripts "
-			      "are written\n",
+			fputs("dombench: wrote only the plot scripts: gnuplot is not installed (apt-get install "
+			      "gnuplot-nox)\n",
 				stderr);
 		told = true;
 		return true;
 	}
 	if (code != 0)
-		fprintf(stderr, "dombench: gnuplot %s/%s.gp ended with %d\n", plot->directory, plot->stem, code);
+		fprintf(stderr, "dombench: gnuplot %s/%s.gp exited with %d\n", plot->directory, plot->stem, code);
 	return code == 0;
 }
 

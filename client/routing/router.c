@@ -181,7 +181,7 @@ enum status router_may_access(const struct router *router, uint64_t policy_id, b
 		return STATUS_OK;
 	say(why, (const char *[]){ "policy ", policy->name,
 			 write ? " does not allow writes from " : " does not allow reads from ",
-			 router->place.text[0] != '\0' ? router->place.text : "an identity without a place",
+			 router->place.text[0] != '\0' ? router->place.text : "a certificate without a place",
 			 write ? "; use a client in a place listed in write_from"
 			       : "; use a client in a place listed in read_from",
 			 NULL });

@@ -432,7 +432,7 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 		admin_join(node, connection, who, message);
 		break;
 	default:
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "not a request");
+		gateway_reply(node, connection, message->request, STATUS_INVALID, "the message is not a request");
 		break;
 	}
 	node_turn(node);
@@ -557,9 +557,9 @@ void node_journal_judged(struct node *node)
 	bool full = journal_full(node->journal);
 
 	if (full && !node->disk_full)
-		log_warn("the journal's disk is full", LOG_S("effect", "writes wait, reads go on"));
+		log_warn("the journal's disk is full", LOG_S("effect", "writes are blocked; reads continue"));
 	if (!full && node->disk_full)
-		log_info("the journal's disk has room again");
+		log_info("the journal's disk has free space again");
 	node->disk_full = full;
 	node->probe_ns = full ? node->time.now_ns + (uint64_t)DISK_PROBE_MS * 1000000 : UINT64_MAX;
 }

@@ -272,7 +272,7 @@ static void host_members_watch(struct node *node, uint64_t peer, bool watch)
 		return;
 	if (watch) {
 		if (!liveness_watch(node->liveness, peer, node->time.now_ns))
-			log_warn("too many peers to watch", LOG_U("peer", peer));
+			log_warn("too many peers to monitor", LOG_U("peer", peer));
 	} else {
 		liveness_unwatch(node->liveness, peer);
 	}

@@ -134,7 +134,7 @@ static enum status start_replicas(struct node *node, const char **why)
 			continue;
 		status = driver_started(node->table[i]->driver, node->time);
 		if (status != STATUS_OK) {
-			*why = "a replica could not be brought back from engine and journal";
+			*why = "cannot recover a replica from its engine and the journal";
 			return status;
 		}
 		node_touch(node, node->table[i]);
@@ -230,15 +230,15 @@ enum status node_begin(struct node *node, const char **why)
 		return recovery.status;
 	}
 	if (status != STATUS_OK) {
-		*why = status == STATUS_CONFLICT ? "the journal is another node's or another cluster's"
+		*why = status == STATUS_CONFLICT ? "the journal belongs to another node or cluster"
 						 : "the journal could not be opened";
 		return status;
 	}
 	if (recovery.distrusted) {
 		/* Votes and log ends may be missing: whoever took part with those could elect a leader without what was
 		 * acknowledged. */
-		*why = "the journal lost records that were durable, and with them whose they were; wipe this data "
-		       "directory and join anew";
+		*why = "the journal lost synced records of unknown shards; replace this node "
+		       "(docs/operations/recovery.md)";
 		return STATUS_CORRUPT;
 	}
 	for (uint32_t i = 0; i < recovery.orphans; i++) {
@@ -281,15 +281,17 @@ static enum status take_identity(struct node *node, const char **why)
 		status = STATUS_NOT_FOUND; /* never admitted anywhere, and configured anew since */
 	if (status == STATUS_OK) {
 		if (strcmp(node->identity.place, node->options.place.text) != 0) {
-			*why = "this data directory belongs to a node of another place; give each node its own";
+			*why = "this data directory belongs to a node with another place; check the `place` and `data` "
+			       "settings";
 			return STATUS_CONFLICT;
 		}
 		if (strcmp(node->identity.name, node->cluster_name) != 0) {
-			*why = "this data directory belongs to another cluster; give each node its own";
+			*why = "this data directory belongs to another cluster; check the `cluster` and `data` "
+			       "settings";
 			return STATUS_CONFLICT;
 		}
 		if (node->identity.map_epoch == IDENTITY_WITHDRAWN) {
-			*why = "the node of this data directory was decommissioned; start with an empty one";
+			*why = "this node was decommissioned; start with an empty data directory";
 			return STATUS_CONFLICT;
 		}
 		if (node->identity.feature_level != 0 &&
@@ -300,8 +302,8 @@ static enum status take_identity(struct node *node, const char **why)
 		return STATUS_OK;
 	}
 	if (status != STATUS_NOT_FOUND) {
-		*why = status == STATUS_CONFLICT ? "this data directory is a copy; a node's directory may be moved, "
-						   "never copied: join with an empty one, under a place of its own"
+		*why = status == STATUS_CONFLICT ? "this data directory is a copy; use the original, or join as a new "
+						   "node with an empty directory and a new place"
 						 : "the data directory's identity could not be read";
 		return status;
 	}
@@ -484,17 +486,17 @@ static enum status bootstrap_take(struct node *node, struct bytes map, uint64_t 
 	enum status status = cluster_map_decode(map, node->bootstrap_map);
 
 	if (status != STATUS_OK) {
-		*why = "the map in the answer does not decode";
+		*why = "cannot decode the received cluster map";
 		return status;
 	}
 	if (strcmp(node->bootstrap_map->name, node->cluster_name) != 0) {
-		*why = "that is another cluster";
+		*why = "the peer belongs to another cluster";
 		return STATUS_CONFLICT;
 	}
 	own = map_node_find(node->bootstrap_map, id);
 	if (own == NULL || !place_equal(&own->place, &node->options.place) ||
 		own->incarnation != node->identity.incarnation) {
-		*why = "the answer's map does not hold this node";
+		*why = "the received cluster map does not list this node";
 		return STATUS_NOT_FOUND;
 	}
 	node->bootstrap = true;
@@ -543,17 +545,17 @@ static enum status directory_take(struct node *node, struct bytes bytes, const c
 	node->stranger_ns = 0;
 	status = cluster_map_decode(bytes, map);
 	if (status != STATUS_OK) {
-		*why = "the map in the answer does not decode";
+		*why = "cannot decode the received cluster map";
 		return status;
 	}
 	if (memcmp(map->cluster, node->identity.cluster, 16) != 0) {
-		*why = "that is another cluster";
+		*why = "the peer belongs to another cluster";
 		return STATUS_CONFLICT;
 	}
 	own = map_node_find(map, node->identity.node);
 	if (own == NULL || own->incarnation != node->identity.incarnation ||
 		map->epoch <= node_map_in_force(node)->epoch) {
-		*why = "that map is no newer, or does not name this node";
+		*why = "the received cluster map is stale or does not list this node";
 		return STATUS_NOT_FOUND;
 	}
 	node->directory = true;
@@ -576,7 +578,7 @@ enum status node_mapped(struct node *node, const struct message *message, struct
 	status = bootstrap_take(node, message->map_reply.map, node->identity.node, why);
 	if (status == STATUS_OK && memcmp(node->bootstrap_map->cluster, node->identity.cluster, 16) != 0) {
 		node->bootstrap = false;
-		*why = "that is another cluster";
+		*why = "the peer belongs to another cluster";
 		return STATUS_CONFLICT;
 	}
 	if (status != STATUS_OK)

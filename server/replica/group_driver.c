@@ -533,9 +533,8 @@ static void birth_undo(const struct driver *driver)
 {
 	enum status status = engine_remove(driver->options.engines, driver->options.replica);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		log_warn("a replica could neither be made nor what was begun of it be removed",
-			LOG_H("group", driver->options.group), LOG_U("replica", driver->options.replica),
-			LOG_S("status", status_name(status)));
+		log_warn("cannot create a replica or remove its partial files", LOG_H("group", driver->options.group),
+			LOG_U("replica", driver->options.replica), LOG_S("status", status_name(status)));
 }
 
 enum status driver_create(const struct driver_options *options, const struct membership *membership,
@@ -632,7 +631,7 @@ void driver_close(struct driver *driver)
 	if (!driver->failed && driver->started && status == STATUS_OK)
 		status = engine_flush(driver->engine, &flushed);
 	if (status != STATUS_OK)
-		log_warn("a replica was closed without its engine flushed: the journal has what is missing",
+		log_warn("replica closed without an engine flush; the journal will be replayed",
 			LOG_H("group", driver->options.group), LOG_S("status", status_name(status)));
 	engine_close(driver->engine);
 	driver_free(driver);

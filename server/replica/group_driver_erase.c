@@ -119,7 +119,7 @@ static bool sweep(struct driver *driver, struct node_time time)
 	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
 		driver->flush.restore_due = true;
 	else if (status != STATUS_OK && status != STATUS_NO_MEMORY)
-		driver_engine_failed(driver, status, "what ended could not be erased");
+		driver_engine_failed(driver, status, "cannot erase deleted data");
 	if (status != STATUS_OK)
 		erase->swept = false;
 	else

@@ -236,7 +236,7 @@ static bool cleaned(struct driver *driver, enum status status)
 	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
 		driver->flush.restore_due = true;
 	else if (status != STATUS_OK)
-		driver_engine_failed(driver, status, "what ends next could not be looked at");
+		driver_engine_failed(driver, status, "cannot read the expiry index");
 	return status == STATUS_OK;
 }
 

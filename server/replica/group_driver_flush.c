@@ -62,7 +62,7 @@ static void no_space(struct driver *driver, struct node_time time)
 	driver->flush.retry_ns = time.now_ns + (uint64_t)FLUSH_RETRY_MS * 1000000;
 	if (!driver->flush.no_space)
 		log_warn("a replica's disk is full", LOG_H("group", driver->options.group),
-			LOG_S("effect", "reads go on; writes do until its memory is full"));
+			LOG_S("effect", "reads continue; writes continue until the memtable is full"));
 	driver->flush.no_space = true;
 }
 
@@ -70,7 +70,7 @@ static void flushed_again(struct driver *driver)
 {
 	driver->flush.retry_ns = 0;
 	if (driver->flush.no_space)
-		log_info("a replica's disk has room again", LOG_H("group", driver->options.group));
+		log_info("a replica's disk has free space again", LOG_H("group", driver->options.group));
 	driver->flush.no_space = false;
 }
 
@@ -94,7 +94,7 @@ static void restore(struct driver *driver, struct node_time time)
 			status = driver_apply_again(driver, applied);
 	}
 	if (status != STATUS_OK) {
-		driver_engine_failed(driver, status, "the engine could not be brought back after its disk was full");
+		driver_engine_failed(driver, status, "cannot resume the engine after a full disk");
 		return;
 	}
 	assert(driver->applied == applied);

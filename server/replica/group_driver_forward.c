@@ -157,7 +157,7 @@ void driver_forward_some(struct driver *driver, uint32_t count)
 		scratch->entries[i] = proposals->entries[at];
 		scratch->bodies[i] = buffer_bytes(proposals->about[at].body);
 		if (forward_keep(driver, &proposals->entries[at], &proposals->about[at]) != STATUS_OK) {
-			driver_fail(driver, STATUS_NO_MEMORY, "no memory to await a forwarded write");
+			driver_fail(driver, STATUS_NO_MEMORY, "out of memory while forwarding a write");
 			return;
 		}
 	}
@@ -181,7 +181,7 @@ void driver_forward_seen(struct driver *driver, const struct entry *entry, struc
 		.times.ns = { [WRITE_HANDED] = forward.proposal.handed_ns, [WRITE_LOGGED] = driver->now_ns } };
 	buffer_unref(forward.proposal.body);
 	if (waiters_push(&driver->waiters, waiter) != STATUS_OK)
-		driver_fail(driver, STATUS_NO_MEMORY, "no memory to await a forwarded write");
+		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while forwarding a write");
 }
 
 void driver_forward_refused(struct driver *driver, const struct message *message)

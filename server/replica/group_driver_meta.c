@@ -175,7 +175,8 @@ void meta_apply_batch(struct driver *driver)
 		driver->flush.restore_due = true;
 	else if (status == STATUS_UNSUPPORTED)
 		driver_engine_failed(driver, status,
-			"this version is too old for the cluster's feature level: install the one that its nodes run");
+			"this version is too old for the cluster's feature level: install the version that the other "
+			"nodes run");
 	else if (status != STATUS_OK)
 		driver_engine_failed(driver, status, "a committed change of the cluster map could not be applied");
 }

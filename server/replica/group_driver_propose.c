@@ -18,7 +18,7 @@ void driver_tell(struct driver *driver, uint64_t token, const struct driver_outc
 static void refuse_later(struct driver *driver, uint64_t token, enum status status)
 {
 	if (refusals_push(&driver->refusals, (struct refusal){ token, status }) != STATUS_OK)
-		driver_fail(driver, STATUS_NO_MEMORY, "no memory to answer a proposal");
+		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while answering a proposal");
 }
 
 static void gather(struct driver *driver, struct buffer *body, uint64_t key_hash, uint64_t token)
@@ -117,7 +117,7 @@ void driver_read(struct driver *driver, uint64_t token, struct node_time time)
 {
 	(void)time;
 	if (tokens_push(&driver->reads_gathered, token) != STATUS_OK)
-		driver_fail(driver, STATUS_NO_MEMORY, "no memory to keep a read");
+		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while queuing a read");
 }
 
 /* How many of the gathered proposals go together now. */
@@ -181,7 +181,7 @@ static void proposals_accepted(struct driver *driver, uint32_t count)
 		struct waiter waiter = { entry->index, entry->term, proposal->token, proposal->doubtful,
 			.times.ns = { [WRITE_HANDED] = driver->now_ns, [WRITE_LOGGED] = driver->now_ns } };
 		if (waiters_push(&driver->waiters, waiter) != STATUS_OK)
-			driver_fail(driver, STATUS_NO_MEMORY, "no memory to await a proposal");
+			driver_fail(driver, STATUS_NO_MEMORY, "out of memory while tracking a proposal");
 	}
 	proposals_pop(proposals, count);
 }
@@ -322,7 +322,7 @@ void driver_rounds_look_again(struct driver *driver)
 			continue;
 		for (size_t n = 0; n < round->tokens.count; n++)
 			if (tokens_push(&driver->reads_gathered, round->tokens.at[n]) != STATUS_OK)
-				driver_fail(driver, STATUS_NO_MEMORY, "no memory to keep a read");
+				driver_fail(driver, STATUS_NO_MEMORY, "out of memory while queuing a read");
 		tokens_deinit(&round->tokens);
 		*round = (struct read_round){ 0 };
 	}

@@ -178,6 +178,6 @@ void driver_repair_received(struct driver *driver, const struct message *message
 	if (driver->missing_count > 0 && driver->missing_count < before)
 		ask(driver, time); /* without progress only at the deadline */
 	else if (driver->missing_count == 0 && driver->repaired_membership)
-		driver_fail(driver, STATUS_CORRUPT, "a membership was repaired in the journal: start again");
+		driver_fail(driver, STATUS_CORRUPT, "a membership entry was repaired in the journal; restart the node");
 	repair_settle(driver);
 }

@@ -37,7 +37,7 @@ static void begin(struct driver *driver, const char *what)
 		driver_fail(driver, STATUS_CORRUPT, what);
 		return;
 	}
-	log_warn("a replica's engine is damaged: its state is fetched from its leader",
+	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
 		LOG_H("group", driver->options.group), LOG_S("found", what));
 	driver->reseed = (struct reseeding){ .running = true, .ask_ns = driver->now_ns };
 	driver->flush.restore_due = driver->flush_due = false;
@@ -82,9 +82,9 @@ enum status reseed_open(struct driver *driver, bool behind)
 	int own = membership_find(&driver->membership, driver->options.replica); /* its own word is lost */
 	if (driver->options.witness || (own >= 0 && member_is_witness(&driver->membership.at[own])))
 		return STATUS_CORRUPT;
-	log_warn("a replica's engine is damaged: its state is fetched from its leader",
+	log_warn("a replica's engine is damaged; fetching a snapshot from the leader",
 		LOG_H("group", driver->options.group),
-		LOG_S("found", behind ? "it is older than the journal's begin" : "at the start"));
+		LOG_S("found", behind ? "the engine is older than the first journal entry" : "at startup"));
 	driver->reseed.running = true;
 	return engine_open_damaged(driver->options.engines, driver->options.replica, &driver->engine);
 }
@@ -95,7 +95,7 @@ void reseed_ended(struct driver *driver)
 	if (!driver->reseed.running)
 		return;
 	driver->reseed = (struct reseeding){ .mended = true };
-	log_info("a replica's damaged engine is replaced by its leader's state", LOG_H("group", driver->options.group),
+	log_info("replaced a damaged engine with the leader's snapshot", LOG_H("group", driver->options.group),
 		LOG_U("index", driver->applied));
 }
 
@@ -177,7 +177,7 @@ void driver_reseed_expired(struct driver *driver, struct node_time time)
 		return;
 	reseed->all_damaged = all_damaged(driver, time.now_ns) ? reseed->all_damaged + 1 : 0;
 	if (reseed->all_damaged == ROUNDS_MAX) {
-		driver_fail(driver, STATUS_CORRUPT, "every copy of a shard is damaged: there is none to mend it from");
+		driver_fail(driver, STATUS_CORRUPT, "every copy of a shard is damaged, so it cannot be repaired");
 		return;
 	}
 	reseed->ask_ns = time.now_ns + round_ns(driver);

@@ -148,7 +148,7 @@ enum status state_fence(
 		return STATUS_BUSY;
 	enum status status = fence_keep(driver, command);
 	if (status != STATUS_OK) {
-		driver_fail(driver, status, "no memory to keep a fence");
+		driver_fail(driver, status, "out of memory while storing a fence");
 		return status;
 	}
 	uint8_t key[FENCE_KEY_SIZE];

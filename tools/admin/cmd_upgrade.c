@@ -90,7 +90,7 @@ static const char *obstacle(const struct upgrade *upgrade)
 	if (upgrade->silent > 0)
 		return "start the unreachable nodes, or drain and decommission them";
 	if (!feature_range_has(feature_range_own, upgrade->next))
-		return "this domctl is too old itself: finalize with the new version of domctl";
+		return "this domctl is too old: finalize with the new version of domctl";
 	return NULL;
 }
 
@@ -125,7 +125,7 @@ static int upgrade_step(struct session *session, bool finalizing)
 		fprintf(stderr, "nothing to finalize: no node supports a feature level above %u\n", upgrade.next);
 	else if (in_the_way != NULL)
 		code = fail(invocation, "DOM-S008", "the upgrade cannot be finalized yet", in_the_way,
-			"%u nodes of an older version, %u that do not answer", upgrade.behind, upgrade.silent);
+			"outdated nodes: %u, unreachable nodes: %u", upgrade.behind, upgrade.silent);
 	else if (finalizing)
 		code = finalize(session, &upgrade);
 	else

@@ -255,7 +255,7 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
 	text_add(&text, write ? " does not allow writes from " : " does not allow reads from ");
-	text_add(&text, place->text[0] != '\0' ? place->text : "an identity without a place");
+	text_add(&text, place->text[0] != '\0' ? place->text : "a certificate without a place");
 	text_add(&text, write ? "; use a client in a place listed in write_from"
 			      : "; use a client in a place listed in read_from");
 	return false;

@@ -32,7 +32,7 @@ static void test_resolving(void **state)
 		{ "us/us-east-1", "else", NULL, true, STATUS_OK, EVERYWHERE, NULL },
 		{ "us/us-east-1", "a-single-key", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "eu-only" },
 		{ "us/us-east-1", "a-single-key2", NULL, false, STATUS_OK, EVERYWHERE, NULL },
-		{ "", "else", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "an identity without a place" },
+		{ "", "else", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "a certificate without a place" },
 		{ "mars/base-1", "else", NULL, false, STATUS_RESIDENCY_REFUSED, 0, "mars/base-1" },
 	};
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
