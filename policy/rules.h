@@ -123,5 +123,8 @@ void policy_encode(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
+/* Buffer sizes for the longest selector list and policy description. A policy has six selector lists, plus
+ * copy_in and ack.all_of, which are half as long and leave room for the other fields. */
+enum { SELECTORS_TEXT_MAX = SELECTORS_MAX * (SELECTOR_TEXT_MAX + 2), POLICY_TEXT_MAX = 8 * SELECTORS_TEXT_MAX };
 
 #endif

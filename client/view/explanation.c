@@ -106,7 +106,7 @@ json_t *explanation_item(const struct explanation *explanation)
 	const struct policy *policy = judgement->policy;
 	const struct latency_estimate *estimate = &explanation->path.estimate;
 	json_t *item = json_object();
-	char hash[24], binding[1200], ack[96], lead[512] = "", description[1024] = "";
+	char hash[24], binding[1200], ack[96], lead[SELECTORS_TEXT_MAX] = "", description[POLICY_TEXT_MAX] = "";
 	struct text text;
 
 	snprintf(hash, sizeof(hash), "%016llx", (unsigned long long)hash_key(explanation->key));

@@ -24,7 +24,7 @@ void judge_policy(const struct policy *policy, const struct site *site, bool wri
 {
 	const struct selectors *allowed = write ? &policy->write_from : &policy->read_from;
 	const char *field = write ? "write_from" : "read_from";
-	char list[512];
+	char list[SELECTORS_TEXT_MAX];
 
 	selectors_text(allowed, list, sizeof(list));
 	judgement->policy = policy;

@@ -10,8 +10,8 @@ struct judgement {
 	const struct map_binding *binding; /* that decided; NULL: none covers the key */
 	const struct policy *policy;
 	const struct map_shard *shard;
-	char rule[600];	   /* "read_from = [eu, uk]" */
-	char reason[1024]; /* refused: why */
+	char rule[SELECTORS_TEXT_MAX + 16];    /* "read_from = [eu, uk]" */
+	char reason[SELECTORS_TEXT_MAX + 512]; /* refused: why */
 	char cure[320];
 };
 /* place: of the client, from its certificate or as asked for. */

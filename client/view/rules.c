@@ -20,7 +20,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 {
 	static const char *const acks[] = { "majority", "copies", "regions", "all_of" };
 	json_t *item = json_object(), *copy_in = json_object();
-	char line[1024], ack[64];
+	char line[POLICY_TEXT_MAX], ack[64];
 	struct text text;
 	unsigned bindings = 0, shards = 0;
 

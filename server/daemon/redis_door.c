@@ -22,6 +22,7 @@ enum { EXIT_OTHER = 1 };
 
 static_assert(sizeof(((struct redis_placement *)0)->policy) == POLICY_NAME_MAX, "a policy's name fits");
 static_assert(sizeof(((struct redis_placement *)0)->copies[0].place) >= PLACE_TEXT_MAX, "a place fits");
+static_assert(sizeof(((struct redis_placement *)0)->rules) >= POLICY_TEXT_MAX, "the longest rules fit");
 static_assert((int)CONFIG_PREFIX_MAX == (int)REDIS_PREFIX_MAX, "a prefix that is accepted fits");
 static_assert((int)CONFIG_DATABASES_MAX == (int)REDIS_DATABASES_MAX, "likewise");
 static_assert((int)CONFIG_USER_NAME_MAX == (int)REDIS_USER_MAX, "a name that is accepted fits");

@@ -197,7 +197,7 @@ const struct policy_field_entry *policy_field_find(const char *name)
 
 json_t *policy_summary(const struct policy *policy)
 {
-	char line[4096];
+	char line[POLICY_TEXT_MAX];
 	struct text text;
 
 	if (policy == NULL)

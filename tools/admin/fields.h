@@ -7,7 +7,7 @@
 
 #include "policy/rules.h"
 
-enum { FIELD_TEXT_MAX = 2048 };
+enum { FIELD_TEXT_MAX = SELECTORS_TEXT_MAX };
 struct policy_field_entry {
 	const char *name, *values, *standard, *meaning, *example;
 	void (*write)(const struct policy *policy, struct text *text);

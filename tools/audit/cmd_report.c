@@ -12,8 +12,6 @@
 #include "tools/cli/output.h"
 #include "tools/audit/stays.h"
 
-enum { RULES_TEXT_MAX = 4096 };
-
 /* --- rows: one policy on one node -------------------------------------------------------------------- */
 
 struct collecting {
@@ -187,7 +185,7 @@ static void page_policy(FILE *out, const struct auditing *auditing, const json_t
 	static const char *const fields[] = { "place", "copies", "copies_ever", "to_leave", "to_purge", "purged",
 		"longest_purge_ms", "late", "from", "until", "snapshots_in", "snapshots_out", NULL };
 	const struct audit_policy *policy = newest(auditing, name);
-	static char rules[RULES_TEXT_MAX];
+	static char rules[POLICY_TEXT_MAX];
 	const json_t *row;
 	struct text text;
 	size_t at;

@@ -2,16 +2,18 @@
 #include "tools/cli/output.h"
 
 #include <assert.h>
+#include <float.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/text.h"
 #include "base/units.h"
 
-enum { COLUMNS_MAX = 24, CELL_MAX = 512 };
+enum { COLUMNS_MAX = 24 };
+/* A wider cell overflows its column, so that one large value does not pad every row. */
+enum { COLUMN_WIDTH_MAX = 511 };
 
 static enum color wanted_color = COLOR_AUTO;
 
@@ -48,41 +50,6 @@ const char *paint(FILE *stream, enum paint paint)
 
 /* --- tables ---------------------------------------------------------------------------------------- */
 
-static void cell(char out[CELL_MAX], const json_t *value, uint8_t form)
-{
-	struct text text;
-
-	text_init(&text, out, CELL_MAX);
-	if (value == NULL || json_is_null(value)) {
-		text_add(&text, "-");
-	} else if (json_is_string(value)) {
-		text_add(&text, json_string_length(value) == 0 ? "\"\"" : json_string_value(value));
-	} else if (json_is_boolean(value)) {
-		text_add(&text, json_is_true(value) ? "yes" : "no");
-	} else if (json_is_number(value)) {
-		if (form == FORM_MS)
-			snprintf(out, CELL_MAX, "%.1f", json_number_value(value) / 1000);
-		else if (form == FORM_ONE_DECIMAL || json_is_real(value))
-			snprintf(out, CELL_MAX, "%.1f", json_number_value(value));
-		else
-			snprintf(out, CELL_MAX, "%lld", (long long)json_integer_value(value));
-	} else if (json_is_array(value)) {
-		for (size_t i = 0; i < json_array_size(value); i++) {
-			char part[CELL_MAX];
-
-			cell(part, json_array_get(value, i), form);
-			text_add(&text, i == 0 ? "" : ",");
-			text_add(&text, part);
-		}
-		if (json_array_size(value) == 0)
-			text_add(&text, "-");
-	} else if (json_is_string(json_object_get(value, "name"))) {
-		text_add(&text, field_text(value, "name"));
-	} else {
-		text_add(&text, "{}");
-	}
-}
-
 /* How wide it stands: characters of UTF-8, not bytes. */
 static size_t width_of(const char *text)
 {
@@ -99,15 +66,61 @@ static void pad(FILE *out, size_t count)
 		fputc(' ', out);
 }
 
-static void put_cell(FILE *out, const char *text, size_t width, bool right, bool last)
+static size_t write_text(FILE *out, const char *text)
 {
-	size_t have = width_of(text);
+	if (out != NULL)
+		fputs(text, out);
+	return width_of(text);
+}
 
-	if (right)
-		pad(out, width - have);
-	fputs(text, out);
-	if (!right && !last)
-		pad(out, width - have);
+/* Writes the whole value and returns its width. If out is NULL, only measures it. */
+static size_t write_value(FILE *out, const json_t *value, uint8_t form)
+{
+	char number[DBL_MAX_10_EXP + 8];
+	size_t width = 0;
+
+	if (value == NULL || json_is_null(value))
+		return write_text(out, "-");
+	if (json_is_string(value))
+		return write_text(out, json_string_length(value) == 0 ? "\"\"" : json_string_value(value));
+	if (json_is_boolean(value))
+		return write_text(out, json_is_true(value) ? "yes" : "no");
+	if (json_is_object(value))
+		return write_text(
+			out, json_is_string(json_object_get(value, "name")) ? field_text(value, "name") : "{}");
+	if (json_is_array(value)) {
+		for (size_t i = 0; i < json_array_size(value); i++) {
+			width += write_text(out, i == 0 ? "" : ",");
+			width += write_value(out, json_array_get(value, i), form);
+		}
+		return json_array_size(value) == 0 ? write_text(out, "-") : width;
+	}
+	if (form == FORM_MS)
+		snprintf(number, sizeof(number), "%.1f", json_number_value(value) / 1000);
+	else if (form == FORM_ONE_DECIMAL || json_is_real(value))
+		snprintf(number, sizeof(number), "%.1f", json_number_value(value));
+	else
+		snprintf(number, sizeof(number), "%lld", (long long)json_integer_value(value));
+	return write_text(out, number);
+}
+
+/* Like write_value for the item's field in this column, or for the column's title if item is NULL. */
+static size_t write_field(FILE *out, const json_t *item, const struct column *column)
+{
+	if (item == NULL)
+		return write_text(out, column->title);
+	return write_value(out, field_of(item, column->field), column->form);
+}
+
+static void put_cell(FILE *out, const json_t *item, const struct column *column, size_t width, bool last)
+{
+	size_t have = write_field(NULL, item, column), padding = have < width ? width - have : 0;
+
+	if (column->right)
+		pad(out, padding);
+	write_field(out, item, column);
+	if (!column->right && !last)
+		pad(out, padding);
 	if (!last)
 		fputs("  ", out);
 }
@@ -116,7 +129,6 @@ void output_table(FILE *out, const json_t *items, const struct column *columns, 
 {
 	const struct column *shown[COLUMNS_MAX];
 	size_t widths[COLUMNS_MAX], count = 0;
-	char text[CELL_MAX];
 
 	for (const struct column *column = columns; column->title != NULL; column++) {
 		if (column->wide && !wide)
@@ -124,23 +136,20 @@ void output_table(FILE *out, const json_t *items, const struct column *columns, 
 		assert(count < COLUMNS_MAX);
 		widths[count] = width_of(column->title);
 		for (size_t i = 0; i < json_array_size(items); i++) {
-			size_t width;
+			size_t width = write_field(NULL, json_array_get(items, i), column);
 
-			cell(text, field_of(json_array_get(items, i), column->field), column->form);
-			width = width_of(text);
-			widths[count] = width > widths[count] ? width : widths[count];
+			if (width > widths[count] && width <= COLUMN_WIDTH_MAX)
+				widths[count] = width;
 		}
 		shown[count++] = column;
 	}
 	fputs(paint(out, PAINT_HEAD), out);
 	for (size_t c = 0; c < count; c++)
-		put_cell(out, shown[c]->title, widths[c], shown[c]->right, c + 1 == count);
+		put_cell(out, NULL, shown[c], widths[c], c + 1 == count);
 	fprintf(out, "%s\n", paint(out, PAINT_OFF));
 	for (size_t i = 0; i < json_array_size(items); i++) {
-		for (size_t c = 0; c < count; c++) {
-			cell(text, field_of(json_array_get(items, i), shown[c]->field), shown[c]->form);
-			put_cell(out, text, widths[c], shown[c]->right, c + 1 == count);
-		}
+		for (size_t c = 0; c < count; c++)
+			put_cell(out, json_array_get(items, i), shown[c], widths[c], c + 1 == count);
 		fputc('\n', out);
 	}
 }
@@ -171,10 +180,8 @@ bool output_machine(const struct invocation *invocation, const char *kind, const
 			dump(json_array_get(items, i), JSON_COMPACT);
 	} else if ((invocation->output == OUTPUT_NAME || invocation->quiet) && name_field != NULL) {
 		for (size_t i = 0; i < json_array_size(items); i++) {
-			char text[CELL_MAX];
-
-			cell(text, field_of(json_array_get(items, i), name_field), FORM_PLAIN);
-			puts(text);
+			write_value(stdout, field_of(json_array_get(items, i), name_field), FORM_PLAIN);
+			putchar('\n');
 		}
 	} else {
 		return false;
