@@ -197,6 +197,7 @@ int run_policy_test(const struct invocation *invocation)
 			"pass the full place, such as --from eu/ie/eu-west-1, or pass --endpoint", "--from is '%s'",
 			from);
 	if (code == EXIT_OK && !output_machine(invocation, "Verdict", NULL, items, "allowed")) {
+		rules_warn_bindings(&file);
 		for (size_t i = 0; i < json_array_size(items); i++)
 			print_verdict(json_array_get(items, i), json_array_size(items) == 1);
 	}

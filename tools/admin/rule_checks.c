@@ -87,6 +87,11 @@ void rules_warn_new_region(const struct cluster_map *map, const struct map_regio
 void rules_warn_file(const struct cluster_map *map, const struct policy_file *file)
 {
 	warn_policies(map, NULL, file->policies, file->policy_count);
+	rules_warn_bindings(file);
+}
+
+void rules_warn_bindings(const struct policy_file *file)
+{
 	for (uint32_t i = 0; i < file->binding_count; i++) {
 		const struct binding_text *binding = &file->bindings[i];
 		rules_warn_prefix(bytes_of(binding->bytes, binding->size), binding->exact, binding->line);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 #include "base/units.h"
@@ -244,6 +245,19 @@ static bool take_flag(int argc, char *const argv[], int *at, struct invocation *
 	return give(invocation, flag, origin, equals != NULL ? equals : argv[++*at], complaint);
 }
 
+/* Returns the `key` subcommand that a user of redis-cli or etcdctl means by this word, or NULL. */
+static const char *intended_key_verb(const char *word)
+{
+	static const char *const verbs[][2] = { { "get", "get" }, { "put", "put" }, { "set", "put" },
+		{ "del", "delete" }, { "scan", "scan" }, { "txn", "txn" }, { "watch", "watch" } };
+
+	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
+		if (strcasecmp(word, verbs[i][0]) == 0)
+			return verbs[i][1];
+	}
+	return NULL;
+}
+
 static bool unknown_word(struct complaint *complaint, const char *noun, const char *word)
 {
 	const char *candidates[CANDIDATES_MAX], *nearest;
@@ -258,7 +272,9 @@ static bool unknown_word(struct complaint *complaint, const char *noun, const ch
 	nearest = strlen(word) > TEXT_WORD_MAX ? NULL : text_nearest(word, candidates, count);
 	snprintf(what, sizeof(what), noun == NULL ? "unknown command '%.64s'" : "%2$s has no subcommand '%1$.64s'",
 		word, noun);
-	if (nearest != NULL)
+	if ((noun == NULL || strcmp(noun, "key") == 0) && intended_key_verb(word) != NULL)
+		snprintf(cure, sizeof(cure), "did you mean `domctl key %s`?", intended_key_verb(word));
+	else if (nearest != NULL)
 		snprintf(cure, sizeof(cure), "did you mean `domctl %s%s%s`?", noun == NULL ? "" : noun,
 			noun == NULL ? "" : " ", nearest);
 	else

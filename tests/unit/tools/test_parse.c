@@ -147,6 +147,8 @@ static void unknown_words_name_the_nearest(void **state)
 	} cases[] = {
 		{ "kye get x", "DOM-U001", "`domctl key`" },
 		{ "key gte x", "DOM-U001", "`domctl key get`" },
+		{ "key set x y", "DOM-U001", "`domctl key put`" },
+		{ "GET x", "DOM-U001", "`domctl key get`" },
 		{ "key", "DOM-U001", "domctl help key" },
 		{ "", "DOM-U001", "domctl help" },
 		{ "key scan p --limt 3", "DOM-U002", "--limit" },
