@@ -43,8 +43,8 @@ static inline const char *feature_refusal(struct feature_range range, uint8_t le
 		return NULL;
 	return level > range.newest
 		       ? "too old for the cluster's feature level: install the version that its nodes run"
-		       : "too new for the cluster's feature level: first bring all nodes to the version before, and "
-			 "finalize that upgrade";
+		       : "too new for the cluster's feature level: first upgrade all nodes to the previous version, "
+			 "then finalize that upgrade";
 }
 
 #endif

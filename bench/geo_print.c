@@ -139,8 +139,8 @@ static void print_verdict(const struct geo_run *run, FILE *out)
 			verdict->session_violations);
 	if (verdict->stale_reads > 0)
 		fprintf(out,
-			"staleness told: p99 %" PRIu32 " ms, max %" PRIu32
-			" ms (%zu reads), %zu of them below the true one or above the bound\n",
+			"reported staleness: p99 %" PRIu32 " ms, max %" PRIu32
+			" ms (%zu reads), %zu understated or above the bound\n",
 			verdict->staleness_p99_ms, verdict->staleness_max_ms, verdict->stale_reads,
 			verdict->stale_violations);
 	if (verdict->why[0] != '\0')

@@ -6,39 +6,39 @@
 help:
 	@printf '%s\n' \
 	  'make                 server, client library, tools            build/release/{bin,lib}' \
-	  'make deps            install what is missing (Debian packages; root or sudo)' \
-	  'make test-deps       install what checks and tests need beyond that' \
+	  'make deps            install the build dependencies (Debian packages; needs root or sudo)' \
+	  'make test-deps       install the dependencies of all tests and checks' \
 	  'make test            build, unit tests, simulator and a few cluster tests; STAGES="unit purity" picks stages' \
 	  'make test-extended   the rest of CI: lint, sanitizers, fuzzers, mutants, compat, cluster tests (.ci/run runs both)' \
 	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
 	  'make compat          data, nodes and clients of the last release against this tree (needs git history)' \
 	  'make rocksdb-versions   storage tests against RocksDB 8, 9 and 10 from conda-forge (micromamba)' \
 	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts: hours' \
-	  'make check           the quick part: format, layers, build, purity, asserts, unit' \
-	  'make unit            unit tests; FILTER=unit/base narrows the programs, UNIT_TEST=name their tests' \
-	  'make sim             simulator; SEED=n replays one run, RUNS=n makes many, JOBS=n at once; SCENARIO=name' \
-	  'make mutants         known bugs brought back, each killed by a test; FILTER=name' \
-	  'make idle            what ten thousand idle groups cost' \
+	  'make check           fast checks: format, layers, build, purity, asserts, unit' \
+	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
+	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name' \
+	  'make mutants         check that the tests detect reintroduced bugs; FILTER=name' \
+	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header' \
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
-	  'make format          rewrite the sources in the house format' \
+	  'make format          format the sources with clang-format' \
 	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, man pages, systemd unit' \
 	  'make deb             Debian packages in build/deb; needs debhelper' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
-	  'make cluster         real processes through faults; FILTER=kill narrows them' \
-	  'make upgrade-from    a cluster of an older commit is upgraded to this tree; REVISION=HEAD~1' \
+	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
+	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
 	  'make fuzz            FUZZ_SECONDS=60 each: frames, policy and topology files, journal segments, ledgers, HTTP, Redis' \
 	  'make fresh           the tutorial and the packages in new Debian roots (root, debhelper, debootstrap)' \
-	  'make tsan-lan3 idle  three nodes under ThreadSanitizer; 10,000 idle groups' \
-	  'make wanlab          the WAN lab alone (bench/wan; root to run it)' \
-	  'make bench-throughput   writes per second beside etcd (etcd-server golang-go golang-etcd-server-dev)' \
-	  'make bench-redis        the Redis protocol beside redis-server (make test-deps); ROUNDS=' \
-	  'make bench-geo          reads and writes between regions beside the floor, etcd and faults; QUICK=1, MAPS=wan3; root' \
-	  'make bench-deps         install what the benchmarks need beyond that' \
+	  'make tsan-lan3       three nodes under ThreadSanitizer' \
+	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
+	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
+	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS=' \
+	  'make bench-geo          cross-region latency and failover, compared with etcd; QUICK=1, MAPS=wan3; root' \
+	  'make bench-deps         install the benchmark dependencies' \
 	  'make clean' \
 	  '' \
-	  'With any of them:    VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1'
+	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1'
 
 # --- dependencies --------------------------------------------------------------------------------
 # package=probe: what proves that it is there (tests/checks/deps).
@@ -74,7 +74,7 @@ format:
 	$(Q)$(CLANG_FORMAT) -i $(FORMAT_FILES)
 check-format:
 	@$(CLANG_FORMAT) --version >/dev/null
-	@$(CLANG_FORMAT) --dry-run -Werror $(FORMAT_FILES) 2>&1 | sed -n 's/^\([^ :]*\):[0-9].* error: .*/check-format: \1 is not in the house format/p' | uniq | \
+	@$(CLANG_FORMAT) --dry-run -Werror $(FORMAT_FILES) 2>&1 | sed -n 's/^\([^ :]*\):[0-9].* error: .*/check-format: \1 is not formatted/p' | uniq | \
 	  { ! grep .; } || { echo "check-format: run  make format  (it is pinned to clang-format 14; here: $$($(CLANG_FORMAT) --version))"; exit 1; }
 
 # --- checks of the tree ----------------------------------------------------------------------------
@@ -157,7 +157,7 @@ install: all
 # Debian packages, in build/deb; needs debhelper. They have the console where npm can build it.
 .PHONY: deb
 deb:
-	$(Q)+command -v npm >/dev/null && $(MAKE) --no-print-directory console || echo "deb: the packages will have no console: it takes npm"
+	$(Q)+command -v npm >/dev/null && $(MAKE) --no-print-directory console || echo "deb: warning: packaging without the web console; building it needs npm and its registry"
 	$(Q)deploy/build-deb $(VERSION) $(BUILD)/deb $(CONSOLE)
 
 .PHONY: clean

@@ -77,7 +77,7 @@ static void print_status(const struct session *session, const struct health *hea
 		{ .title = "ALIVE", .field = "alive", .right = true },
 		{ .title = "SHARDS", .field = "shards", .right = true },
 		{ .title = "LEADERS", .field = "leaders", .right = true },
-		{ .title = "UNDER-COPIED", .field = "under_copied", .right = true }, { 0 } };
+		{ .title = "UNDER-REPLICATED", .field = "under_copied", .right = true }, { 0 } };
 	static const struct column nodes[] = { { .title = "NODE", .field = "node", .right = true },
 		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "state" },
 		{ .title = "REPLICAS", .field = "replicas", .right = true },

@@ -186,7 +186,7 @@ const struct error_code error_codes[] = {
 		"leak: a key or value is on a node that its policy forbids, or in a file that should hold no\n"
 		"user data, such as a log or the ledger. stray: it is on an allowed node that has no replica\n"
 		"of the shard. missing: it was not found on a replica, which makes the scan inconclusive; a\n"
-		"lagging replica can cause this. See docs/concepts/policy.md." },
+		"lagging replica can cause this. See docs/operations/monitoring.md." },
 	{ "DOM-S006", EXIT_PARTIAL, "the residency scan is incomplete",
 		"A node was unreachable, does not support scanning, or could not read a file. No problem was\n"
 		"found elsewhere. `-o wide` gives the reason for each node." },
