@@ -86,7 +86,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has a full disk and refuses writes"
-          action: "Enlarge the volume or free space on it. Do not delete files in the data directory. See docs/operations/recovery.md#full-disk."
+          action: "Enlarge the volume or free space on it. Do not delete files in the data directory. See docs/operations/recovery.md#full-or-slow-disk."
 
       - alert: DomicileEraseLate
         expr: domicile_erase_late > 0
