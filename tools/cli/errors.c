@@ -250,7 +250,7 @@ int fail(
 	const struct invocation *invocation, const char *code, const char *what, const char *cure, const char *why, ...)
 {
 	const struct error_code *error = error_code_find(code);
-	char reason[2048] = "";
+	char reason[4096] = "";
 	va_list list;
 
 	assert(error != NULL);
