@@ -16,6 +16,7 @@
 #include "server/metrics/metrics.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/redis/connection_limit.h"
+#include "storage/engine/table_files.h"
 
 /* A condition outlasts its last event by this long, so that it does not flap. */
 static const uint64_t CONDITION_HOLD_NS = 3000000000;
@@ -123,7 +124,9 @@ void resources_update(struct resources *resources)
 	struct server *server = resources->server;
 
 	resources->demand = current_demand(server);
-	struct connection_limits limits = connection_limits_derive(&resources->demand);
+	struct descriptor_demand outside_pool = resources->demand;
+	outside_pool.limit -= table_files_pool(outside_pool.limit);
+	struct connection_limits limits = connection_limits_derive(&outside_pool);
 	resources->ports[PORT_NATIVE] = listener_limit_connections(server->listener, &limits);
 	if (server->web)
 		resources->ports[PORT_HTTP] = web_limit_connections(server->web, limits.http);

@@ -31,6 +31,7 @@ struct apply {
 	bool ended; /* the entry at hand found a value that had reached its end, and took it away */
 	struct engine_batch *batch;
 	struct overlay overlay;
+	size_t found_size; /* Bytes of the row that state_of last read from the engine; 0 if it read none. */
 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
@@ -51,6 +52,7 @@ enum status stored_value_decode(struct bytes row, struct stored_value *value)
 /* What the key has at this point of the batch. */
 static enum status state_of(struct driver *driver, struct apply *apply, struct bytes key, struct key_state *state)
 {
+	apply->found_size = 0;
 	if (overlay_find(&apply->overlay, key, state))
 		return STATUS_OK;
 	*state = (struct key_state){ 0 };
@@ -63,6 +65,7 @@ static enum status state_of(struct driver *driver, struct apply *apply, struct b
 		status = stored_value_decode(buffer_bytes(row), &value);
 	if (status == STATUS_OK)
 		*state = (struct key_state){ value.version, value.expires_us };
+	apply->found_size = buffer_bytes(row).size;
 	buffer_unref(row);
 	return status;
 }
@@ -83,6 +86,8 @@ static void write_value(
 /* `was`: what the key had. */
 static void write_absence(struct apply *apply, struct bytes key, struct key_state was)
 {
+	if (was.version != 0)
+		engine_batch_frees(apply->batch, apply->found_size);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
 	expire_forget(apply->batch, key, was);
 	overlay_set(&apply->overlay, key, (struct key_state){ 0 });

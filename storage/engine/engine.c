@@ -12,8 +12,10 @@
 #include <string.h>
 
 #include "base/pack.h"
+#include "storage/engine/table_files.h"
 
 enum {
+	TOMBSTONE_WEIGHT = 256, /* Bytes that any deletion counts for, since it also slows down scans. */
 	POSITION_SIZE = 16,
 	AHEAD_ROWS = 2048, /* so many, or so many bytes, and RocksDB gets them: the loop waits a millisecond or two */
 	AHEAD_SIZE = 512 << 10
@@ -41,6 +43,7 @@ void engine_batch_clear(struct engine_batch *batch)
 	for (struct list *link; (link = list_pop_front(&batch->rows));)
 		row_free(LIST_ENTRY(link, struct row, link));
 	batch->size = 0;
+	batch->deleted = 0;
 	batch->lacks = false;
 }
 
@@ -94,6 +97,8 @@ void engine_batch_put_two(
 void engine_batch_delete(struct engine_batch *batch, enum engine_space space, struct bytes key)
 {
 	add_row(batch, space, key, NULL);
+	if (space == ENGINE_SPACE_KEYS)
+		engine_batch_frees(batch, TOMBSTONE_WEIGHT);
 }
 
 void engine_row_put(rocksdb_writebatch_t *batch, const struct row *row)
@@ -149,11 +154,40 @@ static bool environment_failed(const char *message)
 	return false;
 }
 
-enum status engine_db_open(struct engine_shared *shared, const char *path, enum engine_use use, rocksdb_t **db)
+static bool count_table(void *arg, const char *name)
+{
+	*(uint64_t *)arg += strstr(name, ".sst") != NULL;
+	return true;
+}
+
+static void return_files(struct engine *engine)
+{
+	pthread_mutex_lock(&engine->shared->lock);
+	engine->shared->spare_files += engine->borrowed_files;
+	engine->borrowed_files = 0;
+	pthread_mutex_unlock(&engine->shared->lock);
+}
+
+static uint64_t borrow_files(struct engine *engine, const char *path)
+{
+	uint64_t tables = 0;
+	if (disk_list(path, count_table, &tables) != STATUS_OK)
+		tables = 0; /* A new engine has no directory yet. */
+	return_files(engine);
+	pthread_mutex_lock(&engine->shared->lock);
+	engine->borrowed_files = table_files_loan(engine->shared->spare_files, tables);
+	engine->shared->spare_files -= engine->borrowed_files;
+	pthread_mutex_unlock(&engine->shared->lock);
+	return engine->borrowed_files;
+}
+
+enum status engine_db_open(
+	struct engine_shared *shared, struct engine *owner, const char *path, enum engine_use use, rocksdb_t **db)
 {
 	char *message = NULL;
 	bool create = use != ENGINE_EXISTS;
 	rocksdb_options_t *options = rocksdb_options_create_copy(shared->options);
+	rocksdb_options_set_max_open_files(options, TABLE_FILES_BASE + (owner ? (int)borrow_files(owner, path) : 0));
 	if (use == ENGINE_INSTALLS)
 		rocksdb_options_set_write_buffer_size(options, (size_t)shared->write_buffer_size);
 	rocksdb_options_set_create_if_missing(options, create);
@@ -193,7 +227,8 @@ static enum status db_of(struct engine *engine, bool create)
 	bool there = dir_exists(path);
 	if (there == create)
 		return create ? STATUS_CONFLICT : STATUS_NOT_FOUND;
-	enum status status = engine_db_open(engine->shared, path, create ? ENGINE_NEW : ENGINE_EXISTS, &engine->db);
+	enum status status =
+		engine_db_open(engine->shared, engine, path, create ? ENGINE_NEW : ENGINE_EXISTS, &engine->db);
 	if (status != STATUS_OK)
 		return status;
 	uint64_t index, term;
@@ -220,6 +255,7 @@ enum status engine_open(struct engine_shared *shared, uint64_t id, bool create, 
 	engine->id = id;
 	enum status status = create && engine_disk_short(shared, 0) ? STATUS_NO_SPACE : db_of(engine, create);
 	if (status != STATUS_OK) {
+		return_files(engine);
 		free(engine);
 		return status;
 	}
@@ -262,6 +298,7 @@ void engine_close(struct engine *engine)
 		rocksdb_close(engine->db);
 	}
 	engine_rows_forget(engine);
+	return_files(engine);
 	pthread_rwlock_destroy(&engine->swap);
 	free(engine);
 }
@@ -282,7 +319,7 @@ static enum status reopen(struct engine *engine)
 	engine_rows_forget(engine);
 	rocksdb_cancel_all_background_work(old, 1);
 	rocksdb_close(old);
-	enum status status = engine_db_open(shared, path, ENGINE_EXISTS, &db);
+	enum status status = engine_db_open(shared, engine, path, ENGINE_EXISTS, &db);
 	if (status == STATUS_CORRUPT)
 		engine->failure = STATUS_CORRUPT;
 	if (status != STATUS_OK)
@@ -434,6 +471,7 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	if (index >= engine->behind)
 		engine->behind = 0;
 	size_t size = batch->size;
+	engine_deletions_add(engine, batch->deleted);
 	engine_batch_clear(batch);
 	engine_grown(engine, size);
 	return STATUS_OK;

@@ -44,7 +44,6 @@ struct engine_options {
 	uint64_t write_buffer_budget; /* bytes of all memtables; above it the largest wants a flush; default 64 MiB */
 	uint64_t write_buffer_size;   /* of one engine; default 4 MiB */
 	uint32_t threads;	      /* for flushes and compactions of all engines; default 2 */
-	uint32_t files_max;	      /* table files one engine keeps open; default 64 */
 };
 
 struct engine_memory {
@@ -93,6 +92,7 @@ void engine_batch_put(struct engine_batch *batch, enum engine_space space, struc
 void engine_batch_put_two(struct engine_batch *batch, enum engine_space space, struct bytes key, struct bytes head,
 	struct bytes tail); /* the value is one after the other */
 void engine_batch_delete(struct engine_batch *batch, enum engine_space space, struct bytes key);
+void engine_batch_frees(struct engine_batch *batch, size_t size); /* Bytes of a deleted value, if known. */
 
 /* One atomic write of the rows and of the applied position, which never falls. The batch is left cleared if OK. */
 enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint64_t index, uint64_t term) MUST;
@@ -112,10 +112,10 @@ bool engine_flush_wanted(const struct engine *engine);
 bool engine_shared_flush_wanted(struct engine_shared *shared);
 /* So much is waiting for a flush that nothing more should be taken on. */
 bool engine_full(const struct engine *engine);
-/* What was deleted or overwritten before the last flush leaves the disk: every file that the engine has is written
- * anew, and the old ones are gone when run says OK. BUSY: not all are yet (a snapshot, an iterator), ask again later;
- * NO_SPACE likewise. It costs one write of the engine's whole size. Steps as with a flush; begin is BUSY while one is
- * under way. cancel: from any thread; a run under way ends soon, with BUSY, and so does every later one. */
+/* Erases the KEYS and ENDS rows that were deleted or overwritten before begin: no file holds them when run returns OK.
+ * It reads all rows, and rewrites only the ranges that hold such entries. BUSY (a snapshot or an iterator still needs
+ * them) or NO_SPACE: retry later. The steps are those of a flush; begin is BUSY while a compaction is under way. cancel
+ * may be called from any thread, and makes the current run and every later one return BUSY. */
 enum status engine_compact_begin(struct engine *engine) MUST;
 enum status engine_compact_run(struct engine *engine) MUST;
 void engine_compact_end(struct engine *engine);
@@ -125,6 +125,8 @@ uint64_t engine_flushed(const struct engine *engine); /* known to be durable: as
 /* Bytes of the rows, about: of its files, and what was put since the last flush. What a copy of it would take, as far
  * as nothing was written over since files were last merged. */
 uint64_t engine_size(struct engine *engine);
+/* About a quarter of the bytes were deleted since the last compaction, or since the engine was opened. */
+bool engine_reclaim_due(const struct engine *engine);
 
 /* NOT_FOUND. The row is the caller's reference. */
 enum status engine_get(struct engine *engine, enum engine_space space, struct bytes key, struct buffer **row) MUST;
@@ -136,7 +138,13 @@ enum status engine_get_cached(
  * failure *iter is NULL. */
 enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
 	struct engine_iter **iter) MUST;
-/* END: no more. Views last until the next call. */
+/* For the event loop: engine_iter_next returns BUSY, from then on, when it would read the disk or has stepped over
+ * ENGINE_ITER_STEPS entries, including tombstones. One call takes at most that many steps. */
+enum { ENGINE_ITER_STEPS = 4096 };
+enum status engine_iter_open_cached(struct engine *engine, enum engine_space space, struct bytes prefix,
+	struct bytes after, struct engine_iter **iter) MUST;
+/* The first call seeks, and may come from another thread than the open. END: no more. Views last until the next call.
+ */
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value) MUST;
 void engine_iter_close(struct engine_iter *iter);
 /* Rows one by one until `limit` rows or more than `size_max` bytes of keys and values were given (0: no such bound).
@@ -167,6 +175,8 @@ enum status engine_install_chunk(struct engine_install *install, struct bytes ch
 enum status engine_install_finish(
 	struct engine_install *install, uint64_t index, uint64_t term, uint64_t rows, uint64_t hash) MUST;
 void engine_install_abort(struct engine_install *install);
+/* An install has begun, and a long-lived iterator or a compaction could make it fail with BUSY. */
+bool engine_install_pending(const struct engine *engine);
 
 enum status engine_verify(struct engine *engine) MUST; /* reads everything against its checksums: OK or CORRUPT or IO */
 /* Of keys and sessions, in order: equal on replicas that applied the same. */

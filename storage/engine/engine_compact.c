@@ -1,9 +1,9 @@
 /* storage/engine_compact.c: what was deleted leaves the disk. A deletion is a row like any other until a compaction
  * meets it together with what it deletes, and in RocksDB that may be never: files that nobody writes to are not looked
- * at, and neither its periodic compaction (a level a period) nor its ttl promises a time. So every file is written
- * anew. The list of tables (MANIFEST) names the first and last key of each: it is begun anew when the tables have been.
+ * at, and neither its periodic compaction (a level a period) nor its ttl promises a time. So engine_obsolete.c
+ * compacts the ranges that need it. The MANIFEST names the first and last key of each table, and is then restarted.
  *
- * That it is so is not believed but looked at: none of the names that were in the directory at the begin may be there.
+ * The result is checked: each file that is in the directory after the compactions must be a live table, or disappear.
  */
 #include "storage/engine/engine_internal.h"
 
@@ -11,12 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum {
 	NAME_SIZE = 40, /* "MANIFEST-000012", "000012.sst" */
 	ID_DIGITS = 16,
 	ROOM_MAX = 512 << 20, /* bytes that one step of a compaction may write before it deletes */
-	FORCE_OPTIMIZED = 3,  /* BottommostLevelCompaction: the last level too, but nothing twice */
+	JOB_POLL_NS = 10 * 1000 * 1000,
 };
 
 struct names {
@@ -49,11 +50,6 @@ static bool name_take(void *arg, const char *name)
 	}
 	snprintf(names->at[names->count++], NAME_SIZE, "%s", name);
 	return true;
-}
-
-static bool collect_manifest(void *arg, const char *name)
-{
-	return strncmp(name, "MANIFEST-", 9) != 0 || name_take(arg, name);
 }
 
 static bool name_again(void *arg, const char *name)
@@ -94,7 +90,7 @@ static bool pinned(struct engine *engine)
 	return rocksdb_property_int(engine->db, "rocksdb.num-snapshots", &snapshots) != 0 || snapshots > 0;
 }
 
-static bool room(struct engine *engine)
+bool engine_room_to_compact(struct engine *engine)
 {
 	uint64_t tables = 0, memtable = 0;
 	if (rocksdb_property_int(engine->db, "rocksdb.total-sst-files-size", &tables) != 0 ||
@@ -115,16 +111,36 @@ enum status engine_compact_begin(struct engine *engine)
 		return status;
 	engine->users++; /* no install takes the instance away */
 	engine->compacting = true;
+	engine->compaction_succeeded = false;
+	engine->deleted_at_begin = engine->deleted;
 	return STATUS_OK;
 }
 
-static void compact(struct engine *engine)
+static void exclude_live_tables(struct engine *engine, struct names *names)
 {
-	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
-	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
-	rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
-	rocksdb_compact_range_opt(engine->db, options, NULL, 0, NULL, 0); /* how it went is seen by what is there */
-	rocksdb_compactoptions_destroy(options);
+	const rocksdb_livefiles_t *live = rocksdb_livefiles(engine->db);
+	for (int i = 0; i < rocksdb_livefiles_count(live); i++) {
+		const char *name = rocksdb_livefiles_name(live, i);
+		name += name[0] == '/';
+		for (size_t at = names->count; at-- > 0;)
+			if (strcmp(names->at[at], name) == 0)
+				memmove(names->at[at], names->at[--names->count], NAME_SIZE);
+	}
+	rocksdb_livefiles_destroy(live);
+}
+
+/* A table that is not live may be the unfinished output of a background job. RocksDB keeps every file numbered from
+ * where its oldest running job began, so this waits only for jobs that had begun when the names were listed. */
+static void await_unfinished_tables(struct engine *engine, const struct names *names)
+{
+	uint64_t kept_from;
+	for (size_t i = 0; i < names->count; i++) {
+		uint64_t number = strtoull(names->at[i], NULL, 10); /* 0 for a MANIFEST. */
+		while (!engine->compaction_cancelled &&
+			rocksdb_property_int(engine->db, "rocksdb.min-obsolete-sst-number-to-keep", &kept_from) == 0 &&
+			kept_from <= number)
+			nanosleep(&(struct timespec){ .tv_nsec = JOB_POLL_NS }, NULL);
+	}
 }
 
 enum status engine_compact_run(struct engine *engine)
@@ -132,27 +148,29 @@ enum status engine_compact_run(struct engine *engine)
 	struct names names = { .status = STATUS_OK };
 	char path[ENGINE_PATH_MAX];
 	assert(engine->compacting);
-	if (!room(engine))
+	if (!engine_room_to_compact(engine))
 		return STATUS_NO_SPACE;
 	if (pinned(engine))
 		return STATUS_BUSY;
 	engine_path(engine->shared, engine->id, "", path);
-	enum status status = disk_list(path, name_take, &names);
+	enum status status = engine_drop_obsolete(engine);
+	if (status == STATUS_OK)
+		status = disk_list(path, name_take, &names);
 	if (status == STATUS_OK)
 		status = names.status;
 	if (status == STATUS_OK) {
-		compact(engine);
-		status = disk_list(path, collect_manifest, &names); /* The compaction's own MANIFEST must go too. */
+		exclude_live_tables(engine, &names);
+		await_unfinished_tables(engine, &names);
+		exclude_live_tables(engine, &names);
 	}
 	if (status == STATUS_OK)
-		status = names.status;
-	if (status == STATUS_OK)
-		status = room(engine) ? begin_list_anew(engine) : STATUS_NO_SPACE;
+		status = engine_room_to_compact(engine) ? begin_list_anew(engine) : STATUS_NO_SPACE;
 	if (status == STATUS_OK)
 		status = disk_list(path, name_again, &names);
 	free(names.at);
-	if (status == STATUS_OK && (names.left > 0 || pinned(engine)))
+	if (status == STATUS_OK && names.left > 0)
 		status = STATUS_BUSY;
+	engine->compaction_succeeded = status == STATUS_OK;
 	return status;
 }
 
@@ -160,12 +178,15 @@ void engine_compact_end(struct engine *engine)
 {
 	assert(engine->compacting);
 	assert(engine->users > 0);
+	if (engine->compaction_succeeded)
+		engine_deletions_compacted(engine);
 	engine->compacting = false;
 	engine->users--;
 }
 
 void engine_compact_cancel(struct engine *engine)
 {
+	engine->compaction_cancelled = true;
 	if (engine->db)
 		rocksdb_disable_manual_compaction(engine->db);
 }

@@ -5,6 +5,8 @@
  *   rows.c             rows in memory, in front of RocksDB
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
  *   engine_compact.c   what was deleted leaves the disk, and what is left of an engine that was removed
+ *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
+ *   engine_deletions.c decides when deletions are worth a compaction
  *   engine_iter.c      iterators, scan, digest, verify
  *   engine_label.c     what an engine is, outside of it
  *   engine_snapshot.c  the state as a stream of chunks, out and in
@@ -36,6 +38,7 @@ struct engine_shared {
 	rocksdb_flushoptions_t *flush;
 	pthread_mutex_t lock; /* engines, and what the fields below and in each engine name */
 	struct list engines;
+	uint64_t spare_files;	    /* Descriptors left in the pool (table_files.h); under the lock. */
 	_Atomic uint64_t memtables; /* sum of engine->memtable; written under the lock */
 	uint64_t wanted;	    /* sum of engine->memtable_wanted, under the lock */
 	_Atomic bool asked;	    /* an engine other than the one being written was asked to be flushed */
@@ -67,12 +70,19 @@ struct engine {
 	uint64_t handed_over;	 /* the applied index that RocksDB has; likewise */
 	uint64_t grown;		 /* bytes since the memtable was measured; the writer's */
 	uint32_t applies;	 /* likewise */
+	uint64_t borrowed_files; /* Descriptors taken from shared->spare_files. */
+	_Atomic bool compaction_cancelled;
+	bool compaction_succeeded; /* Set by compact_run, read by compact_end. */
+
+	uint64_t deleted, deleted_at_begin; /* Bytes not compacted yet: now, and at compact_begin. */
+	bool reclaim_due, install_pending;
 };
 
 struct engine_batch {
 	struct list rows; /* in the order of their writing */
 	size_t size;
-	bool lacks; /* one found no memory */
+	uint64_t deleted; /* Estimated bytes that it frees. */
+	bool lacks;	  /* one found no memory */
 };
 
 enum { ENGINE_PATH_MAX = DISK_PATH_MAX };
@@ -81,7 +91,17 @@ void engine_path(const struct engine_shared *shared, uint64_t id, const char *su
 /* Frees the message. With an engine, it sticks. */
 enum status engine_failed(struct engine *engine, char *message) MUST;
 enum engine_use { ENGINE_NEW, ENGINE_EXISTS, ENGINE_INSTALLS }; /* the last flushes by itself: it is not in service */
-enum status engine_db_open(struct engine_shared *shared, const char *path, enum engine_use use, rocksdb_t **db) MUST;
+/* `owner` borrows descriptors for the instance; NULL for an install. */
+enum status engine_db_open(
+	struct engine_shared *shared, struct engine *owner, const char *path, enum engine_use use, rocksdb_t **db) MUST;
+/* OK: the live tables hold nothing that was deleted or overwritten before the call. Replaced files may remain. */
+enum status engine_drop_obsolete(struct engine *engine) MUST;
+void engine_deletions_add(struct engine *engine, uint64_t bytes);
+void engine_deletions_compacted(struct engine *engine);
+bool engine_room_to_compact(struct engine *engine);
+/* RocksDB's counters for the calling thread, from zero. */
+rocksdb_perfcontext_t *engine_counters_start(void);
+void engine_counters_stop(rocksdb_perfcontext_t *counters);
 /* `size` bytes were written: keeps memtables near their limits by asking for flushes. */
 void engine_grown(struct engine *engine, size_t size);
 /* The engine begins anew with an empty memtable. Under shared->lock. */

@@ -10,25 +10,65 @@
 struct engine_iter {
 	struct engine *engine;
 	rocksdb_iterator_t *rocks;
-	bool started;
-	size_t prefix_size;
-	uint8_t prefix[]; /* with the space's tag */
+	rocksdb_readoptions_t *read; /* Holds the upper bound, so it must outlive `rocks`. */
+	bool started, cached;
+	uint64_t steps; /* Entries stepped over; counted only if `cached`. */
+	struct bytes first, end;
+	uint8_t keys[]; /* Storage for `first` and `end`. */
 };
 
-enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
-	struct engine_iter **out)
+rocksdb_perfcontext_t *engine_counters_start(void)
+{
+	rocksdb_perfcontext_t *counters = rocksdb_perfcontext_create();
+	rocksdb_set_perf_level(rocksdb_enable_count);
+	rocksdb_perfcontext_reset(counters);
+	return counters;
+}
+
+void engine_counters_stop(rocksdb_perfcontext_t *counters)
+{
+	rocksdb_set_perf_level(rocksdb_disable);
+	rocksdb_perfcontext_destroy(counters);
+}
+
+static size_t tag_key(uint8_t *out, enum engine_space space, struct bytes key)
+{
+	out[0] = (uint8_t)space;
+	if (key.size > 0)
+		memcpy(out + 1, key.data, key.size);
+	return 1 + key.size;
+}
+
+static struct engine_iter *iter_new(enum engine_space space, struct bytes prefix, struct bytes after)
+{
+	bool resumes = after.size > 0 && bytes_compare(after, prefix) >= 0;
+	struct bytes first = resumes ? after : prefix;
+	struct engine_iter *iter = calloc(1, sizeof(*iter) + (first.size + 2) + (prefix.size + 1));
+	if (!iter)
+		return NULL;
+	/* The smallest key above `after` is `after` followed by a zero byte. */
+	iter->first = bytes_of(iter->keys, tag_key(iter->keys, space, first) + resumes);
+	uint8_t *end = iter->keys + iter->first.size;
+	size_t size = tag_key(end, space, prefix);
+	while (end[size - 1] == UINT8_MAX) /* Stops at the tag. */
+		size--;
+	end[size - 1]++;
+	iter->end = bytes_of(end, size);
+	return iter;
+}
+
+static enum status iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
+	bool cached, struct engine_iter **out)
 {
 	*out = NULL;
 	assert(engine_space_known((uint8_t)space));
 	if (prefix.size > ENGINE_KEY_MAX || after.size > ENGINE_KEY_MAX)
 		return STATUS_TOO_LARGE;
-	struct engine_iter *iter = malloc(sizeof(*iter) + 1 + prefix.size);
+	struct engine_iter *iter = iter_new(space, prefix, after);
 	if (!iter)
 		return STATUS_NO_MEMORY;
-	*iter = (struct engine_iter){ .engine = engine, .prefix_size = 1 + prefix.size };
-	iter->prefix[0] = (uint8_t)space;
-	if (prefix.size > 0)
-		memcpy(iter->prefix + 1, prefix.data, prefix.size);
+	iter->engine = engine;
+	iter->cached = cached;
 	pthread_rwlock_rdlock(&engine->swap);
 	enum status status = engine_usable(engine);
 	if (status == STATUS_OK)
@@ -39,39 +79,66 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 		return status;
 	}
 	engine->users++;
-	iter->rocks = rocksdb_create_iterator(engine->db, engine->shared->read);
-	pthread_rwlock_unlock(&engine->swap);
-	if (after.size > 0 && bytes_compare(after, prefix) >= 0) {
-		uint8_t from[2 + ENGINE_KEY_MAX]; /* the smallest key behind `after` is it and a NUL */
-		from[0] = (uint8_t)space;
-		memcpy(from + 1, after.data, after.size);
-		from[1 + after.size] = 0;
-		rocksdb_iter_seek(iter->rocks, (const char *)from, after.size + 2);
-	} else {
-		rocksdb_iter_seek(iter->rocks, (const char *)iter->prefix, iter->prefix_size);
+	iter->read = rocksdb_readoptions_create();
+	rocksdb_readoptions_set_verify_checksums(iter->read, 1);
+	rocksdb_readoptions_set_iterate_upper_bound(iter->read, iter->end.data, iter->end.size);
+	if (cached) {
+		rocksdb_readoptions_set_read_tier(iter->read, 1); /* kBlockCacheTier */
+		rocksdb_readoptions_set_max_skippable_internal_keys(iter->read, ENGINE_ITER_STEPS - 1);
 	}
+	iter->rocks = rocksdb_create_iterator(engine->db, iter->read);
+	pthread_rwlock_unlock(&engine->swap);
 	*out = iter;
 	return STATUS_OK;
+}
+
+enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
+	struct engine_iter **out)
+{
+	return iter_open(engine, space, prefix, after, false, out);
+}
+
+enum status engine_iter_open_cached(struct engine *engine, enum engine_space space, struct bytes prefix,
+	struct bytes after, struct engine_iter **out)
+{
+	return iter_open(engine, space, prefix, after, true, out);
 }
 
 static enum status iter_ended(struct engine_iter *iter)
 {
 	char *message = NULL;
 	rocksdb_iter_get_error(iter->rocks, &message);
+	if (message && iter->cached && bytes_starts_with(bytes_text(message), bytes_text("Result incomplete"))) {
+		rocksdb_free(message);
+		return STATUS_BUSY;
+	}
 	return message ? engine_failed(iter->engine, message) : STATUS_END;
+}
+
+static void iter_advance(struct engine_iter *iter)
+{
+	rocksdb_perfcontext_t *counters = iter->cached ? engine_counters_start() : NULL;
+	if (!iter->started)
+		rocksdb_iter_seek(iter->rocks, iter->first.data, iter->first.size);
+	else if (rocksdb_iter_valid(iter->rocks))
+		rocksdb_iter_next(iter->rocks);
+	iter->started = true;
+	if (!counters)
+		return;
+	iter->steps += rocksdb_perfcontext_metric(counters, rocksdb_internal_key_skipped_count) +
+		       rocksdb_perfcontext_metric(counters, rocksdb_internal_delete_skipped_count);
+	engine_counters_stop(counters);
 }
 
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value)
 {
-	if (iter->started && rocksdb_iter_valid(iter->rocks))
-		rocksdb_iter_next(iter->rocks);
-	iter->started = true;
+	if (iter->steps >= ENGINE_ITER_STEPS)
+		return STATUS_BUSY;
+	iter_advance(iter);
 	if (!rocksdb_iter_valid(iter->rocks))
 		return iter_ended(iter);
 	size_t key_size, value_size;
 	const char *key_data = rocksdb_iter_key(iter->rocks, &key_size);
-	if (!bytes_starts_with(bytes_of(key_data, key_size), bytes_of(iter->prefix, iter->prefix_size)))
-		return STATUS_END;
 	const char *value_data = rocksdb_iter_value(iter->rocks, &value_size);
 	*key = bytes_of(key_data + 1, key_size - 1);
 	*value = bytes_of(value_data, value_size);
@@ -83,6 +150,7 @@ void engine_iter_close(struct engine_iter *iter)
 	if (!iter)
 		return;
 	rocksdb_iter_destroy(iter->rocks);
+	rocksdb_readoptions_destroy(iter->read);
 	iter->engine->users--;
 	free(iter);
 }

@@ -9,10 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/io_error.h"
 #include "base/random.h"
+#include "storage/engine/table_files.h"
 
 enum { ID_DIGITS = 16, MEMTABLE_ARENA_MIN = 64 << 10, ROWS_PART = 4 /* of the cache are rows */ };
 static const uint64_t MEMTABLE_NEVER_FULL = UINT64_C(32) << 30; /* RocksDB flushes when it is asked to, and only then */
@@ -79,7 +81,7 @@ static void disable_manifest_growth(struct engine_shared *shared)
 	shared->options = options;
 }
 
-static void set_options(struct engine_shared *shared, const struct engine_options *from)
+static void set_options(struct engine_shared *shared)
 {
 	rocksdb_options_t *options = shared->options;
 	rocksdb_options_set_env(options, shared->env);
@@ -87,7 +89,8 @@ static void set_options(struct engine_shared *shared, const struct engine_option
 	rocksdb_options_set_write_buffer_size(options, (size_t)MEMTABLE_NEVER_FULL);
 	rocksdb_options_set_arena_block_size(options, MEMTABLE_ARENA_MIN);
 	rocksdb_options_set_max_write_buffer_number(options, 3);
-	rocksdb_options_set_max_open_files(options, (int)(from->files_max ? from->files_max : 64));
+	/* The default of 64 shards would leave each with a file or two, and evict long before the cache is full. */
+	rocksdb_options_set_table_cache_numshardbits(options, 0);
 	rocksdb_options_set_max_file_opening_threads(options, 1);
 	rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
 	rocksdb_options_set_stats_dump_period_sec(options, 0);
@@ -305,7 +308,10 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	rocksdb_env_set_background_threads(shared->env, threads);
 	rocksdb_env_set_high_priority_background_threads(shared->env, threads);
 	rocksdb_options_set_max_background_jobs(shared->options, 2 * threads);
-	set_options(shared, options);
+	struct rlimit files;
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+		shared->spare_files = table_files_pool(files.rlim_cur);
+	set_options(shared);
 	disable_manifest_growth(shared);
 	status = set_options_by_name(shared);
 	uint64_t seed = 0;

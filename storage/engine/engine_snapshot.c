@@ -175,6 +175,18 @@ struct engine_install {
 	enum status failure; /* of a chunk: nothing can follow it */
 };
 
+static void set_pending(const struct engine_install *install, bool pending)
+{
+	struct engine *engine = engine_find(install->shared, install->id);
+	if (engine)
+		engine->install_pending = pending;
+}
+
+bool engine_install_pending(const struct engine *engine)
+{
+	return engine->install_pending;
+}
+
 enum status engine_install_begin(
 	struct engine_shared *shared, uint64_t id, engine_derive_fn *derive, struct engine_install **out)
 {
@@ -189,11 +201,12 @@ enum status engine_install_begin(
 	install->derive = derive;
 	enum status status = engine_erase_dir(shared, path);
 	if (status == STATUS_OK)
-		status = engine_db_open(shared, path, ENGINE_INSTALLS, &install->db);
+		status = engine_db_open(shared, NULL, path, ENGINE_INSTALLS, &install->db);
 	if (status != STATUS_OK) {
 		free(install);
 		return status;
 	}
+	set_pending(install, true);
 	*out = install;
 	return STATUS_OK;
 }
@@ -300,7 +313,7 @@ static enum status reopen(struct engine *engine, uint64_t index, uint64_t term)
 	struct engine_shared *shared = engine->shared;
 	rocksdb_t *db;
 	engine_path(shared, engine->id, "", path);
-	enum status status = engine_db_open(shared, path, ENGINE_EXISTS, &db);
+	enum status status = engine_db_open(shared, engine, path, ENGINE_EXISTS, &db);
 	if (status != STATUS_OK)
 		return status;
 	pthread_mutex_lock(&shared->lock);
@@ -361,6 +374,7 @@ void engine_install_abort(struct engine_install *install)
 	char path[ENGINE_PATH_MAX];
 	if (!install)
 		return;
+	set_pending(install, false);
 	if (install->db)
 		rocksdb_close(install->db);
 	engine_path(install->shared, install->id, ".incoming", path);

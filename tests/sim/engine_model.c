@@ -77,6 +77,7 @@ struct engine_iter {
 	size_t at;
 	uint8_t prefix[ENGINE_KEY_MAX + 1];
 	size_t prefix_size;
+	size_t cold_at; /* The position that misses the cache; SIZE_MAX if none does. */
 };
 struct engine_snapshot {
 	struct table *table;
@@ -862,6 +863,25 @@ uint64_t engine_size(struct engine *engine)
 	return size;
 }
 
+/* A deleted row takes no space in the model. */
+void engine_batch_frees(struct engine_batch *batch, size_t size)
+{
+	(void)batch, (void)size;
+}
+
+bool engine_reclaim_due(const struct engine *engine)
+{
+	(void)engine;
+	return false;
+}
+
+/* The model's iterators keep their own table, so they never obstruct an install. */
+bool engine_install_pending(const struct engine *engine)
+{
+	(void)engine;
+	return false;
+}
+
 static size_t tagged(uint8_t out[ENGINE_KEY_MAX + 1], enum engine_space space, struct bytes key)
 {
 	assert(key.size <= ENGINE_KEY_MAX);
@@ -908,6 +928,7 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 		return STATUS_CORRUPT;
 	}
 	iter->table = table_ref(engine->table);
+	iter->cold_at = SIZE_MAX;
 	iter->prefix_size = tagged(iter->prefix, space, prefix);
 	iter->at = table_find(iter->table, bytes_of(iter->prefix, iter->prefix_size), &found);
 	if (after.size > 0) {
@@ -923,10 +944,22 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 	return STATUS_OK;
 }
 
+enum status engine_iter_open_cached(struct engine *engine, enum engine_space space, struct bytes prefix,
+	struct bytes after, struct engine_iter **out)
+{
+	enum status status = engine_iter_open(engine, space, prefix, after, out);
+
+	if (status == STATUS_OK && cold != 0 && ++reads % cold == 0)
+		(*out)->cold_at = (*out)->at + reads % 3;
+	return status;
+}
+
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value)
 {
 	const struct row *row;
 
+	if (iter->at == iter->cold_at)
+		return STATUS_BUSY;
 	if (iter->at == iter->table->count)
 		return STATUS_END;
 	row = iter->table->rows[iter->at];

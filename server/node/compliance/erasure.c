@@ -448,6 +448,8 @@ bool erasure_goes_on(const struct hosted *hosted)
 {
 	const struct cleanliness *clean = &hosted->clean;
 
+	if (!clean->reclaim_queued && engine_reclaim_due(driver_engine(hosted->driver)))
+		return true;
 	if (clean->state == CLEANING_ENGINE)
 		return driver_erased(hosted->driver); /* another may begin */
 	return clean->state == CLEANING_MARKED && clean->asking &&
@@ -539,7 +541,7 @@ static void empty_journal(struct node *node, unsigned compacting)
 
 static void look_at_hosted(struct node *node)
 {
-	unsigned compacting = 0;
+	unsigned compacting = 0, reclaiming = node->erasure.reclaim.hosted != NULL;
 
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
@@ -558,7 +560,7 @@ static void look_at_hosted(struct node *node)
 			continue;
 		if (driver_is_witness(hosted->driver))
 			continue; /* nothing was ever written that could be deleted (docs/witness.md) */
-		compacting += clean_step(node, hosted, compacting >= COMPACTING_MAX);
+		compacting += clean_step(node, hosted, compacting + reclaiming >= COMPACTING_MAX);
 	}
 	empty_journal(node, compacting);
 }
@@ -593,7 +595,7 @@ void erasure_run(struct node *node)
 {
 	if (node->failed || !node->running)
 		return;
-	node->erasure.next_ns = UINT64_MAX;
+	node->erasure.next_ns = reclaim_run(node);
 	node->erasure.awaits_journal = false;
 	look_at_left(node);
 	look_at_hosted(node);
@@ -637,6 +639,7 @@ void erasure_end(struct node *node)
 
 void erasure_cancel(struct node *node)
 {
+	reclaim_cancel(node);
 	for (size_t i = 0; i < node->table_size; i++) {
 		if (node->table[i] != NULL && node->table[i]->clean.state == CLEANING_ENGINE)
 			driver_erase_cancel(node->table[i]->driver);

@@ -12,6 +12,7 @@
 #define DOMICILE_SERVER_ERASURE_H
 
 #include "base/status.h"
+#include "server/node/compliance/reclaim.h"
 #include "storage/erasures.h"
 
 struct node;
@@ -33,10 +34,13 @@ struct cleanliness {
 	bool hurry;	  /* marked, and to be cleaned at once */
 	bool asking;	  /* marked, and waits for what was in the log then to be applied */
 	bool doubtful;	  /* what is being cleaned is not all that may have been deleted before the mark */
+
+	bool reclaim_queued; /* reclaim_run has seen that the engine is due. */
 };
 
 struct node_erasure {
 	struct erasures owed;
+	struct reclaim reclaim;
 	uint64_t next_ns;	    /* the next look; UINT64_MAX: none */
 	uint64_t stored_ns;	    /* the file was written then */
 	uint64_t mark;		    /* the journal's, for all in CLEANING_JOURNAL */

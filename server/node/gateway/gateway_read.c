@@ -16,11 +16,13 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
+#include "server/node/gateway/scan_page.h"
 
 enum {
 	REFRESH_MS = 250,  /* reads of any age: a state older than that is asked about in the background */
 	DRIFT_PERCENT = 1, /* our clock against true time */
 	MS_NS = 1000 * 1000,
+	REPLICA_JOBS_MAX = 64, /* A replica with this many pool jobs accepts no further scan job. */
 };
 
 /* --- how old --------------------------------------------------------------------------------------------- */
@@ -299,99 +301,133 @@ static bool read_blocking(
 	return true;
 }
 
-/* The rows of a scan, copied out of the engine; one thread. */
-struct scan_rows {
-	struct reply_row rows[SCAN_ROWS_MAX];
-	struct buffer *owners[SCAN_ROWS_MAX];
-	uint32_t count;
-	size_t size;
-	bool more;
-};
-
-static enum status scan_take(struct scan_rows *rows, struct bytes key, const struct stored_value *stored)
+static void reply_page(struct node *node, const struct hosted *hosted, struct pending *pending, enum status status,
+	struct scan_page *page, uint64_t index)
 {
-	struct buffer *owner = buffer_new(key.size + stored->value.size);
-	struct reply_row *row = &rows->rows[rows->count];
+	struct message reply;
 
-	if (owner == NULL)
-		return STATUS_BUSY;
-	memcpy(owner->data, key.data, key.size);
-	if (stored->value.size > 0)
-		memcpy(owner->data + key.size, stored->value.data, stored->value.size);
-	row->key = bytes_of(owner->data, key.size);
-	row->value = bytes_of(owner->data + key.size, stored->value.size);
-	row->version = stored->version;
-	row->expires_us = stored->expires_us;
-	rows->owners[rows->count++] = owner;
-	rows->size += owner->size;
-	return STATUS_OK;
+	if (status == STATUS_CORRUPT || status == STATUS_NO_SPACE || status == STATUS_NO_MEMORY)
+		status = STATUS_BUSY; /* Another copy can answer. */
+	gateway_reply_begin(node, &reply, pending->request, status);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply.reply.index = index;
+	staleness_tell(node, pending, &reply.reply);
+	reply.reply.more = page->more;
+	reply.reply.row_count = page->count;
+	reply.reply.rows = page->rows;
+	node->replies++;
+	node->io.reply(node->io.arg, pending->connection, &reply);
 }
 
-static enum status scan_fill(
-	const struct node *node, const struct hosted *hosted, const struct pending *pending, struct scan_rows *rows)
+static enum status scan_open(const struct node *node, const struct hosted *hosted, const struct pending *pending,
+	bool cached, struct scan_query *query)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_shard *shard = map_shard_find(map, hosted->group);
-	bool moves = map_moves_under(map, shard, buffer_bytes(pending->key));
-	struct engine_iter *iter;
-	struct bytes key, value;
-	enum status status = engine_iter_open(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
-		buffer_bytes(pending->key), buffer_bytes(pending->after), &iter);
+	struct bytes prefix = buffer_bytes(pending->key);
+	bool moves = map_moves_under(map, map_shard_find(map, hosted->group), prefix);
 
-	rows->count = 0;
-	rows->size = 0;
-	rows->more = false;
-	while (status == STATUS_OK) {
-		struct stored_value stored;
-
-		status = engine_iter_next(iter, &key, &value);
-		if (status != STATUS_OK)
-			break;
-		/* Rows on their way live where the map says, and are shown by nobody else. */
-		if (moves && !map_lives_in(map, shard, key))
-			continue;
-		if (rows->count == pending->limit ||
-			(rows->count > 0 && rows->size + key.size + value.size > SCAN_BYTES_MAX)) {
-			rows->more = true;
-			break;
-		}
-		status = stored_value_decode(value, &stored);
-		if (status == STATUS_OK)
-			status = scan_take(rows, key, &stored);
-	}
-	if (iter != NULL)
-		engine_iter_close(iter);
-	if (status == STATUS_CORRUPT || status == STATUS_NO_SPACE) /* another copy has it */
-		return STATUS_BUSY;
-	return status == STATUS_END ? STATUS_OK : status;
+	*query = (struct scan_query){ .map = moves ? map : NULL, .shard = hosted->group, .limit = pending->limit };
+	return (cached ? engine_iter_open_cached : engine_iter_open)(
+		driver_engine(hosted->driver), ENGINE_SPACE_KEYS, prefix, buffer_bytes(pending->after), &query->iter);
 }
 
-/* False: the lease did not stand; the read goes on. */
+/* A scan that needs the disk or steps over many entries. Its iterator and map are taken on the event loop, so the page
+ * is the state at `index` however long the job waits. */
+struct scan_job {
+	struct node *node;
+	struct hosted *hosted;
+	struct cluster_map *map; /* Owns query.map. */
+	struct scan_query query;
+	struct scan_page page;
+	uint64_t token, index;
+	enum status status;
+};
+
+static void scan_job_free(struct scan_job *job)
+{
+	if (job->query.iter != NULL)
+		engine_iter_close(job->query.iter);
+	scan_page_clear(&job->page);
+	free(job->map);
+	free(job);
+}
+
+static void scan_job_run(void *arg)
+{
+	struct scan_job *job = arg;
+
+	job->status = scan_page_fill(&job->page, &job->query);
+	engine_iter_close(job->query.iter); /* Here, because it may unlink files. */
+	job->query.iter = NULL;
+}
+
+static void scan_job_done(void *arg)
+{
+	struct scan_job *job = arg;
+	struct node *node = job->node;
+	struct pending *pending = pending_find(node, job->token);
+
+	job->hosted->reading--;
+	node_touch(node, job->hosted);
+	node->io.flush_wanted(node->io.arg);
+	if (pending != NULL && lease_stood(node, job->hosted, pending, job->token)) {
+		if (!gateway_refused(node, job->hosted, pending))
+			reply_page(node, job->hosted, pending, job->status, &job->page, job->index);
+		pending_release(node, pending);
+	}
+	scan_job_free(job);
+}
+
+static bool scan_job_start(
+	struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t token, uint64_t index)
+{
+	struct scan_job *job = malloc(sizeof(*job));
+
+	if (job == NULL)
+		return false;
+	*job = (struct scan_job){
+		.node = node, .hosted = hosted, .token = token, .index = index, .status = STATUS_BUSY
+	};
+	bool ready = scan_open(node, hosted, pending, false, &job->query) == STATUS_OK;
+	if (ready && job->query.map != NULL) {
+		job->query.map = job->map = scan_map_copy(job->query.map);
+		ready = job->map != NULL;
+	}
+	if (!ready) {
+		scan_job_free(job);
+		return false;
+	}
+	hosted->reading++;
+	node->io.block(node->io.arg, scan_job_run, scan_job_done, job);
+	return true;
+}
+
+/* False: the scan continues, on a pool thread or after a ReadIndex round, and keeps its `pending`. */
 static bool answer_scan(
 	struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
 {
-	static struct scan_rows rows;
-	struct message reply;
-	enum status status;
-	bool stood;
+	static struct scan_page page;
+	/* Jobs would keep an incoming snapshot from replacing the engine. */
+	bool may_defer = node->io.block != NULL && !engine_install_pending(driver_engine(hosted->driver));
+	struct scan_query query;
 
 	if (!still_allowed(node, pending))
 		return true;
-	status = scan_fill(node, hosted, pending, &rows);
-	stood = lease_stood(node, hosted, pending, token);
-	if (stood) {
-		gateway_reply_begin(node, &reply, pending->request, status);
-		reply.reply.leader_node = driver_leader_node(hosted->driver);
-		reply.reply.index = index;
-		staleness_tell(node, pending, &reply.reply);
-		reply.reply.more = rows.more;
-		reply.reply.row_count = status == STATUS_OK ? rows.count : 0;
-		reply.reply.rows = rows.rows;
-		node->replies++;
-		node->io.reply(node->io.arg, pending->connection, &reply);
+	enum status status = scan_open(node, hosted, pending, may_defer, &query);
+	if (status == STATUS_OK) {
+		status = scan_page_fill(&page, &query);
+		engine_iter_close(query.iter);
 	}
-	for (uint32_t i = 0; i < rows.count; i++)
-		buffer_unref(rows.owners[i]);
+	if (status == STATUS_BUSY && may_defer) {
+		if (hosted->reading < REPLICA_JOBS_MAX && scan_job_start(node, hosted, pending, token, index))
+			return false;
+		answer_busy(node, pending, BUSY_REQUESTS, "too many reads are waiting for the disk; retry shortly");
+		return true;
+	}
+	bool stood = lease_stood(node, hosted, pending, token);
+	if (stood)
+		reply_page(node, hosted, pending, status, &page, index);
+	scan_page_clear(&page);
 	return stood;
 }
 

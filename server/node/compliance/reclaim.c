@@ -1,0 +1,89 @@
+/* A failed compaction leaves the engine due, so it is retried after the other replicas. */
+#include "server/node/compliance/reclaim.h"
+
+#include "server/node/node_internal.h"
+
+static const uint64_t DELAY_NS = 5000000000; /* Lets a burst of deletions share one compaction. */
+static const uint64_t PAUSE_NS = 200000000;  /* Between jobs, at least. */
+enum { REST_FACTOR = 4 };		     /* Jobs run for at most a fifth of the time. */
+
+static void job_run(void *arg)
+{
+	const struct node *node = arg;
+	enum status status = engine_compact_run(node->erasure.reclaim.engine);
+
+	(void)status; /* The engine keeps a lasting failure, and its driver handles it. */
+}
+
+static void job_done(void *arg)
+{
+	struct node *node = arg;
+	struct reclaim *reclaim = &node->erasure.reclaim;
+	uint64_t now_ns = node->io.now(node->io.arg);
+
+	engine_compact_end(reclaim->engine);
+	reclaim->hosted->reading--;
+	node_touch(node, reclaim->hosted);
+	*reclaim = (struct reclaim){ .rest_until_ns = now_ns + REST_FACTOR * (now_ns - reclaim->start_ns),
+		.start_ns = now_ns + PAUSE_NS,
+		.slot = reclaim->slot };
+	node->erasure.next_ns = 0;
+	node->io.flush_wanted(node->io.arg);
+}
+
+static bool start_next_job(struct node *node)
+{
+	struct reclaim *reclaim = &node->erasure.reclaim;
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		reclaim->slot = (reclaim->slot + 1) % node->table_size;
+		struct hosted *hosted = node->table[reclaim->slot];
+		if (hosted == NULL || !hosted->clean.reclaim_queued || hosted->doomed ||
+			!driver_rows_whole(hosted->driver) || !driver_erased(hosted->driver))
+			continue;
+		struct engine *engine = driver_engine(hosted->driver);
+		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
+			continue;
+		reclaim->hosted = hosted;
+		reclaim->engine = engine;
+		reclaim->start_ns = node->time.now_ns;
+		hosted->reading++;
+		node->io.block(node->io.arg, job_run, job_done, node);
+		return true;
+	}
+	return false;
+}
+
+uint64_t reclaim_run(struct node *node)
+{
+	struct reclaim *reclaim = &node->erasure.reclaim;
+	bool queued = false;
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		struct hosted *hosted = node->table[i];
+		if (hosted == NULL)
+			continue;
+		hosted->clean.reclaim_queued = engine_reclaim_due(driver_engine(hosted->driver));
+		queued = queued || hosted->clean.reclaim_queued;
+	}
+	if (reclaim->hosted != NULL || node->io.block == NULL)
+		return UINT64_MAX;
+	if (!queued) {
+		reclaim->start_ns = 0;
+		return UINT64_MAX;
+	}
+	if (node->time.now_ns < reclaim->rest_until_ns)
+		return reclaim->rest_until_ns;
+	if (node->time.now_ns < reclaim->start_ns)
+		return reclaim->start_ns;
+	if (reclaim->start_ns != 0 && start_next_job(node))
+		return UINT64_MAX;
+	reclaim->start_ns = node->time.now_ns + DELAY_NS;
+	return reclaim->start_ns;
+}
+
+void reclaim_cancel(struct node *node)
+{
+	if (node->erasure.reclaim.engine != NULL)
+		engine_compact_cancel(node->erasure.reclaim.engine);
+}

@@ -1,0 +1,25 @@
+/* Compacts an engine soon after much of it was deleted, so that its disk space does not wait for the next erasure.
+ * Unlike erasure it has no deadline and leaves the log alone. Runs on the event loop, with one pool job at a time. */
+#ifndef DOMICILE_SERVER_NODE_COMPLIANCE_RECLAIM_H
+#define DOMICILE_SERVER_NODE_COMPLIANCE_RECLAIM_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct engine;
+struct hosted;
+struct node;
+
+struct reclaim {
+	struct hosted *hosted;	/* The replica being compacted, or NULL. */
+	struct engine *engine;	/* Its engine, for the pool thread. */
+	uint64_t start_ns;	/* When the running job started, or the next one may start; 0 if none is planned. */
+	uint64_t rest_until_ns; /* No job starts earlier. */
+	size_t slot;		/* Where in the node's table the last candidate was, so that replicas take turns. */
+};
+
+/* Returns when to call it again, or UINT64_MAX. */
+uint64_t reclaim_run(struct node *node);
+void reclaim_cancel(struct node *node);
+
+#endif

@@ -1,0 +1,35 @@
+/* Decides when enough was deleted to be worth a compaction. The threshold is a share of the engine's size, so the cost
+ * per deleted byte is constant. The count is in memory and belongs to the writer; erasure does not depend on it. */
+#include "storage/engine/engine_internal.h"
+
+enum { BYTES_STEP = 256 << 10, SHARE_DIVISOR = 4 };
+
+static bool worth_compacting(struct engine *engine)
+{
+	return engine->deleted >= BYTES_STEP && engine->deleted >= engine_size(engine) / SHARE_DIVISOR;
+}
+
+void engine_batch_frees(struct engine_batch *batch, size_t size)
+{
+	batch->deleted += size;
+}
+
+void engine_deletions_add(struct engine *engine, uint64_t bytes)
+{
+	const uint64_t before = engine->deleted;
+
+	engine->deleted += bytes;
+	if (engine->deleted / BYTES_STEP != before / BYTES_STEP)
+		engine->reclaim_due = worth_compacting(engine);
+}
+
+void engine_deletions_compacted(struct engine *engine)
+{
+	engine->deleted -= engine->deleted_at_begin;
+	engine->reclaim_due = worth_compacting(engine);
+}
+
+bool engine_reclaim_due(const struct engine *engine)
+{
+	return engine->reclaim_due;
+}

@@ -1,0 +1,146 @@
+/* Finds the key ranges that hold obsolete entries (tombstones and overwritten values), and compacts only those. Runs on
+ * a pool thread.
+ *
+ * An iterator steps over every entry in the memtables and tables, and RocksDB counts the steps. A range is clean if
+ * there is exactly one step per live row. This needs no bookkeeping, so it holds after a crash and for files written by
+ * any version. The same test then verifies each compaction. All reads use one snapshot, so later writes do not count.
+ */
+#include "storage/engine/engine_internal.h"
+
+#include <string.h>
+
+enum {
+	SEGMENT_BYTES = 1 << 20, /* Live data that is classified as a unit. */
+	/* Each compaction also merges level 0, so ranges separated by little clean data are compacted together. */
+	GAP_BYTES_MIN = 16 << 20,
+	GAP_DIVISOR = 16,    /* The fraction of the engine's size that counts as little. */
+	COMPACTIONS_MAX = 3, /* Per range. A compaction may move a new file to the last level without rewriting it. */
+	FORCE_OPTIMIZED = 3, /* BottommostLevelCompaction::kForceOptimized. */
+};
+
+struct bound {
+	size_t size;
+	char key[1 + ENGINE_KEY_MAX];
+};
+
+struct pass {
+	struct engine *engine;
+	const rocksdb_snapshot_t *snapshot;
+	bool ignore_overwrites;
+};
+
+static bool precedes(const struct bound *a, const struct bound *b)
+{
+	return bytes_compare(bytes_of(a->key, a->size), bytes_of(b->key, b->size)) < 0;
+}
+
+/* Steps over one segment, and leaves *at on the first key of the next, or on `end`. Returns the number of live rows. */
+static uint64_t walk_segment(rocksdb_iterator_t *iter, struct bound *at, const struct bound *end)
+{
+	uint64_t rows = 0, bytes = 0;
+
+	for (rocksdb_iter_seek(iter, at->key, at->size); rocksdb_iter_valid(iter); rocksdb_iter_next(iter)) {
+		size_t key_size, value_size;
+		const char *key = rocksdb_iter_key(iter, &key_size);
+		if (bytes >= SEGMENT_BYTES && key_size <= sizeof(at->key)) {
+			memcpy(at->key, key, key_size);
+			at->size = key_size;
+			return rows;
+		}
+		rocksdb_iter_value(iter, &value_size);
+		bytes += key_size + value_size;
+		rows++;
+	}
+	*at = *end;
+	return rows;
+}
+
+static enum status inspect_segment(const struct pass *pass, struct bound *at, const struct bound *end, bool *clean)
+{
+	char *message = NULL;
+
+	*clean = false;
+	if (pass->engine->compaction_cancelled)
+		return STATUS_BUSY;
+	rocksdb_readoptions_t *read = rocksdb_readoptions_create();
+	rocksdb_readoptions_set_snapshot(read, pass->snapshot);
+	rocksdb_readoptions_set_fill_cache(read, 0);
+	rocksdb_readoptions_set_iterate_upper_bound(read, end->key, end->size);
+	rocksdb_iterator_t *iter = rocksdb_create_iterator(pass->engine->db, read);
+	rocksdb_perfcontext_t *counters = engine_counters_start();
+	uint64_t rows = walk_segment(iter, at, end);
+	uint64_t values = rocksdb_perfcontext_metric(counters, rocksdb_internal_key_skipped_count);
+	uint64_t tombstones = rocksdb_perfcontext_metric(counters, rocksdb_internal_delete_skipped_count);
+	/* A RocksDB built without counters reports fewer values than rows, which never passes as clean. */
+	*clean = tombstones == 0 && (pass->ignore_overwrites ? values >= rows : values == rows);
+	engine_counters_stop(counters);
+	rocksdb_iter_get_error(iter, &message);
+	rocksdb_iter_destroy(iter);
+	rocksdb_readoptions_destroy(read);
+	return message ? engine_failed(pass->engine, message) : STATUS_OK;
+}
+
+/* BUSY: obsolete entries remain, for example because an older snapshot needs them. */
+static enum status compact_and_verify(const struct pass *pass, const struct bound *first, const struct bound *end)
+{
+	for (unsigned i = 0; i < COMPACTIONS_MAX; i++) {
+		if (!engine_room_to_compact(pass->engine))
+			return STATUS_NO_SPACE;
+		rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+		rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+		rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
+		rocksdb_compact_range_opt(pass->engine->db, options, first->key, first->size, end->key, end->size);
+		rocksdb_compactoptions_destroy(options);
+
+		struct bound at = *first;
+		bool clean = true;
+		enum status status = engine_health(pass->engine);
+		while (status == STATUS_OK && clean && precedes(&at, end))
+			status = inspect_segment(pass, &at, end, &clean);
+		if (status != STATUS_OK || clean)
+			return status;
+	}
+	return STATUS_BUSY;
+}
+
+static enum status clean_range(const struct pass *pass, const struct bound *first, const struct bound *end)
+{
+	const uint64_t gap_max = GAP_BYTES_MIN + engine_size(pass->engine) / GAP_DIVISOR;
+	struct bound at = *first, dirty_first = at, dirty_end = at;
+	uint64_t gap = 0;
+	enum status status = STATUS_OK;
+
+	while (status == STATUS_OK && precedes(&at, end)) {
+		bool clean;
+		status = inspect_segment(pass, &at, end, &clean);
+		if (status != STATUS_OK)
+			break;
+		gap = clean ? gap + SEGMENT_BYTES : 0;
+		if (!clean)
+			dirty_end = at;
+		if (precedes(&dirty_first, &dirty_end)) {
+			if (gap < gap_max && precedes(&at, end))
+				continue;
+			status = compact_and_verify(pass, &dirty_first, &dirty_end);
+		}
+		dirty_first = dirty_end = at;
+	}
+	return status;
+}
+
+/* Every write overwrites session records and marks, which hold no user keys or values, so RocksDB compacts those in its
+ * own time. A deleted mark is erased, because a fence names a prefix. */
+enum status engine_drop_obsolete(struct engine *engine)
+{
+	struct pass pass = { .engine = engine, .snapshot = rocksdb_create_snapshot(engine->db) };
+	struct bound first = { 1, { ENGINE_SPACE_ENDS } }, end = { 1, { ENGINE_SPACE_KEYS + 1 } };
+	enum status status = clean_range(&pass, &first, &end);
+
+	first = (struct bound){ 2, { ENGINE_SPACE_MARKS, 1 } }; /* After the tombstone that restarts the MANIFEST. */
+	end.key[0] = ENGINE_SPACE_MARKS + 1;
+	pass.ignore_overwrites = true;
+	if (status == STATUS_OK)
+		status = clean_range(&pass, &first, &end);
+	rocksdb_release_snapshot(engine->db, pass.snapshot);
+	return status;
+}
