@@ -101,7 +101,7 @@ static enum status replace_position(struct driver *driver, uint64_t index, uint6
 	if (status == STATUS_OK)
 		status = state_load(driver);
 	if (status != STATUS_OK) {
-		driver_fail(driver, status, "a snapshot could not be put in place");
+		driver_fail(driver, status, "cannot install a snapshot");
 		return status;
 	}
 	label_write(driver);
@@ -129,7 +129,7 @@ static enum status replace_engine(struct driver *driver, uint64_t index, uint64_
 	if (status == STATUS_OK && (driver->applied != index || driver->applied_term != term))
 		status = STATUS_IO;
 	if (status != STATUS_OK) {
-		driver_fail(driver, status, "a snapshot could not be put in place");
+		driver_fail(driver, status, "cannot install a snapshot");
 		return status;
 	}
 	driver->installed = true;

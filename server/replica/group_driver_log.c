@@ -57,13 +57,13 @@ void driver_log_own_entry(struct driver *driver, const struct entry *given, cons
 		assert(!packer.overflow);
 		body = buffer_copy(pack_result(&packer));
 		if (!body) {
-			driver_fail(driver, STATUS_NO_MEMORY, "no memory for a membership entry");
+			driver_fail(driver, STATUS_NO_MEMORY, "out of memory for a membership entry");
 			return;
 		}
 	}
 	entry.size = (uint32_t)buffer_bytes(body).size;
 	if (tail_append(&driver->tail, &entry, body) != STATUS_OK)
-		driver_fail(driver, STATUS_NO_MEMORY, "no memory for the log's tail");
+		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while caching log entries");
 	buffer_unref(body);
 }
 
@@ -167,7 +167,7 @@ void driver_log_write(struct driver *driver, const struct group_effect *effect)
 	if (status == STATUS_OK)
 		status = tickets_push(driver, (struct ticket_pair){ effect->write.ticket, journal_ticket(journal) });
 	if (status != STATUS_OK) {
-		driver_fail(driver, status, "the journal took no more");
+		driver_fail(driver, status, "cannot append to the journal");
 		return;
 	}
 	driver->owner->flush_wanted(driver->owner->arg);
@@ -210,7 +210,7 @@ void driver_log_reset(struct driver *driver, uint64_t index, uint64_t term)
 	repair_cut(driver, 1);
 	enum status status = journal_append_reset(driver->options.journal, driver->options.group, index, term);
 	if (status != STATUS_OK) {
-		driver_fail(driver, status, "the journal took no more");
+		driver_fail(driver, status, "cannot append to the journal");
 		return;
 	}
 	driver->trimmed = index;
