@@ -151,6 +151,22 @@ static void append_decode(struct unpacker *unpacker, struct codec_scratch *scrat
 	append->bodies = scratch->bodies;
 }
 
+/* A term history at the end of a level 1 message. An empty one is left out. */
+static void optional_terms_encode(struct packer *packer, struct bytes terms)
+{
+	if (terms.size > 0)
+		pack_bytes(packer, terms);
+}
+
+static struct bytes optional_terms_decode(struct unpacker *unpacker)
+{
+	if (unpack_end(unpacker))
+		return bytes_of(NULL, 0);
+	struct bytes terms = unpack_bytes(unpacker, TERM_HISTORY_SIZE_MAX);
+	unpacker->bad = unpacker->bad || terms.size == 0;
+	return terms;
+}
+
 static void chunk_encode(const struct message_snapshot_chunk *chunk, struct packer *packer)
 {
 	assert(chunk->data.size <= SNAPSHOT_CHUNK_SIZE_MAX);
@@ -164,8 +180,7 @@ static void chunk_encode(const struct message_snapshot_chunk *chunk, struct pack
 	if (chunk->sequence == 0)
 		membership_encode(&chunk->membership, packer);
 	pack_bytes(packer, chunk->data);
-	if (chunk->terms.size > 0)
-		pack_bytes(packer, chunk->terms);
+	optional_terms_encode(packer, chunk->terms);
 }
 
 static void chunk_decode(struct unpacker *unpacker, struct message_snapshot_chunk *chunk)
@@ -180,10 +195,7 @@ static void chunk_decode(struct unpacker *unpacker, struct message_snapshot_chun
 	if (chunk->sequence == 0 && membership_decode(unpacker, &chunk->membership) != STATUS_OK)
 		unpacker->bad = true;
 	chunk->data = unpack_bytes(unpacker, SNAPSHOT_CHUNK_SIZE_MAX);
-	if (!unpack_end(unpacker)) {
-		chunk->terms = unpack_bytes(unpacker, TERM_HISTORY_SIZE_MAX);
-		unpacker->bad = unpacker->bad || chunk->terms.size == 0;
-	}
+	chunk->terms = optional_terms_decode(unpacker);
 }
 
 static void grant_encode(const struct message_grant *grant, struct packer *packer)
@@ -266,6 +278,7 @@ void group_message_encode(const struct message *message, struct packer *packer)
 		pack_u64(packer, message->vote.last_term);
 		pack_flag(packer, message->vote.pre);
 		pack_flag(packer, message->vote.transfer);
+		optional_terms_encode(packer, message->vote.terms);
 		break;
 	case MESSAGE_VOTE_REPLY:
 		pack_flag(packer, message->vote_reply.pre);
@@ -362,6 +375,7 @@ void group_message_decode(struct unpacker *unpacker, struct codec_scratch *scrat
 		message->vote.last_term = unpack_u64(unpacker);
 		message->vote.pre = unpack_flag(unpacker);
 		message->vote.transfer = unpack_flag(unpacker);
+		message->vote.terms = optional_terms_decode(unpacker);
 		break;
 	case MESSAGE_VOTE_REPLY:
 		message->vote_reply.pre = unpack_flag(unpacker);

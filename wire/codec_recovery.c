@@ -44,6 +44,7 @@ void recover_reply_encode(const struct message_recover_reply *reply, struct pack
 	pack_u64(packer, reply->last.term);
 	pack_flag(packer, reply->recovering);
 	membership_encode(&reply->membership, packer);
+	pack_bytes(packer, reply->terms);
 }
 
 void recover_reply_decode(struct unpacker *unpacker, struct message_recover_reply *reply)
@@ -54,4 +55,5 @@ void recover_reply_decode(struct unpacker *unpacker, struct message_recover_repl
 	reply->recovering = unpack_flag(unpacker);
 	if (membership_decode(unpacker, &reply->membership) != STATUS_OK)
 		unpacker->bad = true;
+	reply->terms = unpack_bytes(unpacker, TERM_HISTORY_SIZE_MAX);
 }

@@ -128,7 +128,8 @@ struct message_append_reply {
 struct message_vote {
 	uint64_t last_index, last_term; /* the candidate's durable log */
 	bool pre;
-	bool transfer; /* the old leader asked for this election and has given up reading */
+	bool transfer;	    /* the old leader asked for this election and has given up reading */
+	struct bytes terms; /* Level 2: the candidate's encoded term history; may be empty. */
 };
 struct message_vote_reply {
 	bool pre, granted;
@@ -202,6 +203,7 @@ struct message_recover_reply {
 	struct log_position last;
 	bool recovering;	      /* The sender lost state too. */
 	struct membership membership; /* The latest in the sender's log; may be empty. */
+	struct bytes terms;	      /* The sender's encoded term history; may be empty. */
 };
 
 struct message_health {

@@ -2,6 +2,7 @@
 #include "server/replica/divergence.h"
 
 #include "base/log.h"
+#include "policy/quorum.h"
 #include "server/replica/group_driver_internal.h"
 
 /* Hints are written on multiples of this period, so that those of all replicas share one sync. */
@@ -81,15 +82,47 @@ static bool append_reuses_term(const struct term_history *terms, const struct me
 	return term_history_differs(terms, append->prev_term, append->prev_term_id);
 }
 
+struct bytes divergence_terms_for(
+	const struct driver *driver, uint64_t to, uint64_t last_index, uint8_t out[TERM_HISTORY_SIZE_MAX])
+{
+	const struct membership *membership = group_membership(driver->group);
+	const int at = membership_find(membership, to);
+	struct packer packer;
+	pack_init(&packer, out, TERM_HISTORY_SIZE_MAX);
+	if (at >= 0 && !member_is_witness(&membership->at[at]))
+		term_history_encode(&driver->divergence.terms, last_index, &packer);
+	return pack_result(&packer);
+}
+
+bool divergence_conflicts(const struct driver *driver, struct bytes terms)
+{
+	struct term_history other;
+	return term_history_decode(terms, &other) == STATUS_OK &&
+	       term_history_conflicts(&driver->divergence.terms, group_committed_position(driver->group), &other);
+}
+
+void divergence_send_vote(struct driver *driver, const struct message *request)
+{
+	uint8_t terms[TERM_HISTORY_SIZE_MAX];
+	struct message message = *request;
+	message.vote.terms = divergence_terms_for(driver, message.to, message.vote.last_index, terms);
+	driver_send(driver, message.to, &message);
+}
+
+/* A replica that returns from another history may have the more up-to-date log. Electing it would make its voters
+ * diverge, and leave the group without a quorum. */
+static bool candidate_conflicts(const struct driver *driver, const struct message_vote *vote)
+{
+	const struct log_position last = { vote->last_index, vote->last_term };
+	return !log_position_before(last, group_last_position(driver->group)) &&
+	       divergence_conflicts(driver, vote->terms);
+}
+
 static bool message_conflicts(const struct driver *driver, const struct message *message)
 {
-	const struct term_history *terms = &driver->divergence.terms;
-	struct term_history leaders;
 	if (message->kind == MESSAGE_APPEND)
-		return append_reuses_term(terms, &message->append);
-	return message->kind == MESSAGE_SNAPSHOT_CHUNK &&
-	       term_history_decode(message->chunk.terms, &leaders) == STATUS_OK &&
-	       term_history_conflicts(terms, group_committed_position(driver->group), &leaders);
+		return append_reuses_term(&driver->divergence.terms, &message->append);
+	return message->kind == MESSAGE_SNAPSHOT_CHUNK && divergence_conflicts(driver, message->chunk.terms);
 }
 
 /* Tells the leader not to count on this replica, so that a witness can stand in. It answers no particular append. */
@@ -112,6 +145,8 @@ bool divergence_admits(struct driver *driver, const struct message *message, str
 		decline(driver, message);
 		return message->kind == MESSAGE_RECOVER;
 	}
+	if (message->kind == MESSAGE_VOTE)
+		return !candidate_conflicts(driver, &message->vote);
 	/* A deposed leader's message is rejected for its term. */
 	if (!message_conflicts(driver, message) || message->term < group_status(driver->group, time.now_ns).term)
 		return true;

@@ -24,6 +24,13 @@ void divergence_note_entry(struct driver *driver, const struct entry *entry, uin
 void divergence_put_terms(const struct driver *driver, struct engine_batch *batch, uint64_t last_index);
 enum status divergence_load_terms(struct driver *driver) MUST;
 
+/* Encodes the term history up to `last_index` into `out`, for replica `to`. Empty for a witness, which must not learn
+ * versions. */
+struct bytes divergence_terms_for(
+	const struct driver *driver, uint64_t to, uint64_t last_index, uint8_t out[TERM_HISTORY_SIZE_MAX]);
+/* Whether the log with this encoded history contradicts this replica's committed entries. */
+bool divergence_conflicts(const struct driver *driver, struct bytes terms);
+void divergence_send_vote(struct driver *driver, const struct message *request); /* Adds the term history. */
 /* False if the message must be dropped, because the replica has diverged or the message shows that it has. */
 bool divergence_admits(struct driver *driver, const struct message *message, struct node_time time);
 void divergence_settle(struct driver *driver); /* After each step of the group. */

@@ -129,6 +129,8 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 	case GROUP_SEND:
 		if (effect->send->kind == MESSAGE_APPEND)
 			driver_log_send_append(driver, effect->send);
+		else if (effect->send->kind == MESSAGE_VOTE)
+			divergence_send_vote(driver, effect->send);
 		else
 			driver_send(driver, effect->send->to, effect->send);
 		break;

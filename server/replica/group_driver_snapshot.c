@@ -63,11 +63,8 @@ static void send_chunk(struct driver *driver, const struct snapshot_out *out, ui
 	if (sequence == 0)
 		message.chunk.membership = out->membership;
 	uint8_t terms[TERM_HISTORY_SIZE_MAX];
-	struct packer packer;
-	pack_init(&packer, terms, sizeof(terms));
-	if (sequence == 0 && !last) /* A witness gets a single empty chunk, and must not learn versions. */
-		term_history_encode(&driver->divergence.terms, out->index, &packer);
-	message.chunk.terms = pack_result(&packer);
+	if (sequence == 0)
+		message.chunk.terms = divergence_terms_for(driver, out->to, out->index, terms);
 	message.chunk.data = buffer_bytes(out->chunks[sequence % SNAPSHOT_WINDOW]);
 	driver_send(driver, out->to, &message);
 }

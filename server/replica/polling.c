@@ -102,6 +102,8 @@ static struct message own_answer(const struct driver *driver, uint64_t to, uint6
 void polling_answer(struct driver *driver, const struct message *request)
 {
 	struct message answer = own_answer(driver, request->from, request->recover.nonce);
+	uint8_t terms[TERM_HISTORY_SIZE_MAX];
+	answer.recover_reply.terms = divergence_terms_for(driver, answer.to, answer.recover_reply.last.index, terms);
 	driver_send(driver, answer.to, &answer);
 }
 
@@ -137,7 +139,10 @@ void polling_answered(struct driver *driver, const struct message *reply, struct
 {
 	if (!driver->polling)
 		return;
-	poll_add(&driver->polling->poll, reply->from, reply->term, &reply->recover_reply);
+	struct message_recover_reply answer = reply->recover_reply;
+	if (divergence_conflicts(driver, answer.terms)) /* This log can never grow into that one. */
+		answer = (struct message_recover_reply){ .nonce = answer.nonce, .recovering = answer.recovering };
+	poll_add(&driver->polling->poll, reply->from, reply->term, &answer);
 	(void)finish_round(driver, time);
 }
 

@@ -289,12 +289,17 @@ void gateway_request(
 	if (policy == NULL)
 		return;
 	hosted = node_hosted(node, ask->shard);
-	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) || driver_diverged(hosted->driver)) {
+	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {
 		/* Only a client with an old map comes here for a shard that moved; one with ours came before the
 		 * replica was born, or by a hint of a leader that has gone: it looks elsewhere and drops the hint. */
 		gateway_reply(node, connection, message->request,
 			node_map_in_force(node)->epoch > ask->map_epoch ? STATUS_STALE_MAP : STATUS_QUORUM_UNAVAILABLE,
 			"this node has no replica of the shard");
+		return;
+	}
+	if (driver_diverged(hosted->driver)) {
+		gateway_reply(node, connection, message->request, STATUS_QUORUM_UNAVAILABLE,
+			"this node's replica of the shard has diverged; run domctl doctor");
 		return;
 	}
 	if (reads(ask)) {

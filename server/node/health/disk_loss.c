@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/io_error.h"
 #include "base/log.h"
 #include "server/node/node_internal.h"
 #include "storage/progress.h"
@@ -64,7 +65,7 @@ static void write_end(void *arg)
 	loss->dirty = true;
 	if (loss->write.status != STATUS_NO_SPACE && loss->write.status != STATUS_CANCELLED)
 		log_warn("cannot write PROGRESS in the data directory",
-			LOG_S("status", status_name(loss->write.status)));
+			LOG_S("status", io_error_text(loss->write.status)));
 }
 
 static enum status store_now(struct node *node)

@@ -26,7 +26,7 @@ static struct membership voters(const char *ids)
 
 static enum poll_result answer(uint64_t replica, uint64_t last, bool recovering, struct membership membership)
 {
-	const struct message_recover_reply reply = { 7, { last, 1 }, recovering, membership };
+	const struct message_recover_reply reply = { 7, { last, 1 }, recovering, membership, { 0 } };
 	poll_add(&poll, replica, replica, &reply);
 	return poll_result(&poll);
 }

@@ -279,6 +279,27 @@ static void test_reused_term_in_a_snapshot(void **state)
 	assert_keeper_diverges(true, true);
 }
 
+/* The keeper returns with the longer log while the others have no leader, and tells the victim of its loss. */
+static void test_returning_replica_is_not_elected(void **state)
+{
+	(void)state;
+	lose_acknowledged_write(true);
+	start(laggard);
+	start(victim);
+	write_key("other", 1);
+	stop(laggard);
+	stop(victim);
+	start(keeper);
+	start(laggard);
+	assert_true(status_of(keeper).last > status_of(laggard).last);
+	assert_no_leader();
+	assert_false(driver_diverged(replica(laggard)));
+	start_recovering(victim);
+	write_key("after", 1);
+	assert_true(driver_diverged(replica(keeper)));
+	assert_true(has_key(victim, "other"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -294,6 +315,7 @@ int main(void)
 		TEST(test_one_round_is_not_enough),
 		TEST(test_committed_entries_are_not_truncated),
 		TEST(test_committed_entries_survive_a_snapshot),
+		TEST(test_returning_replica_is_not_elected),
 		TEST(test_reused_term_in_an_append),
 		TEST(test_reused_term_in_a_snapshot),
 	};

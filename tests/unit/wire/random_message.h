@@ -305,8 +305,8 @@ static void any_group_message(struct random_source *source, struct message *mess
 			any64(source), any64(source), any_flag(source), any_flag(source) };
 		break;
 	case MESSAGE_VOTE:
-		message->vote =
-			(struct message_vote){ any64(source), any64(source), any_flag(source), any_flag(source) };
+		message->vote = (struct message_vote){ any64(source), any64(source), any_flag(source), any_flag(source),
+			any_bytes(source, 64) };
 		break;
 	case MESSAGE_VOTE_REPLY:
 		message->vote_reply = (struct message_vote_reply){ any_flag(source), any_flag(source) };
@@ -352,6 +352,7 @@ static void any_group_message(struct random_source *source, struct message *mess
 		message->recover_reply.nonce = any64(source);
 		message->recover_reply.last = (struct log_position){ any64(source), any64(source) };
 		message->recover_reply.recovering = any_flag(source);
+		message->recover_reply.terms = any_bytes(source, 64);
 		any_membership(source, &message->recover_reply.membership);
 		break;
 	case MESSAGE_NOTE:
@@ -434,6 +435,12 @@ static void assert_messages(struct message a, struct message b)
 	case MESSAGE_SNAPSHOT_CHUNK:
 		SAME_BYTES(chunk.data);
 		SAME_BYTES(chunk.terms);
+		break;
+	case MESSAGE_VOTE:
+		SAME_BYTES(vote.terms);
+		break;
+	case MESSAGE_RECOVER_REPLY:
+		SAME_BYTES(recover_reply.terms);
 		break;
 	case MESSAGE_HELLO:
 		SAME_BYTES(hello.place);
