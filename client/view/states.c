@@ -90,7 +90,8 @@ void node_health_describe(json_t *item, const struct node_status *status)
 	enum node_health health = node_health_of(status);
 
 	set(item, "alive", json_boolean(health == NODE_HEALTH_ALIVE));
-	set(item, "state", json_string(node_healths[health].name));
+	set(item, "state", json_string(health == NODE_HEALTH_ALIVE ? "alive" : "DOWN"));
+	set(item, "health", json_string(node_healths[health].name));
 	set(item, "why", health == NODE_HEALTH_ALIVE ? json_null() : json_string(status == NULL ? "" : status->why));
 	set(item, "conditions", condition_items(status == NULL ? NULL : status->json));
 }

@@ -15,8 +15,8 @@ function Days({ days }) {
 	return days == null ? '–' : html`<span class=${days < SOON_DAYS ? 'warn' : ''}>${days} days</span>`;
 }
 function State({ node }) {
-	const { state, why, conditions } = node.told ?? node;
-	if (!node.alive) return html`<span class="refused" title=${why}><${Bad} /> ${state.toLowerCase()}</span>`;
+	const { health, why, conditions } = node.told ?? node;
+	if (!node.alive) return html`<span class="refused" title=${why}><${Bad} /> ${health.toLowerCase()}</span>`;
 	if (conditions.length > 0) return html`<span class="warn">${conditions.map(({ name }) => name).join(', ')}</span>`;
 	return html`<${Good} /> alive`;
 }

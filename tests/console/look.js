@@ -177,7 +177,7 @@ async function look_at_faults(page) {
 	const events = { status: await load('status'), map: await load('map') };
 	const detail = '<b>index 7</b>';
 	events.status.items[0].nodes[1].conditions = [{ name: 'diverged', severity: 'degraded', detail, effect: 'stopped', fix: 'drain' }];
-	Object.assign(events.status.items[0].nodes[2], { alive: false, state: 'WIPED' });
+	Object.assign(events.status.items[0].nodes[2], { alive: false, state: 'DOWN', health: 'WIPED' });
 	Object.assign(events.map.items[0].shards[0], { copies_live: 2, problems: ['diverged'] }).replicas[0].health = 'diverged';
 	const body = Object.entries(events).map(([name, data]) => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
 	await page.route('**/v1/watch', (route) => route.fulfill({ contentType: 'text/event-stream', body: body.join('') }));

@@ -192,7 +192,7 @@ int run_region_rtt(const struct invocation *invocation)
 int run_node_list(const struct invocation *invocation)
 {
 	static const struct column columns[] = { { .title = "ID", .field = "id", .right = true },
-		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "state" },
+		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "health" },
 		{ .title = "SERVICE", .field = "service" }, { .title = "META", .field = "meta" },
 		{ .title = "REPLICAS", .field = "replicas", .right = true },
 		{ .title = "LEADS", .field = "leads", .right = true },
@@ -230,7 +230,7 @@ static void print_node(const json_t *item)
 	size_t at;
 
 	printf("node %s   %s   %s   service %s   meta %s\n", field_text(item, "id"), field_text(item, "place"),
-		field_text(item, "state"), field_text(item, "service"), field_text(item, "meta"));
+		field_text(item, "health"), field_text(item, "service"), field_text(item, "meta"));
 	json_array_foreach(addresses, at, address)
 	{
 		printf("address   %s%s%s\n", field_text(address, "address"),

@@ -50,7 +50,7 @@ static void print_node_problems(const json_t *node)
 
 	if (!json_is_true(json_object_get(node, "alive")))
 		printf("%snode%s        %s %s: %s\n", paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF),
-			field_text(node, "label"), field_text(node, "state"), field_text(node, "why"));
+			field_text(node, "label"), field_text(node, "health"), field_text(node, "why"));
 	json_array_foreach(json_object_get(node, "conditions"), at, condition)
 	{
 		printf("%s%-11s%s %s %s: %s\n", paint(stdout, PAINT_WARN), field_text(condition, "severity"),
@@ -79,7 +79,7 @@ static void print_status(const struct session *session, const struct health *hea
 		{ .title = "LEADERS", .field = "leaders", .right = true },
 		{ .title = "UNDER-REPLICATED", .field = "under_copied", .right = true }, { 0 } };
 	static const struct column nodes[] = { { .title = "NODE", .field = "node", .right = true },
-		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "state" },
+		{ .title = "PLACE", .field = "place" }, { .title = "STATE", .field = "health" },
 		{ .title = "REPLICAS", .field = "replicas", .right = true },
 		{ .title = "EPOCH", .field = "map_epoch", .right = true },
 		{ .title = "REFUSED", .field = "residency.refused_total", .right = true },

@@ -243,7 +243,8 @@ static void only_healthy_replicas_count_as_copies(void **state)
 		bool healthy = cases[i].finding == NULL;
 
 		assert_string_equal(field_text(json_array_get(replicas, 2), "health"), cases[i].replica);
-		assert_string_equal(field_text(node, "state"), cases[i].node);
+		assert_string_equal(field_text(node, "health"), cases[i].node);
+		assert_string_equal(field_text(node, "state"), strcmp(cases[i].node, "alive") == 0 ? "alive" : "DOWN");
 		assert_int_equal(field_u64(row, "copies_live"), healthy ? 3 : 2);
 		assert_int_equal(health.verdict, healthy ? VERDICT_WELL : VERDICT_DEGRADED);
 		/* No peer hears n4, but it shares no group with them and is alive. */
