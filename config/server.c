@@ -27,9 +27,10 @@ static bool is_off(const struct yaml_node *node)
 static bool set_optional_file(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
 {
 	out[0] = '\0';
-	return is_off(node) || (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
-				       (node->size > 0 || schema_mistake(&setter->reader, node, "a file",
-								  "give a path, or omit the setting")));
+	/* Not null or None: a template with an unset variable must not turn TLS or revocation off. */
+	return schema_is_false(node) || (schema_text(&setter->reader, node, "a file", out, CONFIG_PATH_MAX) &&
+						(node->size > 0 || schema_mistake(&setter->reader, node, "a file",
+									   "give a path, or omit the setting")));
 }
 
 static bool set_cluster(struct setter *setter, const struct yaml_node *node)

@@ -140,6 +140,10 @@ static void test_node_values(void **state)
 	assert_string_equal(config.redis_tls, "node");
 	assert_string_equal(config.crl, "");
 	assert_string_equal(config.join[0], "n2:7470");
+
+	char *unset_variable[] = { "--crl=None", NULL };
+	assert_true(config_server_load(INPUT("node-1gi"), unset_variable, NULL, &config, &errors));
+	assert_string_equal(config.crl, "None");
 }
 
 static void test_map_values(void **state)
