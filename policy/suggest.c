@@ -10,6 +10,7 @@ enum { TYPO_SIZE_MIN = 4 };
 enum similarity { DIFFERENT, ABBREVIATED, MISTYPED, SAME };
 
 struct search {
+	const struct place *written;
 	const char *word;
 	enum similarity best;
 	struct place *suggestion;
@@ -50,11 +51,32 @@ static void consider(struct search *search, const char *word, const char *candid
 	memcpy(search->suggestion->text, candidate, strlen(candidate) + 1);
 }
 
+static size_t size_without_number(const char *word)
+{
+	size_t size = strlen(word);
+	while (size > 0 && word[size - 1] >= '0' && word[size - 1] <= '9')
+		size--;
+	return size;
+}
+
+/* "eu/uk/eu-west-2" is no typo of "eu/ie/eu-west-1": both the parent and the number differ. */
+static bool is_another_place(const struct place *written, const struct place *known)
+{
+	const char *a = place_last(written), *b = place_last(known);
+	const size_t stem = size_without_number(a);
+	const unsigned depth = place_depth(written);
+	if (depth < 2 || depth != place_depth(known) || strcmp(a, b) == 0)
+		return false;
+	const struct place parent = place_prefix(written, depth - 1);
+	return !place_within(known, parent.text) && stem == size_without_number(b) && strncmp(a, b, stem) == 0;
+}
+
 static void consider_place(struct search *search, const struct place *place, unsigned first_depth)
 {
 	for (unsigned depth = first_depth; depth <= place_depth(place); depth++) {
 		struct place prefix = place_prefix(place, depth);
-		consider(search, place_last(&prefix), prefix.text);
+		if (!is_another_place(search->written, &prefix))
+			consider(search, place_last(&prefix), prefix.text);
 	}
 }
 
@@ -64,7 +86,7 @@ bool selector_suggest(const struct cluster_map *map, const struct selector *sele
 	memcpy(written.text, selector->text, strlen(selector->text));
 	const char *tag_value = strchr(written.text, '=');
 	const struct map_region *inside = map_region_of(map, &written);
-	struct search search = { tag_value ? tag_value + 1 : place_last(&written), DIFFERENT, suggestion };
+	struct search search = { &written, tag_value ? tag_value + 1 : place_last(&written), DIFFERENT, suggestion };
 
 	for (uint32_t i = 0; !inside && i < map->region_count; i++) {
 		const struct site *site = &map->regions[i].site;

@@ -217,6 +217,7 @@ const struct command commands[] = {
 			  "resume, or after adding regions or nodes; it removes nothing. If the cluster already\n"
 			  "has policies, changing them needs --yes. Exit 7 after --timeout (default 2m).",
 		.example = "domctl cluster up cluster.yaml acme",
+		.flags = FLAGS(&flag_allow_unmatched),
 		.kind = "Cluster",
 		.only_does = true,
 		.run = run_cluster_up },

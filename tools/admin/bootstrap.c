@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tools/admin/change_region.h"
+#include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/pki/provision.h"
 
@@ -62,7 +63,12 @@ static int register_region(
 		return code;
 	if (initialize)
 		return cluster_init_send(session, &change);
-	return session_change(session, &change, "cannot add the region", &answer);
+	code = rules_check_new_region(session, &change.region);
+	if (code == EXIT_OK)
+		code = session_change(session, &change, "cannot add the region", &answer);
+	if (code == EXIT_OK)
+		rules_warn_new_region(session->map, &change.region);
+	return code;
 }
 
 int bootstrap_regions(struct session *session, const char *cluster, const struct topology *topology, uint32_t first,

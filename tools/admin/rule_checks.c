@@ -37,6 +37,16 @@ static bool already_stored(const struct policy *stored, const struct selector_fi
 	return false;
 }
 
+/* In the policy's active rules or in a version that it can be rolled back to. */
+static bool ever_stored(
+	const struct cluster_map *map, const struct policy *active, const struct selector_finding *finding)
+{
+	for (uint32_t i = 0; active && i < map->version_count; i++)
+		if (map->versions[i].rules.id == active->id && already_stored(&map->versions[i].rules, finding))
+			return true;
+	return already_stored(active, finding);
+}
+
 static int check_policy(const struct session *session, const struct policy *policy)
 {
 	const struct policy *stored = map_policy_by_name(session->map, policy->name);
@@ -47,11 +57,11 @@ static int check_policy(const struct session *session, const struct policy *poli
 		bool mistake = finding.unsafe || finding.problem == SELECTOR_RESEMBLES;
 
 		/* A file that was accepted once can always be applied again. */
-		if (mistake && !already_stored(stored, &finding) && !flag_given(session->invocation, "allow-unmatched"))
+		if (mistake && !ever_stored(session->map, stored, &finding) &&
+			!flag_given(session->invocation, "allow-unmatched"))
 			return fail(session->invocation, "DOM-P002", "a selector looks like a mistake",
-				"correct it, or pass --allow-unmatched to `policy plan` and `policy apply` if it is "
-				"intended",
-				"%s; %s", finding.flaw.reason, finding.flaw.cure);
+				"correct it, or pass --allow-unmatched if it is intended", "%s; %s",
+				finding.flaw.reason, finding.flaw.cure);
 	}
 	if (!policy_check(policy, &flaw))
 		return fail(session->invocation, "DOM-P001", "the policy file is invalid", flaw.cure,

@@ -45,6 +45,7 @@ static void test_classification(void **state)
 		{ "uk", SELECTOR_UNMATCHED, "" },
 		{ "eu/dk", SELECTOR_UNMATCHED, "" },
 		{ "us-west-2", SELECTOR_UNMATCHED, "" },
+		{ "eu/uk/eu-west-2", SELECTOR_UNMATCHED, "" },
 		{ "cloud=gcp", SELECTOR_UNMATCHED, "" },
 		{ "us/us-east-1/c", SELECTOR_UNMATCHED, "" },
 	};
