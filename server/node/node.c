@@ -660,7 +660,10 @@ bool node_resign(struct node *node, struct node_time time)
 	node_enter(node, time);
 	if (!node->running || node->failed)
 		return true;
-	node->resigning = true;
+	if (!node->resigning) {
+		node->resigning = true;
+		probes_announce_stop(node);
+	}
 	erasure_cancel(node);
 	node->mover_wanted = true;
 	for (size_t i = 0; i < node->table_size; i++) {

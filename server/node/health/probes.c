@@ -12,6 +12,7 @@ struct probed_peer {
 	uint64_t probed_ns; /* When the last probe was sent. */
 	bool answered;	    /* It has answered a probe of this process. */
 	struct peer_clock clock;
+	struct message_health last_probe; /* The latest probe received from it; `boot` is 0 before the first. */
 };
 
 struct probes {
@@ -102,12 +103,8 @@ static bool compare_clocks(struct node *node)
 	return 2 * rates_differing > count;
 }
 
-static void answer(struct node *node, uint64_t peer, const struct message_health *probe)
+static void send_reply(struct node *node, uint64_t peer, const struct message_health *probe)
 {
-	/* A probe proves that the cluster is at level 2, even if this disk was rolled back to before the upgrade. */
-	if (!disk_loss_enabled(node))
-		(void)disk_loss_enable(node);
-	disk_loss_compare(node, probe->held);
 	struct message message = { .kind = MESSAGE_HEALTH_REPLY };
 	message.health_reply = (struct message_health_reply){
 		.echo = *probe,
@@ -116,10 +113,29 @@ static void answer(struct node *node, uint64_t peer, const struct message_health
 		.system_us = node_wall_us(node, node->clock.system_offset_us),
 		.confirmed_us = node->clock.confirmed ? node->time.wall_us : 0,
 		.current_epoch = disk_loss_current_epoch(node),
-		.impaired = fitness_impaired(node),
+		.impaired = fitness_impaired(node) || node->resigning,
 	};
 	node->io.send(node->io.arg, peer, &message);
+}
+
+static void answer(struct node *node, uint64_t peer, const struct message_health *probe)
+{
+	/* A probe proves that the cluster is at level 2, even if this disk was rolled back to before the upgrade. */
+	if (!disk_loss_enabled(node))
+		(void)disk_loss_enable(node);
+	disk_loss_compare(node, probe->held);
+	send_reply(node, peer, probe);
+	peer_entry(node->probes, peer)->last_probe = *probe;
 	probe_again(node, peer_entry(node->probes, peer));
+}
+
+void probes_announce_stop(struct node *node)
+{
+	for (uint32_t i = 0; i < node->probes->count; i++) {
+		const struct probed_peer *peer = &node->probes->peers[i];
+		if (peer->last_probe.boot != 0)
+			send_reply(node, peer->node, &peer->last_probe);
+	}
 }
 
 static void take_reply(struct node *node, uint64_t from, const struct message_health_reply *reply)
