@@ -243,6 +243,16 @@ static bool read_ttl(struct schema_reader *reader, const struct yaml_node *node,
 	return true;
 }
 
+static bool read_shards(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	uint64_t number;
+	static_assert(SHARDS_PER_POLICY_MAX == 64, "the message below names the limit");
+	if (!schema_number(reader, node, "a number from 1 to 64", 1, SHARDS_PER_POLICY_MAX, &number))
+		return false;
+	policy->shards = (uint16_t)number;
+	return true;
+}
+
 static bool read_follow(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	policy->follow = schema_is_true(node);
@@ -272,6 +282,7 @@ static const struct field fields[] = {
 	{ "isolated", 0, read_isolated },
 	{ "erase_within", FIELD_ERASE_WITHIN, read_erase_within },
 	{ "ttl", 0, read_ttl },
+	{ "shards", 0, read_shards },
 };
 
 static bool read_field(

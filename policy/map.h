@@ -19,9 +19,7 @@ enum {
 	MAP_BINDINGS_MAX = 10000,
 	MAP_SHARDS_MAX = 8192,
 	MAP_OPERATIONS_MAX = 256,
-	SHARDS_PER_POLICY = 8,	    /* that a policy begins with */
-	SHARDS_PER_POLICY_MAX = 64, /* split, and not merged, from these */
-	BINDING_PREFIX_MAX = 256,   /* bytes */
+	BINDING_PREFIX_MAX = 256, /* bytes */
 	REGION_NAME_MAX = 64,
 	CERTIFICATE_SIZE_MAX = 2048,
 	ADDRESS_TEXT_MAX = 128,

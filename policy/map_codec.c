@@ -392,9 +392,17 @@ static void operation_decode(struct unpacker *unpacker, struct map_operation *op
 		move_decode(unpacker, operation);
 }
 
-static void version_encode(const struct policy_version *version, struct packer *packer)
+static void rules_encode(const struct cluster_map *map, const struct policy *policy, struct packer *packer)
 {
-	policy_encode(&version->rules, packer);
+	if (map_feature(map, FEATURE_SCALE))
+		policy_encode(policy, packer);
+	else
+		policy_encode_level1(policy, packer);
+}
+
+static void version_encode(const struct cluster_map *map, const struct policy_version *version, struct packer *packer)
+{
+	rules_encode(map, &version->rules, packer);
 	pack_u64(packer, version->since_us);
 	pack_u64(packer, version->until_epoch);
 	pack_u64(packer, version->until_us);
@@ -472,12 +480,12 @@ void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
 		retired_encode(&map->retired[i], packer);
 	pack_u32(packer, map->policy_count);
 	for (uint32_t i = 0; i < map->policy_count; i++)
-		policy_encode(&map->policies[i], packer);
+		rules_encode(map, &map->policies[i], packer);
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		pack_u64(packer, map->policies[i].changed_us);
 	pack_u32(packer, map->version_count);
 	for (uint32_t i = 0; i < map->version_count; i++)
-		version_encode(&map->versions[i], packer);
+		version_encode(map, &map->versions[i], packer);
 	pack_u32(packer, map->binding_count);
 	for (uint32_t i = 0; i < map->binding_count; i++)
 		binding_encode(&map->bindings[i], packer);

@@ -31,7 +31,7 @@ static uint64_t mix_policy(uint64_t digest, const struct policy *policy)
 	struct packer packer;
 	static_assert(sizeof(bytes) > 8 * sizeof(struct selectors), "every list at its longest fits");
 	pack_init(&packer, bytes, sizeof(bytes));
-	policy_encode(policy, &packer);
+	policy_encode_level1(policy, &packer); /* Released clients compute the same id from their copy of the map. */
 	assert(!packer.overflow);
 	return mix(digest, bytes, packer.size);
 }
@@ -50,8 +50,11 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 {
 	digest = mix_u64(digest, change->kind);
 	digest = mix_u64(digest, change->policy_count);
-	for (uint32_t i = 0; i < change->policy_count; i++)
+	for (uint32_t i = 0; i < change->policy_count; i++) {
 		digest = mix_policy(digest, &change->policies[i]);
+		if (policy_shards(&change->policies[i]) != SHARDS_PER_POLICY)
+			digest = mix_u64(digest, change->policies[i].shards);
+	}
 	digest = mix_u64(digest, change->binding_count);
 	for (uint32_t i = 0; i < change->binding_count; i++) {
 		const struct change_binding *binding = &change->bindings[i];

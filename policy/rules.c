@@ -308,6 +308,8 @@ const char *policy_malformed(const struct policy *policy)
 		return "erase_within";
 	if (policy->ttl_ms > TTL_MS_MAX)
 		return "ttl";
+	if (policy->shards > SHARDS_PER_POLICY_MAX)
+		return "shards";
 	return policy->transit > TRANSIT_ANY ? "transit" : NULL;
 }
 

@@ -7,6 +7,7 @@
 #define DOMICILE_POLICY_RULES_H
 
 #include "base/bytes.h"
+#include "base/feature.h"
 #include "base/pack.h"
 #include "base/status.h"
 #include "base/text.h"
@@ -18,6 +19,10 @@ enum { WITNESSED_COPIES = 2 }; /* with a witness: exactly so many, in as many re
 enum { ISOLATED_STALE_MS_MAX = 24 * 3600 * 1000 };
 #define TTL_MS_MAX ((uint64_t)36500 * 86400 * 1000)
 enum { ERASE_WITHIN_S_MIN = 10, ERASE_WITHIN_S_DEFAULT = 24 * 3600, ERASE_WITHIN_S_MAX = 366 * 24 * 3600 };
+enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 64 }; /* Default of `shards`; limit, also for splits. */
+
+/* Level 2: the `shards` key, higher shard limits, the compact map encoding and map deltas. */
+#define FEATURE_SCALE FEATURE_RECOVERY
 
 struct selectors {
 	uint8_t count;
@@ -54,7 +59,14 @@ struct policy {
 	uint32_t isolated_stale_ms; /* a cut-off copy may answer so old; 0: it refuses; up to ISOLATED_STALE_MS_MAX */
 	uint32_t erase_within_s;    /* bytes that are no copy any more are gone from disk; ERASE_WITHIN_S_MIN..MAX */
 	uint64_t ttl_ms; /* how long a value lives unless its writer says otherwise; 0: for ever; up to TTL_MS_MAX */
+	uint16_t shards; /* Initial shard count, up to SHARDS_PER_POLICY_MAX; 0 if not set. Use policy_shards(). */
 };
+
+/* The number of shards that the policy is created with. Splits and merges do not change it. */
+static inline uint32_t policy_shards(const struct policy *policy)
+{
+	return policy->shards == 0 ? SHARDS_PER_POLICY : policy->shards;
+}
 
 /* What a rule is wrong about, for people: reason and cure; line and column when it came from a file. */
 struct flaw {
@@ -120,6 +132,8 @@ struct quorum_rule policy_quorum_rule(const struct policy *policy);
 uint8_t policy_areas(const struct policy *policy, const struct site *site);
 
 void policy_encode(const struct policy *policy, struct packer *packer);
+/* Omits `shards`, which feature level 1 cannot decode. For anything that released clients read or recompute. */
+void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);

@@ -10,6 +10,7 @@
 /* 2 added follow and isolated, 3 witness_in, 4 erase_within, 5 ttl: each while the map that holds policies had a
  * version of its own that is refused now, so no other one is met. */
 enum { POLICY_VERSION = 5 };
+enum { POLICY_VERSION_SHARDS = 6 }; /* Appends `shards`. Written only if that differs from the default. */
 
 static void selectors_encode(const struct selectors *selectors, struct packer *packer)
 {
@@ -67,12 +68,25 @@ static void rules_encode(const struct policy *policy, struct packer *packer)
 	pack_u64(packer, policy->ttl_ms);
 }
 
-void policy_encode(const struct policy *policy, struct packer *packer)
+static void encode_version(const struct policy *policy, uint8_t version, struct packer *packer)
 {
-	pack_u8(packer, POLICY_VERSION);
+	pack_u8(packer, version);
 	pack_u64(packer, policy->id);
 	pack_u64(packer, policy->epoch);
 	rules_encode(policy, packer);
+	if (version == POLICY_VERSION_SHARDS)
+		pack_u16(packer, policy->shards);
+}
+
+void policy_encode(const struct policy *policy, struct packer *packer)
+{
+	encode_version(
+		policy, policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS, packer);
+}
+
+void policy_encode_level1(const struct policy *policy, struct packer *packer)
+{
+	encode_version(policy, POLICY_VERSION, packer);
 }
 
 static void rules_decode(struct unpacker *unpacker, struct policy *policy)
@@ -113,13 +127,17 @@ enum status policy_decode(struct unpacker *unpacker, struct policy *policy)
 {
 	*policy = (struct policy){ 0 };
 	uint8_t version = unpack_u8(unpacker);
-	if (!unpacker->bad && version != POLICY_VERSION) {
+	if (!unpacker->bad && version != POLICY_VERSION && version != POLICY_VERSION_SHARDS) {
 		unpacker->bad = true;
 		return STATUS_UNSUPPORTED;
 	}
 	policy->id = unpack_u64(unpacker);
 	policy->epoch = unpack_u64(unpacker);
 	rules_decode(unpacker, policy);
+	if (version == POLICY_VERSION_SHARDS) {
+		policy->shards = unpack_u16(unpacker);
+		unpacker->bad |= policy_shards(policy) == SHARDS_PER_POLICY;
+	}
 	if (!unpacker->bad && !policy_malformed(policy))
 		return STATUS_OK;
 	unpacker->bad = true;
@@ -168,6 +186,8 @@ bool policy_equal(const struct policy *a, const struct policy *b)
 	if (a->follow != b->follow || a->isolated_stale_ms != b->isolated_stale_ms)
 		return false;
 	if (a->erase_within_s != b->erase_within_s || a->ttl_ms != b->ttl_ms)
+		return false;
+	if (policy_shards(a) != policy_shards(b))
 		return false;
 	return ack_equal(a, b) && a->reads == b->reads && a->transit == b->transit;
 }
@@ -244,5 +264,10 @@ void policy_describe(const struct policy *policy, struct text *text)
 		char life[UNITS_TEXT_MAX];
 		text_add(text, "; ttl ");
 		text_add(text, format_duration(life, sizeof(life), policy->ttl_ms * 1000));
+	}
+	if (policy_shards(policy) != SHARDS_PER_POLICY) {
+		text_add(text, "; starts with ");
+		text_add_u64(text, policy->shards);
+		text_add(text, policy->shards == 1 ? " shard" : " shards");
 	}
 }

@@ -59,6 +59,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	set(item, "ttl_ms", json_integer((json_int_t)policy->ttl_ms));
 	set(item, "bindings", json_integer(bindings));
 	set(item, "shards", json_integer(shards));
+	set(item, "shards_initial", json_integer(policy_shards(policy)));
 	set(item, "summary", json_string(line));
 	return item;
 }

@@ -37,7 +37,7 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 	switch (change->kind) {
 	case CHANGE_APPLY:
 		resolve_names(map, change);
-		return true;
+		return meta_policies_supported(map, change, result);
 	case CHANGE_REGION_ADD:
 		return check_new_region(map, &change->region, result);
 	case CHANGE_POLICY_DELETE: /* An older replica stops at a log entry that it cannot decode. */

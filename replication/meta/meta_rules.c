@@ -167,7 +167,28 @@ bool meta_policy_placeable(const struct cluster_map *map, const struct policy *p
 	return true;
 }
 
-static bool judge_policy(const struct trial *trial, uint32_t at, uint32_t *fresh, uint32_t *moving)
+bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	for (uint32_t i = 0; !map_feature(map, FEATURE_SCALE) && i < change->policy_count; i++) {
+		const struct policy *policy = &change->policies[i];
+		if (policy_shards(policy) != SHARDS_PER_POLICY)
+			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
+				TEXTS("policy ", policy->name, " sets shards: ", meta_number(policy->shards).text,
+					", which needs feature level 2; the cluster is at level ",
+					meta_number(map->feature_level).text),
+				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
+				      "finalize`"));
+	}
+	return true;
+}
+
+/* What a change adds to the map. */
+struct growth {
+	uint32_t policies;
+	uint64_t shards;
+};
+
+static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *fresh, uint32_t *moving)
 {
 	const struct change *change = trial->change;
 	const struct policy *policy = &change->policies[at];
@@ -187,28 +208,30 @@ static bool judge_policy(const struct trial *trial, uint32_t at, uint32_t *fresh
 	if (busy != 0)
 		return meta_refuse_running(result, busy, policy->line,
 			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"));
-	*fresh += now == NULL;
+	fresh->policies += now == NULL;
+	fresh->shards += now == NULL ? policy_shards(policy) : 0;
 	*moving += now != NULL;
 	return true;
 }
 
 static bool judge_policies(const struct trial *trial, uint32_t *moving)
 {
-	uint32_t fresh = 0;
+	struct growth fresh = { 0 };
 	const struct cluster_map *map = trial->map;
+	if (!meta_policies_supported(map, trial->change, trial->result))
+		return false;
 	for (uint32_t i = 0; i < trial->change->policy_count; i++)
 		if (!judge_policy(trial, i, &fresh, moving))
 			return false;
-	if (fresh > (map->shard_max - map->shard_count) / SHARDS_PER_POLICY)
+	if (map->shard_count + fresh.shards > map->shard_max)
 		return meta_refuse(trial->result, STATUS_INVALID, 0,
-			TEXTS("there would be ",
-				meta_number(map->shard_count + (uint64_t)fresh * SHARDS_PER_POLICY).text,
+			TEXTS("there would be ", meta_number(map->shard_count + fresh.shards).text,
 				" shards, which exceeds the cluster's limit"),
 			TEXTS("merge small shards (`domctl shard merge`) or delete unused policies (`domctl policy "
 			      "delete`)"));
-	if (fresh > map->policy_max - map->policy_count)
+	if (fresh.policies > map->policy_max - map->policy_count)
 		return meta_refuse(trial->result, STATUS_INVALID, 0,
-			TEXTS("there would be ", meta_number(map->policy_count + fresh).text,
+			TEXTS("there would be ", meta_number(map->policy_count + fresh.policies).text,
 				" policies, which exceeds the cluster's limit"),
 			TEXTS("share policies between prefixes, and delete unused ones with `domctl policy delete`"));
 	return true;
@@ -582,8 +605,9 @@ void meta_shard_birth(const struct cluster_map *map, const struct policy *policy
 
 static void shards_create(struct cluster_map *map, const struct policy *policy)
 {
-	uint64_t width = UINT64_MAX / SHARDS_PER_POLICY + 1;
-	for (unsigned i = 0; i < SHARDS_PER_POLICY; i++) {
+	const uint32_t count = policy_shards(policy);
+	const uint64_t width = UINT64_MAX / count + 1; /* Wraps to 0 for one shard. The last shard ends the ring. */
+	for (uint32_t i = 0; i < count; i++) {
 		assert(map->shard_count < map->shard_max);
 		struct placement placement = meta_shard_placement(map, policy, NULL);
 		struct map_shard *shard = &map->shards[map->shard_count];
@@ -591,7 +615,7 @@ static void shards_create(struct cluster_map *map, const struct policy *policy)
 		shard->id = map->id_next++;
 		shard->policy = policy->id;
 		shard->hash_first = i * width;
-		shard->hash_last = i * width + (width - 1);
+		shard->hash_last = i + 1 == count ? UINT64_MAX : i * width + (width - 1);
 		shard->range_epoch = map->epoch + 1;
 		meta_shard_want(map, shard, &placement);
 		memcpy(shard->replicas, shard->wanted, sizeof(shard->replicas));

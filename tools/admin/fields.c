@@ -135,6 +135,11 @@ static void write_ttl(const struct policy *policy, struct text *text)
 	text_add(text, policy->ttl_ms == 0 ? "0" : format_duration(life, sizeof(life), policy->ttl_ms * 1000));
 }
 
+static void write_shards(const struct policy *policy, struct text *text)
+{
+	text_add_u64(text, policy_shards(policy));
+}
+
 const struct policy_field_entry policy_fields[] = {
 	{ "store_in", "selectors, at least one", "required",
 		"The only places where data may be stored, including logs and snapshots. A selector is a place (eu, "
@@ -183,6 +188,10 @@ const struct policy_field_entry policy_fields[] = {
 		"erase_within: 72h", write_erase_within },
 	{ "ttl", "0, or a duration, 1ms to 36500d", "0",
 		"The TTL of values that are written without one. 0 means no expiry.", "ttl: 30d", write_ttl },
+	{ "shards", "1 to 64", "8",
+		"The number of shards that the policy is created with. Changing it later does not split or merge "
+		"shards.",
+		"shards: 1", write_shards },
 };
 const size_t policy_field_count = sizeof(policy_fields) / sizeof(policy_fields[0]);
 

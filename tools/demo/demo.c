@@ -288,9 +288,11 @@ static int apply_policies(struct session *session)
 	if (code != EXIT_OK)
 		return code;
 	code = policies_apply(session, &file, &answer);
+	uint32_t shards = 0;
+	for (uint32_t i = 0; i < file.policy_count; i++)
+		shards += demo.resumed ? 1 : policy_shards(&file.policies[i]);
 	if (code == EXIT_OK)
-		code = wait_until_well(
-			session, demo.resumed ? file.policy_count : file.policy_count * SHARDS_PER_POLICY, true);
+		code = wait_until_well(session, shards, true);
 	policy_file_free(&file);
 	if (code == EXIT_OK)
 		demo_step(&demo, "policies", "%s",
