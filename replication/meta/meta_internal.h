@@ -135,6 +135,7 @@ struct placement meta_shard_placement(
 /* What its first members are born with, whom `replicas` names. */
 void meta_shard_birth(const struct cluster_map *map, const struct policy *policy, struct map_shard *shard);
 uint64_t meta_policy_busy(const struct cluster_map *map, uint64_t policy); /* Blocking operation's id, or 0. */
+bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* The operation's binding is no longer pending: it is what was to come, or (failed) what it was. */
 void meta_binding_settle(struct cluster_map *map, const struct map_operation *operation, bool failed);

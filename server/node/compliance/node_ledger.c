@@ -709,7 +709,7 @@ static bool record_policy(struct node *node, const struct policy *policy, uint32
 	if (known != NULL && known->epoch >= policy->epoch)
 		return true;
 	pack_init(&packer, node->ledger->body, sizeof(node->ledger->body));
-	policy_encode(policy, &packer);
+	policy_encode_level1(policy, &packer);
 	assert(!packer.overflow);
 	record.body = pack_result(&packer);
 	sha256_of(record.body, record.digest);
