@@ -313,6 +313,60 @@ static bool set_heartbeat(struct setter *setter, const struct yaml_node *node)
 	return set_duration(setter, node, 10000, 5000000, "a duration from 10ms to 5s", &setter->config->heartbeat_us);
 }
 
+static bool set_move_rate(struct setter *setter, const struct yaml_node *node)
+{
+	return set_size(
+		setter, node, 64 << 10, UINT64_C(1) << 40, "a size from 64KiB to 1TiB", &setter->config->move_rate);
+}
+
+static bool set_dead_after(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(setter, node, 2000000, UINT64_C(30) * 86400 * 1000000, "a duration from 2s to 30 days",
+		&setter->config->autopilot.dead_after_us);
+}
+
+static bool set_autopilot_cooldown(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(setter, node, 2000000, UINT64_C(30) * 86400 * 1000000, "a duration from 2s to 30 days",
+		&setter->config->autopilot.cooldown_us);
+}
+
+static bool set_autopilot_split_size(struct setter *setter, const struct yaml_node *node)
+{
+	return set_size(setter, node, 64 << 10, UINT64_C(1) << 44, "a size from 64KiB to 16TiB",
+		&setter->config->autopilot.split_size);
+}
+
+static bool set_autopilot_split_rate(struct setter *setter, const struct yaml_node *node)
+{
+	uint64_t number;
+	if (!schema_number(&setter->reader, node, "a number from 100 to 1000000000", 100, 1000000000, &number))
+		return false;
+	setter->config->autopilot.split_rate = (uint32_t)number;
+	return true;
+}
+
+static bool set_autopilot_merge_size(struct setter *setter, const struct yaml_node *node)
+{
+	return set_size(setter, node, 1, UINT64_C(1) << 44, "a size from 1 byte to 16TiB",
+		&setter->config->autopilot.merge_size);
+}
+
+static bool set_autopilot_balance_gap(struct setter *setter, const struct yaml_node *node)
+{
+	return set_size(setter, node, 1 << 10, UINT64_C(1) << 44, "a size from 1KiB to 16TiB",
+		&setter->config->autopilot.balance_gap);
+}
+
+static bool set_autopilot_moves(struct setter *setter, const struct yaml_node *node)
+{
+	uint64_t number;
+	if (!schema_number(&setter->reader, node, "a number from 1 to 32", 1, 32, &number))
+		return false;
+	setter->config->autopilot.moves = (uint32_t)number;
+	return true;
+}
+
 static bool set_slow_above(struct setter *setter, const struct yaml_node *node)
 {
 	setter->config->slow_us = 0;
@@ -397,6 +451,14 @@ static const struct server_config_key keys[] = {
 	{ "cache", "size", "256MiB", "row and block cache shared by all shards" },
 	{ "memory", "size", "512MiB", "memory limit for in-flight requests, replies and log entries" },
 	{ "journal.segment", "size", "64MiB", "size of a journal segment file" },
+	{ "move_rate", "size", "32MiB", "bytes per second that this node may send to move keys" },
+	{ "dead_after", "duration", "5m", "time after which an unreachable node's replicas are replaced" },
+	{ "autopilot.cooldown", "duration", "5m", "time for which a shard is left alone after a move, split or merge" },
+	{ "autopilot.split_size", "size", "512MiB", "size above which a shard is split" },
+	{ "autopilot.split_rate", "number", "5000", "requests per second above which a shard is split" },
+	{ "autopilot.merge_size", "size", "16MiB", "combined size below which two adjacent shards are merged" },
+	{ "autopilot.balance_gap", "size", "32MiB", "smallest difference between two nodes that is balanced" },
+	{ "autopilot.moves", "number", "4", "replicas that may be moving to one node at a time" },
 	{ "slow.above", "duration", "100ms", "minimum duration of an operation in the slow log, or off" },
 	{ "slow.factor", "number", "2", "minimum ratio of actual to expected latency in the slow log" },
 	{ "trace.collector", "address", "off", "http:// or https:// URL of an OTLP trace collector, or off" },
@@ -431,6 +493,14 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_cache,
 	set_memory,
 	set_journal_segment,
+	set_move_rate,
+	set_dead_after,
+	set_autopilot_cooldown,
+	set_autopilot_split_size,
+	set_autopilot_split_rate,
+	set_autopilot_merge_size,
+	set_autopilot_balance_gap,
+	set_autopilot_moves,
 	set_slow_above,
 	set_slow_factor,
 	set_trace_collector,

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "config/errors.h"
+#include "policy/controller/settings.h"
 #include "policy/map.h"
 
 enum { CONFIG_PATH_MAX = 1024, CONFIG_JOIN_MAX = 16, CONFIG_DATABASES_MAX = 64, CONFIG_PREFIX_MAX = 64 };
@@ -42,6 +43,8 @@ struct server_config {
 	uint32_t reactors;
 	uint64_t cache_size, memory_size, journal_segment_size; /* bytes */
 	uint64_t lease_us, heartbeat_us;
+	uint64_t move_rate; /* Bytes per second. */
+	struct controller_settings autopilot;
 	uint64_t slow_us; /* 0: off */
 	uint32_t slow_factor;
 	char trace_collector[CONFIG_PATH_MAX]; /* "": off */

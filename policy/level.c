@@ -109,7 +109,8 @@ static void read_nodes(struct level *level)
 	const struct cluster_map *map = level->map;
 	for (uint16_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
-		level->takes[i] = map_node_takes_replicas(map, node) && !node->away;
+		level->takes[i] = map_node_takes_replicas(map, node) && !node->away &&
+				  !controller_dead(&map->controller, node->id);
 		level->regions[i] = node->region;
 		level->zones[i] = i;
 		for (uint16_t j = 0; j < i; j++) {

@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <limits.h>
 
+#include "base/text.h"
+
 /* --- candidates -------------------------------------------------------------------------------------- */
 
 bool placement_same_zone(const struct place *a, const struct place *b)
@@ -141,15 +143,19 @@ static void sort_candidates(struct placement_search *search)
 	}
 }
 
+/* What a search may fall back on. A dead node never gets a new replica. */
+enum { ALLOW_AWAY = 1, ALLOW_DEAD_TO_STAY = 2 };
+
 /* A copy is as well there as elsewhere if it is there already. */
-static bool may_come(const struct cluster_map *map, const struct map_node *node, bool there, bool all)
+static bool may_come(const struct cluster_map *map, const struct map_node *node, bool there, unsigned allow)
 {
-	return map_node_takes_replicas(map, node) && (all || there || !node->away);
+	if (controller_dead(&map->controller, node->id) && !(there && (allow & ALLOW_DEAD_TO_STAY)))
+		return false;
+	return map_node_takes_replicas(map, node) && ((allow & ALLOW_AWAY) || there || !node->away);
 }
 
-/* all: also those that are away. */
 static void find_candidates(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
-	bool all, struct placement_search *search)
+	unsigned allow, struct placement_search *search)
 {
 	struct loads loads;
 	uint16_t from[MAP_NODES_MAX]; /* position in map->nodes */
@@ -159,7 +165,7 @@ static void find_candidates(const struct cluster_map *map, const struct policy *
 	for (uint16_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		struct candidate *one = &search->at[search->count];
-		if (!may_come(map, node, holds_copy(current, node->id), all) ||
+		if (!may_come(map, node, holds_copy(current, node->id), allow) ||
 			!placement_candidate(map, policy, node, one))
 			continue;
 		if (is_witness(current, node->id)) /* a node is one or the other of a shard, never both at once */
@@ -384,7 +390,7 @@ bool placement_may_witness(const struct cluster_map *map, const struct policy *p
 
 /* The one there is stays if it may; else the least loaded. */
 static bool choose_witness(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
-	bool all, struct placement *placement, struct flaw *flaw)
+	unsigned allow, struct placement *placement, struct flaw *flaw)
 {
 	struct loads loads;
 	uint32_t best_load = 0;
@@ -396,7 +402,7 @@ static bool choose_witness(const struct cluster_map *map, const struct policy *p
 	count_loads(map, current, &loads);
 	for (uint16_t i = 0; i < map->node_count; i++) {
 		const struct map_node *node = &map->nodes[i];
-		if (!may_come(map, node, is_witness(current, node->id), all) ||
+		if (!may_come(map, node, is_witness(current, node->id), allow) ||
 			!placement_may_witness(map, policy, node))
 			continue;
 		if (!placement_apart(map, copies, placement->count, i) || is_copy(current, node->id))
@@ -431,12 +437,12 @@ uint8_t placement_replicas(const struct placement *placement, struct map_replica
 }
 
 static bool choose(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
-	bool all, struct placement *placement, struct flaw *flaw)
+	unsigned allow, struct placement *placement, struct flaw *flaw)
 {
 	struct placement_search search = { 0 };
 	*placement = (struct placement){ 0 };
 	*flaw = (struct flaw){ 0 };
-	find_candidates(map, policy, current, all, &search);
+	find_candidates(map, policy, current, allow, &search);
 	placement_ask(policy, &search);
 	if (lacks_nodes(policy, &search, flaw) || lacks_copy_in(policy, &search, flaw))
 		return false;
@@ -447,7 +453,7 @@ static bool choose(const struct cluster_map *map, const struct policy *policy, c
 		return false;
 	}
 	answer(&search, current, placement);
-	return choose_witness(map, policy, current, all, placement, flaw);
+	return choose_witness(map, policy, current, allow, placement, flaw);
 }
 
 static bool anybody_away(const struct cluster_map *map)
@@ -467,9 +473,19 @@ bool placement_choose(const struct cluster_map *map, const struct policy *policy
 		*flaw = (struct flaw){ 0 };
 		return policy_check(policy, flaw);
 	}
-	if (anybody_away(map) && choose(map, policy, current, false, placement, flaw))
+	if (anybody_away(map) && choose(map, policy, current, 0, placement, flaw))
 		return true;
-	return choose(map, policy, current, true, placement, flaw);
+	if (choose(map, policy, current, ALLOW_AWAY, placement, flaw))
+		return true;
+	if (map->controller.dead_count == 0)
+		return false;
+	if (current && choose(map, policy, current, ALLOW_AWAY | ALLOW_DEAD_TO_STAY, placement, flaw))
+		return true;
+	struct text text;
+	const size_t used = strlen(flaw->reason);
+	text_init(&text, flaw->reason + used, sizeof(flaw->reason) - used);
+	text_add(&text, " (not counting dead nodes)");
+	return false;
 }
 
 bool placement_membership(const struct cluster_map *map, const struct policy *policy,

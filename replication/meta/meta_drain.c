@@ -12,11 +12,17 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "replication/meta/meta_autopilot.h"
 
 enum { META_VOTERS_MAX = 5 };
 static_assert(2 * META_VOTERS_MAX + (int)META_LEARNERS_MAX <= (int)REPLICAS_MAX, "all voters may be replaced at once");
 
 /* --- meta's voters -------------------------------------------------------------------------------------------- */
+
+static bool is_dead(const struct cluster_map *map, const struct map_node *node)
+{
+	return controller_dead(&map->controller, node->id) != NULL;
+}
 
 static unsigned voters_in(const struct cluster_map *map, uint32_t region)
 {
@@ -32,7 +38,7 @@ static struct map_node *next_voter(struct cluster_map *map, unsigned *there)
 	struct map_node *next = NULL;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		struct map_node *node = &map->nodes[i];
-		if (node->meta_voter || !map_node_takes_replicas(map, node))
+		if (node->meta_voter || !map_node_takes_replicas(map, node) || is_dead(map, node))
 			continue;
 		unsigned voters = voters_in(map, node->region);
 		bool region_first = next && voters == *there && node->region < next->region;
@@ -53,6 +59,47 @@ static struct map_node *second_voter(struct cluster_map *map)
 				map->nodes[i - 1].region == map->nodes[j].region)
 				return &map->nodes[i - 1];
 	return NULL;
+}
+
+const struct map_node *meta_voter_replace(struct cluster_map *map, struct map_node *dead, bool dry_run)
+{
+	unsigned there;
+	dead->meta_voter = false;
+	struct map_node *successor = next_voter(map, &there);
+	if (successor && !dry_run)
+		successor->meta_voter = true;
+	else
+		dead->meta_voter = true;
+	return successor;
+}
+
+/* The last dead voter, or NULL; *count is how many there are. */
+static struct map_node *dead_voter(struct cluster_map *map, unsigned *count)
+{
+	struct map_node *last = NULL;
+	*count = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (map->nodes[i].meta_voter && is_dead(map, &map->nodes[i])) {
+			last = &map->nodes[i];
+			(*count)++;
+		}
+	}
+	return last;
+}
+
+/* Dead voters are the first to go when the voters become fewer, and they never keep a majority: meta could not commit
+ * such a membership. Returns how many voters are left. */
+static unsigned shed_dead_voters(struct cluster_map *map, unsigned voters)
+{
+	struct map_node *node;
+	unsigned dead;
+	while ((node = dead_voter(map, &dead)) && voters > 1 && (voters % 2 == 0 || 2 * dead > voters)) {
+		if (meta_voter_replace(map, node, false))
+			continue;
+		node->meta_voter = false;
+		voters--;
+	}
+	return voters;
 }
 
 /* Odd, at most five, on nodes that take replicas; one a region before a region gets its second. Their number grows by
@@ -85,6 +132,7 @@ void meta_voters_choose(struct cluster_map *map)
 		two->meta_voter = true;
 		voters += 2;
 	}
+	voters = shed_dead_voters(map, voters);
 	if (voters % 2 == 0) {
 		one = second_voter(map);
 		for (uint32_t i = map->node_count; !one && i > 0; i--)
@@ -135,10 +183,12 @@ static bool moves(const struct cluster_map *map, const struct map_shard *shard, 
 {
 	const struct policy *policy = map_policy_find(map, shard->policy);
 	struct meta_result judged = { 0 };
+	struct placement placement;
 	if (wanted_on(map, shard, false))
 		return true;
 	return wanted_on(map, shard, true) && (shard->operation == 0 ? operations_free > 0 : meta_shard_turns(shard)) &&
-	       meta_policy_placeable(map, policy, &judged) && placeable(map, policy, shard, &judged);
+	       ((meta_policy_placeable(map, policy, &judged) && placeable(map, policy, shard, &judged)) ||
+		       meta_shard_fits_beside_dead(map, policy, shard, &placement));
 }
 
 /* The policy's own reason, in a sentence about what was asked. */
@@ -175,7 +225,7 @@ static bool judge_moves(const struct cluster_map *map, const char *what, struct 
 {
 	bool anybody = false;
 	for (uint32_t i = 0; i < map->node_count; i++)
-		anybody |= map_node_takes_replicas(map, &map->nodes[i]);
+		anybody |= map_node_takes_replicas(map, &map->nodes[i]) && !is_dead(map, &map->nodes[i]);
 	if (!anybody)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("without ", what, " no node is left to host meta"),
 			TEXTS("start another node first"));
@@ -194,6 +244,9 @@ static bool judge_moves(const struct cluster_map *map, const char *what, struct 
 				TEXTS("wait for some to finish: domctl operation list"));
 		const struct policy *policy = map_policy_find(map, shard->policy);
 		assert(policy);
+		struct placement placement;
+		if (meta_shard_fits_beside_dead(map, policy, shard, &placement))
+			continue;
 		if (policy != judged && !meta_policy_placeable(map, policy, result))
 			return refuse_placeless(result, what, policy);
 		judged = policy;

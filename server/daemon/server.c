@@ -476,6 +476,8 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.support_us = config->lease_us,
 		.heartbeat_us = config->heartbeat_us,
 		.drift_ppm = DRIFT_PPM,
+		.move_rate = config->move_rate,
+		.autopilot = config->autopilot,
 		.slow_us = config->slow_us,
 		.slow_factor = config->slow_factor,
 		.traces = config->trace_collector[0] != '\0',

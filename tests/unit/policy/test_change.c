@@ -181,6 +181,13 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 			change->away[change->away_count++] = prng_next(prng);
 	if (kind == CHANGE_POLICY_DELETE)
 		strcpy(change->name, "eu-health");
+	if (kind == CHANGE_AUTOPILOT_PAUSE)
+		change->state = (uint8_t)prng_below(prng, 2);
+	if (kind == CHANGE_AUTOPILOT_DECISION) {
+		change->decision.kind = (uint8_t)(1 + prng_below(prng, DECISION_KIND_LAST));
+		random_bytes(prng, (uint8_t *)&change->decision + offsetof(struct decision, epoch),
+			sizeof(struct decision) - offsetof(struct decision, epoch));
+	}
 	if (kind == CHANGE_CANCEL)
 		change->operation = prng_next(prng);
 	if (kind == CHANGE_SHARD_SPLIT || kind == CHANGE_SHARD_MERGE) {

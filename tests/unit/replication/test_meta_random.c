@@ -246,6 +246,28 @@ static void random_feature(struct prng *prng, const struct cluster_map *map, str
 		memset(&change->node, 0, sizeof(change->node));
 }
 
+/* Any decision about any shard and nodes: meta must refuse those that would break its invariants. */
+static void random_decision(struct prng *prng, const struct cluster_map *map, struct change *change)
+{
+	const uint32_t at = (uint32_t)prng_below(prng, map->shard_count);
+	const struct map_shard *shard = &map->shards[at];
+	struct decision *decision = &change->decision;
+	if (prng_chance(prng, 100000)) {
+		change->kind = CHANGE_AUTOPILOT_PAUSE;
+		change->state = prng_chance(prng, 200000);
+		return;
+	}
+	change->kind = CHANGE_AUTOPILOT_DECISION;
+	decision->kind = (uint8_t)prng_below(prng, DECISION_KIND_LAST + 2);
+	if (prng_chance(prng, 300000))
+		decision->kind = DECISION_NODE_DEAD;
+	decision->epoch = map->epoch;
+	decision->shard = shard->id;
+	decision->other = map->shards[(at + 1) % map->shard_count].id;
+	decision->from = shard->wanted[prng_below(prng, shard->wanted_count)].node;
+	decision->to = map->nodes[prng_below(prng, map->node_count)].id;
+}
+
 static void random_change(
 	struct prng *prng, const struct cluster_map *map, struct store *store, struct random_change *out)
 {
@@ -321,7 +343,9 @@ static void random_change(
 	} else if (dice < 47) {
 		change->kind = CHANGE_POLICY_DELETE;
 		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);
-	} else if (dice < 60 || map->operation_count == 0) {
+	} else if (dice < 53) {
+		random_decision(prng, map, change);
+	} else if (dice < 62 || map->operation_count == 0) {
 		random_report(prng, map, out);
 	} else {
 		random_step(prng, map, store, out);

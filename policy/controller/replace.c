@@ -1,0 +1,161 @@
+/* See replace.h. */
+#include "policy/controller/replace.h"
+
+#include <limits.h>
+#include <string.h>
+
+uint16_t node_position(const struct cluster_map *map, uint64_t node)
+{
+	uint32_t low = 0, high = map->node_count; /* Nodes are sorted by id. */
+	while (low < high) {
+		const uint32_t middle = (low + high) / 2;
+		if (map->nodes[middle].id < node)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < map->node_count && map->nodes[low].id == node ? (uint16_t)low : NODE_NONE;
+}
+
+void replacer_init(struct replacer *replacer, const struct cluster_map *map)
+{
+	assert(map->node_count <= MAP_NODES_MAX);
+	memset(replacer, 0, sizeof(*replacer));
+	replacer->map = map;
+	for (uint16_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+		uint16_t first = 0;
+		while (first < i && (map->nodes[first].region != node->region ||
+					    !placement_same_zone(&map->nodes[first].place, &node->place)))
+			first++;
+		replacer->zones[i] = first;
+		replacer->usable[i] =
+			map_node_takes_replicas(map, node) && !controller_dead(&map->controller, node->id);
+	}
+}
+
+static void ask_policy(struct replacer *replacer, uint16_t at)
+{
+	const struct map_node *node = &replacer->map->nodes[at];
+	struct candidate *candidate = &replacer->search.at[at];
+	if (replacer->asked[at])
+		return;
+	replacer->asked[at] = true;
+	replacer->stores[at] = placement_candidate(replacer->map, replacer->policy, node, candidate);
+	replacer->witnesses[at] = placement_may_witness(replacer->map, replacer->policy, node);
+	candidate->zone = replacer->zones[at];
+}
+
+void replacer_select(struct replacer *replacer, const struct map_shard *shard)
+{
+	if (!replacer->policy || replacer->policy->id != shard->policy) {
+		replacer->policy = map_policy_find(replacer->map, shard->policy);
+		assert(replacer->policy);
+		memset(replacer->asked, 0, sizeof(replacer->asked));
+		placement_ask(replacer->policy, &replacer->search);
+		replacer->search.count = (uint16_t)replacer->map->node_count;
+	}
+	assert(shard->wanted_count <= COPIES_MAX + 1);
+	replacer->shard = shard;
+	for (unsigned i = 0; i < shard->wanted_count; i++) {
+		replacer->nodes[i] = node_position(replacer->map, shard->wanted[i].node);
+		assert(replacer->nodes[i] != NODE_NONE);
+		ask_policy(replacer, replacer->nodes[i]);
+	}
+}
+
+/* A node that has a replica of the shard keeps its role until that replica is gone. */
+static bool changes_role(const struct map_shard *shard, uint64_t node, bool witness)
+{
+	const struct map_replica *there = map_replica_on(shard->replicas, shard->replica_count, node);
+	return there && (there->role == ROLE_WITNESS) != witness;
+}
+
+bool replacer_eligible(struct replacer *replacer, unsigned replica, uint16_t to)
+{
+	const struct map_shard *shard = replacer->shard;
+	const bool witness = shard->wanted[replica].role == ROLE_WITNESS;
+	const uint64_t node = replacer->map->nodes[to].id;
+	if (!replacer->usable[to])
+		return false;
+	ask_policy(replacer, to);
+	if (!(witness ? replacer->witnesses[to] : replacer->stores[to]))
+		return false;
+	return !map_replica_on(shard->wanted, shard->wanted_count, node) && !changes_role(shard, node, witness);
+}
+
+struct diversity {
+	unsigned zones, regions;
+	unsigned lead_rank; /* The best among the copies. */
+};
+
+static struct diversity diversity_of(const struct placement_search *search, const uint16_t copies[COPIES_MAX])
+{
+	struct diversity diversity = { .zones = placement_search_zones(search, copies), .lead_rank = UINT_MAX };
+	for (unsigned i = 0; i < search->copies; i++) {
+		const struct candidate *copy = &search->at[copies[i]];
+		unsigned first = 0;
+		while (search->at[copies[first]].region != copy->region)
+			first++;
+		diversity.regions += first == i;
+		if (copy->lead_rank < diversity.lead_rank)
+			diversity.lead_rank = copy->lead_rank;
+	}
+	return diversity;
+}
+
+enum replace_verdict replacer_check(struct replacer *replacer, unsigned replica, uint16_t to)
+{
+	const struct placement_search *search = &replacer->search;
+	const unsigned copies = search->copies;
+	uint16_t trial[COPIES_MAX + 1];
+	if (!replacer_eligible(replacer, replica, to))
+		return REPLACE_FORBIDDEN;
+	memcpy(trial, replacer->nodes, sizeof(trial));
+	trial[replica] = to;
+	if (search->witnessed && !placement_apart(replacer->map, trial, copies, trial[copies]))
+		return REPLACE_FORBIDDEN;
+	if (!placement_search_valid(search, trial))
+		return REPLACE_FORBIDDEN;
+	const struct diversity before = diversity_of(search, replacer->nodes), after = diversity_of(search, trial);
+	const bool worse =
+		after.zones < before.zones || after.regions < before.regions || after.lead_rank > before.lead_rank;
+	return worse ? REPLACE_WORSE : REPLACE_AS_GOOD;
+}
+
+struct placement shard_placement_with(const struct map_shard *shard, uint64_t from, uint64_t to)
+{
+	struct placement placement = { 0 };
+	for (unsigned i = 0; i < shard->wanted_count; i++) {
+		const uint64_t node = shard->wanted[i].node == from ? to : shard->wanted[i].node;
+		if (shard->wanted[i].role == ROLE_WITNESS)
+			placement.witness = node;
+		else
+			placement.nodes[placement.count++] = node;
+	}
+	return placement;
+}
+
+bool shard_may_colocate(const struct map_shard *shard, const struct map_shard *other)
+{
+	for (unsigned i = 0; i < other->wanted_count; i++) {
+		if (changes_role(shard, other->wanted[i].node, other->wanted[i].role == ROLE_WITNESS))
+			return false;
+	}
+	return shard->policy == other->policy;
+}
+
+bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->wanted_count; i++) {
+		if (controller_dead(&map->controller, shard->wanted[i].node))
+			return true;
+	}
+	return false;
+}
+
+uint32_t policy_shard_floor(const struct policy *policy)
+{
+	(void)policy;
+	return SHARDS_PER_POLICY;
+}
