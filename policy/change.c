@@ -368,6 +368,12 @@ void change_encode(const struct change *change, struct packer *packer)
 		pack_u64(packer, change->node.id);
 		features_encode(&change->node, packer);
 		return;
+	case CHANGE_AUTOPILOT_PAUSE:
+		pack_u8(packer, change->state);
+		return;
+	case CHANGE_AUTOPILOT_DECISION:
+		decision_encode(&change->decision, packer);
+		return;
 	case CHANGE_POLICY_DELETE:
 		pack_text(packer, change->name);
 		return;
@@ -438,6 +444,12 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_NODE_FEATURES:
 		change->node.id = unpack_u64(unpacker);
 		features_decode(unpacker, &change->node);
+		return STATUS_OK;
+	case CHANGE_AUTOPILOT_PAUSE:
+		change->state = unpack_u8(unpacker);
+		return STATUS_OK;
+	case CHANGE_AUTOPILOT_DECISION:
+		decision_decode(unpacker, &change->decision);
 		return STATUS_OK;
 	case CHANGE_POLICY_DELETE:
 		unpack_text(unpacker, change->name, sizeof(change->name));

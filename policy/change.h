@@ -34,8 +34,11 @@ enum change_kind {
 	CHANGE_NODE_FEATURES = 25, /* node: another version runs there */
 	CHANGE_FEATURE_LEVEL = 26, /* admin: all nodes speak the next level, and may use it from here on */
 	CHANGE_POLICY_DELETE = 27, /* admin: deletes the unused policy `name`; needs FEATURE_POLICY_DELETE */
+	/* These two need FEATURE_AUTOPILOT. */
+	CHANGE_AUTOPILOT_PAUSE = 28,	/* admin: `state` 1 pauses the placement controller, 0 resumes it */
+	CHANGE_AUTOPILOT_DECISION = 29, /* meta's leader: a `decision` of the placement controller */
 };
-enum { CHANGE_KIND_LAST = CHANGE_POLICY_DELETE };
+enum { CHANGE_KIND_LAST = CHANGE_AUTOPILOT_DECISION };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
@@ -93,6 +96,7 @@ struct change {
 	 * Nothing comes to them that has another place, and no level rises past them. */
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
+	struct decision decision; /* AUTOPILOT_DECISION */
 };
 
 struct change_scratch { /* for decoding; sized by the caller */

@@ -495,6 +495,8 @@ void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
 	pack_u32(packer, map->operation_count);
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		operation_encode(&map->operations[i], packer);
+	if (map_feature(map, FEATURE_AUTOPILOT))
+		controller_state_encode(&map->controller, packer);
 }
 
 /* The map's limits are this node's own; a count beyond them may be honest, so it has its own status. */
@@ -605,6 +607,7 @@ static void map_empty(struct cluster_map *map)
 	memset(map->name, 0, sizeof(map->name));
 	memset(map->hash_secret, 0, sizeof(map->hash_secret));
 	map->admin = (struct map_authority){ 0 };
+	memset(&map->controller, 0, sizeof(map->controller));
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
 	map->binding_count = map->shard_count = map->operation_count = map->version_count = 0;
@@ -633,6 +636,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	regions_and_nodes_decode(&unpacker, map, &too_large);
 	rules_decode(&unpacker, map, &too_large, &status);
 	shards_decode(&unpacker, map, &too_large);
+	if (map_feature(map, FEATURE_AUTOPILOT))
+		controller_state_decode(&unpacker, &map->controller);
 	if (status == STATUS_OK && unpack_end(&unpacker))
 		return STATUS_OK;
 	map_empty(map);

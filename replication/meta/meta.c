@@ -10,6 +10,7 @@
 
 #include "base/text.h"
 #include "policy/plan.h"
+#include "replication/meta/meta_autopilot.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
 
@@ -473,6 +474,9 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_node_issuer(map, change, result, changed);
 	case CHANGE_NODE_FEATURES:
 		return meta_apply_node_features(map, change, result, changed);
+	case CHANGE_AUTOPILOT_PAUSE:
+	case CHANGE_AUTOPILOT_DECISION:
+		return meta_apply_autopilot(map, change, result, changed);
 	case CHANGE_POLICY_DELETE:
 		return meta_apply_policy_delete(map, change, result);
 	case CHANGE_FEATURE_LEVEL:
@@ -534,8 +538,10 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	memset(result, 0, sizeof(*result));
 	mark_away(map, change, true);
 	bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
-		     dispatch(map, change, result, &changed);
+		     meta_check_dead_nodes(map, change, result) && dispatch(map, change, result, &changed);
 	mark_away(map, change, false);
+	if (taken && changed && !change->dry_run)
+		meta_autopilot_observe(map, change);
 	assert(taken == (result->status == STATUS_OK));
 	if (!taken)
 		result->id = 0;

@@ -42,7 +42,8 @@ static void check_regions_and_nodes(const struct cluster_map *map)
 		assert(place_depth(&node->place) == place_depth(&region->site.place) + 2);
 		voters += node->meta_voter;
 		voters_there[node->region] += node->meta_voter;
-		able[node->region] |= map_node_takes_replicas(map, node);
+		able[node->region] |=
+			map_node_takes_replicas(map, node) && !controller_dead(&map->controller, node->id);
 		if (node->meta_voter)
 			assert(map_node_takes_replicas(map, node));
 		for (uint32_t j = 0; j < i; j++) {
@@ -578,6 +579,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_authority(&digest, &map->admin);
 	mix_successor(&digest, &map->admin_successor);
 	mix_u64(&digest, map->id_next);
+	if (map_feature(map, FEATURE_AUTOPILOT))
+		mix_u64(&digest, controller_state_digest(&map->controller));
 	mix_u64(&digest, map->region_count);
 	for (uint32_t i = 0; i < map->region_count; i++)
 		mix_region(&digest, &map->regions[i]);

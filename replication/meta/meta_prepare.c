@@ -4,6 +4,7 @@
 
 #include "policy/plan.h"
 #include "policy/resolve.h"
+#include "replication/meta/meta_autopilot.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
 {
@@ -42,6 +43,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return check_new_region(map, &change->region, result);
 	case CHANGE_POLICY_DELETE: /* An older replica stops at a log entry that it cannot decode. */
 		return meta_policy_delete_supported(map, result);
+	case CHANGE_AUTOPILOT_PAUSE:
+		return meta_autopilot_supported(map, result);
 	default:
 		return true;
 	}

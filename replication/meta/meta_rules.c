@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "replication/meta/meta_autopilot.h"
 
 #define MARK ((uint64_t)1 << 63) /* above every id */
 enum { FENCED_POLICIES_MAX = OPERATION_POLICIES_MAX };
@@ -202,7 +203,8 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 	const struct policy *now = map_policy_by_name(trial->map, policy->name);
 	if (now && policy_equal(now, policy))
 		return true;
-	if (!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy))
+	if (!meta_policy_fits_beside_dead(trial->map, policy) &&
+		(!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy)))
 		return false;
 	const uint64_t busy = now ? meta_policy_busy(trial->map, now->id) : 0;
 	if (busy != 0)
@@ -585,7 +587,8 @@ struct placement meta_shard_placement(
 {
 	struct placement placement;
 	struct flaw flaw;
-	if (placement_choose(map, policy, current, &placement, &flaw))
+	if (placement_choose(map, policy, current, &placement, &flaw) ||
+		meta_shard_fits_beside_dead(map, policy, current, &placement))
 		return placement;
 	/* The search is bounded, and what nodes carry steers it; without that it was seen to succeed. */
 	bool placed = place_anywhere(map, policy, &placement, &flaw);

@@ -15,6 +15,7 @@
 #define DOMICILE_SERVER_NODE_H
 
 #include "base/status.h"
+#include "policy/controller/settings.h"
 #include "policy/map.h"
 #include "server/node/health/conditions.h"
 #include "server/replica/node_time.h"
@@ -77,6 +78,8 @@ struct node_options {
 	uint64_t cache_size, journal_segment_size, memory_size; /* bytes */
 	uint64_t support_us, heartbeat_us;
 	uint32_t drift_ppm;
+	uint64_t move_rate; /* Bytes per second that this node may send to move keys; 0: the default. */
+	struct controller_settings autopilot;
 	uint64_t slow_us;     /* what takes longer may be slow; 0: nothing is (server/slow.h) */
 	uint32_t slow_factor; /* if it also takes so many times what was to be expected */
 	bool traces;	      /* spans are taken (server/trace.h) */

@@ -51,6 +51,7 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 	case CHANGE_REGION_ADD:
 	case CHANGE_APPLY:
 	case CHANGE_POLICY_DELETE:
+	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_BINDING_SET:
 	case CHANGE_BINDING_UNSET:
 	case CHANGE_SHARD_PLACE:
