@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "server/daemon/bulk_link.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
@@ -41,6 +42,7 @@ struct incoming {
 	uint64_t number;
 	enum incoming_state state;
 	bool peer, paused, evicted, refused; /* refused: at the door, with an answer that says why */
+	bool bulk;			     /* A peer's second connection (bulk_link.h). */
 	uint64_t accepted_ns;
 	uint64_t last_used; /* listener->use_clock at admission or at the latest request. */
 	struct peer_identity who;
@@ -318,6 +320,8 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	/* The client's range is not known yet, and it would hang up on a level outside it. greet() decides instead. */
 	if (!incoming->peer)
 		hello.hello.feature_level = 0;
+	else
+		hello.request = HELLO_BULK;
 	return connection_send(connection, &hello);
 }
 
@@ -334,13 +338,14 @@ static void attribute(struct incoming *incoming)
 		incoming->connection, incoming->node != 0 ? FRAME_SIZE_MAX_PEER : FRAME_SIZE_MAX_GREETING);
 }
 
-/* A node has one connection to us: when it comes with another, it has given up the one before, and so do we. */
+/* A node has one main connection to us and at most one bulk connection, which does not outlive the main one. */
 static void supersede(struct incoming *incoming)
 {
 	struct listener *listener = incoming->listener;
 	for (uint32_t i = 0; incoming->node != 0 && i < listener->slot_count; i++) {
 		struct incoming *other = listener->slots[i].incoming;
-		if (other && other != incoming && other->peer && other->node == incoming->node)
+		if (other && other != incoming && other->peer && other->node == incoming->node &&
+			(other->bulk || !incoming->bulk))
 			connection_close(other->connection, "replaced by a newer connection from the same node");
 	}
 }
@@ -394,6 +399,7 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	incoming->listener->greeting_count--;
 	incoming->claimed = message->hello.node;
 	if (incoming->peer) {
+		incoming->bulk = message->request == HELLO_BULK;
 		attribute(incoming);
 		supersede(incoming);
 		if (incoming->node != 0)

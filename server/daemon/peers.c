@@ -15,11 +15,13 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/daemon/bulk_link.h"
 #include "server/daemon/server_internal.h"
 #include "wire/frame.h"
 
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MAX_MS = 1000 };
 enum { WIPED_VALID_MS = 5 * BACKOFF_MAX_MS }; /* Spans several reconnection attempts. */
+enum { BULK_IDLE_MS = 30000, BULK_RETRY_MS = 10000 };
 
 struct peer {
 	struct peers *peers;
@@ -33,6 +35,9 @@ struct peer {
 	uint32_t backoff_ms;
 	uint64_t wiped_until_ns; /* Its last HELLO had no node id; reported until this time. */
 	struct event *timer;
+	bool accepts_bulk;     /* According to its HELLO on the main connection. */
+	struct bulk_link bulk; /* Has a connection only while the main one is up. */
+	struct peer_identity bulk_who;
 };
 
 struct peers {
@@ -67,16 +72,19 @@ static void wait_to_dial(struct peer *peer)
 	peer->backoff_ms = peer->backoff_ms * 2 < BACKOFF_MAX_MS ? peer->backoff_ms * 2 : BACKOFF_MAX_MS;
 }
 
+/* Checks the certificate on either connection and says HELLO. */
 static enum status on_established(struct connection *connection, void *arg, const struct certificate_name *who,
 	const uint8_t issuer[32], const char **why)
 {
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
+	const bool bulk = connection == peer->bulk.connection;
+	struct peer_identity *identity = bulk ? &peer->bulk_who : &peer->who;
 	struct message hello;
 	*why = "the node at this address has a certificate for a different place";
-	if (!server_identity(who, issuer, &peer->who) || !place_equal(&peer->who.place, &peer->place))
+	if (!server_identity(who, issuer, identity) || !place_equal(&identity->place, &peer->place))
 		return STATUS_DENIED;
-	enum status status = server_admits(server, who, &peer->who, TLS_ALPN_PEER, why);
+	enum status status = server_admits(server, who, identity, TLS_ALPN_PEER, why);
 	if (status != STATUS_OK)
 		return status;
 	if (connection_revoked(connection, server->own.revocations)) {
@@ -84,7 +92,103 @@ static enum status on_established(struct connection *connection, void *arg, cons
 		return STATUS_DENIED;
 	}
 	node_hello(server->node, &hello);
+	hello.request = bulk ? HELLO_BULK : 0;
 	return connection_send(connection, &hello);
+}
+
+/* Closes the connection unless the HELLO is that of the expected node. */
+static bool accept_hello(struct peer *peer, struct connection *connection, const struct peer_identity *who,
+	const struct message *message)
+{
+	struct server *server = peer->peers->server;
+	const char *why;
+	enum status status = server_check_hello(server, &message->hello, &why);
+	if (status == STATUS_OK && message->hello.node != peer->id) {
+		status = STATUS_CONFLICT;
+		why = "the node at this address has a different ID or has not joined yet";
+	}
+	if (status == STATUS_OK) /* its certificate was looked at by the map of then, however long ago that is */
+		status = node_admits(server->node, who, &why);
+	if (status != STATUS_OK)
+		connection_close(connection, why);
+	return status == STATUS_OK;
+}
+
+static struct connection_options dial_options(struct peer *peer, const struct connection_events *events)
+{
+	struct server *server = peer->peers->server;
+	return (struct connection_options){
+		.base = server->base,
+		.tls = server->tls,
+		.alpn = TLS_ALPN_PEER,
+		.frame_size_max = FRAME_SIZE_MAX_GREETING,
+		.output_size_max = server->limits.peer_output,
+		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
+		.unacked_timeout_ms = PEER_UNACKED_MS,
+		.compress = !server_same_region(server, peer->place.text),
+		.events = events,
+		.arg = peer,
+	};
+}
+
+static void send_bulk(void *arg, const struct message *message)
+{
+	struct peer *peer = arg;
+	const size_t queue_max = peer->peers->server->limits.peer_output;
+	enum status status = peer->bulk.connection ? bulk_link_send(&peer->bulk, message, queue_max)
+						   : bulk_send_shared(peer->connection, message, queue_max);
+	peer->peers->dropped += status != STATUS_OK;
+}
+
+static enum status on_bulk_received(struct connection *connection, void *arg, const struct message *message)
+{
+	struct peer *peer = arg;
+	if (peer->bulk.up || message->kind != MESSAGE_HELLO)
+		return STATUS_INVALID;
+	peer->bulk.up = accept_hello(peer, connection, &peer->bulk_who, message);
+	if (peer->bulk.up)
+		bulk_link_release(&peer->bulk, send_bulk, peer);
+	return STATUS_OK;
+}
+
+static void bulk_forget(struct peer *peer)
+{
+	traffic_add(&peer->peers->server->traffic, &peer->place, peer->bulk.connection);
+	peer->bulk.connection = NULL;
+	peer->bulk.up = false;
+}
+
+static void on_bulk_closed(struct connection *connection, void *arg, enum status status, const char *why)
+{
+	struct peer *peer = arg;
+	assert(connection == peer->bulk.connection);
+	if (!peer->bulk.up) {
+		log_warn("cannot open a bulk connection to a peer; sharing the main one", LOG_U("node", peer->id),
+			LOG_S("status", status_text(status)), LOG_S("why", why));
+		peer->bulk.dial_after_ns = server_time().now_ns + (uint64_t)BULK_RETRY_MS * 1000000;
+	}
+	bulk_forget(peer);
+	bulk_link_release(&peer->bulk, send_bulk, peer);
+}
+
+static const struct connection_events bulk_events = { on_established, on_bulk_received, on_bulk_closed };
+
+static void bulk_dial(struct peer *peer)
+{
+	struct connection_options options = dial_options(peer, &bulk_events);
+	options.idle_timeout_ms = BULK_IDLE_MS;
+	if (connection_dial(&options, connection_address(peer->connection), &peer->bulk.connection) != STATUS_OK)
+		peer->bulk.dial_after_ns = server_time().now_ns + (uint64_t)BULK_RETRY_MS * 1000000;
+}
+
+static void bulk_drop(struct peer *peer)
+{
+	struct connection *connection = peer->bulk.connection;
+	if (!connection)
+		return;
+	bulk_forget(peer);
+	connection_free(connection);
+	bulk_link_release(&peer->bulk, NULL, NULL);
 }
 
 /* Only HELLO comes on a connection that we dialled; all else the other side sends on its own. */
@@ -92,21 +196,13 @@ static enum status on_received(struct connection *connection, void *arg, const s
 {
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
-	const char *why;
 	if (peer->up || message->kind != MESSAGE_HELLO)
 		return STATUS_INVALID;
-	enum status status = server_check_hello(server, &message->hello, &why);
 	peer->wiped_until_ns = message->hello.node == 0 ? server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000 : 0;
-	if (status == STATUS_OK && message->hello.node != peer->id) {
-		status = STATUS_CONFLICT;
-		why = "the node at this address has a different ID or has not joined yet";
-	}
-	if (status == STATUS_OK) /* its certificate was looked at by the map of then, however long ago that is */
-		status = node_admits(server->node, &peer->who, &why);
-	if (status != STATUS_OK) {
-		connection_close(connection, why);
+	if (!accept_hello(peer, connection, &peer->who, message))
 		return STATUS_OK;
-	}
+	peer->accepts_bulk = message->request == HELLO_BULK;
+	peer->bulk.dial_after_ns = 0;
 	peer->up = true;
 	peer->attempts = 0;
 	peer->down_logged = false;
@@ -126,6 +222,7 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 			LOG_S("address", connection_address(connection)), LOG_S("status", status_text(status)),
 			LOG_S("why", why));
 	traffic_add(&peer->peers->server->traffic, &peer->place, connection);
+	bulk_drop(peer);
 	peer->down_logged = true;
 	peer->connection = NULL;
 	peer->up = false;
@@ -146,7 +243,6 @@ static const char *address_to_try(const struct peer *peer)
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
 	struct peer *peer = arg;
-	struct server *server = peer->peers->server;
 	const char *address = address_to_try(peer);
 	(void)fd;
 	(void)what;
@@ -156,18 +252,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	peer->attempts++;
-	struct connection_options options = {
-		.base = server->base,
-		.tls = server->tls,
-		.alpn = TLS_ALPN_PEER,
-		.frame_size_max = FRAME_SIZE_MAX_GREETING,
-		.output_size_max = server->limits.peer_output,
-		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
-		.unacked_timeout_ms = PEER_UNACKED_MS,
-		.compress = !server_same_region(server, peer->place.text),
-		.events = &peer_events,
-		.arg = peer,
-	};
+	struct connection_options options = dial_options(peer, &peer_events);
 	enum status status = connection_dial(&options, address, &peer->connection);
 	if (status == STATUS_OK)
 		return;
@@ -196,6 +281,7 @@ static struct peer *peer_new(struct peers *peers, uint64_t id)
 
 static void peer_free(struct peer *peer)
 {
+	bulk_drop(peer);
 	connection_free(peer->connection);
 	event_free(peer->timer);
 	free(peer);
@@ -238,6 +324,8 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 			LOG_S("place", peer->place.text));
 	if (peer->up && node_admits(server->node, &peer->who, &why) != STATUS_OK)
 		connection_close(peer->connection, why);
+	if (peer->bulk.up && node_admits(server->node, &peer->bulk_who, &why) != STATUS_OK)
+		connection_close(peer->bulk.connection, why);
 }
 
 void peers_map_changed(struct peers *peers, const struct cluster_map *map)
@@ -296,6 +384,8 @@ void peers_judge_anew(struct peers *peers)
 		struct peer *peer = peers->at[i];
 		if (peer->connection && connection_revoked(peer->connection, peers->server->own.revocations))
 			connection_close(peer->connection, server_revoked);
+		if (peer->bulk.connection && connection_revoked(peer->bulk.connection, peers->server->own.revocations))
+			connection_close(peer->bulk.connection, server_revoked);
 	}
 }
 
@@ -309,12 +399,22 @@ void peers_traffic(const struct peers *peers, struct traffic *traffic)
 		traffic_add(traffic, &peer->place, peer->connection);
 		region->queued += connection_output_size(peer->connection);
 		region->connected += peer->up;
+		if (!peer->bulk.connection)
+			continue;
+		traffic_add(traffic, &peer->place, peer->bulk.connection);
+		region->queued += connection_output_size(peer->bulk.connection) + peer->bulk.held_bytes;
 	}
 }
 
 void peers_send(struct peers *peers, uint64_t node, const struct message *message)
 {
 	struct peer *peer = peer_find(peers, node);
+	if (peer && peer->up && message_is_bulk(message)) {
+		if (peer->accepts_bulk && !peer->bulk.connection && server_time().now_ns >= peer->bulk.dial_after_ns)
+			bulk_dial(peer);
+		send_bulk(peer, message);
+		return;
+	}
 	if (!peer || !peer->up || connection_send(peer->connection, message) != STATUS_OK)
 		peers->dropped++;
 }

@@ -1,6 +1,6 @@
 /* server/peers.h: one outgoing connection to every other node of the map; what a node sends goes there. What it
  * receives comes on the connection that the other one dialled (server/listener.h), so a pair has two and needs no
- * tie-break.
+ * tie-break. Bulk messages get a connection of their own (bulk_link.h).
  *
  * A dialled node is checked against the place that the map expects of it, never against its address. Reconnects after
  * 50 ms, doubled up to 1 s, each with jitter; at once when the other one has dialled us. */

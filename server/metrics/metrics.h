@@ -68,6 +68,15 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(ENGINE_MEMTABLES, "engine_memtable_bytes", GAUGE, "bytes", "",                                               \
 		"Memory used by writes not yet flushed to the storage engine's files")                                 \
 	X(ENGINE_SIZE, "engine_size_bytes", GAUGE, "bytes", "policy", "Size of the policy's shards on this node")      \
+	X(SNAPSHOTS_STARTED, "snapshots_started", COUNTER, "", "direction",                                            \
+		"Snapshot transfers started. direction: out, in")                                                      \
+	X(SNAPSHOTS_FINISHED, "snapshots_finished", COUNTER, "", "direction", "Snapshot transfers that succeeded")     \
+	X(SNAPSHOTS_FAILED, "snapshots_failed", COUNTER, "", "direction",                                              \
+		"Snapshot transfers that failed or were aborted")                                                      \
+	X(SNAPSHOTS_IN_FLIGHT, "snapshots_in_flight", GAUGE, "", "direction", "Snapshot transfers in progress")        \
+	X(SNAPSHOT_BYTES, "snapshot_bytes", COUNTER, "", "direction", "Snapshot data transferred, before compression") \
+	X(LOG_RETAINED, "snapshot_log_retained_bytes", GAUGE, "bytes", "",                                             \
+		"Log kept for replicas that are receiving a snapshot or catching up after one")                        \
 	X(QUEUE, "queue_bytes", GAUGE, "bytes", "class",                                                               \
 		"Queued bytes. class: requests (in progress), clients (unsent responses and partial frames), peers")   \
 	X(CONNECTIONS, "connections", GAUGE, "", "class",                                                              \

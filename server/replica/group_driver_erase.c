@@ -4,13 +4,13 @@
  * written anew (a job of the owner's) -> the log is cut up to it, whoever lacks it: who does gets a snapshot -> the
  * segments go by the owner's journal_erase.
  *
- * A snapshot that was coming in when it was wanted, and still is, is given up: it may have been taken before the
- * deletion. Whatever cannot be done yet (a full disk, a reader, a flush) is tried again. */
+ * Snapshots delay these steps until the owner calls driver_erase_urgently. Then those in the way are aborted.
+ * Whatever cannot be done yet (a full disk, a reader, a flush) is tried again. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
 
-enum { ERASE_RETRY_MS = 250 };
+enum { ERASE_RETRY_MS = 250, COMPACTIONS_MAX = 2 };
 
 static void erase_job(void *arg)
 {
@@ -36,12 +36,34 @@ void driver_erase(struct driver *driver, uint64_t index)
 	assert(index <= driver->applied);
 	assert(!driver->erase.running);
 	sweep_drop(&driver->erase);
-	driver->erase = (struct erasing){ .index = index, .transfer = driver->in.transfer, .retry_ns = driver->now_ns };
+	driver->erase = (struct erasing){ .index = index, .retry_ns = driver->now_ns };
 }
 
 bool driver_erased(const struct driver *driver)
 {
 	return driver->erase.index == 0;
+}
+
+void driver_erase_urgently(struct driver *driver)
+{
+	driver->erase.urgent = driver->erase.index != 0;
+}
+
+bool driver_erase_deferred(const struct driver *driver)
+{
+	const struct erasing *erase = &driver->erase;
+	if (erase->index == 0 || erase->urgent || erase->running)
+		return false;
+	if (!erase->compacted)
+		return driver_snapshot_pins_engine(driver);
+	return log_retention_limit(driver, erase->index) < erase->index || driver_install_below(driver, erase->index);
+}
+
+/* On a full disk the compaction cannot run anyway, and moving the replica away may be the only fix. */
+bool driver_erase_excludes_snapshots(const struct driver *driver)
+{
+	const struct erasing *erase = &driver->erase;
+	return erase->urgent && !erase->compacted && erase->ran != STATUS_NO_SPACE && !driver->flush.no_space;
 }
 
 bool driver_installed(const struct driver *driver)
@@ -57,6 +79,10 @@ void driver_erase_cancel(struct driver *driver)
 static void job_begin(struct driver *driver)
 {
 	const struct driver_owner *owner = driver->owner;
+	if (driver_erase_excludes_snapshots(driver))
+		driver_snapshots_yield(driver, 0);
+	if (driver_snapshot_pins_engine(driver) || driver->options.snapshots.totals->compactions >= COMPACTIONS_MAX)
+		return;
 	enum status status = engine_compact_begin(driver->engine);
 	if (status == STATUS_NO_SPACE || status == STATUS_BUSY)
 		return;
@@ -64,6 +90,7 @@ static void job_begin(struct driver *driver)
 		driver_engine_failed(driver, status, "the engine could not be compacted");
 		return;
 	}
+	driver->options.snapshots.totals->compactions++;
 	driver->erase.running = true;
 	driver->erase.ended = false;
 	driver->erase.ran = STATUS_CANCELLED;
@@ -75,12 +102,18 @@ static void job_begin(struct driver *driver)
 	erase_job_ended(driver);
 }
 
+static void compaction_end(struct driver *driver)
+{
+	engine_compact_end(driver->engine);
+	driver->options.snapshots.totals->compactions--;
+}
+
 static void job_settle(struct driver *driver)
 {
 	struct erasing *erase = &driver->erase;
 	if (!erase->running || !erase->ended)
 		return;
-	engine_compact_end(driver->engine);
+	compaction_end(driver);
 	erase->running = erase->ended = false;
 	erase->compacted = erase->ran == STATUS_OK;
 	if (erase->compacted)
@@ -96,8 +129,10 @@ static void cut(struct driver *driver, struct node_time time)
 {
 	struct erasing *erase = &driver->erase;
 	uint64_t flushed = engine_flushed(driver->engine);
-	if (erase->transfer != 0 && driver->in.transfer == erase->transfer && !driver->in.whole)
-		driver_install_drop(driver);
+	if (erase->urgent)
+		driver_snapshots_yield(driver, erase->index);
+	if (driver_install_below(driver, erase->index))
+		return;
 	driver_log_trim_to(driver, flushed, flushed - erase->index, time);
 	if (driver->failed || driver->trimmed < erase->index)
 		return;
@@ -178,7 +213,7 @@ void driver_erase_drop(struct driver *driver)
 {
 	assert(!driver->erase.running || driver->erase.ended);
 	if (driver->erase.running)
-		engine_compact_end(driver->engine);
+		compaction_end(driver);
 	sweep_drop(&driver->erase);
 	driver->erase = (struct erasing){ 0 };
 }

@@ -38,7 +38,8 @@ static bool flush_out(const struct driver *driver)
 
 bool driver_blocked(const struct driver *driver)
 {
-	return flush_out(driver) || (driver->erase.running && !driver->erase.ended);
+	return flush_out(driver) || (driver->erase.running && !driver->erase.ended) ||
+	       driver_snapshot_job_running(driver);
 }
 
 /* A label goes with the flush when a membership was applied since the last one; meta's, which holds the map, always. */
@@ -104,7 +105,7 @@ static void restore(struct driver *driver, struct node_time time)
 void driver_flush_settle(struct driver *driver, struct node_time time)
 {
 	struct flushing *flush = &driver->flush;
-	if (flush_out(driver) || driver->failed)
+	if (flush_out(driver) || driver->failed || driver_replacing_engine(driver))
 		return;
 	if (flush->running) {
 		uint64_t flushed;
@@ -123,6 +124,13 @@ void driver_flush_settle(struct driver *driver, struct node_time time)
 	}
 	if (flush->restore_due && !driver->reseed.running)
 		restore(driver, time);
+}
+
+void driver_engine_suspend(struct driver *driver, bool suspend)
+{
+	assert(!driver->flush.running);
+	driver->flush.restore_due = suspend;
+	driver->flush.retry_ns = suspend ? UINT64_MAX : 0;
 }
 
 /* Too much of the journal, or of memory, hangs on it. */

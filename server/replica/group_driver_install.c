@@ -1,248 +1,360 @@
-/* server/group_driver_install.c: snapshots in. Chunks are written beside the engine as they come, in order; when the
- * last is there the group is asked (MESSAGE_SNAPSHOT), and if it wants the snapshot (GROUP_INSTALL) the engine checks
- * the whole against its sender's totals and takes it in the place of its state; then the journal's log of this group is
- * reset.
- *
- * Order, for a crash at any point. The engine's replacement is durable before the journal's RESET(index, term) is even
- * appended. So what a restart can find is
- *   - old engine, old log: nothing happened; the leader sends again;
- *   - new engine, old log: the log ends below the engine's index, or has another term at it, or (not asked for by the
- *     group, but harmless) agrees with it. In the first two cases driver_started writes the RESET that was cut off; in
- *     the third the log goes on above the engine's index as after any flush;
- *   - new engine, RESET: done.
- * A journal reset above what the engine holds is none of these. It means that engine files were lost: what was in them
- * comes from a peer again (group_driver_reseed.c). */
+/* Receives snapshots. Chunks wait in a ring until the block pool has written them beside the engine, and are
+ * acknowledged only then, so a slow disk slows the sender. The last chunk is acknowledged when snapshot_replace.c has
+ * decided. A replica has one directory for incoming data, so an abandoned transfer's files are deleted before the next
+ * transfer writes any. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
-static void in_free(struct snapshot_in *in)
+#include "storage/engine/engine_snapshot.h"
+
+enum {
+	CHUNKS_ALWAYS_QUEUED = 8, /* Whatever memory_max says: senders of the first release rely on this window. */
+	ENGINE_POLL_MS = 20,
+};
+
+struct chunk_in {
+	bool present;
+	struct buffer *data; /* NULL if the chunk has none. */
+};
+
+/* Belongs to the pool while `job` is running. */
+struct writer {
+	struct snapshot_job job;
+	struct engine_install *install; /* NULL until the first job. */
+	uint64_t index, term;		/* Of the snapshot in `install`. */
+	struct buffer *chunks[SNAPSHOT_JOB_CHUNKS];
+	uint32_t count;
+	bool seal; /* These chunks end the snapshot. */
+	uint64_t rows, hash;
+	bool discard; /* The job deletes the files instead. */
+};
+
+struct snapshot_in {
+	uint64_t transfer; /* 0 if only the writer is left. */
+	struct received_snapshot snapshot;
+	uint64_t written, received; /* Chunk counts without gaps; written <= received. */
+	uint64_t last;		    /* Sequence number of the last chunk; UINT64_MAX until it arrives. */
+	uint64_t rows, hash;	    /* The sender's totals, from the last chunk. */
+	uint64_t heard_ns;	    /* When a chunk last arrived. */
+	uint64_t poll_ns;	    /* When to check again whether the engine can be replaced. */
+	struct writer writer;
+	bool writer_stale;				/* The writer's files belong to a transfer that has ended. */
+	struct chunk_in chunks[SNAPSHOT_WINDOW_CHUNKS]; /* Ring, indexed by sequence number. */
+};
+
+static void writer_run(void *arg)
 {
-	if (in->install)
-		engine_install_abort(in->install);
-	*in = (struct snapshot_in){ 0 };
+	struct writer *writer = arg;
+	enum status status = STATUS_OK;
+	if (writer->discard)
+		engine_install_discard(writer->install);
+	for (uint32_t i = 0; i < writer->count && status == STATUS_OK; i++)
+		if (writer->chunks[i])
+			status = engine_install_chunk(writer->install, buffer_bytes(writer->chunks[i]));
+	if (status == STATUS_OK && writer->seal)
+		status = engine_install_seal(writer->install, writer->index, writer->term, writer->rows, writer->hash);
+	writer->job.status = status;
 }
 
-void driver_install_drop(struct driver *driver)
+static void writer_clear(struct writer *writer)
 {
-	in_free(&driver->in);
+	assert(!snapshot_job_busy(&writer->job));
+	while (writer->count > 0)
+		buffer_unref(writer->chunks[--writer->count]);
+	writer->job.running = writer->seal = false;
 }
 
-static void ack(
-	struct driver *driver, const struct message *chunk, uint64_t sequence, enum status status, bool installed)
+static void send_ack(
+	struct driver *driver, uint64_t to, uint64_t transfer, uint64_t sequence, enum status status, bool installed)
 {
 	struct message message = { .kind = MESSAGE_SNAPSHOT_ACK,
 		.group = driver->options.group,
 		.from = driver->options.replica,
-		.to = chunk->from,
+		.to = to,
 		.term = group_status(driver->group, driver->now_ns).term };
-	message.snapshot_ack.transfer = chunk->chunk.transfer;
+	message.snapshot_ack.transfer = transfer;
 	message.snapshot_ack.sequence = sequence;
 	message.snapshot_ack.status = (uint32_t)status;
 	message.snapshot_ack.installed = installed;
-	driver_send(driver, chunk->from, &message);
+	driver_send(driver, to, &message);
 }
 
-/* A new transfer replaces an old one, unless it comes from a sender of an older term. */
-static enum status in_begin(struct driver *driver, const struct message *message)
+static void send_result(struct driver *driver, uint64_t to)
 {
-	struct snapshot_in *in = &driver->in;
-	if (in->transfer != 0 && message->term < in->sender_term)
+	const struct snapshot_result *result = &driver->snapshots.result;
+	send_ack(driver, to, result->transfer, result->last_sequence, result->installed ? STATUS_OK : STATUS_CONFLICT,
+		result->installed);
+}
+
+static void send_progress(struct driver *driver, const struct snapshot_in *in)
+{
+	uint64_t count = in->written < in->last ? in->written : in->last;
+	if (count > 0)
+		send_ack(driver, in->snapshot.from, in->transfer, count - 1, STATUS_OK, false);
+}
+
+static void chunk_release(struct driver *driver, struct chunk_in *chunk)
+{
+	driver->options.snapshots.totals->queued_bytes -= buffer_bytes(chunk->data).size;
+	buffer_unref(chunk->data);
+	*chunk = (struct chunk_in){ 0 };
+}
+
+static void transfer_end(struct driver *driver, struct snapshot_in *in, bool ok)
+{
+	struct snapshot_counts *counts = &driver->options.snapshots.totals->in;
+	assert(!driver_replacing_engine(driver));
+	if (in->transfer == 0)
+		return;
+	counts->finished += ok;
+	counts->failed += !ok;
+	for (unsigned i = 0; i < SNAPSHOT_WINDOW_CHUNKS; i++)
+		chunk_release(driver, &in->chunks[i]);
+	in->transfer = 0;
+	in->writer_stale = in->writer.install != NULL;
+}
+
+static void transfer_fail(struct driver *driver, struct snapshot_in *in, enum status status)
+{
+	send_ack(driver, in->snapshot.from, in->transfer, 0, status, false);
+	transfer_end(driver, in, false);
+}
+
+static void transfer_decided(struct driver *driver, struct snapshot_in *in, enum replace_outcome outcome)
+{
+	if (outcome == REPLACE_PENDING || driver->failed)
+		return;
+	driver->snapshots.result = (struct snapshot_result){ in->transfer, in->last, outcome == REPLACE_DONE };
+	send_result(driver, in->snapshot.from);
+	transfer_end(driver, in, outcome == REPLACE_DONE);
+}
+
+static void write_next(struct driver *driver, struct snapshot_in *in)
+{
+	struct writer *writer = &in->writer;
+	if (!writer->install) {
+		enum status status = engine_install_begin(driver->options.engines, driver->options.replica,
+			driver_is_meta(driver) ? NULL : expire_derive, &writer->install);
+		if (status != STATUS_OK) {
+			transfer_fail(driver, in, status);
+			return;
+		}
+		in->snapshot.install = writer->install;
+		writer->index = in->snapshot.index;
+		writer->term = in->snapshot.term;
+	}
+	while (writer->count < SNAPSHOT_JOB_CHUNKS && in->written + writer->count < in->received) {
+		struct buffer *data = in->chunks[(in->written + writer->count) % SNAPSHOT_WINDOW_CHUNKS].data;
+		writer->chunks[writer->count++] = data ? buffer_ref(data) : NULL;
+	}
+	writer->seal = in->written + writer->count > in->last;
+	writer->rows = in->rows;
+	writer->hash = in->hash;
+	snapshot_job_start(driver, &writer->job, writer_run, writer);
+}
+
+static void take_written(struct driver *driver, struct snapshot_in *in)
+{
+	struct writer *writer = &in->writer;
+	const uint32_t count = writer->count;
+	writer_clear(writer);
+	if (writer->discard) {
+		engine_install_abort(writer->install);
+		*writer = (struct writer){ 0 };
+		in->writer_stale = false;
+		return;
+	}
+	if (in->writer_stale)
+		return;
+	if (writer->job.status != STATUS_OK) {
+		transfer_fail(driver, in, writer->job.status);
+		return;
+	}
+	for (uint32_t i = 0; i < count; i++)
+		chunk_release(driver, &in->chunks[in->written++ % SNAPSHOT_WINDOW_CHUNKS]);
+	send_progress(driver, in);
+}
+
+static bool sealed(const struct snapshot_in *in)
+{
+	return in->transfer != 0 && in->written > in->last;
+}
+
+/* Takes the result of a job that has ended and starts the next step. May free the receiver. */
+static void advance(struct driver *driver, struct node_time time)
+{
+	struct snapshot_in *in = driver->snapshots.in;
+	if (driver_replacing_engine(driver))
+		transfer_decided(driver, in, replace_continue(driver, time));
+	if (driver->failed || driver_install_job_running(driver))
+		return;
+	if (in->writer.job.running)
+		take_written(driver, in);
+	if (sealed(in)) {
+		in->poll_ns = time.now_ns + (uint64_t)ENGINE_POLL_MS * 1000000;
+		driver_flush_settle(driver, time);
+		if (!driver->failed && replace_possible(driver, &in->snapshot))
+			transfer_decided(driver, in, replace_begin(driver, &in->snapshot, time));
+	} else if (in->transfer != 0 && !in->writer_stale && in->written < in->received) {
+		write_next(driver, in);
+	}
+	if (in->writer_stale) {
+		in->writer.discard = true;
+		snapshot_job_start(driver, &in->writer.job, writer_run, &in->writer);
+	} else if (in->transfer == 0) {
+		driver_install_free(driver);
+	}
+}
+
+/* A new transfer replaces the current one, unless its sender has an older term. */
+static enum status transfer_begin(struct driver *driver, const struct message *message)
+{
+	if (!driver->snapshots.in)
+		driver->snapshots.in = calloc(1, sizeof(*driver->snapshots.in));
+	struct snapshot_in *in = driver->snapshots.in;
+	if (!in)
+		return STATUS_NO_MEMORY;
+	if (in->transfer != 0 && message->term < in->snapshot.sender_term)
 		return STATUS_BUSY;
-	in_free(in);
-	enum status status = STATUS_OK;
-	if (!driver->options.witness)
-		status = engine_install_begin(driver->options.engines, driver->options.replica,
-			driver_is_meta(driver) ? NULL : expire_derive, &in->install);
-	if (status != STATUS_OK)
-		return status;
+	transfer_end(driver, in, false);
 	in->transfer = message->chunk.transfer;
-	in->from = message->from;
-	in->sender_term = message->term;
-	in->index = message->chunk.index;
-	in->term = message->chunk.term;
-	in->membership = message->chunk.membership;
+	in->snapshot = (struct received_snapshot){ .from = message->from,
+		.sender_term = message->term,
+		.index = message->chunk.index,
+		.term = message->chunk.term,
+		.membership = message->chunk.membership };
+	in->written = in->received = 0;
+	in->last = UINT64_MAX;
+	driver->options.snapshots.totals->in.started++;
 	return STATUS_OK;
 }
 
-static enum status in_take(struct driver *driver, const struct message *message)
+static bool has_room(
+	const struct driver *driver, const struct snapshot_in *in, const struct message_snapshot_chunk *chunk)
 {
-	struct snapshot_in *in = &driver->in;
-	enum status status = STATUS_OK;
-	const bool bare = message->chunk.last && message->chunk.count == 0; /* that of a witness, and no other's */
-	if (bare != driver->options.witness || (bare && message->chunk.data.size > 0))
+	const struct snapshot_options *options = &driver->options.snapshots;
+	const uint64_t ahead = chunk->sequence - in->written;
+	if (ahead < CHUNKS_ALWAYS_QUEUED)
+		return true;
+	return ahead < SNAPSHOT_WINDOW_CHUNKS && options->totals->queued_bytes < options->memory_max;
+}
+
+/* A chunk that is dropped here is sent again after the sender's timeout. */
+static enum status chunk_queue(
+	struct driver *driver, struct snapshot_in *in, const struct message_snapshot_chunk *chunk)
+{
+	struct chunk_in *slot = &in->chunks[chunk->sequence % SNAPSHOT_WINDOW_CHUNKS];
+	const bool bare = chunk->last && chunk->count == 0; /* A witness gets this and nothing else. */
+	if (bare != driver->options.witness || (bare && (chunk->data.size > 0 || chunk->sequence > 0)))
 		return STATUS_RESIDENCY_REFUSED;
-	if (message->chunk.data.size > 0)
-		status = engine_install_chunk(in->install, message->chunk.data);
-	if (status != STATUS_OK)
-		return status;
-	in->rows = message->chunk.count;
-	in->hash = message->chunk.hash;
-	in->next++;
-	return STATUS_OK;
-}
-
-/* A witness has no state to be replaced: the position and the membership of the snapshot are written as if applied, and
- * are on the disk before the journal hears of them. BUSY, the sender tries again: the disk is full. */
-static enum status replace_position(struct driver *driver, uint64_t index, uint64_t term)
-{
-	uint64_t flushed = 0;
-	assert(index > driver->applied);
-	if (engine_flush(driver->engine, &flushed) != STATUS_OK)
-		return STATUS_BUSY;
-	struct engine_batch *batch = engine_batch_new();
-	if (!batch)
-		return STATUS_BUSY;
-	state_put_membership(batch, &driver->in.membership);
-	enum status status = engine_apply(driver->engine, batch, index, term);
-	engine_batch_free(batch);
-	if (status == STATUS_OK)
-		status = engine_flush(driver->engine, &flushed);
-	if (status == STATUS_OK)
-		status = state_load(driver);
-	if (status != STATUS_OK) {
-		driver_fail(driver, status, "cannot install a snapshot");
-		return status;
+	if (chunk->sequence < in->received) {
+		send_progress(driver, in);
+		return STATUS_OK;
 	}
-	label_write(driver);
-	return STATUS_OK;
-}
-
-/* The received snapshot becomes the engine's state; `term` is that of its index. CORRUPT or BUSY: not the whole of one,
- * or the engine is being read: the old state stands, nothing else has changed. Any other failure has stopped the
- * driver. */
-static enum status replace_engine(struct driver *driver, uint64_t index, uint64_t term)
-{
-	struct snapshot_in *in = &driver->in;
-	assert(in->whole);
-	assert(index > driver->applied || (driver->reseed.running && index == driver->applied));
-	if (driver->options.witness)
-		return replace_position(driver, index, term);
-	driver_snapshots_drop(driver, true);
-	struct engine_install *install = in->install;
-	in->install = NULL;
-	enum status status = engine_install_finish(install, index, term, in->rows, in->hash);
-	if (status == STATUS_CORRUPT || status == STATUS_BUSY)
-		return status;
-	if (status == STATUS_OK)
-		status = state_load(driver);
-	if (status == STATUS_OK && (driver->applied != index || driver->applied_term != term))
-		status = STATUS_IO;
-	if (status != STATUS_OK) {
-		driver_fail(driver, status, "cannot install a snapshot");
-		return status;
+	if (chunk->sequence > in->last || !has_room(driver, in, chunk) || slot->present)
+		return STATUS_OK;
+	slot->data = chunk->data.size > 0 ? buffer_copy(chunk->data) : NULL;
+	if (chunk->data.size > 0 && !slot->data)
+		return STATUS_NO_MEMORY;
+	slot->present = true;
+	driver->options.snapshots.totals->queued_bytes += chunk->data.size;
+	driver->options.snapshots.totals->in.bytes += chunk->data.size;
+	if (chunk->last) {
+		in->last = chunk->sequence;
+		in->rows = chunk->count;
+		in->hash = chunk->hash;
 	}
-	driver->installed = true;
-	label_write(driver);
-	reseed_ended(driver);
+	while (in->received <= in->last && in->received - in->written < SNAPSHOT_WINDOW_CHUNKS &&
+		in->chunks[in->received % SNAPSHOT_WINDOW_CHUNKS].present)
+		in->received++;
+	if (bare)
+		in->written = in->received;
 	return STATUS_OK;
-}
-
-/* The group's log covers the snapshot, but bodies below it are lost here and with the leader compacted, or the engine
- * is damaged: the snapshot stands in for them. The log keeps its positions, so nothing of it is dropped and nobody's
- * promise changes. */
-static bool adopt(struct driver *driver, struct node_time time)
-{
-	uint64_t index = driver->in.index;
-	if (driver->reseed.running && index < driver->applied)
-		return false; /* its sender leads since a moment ago, and has yet to apply what this replica had */
-	if (index > driver->commit || (index <= driver->applied && !driver->reseed.running))
-		return index <= driver->applied;
-	if (replace_engine(driver, index, driver->in.term) != STATUS_OK)
-		return false;
-	for (struct waiter *first; (first = waiters_first(&driver->waiters)) && first->index <= index;) {
-		struct driver_outcome outcome = { .status = STATUS_UNKNOWN_OUTCOME, .index = first->index };
-		driver_answer(driver, first->index, first->term, &outcome);
-	}
-	repair_release(driver, index);
-	struct group_event event = { .kind = GROUP_APPLIED };
-	event.applied.index = index;
-	driver_step(driver, &event, time);
-	driver_rounds_applied(driver);
-	return !driver->failed;
-}
-
-/* All chunks are here. Whether the group installs them or finds its log past them, the sender learns what is true. */
-static void in_whole(struct driver *driver, const struct message *chunk, struct node_time time)
-{
-	struct message message = { .kind = MESSAGE_SNAPSHOT,
-		.group = driver->options.group,
-		.from = chunk->from,
-		.to = driver->options.replica,
-		.term = chunk->term };
-	message.snapshot.index = driver->in.index;
-	message.snapshot.term = driver->in.term;
-	message.snapshot.membership = driver->in.membership;
-	driver->in.whole = true;
-	struct group_event event = { .kind = GROUP_RECEIVED };
-	event.received.message = &message;
-	driver_step(driver, &event, time);
-	if (driver->failed)
-		return;
-	bool there = group_status(driver->group, time.now_ns).commit >= message.snapshot.index;
-	if (there && (driver->reseed.running || repair_awaits_upto(driver, message.snapshot.index)))
-		there = adopt(driver, time);
-	if (driver->failed)
-		return;
-	in_free(&driver->in);
-	driver->in_ended = (struct snapshot_ended){ chunk->chunk.transfer, chunk->chunk.sequence, there };
-	ack(driver, chunk, chunk->chunk.sequence, there ? STATUS_OK : STATUS_CONFLICT, there);
 }
 
 void driver_install_received(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_snapshot_chunk *chunk = &message->chunk;
-	struct snapshot_in *in = &driver->in;
 	if (chunk->transfer == 0 || chunk->index == 0)
 		return;
-	driver_flush_settle(driver, time);
-	if (driver->failed ||
-		(chunk->last && (driver->flush.running || driver->erase.running || driver->flush.restore_due)))
-		return; /* the engine cannot be replaced now; the sender sends again */
-	if (chunk->transfer == driver->in_ended.transfer) {
-		if (chunk->sequence == driver->in_ended.last) /* the answer was lost */
-			ack(driver, message, chunk->sequence, driver->in_ended.there ? STATUS_OK : STATUS_CONFLICT,
-				driver->in_ended.there);
+	if (chunk->transfer == driver->snapshots.result.transfer) {
+		send_result(driver, message->from);
 		return;
 	}
 	if (message->term < group_status(driver->group, time.now_ns).term)
-		return; /* a deposed leader's; the one in force sends its own */
-	enum status status = STATUS_OK;
-	if (in->transfer != chunk->transfer && chunk->sequence == 0)
-		status = in_begin(driver, message);
-	else if (in->transfer != chunk->transfer)
-		status = STATUS_CANCELLED; /* its beginning was lost with a restart, or another replaced it */
-	if (status == STATUS_OK && chunk->sequence > in->next)
-		return; /* a gap: the sender sends again */
-	if (status == STATUS_OK && chunk->sequence == in->next)
-		status = in_take(driver, message);
-	if (status != STATUS_OK) {
-		if (in->transfer == chunk->transfer)
-			in_free(in);
-		ack(driver, message, chunk->sequence, status, false);
-		return;
+		return; /* The sender was deposed. The new leader sends its own snapshot. */
+	if (!driver->snapshots.in || driver->snapshots.in->transfer != chunk->transfer) {
+		/* CANCELLED: the beginning was lost in a restart, or another transfer has replaced this one. */
+		enum status status = chunk->sequence == 0 ? transfer_begin(driver, message) : STATUS_CANCELLED;
+		if (status != STATUS_OK) {
+			send_ack(driver, message->from, chunk->transfer, chunk->sequence, status, false);
+			return;
+		}
 	}
-	if (chunk->last && chunk->sequence + 1 == in->next)
-		in_whole(driver, message, time);
-	else
-		ack(driver, message, in->next - 1, STATUS_OK, false);
+	struct snapshot_in *in = driver->snapshots.in;
+	in->heard_ns = time.now_ns;
+	enum status status = chunk_queue(driver, in, chunk);
+	if (status != STATUS_OK)
+		transfer_fail(driver, in, status);
+	advance(driver, time);
 }
 
-/* GROUP_INSTALL: fills in the event that says how it went. */
-void driver_install(struct driver *driver, struct group_event *installed)
+/* By then the sender has given up or lost leadership. */
+static uint64_t abandoned_ns(const struct driver *driver, const struct snapshot_in *in)
 {
-	struct snapshot_in *in = &driver->in;
-	uint64_t index = driver->install_index, term = driver->install_term;
-	installed->installed.index = index;
-	installed->installed.term = term;
-	installed->installed.failed = true;
-	if (!in->whole || in->index != index || in->term != term || replace_engine(driver, index, term) != STATUS_OK)
+	return in->heard_ns + snapshot_timeout_ns(driver) * SNAPSHOT_RETRIES_MAX * 2;
+}
+
+void driver_install_expired(struct driver *driver, struct node_time time)
+{
+	struct snapshot_in *in = driver->snapshots.in;
+	if (!in || driver->failed)
 		return;
-	installed->installed.failed = false;
-	installed->installed.version_max = driver->version_max;
-	installed->installed.membership = driver->membership;
-	driver->commit = index;
-	driver_waiters_lost(driver, 0);
-	driver_log_reset(driver, index, term);
-	driver_rounds_applied(driver);
+	if (abandoned_ns(driver, in) <= time.now_ns)
+		driver_install_drop(driver);
+	advance(driver, time);
+}
+
+uint64_t driver_install_deadline(const struct driver *driver)
+{
+	const struct snapshot_in *in = driver->snapshots.in;
+	if (!in || driver_install_job_running(driver))
+		return UINT64_MAX;
+	if (in->writer.job.running || in->transfer == 0 || driver_replacing_engine(driver))
+		return driver->now_ns;
+	return sealed(in) ? in->poll_ns : abandoned_ns(driver, in);
+}
+
+bool driver_install_job_running(const struct driver *driver)
+{
+	const struct snapshot_in *in = driver->snapshots.in;
+	return in && (snapshot_job_busy(&in->writer.job) || replace_job_running(driver));
+}
+
+bool driver_install_below(const struct driver *driver, uint64_t index)
+{
+	const struct snapshot_in *in = driver->snapshots.in;
+	return in && in->writer.install && in->writer.index < index;
+}
+
+void driver_install_drop(struct driver *driver)
+{
+	if (driver->snapshots.in && !driver_replacing_engine(driver))
+		transfer_end(driver, driver->snapshots.in, false);
+}
+
+void driver_install_free(struct driver *driver)
+{
+	struct snapshot_in *in = driver->snapshots.in;
+	if (!in)
+		return;
+	replace_abandon(driver);
+	transfer_end(driver, in, false);
+	writer_clear(&in->writer);
+	if (in->writer.install)
+		engine_install_abort(in->writer.install);
+	free(in);
+	driver->snapshots.in = NULL;
 }

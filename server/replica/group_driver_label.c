@@ -13,13 +13,14 @@
 
 enum { LABEL_VERSION = 2 };
 
-static void pack_label(const struct driver *driver, struct packer *packer, struct bytes map)
+static void pack_label(
+	const struct driver *driver, const struct membership *members, struct packer *packer, struct bytes map)
 {
 	uint8_t row[MEMBERSHIP_ROW_MAX];
 	struct packer membership;
 	pack_init(&membership, row, sizeof(row));
-	if (driver->membership.count > 0)
-		membership_encode(&driver->membership, &membership);
+	if (members->count > 0)
+		membership_encode(members, &membership);
 	assert(!membership.overflow);
 	pack_u8(packer, LABEL_VERSION);
 	pack_u64(packer, driver->options.group);
@@ -29,7 +30,7 @@ static void pack_label(const struct driver *driver, struct packer *packer, struc
 }
 
 /* NULL: no memory. */
-struct buffer *label_of(const struct driver *driver)
+struct buffer *label_with_membership(const struct driver *driver, const struct membership *members)
 {
 	struct buffer *map = NULL;
 	if (driver_is_meta(driver)) {
@@ -39,15 +40,20 @@ struct buffer *label_of(const struct driver *driver)
 	}
 	struct packer packer;
 	pack_init(&packer, NULL, 0);
-	pack_label(driver, &packer, buffer_bytes(map));
+	pack_label(driver, members, &packer, buffer_bytes(map));
 	struct buffer *label = buffer_new(packer.size);
 	if (label) {
 		pack_init(&packer, label->data, label->size);
-		pack_label(driver, &packer, buffer_bytes(map));
+		pack_label(driver, members, &packer, buffer_bytes(map));
 		assert(!packer.overflow);
 	}
 	buffer_unref(map);
 	return label;
+}
+
+struct buffer *label_of(const struct driver *driver)
+{
+	return label_with_membership(driver, &driver->membership);
 }
 
 /* Here and now. What fails is tried again with the next flush. */

@@ -4,7 +4,7 @@
  *
  * What may leave the tail: an entry that is applied here and that no follower still lacks; above tail_size_max also
  * any that is durable, for then the journal has it. What may leave the journal: what the engine has flushed, less what
- * slow followers may still ask for (KEEP_ENTRIES, KEEP_BYTES). */
+ * slow followers may still ask for (KEEP_ENTRIES, KEEP_BYTES) and what a snapshot's receiver will (log_retention.c). */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
@@ -368,9 +368,9 @@ static uint64_t keep_from(const struct driver *driver, uint64_t flushed)
 	uint64_t few = keep < KEEP_ENTRIES_ALWAYS ? keep : KEEP_ENTRIES_ALWAYS;
 	uint64_t most = flushed > few ? flushed - few : 0, least = flushed > keep ? flushed - keep : 0;
 	if (!driver->leads)
-		return most;
+		return log_retention_limit(driver, most);
 	uint64_t have = followers_have(driver, false);
-	return have < least ? least : have < most ? have : most;
+	return log_retention_limit(driver, have < least ? least : have < most ? have : most);
 }
 
 static void journal_cut_below(struct driver *driver, uint64_t index, struct node_time time)
@@ -408,6 +408,7 @@ void driver_log_trim_to(struct driver *driver, uint64_t flushed, uint64_t keep, 
 	uint64_t have = followers_have(driver, false), upto = flushed > keep ? flushed - keep : 0;
 	if (have > upto)
 		upto = have < flushed ? have : flushed;
+	upto = log_retention_limit(driver, upto);
 	if (upto > driver->trimmed)
 		journal_cut_below(driver, upto, time);
 }

@@ -1,52 +1,188 @@
-/* server/group_driver_snapshot.c: snapshots out. The group asks for one when a follower needs what the log no longer
- * has. The engine's state at its applied index goes out in numbered chunks, at most SNAPSHOT_WINDOW unacknowledged; an
- * ack is cumulative, what is not acknowledged in time is sent again, and a transfer without progress is given up: the
- * group then asks anew. One transfer to a follower; a new one replaces it.
+/* Sends snapshots: the engine's state at its applied index, as numbered chunks. The block pool reads them, a window
+ * limits what is unacknowledged, and a timeout resends from the first unacknowledged chunk. After a failed transfer the
+ * group asks for a new one. There is one transfer per follower.
  *
- * Whoever takes a chunk takes its sender for the leader of the term that it carries: that is the one in which the
- * transfer began, and transfers end with the lead. */
+ * A receiver takes the sender for the leader of the term in the chunk. That is the term in which the transfer began,
+ * and transfers end with leadership. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/log.h"
 #include "policy/quorum.h"
+#include "server/replica/snapshot_window.h"
+#include "storage/engine/engine_snapshot.h"
 
-enum {
-	RETRIES_MAX = 20,
-	CHUNKS_A_TURN = 2, /* read in one go: other groups wait meanwhile */
+enum { TRANSFERS_MAX = 4 };
+
+struct chunk_out {
+	struct buffer *data; /* NULL for the last chunk, which carries only the totals. */
+	uint64_t offset;     /* Bytes in all earlier chunks. */
+	uint64_t sent_ns;    /* 0 until it is sent. */
+	uint64_t in_flight;  /* Unacknowledged bytes right after it was sent. */
+	bool resent;	     /* Its acknowledgement does not measure a round trip. */
 };
 
-static struct snapshot_out *out_find(struct driver *driver, uint64_t to)
+/* Belongs to the pool while `job` is running. */
+struct reader {
+	struct snapshot_job job;
+	struct engine_snapshot *stream; /* NULL once closed. */
+	uint32_t wanted, count;		/* Of chunks. Wanting none closes the stream. */
+	struct buffer *chunks[SNAPSHOT_JOB_CHUNKS];
+	uint64_t estimate; /* Bytes of all chunks; 0 until the first job. */
+	uint64_t rows, hash;
+};
+
+struct snapshot_out {
+	struct snapshot_out *next;
+	uint64_t to; /* The receiving replica; 0 once the transfer has ended. */
+	uint64_t transfer, index, term, sender_term;
+	struct membership membership;
+	struct reader reader;
+	uint64_t acked, sent, read; /* Chunk counts; acked <= sent <= read <= acked + SNAPSHOT_WINDOW_CHUNKS. */
+	uint64_t read_bytes, total_bytes;
+	bool whole; /* Chunk read - 1 is the last. */
+	struct snapshot_window window;
+	uint64_t timeout_ns;				 /* Meaningful while acked < sent. */
+	uint32_t retries;				 /* Timeouts since the receiver was last heard. */
+	struct chunk_out chunks[SNAPSHOT_WINDOW_CHUNKS]; /* Ring, indexed by sequence number. */
+};
+
+static void job_run(void *arg)
 {
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++)
-		if (driver->out[i].to == to)
-			return &driver->out[i];
-	return NULL;
+	struct snapshot_job *job = arg;
+	job->run(job->arg);
 }
 
-static void out_free(struct snapshot_out *out)
+static void job_done(void *arg)
 {
-	for (unsigned i = 0; i < SNAPSHOT_WINDOW; i++)
-		buffer_unref(out->chunks[i]);
-	if (out->stream)
-		engine_snapshot_close(out->stream);
-	*out = (struct snapshot_out){ 0 };
+	struct snapshot_job *job = arg;
+	job->ended = true;
+}
+
+void snapshot_job_start(struct driver *driver, struct snapshot_job *job, void (*run)(void *), void *arg)
+{
+	assert(!job->running);
+	*job = (struct snapshot_job){ .running = true, .status = STATUS_CANCELLED, .run = run, .arg = arg };
+	if (driver->owner->block) {
+		driver->owner->block(driver->owner->arg, driver, job_run, job_done, job);
+		return;
+	}
+	job_run(job);
+	job_done(job);
+}
+
+uint64_t snapshot_timeout_ns(const struct driver *driver)
+{
+	return 4 * driver->options.retransmit_us * 1000;
+}
+
+/* Closing runs on the pool too, since it may unlink the files that only this stream kept alive. */
+static void reader_run(void *arg)
+{
+	struct reader *reader = arg;
+	enum status status = reader->wanted > 0 ? STATUS_OK : STATUS_CANCELLED;
+	if (status == STATUS_OK && reader->estimate == 0)
+		reader->estimate = engine_snapshot_estimate(reader->stream) + 1;
+	while (status == STATUS_OK && reader->count < reader->wanted) {
+		status = engine_snapshot_next(reader->stream, SNAPSHOT_CHUNK_BYTES, &reader->chunks[reader->count]);
+		reader->count += status == STATUS_OK;
+	}
+	if (status != STATUS_OK) {
+		engine_snapshot_total(reader->stream, &reader->rows, &reader->hash);
+		engine_snapshot_close(reader->stream);
+		reader->stream = NULL;
+	}
+	reader->job.status = status;
+}
+
+static void reader_start(struct driver *driver, struct reader *reader, uint32_t wanted)
+{
+	assert(reader->count == 0);
+	reader->wanted = wanted;
+	snapshot_job_start(driver, &reader->job, reader_run, reader);
+}
+
+static void reader_clear(struct reader *reader)
+{
+	assert(!snapshot_job_busy(&reader->job));
+	while (reader->count > 0)
+		buffer_unref(reader->chunks[--reader->count]);
+	reader->job.running = false;
+}
+
+static struct snapshot_out *out_find(const struct driver *driver, uint64_t to)
+{
+	struct snapshot_out *out = to != 0 ? driver->snapshots.out : NULL;
+	while (out && out->to != to)
+		out = out->next;
+	return out;
+}
+
+static struct chunk_out *chunk_at(struct snapshot_out *out, uint64_t sequence)
+{
+	return &out->chunks[sequence % SNAPSHOT_WINDOW_CHUNKS];
+}
+
+static uint64_t bytes_before(const struct snapshot_out *out, uint64_t sequence)
+{
+	return sequence == out->read ? out->read_bytes : out->chunks[sequence % SNAPSHOT_WINDOW_CHUNKS].offset;
+}
+
+static void release_chunks(struct snapshot_out *out, uint64_t end)
+{
+	for (; out->acked < end; out->acked++)
+		buffer_unref(chunk_at(out, out->acked)->data);
+	if (out->sent < out->acked)
+		out->sent = out->acked;
+}
+
+/* driver_snapshot_expired closes its stream and frees it. */
+static void out_stop(struct driver *driver, struct snapshot_out *out, bool ok)
+{
+	struct snapshot_counts *counts = &driver->options.snapshots.totals->out;
+	counts->finished += ok;
+	counts->failed += !ok;
+	if (!ok)
+		log_retention_release(driver, out->to);
+	release_chunks(out, out->read);
+	out->to = 0;
 }
 
 static void out_end(struct driver *driver, struct snapshot_out *out, bool ok)
 {
-	uint64_t to = out->to, index = out->index;
-	out_free(out);
-	group_snapshot_sent(driver->group, to, index, ok);
+	uint64_t to = out->to;
+	out_stop(driver, out, ok);
+	group_snapshot_sent(driver->group, to, out->index, ok);
 }
 
-static void send_chunk(struct driver *driver, const struct snapshot_out *out, uint64_t sequence)
+/* Frees the ended transfers whose stream is closed, and starts closing the others. */
+static void reap(struct driver *driver)
 {
-	assert(sequence >= out->acked);
-	assert(sequence < out->read);
+	for (struct snapshot_out **at = &driver->snapshots.out, *out; (out = *at);) {
+		if (out->to != 0 || snapshot_job_busy(&out->reader.job)) {
+			at = &out->next;
+			continue;
+		}
+		reader_clear(&out->reader);
+		if (out->reader.stream) {
+			reader_start(driver, &out->reader, 0);
+			at = &out->next;
+			continue;
+		}
+		*at = out->next;
+		free(out);
+	}
+}
+
+static void send_next(struct driver *driver, struct snapshot_out *out)
+{
+	assert(out->sent < out->read);
 	assert(driver->leads);
+	const uint64_t sequence = out->sent++;
+	struct chunk_out *chunk = chunk_at(out, sequence);
 	bool last = out->whole && sequence + 1 == out->read;
 	struct message message = { .kind = MESSAGE_SNAPSHOT_CHUNK,
 		.group = driver->options.group,
@@ -58,192 +194,281 @@ static void send_chunk(struct driver *driver, const struct snapshot_out *out, ui
 	message.chunk.term = out->term;
 	message.chunk.sequence = sequence;
 	message.chunk.last = last;
-	message.chunk.count = last ? out->rows : 0;
-	message.chunk.hash = last ? out->hash : 0;
-	if (sequence == 0)
-		message.chunk.membership = out->membership;
+	message.chunk.count = last ? out->reader.rows : 0;
+	message.chunk.hash = last ? out->reader.hash : 0;
 	uint8_t terms[TERM_HISTORY_SIZE_MAX];
-	if (sequence == 0)
+	if (sequence == 0) {
+		message.chunk.membership = out->membership;
 		message.chunk.terms = divergence_terms_for(driver, out->to, out->index, terms);
-	message.chunk.data = buffer_bytes(out->chunks[sequence % SNAPSHOT_WINDOW]);
+	}
+	message.chunk.data = buffer_bytes(chunk->data);
+	chunk->resent = chunk->sent_ns != 0;
+	chunk->sent_ns = driver->now_ns;
+	chunk->in_flight = bytes_before(out, out->sent) - bytes_before(out, out->acked);
+	driver->options.snapshots.totals->out.bytes += message.chunk.data.size;
 	driver_send(driver, out->to, &message);
 }
 
-/* Reads the next chunk into the window. The end, and with it the totals, is known only behind the last row: the last
- * chunk is an empty one. */
-static enum status read_chunk(struct snapshot_out *out)
+/* The window, within this transfer's share of the node's memory. At least one chunk. */
+static uint64_t window_bytes(const struct driver *driver, const struct snapshot_out *out)
 {
-	struct buffer *chunk = NULL;
-	enum status status = engine_snapshot_next(out->stream, SNAPSHOT_CHUNK_BYTES, &chunk);
-	if (status == STATUS_END) {
-		out->whole = true;
-		engine_snapshot_total(out->stream, &out->rows, &out->hash);
-	} else if (status != STATUS_OK) {
+	const struct snapshot_options *options = &driver->options.snapshots;
+	uint64_t share = options->memory_max / snapshots_in_flight(&options->totals->out);
+	if (share < SNAPSHOT_CHUNK_BYTES)
+		return SNAPSHOT_CHUNK_BYTES;
+	return out->window.bytes < share ? out->window.bytes : share;
+}
+
+static void restart_timer(const struct driver *driver, struct snapshot_out *out)
+{
+	out->timeout_ns = driver->now_ns + snapshot_timeout_ns(driver) + out->window.rtt_ns;
+}
+
+/* Sends and reads as far as the window allows. Chunk 0 goes alone: the receiver may not exist yet, and it refuses
+ * other chunks of a transfer that it has not seen begin. */
+static void out_pump(struct driver *driver, struct snapshot_out *out)
+{
+	const uint64_t end = bytes_before(out, out->acked) + window_bytes(driver, out);
+	if (out->sent == out->acked)
+		restart_timer(driver, out);
+	while (out->sent < out->read && bytes_before(out, out->sent) < end && (out->acked > 0 || out->sent == 0))
+		send_next(driver, out);
+	if (out->whole || out->reader.job.running || out->read_bytes >= end ||
+		out->read - out->acked + SNAPSHOT_JOB_CHUNKS > SNAPSHOT_WINDOW_CHUNKS)
+		return;
+	uint64_t wanted = (end - out->read_bytes + SNAPSHOT_CHUNK_BYTES - 1) / SNAPSHOT_CHUNK_BYTES;
+	reader_start(driver, &out->reader, wanted < SNAPSHOT_JOB_CHUNKS ? (uint32_t)wanted : SNAPSHOT_JOB_CHUNKS);
+}
+
+static void chunk_append(struct snapshot_out *out, struct buffer *data)
+{
+	assert(out->read - out->acked < SNAPSHOT_WINDOW_CHUNKS);
+	*chunk_at(out, out->read++) = (struct chunk_out){ .data = data, .offset = out->read_bytes };
+	out->read_bytes += buffer_bytes(data).size;
+}
+
+static void out_take_read(struct driver *driver, struct snapshot_out *out)
+{
+	struct reader *reader = &out->reader;
+	if (reader->job.status != STATUS_OK && reader->job.status != STATUS_END) {
+		out_end(driver, out, false);
+		return;
+	}
+	for (uint32_t i = 0; i < reader->count; i++)
+		chunk_append(out, buffer_ref(reader->chunks[i]));
+	reader_clear(reader);
+	out->whole = reader->job.status == STATUS_END;
+	if (out->whole)
+		chunk_append(out, NULL);
+	out->total_bytes = out->whole || out->read_bytes > reader->estimate ? out->read_bytes : reader->estimate;
+	log_retention_size(driver, out->to, out->total_bytes);
+	out_pump(driver, out);
+}
+
+static bool may_start(const struct driver *driver, bool witness)
+{
+	unsigned count = 0;
+	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+		count += out->to != 0;
+	return count < TRANSFERS_MAX && driver_rows_whole(driver) &&
+	       (witness || !driver_erase_excludes_snapshots(driver));
+}
+
+/* A witness gets only the position and the membership, in one chunk without rows. */
+static enum status out_open(struct driver *driver, uint64_t to, bool witness, struct snapshot_out *out)
+{
+	enum status status = driver_is_meta(driver) ? meta_checkpoint(driver) : STATUS_OK;
+	if (status == STATUS_OK)
+		status = log_retention_hold(driver, to, driver->applied);
+	if (status == STATUS_OK && !witness)
+		status = engine_snapshot_open(driver->engine, &out->reader.stream);
+	if (status != STATUS_OK)
 		return status;
-	}
-	struct buffer **slot = &out->chunks[out->read % SNAPSHOT_WINDOW];
-	buffer_unref(*slot);
-	*slot = chunk;
-	out->read++;
-	return STATUS_OK;
-}
-
-static bool window_open(const struct snapshot_out *out)
-{
-	return !out->whole && out->read - out->acked < SNAPSHOT_WINDOW;
-}
-
-/* Fills the window, step by step, and sends what is new in it. */
-static void out_pump(struct driver *driver, struct snapshot_out *out, struct node_time time)
-{
-	for (unsigned i = 0; i < CHUNKS_A_TURN && window_open(out); i++) {
-		if (read_chunk(out) != STATUS_OK) {
-			out_end(driver, out, false);
-			return;
-		}
-		send_chunk(driver, out, out->read - 1);
-	}
-	out->pumping = window_open(out);
-	uint64_t wait_ns = out->pumping ? 1 : 4 * driver->options.retransmit_us * 1000; /* 1: behind what waits now */
-	out->deadline_ns = time.now_ns + wait_ns;
-}
-
-/* Position, term and membership, in one chunk without rows. */
-static void out_bare(struct driver *driver, struct snapshot_out *out, struct node_time time)
-{
+	assert(driver->engine_applied == driver->applied);
+	uint64_t number = ++driver->snapshots.transfers;
+	out->to = to;
+	out->sender_term = group_status(driver->group, driver->now_ns).term;
+	out->transfer = hash64_seeded(
+		bytes_of(&number, sizeof(number)), driver->options.seed ^ driver->options.replica ^ driver->now_ns);
+	out->membership = driver->membership;
 	out->index = driver->applied;
 	out->term = driver->applied_term;
-	out->whole = true;
-	out->read = 1;
-	send_chunk(driver, out, 0);
-	out->deadline_ns = time.now_ns + 4 * driver->options.retransmit_us * 1000;
+	snapshot_window_init(&out->window);
+	out->whole = !out->reader.stream;
+	if (out->whole)
+		chunk_append(out, NULL);
+	else
+		engine_snapshot_position(out->reader.stream, &out->index, &out->term);
+	assert(out->index == driver->applied);
+	assert(out->term == driver->applied_term);
+	return STATUS_OK;
 }
 
 void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time)
 {
 	assert(to != 0);
 	if (!driver->leads)
-		return; /* not any more */
-	const struct membership *membership = group_membership(driver->group);
-	int member = membership_find(membership, to);
-	if (member < 0) {
-		group_snapshot_sent(driver->group, to, driver->applied, false);
 		return;
-	}
-	const bool witness = member_is_witness(&membership->at[member]);
+	driver->now_ns = time.now_ns;
 	struct snapshot_out *out = out_find(driver, to);
 	if (out)
-		out_free(out);
-	else
-		out = out_find(driver, 0);
-	enum status status = out && !driver->flush.restore_due && !driver->reseed.running ? STATUS_OK : STATUS_BUSY;
-	if (status == STATUS_OK && driver_is_meta(driver))
-		status = meta_checkpoint(driver);
-	if (status == STATUS_OK && !witness)
-		status = engine_snapshot_open(driver->engine, &out->stream);
+		out_stop(driver, out, false);
+	const struct membership *membership = group_membership(driver->group);
+	const int member = membership_find(membership, to);
+	const bool witness = member >= 0 && member_is_witness(&membership->at[member]);
+	out = member >= 0 && may_start(driver, witness) ? calloc(1, sizeof(*out)) : NULL;
+	enum status status = out ? out_open(driver, to, witness, out) : STATUS_BUSY;
 	if (status != STATUS_OK) {
-		if (out)
-			*out = (struct snapshot_out){ 0 };
+		free(out);
+		log_retention_release(driver, to);
 		group_snapshot_sent(driver->group, to, driver->applied, false);
 		if (status == STATUS_IO || status == STATUS_CORRUPT)
 			driver_engine_failed(driver, status, "a snapshot could not be taken");
 		return;
 	}
-	assert(driver->engine_applied == driver->applied);
-	driver->transfers++;
-	out->to = to;
-	out->sender_term = group_status(driver->group, time.now_ns).term;
-	out->transfer = hash64_seeded(bytes_of(&driver->transfers, sizeof(driver->transfers)),
-		driver->options.seed ^ driver->options.replica ^ time.now_ns);
-	out->membership = driver->membership;
-	if (witness) {
-		out_bare(driver, out, time);
-		return;
-	}
-	engine_snapshot_position(out->stream, &out->index, &out->term);
-	assert(out->index == driver->applied);
-	assert(out->term == driver->applied_term);
-	out_pump(driver, out, time);
+	out->next = driver->snapshots.out;
+	driver->snapshots.out = out;
+	driver->options.snapshots.totals->out.started++;
+	out_pump(driver, out);
 }
 
 void driver_snapshot_acked(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_snapshot_ack *ack = &message->snapshot_ack;
-	struct snapshot_out *out = message->from ? out_find(driver, message->from) : NULL;
+	struct snapshot_out *out = out_find(driver, message->from);
 	if (!out || ack->transfer != out->transfer || ack->sequence >= out->read)
 		return;
-	if (ack->status != STATUS_OK) {
+	if (ack->status != STATUS_OK || (out->whole && ack->sequence + 1 == out->read)) {
+		out_end(driver, out, ack->status == STATUS_OK && ack->installed);
+		return;
+	}
+	out->retries = 0; /* A repeated acknowledgement means that the receiver is waiting for its disk. */
+	if (ack->sequence < out->acked)
+		return;
+	const struct chunk_out *chunk = chunk_at(out, ack->sequence);
+	if (chunk->sent_ns != 0 && !chunk->resent)
+		snapshot_window_sample(&out->window, chunk->in_flight, time.now_ns - chunk->sent_ns);
+	release_chunks(out, ack->sequence + 1);
+	restart_timer(driver, out);
+	out_pump(driver, out);
+}
+
+static void out_timed_out(struct driver *driver, struct snapshot_out *out)
+{
+	if (++out->retries > SNAPSHOT_RETRIES_MAX || membership_find(group_membership(driver->group), out->to) < 0) {
 		out_end(driver, out, false);
 		return;
 	}
-	if (ack->sequence + 1 > out->acked) {
-		out->acked = ack->sequence + 1;
-		out->retries = 0;
-	}
-	if (out->whole && out->acked == out->read) {
-		if (ack->installed)
-			out_end(driver, out, true);
-		return;
-	}
-	out_pump(driver, out, time);
+	snapshot_window_timeout(&out->window);
+	out->sent = out->acked;
+	out_pump(driver, out);
 }
 
 void driver_snapshot_expired(struct driver *driver, struct node_time time)
 {
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++) {
-		struct snapshot_out *out = &driver->out[i];
-		if (out->to == 0 || out->deadline_ns > time.now_ns)
-			continue;
-		if (out->pumping) {
-			out_pump(driver, out, time);
-			continue;
-		}
-		if (++out->retries > RETRIES_MAX) {
-			out_end(driver, out, false);
-			continue;
-		}
-		uint64_t from = out->acked < out->read ? out->acked : out->read - 1;
-		if (out->acked == out->read)
-			out->acked = from; /* taken, and its installation unheard of: asked again */
-		for (uint64_t sequence = from; sequence < out->read; sequence++)
-			send_chunk(driver, out, sequence);
-		out->deadline_ns = time.now_ns + 4 * driver->options.retransmit_us * 1000;
+	for (struct snapshot_out *out = driver->snapshots.out; out && !driver->failed; out = out->next) {
+		if (out->to != 0 && out->reader.job.running && out->reader.job.ended)
+			out_take_read(driver, out);
+		if (out->to != 0 && out->acked < out->sent && out->timeout_ns <= time.now_ns)
+			out_timed_out(driver, out);
 	}
+	reap(driver);
+	driver_install_expired(driver, time);
+	log_retention_expired(driver, time);
 }
 
 uint64_t driver_snapshot_deadline(const struct driver *driver)
 {
-	uint64_t deadline = UINT64_MAX;
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++)
-		if (driver->out[i].to != 0 && driver->out[i].deadline_ns < deadline)
-			deadline = driver->out[i].deadline_ns;
+	uint64_t deadline = driver_install_deadline(driver);
+	if (log_retention_deadline(driver) < deadline)
+		deadline = log_retention_deadline(driver);
+	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+		if (!snapshot_job_busy(&out->reader.job) && (out->reader.job.running || out->to == 0))
+			return driver->now_ns;
+		if (out->acked < out->sent && out->timeout_ns < deadline)
+			deadline = out->timeout_ns;
+	}
 	return deadline;
 }
 
 void driver_snapshot_peer_restarted(struct driver *driver, uint64_t node)
 {
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++)
-		if (driver->out[i].to != 0 && driver_node_of(driver, driver->out[i].to) == node)
-			out_end(driver, &driver->out[i], false);
+	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+		if (out->to != 0 && driver_node_of(driver, out->to) == node)
+			out_end(driver, out, false);
 }
 
 bool driver_snapshot_runs(const struct driver *driver, uint64_t to)
 {
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++)
-		if (driver->out[i].to == to)
+	return out_find(driver, to) != NULL;
+}
+
+bool driver_snapshot_progress(const struct driver *driver, uint64_t to, struct snapshot_progress *progress)
+{
+	const struct snapshot_out *out = out_find(driver, to);
+	if (out)
+		*progress = (struct snapshot_progress){ bytes_before(out, out->acked), out->total_bytes };
+	return out != NULL;
+}
+
+static bool out_pins_engine(const struct snapshot_out *out)
+{
+	return snapshot_job_busy(&out->reader.job) || out->reader.stream;
+}
+
+bool driver_snapshot_pins_engine(const struct driver *driver)
+{
+	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+		if (out_pins_engine(out))
 			return true;
 	return false;
 }
 
-/* tell: the group, which asked for them, still leads. */
+bool driver_snapshot_job_running(const struct driver *driver)
+{
+	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
+		if (snapshot_job_busy(&out->reader.job))
+			return true;
+	return driver_install_job_running(driver);
+}
+
 void driver_snapshots_drop(struct driver *driver, bool tell)
 {
-	for (unsigned i = 0; i < SNAPSHOTS_OUT_MAX; i++) {
-		if (driver->out[i].to == 0)
-			continue;
-		if (tell)
-			out_end(driver, &driver->out[i], false);
-		else
-			out_free(&driver->out[i]);
+	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+		if (out->to != 0 && tell)
+			out_end(driver, out, false);
+		else if (out->to != 0)
+			out_stop(driver, out, false);
 	}
+	reap(driver);
+}
+
+void driver_snapshots_yield(struct driver *driver, uint64_t index)
+{
+	for (struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
+		if (out->to == 0 || !(index == 0 ? out_pins_engine(out) : out->index < index))
+			continue;
+		log_warn("aborting a snapshot to meet the erasure deadline", LOG_H("group", driver->options.group),
+			LOG_U("replica", out->to), LOG_S("fix", "if this repeats, raise the policy's erase_within"));
+		out_end(driver, out, false);
+	}
+	reap(driver);
+	log_retention_release_below(driver, index);
+	if (driver_install_below(driver, index))
+		driver_install_drop(driver);
+}
+
+void driver_snapshots_free(struct driver *driver)
+{
+	for (struct snapshot_out *out; (out = driver->snapshots.out);) {
+		if (out->to != 0)
+			out_stop(driver, out, false);
+		reader_clear(&out->reader);
+		if (out->reader.stream)
+			engine_snapshot_close(out->reader.stream);
+		driver->snapshots.out = out->next;
+		free(out);
+	}
+	log_retention_release_below(driver, UINT64_MAX);
+	driver_install_free(driver);
 }

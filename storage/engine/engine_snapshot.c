@@ -13,6 +13,7 @@
 
 #include "base/hash.h"
 #include "base/pack.h"
+#include "storage/engine/engine_snapshot.h"
 
 enum { SNAPSHOT_VERSION = 1, CHUNK_HEAD = 8, CHUNK_TAIL = 8, ROW_HEAD = 9 };
 static const char position_key[] = "mapplied";
@@ -38,6 +39,7 @@ struct engine_snapshot {
 	rocksdb_iterator_t *iter;
 	uint64_t index, term;
 	struct stream stream;
+	bool positioned; /* The first seek reads the disk, so it waits for the first engine_snapshot_next. */
 };
 
 enum status engine_snapshot_open(struct engine *engine, struct engine_snapshot **out)
@@ -64,11 +66,6 @@ enum status engine_snapshot_open(struct engine *engine, struct engine_snapshot *
 	rocksdb_readoptions_set_snapshot(snapshot->read, snapshot->rocks);
 	status = engine_position_read(engine, engine->db, snapshot->read, &snapshot->index, &snapshot->term);
 	snapshot->iter = rocksdb_create_iterator(engine->db, snapshot->read);
-	static_assert(ENGINE_SPACE_ENDS < ENGINE_SPACE_KEYS, "a snapshot begins behind the ENDS");
-	static_assert(ENGINE_SPACE_KEYS < ENGINE_SPACE_MARKS, "and has all others");
-	static_assert(ENGINE_SPACE_KEYS < ENGINE_SPACE_SESSIONS, "and has all others");
-	const char first = ENGINE_SPACE_KEYS;
-	rocksdb_iter_seek(snapshot->iter, &first, 1);
 	pthread_rwlock_unlock(&engine->swap);
 	if (status != STATUS_OK) {
 		engine_snapshot_close(snapshot);
@@ -88,6 +85,31 @@ void engine_snapshot_total(const struct engine_snapshot *snapshot, uint64_t *row
 {
 	*rows = snapshot->stream.rows;
 	*hash = snapshot->stream.hash;
+}
+
+static uint64_t table_property(const char *properties, const char *name)
+{
+	const char *at = properties ? strstr(properties, name) : NULL;
+	return at ? strtoull(at + strlen(name), NULL, 10) : 0;
+}
+
+/* RocksDB adds 8 bytes to each raw key, which matches a chunk's overhead per row. */
+uint64_t engine_snapshot_estimate(struct engine_snapshot *snapshot)
+{
+	char *properties = rocksdb_property_value(snapshot->engine->db, "rocksdb.aggregated-table-properties");
+	uint64_t size = table_property(properties, "raw key size=") + table_property(properties, "raw value size=");
+	rocksdb_free(properties);
+	return size + snapshot->engine->unflushed;
+}
+
+static void seek_first(struct engine_snapshot *snapshot)
+{
+	static_assert(ENGINE_SPACE_ENDS < ENGINE_SPACE_KEYS, "a snapshot begins behind the ENDS");
+	static_assert(ENGINE_SPACE_KEYS < ENGINE_SPACE_MARKS, "and has all others");
+	static_assert(ENGINE_SPACE_KEYS < ENGINE_SPACE_SESSIONS, "and has all others");
+	const char first = ENGINE_SPACE_KEYS;
+	rocksdb_iter_seek(snapshot->iter, &first, 1);
+	snapshot->positioned = true;
 }
 
 /* The row that the iterator is at; false: there is none. Steps over the applied position. */
@@ -117,6 +139,8 @@ enum status engine_snapshot_next(struct engine_snapshot *snapshot, size_t size_m
 	struct bytes key, value;
 	char *message = NULL;
 	*chunk = NULL;
+	if (!snapshot->positioned)
+		seek_first(snapshot);
 	if (!row_at(snapshot, &key, &value)) {
 		rocksdb_iter_get_error(snapshot->iter, &message);
 		return message ? engine_failed(snapshot->engine, message) : STATUS_END;
@@ -170,9 +194,12 @@ struct engine_install {
 	struct engine_shared *shared;
 	uint64_t id;
 	engine_derive_fn *derive;
-	rocksdb_t *db;
+	rocksdb_t *db; /* The incoming instance until seal; the old one after detach; the new one after swap. */
 	struct stream stream;
-	enum status failure; /* of a chunk: nothing can follow it */
+	enum status failure;   /* of a chunk: nothing can follow it */
+	bool has_files;	       /* <id>.incoming may exist. */
+	uint64_t index, term;  /* Set by seal. */
+	struct engine *engine; /* Set by detach; NULL if the engine is not open. */
 };
 
 static void set_pending(const struct engine_install *install, bool pending)
@@ -190,25 +217,25 @@ bool engine_install_pending(const struct engine *engine)
 enum status engine_install_begin(
 	struct engine_shared *shared, uint64_t id, engine_derive_fn *derive, struct engine_install **out)
 {
-	char path[ENGINE_PATH_MAX];
-	*out = NULL;
-	engine_path(shared, id, ".incoming", path);
-	struct engine_install *install = calloc(1, sizeof(*install));
-	if (!install)
+	*out = calloc(1, sizeof(**out));
+	if (!*out)
 		return STATUS_NO_MEMORY;
-	install->shared = shared;
-	install->id = id;
-	install->derive = derive;
-	enum status status = engine_erase_dir(shared, path);
-	if (status == STATUS_OK)
-		status = engine_db_open(shared, NULL, path, ENGINE_INSTALLS, &install->db);
-	if (status != STATUS_OK) {
-		free(install);
-		return status;
-	}
-	set_pending(install, true);
-	*out = install;
+	**out = (struct engine_install){ .shared = shared, .id = id, .derive = derive };
+	set_pending(*out, true);
 	return STATUS_OK;
+}
+
+static enum status create_incoming(struct engine_install *install)
+{
+	char path[ENGINE_PATH_MAX];
+	if (install->has_files)
+		return STATUS_OK;
+	install->has_files = true;
+	engine_path(install->shared, install->id, ".incoming", path);
+	enum status status = engine_erase_dir(install->shared, path);
+	if (status != STATUS_OK)
+		return status;
+	return engine_db_open(install->shared, NULL, path, ENGINE_INSTALLS, &install->db);
 }
 
 /* `derived` is for what follows from the rows. */
@@ -274,6 +301,8 @@ static enum status chunk_take(struct engine_install *install, struct bytes chunk
 enum status engine_install_chunk(struct engine_install *install, struct bytes chunk)
 {
 	if (install->failure == STATUS_OK)
+		install->failure = create_incoming(install);
+	if (install->failure == STATUS_OK)
 		install->failure = chunk_take(install, chunk);
 	return install->failure;
 }
@@ -297,6 +326,19 @@ static enum status seal(struct engine_install *install, uint64_t index, uint64_t
 	return disk_sync_dir(path);
 }
 
+enum status engine_install_seal(
+	struct engine_install *install, uint64_t index, uint64_t term, uint64_t rows, uint64_t hash)
+{
+	enum status status = install->failure;
+	if (status == STATUS_OK && (rows != install->stream.rows || hash != install->stream.hash))
+		status = STATUS_CORRUPT;
+	if (status == STATUS_OK)
+		status = create_incoming(install);
+	install->index = index;
+	install->term = term;
+	return status == STATUS_OK ? seal(install, index, term) : status;
+}
+
 /* The decision: with .ready durable, a crash leaves the new state; before it, the old one. */
 static enum status decide(const struct engine_install *install)
 {
@@ -307,78 +349,107 @@ static enum status decide(const struct engine_install *install)
 	return status == STATUS_OK ? disk_sync_dir(install->shared->dir) : status;
 }
 
-static enum status reopen(struct engine *engine, uint64_t index, uint64_t term)
+bool engine_install_ready(const struct engine_install *install)
+{
+	const struct engine *engine = engine_find(install->shared, install->id);
+	return !engine || engine->users == 0;
+}
+
+enum status engine_install_detach(struct engine_install *install)
+{
+	struct engine *engine = engine_find(install->shared, install->id);
+	assert(!install->db);
+	if (!engine)
+		return STATUS_OK;
+	pthread_rwlock_wrlock(&engine->swap);
+	bool in_use = engine->users > 0;
+	if (!in_use) {
+		pthread_mutex_lock(&install->shared->lock);
+		install->engine = engine;
+		install->db = engine->db;
+		engine->db = NULL;
+		pthread_mutex_unlock(&install->shared->lock);
+	}
+	pthread_rwlock_unlock(&engine->swap);
+	return in_use ? STATUS_BUSY : STATUS_OK;
+}
+
+static void close_instance(struct engine_install *install)
+{
+	if (!install->db)
+		return;
+	rocksdb_cancel_all_background_work(install->db, 1);
+	rocksdb_close(install->db);
+	install->db = NULL;
+}
+
+enum status engine_install_swap(struct engine_install *install)
 {
 	char path[ENGINE_PATH_MAX];
-	struct engine_shared *shared = engine->shared;
-	rocksdb_t *db;
-	engine_path(shared, engine->id, "", path);
-	enum status status = engine_db_open(shared, engine, path, ENGINE_EXISTS, &db);
+	close_instance(install);
+	enum status status = decide(install);
 	if (status != STATUS_OK)
 		return status;
-	pthread_mutex_lock(&shared->lock);
+	install->has_files = false;
+	status = engine_dir_replace(install->shared, install->id);
+	if (status != STATUS_OK || !install->engine)
+		return status;
+	engine_path(install->shared, install->id, "", path);
+	return engine_db_open(install->shared, install->engine, path, ENGINE_EXISTS, &install->db);
+}
+
+void engine_install_attach(struct engine_install *install)
+{
+	struct engine *engine = install->engine;
+	if (!engine)
+		return;
+	assert(install->db);
+	pthread_rwlock_wrlock(&engine->swap);
+	pthread_mutex_lock(&install->shared->lock);
 	engine_memtable_gone(engine);
 	engine_rows_forget(engine);
 	engine->errors_seen = 0;
-	engine->db = db;
-	pthread_mutex_unlock(&shared->lock);
-	engine->applied_index = engine->flushed = engine->handed_over = index;
-	engine->applied_term = term;
+	engine->db = install->db;
+	pthread_mutex_unlock(&install->shared->lock);
+	engine->applied_index = engine->flushed = engine->handed_over = install->index;
+	engine->applied_term = install->term;
 	engine->behind = 0;
 	engine->failure = STATUS_OK; /* the old instance's troubles are gone with it */
-	return STATUS_OK;
-}
-
-static enum status put_in_place(struct engine_install *install, struct engine *engine, uint64_t index, uint64_t term)
-{
-	struct engine_shared *shared = install->shared;
-	if (!engine) {
-		enum status decided = decide(install);
-		return decided == STATUS_OK ? engine_dir_replace(shared, install->id) : decided;
-	}
-	pthread_rwlock_wrlock(&engine->swap);
-	enum status status = engine->users > 0 ? STATUS_BUSY : decide(install);
-	if (status == STATUS_OK) {
-		pthread_mutex_lock(&shared->lock);
-		rocksdb_t *old = engine->db;
-		engine->db = NULL; /* until it is reopened; for ever if that fails */
-		pthread_mutex_unlock(&shared->lock);
-		if (old) {
-			rocksdb_cancel_all_background_work(old, 1);
-			rocksdb_close(old);
-		}
-		status = engine_dir_replace(shared, install->id);
-		if (status == STATUS_OK)
-			status = reopen(engine, index, term);
-	}
 	pthread_rwlock_unlock(&engine->swap);
-	return status;
+	install->db = NULL;
 }
 
 enum status engine_install_finish(
 	struct engine_install *install, uint64_t index, uint64_t term, uint64_t rows, uint64_t hash)
 {
-	enum status status = install->failure;
-	if (status == STATUS_OK && (rows != install->stream.rows || hash != install->stream.hash))
-		status = STATUS_CORRUPT;
+	enum status status = engine_install_seal(install, index, term, rows, hash);
 	if (status == STATUS_OK)
-		status = seal(install, index, term);
+		status = engine_install_detach(install);
 	if (status == STATUS_OK)
-		status = put_in_place(install, engine_find(install->shared, install->id), index, term);
+		status = engine_install_swap(install);
+	if (status == STATUS_OK)
+		engine_install_attach(install);
 	engine_install_abort(install);
 	return status;
 }
 
-void engine_install_abort(struct engine_install *install)
+void engine_install_discard(struct engine_install *install)
 {
 	char path[ENGINE_PATH_MAX];
-	if (!install)
+	close_instance(install);
+	if (!install->has_files)
 		return;
-	set_pending(install, false);
-	if (install->db)
-		rocksdb_close(install->db);
+	install->has_files = false;
 	engine_path(install->shared, install->id, ".incoming", path);
 	enum status status = engine_erase_dir(install->shared, path);
 	(void)status; /* what is left goes at the next start */
+}
+
+void engine_install_abort(struct engine_install *install)
+{
+	if (!install)
+		return;
+	engine_install_discard(install);
+	set_pending(install, false);
 	free(install);
 }

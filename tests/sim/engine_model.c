@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "storage/engine/engine_snapshot.h"
 
 struct row {
 	uint32_t refs;
@@ -40,7 +41,7 @@ struct stored {
 struct shelf { /* one data directory */
 	struct list link;
 	char dir[256];
-	struct list engines;
+	struct list engines, installs;
 	uint64_t generation; /* +1 with each crash: handles of before are dead */
 	int failing;
 };
@@ -57,7 +58,8 @@ struct engine {
 	uint64_t flushed, dirty; /* dirty: bytes applied since */
 	bool flushing, stuck;	 /* stuck: a flush found the disk full */
 	bool compacting;
-	bool damaged; /* something has met the damage */
+	bool detached; /* An install is replacing it. */
+	bool damaged;  /* something has met the damage */
 	uint64_t calls;
 	struct table *begun; /* the state when the flush began */
 	uint64_t begun_dirty;
@@ -90,12 +92,16 @@ struct engine_install {
 	engine_derive_fn *derive;
 	struct table *table;
 	uint64_t rows, hash;
+	struct engine *engine; /* Set by detach. */
+	enum install_step step;
+	struct list link; /* In the shelf's installs. */
 };
 
 enum { WRITE_BUFFER_SIZE = 4 << 10, DISK_UNLIMITED = 1 << 30, STALE_MAX = 4096 };
 
 static struct list shelves;
-static unsigned cold, reads; /* one in `cold` of these misses the cache */
+static size_t chunk_size_max; /* 0: whatever the caller asks for. */
+static unsigned cold, reads;  /* one in `cold` of these misses the cache */
 
 static void *must(void *memory)
 {
@@ -251,6 +257,7 @@ static struct shelf *shelf_of(const char *dir)
 	assert(strlen(dir) < sizeof(shelf->dir));
 	strcpy(shelf->dir, dir);
 	list_init(&shelf->engines);
+	list_init(&shelf->installs);
 	list_push_back(&shelves, &shelf->link);
 	return shelf;
 }
@@ -444,8 +451,27 @@ void engine_model_cold(unsigned one_in)
 	reads = 0;
 }
 
+void engine_model_chunk_size(size_t size)
+{
+	chunk_size_max = size;
+}
+
+enum install_step engine_model_install_step(const char *dir, uint64_t id)
+{
+	struct shelf *shelf = shelf_of(dir);
+
+	for (struct list *at = shelf->installs.next; at != &shelf->installs; at = at->next) {
+		const struct engine_install *install = LIST_ENTRY(at, struct engine_install, link);
+
+		if (install->id == id)
+			return install->step;
+	}
+	return INSTALL_NONE;
+}
+
 void engine_model_reset(void)
 {
+	chunk_size_max = 0;
 	if (shelves.next == NULL)
 		return;
 	while (!list_empty(&shelves)) {
@@ -667,6 +693,7 @@ void engine_batch_delete(struct engine_batch *batch, enum engine_space space, st
 
 enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint64_t index, uint64_t term)
 {
+	assert(!engine->detached);
 	if (dead(engine->shared)) {
 		engine_batch_clear(batch);
 		return STATUS_OK;
@@ -710,6 +737,7 @@ static bool disk_short(const struct engine *engine, uint64_t except)
 
 enum status engine_flush_begin(struct engine *engine)
 {
+	assert(!engine->detached);
 	if (engine->flushing)
 		return STATUS_BUSY;
 	if (!dead(engine->shared)) {
@@ -774,6 +802,7 @@ enum status engine_flush(struct engine *engine, uint64_t *flushed)
 
 enum status engine_compact_begin(struct engine *engine)
 {
+	assert(!engine->detached);
 	if (engine->compacting)
 		return STATUS_BUSY;
 	if (!dead(engine->shared) && met(engine))
@@ -835,6 +864,7 @@ enum status engine_reopen(struct engine *engine)
 {
 	const struct stored *stored;
 
+	assert(!engine->detached);
 	assert(!engine->flushing);
 	if (dead(engine->shared))
 		return STATUS_OK;
@@ -899,6 +929,8 @@ enum status engine_get(struct engine *engine, enum engine_space space, struct by
 	size_t at = table_find(engine->table, bytes_of(full, size), &found);
 
 	*row = NULL;
+	if (engine->detached)
+		return STATUS_BUSY;
 	if (met(engine))
 		return STATUS_CORRUPT;
 	if (!found)
@@ -923,9 +955,9 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 	bool found;
 
 	*out = NULL;
-	if (met(engine)) {
+	if (engine->detached || met(engine)) {
 		free(iter);
-		return STATUS_CORRUPT;
+		return engine->detached ? STATUS_BUSY : STATUS_CORRUPT;
 	}
 	iter->table = table_ref(engine->table);
 	iter->cold_at = SIZE_MAX;
@@ -1011,6 +1043,7 @@ enum status engine_snapshot_open(struct engine *engine, struct engine_snapshot *
 	struct engine_snapshot *snapshot;
 	bool found;
 
+	assert(!engine->detached);
 	*out = NULL;
 	if (met(engine))
 		return STATUS_CORRUPT;
@@ -1027,6 +1060,15 @@ void engine_snapshot_position(const struct engine_snapshot *snapshot, uint64_t *
 	*term = snapshot->table->term;
 }
 
+uint64_t engine_snapshot_estimate(struct engine_snapshot *snapshot)
+{
+	uint64_t size = 0;
+
+	for (size_t i = snapshot->at; i < snapshot->table->count; i++)
+		size += 8 + snapshot->table->rows[i]->key_size + snapshot->table->rows[i]->value_size;
+	return size;
+}
+
 static uint64_t row_hash(const struct row *row)
 {
 	return hash64_seeded(row_value(row), hash64(row_key(row)));
@@ -1039,6 +1081,8 @@ enum status engine_snapshot_next(struct engine_snapshot *snapshot, size_t size_m
 
 	if (snapshot->at == snapshot->table->count)
 		return STATUS_END;
+	if (chunk_size_max != 0 && chunk_size_max < size_max)
+		size_max = chunk_size_max;
 	while (end < snapshot->table->count && (end == snapshot->at || size < size_max)) {
 		size += 8 + snapshot->table->rows[end]->key_size + snapshot->table->rows[end]->value_size;
 		end++;
@@ -1082,6 +1126,9 @@ enum status engine_install_begin(
 	install->id = id;
 	install->derive = derive;
 	install->table = table_new();
+	assert(engine_model_install_step(shared->shelf->dir, id) == INSTALL_NONE); /* They would share a directory. */
+	install->step = INSTALL_BEGUN;
+	list_push_back(&shared->shelf->installs, &install->link);
 	*out = install;
 	return STATUS_OK;
 }
@@ -1091,6 +1138,8 @@ enum status engine_install_chunk(struct engine_install *install, struct bytes ch
 	struct engine_batch derived = { 0 };
 	struct unpacker unpacker;
 
+	assert(install->step <= INSTALL_WRITING);
+	install->step = INSTALL_WRITING;
 	unpack_init(&unpacker, chunk);
 	if (chunk.size < 8 ||
 		unpack_u64(&unpacker) != hash64(bytes_of((const uint8_t *)chunk.data + 8, chunk.size - 8)))
@@ -1120,46 +1169,86 @@ enum status engine_install_chunk(struct engine_install *install, struct bytes ch
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_CORRUPT;
 }
 
+void engine_install_discard(struct engine_install *install)
+{
+	install->step = INSTALL_DISCARDED;
+}
+
 void engine_install_abort(struct engine_install *install)
 {
+	list_remove(&install->link);
 	table_unref(install->table);
 	free(install);
 }
 
-enum status engine_install_finish(
+enum status engine_install_seal(
 	struct engine_install *install, uint64_t index, uint64_t term, uint64_t rows, uint64_t hash)
 {
-	struct engine_shared *shared = install->shared;
+	assert(install->step <= INSTALL_WRITING);
+	if (install->rows != rows || install->hash != hash)
+		return STATUS_CORRUPT;
+	install->table->index = index;
+	install->table->term = term;
+	install->step = INSTALL_SEALED;
+	return STATUS_OK;
+}
+
+static struct engine *install_target(const struct engine_install *install)
+{
+	const struct stored *stored = dead(install->shared) ? NULL : stored_find(install->shared->shelf, install->id);
+
+	return stored == NULL ? NULL : stored->open;
+}
+
+bool engine_install_ready(const struct engine_install *install)
+{
+	const struct engine *engine = install_target(install);
+
+	return engine == NULL || (!engine->flushing && !engine->compacting);
+}
+
+enum status engine_install_detach(struct engine_install *install)
+{
+	assert(install->step == INSTALL_SEALED);
+	if (!engine_install_ready(install))
+		return STATUS_BUSY;
+	install->step = INSTALL_DETACHED;
+	install->engine = install_target(install);
+	if (install->engine != NULL)
+		install->engine->detached = true;
+	return STATUS_OK;
+}
+
+enum status engine_install_swap(struct engine_install *install)
+{
 	struct stored *stored;
 
-	if (install->rows != rows || install->hash != hash) {
-		engine_install_abort(install);
-		return STATUS_CORRUPT;
-	}
-	if (!dead(shared)) {
-		stored = stored_find(shared->shelf, install->id);
-		if (stored != NULL && stored->open != NULL && (stored->open->flushing || stored->open->compacting)) {
-			engine_install_abort(install);
-			return STATUS_BUSY;
-		}
-		if (stored == NULL)
-			stored = stored_add(shared->shelf, install->id);
-		install->table->index = index;
-		install->table->term = term;
-		table_unref(stored->flushed);
-		stored->flushed = table_ref(install->table);
-		stale_forget(stored); /* the old directory is unlinked */
-		stored->damaged = false;
-		if (stored->open != NULL) {
-			table_unref(stored->open->table);
-			stored->open->table = table_ref(install->table);
-			stored->open->flushed = index;
-			stored->open->dirty = 0;
-			stored->open->damaged = stored->open->stuck = false;
-		}
-	}
-	engine_install_abort(install);
+	assert(install->step == INSTALL_DETACHED);
+	install->step = INSTALL_SWAPPED;
+	if (dead(install->shared))
+		return STATUS_OK;
+	stored = stored_find(install->shared->shelf, install->id);
+	if (stored == NULL)
+		stored = stored_add(install->shared->shelf, install->id);
+	table_unref(stored->flushed);
+	stored->flushed = table_ref(install->table);
+	stale_forget(stored); /* the old directory is unlinked */
+	stored->damaged = false;
 	return STATUS_OK;
+}
+
+void engine_install_attach(struct engine_install *install)
+{
+	struct engine *engine = install->engine;
+
+	assert(install->step == INSTALL_SWAPPED);
+	if (engine == NULL)
+		return;
+	table_unref(engine->table);
+	engine->table = table_ref(install->table);
+	engine->flushed = install->table->index;
+	engine->dirty = 0;
+	engine->damaged = engine->stuck = engine->detached = false;
 }
 
 enum status engine_verify(struct engine *engine)

@@ -26,6 +26,19 @@ bool engine_model_damage(const char *dir, struct prng *prng);
 bool engine_model_damaged(void); /* some engine anywhere, found or not */
 /* From now on one read in so many finds nothing in the cache; 0: none. */
 void engine_model_cold(unsigned one_in);
+/* Limits snapshot chunks to about `size` bytes, so that small shards need many; 0 removes the limit. */
+void engine_model_chunk_size(size_t size);
+enum install_step {
+	INSTALL_NONE,
+	INSTALL_BEGUN,
+	INSTALL_WRITING,
+	INSTALL_SEALED,
+	INSTALL_DETACHED,
+	INSTALL_SWAPPED,
+	INSTALL_DISCARDED,
+};
+/* How far the snapshot that replica `id` is receiving has come. */
+enum install_step engine_model_install_step(const char *dir, uint64_t id);
 /* Replaces the engines under `to` with what is flushed under `from`. */
 void engine_model_copy(const char *from, const char *to);
 void engine_model_delete_except(const char *dir, uint64_t id); /* None may be open. */

@@ -248,6 +248,29 @@ static void disk(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, (double)memory.memtables, NULL);
 }
 
+static void by_direction(struct metrics *metrics, enum metric metric, uint64_t out, uint64_t in)
+{
+	metrics_family(metrics, metric);
+	metrics_add(metrics, (double)out, "direction", "out", NULL);
+	metrics_add(metrics, (double)in, "direction", "in", NULL);
+}
+
+static void snapshots(const struct node *node, struct metrics *metrics)
+{
+	const struct snapshot_counts *out = &node->snapshots.out, *in = &node->snapshots.in;
+	uint64_t retained = 0;
+
+	by_direction(metrics, METRIC_SNAPSHOTS_STARTED, out->started, in->started);
+	by_direction(metrics, METRIC_SNAPSHOTS_FINISHED, out->finished, in->finished);
+	by_direction(metrics, METRIC_SNAPSHOTS_FAILED, out->failed, in->failed);
+	by_direction(metrics, METRIC_SNAPSHOTS_IN_FLIGHT, snapshots_in_flight(out), snapshots_in_flight(in));
+	by_direction(metrics, METRIC_SNAPSHOT_BYTES, out->bytes, in->bytes);
+	for (size_t i = 0; i < node->table_size; i++)
+		retained += node->table[i] != NULL ? driver_log_retained(node->table[i]->driver) : 0;
+	metrics_family(metrics, METRIC_LOG_RETAINED);
+	metrics_add(metrics, (double)retained, NULL);
+}
+
 /* How long records have waited for a head that covers them; where there never was one, since the start. */
 static double uncovered_s(const struct node *node)
 {
@@ -297,6 +320,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	replicas(node, metrics);
 	erasure(node, metrics);
 	disk(node, metrics);
+	snapshots(node, metrics);
 	ledger(node, metrics);
 }
 

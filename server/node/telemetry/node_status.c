@@ -79,6 +79,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 		text_add(text, ",\"members\":[");
 		for (unsigned i = 0; i < membership->count; i++) {
 			struct group_progress progress = { 0 };
+			struct snapshot_progress snapshot;
 
 			text_add(text, i == 0 ? "{" : ",{");
 			json_id(text, "node", membership->at[i].node);
@@ -86,6 +87,12 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 			json_u64(text, "match",
 				group_progress(group, membership->at[i].replica, &progress) ? progress.match
 											    : status.durable);
+			if (driver_snapshot_progress(hosted->driver, membership->at[i].replica, &snapshot)) {
+				text_add(text, ",");
+				json_u64(text, "snapshot_sent_bytes", snapshot.sent);
+				text_add(text, ",");
+				json_u64(text, "snapshot_total_bytes", snapshot.total);
+			}
 			text_add(text, ",\"role\":\"");
 			text_add(text, member_role_name(membership->at[i].role_new));
 			text_add(text, "\"}");

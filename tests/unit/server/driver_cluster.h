@@ -47,6 +47,7 @@ struct test_node {
 	enum status fatal;
 	uint64_t corrupt_index; /* of the shard: fed as lost at the next start; 0: none */
 	bool corrupt_term_known;
+	struct snapshot_totals snapshots;
 };
 struct packet {
 	uint64_t from, to;
@@ -63,6 +64,7 @@ struct cluster {
 	struct driver_owner owners[NODES + 1];
 	uint64_t unanswered;			 /* the node that hears no answer to its appends; 0: none */
 	bool recovery_enabled, accept_data_loss; /* For replicas opened from now on. */
+	uint64_t retained_min;			 /* See struct snapshot_options. */
 };
 
 static struct group_effects test_effects;
@@ -249,6 +251,7 @@ static inline struct driver_options node_options_of(struct test_node *node, uint
 		.drift_ppm = 10000,
 		.inflight_max = 1024,
 		.tail_size_max = 8 << 20,
+		.snapshots = { &node->snapshots, 16 << 20, node->cluster->retained_min },
 		.recovery_enabled = node->cluster->recovery_enabled,
 		.accept_data_loss = node->cluster->accept_data_loss,
 		.effects = &test_effects,
@@ -429,6 +432,7 @@ static inline void cluster_open(struct cluster *cluster)
 	const char *tmp = getenv("TMPDIR");
 	snprintf(cluster->dir, sizeof(cluster->dir), "%s/driver-XXXXXX", tmp ? tmp : "/tmp");
 	assert_non_null(mkdtemp(cluster->dir));
+	cluster->retained_min = 256 << 20;
 	cluster->time = (struct node_time){ 1000000000, 1700000000000000 };
 	for (uint64_t id = 1; id <= NODES; id++) {
 		struct test_node *node = &cluster->nodes[id];

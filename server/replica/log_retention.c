@@ -1,0 +1,159 @@
+/* Keeps a leader's log above the index of a snapshot until its receiver has caught up, so that one snapshot is enough
+ * under write load. Holds affect liveness only: releasing one early costs another snapshot. */
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/replica/group_driver_internal.h"
+
+enum {
+	CHECK_PERIOD_MS = 250,
+	STALL_MS = 60000,    /* Without progress after the transfer; long enough for the receiver to restart. */
+	ENTRY_OVERHEAD = 96, /* Approximate bytes of a journal record besides its body. */
+};
+
+struct log_hold {
+	struct log_hold *next;
+	uint64_t replica;
+	uint64_t index;			      /* Entries above it are kept. Rises as the follower catches up. */
+	uint64_t bytes_max;		      /* Of kept entries. */
+	uint64_t progress_ns;		      /* When the transfer was last seen running, or `index` last rose. */
+	uint64_t applied_size, applied_count; /* The driver's counters when the hold began. */
+};
+
+static struct log_hold **hold_find(struct driver *driver, uint64_t replica)
+{
+	struct log_hold **at = &driver->snapshots.holds;
+	while (*at && (*at)->replica != replica)
+		at = &(*at)->next;
+	return at;
+}
+
+static void hold_remove(struct log_hold **at)
+{
+	struct log_hold *hold = *at;
+	*at = hold->next;
+	free(hold);
+}
+
+enum status log_retention_hold(struct driver *driver, uint64_t replica, uint64_t index)
+{
+	log_retention_release(driver, replica);
+	struct log_hold *hold = malloc(sizeof(*hold));
+	if (!hold)
+		return STATUS_NO_MEMORY;
+	*hold = (struct log_hold){ .next = driver->snapshots.holds,
+		.replica = replica,
+		.index = index,
+		.bytes_max = driver->options.snapshots.retained_min,
+		.progress_ns = driver->now_ns,
+		.applied_size = driver->applied_size,
+		.applied_count = driver->applied_count };
+	driver->snapshots.holds = hold;
+	return STATUS_OK;
+}
+
+/* A follower can catch up only if the link is faster than the writes. Then less than the snapshot's size is written
+ * during the transfer; the factor leaves room for bursts. */
+void log_retention_size(struct driver *driver, uint64_t replica, uint64_t snapshot_bytes)
+{
+	struct log_hold *hold = *hold_find(driver, replica);
+	if (hold)
+		hold->bytes_max = driver->options.snapshots.retained_min + 2 * snapshot_bytes;
+}
+
+void log_retention_release(struct driver *driver, uint64_t replica)
+{
+	struct log_hold **at = hold_find(driver, replica);
+	if (*at)
+		hold_remove(at);
+}
+
+void log_retention_release_below(struct driver *driver, uint64_t index)
+{
+	for (struct log_hold **at = &driver->snapshots.holds; *at;) {
+		if ((*at)->index < index)
+			hold_remove(at);
+		else
+			at = &(*at)->next;
+	}
+}
+
+uint64_t log_retention_limit(const struct driver *driver, uint64_t index)
+{
+	for (const struct log_hold *hold = driver->snapshots.holds; hold; hold = hold->next)
+		if (hold->index < index)
+			index = hold->index;
+	return index;
+}
+
+static uint64_t hold_bytes(const struct driver *driver, const struct log_hold *hold)
+{
+	uint64_t count = driver->applied_count - hold->applied_count;
+	uint64_t mean = count > 0 ? (driver->applied_size - hold->applied_size) / count : 0;
+	return driver->applied > hold->index ? (driver->applied - hold->index) * (mean + ENTRY_OVERHEAD) : 0;
+}
+
+uint64_t driver_log_retained(const struct driver *driver)
+{
+	uint64_t most = 0;
+	for (const struct log_hold *hold = driver->snapshots.holds; hold; hold = hold->next)
+		if (hold_bytes(driver, hold) > most)
+			most = hold_bytes(driver, hold);
+	return most;
+}
+
+/* Why the node cannot afford the hold; NULL if it can. A full journal index would block every shard's writes. */
+static const char *hold_excess(const struct driver *driver, const struct log_hold *hold)
+{
+	struct journal_stats stats;
+	if (hold_bytes(driver, hold) > hold->bytes_max)
+		return "the shard is written faster than the replica receives it";
+	if (journal_full(driver->options.journal) || driver->flush.no_space)
+		return "the disk is full";
+	journal_stats(driver->options.journal, &stats);
+	if (stats.index_size > JOURNAL_INDEX_BYTES / 2)
+		return "the journal holds too many entries";
+	if (driver->now_ns - hold->progress_ns > (uint64_t)STALL_MS * 1000000)
+		return "the replica is not catching up";
+	return NULL;
+}
+
+/* False: the hold is to be released. */
+static bool hold_update(struct driver *driver, struct log_hold *hold)
+{
+	struct group_progress progress;
+	if (!group_progress(driver->group, hold->replica, &progress))
+		return false;
+	bool sending = driver_snapshot_runs(driver, hold->replica);
+	if (sending || progress.match > hold->index)
+		hold->progress_ns = driver->now_ns;
+	if (progress.match > hold->index)
+		hold->index = progress.match;
+	if (!sending && progress.match == hold->index && progress.match >= engine_flushed(driver->engine))
+		return false; /* Caught up: only flushed entries are ever trimmed. */
+	const char *excess = hold_excess(driver, hold);
+	if (excess)
+		log_warn("no longer keeping the log for a replica; it may need another snapshot",
+			LOG_H("group", driver->options.group), LOG_U("replica", hold->replica),
+			LOG_U("retained_bytes", hold_bytes(driver, hold)), LOG_S("why", excess));
+	return !excess;
+}
+
+void log_retention_expired(struct driver *driver, struct node_time time)
+{
+	if (driver->failed || log_retention_deadline(driver) > time.now_ns)
+		return;
+	driver->snapshots.holds_check_ns = time.now_ns + (uint64_t)CHECK_PERIOD_MS * 1000000;
+	for (struct log_hold **at = &driver->snapshots.holds; *at;) {
+		if (hold_update(driver, *at))
+			at = &(*at)->next;
+		else
+			hold_remove(at);
+	}
+	driver_log_trim(driver, time);
+}
+
+uint64_t log_retention_deadline(const struct driver *driver)
+{
+	return driver->snapshots.holds ? driver->snapshots.holds_check_ns : UINT64_MAX;
+}
