@@ -312,6 +312,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->drift_ppm = node->options.drift_ppm;
 	options->inflight_max = 16384;
 	options->tail_size_max = node->options.memory_size / 16;
+	options->snapshots = snapshot_options_default(&node->snapshots, node->options.memory_size);
 	options->effects = node->effects;
 	options->scratch = node->scratch;
 	options->recovery_enabled = disk_loss_enabled(node);

@@ -233,6 +233,7 @@ struct node {
 	uint64_t search_ns; /* no other one before */
 	uint64_t requests, replies, dropped;
 	struct node_counts counts;
+	struct snapshot_totals snapshots;
 	struct slow_log slow;
 	struct spans spans;
 	struct cluster_clock clock; /* Turns the system clock into time.wall_us. */

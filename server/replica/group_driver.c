@@ -149,8 +149,6 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 		break;
 	case GROUP_INSTALL:
 		driver->install_index = effect->install.index;
-		driver->install_term = effect->install.term;
-		driver->install_from = effect->install.from;
 		break;
 	case GROUP_ROLE:
 		if (effect->role.leader == 0 && (driver->leader != 0 || driver->leaderless_ns == 0))
@@ -197,13 +195,6 @@ static void step_once(struct driver *driver, struct group_event *event, struct n
 void driver_step(struct driver *driver, struct group_event *event, struct node_time time)
 {
 	step_once(driver, event, time);
-	while (!driver->failed && driver->install_index != 0) {
-		struct group_event installed = { .kind = GROUP_INSTALLED };
-		driver_install(driver, &installed);
-		driver->install_index = 0;
-		if (!driver->failed)
-			step_once(driver, &installed, time);
-	}
 	while (!driver->failed && driver->snapshot_wanted_count > 0) {
 		uint64_t to = driver->snapshot_wanted[--driver->snapshot_wanted_count];
 		driver_snapshot_start(driver, to, time);
@@ -279,6 +270,8 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		return;
 	if (message->group != driver->options.group || message->to != driver->options.replica)
 		return;
+	if (driver_replacing_engine(driver))
+		return; /* The log must not change meanwhile. Senders retransmit. */
 	if (message->from == 0 || message->from == message->to || !node_learned(driver, message->from, from_node))
 		return;
 	driver->now_ns = time.now_ns;
@@ -618,8 +611,7 @@ static void driver_end(struct driver *driver)
 	driver_flush_drop(driver);
 	driver_erase_drop(driver);
 	driver_queues_end(driver);
-	driver_snapshots_drop(driver, false);
-	driver_install_drop(driver);
+	driver_snapshots_free(driver);
 	unwatch_members(driver);
 }
 

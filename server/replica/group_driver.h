@@ -14,6 +14,7 @@
 #include "replication/group/group.h"
 #include "replication/meta/meta.h"
 #include "replication/session.h"
+#include "server/replica/snapshot.h"
 #include "storage/engine/engine.h"
 #include "storage/journal/journal.h"
 #include "wire/command.h"
@@ -68,7 +69,8 @@ struct driver_options {
 	const struct driver_owner *owner;
 	uint64_t election_us, retransmit_us;
 	uint32_t drift_ppm, inflight_max;
-	uint64_t tail_size_max;	       /* bytes of bodies kept in memory above applied */
+	uint64_t tail_size_max; /* bytes of bodies kept in memory above applied */
+	struct snapshot_options snapshots;
 	struct group_effects *effects; /* scratch, shared by all drivers of the thread */
 	struct codec_scratch *scratch; /* for what is sent; a message being received may not lie in it when it is an
 					  append's answer */

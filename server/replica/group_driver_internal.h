@@ -12,7 +12,7 @@
  *   group_driver_expire.c    values that end
  *   group_driver_meta.c      meta's committed changes become the cluster map, and its checkpoints
  *   group_driver_state.c     the rows of the engine that are not keys: membership, fences, sessions, marks
- *   group_driver_snapshot.c  snapshots out;  group_driver_install.c  snapshots in
+ *   snapshot_internal.h      lists the files that send and receive snapshots
  *   group_driver_repair.c    entries that the disk lost, fetched from peers
  *   group_driver_reseed.c    an engine that the disk damaged, replaced by a peer's state
  *   group_driver_label.c     what a replica knows of itself outside of its engine, for that
@@ -33,6 +33,7 @@
 #include "server/replica/group_driver_tail.h"
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
+#include "server/replica/snapshot_internal.h"
 #include "wire/codec.h"
 
 enum {
@@ -54,9 +55,6 @@ enum {
 	FENCES_MAX =
 		16384, /* one for each prefix that was bound away, or range split off: above the bindings there are */
 	NODES_KNOWN_MAX = 2 * REPLICAS_MAX,
-	SNAPSHOT_CHUNK_BYTES = 256 << 10,
-	SNAPSHOT_WINDOW = 8,
-	SNAPSHOTS_OUT_MAX = 4,
 	APPEND_WINDOW = 16,
 	META_CHECKPOINT_ENTRIES = 64,
 	MEMBERSHIP_ROW_MAX = 1024, /* bytes of a packed membership, with room */
@@ -98,34 +96,6 @@ struct missing {
 	uint64_t index, term;
 };
 
-struct snapshot_out {
-	uint64_t to; /* replica; 0: free */
-	uint64_t transfer, index, term;
-	uint64_t sender_term; /* in which we lead */
-	struct membership membership;
-	struct engine_snapshot *stream;
-	uint64_t read, acked; /* chunks: read from the engine and sent; taken by the follower. read - acked <= window */
-	bool whole;	      /* chunk read - 1 is the last */
-	bool pumping;	      /* the window has room for more at once */
-	uint64_t rows, hash;  /* of the whole, once it is known */
-	struct buffer *chunks[SNAPSHOT_WINDOW]; /* chunk i in slot i % SNAPSHOT_WINDOW */
-	uint64_t deadline_ns;
-	uint32_t retries; /* since the last progress */
-};
-struct snapshot_in {
-	uint64_t transfer; /* 0: none */
-	uint64_t from, sender_term, index, term;
-	struct membership membership;
-	struct engine_install *install;
-	uint64_t next;	     /* chunk awaited */
-	uint64_t rows, hash; /* of the whole, by its sender */
-	bool whole;
-};
-struct snapshot_ended { /* the last transfer that came to its end, to answer what is sent again */
-	uint64_t transfer, last;
-	bool there;
-};
-
 struct flushing {
 	bool running, ended;  /* a flush is out; its job is done */
 	enum status ran;      /* the job's, until it ended; then what it said */
@@ -139,7 +109,7 @@ struct flushing {
 
 struct erasing {
 	uint64_t index;	      /* what was deleted up to it must leave the files; 0: nothing is wanted */
-	uint64_t transfer;    /* the snapshot that was coming in when it was wanted; 0: none */
+	bool urgent;	      /* Snapshots may no longer delay it. */
 	bool flush_awaited;   /* a flush was asked for */
 	bool swept;	      /* the ENDS name nothing that is gone, */
 	struct buffer *after; /* or not up to this row; NULL: the first */
@@ -269,11 +239,8 @@ struct driver {
 	/* snapshots */
 	uint64_t snapshot_wanted[REPLICAS_MAX];
 	uint32_t snapshot_wanted_count;
-	uint64_t transfers;
-	struct snapshot_out out[SNAPSHOTS_OUT_MAX];
-	struct snapshot_in in;
-	struct snapshot_ended in_ended;
-	uint64_t install_index, install_term, install_from; /* GROUP_INSTALL to carry out; index 0: none */
+	struct snapshots snapshots;
+	uint64_t install_index; /* GROUP_INSTALL to carry out; index 0: none */
 
 	/* repair */
 	struct missing *missing; /* sorted by index */
@@ -410,20 +377,6 @@ void state_record(struct driver *driver, struct engine_batch *batch, const struc
 enum status state_load_birth(struct driver *driver) MUST;
 enum status state_load(struct driver *driver) MUST;
 void state_forget(struct driver *driver);
-
-/* group_driver_snapshot.c */
-void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time);
-void driver_snapshot_acked(struct driver *driver, const struct message *message, struct node_time time);
-void driver_snapshot_expired(struct driver *driver, struct node_time time);
-uint64_t driver_snapshot_deadline(const struct driver *driver);
-void driver_snapshot_peer_restarted(struct driver *driver, uint64_t node);
-void driver_snapshots_drop(struct driver *driver, bool tell);
-bool driver_snapshot_runs(const struct driver *driver, uint64_t to);
-
-/* group_driver_install.c */
-void driver_install_received(struct driver *driver, const struct message *message, struct node_time time);
-void driver_install(struct driver *driver, struct group_event *installed);
-void driver_install_drop(struct driver *driver);
 
 /* group_driver_erase.c */
 void driver_erase_settle(struct driver *driver, struct node_time time);

@@ -363,7 +363,7 @@ enum status engine_usable(const struct engine *engine)
 		return STATUS_CORRUPT;
 	if (engine->failure != STATUS_OK && engine->failure != STATUS_NO_SPACE)
 		return STATUS_IO;
-	return engine->db ? STATUS_OK : STATUS_IO;
+	return engine->db ? STATUS_OK : engine->install_pending ? STATUS_BUSY : STATUS_IO;
 }
 
 enum status engine_writable(const struct engine *engine)

@@ -548,9 +548,11 @@ static void look_at_hosted(struct node *node)
 
 		if (hosted == NULL || hosted->clean.state != CLEANING_ENGINE)
 			continue;
+		if (pressed(node, hosted))
+			driver_erase_urgently(hosted->driver);
 		if (driver_erased(hosted->driver))
 			hosted->clean.state = CLEANING_LOG_DONE;
-		else
+		else if (!driver_erase_deferred(hosted->driver))
 			compacting++;
 	}
 	for (size_t i = 0; i < node->table_size; i++) {
