@@ -218,6 +218,10 @@ static void on_pace(evutil_socket_t fd, short what, void *arg)
 
 	(void)fd;
 	(void)what;
+	if (run->settings->stop != NULL && *run->settings->stop && now_ns < run->end_ns) {
+		run->give_up_ns -= run->end_ns - now_ns;
+		run->end_ns = now_ns;
+	}
 	while (run->next_ns <= now_ns && run->next_ns < run->end_ns && run->idle_count > 0) {
 		struct slot *slot = run->idle[--run->idle_count];
 

@@ -12,6 +12,7 @@
 #ifndef DOMICILE_BENCH_LOAD_H
 #define DOMICILE_BENCH_LOAD_H
 
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -26,7 +27,8 @@ struct load_settings {
 	uint64_t connections, depth, seconds, warmup, rate, timeout_ms;
 	uint64_t start_ns; /* CLOCK_BOOTTIME, when the warm-up begins; 0: at once */
 	bool quiet;
-	FILE *hlog; /* interval histograms, a line per class and second; NULL: none */
+	FILE *hlog;			   /* interval histograms, a line per class and second; NULL: none */
+	const volatile sig_atomic_t *stop; /* Ends an open loop early once nonzero. May be NULL. */
 };
 
 enum load_kind { LOAD_GET, LOAD_PUT, LOAD_CAS, LOAD_SCAN };
