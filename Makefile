@@ -184,4 +184,5 @@ unit: $(UNIT_BINS)
 -include mk/console.mk
 -include mk/lint.mk
 -include mk/compat.mk
+-include mk/scale.mk
 -include $(call below,$(OUT)/obj,*.d)
