@@ -300,6 +300,28 @@ static void test_returning_replica_is_not_elected(void **state)
 	assert_true(has_key(victim, "other"));
 }
 
+/* The laggard takes part in an election that nobody else hears of, and then needs a snapshot. */
+static void test_snapshot_for_a_follower_with_a_higher_term(void **state)
+{
+	const struct message request = { .kind = MESSAGE_VOTE,
+		.group = SHARD_GROUP,
+		.from = replica_of(victim, SLOT_SHARD),
+		.to = replica_of(laggard, SLOT_SHARD),
+		.term = status_of(keeper).term + 1 };
+	(void)state;
+	cluster.nodes[laggard].cut = true;
+	cluster_run(&cluster, 2000);
+	driver_received(replica(laggard), victim, &request, cluster.time);
+	write_key("paid", 5);
+	assert_int_equal(driver_flush(replica(keeper), 0, cluster.time), STATUS_OK);
+	assert_true(status_of(laggard).term > status_of(keeper).term);
+	assert_true(status_of(laggard).last + 1 < status_of(keeper).first);
+	cluster.nodes[laggard].cut = false;
+	cluster_run(&cluster, 3000);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(has_key(laggard, "paid"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -318,6 +340,7 @@ int main(void)
 		TEST(test_returning_replica_is_not_elected),
 		TEST(test_reused_term_in_an_append),
 		TEST(test_reused_term_in_a_snapshot),
+		TEST(test_snapshot_for_a_follower_with_a_higher_term),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
