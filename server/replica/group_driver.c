@@ -264,6 +264,22 @@ static void group_received(struct driver *driver, const struct message *message,
 			driver); /* it may have been the last that somebody lacked; an idle replica has no turn */
 }
 
+/* Tells the sender of a snapshot that its term is over. A leader sends no appends to a follower that needs a snapshot,
+ * and ignores its vote requests, so nothing else would. */
+static bool reject_stale_chunk(struct driver *driver, const struct message *chunk)
+{
+	const struct message reply = { .kind = MESSAGE_APPEND_REPLY,
+		.group = chunk->group,
+		.from = chunk->to,
+		.to = chunk->from,
+		.term = group_status(driver->group, driver->now_ns).term,
+		.append_reply = { .rejected = true } };
+	if (chunk->term >= reply.term)
+		return false;
+	driver_send(driver, reply.to, &reply);
+	return true;
+}
+
 void driver_received(struct driver *driver, uint64_t from_node, const struct message *message, struct node_time time)
 {
 	if (driver->failed || !driver->started)
@@ -296,7 +312,8 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		driver_forward_refused(driver, message);
 		break;
 	case MESSAGE_SNAPSHOT_CHUNK:
-		driver_install_received(driver, message, time);
+		if (!reject_stale_chunk(driver, message))
+			driver_install_received(driver, message, time);
 		break;
 	case MESSAGE_SNAPSHOT_ACK:
 		driver_snapshot_acked(driver, message, time);
