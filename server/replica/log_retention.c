@@ -14,9 +14,10 @@ enum {
 struct log_hold {
 	struct log_hold *next;
 	uint64_t replica;
-	uint64_t index;			      /* Entries above it are kept. Rises as the follower catches up. */
-	uint64_t bytes_max;		      /* Of kept entries. */
-	uint64_t progress_ns;		      /* When the transfer was last seen running, or `index` last rose. */
+	uint64_t index;	      /* Entries above it are kept. Rises as the follower catches up. */
+	uint64_t goal;	      /* The applied index at the previous check; UINT64_MAX during the transfer. */
+	uint64_t bytes_max;   /* Of kept entries. */
+	uint64_t progress_ns; /* When the transfer was last seen running, or `index` last rose. */
 	uint64_t applied_size, applied_count; /* The driver's counters when the hold began. */
 };
 
@@ -44,6 +45,7 @@ enum status log_retention_hold(struct driver *driver, uint64_t replica, uint64_t
 	*hold = (struct log_hold){ .next = driver->snapshots.holds,
 		.replica = replica,
 		.index = index,
+		.goal = UINT64_MAX,
 		.bytes_max = driver->options.snapshots.retained_min,
 		.progress_ns = driver->now_ns,
 		.applied_size = driver->applied_size,
@@ -129,8 +131,9 @@ static bool hold_update(struct driver *driver, struct log_hold *hold)
 		hold->progress_ns = driver->now_ns;
 	if (progress.match > hold->index)
 		hold->index = progress.match;
-	if (!sending && progress.match == hold->index && progress.match >= engine_flushed(driver->engine))
-		return false; /* Caught up: only flushed entries are ever trimmed. */
+	if (progress.match >= hold->goal)
+		return false; /* Caught up to within one check period. */
+	hold->goal = sending ? UINT64_MAX : driver->applied;
 	const char *excess = hold_excess(driver, hold);
 	if (excess)
 		log_warn("no longer keeping the log for a replica; it may need another snapshot",

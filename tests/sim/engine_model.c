@@ -1126,7 +1126,9 @@ enum status engine_install_begin(
 	install->id = id;
 	install->derive = derive;
 	install->table = table_new();
-	assert(engine_model_install_step(shared->shelf->dir, id) == INSTALL_NONE); /* They would share a directory. */
+	const enum install_step earlier = engine_model_install_step(shared->shelf->dir, id);
+
+	assert(earlier == INSTALL_NONE); /* Two installs would share a directory. */
 	install->step = INSTALL_BEGUN;
 	list_push_back(&shared->shelf->installs, &install->link);
 	*out = install;
