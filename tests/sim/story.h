@@ -17,6 +17,7 @@ extern const struct stories stories_drains;
 extern const struct stories stories_bindings;
 extern const struct stories stories_ranges;
 extern const struct stories stories_erasure;
+extern const struct stories stories_snapshots;
 extern const struct stories stories_lives;
 extern const struct stories stories_txns;
 extern const struct stories stories_authorities;
