@@ -51,6 +51,30 @@ static json_t *replica_problems(const struct statuses *statuses, const struct ma
 	return problems;
 }
 
+/* The leader's transfers in flight. Their receivers may be learners that the map does not list yet. */
+static json_t *snapshot_items(const struct cluster_map *map, const json_t *leader)
+{
+	const json_t *members = json_object_get(leader, "members");
+	json_t *items = json_array();
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		const json_t *member = json_array_get(members, i);
+		char label[PLACE_TEXT_MAX];
+
+		if (json_object_get(member, "snapshot_sent_bytes") == NULL)
+			continue;
+		json_t *item = json_object();
+
+		node_label(map, field_u64(member, "node"), label);
+		set(item, "node", json_id(field_u64(member, "node")));
+		set(item, "label", json_string(label));
+		set(item, "sent_bytes", json_integer((json_int_t)field_u64(member, "snapshot_sent_bytes")));
+		set(item, "total_bytes", json_integer((json_int_t)field_u64(member, "snapshot_total_bytes")));
+		json_array_append_new(items, item);
+	}
+	return items;
+}
+
 json_t *shard_item(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard)
 {
 	json_t *item = json_object(), *nodes = json_array(), *regions = json_array(), *labels = json_array();
@@ -92,6 +116,7 @@ json_t *shard_item(const struct cluster_map *map, const struct statuses *statuse
 	set(item, "labels", labels);
 	set(item, "sizes", sizes);
 	set(item, "problems", replica_problems(statuses, shard, leader));
+	set(item, "snapshots", snapshot_items(map, statuses_replica(statuses, leader, shard->id)));
 	operation = operation_of(map, shard);
 	set(item, "operation", operation == 0 ? json_null() : json_id(operation));
 	return item;

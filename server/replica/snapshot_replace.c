@@ -146,7 +146,7 @@ bool replace_possible(const struct driver *driver, const struct received_snapsho
 {
 	if (driver->flush.running || driver->erase.running || driver->flush.restore_due)
 		return false;
-	return !snapshot->install || engine_install_ready(snapshot->install);
+	return !snapshot->install || engine_install_request(snapshot->install);
 }
 
 enum replace_outcome replace_begin(

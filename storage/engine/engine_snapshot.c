@@ -221,7 +221,6 @@ enum status engine_install_begin(
 	if (!*out)
 		return STATUS_NO_MEMORY;
 	**out = (struct engine_install){ .shared = shared, .id = id, .derive = derive };
-	set_pending(*out, true);
 	return STATUS_OK;
 }
 
@@ -349,9 +348,10 @@ static enum status decide(const struct engine_install *install)
 	return status == STATUS_OK ? disk_sync_dir(install->shared->dir) : status;
 }
 
-bool engine_install_ready(const struct engine_install *install)
+bool engine_install_request(struct engine_install *install)
 {
 	const struct engine *engine = engine_find(install->shared, install->id);
+	set_pending(install, true);
 	return !engine || engine->users == 0;
 }
 
@@ -362,6 +362,7 @@ enum status engine_install_detach(struct engine_install *install)
 	if (!engine)
 		return STATUS_OK;
 	pthread_rwlock_wrlock(&engine->swap);
+	engine->install_pending = true;
 	bool in_use = engine->users > 0;
 	if (!in_use) {
 		pthread_mutex_lock(&install->shared->lock);

@@ -1202,7 +1202,7 @@ static struct engine *install_target(const struct engine_install *install)
 	return stored == NULL ? NULL : stored->open;
 }
 
-bool engine_install_ready(const struct engine_install *install)
+bool engine_install_request(struct engine_install *install)
 {
 	const struct engine *engine = install_target(install);
 
@@ -1212,7 +1212,7 @@ bool engine_install_ready(const struct engine_install *install)
 enum status engine_install_detach(struct engine_install *install)
 {
 	assert(install->step == INSTALL_SEALED);
-	if (!engine_install_ready(install))
+	if (!engine_install_request(install))
 		return STATUS_BUSY;
 	install->step = INSTALL_DETACHED;
 	install->engine = install_target(install);

@@ -83,6 +83,7 @@ static int setup(void **state)
 	leader = cluster_leader(&cluster, SLOT_SHARD);
 	receiver = leader % 3 + 1;
 	other = receiver % 3 + 1;
+	assert_converged(&cluster, SLOT_SHARD);
 	node_stop(&cluster.nodes[receiver], true);
 	write_keys("old", KEYS);
 	trim();
@@ -251,6 +252,20 @@ static void appends_wait_for_the_swap(void **state)
 	assert_int_equal(totals_of(receiver)->in.finished, 1);
 }
 
+static void erasure_waits_for_the_swap(void **state)
+{
+	(void)state;
+	run_to_swap();
+	assert_false(driver_rows_whole(driver_of(receiver)));
+	driver_erase(driver_of(receiver), driver_applied(driver_of(receiver)));
+	driver_erase_urgently(driver_of(receiver));
+	cluster_run(&cluster, 1000);
+	assert_int_equal(cluster.nodes[receiver].fatal, STATUS_OK);
+	assert_false(driver_erased(driver_of(receiver)));
+	assert_catches_up(1);
+	assert_true(driver_erased(driver_of(receiver)));
+}
+
 static void restart_at_swap(bool swapped)
 {
 	const uint64_t index = driver_applied(driver_of(leader));
@@ -303,6 +318,7 @@ int main(void)
 		SNAPSHOT_TEST(erasure_waits_for_a_snapshot_until_it_is_urgent),
 		SNAPSHOT_TEST(urgent_erasure_trims_the_retained_log),
 		SNAPSHOT_TEST(appends_wait_for_the_swap),
+		SNAPSHOT_TEST(erasure_waits_for_the_swap),
 		SNAPSHOT_TEST(a_restart_before_the_swap_finds_the_old_state),
 		SNAPSHOT_TEST(a_restart_after_the_swap_finds_the_new_state),
 		SNAPSHOT_TEST(an_abandoned_transfer_is_deleted),
