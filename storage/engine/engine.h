@@ -175,7 +175,7 @@ enum status engine_install_chunk(struct engine_install *install, struct bytes ch
 enum status engine_install_finish(
 	struct engine_install *install, uint64_t index, uint64_t term, uint64_t rows, uint64_t hash) MUST;
 void engine_install_abort(struct engine_install *install);
-/* An install has begun, and a long-lived iterator or a compaction could make it fail with BUSY. */
+/* An install is waiting for the engine, and a long-lived iterator or a compaction would delay it. */
 bool engine_install_pending(const struct engine *engine);
 
 enum status engine_verify(struct engine *engine) MUST; /* reads everything against its checksums: OK or CORRUPT or IO */

@@ -59,6 +59,16 @@ int run_shard_list(const struct invocation *invocation)
 	return code;
 }
 
+static void print_snapshots(const json_t *snapshots)
+{
+	for (size_t i = 0; i < json_array_size(snapshots); i++) {
+		const json_t *item = json_array_get(snapshots, i);
+
+		printf("snapshot to %s: %.1f of about %.1f MB sent\n", field_text(item, "label"),
+			(double)field_u64(item, "sent_bytes") / 1e6, (double)field_u64(item, "total_bytes") / 1e6);
+	}
+}
+
 int run_shard_show(const struct invocation *invocation)
 {
 	static const struct column columns[] = { { .title = "REPLICA", .field = "replica", .right = true },
@@ -93,6 +103,7 @@ int run_shard_show(const struct invocation *invocation)
 				json_is_null(json_object_get(item, "leader")) ? "none" : field_text(item, "leader"));
 			output_table(
 				stdout, json_object_get(item, "replicas"), columns, invocation->output == OUTPUT_WIDE);
+			print_snapshots(json_object_get(item, "snapshots"));
 		}
 		statuses_free(&statuses);
 	}
