@@ -501,6 +501,11 @@ static enum status ask(
 		return STATUS_NOT_FOUND;
 	size_t size = 0;
 	const char *value = rocksdb_pinnableslice_value(slice, &size);
+	/* If a table that may hold the key is not open, a cache-only read "finds" an empty value. */
+	if (size == 0 && how == engine->shared->read_cached) {
+		rocksdb_pinnableslice_destroy(slice);
+		return STATUS_BUSY;
+	}
 	*row = buffer_copy(bytes_of(value, size));
 	rocksdb_pinnableslice_destroy(slice);
 	return *row ? STATUS_OK : STATUS_NO_MEMORY;

@@ -224,6 +224,7 @@ enum status engine_leftovers(struct engine_shared *shared, uint64_t id, uint64_t
 {
 	struct leftovers leftovers = { .shared = shared, .remove = true, .status = STATUS_OK };
 	assert(!engine_find(shared, id));
+	engine_release_wait(shared); /* An unlinked file is not gone while it is open. */
 	snprintf(leftovers.digits, sizeof(leftovers.digits), "%016llx", (unsigned long long)id);
 	enum status status = disk_list(shared->dir, leftover, &leftovers);
 	if (status == STATUS_OK)

@@ -8,6 +8,7 @@
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
  *   engine_deletions.c decides when deletions are worth a compaction
  *   engine_iter.c      iterators, scan, digest, verify
+ *   engine_release.c   frees a removed engine's disk space in the background
  *   engine_label.c     what an engine is, outside of it
  *   engine_snapshot.c  the state as a stream of chunks, out and in
  *
@@ -43,6 +44,9 @@ struct engine_shared {
 	uint64_t wanted;	    /* sum of engine->memtable_wanted, under the lock */
 	_Atomic bool asked;	    /* an engine other than the one being written was asked to be flushed */
 	struct rows rows;	    /* its lock is taken last */
+
+	uint32_t releases; /* Removed engines whose files are still open; under the lock. */
+	pthread_cond_t released;
 };
 
 struct engine {
@@ -120,6 +124,10 @@ enum status engine_hand_over(struct engine *engine) MUST;
 void engine_rows_forget(struct engine *engine);
 /* Every file in it, then itself; its parent is synced. */
 enum status engine_erase_dir(struct engine_shared *shared, const char *path) MUST;
+/* Holds the directory's table files open, as far as spare descriptors allow. NULL: out of memory. */
+struct engine_release *engine_release_hold(struct engine_shared *shared, const char *dir) MUST;
+void engine_release_start(struct engine_release *release); /* Closes them in the background. Accepts NULL. */
+void engine_release_wait(struct engine_shared *shared);
 /* <id>.ready takes the place of <id>; the old one is unlinked. Neither is open. */
 enum status engine_dir_replace(struct engine_shared *shared, uint64_t id) MUST;
 enum status engine_label_remove(struct engine_shared *shared, uint64_t id) MUST;

@@ -293,6 +293,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	}
 	list_init(&shared->engines);
 	pthread_mutex_init(&shared->lock, NULL);
+	pthread_cond_init(&shared->released, NULL);
 	shared->write_buffer_budget = options->write_buffer_budget ? options->write_buffer_budget : 64 << 20;
 	shared->write_buffer_size = options->write_buffer_size ? options->write_buffer_size : 4 << 20;
 	shared->env = rocksdb_create_default_env();
@@ -332,6 +333,8 @@ void engine_shared_close(struct engine_shared *shared)
 	if (!shared)
 		return;
 	assert(list_empty(&shared->engines));
+	engine_release_wait(shared);
+	pthread_cond_destroy(&shared->released);
 	rocksdb_flushoptions_destroy(shared->flush);
 	rocksdb_writeoptions_destroy(shared->write);
 	rocksdb_readoptions_destroy(shared->read);
@@ -384,5 +387,10 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 		status = engine_label_remove(shared, id);
 	if (status == STATUS_OK)
 		status = disk_sync_dir(shared->dir);
-	return status == STATUS_OK ? engine_erase_dir(shared, removing) : status;
+	if (status != STATUS_OK)
+		return status;
+	struct engine_release *release = engine_release_hold(shared, removing);
+	status = engine_erase_dir(shared, removing);
+	engine_release_start(release);
+	return status;
 }

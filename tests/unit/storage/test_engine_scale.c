@@ -276,6 +276,41 @@ static void tables_stay_open_within_the_pool(void **state)
 	assert_int_equal(table_files_loan(table_files_pool(1024), 100000), 0);
 }
 
+/* After a restart most tables are not open, and RocksDB then answers a cache-only read with an empty value. */
+static void a_cached_read_of_a_closed_table_is_busy(void **state)
+{
+	char key[64];
+	(void)state;
+	fill();
+	restart();
+	for (unsigned i = 0; i < 20000; i += 100) {
+		struct buffer *row;
+		snprintf(key, sizeof(key), "a%08u", i);
+		enum status status = engine_get_cached(engine, ENGINE_SPACE_KEYS, bytes_text(key), &row);
+		if (status == STATUS_BUSY)
+			status = engine_get(engine, ENGINE_SPACE_KEYS, bytes_text(key), &row);
+		assert_int_equal(status, STATUS_OK);
+		assert_int_equal(row->size, VALUE_SIZE);
+		buffer_unref(row);
+	}
+}
+
+static void removal_returns_its_descriptors(void **state)
+{
+	unsigned before = 0, after = 0;
+	uint64_t left;
+	(void)state;
+	fill();
+	engine_close(engine);
+	assert_int_equal(disk_list("/proc/self/fd", count_name, &before), STATUS_OK);
+	assert_int_equal(engine_remove(shared, 1), STATUS_OK);
+	assert_int_equal(engine_leftovers(shared, 1, &left), STATUS_OK);
+	assert_int_equal(left, 0);
+	assert_int_equal(disk_list("/proc/self/fd", count_name, &after), STATUS_OK);
+	assert_int_equal(after, before);
+	assert_int_equal(engine_open(shared, 1, true, &engine), STATUS_OK);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -286,6 +321,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(erasure_frees_separate_ranges, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(reclaiming_is_due_after_many_deletions, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(tables_stay_open_within_the_pool, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_cached_read_of_a_closed_table_is_busy, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(removal_returns_its_descriptors, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
