@@ -9,10 +9,11 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/list.h"
 #include "server/daemon/worker_thread.h"
 
-enum { SPARE_MAX = 256 };
+enum { SPARE_MAX = 256, STUCK_NS = 2000000 };
 
 struct job {
 	struct list link;
@@ -26,6 +27,8 @@ struct block_pool {
 	pthread_cond_t wake;
 	struct list waiting, ended; /* under the mutex */
 	bool stop;		    /* likewise */
+	uint32_t running;	    /* Jobs in progress; under the mutex. */
+	uint64_t last_start_ns;	    /* When a thread last took a job; under the mutex. */
 	struct list spare;	    /* the loop's */
 	uint32_t spare_count, thread_count;
 	pthread_t threads[BLOCK_POOL_THREADS_MAX];
@@ -44,9 +47,12 @@ static void *run(void *arg)
 		if (!link)
 			break;
 		struct job *job = LIST_ENTRY(link, struct job, link);
+		pool->running++;
+		pool->last_start_ns = clock_boot_ns();
 		pthread_mutex_unlock(&pool->mutex);
 		job->job(job->arg);
 		pthread_mutex_lock(&pool->mutex);
+		pool->running--;
 		bool first = list_empty(&pool->ended);
 		list_push_back(&pool->ended, &job->link);
 		uint64_t one = 1;
@@ -134,7 +140,11 @@ void block_pool_run(struct block_pool *pool, void (*job_run)(void *), void (*don
 	assert(!pool->stop);
 	list_push_back(&pool->waiting, &job->link);
 	pthread_cond_signal(&pool->wake);
+	bool stuck = pool->running == pool->thread_count && clock_boot_ns() - pool->last_start_ns > STUCK_NS;
 	pthread_mutex_unlock(&pool->mutex);
+	/* Reads, and writes that need a cold row, must not queue behind flushes. On failure the job just waits. */
+	if (stuck && pool->thread_count < BLOCK_POOL_THREADS_MAX)
+		(void)start(pool, pool->thread_count + 1);
 }
 
 void block_pool_free(struct block_pool *pool)

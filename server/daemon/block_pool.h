@@ -8,11 +8,12 @@
 
 #include "base/status.h"
 
-enum { BLOCK_POOL_THREADS_MAX = 16 };
+enum { BLOCK_POOL_THREADS_MAX = 64 };
 
 struct event_base;
 struct block_pool;
 
+/* Starts `threads` threads. Another is added when a job arrives while all of them are in long jobs. */
 enum status block_pool_new(struct event_base *base, uint32_t threads, struct block_pool **pool) MUST;
 /* Without memory for a place in the queue the job runs at once, here. */
 void block_pool_run(struct block_pool *pool, void (*job)(void *), void (*done)(void *), void *arg);

@@ -73,6 +73,32 @@ static void the_end_of_the_pool_loses_no_job(void **state)
 	event_base_free(base);
 }
 
+static void wait_for_second_job(void *arg)
+{
+	struct work *work = arg;
+	work->ran++;
+	for (unsigned i = 0; i < 30000 && work->ran < 2; i++)
+		usleep(1000);
+	work->elsewhere += work->ran == 2;
+}
+
+static void a_long_job_does_not_block_the_next(void **state)
+{
+	(void)state;
+	struct event_base *base = event_base_new();
+	struct block_pool *pool;
+	struct work work = { .loop = pthread_self() };
+	assert_int_equal(block_pool_new(base, 1, &pool), STATUS_OK);
+	block_pool_run(pool, wait_for_second_job, done, &work);
+	while (work.ran == 0)
+		usleep(1000);
+	usleep(10000);
+	block_pool_run(pool, job, done, &work);
+	block_pool_free(pool);
+	assert_int_equal(work.elsewhere, 2);
+	event_base_free(base);
+}
+
 struct flushing {
 	struct journal *journal;
 	struct journal_thread *thread;
@@ -135,6 +161,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(jobs_run_elsewhere_and_end_here),
 		cmocka_unit_test(the_end_of_the_pool_loses_no_job),
+		cmocka_unit_test(a_long_job_does_not_block_the_next),
 		cmocka_unit_test(flushes_come_back_one_at_a_time),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
