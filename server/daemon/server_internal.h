@@ -61,6 +61,7 @@ struct server {
 	struct redis *redis;	       /* NULL: off */
 	struct join *join;
 	struct resources *resources;
+	struct loop_probe *loop_probe;
 	struct notify *notify; /* NULL: no service manager listens */
 	struct journal_thread *journal_thread;
 	struct block_pool *block_pool;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "server/http/http.h"
 #include "server/daemon/listener.h"
+#include "server/daemon/loop_probe.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/resources.h"
@@ -79,6 +80,7 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	node_metrics(server->node, server_time(), &metrics);
 	peers_metrics(server, &metrics);
 	resources_metrics(server->resources, &metrics);
+	loop_probe_metrics(server->loop_probe, &metrics);
 	metrics_end(&metrics);
 	if (!text_full(&metrics.text)) /* cut, it would lie */
 		page = buffer_copy(bytes_of(text, metrics.text.size));
