@@ -15,7 +15,8 @@
  * each put; and what was written together is not looked at together.
  *
  * What holds: a value that ends has a row at its slot or at its very end; any other row means nothing. No row is before
- * `next_us`. At most EXPIRES_MAX entries are under way, and the next ones follow when all of those are decided. */
+ * `next_us` (or `page_from_us`, while a page is read). At most EXPIRES_MAX entries are under way, and the next ones
+ * follow when all of those are decided. */
 #include "server/replica/group_driver_internal.h"
 
 #include <assert.h>
@@ -26,7 +27,6 @@
 enum {
 	EXPIRES_MAX = 256, /* proposed at a time, */
 	EXPIRES_BYTES = 256 << 10,
-	LOOK_ROWS = 256,       /* looked at in one go: each reads its key's row */
 	EXPIRE_RETRY_MS = 500, /* after a refusal: no room, or no leader any more */
 	TIDY_MS = 10000,       /* who does not lead only cleans, and so much later */
 	WHEN_SIZE = 8,
@@ -52,7 +52,7 @@ static void ends_key(struct ends_key *out, uint64_t when_us, struct bytes key)
 	out->size = WHEN_SIZE + key.size;
 }
 
-static bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
+bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
 {
 	if (row.size <= WHEN_SIZE)
 		return false;
@@ -198,28 +198,34 @@ static enum status row_look(
 
 static enum status rows_look(struct driver *driver, struct look *look, struct node_time time)
 {
+	const struct expiry_page *page = driver->expiring.page;
+	enum status status = page->status;
+	stays(look, page->next_us);
+	for (uint32_t i = 0; status == STATUS_OK && i < page->count; i++)
+		status = row_look(driver, look, page->rows[i].when_us, page->rows[i].key, time);
+	return status;
+}
+
+/* From here on `next_us` collects the rows that are written meanwhile, which the page does not have. */
+static enum status page_start(struct driver *driver, struct node_time time)
+{
+	struct expiring *expiring = &driver->expiring;
 	struct ends_key from;
-	struct engine_iter *iter = NULL;
-	struct bytes row, value, key;
-	uint64_t when_us;
-	ends_key(&from, driver->expiring.next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
-	enum status status = engine_iter_open(
-		driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(from.data, from.size), &iter);
-	for (uint32_t looked = 0; status == STATUS_OK; looked++) {
-		status = engine_iter_next(iter, &row, &value);
-		if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
-			status = STATUS_CORRUPT;
-		if (status != STATUS_OK)
-			break;
-		if (when_us > look->wall_us || looked == LOOK_ROWS) {
-			stays(look, when_us);
-			break;
-		}
-		status = row_look(driver, look, when_us, key, time);
+	ends_key(&from, expiring->next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
+	enum status status = expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, &expiring->page);
+	if (status == STATUS_OK) {
+		expiring->page_from_us = expiring->next_us;
+		expiring->next_us = UINT64_MAX;
 	}
-	if (iter)
-		engine_iter_close(iter);
-	return status == STATUS_END ? STATUS_OK : status;
+	return status;
+}
+
+/* No row of the page, or after it, is before `next_us` any more. */
+static void page_end(struct expiring *expiring, uint64_t next_us)
+{
+	if (expiring->page && next_us < expiring->next_us)
+		expiring->next_us = next_us;
+	expiry_page_release(&expiring->page);
 }
 
 /* What cleaning has gathered. It is no entry's: the position stays. */
@@ -249,20 +255,25 @@ void driver_expire_look(struct driver *driver, struct node_time time)
 {
 	struct expiring *expiring = &driver->expiring;
 	struct look look = { .wall_us = time.wall_us, .next_us = UINT64_MAX };
-	if (driver->failed || expiring->look_ns > time.now_ns)
+	if (driver->failed || driver_expire_deadline(driver) > time.now_ns)
 		return;
 	if (!driver_rows_whole(driver) || engine_full(driver->engine)) {
+		page_end(expiring, expiring->page_from_us);
 		retry_in(driver, EXPIRE_RETRY_MS, time);
 		return;
 	}
+	if (!expiring->page && !cleaned(driver, page_start(driver, time)))
+		return;
+	if (!expiring->page->ready)
+		return;
 	look.batch = engine_batch_new();
 	enum status status = look.batch ? rows_look(driver, &look, time) : STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
 		status = clean(driver, look.batch);
 	engine_batch_free(look.batch);
+	page_end(expiring, status == STATUS_OK ? look.next_us : expiring->page_from_us);
 	if (!cleaned(driver, status))
 		return;
-	expiring->next_us = look.next_us;
 	if (look.waits && look.proposed == 0)
 		retry_in(driver, driver->leads ? EXPIRE_RETRY_MS : TIDY_MS, time);
 }
@@ -295,6 +306,8 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 
 uint64_t driver_expire_deadline(const struct driver *driver)
 {
+	if (driver->expiring.page)
+		return driver->expiring.page->ready ? driver->now_ns : UINT64_MAX;
 	return driver->expiring.look_ns;
 }
 
@@ -303,6 +316,7 @@ enum status expire_load(struct driver *driver)
 	struct engine_iter *iter = NULL;
 	struct bytes row, value, key;
 	uint64_t when_us;
+	expiry_page_release(&driver->expiring.page);
 	enum status status =
 		engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
 	if (status == STATUS_OK)
@@ -317,45 +331,43 @@ enum status expire_load(struct driver *driver)
 
 /* --- erasure -------------------------------------------------------------------------------------------- */
 
-/* A part of the ENDS behind *after. Rows that are of no value name keys that may have been deleted. */
-enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended)
+static enum status sweep_page(struct driver *driver, const struct expiry_page *page)
 {
-	struct engine_iter *iter = NULL;
 	struct engine_batch *batch = engine_batch_new();
-	struct buffer *last = NULL;
-	struct bytes row, value, key;
-	uint64_t when_us;
-	enum status status = batch ? engine_iter_open(driver->engine, ENGINE_SPACE_ENDS, bytes_of(NULL, 0),
-					     buffer_bytes(*after), &iter)
-				   : STATUS_NO_MEMORY;
-	for (uint32_t looked = 0; status == STATUS_OK && looked < LOOK_ROWS; looked++) {
+	enum status status = batch ? page->status : STATUS_NO_MEMORY;
+	for (uint32_t i = 0; status == STATUS_OK && i < page->count; i++) {
+		const struct expiry_row *row = &page->rows[i];
 		struct key_state state;
-		status = engine_iter_next(iter, &row, &value);
-		if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
-			status = STATUS_CORRUPT;
-		if (status == STATUS_OK)
-			status = value_state(driver, key, &state);
-		if (status != STATUS_OK)
-			break;
-		if (!is_own(key, state, when_us))
-			ends_delete(batch, when_us, key);
-		buffer_unref(last);
-		last = buffer_copy(row);
-		status = last ? STATUS_OK : STATUS_NO_MEMORY;
+		status = value_state(driver, row->key, &state);
+		if (status == STATUS_OK && !is_own(row->key, state, row->when_us))
+			ends_delete(batch, row->when_us, row->key);
 	}
-	if (iter)
-		engine_iter_close(iter);
-	*ended = status == STATUS_END;
-	if (status == STATUS_END)
-		status = STATUS_OK;
 	if (status == STATUS_OK)
 		status = clean(driver, batch);
 	engine_batch_free(batch);
-	if (status == STATUS_OK && last) {
+	return status;
+}
+
+/* A part of the ENDS behind *after. Rows that are of no value name keys that may have been deleted. BUSY: the part is
+ * being read into erase.page. */
+enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended)
+{
+	struct expiry_page **at = &driver->erase.page;
+	enum status status = *at ? STATUS_OK : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, at);
+	if (status != STATUS_OK)
+		return status;
+	const struct expiry_page *page = *at;
+	if (!page->ready)
+		return STATUS_BUSY;
+	status = sweep_page(driver, page);
+	*ended = status == STATUS_OK && page->next_us == UINT64_MAX;
+	if (status == STATUS_OK && page->count > 0) {
 		buffer_unref(*after);
-		*after = last;
-	} else {
-		buffer_unref(last);
+		*after = buffer_ref(page->rows[page->count - 1].row);
 	}
+	expiry_page_release(at);
+	/* An older page may name erased keys, and cleaning its rows would write them to disk again as tombstones. */
+	if (*ended)
+		page_end(&driver->expiring, driver->expiring.page_from_us);
 	return status;
 }

@@ -310,6 +310,10 @@ static void full_in_an_erasure(void **state)
 	for (unsigned i = 0; i < 1000 && !held.job; i++)
 		cluster_step(&cluster);
 	assert_non_null(held.job);
+	let_go(); /* The sweep's read; the flush is next. */
+	for (unsigned i = 0; i < 1000 && !held.job; i++)
+		cluster_step(&cluster);
+	assert_non_null(held.job);
 	assert_int_equal(ends_of(leader), 0);
 	disk_fill(64 << 10);
 	let_go();

@@ -1,0 +1,123 @@
+#include "server/replica/prefetch.h"
+
+#include <stdlib.h>
+
+#include "server/replica/group_driver_internal.h"
+#include "wire/txn.h"
+
+struct cold_key {
+	struct cold_key *next;
+	size_t size;
+	uint8_t data[];
+};
+
+struct prefetch_job {
+	struct driver *driver;
+	struct engine *engine;
+	struct cold_key *keys;
+};
+
+/* Without memory the key is left for apply to read. */
+static void note_key(struct driver *driver, struct bytes key)
+{
+	struct prefetch *prefetch = &driver->prefetch;
+	struct buffer *row = NULL;
+	enum status status = engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row);
+	buffer_unref(row);
+	if (status != STATUS_BUSY)
+		return;
+	if (prefetch->job == NULL)
+		prefetch->job = calloc(1, sizeof(*prefetch->job));
+	struct cold_key *cold = prefetch->job != NULL ? malloc(sizeof(*cold) + key.size) : NULL;
+	if (cold == NULL)
+		return;
+	cold->next = prefetch->job->keys;
+	cold->size = key.size;
+	if (key.size > 0)
+		memcpy(cold->data, key.data, key.size);
+	prefetch->job->keys = cold;
+}
+
+void prefetch_note(struct driver *driver, struct bytes body)
+{
+	struct command command;
+	struct unpacker items;
+	struct txn_part part;
+	struct command_row row;
+	/* The second byte is the kind. Puts read nothing and are the common case, so they are not decoded. */
+	if (body.size < 2 || ((const uint8_t *)body.data)[1] == COMMAND_PUT ||
+		command_decode(body, &command) != STATUS_OK)
+		return;
+	unpack_init(&items, command.value);
+	switch (command.kind) {
+	case COMMAND_DELETE:
+	case COMMAND_CAS:
+	case COMMAND_EXPIRE:
+		note_key(driver, command.key);
+		break;
+	case COMMAND_TXN:
+		while (txn_part_next(&items, &part))
+			if (part.kind == TXN_EXPECT)
+				note_key(driver, part.key);
+		break;
+	case COMMAND_ADOPT:
+	case COMMAND_PURGE:
+		while (command_row_next(command.kind, &items, &row))
+			note_key(driver, row.key);
+		break;
+	default:
+		break;
+	}
+}
+
+void prefetch_row(struct engine *engine, struct bytes key)
+{
+	struct buffer *row = NULL;
+	enum status status = engine_get(engine, ENGINE_SPACE_KEYS, key, &row);
+	(void)status; /* The engine remembers a failure, and reports it to the event loop's own read. */
+	buffer_unref(row);
+}
+
+static void job_run(void *arg)
+{
+	const struct prefetch_job *job = arg;
+	for (const struct cold_key *cold = job->keys; cold != NULL; cold = cold->next)
+		prefetch_row(job->engine, bytes_of(cold->data, cold->size));
+}
+
+static void job_done(void *arg)
+{
+	struct prefetch_job *job = arg;
+	job->driver->prefetch.job = NULL;
+	job->driver->reads_running--;
+	while (job->keys != NULL) {
+		struct cold_key *cold = job->keys;
+		job->keys = cold->next;
+		free(cold);
+	}
+	free(job);
+}
+
+bool prefetch_start(struct driver *driver, uint64_t index)
+{
+	struct prefetch_job *job = driver->prefetch.job;
+	if (job == NULL)
+		return false;
+	job->driver = driver;
+	job->engine = driver->engine;
+	driver->prefetch.index = index;
+	driver_read_job(driver, job_run, job_done, job);
+	return true;
+}
+
+void driver_read_job(struct driver *driver, void (*run)(void *), void (*done)(void *), void *arg)
+{
+	const struct driver_owner *owner = driver->owner;
+	driver->reads_running++;
+	if (owner->block != NULL) {
+		owner->block(owner->arg, driver, run, done, arg);
+	} else {
+		run(arg);
+		done(arg);
+	}
+}
