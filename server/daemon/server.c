@@ -28,6 +28,7 @@
 #include "server/daemon/journal_thread.h"
 #include "server/daemon/ledger_sign.h"
 #include "server/daemon/listener.h"
+#include "server/daemon/loop_probe.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/peers.h"
@@ -563,7 +564,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	if (!web_open(server, failure) || !redis_door_open(server, failure))
 		return false;
 	server->resources = resources_new(server);
-	if (!server->resources)
+	server->loop_probe = loop_probe_new(server->base);
+	if (!server->resources || !server->loop_probe)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!trace_sender_begin(server, failure))
 		return false;
@@ -640,6 +642,7 @@ void server_free(struct server *server)
 	journal_thread_free(server->journal_thread);
 	block_pool_free(server->block_pool);
 	resources_free(server->resources);
+	loop_probe_free(server->loop_probe);
 	redis_close(server->redis);
 	own_client_free(server->own_client);
 	server->own_client = NULL;

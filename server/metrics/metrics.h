@@ -20,6 +20,10 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 #define METRICS_LIST(X)                                                                                                \
 	X(BUILD, "build", INFO, "", "version", "Build version; always 1")                                              \
 	X(UPTIME, "uptime_seconds", GAUGE, "seconds", "", "Time since the process started")                            \
+	X(LOOP_DELAY, "loop_delay_seconds", HISTOGRAM, "seconds", "",                                                  \
+		"How late the event loop ran a 10 ms timer. Requests and lease renewals wait as long")                 \
+	X(LOOP_DELAY_MAX, "loop_delay_max_seconds", GAUGE, "seconds", "",                                              \
+		"Longest event-loop delay since the process started")                                                  \
 	X(MAP_EPOCH, "map_epoch", GAUGE, "", "",                                                                       \
 		"Epoch of this node's cluster map; 0 until the node belongs to a cluster")                             \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \

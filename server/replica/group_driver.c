@@ -627,6 +627,7 @@ static void driver_end(struct driver *driver)
 {
 	driver_flush_drop(driver);
 	driver_erase_drop(driver);
+	expiry_page_release(&driver->expiring.page);
 	driver_queues_end(driver);
 	driver_snapshots_free(driver);
 	unwatch_members(driver);

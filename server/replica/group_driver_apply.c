@@ -509,10 +509,24 @@ static void apply_report(struct driver *driver, struct apply *apply)
 	}
 }
 
+/* True if the batch has to wait for rows to be loaded. */
+static bool apply_prefetch(struct driver *driver, const struct apply *apply)
+{
+	for (uint32_t i = 0; driver->owner->block && i < apply->count; i++)
+		if (apply->at[i].entry.kind == ENTRY_COMMAND)
+			prefetch_note(driver, buffer_bytes(apply->at[i].body));
+	return prefetch_start(driver, driver->applied + apply->count);
+}
+
 static void apply_batch(struct driver *driver)
 {
 	struct apply apply = { 0 };
-	enum status status = apply_gather(driver, &apply, driver->commit);
+	const bool prefetched = driver->prefetch.index > driver->applied && driver->prefetch.index <= driver->commit;
+	enum status status = apply_gather(driver, &apply, prefetched ? driver->prefetch.index : driver->commit);
+	if (status == STATUS_OK && !prefetched && apply_prefetch(driver, &apply)) {
+		apply_release(&apply);
+		return;
+	}
 	if (status == STATUS_OK && apply.count > 0)
 		status = apply_write(driver, &apply);
 	if (status == STATUS_OK)
@@ -526,8 +540,8 @@ static void apply_batch(struct driver *driver)
 
 bool driver_applicable(const struct driver *driver)
 {
-	return driver->applied < driver->commit && !driver->apply_stalled && !driver->flush.restore_due &&
-	       !driver->reseed.running;
+	return driver->applied < driver->commit && !driver->prefetch.job && !driver->apply_stalled &&
+	       !driver->flush.restore_due && !driver->reseed.running;
 }
 
 enum status driver_apply_again(struct driver *driver, uint64_t upto)

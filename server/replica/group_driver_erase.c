@@ -29,6 +29,7 @@ static void sweep_drop(struct erasing *erase)
 {
 	buffer_unref(erase->after);
 	erase->after = NULL;
+	expiry_page_release(&erase->page);
 }
 
 void driver_erase(struct driver *driver, uint64_t index)
@@ -153,7 +154,7 @@ static bool sweep(struct driver *driver, struct node_time time)
 	enum status status = expire_sweep(driver, &erase->after, &erase->swept);
 	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
 		driver->flush.restore_due = true;
-	else if (status != STATUS_OK && status != STATUS_NO_MEMORY)
+	else if (status != STATUS_OK && status != STATUS_NO_MEMORY && status != STATUS_BUSY)
 		driver_engine_failed(driver, status, "cannot erase deleted data");
 	if (status != STATUS_OK)
 		erase->swept = false;

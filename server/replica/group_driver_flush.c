@@ -39,7 +39,7 @@ static bool flush_out(const struct driver *driver)
 bool driver_blocked(const struct driver *driver)
 {
 	return flush_out(driver) || (driver->erase.running && !driver->erase.ended) ||
-	       driver_snapshot_job_running(driver);
+	       driver_snapshot_job_running(driver) || driver->reads_running > 0;
 }
 
 /* A label goes with the flush when a membership was applied since the last one; meta's, which holds the map, always. */

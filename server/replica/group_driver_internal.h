@@ -28,11 +28,13 @@
 
 #include "base/buffer.h"
 #include "server/replica/divergence.h"
+#include "server/replica/expiry_page.h"
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
+#include "server/replica/prefetch.h"
 #include "server/replica/snapshot_internal.h"
 #include "wire/codec.h"
 
@@ -46,6 +48,7 @@ enum {
 	KEEP_BYTES = 64 << 20,
 	KEEP_ENTRIES_ALWAYS = 1024, /* whoever has them */
 	TRIM_ENTRIES = 1024,	    /* the journal is told to forget in steps of at least so many */
+	TRIM_BYTES = 16 << 20,	    /* or of so many bytes */
 	FLUSH_BYTES = 64 << 20,	    /* applied and not flushed: asks the engine to flush */
 	FLUSH_ENTRIES = 20000,	    /* so many are applied again after a crash */
 	FLUSH_ROWS = 50000,	    /* or so many rows: one transaction may write hundreds */
@@ -117,6 +120,8 @@ struct erasing {
 	bool running, ended;  /* a compaction is out; its job is done */
 	enum status ran;
 	uint64_t retry_ns;
+
+	struct expiry_page *page; /* The rows behind `after`; NULL unless they are being read or wait to be swept. */
 };
 
 struct damaged_peer {
@@ -127,6 +132,9 @@ struct expiring {
 	uint64_t look_ns;  /* when that is looked at; UINT64_MAX: never */
 	uint64_t retry_ns; /* not before */
 	uint32_t proposed; /* EXPIREs that are not decided */
+
+	struct expiry_page *page; /* The rows that are due; NULL unless they are being read or wait to be checked. */
+	uint64_t page_from_us;	  /* The value of `next_us` when the page was started. */
 };
 #define TOKEN_EXPIRE UINT64_MAX /* of their proposals: no owner's */
 /* What an entry did to keys when it was applied. */
@@ -197,6 +205,8 @@ struct driver {
 	struct flushing flush;
 	struct erasing erase;
 	struct expiring expiring;
+	struct prefetch prefetch;
+	uint32_t reads_running; /* Jobs of driver_read_job that have not ended. */
 	struct effects effects;
 	struct reseeding reseed;
 	struct damaged_peer damaged_peers[REPLICAS_MAX];
@@ -353,6 +363,7 @@ enum status expire_load(struct driver *driver) MUST;
 void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state);
 void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state);
 engine_derive_fn expire_derive;
+bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key);
 bool expire_reached(struct key_state state, uint64_t version); /* by the time of an entry with that version */
 bool expire_found(struct key_state state, uint64_t version);   /* the same, by a write that came before the EXPIRE */
 enum status expire_sweep(struct driver *driver, struct buffer **after, bool *ended) MUST;

@@ -373,6 +373,13 @@ static uint64_t keep_from(const struct driver *driver, uint64_t flushed)
 	return log_retention_limit(driver, have < least ? least : have < most ? have : most);
 }
 
+/* Fewer entries if they are large, or a step alone could be a gigabyte of journal. */
+static uint64_t trim_step(const struct driver *driver)
+{
+	uint64_t mean = driver->applied_count > 0 ? driver->applied_size / driver->applied_count + 1 : 1;
+	return mean > TRIM_BYTES / TRIM_ENTRIES ? TRIM_BYTES / mean + 1 : TRIM_ENTRIES;
+}
+
 static void journal_cut_below(struct driver *driver, uint64_t index, struct node_time time)
 {
 	assert(index <= driver->applied);
@@ -396,10 +403,10 @@ void driver_log_trim(struct driver *driver, struct node_time time)
 	driver_log_tail_trim(driver);
 	driver_flush_when_due(driver, time);
 	driver_erase_settle(driver, time);
-	if (driver->failed || engine_flushed(driver->engine) < driver->trimmed + TRIM_ENTRIES)
+	if (driver->failed || engine_flushed(driver->engine) < driver->trimmed + trim_step(driver))
 		return;
 	uint64_t upto = keep_from(driver, engine_flushed(driver->engine));
-	if (upto >= driver->trimmed + TRIM_ENTRIES)
+	if (upto >= driver->trimmed + trim_step(driver))
 		journal_cut_below(driver, upto, time);
 }
 
