@@ -43,6 +43,7 @@ void recover_reply_encode(const struct message_recover_reply *reply, struct pack
 	pack_u64(packer, reply->last.index);
 	pack_u64(packer, reply->last.term);
 	pack_flag(packer, reply->recovering);
+	pack_flag(packer, reply->unchecked);
 	membership_encode(&reply->membership, packer);
 	pack_bytes(packer, reply->terms);
 }
@@ -53,6 +54,7 @@ void recover_reply_decode(struct unpacker *unpacker, struct message_recover_repl
 	reply->last.index = unpack_u64(unpacker);
 	reply->last.term = unpack_u64(unpacker);
 	reply->recovering = unpack_flag(unpacker);
+	reply->unchecked = unpack_flag(unpacker);
 	if (membership_decode(unpacker, &reply->membership) != STATUS_OK)
 		unpacker->bad = true;
 	reply->terms = unpack_bytes(unpacker, TERM_HISTORY_SIZE_MAX);

@@ -19,7 +19,8 @@ static uint32_t find_answer(const struct recovery_poll *poll, uint64_t replica)
 
 bool poll_has_answer(const struct recovery_poll *poll, uint64_t replica)
 {
-	return find_answer(poll, replica) < poll->answer_count;
+	uint32_t at = find_answer(poll, replica);
+	return at < poll->answer_count && !poll->answers[at].unchecked;
 }
 
 void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const struct message_recover_reply *reply)
@@ -27,7 +28,7 @@ void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const
 	uint32_t at = find_answer(poll, replica);
 	if (reply->nonce != poll->nonce || at == POLL_ANSWERS_MAX || term > UINT64_MAX / 2 || reply->last.term > term)
 		return;
-	poll->answers[at] = (struct poll_answer){ replica, reply->recovering };
+	poll->answers[at] = (struct poll_answer){ replica, reply->recovering, reply->unchecked };
 	if (at == poll->answer_count)
 		poll->answer_count++;
 	if (term > poll->term)
@@ -41,7 +42,7 @@ void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const
 }
 
 /* Whether `members` alone could commit under one configuration of the roster, with its rule at the weakest. */
-static bool could_commit(const struct membership *roster, bool old, member_set members)
+static bool could_commit_in(const struct membership *roster, bool old, member_set members)
 {
 	struct membership plain = *roster;
 	plain.joint = false;
@@ -55,11 +56,16 @@ static bool could_commit(const struct membership *roster, bool old, member_set m
 	return quorum_commits(&plain, members);
 }
 
+static bool could_commit(const struct membership *roster, member_set members)
+{
+	return could_commit_in(roster, false, members) || (roster->joint && could_commit_in(roster, true, members));
+}
+
 enum poll_result poll_result(const struct recovery_poll *poll)
 {
 	const struct membership *roster = &poll->roster;
 	const member_set voters = membership_voters(roster);
-	member_set answered = 0, recovering = 0;
+	member_set answered = 0, recovering = 0, unchecked = 0;
 	for (unsigned i = 0; i < roster->count; i++) {
 		uint32_t at = find_answer(poll, roster->at[i].replica);
 		if (at == poll->answer_count)
@@ -67,12 +73,14 @@ enum poll_result poll_result(const struct recovery_poll *poll)
 		answered |= (member_set)1 << i;
 		if (poll->answers[at].recovering)
 			recovering |= (member_set)1 << i;
+		if (poll->answers[at].unchecked)
+			unchecked |= (member_set)1 << i;
 	}
 	if (voters == 0 || !quorum_elects(roster, answered))
 		return POLL_WAITING;
 	if ((voters & ~answered) != 0)
 		return POLL_PARTIAL;
-	if (could_commit(roster, false, recovering) || (roster->joint && could_commit(roster, true, recovering)))
+	if (could_commit(roster, recovering))
 		return POLL_QUORUM_LOST;
-	return POLL_COMPLETE;
+	return could_commit(roster, recovering | unchecked) ? POLL_PARTIAL : POLL_COMPLETE; /* R7 */
 }

@@ -19,12 +19,13 @@ struct recovery_poll {
 	struct poll_answer {
 		uint64_t replica;
 		bool recovering; /* That replica lost state too. */
+		bool unchecked;	 /* That replica cannot tell yet whether it did, and must be asked again. */
 	} answers[POLL_ANSWERS_MAX];
 };
 
 enum poll_result {
 	POLL_WAITING,	  /* Too few voters have answered, or no membership is known. */
-	POLL_PARTIAL,	  /* Enough to elect a leader have answered, but not all. */
+	POLL_PARTIAL,	  /* Enough to elect a leader have answered, but not all, or not conclusively. */
 	POLL_COMPLETE,	  /* `term` and `floor` cover everything that the replica promised. */
 	POLL_QUORUM_LOST, /* All answered, but the replicas that lost state could have committed entries alone. */
 };
@@ -32,7 +33,7 @@ enum poll_result {
 void poll_begin(struct recovery_poll *poll, uint64_t nonce);
 /* The polling replica adds its own state as an answer too. A replica may answer more than once. */
 void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const struct message_recover_reply *reply);
-bool poll_has_answer(const struct recovery_poll *poll, uint64_t replica);
+bool poll_has_answer(const struct recovery_poll *poll, uint64_t replica); /* False for an unchecked one. */
 enum poll_result poll_result(const struct recovery_poll *poll);
 
 #endif

@@ -85,6 +85,20 @@ static struct message message_to(const struct driver *driver, uint8_t kind, uint
 		.term = group_status(driver->group, driver->now_ns).term };
 }
 
+/* R7: whether every other voter has had the chance to expose a rollback of this node's disk. */
+static bool checked_by_voters(const struct driver *driver)
+{
+	const struct driver_owner *owner = driver->owner;
+	const struct membership *membership = group_membership(driver->group);
+	bool checked = membership->count > 0;
+	for (unsigned i = 0; i < membership->count && owner->disk_checked; i++) {
+		const struct member *member = &membership->at[i];
+		if (member->node != driver->options.node && membership_is_voter(membership, member->replica))
+			checked &= owner->disk_checked(owner->arg, member->node);
+	}
+	return checked;
+}
+
 /* Reports entries that are not durable yet too: the asker may have acknowledged them first. A diverged replica reports
  * no log, because it will never supply one. */
 static struct message own_answer(const struct driver *driver, uint64_t to, uint64_t nonce)
@@ -95,6 +109,7 @@ static struct message own_answer(const struct driver *driver, uint64_t to, uint6
 	if (!driver_diverged(driver)) {
 		answer.recover_reply.last = group_last_position(driver->group);
 		answer.recover_reply.membership = *group_membership(driver->group);
+		answer.recover_reply.unchecked = !driver_recovering(driver) && !checked_by_voters(driver);
 	}
 	return answer;
 }
@@ -140,8 +155,10 @@ void polling_answered(struct driver *driver, const struct message *reply, struct
 	if (!driver->polling)
 		return;
 	struct message_recover_reply answer = reply->recover_reply;
-	if (divergence_conflicts(driver, answer.terms)) /* This log can never grow into that one. */
-		answer = (struct message_recover_reply){ .nonce = answer.nonce, .recovering = answer.recovering };
+	if (divergence_conflicts(driver, answer.terms)) { /* This log can never grow into that one. */
+		answer.last = (struct log_position){ 0 };
+		answer.membership.count = 0;
+	}
 	poll_add(&driver->polling->poll, reply->from, reply->term, &answer);
 	(void)finish_round(driver, time);
 }

@@ -81,6 +81,41 @@ static void play_rollback(struct world *world)
 	return_without_keeper(world);
 }
 
+static unsigned groups_with_lost_quorum(const struct world *world, unsigned slot)
+{
+	const struct node *node = world->nodes[slot].node;
+	unsigned count = 0;
+	for (size_t i = 0; node != NULL && i < node->table_size; i++)
+		count += node->table[i] != NULL && driver_quorum_lost(node->table[i]->driver);
+	return count;
+}
+
+/* Both holders of the last writes have an accident, and the victim is polled before anyone can tell it of its own. The
+ * keeper still has its log, so that the checkers can follow the run to its end, but it cannot know that. */
+static void play_two_accidents(struct world *world)
+{
+	story_wait_ms(world, 2000);
+	accidents_take_image(world, VICTIM);
+	write_without_laggard(world);
+	accidents_restore_image(world, VICTIM);
+	story_start(world, KEEPER);
+	accidents_lose_files(world, KEEPER, LOST_PROGRESS);
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		world->cut[slot][VICTIM] = world->cut[VICTIM][slot] = slot != KEEPER;
+	story_start(world, LAGGARD);
+	story_start(world, KEEPER);
+	story_start(world, VICTIM);
+	story_wait_ms(world, 8000);
+	story_whole_again(world);
+	story_wait_ms(world, 10000);
+	if (groups_with_lost_quorum(world, KEEPER) == 0)
+		world_fail(world, "a write quorum lost state, and its groups did not wait for the operator");
+	world->nodes[KEEPER].accept_data_loss = true;
+	story_kill(world, KEEPER, false);
+	story_start(world, KEEPER);
+	story_wait_ms(world, 15000);
+}
+
 static unsigned groups_led(const struct world *world, unsigned slot)
 {
 	const struct node *node = world->nodes[slot].node;
@@ -187,6 +222,8 @@ static const struct scenario scenarios[] = {
 	{ "lost-journal", "one of the two nodes with the last writes loses its journal", plain, play_lost_journal },
 	{ "lost-engines", "the same, but it loses the engines of its shards", plain, play_lost_engines },
 	{ "rollback", "the same, but it is restored from an older image", plain, play_rollback },
+	{ "two-accidents", "both nodes with the last writes lose state, and one learns of it late", plain,
+		play_two_accidents },
 	{ "slow-leader", "a leader's syncs take 300 ms", plain, play_slow_disk },
 	{ "full-leader", "a leader's disk fills up", plain, play_full_disk },
 	{ "clock-step", "a leader's wall clock is 8 hours ahead, then behind", stepping, play_clock_step },

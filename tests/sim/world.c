@@ -708,6 +708,7 @@ void node_start(struct world *world, unsigned slot)
 		.slow_factor = 1,
 		.join = slot != 0 || node->former_count > 0,
 		.meta_voters_only = world->knobs.outside,
+		.accept_data_loss = node->accept_data_loss,
 	};
 	struct node_io io = {
 		.arg = node,

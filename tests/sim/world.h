@@ -102,6 +102,7 @@ struct world_node {
 	uint64_t join_ns;
 	uint64_t sync_delay_us; /* Added to every sync. */
 	bool lost_state;	/* Its disk has had an accident. No other node may report a loss. */
+	bool accept_data_loss;	/* It starts with --accept-data-loss. */
 };
 
 struct world_stats {

@@ -26,7 +26,7 @@ static struct membership voters(const char *ids)
 
 static enum poll_result answer(uint64_t replica, uint64_t last, bool recovering, struct membership membership)
 {
-	const struct message_recover_reply reply = { 7, { last, 1 }, recovering, membership, { 0 } };
+	const struct message_recover_reply reply = { 7, { last, 1 }, recovering, membership, { 0 }, false };
 	poll_add(&poll, replica, replica, &reply);
 	return poll_result(&poll);
 }
@@ -61,6 +61,27 @@ static void test_poll_knows_when_a_quorum_is_lost(void **state)
 	witnessed.at[2].role_new = ROLE_WITNESS;
 	witnessed.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
 	assert_int_equal(answer(3, 30, true, witnessed), POLL_QUORUM_LOST);
+}
+
+static void answer_unchecked(uint64_t replica, struct membership membership)
+{
+	const struct message_recover_reply reply = { 7, { 10, 1 }, false, membership, { 0 }, true };
+	poll_add(&poll, replica, replica, &reply);
+}
+
+static void test_poll_waits_for_an_unchecked_quorum(void **state)
+{
+	(void)state;
+	poll_begin(&poll, 7);
+	answer_unchecked(2, voters("123"));
+	assert_int_equal(answer(1, 10, true, voters("123")), POLL_PARTIAL);
+	assert_int_equal(answer(3, 10, false, voters("123")), POLL_PARTIAL);
+	assert_false(poll_has_answer(&poll, 2));
+	assert_int_equal(answer(2, 10, true, voters("123")), POLL_QUORUM_LOST);
+	assert_int_equal(answer(2, 10, false, voters("123")), POLL_COMPLETE);
+
+	answer_unchecked(4, voters("12345"));
+	assert_int_equal(answer(5, 10, false, voters("12345")), POLL_COMPLETE); /* Two of five cannot commit. */
 }
 
 enum { LOG_SIZE = 20 };
@@ -120,6 +141,7 @@ int main(void)
 		cmocka_unit_test(test_poll_follows_the_newest_membership),
 		cmocka_unit_test(test_poll_ignores_another_round),
 		cmocka_unit_test(test_poll_knows_when_a_quorum_is_lost),
+		cmocka_unit_test(test_poll_waits_for_an_unchecked_quorum),
 		cmocka_unit_test(test_history_agrees_with_the_log),
 		cmocka_unit_test(test_history_keeps_the_latest_terms),
 	};

@@ -352,6 +352,7 @@ static void any_group_message(struct random_source *source, struct message *mess
 		message->recover_reply.nonce = any64(source);
 		message->recover_reply.last = (struct log_position){ any64(source), any64(source) };
 		message->recover_reply.recovering = any_flag(source);
+		message->recover_reply.unchecked = any_flag(source);
 		message->recover_reply.terms = any_bytes(source, 64);
 		any_membership(source, &message->recover_reply.membership);
 		break;
