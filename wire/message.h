@@ -204,6 +204,7 @@ struct message_recover_reply {
 	bool recovering;	      /* The sender lost state too. */
 	struct membership membership; /* The latest in the sender's log; may be empty. */
 	struct bytes terms;	      /* The sender's encoded term history; may be empty. */
+	bool unchecked;		      /* Not every voter has compared the sender's disk with its mark yet. */
 };
 
 struct message_health {

@@ -218,6 +218,11 @@ static void on_watch(void *arg, uint64_t peer, bool watch)
 	host_members_watch(arg, peer, watch);
 }
 
+static bool on_disk_checked(void *arg, uint64_t peer)
+{
+	return probes_admit(arg, peer);
+}
+
 /* A driver's job on a thread that may block. */
 struct driver_job {
 	struct node *node;
@@ -290,6 +295,7 @@ const struct driver_owner hosted_callbacks = {
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
 	.watch = on_watch,
+	.disk_checked = on_disk_checked,
 	.block = on_block,
 };
 
