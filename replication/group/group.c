@@ -251,6 +251,9 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 	case GROUP_INSTALLED:
 		follower_installed(group, event, out);
 		break;
+	case GROUP_SEEDED:
+		follower_seeded(group, event, out);
+		break;
 	case GROUP_STATE_LOST:
 		recovery_begin(group, out);
 		break;

@@ -92,6 +92,7 @@ enum group_event_kind {
 	GROUP_STATE_LOST,   /* the disk turns out to lack votes or entries that were durable */
 	GROUP_POLLED,	    /* all other voters have answered a recovery poll */
 	GROUP_CONFLICT,	    /* the driver found that the leader's history contradicts this log */
+	GROUP_SEEDED,	    /* a replica with an empty log got the group's first state locally; uses `installed` */
 };
 struct group_event {
 	enum group_event_kind kind;
@@ -145,6 +146,7 @@ struct group_event {
 			uint64_t index, term, version_max;
 			struct membership membership;
 			bool failed;
+			bool campaign; /* GROUP_SEEDED: start the group's first election without waiting. */
 		} installed;
 		struct {
 			uint64_t to;

@@ -263,3 +263,18 @@ void follower_installed(struct group *group, const struct group_event *event, st
 	group->state_ticket = group->tickets;
 	group->ack_due = group->leader != 0 && group->role == GROUP_FOLLOWER;
 }
+
+/* The state that every log of this group starts from is committed by definition, so it is installed like a snapshot.
+ * Nobody leads in its term: while that is the current term there is no leader that a pre-vote would protect. */
+void follower_seeded(struct group *group, const struct group_event *event, struct group_effects *out)
+{
+	const uint64_t term = event->installed.term;
+	assert(group->last == 0);
+	if (group->term < term)
+		become_follower(group, term, 0, out);
+	follower_installed(group, event, out);
+	election_arm(group, false);
+	if (event->installed.campaign && group->term == term && may_campaign(group) &&
+		group->now_ns >= liveness_elections_from_ns(group->config.liveness))
+		election_campaign(group, CAMPAIGN_TRANSFER, out);
+}

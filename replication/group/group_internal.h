@@ -304,6 +304,7 @@ void follower_append(struct group *group, const struct group_event *event, struc
 void follower_acknowledge(struct group *group, struct group_effects *out);
 void follower_snapshot(struct group *group, const struct message *message, struct group_effects *out);
 void follower_installed(struct group *group, const struct group_event *event, struct group_effects *out);
+void follower_seeded(struct group *group, const struct group_event *event, struct group_effects *out);
 
 /* group_replication.c */
 void leader_start(struct group *group, struct group_effects *out);

@@ -3,6 +3,7 @@
  * replica on each of the same nodes; all of a shard to its neighbour.
  *
  *   split: BIRTH --> FENCE --> COPY --> CLOSE --- the switch ---> PURGE --> done
+ *   split in place (feature level 2):     SEAL --- the switch ---> PURGE in both shards --> done
  *   merge:           FENCE --> COPY --> CLOSE --- the switch, and the shard is gone: done
  *
  * In every map the shards of a policy cover all hashes once: up to the switch the new shard covers none, from there on
@@ -193,12 +194,15 @@ void meta_range_say(struct map_operation *operation)
 	case PHASE_COPY:
 		say(operation, TEXTS(keys.text, " keys are being copied to shard ", to.text));
 		return;
+	case PHASE_SEAL:
+		say(operation, TEXTS("starting shard ", to.text, " in place"));
+		return;
 	case PHASE_PURGE:
-		say(operation, TEXTS(keys.text, " keys moved to shard ", to.text));
+		say(operation, TEXTS(map_splits_in_place(operation) ? "the upper half of its" : keys.text,
+				       " keys moved to shard ", to.text));
 		return;
 	case PHASE_ABORT:
 	case PHASE_CLOSE:
-	case PHASE_SEAL:
 	case PHASE_WAIT:
 	case PHASE_NONE:
 		return;
@@ -323,4 +327,22 @@ void meta_range_drop_child(struct cluster_map *map, const struct map_operation *
 	assert(child);
 	assert(map_shard_empty(child));
 	remove_shard(map, child->id, operation->ended_us);
+}
+
+bool meta_split_timed_out(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	struct map_operation *operation = meta_operation(map, change->operation);
+	if (!operation || !map_splits_in_place(operation) || operation->phase != PHASE_SEAL ||
+		change->phase != PHASE_SEAL || change->shard != operation->shard_from || change->keys_found == 0)
+		return false;
+	result->id = operation->id;
+	*changed = true;
+	if (change->dry_run)
+		return true;
+	const bool aborted = meta_rebind_cancel(map, operation, change->now_us);
+	assert(aborted);
+	meta_range_stays(operation,
+		"the new shard did not reach a quorum in time; check its nodes with `domctl status`, then split again");
+	return true;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "server/replica/split_point.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);
 
@@ -249,6 +250,8 @@ static void driver_job_done(void *arg)
 	hosted->reading--;
 	job->done(job->arg);
 	free(job);
+	if (driver_split_stage(hosted->driver, 0) != SPLIT_NONE)
+		mover_soon(node);
 	node_touch(node, hosted);
 	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
 }
@@ -372,6 +375,10 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 	if (driver_awaits_durable(hosted->driver) && !list_linked(&hosted->writing))
 		list_push_back(&node->writing, &hosted->writing);
+	if (hosted->split.wake_index != 0 && driver_applied(hosted->driver) >= hosted->split.wake_index) {
+		hosted->split.wake_index = 0;
+		mover_soon(node);
+	}
 	if (erasure_goes_on(hosted))
 		node->erasure.next_ns = node->time.now_ns;
 	if (driver_needs_turn(hosted->driver) && !hosted->queued) {
@@ -419,6 +426,9 @@ enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool 
 		return status;
 	if (group != META_GROUP && !node_may_block(node))
 		return STATUS_BUSY;
+	if (split_is_child(node, group))
+		birth = NULL; /* S2: without a membership it can vote but not campaign, until it has the parent's state.
+			       */
 	hosted_options(node, group, replica, &options);
 	options.witness = witness;
 	options.state_lost = disk_loss_suspects(node, group);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "replication/group/hlc.h"
+#include "storage/engine/engine_checkpoint.h"
 #include "wire/codec.h"
 
 /* --- opening --------------------------------------------------------------------------------------------------------
@@ -205,6 +206,8 @@ enum status node_begin(struct node *node, const char **why)
 	memcpy(journal.cluster, node->identity.cluster, 16);
 
 	status = engine_shared_open(&engines, &node->engines);
+	if (status == STATUS_OK)
+		status = engine_checkpoint_remove_all(node->engines);
 	if (status != STATUS_OK) {
 		*why = "the shard engines' directory could not be opened";
 		return status;

@@ -54,6 +54,11 @@ void divergence_put_terms(const struct driver *driver, struct engine_batch *batc
 	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(TERMS_ROW), pack_result(&packer));
 }
 
+void divergence_delete_terms(struct engine_batch *batch)
+{
+	engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_text(TERMS_ROW));
+}
+
 /* The engine was opened or replaced. Records of the log above its applied index stay. */
 enum status divergence_load_terms(struct driver *driver)
 {

@@ -22,6 +22,7 @@ void divergence_restore(struct driver *driver, struct group_event *restored);
 void divergence_note_entry(struct driver *driver, const struct entry *entry, uint64_t previous_term);
 /* Adds the term history to a batch that applies entries up to `last_index`, if a term begins among them. */
 void divergence_put_terms(const struct driver *driver, struct engine_batch *batch, uint64_t last_index);
+void divergence_delete_terms(struct engine_batch *batch); /* For a state that begins another log. */
 enum status divergence_load_terms(struct driver *driver) MUST;
 
 /* Encodes the term history up to `last_index` into `out`, for replica `to`. Empty for a witness, which must not learn

@@ -16,6 +16,7 @@ extern const struct stories stories_leads;
 extern const struct stories stories_drains;
 extern const struct stories stories_bindings;
 extern const struct stories stories_ranges;
+extern const struct stories stories_split;
 extern const struct stories stories_erasure;
 extern const struct stories stories_snapshots;
 extern const struct stories stories_lives;

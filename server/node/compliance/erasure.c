@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "server/node/node_internal.h"
+#include "server/replica/split_point.h"
 #include "storage/disk.h"
 #include "storage/journal/journal.h"
 
@@ -357,6 +358,24 @@ static void clean_record(struct node *node, const struct hosted *hosted)
 	erasure->since_us = node->time.wall_us > (uint64_t)ago_us ? node->time.wall_us - (uint64_t)ago_us : 0;
 }
 
+/* Any cleaning of the child that is under way concerns its empty engine, and must not count. */
+bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent)
+{
+	if (!parent->clean.known)
+		clean_begin(node, parent);
+	child->clean = (struct cleanliness){ .known = true,
+		.since_ns = parent->clean.since_ns,
+		.within_s = parent->clean.within_s,
+		.clean_index = UINT64_MAX };
+	clean_record(node, child);
+	const bool others_dirty = node->erasure.dirty;
+	store(node);
+	const bool stored = !node->erasure.dirty;
+	node->erasure.dirty = others_dirty || !stored;
+	look_by(node, now_of(node));
+	return stored;
+}
+
 static void clean_ended(struct node *node, struct hosted *hosted)
 {
 	struct cleanliness *clean = &hosted->clean;
@@ -444,6 +463,12 @@ static void newcomer_look(struct node *node, struct hosted *hosted)
 	}
 }
 
+/* The checkpoint of a split keeps the files that a compaction has replaced. */
+static bool engine_clean(const struct hosted *hosted)
+{
+	return driver_erased(hosted->driver) && driver_split_stage(hosted->driver, 0) == SPLIT_NONE;
+}
+
 bool erasure_goes_on(const struct hosted *hosted)
 {
 	const struct cleanliness *clean = &hosted->clean;
@@ -451,7 +476,7 @@ bool erasure_goes_on(const struct hosted *hosted)
 	if (!clean->reclaim_queued && engine_reclaim_due(driver_engine(hosted->driver)))
 		return true;
 	if (clean->state == CLEANING_ENGINE)
-		return driver_erased(hosted->driver); /* another may begin */
+		return engine_clean(hosted); /* another may begin */
 	return clean->state == CLEANING_MARKED && clean->asking &&
 	       driver_applied(hosted->driver) >= clean->marked_index;
 }
@@ -550,7 +575,11 @@ static void look_at_hosted(struct node *node)
 			continue;
 		if (pressed(node, hosted))
 			driver_erase_urgently(hosted->driver);
-		if (driver_erased(hosted->driver))
+		if (driver_erased(hosted->driver) && pressed(node, hosted)) {
+			driver_split_discard(hosted->driver);
+			node_touch(node, hosted);
+		}
+		if (engine_clean(hosted))
 			hosted->clean.state = CLEANING_LOG_DONE;
 		else if (!driver_erase_deferred(hosted->driver))
 			compacting++;

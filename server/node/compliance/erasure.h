@@ -58,6 +58,9 @@ void erasure_end(struct node *node);
 /* Around a replica's removal: before, so that it is never forgotten; and when engine and log are told. */
 void erasure_leaving(struct node *node, const struct hosted *hosted);
 void erasure_left(struct node *node, uint64_t replica);
+/* Before `child` gets hard links to the files of `parent`: it takes over the deadline for what was deleted in them.
+ * Returns false, and must be called again, if that could not be stored. */
+bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *parent) MUST;
 void erasure_take_gone(struct node *node);	   /* the ledger has removals that did not come by node_unhost */
 bool erasure_owed(const struct node *node);	   /* replicas left, and are not known to be gone */
 bool erasure_goes_on(const struct hosted *hosted); /* what it waited for has come: a look is due */

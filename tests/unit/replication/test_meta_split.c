@@ -9,6 +9,14 @@
 
 #include "tests/unit/replication/meta_apply.h"
 
+/* A cluster at the feature level where splits copy their keys. */
+static struct cluster_map *copying(void)
+{
+	struct cluster_map *map = ruled();
+	map->feature_level = FEATURE_FIRST;
+	return map;
+}
+
 static struct meta_result split(struct cluster_map *map, uint64_t shard)
 {
 	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard, .now_us = 6000 };
@@ -58,7 +66,7 @@ static struct bytes key_in(char text[16], uint64_t first, uint64_t last)
 static void test_a_shard_is_split(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard parent = *shard_of(map, "default", 2), *to;
 	const uint64_t middle = parent.hash_first + (parent.hash_last - parent.hash_first) / 2 + 1;
 	char low[16], high[16];
@@ -129,7 +137,7 @@ static void test_a_shard_is_split(void **state)
 static void test_the_bounds_are_inside(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard *from = shard_of(map, "default", 0), *other = shard_of(map, "default", 1), *to;
 	const uint64_t hash = hash_key(bytes_text("k"));
 	struct map_operation operation = { .kind = OPERATION_SPLIT,
@@ -156,7 +164,7 @@ static void test_the_bounds_are_inside(void **state)
 static void test_nothing_to_copy(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const uint64_t first = shard_of(map, "eu", 0)->id;
 	uint64_t id = split(map, first).id;
 	step(map, id, PHASE_BIRTH, 0);
@@ -182,7 +190,7 @@ static void test_nothing_to_copy(void **state)
 static void test_neighbours_merge(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	/* As all are placed alike in an even cluster, or are moved first. */
 	uint64_t id = split(map, shard_of(map, "default", 3)->id).id;
 	steps(map, id, 5);
@@ -215,7 +223,7 @@ static void test_neighbours_merge(void **state)
 static void test_who_gives_up(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	uint64_t id = split(map, parent.id).id, child = map_operation_find(map, id)->shard_to;
 	step(map, id, PHASE_BIRTH, 0);
@@ -252,7 +260,7 @@ static void test_until_the_switch_it_is_cancelled(void **state)
 {
 	(void)state;
 	static const enum operation_phase phases[] = { PHASE_BIRTH, PHASE_FENCE, PHASE_COPY, PHASE_CLOSE };
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	for (unsigned at = 0; at < 4; at++) {
 		uint64_t id = split(map, parent.id).id, child = map_operation_find(map, id)->shard_to;
@@ -289,7 +297,7 @@ static void test_until_the_switch_it_is_cancelled(void **state)
 static void test_a_shard_goes_while_it_moves(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	uint64_t id = split(map, parent.id).id;
 	struct change drain = {
@@ -311,7 +319,7 @@ static void test_a_shard_goes_while_it_moves(void **state)
 static void test_a_shard_goes_while_it_is_to_come_back(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const struct map_shard parent = *shard_of(map, "eu", 1);
 	uint64_t id = split(map, parent.id).id;
 	struct change drain = {
@@ -335,7 +343,7 @@ static void test_a_shard_goes_while_it_is_to_come_back(void **state)
 static void test_what_stands_against_it(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	const uint64_t a = shard_of(map, "eu", 0)->id, c = shard_of(map, "eu", 2)->id,
 		       other = shard_of(map, "default", 0)->id;
 	assert_refused(split(map, 4242), STATUS_NOT_FOUND, "4242");
@@ -375,7 +383,7 @@ static void test_what_stands_against_it(void **state)
 static void test_not_on_the_same_nodes(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	steps(map, split(map, shard_of(map, "eu", 0)->id).id, 0);
 	const struct map_shard *a = shard_of(map, "eu", 0), *b = shard_of(map, "eu", 1);
 	struct change place = { .kind = CHANGE_SHARD_PLACE, .shard = b->id, .replica_count = a->wanted_count };
@@ -405,7 +413,7 @@ static void test_not_on_the_same_nodes(void **state)
 static void test_there_is_an_end_to_it(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = copying();
 	struct meta_result result;
 	uint64_t id = shard_of(map, "default", 0)->id;
 	/* One shard, halved again and again. */
@@ -449,6 +457,82 @@ static void test_there_is_an_end_to_it(void **state)
 	free(map);
 }
 
+static struct meta_result report(
+	struct cluster_map *map, uint64_t id, uint64_t shard, enum operation_phase phase, bool failed)
+{
+	struct change change = { .kind = CHANGE_MOVE_REPORT,
+		.shard = shard,
+		.operation = id,
+		.phase = (uint8_t)phase,
+		.keys_found = failed };
+	return apply(map, &change);
+}
+
+static void test_a_shard_is_split_in_place(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	const struct map_shard parent = *shard_of(map, "default", 2);
+	const uint64_t id = split(map, parent.id).id;
+	const struct map_operation *operation = map_operation_find(map, id);
+	char low[16], high[16];
+	struct bytes below = key_in(low, parent.hash_first, operation->hash_first - 1);
+	struct bytes above = key_in(high, operation->hash_first, parent.hash_last);
+	assert_true(map_splits_in_place(operation) && map_operation_fences(operation));
+	assert_false(map_operation_has(map, operation, below));
+	/* Only the child can say that it is ready. */
+	assert_refused(report(map, id, parent.id, PHASE_SEAL, false), STATUS_INVALID, "does not expect");
+	assert_int_equal(map_shard_of(map, parent.policy, above)->id, parent.id);
+	assert_int_equal(report(map, id, operation->shard_to, PHASE_SEAL, false).status, STATUS_OK);
+	assert_int_equal(map_shard_of(map, parent.policy, above)->id, operation->shard_to);
+	assert_int_equal(map_shard_of(map, parent.policy, below)->id, parent.id);
+	/* A timeout that comes after the switch changes nothing. */
+	const uint64_t epoch = map->epoch;
+	assert_int_equal(report(map, id, parent.id, PHASE_SEAL, true).status, STATUS_OK);
+	assert_int_equal(map->epoch, epoch);
+	/* Both shards purge, each the other's half. */
+	assert_true(map_operation_has(map, operation, below) && map_operation_has(map, operation, above));
+	assert_true(map_moves_under(map, map_shard_find(map, operation->shard_to), bytes_text("")));
+	assert_int_equal(report(map, id, parent.id, PHASE_PURGE, false).status, STATUS_OK);
+	assert_true(map_operation_awaits(operation, operation->shard_to));
+	assert_int_equal(report(map, id, operation->shard_to, PHASE_PURGE, false).status, STATUS_OK);
+	assert_int_equal(operation->state, OPERATION_DONE);
+	free(map);
+}
+
+static void test_a_split_in_place_times_out_or_is_cancelled(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	const struct map_shard parent = *shard_of(map, "eu", 1);
+	for (unsigned cancelled = 0; cancelled < 2; cancelled++) {
+		const uint64_t id = split(map, parent.id).id;
+		const struct map_operation *operation = map_operation_find(map, id);
+		assert_int_equal(
+			(cancelled ? cancel(map, id) : report(map, id, parent.id, PHASE_SEAL, true)).status, STATUS_OK);
+		assert_int_equal(operation->state, OPERATION_FAILED);
+		assert_int_equal(operation->cancelled, cancelled);
+		assert_non_null(strstr(operation->text, cancelled ? "cancelled" : "quorum"));
+		assert_false(map_operation_fences(operation));
+		/* The child's report comes too late. */
+		assert_int_equal(report(map, id, operation->shard_to, PHASE_SEAL, false).status, STATUS_OK);
+		assert_null(map_shard_find(map, operation->shard_to));
+		assert_int_equal(map_shard_find(map, parent.id)->hash_last, parent.hash_last);
+	}
+	free(map);
+}
+
+static void test_a_copying_split_outlives_the_upgrade(void **state)
+{
+	(void)state;
+	struct cluster_map *map = copying();
+	const uint64_t id = split(map, shard_of(map, "eu", 1)->id).id;
+	map->feature_level = FEATURE_SPLIT_IN_PLACE;
+	steps(map, id, 3);
+	assert_false(map_splits_in_place(map_operation_find(map, id)));
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -463,6 +547,9 @@ int main(void)
 		cmocka_unit_test(test_what_stands_against_it),
 		cmocka_unit_test(test_not_on_the_same_nodes),
 		cmocka_unit_test(test_there_is_an_end_to_it),
+		cmocka_unit_test(test_a_shard_is_split_in_place),
+		cmocka_unit_test(test_a_split_in_place_times_out_or_is_cancelled),
+		cmocka_unit_test(test_a_copying_split_outlives_the_upgrade),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

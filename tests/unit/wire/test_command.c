@@ -198,6 +198,26 @@ static void test_a_range_is_one(void **state)
 	assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_CORRUPT);
 }
 
+static void test_a_split_fence_leaves_a_lower_half(void **state)
+{
+	(void)state;
+	struct command command = { .kind = COMMAND_FENCE, .range = true, .hash_first = 5, .hash_last = 9 }, decoded;
+	uint8_t data[256];
+	assert_false(command_is_split(bytes_of(data, encode(&command, data, sizeof(data)))));
+	command.split = true;
+	struct bytes body = bytes_of(data, encode(&command, data, sizeof(data)));
+	assert_true(command_is_split(body));
+	assert_false(command_is_split(bytes_of(data, 2)));
+	assert_int_equal(command_decode(body, &decoded), STATUS_OK);
+	assert_true(decoded.split);
+	command.hash_first = 0;
+	assert_int_equal(
+		command_decode(bytes_of(data, encode(&command, data, sizeof(data))), &decoded), STATUS_CORRUPT);
+	command.range = false;
+	assert_int_equal(
+		command_decode(bytes_of(data, encode(&command, data, sizeof(data))), &decoded), STATUS_CORRUPT);
+}
+
 static void test_largest(void **state)
 {
 	(void)state;
@@ -323,6 +343,7 @@ int main(void)
 		cmocka_unit_test(test_refusals),
 		cmocka_unit_test(test_lives),
 		cmocka_unit_test(test_a_range_is_one),
+		cmocka_unit_test(test_a_split_fence_leaves_a_lower_half),
 		cmocka_unit_test(test_largest),
 		cmocka_unit_test(test_rows),
 		cmocka_unit_test(test_records),

@@ -1,0 +1,44 @@
+/* The replicas' part of an in-place split (docs/internals/split.md). A parent replica checkpoints its engine at the
+ * index of the split's fence; the node then turns that checkpoint into the first state of its child replica.
+ *
+ *   NONE --fence applied--> FLUSHING --> LINKING --> LINKED --prepare--> EDITING --> READY --seed--> NONE
+ *
+ * The parent applies nothing while FLUSHING or LINKING. Any failure or timeout leads back to NONE, and the child then
+ * needs a snapshot. Runs on the event loop; LINKING and EDITING are jobs on the block pool. */
+#ifndef DOMICILE_SERVER_REPLICA_SPLIT_POINT_H
+#define DOMICILE_SERVER_REPLICA_SPLIT_POINT_H
+
+#include "server/replica/group_driver.h"
+
+struct entry;
+
+enum split_stage { SPLIT_NONE = 0, SPLIT_FLUSHING, SPLIT_LINKING, SPLIT_LINKED, SPLIT_EDITING, SPLIT_READY };
+
+struct split_point {
+	enum split_stage stage;
+	struct command fence;	    /* The fence that was applied. */
+	uint64_t index;		    /* Its log index, and the child's log base. */
+	uint64_t deadline_ns;	    /* End of the pause in applying, and after that of the checkpoint's lifetime. */
+	bool paused;		    /* The parent applies nothing. */
+	struct engine_batch *edits; /* The child's own rows, while EDITING. */
+	enum status job_status;	    /* Written by the pool thread. */
+};
+
+/* For the node, on the parent's driver. */
+enum split_stage driver_split_stage(const struct driver *parent, uint64_t operation); /* Operation 0 means any. */
+/* The stage must be LINKED. `members` are the child group's first members. */
+void driver_split_prepare(struct driver *parent, struct driver *child, const struct membership *members);
+/* The stage must be READY, the child must be empty, and no job may use the child's engine. */
+void driver_split_seed(struct driver *parent, struct driver *child, struct node_time time);
+void driver_split_discard(struct driver *parent); /* Does nothing while a job runs. */
+/* The replica has no state, no log and no incoming snapshot, and could hold data. */
+bool driver_is_empty(const struct driver *driver);
+
+/* For the rest of the driver. */
+bool split_point_ends_batch(const struct entry *entry, struct bytes body);
+enum status split_point_admit(const struct driver *driver, const struct command *fence);
+void split_point_reached(struct driver *driver, const struct command *fence);
+void split_point_expired(struct driver *driver);
+uint64_t split_point_deadline(const struct driver *driver);
+
+#endif
