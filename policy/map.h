@@ -339,6 +339,12 @@ bool map_operation_has(const struct cluster_map *map, const struct map_operation
 bool map_operation_awaits(const struct map_operation *operation, uint64_t shard);
 /* A running OPERATION_SPLIT or MERGE wants its hashes fenced in this shard. */
 bool map_operation_fences_range(const struct map_operation *operation, uint64_t shard);
+/* A split that does not copy, unless it failed: PHASE_SEAL until the switch, then PHASE_PURGE in both shards. */
+static inline bool map_splits_in_place(const struct map_operation *operation)
+{
+	return operation->kind == OPERATION_SPLIT &&
+	       (operation->phase == PHASE_SEAL || (operation->phase == PHASE_PURGE && operation->steps == 2));
+}
 /* Of a fenced range no hash is the shard's (NULL: it is gone) any more: the fence stays, for who has an old map. */
 bool map_range_moved(const struct map_shard *shard, uint64_t hash_first, uint64_t hash_last);
 /* Whether a running OPERATION_BINDING moves this key of `policy`, while the binding is not yet switched, and where to.

@@ -37,6 +37,8 @@ static bool runs(const struct map_operation *operation)
 bool map_operation_has(const struct cluster_map *map, const struct map_operation *operation, struct bytes key)
 {
 	assert(operation_moves_keys(operation->kind));
+	if (map_splits_in_place(operation) && operation->phase == PHASE_PURGE)
+		return true; /* Each shard has the other's rows. */
 	if (operation_of_range(operation->kind))
 		return hash_within(hash_key(key), operation->hash_first, operation->hash_last);
 	if (operation->exact)

@@ -9,6 +9,7 @@
 
 enum { COMMAND_VERSION = 3 };
 enum { FLAG_RETRY = 1 << 0, FLAG_EXACT = 1 << 1, FLAG_RANGE = 1 << 2, FLAG_LIFE = 1 << 3, FLAG_EXPIRES = 1 << 4 };
+enum { FLAG_SPLIT = 1 << 7 }; /* FEATURE_SPLIT_IN_PLACE */
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -27,7 +28,7 @@ static uint8_t flags_of(uint8_t kind)
 		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES;
 	if (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT)
 		return FLAG_RETRY;
-	return kind == COMMAND_FENCE ? FLAG_EXACT | FLAG_RANGE : 0;
+	return kind == COMMAND_FENCE ? FLAG_EXACT | FLAG_RANGE | FLAG_SPLIT : 0;
 }
 
 static bool command_moves(uint8_t kind)
@@ -170,7 +171,7 @@ static int flags_set(const struct command *command)
 {
 	return (command->retry ? FLAG_RETRY : 0) | (command->exact ? FLAG_EXACT : 0) |
 	       (command->range ? FLAG_RANGE : 0) | (command->life_us != 0 ? FLAG_LIFE : 0) |
-	       (command->expires_us != 0 ? FLAG_EXPIRES : 0);
+	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0);
 }
 
 void command_encode(const struct command *command, struct packer *packer)
@@ -239,6 +240,14 @@ static void fence_decode(struct unpacker *unpacker, struct command *command)
 	} else {
 		command->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	}
+	if (command->split && command->hash_first == 0) /* Not a range, or one that leaves the parent nothing. */
+		unpacker->bad = true;
+}
+
+bool command_is_split(struct bytes body)
+{
+	const uint8_t *head = body.data;
+	return body.size >= 3 && head[1] == COMMAND_FENCE && (head[2] & FLAG_SPLIT) != 0;
 }
 
 enum status command_decode(struct bytes body, struct command *command)
@@ -259,6 +268,7 @@ enum status command_decode(struct bytes body, struct command *command)
 	command->retry = flags & FLAG_RETRY;
 	command->exact = flags & FLAG_EXACT;
 	command->range = flags & FLAG_RANGE;
+	command->split = flags & FLAG_SPLIT;
 	command->map_epoch = unpack_u64(&unpacker);
 	if (command_is_write(kind))
 		write_decode(&unpacker, flags, command);

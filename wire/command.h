@@ -42,6 +42,7 @@ struct command {
 		       * INHERIT:   from here on no record proves nothing */
 	bool exact;   /* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
 	bool range;   /* FENCE: it is the keys of hash_first..hash_last */
+	bool split;   /* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
 	uint64_t client, sequence, low_water;
 	uint64_t map_epoch; /* of the map by which the proposer judged it */
 	uint64_t version;   /* CAS: expected, 0 = absent. ADOPT, CLOSE: no version there is above it */
@@ -80,6 +81,8 @@ bool command_record_add(struct packer *packer, const struct command_record *reco
 bool command_record_next(struct unpacker *records, struct command_record *record);
 /* How many keys a body writes at most. */
 uint32_t command_rows(struct bytes body);
+/* The body claims to be a FENCE with `split`; it is not validated. */
+bool command_is_split(struct bytes body);
 
 /* A body carries the fields of its kind only: client, sequence, low_water and retry for writes, key for those of one,
  * value and life or end for PUT, CAS and TXN, version for CAS, key for EXPIRE, operation for FENCE and UNFENCE, exact

@@ -88,6 +88,9 @@ void meta_range_say(struct map_operation *operation);			 /* what its phase is ab
 void meta_range_stays(struct map_operation *operation, const char *why); /* ... that it came to nothing */
 /* From the next epoch on its hashes are where they were to go. */
 void meta_range_switch(struct cluster_map *map, const struct map_operation *operation, uint64_t now_us);
+/* Handles a move report by which the parent of an in-place split gives up. Returns false for any other report. */
+bool meta_split_timed_out(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
 /* Of a split that has ended in vain. */
 void meta_range_drop_child(struct cluster_map *map, const struct map_operation *operation);
 

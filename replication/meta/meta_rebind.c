@@ -64,7 +64,9 @@ void meta_rebind_begin(struct cluster_map *map, struct map_operation *operation,
 
 void meta_range_begin(struct cluster_map *map, struct map_operation *operation)
 {
-	if (operation->kind == OPERATION_SPLIT)
+	if (operation->kind == OPERATION_SPLIT && map_feature(map, FEATURE_SPLIT_IN_PLACE))
+		phase_begin(map, operation, PHASE_SEAL, operation->targets);
+	else if (operation->kind == OPERATION_SPLIT)
 		phase_begin(map, operation, PHASE_BIRTH, operation->targets);
 	else
 		phase_begin(map, operation, PHASE_FENCE, operation->sources);
@@ -357,6 +359,11 @@ static void range_phase_end(struct cluster_map *map, struct map_operation *opera
 			end(operation, OPERATION_DONE, now_us);
 		}
 		break;
+	case PHASE_SEAL: /* in place */
+		meta_range_switch(map, operation, now_us);
+		phase_begin(map, operation, PHASE_PURGE, operation->sources);
+		meta_operation_add_shard(operation, operation->shard_to);
+		break;
 	case PHASE_PURGE:
 		end(operation, OPERATION_DONE, now_us);
 		break;
@@ -364,7 +371,6 @@ static void range_phase_end(struct cluster_map *map, struct map_operation *opera
 		end(operation, OPERATION_FAILED, now_us);
 		break;
 	case PHASE_WAIT:
-	case PHASE_SEAL:
 	case PHASE_NONE:
 		assert(false); /* of bindings only */
 	}
@@ -482,6 +488,8 @@ bool meta_apply_move_report(
 	if (change->phase < PHASE_COPY && change->phase != PHASE_BIRTH)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("the move report has an invalid phase"),
 			TEXTS("report the operation's current phase"));
+	if (meta_split_timed_out(map, change, result, changed))
+		return true;
 	operation = reported(map, change, (enum operation_phase)change->phase, result, &good);
 	*changed = operation != NULL;
 	if (!operation || change->dry_run)

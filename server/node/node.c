@@ -322,7 +322,7 @@ static void group_received(struct node *node, uint64_t from, const struct messag
 		node->dropped++;
 		return;
 	}
-	if (!residency_receive(node, hosted, from, message))
+	if (!residency_receive(node, hosted, from, message) || split_defers(node, hosted, from, message))
 		return;
 	node_ledger_snapshot(node, hosted, from, message, false);
 	if (message->kind == MESSAGE_FORWARD)

@@ -20,6 +20,7 @@
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/placement/rtt.h"
+#include "server/node/placement/split.h"
 #include "server/node/telemetry/trace.h"
 #include "storage/identity.h"
 
@@ -70,6 +71,7 @@ struct hosted {
 	uint64_t copies_index; /* of the membership that the next is of */
 	uint32_t copies;       /* that a commit takes at least; 0: not computed yet */
 	struct leading leading;
+	struct split_progress split;
 	struct lag_samples lag;
 	struct cleanliness clean;
 	struct rebind rebind;

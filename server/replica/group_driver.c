@@ -366,6 +366,7 @@ void driver_expired(struct driver *driver, struct node_time time)
 	if (!driver->failed &&
 		(driver_flush_deadline(driver) <= time.now_ns || driver_erase_deadline(driver) <= time.now_ns))
 		driver_log_trim(driver, time);
+	split_point_expired(driver);
 	driver_expire_arm(driver, time);
 }
 
@@ -400,6 +401,8 @@ uint64_t driver_deadline(const struct driver *driver)
 		deadline = polling_deadline(driver);
 	if (divergence_deadline(driver) < deadline)
 		deadline = divergence_deadline(driver);
+	if (split_point_deadline(driver) < deadline)
+		deadline = split_point_deadline(driver);
 	if (reseed < deadline)
 		deadline = reseed;
 	if (expire < deadline)
@@ -625,6 +628,7 @@ void driver_set_journal(struct driver *driver, struct journal *journal)
 
 static void driver_end(struct driver *driver)
 {
+	driver_split_discard(driver);
 	driver_flush_drop(driver);
 	driver_erase_drop(driver);
 	expiry_page_release(&driver->expiring.page);

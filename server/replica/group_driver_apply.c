@@ -316,7 +316,9 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
 		return expire_apply(driver, apply, at);
 	if (command->kind == COMMAND_FENCE) {
-		at->outcome.status = state_fence(driver, apply->batch, command, buffer_bytes(at->body));
+		at->outcome.status = command->split ? split_point_admit(driver, command) : STATUS_OK;
+		if (at->outcome.status == STATUS_OK)
+			at->outcome.status = state_fence(driver, apply->batch, command, buffer_bytes(at->body));
 		return driver->failed ? at->outcome.status : STATUS_OK;
 	}
 	if (command->kind == COMMAND_UNFENCE) {
@@ -429,6 +431,8 @@ static enum status apply_gather(struct driver *driver, struct apply *apply, uint
 			return status;
 		size += at->entry.size;
 		apply->count++;
+		if (split_point_ends_batch(&at->entry, buffer_bytes(at->body)))
+			break;
 	}
 	return STATUS_OK;
 }
@@ -502,6 +506,8 @@ static void apply_report(struct driver *driver, struct apply *apply)
 	for (uint32_t i = 0; i < apply->count; i++) {
 		struct applying *at = &apply->at[i];
 		at->outcome.key = key_that_differs(at);
+		if (at->command.split && at->outcome.status == STATUS_OK)
+			split_point_reached(driver, &at->command);
 		bool fence = at->command.kind >= COMMAND_FENCE;
 		if (fence && at->outcome.status == STATUS_OK)
 			driver->owner->fenced(driver->owner->arg, driver, &at->command);
@@ -541,7 +547,7 @@ static void apply_batch(struct driver *driver)
 bool driver_applicable(const struct driver *driver)
 {
 	return driver->applied < driver->commit && !driver->prefetch.job && !driver->apply_stalled &&
-	       !driver->flush.restore_due && !driver->reseed.running;
+	       !driver->flush.restore_due && !driver->reseed.running && !driver->split.paused;
 }
 
 enum status driver_apply_again(struct driver *driver, uint64_t upto)

@@ -36,6 +36,7 @@
 #include "server/replica/polling.h"
 #include "server/replica/prefetch.h"
 #include "server/replica/snapshot_internal.h"
+#include "server/replica/split_point.h"
 #include "wire/codec.h"
 
 enum {
@@ -261,6 +262,7 @@ struct driver {
 
 	struct polling *polling; /* NULL unless the replica is recovering. */
 	struct divergence divergence;
+	struct split_point split;
 };
 
 static inline bool driver_is_meta(const struct driver *driver)
@@ -381,6 +383,7 @@ void state_put_mark(struct driver *driver, struct engine_batch *batch);
 void state_put_membership(struct engine_batch *batch, const struct membership *membership);
 enum status state_fence(
 	struct driver *driver, struct engine_batch *batch, const struct command *command, struct bytes body) MUST;
+void state_put_fence(struct engine_batch *batch, const struct command *range_fence);
 void state_put_move(struct driver *driver, struct engine_batch *batch);
 void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation);
 bool state_key_fenced(const struct driver *driver, struct bytes key);

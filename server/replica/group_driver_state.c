@@ -157,6 +157,17 @@ enum status state_fence(
 	return STATUS_OK;
 }
 
+void state_put_fence(struct engine_batch *batch, const struct command *range_fence)
+{
+	uint8_t key[FENCE_KEY_SIZE], row[ROW_SIZE_MAX];
+	struct packer packer;
+	pack_init(&packer, row, sizeof(row));
+	command_encode(range_fence, &packer);
+	assert(!packer.overflow);
+	fence_key(key, range_fence->operation);
+	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)), pack_result(&packer));
+}
+
 void state_unfence(struct driver *driver, struct engine_batch *batch, uint64_t operation)
 {
 	uint32_t at = fence_find(driver, operation);

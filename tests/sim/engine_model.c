@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "base/pack.h"
 #include "storage/disk.h"
+#include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_snapshot.h"
 
@@ -35,7 +36,8 @@ struct stored {
 	size_t stale_count, stale_marked; /* the first so many */
 	struct buffer *label;
 	struct engine *open;
-	bool damaged; /* until another state is installed */
+	bool damaged;		   /* until another state is installed */
+	struct stored *checkpoint; /* NULL if there is none. It is on no shelf. */
 };
 
 struct shelf { /* one data directory */
@@ -44,6 +46,7 @@ struct shelf { /* one data directory */
 	struct list engines, installs;
 	uint64_t generation; /* +1 with each crash: handles of before are dead */
 	int failing;
+	bool links_fail;
 };
 
 struct engine_shared {
@@ -316,8 +319,19 @@ static void stored_flush(struct stored *stored, struct table *table)
 	table_unref(old);
 }
 
+static void checkpoint_free(struct stored *of)
+{
+	if (of->checkpoint == NULL)
+		return;
+	stale_forget(of->checkpoint);
+	table_unref(of->checkpoint->flushed);
+	free(of->checkpoint);
+	of->checkpoint = NULL;
+}
+
 static void stored_free(struct stored *stored)
 {
+	checkpoint_free(stored);
 	list_remove(&stored->link);
 	stale_forget(stored);
 	table_unref(stored->flushed);
@@ -396,7 +410,9 @@ size_t engine_model_stale(const char *dir, uint64_t id, bool mark)
 
 	if (stored != NULL && mark)
 		stored->stale_marked = stored->stale_count;
-	return stored == NULL ? 0 : stored->stale_marked;
+	if (stored == NULL)
+		return 0;
+	return stored->stale_marked + (stored->checkpoint == NULL ? 0 : stored->checkpoint->stale_marked);
 }
 
 void engine_model_fail(const char *dir, int status)
@@ -534,6 +550,7 @@ enum status engine_remove(struct engine_shared *shared, uint64_t id)
 	if (stored == NULL)
 		return STATUS_NOT_FOUND;
 	assert(stored->open == NULL);
+	assert(stored->checkpoint == NULL);
 	stored_free(stored);
 	return STATUS_OK;
 }
@@ -858,6 +875,92 @@ bool engine_shared_flush_wanted(struct engine_shared *shared)
 bool engine_full(const struct engine *engine)
 {
 	return engine->dirty > 8 * engine->shared->write_buffer_size;
+}
+
+void engine_model_links_fail(const char *dir, bool fail)
+{
+	shelf_of(dir)->links_fail = fail;
+}
+
+enum status engine_checkpoint_begin(struct engine *engine)
+{
+	return engine->damaged ? STATUS_CORRUPT : STATUS_OK;
+}
+
+/* Hard links share the deleted rows and the damage too. */
+enum status engine_checkpoint_run(struct engine *engine)
+{
+	if (dead(engine->shared))
+		return STATUS_OK;
+	struct stored *of = stored_find(engine->shared->shelf, engine->id);
+	checkpoint_free(of);
+	if (engine->shared->shelf->links_fail)
+		return STATUS_IO;
+	struct stored *links = of->checkpoint = must(calloc(1, sizeof(*links)));
+	links->flushed = table_ref(of->flushed);
+	links->damaged = of->damaged;
+	links->stale = must(calloc(of->stale_count + 1, sizeof(struct row *)));
+	links->stale_marked = of->stale_marked;
+	for (; links->stale_count < of->stale_count; links->stale_count++) {
+		links->stale[links->stale_count] = of->stale[links->stale_count];
+		links->stale[links->stale_count]->refs++;
+	}
+	return STATUS_OK;
+}
+
+void engine_checkpoint_end(struct engine *engine)
+{
+	(void)engine;
+}
+
+enum status engine_checkpoint_edit(
+	struct engine_shared *shared, uint64_t id, const struct engine_batch *batch, uint64_t index, uint64_t term)
+{
+	if (dead(shared))
+		return STATUS_OK;
+	struct table **table = &stored_find(shared->shelf, id)->checkpoint->flushed;
+	if ((*table)->index != index)
+		return STATUS_CONFLICT;
+	table_own(table);
+	for (size_t i = 0; i < batch->count; i++) {
+		if (batch->operations[i].deletes)
+			table_delete(*table, row_key(batch->operations[i].row));
+		else
+			table_put(*table, batch->operations[i].row);
+	}
+	(*table)->term = term;
+	return STATUS_OK;
+}
+
+enum status engine_checkpoint_install(struct engine_shared *shared, uint64_t id, uint64_t to)
+{
+	assert(!dead(shared));
+	struct stored *of = stored_find(shared->shelf, id), *target = stored_find(shared->shelf, to);
+	assert(target->open == NULL);
+	stale_forget(target);
+	table_unref(target->flushed);
+	target->flushed = of->checkpoint->flushed;
+	target->damaged = of->checkpoint->damaged;
+	target->stale = of->checkpoint->stale;
+	target->stale_count = of->checkpoint->stale_count;
+	target->stale_marked = of->checkpoint->stale_marked;
+	free(of->checkpoint);
+	of->checkpoint = NULL;
+	return STATUS_OK;
+}
+
+enum status engine_checkpoint_remove(struct engine_shared *shared, uint64_t id)
+{
+	if (!dead(shared))
+		checkpoint_free(stored_find(shared->shelf, id));
+	return STATUS_OK;
+}
+
+enum status engine_checkpoint_remove_all(struct engine_shared *shared)
+{
+	for (struct list *at = shared->shelf->engines.next; at != &shared->shelf->engines; at = at->next)
+		checkpoint_free(LIST_ENTRY(at, struct stored, link));
+	return STATUS_OK;
 }
 
 enum status engine_reopen(struct engine *engine)

@@ -23,7 +23,8 @@ void engine_model_fail(const char *dir, int status);
 /* Something that was flushed of one engine under dir is not any more what was written: sooner or later a call meets it.
  * False: nothing is there. */
 bool engine_model_damage(const char *dir, struct prng *prng);
-bool engine_model_damaged(void); /* some engine anywhere, found or not */
+bool engine_model_damaged(void);			  /* some engine anywhere, found or not */
+void engine_model_links_fail(const char *dir, bool fail); /* Whether checkpoints under dir fail from now on. */
 /* From now on one read in so many finds nothing in the cache; 0: none. */
 void engine_model_cold(unsigned one_in);
 /* Limits snapshot chunks to about `size` bytes, so that small shards need many; 0 removes the limit. */

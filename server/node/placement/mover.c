@@ -355,7 +355,7 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 	}
 	if (!fence_shard(node, hosted, shard) || !unfence(node, hosted))
 		settled = false;
-	if (!rebind_run(node, hosted, shard))
+	if (!(map_shard_empty(shard) && split_is_child(node, shard->id)) && !rebind_run(node, hosted, shard))
 		settled = false;
 	lead = leading_wanted(node, hosted, shard);
 	if (lead.waits)
@@ -790,6 +790,8 @@ void mover_run(struct node *node)
 		if (driver_leads(hosted->driver) && !move_shard(node, hosted, shard))
 			settled = false;
 	}
+	if (!split_run(node))
+		settled = false;
 	if (!node->failed && !leave_gone(node))
 		settled = false;
 	if (node->meta != NULL && driver_leads(node->meta->driver) && !move_meta(node))

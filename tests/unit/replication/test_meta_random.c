@@ -113,6 +113,8 @@ static uint64_t shard_works(const struct cluster_map *map, struct store *store, 
 		struct bytes key = bytes_text(keys[i]);
 		uint64_t *row = row_in(store, shard->id, i);
 		const struct map_shard *to = NULL;
+		if (map_splits_in_place(operation) && operation->phase == PHASE_SEAL)
+			*row = *row_in(store, operation->shard_from, i);
 		if (*row == 0 || !map_operation_has(map, operation, key))
 			continue;
 		enum map_move move = operation->phase == PHASE_COPY
