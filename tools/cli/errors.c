@@ -176,7 +176,8 @@ const struct error_code error_codes[] = {
 		"residency counter is not 0. Run `domctl status details`." },
 	{ "DOM-S002", EXIT_CHECK, "measured round trips differ from the configured ones",
 		"In twelve attempts, the demo's proxy could not keep round-trip times within 2% + 0.3 ms of\n"
-		"their targets. Retry when the machine is less busy." },
+		"their targets. This is a warning: the demo continues. For accurate latencies, retry when the\n"
+		"machine is less busy." },
 	{ "DOM-S003", EXIT_CHECK, "certificate check failed",
 		"The certificate has expired, expires soon, or does not have the expected names." },
 	{ "DOM-S004", EXIT_CHECK, "the demo found misplaced or missing data",

@@ -163,13 +163,7 @@ static void show_pair(const struct demo *demo, const struct pair *pair)
 		paint(stdout, PAINT_OFF));
 }
 
-/* The tour shows figures that rest on the round trips. A command is run whatever they are. */
-static bool insists(const struct demo *demo)
-{
-	return demo->invocation->separator == demo->invocation->argument_count;
-}
-
-static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32_t count, uint32_t attempts)
+static void show_matrix(const struct demo *demo, const struct pair *pairs, uint32_t count, uint32_t attempts)
 {
 	bool all = true, between = true;
 
@@ -188,10 +182,10 @@ static int show_matrix(const struct demo *demo, const struct pair *pairs, uint32
 		fflush(stdout);
 	}
 	/* Inside a region a busy machine alone puts them off: that is shown, and no more. */
-	if (!between && insists(demo))
-		return fail(demo->invocation, "DOM-S002", "the round trips between regions are not as configured",
-			"retry when this machine is less busy", "more than 2%% + 0.3 ms off in %u attempts", attempts);
-	return EXIT_OK;
+	if (!between)
+		fputs("warning: round trips between regions are not as configured, probably because this machine is "
+		      "busy; expect higher latencies (DOM-S002)\n",
+			stderr);
 }
 
 int demo_measure(struct demo *demo)
@@ -225,7 +219,9 @@ int demo_measure(struct demo *demo)
 		demo->measured.us[pairs[i].from][pairs[i].to] = pairs[i].measured_us;
 		demo->measured.us[pairs[i].to][pairs[i].from] = pairs[i].measured_us;
 	}
-	return code == EXIT_OK ? show_matrix(demo, pairs, count, attempts) : code;
+	if (code == EXIT_OK)
+		show_matrix(demo, pairs, count, attempts);
+	return code;
 }
 
 /* --- latencies --------------------------------------------------------------------------------------- */
