@@ -49,9 +49,9 @@ DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
 	libjemalloc-dev=pc:jemalloc libcurl4-openssl-dev=pc:libcurl
 # What `make test` needs besides.
 QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove mold=cmd:mold \
-	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps
+	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps g++=cmd:g++
 # What only the checks and tests need, also other people's programs that Domicile is held against.
-TEST_DEPS := git=cmd:git patch=cmd:patch g++=cmd:g++ ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
+TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
 	clang-tidy=cmd:clang-tidy shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
 	clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
 	python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark \
@@ -91,7 +91,7 @@ check-purity: $(call objects,$(PURE_SOURCES))
 
 .PHONY: check-header
 check-header:
-	$(Q)tests/checks/header
+	$(Q)tests/checks/header $(CC)
 
 check-asserts:
 	$(Q)tests/checks/asserts $(FORMAT_FILES)
