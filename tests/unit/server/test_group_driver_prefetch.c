@@ -112,6 +112,17 @@ static void lead_from_cold(void)
 	assert_true(driver_leads(cold_driver()));
 }
 
+/* Leaves job 0 holding a page of the expiry index that lists the key. */
+static void hold_page_with(const char *key)
+{
+	lead_from_cold();
+	cluster.owners[COLD].block = hold;
+	put_row(key, 100);
+	cluster.time.wall_us += 1000; /* Rounding would otherwise fire the timer just before the key is due. */
+	cluster_run(&cluster, 300);
+	assert_int_equal(job_count, 1);
+}
+
 static void test_apply_waits_for_cold_rows(void **state)
 {
 	(void)state;
@@ -152,11 +163,7 @@ static void test_apply_waits_for_cold_rows(void **state)
 static void test_a_key_written_during_a_page_expires(void **state)
 {
 	(void)state;
-	lead_from_cold();
-	cluster.owners[COLD].block = hold;
-	put_row("first", 100);
-	cluster_run(&cluster, 300);
-	assert_int_equal(job_count, 1);
+	hold_page_with("first");
 	assert_int_equal(find(engine_get, "first"), STATUS_OK);
 	put_row("first", 0); /* The page still lists it. */
 	put_row("second", 100);
@@ -170,11 +177,7 @@ static void test_a_key_written_during_a_page_expires(void **state)
 static void test_an_old_page_does_not_write_an_erased_key(void **state)
 {
 	(void)state;
-	lead_from_cold();
-	cluster.owners[COLD].block = hold;
-	put_row("secret", 100);
-	cluster_run(&cluster, 300);
-	assert_int_equal(job_count, 1);
+	hold_page_with("secret");
 	submit((struct command){ .kind = COMMAND_DELETE, .key = bytes_text("secret") });
 	driver_erase(cold_driver(), driver_applied(cold_driver()));
 	cluster_run(&cluster, 50);
