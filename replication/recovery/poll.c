@@ -8,6 +8,13 @@ void poll_begin(struct recovery_poll *poll, uint64_t nonce)
 	*poll = (struct recovery_poll){ .nonce = nonce };
 }
 
+void poll_next_round(struct recovery_poll *poll)
+{
+	const struct log_position floor = poll->floor;
+	poll_begin(poll, poll->nonce + 1);
+	poll->previous_floor = floor;
+}
+
 /* Returns answer_count if the replica has not answered. */
 static uint32_t find_answer(const struct recovery_poll *poll, uint64_t replica)
 {
@@ -28,7 +35,7 @@ void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const
 	uint32_t at = find_answer(poll, replica);
 	if (reply->nonce != poll->nonce || at == POLL_ANSWERS_MAX || term > UINT64_MAX / 2 || reply->last.term > term)
 		return;
-	poll->answers[at] = (struct poll_answer){ replica, reply->recovering, reply->unchecked };
+	poll->answers[at] = (struct poll_answer){ replica, reply->last, reply->recovering, reply->unchecked };
 	if (at == poll->answer_count)
 		poll->answer_count++;
 	if (term > poll->term)
@@ -61,6 +68,27 @@ static bool could_commit(const struct membership *roster, member_set members)
 	return could_commit_in(roster, false, members) || (roster->joint && could_commit_in(roster, true, members));
 }
 
+struct log_position poll_best_copy(const struct recovery_poll *poll)
+{
+	struct log_position best = { 0 };
+	for (unsigned i = 0; i < poll->roster.count; i++) {
+		const struct member *member = &poll->roster.at[i];
+		const uint32_t at = find_answer(poll, member->replica);
+		if (at < poll->answer_count && membership_is_voter(&poll->roster, member->replica) &&
+			!member_is_witness(member) && log_position_before(best, poll->answers[at].last))
+			best = poll->answers[at].last;
+	}
+	return best;
+}
+
+/* Under load a witness's answer may just be newer than the leader's, but then the leader has those entries by the next
+ * round. */
+static bool floor_has_no_copy(const struct recovery_poll *poll)
+{
+	const struct log_position best = poll_best_copy(poll);
+	return log_position_before(best, poll->floor) && log_position_before(best, poll->previous_floor);
+}
+
 enum poll_result poll_result(const struct recovery_poll *poll)
 {
 	const struct membership *roster = &poll->roster;
@@ -80,7 +108,7 @@ enum poll_result poll_result(const struct recovery_poll *poll)
 		return POLL_WAITING;
 	if ((voters & ~answered) != 0)
 		return POLL_PARTIAL;
-	if (could_commit(roster, recovering))
+	if (could_commit(roster, recovering) || floor_has_no_copy(poll))
 		return POLL_QUORUM_LOST;
 	return could_commit(roster, recovering | unchecked) ? POLL_PARTIAL : POLL_COMPLETE; /* R7 */
 }

@@ -133,7 +133,9 @@ static bool finish_round(struct driver *driver, struct node_time time)
 	if (result == POLL_WAITING || (result == POLL_PARTIAL && !gives_up))
 		return false;
 	struct group_event event = { .kind = GROUP_POLLED, .polled = { polling->poll.term, polling->poll.floor } };
-	poll_begin(&polling->poll, polling->poll.nonce + 1);
+	if (result != POLL_COMPLETE)
+		event.polled.floor = poll_best_copy(&polling->poll);
+	poll_next_round(&polling->poll);
 	polling->began_ns = time.now_ns;
 	if (result == POLL_COMPLETE && !polling->repeated) { /* R5 */
 		polling->repeated = true;

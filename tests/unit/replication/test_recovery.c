@@ -26,7 +26,7 @@ static struct membership voters(const char *ids)
 
 static enum poll_result answer(uint64_t replica, uint64_t last, bool recovering, struct membership membership)
 {
-	const struct message_recover_reply reply = { 7, { last, 1 }, recovering, membership, { 0 }, false };
+	const struct message_recover_reply reply = { poll.nonce, { last, 1 }, recovering, membership, { 0 }, false };
 	poll_add(&poll, replica, replica, &reply);
 	return poll_result(&poll);
 }
@@ -47,8 +47,10 @@ static void test_poll_follows_the_newest_membership(void **state)
 static void test_poll_ignores_another_round(void **state)
 {
 	(void)state;
-	poll_begin(&poll, 8);
-	assert_int_equal(answer(1, 10, true, voters("1")), POLL_WAITING);
+	poll_begin(&poll, 7);
+	poll_next_round(&poll);
+	poll_add(&poll, 1, 1, &(struct message_recover_reply){ .nonce = 7, .membership = voters("1") });
+	assert_int_equal(poll_result(&poll), POLL_WAITING);
 }
 
 static void test_poll_knows_when_a_quorum_is_lost(void **state)
@@ -61,6 +63,28 @@ static void test_poll_knows_when_a_quorum_is_lost(void **state)
 	witnessed.at[2].role_new = ROLE_WITNESS;
 	witnessed.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
 	assert_int_equal(answer(3, 30, true, witnessed), POLL_QUORUM_LOST);
+}
+
+static enum poll_result round_with_witness(uint64_t copy_last, uint64_t witness_last)
+{
+	struct membership witnessed = voters("123");
+	witnessed.at[2].role_new = ROLE_WITNESS;
+	witnessed.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADED };
+	poll_next_round(&poll);
+	assert_int_equal(answer(1, 10, true, witnessed), POLL_WAITING);
+	assert_int_equal(answer(2, copy_last, false, witnessed), POLL_PARTIAL);
+	return answer(3, witness_last, false, witnessed);
+}
+
+static void test_poll_knows_when_only_a_witness_is_ahead(void **state)
+{
+	(void)state;
+	poll_begin(&poll, 7);
+	assert_int_equal(round_with_witness(20, 30), POLL_COMPLETE);
+	assert_int_equal(round_with_witness(30, 40), POLL_COMPLETE); /* The copy leads, and answers first. */
+	assert_int_equal(poll.floor.index, 40);
+	assert_int_equal(round_with_witness(35, 40), POLL_QUORUM_LOST);
+	assert_int_equal(poll_best_copy(&poll).index, 35);
 }
 
 static void answer_unchecked(uint64_t replica, struct membership membership)
@@ -141,6 +165,7 @@ int main(void)
 		cmocka_unit_test(test_poll_follows_the_newest_membership),
 		cmocka_unit_test(test_poll_ignores_another_round),
 		cmocka_unit_test(test_poll_knows_when_a_quorum_is_lost),
+		cmocka_unit_test(test_poll_knows_when_only_a_witness_is_ahead),
 		cmocka_unit_test(test_poll_waits_for_an_unchecked_quorum),
 		cmocka_unit_test(test_history_agrees_with_the_log),
 		cmocka_unit_test(test_history_keeps_the_latest_terms),

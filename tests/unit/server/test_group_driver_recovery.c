@@ -16,6 +16,29 @@ static int setup(void **state)
 	return 0;
 }
 
+enum { WITNESS = 3 };
+
+/* Two copies and a witness. The victim leads at first. */
+static int setup_witness(void **state)
+{
+	struct membership membership = membership_of(SLOT_SHARD, (const uint64_t[]){ 1, 2, WITNESS }, 3);
+	(void)state;
+	membership.at[2].role_new = ROLE_WITNESS;
+	membership.rule_new = (struct quorum_rule){ .copies = 2, .degrade = DEGRADE_MAY };
+	cluster_open(&cluster);
+	cluster.recovery_enabled = true;
+	for (uint64_t id = 1; id <= 3; id++) {
+		struct test_node *node = &cluster.nodes[id];
+		struct driver_options options = node_options_of(node, SHARD_GROUP, replica_of(id, SLOT_SHARD));
+		options.witness = id == WITNESS;
+		assert_int_equal(
+			driver_create(&options, &membership, cluster.time, &node->drivers[SLOT_SHARD]), STATUS_OK);
+	}
+	victim = cluster_leader(&cluster, SLOT_SHARD);
+	laggard = 3 - victim;
+	return 0;
+}
+
 static int teardown(void **state)
 {
 	(void)state;
@@ -322,6 +345,29 @@ static void test_snapshot_for_a_follower_with_a_higher_term(void **state)
 	assert_true(has_key(laggard, "paid"));
 }
 
+/* The most up-to-date log that is left has no data, and its holder cannot lead. */
+static void test_floor_held_only_by_a_witness(void **state)
+{
+	(void)state;
+	write_key("base", 1);
+	stop(laggard);
+	stop(victim);
+	shell("cp -a '%s' '%s.image'", &cluster.nodes[victim]);
+	start(victim);
+	write_key("paid", 3);
+	restore_image(victim);
+	start(laggard);
+	start_recovering(victim);
+	assert_no_leader();
+	assert_true(driver_quorum_lost(replica(victim)));
+	stop(victim);
+	cluster.accept_data_loss = true;
+	start_recovering(victim);
+	write_key("after", 1);
+	assert_true(has_key(victim, "base"));
+	assert_false(driver_recovering(replica(victim)));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -341,6 +387,7 @@ int main(void)
 		TEST(test_reused_term_in_an_append),
 		TEST(test_reused_term_in_a_snapshot),
 		TEST(test_snapshot_for_a_follower_with_a_higher_term),
+		cmocka_unit_test_setup_teardown(test_floor_held_only_by_a_witness, setup_witness, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
