@@ -104,7 +104,7 @@ static inline void cluster_post(struct cluster *cluster, uint64_t from, uint64_t
 		message->kind == MESSAGE_APPEND && message->group != META_GROUP && append->first + i <= append->last;
 		i++) {
 		struct command command;
-		if (append->entries[i].kind != ENTRY_COMMAND)
+		if (append->entries[i].kind != ENTRY_COMMAND || append->bodies[i].size == 0) /* To a witness. */
 			continue;
 		assert_int_equal(command_decode(append->bodies[i], &command), STATUS_OK);
 		cluster->retries_sent += command.retry;
