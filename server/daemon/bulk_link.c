@@ -11,7 +11,7 @@ struct held_message {
 /* A bulk message may overtake others or be overtaken by them. */
 bool message_is_bulk(const struct message *message)
 {
-	return message->kind == MESSAGE_SNAPSHOT_CHUNK;
+	return message->bulk || message->kind == MESSAGE_SNAPSHOT_CHUNK;
 }
 
 enum status bulk_link_send(struct bulk_link *link, const struct message *message, size_t queue_max)

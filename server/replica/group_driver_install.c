@@ -10,7 +10,7 @@
 #include "storage/engine/engine_snapshot.h"
 
 enum {
-	CHUNKS_ALWAYS_QUEUED = 8, /* Whatever memory_max says: senders of the first release rely on this window. */
+	CHUNKS_ALWAYS_QUEUED = 9, /* Whatever memory_max says: chunk 0 and the first release's window of 8. */
 	ENGINE_POLL_MS = 20,
 };
 
@@ -88,9 +88,13 @@ static void send_result(struct driver *driver, uint64_t to)
 		result->installed);
 }
 
+/* Chunk 0 counts on arrival: it gives the sender the link's own round trip, and gives this side something to repeat
+ * while the files are being created. */
 static void send_progress(struct driver *driver, const struct snapshot_in *in)
 {
-	uint64_t count = in->written < in->last ? in->written : in->last;
+	uint64_t count = in->written > 0 ? in->written : 1;
+	if (count > in->last)
+		count = in->last;
 	if (count > 0)
 		send_ack(driver, in->snapshot.from, in->transfer, count - 1, STATUS_OK, false);
 }
@@ -271,6 +275,8 @@ static enum status chunk_queue(
 		in->received++;
 	if (bare)
 		in->written = in->received;
+	if (chunk->sequence == 0)
+		send_progress(driver, in);
 	return STATUS_OK;
 }
 

@@ -312,6 +312,7 @@ void driver_log_send_entries(struct driver *driver, struct message *message, str
 void driver_log_send_append(struct driver *driver, const struct message *given)
 {
 	struct message message = *given;
+	message.bulk = log_retention_holds(driver, message.to); /* The backlog after a snapshot can be large. */
 	if (!is_witness(driver, message.to))
 		message.append.prev_term_id = term_history_id(&driver->divergence.terms, message.append.prev_term);
 	driver_log_send_entries(driver, &message, &message.append);

@@ -7,6 +7,7 @@
 
 enum {
 	CHECK_PERIOD_MS = 250,
+	CAUGHT_UP_MS = 1000, /* A follower that lags by less needs no hold. Longer than any round trip. */
 	STALL_MS = 60000,    /* Without progress after the transfer; long enough for the receiver to restart. */
 	ENTRY_OVERHEAD = 96, /* Approximate bytes of a journal record besides its body. */
 };
@@ -14,10 +15,10 @@ enum {
 struct log_hold {
 	struct log_hold *next;
 	uint64_t replica;
-	uint64_t index;	      /* Entries above it are kept. Rises as the follower catches up. */
-	uint64_t goal;	      /* The applied index at the previous check; UINT64_MAX during the transfer. */
-	uint64_t bytes_max;   /* Of kept entries. */
-	uint64_t progress_ns; /* When the transfer was last seen running, or `index` last rose. */
+	uint64_t index;		/* Entries above it are kept. Rises as the follower catches up. */
+	uint64_t goal, goal_ns; /* A recent applied index, and when it was read. UINT64_MAX during the transfer. */
+	uint64_t bytes_max;	/* Of kept entries. */
+	uint64_t progress_ns;	/* When the transfer was last seen running, or `index` last rose. */
 	uint64_t applied_size, applied_count; /* The driver's counters when the hold began. */
 };
 
@@ -52,6 +53,14 @@ enum status log_retention_hold(struct driver *driver, uint64_t replica, uint64_t
 		.applied_count = driver->applied_count };
 	driver->snapshots.holds = hold;
 	return STATUS_OK;
+}
+
+bool log_retention_holds(const struct driver *driver, uint64_t replica)
+{
+	const struct log_hold *hold = driver->snapshots.holds;
+	while (hold && hold->replica != replica)
+		hold = hold->next;
+	return hold != NULL;
 }
 
 /* A follower can catch up only if the link is faster than the writes. Then less than the snapshot's size is written
@@ -132,8 +141,12 @@ static bool hold_update(struct driver *driver, struct log_hold *hold)
 	if (progress.match > hold->index)
 		hold->index = progress.match;
 	if (progress.match >= hold->goal)
-		return false; /* Caught up to within one check period. */
-	hold->goal = sending ? UINT64_MAX : driver->applied;
+		return false;
+	if (!sending &&
+		(hold->goal == UINT64_MAX || driver->now_ns - hold->goal_ns >= (uint64_t)CAUGHT_UP_MS * 1000000)) {
+		hold->goal = driver->applied;
+		hold->goal_ns = driver->now_ns;
+	}
 	const char *excess = hold_excess(driver, hold);
 	if (excess)
 		log_warn("no longer keeping the log for a replica; it may need another snapshot",

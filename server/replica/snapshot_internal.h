@@ -75,6 +75,7 @@ void driver_snapshots_free(struct driver *driver); /* No job may be running. */
 
 /* log_retention.c */
 enum status log_retention_hold(struct driver *driver, uint64_t replica, uint64_t index) MUST;
+bool log_retention_holds(const struct driver *driver, uint64_t replica);
 void log_retention_size(struct driver *driver, uint64_t replica, uint64_t snapshot_bytes);
 void log_retention_release(struct driver *driver, uint64_t replica);
 void log_retention_release_below(struct driver *driver, uint64_t index);

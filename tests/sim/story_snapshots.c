@@ -18,6 +18,15 @@ static void slow_completions(struct world_knobs *knobs)
 	knobs->job_late_us = 50000;
 }
 
+static void follows_writers(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->follow = knobs->wide = true;
+	knobs->local_reads = false;
+	knobs->jitter_percent = 2;
+	knobs->keys = 16;
+}
+
 static bool sends_snapshot_to(const struct driver *driver, uint64_t node)
 {
 	const struct membership *membership = group_membership(driver_group(driver));
@@ -100,6 +109,31 @@ static void play_once(struct world *world)
 		world_fail(world, "nothing was written during a snapshot: the run does not count");
 }
 
+/* Writes move from region to region, which would draw the leaders after them, while a node with a very slow disk is
+ * receiving snapshots. */
+static void play_leader_stays(struct world *world)
+{
+	const unsigned slot = busiest_slot(world);
+
+	engine_model_chunk_size(1);
+	story_wait_ms(world, 10000);
+	fall_behind(world, slot);
+	world->nodes[slot].sync_delay_us = 4000000;
+	story_wait_ms(world, 20000);
+	const struct snapshot_counts *in = &world->nodes[slot].node->snapshots.in;
+	const uint64_t failed = in->failed, in_flight = snapshots_in_flight(in);
+
+	for (unsigned i = 1; i <= 2; i++) {
+		world->writers = 1U << (world->nodes[slot].region + i) % world->knobs.regions;
+		story_wait_ms(world, 40000);
+	}
+	if (world->failure[0] == '\0' && (in->failed > failed || in_flight == 0))
+		world_fail(world, "%llu of %llu snapshots were abandoned", (unsigned long long)(in->failed - failed),
+			(unsigned long long)in_flight);
+	world->writers = 0;
+	world->nodes[slot].sync_delay_us = 0;
+}
+
 /* Runs until one of the node's replicas is at `step`, and returns the slot of its leader, or -1 on a timeout. */
 static int run_to_step(struct world *world, unsigned slot, enum install_step step)
 {
@@ -147,6 +181,8 @@ static void play_crashes(struct world *world)
 static const struct scenario scenarios[] = {
 	{ "snapshot-once", "a slow snapshot is sent once, although writes continue and the log is trimmed",
 		slow_transfers, play_once },
+	{ "snapshot-leader", "leadership does not follow the writers while a snapshot is in flight", follows_writers,
+		play_leader_stays },
 	{ "snapshot-crashes", "the sender or the receiver crashes at each step of an install", slow_completions,
 		play_crashes },
 };

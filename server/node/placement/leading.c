@@ -121,6 +121,18 @@ static bool better_later(const struct node *node, const struct membership *membe
 	return false;
 }
 
+/* A change of leader would restart the transfer. */
+static bool snapshot_under_way(const struct hosted *hosted, const struct membership *membership)
+{
+	struct snapshot_progress progress;
+
+	for (unsigned i = 0; i < membership->count; i++) {
+		if (driver_snapshot_progress(hosted->driver, membership->at[i].replica, &progress) && progress.sent > 0)
+			return true;
+	}
+	return false;
+}
+
 struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, const struct map_shard *shard)
 {
 	const struct policy *policy = map_policy_find(node_map_in_force(node), shard->policy);
@@ -160,6 +172,8 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		expect(node, hosted, policy, membership, there, candidates);
 	choice = leading_choose(&hosted->leading, candidates, membership->count, (unsigned)own,
 		policy->follow && !membership->joint, node->time.now_ns);
+	if (choice.to != 0 && candidates[own].rank != UINT_MAX && snapshot_under_way(hosted, membership))
+		return (struct leading_choice){ 0, true };
 	choice.waits = choice.waits || (choice.to == 0 && better_later(node, membership, candidates, (unsigned)own));
 	return choice;
 }

@@ -153,6 +153,27 @@ static void the_log_is_kept_until_the_receiver_has_caught_up(void **state)
 	assert_int_equal(trim(), index + 10);
 }
 
+static uint64_t bulk_appends[NODES + 1], plain_appends[NODES + 1];
+
+static void count_appends(void *arg, struct driver *driver, uint64_t to, const struct message *message)
+{
+	if (message->kind == MESSAGE_APPEND)
+		(message->bulk ? bulk_appends : plain_appends)[to]++;
+	on_send(arg, driver, to, message);
+}
+
+static void only_the_backlog_is_sent_as_bulk(void **state)
+{
+	(void)state;
+	cluster.owners[leader].send = count_appends;
+	write_keys("new", 3);
+	assert_catches_up(1);
+	assert_true(bulk_appends[receiver] > 0);
+	assert_int_equal(plain_appends[receiver] + bulk_appends[other], 0);
+	write_keys("new", 1);
+	assert_true(plain_appends[receiver] > 0);
+}
+
 static void retention_is_bounded(void **state)
 {
 	(void)state;
@@ -168,12 +189,11 @@ static void a_slow_disk_neither_fails_the_transfer_nor_fills_memory(void **state
 {
 	(void)state;
 	struct snapshot_progress progress;
-	end_job(true);
 	cluster_run(&cluster, 100 + 2 * SNAPSHOT_RETRIES_MAX * snapshot_timeout_ns(driver_of(leader)) / 1000000);
 	assert_true(driver_snapshot_progress(driver_of(leader), replica_of(receiver, SLOT_SHARD), &progress));
 	assert_in_range(progress.sent, 1, SNAPSHOT_CHUNK_BYTES);
 	assert_in_range(progress.total, KEYS * VALUE_SIZE, (KEYS + 1) * VALUE_SIZE);
-	assert_in_range(totals_of(receiver)->queued_bytes, 1 << 20, (2 << 20) + SNAPSHOT_CHUNK_BYTES);
+	assert_in_range(totals_of(receiver)->queued_bytes, 1 << 20, (2 << 20) + 2 * SNAPSHOT_CHUNK_BYTES);
 	assert_catches_up(1);
 }
 
@@ -311,6 +331,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		SNAPSHOT_TEST(one_snapshot_is_enough_under_writes),
 		SNAPSHOT_TEST(the_log_is_kept_until_the_receiver_has_caught_up),
+		SNAPSHOT_TEST(only_the_backlog_is_sent_as_bulk),
 		SNAPSHOT_TEST(retention_is_bounded),
 		SNAPSHOT_TEST(a_slow_disk_neither_fails_the_transfer_nor_fills_memory),
 		SNAPSHOT_TEST(lost_chunks_are_sent_again),
