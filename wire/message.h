@@ -367,6 +367,7 @@ struct message_admin {
 
 struct message {
 	uint8_t kind;	   /* enum message_kind */
+	bool bulk;	   /* Not encoded. The sender wants it on the bulk connection (server/daemon/bulk_link.h). */
 	uint64_t group;	   /* groups' messages only; else 0 */
 	uint64_t from, to; /* replica ids, groups' messages only */
 	uint64_t term;	   /* groups' messages only */
