@@ -88,8 +88,7 @@ static void send_result(struct driver *driver, uint64_t to)
 		result->installed);
 }
 
-/* Chunk 0 counts on arrival: it gives the sender the link's own round trip, and gives this side something to repeat
- * while the files are being created. */
+/* Chunk 0 counts on arrival: that leaves an acknowledgement to repeat while the files are being created. */
 static void send_progress(struct driver *driver, const struct snapshot_in *in)
 {
 	uint64_t count = in->written > 0 ? in->written : 1;

@@ -346,7 +346,7 @@ void driver_snapshot_acked(struct driver *driver, const struct message *message,
 	if (ack->sequence < out->acked)
 		return;
 	const struct chunk_out *chunk = chunk_at(out, ack->sequence);
-	if (chunk->sent_ns != 0 && !chunk->resent)
+	if (ack->sequence > 0 && chunk->sent_ns != 0 && !chunk->resent) /* Chunk 0 is acknowledged before its write. */
 		snapshot_window_sample(&out->window, chunk->in_flight, time.now_ns - chunk->sent_ns);
 	release_chunks(out, ack->sequence + 1);
 	restart_timer(driver, out);

@@ -14,7 +14,7 @@
 enum {
 	SNAPSHOT_CHUNK_BYTES = 256 << 10,
 	SNAPSHOT_WINDOW_CHUNKS = 256, /* Limit on unacknowledged chunks, whatever their size. */
-	SNAPSHOT_JOB_CHUNKS = 4,      /* Chunks read or written by one job of the block pool. */
+	SNAPSHOT_JOB_CHUNKS = 8,      /* Chunks read or written by one job of the block pool. */
 	SNAPSHOT_RETRIES_MAX = 20,    /* Consecutive timeouts after which a sender gives up. */
 };
 

@@ -1,9 +1,10 @@
 /* in_flight / rtt is the delivery rate. The window is what that rate moves in the shortest round trip plus a target
  * queueing delay. While nothing queues, this exceeds in_flight and the window grows; once the bottleneck is saturated
- * it settles where the queue equals the target. */
+ * it settles where the queue equals the target. The target must exceed the jitter of a busy receiver, which would
+ * otherwise pass for a queue and shrink the window to its minimum. */
 #include "server/replica/snapshot_window.h"
 
-enum { QUEUE_TARGET_NS = 25 * 1000 * 1000, QUEUE_TARGET_RTT_DIVISOR = 4 };
+enum { QUEUE_TARGET_NS = 50 * 1000 * 1000, QUEUE_TARGET_RTT_DIVISOR = 2 };
 
 void snapshot_window_init(struct snapshot_window *window)
 {

@@ -27,8 +27,8 @@ static void fills_a_long_link_with_a_short_queue(void **state)
 	(void)state;
 	struct snapshot_window window;
 	snapshot_window_init(&window);
-	assert_in_range(run_rounds(&window, 100 * MB, 200 * MS, 12), 200 * MS, 276 * MS);
-	assert_in_range(window.bytes, 20 * MB, 28 * MB);
+	assert_in_range(run_rounds(&window, 100 * MB, 200 * MS, 12), 200 * MS, 351 * MS);
+	assert_in_range(window.bytes, 20 * MB, 36 * MB);
 }
 
 static void shrinks_when_the_receiver_slows_down(void **state)
@@ -37,7 +37,17 @@ static void shrinks_when_the_receiver_slows_down(void **state)
 	struct snapshot_window window;
 	snapshot_window_init(&window);
 	run_rounds(&window, 100 * MB, 200 * MS, 12);
-	assert_in_range(run_rounds(&window, 20 * MB, 200 * MS, 2), 200 * MS, 276 * MS);
+	assert_in_range(run_rounds(&window, 20 * MB, 200 * MS, 2), 200 * MS, 351 * MS);
+}
+
+static void grows_despite_a_busy_receiver(void **state)
+{
+	(void)state;
+	struct snapshot_window window;
+	snapshot_window_init(&window);
+	run_rounds(&window, 100 * MB, 200 * MS, 1);
+	run_rounds(&window, 100 * MB, 300 * MS, 20);
+	assert_in_range(window.bytes, 30 * MB, 36 * MB);
 }
 
 static void stays_within_its_limits(void **state)
@@ -61,6 +71,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(fills_a_long_link_with_a_short_queue),
 		cmocka_unit_test(shrinks_when_the_receiver_slows_down),
+		cmocka_unit_test(grows_despite_a_busy_receiver),
 		cmocka_unit_test(stays_within_its_limits),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
