@@ -1,6 +1,7 @@
 /* view/pages.c: see view/pages.h. */
 #include "client/view/pages.h"
 
+#include "client/view/autopilot.h"
 #include "client/view/health.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
@@ -85,4 +86,5 @@ const struct page pages_list[PAGES] = {
 	{ "operations", "OperationList", false, operations_items },
 	{ "slow", "SlowList", true, slow_items },
 	{ "latency", "LatencyList", true, latency_items },
+	{ "autopilot", "Autopilot", false, autopilot_items },
 };

@@ -71,7 +71,8 @@ static bool changes_role(const struct map_shard *shard, uint64_t node, bool witn
 	return there && (there->role == ROLE_WITNESS) != witness;
 }
 
-bool replacer_eligible(struct replacer *replacer, unsigned replica, uint16_t to)
+/* The node could hold the replica, whatever the other replicas are. */
+static bool eligible(struct replacer *replacer, unsigned replica, uint16_t to)
 {
 	const struct map_shard *shard = replacer->shard;
 	const bool witness = shard->wanted[replica].role == ROLE_WITNESS;
@@ -104,13 +105,11 @@ static struct diversity diversity_of(const struct placement_search *search, cons
 	return diversity;
 }
 
-enum replace_verdict replacer_check(struct replacer *replacer, unsigned replica, uint16_t to)
+static enum replace_verdict check_rules(const struct replacer *replacer, unsigned replica, uint16_t to)
 {
 	const struct placement_search *search = &replacer->search;
 	const unsigned copies = search->copies;
 	uint16_t trial[COPIES_MAX + 1];
-	if (!replacer_eligible(replacer, replica, to))
-		return REPLACE_FORBIDDEN;
 	memcpy(trial, replacer->nodes, sizeof(trial));
 	trial[replica] = to;
 	if (search->witnessed && !placement_apart(replacer->map, trial, copies, trial[copies]))
@@ -121,6 +120,23 @@ enum replace_verdict replacer_check(struct replacer *replacer, unsigned replica,
 	const bool worse =
 		after.zones < before.zones || after.regions < before.regions || after.lead_rank > before.lead_rank;
 	return worse ? REPLACE_WORSE : REPLACE_AS_GOOD;
+}
+
+enum replace_verdict replacer_check(struct replacer *replacer, unsigned replica, uint16_t to)
+{
+	if (!eligible(replacer, replica, to))
+		return REPLACE_FORBIDDEN;
+	const struct map_replica *leaving = &replacer->shard->wanted[replica];
+	const uint16_t zone = replacer->zones[to];
+	const struct candidate *asked = &replacer->search.at[to],
+			       *known = &replacer->search.at[replacer->answers[zone].to];
+	if (replacer->answers[zone].replica != leaving || !placement_search_alike(asked, known) ||
+		asked->lead_rank != known->lead_rank) {
+		replacer->answers[zone].replica = leaving;
+		replacer->answers[zone].to = to;
+		replacer->answers[zone].verdict = (uint8_t)check_rules(replacer, replica, to);
+	}
+	return (enum replace_verdict)replacer->answers[zone].verdict;
 }
 
 struct placement shard_placement_with(const struct map_shard *shard, uint64_t from, uint64_t to)
@@ -152,10 +168,4 @@ bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *s
 			return true;
 	}
 	return false;
-}
-
-uint32_t policy_shard_floor(const struct policy *policy)
-{
-	(void)policy;
-	return SHARDS_PER_POLICY;
 }

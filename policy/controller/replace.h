@@ -20,6 +20,12 @@ struct replacer {
 	bool witnesses[MAP_NODES_MAX];	/* May be a witness. */
 	uint16_t nodes[COPIES_MAX + 1]; /* Of shard->wanted: the copies, then the witness. */
 	struct placement_search search;
+	/* The last answer for each zone. Most nodes of a zone are alike, and checking quorums is the costly part. */
+	struct {
+		const struct map_replica *replica;
+		uint16_t to;
+		uint8_t verdict;
+	} answers[MAP_NODES_MAX];
 };
 
 enum replace_verdict {
@@ -32,8 +38,7 @@ uint16_t node_position(const struct cluster_map *map, uint64_t node); /* NODE_NO
 
 void replacer_init(struct replacer *replacer, const struct cluster_map *map);
 void replacer_select(struct replacer *replacer, const struct map_shard *shard);
-/* A cheap first test for shard->wanted[replica]: the node could hold it, whatever the other replicas are. */
-bool replacer_eligible(struct replacer *replacer, unsigned replica, uint16_t to);
+/* May wanted[replica] of the selected shard move to the node `to`? */
 enum replace_verdict replacer_check(struct replacer *replacer, unsigned replica, uint16_t to);
 
 /* The shard's wanted nodes, with `to` in the place of `from`. With from == 0, as they are. */
@@ -41,7 +46,5 @@ struct placement shard_placement_with(const struct map_shard *shard, uint64_t fr
 /* The shard could take the placement of `other` without a node changing between copy and witness. */
 bool shard_may_colocate(const struct map_shard *shard, const struct map_shard *other);
 bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *shard); /* By its wanted replicas. */
-/* The controller never merges a policy below this many shards: the number that it started with. */
-uint32_t policy_shard_floor(const struct policy *policy);
 
 #endif

@@ -151,8 +151,7 @@ static bool apply_merge(
 	if (change->decision.kind == DECISION_COLOCATE)
 		return apply_colocate(map, change, shard, other, result);
 	meta_shards_of(map, shard->policy, &count);
-	if (count <= policy_shard_floor(map_policy_find(map, shard->policy)) ||
-		meta_range_under_way(map, shard->policy))
+	if (count <= policy_shards(map_policy_find(map, shard->policy)) || meta_range_under_way(map, shard->policy))
 		return refuse(result, "the policy could be left with fewer shards than it started with");
 	merge.kind = CHANGE_SHARD_MERGE;
 	merge.shard = other->id;

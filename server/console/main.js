@@ -1,6 +1,7 @@
 // server/console/main.js: the frame around the pages: which one is open, how the cluster is, and how old that is.
 import { html, render } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
+import { Autopilot } from './autopilot.js';
 import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
@@ -19,6 +20,7 @@ const pages = [
 	['bindings', 'Bindings', Bindings],
 	['key', 'Key', Key],
 	['shards', 'Shards', Shards],
+	['autopilot', 'Autopilot', Autopilot],
 	['slow', 'Slow', Slow],
 	['nodes', 'Nodes', Nodes],
 ];

@@ -99,6 +99,7 @@ const pages = {
 	residency: ['.never >> nth=1', 'td:has-text("leads 8")'],
 	key: ['form input[type=text]'],
 	shards: ['.range rect >> nth=23', 'details.finished:not([open]) td:text-is("done")'],
+	autopilot: ['caption:has-text("Decisions")', 'text=Active.'],
 	slow: ['caption:has-text("Slow operations")', 'text=other replicas'],
 	nodes: ['tbody tr >> nth=8'],
 };

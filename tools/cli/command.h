@@ -88,6 +88,9 @@ uint64_t flag_number(const struct invocation *invocation, const char *name, uint
 /* The verbs, by file. */
 int run_status(const struct invocation *invocation);
 int run_doctor(const struct invocation *invocation);
+int run_autopilot_status(const struct invocation *invocation);
+int run_autopilot_pause(const struct invocation *invocation);
+int run_autopilot_resume(const struct invocation *invocation);
 int run_slow(const struct invocation *invocation);
 int run_top(const struct invocation *invocation);
 int run_demo(const struct invocation *invocation);

@@ -620,6 +620,7 @@ bool node_read(
 		return false;
 	node->requests++;
 	node->replies++;
+	hosted->load.reads++;
 	counts_read_at_once(node, hosted, &who->place, 0);
 	*out = (struct row_read){ .status = read.status, .owner = read.row, .shard = shard->id, .index = read.index };
 	if (read.status == STATUS_OK)
@@ -637,6 +638,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	struct pending *pending;
 	uint64_t token;
 
+	hosted->load.reads++;
 	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG &&
 		answer_at_once(node, hosted, connection, who, message))
 		return;

@@ -235,7 +235,7 @@ static void test_every_key_has_flag_and_variable(void **state)
 		snprintf(flag, sizeof(flag), "--%s=~", keys[i].name);
 		size_t size = strlen(variable);
 		for (const char *c = keys[i].name; *c; c++)
-			variable[size++] = *c == '.' ? '_' : (char)(*c - 'a' + 'A');
+			variable[size++] = *c == '.' || *c == '_' ? '_' : (char)(*c - 'a' + 'A');
 		strcpy(variable + size, "=/");
 		char *arguments[] = { flag, NULL }, *environment[] = { variable, NULL };
 		bool text = strcmp(keys[i].type, "directory") == 0 || strcmp(keys[i].type, "file") == 0;

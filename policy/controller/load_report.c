@@ -1,0 +1,50 @@
+/* See load_report.h. */
+#include "policy/controller/load_report.h"
+
+enum { FORMAT = 1, HEADER_SIZE = 3, HEARD_SIZE = 8, SHARD_SIZE = 17 };
+
+size_t load_report_size(size_t heard_count, size_t shard_count)
+{
+	return HEADER_SIZE + heard_count * HEARD_SIZE + shard_count * SHARD_SIZE;
+}
+
+void load_report_begin(struct packer *packer, const uint64_t heard[], uint16_t heard_count)
+{
+	pack_u8(packer, FORMAT);
+	pack_u16(packer, heard_count);
+	for (unsigned i = 0; i < heard_count; i++)
+		pack_u64(packer, heard[i]);
+}
+
+void load_report_add(struct packer *packer, const struct shard_load *load)
+{
+	pack_u64(packer, load->shard);
+	pack_u8(packer, load->leader);
+	pack_u32(packer, load->size_kib);
+	pack_u32(packer, load->rate);
+}
+
+bool load_report_open(struct bytes bytes, struct load_report *report)
+{
+	struct unpacker *rest = &report->shards;
+	unpack_init(rest, bytes);
+	const uint8_t format = unpack_u8(rest);
+	const size_t heard_count = unpack_u16(rest);
+	unpack_init(&report->heard, unpack_raw(rest, heard_count * HEARD_SIZE));
+	return format == FORMAT && !rest->bad && (rest->size - rest->at) % SHARD_SIZE == 0;
+}
+
+bool load_report_next_heard(struct load_report *report, uint64_t *node)
+{
+	*node = unpack_u64(&report->heard);
+	return !report->heard.bad;
+}
+
+bool load_report_next_shard(struct load_report *report, struct shard_load *load)
+{
+	load->shard = unpack_u64(&report->shards);
+	load->leader = unpack_u8(&report->shards) != 0;
+	load->size_kib = unpack_u32(&report->shards);
+	load->rate = unpack_u32(&report->shards);
+	return !report->shards.bad;
+}

@@ -1,0 +1,42 @@
+// The placement controller: its state, dead nodes, what it is waiting for, and its decisions with their reasons.
+import { html } from 'htm/preact';
+import { usePolled } from './live.js';
+import { Command, Table } from './parts.js';
+
+const states = {
+	active: 'Active.',
+	paused: 'Paused by an operator. Run domctl autopilot resume to continue.',
+	holding: 'Holding back, because too many nodes are unreachable at once.',
+	unavailable: 'Unavailable until the upgrade is finalized.',
+};
+const time = (at) => (at ? new Date(at).toLocaleString() : '–');
+const dead_columns = [
+	['Node', (one) => one.place],
+	['Dead since', (one) => time(one.since)],
+	['Replicas', (one) => one.replicas, 'number'],
+];
+const waiting_columns = [
+	['Node', (one) => one.place],
+	['Policy', (one) => one.policy ?? 'meta vote'],
+	['Replicas', (one) => one.replicas, 'number'],
+	['Reason', (one) => one.reason],
+	['Fix', (one) => one.fix],
+];
+const decision_columns = [
+	['Time', (one) => time(one.at)],
+	['Decision', (one) => one.action],
+	['Reason', (one) => one.reason],
+	['Operation', (one) => one.operation ?? '–', 'number'],
+	['Outcome', (one) => one.outcome ?? '–'],
+];
+
+export function Autopilot() {
+	const autopilot = usePolled('v1/autopilot')?.[0];
+	if (!autopilot) return html`<p class="faint">Loading.</p>`;
+	const { state, dead_nodes, waiting, decisions } = autopilot;
+	return html`<p>${states[state]}</p>
+		${dead_nodes.length > 0 && html`<${Table} caption="Dead nodes" rows=${dead_nodes} columns=${dead_columns} />`}
+		${waiting.length > 0 && html`<${Table} caption="Waiting" rows=${waiting} columns=${waiting_columns} />`}
+		<${Table} caption="Decisions, newest first" rows=${decisions} columns=${decision_columns} empty="None yet." />
+		<${Command} line="domctl autopilot status" />`;
+}

@@ -1,0 +1,258 @@
+/* See autopilot.h. The leader sends the ADMIN verb "load.poll" to every node, which answers with "load.report". */
+#include "server/node/placement/autopilot.h"
+
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "base/log.h"
+#include "policy/controller/controller.h"
+#include "policy/controller/describe.h"
+#include "policy/controller/replace.h"
+#include "server/metrics/metrics.h"
+#include "server/node/node_internal.h"
+
+/* Rates are never taken over a shorter time, which polls that were delayed and arrive together would give. */
+enum { RATE_INTERVAL_MIN_MS = 200 };
+
+static void send_verb(struct node *node, uint64_t to, const char *verb, struct bytes body)
+{
+	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
+
+	node->io.send(node->io.arg, to, &message);
+}
+
+/* --- reports --- */
+
+static uint32_t saturate(uint64_t value)
+{
+	return value > UINT32_MAX ? UINT32_MAX : (uint32_t)value;
+}
+
+static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
+{
+	struct shard_load load = { .shard = hosted->group, .leader = driver_leads(hosted->driver) };
+	const uint64_t applied = load.leader ? driver_applied(hosted->driver) : 0, before = hosted->load.applied;
+	const uint64_t writes = before != 0 && applied > before ? applied - before : 0;
+
+	load.rate = saturate((hosted->load.reads + writes) * 1000 / interval_ms);
+	if (load.leader)
+		load.size_kib = saturate((engine_size(driver_engine(hosted->driver)) + 512) >> 10);
+	hosted->load = (struct load_counter){ .applied = applied };
+	return load;
+}
+
+/* NULL: out of memory. */
+static struct buffer *make_report(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const uint64_t elapsed_ms = (node->time.now_ns - node->autopilot.reported_ns) / 1000000;
+	struct buffer *report = buffer_new(load_report_size(map->node_count, node->hosted_count));
+	uint64_t heard[MAP_NODES_MAX];
+	uint16_t heard_count = 0;
+	struct packer packer;
+
+	if (report == NULL)
+		return NULL;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (liveness_alive(node->liveness, map->nodes[i].id, node->time.now_ns))
+			heard[heard_count++] = map->nodes[i].id;
+	}
+	pack_init(&packer, report->data, report->size);
+	load_report_begin(&packer, heard, heard_count);
+	for (size_t i = 0; i < node->table_size; i++) {
+		struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL || hosted == node->meta || hosted->doomed || driver_is_witness(hosted->driver))
+			continue;
+		const struct shard_load load =
+			take_load(hosted, elapsed_ms < RATE_INTERVAL_MIN_MS ? RATE_INTERVAL_MIN_MS : elapsed_ms);
+		if (load.leader || load.rate > 0)
+			load_report_add(&packer, &load);
+	}
+	assert(!packer.overflow);
+	report->size = packer.size;
+	node->autopilot.reported_ns = node->time.now_ns;
+	return report;
+}
+
+static void take_report(struct node *node, uint64_t from, struct bytes body)
+{
+	struct controller *controller = node->autopilot.controller;
+	struct load_report report;
+	struct shard_load load;
+	uint64_t heard;
+
+	if (controller == NULL || !load_report_open(body, &report)) {
+		node->dropped++;
+		return;
+	}
+	controller_heard(controller, from, true);
+	while (load_report_next_heard(&report, &heard))
+		controller_heard(controller, heard, false);
+	while (load_report_next_shard(&report, &load))
+		controller_measured(controller, node->map, from, &load);
+}
+
+static void answer_poll(struct node *node, uint64_t leader)
+{
+	struct buffer *report = make_report(node);
+
+	if (report == NULL)
+		return;
+	if (leader == node->identity.node)
+		take_report(node, leader, buffer_bytes(report));
+	else
+		send_verb(node, leader, "load.report", buffer_bytes(report));
+	buffer_unref(report);
+}
+
+bool autopilot_from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	if (bytes_equal(message->admin.verb, bytes_text("load.poll")))
+		answer_poll(node, from);
+	else if (bytes_equal(message->admin.verb, bytes_text("load.report")))
+		take_report(node, from, message->admin.body);
+	else
+		return false;
+	return true;
+}
+
+/* --- the controller --- */
+
+static void poll_nodes(struct node *node)
+{
+	for (uint32_t i = 0; i < node->map->node_count; i++) {
+		if (node->map->nodes[i].id != node->identity.node)
+			send_verb(node, node->map->nodes[i].id, "load.poll", bytes_of(NULL, 0));
+	}
+	answer_poll(node, node->identity.node);
+}
+
+static void log_decision(const struct node *node, const struct decision *decision)
+{
+	char action[DECISION_TEXT_MAX], reason[DECISION_TEXT_MAX];
+	struct text text;
+
+	text_init(&text, action, sizeof(action));
+	decision_action(node->map, decision, &text);
+	text_init(&text, reason, sizeof(reason));
+	decision_reason(node->map, decision, &text);
+	log_info("autopilot", LOG_S("decision", decision_name(decision->kind)), LOG_S("action", action),
+		LOG_S("reason", reason));
+}
+
+/* A decision that meta would refuse stays out of the log. */
+static void propose(struct node *node, const struct decision *decision)
+{
+	struct change change = { .kind = CHANGE_AUTOPILOT_DECISION, .dry_run = true, .decision = *decision };
+	struct meta_result result;
+
+	meta_apply(node->map, &change, &result);
+	if (result.status != STATUS_OK) {
+		log_debug("autopilot decision refused", LOG_S("decision", decision_name(decision->kind)),
+			LOG_U("shard", decision->shard), LOG_S("reason", result.flaw.reason));
+		return;
+	}
+	change.dry_run = false;
+	mover_send_change(node, &change);
+	log_decision(node, decision);
+	node->autopilot.decisions[decision->kind]++;
+	node->autopilot.proposed = true;
+}
+
+static void tick(struct node *node, uint64_t last_index)
+{
+	struct autopilot *autopilot = &node->autopilot;
+	const struct cluster_map *map = node->map;
+	struct decision_batch batch;
+
+	autopilot->tick_ns = node->time.now_ns + controller_tick_us(autopilot->controller) * 1000;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const uint64_t id = map->nodes[i].id;
+
+		if (id == node->identity.node || liveness_alive(node->liveness, id, node->time.now_ns))
+			controller_heard(autopilot->controller, id, true);
+	}
+	if (controller_observe(autopilot->controller, map, node->time.now_ns / 1000))
+		poll_nodes(node);
+	if (autopilot->proposed)
+		autopilot->barrier = last_index;
+	autopilot->proposed = false;
+	if (driver_applied(node->meta->driver) < autopilot->barrier || node->resigning)
+		return;
+	controller_decide(autopilot->controller, map, node->time.wall_us, &batch);
+	for (unsigned i = 0; i < batch.count; i++)
+		propose(node, &batch.at[i]);
+}
+
+/* Evidence from an earlier term has a gap of unknown length, so each term gets a new controller. */
+static bool start(struct node *node, uint64_t term)
+{
+	struct autopilot *autopilot = &node->autopilot;
+	void *memory = malloc(controller_size(node->map->shard_max));
+
+	if (memory == NULL)
+		return false;
+	autopilot->controller =
+		controller_init(memory, node->map->shard_max, &node->options.autopilot, node->time.now_ns / 1000);
+	autopilot->term = term;
+	autopilot->tick_ns = node->time.now_ns;
+	autopilot->proposed = true; /* The last leader may have. */
+	return true;
+}
+
+void autopilot_close(struct node *node)
+{
+	free(node->autopilot.controller);
+	node->autopilot.controller = NULL;
+}
+
+static bool should_run(const struct node *node)
+{
+	return node->meta != NULL && driver_leads(node->meta->driver) && node->map->epoch != 0 &&
+	       map_feature(node->map, FEATURE_AUTOPILOT);
+}
+
+void autopilot_expired(struct node *node)
+{
+	struct autopilot *autopilot = &node->autopilot;
+
+	if (!should_run(node)) {
+		autopilot_close(node);
+		return;
+	}
+	if (autopilot->controller != NULL && autopilot->tick_ns > node->time.now_ns)
+		return;
+	const struct group_status status = group_status(driver_group(node->meta->driver), node->time.now_ns);
+
+	if (status.term != autopilot->term)
+		autopilot_close(node);
+	if (autopilot->controller != NULL || start(node, status.term))
+		tick(node, status.last);
+}
+
+uint64_t autopilot_deadline(const struct node *node)
+{
+	return node->autopilot.controller != NULL ? node->autopilot.tick_ns : UINT64_MAX;
+}
+
+void autopilot_metrics(const struct node *node, struct metrics *metrics)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	uint32_t damaged = 0;
+
+	for (uint32_t i = 0; map->controller.dead_count > 0 && i < map->shard_count; i++)
+		damaged += shard_on_dead_node(map, &map->shards[i]);
+	metrics_family(metrics, METRIC_AUTOPILOT_PAUSED);
+	metrics_add(metrics, map->controller.paused, NULL);
+	metrics_family(metrics, METRIC_AUTOPILOT_HOLDING);
+	metrics_add(metrics, map->controller.holding, NULL);
+	metrics_family(metrics, METRIC_AUTOPILOT_DEAD);
+	metrics_add(metrics, map->controller.dead_count, NULL);
+	metrics_family(metrics, METRIC_AUTOPILOT_WAITING);
+	metrics_add(metrics, damaged, NULL);
+	metrics_family(metrics, METRIC_AUTOPILOT_DECISIONS);
+	for (unsigned kind = 1; kind < DECISION_PAUSE; kind++)
+		metrics_add(
+			metrics, (double)node->autopilot.decisions[kind], "kind", decision_name((uint8_t)kind), NULL);
+}
