@@ -107,6 +107,14 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(LEDGER_RECORDS, "ledger_records", GAUGE, "", "", "Durable records in this node's ledger")                    \
 	X(LEDGER_HEAD, "ledger_head_age_seconds", GAUGE, "seconds", "",                                                \
 		"Age of the signed ledger head stored in meta if newer records exist, otherwise 0")                    \
+	X(AUTOPILOT_PAUSED, "autopilot_paused", GAUGE, "", "", "1 while an operator has paused the autopilot")         \
+	X(AUTOPILOT_HOLDING, "autopilot_holding", GAUGE, "", "",                                                       \
+		"1 while the autopilot holds back because many nodes are unreachable")                                 \
+	X(AUTOPILOT_DEAD, "autopilot_dead_nodes", GAUGE, "", "", "Nodes that the cluster map marks dead")              \
+	X(AUTOPILOT_WAITING, "autopilot_waiting_shards", GAUGE, "", "",                                                \
+		"Shards with a replica on a dead node and no replacement under way")                                   \
+	X(AUTOPILOT_DECISIONS, "autopilot_decisions", COUNTER, "", "kind",                                             \
+		"Decisions that this node proposed as meta's leader")                                                  \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
 		"Expiry time of this node's certificate, or of its CA if that is earlier")                             \
 	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \

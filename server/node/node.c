@@ -391,7 +391,8 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		rebind_adopted(node, from, message);
 		break;
 	case MESSAGE_ADMIN:
-		admin_from_peer(node, from, message);
+		if (!autopilot_from_peer(node, from, message))
+			admin_from_peer(node, from, message);
 		break;
 	default:
 		node->dropped++;
@@ -490,6 +491,7 @@ void node_expired(struct node *node, struct node_time time)
 	}
 	outside_expired(node);
 	probes_expired(node);
+	autopilot_expired(node);
 	if (node->tick_ns <= time.now_ns) {
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
 		rtt_tick(node);
@@ -533,6 +535,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = first->key;
 	if (node->probe_ns < deadline)
 		deadline = node->probe_ns;
+	if (autopilot_deadline(node) < deadline)
+		deadline = autopilot_deadline(node);
 	if (probes_deadline(node) < deadline)
 		deadline = probes_deadline(node);
 	if (node->tick_ns < deadline)

@@ -19,6 +19,7 @@
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
+#include "server/node/placement/autopilot.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/placement/split.h"
 #include "server/node/telemetry/trace.h"
@@ -73,6 +74,7 @@ struct hosted {
 	struct leading leading;
 	struct split_progress split;
 	struct lag_samples lag;
+	struct load_counter load;
 	struct cleanliness clean;
 	struct rebind rebind;
 	uint64_t estimated_ns;		  /* when the next was; 0: never */
@@ -240,6 +242,7 @@ struct node {
 	struct spans spans;
 	struct cluster_clock clock; /* Turns the system clock into time.wall_us. */
 	struct fitness fitness;
+	struct autopilot autopilot;
 	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
 	struct probes *probes;	     /* NULL until the node is admitted. */
 	struct node_conditions conditions;

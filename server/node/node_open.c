@@ -438,6 +438,7 @@ void node_close(struct node *node)
 	}
 	node_ledger_end(node);
 	erasure_end(node);
+	autopilot_close(node);
 	disk_loss_close(node);
 	free(node->probes);
 	if (node->journal != NULL)

@@ -9,6 +9,7 @@ struct stories {
 	const struct scenario *at;
 	unsigned count;
 };
+extern const struct stories stories_autopilot;
 extern const struct stories stories_faults;
 extern const struct stories stories_witness;
 extern const struct stories stories_moves;

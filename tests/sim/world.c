@@ -704,6 +704,7 @@ void node_start(struct world *world, unsigned slot)
 		.support_us = world->knobs.support_us,
 		.heartbeat_us = world->knobs.heartbeat_us,
 		.drift_ppm = world->knobs.drift_ppm,
+		.autopilot = world->knobs.autopilot,
 		.slow_us = 1000,
 		.slow_factor = 1,
 		.join = slot != 0 || node->former_count > 0,

@@ -50,6 +50,7 @@ struct world_knobs {
 	uint32_t drift_ppm, clock_error_ppm; /* the bound the nodes assume; how far clocks really stray */
 	uint32_t loss_ppm, duplicate_ppm;
 	uint32_t jitter_percent;
+	struct controller_settings autopilot;
 	bool local_reads;	/* of its policies */
 	bool wide;		/* WAN distances; else a few hundred microseconds */
 	bool lives;		/* some values end by themselves */

@@ -322,6 +322,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	disk(node, metrics);
 	snapshots(node, metrics);
 	ledger(node, metrics);
+	autopilot_metrics(node, metrics);
 }
 
 /* --- whether it serves ----------------------------------------------------------------------------------- */
