@@ -316,6 +316,7 @@ struct dom_client {
 	struct list awaiting_map; /* runs */
 	struct slot *fetch;	  /* the map request under way */
 	uint64_t fetch_ns;	  /* when the last one went out */
+	bool needs_full_map;	  /* A delta did not apply, so the next request is for the full map. */
 	uint64_t epoch_heard;	  /* newest that any answer told of */
 	uint64_t own_epoch;	  /* embedded: of our own node's map, until we have asked for it */
 	uint32_t fetch_node;	  /* rotates over nodes */

@@ -431,7 +431,7 @@ static enum status heard_hello(struct endpoint *endpoint, const struct message_h
 	endpoint->unmapped = client->resolved && hello->map_epoch == 0;
 	endpoint->ready_ns = client_now();
 	endpoint->failures = 0;
-	connection_set_frame_size_max(endpoint->connection, FRAME_SIZE_MAX_CLIENT);
+	connection_set_frame_size_max(endpoint->connection, FRAME_SIZE_MAX_PEER); /* Fits the largest map. */
 	if (endpoint->node != 0)
 		router_node_answered(client->router, endpoint->node);
 	if (router_epoch(client->router) == 0)

@@ -3,6 +3,9 @@
 #include "client/client_internal.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "policy/map_delta.h"
 
 enum {
 	FETCH_PATIENCE_MS = 1000, /* then another node is asked */
@@ -44,6 +47,8 @@ void fetch_map(struct dom_client *client, struct endpoint *prefer)
 	if (!endpoint)
 		return; /* whoever waits asks again */
 	message.map_request.epoch = router_epoch(client->router);
+	message.map_request.delta = map_feature(router_map(client->router), FEATURE_SCALE) &&
+				    message.map_request.epoch != 0 && !client->needs_full_map;
 	struct slot *slot = endpoint_send(endpoint, SLOT_MAP, &message, &status);
 	if (!slot)
 		return;
@@ -88,13 +93,35 @@ static enum status learn_map(struct dom_client *client, struct bytes map)
 	pthread_mutex_lock(&client->map_lock);
 	enum status status = router_learn_map(client->router, map);
 	pthread_mutex_unlock(&client->map_lock);
+	client->needs_full_map = false;
+	return status;
+}
+
+/* Only this thread changes the map, so reading it needs no lock. */
+static enum status learn_delta(struct dom_client *client, struct bytes delta)
+{
+	struct bytes map;
+	void *memory = malloc(map_delta_memory(delta));
+	enum status status =
+		memory ? map_delta_apply(router_map(client->router), delta, memory, &map) : STATUS_NO_MEMORY;
+	if (status == STATUS_OK)
+		status = learn_map(client, map);
+	free(memory);
 	return status;
 }
 
 void fetch_answered(struct dom_client *client, struct endpoint *from, const struct message_map_reply *reply)
 {
 	uint64_t before = router_epoch(client->router);
-	if (reply->map.size > 0 && learn_map(client, reply->map) != STATUS_OK) {
+	if (map_is_delta(reply->map) && before != 0) {
+		if (reply->epoch > before && learn_delta(client, reply->map) != STATUS_OK) {
+			const bool asked_for_full = client->needs_full_map;
+			client->needs_full_map = true;
+			if (!asked_for_full)
+				fetch_map(client, from);
+			return;
+		}
+	} else if (reply->map.size > 0 && learn_map(client, reply->map) != STATUS_OK) {
 		if (!client->resolved) {
 			snprintf(client->why, sizeof(client->why),
 				"%.128s: the node's cluster map is malformed, in a newer format or from another "

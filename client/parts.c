@@ -8,7 +8,6 @@
 
 enum {
 	POLICIES_MAX = 32,
-	PARTS_MAX = POLICIES_MAX * SHARDS_PER_POLICY_MAX,
 	PAGE_SIZE_FIRST = 4 << 10,
 	PAGE_SIZE_MAX = 64 << 10, /* unless one row is larger */
 };
@@ -154,9 +153,12 @@ static void judge(struct dom_call *call, const uint64_t policies[], unsigned cou
 static uint32_t count_shards(const struct cluster_map *map, const uint64_t policies[], unsigned count)
 {
 	uint32_t shards = 0;
-	for (uint32_t i = 0; i < map->shard_count; i++)
-		for (unsigned j = 0; j < count; j++)
-			shards += map->shards[i].policy == policies[j] && !map_shard_empty(&map->shards[i]);
+	for (unsigned i = 0; i < count; i++) {
+		uint32_t total;
+		const struct map_shard *first = map_shards_of(map, policies[i], &total);
+		for (uint32_t j = 0; j < total; j++)
+			shards += !map_shard_empty(&first[j]);
+	}
 	return shards;
 }
 
@@ -165,16 +167,17 @@ static void fill(struct dom_call *call, const uint64_t policies[], unsigned coun
 	const struct cluster_map *map = router_map(call->client->router);
 	struct parts *parts = call->parts;
 	uint32_t at = 0;
-	for (uint32_t i = 0; i < map->shard_count; i++)
-		for (unsigned j = 0; j < count; j++) {
-			if (map->shards[i].policy != policies[j] || map_shard_empty(&map->shards[i]))
-				continue;
+	for (unsigned i = 0; i < count; i++) {
+		uint32_t total;
+		const struct map_shard *first = map_shards_of(map, policies[i], &total);
+		for (uint32_t j = 0; j < total && !map_shard_empty(&first[j]); j++) { /* Empty shards come last. */
 			struct part *part = &parts->at[at++];
 			run_init(&part->run, call);
 			part->run.part = part;
-			part->policy = policies[j];
-			part->shard = map->shards[i].id;
+			part->policy = policies[i];
+			part->shard = first[j].id;
 		}
+	}
 	assert(at == parts->count);
 }
 
@@ -194,8 +197,6 @@ bool parts_plan(struct dom_call *call)
 	else
 		judge(call, policies, count);
 	uint32_t shards = parts->failed == STATUS_OK ? count_shards(map, policies, count) : 0;
-	if (shards > PARTS_MAX)
-		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans too many shards; use a longer prefix");
 	if (parts->failed == STATUS_OK) {
 		parts->at = calloc(shards == 0 ? 1 : shards, sizeof(*parts->at));
 		if (!parts->at)

@@ -46,6 +46,20 @@ static enum status take_page(struct dom_call *call, struct part *part, const str
 	return STATUS_OK;
 }
 
+/* Hashing spreads a policy's keys over its shards, so each of many shards contributes few rows to the answer. Asking
+ * all of them for a full page would fetch millions of rows to return a thousand. */
+static uint32_t page_limit(const struct dom_call *call, const struct part *part)
+{
+	enum { FULL_PAGES = 64, PAGE_ROWS_MIN = 16 };
+	const uint32_t limit = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX;
+	uint32_t shards;
+	map_shards_of(router_map(call->client->router), part->policy, &shards);
+	if (shards <= FULL_PAGES || part->cursor.size > 0) /* A second page means that rows are being filtered out. */
+		return limit;
+	const uint32_t share = limit * FULL_PAGES / shards;
+	return share > PAGE_ROWS_MIN ? share : limit < PAGE_ROWS_MIN ? limit : PAGE_ROWS_MIN;
+}
+
 static void next_page(struct dom_call *call, struct part *part)
 {
 	struct operation_spec spec = {
@@ -53,7 +67,7 @@ static void next_page(struct dom_call *call, struct part *part)
 		.level = call->level,
 		.staleness_max_ms = call->staleness_max_ms,
 		.after = part->cursor.size > 0 ? part->cursor : call->after,
-		.limit = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX,
+		.limit = page_limit(call, part),
 		.deadline_ns = call->parts->deadline_ns,
 		.map_epoch_min = call_map_epoch_min(call),
 		.trace = call->trace,

@@ -297,12 +297,21 @@ static bool is_part(const struct parts *parts, uint64_t shard)
 	return false;
 }
 
+/* Needs the lock. */
+static bool has_others(const dom_session *session, const struct parts *parts)
+{
+	size_t known = 0;
+	for (uint32_t i = 0; i < parts->count; i++) {
+		const size_t at = position(session, parts->at[i].shard);
+		known += at < session->count && session->at[at].shard == parts->at[i].shard;
+	}
+	return known < session->count;
+}
+
 bool session_has_others(dom_session *session, const struct parts *parts)
 {
-	bool others = false;
 	pthread_mutex_lock(&session->lock);
-	for (size_t i = 0; i < session->count && !others; i++)
-		others = !is_part(parts, session->at[i].shard);
+	const bool others = has_others(session, parts);
 	pthread_mutex_unlock(&session->lock);
 	return others;
 }
@@ -311,8 +320,9 @@ void session_keep(dom_session *session, const struct parts *parts)
 {
 	size_t kept = 0;
 	pthread_mutex_lock(&session->lock);
+	const bool keep_all = !has_others(session, parts); /* The usual case, and is_part() is slow. */
 	for (size_t i = 0; i < session->count; i++)
-		if (is_part(parts, session->at[i].shard))
+		if (keep_all || is_part(parts, session->at[i].shard))
 			session->at[kept++] = session->at[i];
 	session->count = kept;
 	pthread_mutex_unlock(&session->lock);

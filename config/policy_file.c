@@ -246,8 +246,8 @@ static bool read_ttl(struct schema_reader *reader, const struct yaml_node *node,
 static bool read_shards(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	uint64_t number;
-	static_assert(SHARDS_PER_POLICY_MAX == 64, "the message below names the limit");
-	if (!schema_number(reader, node, "a number from 1 to 64", 1, SHARDS_PER_POLICY_MAX, &number))
+	static_assert(SHARDS_PER_POLICY_MAX == 4096, "the message below names the limit");
+	if (!schema_number(reader, node, "a number from 1 to 4096", 1, SHARDS_PER_POLICY_MAX, &number))
 		return false;
 	policy->shards = (uint16_t)number;
 	return true;

@@ -46,6 +46,7 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->versions = carve(block, &at, sizeof(*map->versions), limits->versions);
 	map->formers = carve(block, &at, sizeof(*map->formers), limits->formers);
 	map->retired = carve(block, &at, sizeof(*map->retired), MAP_RETIRED_MAX);
+	map->index.slots = carve(block, &at, sizeof(*map->index.slots), map_index_slots(limits->shards));
 	return at;
 }
 
@@ -101,6 +102,8 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.versions = to->versions;
 	head.formers = to->formers;
 	head.retired = to->retired;
+	head.index.slots = to->index.slots;
+	head.loads = NULL;
 	*to = head;
 	memcpy(to->regions, map->regions, to->region_count * sizeof(*to->regions));
 	memcpy(to->nodes, map->nodes, to->node_count * sizeof(*to->nodes));
@@ -111,7 +114,26 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	memcpy(to->versions, map->versions, to->version_count * sizeof(*to->versions));
 	memcpy(to->formers, map->formers, to->former_count * sizeof(*to->formers));
 	memcpy(to->retired, map->retired, to->retired_count * sizeof(*to->retired));
+	for (uint32_t i = 0; i < to->operation_count; i++)
+		to->operations[i].map = to;
+	map_index_shards(to);
 	return fits;
+}
+
+uint32_t map_shard_limit(const struct cluster_map *map)
+{
+	const uint32_t limit = map_feature(map, FEATURE_SCALE) ? MAP_SHARDS_MAX : LEVEL1_SHARDS_MAX;
+	return limit < map->shard_max ? limit : map->shard_max;
+}
+
+uint32_t map_policy_shard_limit(const struct cluster_map *map)
+{
+	return map_feature(map, FEATURE_SCALE) ? SHARDS_PER_POLICY_MAX : LEVEL1_SHARDS_PER_POLICY_MAX;
+}
+
+uint64_t map_shard_width_min(const struct cluster_map *map)
+{
+	return map_feature(map, FEATURE_SCALE) ? SHARD_WIDTH_MIN : LEVEL1_SHARD_WIDTH_MIN;
 }
 
 /* --- regions, nodes, policies ------------------------------------------------------------------------ */
@@ -309,7 +331,31 @@ const struct map_replica *map_replica_on(const struct map_replica replicas[], un
 
 const struct map_shard *map_shard_find(const struct cluster_map *map, uint64_t id)
 {
+	const struct map_shard *shard;
+	if (map_index_lookup(map, id, &shard))
+		return shard;
 	return find_by_id(map->shards, map->shard_count, sizeof(*map->shards), offsetof(struct map_shard, id), id);
+}
+
+/* The number of shards whose policy id is below `policy`, or with `inclusive` at most `policy`. */
+static uint32_t shards_before(const struct cluster_map *map, uint64_t policy, bool inclusive)
+{
+	uint32_t first = 0;
+	for (uint32_t end = map->shard_count; first < end;) {
+		const uint32_t middle = first + (end - first) / 2;
+		if (map->shards[middle].policy < policy || (inclusive && map->shards[middle].policy == policy))
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	return first;
+}
+
+const struct map_shard *map_shards_of(const struct cluster_map *map, uint64_t policy, uint32_t *count)
+{
+	const uint32_t first = shards_before(map, policy, false);
+	*count = shards_before(map, policy, true) - first;
+	return *count > 0 ? &map->shards[first] : NULL;
 }
 
 const struct map_shard *map_shard_of(const struct cluster_map *map, uint64_t policy, struct bytes key)

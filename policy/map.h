@@ -18,7 +18,7 @@ enum {
 	MAP_NODES_MAX = 256,
 	MAP_POLICIES_MAX = 1000,
 	MAP_BINDINGS_MAX = 10000,
-	MAP_SHARDS_MAX = 8192,
+	MAP_SHARDS_MAX = 65536,
 	MAP_OPERATIONS_MAX = 256,
 	BINDING_PREFIX_MAX = 256, /* bytes */
 	REGION_NAME_MAX = 64,
@@ -33,7 +33,17 @@ enum {
 	MAP_FORMERS_MAX = 256,	 /* nodes that were decommissioned */
 	MAP_RETIRED_MAX = 32,	 /* authorities whose signatures counted before */
 };
-#define SHARD_WIDTH_MIN ((uint64_t)1 << 52) /* hashes of a shard, at least */
+#define SHARD_WIDTH_MIN ((uint64_t)1 << 40) /* hashes of a shard, at least */
+
+/* The limits at feature level 1. Clients of that level cannot decode a map with more shards. */
+enum { LEVEL1_SHARDS_MAX = 8192, LEVEL1_SHARDS_PER_POLICY_MAX = 64 };
+enum { LEVEL1_SHARDS_WARNING = LEVEL1_SHARDS_MAX / 8 * 7 }; /* From here on, operators are warned of that. */
+#define LEVEL1_SHARD_WIDTH_MIN ((uint64_t)1 << 52)
+
+enum {
+	OPERATION_SHARDS_MAX = 512,				  /* Shard ids that an operation can list. */
+	OPERATION_STEP_POLICIES_MAX = 2 * OPERATION_POLICIES_MAX, /* Its sources and targets. */
+};
 
 /* What a node, or all nodes of a region, are there for; kept by meta. Who is drained gets no new replica and no lead,
  * and its replicas go elsewhere. */
@@ -202,8 +212,13 @@ struct map_operation {
 	uint64_t node;
 	uint16_t region;
 	/* Where it lists its shards, their ids: all `steps` of them, those that are done (the first steps_done) before
-	 * those that are not. */
-	uint64_t shards_done[SHARDS_PER_POLICY_MAX * OPERATION_POLICIES_MAX];
+	 * those that are not. With more steps than fit, map_steps.c uses this array as a bitmap; only that file may
+	 * interpret it. */
+	uint64_t shards_done[OPERATION_SHARDS_MAX];
+	uint8_t step_policy_count; /* Valid only if map_operation_is_wide(). */
+	uint64_t
+		step_policies[OPERATION_STEP_POLICIES_MAX]; /* The policies whose shards the bitmap covers, in order. */
+	const struct cluster_map *map;			    /* The map that contains this operation. */
 	/* That moves keys: */
 	uint8_t phase;	      /* enum operation_phase; steps are of this phase */
 	uint64_t phase_epoch; /* of the map in which it began */
@@ -237,6 +252,16 @@ struct policy_version {
 	uint64_t until_epoch, until_us;
 };
 
+/* Hash table from shard id to position; see map_index.c. */
+struct shard_index {
+	struct shard_slot {
+		uint64_t id; /* 0: free. */
+		uint32_t position;
+	} * slots;
+	uint32_t size;	  /* Slots in use: a power of two, or 0 if the map is not indexed. */
+	uint64_t id_next; /* The map's id_next when the table was built. Every shard with a lower id is in it. */
+};
+
 struct cluster_map {
 	uint64_t epoch;	       /* +1 with each change; 0: no cluster yet */
 	uint8_t feature_level; /* in force; never falls. A packed map begins with it, and has the form of that level */
@@ -259,6 +284,8 @@ struct cluster_map {
 	struct policy_version *versions;  /* newest last; the oldest make room */
 	struct map_former *formers;	  /* newest last; the oldest make room */
 	struct map_retired *retired;	  /* MAP_RETIRED_MAX; newest last; the oldest make room */
+	struct shard_index index;
+	struct map_loads *loads; /* NULL except while meta places many shards in one change; see map_loads.h. */
 };
 
 struct map_limits {
@@ -275,6 +302,10 @@ static inline bool map_feature(const struct cluster_map *map, enum feature featu
 {
 	return map->feature_level >= feature;
 }
+/* Shard limits at the map's feature level. */
+uint32_t map_shard_limit(const struct cluster_map *map);
+uint32_t map_policy_shard_limit(const struct cluster_map *map);
+uint64_t map_shard_width_min(const struct cluster_map *map);
 /* Into an initialised map; on failure the map is empty (epoch 0). UNSUPPORTED: of a level that this program does not
  * speak. Of former rules as many as there is room for are
  * kept, the newest; whatever else does not fit is TOO_LARGE. */
@@ -302,6 +333,14 @@ const struct policy *map_policy_by_name(const struct cluster_map *map, const cha
 const struct policy *map_policy_as_of(
 	const struct cluster_map *map, uint64_t policy, uint64_t epoch, uint64_t *since_us, uint64_t *until_us);
 const struct map_shard *map_shard_find(const struct cluster_map *map, uint64_t id);
+/* Rebuilds the table behind map_shard_find() after shards were added or reordered. Lookups are correct without this
+ * call, but may take linear time. */
+void map_index_shards(struct cluster_map *map);
+/* False if the table cannot tell. Otherwise *shard is the shard, or NULL if the map has none with this id. */
+bool map_index_lookup(const struct cluster_map *map, uint64_t id, const struct map_shard **shard);
+uint32_t map_index_slots(uint32_t shards); /* Table size for a map with this many shards. */
+/* The first of the policy's shards, which are adjacent; NULL if *count is 0. */
+const struct map_shard *map_shards_of(const struct cluster_map *map, uint64_t policy, uint32_t *count);
 /* The one of these replicas that is on this node; NULL: none. */
 const struct map_replica *map_replica_on(const struct map_replica replicas[], unsigned count, uint64_t node);
 /* The order of bindings[]: exact ones first, by hash; then prefixes, the longest first, equally long ones by bytes. */
@@ -337,6 +376,16 @@ bool map_operation_fences(const struct map_operation *operation);
 bool map_operation_has(const struct cluster_map *map, const struct map_operation *operation, struct bytes key);
 /* The shard has its step of the operation's phase yet to do. */
 bool map_operation_awaits(const struct map_operation *operation, uint64_t shard);
+/* The shard has a step in the current phase, done or not. */
+bool map_operation_includes(const struct map_operation *operation, uint64_t shard);
+/* The operation has too many steps to list their shards. */
+static inline bool map_operation_is_wide(const struct map_operation *operation)
+{
+	return operation_lists_shards(operation->kind) && operation->steps > OPERATION_SHARDS_MAX;
+}
+/* For meta only. add_step increments `steps`. finish_step increments `steps_done`; the shard must be awaited. */
+void map_operation_add_step(struct map_operation *operation, uint64_t shard);
+void map_operation_finish_step(struct map_operation *operation, uint64_t shard);
 /* A running OPERATION_SPLIT or MERGE wants its hashes fenced in this shard. */
 bool map_operation_fences_range(const struct map_operation *operation, uint64_t shard);
 /* A split that does not copy, unless it failed: PHASE_SEAL until the switch, then PHASE_PURGE in both shards. */

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum { OPERATION_SHARDS_MAX = sizeof(((struct map_operation *)0)->shards_done) / sizeof(uint64_t) };
+#include "policy/map_delta.h"
 
 static void pack_double(struct packer *packer, double value)
 {
@@ -204,78 +204,150 @@ static void binding_decode(struct unpacker *unpacker, struct map_binding *bindin
 		memcpy(binding->prefix, prefix.data, prefix.size);
 }
 
-static void replicas_encode(const struct map_replica *replicas, uint8_t count, struct packer *packer)
+/* Shards are most of a large map, so from level 2 on they are `compact`: numbers are LEB128 varints, `wanted` is
+ * omitted if it equals `replicas`, and trailing zeros of `birth_areas` are dropped. */
+enum { WANTED_AS_REPLICAS = 0xff }; /* In place of the count. */
+
+static void pack_number(struct packer *packer, bool compact, uint64_t value)
+{
+	if (!compact) {
+		pack_u64(packer, value);
+		return;
+	}
+	for (; value >= 0x80; value >>= 7)
+		pack_u8(packer, (uint8_t)(value | 0x80));
+	pack_u8(packer, (uint8_t)value);
+}
+
+static uint64_t unpack_number(struct unpacker *unpacker, bool compact)
+{
+	uint64_t value = 0;
+	if (!compact)
+		return unpack_u64(unpacker);
+	for (unsigned shift = 0;; shift += 7) {
+		const uint8_t byte = shift < 63 ? unpack_u8(unpacker) : unpack_bounded(unpacker, 0, 1);
+		value |= (uint64_t)(byte & 0x7f) << shift;
+		if (byte < 0x80)
+			return value;
+	}
+}
+
+static void replicas_encode(const struct map_replica *replicas, uint8_t count, bool compact, struct packer *packer)
 {
 	assert(count <= REPLICAS_MAX);
 	pack_u8(packer, count);
 	for (unsigned i = 0; i < count; i++) {
-		pack_u64(packer, replicas[i].replica);
-		pack_u64(packer, replicas[i].node);
+		pack_number(packer, compact, replicas[i].replica);
+		pack_number(packer, compact, replicas[i].node);
 		pack_u8(packer, replicas[i].role);
 	}
 }
 
-static uint8_t replicas_decode(struct unpacker *unpacker, struct map_replica *replicas)
+static uint8_t replicas_decode(struct unpacker *unpacker, uint8_t count, bool compact, struct map_replica *replicas)
 {
-	uint8_t count = unpack_bounded(unpacker, 0, REPLICAS_MAX);
+	if (count > REPLICAS_MAX) {
+		unpacker->bad = true;
+		return 0;
+	}
 	for (unsigned i = 0; i < count; i++) {
-		replicas[i].replica = unpack_u64(unpacker);
-		replicas[i].node = unpack_u64(unpacker);
+		replicas[i].replica = unpack_number(unpacker, compact);
+		replicas[i].node = unpack_number(unpacker, compact);
 		replicas[i].role = unpack_bounded(unpacker, ROLE_NONE, ROLE_WITNESS);
 	}
 	return count;
 }
 
-static void shard_encode(const struct map_shard *shard, struct packer *packer)
+static void wanted_encode(const struct map_shard *shard, bool compact, struct packer *packer)
 {
-	pack_u64(packer, shard->id);
-	pack_u64(packer, shard->policy);
+	bool same = compact && shard->wanted_count == shard->replica_count;
+	for (unsigned i = 0; same && i < shard->wanted_count; i++) {
+		const struct map_replica *a = &shard->wanted[i], *b = &shard->replicas[i];
+		same = a->replica == b->replica && a->node == b->node && a->role == b->role;
+	}
+	if (same)
+		pack_u8(packer, WANTED_AS_REPLICAS);
+	else
+		replicas_encode(shard->wanted, shard->wanted_count, compact, packer);
+}
+
+static void wanted_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
+{
+	const uint8_t count = unpack_u8(unpacker);
+	if (compact && count == WANTED_AS_REPLICAS) {
+		shard->wanted_count = shard->replica_count;
+		memcpy(shard->wanted, shard->replicas, shard->replica_count * sizeof(shard->wanted[0]));
+	} else {
+		shard->wanted_count = replicas_decode(unpacker, count, compact, shard->wanted);
+	}
+}
+
+static void areas_encode(const struct map_shard *shard, bool compact, struct packer *packer)
+{
+	uint8_t size = sizeof(shard->birth_areas);
+	while (compact && size > 0 && shard->birth_areas[size - 1] == 0)
+		size--;
+	if (compact)
+		pack_u8(packer, size);
+	else
+		pack_u32(packer, size);
+	pack_raw(packer, shard->birth_areas, size);
+}
+
+static void areas_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
+{
+	const uint32_t size = compact ? unpack_u8(unpacker) : unpack_u32(unpacker);
+	if (compact ? size > sizeof(shard->birth_areas) : size != sizeof(shard->birth_areas))
+		unpacker->bad = true;
+	else
+		unpack_into(unpacker, shard->birth_areas, size);
+}
+
+static void shard_encode(const struct map_shard *shard, bool compact, struct packer *packer)
+{
+	pack_number(packer, compact, shard->id);
+	pack_number(packer, compact, shard->policy);
 	pack_u64(packer, shard->hash_first);
 	pack_u64(packer, shard->hash_last);
-	pack_u64(packer, shard->range_epoch);
-	pack_u64(packer, shard->generation);
-	pack_u64(packer, shard->membership_index);
-	pack_u64(packer, shard->wanted_epoch);
-	replicas_encode(shard->replicas, shard->replica_count, packer);
-	replicas_encode(shard->wanted, shard->wanted_count, packer);
+	pack_number(packer, compact, shard->range_epoch);
+	pack_number(packer, compact, shard->generation);
+	pack_number(packer, compact, shard->membership_index);
+	pack_number(packer, compact, shard->wanted_epoch);
+	replicas_encode(shard->replicas, shard->replica_count, compact, packer);
+	wanted_encode(shard, compact, packer);
 	pack_u8(packer, shard->birth_rule.voters);
 	pack_u8(packer, shard->birth_rule.regions);
 	pack_u8(packer, shard->birth_rule.copies);
 	pack_u8(packer, shard->birth_rule.areas);
 	pack_u8(packer, shard->birth_rule.degrade);
 	pack_u8(packer, shard->member_count);
-	pack_bytes(packer, bytes_of(shard->birth_areas, sizeof(shard->birth_areas)));
-	pack_u64(packer, shard->lead_wanted);
-	pack_u64(packer, shard->operation);
+	areas_encode(shard, compact, packer);
+	pack_number(packer, compact, shard->lead_wanted);
+	pack_number(packer, compact, shard->operation);
 }
 
-static void shard_decode(struct unpacker *unpacker, struct map_shard *shard)
+static void shard_decode(struct unpacker *unpacker, bool compact, struct map_shard *shard)
 {
-	shard->id = unpack_u64(unpacker);
-	shard->policy = unpack_u64(unpacker);
+	shard->id = unpack_number(unpacker, compact);
+	shard->policy = unpack_number(unpacker, compact);
 	shard->hash_first = unpack_u64(unpacker);
 	shard->hash_last = unpack_u64(unpacker);
 	if (map_shard_empty(shard) && (shard->hash_first != UINT64_MAX || shard->hash_last != 0))
 		unpacker->bad = true;
-	shard->range_epoch = unpack_u64(unpacker);
-	shard->generation = unpack_u64(unpacker);
-	shard->membership_index = unpack_u64(unpacker);
-	shard->wanted_epoch = unpack_u64(unpacker);
-	shard->replica_count = replicas_decode(unpacker, shard->replicas);
-	shard->wanted_count = replicas_decode(unpacker, shard->wanted);
+	shard->range_epoch = unpack_number(unpacker, compact);
+	shard->generation = unpack_number(unpacker, compact);
+	shard->membership_index = unpack_number(unpacker, compact);
+	shard->wanted_epoch = unpack_number(unpacker, compact);
+	shard->replica_count = replicas_decode(unpacker, unpack_u8(unpacker), compact, shard->replicas);
+	wanted_decode(unpacker, compact, shard);
 	shard->birth_rule.voters = unpack_u8(unpacker);
 	shard->birth_rule.regions = unpack_u8(unpacker);
 	shard->birth_rule.copies = unpack_u8(unpacker);
 	shard->birth_rule.areas = unpack_u8(unpacker);
 	shard->birth_rule.degrade = unpack_bounded(unpacker, DEGRADE_NEVER, DEGRADE_MAY);
 	shard->member_count = unpack_bounded(unpacker, 0, shard->replica_count);
-	struct bytes areas = unpack_bytes(unpacker, sizeof(shard->birth_areas));
-	if (areas.size == sizeof(shard->birth_areas))
-		memcpy(shard->birth_areas, areas.data, areas.size);
-	else
-		unpacker->bad = true;
-	shard->lead_wanted = unpack_u64(unpacker);
-	shard->operation = unpack_u64(unpacker);
+	areas_decode(unpacker, compact, shard);
+	shard->lead_wanted = unpack_number(unpacker, compact);
+	shard->operation = unpack_number(unpacker, compact);
 }
 
 static void policies_encode(const uint64_t policies[], uint8_t count, struct packer *packer)
@@ -343,11 +415,40 @@ static void move_decode(struct unpacker *unpacker, struct map_operation *operati
 		memcpy(operation->prefix, prefix.data, prefix.size);
 }
 
-static void operation_encode(const struct map_operation *operation, struct packer *packer)
+/* Level 1 has no wide operations. Its clients get the step counts without the shards, which they do not use. */
+static void steps_encode(const struct cluster_map *map, const struct map_operation *operation, struct packer *packer)
 {
-	uint16_t done = OPERATION_SHARDS_MAX;
-	while (done > 0 && operation->shards_done[done - 1] == 0)
-		done--;
+	const bool wide = map_operation_is_wide(operation), omitted = wide && !map_feature(map, FEATURE_SCALE);
+	uint16_t words = omitted ? 0 : OPERATION_SHARDS_MAX;
+	while (words > 0 && operation->shards_done[words - 1] == 0)
+		words--;
+	pack_u16(packer, words);
+	for (unsigned i = 0; i < words; i++)
+		pack_u64(packer, operation->shards_done[i]);
+	if (!wide || omitted)
+		return;
+	pack_u8(packer, operation->step_policy_count);
+	for (unsigned i = 0; i < operation->step_policy_count; i++)
+		pack_u64(packer, operation->step_policies[i]);
+}
+
+static void steps_decode(struct unpacker *unpacker, struct map_operation *operation)
+{
+	const uint16_t words = unpack_u16(unpacker);
+	if (words > OPERATION_SHARDS_MAX)
+		unpacker->bad = true;
+	for (unsigned i = 0; !unpacker->bad && i < words; i++)
+		operation->shards_done[i] = unpack_u64(unpacker);
+	if (!map_operation_is_wide(operation) || !map_feature(operation->map, FEATURE_SCALE))
+		return;
+	operation->step_policy_count = unpack_bounded(unpacker, 0, OPERATION_STEP_POLICIES_MAX);
+	for (unsigned i = 0; i < operation->step_policy_count; i++)
+		operation->step_policies[i] = unpack_u64(unpacker);
+}
+
+static void operation_encode(
+	const struct cluster_map *map, const struct map_operation *operation, struct packer *packer)
+{
 	pack_u64(packer, operation->id);
 	pack_u8(packer, operation->kind);
 	pack_u8(packer, operation->state);
@@ -361,9 +462,7 @@ static void operation_encode(const struct map_operation *operation, struct packe
 	pack_u8(packer, operation->cancelled);
 	pack_u64(packer, operation->node);
 	pack_u16(packer, operation->region);
-	pack_u16(packer, done);
-	for (unsigned i = 0; i < done; i++)
-		pack_u64(packer, operation->shards_done[i]);
+	steps_encode(map, operation, packer);
 	if (operation_moves_keys(operation->kind))
 		move_encode(operation, packer);
 }
@@ -383,11 +482,7 @@ static void operation_decode(struct unpacker *unpacker, struct map_operation *op
 	operation->cancelled = unpack_bounded(unpacker, 0, 1) == 1;
 	operation->node = unpack_u64(unpacker);
 	operation->region = unpack_u16(unpacker);
-	uint16_t done = unpack_u16(unpacker);
-	if (done > OPERATION_SHARDS_MAX)
-		unpacker->bad = true;
-	for (unsigned i = 0; !unpacker->bad && i < done; i++)
-		operation->shards_done[i] = unpack_u64(unpacker);
+	steps_decode(unpacker, operation);
 	if (operation_moves_keys(operation->kind))
 		move_decode(unpacker, operation);
 }
@@ -455,48 +550,68 @@ static void retired_decode(struct unpacker *unpacker, struct map_retired *retire
 
 /* --- the map ---------------------------------------------------------------------------------------------- */
 
-void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
+static void end_piece(struct map_cutter *cutter, struct packer *packer)
 {
+	if (cutter)
+		cutter->end_piece(cutter, packer);
+}
+
+/* Ends the current piece and writes the element count of the next section. */
+static void begin_section(struct map_cutter *cutter, struct packer *packer, uint32_t count, bool unversioned)
+{
+	end_piece(cutter, packer);
+	if (cutter) {
+		cutter->section++;
+		cutter->unversioned = unversioned;
+	}
+	pack_u32(packer, count);
+}
+
+/* Each element starts a piece, so whatever is appended to an element or a section is covered by deltas. */
+#define ENCODE_SECTION(count, unversioned, encode_element)                                                             \
+	do {                                                                                                           \
+		begin_section(cutter, packer, count, unversioned);                                                     \
+		for (uint32_t i = 0; i < (count); i++) {                                                               \
+			end_piece(cutter, packer);                                                                     \
+			encode_element;                                                                                \
+		}                                                                                                      \
+		end_piece(cutter, packer);                                                                             \
+	} while (0)
+
+void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
+{
+	const bool compact = map_feature(map, FEATURE_SCALE);
 	assert(feature_range_has(feature_range_own, map->feature_level));
 	pack_u8(packer, map->feature_level);
 	pack_u64(packer, map->epoch);
+	end_piece(cutter, packer);
 	pack_raw(packer, map->cluster, sizeof(map->cluster));
 	pack_text(packer, map->name);
 	pack_raw(packer, map->hash_secret, sizeof(map->hash_secret));
 	map_authority_encode(&map->admin, packer);
 	successor_encode(&map->admin_successor, packer);
+	end_piece(cutter, packer);
 	pack_u64(packer, map->id_next);
-	pack_u32(packer, map->region_count);
-	for (uint32_t i = 0; i < map->region_count; i++)
-		region_encode(&map->regions[i], packer);
-	pack_u32(packer, map->node_count);
-	for (uint32_t i = 0; i < map->node_count; i++)
-		node_encode(&map->nodes[i], packer);
-	pack_u32(packer, map->former_count);
-	for (uint32_t i = 0; i < map->former_count; i++)
-		former_encode(&map->formers[i], packer);
-	pack_u32(packer, map->retired_count);
-	for (uint32_t i = 0; i < map->retired_count; i++)
-		retired_encode(&map->retired[i], packer);
-	pack_u32(packer, map->policy_count);
-	for (uint32_t i = 0; i < map->policy_count; i++)
-		rules_encode(map, &map->policies[i], packer);
+	ENCODE_SECTION(map->region_count, false, region_encode(&map->regions[i], packer));
+	ENCODE_SECTION(map->node_count, true, node_encode(&map->nodes[i], packer));
+	ENCODE_SECTION(map->former_count, false, former_encode(&map->formers[i], packer));
+	ENCODE_SECTION(map->retired_count, false, retired_encode(&map->retired[i], packer));
+	ENCODE_SECTION(map->policy_count, false, rules_encode(map, &map->policies[i], packer));
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		pack_u64(packer, map->policies[i].changed_us);
-	pack_u32(packer, map->version_count);
-	for (uint32_t i = 0; i < map->version_count; i++)
-		version_encode(map, &map->versions[i], packer);
-	pack_u32(packer, map->binding_count);
-	for (uint32_t i = 0; i < map->binding_count; i++)
-		binding_encode(&map->bindings[i], packer);
-	pack_u32(packer, map->shard_count);
-	for (uint32_t i = 0; i < map->shard_count; i++)
-		shard_encode(&map->shards[i], packer);
-	pack_u32(packer, map->operation_count);
-	for (uint32_t i = 0; i < map->operation_count; i++)
-		operation_encode(&map->operations[i], packer);
+	ENCODE_SECTION(map->version_count, false, version_encode(map, &map->versions[i], packer));
+	ENCODE_SECTION(map->binding_count, false, binding_encode(&map->bindings[i], packer));
+	ENCODE_SECTION(map->shard_count, false, shard_encode(&map->shards[i], compact, packer));
+	ENCODE_SECTION(map->operation_count, false, operation_encode(map, &map->operations[i], packer));
+	/* Fields added here form the last piece. */
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_encode(&map->controller, packer);
+	end_piece(cutter, packer);
+}
+
+void cluster_map_encode(const struct cluster_map *map, struct packer *packer)
+{
+	cluster_map_encode_pieces(map, packer, NULL);
 }
 
 /* The map's limits are this node's own; a count beyond them may be honest, so it has its own status. */
@@ -584,16 +699,16 @@ static void rules_decode(struct unpacker *unpacker, struct cluster_map *map, boo
 
 static void shards_decode(struct unpacker *unpacker, struct cluster_map *map, bool *too_large)
 {
-	uint32_t count = unpack_count(unpacker, map->shard_max, too_large);
+	uint32_t count = unpack_count(unpacker, map_shard_limit(map), too_large);
 	for (uint32_t i = 0; !unpacker->bad && i < count; map->shard_count = ++i) {
 		map->shards[i] = (struct map_shard){ 0 };
-		shard_decode(unpacker, &map->shards[i]);
+		shard_decode(unpacker, map_feature(map, FEATURE_SCALE), &map->shards[i]);
 		if (i > 0 && !shards_in_order(&map->shards[i - 1], &map->shards[i]))
 			unpacker->bad = true;
 	}
 	count = unpack_count(unpacker, map->operation_max, too_large);
 	for (; !unpacker->bad && map->operation_count < count; map->operation_count++) {
-		map->operations[map->operation_count] = (struct map_operation){ 0 };
+		map->operations[map->operation_count] = (struct map_operation){ .map = map };
 		operation_decode(unpacker, &map->operations[map->operation_count]);
 	}
 }
@@ -602,6 +717,7 @@ static void shards_decode(struct unpacker *unpacker, struct cluster_map *map, bo
 static void map_empty(struct cluster_map *map)
 {
 	map->epoch = map->id_next = 0;
+	map->index.size = 0;
 	map->feature_level = feature_range_own.oldest; /* of a cluster that begins, its first node says */
 	memset(map->cluster, 0, sizeof(map->cluster));
 	memset(map->name, 0, sizeof(map->name));
@@ -638,8 +754,10 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	shards_decode(&unpacker, map, &too_large);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_decode(&unpacker, &map->controller);
-	if (status == STATUS_OK && unpack_end(&unpacker))
+	if (status == STATUS_OK && unpack_end(&unpacker)) {
+		map_index_shards(map);
 		return STATUS_OK;
+	}
 	map_empty(map);
 	if (status == STATUS_OK)
 		status = too_large ? STATUS_TOO_LARGE : STATUS_INVALID;

@@ -19,7 +19,7 @@ enum { WITNESSED_COPIES = 2 }; /* with a witness: exactly so many, in as many re
 enum { ISOLATED_STALE_MS_MAX = 24 * 3600 * 1000 };
 #define TTL_MS_MAX ((uint64_t)36500 * 86400 * 1000)
 enum { ERASE_WITHIN_S_MIN = 10, ERASE_WITHIN_S_DEFAULT = 24 * 3600, ERASE_WITHIN_S_MAX = 366 * 24 * 3600 };
-enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 64 }; /* Default of `shards`; limit, also for splits. */
+enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 4096 }; /* Default of `shards`; limit, also for splits. */
 
 /* Level 2: the `shards` key, higher shard limits, the compact map encoding and map deltas. */
 #define FEATURE_SCALE FEATURE_RECOVERY

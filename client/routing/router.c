@@ -78,6 +78,25 @@ static bool node_may_store(const struct cluster_map *map, const struct policy *p
 	return node && map_site(map, &node->place, &site) && policy_may_store(policy, &site);
 }
 
+/* Caches node_may_store() by the node's position, for the consecutive shards of one policy. */
+struct store_verdicts {
+	const struct policy *policy;
+	bool known[MAP_NODES_MAX], allowed[MAP_NODES_MAX];
+};
+
+static bool cached_may_store(const struct cluster_map *map, struct store_verdicts *verdicts, uint64_t node_id)
+{
+	const struct map_node *node = map_node_find(map, node_id);
+	if (!node)
+		return false;
+	const size_t at = (size_t)(node - map->nodes);
+	assert(at < MAP_NODES_MAX);
+	if (!verdicts->known[at])
+		verdicts->allowed[at] = node_may_store(map, verdicts->policy, node_id);
+	verdicts->known[at] = true;
+	return verdicts->allowed[at];
+}
+
 static void compute_access(const struct router *router, struct half *half)
 {
 	struct site site;
@@ -93,15 +112,18 @@ static void compute_access(const struct router *router, struct half *half)
 /* Both maps have their shards sorted by (policy, hash): one walk carries the leader hints over. */
 static void compute_routes(const struct half *old, struct half *new)
 {
+	struct store_verdicts verdicts = { 0 };
 	uint32_t from = 0;
 	for (uint32_t i = 0; i < new->map->shard_count; i++) {
 		const struct map_shard *shard = &new->map->shards[i];
 		const struct policy *policy = map_policy_find(new->map, shard->policy);
 		struct route *route = &new->routes[i];
 		*route = (struct route){ 0 };
+		if (verdicts.policy != policy)
+			verdicts = (struct store_verdicts){ .policy = policy };
 		assert(shard->replica_count <= REPLICAS_MAX);
 		for (unsigned j = 0; policy && j < shard->replica_count; j++)
-			if (node_may_store(new->map, policy, shard->replicas[j].node))
+			if (cached_may_store(new->map, &verdicts, shard->replicas[j].node))
 				route->compliant |= (uint16_t)(1u << j);
 		while (from < old->map->shard_count &&
 			(old->map->shards[from].policy < shard->policy ||

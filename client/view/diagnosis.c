@@ -230,6 +230,23 @@ static void erasure(struct diagnosis *diagnosis)
 		"disk");
 }
 
+static void old_clients(struct diagnosis *diagnosis)
+{
+	uint64_t count = 0;
+
+	for (uint32_t i = 0; i < diagnosis->statuses->count; i++)
+		count += field_u64(diagnosis->statuses->at[i].json, "old_clients");
+	if (count == 0 || diagnosis->map->shard_count < LEVEL1_SHARDS_WARNING ||
+		!map_feature(diagnosis->map, FEATURE_SCALE))
+		return;
+	advise(diagnosis, VERDICT_WELL,
+		json_sprintf(
+			"%llu connection%s from old clients", (unsigned long long)count, count == 1 ? " is" : "s are"),
+		json_sprintf("the cluster has %u shards, and above %d it refuses clients of feature level 1",
+			diagnosis->map->shard_count, LEVEL1_SHARDS_MAX),
+		"upgrade those clients; `domctl cluster upgrade status` shows the nodes that they use");
+}
+
 static void node_conditions(struct diagnosis *diagnosis, const struct node_status *status)
 {
 	const json_t *conditions = json_object_get(status->json, "conditions");
@@ -517,6 +534,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	slow(&diagnosis);
 	far_leaders(&diagnosis);
 	versions(&diagnosis);
+	old_clients(&diagnosis);
 	rule_findings_advise(map, diagnosis.items[VERDICT_DEGRADED], diagnosis.items[VERDICT_WELL]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_DEGRADED]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_WELL]);

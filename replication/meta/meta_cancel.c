@@ -50,7 +50,10 @@ static bool returns(const struct cluster_map *map, const struct map_shard *shard
 static void go_back(struct cluster_map *map, struct map_operation *operation)
 {
 	struct placement placement;
+	struct map_loads loads;
 	unsigned back = 0, on = 0;
+	map_loads_count(map, &loads);
+	map->loads = &loads;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		struct map_shard *shard = &map->shards[i];
 		if (shard->operation != operation->id)
@@ -61,6 +64,7 @@ static void go_back(struct cluster_map *map, struct map_operation *operation)
 		back += may;
 		on += !may;
 	}
+	map->loads = NULL;
 	operation->cancelled = true;
 	struct text text;
 	const size_t said = strlen(operation->text);

@@ -186,7 +186,7 @@ static void check_shards(const struct cluster_map *map)
 			assert(!map_shard_empty(before) || before->id < shard->id);
 			continue;
 		}
-		assert(shard->hash_last - shard->hash_first >= SHARD_WIDTH_MIN - 1);
+		assert(shard->hash_last - shard->hash_first >= map_shard_width_min(map) - 1);
 		if (before && before->policy == shard->policy)
 			assert(!map_shard_empty(before) && before->hash_last + 1 == shard->hash_first);
 		else
@@ -198,7 +198,7 @@ static void check_shards(const struct cluster_map *map)
 		uint32_t count;
 		meta_shards_of(map, map->policies[i].id, &count);
 		assert(count > 0);
-		assert(count <= SHARDS_PER_POLICY_MAX);
+		assert(count <= map_policy_shard_limit(map));
 		check_id(map, map->policies[i].id);
 		assert(map->policies[i].epoch <= map->epoch);
 		for (uint32_t j = 0; j < i; j++) {
@@ -261,14 +261,26 @@ static void check_bindings(const struct cluster_map *map)
 	}
 }
 
+static void check_wide(const struct cluster_map *map, const struct map_operation *operation)
+{
+	uint32_t awaited = 0;
+	assert(map_feature(map, FEATURE_SCALE));
+	if (operation->state != OPERATION_RUNNING)
+		return;
+	for (uint32_t i = 0; i < map->shard_count; i++)
+		awaited += map_operation_awaits(operation, map->shards[i].id);
+	assert(awaited == operation->steps - operation->steps_done);
+}
+
 static void check_operations(const struct cluster_map *map)
 {
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 		check_id(map, operation->id);
 		assert(operation->steps > 0);
-		if (operation_lists_shards(operation->kind))
-			assert(operation->steps <= OPERATION_SHARDS_MAX);
+		assert(operation->map == map);
+		if (map_operation_is_wide(operation))
+			check_wide(map, operation);
 		assert(operation->steps_done <= operation->steps);
 		if (operation->state != OPERATION_FAILED)
 			assert((operation->steps_done == operation->steps) == (operation->state == OPERATION_DONE));
@@ -299,19 +311,30 @@ static void check_operations(const struct cluster_map *map)
 	}
 }
 
-/* Ids of nodes, policies and operations grow along their arrays; shards and replicas are compared all with all. */
+/* Ids of nodes, policies and operations grow along their arrays. A duplicate shard id fails the lookup. Replica ids are
+ * checked with a bitmap, one window of ids at a time. */
 static void check_ids_once(const struct cluster_map *map)
 {
+	enum { WINDOW = 1 << 16 };
 	for (uint32_t i = 0; i < map->shard_count; i++) {
-		const struct map_shard *a = &map->shards[i];
-		assert(!map_node_find(map, a->id));
-		assert(!map_policy_find(map, a->id));
-		for (uint32_t j = 0; j < i; j++) {
-			const struct map_shard *b = &map->shards[j];
-			assert(a->id != b->id);
-			for (unsigned x = 0; x < a->wanted_count; x++)
-				for (unsigned y = 0; y < b->wanted_count; y++)
-					assert(a->wanted[x].replica != b->wanted[y].replica);
+		const struct map_shard *shard = &map->shards[i];
+		assert(!map_node_find(map, shard->id));
+		assert(!map_policy_find(map, shard->id));
+		assert(map_shard_find(map, shard->id) == shard);
+	}
+	for (uint64_t first = 0, next; first != UINT64_MAX; first = next) {
+		uint8_t seen[WINDOW / 8] = { 0 };
+		next = UINT64_MAX;
+		for (uint32_t i = 0; i < map->shard_count; i++) {
+			for (unsigned j = 0; j < map->shards[i].wanted_count; j++) {
+				const uint64_t id = map->shards[i].wanted[j].replica, at = id - first;
+				if (id >= first && at < WINDOW) {
+					assert((seen[at / 8] & 1u << at % 8) == 0);
+					seen[at / 8] |= (uint8_t)(1u << at % 8);
+				} else if (id > first && id < next) {
+					next = id;
+				}
+			}
 		}
 	}
 }
@@ -349,7 +372,7 @@ void meta_check(const struct cluster_map *map)
 	assert(map->node_count <= map->node_max);
 	assert(map->policy_count <= map->policy_max);
 	assert(map->binding_count <= map->binding_max);
-	assert(map->shard_count <= map->shard_max);
+	assert(map->shard_count <= map_shard_limit(map));
 	assert(map->operation_count <= map->operation_max);
 	assert(map->version_count <= map->version_max);
 	assert(map->former_count <= map->former_max);
@@ -566,6 +589,8 @@ static void mix_operation(struct digest *digest, const struct map_operation *ope
 	mix_u64(digest, operation->node);
 	mix_u64(digest, operation->region);
 	mix(digest, operation->shards_done, sizeof(operation->shards_done));
+	for (unsigned i = 0; map_operation_is_wide(operation) && i < operation->step_policy_count; i++)
+		mix_u64(digest, operation->step_policies[i]);
 }
 
 uint64_t meta_digest(const struct cluster_map *map)

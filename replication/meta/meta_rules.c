@@ -128,6 +128,7 @@ static bool place_anywhere(
 {
 	struct cluster_map empty = *map;
 	empty.shard_count = 0;
+	empty.loads = NULL;
 	return placement_choose(&empty, policy, NULL, placement, flaw);
 }
 
@@ -225,10 +226,11 @@ static bool judge_policies(const struct trial *trial, uint32_t *moving)
 	for (uint32_t i = 0; i < trial->change->policy_count; i++)
 		if (!judge_policy(trial, i, &fresh, moving))
 			return false;
-	if (map->shard_count + fresh.shards > map->shard_max)
+	if (map->shard_count + fresh.shards > map_shard_limit(map))
 		return meta_refuse(trial->result, STATUS_INVALID, 0,
 			TEXTS("there would be ", meta_number(map->shard_count + fresh.shards).text,
-				" shards, which exceeds the cluster's limit"),
+				" shards, which exceeds the cluster's limit of ",
+				meta_number(map_shard_limit(map)).text),
 			TEXTS("merge small shards (`domctl shard merge`) or delete unused policies (`domctl policy "
 			      "delete`)"));
 	if (fresh.policies > map->policy_max - map->policy_count)
@@ -838,7 +840,7 @@ static bool judge_counts(const struct change *change, struct meta_result *result
 	return true;
 }
 
-bool meta_apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result)
+static bool apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	struct trial trial = { .map = map, .change = change, .result = result };
 	uint32_t moving = 0;
@@ -857,6 +859,18 @@ bool meta_apply_rules(struct cluster_map *map, const struct change *change, stru
 	commit_policies(&trial);
 	commit_bindings(&trial);
 	return true;
+}
+
+bool meta_apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result)
+{
+	struct map_loads loads;
+	if (change->policy_count > 0) {
+		map_loads_count(map, &loads);
+		map->loads = &loads;
+	}
+	const bool taken = apply_rules(map, change, result);
+	map->loads = NULL;
+	return taken;
 }
 
 void meta_binding_settle(struct cluster_map *map, const struct map_operation *operation, bool failed)

@@ -136,7 +136,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 			return STATUS_OK;
 		}
 		join->greeted = true;
-		connection_set_frame_size_max(connection, FRAME_SIZE_MAX_CLIENT);
+		connection_set_frame_size_max(connection, FRAME_SIZE_MAX_PEER); /* Fits the largest map. */
 		if (node_id(join->server->node) == 0) {
 			node_join_message(join->server->node, &request);
 			request.request = REQUEST_JOIN;

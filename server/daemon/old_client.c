@@ -1,10 +1,10 @@
 /* Translates replies for older clients; see old_client.h. */
 #include "server/daemon/old_client.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/pack.h"
-#include "policy/map.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
 {
@@ -12,6 +12,15 @@ uint8_t old_client_level(const struct message_hello *hello)
 	bool is_node = hello->boot != 0;
 	uint8_t level = hello->features.newest;
 	return !is_node && level >= feature_range_own.oldest && level < feature_range_own.newest ? level : 0;
+}
+
+const char *old_client_refusal(const struct cluster_map *map, uint8_t level)
+{
+	static_assert(LEVEL1_SHARDS_MAX == 8192, "the message below names the limit");
+	if (level == 0 || level >= FEATURE_SCALE || map->shard_count <= LEVEL1_SHARDS_MAX)
+		return NULL;
+	return "the cluster has more than 8192 shards, which this client version cannot handle; upgrade domctl or "
+	       "libdomicile";
 }
 
 /* The nodes' ranges are capped too, or an old domctl would report a finalized upgrade as still pending. */
@@ -25,18 +34,28 @@ static void cap_levels(struct cluster_map *map, uint8_t level)
 	}
 }
 
-static enum status reencode_map(struct bytes encoded, uint8_t level, struct packer *out)
+static enum status send_reencoded(
+	struct connection *connection, uint8_t level, const struct message *message, struct cluster_map *map)
 {
-	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+	struct packer packer;
+	const char *refusal = old_client_refusal(map, level);
+	if (refusal) {
+		struct message reply = { .kind = MESSAGE_REPLY, .request = message->request };
+		reply.reply.status = STATUS_UNSUPPORTED;
+		reply.reply.detail = bytes_text(refusal);
+		return connection_send(connection, &reply);
+	}
+	cap_levels(map, level);
+	pack_init(&packer, NULL, 0);
+	cluster_map_encode(map, &packer);
+	uint8_t *memory = malloc(packer.size);
 	if (!memory)
 		return STATUS_NO_MEMORY;
-	struct cluster_map *map = cluster_map_init(memory, &map_limits_default);
-	enum status status = cluster_map_decode(encoded, map);
-	if (status == STATUS_OK) {
-		cap_levels(map, level);
-		cluster_map_encode(map, out);
-		status = out->overflow ? STATUS_TOO_LARGE : STATUS_OK;
-	}
+	pack_init(&packer, memory, packer.size);
+	cluster_map_encode(map, &packer);
+	struct message translated = *message;
+	translated.map_reply.map = pack_result(&packer);
+	enum status status = connection_send(connection, &translated);
 	free(memory);
 	return status;
 }
@@ -52,19 +71,13 @@ enum status old_client_send(struct connection *connection, uint8_t level, const 
 {
 	if (level == 0 || !carries_newer_map(message, level))
 		return connection_send(connection, message);
-	/* Levels only add fields, so the older encoding is never longer. */
-	struct bytes encoded = message->map_reply.map;
-	uint8_t *memory = malloc(encoded.size);
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	if (!memory)
 		return STATUS_NO_MEMORY;
-	struct packer packer;
-	pack_init(&packer, memory, encoded.size);
-	enum status status = reencode_map(encoded, level, &packer);
-	if (status == STATUS_OK) {
-		struct message translated = *message;
-		translated.map_reply.map = pack_result(&packer);
-		status = connection_send(connection, &translated);
-	}
+	struct cluster_map *map = cluster_map_init(memory, &map_limits_default);
+	enum status status = cluster_map_decode(message->map_reply.map, map);
+	if (status == STATUS_OK)
+		status = send_reencoded(connection, level, message, map);
 	free(memory);
 	return status;
 }

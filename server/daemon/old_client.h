@@ -3,12 +3,16 @@
 #ifndef DOMICILE_SERVER_OLD_CLIENT_H
 #define DOMICILE_SERVER_OLD_CLIENT_H
 
+#include "policy/map.h"
 #include "wire/connection.h"
 #include "wire/message.h"
 
 /* The level at which to serve the sender of a HELLO on the client protocol. 0 if there is no translation: the sender is
  * up to date, is a node that wants to join, or is older than every level that this node supports. */
 uint8_t old_client_level(const struct message_hello *hello);
+
+/* Why a client of `level` cannot use this map, or NULL if it can. Level 0 means a current client. */
+const char *old_client_refusal(const struct cluster_map *map, uint8_t level);
 
 /* Like connection_send(), but a map above `level` is first re-encoded at that level. Level 0 changes nothing. */
 enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message) MUST;

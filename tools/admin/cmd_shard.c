@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "tools/admin/rule_checks.h"
 #include "tools/cli/errors.h"
 #include "tools/admin/shards.h"
 
@@ -232,6 +233,8 @@ static int change_shards(const struct invocation *invocation, uint8_t kind, cons
 		change.shard = shards[0]->id;
 		change.merged = shards[1] == NULL ? 0 : shards[1]->id;
 		code = session_change(&session, &change, what, &answer);
+		if (code == EXIT_OK && kind == CHANGE_SHARD_SPLIT)
+			rules_warn_growth(session.map, 1);
 		if (code == EXIT_OK)
 			code = session_report_change(&session, verb, &answer);
 	}

@@ -188,7 +188,7 @@ const struct policy_field_entry policy_fields[] = {
 		"erase_within: 72h", write_erase_within },
 	{ "ttl", "0, or a duration, 1ms to 36500d", "0",
 		"The TTL of values that are written without one. 0 means no expiry.", "ttl: 30d", write_ttl },
-	{ "shards", "1 to 64", "8",
+	{ "shards", "1 to 4096", "8",
 		"The number of shards that the policy is created with. Changing it later does not split or merge "
 		"shards.",
 		"shards: 1", write_shards },

@@ -94,8 +94,33 @@ void rules_warn_new_region(const struct cluster_map *map, const struct map_regio
 	warn_policies(map, region, map->policies, map->policy_count);
 }
 
+void rules_warn_growth(const struct cluster_map *map, uint32_t new_shards)
+{
+	const uint32_t total = map->shard_count + new_shards;
+
+	if (new_shards == 0 || !map_feature(map, FEATURE_SCALE) || map->shard_count > LEVEL1_SHARDS_MAX ||
+		total < LEVEL1_SHARDS_WARNING)
+		return;
+	fprintf(stderr,
+		"warning: this change brings the cluster to %u shards, and above %d it refuses clients of feature "
+		"level 1; "
+		"upgrade those that `domctl cluster upgrade status` counts as old\n",
+		total, LEVEL1_SHARDS_MAX);
+}
+
+static uint32_t count_new_shards(const struct cluster_map *map, const struct policy_file *file)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < file->policy_count; i++)
+		if (map_policy_by_name(map, file->policies[i].name) == NULL)
+			count += policy_shards(&file->policies[i]);
+	return count;
+}
+
 void rules_warn_file(const struct cluster_map *map, const struct policy_file *file)
 {
+	rules_warn_growth(map, count_new_shards(map, file));
 	warn_policies(map, NULL, file->policies, file->policy_count);
 	rules_warn_bindings(file);
 }

@@ -14,6 +14,7 @@ int rules_check_new_region(const struct session *session, const struct map_regio
 
 /* Call these once the change is accepted: after a failure with -o json, stderr must hold only the JSON error. */
 void rules_warn_file(const struct cluster_map *map, const struct policy_file *file);
+void rules_warn_growth(const struct cluster_map *map, uint32_t new_shards); /* Near the limit of old clients. */
 void rules_warn_bindings(const struct policy_file *file);
 void rules_warn_new_region(const struct cluster_map *map, const struct map_region *region);
 void rules_warn_prefix(struct bytes prefix, bool exact, uint32_t line);

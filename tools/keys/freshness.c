@@ -14,7 +14,7 @@
 #include "base/units.h"
 #include "tools/cli/errors.h"
 
-enum { TOKEN_SIZE_MAX = 256 << 10, LOCK_TRIES = 16 };
+enum { TOKEN_SIZE_MAX = 2 << 20, LOCK_TRIES = 16 };
 
 static int unusable(const struct invocation *invocation, const char *path, const char *why)
 {

@@ -19,6 +19,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "policy/map_delta.h"
 #include "replication/meta/meta.h"
 #include "storage/last_map.h"
 
@@ -78,6 +79,7 @@ static void ask(struct node *node, uint64_t to)
 	struct message message = { .kind = MESSAGE_MAP_REQUEST, .request = ++outside->asked };
 
 	message.map_request.epoch = node_map_in_force(node)->epoch;
+	message.map_request.delta = map_feature(node_map_in_force(node), FEATURE_SCALE) && !outside->needs_full;
 	outside->whom[outside->asked % OUTSIDE_QUESTIONS] = to;
 	outside->asked_ns = node->time.now_ns;
 	if (outside->silent_ns == 0)
@@ -137,9 +139,13 @@ void outside_asked(struct node *node, uint64_t from, const struct message *messa
 		reply.map_reply.head_sequence = there->ledger.at.sequence;
 		reply.map_reply.head_us = there->ledger.time_us;
 	}
-	reply.map_reply.epoch = node_map_in_force(node)->epoch;
-	if (reply.map_reply.epoch > message->map_request.epoch)
-		reply.map_reply.map = node_map_bytes(node);
+	const struct message_map_request *request = &message->map_request;
+	const struct cluster_map *map = node_map_in_force(node);
+	if (map->epoch > request->epoch && map_feed_throttled(&node->map_feed, map, node->time.now_ns))
+		map = NULL;
+	reply.map_reply.epoch = map != NULL ? map->epoch : node->map_feed.epoch;
+	if (reply.map_reply.epoch > request->epoch)
+		reply.map_reply.map = map_feed_reply(&node->map_feed, map, request->delta ? request->epoch : 0);
 	node->io.send(node->io.arg, from, &reply);
 }
 
@@ -297,10 +303,41 @@ bool outside_left_out(const struct node *node)
 	       driver_leader_node(node->meta->driver) == 0 && elapsed(node, node->outside.unheard_ns, LEFT_OUT_MS);
 }
 
+/* A full map, as received or as built from a delta. */
+static enum status received_map(struct node *node, struct bytes bytes)
+{
+	struct cluster_map *map;
+	enum status status = decoded(bytes, &map);
+
+	node->outside.needs_full = false;
+	if (status == STATUS_OK && is_news(node, map))
+		return keep(node, map, bytes);
+	free(map);
+	return status;
+}
+
+static enum status received_delta(struct node *node, struct bytes delta)
+{
+	void *memory = malloc(map_delta_memory(delta));
+	struct bytes bytes;
+	enum status status;
+
+	if (memory == NULL)
+		return STATUS_NO_MEMORY;
+	status = map_delta_apply(node_map_in_force(node), delta, memory, &bytes);
+	if (status == STATUS_OK) {
+		status = received_map(node, bytes);
+	} else {
+		node->outside.needs_full = true;
+		node->outside.next_ns = node->time.now_ns;
+	}
+	free(memory);
+	return status == STATUS_CONFLICT ? STATUS_OK : status;
+}
+
 void outside_told(struct node *node, uint64_t from, const struct message *message)
 {
 	const struct message_map_reply *reply = &message->map_reply;
-	struct cluster_map *map;
 	enum status status;
 
 	if (!was_asked(&node->outside, from, message->request)) {
@@ -310,11 +347,7 @@ void outside_told(struct node *node, uint64_t from, const struct message *messag
 	answered(node, from, reply);
 	if (reply->map.size == 0 || reply->epoch <= node_map_in_force(node)->epoch || node->outside.keeping)
 		return;
-	status = decoded(reply->map, &map);
-	if (status == STATUS_OK && is_news(node, map))
-		status = keep(node, map, reply->map);
-	else
-		free(map);
+	status = map_is_delta(reply->map) ? received_delta(node, reply->map) : received_map(node, reply->map);
 	if (status == STATUS_UNSUPPORTED) {
 		node->failed = true;
 		node->io.fatal(node->io.arg, status,

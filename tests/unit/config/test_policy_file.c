@@ -299,7 +299,8 @@ static void test_mistakes(void **state)
 		{ "policies:\n  a: { store_in: [eu], erase_within: 10500ms }\n",
 			"p.yaml:2:38: '10500ms' is not a whole number of seconds from 10s to 366d; set the deadline "
 			"for erasing deleted data from disk, such as 24h" },
-		{ "policies:\n  a: { store_in: [eu], shards: 0 }\n", "p.yaml:2:32: '0' is not a number from 1 to 64" },
+		{ "policies:\n  a: { store_in: [eu], shards: 0 }\n",
+			"p.yaml:2:32: '0' is not a number from 1 to 4096" },
 		{ "policies:\n  a: { store_in: [eu], ttl: 36501d }\n",
 			"p.yaml:2:29: '36501d' is not a whole number of milliseconds from 1ms to 36500d; set the "
 			"default TTL, such as 30d, or 0 for no expiry" },

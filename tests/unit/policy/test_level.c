@@ -74,7 +74,7 @@ static struct cluster_map *large(bool pinned)
 	add_places(map);
 	for (unsigned i = 0; i < MAP_POLICIES_MAX; i++) {
 		add_policy(map, i, pinned);
-		for (unsigned j = 0; j < MAP_SHARDS_MAX / MAP_POLICIES_MAX; j++)
+		for (unsigned j = 0; j < LEVEL1_SHARDS_MAX / MAP_POLICIES_MAX; j++)
 			add_shard(map, i, j);
 	}
 	return map;

@@ -417,6 +417,10 @@ static void test_bytes_and_back(void **state)
 	assert_memory_equal(copy->nodes, map->nodes, 2 * sizeof(*map->nodes));
 	assert_memory_equal(copy->policies, map->policies, sizeof(*map->policies));
 	assert_memory_equal(copy->shards, map->shards, 8 * sizeof(*map->shards));
+	for (uint32_t i = 0; i < copy->operation_count; i++) {
+		assert_ptr_equal(copy->operations[i].map, copy);
+		copy->operations[i].map = map->operations[i].map;
+	}
 	assert_memory_equal(copy->operations, map->operations, sizeof(*map->operations));
 	for (uint32_t i = 0; i < map->binding_count; i++)
 		assert_int_equal(map_binding_compare(&copy->bindings[i], &map->bindings[i]), 0);
