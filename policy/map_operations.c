@@ -52,16 +52,6 @@ bool map_operation_fences(const struct map_operation *operation)
 	       operation->phase != PHASE_ABORT;
 }
 
-bool map_operation_awaits(const struct map_operation *operation, uint64_t shard)
-{
-	if (operation->state != OPERATION_RUNNING || !operation_lists_shards(operation->kind))
-		return false;
-	for (uint32_t i = operation->steps_done; i < operation->steps; i++)
-		if (operation->shards_done[i] == shard)
-			return true;
-	return false;
-}
-
 bool map_operation_fence(const struct map_operation *operation, uint64_t policy, bool *exact, uint64_t exact_hash[2],
 	struct bytes *prefix)
 {

@@ -1,6 +1,7 @@
 /* policy/placement.c: see policy/placement.h: candidates from the map, the search, and what to say when there is no
  * answer. Residency comes first: who is no candidate is never looked at. */
 #include "policy/placement.h"
+#include "policy/map_loads.h"
 #include "policy/placement_search.h"
 #include "policy/rules_internal.h"
 
@@ -17,41 +18,13 @@ bool placement_same_zone(const struct place *a, const struct place *b)
 	return size == (size_t)(place_last(b) - b->text) && memcmp(a->text, b->text, size) == 0;
 }
 
-/* A table from node id to position in map->nodes: asked once for each replica of each shard. */
-enum { TABLE_SIZE = 1024 };
-static_assert(TABLE_SIZE >= 2 * MAP_NODES_MAX, "a free slot ends every probe");
-
-struct loads {
-	uint64_t id[TABLE_SIZE];
-	uint32_t load[TABLE_SIZE], leads[TABLE_SIZE];
-};
-
-static unsigned slot_of(const struct loads *loads, uint64_t id)
+/* Leaves out the shard that is being placed. */
+static void count_loads(const struct cluster_map *map, const struct map_shard *current, struct map_loads *loads)
 {
-	unsigned slot = (unsigned)(id * UINT64_C(0x9e3779b97f4a7c15) >> 54) % TABLE_SIZE;
-	while (loads->id[slot] != 0 && loads->id[slot] != id)
-		slot = (slot + 1) % TABLE_SIZE;
-	return slot;
-}
-
-static void count_loads(const struct cluster_map *map, const struct map_shard *current, struct loads *loads)
-{
-	*loads = (struct loads){ 0 };
-	for (uint32_t i = 0; i < map->node_count; i++)
-		loads->id[slot_of(loads, map->nodes[i].id)] = map->nodes[i].id;
-	for (uint32_t i = 0; i < map->shard_count; i++) {
-		const struct map_shard *shard = &map->shards[i];
-		assert(shard->wanted_count <= REPLICAS_MAX);
-		if (current && shard->id == current->id)
-			continue;
-		for (unsigned j = 0; j < shard->wanted_count; j++) {
-			unsigned slot = slot_of(loads, shard->wanted[j].node);
-			if (loads->id[slot] == 0)
-				continue; /* a node that is no longer registered */
-			loads->load[slot]++;
-			loads->leads[slot] += j == 0;
-		}
-	}
+	const struct map_shard *counted = current ? map_shard_find(map, current->id) : NULL;
+	map_loads_count(map, loads);
+	if (counted)
+		map_loads_remove(map, loads, counted);
 }
 
 static bool holds_copy(const struct map_shard *current, uint64_t node)
@@ -157,7 +130,7 @@ static bool may_come(const struct cluster_map *map, const struct map_node *node,
 static void find_candidates(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
 	unsigned allow, struct placement_search *search)
 {
-	struct loads loads;
+	struct map_loads loads;
 	uint16_t from[MAP_NODES_MAX]; /* position in map->nodes */
 	assert(map->node_count <= MAP_NODES_MAX);
 	count_loads(map, current, &loads);
@@ -170,13 +143,13 @@ static void find_candidates(const struct cluster_map *map, const struct policy *
 			continue;
 		if (is_witness(current, node->id)) /* a node is one or the other of a shard, never both at once */
 			continue;
-		unsigned slot = slot_of(&loads, node->id);
-		one->load = loads.load[slot];
-		one->leads = loads.leads[slot];
+		one->load = loads.replicas[i];
+		one->leads = loads.leads[i];
 		one->current = holds_copy(current, node->id);
 		one->zone = search->count;
 		for (uint16_t j = 0; j < search->count; j++) {
-			if (!placement_same_zone(&map->nodes[from[j]].place, &node->place))
+			if (search->at[j].region != one->region ||
+				!placement_same_zone(&map->nodes[from[j]].place, &node->place))
 				continue;
 			one->zone = search->at[j].zone;
 			break;
@@ -210,7 +183,7 @@ static unsigned domains(const struct placement_search *search, uint8_t copy_in, 
 		if ((one->copy_in & copy_in) != copy_in || (one->areas & areas) != areas)
 			continue;
 		bool first = true;
-		for (unsigned j = 0; j < i; j++) {
+		for (unsigned j = search->spread == SPREAD_NODE ? 0 : i; first && j-- > 0;) {
 			const struct candidate *other = &search->at[j];
 			if ((other->copy_in & copy_in) != copy_in || (other->areas & areas) != areas)
 				continue;
@@ -392,7 +365,7 @@ bool placement_may_witness(const struct cluster_map *map, const struct policy *p
 static bool choose_witness(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
 	unsigned allow, struct placement *placement, struct flaw *flaw)
 {
-	struct loads loads;
+	struct map_loads loads;
 	uint32_t best_load = 0;
 	uint16_t copies[COPIES_MAX];
 	if (policy->witness_in.count == 0)
@@ -411,7 +384,7 @@ static bool choose_witness(const struct cluster_map *map, const struct policy *p
 			placement->witness = node->id;
 			return true;
 		}
-		uint32_t load = loads.load[slot_of(&loads, node->id)];
+		uint32_t load = loads.replicas[i];
 		if (placement->witness != 0 && load >= best_load)
 			continue;
 		placement->witness = node->id;

@@ -663,7 +663,7 @@ const struct command commands[] = {
 		.complete = COMPLETE_SHARD,
 		.summary = "split a shard in two",
 		.detail = "The upper half of the hash range moves to a new shard on the same nodes. Requests\n"
-			  "for those keys wait during the copy. A policy has at most 64 shards. Refused (exit\n"
+			  "for those keys wait during the copy. A policy has at most 4096 shards. Refused (exit\n"
 			  "16) while an operation is moving the shard or its policy's keys.",
 		.example = "domctl shard split 12",
 		.flags = FLAGS(&flag_wait, &flag_detach),

@@ -303,6 +303,8 @@ static void other_message_encode(const struct message *message, struct packer *p
 		break;
 	case MESSAGE_MAP_REQUEST:
 		pack_u64(packer, message->map_request.epoch);
+		if (message->map_request.delta)
+			pack_u8(packer, 1);
 		break;
 	case MESSAGE_MAP_REPLY:
 		pack_u64(packer, message->map_reply.epoch);
@@ -359,6 +361,9 @@ static void other_message_decode(struct unpacker *unpacker, struct codec_scratch
 		break;
 	case MESSAGE_MAP_REQUEST:
 		message->map_request.epoch = unpack_u64(unpacker);
+		message->map_request.delta = unpacker->at < unpacker->size;
+		if (message->map_request.delta && unpack_u8(unpacker) != 1)
+			unpacker->bad = true;
 		break;
 	case MESSAGE_MAP_REPLY:
 		message->map_reply.epoch = unpack_u64(unpacker);

@@ -27,7 +27,7 @@ enum {
 	APPEND_ENTRIES_MAX = 1024,	    /* entries in one append */
 	SCAN_ROWS_MAX = 1000,		    /* rows in one scan reply */
 	SCAN_BYTES_MAX = 1 << 20,	    /* keys and values in one scan reply (one row may exceed it alone) */
-	DETAIL_SIZE_MAX = 1 << 20,	    /* bytes of a reply's detail: text for people, or JSON */
+	DETAIL_SIZE_MAX = 16 << 20,	    /* bytes of a reply's detail: text, JSON, or the map for a JOIN */
 	PLACE_SIZE_MAX = 256,		    /* a place's path with its NUL */
 	ADDRESS_SIZE_MAX = 256,		    /* host:port with its NUL */
 	ADDRESSES_SIZE_MAX = 4096,	    /* bytes of a JOIN's packed addresses */
@@ -258,6 +258,7 @@ struct message_hello {
 };
 struct message_map_request {
 	uint64_t epoch; /* I have this one; 0: none */
+	bool delta;	/* Level 2: the reply may be a delta against that map (policy/map_delta.h). */
 };
 struct message_map_reply {
 	uint64_t epoch;

@@ -549,5 +549,8 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 		map->epoch++;
 	else
 		assert(map->id_next == id_next);
+	if (taken && changed && !change->dry_run &&
+		change->kind != CHANGE_SHARD_REPORT) /* That one reorders nothing. */
+		map_index_shards(map);
 	result->epoch = map->epoch;
 }

@@ -271,6 +271,9 @@ static uint64_t begin_moves(struct cluster_map *map, const char *what, const str
 {
 	struct map_operation *operation = NULL;
 	uint32_t operations_free = meta_operations_free(map);
+	struct map_loads loads;
+	map_loads_count(map, &loads);
+	map->loads = &loads;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		struct map_shard *shard = &map->shards[i];
 		if (!moves(map, shard, operations_free))
@@ -289,6 +292,7 @@ static uint64_t begin_moves(struct cluster_map *map, const char *what, const str
 		meta_operation_add_shard(operation, shard->id);
 		shard->operation = operation->id;
 	}
+	map->loads = NULL;
 	if (!operation)
 		return 0;
 	meta_join(operation->text, sizeof(operation->text),

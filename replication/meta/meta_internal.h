@@ -6,10 +6,9 @@
 #ifndef DOMICILE_REPLICATION_META_INTERNAL_H
 #define DOMICILE_REPLICATION_META_INTERNAL_H
 
+#include "policy/map_loads.h"
 #include "policy/placement.h"
 #include "replication/meta/meta.h"
-
-enum { OPERATION_SHARDS_MAX = sizeof(((struct map_operation *)0)->shards_done) / sizeof(uint64_t) };
 
 struct number {
 	char text[24];

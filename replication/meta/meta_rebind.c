@@ -438,9 +438,7 @@ static struct map_operation *reported(struct cluster_map *map, const struct chan
 	}
 	if (!operation || operation->state != OPERATION_RUNNING)
 		return NULL; /* over, and maybe forgotten */
-	bool asked = false;
-	for (uint32_t i = 0; operation_moves_keys(operation->kind) && i < operation->steps; i++)
-		asked |= operation->shards_done[i] == change->shard;
+	bool asked = operation_moves_keys(operation->kind) && map_operation_includes(operation, change->shard);
 	if (operation_moves_keys(operation->kind) && operation->phase != phase)
 		return NULL; /* late */
 	if (!asked) {

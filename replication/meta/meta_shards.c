@@ -39,6 +39,7 @@ struct map_operation *meta_operation_begin(
 	}
 	struct map_operation *operation = &map->operations[map->operation_count++];
 	memset(operation, 0, sizeof(*operation));
+	operation->map = map;
 	operation->id = map->id_next++;
 	operation->kind = (uint8_t)kind;
 	operation->state = OPERATION_RUNNING;
@@ -50,43 +51,22 @@ struct map_operation *meta_operation_begin(
 
 void meta_operation_add_shard(struct map_operation *operation, uint64_t shard)
 {
-	assert(operation->steps_done == 0);
-	if (operation_lists_shards(operation->kind)) {
-		assert(operation->steps < OPERATION_SHARDS_MAX);
-		operation->shards_done[operation->steps] = shard;
-	}
-	operation->steps++;
-}
-
-static void operation_step_done(struct map_operation *operation, uint64_t now_us)
-{
-	operation->steps_done++;
-	if (operation->steps_done < operation->steps)
-		return;
-	operation->state = OPERATION_DONE;
-	operation->ended_us = now_us;
+	map_operation_add_step(operation, shard);
 }
 
 enum operation_step meta_operation_step(struct map_operation *operation, uint64_t shard, uint64_t now_us)
 {
 	assert(operation->state == OPERATION_RUNNING);
 	assert(operation->steps_done < operation->steps);
-	if (!operation_lists_shards(
-		    operation->kind)) { /* who calls knows that it moves this one, and takes it off it */
-		operation_step_done(operation, now_us);
-		return STEP_TAKEN;
+	/* Without a list, the caller knows that the operation moves this shard. */
+	if (operation_lists_shards(operation->kind) && !map_operation_awaits(operation, shard))
+		return map_operation_includes(operation, shard) ? STEP_REPEATED : STEP_UNKNOWN;
+	map_operation_finish_step(operation, shard);
+	if (operation->steps_done == operation->steps) {
+		operation->state = OPERATION_DONE;
+		operation->ended_us = now_us;
 	}
-	for (uint32_t i = 0; i < operation->steps; i++) {
-		if (operation->shards_done[i] != shard)
-			continue;
-		if (i < operation->steps_done)
-			return STEP_REPEATED;
-		operation->shards_done[i] = operation->shards_done[operation->steps_done];
-		operation->shards_done[operation->steps_done] = shard;
-		operation_step_done(operation, now_us);
-		return STEP_TAKEN;
-	}
-	return STEP_UNKNOWN;
+	return STEP_TAKEN;
 }
 
 void meta_operation_moved(struct map_operation *operation, uint64_t shard, uint64_t now_us)
@@ -110,13 +90,8 @@ struct map_operation *meta_operation(struct cluster_map *map, uint64_t id)
 
 struct map_shard *meta_shards_of(const struct cluster_map *map, uint64_t policy, uint32_t *count)
 {
-	uint32_t first = 0;
-	while (first < map->shard_count && map->shards[first].policy < policy)
-		first++;
-	*count = 0;
-	while (first + *count < map->shard_count && map->shards[first + *count].policy == policy)
-		(*count)++;
-	return *count > 0 ? &map->shards[first] : NULL;
+	const struct map_shard *first = map_shards_of(map, policy, count);
+	return first ? &map->shards[first - map->shards] : NULL;
 }
 
 /* The same replicas in the same roles, in any order. */
@@ -194,17 +169,17 @@ bool meta_shard_want(struct cluster_map *map, struct map_shard *shard, const str
 		turn(shard);
 	if (differs)
 		shard->wanted_epoch = map->epoch + 1;
+	map_loads_remove(map, map->loads, shard);
 	memcpy(shard->wanted, wanted, sizeof(shard->wanted));
 	shard->wanted_count = count;
+	map_loads_add(map, map->loads, shard);
 	return differs;
 }
 
 static struct map_shard *find_shard(struct cluster_map *map, uint64_t id)
 {
-	for (uint32_t i = 0; i < map->shard_count; i++)
-		if (map->shards[i].id == id)
-			return &map->shards[i];
-	return NULL;
+	const struct map_shard *shard = map_shard_find(map, id);
+	return shard ? &map->shards[shard - map->shards] : NULL;
 }
 
 static bool refuse_shard(struct meta_result *result, uint64_t shard)

@@ -118,16 +118,16 @@ static bool judge_room(const struct cluster_map *map, const struct map_shard *sh
 	uint32_t count;
 	assert(policy);
 	meta_shards_of(map, shard->policy, &count);
-	if (shard->hash_last - shard->hash_first < 2 * SHARD_WIDTH_MIN - 1)
+	if (shard->hash_last - shard->hash_first < 2 * map_shard_width_min(map) - 1)
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("shard ", meta_number(shard->id).text, " already has the smallest allowed hash range"),
 			TEXTS("split another one: domctl shard list --policy ", policy->name));
-	if (count >= SHARDS_PER_POLICY_MAX)
+	if (count >= map_policy_shard_limit(map))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("policy ", policy->name, " has ", meta_number(count).text,
 				" shards, which is the limit per policy"),
 			TEXTS("merge small shards with `domctl shard merge`"));
-	if (map->shard_count == map->shard_max)
+	if (map->shard_count >= map_shard_limit(map))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("the cluster has ", meta_number(map->shard_count).text, " shards, which is the limit"),
 			TEXTS("merge small shards with `domctl shard merge`"));

@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "server/daemon/bulk_link.h"
+#include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
@@ -50,6 +51,8 @@ struct incoming {
 	uint64_t claimed, node;	       /* a peer: the id in its HELLO; the same once the map agrees, else 0 */
 	struct feature_range features; /* Cluster levels at which this connection can be served. */
 	uint8_t old_level;	       /* Result of old_client_level(); 0 for peers. */
+	bool hello_deferred;	       /* Our HELLO waits for the client's; see on_established(). */
+	struct long_polls polls;       /* Watch requests among `inflight`. They do not count towards INFLIGHT_MAX. */
 	uint32_t inflight;	       /* requests */
 	uint64_t inflight_size;	       /* their bytes */
 };
@@ -131,6 +134,7 @@ static void incoming_free(struct incoming *incoming)
 	slot->generation++;
 	slot->next_free = listener->first_free;
 	listener->first_free = at + 1;
+	long_polls_free(&incoming->polls);
 	free(incoming);
 }
 
@@ -296,12 +300,23 @@ static enum status admit(
 	return STATUS_OK;
 }
 
+static enum status send_hello(struct incoming *incoming)
+{
+	struct message hello;
+	node_hello(incoming->listener->server->node, &hello);
+	/* The client's range is not known yet, and it would hang up on a level outside it. greet() decides instead. */
+	if (!incoming->peer)
+		hello.hello.feature_level = 0;
+	else
+		hello.request = HELLO_BULK;
+	return connection_send(incoming->connection, &hello);
+}
+
 static enum status on_established(struct connection *connection, void *arg, const struct certificate_name *who,
 	const uint8_t issuer[32], const char **why)
 {
 	struct incoming *incoming = arg;
 	struct server *server = incoming->listener->server;
-	struct message hello;
 	enum status status = admit(incoming, who, issuer, why);
 	incoming->peer = connection_alpn(connection) == TLS_ALPN_PEER;
 	if (status != STATUS_OK && incoming->peer)
@@ -316,13 +331,9 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	if (incoming->peer) /* two nodes may have nothing to say to each other; keep-alives find the dead */
 		connection_set_idle_timeout(connection, 0);
 	connection_set_compress(connection, !server_same_region(server, who->place));
-	node_hello(server->node, &hello);
-	/* The client's range is not known yet, and it would hang up on a level outside it. greet() decides instead. */
-	if (!incoming->peer)
-		hello.hello.feature_level = 0;
-	else
-		hello.request = HELLO_BULK;
-	return connection_send(connection, &hello);
+	/* A client shows a refusal only if it arrives before our HELLO, so wait if the client may be too old. */
+	incoming->hello_deferred = !incoming->peer && old_client_refusal(node_map(server->node), FEATURE_OLDEST);
+	return incoming->hello_deferred ? STATUS_OK : send_hello(incoming);
 }
 
 /* Which node of the map a peer is: the one whose place its certificate names. Until it is one, nothing that it says is
@@ -386,7 +397,8 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		if (incoming->old_level != 0)
 			hello.features.newest = feature_range_own.newest;
 		incoming->features = hello.features;
-		status = server_check_hello(server, &hello, &why);
+		why = old_client_refusal(node_map(server->node), incoming->old_level);
+		status = why ? STATUS_UNSUPPORTED : server_check_hello(server, &hello, &why);
 	}
 	if (status != STATUS_OK) {
 		incoming->refused = true;
@@ -408,7 +420,7 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		connection_set_frame_size_max(incoming->connection, FRAME_SIZE_MAX_CLIENT);
 		connection_set_budget(incoming->connection, &incoming->listener->budget);
 	}
-	return STATUS_OK;
+	return incoming->hello_deferred ? send_hello(incoming) : STATUS_OK;
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
@@ -452,7 +464,9 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	incoming->inflight_size += size;
 	listener->inflight++;
 	listener->inflight_size += size;
-	if (incoming->inflight >= INFLIGHT_MAX && !incoming->paused) {
+	if (message->kind == MESSAGE_REQUEST && message->ask.operation == OPERATION_CHANGES)
+		long_polls_add(&incoming->polls, message->request);
+	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused) {
 		incoming->paused = true;
 		connection_pause_reading(incoming->connection, true);
 	}
@@ -488,7 +502,7 @@ static void answered(struct incoming *incoming)
 	listener->inflight--;
 	incoming->inflight_size -= size;
 	listener->inflight_size -= size;
-	if (incoming->paused && incoming->inflight <= INFLIGHT_RESUME) {
+	if (incoming->paused && incoming->inflight <= INFLIGHT_RESUME + incoming->polls.count) {
 		incoming->paused = false;
 		connection_pause_reading(incoming->connection, false);
 	}
@@ -499,6 +513,7 @@ void listener_reply(struct listener *listener, uint64_t number, const struct mes
 	struct incoming *incoming = incoming_find(listener, number);
 	if (!incoming)
 		return;
+	long_polls_remove(&incoming->polls, message->request);
 	answered(incoming);
 	relieve(listener);
 	enum status status = old_client_send(incoming->connection, incoming->old_level, message);
@@ -725,11 +740,12 @@ uint32_t listener_old_clients(const struct listener *listener)
 static bool outgrown(const struct incoming *incoming, const char **why)
 {
 	const struct cluster_map *map = node_map(incoming->listener->server->node);
-	if (incoming->state != INCOMING_OPEN || map->epoch == 0 ||
-		feature_range_has(incoming->features, map->feature_level))
+	if (incoming->state != INCOMING_OPEN || map->epoch == 0)
 		return false;
 	*why = feature_refusal(incoming->features, map->feature_level);
-	return true;
+	if (!*why)
+		*why = old_client_refusal(map, incoming->old_level);
+	return *why != NULL;
 }
 
 void listener_judge_anew(struct listener *listener)

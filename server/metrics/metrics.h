@@ -26,6 +26,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Longest event-loop delay since the process started")                                                  \
 	X(MAP_EPOCH, "map_epoch", GAUGE, "", "",                                                                       \
 		"Epoch of this node's cluster map; 0 until the node belongs to a cluster")                             \
+	X(MAP_SENT, "map_sent_bytes", COUNTER, "bytes", "form",                                                        \
+		"Bytes of cluster map sent to clients and peers, before compression. form: full, delta")               \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
 		"disk_slow, log_blocked, connection_limit, trace_export")                                              \

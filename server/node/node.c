@@ -35,14 +35,7 @@ const struct cluster_map *node_map(const struct node *node)
 
 struct bytes node_map_bytes(struct node *node)
 {
-	const struct cluster_map *map = node_map_in_force(node);
-
-	if (node->map_bytes != NULL && node->map_bytes_epoch == map->epoch)
-		return buffer_bytes(node->map_bytes);
-	buffer_unref(node->map_bytes);
-	node->map_bytes = map_packed(map);
-	node->map_bytes_epoch = map->epoch;
-	return buffer_bytes(node->map_bytes);
+	return map_feed_full(&node->map_feed, node_map_in_force(node));
 }
 
 void node_map_noticed(struct node *node)
@@ -422,7 +415,8 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 
 		reply.map_reply.epoch = node_map_in_force(node)->epoch;
 		if (reply.map_reply.epoch != message->map_request.epoch)
-			reply.map_reply.map = node_map_bytes(node);
+			reply.map_reply.map = map_feed_reply(&node->map_feed, node_map_in_force(node),
+				message->map_request.delta ? message->map_request.epoch : 0);
 		node->io.reply(node->io.arg, connection, &reply);
 		break;
 	}

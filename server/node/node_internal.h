@@ -15,6 +15,7 @@
 #include "server/node/health/probes.h"
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
+#include "server/node/control/map_feed.h"
 #include "server/node/node.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
@@ -147,6 +148,7 @@ enum { OUTSIDE_QUESTIONS = 32 }; /* an answer to one of the last so many is take
 struct outside {
 	bool is;			  /* by the map in force this node is no member of meta */
 	bool keeping;			  /* a newer map is being written */
+	bool needs_full;		  /* A delta did not apply, so the next request is for the full map. */
 	uint32_t turn;			  /* who is asked next */
 	uint64_t next_ns;		  /* when */
 	uint64_t asked_ns;		  /* the last time */
@@ -226,8 +228,7 @@ struct node {
 	uint64_t switched_epoch;	/* which map that was */
 	uint64_t operation_seen;	/* the newest of the map; 0: none yet */
 	uint64_t adopt_number;		/* of the last batch of keys sent */
-	struct buffer *map_bytes;	/* encoded map of map_bytes_epoch */
-	uint64_t map_bytes_epoch;
+	struct map_feed map_feed;
 	uint64_t probe_ns; /* whether the journal's disk is still full is asked then; UINT64_MAX: it was not */
 	bool disk_full;	   /* said in the log */
 	struct residency_counters residency;

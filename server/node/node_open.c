@@ -447,8 +447,7 @@ void node_close(struct node *node)
 		engine_shared_close(node->engines);
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
-	if (node->map_bytes != NULL)
-		buffer_unref(node->map_bytes);
+	map_feed_free(&node->map_feed);
 	free(node->table);
 	free(node->timer_nodes);
 	free(node->map);

@@ -310,6 +310,9 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_enter(node, time);
 	metrics_family(metrics, METRIC_MAP_EPOCH);
 	metrics_add(metrics, (double)node_map_in_force(node)->epoch, NULL);
+	metrics_family(metrics, METRIC_MAP_SENT);
+	metrics_add(metrics, (double)node->map_feed.sent_bytes[MAP_FORM_FULL], "form", "full", NULL);
+	metrics_add(metrics, (double)node->map_feed.sent_bytes[MAP_FORM_DELTA], "form", "delta", NULL);
 	node_conditions_metrics(node, metrics);
 	operations(node, metrics);
 	residency(node, metrics);

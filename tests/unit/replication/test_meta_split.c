@@ -416,12 +416,13 @@ static void test_there_is_an_end_to_it(void **state)
 	struct cluster_map *map = copying();
 	struct meta_result result;
 	uint64_t id = shard_of(map, "default", 0)->id;
+	map->feature_level = FEATURE_FIRST; /* test_meta_shard_count.c has the limits of level 2. */
 	/* One shard, halved again and again. */
 	while ((result = split(map, id)).status == STATUS_OK)
 		steps(map, result.id, 1);
 	assert_int_equal(result.status, STATUS_INVALID);
 	assert_non_null(strstr(result.flaw.reason, "smallest"));
-	assert_int_equal(map_shard_find(map, id)->hash_last, SHARD_WIDTH_MIN - 1);
+	assert_int_equal(map_shard_find(map, id)->hash_last, LEVEL1_SHARD_WIDTH_MIN - 1);
 	/* And the widest of them, until there are too many. */
 	for (;;) {
 		const struct map_shard *widest = shard_of(map, "default", 0);
@@ -433,7 +434,7 @@ static void test_there_is_an_end_to_it(void **state)
 			break;
 		steps(map, result.id, 0);
 	}
-	assert_int_equal(map->shard_count, SHARDS_PER_POLICY_MAX + SHARDS_PER_POLICY);
+	assert_int_equal(map->shard_count, LEVEL1_SHARDS_PER_POLICY_MAX + SHARDS_PER_POLICY);
 	assert_refused(result, STATUS_INVALID, "64 shards");
 	/* Down to one. */
 	id = shard_of(map, "default", 0)->id;
