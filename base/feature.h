@@ -19,6 +19,7 @@ enum feature {
 	FEATURE_FIRST = 1,	    /* everything up to the first release */
 	FEATURE_RECOVERY = 2,	    /* nodes exchange disk-progress and clock evidence */
 	FEATURE_SPLIT_IN_PLACE = 2, /* shards split at a log index, without copying */
+	FEATURE_ONLINE_MOVES = 2,   /* keys are copied while their source serves them */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_RECOVERY,

@@ -125,7 +125,8 @@ check:
 # --- simulator: the rules that build it stand with its sources --------------------------------------
 .PHONY: sim
 sim: $(OUT)/tests/sim/sim
-	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO))
+	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
+	  $(if $(LEVEL1),--level1)
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

@@ -217,6 +217,11 @@ static void move_report_encode(const struct change *change, struct packer *packe
 	pack_u64(packer, change->operation);
 	pack_u64(packer, change->keys_found);
 	pack_u8(packer, change->phase);
+	if (change->generation != 0) {
+		pack_u64(packer, change->generation);
+		pack_u64(packer, change->version);
+		pack_u8(packer, change->state);
+	}
 }
 
 static void move_report_decode(struct unpacker *unpacker, struct change *change)
@@ -226,6 +231,13 @@ static void move_report_decode(struct unpacker *unpacker, struct change *change)
 	change->keys_found = unpack_u64(unpacker);
 	change->phase = unpack_u8(unpacker);
 	if (change->phase > PHASE_ABORT)
+		unpacker->bad = true;
+	if (unpacker->at == unpacker->size)
+		return;
+	change->generation = unpack_u64(unpacker);
+	change->version = unpack_u64(unpacker);
+	change->state = unpack_u8(unpacker);
+	if (change->generation == 0 || change->state < COPY_STEP_DONE || change->state > COPY_KEY_STUCK)
 		unpacker->bad = true;
 }
 

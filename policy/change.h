@@ -46,6 +46,14 @@ enum authority_step {
 	AUTHORITY_CANCEL = 3, /* the successor goes */
 };
 
+/* A MOVE_REPORT of an online move has one of these in `state`, and the operation's phase_epoch in `generation`. */
+enum copy_outcome {
+	COPY_STEP_DONE = 1,
+	COPY_STALLED = 2,   /* The handover takes too long: lift the fences and try again later. */
+	COPY_LOG_LOST = 3,  /* The log entries after the checkpoint are gone. */
+	COPY_KEY_STUCK = 4, /* A key has no valid destination. */
+};
+
 struct change_binding {
 	bool exact;
 	struct hash128 hash; /* exact; made by whoever has the secret, so that the key never travels */

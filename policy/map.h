@@ -200,6 +200,14 @@ enum operation_phase {
 	PHASE_PURGE = 7, /* the new binding, or ranges, are in force; also of one that is done, and moved keys */
 	PHASE_ABORT = 8, /* the old ones are; also of one that failed after it had begun to copy */
 };
+/* Level 2: the steps of an online move, which stays in PHASE_COPY until its switch (replication/meta/meta_copy.c). */
+enum copy_stage {
+	STAGE_OFFLINE = 0,  /* The keys are fenced before they are copied. */
+	STAGE_QUEUED = 1,   /* Not started; nothing is fenced. */
+	STAGE_STREAM = 2,   /* Sources copy their keys while serving them. */
+	STAGE_HANDOVER = 3, /* Sources fence the keys and send the last changes. */
+	STAGE_RESET = 4,    /* Destinations remove what they received, because a source lost its place in its log. */
+};
 struct map_operation {
 	uint64_t id;
 	uint8_t kind, state;
@@ -224,6 +232,8 @@ struct map_operation {
 	uint64_t phase_epoch; /* of the map in which it began */
 	uint64_t keys;	      /* counted behind the fences */
 	uint64_t version;     /* no row that lay behind the fences, ever, has a higher one */
+	uint8_t stage;	      /* enum copy_stage; keeps its last value after PHASE_COPY. */
+	uint64_t copy_epoch;  /* Epoch in which the current online copy started from nothing. */
 	/* SPLIT, MERGE: */
 	uint64_t shard_from, shard_to;
 	uint64_t hash_first, hash_last; /* that go */
@@ -372,6 +382,12 @@ bool map_fence_moved(const struct cluster_map *map, uint64_t operation, uint64_t
 	const uint64_t exact_hash[2], struct bytes prefix);
 /* Fences of this operation are wanted: it is not over, and not given up. */
 bool map_operation_fences(const struct map_operation *operation);
+/* The operation is an online move that has started and has neither switched nor aborted. */
+bool map_operation_copies_online(const struct map_operation *operation);
+/* The operation may take keys out of this shard. */
+bool map_operation_has_source(const struct map_operation *operation, const struct map_shard *shard);
+/* The operation may bring keys into this shard. */
+bool map_operation_has_target(const struct map_operation *operation, const struct map_shard *shard);
 /* The key is one that an operation which moves keys is about: it lies behind its fences. */
 bool map_operation_has(const struct cluster_map *map, const struct map_operation *operation, struct bytes key);
 /* The shard has its step of the operation's phase yet to do. */

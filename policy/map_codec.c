@@ -465,6 +465,10 @@ static void operation_encode(
 	steps_encode(map, operation, packer);
 	if (operation_moves_keys(operation->kind))
 		move_encode(operation, packer);
+	if (operation_moves_keys(operation->kind) && map_feature(map, FEATURE_ONLINE_MOVES)) {
+		pack_u8(packer, operation->stage);
+		pack_u64(packer, operation->copy_epoch);
+	}
 }
 
 static void operation_decode(struct unpacker *unpacker, struct map_operation *operation)
@@ -485,6 +489,10 @@ static void operation_decode(struct unpacker *unpacker, struct map_operation *op
 	steps_decode(unpacker, operation);
 	if (operation_moves_keys(operation->kind))
 		move_decode(unpacker, operation);
+	if (operation_moves_keys(operation->kind) && map_feature(operation->map, FEATURE_ONLINE_MOVES)) {
+		operation->stage = unpack_bounded(unpacker, STAGE_OFFLINE, STAGE_RESET);
+		operation->copy_epoch = unpack_u64(unpacker);
+	}
 }
 
 static void rules_encode(const struct cluster_map *map, const struct policy *policy, struct packer *packer)

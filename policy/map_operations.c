@@ -48,8 +48,28 @@ bool map_operation_has(const struct cluster_map *map, const struct map_operation
 
 bool map_operation_fences(const struct map_operation *operation)
 {
+	if (operation->stage != STAGE_OFFLINE && operation->phase == PHASE_PURGE)
+		return false; /* Keys that stayed behind the fence must not wait for the purge. */
 	return operation_moves_keys(operation->kind) && operation->state == OPERATION_RUNNING &&
 	       operation->phase != PHASE_ABORT;
+}
+
+bool map_operation_copies_online(const struct map_operation *operation)
+{
+	return operation->state == OPERATION_RUNNING && operation->phase == PHASE_COPY &&
+	       operation->stage != STAGE_OFFLINE;
+}
+
+bool map_operation_has_source(const struct map_operation *operation, const struct map_shard *shard)
+{
+	return operation_of_range(operation->kind) ? operation->shard_from == shard->id
+						   : names(operation->sources, operation->source_count, shard->policy);
+}
+
+bool map_operation_has_target(const struct map_operation *operation, const struct map_shard *shard)
+{
+	return operation_of_range(operation->kind) ? operation->shard_to == shard->id
+						   : names(operation->targets, operation->target_count, shard->policy);
 }
 
 bool map_operation_fence(const struct map_operation *operation, uint64_t policy, bool *exact, uint64_t exact_hash[2],

@@ -137,6 +137,8 @@ static void adopt_encode(const struct message_adopt *adopt, struct packer *packe
 	pack_u8(packer, adopt->records);
 	pack_u8(packer, adopt->evicted);
 	limited_encode(packer, adopt->rows, COMMAND_ROWS_BYTES_MAX);
+	if (adopt->online)
+		pack_flag(packer, true);
 }
 
 static void adopt_decode(struct unpacker *unpacker, struct message_adopt *adopt)
@@ -150,6 +152,9 @@ static void adopt_decode(struct unpacker *unpacker, struct message_adopt *adopt)
 	adopt->records = unpack_flag(unpacker);
 	adopt->evicted = unpack_flag(unpacker);
 	adopt->rows = unpack_bytes(unpacker, COMMAND_ROWS_BYTES_MAX);
+	adopt->online = unpacker->at < unpacker->size;
+	if (adopt->online && !unpack_flag(unpacker))
+		unpacker->bad = true;
 }
 
 static void adopt_reply_encode(const struct message_adopt_reply *reply, struct packer *packer)

@@ -5,11 +5,13 @@
 #include <assert.h>
 #include <string.h>
 
+#include "wire/command_copy.h"
 #include "wire/txn.h"
 
 enum { COMMAND_VERSION = 3 };
 enum { FLAG_RETRY = 1 << 0, FLAG_EXACT = 1 << 1, FLAG_RANGE = 1 << 2, FLAG_LIFE = 1 << 3, FLAG_EXPIRES = 1 << 4 };
 enum { FLAG_SPLIT = 1 << 7 }; /* FEATURE_SPLIT_IN_PLACE */
+enum { FLAG_ORDERED = 1 << 5 };
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -26,14 +28,22 @@ static uint8_t flags_of(uint8_t kind)
 {
 	if (command_has_value(kind))
 		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES;
-	if (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT)
+	if (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT ||
+		kind == COMMAND_IMPORT)
 		return FLAG_RETRY;
-	return kind == COMMAND_FENCE ? FLAG_EXACT | FLAG_RANGE | FLAG_SPLIT : 0;
+	if (kind == COMMAND_FENCE)
+		return FLAG_EXACT | FLAG_RANGE | FLAG_ORDERED | FLAG_SPLIT;
+	return kind == COMMAND_UNFENCE ? FLAG_ORDERED : 0;
 }
 
 static bool command_moves(uint8_t kind)
 {
-	return kind >= COMMAND_ADOPT && kind <= COMMAND_INHERIT;
+	return kind >= COMMAND_ADOPT && kind <= COMMAND_CHECKPOINT;
+}
+
+static bool command_is_online(uint8_t kind)
+{
+	return kind == COMMAND_IMPORT || kind == COMMAND_CHECKPOINT;
 }
 
 bool command_row_add(uint8_t kind, struct packer *packer, const struct command_row *row)
@@ -95,7 +105,15 @@ bool command_record_next(struct unpacker *records, struct command_record *record
 
 static bool command_has_floor(uint8_t kind)
 {
-	return kind == COMMAND_ADOPT || kind == COMMAND_CLOSE;
+	return kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_IMPORT;
+}
+
+static bool online_payload_valid(const struct command *command)
+{
+	struct import_batch batch;
+	struct copy_checkpoint checkpoint;
+	return command->kind == COMMAND_IMPORT ? import_batch_decode(command->value, &batch)
+					       : copy_checkpoint_decode(command->value, &checkpoint);
 }
 
 static void move_encode(const struct command *command, struct packer *packer)
@@ -107,6 +125,8 @@ static void move_encode(const struct command *command, struct packer *packer)
 		return;
 	assert(command->value.size <= COMMAND_ROWS_BYTES_MAX);
 	pack_bytes(packer, command->value);
+	if (command_is_online(command->kind))
+		pack_u64(packer, command->operation_floor);
 }
 
 static void move_decode(struct unpacker *unpacker, struct command *command)
@@ -121,6 +141,12 @@ static void move_decode(struct unpacker *unpacker, struct command *command)
 	if (command->kind == COMMAND_CLOSE)
 		return;
 	command->value = unpack_bytes(unpacker, COMMAND_ROWS_BYTES_MAX);
+	if (command_is_online(command->kind)) {
+		command->operation_floor = unpack_u64(unpacker);
+		if (!online_payload_valid(command))
+			unpacker->bad = true;
+		return;
+	}
 	unpack_init(&rows, command->value);
 	if (command->kind == COMMAND_INHERIT)
 		while (command_record_next(&rows, &record))
@@ -171,13 +197,14 @@ static int flags_set(const struct command *command)
 {
 	return (command->retry ? FLAG_RETRY : 0) | (command->exact ? FLAG_EXACT : 0) |
 	       (command->range ? FLAG_RANGE : 0) | (command->life_us != 0 ? FLAG_LIFE : 0) |
-	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0);
+	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0) |
+	       (command->ordered ? FLAG_ORDERED : 0);
 }
 
 void command_encode(const struct command *command, struct packer *packer)
 {
 	assert(command->kind >= COMMAND_PUT);
-	assert(command->kind <= COMMAND_INHERIT);
+	assert(command->kind <= COMMAND_CHECKPOINT);
 	assert(!command->exact || !command->range);
 	assert(command->life_us == 0 || command->expires_us == 0);
 	assert((command->life_us | command->expires_us) <= LIFE_US_MAX);
@@ -260,7 +287,7 @@ enum status command_decode(struct bytes body, struct command *command)
 	uint8_t flags = unpack_u8(&unpacker);
 	if (unpacker.bad || version == 0)
 		return STATUS_CORRUPT;
-	if (version != COMMAND_VERSION || kind < COMMAND_PUT || kind > COMMAND_INHERIT)
+	if (version != COMMAND_VERSION || kind < COMMAND_PUT || kind > COMMAND_CHECKPOINT)
 		return STATUS_UNSUPPORTED;
 	if (flags & ~flags_of(kind) || (flags & FLAG_LIFE && flags & FLAG_EXPIRES))
 		return STATUS_CORRUPT;
@@ -269,6 +296,7 @@ enum status command_decode(struct bytes body, struct command *command)
 	command->exact = flags & FLAG_EXACT;
 	command->range = flags & FLAG_RANGE;
 	command->split = flags & FLAG_SPLIT;
+	command->ordered = flags & FLAG_ORDERED;
 	command->map_epoch = unpack_u64(&unpacker);
 	if (command_is_write(kind))
 		write_decode(&unpacker, flags, command);
@@ -284,6 +312,15 @@ enum status command_decode(struct bytes body, struct command *command)
 	return STATUS_CORRUPT;
 }
 
+struct bytes command_moved_rows(const struct command *command, uint8_t *kind)
+{
+	struct import_batch batch;
+	*kind = command->kind == COMMAND_PURGE ? COMMAND_PURGE : COMMAND_ADOPT;
+	if (command->kind == COMMAND_IMPORT && import_batch_decode(command->value, &batch))
+		return batch.rows;
+	return command->kind == *kind ? command->value : bytes_of(NULL, 0);
+}
+
 uint32_t command_rows(struct bytes body)
 {
 	struct command command;
@@ -293,12 +330,12 @@ uint32_t command_rows(struct bytes body)
 	uint8_t kind = body.size < 2 ? 0 : ((const uint8_t *)body.data)[1];
 	if (kind != COMMAND_TXN && !command_moves(kind))
 		return 1;
-	if (command_decode(body, &command) != STATUS_OK || command.kind == COMMAND_INHERIT)
+	if (command_decode(body, &command) != STATUS_OK)
 		return 0;
 	if (command.kind == COMMAND_TXN)
 		return txn_write_count(command.value);
-	unpack_init(&rows, command.value);
-	while (command_row_next(command.kind, &rows, &row))
+	unpack_init(&rows, command_moved_rows(&command, &kind));
+	while (command_row_next(kind, &rows, &row))
 		count++;
 	return count;
 }

@@ -22,6 +22,9 @@ enum command_kind {
 	COMMAND_CLOSE = 9,    /* all are here; `retry`: one without a record may be of a write that was applied there */
 	COMMAND_PURGE = 10,   /* rows that do not live here, as long as they have the versions named */
 	COMMAND_INHERIT = 11, /* what was answered to clients by the shard that an ADOPT's rows are of */
+	/* Level 2, with a payload from wire/command_copy.h in `value`. */
+	COMMAND_IMPORT = 12,	 /* Rows from the source of an online move. `version` and `retry` as in ADOPT. */
+	COMMAND_CHECKPOINT = 13, /* The source's own progress. */
 };
 
 /* What an ADOPT and a PURGE carry in `value`. */
@@ -43,13 +46,15 @@ struct command {
 	bool exact;   /* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
 	bool range;   /* FENCE: it is the keys of hash_first..hash_last */
 	bool split;   /* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
+	bool ordered; /* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
 	uint64_t client, sequence, low_water;
 	uint64_t map_epoch; /* of the map by which the proposer judged it */
 	uint64_t version;   /* CAS: expected, 0 = absent. ADOPT, CLOSE: no version there is above it */
 	/* PUT, CAS, TXN: when the value ends: so long after the entry's own version time, or at that instant. At most
 	 * one of the two is not 0; none: never. Up to LIFE_US_MAX. */
 	uint64_t life_us, expires_us;
-	uint64_t operation; /* from FENCE on: id of the operation that wants it */
+	uint64_t operation;	  /* from FENCE on: id of the operation that wants it */
+	uint64_t operation_floor; /* IMPORT, CHECKPOINT: all operations with a lower ID have ended. */
 	uint64_t exact_hash[2];
 	uint64_t hash_first, hash_last;
 	struct bytes key, value; /* TXN: value is the parts; ADOPT, PURGE: the rows; INHERIT: the records */
@@ -79,6 +84,8 @@ struct command_record {
 /* As many as COMMAND_ROWS_BYTES hold. False: no room; no more, or malformed. */
 bool command_record_add(struct packer *packer, const struct command_record *record);
 bool command_record_next(struct unpacker *records, struct command_record *record);
+/* The packed rows of a decoded command that moves keys, and in *kind the kind to read them with. */
+struct bytes command_moved_rows(const struct command *command, uint8_t *kind);
 /* How many keys a body writes at most. */
 uint32_t command_rows(struct bytes body);
 /* The body claims to be a FENCE with `split`; it is not validated. */

@@ -282,6 +282,7 @@ struct message_adopt {
 	uint64_t number;	/* echoed */
 	bool records;		/* of sessions, as an INHERIT command carries them; else rows, as an ADOPT does */
 	bool evicted;		/* records: there were others */
+	bool online;		/* Level 2: `rows` is a struct import_batch, and `records` is false. */
 	struct bytes rows;
 };
 struct message_adopt_reply {

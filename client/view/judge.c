@@ -60,6 +60,15 @@ void judge_prefix(
 		judge_policy(map_policy_find(map, policies[i]), &site, false, judgement);
 }
 
+static bool writes_fenced(const struct cluster_map *map, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_pending_of(map, key);
+	const struct map_operation *operation =
+		binding == NULL ? NULL : map_operation_find(map, binding->pending_operation);
+
+	return operation != NULL && (operation->stage == STAGE_OFFLINE || operation->stage == STAGE_HANDOVER);
+}
+
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement)
 {
@@ -81,7 +90,7 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 	assert(judgement->policy != NULL);
 	site_or_bare(map, place, &site);
 	judge_policy(judgement->policy, &site, write, judgement);
-	if (judgement->code == NULL && write && map_binding_pending_of(map, key) != NULL) {
+	if (judgement->code == NULL && write && writes_fenced(map, key)) {
 		judgement->code = "DOM-R004";
 		snprintf(judgement->reason, sizeof(judgement->reason),
 			"operation %llu is changing the binding of this key",

@@ -572,6 +572,8 @@ static void mix_operation(struct digest *digest, const struct map_operation *ope
 	mix_u64(digest, operation->ended_us);
 	mix_u64(digest, operation->phase);
 	mix_u64(digest, operation->phase_epoch);
+	mix_u64(digest, operation->stage);
+	mix_u64(digest, operation->copy_epoch);
 	mix_u64(digest, operation->keys);
 	mix_u64(digest, operation->version);
 	mix_u64(digest, operation->shard_from);

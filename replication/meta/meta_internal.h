@@ -55,6 +55,19 @@ void meta_binding_remove(struct cluster_map *map, uint32_t at);
 struct map_binding *meta_binding_around(const struct cluster_map *map, struct bytes prefix);
 void meta_binding_describe(struct text *text, const struct map_binding *binding);
 
+/* meta_rebind.c, for meta_copy.c. `policies` is operation->sources or operation->targets: their shards have a step. */
+void meta_phase_begin(struct cluster_map *map, struct map_operation *operation, enum operation_phase phase,
+	const uint64_t policies[]);
+void meta_move_say(struct map_operation *operation, const char *activity);
+void meta_move_switch(struct cluster_map *map, struct map_operation *operation, uint64_t now_us);
+void meta_move_refuse_key(struct cluster_map *map, struct map_operation *operation, uint64_t now_us);
+void meta_range_say_text(struct map_operation *operation, const char *text);
+
+/* meta_copy.c. A report is applied only if it counts; the others are late, repeated or from the wrong shard. */
+void meta_copy_begin(struct cluster_map *map, struct map_operation *operation);
+bool meta_copy_report_counts(const struct cluster_map *map, const struct change *change);
+void meta_copy_report(struct cluster_map *map, const struct change *change);
+
 /* meta_shards.c. *changed: false for what is known already. */
 bool meta_apply_shard_place(struct cluster_map *map, const struct change *change, struct meta_result *result);
 bool meta_apply_shard_lead(struct cluster_map *map, const struct change *change, struct meta_result *result);

@@ -25,7 +25,7 @@
 
 #include "base/text.h"
 
-static void phase_begin(
+void meta_phase_begin(
 	struct cluster_map *map, struct map_operation *operation, enum operation_phase phase, const uint64_t policies[])
 {
 	unsigned count = policies == operation->sources ? operation->source_count : operation->target_count;
@@ -48,6 +48,9 @@ static void phase_begin(
 	}
 }
 
+static const struct map_operation *inside(const struct cluster_map *map, const struct map_operation *operation);
+static void online_begin(struct cluster_map *map, struct map_operation *operation);
+
 void meta_rebind_begin(struct cluster_map *map, struct map_operation *operation, const struct map_binding *binding,
 	const uint64_t sources[], unsigned count)
 {
@@ -59,17 +62,27 @@ void meta_rebind_begin(struct cluster_map *map, struct map_operation *operation,
 	operation->hash = binding->hash;
 	operation->prefix_size = binding->prefix_size;
 	memcpy(operation->prefix, binding->prefix, binding->prefix_size);
-	phase_begin(map, operation, PHASE_FENCE, operation->sources);
+	if (!map_feature(map, FEATURE_ONLINE_MOVES)) {
+		meta_phase_begin(map, operation, PHASE_FENCE, operation->sources);
+	} else if (inside(map, operation)) {
+		meta_phase_begin(map, operation, PHASE_WAIT, operation->sources);
+		operation->stage = STAGE_QUEUED;
+		meta_move_say(operation, "waiting for other operations that affect some of its keys");
+	} else {
+		online_begin(map, operation);
+	}
 }
 
 void meta_range_begin(struct cluster_map *map, struct map_operation *operation)
 {
 	if (operation->kind == OPERATION_SPLIT && map_feature(map, FEATURE_SPLIT_IN_PLACE))
-		phase_begin(map, operation, PHASE_SEAL, operation->targets);
+		meta_phase_begin(map, operation, PHASE_SEAL, operation->targets);
 	else if (operation->kind == OPERATION_SPLIT)
-		phase_begin(map, operation, PHASE_BIRTH, operation->targets);
+		meta_phase_begin(map, operation, PHASE_BIRTH, operation->targets);
+	else if (map_feature(map, FEATURE_ONLINE_MOVES))
+		meta_copy_begin(map, operation);
 	else
-		phase_begin(map, operation, PHASE_FENCE, operation->sources);
+		meta_phase_begin(map, operation, PHASE_FENCE, operation->sources);
 	meta_range_say(operation);
 }
 
@@ -103,6 +116,14 @@ static void say(struct map_operation *operation, const char *const parts[])
 	text_init(&text, operation->text, sizeof(operation->text));
 	describe_binding(&text, operation);
 	meta_join(operation->text + text.size, sizeof(operation->text) - text.size, parts);
+}
+
+void meta_move_say(struct map_operation *operation, const char *activity)
+{
+	if (operation_of_range(operation->kind))
+		meta_range_say_text(operation, activity);
+	else
+		say(operation, TEXTS(" is changing: ", activity));
 }
 
 /* --- to where ---------------------------------------------------------------------------------------- */
@@ -215,16 +236,30 @@ static void copy_begin(struct cluster_map *map, struct map_operation *operation,
 		settle(map, operation, now_us);
 	} else if (operation->target_count == 0 && operation->exact && binds_prefix(map)) {
 		/* It stays if one of those prefixes, all of its policy, is around it. Who has the key looks. */
-		phase_begin(map, operation, PHASE_COPY, operation->sources);
+		meta_phase_begin(map, operation, PHASE_COPY, operation->sources);
 		say(operation, TEXTS(" is changing: looking up the key's enclosing prefix"));
 	} else if (operation->target_count == 0) {
 		fail_fenced(map, operation, now_us, "no binding would cover them",
 			"delete them, or bind an enclosing prefix first");
 	} else {
-		phase_begin(map, operation, PHASE_COPY, operation->sources);
+		meta_phase_begin(map, operation, PHASE_COPY, operation->sources);
 		say(operation, TEXTS(" is changing: ", meta_number(operation->keys).text,
 				       " keys are being copied to their destination"));
 	}
+}
+
+/* With no destination, or too many, the change can succeed only if there are no keys. The fence decides that. */
+static void online_begin(struct cluster_map *map, struct map_operation *operation)
+{
+	if (!find_targets(map, operation, 0) && operation->target_count > 0) {
+		meta_copy_begin(map, operation);
+		return;
+	}
+	operation->stage = STAGE_OFFLINE;
+	operation->target_count = 0;
+	memset(operation->targets, 0, sizeof(operation->targets));
+	meta_phase_begin(map, operation, PHASE_FENCE, operation->sources);
+	meta_move_say(operation, "counting the affected keys");
 }
 
 /* There is nothing to copy. Of targets above `above`: eight policies at a time. */
@@ -234,14 +269,14 @@ static void seal_begin(struct cluster_map *map, struct map_operation *operation,
 	if (operation->target_count == 0)
 		settle(map, operation, now_us);
 	else
-		phase_begin(map, operation, PHASE_SEAL, operation->targets);
+		meta_phase_begin(map, operation, PHASE_SEAL, operation->targets);
 }
 
 static void fenced(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
 {
 	const struct map_operation *first = inside(map, operation);
 	if (first) {
-		phase_begin(map, operation, PHASE_WAIT, operation->sources);
+		meta_phase_begin(map, operation, PHASE_WAIT, operation->sources);
 		say(operation, TEXTS(" is waiting for operation ", meta_number(first->id).text,
 				       ", which affects some of its keys"));
 	} else if (operation->keys > 0) {
@@ -291,7 +326,10 @@ static void wake(struct cluster_map *map, uint64_t now_us)
 		struct map_operation *operation = &map->operations[i];
 		if (operation->state != OPERATION_RUNNING || operation->phase != PHASE_WAIT || inside(map, operation))
 			continue;
-		copy_begin(map, operation, now_us);
+		if (operation->stage == STAGE_QUEUED)
+			online_begin(map, operation);
+		else
+			copy_begin(map, operation, now_us);
 		if (operation->state != OPERATION_RUNNING)
 			i = UINT32_MAX; /* once more: another may have waited for this one */
 	}
@@ -303,7 +341,7 @@ static void give_up(struct cluster_map *map, struct map_operation *operation, co
 	assert(operation->phase >= PHASE_COPY || operation_of_range(operation->kind));
 	assert(operation->phase < PHASE_PURGE);
 	if (operation_of_range(operation->kind)) {
-		phase_begin(map, operation, PHASE_ABORT, operation->targets);
+		meta_phase_begin(map, operation, PHASE_ABORT, operation->targets);
 		meta_range_stays(operation, why);
 		if (operation->kind == OPERATION_SPLIT) { /* what was copied goes with the new shard */
 			end(operation, OPERATION_FAILED, now_us);
@@ -318,7 +356,7 @@ static void give_up(struct cluster_map *map, struct map_operation *operation, co
 		wake(map, now_us);
 		return;
 	}
-	phase_begin(map, operation, PHASE_ABORT, operation->targets);
+	meta_phase_begin(map, operation, PHASE_ABORT, operation->targets);
 }
 
 bool meta_rebind_cancel(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
@@ -343,17 +381,17 @@ static void range_phase_end(struct cluster_map *map, struct map_operation *opera
 {
 	switch ((enum operation_phase)operation->phase) {
 	case PHASE_BIRTH:
-		phase_begin(map, operation, PHASE_FENCE, operation->sources);
+		meta_phase_begin(map, operation, PHASE_FENCE, operation->sources);
 		break;
 	case PHASE_FENCE: /* keys or not: the records of sessions go too */
-		phase_begin(map, operation, PHASE_COPY, operation->sources);
+		meta_phase_begin(map, operation, PHASE_COPY, operation->sources);
 		break;
 	case PHASE_COPY:
-		phase_begin(map, operation, PHASE_CLOSE, operation->targets);
+		meta_phase_begin(map, operation, PHASE_CLOSE, operation->targets);
 		break;
 	case PHASE_CLOSE:
 		meta_range_switch(map, operation, now_us);
-		phase_begin(map, operation, PHASE_PURGE, operation->sources);
+		meta_phase_begin(map, operation, PHASE_PURGE, operation->sources);
 		if (operation->kind == OPERATION_MERGE) { /* what it had goes with its replicas */
 			operation->steps_done = operation->steps;
 			end(operation, OPERATION_DONE, now_us);
@@ -361,7 +399,7 @@ static void range_phase_end(struct cluster_map *map, struct map_operation *opera
 		break;
 	case PHASE_SEAL: /* in place */
 		meta_range_switch(map, operation, now_us);
-		phase_begin(map, operation, PHASE_PURGE, operation->sources);
+		meta_phase_begin(map, operation, PHASE_PURGE, operation->sources);
 		meta_operation_add_shard(operation, operation->shard_to);
 		break;
 	case PHASE_PURGE:
@@ -392,11 +430,11 @@ static void phase_end(struct cluster_map *map, struct map_operation *operation, 
 		if (operation->target_count == 0)
 			settle(map, operation, now_us);
 		else
-			phase_begin(map, operation, PHASE_CLOSE, operation->targets);
+			meta_phase_begin(map, operation, PHASE_CLOSE, operation->targets);
 		return;
 	case PHASE_CLOSE:
 		meta_binding_settle(map, operation, false);
-		phase_begin(map, operation, PHASE_PURGE, operation->sources);
+		meta_phase_begin(map, operation, PHASE_PURGE, operation->sources);
 		say(operation, TEXTS(" has changed: ", meta_number(operation->keys).text,
 				       " keys were copied and are being removed from the source shards"));
 		return;
@@ -451,16 +489,44 @@ static struct map_operation *reported(struct cluster_map *map, const struct chan
 	return map_operation_awaits(operation, change->shard) ? operation : NULL;
 }
 
+static void release_waiting(struct cluster_map *map, const struct map_operation *operation, uint64_t now_us)
+{
+	if (operation->state == OPERATION_DONE)
+		pass_on(map, operation);
+	if (operation->state != OPERATION_RUNNING)
+		wake(map, now_us);
+}
+
 static void step(struct cluster_map *map, struct map_operation *operation, const struct change *change)
 {
 	enum operation_step taken = meta_operation_step(operation, change->shard, change->now_us);
 	assert(taken == STEP_TAKEN);
 	if (operation->state == OPERATION_DONE)
 		phase_end(map, operation, change->now_us);
-	if (operation->state == OPERATION_DONE)
-		pass_on(map, operation);
-	if (operation->state != OPERATION_RUNNING)
-		wake(map, change->now_us);
+	release_waiting(map, operation, change->now_us);
+}
+
+/* The closing batches have done the work of CLOSE, or of SEAL if there were no keys. */
+void meta_move_switch(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
+{
+	if (operation->kind == OPERATION_BINDING && operation->keys == 0) {
+		operation->phase = PHASE_SEAL;
+		settle(map, operation, now_us);
+	} else {
+		operation->phase = PHASE_CLOSE;
+		phase_end(map, operation, now_us);
+	}
+	release_waiting(map, operation, now_us);
+}
+
+void meta_move_refuse_key(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
+{
+	give_up(map, operation,
+		operation_of_range(operation->kind)
+			? "the destination shard refused a key"
+			: "a key has no valid destination; check that a binding covers it and that its policy is no "
+			  "looser than the enclosing one",
+		now_us);
 }
 
 bool meta_apply_fence_report(
@@ -488,17 +554,19 @@ bool meta_apply_move_report(
 			TEXTS("report the operation's current phase"));
 	if (meta_split_timed_out(map, change, result, changed))
 		return true;
+	if (change->generation != 0) {
+		result->id = change->operation;
+		*changed = meta_copy_report_counts(map, change);
+		if (*changed && !change->dry_run)
+			meta_copy_report(map, change);
+		return true;
+	}
 	operation = reported(map, change, (enum operation_phase)change->phase, result, &good);
-	*changed = operation != NULL;
-	if (!operation || change->dry_run)
+	*changed = operation != NULL && !map_operation_copies_online(operation);
+	if (!*changed || change->dry_run)
 		return good;
 	if (change->phase < PHASE_PURGE && change->keys_found > 0)
-		give_up(map, operation,
-			operation_of_range(operation->kind)
-				? "the destination shard refused a key"
-				: "a key has no valid destination; check that a binding covers it and that its policy "
-				  "is no looser than the enclosing one",
-			change->now_us);
+		meta_move_refuse_key(map, operation, change->now_us);
 	else
 		step(map, operation, change);
 	return true;

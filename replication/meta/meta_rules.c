@@ -764,7 +764,8 @@ static void commit_binding(struct trial *trial, struct map_binding *binding, con
 	struct map_operation *operation = meta_operation_begin(map, OPERATION_BINDING,
 		fenced->count == 1 ? fenced->policies[0] : 0, unset ? 0 : target->id, trial->change->now_us);
 	meta_rebind_begin(map, operation, binding, fenced->policies, fenced->count);
-	operation_describe(operation, binding, unset ? NULL : target->name);
+	if (!map_feature(map, FEATURE_ONLINE_MOVES))
+		operation_describe(operation, binding, unset ? NULL : target->name);
 	binding->pending_operation = operation->id;
 	if (binding->policy == 0)
 		binding->policy = target->id;

@@ -181,6 +181,11 @@ static void say(struct map_operation *operation, const char *const parts[])
 	meta_join(operation->text + text.size, sizeof(operation->text) - text.size, parts);
 }
 
+void meta_range_say_text(struct map_operation *operation, const char *text)
+{
+	say(operation, TEXTS(text));
+}
+
 void meta_range_say(struct map_operation *operation)
 {
 	const struct number keys = meta_number(operation->keys), to = meta_number(operation->shard_to);
@@ -192,7 +197,8 @@ void meta_range_say(struct map_operation *operation)
 		say(operation, TEXTS("counting the keys to move"));
 		return;
 	case PHASE_COPY:
-		say(operation, TEXTS(keys.text, " keys are being copied to shard ", to.text));
+		if (operation->stage == STAGE_OFFLINE)
+			say(operation, TEXTS(keys.text, " keys are being copied to shard ", to.text));
 		return;
 	case PHASE_SEAL:
 		say(operation, TEXTS("starting shard ", to.text, " in place"));

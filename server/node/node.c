@@ -182,6 +182,8 @@ void node_turn(struct node *node)
 		if (list_empty(&node->turns))
 			break;
 	}
+	if (node->moves.wake_ns <= node->time.now_ns && !node->failed)
+		moves_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
 		erasure_run(node);
 	admin_init_continue(node);
@@ -537,6 +539,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = node->tick_ns;
 	if (node->outside.next_ns < deadline)
 		deadline = node->outside.next_ns;
+	if (node->moves.wake_ns < deadline)
+		deadline = node->moves.wake_ns;
 	if (node->erasure.next_ns < deadline)
 		deadline = node->erasure.next_ns;
 	return node->mover_ns < deadline ? node->mover_ns : deadline;

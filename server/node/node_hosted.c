@@ -193,6 +193,9 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 	struct node *node = arg;
 	struct hosted *hosted = hosted_of(node, driver);
 
+	/* These come at a high rate, and their proposer learns the outcome by its token. */
+	if (fence->kind == COMMAND_IMPORT || fence->kind == COMMAND_CHECKPOINT || fence->kind == COMMAND_PURGE)
+		return;
 	node->mover_wanted = true;
 	if (hosted != NULL)
 		rebind_applied(hosted, fence);
@@ -354,6 +357,14 @@ struct hosted *hosted_add(struct node *node, uint64_t group, uint64_t policy, st
 	return hosted;
 }
 
+void hosted_free(struct hosted *hosted)
+{
+	rebind_forget(hosted);
+	moves_drop(hosted);
+	free(hosted->keys.at);
+	free(hosted);
+}
+
 bool hosted_recovering(const struct node *node, const struct hosted *hosted)
 {
 	return driver_recovering(hosted->driver) && !hosted->doomed && !(hosted == node->meta && node->outside.is);
@@ -461,13 +472,12 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	if (hosted->queued)
 		list_remove(&hosted->turns);
 	erasure_leaving(node, hosted);
-	rebind_forget(hosted);
 	gateway_changes_end(node, hosted);
 	status = driver_destroy(hosted->driver);
 	blocked_since(node, began_ns);
 	list_remove(&hosted->writing);
 	table_remove(node, hosted);
-	free(hosted);
+	hosted_free(hosted);
 	log_info("replica removed", LOG_H("group", group), LOG_U("replica", replica),
 		LOG_S("status", status_name(status)));
 	if (status != STATUS_OK) {

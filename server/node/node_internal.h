@@ -21,6 +21,7 @@
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/placement/autopilot.h"
+#include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/placement/split.h"
 #include "server/node/telemetry/trace.h"
@@ -78,6 +79,7 @@ struct hosted {
 	struct load_counter load;
 	struct cleanliness clean;
 	struct rebind rebind;
+	struct move_task *move_tasks;	  /* Linked by their `next`. */
 	uint64_t estimated_ns;		  /* when the next was; 0: never */
 	struct latency_estimate estimate; /* for clients in our region */
 	uint64_t leader_seen;		  /* node */
@@ -247,6 +249,7 @@ struct node {
 	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
 	struct probes *probes;	     /* NULL until the node is admitted. */
 	struct node_conditions conditions;
+	struct moves moves;
 };
 
 /* node.c */
@@ -271,6 +274,7 @@ extern const struct driver_owner hosted_callbacks; /* their arg is the node */
 bool hosted_grow(struct node *node) MUST;	   /* room for more replicas; false: no memory */
 struct hosted *hosted_add(
 	struct node *node, uint64_t group, uint64_t policy, struct driver *driver); /* NULL: no memory */
+void hosted_free(struct hosted *hosted);					    /* Its driver is already closed. */
 void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct driver_options *options);
 struct hosted *node_hosted(const struct node *node, uint64_t group);
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,

@@ -386,6 +386,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	list_init(&node->turns);
 	list_init(&node->later);
 	list_init(&node->writing);
+	moves_init(&node->moves);
 	heap_init(&node->timers, NULL, 0);
 	size_t data_size = strlen(options->data) + 1, name_size = strlen(options->cluster) + 1;
 
@@ -433,8 +434,7 @@ void node_close(struct node *node)
 	}
 	for (size_t i = 0; i < node->table_size; i++) {
 		if (node->table[i] != NULL)
-			rebind_forget(node->table[i]);
-		free(node->table[i]);
+			hosted_free(node->table[i]);
 	}
 	node_ledger_end(node);
 	erasure_end(node);

@@ -228,12 +228,12 @@ static bool write_fenced(const struct driver *driver, const struct command *comm
 /* --- keys that go to other shards ------------------------------------------------------------------------ */
 
 /* What that shard answered is answered here too. To who asks how far this log was then: by now, it was. */
-static void inherit(struct driver *driver, struct apply *apply, const struct applying *at)
+static void inherit(struct driver *driver, struct apply *apply, const struct applying *at, struct bytes packed)
 {
 	struct unpacker records;
 	struct command_record record;
 	struct session_result known;
-	unpack_init(&records, at->command.value);
+	unpack_init(&records, packed);
 	while (command_record_next(&records, &record)) {
 		struct session_result result = { .client = record.client,
 			.sequence = record.sequence,
@@ -246,25 +246,61 @@ static void inherit(struct driver *driver, struct apply *apply, const struct app
 	}
 }
 
+/* Batches are ordered by position, not by version, so rows are written without reading the old ones. */
+static enum status import_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	struct import_batch import;
+	struct unpacker rows;
+	struct command_row row;
+	bool valid = import_batch_decode(at->command.value, &import);
+	assert(valid); /* command_decode has checked it. */
+	enum status status =
+		move_marks_admit(&driver->move_marks, apply->batch, &at->command, &import, &at->outcome.status);
+	if (status != STATUS_OK || at->outcome.status != STATUS_OK)
+		return status;
+	inherit(driver, apply, at, import.records);
+	unpack_init(&rows, import.rows);
+	while (command_row_next(COMMAND_ADOPT, &rows, &row)) {
+		if (row.version == 0)
+			write_absence(apply, row.key, (struct key_state){ 0 });
+		else
+			write_value(
+				driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us });
+	}
+	return STATUS_OK;
+}
+
 /* A leader that has not heard how an operation went on may propose what was right once. Its map says so: whatever
  * moves keys here, or ends that, was judged by a map at least as new as all before it. */
+static bool admit_move(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct command *command = &at->command;
+	if (command->map_epoch < driver->move_epoch) {
+		at->outcome.status = STATUS_STALE_MAP;
+		return false;
+	}
+	driver->move_epoch = command->map_epoch;
+	state_put_move(driver, apply->batch);
+	return true;
+}
+
 static enum status move_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	const struct command *command = &at->command;
 	struct unpacker rows;
 	struct command_row row;
 	enum status status = STATUS_OK;
-	if (command->map_epoch < driver->move_epoch) {
-		at->outcome.status = STATUS_STALE_MAP;
+	if (!admit_move(driver, apply, at))
 		return STATUS_OK;
-	}
-	driver->move_epoch = command->map_epoch;
-	state_put_move(driver, apply->batch);
 	/* Writes of those keys were applied by a shard that has the records of them, or has forgotten them. */
 	if (command->retry)
 		session_set_evicted_ever(driver->sessions);
+	if (command->kind == COMMAND_IMPORT)
+		return import_apply(driver, apply, at);
+	if (command->kind == COMMAND_CHECKPOINT)
+		return move_marks_checkpoint(&driver->move_marks, apply->batch, command, driver->now_ns);
 	if (command->kind == COMMAND_INHERIT)
-		inherit(driver, apply, at);
+		inherit(driver, apply, at, command->value);
 	unpack_init(&rows, command->value);
 	while (status == STATUS_OK && command->kind != COMMAND_INHERIT &&
 		command_row_next(command->kind, &rows, &row)) {
@@ -315,6 +351,8 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 	}
 	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
 		return expire_apply(driver, apply, at);
+	if (command->ordered && !admit_move(driver, apply, at))
+		return STATUS_OK;
 	if (command->kind == COMMAND_FENCE) {
 		at->outcome.status = command->split ? split_point_admit(driver, command) : STATUS_OK;
 		if (at->outcome.status == STATUS_OK)
@@ -356,7 +394,7 @@ static enum effect effect_of(const struct applying *at, bool ended)
 	bool did = at->outcome.status == STATUS_OK && !at->outcome.duplicate;
 	if (kind == COMMAND_EXPIRE)
 		return ended ? EFFECT_WHOLE : EFFECT_NONE;
-	if (did && (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE))
+	if (did && (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE || kind == COMMAND_IMPORT))
 		return EFFECT_WHOLE;
 	if (!ended)
 		return EFFECT_NONE;

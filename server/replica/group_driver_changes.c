@@ -76,8 +76,9 @@ static void of_rows(struct driver_changes *changes, const struct command *comman
 	static const struct bytes none;
 	struct unpacker rows;
 	struct command_row row;
-	unpack_init(&rows, command->value);
-	while (command_row_next(command->kind, &rows, &row))
+	uint8_t kind;
+	unpack_init(&rows, command_moved_rows(command, &kind));
+	while (command_row_next(kind, &rows, &row))
 		add(changes, row.key, none, 0, true);
 }
 

@@ -134,6 +134,8 @@ static void cut(struct driver *driver, struct node_time time)
 		driver_snapshots_yield(driver, erase->index);
 	if (driver_install_below(driver, erase->index))
 		return;
+	if (!erase->urgent && move_marks_will_pass(&driver->move_marks, erase->index, time.now_ns))
+		return;
 	driver_log_trim_to(driver, flushed, flushed - erase->index, time);
 	if (driver->failed || driver->trimmed < erase->index)
 		return;

@@ -32,6 +32,7 @@
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
+#include "server/replica/move_marks.h"
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
 #include "server/replica/prefetch.h"
@@ -214,6 +215,7 @@ struct driver {
 	struct membership membership; /* as of applied */
 	struct fence *fences;	      /* sorted by operation */
 	uint32_t fence_count;
+	struct move_marks move_marks;
 	void *sessions_memory;
 	struct session_table *sessions; /* NULL: meta */
 	struct meta_memory *meta;

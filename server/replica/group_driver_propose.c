@@ -21,7 +21,7 @@ static void refuse_later(struct driver *driver, uint64_t token, enum status stat
 		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while answering a proposal");
 }
 
-static void gather(struct driver *driver, struct buffer *body, uint64_t key_hash, uint64_t token)
+static void gather(struct driver *driver, struct buffer *body, uint64_t key_hash, uint64_t token, bool leader_only)
 {
 	struct entry entry = {
 		.kind = ENTRY_COMMAND,
@@ -29,7 +29,7 @@ static void gather(struct driver *driver, struct buffer *body, uint64_t key_hash
 		.size = (uint32_t)body->size,
 		.origin = 0, /* its own: the leader needs nobody to tell it */
 	};
-	struct proposal proposal = { .body = body, .token = token };
+	struct proposal proposal = { .body = body, .token = token, .leader_only = leader_only };
 	if (proposals_push(&driver->proposals, &entry, &proposal) != STATUS_OK) {
 		buffer_unref(body);
 		refuse_later(driver, token, STATUS_NO_MEMORY);
@@ -82,10 +82,10 @@ void driver_propose(
 	assert(!packer.overflow);
 	assert(packer.size == body->size);
 	/* The entry's own version is above those that its keys had, so in any log all later ones are. */
-	if ((command->kind == COMMAND_ADOPT || command->kind == COMMAND_CLOSE) &&
+	if ((command->kind == COMMAND_ADOPT || command->kind == COMMAND_CLOSE || command->kind == COMMAND_IMPORT) &&
 		command->version > driver->version_floor)
 		driver->version_floor = command->version;
-	gather(driver, body, key_hash, token);
+	gather(driver, body, key_hash, token, !forwardable);
 }
 
 void driver_propose_change(struct driver *driver, const struct change *change, uint64_t token, struct node_time time)
@@ -110,7 +110,7 @@ void driver_propose_change(struct driver *driver, const struct change *change, u
 	change_encode(change, &packer);
 	assert(!packer.overflow);
 	assert(packer.size == body->size);
-	gather(driver, body, 0, token);
+	gather(driver, body, 0, token, true);
 }
 
 void driver_read(struct driver *driver, uint64_t token, struct node_time time)
@@ -212,7 +212,11 @@ static bool forward_or_refuse(struct driver *driver)
 		return false;
 	uint32_t count = proposals_alike(driver, proposals_fit(driver, APPEND_ENTRIES_MAX));
 	bool own = driver->proposals.entries[driver->proposals.begin].origin == 0;
-	if (own && driver_takes_writes(driver))
+	const struct proposal *first = &driver->proposals.about[driver->proposals.begin];
+	for (uint32_t i = 1; i < count; i++)
+		if (first[i].leader_only != first->leader_only)
+			count = i;
+	if (own && !first->leader_only && driver_takes_writes(driver))
 		driver_forward_some(driver, count);
 	else
 		proposals_refused(driver, count, STATUS_NOT_LEADER, driver->leader);

@@ -14,6 +14,7 @@ struct proposal {
 	uint64_t handed_ns; /* to the first leader; 0: not yet */
 	unsigned forwarded; /* so many times before, to leaders that lead no more */
 	bool doubtful;	    /* one of them may have put it into its log */
+	bool leader_only;   /* Not a client's write: refused, not forwarded, if leadership is lost first. */
 };
 
 /* Gathered, not yet given to the group. Two arrays in step, because the group wants the entries consecutive. */

@@ -125,6 +125,8 @@ uint64_t engine_flushed(const struct engine *engine); /* known to be durable: as
 /* Bytes of the rows, about: of its files, and what was put since the last flush. What a copy of it would take, as far
  * as nothing was written over since files were last merged. */
 uint64_t engine_size(struct engine *engine);
+/* The same for the KEYS rows with this prefix that follow `after` (empty: all of them). Rows in memory are left out. */
+uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct bytes after);
 /* About a quarter of the bytes were deleted since the last compaction, or since the engine was opened. */
 bool engine_reclaim_due(const struct engine *engine);
 

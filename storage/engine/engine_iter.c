@@ -104,6 +104,24 @@ enum status engine_iter_open_cached(struct engine *engine, enum engine_space spa
 	return iter_open(engine, space, prefix, after, true, out);
 }
 
+uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct bytes after)
+{
+	struct engine_iter *bounds = iter_new(ENGINE_SPACE_KEYS, prefix, after);
+	uint64_t size = 0;
+	char *message = NULL;
+	if (!bounds)
+		return 0;
+	const char *first = bounds->first.data, *end = bounds->end.data;
+	pthread_rwlock_rdlock(&engine->swap);
+	if (engine_usable(engine) == STATUS_OK)
+		rocksdb_approximate_sizes(
+			engine->db, 1, &first, &bounds->first.size, &end, &bounds->end.size, &size, &message);
+	pthread_rwlock_unlock(&engine->swap);
+	rocksdb_free(message);
+	free(bounds);
+	return size;
+}
+
 static enum status iter_ended(struct engine_iter *iter)
 {
 	char *message = NULL;

@@ -279,7 +279,7 @@ void checkers_sent(
 	bool found = false;
 
 	look_at_witness(world, to, message);
-	ledgers_sent(world, from, message);
+	ledgers_sent(world, world->checkers->ledgers, from, message);
 	if (!outside_eu(to))
 		return;
 	if (message->kind == MESSAGE_APPEND || message->kind == MESSAGE_REPAIR_REPLY) {

@@ -996,6 +996,20 @@ uint64_t engine_size(struct engine *engine)
 	return size;
 }
 
+uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct bytes after)
+{
+	struct engine_iter *iter;
+	struct bytes key, value;
+	uint64_t size = 0;
+
+	if (engine_iter_open(engine, ENGINE_SPACE_KEYS, prefix, after, &iter) != STATUS_OK)
+		return 0;
+	while (engine_iter_next(iter, &key, &value) == STATUS_OK)
+		size += key.size + value.size;
+	engine_iter_close(iter);
+	return size;
+}
+
 /* A deleted row takes no space in the model. */
 void engine_batch_frees(struct engine_batch *batch, size_t size)
 {

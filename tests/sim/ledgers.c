@@ -11,8 +11,9 @@
 #include "server/node/node_internal.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/erased.h"
+#include "wire/command_copy.h"
 
-enum { FILES_MAX = 64, SEEN_MAX = 8192, SEEN_SLOTS = 2 * SEEN_MAX };
+enum { FILES_MAX = 64, SEEN_MAX = 8192, SEEN_SLOTS = 2 * SEEN_MAX, EMPTY_BATCHES = 4096 };
 
 struct seen { /* a replica that was on a node */
 	uint64_t group, replica;
@@ -24,6 +25,8 @@ struct ledgers {
 	uint32_t seen_count;
 	uint64_t looked[WORLD_NODES_MAX]; /* up to this record: whether what is said to be purged is */
 	void *audit_memory;
+	uint64_t empty_batches[EMPTY_BATCHES]; /* The latest ones, by batch_id(). They need no record. */
+	uint32_t empty_count;
 };
 
 struct ledgers *ledgers_new(void)
@@ -196,13 +199,41 @@ void ledgers_forget(struct ledgers *ledgers, unsigned slot)
 			ledgers->seen[at].life = WORLD_FORMER_MAX + 1;
 }
 
-void ledgers_sent(struct world *world, const struct world_node *from, const struct message *message)
+static uint64_t batch_id(uint64_t source, uint64_t number)
+{
+	return source << 32 ^ number;
+}
+
+/* The message is a batch without rows and records, or the reply to one. */
+static bool carries_nothing(struct ledgers *ledgers, const struct message *message)
+{
+	struct import_batch batch;
+
+	if (message->kind == MESSAGE_ADOPT_REPLY) {
+		for (uint32_t i = 0; i < EMPTY_BATCHES; i++)
+			if (ledgers->empty_batches[i] ==
+				batch_id(message->adopt_reply.source, message->adopt_reply.number))
+				return true;
+		return false;
+	}
+	if (!message->adopt.online || !import_batch_decode(message->adopt.rows, &batch) ||
+		batch.rows.size + batch.records.size > 0)
+		return false;
+	ledgers->empty_batches[ledgers->empty_count++ % EMPTY_BATCHES] =
+		batch_id(message->adopt.source, message->adopt.number);
+	return true;
+}
+
+void ledgers_sent(
+	struct world *world, struct ledgers *ledgers, const struct world_node *from, const struct message *message)
 {
 	bool leave = message->kind == MESSAGE_ADOPT;
 	struct look look = { .group = 0 };
 	struct files files = { 0 };
 
 	if (!leave && (message->kind != MESSAGE_ADOPT_REPLY || message->adopt_reply.status != STATUS_OK))
+		return;
+	if (carries_nothing(ledgers, message))
 		return;
 	if (leave) {
 		look.group = message->adopt.source;

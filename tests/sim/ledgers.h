@@ -12,7 +12,8 @@ void ledgers_observe(struct world *world, struct ledgers *ledgers, struct world_
 void ledgers_came(
 	struct world *world, struct ledgers *ledgers, const struct world_node *node, uint64_t group, uint64_t replica);
 /* Keys that leave for another policy's shard, or were taken, are recorded before. */
-void ledgers_sent(struct world *world, const struct world_node *from, const struct message *message);
+void ledgers_sent(
+	struct world *world, struct ledgers *ledgers, const struct world_node *from, const struct message *message);
 /* The node's ledger was rolled back, so it need not name the replicas seen there so far. */
 void ledgers_forget(struct ledgers *ledgers, unsigned slot);
 void ledgers_check(struct world *world, struct ledgers *ledgers); /* when all is quiet */

@@ -16,6 +16,7 @@
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/feature_levels.h"
 #include "tests/sim/found.h"
 #include "tests/sim/freshness.h"
 #include "tests/sim/history.h"
@@ -221,6 +222,7 @@ int main(int argc, char **argv)
 		{ "verbose", 0, NULL, 'v' },
 		{ "trace", 1, NULL, 't' },
 		{ "fail-fast", 0, NULL, 'f' },
+		{ "level1", 0, NULL, '1' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -258,12 +260,15 @@ int main(int argc, char **argv)
 		case 'f':
 			failures_max = 1;
 			break;
+		case '1':
+			feature_levels_limit_to_first();
+			break;
 		case 'v':
 			verbose = true;
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--verbose] [--trace GROUP]\n",
+			      "[--level1] [--verbose] [--trace GROUP]\n",
 				stderr);
 			return 2;
 		}

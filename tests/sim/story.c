@@ -222,6 +222,10 @@ void story_one_cannot_go(struct world *world)
 			if (operation->state != OPERATION_RUNNING || operation->phase != PHASE_COPY)
 				continue;
 			change.shard = operation->shards_done[operation->steps_done];
+			if (operation->stage != STAGE_OFFLINE) {
+				change.generation = operation->phase_epoch;
+				change.state = COPY_KEY_STUCK;
+			}
 			if (node_hosted(node, change.shard) == NULL)
 				continue;
 			mover_send_change(node, &change);

@@ -282,11 +282,12 @@ static void answer_for_others(struct world *world)
 			const struct hosted *hosted = to->node->table[t];
 			struct message message = { .kind = MESSAGE_ADOPT_REPLY };
 
-			if (hosted == NULL || hosted->rebind.number == 0 || hosted->rebind.asked == from->id ||
+			if (hosted == NULL || hosted->group != to->last_adopt.source || to->last_adopt.to == from->id ||
+				(hosted->rebind.number == 0 && hosted->move_tasks == NULL) ||
 				to->paused_until_ns > world->now_ns)
 				continue;
 			message.adopt_reply.source = hosted->group;
-			message.adopt_reply.number = hosted->rebind.number;
+			message.adopt_reply.number = to->last_adopt.number;
 			message.adopt_reply.status = STATUS_OK;
 			node_received(to->node, from->id, &from->who, &message, node_now(to));
 			node_kick(to);
@@ -316,6 +317,10 @@ static void report_as_witness(struct world *world)
 					continue;
 				change.shard = hosted->group;
 				change.phase = operation->phase == PHASE_FENCE ? 0 : operation->phase;
+				if (map_operation_copies_online(operation)) {
+					change.generation = operation->phase_epoch;
+					change.state = COPY_STEP_DONE;
+				}
 				if (operation->phase == PHASE_FENCE)
 					change.kind = CHANGE_FENCE_REPORT;
 				mover_send_change(node, &change);

@@ -464,6 +464,13 @@ static void io_send(void *arg, uint64_t to_id, const struct message *message)
 	to = world_node_by_id(world, to_id);
 	if (to == NULL || from->dead)
 		return;
+	if (message->kind == MESSAGE_ADOPT) {
+		from->last_adopt.source = message->adopt.source;
+		from->last_adopt.number = message->adopt.number;
+		from->last_adopt.to = to_id;
+	}
+	if (message->kind == MESSAGE_ADOPT && world->now_ns < world->adopts_lost_until_ns)
+		return;
 	if (message->kind == MESSAGE_HEALTH && world->now_ns < world->health_lost_until_ns)
 		return;
 	checkers_sent(world, from, to, message);

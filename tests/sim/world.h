@@ -91,6 +91,9 @@ struct world_node {
 	int64_t wall_error_us;
 	uint64_t paused_until_ns, last_local_ns;
 	struct node_time before_pause;
+	struct {
+		uint64_t source, number, to;
+	} last_adopt;		    /* The last batch of moving keys that it sent. */
 	uint64_t timer_ns;	    /* true time for which a timer event is queued; UINT64_MAX: none */
 	uint64_t timers_ms, timers; /* events of that millisecond of true time */
 	struct journal_flush *flush;
@@ -131,6 +134,7 @@ struct world {
 	bool cut_clients[WORLD_NODES_MAX];	    /* clients of other regions do not reach it */
 	bool mute;				    /* no answer reaches a client */
 	uint64_t health_lost_until_ns;		    /* Health probes are dropped until then. */
+	uint64_t adopts_lost_until_ns;		    /* So are batches of moving keys. */
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */

@@ -73,25 +73,48 @@ static bool shard_left(const struct statuses *statuses, const struct map_shard *
 	return known;
 }
 
+/* Adds what the shard's leader says about its online copy. Returns false if it says nothing. */
+static bool copy_left(const struct statuses *statuses, const struct map_operation *operation, uint64_t shard,
+	uint64_t *left, uint64_t *whole)
+{
+	const json_t *leader = statuses_replica(statuses, statuses_leader(statuses, shard), shard);
+	const json_t *copies = json_object_get(leader, "copies");
+
+	for (size_t i = 0; i < json_array_size(copies); i++) {
+		const json_t *copy = json_array_get(copies, i);
+
+		if (field_u64(copy, "operation") != operation->id)
+			continue;
+		*left += field_u64(copy, "left_bytes");
+		*whole += field_u64(copy, "left_bytes") + field_u64(copy, "sent_bytes");
+		return true;
+	}
+	return false;
+}
+
 /* Of a move under way: bytes that its new copies still lack, and when they are there if it goes on as it went. */
 static void add_left(struct session *session, const struct map_operation *operation, json_t *item)
 {
 	static struct statuses statuses;
 	const struct cluster_map *map = session->map;
 	uint64_t left = 0, whole = 0, now_us = clock_wall_us();
-	bool known = true, moves = operation->state == OPERATION_RUNNING && !operation_moves_keys(operation->kind);
+	const bool copies = map_operation_copies_online(operation);
+	bool known = true,
+	     moves = copies || (operation->state == OPERATION_RUNNING && !operation_moves_keys(operation->kind));
 
 	if (moves) {
 		session_statuses(session, STATUS_TIMEOUT_MS, &statuses);
 		for (uint32_t i = 0; i < map->shard_count; i++) {
-			if (map->shards[i].operation == operation->id)
+			if (copies && map_operation_has_source(operation, &map->shards[i]))
+				known &= copy_left(&statuses, operation, map->shards[i].id, &left, &whole);
+			else if (map->shards[i].operation == operation->id)
 				known &= shard_left(&statuses, &map->shards[i], &left, &whole);
 		}
 		statuses_free(&statuses);
 	}
 	set(item, "bytes_left", moves && known ? json_integer((json_int_t)left) : json_null());
 	/* By shards: those that are done were as large as any, for keys are spread evenly over them. */
-	double part = operation->steps == 0 ? 0 : (double)operation->steps_done / operation->steps;
+	double part = operation->steps == 0 || copies ? 0 : (double)operation->steps_done / operation->steps;
 	if (whole > left)
 		part += (1 - part) * (double)(whole - left) / (double)whole;
 	bool guess = moves && known && part > 0.01 && now_us > operation->started_us;

@@ -637,6 +637,23 @@ void node_ledger_snapshot(
 	write_begin(node);
 }
 
+/* A slot that is free or whose operation has ended, or else a new one. Returns NULL if out of memory. */
+static struct keys_recorded *unused_keys_slot(const struct cluster_map *map, struct keys_told *told)
+{
+	for (uint32_t i = 0; i < told->count; i++) {
+		const struct map_operation *operation = map_operation_find(map, told->at[i].moved.operation);
+
+		if (told->at[i].sequence == 0 || operation == NULL || operation->state != OPERATION_RUNNING)
+			return &told->at[i];
+	}
+	struct keys_recorded *grown = realloc(told->at, (told->count + 1) * sizeof(*grown));
+	if (grown == NULL)
+		return NULL;
+	told->at = grown;
+	grown[told->count] = (struct keys_recorded){ 0 };
+	return &grown[told->count++];
+}
+
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved)
 {
 	struct node_ledger *ledger = node->ledger;
@@ -649,7 +666,7 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 
 	if (ledger == NULL)
 		return STATUS_OK;
-	for (unsigned i = 0; i < KEYS_TOLD_MAX; i++) {
+	for (unsigned i = 0; i < told->count; i++) {
 		const struct keys_moved *at = &told->at[i].moved;
 
 		if (told->at[i].sequence != 0 && at->operation == moved->operation && at->shard == moved->shard &&
@@ -670,11 +687,11 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 	record.place = there->place;
 	record.first = moved->shard;
 	record.last = moved->operation;
-	status = append(node, &record);
+	struct keys_recorded *slot = unused_keys_slot(node_map_in_force(node), told);
+	status = slot == NULL ? STATUS_NO_MEMORY : append(node, &record);
 	if (status != STATUS_OK)
 		return status;
-	told->at[told->next % KEYS_TOLD_MAX].moved = *moved;
-	told->at[told->next++ % KEYS_TOLD_MAX].sequence = record.sequence;
+	*slot = (struct keys_recorded){ *moved, record.sequence };
 	write_begin(node);
 	return record.sequence <= ledger_durable(ledger->ledger).sequence ? STATUS_OK : STATUS_BUSY;
 }

@@ -27,13 +27,13 @@ struct keys_moved {
 	uint64_t operation, shard, policy, peer; /* shard, policy: the other ones */
 	bool sent;
 };
-enum { KEYS_TOLD_MAX = 8 };
+struct keys_recorded {
+	struct keys_moved moved;
+	uint64_t sequence; /* Of the ledger record; 0 if the slot is free. */
+};
 struct keys_told {
-	uint32_t next;
-	struct {
-		struct keys_moved moved;
-		uint64_t sequence; /* of the record; 0: free */
-	} at[KEYS_TOLD_MAX];
+	uint32_t count;
+	struct keys_recorded *at; /* Grows with the transfers of running operations. The replica's owner frees it. */
 };
 
 /* With an identity, before engines and journal: opens it and records the start, durably. */

@@ -228,6 +228,12 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			"the shard is moving to places that its policy allows; retry after the move");
 		return;
 	}
+	/* This saves the commit that would say the same. A retry goes on, since it may have a recorded answer. */
+	if (!ask->retry && ask->operation != OPERATION_TXN && driver_fenced(hosted->driver, ask->key, NULL)) {
+		gateway_reply(
+			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
+		return;
+	}
 	pending = pending_take(node, PENDING_WRITE, &token);
 	if (pending == NULL) {
 		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
@@ -334,6 +340,7 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	if (pending == NULL)
 		return;
 	if (pending->kind == PENDING_INTERNAL) { /* our own; the mover judges by what came of it */
+		moves_proposed(node, hosted, pending->request, outcome->status);
 		pending_release(node, pending);
 		return;
 	}

@@ -170,6 +170,14 @@ static bool fence_covers(const struct node *node, const struct command *fence, s
 	return bytes_starts_with(key, fence->key) || (scan && bytes_starts_with(fence->key, key));
 }
 
+/* An online move fences keys for a few round trips. BUSY would make clients back off for longer than that. */
+static bool is_brief(const struct node *node, const struct command *fence)
+{
+	const struct map_operation *operation = map_operation_find(node_map_in_force(node), fence->operation);
+
+	return operation != NULL && (operation->stage != STAGE_OFFLINE || map_splits_in_place(operation));
+}
+
 /* What lies behind a fence may live elsewhere by now, whether our map knows that yet or not: an answer from here could
  * be old. A scan is answered to whoever knows what our map knows; its plan asks there too. */
 static enum status judge_fences(const struct node *node, const struct hosted *hosted, const struct pending *pending)
@@ -180,7 +188,7 @@ static enum status judge_fences(const struct node *node, const struct hosted *ho
 		if (!fence_covers(node, &fence, buffer_bytes(pending->key), pending->kind == PENDING_SCAN))
 			continue;
 		if (!mover_fence_moved(node, hosted, &fence))
-			return STATUS_BUSY;
+			return is_brief(node, &fence) ? STATUS_STALE_MAP : STATUS_BUSY;
 		if (fence.range && pending->kind == PENDING_SCAN)
 			continue; /* by the range of the shard, below */
 		if (pending->kind == PENDING_READ || pending->map_epoch < node_map_in_force(node)->epoch)

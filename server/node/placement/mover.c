@@ -298,6 +298,26 @@ bool mover_fence_moved(const struct node *node, const struct hosted *hosted, con
 	return map_fence_moved(map, fence->operation, hosted->policy, fence->exact, fence->exact_hash, fence->key);
 }
 
+/* An online move is bringing back keys that left behind this fence. Lifting it now keeps that out of the pause. */
+static bool keys_return(const struct cluster_map *map, const struct hosted *hosted, const struct command *fence)
+{
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	const struct hash128 hash = { .high = fence->exact_hash[0], .low = fence->exact_hash[1] };
+
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (!map_operation_copies_online(operation) || !map_operation_has_target(operation, shard) ||
+			fence->range != operation_of_range(operation->kind))
+			continue;
+		if (fence->range
+				? fence->hash_first <= operation->hash_last && operation->hash_first <= fence->hash_last
+				: map_operation_overlaps(operation, fence->exact, hash, fence->key))
+			return true;
+	}
+	return false;
+}
+
 static bool unfence(struct node *node, struct hosted *hosted)
 {
 	struct command fence;
@@ -311,7 +331,7 @@ static bool unfence(struct node *node, struct hosted *hosted)
 			continue;
 		if (node_map_in_force(node)->epoch < fence.map_epoch)
 			continue;
-		if (mover_fence_moved(node, hosted, &fence))
+		if (mover_fence_moved(node, hosted, &fence) && !keys_return(node_map_in_force(node), hosted, &fence))
 			continue; /* its keys live elsewhere now: whoever still comes here has an old map */
 		settled = false;
 		if (!elapsed(node, hosted->fence_ns, REPORT_PERIOD_MS) ||
@@ -356,6 +376,8 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 	if (!fence_shard(node, hosted, shard) || !unfence(node, hosted))
 		settled = false;
 	if (!(map_shard_empty(shard) && split_is_child(node, shard->id)) && !rebind_run(node, hosted, shard))
+		settled = false;
+	if (!moves_plan(node, hosted, shard))
 		settled = false;
 	lead = leading_wanted(node, hosted, shard);
 	if (lead.waits)

@@ -10,19 +10,21 @@
  *    goes before (INHERIT): who sends one again gets the same answer.
  *  - CLOSE, SEAL: the leader of a shard that they come to ends that (CLOSE), in its log, before anybody may write them
  *    there.
- *  - PURGE: the leader of a shard that they left removes them through its log; ABORT: of those that they came to in
- *    vain, likewise.
+ *
+ * This is the offline copy of feature level 1. The online copy is sent by copy_source.c and received here; purge.c
+ * removes what either leaves behind.
  *
  * Nothing is remembered that the map and the applied state do not say: a new leader begins its step anew, and all of it
  * may be done twice. While the engine lacks some of that state, since its disk is full, nothing is done. Each key
  * leaves, and is taken, only if an operation that the node's own map has in COPY moves it there and the node may hold
  * it: both ends look (residency.c counts what they refuse). A witness has no key to send, and is sent none. */
-#include "server/node/node_internal.h"
+#include "server/node/placement/rebind.h"
 
 #include <assert.h>
 
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
+#include "wire/command_copy.h"
 
 enum {
 	ANSWER_MS = 1000,	/* to a batch, or until what was proposed is applied: then again */
@@ -80,16 +82,24 @@ static bool loosens(const struct cluster_map *map, const struct map_operation *o
 	return false;
 }
 
+enum map_move rebind_route(const struct cluster_map *map, const struct map_operation *operation,
+	const struct map_shard *source, struct bytes key, const struct map_shard **to)
+{
+	enum map_move move = map_operation_moves_from(map, operation, source, key, to);
+
+	return move != MOVE_STAYS && (*to == NULL || loosens(map, operation, key)) ? MOVE_NOWHERE : move;
+}
+
 /* False: the row is of the next batch. */
 static bool take_leaving(const struct cluster_map *map, const struct map_operation *operation,
 	const struct map_shard *shard, struct gathered *gathered, const struct command_row *row)
 {
 	const struct map_shard *to;
-	enum map_move move = map_operation_moves_from(map, operation, shard, row->key, &to);
+	enum map_move move = rebind_route(map, operation, shard, row->key, &to);
 
 	if (move == MOVE_STAYS)
 		return true;
-	if (to == NULL || loosens(map, operation, row->key)) {
+	if (move == MOVE_NOWHERE) {
 		gathered->stuck = true;
 		return false;
 	}
@@ -97,17 +107,6 @@ static bool take_leaving(const struct cluster_map *map, const struct map_operati
 		!command_row_add(COMMAND_ADOPT, &gathered->rows, row))
 		return false;
 	gathered->shard = to->id;
-	gathered->count++;
-	return true;
-}
-
-static bool take_left(const struct cluster_map *map, const struct map_operation *operation,
-	const struct map_shard *shard, struct gathered *gathered, const struct command_row *row)
-{
-	if (map_lives_in(map, shard, row->key) || !map_operation_has(map, operation, row->key))
-		return true;
-	if (gathered->count == COMMAND_ROWS_MAX || !command_row_add(COMMAND_PURGE, &gathered->rows, row))
-		return false;
 	gathered->count++;
 	return true;
 }
@@ -126,7 +125,7 @@ static enum status looked_at(struct gathered *gathered, struct bytes key)
 	return gathered->last == NULL ? STATUS_NO_MEMORY : STATUS_OK;
 }
 
-/* Rows of the operation's that this shard is to count, to hand over, or to remove, behind where the last round ended.
+/* Rows of the operation's that this shard is to count or to hand over, behind where the last round ended.
  * The packed ones last until the next call. Not OK: the engine could not be read. */
 static enum status gather(const struct cluster_map *map, struct hosted *hosted, const struct map_shard *shard,
 	const struct map_operation *operation, struct gathered *gathered)
@@ -150,17 +149,8 @@ static enum status gather(const struct cluster_map *map, struct hosted *hosted, 
 		if (status != STATUS_OK)
 			break;
 		row = (struct command_row){ stored.version, key, stored.value, stored.expires_us };
-		switch ((enum operation_phase)operation->phase) {
-		case PHASE_FENCE:
-			taken = take_counted(map, operation, gathered, &row);
-			break;
-		case PHASE_COPY:
-			taken = take_leaving(map, operation, shard, gathered, &row);
-			break;
-		default:
-			taken = take_left(map, operation, shard, gathered, &row);
-			break;
-		}
+		taken = operation->phase == PHASE_FENCE ? take_counted(map, operation, gathered, &row)
+							: take_leaving(map, operation, shard, gathered, &row);
 		if (!taken)
 			break;
 		status = looked_at(gathered, key);
@@ -282,7 +272,7 @@ static void count(
 /* --- COPY: who hands over ------------------------------------------------------------------------------ */
 
 /* To a node, which may be this one. */
-static void tell(struct node *node, uint64_t to, const struct message *message)
+void rebind_send(struct node *node, uint64_t to, const struct message *message)
 {
 	if (to != node->identity.node)
 		node->io.send(node->io.arg, to, message);
@@ -302,17 +292,16 @@ static bool witnesses(const struct map_shard *shard, uint64_t node)
 
 /* The node to ask: the one that was named as the leader, or that answered last; else one after the other. 0: none that
  * may hold the keys. */
-static uint64_t node_to_ask(struct node *node, const struct rebind *rebind, const struct map_shard *shard)
+uint64_t rebind_choose_node(struct node *node, const struct map_shard *shard, uint64_t hint, uint32_t tries)
 {
 	const struct hosted *here = node_hosted(node, shard->id);
 
-	if (rebind->leader != 0 && !witnesses(shard, rebind->leader) &&
-		residency_adopt_send(node, shard->policy, rebind->leader))
-		return rebind->leader;
+	if (hint != 0 && !witnesses(shard, hint) && residency_adopt_send(node, shard->policy, hint))
+		return hint;
 	if (here != NULL && !here->doomed && driver_leads(here->driver))
 		return node->identity.node;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
-		const struct map_replica *at = &shard->replicas[(rebind->tries + i) % shard->replica_count];
+		const struct map_replica *at = &shard->replicas[(tries + i) % shard->replica_count];
 
 		if (at->role == ROLE_VOTER && residency_adopt_send(node, shard->policy, at->node))
 			return at->node;
@@ -321,7 +310,7 @@ static uint64_t node_to_ask(struct node *node, const struct rebind *rebind, cons
 }
 
 /* The ledger has it, durably, that keys go to `shard` by way of that node, or come from there. */
-static bool told(struct node *node, struct hosted *hosted, uint64_t operation, const struct map_shard *shard,
+bool rebind_in_ledger(struct node *node, struct hosted *hosted, uint64_t operation, const struct map_shard *shard,
 	uint64_t peer, bool sent)
 {
 	struct keys_moved moved = {
@@ -343,8 +332,8 @@ static void hand_over(
 	if (rebind->shard != gathered->shard)
 		rebind->leader = 0;
 	rebind->shard = gathered->shard;
-	to = node_to_ask(node, rebind, shard);
-	if (to == 0 || !told(node, hosted, operation->id, shard, to, true))
+	to = rebind_choose_node(node, shard, rebind->leader, rebind->tries);
+	if (to == 0 || !rebind_in_ledger(node, hosted, operation->id, shard, to, true))
 		return;
 	message.adopt = (struct message_adopt){ .operation = operation->id,
 		.source = hosted->group,
@@ -363,7 +352,7 @@ static void hand_over(
 	buffer_unref(rebind->next);
 	rebind->next = gathered->last;
 	gathered->last = NULL;
-	tell(node, to, &message);
+	rebind_send(node, to, &message);
 }
 
 /* What is applied here has all that lay behind the fence when the phase began. That it has the fence is not enough:
@@ -430,6 +419,8 @@ void rebind_adopted(struct node *node, uint64_t from, const struct message *mess
 	struct hosted *hosted = node_hosted(node, reply->source);
 	struct rebind *rebind = hosted == NULL ? NULL : &hosted->rebind;
 
+	if (hosted != NULL)
+		copy_acknowledged(node, hosted, from, reply);
 	if (rebind == NULL || rebind->number == 0 || rebind->number != reply->number || rebind->asked != from)
 		return;
 	rebind->number = 0;
@@ -466,7 +457,7 @@ static void answer(
 	message.adopt_reply = (struct message_adopt_reply){
 		.source = source, .number = number, .leader_node = leader_node, .status = (uint32_t)status
 	};
-	tell(node, to, &message);
+	rebind_send(node, to, &message);
 }
 
 /* A copy of the shard is, or is to be, there; a witness has none. */
@@ -478,9 +469,37 @@ static bool holds(const struct map_shard *shard, uint64_t node)
 	return (now != NULL && now->role != ROLE_WITNESS) || (then != NULL && then->role != ROLE_WITNESS);
 }
 
+static enum status check_records(const struct node *node, struct bytes packed)
+{
+	struct unpacker records;
+	struct command_record record;
+
+	unpack_init(&records, packed);
+	while (command_record_next(&records, &record))
+		if (far_ahead(node, record.version) || !status_known(record.status))
+			return STATUS_INVALID;
+	return records.bad || packed.size > COMMAND_ROWS_BYTES ? STATUS_INVALID : STATUS_OK;
+}
+
+/* Returns OK if the map expects this batch now. `import` is NULL for an offline copy. */
+static enum status check_expected(const struct map_operation *operation, const struct map_shard *source,
+	const struct map_shard *shard, const struct import_batch *import)
+{
+	if ((import != NULL) != map_operation_copies_online(operation))
+		return STATUS_STALE_MAP;
+	if (import == NULL) /* Once the source has reported, all of its keys are here. */
+		return map_operation_awaits(operation, source->id) ? STATUS_OK : STATUS_STALE_MAP;
+	if (!map_operation_has_source(operation, source) || !map_operation_has_target(operation, shard))
+		return STATUS_RESIDENCY_REFUSED;
+	if (import->source != source->id)
+		return STATUS_INVALID;
+	return operation->stage == STAGE_RESET || import->stage_epoch < operation->copy_epoch ? STATUS_STALE_MAP
+											      : STATUS_OK;
+}
+
 /* What the sender says, by our own map: it holds the source, and every key goes from there to this shard. */
-static enum status judge(
-	const struct node *node, uint64_t from, const struct message_adopt *adopt, const struct map_shard *shard)
+static enum status judge(const struct node *node, uint64_t from, const struct message_adopt *adopt,
+	const struct import_batch *import, const struct map_shard *shard)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_operation *operation = map_operation_find(map, adopt->operation);
@@ -494,29 +513,26 @@ static enum status judge(
 		return map->epoch < adopt->map_epoch ? STATUS_BUSY : STATUS_STALE_MAP;
 	if (source == NULL || !holds(source, from))
 		return STATUS_RESIDENCY_REFUSED;
-	if (!map_operation_awaits(operation, source->id))
-		return STATUS_STALE_MAP; /* all of its keys are here: a late copy */
+	enum status status = check_expected(operation, source, shard, import);
+	if (status == STATUS_OK && import != NULL)
+		status = check_records(node, import->records);
+	if (status != STATUS_OK)
+		return status;
 	if (far_ahead(node, adopt->version))
 		return STATUS_INVALID;
-	unpack_init(&rows, adopt->rows);
-	if (adopt->records) {
-		struct command_record record;
-
+	unpack_init(&rows, import != NULL ? import->rows : adopt->rows);
+	if (adopt->records && import == NULL) {
 		if (!operation_of_range(operation->kind) || operation->shard_from != source->id ||
 			operation->shard_to != shard->id)
 			return STATUS_RESIDENCY_REFUSED;
-		while (command_record_next(&rows, &record))
-			if (far_ahead(node, record.version) || !status_known(record.status))
-				return STATUS_INVALID;
-		return rows.bad || adopt->rows.size > COMMAND_ROWS_BYTES ? STATUS_INVALID : STATUS_OK;
+		return check_records(node, adopt->rows);
 	}
 	for (; command_row_next(COMMAND_ADOPT, &rows, &row); count++) {
 		const struct map_shard *to;
 
 		if (row.version > adopt->version)
 			return STATUS_INVALID;
-		if (map_operation_moves_from(map, operation, source, row.key, &to) != MOVE_GOES || to != shard ||
-			loosens(map, operation, row.key))
+		if (rebind_route(map, operation, source, row.key, &to) != MOVE_GOES || to != shard)
 			return STATUS_RESIDENCY_REFUSED;
 	}
 	return rows.bad || count > COMMAND_ROWS_MAX ? STATUS_INVALID : STATUS_OK;
@@ -533,6 +549,7 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 		.version = adopt->version,
 		.value = adopt->rows };
 	struct pending *pending = NULL;
+	struct import_batch import = { 0 };
 	enum status status;
 	uint64_t token;
 
@@ -541,13 +558,18 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 			hosted == NULL ? 0 : driver_leader_node(hosted->driver));
 		return;
 	}
-	status = judge(node, from, adopt, shard);
+	if (adopt->online && !import_batch_decode(adopt->rows, &import))
+		status = STATUS_INVALID;
+	else
+		status = judge(node, from, adopt, adopt->online ? &import : NULL, shard);
+	const bool empty = adopt->online && import.rows.size + import.records.size == 0;
 	if (!residency_adopt_receive(node, shard->policy, status))
 		status = STATUS_RESIDENCY_REFUSED;
 	if (status == STATUS_OK && residency_evacuates(node, hosted))
 		status = STATUS_BUSY;
-	if (status == STATUS_OK && !told(node, hosted, adopt->operation,
-					   map_shard_find(node_map_in_force(node), adopt->source), from, false))
+	if (status == STATUS_OK && !empty &&
+		!rebind_in_ledger(node, hosted, adopt->operation,
+			map_shard_find(node_map_in_force(node), adopt->source), from, false))
 		status = STATUS_BUSY;
 	if (status == STATUS_OK)
 		pending = pending_take(node, PENDING_ADOPT, &token);
@@ -558,14 +580,22 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 	pending->connection = from;
 	pending->request = adopt->number;
 	pending->group = adopt->source;
-	if (adopt->records) {
+	if (adopt->online) {
+		command.kind = COMMAND_IMPORT;
+		command.retry = adopt->evicted;
+		command.operation_floor = moves_operation_floor(node_map_in_force(node));
+	} else if (adopt->records) {
 		command.kind = COMMAND_INHERIT;
 		command.retry = adopt->evicted;
 	} else { /* of another policy: the records stay where they are */
 		command.retry =
 			map_operation_find(node_map_in_force(node), adopt->operation)->kind == OPERATION_BINDING;
 	}
-	driver_propose(hosted->driver, &command, 0, token, node->time);
+	/* Reads after the switch must wait for the closing batch, and thereby for all earlier ones. */
+	if (adopt->online && !import.closes)
+		moves_propose_unread(node, hosted, &command, token);
+	else
+		driver_propose(hosted->driver, &command, 0, token, node->time);
 	node_touch(node, hosted);
 }
 
@@ -576,7 +606,7 @@ void rebind_proposed(struct node *node, const struct hosted *hosted, const struc
 		outcome->status == STATUS_NOT_LEADER ? gateway_leader_node(node, hosted, outcome->leader) : 0);
 }
 
-/* --- CLOSE, PURGE, ABORT ------------------------------------------------------------------------------- */
+/* --- CLOSE --------------------------------------------------------------------------------------------- */
 
 static void close_copies(struct node *node, struct hosted *hosted, const struct map_operation *operation)
 {
@@ -592,30 +622,6 @@ static void close_copies(struct node *node, struct hosted *hosted, const struct 
 		propose(node, hosted, operation, &close);
 }
 
-static void purge(
-	struct node *node, struct hosted *hosted, const struct map_shard *shard, const struct map_operation *operation)
-{
-	struct rebind *rebind = &hosted->rebind;
-	struct gathered gathered = { 0 };
-	struct command removal = { .kind = COMMAND_PURGE };
-	enum status status = STATUS_OK;
-
-	if (!elapsed(node, rebind->sent_ns, ANSWER_MS))
-		return;
-	if (!rebind->ended)
-		status = gather(node_map_in_force(node), hosted, shard, operation, &gathered);
-	if (status == STATUS_OK && gathered.count > 0) {
-		removal.value = pack_result(&gathered.rows);
-		propose(node, hosted, operation, &removal);
-	} else if (status == STATUS_OK) {
-		go_on_behind(rebind, &gathered);
-		rebind->ended = rebind->ended || gathered.ended;
-		if (rebind->ended)
-			report(node, hosted, operation, 0);
-	}
-	buffer_unref(gathered.last);
-}
-
 /* --- a shard's step ------------------------------------------------------------------------------------ */
 
 /* The shard has a step of it to do. Fences first: to count is quick, and others may wait for whom copies. */
@@ -628,6 +634,8 @@ static const struct map_operation *operation_awaiting(const struct cluster_map *
 
 		if (!operation_moves_keys(at->kind) || at->phase == PHASE_WAIT || !map_operation_awaits(at, shard->id))
 			continue;
+		if (at->phase >= PHASE_PURGE || map_operation_copies_online(at))
+			continue; /* moves.c runs these. */
 		if (at->phase == PHASE_FENCE)
 			return at;
 		if (moves == NULL)
@@ -669,12 +677,7 @@ bool rebind_run(struct node *node, struct hosted *hosted, const struct map_shard
 		close_copies(node, hosted, operation);
 		break;
 	case PHASE_PURGE:
-	case PHASE_ABORT: /* all that came in time is here, and nothing comes after it */
-		if (driver_move_epoch(hosted->driver) >= operation->phase_epoch)
-			purge(node, hosted, shard, operation);
-		else if (elapsed(node, rebind->sent_ns, ANSWER_MS))
-			propose(node, hosted, operation, &(struct command){ .kind = COMMAND_PURGE });
-		break;
+	case PHASE_ABORT:
 	case PHASE_NONE:
 	case PHASE_WAIT:
 		break;

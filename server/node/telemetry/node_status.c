@@ -34,6 +34,27 @@ static const char *member_role_name(uint8_t role)
 	return role == ROLE_VOTER ? "voter" : role == ROLE_WITNESS ? "witness" : "learner";
 }
 
+static void status_copies(const struct node *node, const struct hosted *hosted, struct text *text)
+{
+	bool first = true;
+
+	for (const struct move_task *task = hosted->move_tasks; task != NULL; task = task->next) {
+		uint64_t sent, left;
+
+		if (!copy_task_progress(node, task, &sent, &left))
+			continue;
+		text_add(text, first ? ",\"copies\":[{" : ",{");
+		json_id(text, "operation", task->operation);
+		text_add(text, ",");
+		json_u64(text, "sent_bytes", sent);
+		text_add(text, ",");
+		json_u64(text, "left_bytes", left);
+		text_add(text, "}");
+		first = false;
+	}
+	text_add(text, first ? "" : "]");
+}
+
 static void status_replica(const struct node *node, const struct hosted *hosted, struct text *text)
 {
 	static const char *const roles[] = { "none", "follower", "precandidate", "candidate", "leader" };
@@ -73,6 +94,7 @@ static void status_replica(const struct node *node, const struct hosted *hosted,
 	if (driver_diverged(hosted->driver))
 		text_add(text, ",\"state\":\"diverged\"");
 	if (status.role == GROUP_LEADER) {
+		status_copies(node, hosted, text);
 		text_add(text, status.degraded ? ",\"degraded\":true" : "");
 		text_add(text, ",");
 		json_u64(text, "due_index", lag_due_index(node, hosted));

@@ -138,6 +138,13 @@ static inline struct cluster_map *ruled(void)
 	return map;
 }
 
+/* A cluster at feature level 1, where keys are fenced before they are copied. */
+static inline struct cluster_map *offline(struct cluster_map *map)
+{
+	map->feature_level = FEATURE_FIRST;
+	return map;
+}
+
 static inline struct cluster_map *reopened(struct cluster_map *map)
 {
 	struct packer packer;

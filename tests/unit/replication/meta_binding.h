@@ -53,11 +53,42 @@ static inline void finish_phase(struct cluster_map *map, uint64_t id, enum opera
 			STATUS_OK);
 }
 
+static inline struct change copy_report(
+	const struct map_operation *operation, uint64_t shard, enum copy_outcome outcome, uint64_t keys)
+{
+	return (struct change){ .kind = CHANGE_MOVE_REPORT,
+		.shard = shard,
+		.operation = operation->id,
+		.phase = PHASE_COPY,
+		.generation = operation->phase_epoch,
+		.state = (uint8_t)outcome,
+		.keys_found = keys,
+		.now_us = 8000 };
+}
+
+/* Every shard with a step in this stage of an online move reports it done, each with that many keys. */
+static inline void finish_stage(struct cluster_map *map, uint64_t id, enum copy_stage stage, uint64_t keys)
+{
+	const struct map_operation *operation = map_operation_find(map, id);
+	const uint64_t epoch = operation->phase_epoch;
+	assert_int_equal(operation->stage, stage);
+	for (uint32_t i = 0; map_operation_copies_online(operation) && operation->phase_epoch == epoch; i++) {
+		assert_true(i < map->shard_count);
+		struct change change = copy_report(operation, map->shards[i].id, COPY_STEP_DONE, keys);
+		assert_int_equal(apply(map, &change).status, STATUS_OK);
+	}
+}
+
 /* All shards that the operation asked report no keys, and all to which some could come that they know. */
 static inline void finish_fence(struct cluster_map *map, uint64_t id)
 {
 	const struct map_operation *operation = map_operation_find(map, id);
 	assert_non_null(operation);
+	if (map_operation_copies_online(operation)) {
+		finish_stage(map, id, STAGE_STREAM, 0);
+		finish_stage(map, id, STAGE_HANDOVER, 0);
+		return;
+	}
 	finish_phase(map, id, PHASE_FENCE);
 	while (operation->phase == PHASE_SEAL && operation->state == OPERATION_RUNNING)
 		finish_phase(map, id, PHASE_SEAL);

@@ -53,6 +53,7 @@ static struct cluster_map *two_policies(void)
 	struct cluster_map *map = map_new();
 	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
 	apply(map);
+	map->feature_level = FEATURE_FIRST; /* finish() reports the phases of an offline move. */
 	struct policy policies[2] = { policy_of("wide", "*", 1, SPREAD_NODE), policy_of("eu", "eu", 1, SPREAD_NODE) };
 	struct change_binding bindings[2] = { binding_of("", "wide"), binding_of("pat/", "eu") };
 	memset(&change, 0, sizeof(change));

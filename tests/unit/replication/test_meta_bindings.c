@@ -12,7 +12,7 @@
 static void test_binding_where_nothing_is_bound(void **state)
 {
 	(void)state;
-	struct cluster_map *map = cluster();
+	struct cluster_map *map = offline(cluster());
 	struct policy policy = policy_of("p", "eu", 3, SPREAD_REGION);
 	apply_rules(map, &policy, 1, NULL, 0);
 	struct meta_result result = set_binding(map, binding_of("a/", "p"));
@@ -32,7 +32,7 @@ static void test_binding_where_nothing_is_bound(void **state)
 static void test_binding_waits_for_the_fence(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct meta_result result = set_binding(map, binding_of("pat/", "eu"));
 	assert_int_equal(result.status, STATUS_OK);
 	const struct map_operation *operation = map_operation_find(map, result.id);
@@ -99,7 +99,7 @@ static const char *home_of(const struct cluster_map *map, const char *key)
 static void test_keys_go_along_with_the_binding(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	uint64_t id = begin_copy(map, set_binding(map, binding_of("pat/", "eu")).id), target;
 	const struct map_operation *operation = map_operation_find(map, id);
 	const uint64_t usual = map_policy_by_name(map, "default")->id, eu = map_policy_by_name(map, "eu")->id;
@@ -163,7 +163,7 @@ static void test_keys_go_along_with_the_binding(void **state)
 static void test_keys_that_cannot_go_keep_the_binding(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	/* A key that cannot go is found while they are copied: what was copied is removed, then it has failed. */
 	uint64_t id = begin_copy(map, set_binding(map, binding_of("pat/", "eu")).id);
 	const struct map_operation *operation = map_operation_find(map, id);
@@ -179,7 +179,7 @@ static void test_keys_that_cannot_go_keep_the_binding(void **state)
 	finish_phase(map, id, PHASE_ABORT);
 	assert_int_equal(operation->state, OPERATION_FAILED);
 	/* Nothing would cover them. */
-	struct cluster_map *bare = cluster();
+	struct cluster_map *bare = offline(cluster());
 	struct policy eu = policy_of("eu", "eu", 3, SPREAD_ZONE);
 	struct change_binding binding = binding_of("pat/", "eu");
 	assert_int_equal(apply_rules(bare, &eu, 1, &binding, 1).status, STATUS_OK);
@@ -196,7 +196,7 @@ static void test_keys_that_cannot_go_keep_the_binding(void **state)
 static void test_what_may_change_while_keys_move(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy tighter = policy_of("eu", "eu/ie", 1, SPREAD_ZONE),
 		      open = policy_of("default", "*", 3, SPREAD_ZONE), new = policy_of("new", "eu", 3, SPREAD_REGION);
 	uint64_t id = begin_copy(map, set_binding(map, binding_of("pat/", "eu")).id);
@@ -229,7 +229,7 @@ static void test_what_may_change_while_keys_move(void **state)
 static void test_the_closer_binding_goes_first(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct change_binding bindings[] = { binding_of("pat/", "eu"), binding_of("pat/x/", "eu"),
 		binding_of("", "default"), binding_of("eu/", "eu") };
 	struct policy policies[] = { policy_of("default", "*", 3, SPREAD_REGION),
@@ -277,7 +277,7 @@ static void test_keys_that_came_after_the_count(void **state)
 {
 	(void)state;
 	/* The outer fence is not complete when the inner operation is done: the one that counted first says none. */
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	assert_int_equal(set_binding(map, binding_of("pat/", "default")).id, 0);
 	finish_fence(map, set_binding(map, binding_of("pat/in/", "eu")).id);
 	uint64_t outer = set_binding(map, binding_of("pat/", "eu")).id, inner = unset_binding(map, "pat/in/").id;
@@ -299,7 +299,7 @@ static void test_keys_that_came_after_the_count(void **state)
 	assert_int_equal(operation->version, 900);
 	free(map);
 	/* It waits, and no binding would cover what came: it goes nowhere. */
-	map = cluster();
+	map = offline(cluster());
 	struct policy policies[] = { policy_of("a", "eu", 3, SPREAD_REGION), policy_of("b", "eu", 3, SPREAD_REGION) };
 	struct change_binding bindings[] = { binding_of("x/", "a"), binding_of("x/y/", "b"), binding_of("x/z/", "b") };
 	assert_int_equal(apply_rules(map, policies, 2, bindings, 3).status, STATUS_OK);
@@ -332,7 +332,7 @@ static void test_keys_that_came_after_the_count(void **state)
 static void test_counts_add_up(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	uint64_t id = set_binding(map, binding_of("pat/", "eu")).id;
 	const struct map_operation *operation = map_operation_find(map, id);
 	for (unsigned i = 0; i < SHARDS_PER_POLICY; i++)
@@ -346,7 +346,7 @@ static void test_counts_add_up(void **state)
 static void test_versions_go_along(void **state)
 {
 	(void)state;
-	struct cluster_map *map = cluster();
+	struct cluster_map *map = offline(cluster());
 	struct policy policies[12];
 	struct change_binding bindings[12];
 	for (unsigned i = 0; i < 12; i++) {
@@ -396,7 +396,7 @@ static void test_versions_go_along(void **state)
 static void test_binding_anew_and_away(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy policy = policy_of("de", "eu/de", 2, SPREAD_ZONE);
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
 	uint64_t eu = map_policy_by_name(map, "eu")->id, de = map_policy_by_name(map, "de")->id;
@@ -431,7 +431,7 @@ static void test_binding_anew_and_away(void **state)
 static void test_exact_keys(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy policies[] = { policy_of("de", "eu/de", 2, SPREAD_ZONE), policy_of("us", "us", 2, SPREAD_ZONE) };
 	assert_int_equal(apply_rules(map, policies, 2, NULL, 0).status, STATUS_OK);
 	/* It may live under any prefix: all are asked. */
@@ -466,7 +466,7 @@ static void test_exact_keys(void **state)
 	finish_phase(map, id, PHASE_PURGE);
 	assert_null(map_binding_by_hash(map, (struct hash128){ 5, ~5ULL }));
 	/* Looser than everything around it. */
-	struct cluster_map *narrow = cluster();
+	struct cluster_map *narrow = offline(cluster());
 	struct change_binding bindings[] = { binding_of("", "de") };
 	assert_int_equal(apply_rules(narrow, policies, 2, bindings, 1).status, STATUS_OK);
 	assert_refused(set_binding(narrow, exact_of(5, "us")), STATUS_RESIDENCY_REFUSED, "loosens every");
@@ -478,7 +478,7 @@ static void test_exact_keys(void **state)
 static void test_an_exact_key_that_nothing_is_around(void **state)
 {
 	(void)state;
-	struct cluster_map *map = cluster();
+	struct cluster_map *map = offline(cluster());
 	struct policy policies[] = { policy_of("eu", "eu", 3, SPREAD_REGION),
 		policy_of("de", "eu/de", 2, SPREAD_ZONE) };
 	struct change_binding bindings[] = { binding_of("a", "de"), binding_of("c", "eu"), exact_of(5, "de") };
@@ -504,7 +504,7 @@ static void test_an_exact_key_that_nothing_is_around(void **state)
 static void test_nested_bindings_only_tighten(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy us = policy_of("us", "us", 2, SPREAD_ZONE);
 	assert_int_equal(apply_rules(map, &us, 1, NULL, 0).status, STATUS_OK);
 	struct change_binding inner = binding_of("eu/us/", "us");
@@ -532,7 +532,7 @@ static void test_nested_bindings_only_tighten(void **state)
 static void test_one_file_fences_only_what_was_there(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy policies[] = { policy_of("a", "eu", 3, SPREAD_REGION), policy_of("b", "eu/de", 2, SPREAD_ZONE) };
 	struct change_binding bindings[] = { binding_of("x/", "a"), binding_of("x/y/", "b"), binding_of("eu/z/", "b") };
 	struct meta_result result = apply_rules(map, policies, 2, bindings, 3);
@@ -543,7 +543,7 @@ static void test_one_file_fences_only_what_was_there(void **state)
 	const struct map_binding *at = binding_at(map, "x/y/");
 	assert_int_equal(map_operation_find(map, at->pending_operation)->policy, usual);
 	assert_int_equal(map_operation_find(map, binding_at(map, "eu/z/")->pending_operation)->policy, eu);
-	struct cluster_map *fresh = cluster();
+	struct cluster_map *fresh = offline(cluster());
 	bindings[2] = binding_of("x", "a");
 	assert_int_equal(apply_rules(fresh, policies, 2, bindings, 3).status, STATUS_OK);
 	assert_int_equal(fresh->operation_count, 0);
@@ -555,7 +555,7 @@ static void test_one_file_fences_only_what_was_there(void **state)
 static void test_pending_bindings_count_both_ways(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	struct policy policies[] = { policy_of("de", "eu/de", 2, SPREAD_ZONE),
 		policy_of("se", "eu/se", 2, SPREAD_ZONE) };
 	assert_int_equal(apply_rules(map, policies, 2, NULL, 0).status, STATUS_OK);
@@ -575,7 +575,7 @@ static void test_pending_bindings_count_both_ways(void **state)
 static void test_region_that_would_loosen(void **state)
 {
 	(void)state;
-	struct cluster_map *map = cluster();
+	struct cluster_map *map = offline(cluster());
 	/* Inside eu, with a tag that so far only sites of the us bear. */
 	struct policy policies[] = { policy_of("outer", "us", 2, SPREAD_ZONE),
 		policy_of("inner", "cloud=aws", 2, SPREAD_ZONE) };
@@ -590,7 +590,7 @@ static void test_region_that_would_loosen(void **state)
 static void test_operations_make_room(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	char prefix[3] = "p0";
 	uint64_t first = 0;
 	for (unsigned i = 0; i < test_limits.operations; i++) {

@@ -472,7 +472,7 @@ static const char *home_of(const struct cluster_map *map, const char *key)
 static void test_a_binding_is_cancelled_while_it_is_fenced(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	uint64_t inner = bind(map, "pat/", "eu"), outer = bind(map, "p", "eu");
 	finish_phase(map, outer, 1);
 	assert_int_equal(operation_of(map, outer)->phase, PHASE_WAIT);
@@ -491,7 +491,7 @@ static void test_a_binding_is_cancelled_while_keys_are_copied(void **state)
 {
 	(void)state;
 	for (unsigned closes = 0; closes < 2; closes++) {
-		struct cluster_map *map = ruled();
+		struct cluster_map *map = offline(ruled());
 		uint64_t id = bind(map, "pat/", "eu");
 		finish_phase(map, id, 3);
 		assert_int_equal(operation_of(map, id)->phase, PHASE_COPY);
@@ -513,7 +513,7 @@ static void test_a_binding_is_cancelled_while_keys_are_copied(void **state)
 static void test_a_binding_that_no_key_follows_is_cancelled(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	uint64_t id = bind(map, "pat/", "eu");
 	finish_phase(map, id, 0);
 	assert_int_equal(operation_of(map, id)->phase, PHASE_SEAL);
@@ -526,7 +526,7 @@ static void test_a_binding_that_no_key_follows_is_cancelled(void **state)
 static void test_a_binding_goes_only_forward_from_the_switch_on(void **state)
 {
 	(void)state;
-	struct cluster_map *map = ruled();
+	struct cluster_map *map = offline(ruled());
 	uint64_t id = bind(map, "pat/", "eu");
 	finish_phase(map, id, 3);
 	finish_phase(map, id, 0);

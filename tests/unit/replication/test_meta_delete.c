@@ -27,12 +27,12 @@ static void test_refused_until_keys_have_left(void **state)
 	struct cluster_map *map = cluster_at_level(FEATURE_POLICY_DELETE);
 	assert_refused(apply(map, &delete_eu), STATUS_CONFLICT, "binding \"eu/\"");
 	uint64_t operation = unset_binding(map, "eu/").id;
-	assert_int_equal(report_fence(map, operation, shard_of(map, "eu", 0)->id, 5).status, STATUS_OK);
-	const enum operation_phase phases[] = { PHASE_FENCE, PHASE_COPY, PHASE_CLOSE, PHASE_PURGE };
-	for (size_t i = 0; i < sizeof(phases) / sizeof(phases[0]); i++) {
+	for (enum copy_stage stage = STAGE_STREAM; stage <= STAGE_HANDOVER; stage++) {
 		assert_refused(apply(map, &delete_eu), STATUS_CONFLICT, "is moving data");
-		finish_phase(map, operation, phases[i]);
+		finish_stage(map, operation, stage, 5);
 	}
+	assert_refused(apply(map, &delete_eu), STATUS_CONFLICT, "is moving data");
+	finish_phase(map, operation, PHASE_PURGE);
 	assert_int_equal(apply(map, &delete_eu).status, STATUS_OK);
 	map = reopened(map);
 	assert_int_equal(map->shard_count, SHARDS_PER_POLICY);

@@ -130,6 +130,19 @@ static uint64_t shard_works(const struct cluster_map *map, struct store *store, 
 	return found;
 }
 
+/* The model copies everything in the handover, and reports keys so that the purge always runs. */
+static void random_copy_step(struct prng *prng, const struct cluster_map *map, struct store *store,
+	const struct map_operation *operation, struct change *change)
+{
+	change->generation = operation->phase_epoch;
+	change->state = prng_chance(prng, 30000) ? (uint8_t)(COPY_STALLED + prng_below(prng, 3)) : COPY_STEP_DONE;
+	change->keys_found = 1;
+	if (change->state == COPY_STEP_DONE && operation->stage == STAGE_HANDOVER &&
+		map_operation_awaits(operation, change->shard) &&
+		shard_works(map, store, operation, map_shard_find(map, change->shard)) > 0)
+		change->state = COPY_KEY_STUCK;
+}
+
 static void random_step(
 	struct prng *prng, const struct cluster_map *map, struct store *store, struct random_change *out)
 {
@@ -151,6 +164,10 @@ static void random_step(
 	if (!shard || prng_chance(prng, 20000)) /* gone, and the operation over */
 		shard = &map->shards[prng_below(prng, map->shard_count)];
 	out->change.shard = shard->id;
+	if (map_operation_copies_online(operation)) {
+		random_copy_step(prng, map, store, operation, &out->change);
+		return;
+	}
 	if (map_operation_awaits(operation, shard->id))
 		out->change.keys_found = shard_works(map, store, operation, shard);
 	if (operation->phase == PHASE_COPY && prng_chance(prng, 30000))

@@ -1,0 +1,264 @@
+/* See copy_link.h. After a refusal or a timeout, the whole queue is sent again from its head. */
+#include "server/node/placement/copy_link.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "server/node/placement/rebind.h"
+#include "wire/command_copy.h"
+
+enum {
+	TIMEOUT_MS = 1500,
+	TIMEOUT_DOUBLINGS_MAX = 3,
+	RETRY_MS = 4,
+	RETRY_DOUBLINGS_MAX = 6,
+	WINDOW_INITIAL = 64,
+	ROW_OVERHEAD = 24,
+	RECORD_SIZE = 32,
+};
+
+struct copy_batch {
+	struct list link;
+	uint64_t round, position;
+	struct packer rows, records; /* Both own their memory. */
+	uint32_t row_count;
+	/* Of the send in flight: */
+	uint64_t number; /* 0: not in flight. */
+	uint64_t node, stage_epoch;
+	bool closes;
+};
+
+static uint64_t doubled_ns(uint64_t ms, uint32_t doublings, uint32_t doublings_max)
+{
+	return (ms << (doublings < doublings_max ? doublings : doublings_max)) * 1000000;
+}
+
+static size_t batch_size(const struct copy_batch *batch)
+{
+	return batch->rows.size + batch->records.size;
+}
+
+void copy_link_init(struct copy_link *link, uint64_t shard)
+{
+	*link = (struct copy_link){ .shard = shard, .window = WINDOW_INITIAL };
+	list_init(&link->batches);
+}
+
+static void drop_batch(struct copy_link *link, struct moves *moves, struct copy_batch *batch)
+{
+	link->queued_bytes -= batch_size(batch);
+	moves->queued_bytes -= batch_size(batch);
+	list_remove(&batch->link);
+	free(batch->rows.data);
+	free(batch->records.data);
+	free(batch);
+}
+
+void copy_link_clear(struct copy_link *link, struct moves *moves)
+{
+	LIST_EACH_SAFE(at, &link->batches)
+	drop_batch(link, moves, LIST_ENTRY(at, struct copy_batch, link));
+	link->deadline_ns = 0;
+}
+
+static bool reserve(struct packer *packer, size_t size)
+{
+	if (packer->capacity - packer->size >= size)
+		return true;
+	size_t capacity = packer->size + (size > packer->size ? size : packer->size);
+	uint8_t *data = realloc(packer->data, capacity);
+	if (data == NULL)
+		return false;
+	packer->data = data;
+	packer->capacity = capacity;
+	return true;
+}
+
+static struct copy_batch *batch_with_room(struct copy_link *link, uint64_t round, uint64_t position, size_t size)
+{
+	struct copy_batch *batch =
+		list_empty(&link->batches) ? NULL : LIST_ENTRY(link->batches.prev, struct copy_batch, link);
+
+	if (batch != NULL && batch->round == round && batch->row_count < COMMAND_ROWS_MAX &&
+		(batch_size(batch) == 0 || batch_size(batch) + size <= COMMAND_ROWS_BYTES))
+		return batch;
+	batch = calloc(1, sizeof(*batch));
+	if (batch == NULL)
+		return NULL;
+	batch->round = round;
+	batch->position = position;
+	list_init(&batch->link);
+	list_push_back(&link->batches, &batch->link);
+	return batch;
+}
+
+bool copy_link_add(struct copy_link *link, struct moves *moves, uint64_t round, uint64_t position,
+	const struct command_row *row, const struct command_record *record)
+{
+	const size_t size = row != NULL	     ? ROW_OVERHEAD + row->key.size + row->value.size
+			    : record != NULL ? RECORD_SIZE
+					     : 0;
+
+	assert(row == NULL || record == NULL);
+	if (link->closed)
+		return true;
+	struct copy_batch *batch = batch_with_room(link, round, position, size);
+	if (batch == NULL || !reserve(row != NULL ? &batch->rows : &batch->records, size))
+		return false;
+	const size_t before = batch_size(batch);
+	bool added = row != NULL ? command_row_add(COMMAND_ADOPT, &batch->rows, row)
+				 : record == NULL || command_record_add(&batch->records, record);
+	assert(added);
+	assert(batch_size(batch) == before + size);
+	batch->row_count += row != NULL;
+	link->queued_bytes += size;
+	moves->queued_bytes += size;
+	return true;
+}
+
+uint64_t copy_link_oldest_round(const struct copy_link *link)
+{
+	return list_empty(&link->batches) ? UINT64_MAX
+					  : LIST_ENTRY(list_first(&link->batches), struct copy_batch, link)->round;
+}
+
+bool copy_link_has_unsent(const struct copy_link *link)
+{
+	return !list_empty(&link->batches) && LIST_ENTRY(link->batches.prev, struct copy_batch, link)->number == 0;
+}
+
+static void start_over(struct node *node, struct copy_link *link, uint64_t leader)
+{
+	LIST_EACH_SAFE(at, &link->batches)
+	LIST_ENTRY(at, struct copy_batch, link)->number = 0;
+	link->leader = leader;
+	link->reached = false;
+	link->deadline_ns = 0;
+	link->resume_ns = node->time.now_ns + doubled_ns(RETRY_MS, link->failures++, RETRY_DOUBLINGS_MAX);
+	moves_wake(node, link->resume_ns);
+}
+
+static void arm_timeout(struct node *node, struct copy_link *link)
+{
+	link->deadline_ns = node->time.now_ns + doubled_ns(TIMEOUT_MS, link->timeouts, TIMEOUT_DOUBLINGS_MAX);
+}
+
+/* The reply may be handled before this returns, if the destination is led here. */
+static void send_batch(struct node *node, struct copy_link *link, struct copy_batch *batch, uint64_t to,
+	const struct copy_sender *sender)
+{
+	static uint8_t payload[COMMAND_ROWS_BYTES_MAX];
+	const struct hosted *hosted = sender->task->hosted;
+	struct message message = { .kind = MESSAGE_ADOPT, .bulk = !sender->urgent };
+	struct packer packer;
+
+	batch->number = ++node->adopt_number;
+	batch->node = to;
+	batch->stage_epoch = sender->stage_epoch;
+	/* Only when every earlier batch has been acknowledged. */
+	batch->closes = sender->drained && link->batches.next == link->batches.prev;
+	pack_init(&packer, payload, sizeof(payload));
+	import_batch_encode(&(struct import_batch){ .source = hosted->group,
+				    .position = batch->position,
+				    .stage_epoch = batch->stage_epoch,
+				    .closes = batch->closes,
+				    .rows = bytes_of(batch->rows.data, batch->rows.size),
+				    .records = bytes_of(batch->records.data, batch->records.size) },
+		&packer);
+	assert(!packer.overflow);
+	message.adopt = (struct message_adopt){ .operation = sender->task->operation,
+		.source = hosted->group,
+		.shard = link->shard,
+		.map_epoch = node_map_in_force(node)->epoch,
+		.version = driver_version_max(hosted->driver),
+		.number = batch->number,
+		.evicted = batch->closes && sender->records_lost,
+		.online = true,
+		.rows = pack_result(&packer) };
+	if (link->deadline_ns == 0)
+		arm_timeout(node, link);
+	rebind_send(node, to, &message);
+}
+
+void copy_link_send(struct node *node, struct copy_link *link, const struct copy_sender *sender)
+{
+	if (link->deadline_ns != 0 && link->deadline_ns <= node->time.now_ns) {
+		link->timeouts++;
+		start_over(node, link, 0);
+	}
+	if (list_empty(&link->batches))
+		return;
+	if (link->resume_ns > node->time.now_ns) {
+		moves_wake(node, link->resume_ns);
+		return;
+	}
+	const struct map_shard *shard = map_shard_find(node_map_in_force(node), link->shard);
+	uint64_t round = UINT64_MAX;
+	uint32_t rounds = 0;
+	for (struct list *at = link->batches.next; shard != NULL && at != &link->batches; at = at->next) {
+		struct copy_batch *batch = LIST_ENTRY(at, struct copy_batch, link);
+
+		rounds += batch->round != round;
+		round = batch->round;
+		if (rounds > link->window)
+			return;
+		if (batch->number != 0)
+			continue;
+		if (!link->reached && at != link->batches.next)
+			return;
+		uint64_t to = rebind_choose_node(node, shard, link->leader, link->failures);
+		if (to == 0 || (batch_size(batch) > 0 && !rebind_in_ledger(node, sender->task->hosted,
+								 sender->task->operation, shard, to, true))) {
+			link->leader = to; /* Another node would need another ledger record. */
+			moves_wake(node, node->time.now_ns + (uint64_t)RETRY_MS * 1000000);
+			return;
+		}
+		send_batch(node, link, batch, to, sender);
+		if (link->deadline_ns == 0)
+			return; /* Refused at once. */
+	}
+}
+
+static void acknowledged(struct node *node, struct copy_link *link, struct copy_batch *batch)
+{
+	link->leader = batch->node;
+	link->reached = true;
+	link->closed = batch->closes;
+	link->failures = link->timeouts = 0;
+	const uint64_t oldest = copy_link_oldest_round(link);
+	drop_batch(link, &node->moves, batch);
+	link->window += copy_link_oldest_round(link) != oldest && link->window < WINDOW_INITIAL;
+	link->deadline_ns = 0;
+	LIST_EACH_SAFE(at, &link->batches)
+	{
+		if (LIST_ENTRY(at, struct copy_batch, link)->number != 0)
+			arm_timeout(node, link);
+	}
+}
+
+enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, uint64_t from,
+	const struct message_adopt_reply *reply, uint64_t handover_epoch)
+{
+	struct copy_batch *batch = NULL;
+
+	for (struct list *at = link->batches.next; at != &link->batches && batch == NULL; at = at->next)
+		if (LIST_ENTRY(at, struct copy_batch, link)->number == reply->number)
+			batch = LIST_ENTRY(at, struct copy_batch, link);
+	if (batch == NULL || reply->number == 0 || batch->node != from)
+		return COPY_ANSWER_UNKNOWN;
+	if (reply->status == STATUS_OK) {
+		acknowledged(node, link, batch);
+	} else if (reply->status == STATUS_CLOSED && batch->stage_epoch == handover_epoch) {
+		link->closed = true; /* By an earlier send, or an earlier leader. */
+		copy_link_clear(link, &node->moves);
+	} else {
+		bool leads = reply->status == STATUS_BUSY || reply->status == STATUS_CONFLICT;
+
+		start_over(node, link, leads ? from : reply->leader_node);
+	}
+	if (reply->status == STATUS_CONFLICT) {
+		link->window = 1; /* Batches of one round cannot conflict, so at least that round gets through. */
+		return COPY_ANSWER_OVERTAKEN;
+	}
+	return reply->status == STATUS_INVALID ? COPY_ANSWER_REFUSED : COPY_ANSWER_HANDLED;
+}

@@ -1,0 +1,217 @@
+/* Schedules the tasks described in moves.h. */
+#include "server/node/placement/moves.h"
+
+#include "server/node/node_internal.h"
+
+enum {
+	SCANS_MAX = 2, /* Leaves the rest of the block pool to clients' reads and to flushes. */
+	QUEUED_BYTES_MAX = 32 << 20,
+	MOVE_RATE_DEFAULT = 32 << 20,
+	BURST_MS = 20,
+	REPORT_PERIOD_MS = 1000,
+	UNREAD_KEY_HASH = 1, /* An entry without a key hash would hold every local read of the shard. */
+};
+
+void moves_init(struct moves *moves)
+{
+	*moves = (struct moves){ .wake_ns = UINT64_MAX };
+	list_init(&moves->tasks);
+}
+
+void moves_wake(struct node *node, uint64_t at_ns)
+{
+	if (at_ns < node->time.now_ns)
+		at_ns = node->time.now_ns;
+	if (at_ns < node->moves.wake_ns)
+		node->moves.wake_ns = at_ns;
+}
+
+static uint64_t term_of(const struct node *node, const struct hosted *hosted)
+{
+	return group_status(driver_group(hosted->driver), node->time.now_ns).term;
+}
+
+static void end_task(struct move_task *task)
+{
+	struct move_task **at = &task->hosted->move_tasks;
+
+	while (*at != task)
+		at = &(*at)->next;
+	*at = task->next;
+	list_remove(&task->link);
+	task->type->free(task);
+}
+
+void moves_drop(struct hosted *hosted)
+{
+	while (hosted->move_tasks != NULL)
+		end_task(hosted->move_tasks);
+}
+
+static bool has_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type)
+{
+	for (const struct move_task *task = hosted->move_tasks; task != NULL; task = task->next)
+		if (task->operation == operation && task->type == type)
+			return true;
+	return false;
+}
+
+static void add_task(struct node *node, struct hosted *hosted, uint64_t operation, struct move_task *task)
+{
+	if (task == NULL)
+		return; /* The mover tries again. */
+	task->hosted = hosted;
+	task->id = ++node->moves.last_id;
+	task->operation = operation;
+	task->term = term_of(node, hosted);
+	task->next = hosted->move_tasks;
+	hosted->move_tasks = task;
+	list_init(&task->link);
+	list_push_back(&node->moves.tasks, &task->link);
+}
+
+bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	bool wanted = false;
+
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+		const bool purges = purge_is_due(operation, shard->id);
+		const bool copies = map_operation_copies_online(operation) && operation->stage != STAGE_RESET &&
+				    map_operation_has_source(operation, shard);
+
+		wanted = wanted || purges || copies;
+		if (purges && !has_task(hosted, operation->id, &purge_task_type))
+			add_task(node, hosted, operation->id, purge_task_new(operation));
+		if (copies && !has_task(hosted, operation->id, &copy_task_type))
+			add_task(node, hosted, operation->id, copy_task_new(node, operation, shard));
+	}
+	if (hosted->move_tasks != NULL)
+		moves_wake(node, 0);
+	return !wanted;
+}
+
+static bool run_task(struct node *node, struct move_task *task)
+{
+	const struct map_operation *operation = map_operation_find(node_map_in_force(node), task->operation);
+	const struct hosted *hosted = task->hosted;
+
+	if (operation == NULL || hosted->doomed || !driver_leads(hosted->driver) || term_of(node, hosted) != task->term)
+		return false;
+	/* After a full disk or damage, the engine lacks rows that the applied index implies. */
+	if (!driver_rows_whole(hosted->driver))
+		return false;
+	moves_wake(node, node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000);
+	return task->type->run(node, task, operation);
+}
+
+void moves_run(struct node *node)
+{
+	struct list scanned; /* These go to the back, so that tasks take turns at the rate limit. */
+
+	node->moves.wake_ns = UINT64_MAX;
+	list_init(&scanned);
+	LIST_EACH_SAFE(at, &node->moves.tasks)
+	{
+		struct move_task *task = LIST_ENTRY(at, struct move_task, link);
+		const uint32_t scans_before = node->moves.scans;
+
+		if (!run_task(node, task)) {
+			end_task(task);
+		} else if (node->moves.scans > scans_before) {
+			list_remove(&task->link);
+			list_push_back(&scanned, &task->link);
+		}
+	}
+	while (!list_empty(&scanned))
+		list_push_back(&node->moves.tasks, list_pop_front(&scanned));
+}
+
+bool moves_may_scan(struct node *node)
+{
+	struct moves *moves = &node->moves;
+
+	if (moves->paced_ns > node->time.now_ns) {
+		moves_wake(node, moves->paced_ns);
+		return false;
+	}
+	return moves->scans < SCANS_MAX && moves->queued_bytes < QUEUED_BYTES_MAX;
+}
+
+void moves_charge(struct node *node, size_t bytes)
+{
+	const uint64_t rate = node->options.move_rate != 0 ? node->options.move_rate : MOVE_RATE_DEFAULT;
+	const uint64_t burst_ns = (uint64_t)BURST_MS * 1000000;
+	struct moves *moves = &node->moves;
+
+	if (moves->paced_ns + burst_ns < node->time.now_ns)
+		moves->paced_ns = node->time.now_ns - burst_ns;
+	moves->paced_ns += (uint64_t)bytes * 1000000000 / rate;
+}
+
+uint64_t moves_operation_floor(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (map->operations[i].state == OPERATION_RUNNING && operation_moves_keys(map->operations[i].kind))
+			return map->operations[i].id;
+	return 0;
+}
+
+void moves_propose_unread(struct node *node, struct hosted *hosted, const struct command *command, uint64_t token)
+{
+	driver_propose(hosted->driver, command, UNREAD_KEY_HASH, token, node->time);
+}
+
+bool moves_propose(struct node *node, struct move_task *task, struct command *command)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	uint64_t token;
+	struct pending *pending = pending_take(node, PENDING_INTERNAL, &token);
+
+	if (pending == NULL)
+		return false;
+	pending->request = task->id;
+	command->operation = task->operation;
+	command->map_epoch = map->epoch;
+	command->operation_floor = moves_operation_floor(map);
+	task->proposals++;
+	if (command->kind == COMMAND_FENCE || command->kind == COMMAND_UNFENCE)
+		driver_propose(task->hosted->driver, command, 0, token, node->time);
+	else
+		moves_propose_unread(node, task->hosted, command, token);
+	node_touch(node, task->hosted);
+	return true;
+}
+
+void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status)
+{
+	for (struct move_task *task = hosted->move_tasks; task != NULL; task = task->next) {
+		if (task->id != task_id)
+			continue;
+		task->proposals--;
+		task->failed = task->failed || status != STATUS_OK;
+		if (status == STATUS_OK) /* A refusal waits for the next period. */
+			moves_wake(node, 0);
+	}
+}
+
+void moves_report(struct node *node, struct move_task *task, const struct map_operation *operation,
+	enum copy_outcome outcome, uint64_t keys)
+{
+	struct change change = { .kind = CHANGE_MOVE_REPORT,
+		.shard = task->hosted->group,
+		.operation = operation->id,
+		.phase = operation->phase,
+		.keys_found = keys };
+
+	if (task->reported_ns != 0 && node->time.now_ns - task->reported_ns < (uint64_t)REPORT_PERIOD_MS * 1000000)
+		return;
+	task->reported_ns = node->time.now_ns;
+	if (map_operation_copies_online(operation)) {
+		change.generation = operation->phase_epoch;
+		change.state = (uint8_t)outcome;
+		change.version = driver_version_max(task->hosted->driver);
+	}
+	mover_send_change(node, &change);
+}

@@ -1,0 +1,135 @@
+/* Removes the rows that a move left in a shard where they do not live: in the source after the switch, or in a
+ * destination after an abort or reset. The scan runs on the block pool, and several PURGE commands are in flight. Each
+ * names the rows' versions, so a late one cannot remove anything written since. */
+#include <stdlib.h>
+
+#include "server/node/node_internal.h"
+#include "server/node/placement/row_reader.h"
+
+enum {
+	PROPOSALS_MAX = 32,
+	ROW_COST = 256, /* Bytes charged to the rate limit for removing a row. */
+};
+
+struct purge {
+	struct move_task task;
+	uint64_t phase_epoch;
+	struct move_read *read;
+	struct buffer *after; /* Rows up to this key have been proposed for removal. */
+	bool ended;
+};
+
+bool purge_is_due(const struct map_operation *operation, uint64_t shard)
+{
+	const bool resets = map_operation_copies_online(operation) && operation->stage == STAGE_RESET;
+
+	return (operation->phase == PHASE_PURGE || operation->phase == PHASE_ABORT || resets) &&
+	       map_operation_awaits(operation, shard);
+}
+
+struct move_task *purge_task_new(const struct map_operation *operation)
+{
+	struct purge *purge = calloc(1, sizeof(*purge));
+
+	if (purge == NULL)
+		return NULL;
+	purge->task.type = &purge_task_type;
+	purge->phase_epoch = operation->phase_epoch;
+	return &purge->task;
+}
+
+static void purge_free(struct move_task *task)
+{
+	struct purge *purge = (struct purge *)task;
+
+	move_read_free(purge->read);
+	buffer_unref(purge->after);
+	free(purge);
+}
+
+static bool propose_rows(struct node *node, struct purge *purge, struct packer *rows, unsigned *count)
+{
+	struct command command = { .kind = COMMAND_PURGE, .value = pack_result(rows) };
+	bool proposed = *count == 0 || moves_propose(node, &purge->task, &command);
+
+	moves_charge(node, (size_t)*count * ROW_COST);
+	pack_init(rows, rows->data, rows->capacity);
+	*count = 0;
+	return proposed;
+}
+
+static bool propose_removals(struct node *node, struct purge *purge)
+{
+	static uint8_t packed[COMMAND_ROWS_BYTES];
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, purge->task.hosted->group);
+	struct packer rows;
+	unsigned count = 0;
+
+	pack_init(&rows, packed, sizeof(packed));
+	for (uint32_t i = 0; i < purge->read->count; i++) {
+		struct command_row row = { .key = buffer_bytes(purge->read->rows[i].key) };
+		struct stored_value stored;
+
+		if (map_lives_in(map, shard, row.key))
+			continue;
+		if (stored_value_decode(buffer_bytes(purge->read->rows[i].row), &stored) != STATUS_OK)
+			return false;
+		row.version = stored.version;
+		while (count == COMMAND_ROWS_MAX || !command_row_add(COMMAND_PURGE, &rows, &row))
+			if (!propose_rows(node, purge, &rows, &count))
+				return false;
+		count++;
+	}
+	return propose_rows(node, purge, &rows, &count);
+}
+
+static bool finish_read(struct node *node, struct purge *purge)
+{
+	struct move_read *read = purge->read;
+
+	if (read->status != STATUS_OK || !propose_removals(node, purge))
+		return false;
+	buffer_unref(purge->after);
+	purge->after = read->last;
+	read->last = NULL;
+	purge->ended = read->ended;
+	move_read_free(read);
+	purge->read = NULL;
+	return true;
+}
+
+static bool start_read(struct node *node, struct purge *purge, const struct map_operation *operation)
+{
+	purge->read = move_read_new();
+	if (purge->read == NULL)
+		return false;
+	purge->read->scan = (struct row_scan){ .space = ENGINE_SPACE_KEYS, .after = purge->after, .keys_only = true };
+	move_read_start(purge->read, node, purge->task.hosted, operation);
+	return true;
+}
+
+/* After any failure the task ends, and the next one scans from the start. */
+static bool purge_run(struct node *node, struct move_task *task, const struct map_operation *operation)
+{
+	struct purge *purge = (struct purge *)task;
+
+	if (task->failed || operation->phase_epoch != purge->phase_epoch ||
+		!purge_is_due(operation, task->hosted->group))
+		return false;
+	/* An empty PURGE first: once it is applied, every row that came in time is here and no other can follow. */
+	if (driver_move_epoch(task->hosted->driver) < operation->phase_epoch)
+		return task->proposals > 0 || moves_propose(node, task, &(struct command){ .kind = COMMAND_PURGE });
+	if (purge->read != NULL && purge->read->done && !finish_read(node, purge))
+		return false;
+	if (purge->ended) {
+		if (task->proposals == 0)
+			moves_report(node, task, operation, COPY_STEP_DONE, 0);
+		return true;
+	}
+	if (purge->read != NULL || task->proposals >= PROPOSALS_MAX || !moves_may_scan(node))
+		return true;
+	return start_read(node, purge, operation);
+}
+
+const struct move_task_type purge_task_type = { .run = purge_run, .free = purge_free };

@@ -1,0 +1,38 @@
+/* A shard's replicated state for online moves (docs/internals/moves.md): as a source, its checkpoints; as a
+ * destination, how far each source has come. Kept in memory and in the engine's marks, in the batch of the entry that
+ * changes it. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_REPLICA_MOVE_MARKS_H
+#define DOMICILE_SERVER_REPLICA_MOVE_MARKS_H
+
+#include "server/replica/group_driver.h"
+#include "wire/command_copy.h"
+
+struct move_mark;
+struct move_marks {
+	struct move_mark *at;
+	uint32_t count;
+};
+
+/* Decides whether the rows of an IMPORT are applied, and records its position if so. *verdict is OK, CONFLICT (newer
+ * rows of this source were applied) or CLOSED (the source has sent its last batch). Returns OK or NO_MEMORY. */
+enum status move_marks_admit(struct move_marks *marks, struct engine_batch *batch, const struct command *command,
+	const struct import_batch *import, enum status *verdict) MUST;
+enum status move_marks_checkpoint(
+	struct move_marks *marks, struct engine_batch *batch, const struct command *command, uint64_t now_ns) MUST;
+enum status move_marks_load(struct move_marks *marks, struct engine *engine) MUST;
+void move_marks_free(struct move_marks *marks);
+/* The lowest checkpoint position that is at least `floor`, or UINT64_MAX. A move needs the log after it. */
+uint64_t move_marks_log_needed(const struct move_marks *marks, uint64_t floor);
+/* A move that is making progress still needs the log up to `index`, and will not in a few seconds. */
+bool move_marks_will_pass(const struct move_marks *marks, uint64_t index, uint64_t now_ns);
+
+/* The operation's last applied checkpoint, or NULL. Valid until the next entry is applied. */
+const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver, uint64_t operation);
+/* Decodes an applied entry; command->kind is 0 if it is no command. The command borrows from *body, which the caller
+ * releases. Returns NOT_FOUND if this replica no longer has the entry. */
+enum status driver_applied_command(
+	struct driver *driver, uint64_t index, struct buffer **body, struct command *command) MUST;
+/* Completes a record from the deduplication table, given its client and sequence. False if it is not there. */
+bool driver_session_record(const struct driver *driver, struct command_record *record);
+
+#endif
