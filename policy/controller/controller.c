@@ -130,7 +130,7 @@ bool controller_at_rest(const struct controller *controller, uint32_t shard)
 {
 	const struct map_shard *entry = &controller->map->shards[shard];
 	const struct shard_record *record = &controller->shards[shard];
-	if (entry->operation != 0 || record->resizing || record->retry_us > controller->now_us ||
+	if (entry->operation != 0 || record->resizing || !record->measured || record->retry_us > controller->now_us ||
 		!controller_has_leader(controller, record) || !controller_cooled(controller, record->resized_us))
 		return false;
 	for (unsigned i = 0; i < entry->wanted_count; i++) {

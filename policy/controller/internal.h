@@ -29,7 +29,8 @@ struct shard_record {
 	uint64_t resized_us; /* When the shard was first seen, or last seen in a split or merge. */
 	uint64_t moved_us;   /* When it was first seen, or last seen moving. */
 	uint64_t busy_us;    /* When it was last too large or too busy to merge. */
-	uint64_t led_us;     /* When its leader last reported; valid if `measured`. */
+	uint64_t led_us;     /* When its leader last reported; 0: never. */
+	uint64_t compact_us; /* When it was first seen, or last reported without being bloated. */
 	uint64_t retry_us;   /* No decision about it before then. */
 	uint64_t bytes;
 	uint64_t rate;	     /* Requests per second at all replicas, smoothed. */

@@ -2,6 +2,7 @@
 #include "policy/controller/load_report.h"
 
 enum { FORMAT = 1, HEADER_SIZE = 3, HEARD_SIZE = 8, SHARD_SIZE = 17 };
+enum { FLAG_LEADER = 1, FLAG_BLOATED = 2 };
 
 size_t load_report_size(size_t heard_count, size_t shard_count)
 {
@@ -19,7 +20,7 @@ void load_report_begin(struct packer *packer, const uint64_t heard[], uint16_t h
 void load_report_add(struct packer *packer, const struct shard_load *load)
 {
 	pack_u64(packer, load->shard);
-	pack_u8(packer, load->leader);
+	pack_u8(packer, (uint8_t)((load->leader ? FLAG_LEADER : 0) | (load->bloated ? FLAG_BLOATED : 0)));
 	pack_u32(packer, load->size_kib);
 	pack_u32(packer, load->rate);
 }
@@ -43,7 +44,9 @@ bool load_report_next_heard(struct load_report *report, uint64_t *node)
 bool load_report_next_shard(struct load_report *report, struct shard_load *load)
 {
 	load->shard = unpack_u64(&report->shards);
-	load->leader = unpack_u8(&report->shards) != 0;
+	const uint8_t flags = unpack_u8(&report->shards);
+	load->leader = (flags & FLAG_LEADER) != 0;
+	load->bloated = (flags & FLAG_BLOATED) != 0;
 	load->size_kib = unpack_u32(&report->shards);
 	load->rate = unpack_u32(&report->shards);
 	return !report->shards.bad;

@@ -9,6 +9,7 @@
 struct shard_load {
 	uint64_t shard;
 	bool leader;
+	bool bloated;	   /* The size includes many deleted rows that await compaction, as after a split. */
 	uint32_t size_kib; /* Only a leader's counts. */
 	uint32_t rate;	   /* Per second: reads served by this replica and, at the leader, log entries applied. */
 };

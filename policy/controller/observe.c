@@ -5,6 +5,7 @@
 
 /* A shard is warm from 1/20 of split_rate until it falls to half of that, and busy from 1/16. */
 enum { WARM_SHARE = 20, BUSY_SHARE = 16 };
+enum { BLOATED_COOLDOWNS = 12 }; /* A size that stays bloated for this long is taken as it is. */
 
 /* --- nodes --- */
 
@@ -85,6 +86,7 @@ static struct shard_record carry_over(const struct controller *controller, const
 		.range_epoch = shard->range_epoch,
 		.resized_us = now_us,
 		.moved_us = now_us,
+		.compact_us = now_us,
 		.busy_us = now_us };
 	if (old && old->range_epoch == shard->range_epoch)
 		record = *old;
@@ -137,6 +139,20 @@ static bool in_place(
 	return at < map->shard_count && map->shards[at].id == record->id;
 }
 
+/* Both halves of a split have the parent's size on disk until they have purged and compacted the other's rows.
+ * Believing that would split them again. */
+static void take_size(const struct controller *controller, struct shard_record *record, const struct shard_load *load)
+{
+	if (!load->bloated)
+		record->compact_us = controller->now_us;
+	const bool overdue =
+		controller->now_us - record->compact_us >= BLOATED_COOLDOWNS * controller->settings.cooldown_us;
+	if (record->resizing || (load->bloated && !overdue))
+		return;
+	record->bytes = (uint64_t)load->size_kib << 10;
+	record->measured = true;
+}
+
 void controller_measured(
 	struct controller *controller, const struct cluster_map *map, uint64_t from, const struct shard_load *load)
 {
@@ -153,15 +169,14 @@ void controller_measured(
 		return;
 	record->round_rate += load->rate;
 	if (load->leader) {
-		record->bytes = (uint64_t)load->size_kib << 10;
-		record->measured = true;
 		record->led_us = controller->now_us;
+		take_size(controller, record, load);
 	}
 }
 
 bool controller_has_leader(const struct controller *controller, const struct shard_record *record)
 {
-	return record->measured && controller->now_us - record->led_us <= STALE_POLLS * controller->poll_us;
+	return record->led_us != 0 && controller->now_us - record->led_us <= STALE_POLLS * controller->poll_us;
 }
 
 static void end_round(const struct controller *controller, struct shard_record *record)
@@ -171,7 +186,8 @@ static void end_round(const struct controller *controller, struct shard_record *
 	record->rate = (record->rate + record->round_rate) / 2;
 	record->round_rate = 0;
 	record->warm = record->rate * WARM_SHARE * (record->warm ? 2 : 1) >= settings->split_rate;
-	if (record->bytes >= settings->merge_size || record->rate * BUSY_SHARE >= settings->split_rate)
+	if (!record->measured || record->bytes >= settings->merge_size ||
+		record->rate * BUSY_SHARE >= settings->split_rate)
 		record->busy_us = controller->now_us;
 }
 

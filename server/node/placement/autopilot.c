@@ -37,6 +37,7 @@ static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 	load.rate = saturate((hosted->load.reads + writes) * 1000 / interval_ms);
 	if (load.leader)
 		load.size_kib = saturate((engine_size(driver_engine(hosted->driver)) + 512) >> 10);
+	load.bloated = engine_reclaim_due(driver_engine(hosted->driver));
 	hosted->load = (struct load_counter){ .applied = applied };
 	return load;
 }

@@ -123,17 +123,17 @@ static void test_waits_for_a_compliant_node(void **state)
 {
 	(void)state;
 	struct model *model = three_regions(1, 3, 0);
-	model->down[2] = true;
+	model->down[0] = true;
 	assert_int_equal(model_run(model, HOUR), 1);
 	assert_int_equal(vote_wait_reason(model->map), WAIT_NO_NODE);
 	model_add_node(model, 3, 'a'); /* Outside store_in. */
-	model_add_node(model, 0, 'b'); /* In a region that has a copy. */
+	model_add_node(model, 1, 'b'); /* In a region that has a copy. */
 	model_run(model, HOUR);
 	assert_int_equal(model->made[DECISION_REPAIR], 0);
-	assert_int_equal(why_waiting(model, 2), WAIT_NO_NODE);
-	model_add_node(model, 2, 'b');
+	assert_int_equal(why_waiting(model, 0), WAIT_NO_NODE);
+	model_add_node(model, 0, 'b');
 	model_run(model, 180);
-	assert_true(is_empty(model, 2));
+	assert_true(is_empty(model, 0));
 	assert_int_equal(model->moving_max, 4);
 	model_free(model);
 }
@@ -327,6 +327,22 @@ static void test_splits_then_merges_to_the_floor(void **state)
 	assert_int_equal(model->map->shard_count, 8);
 	assert_true(model->made[DECISION_COLOCATE] > 0);
 	assert_int_equal(model_run(model, HOUR), 0);
+	model_free(model);
+}
+
+static void test_halves_are_not_split_before_compaction(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 3, 8 * (600 * MIB));
+	model->bloated_size = 600 * MIB;
+	model_run(model, HOUR - 100);
+	assert_int_equal(model->map->shard_count, 16);
+	model->bloated_size = 0;
+	assert_int_equal(model_run(model, HOUR), 0);
+	model->bloated_size = 600 * MIB; /* Compaction never catches up. */
+	assert_int_equal(model_run(model, HOUR - 100), 0);
+	model_run(model, 200);
+	assert_int_equal(model->map->shard_count, 32);
 	model_free(model);
 }
 
@@ -533,6 +549,7 @@ int main(void)
 		cmocka_unit_test(test_commands_beside_a_dead_replica),
 		cmocka_unit_test(test_last_voter_is_not_the_dead_one),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
+		cmocka_unit_test(test_halves_are_not_split_before_compaction),
 		cmocka_unit_test(test_hot_shard),
 		cmocka_unit_test(test_operator_split_is_kept_for_an_hour),
 		cmocka_unit_test(test_operator_placement_is_kept_for_an_hour),
