@@ -232,19 +232,21 @@ static void erasure(struct diagnosis *diagnosis)
 
 static void old_clients(struct diagnosis *diagnosis)
 {
+	const uint32_t shards = diagnosis->map->shard_count;
 	uint64_t count = 0;
 
 	for (uint32_t i = 0; i < diagnosis->statuses->count; i++)
 		count += field_u64(diagnosis->statuses->at[i].json, "old_clients");
-	if (count == 0 || diagnosis->map->shard_count < LEVEL1_SHARDS_WARNING ||
-		!map_feature(diagnosis->map, FEATURE_SCALE))
+	if (!map_feature(diagnosis->map, FEATURE_SCALE) ||
+		(shards != LEVEL1_SHARDS_MAX && (count == 0 || shards < LEVEL1_SHARDS_WARNING)))
 		return;
-	advise(diagnosis, VERDICT_WELL,
-		json_sprintf(
-			"%llu connection%s from old clients", (unsigned long long)count, count == 1 ? " is" : "s are"),
-		json_sprintf("the cluster has %u shards, and above %d it refuses clients of feature level 1",
-			diagnosis->map->shard_count, LEVEL1_SHARDS_MAX),
-		"upgrade those clients; `domctl cluster upgrade status` shows the nodes that they use");
+	advise(diagnosis, VERDICT_WELL, json_string("the cluster is close to the shard limit of old clients"),
+		json_sprintf("it has %u shards, and above %d it refuses clients of feature level 1, which have %llu "
+			     "connections now; the autopilot does not split past that number",
+			shards, LEVEL1_SHARDS_MAX, (unsigned long long)count),
+		"upgrade the clients that `domctl cluster upgrade status` counts as old, then pass the limit with "
+		"`domctl "
+		"shard split`");
 }
 
 static void node_conditions(struct diagnosis *diagnosis, const struct node_status *status)

@@ -146,6 +146,34 @@ static void play_outside(struct world *world)
 	check_heads(world);
 }
 
+static uint64_t map_bytes_sent(const struct world *world, enum map_form form)
+{
+	uint64_t total = 0;
+
+	for (unsigned i = 0; i < world->node_count; i++)
+		total += world->nodes[i].node->map_feed.sent_bytes[form];
+	return total;
+}
+
+/* One node's map is altered in memory, so no delta can produce the right map there. */
+static void play_map_deltas(struct world *world)
+{
+	struct node *node = world->nodes[story_first(world, true, false)].node;
+	const uint64_t before = map_bytes_sent(world, MAP_FORM_DELTA);
+
+	story_apply_world(world, true, 3);
+	story_wait_ms(world, 15000);
+	story_check_newest(world, "after a policy");
+	if (map_bytes_sent(world, MAP_FORM_DELTA) == before || !node->bootstrap)
+		world_fail(world, "the nodes outside meta did not follow the map by deltas");
+	const double latitude = node->bootstrap_map->regions[0].latitude = -89;
+	story_apply_world(world, false, 3);
+	story_wait_ms(world, 15000);
+	story_check_newest(world, "after a delta that did not apply");
+	if (node_map(node)->regions[0].latitude == latitude)
+		world_fail(world, "a node kept its altered map instead of fetching the full one");
+}
+
 /* A node is down while all members of meta that it knows are decommissioned: it asks others that it knows. */
 static void play_sources_gone(struct world *world)
 {
@@ -330,6 +358,8 @@ static void play_false_directory(struct world *world)
 static const struct scenario scenarios[] = {
 	{ "followers", "most nodes are no members of meta: they follow the map, report, and come in when a voter goes",
 		story_outside, play_outside },
+	{ "map-deltas", "nodes outside meta follow the map by deltas, and fetch the full map when one does not apply",
+		story_outside, play_map_deltas },
 	{ "sources-gone", "all members of meta that a node knows are decommissioned while it is down", story_leaving,
 		play_sources_gone },
 	{ "stale-pair", "the same for two nodes, which could ask each other for ever", pair, play_stale_pair },

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "client/admin.h"
 #include "client/client_internal.h"
+#include "policy/map_delta.h"
 #include "tests/unit/policy/policies.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/connection.h"
@@ -38,6 +39,7 @@ struct change_told { /* by its position, from 1, as index */
 	uint64_t version;
 	bool gone;
 };
+enum delta_mode { NO_DELTA, GOOD_DELTA, MISMATCHED_DELTA };
 struct waiting {
 	struct connection *connection;
 	struct message asked; /* the key: in `prefix` */
@@ -55,6 +57,8 @@ static struct node {
 	void *map, *newer; /* newer: of epoch 8, told only to who asks for maps, once it is there */
 	size_t map_size, newer_size;
 	unsigned tells_newer;
+	unsigned sends_delta;		      /* enum delta_mode */
+	unsigned deltas_sent, full_maps_sent; /* Of the newer map. */
 	struct row rows[ROWS_MAX];
 	unsigned row_count;
 	struct change_told changes[CHANGES_MAX];
@@ -315,6 +319,22 @@ static enum status node_established(struct connection *connection, void *arg, co
 	return STATUS_OK;
 }
 
+/* Replaces the newer map by a delta if the test and the client both want one. */
+static void encode_newer(const struct message_map_request *request, struct message_map_reply *reply)
+{
+	static uint8_t bytes[16384];
+	struct packer delta;
+	if (!request->delta || node.sends_delta == NO_DELTA) {
+		node.full_maps_sent++;
+		return;
+	}
+	pack_init(&delta, bytes, sizeof(bytes));
+	map_delta_begin(&delta, (uint32_t)reply->map.size, hash64(reply->map) + (node.sends_delta == MISMATCHED_DELTA));
+	map_delta_literal(&delta, reply->map);
+	reply->map = pack_result(&delta);
+	node.deltas_sent++;
+}
+
 static enum status node_received(struct connection *connection, void *arg, const struct message *message)
 {
 	struct message answer = { .kind = MESSAGE_MAP_REPLY, .request = message->request };
@@ -328,6 +348,8 @@ static enum status node_received(struct connection *connection, void *arg, const
 		if (message->map_request.epoch != answer.map_reply.epoch)
 			answer.map_reply.map = node.tells_newer ? bytes_of(node.newer, node.newer_size)
 								: bytes_of(node.map, node.map_size);
+		if (node.tells_newer && answer.map_reply.map.size > 0)
+			encode_newer(&message->map_request, &answer.map_reply);
 		fine = connection_send(connection, &answer) == STATUS_OK;
 	} else if (message->kind == MESSAGE_ADMIN) {
 		answer.kind = MESSAGE_REPLY;
@@ -421,6 +443,7 @@ static void make_map(uint64_t epoch, uint64_t closed, void **bytes, size_t *size
 	struct cluster_map *map = calloc(1, cluster_map_size(&limits));
 	map = cluster_map_init(map, &limits);
 	map->epoch = epoch;
+	map->feature_level = FEATURE_SCALE;
 	map->id_next = EU_NODE;
 	map->cluster[0] = 0xac;
 	memcpy(map->name, "acme", 5);
@@ -784,6 +807,22 @@ static void test_sessions(void **state)
 
 /* What it has seen may be in a shard that the client's own map does not know of yet: the client asks for a map as new.
  */
+static void test_map_deltas_fall_back_to_the_full_map(void **state)
+{
+	for (unsigned mode = GOOD_DELTA; mode <= MISMATCHED_DELTA; mode++) {
+		node_set(&node.deltas_sent, 0);
+		node_set(&node.full_maps_sent, 0);
+		node_set(&node.sends_delta, mode);
+		test_refused_by_an_old_map(state);
+		node_set(&node.sends_delta, NO_DELTA);
+		pthread_mutex_lock(&node.lock);
+		const unsigned deltas = node.deltas_sent, full_maps = node.full_maps_sent;
+		pthread_mutex_unlock(&node.lock);
+		assert_true(deltas > 0);
+		assert_int_equal(full_maps > 0, mode == MISMATCHED_DELTA);
+	}
+}
+
 static void test_a_session_that_saw_a_newer_map(void **state)
 {
 	(void)state;
@@ -1201,6 +1240,7 @@ int main(void)
 		cmocka_unit_test(test_transactions_refused_here),
 		cmocka_unit_test(test_refused_here),
 		cmocka_unit_test(test_refused_by_an_old_map),
+		cmocka_unit_test(test_map_deltas_fall_back_to_the_full_map),
 		cmocka_unit_test(test_a_node_elsewhere_gets_nothing),
 		cmocka_unit_test(test_a_broken_connection_applies_once),
 		cmocka_unit_test(test_time_runs_out),
