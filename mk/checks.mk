@@ -18,6 +18,7 @@ help:
 	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
 	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name' \
 	  'make mutants         check that the tests detect reintroduced bugs; FILTER=name' \
+	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header' \
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
@@ -28,7 +29,7 @@ help:
 	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
-	  'make fuzz            FUZZ_SECONDS=60 each: frames, policy and topology files, journal segments, ledgers, HTTP, Redis' \
+	  'make fuzz            FUZZ_SECONDS=60 each: frames, maps, policy and topology files, journal segments, ledgers, HTTP, Redis' \
 	  'make fresh           the tutorial and the packages in new Debian roots (root, debhelper, debootstrap)' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \

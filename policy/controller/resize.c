@@ -9,11 +9,19 @@ enum {
 	HOT_SHARDS_PER_NODE = 4,
 };
 
+/* Level-1 clients are refused above LEVEL1_SHARDS_MAX, so only an operator may take the cluster past it. */
+static bool keeps_old_clients(const struct controller *controller)
+{
+	const uint32_t count = controller->map->shard_count;
+	return count > LEVEL1_SHARDS_MAX || count + controller->resizes < LEVEL1_SHARDS_MAX;
+}
+
 bool controller_may_split(const struct controller *controller, uint32_t shard)
 {
 	const struct cluster_map *map = controller->map;
 	return !controller_batch_full(controller) && controller->resizes < CONTROLLER_RESIZES_MAX &&
-	       map->shard_count < map->shard_max && controller_at_rest(controller, shard) &&
+	       map->shard_count < map->shard_max && keeps_old_clients(controller) &&
+	       controller_at_rest(controller, shard) &&
 	       map->shards[shard].hash_last - map->shards[shard].hash_first >= 2 * SHARD_WIDTH_MIN - 1;
 }
 
