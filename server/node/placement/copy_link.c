@@ -226,8 +226,11 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 	link->closed = batch->closes;
 	link->failures = link->timeouts = 0;
 	const uint64_t oldest = copy_link_oldest_round(link);
+	const bool head = &batch->link == link->batches.next;
 	drop_batch(link, &node->moves, batch);
 	link->window += copy_link_oldest_round(link) != oldest && link->window < WINDOW_INITIAL;
+	if (!head)
+		return; /* Later batches must not keep a lost one from timing out. */
 	link->deadline_ns = 0;
 	LIST_EACH_SAFE(at, &link->batches)
 	{
