@@ -17,6 +17,8 @@ enum {
 	BACK_OFF_MS_FIRST = 10,
 	BACK_OFF_DOUBLINGS_MAX = 5, /* 320 ms: what a failover may cost on top of the election */
 	BACK_OFF_POOR_MS = 1000,    /* when the retry budget is spent */
+	SWITCH_POLL_MS = 60,	    /* Longest wait between attempts while keys switch shards. */
+	SWITCH_POLLS_MAX = 40,	    /* Then the node may be the problem, and the usual back-off applies. */
 	MAP_WAIT_MS = 1000,
 	HINTS_MAX = 3, /* redirections followed in one round */
 	UNKNOWNS_MAX = 3,
@@ -414,6 +416,27 @@ static void follow_hint(struct operation_machine *operation, uint64_t node, uint
 	operation->hint = leader;
 }
 
+/* The key is fenced for a switch, or the node has yet to get the map of the switch. Other replicas would say the same a
+ * WAN round trip later, so the nearest one is asked again soon. */
+static bool is_switching(const struct operation_machine *operation, const struct message_reply *reply)
+{
+	if (operation->switch_polls == SWITCH_POLLS_MAX)
+		return false;
+	return reply->status == STATUS_STALE_MAP ||
+	       (reply->status == STATUS_BUSY && reply->map_epoch < operation->target.map_epoch && operation->switch_polls > 0);
+}
+
+static struct operation_action poll_switch(struct operation_machine *operation, uint64_t now_ns)
+{
+	const uint64_t wait_ns = (uint64_t)SWITCH_POLL_MS * 1000000;
+	operation->switch_polls++;
+	operation->tried_count = 0;
+	if (operation->map_wanted > operation->target.map_epoch)
+		return go_on(operation, now_ns);
+	operation->attempt_current = 0;
+	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns / 2 + jitter(operation, wait_ns / 2));
+}
+
 /* A refusal of the current attempt: which other way is there? */
 static struct operation_action refusal(
 	struct operation_machine *operation, uint64_t node, const struct message_reply *reply, uint64_t now_ns)
@@ -431,6 +454,8 @@ static struct operation_action refusal(
 	case STATUS_STALE_MAP:
 		if (operation->spec.separable && !operation_may_have_been_proposed(operation))
 			return to_be_separated(operation);
+		if (is_switching(operation, reply))
+			return poll_switch(operation, now_ns);
 		/* Judged by the same map, yet different: nothing to fetch. Another node, or later. */
 		return go_on(operation, now_ns);
 	case STATUS_QUORUM_UNAVAILABLE:
@@ -452,6 +477,8 @@ static struct operation_action refusal(
 	default:
 		/* BUSY, NO_MEMORY, or a node in trouble. Another replica may serve a read; a write has one leader. */
 		remember(operation, STATUS_BUSY, reply->detail);
+		if (is_switching(operation, reply))
+			return poll_switch(operation, now_ns);
 		operation->overloaded = true;
 		return is_write(operation) && reply->status == STATUS_BUSY ? back_off(operation, now_ns)
 									   : go_on(operation, now_ns);

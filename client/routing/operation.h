@@ -89,6 +89,7 @@ struct operation_machine {
 	uint32_t attempt_current; /* that we wait for; 0: none */
 	uint8_t state, tried_count, open_count, round, hints_left;
 	uint8_t seconds;     /* asked so far */
+	uint8_t switch_polls; /* Attempts repeated because the key was switching shards. */
 	uint8_t unknowns;    /* answers "unknown outcome" so far */
 	bool maybe_proposed; /* a send that will never be answered may have been proposed */
 	bool has_nobody;     /* the policy allows no replica of the shard */

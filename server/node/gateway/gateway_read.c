@@ -688,6 +688,12 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 		gateway_changes(node, hosted, pending);
 		return;
 	}
+	/* Without this the refusal would come after a round trip to the leader. */
+	if (pending->kind == PENDING_READ && judge_fences(node, hosted, pending) == STATUS_STALE_MAP) {
+		answer_refuse(node, pending, STATUS_STALE_MAP, "the key is moving to another shard");
+		pending_release(node, pending);
+		return;
+	}
 	read_begin(node, hosted, pending, token);
 	node_touch(node, hosted);
 }
