@@ -423,7 +423,8 @@ static bool is_switching(const struct operation_machine *operation, const struct
 	if (operation->switch_polls == SWITCH_POLLS_MAX)
 		return false;
 	return reply->status == STATUS_STALE_MAP ||
-	       (reply->status == STATUS_BUSY && reply->map_epoch < operation->target.map_epoch && operation->switch_polls > 0);
+	       (reply->status == STATUS_BUSY && reply->map_epoch < operation->target.map_epoch &&
+		       operation->switch_polls > 0);
 }
 
 static struct operation_action poll_switch(struct operation_machine *operation, uint64_t now_ns)

@@ -88,13 +88,13 @@ struct operation_machine {
 	uint32_t attempt_last;	  /* numbers given */
 	uint32_t attempt_current; /* that we wait for; 0: none */
 	uint8_t state, tried_count, open_count, round, hints_left;
-	uint8_t seconds;     /* asked so far */
+	uint8_t seconds;      /* asked so far */
 	uint8_t switch_polls; /* Attempts repeated because the key was switching shards. */
-	uint8_t unknowns;    /* answers "unknown outcome" so far */
-	bool maybe_proposed; /* a send that will never be answered may have been proposed */
-	bool has_nobody;     /* the policy allows no replica of the shard */
-	bool overloaded;     /* this round met BUSY or silence: the next one costs from the retry budget */
-	uint8_t refused;     /* enum status: the most telling refusal so far; 0: none */
+	uint8_t unknowns;     /* answers "unknown outcome" so far */
+	bool maybe_proposed;  /* a send that will never be answered may have been proposed */
+	bool has_nobody;      /* the policy allows no replica of the shard */
+	bool overloaded;      /* this round met BUSY or silence: the next one costs from the retry budget */
+	uint8_t refused;      /* enum status: the most telling refusal so far; 0: none */
 	/* Most operations use the first item of each. The rest is not set, and so costs no room in the cache. */
 	struct operation_attempt open[OPERATION_OPEN_MAX]; /* unanswered sends, open_count of them */
 	uint64_t tried[REPLICAS_MAX];			   /* in this round, tried_count of them */

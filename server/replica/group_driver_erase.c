@@ -57,7 +57,8 @@ bool driver_erase_deferred(const struct driver *driver)
 		return false;
 	if (!erase->compacted)
 		return driver_snapshot_pins_engine(driver);
-	return log_retention_limit(driver, erase->index) < erase->index || driver_install_below(driver, erase->index);
+	return log_retention_limit(driver, erase->index) < erase->index || driver_install_below(driver, erase->index) ||
+	       move_marks_hold_log(&driver->move_marks, erase->index, driver->now_ns);
 }
 
 /* On a full disk the compaction cannot run anyway, and moving the replica away may be the only fix. */
@@ -134,7 +135,7 @@ static void cut(struct driver *driver, struct node_time time)
 		driver_snapshots_yield(driver, erase->index);
 	if (driver_install_below(driver, erase->index))
 		return;
-	if (!erase->urgent && move_marks_will_pass(&driver->move_marks, erase->index, time.now_ns))
+	if (!erase->urgent && move_marks_hold_log(&driver->move_marks, erase->index, time.now_ns))
 		return;
 	driver_log_trim_to(driver, flushed, flushed - erase->index, time);
 	if (driver->failed || driver->trimmed < erase->index)

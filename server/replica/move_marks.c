@@ -8,7 +8,7 @@
 #include "server/replica/group_driver_internal.h"
 
 #define MARK_PREFIX "move/"
-enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_SIZE = PREFIX_SIZE + 2 * 8, RECENT_MS = 3000 };
+enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_SIZE = PREFIX_SIZE + 2 * 8, RECENT_MS = 30000 };
 
 struct move_mark {
 	uint64_t operation;
@@ -176,7 +176,7 @@ uint64_t move_marks_log_needed(const struct move_marks *marks, uint64_t floor)
 	return lowest;
 }
 
-bool move_marks_will_pass(const struct move_marks *marks, uint64_t index, uint64_t now_ns)
+bool move_marks_hold_log(const struct move_marks *marks, uint64_t index, uint64_t now_ns)
 {
 	for (uint32_t i = 0; i < marks->count; i++) {
 		const struct move_mark *mark = &marks->at[i];

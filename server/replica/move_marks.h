@@ -23,8 +23,8 @@ enum status move_marks_load(struct move_marks *marks, struct engine *engine) MUS
 void move_marks_free(struct move_marks *marks);
 /* The lowest checkpoint position that is at least `floor`, or UINT64_MAX. A move needs the log after it. */
 uint64_t move_marks_log_needed(const struct move_marks *marks, uint64_t floor);
-/* A move that is making progress still needs the log up to `index`, and will not in a few seconds. */
-bool move_marks_will_pass(const struct move_marks *marks, uint64_t index, uint64_t now_ns);
+/* A move that made progress in the last 30 s still needs the log up to `index`. */
+bool move_marks_hold_log(const struct move_marks *marks, uint64_t index, uint64_t now_ns);
 
 /* The operation's last applied checkpoint, or NULL. Valid until the next entry is applied. */
 const struct copy_checkpoint *driver_copy_checkpoint(const struct driver *driver, uint64_t operation);

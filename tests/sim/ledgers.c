@@ -204,7 +204,7 @@ static uint64_t batch_id(uint64_t source, uint64_t number)
 	return source << 32 ^ number;
 }
 
-/* The message is a batch without rows and records, or the reply to one. */
+/* The message is a batch without rows, or the reply to one. */
 static bool carries_nothing(struct ledgers *ledgers, const struct message *message)
 {
 	struct import_batch batch;
@@ -216,8 +216,7 @@ static bool carries_nothing(struct ledgers *ledgers, const struct message *messa
 				return true;
 		return false;
 	}
-	if (!message->adopt.online || !import_batch_decode(message->adopt.rows, &batch) ||
-		batch.rows.size + batch.records.size > 0)
+	if (!message->adopt.online || !import_batch_decode(message->adopt.rows, &batch) || batch.rows.size > 0)
 		return false;
 	ledgers->empty_batches[ledgers->empty_count++ % EMPTY_BATCHES] =
 		batch_id(message->adopt.source, message->adopt.number);

@@ -27,7 +27,8 @@ static void distant_regions(struct world_knobs *knobs)
 /* The round trips of the wan3 topology, with a fourth region like its second. */
 static void set_round_trips(struct world *world)
 {
-	static const uint64_t rtt_ms[REGIONS][REGIONS] = { { 1, 68, 215, 68 }, { 68, 1, 175, 68 }, { 215, 175, 1, 175 }, { 68, 68, 175, 1 } };
+	static const uint64_t rtt_ms[REGIONS][REGIONS] = { { 1, 68, 215, 68 }, { 68, 1, 175, 68 }, { 215, 175, 1, 175 },
+		{ 68, 68, 175, 1 } };
 
 	for (unsigned from = 0; from < REGIONS; from++)
 		for (unsigned to = 0; to < REGIONS; to++)

@@ -31,6 +31,19 @@ struct told {
 	bool gap, full;
 };
 
+/* The row is a copy that an online move has brought here ahead of its switch. It expires here too. */
+static bool is_imported(const struct cluster_map *map, const struct map_shard *shard, struct bytes key)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (map_operation_copies_online(operation) && map_operation_has_target(operation, shard) &&
+			map_operation_has(map, operation, key))
+			return true;
+	}
+	return false;
+}
+
 /* Of one entry: all that the asker is to hear of it, or none. */
 static void take(struct node *node, const struct hosted *hosted, const struct pending *pending,
 	struct driver_changes *changes, struct told *told)
@@ -47,6 +60,8 @@ static void take(struct node *node, const struct hosted *hosted, const struct pe
 		if (!bytes_starts_with(change->key, buffer_bytes(pending->key)))
 			continue;
 		lives = gateway_key_fits(map, shard, hosted->policy, change->key);
+		if (!lives && change->gone && is_imported(map, shard, change->key))
+			continue;
 		told->gap = lives == changes->moved;
 		size += change->key.size + change->value.size;
 		told->full = count == SCAN_ROWS_MAX || (told->count > 0 && size > SCAN_BYTES_MAX);

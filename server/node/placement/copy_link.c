@@ -207,8 +207,8 @@ void copy_link_send(struct node *node, struct copy_link *link, const struct copy
 		if (!link->reached && at != link->batches.next)
 			return;
 		uint64_t to = rebind_choose_node(node, shard, link->leader, link->failures);
-		if (to == 0 || (batch_size(batch) > 0 && !rebind_in_ledger(node, sender->task->hosted,
-								 sender->task->operation, shard, to, true))) {
+		if (to == 0 || (batch->row_count > 0 && !rebind_in_ledger(node, sender->task->hosted,
+								sender->task->operation, shard, to, true))) {
 			link->leader = to; /* Another node would need another ledger record. */
 			moves_wake(node, node->time.now_ns + (uint64_t)RETRY_MS * 1000000);
 			return;

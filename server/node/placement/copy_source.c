@@ -248,17 +248,15 @@ static bool advance_stream(struct node *node, struct copy_source *source, const 
 
 /* Returns true if every destination has answered or, in a handover, is closed. An empty batch finds a destination's
  * leader before the pause, and closes one that has nothing left to receive. */
-static bool send_batches(struct node *node, struct copy_source *source, const struct map_operation *operation)
+static bool send_batches(struct node *node, struct copy_source *source)
 {
 	struct copy_stream *stream = &source->stream;
 	const struct driver *driver = source->task.hosted->driver;
-	const bool inherits = operation_of_range(operation->kind) || stream->queued.at.sent_rows;
 	const struct copy_sender sender = { .task = &source->task,
 		.stage_epoch = source->stage_epoch,
 		.urgent = source->stage == STAGE_HANDOVER,
 		.drained = is_drained(source),
-		.records_lost =
-			(inherits && driver_evicted_ever(driver)) || copy_stream_skips_records(stream, operation) };
+		.records_lost = driver_evicted_ever(driver) || copy_stream_skips_records(stream) };
 	bool all = true;
 
 	for (uint32_t i = 0; i < stream->link_count; i++) {
@@ -288,11 +286,9 @@ static void run_stream(struct node *node, struct copy_source *source, const stru
 {
 	const struct copy_progress *delivered = &source->stream.delivered;
 
-	if (fence_epoch(source) != 0 && source->task.proposals == 0) /* Left by a handover that stalled. */
-		(void)moves_propose(node, &source->task, &(struct command){ .kind = COMMAND_UNFENCE, .ordered = true });
 	if ((!source->resumed && !resume(node, source)) || !advance_stream(node, source, operation))
 		return;
-	bool reached = send_batches(node, source, operation);
+	bool reached = send_batches(node, source);
 	checkpoint_when_due(node, source);
 	if (reached && delivered->at.part == COPY_SCANNED && delivered->caught_up && !has_unsent(&source->stream))
 		report_step(node, source, operation);
@@ -305,7 +301,7 @@ static void run_handover(struct node *node, struct copy_source *source, const st
 	if (!await_fence(node, source, operation) || (!source->resumed && !resume(node, source)) ||
 		!advance_stream(node, source, operation))
 		return;
-	if (send_batches(node, source, operation) && is_drained(source))
+	if (send_batches(node, source) && is_drained(source))
 		report_step(node, source, operation);
 }
 

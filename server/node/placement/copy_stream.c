@@ -145,10 +145,9 @@ void copy_stream_settle(struct copy_stream *stream)
 	}
 }
 
-bool copy_stream_skips_records(const struct copy_stream *stream, const struct map_operation *operation)
+bool copy_stream_skips_records(const struct copy_stream *stream)
 {
-	return !operation_of_range(operation->kind) && stream->queued.at.keys > 0 &&
-	       stream->link_count > RECORD_LINKS_MAX;
+	return stream->link_count > RECORD_LINKS_MAX;
 }
 
 /* --- reading ------------------------------------------------------------------------------------------------ */
@@ -173,7 +172,7 @@ static bool name_keys(struct move_read *read, const struct cluster_map *map, con
 		return name_key(read, map, operation, command->key, index, command);
 	unpack_init(&parts, command->value);
 	while (txn_part_next(&parts, &part))
-		if (!name_key(read, map, operation, part.key, index, command))
+		if (part.kind != TXN_EXPECT && !name_key(read, map, operation, part.key, index, command))
 			return false;
 	return true;
 }
@@ -289,7 +288,7 @@ static enum copy_result queue_record(const struct queueing *queueing, const stru
 	return COPY_FINE;
 }
 
-static void advance_scan(struct copy_stream *stream, const struct map_operation *operation)
+static void advance_scan(struct copy_stream *stream)
 {
 	struct copy_progress *progress = &stream->queued;
 	struct move_read *read = stream->read;
@@ -307,8 +306,7 @@ static void advance_scan(struct copy_stream *stream, const struct map_operation 
 		progress->at.keys = progress->at.bytes = 0;
 		return;
 	}
-	bool records = progress->at.part == COPY_KEYS && !copy_stream_skips_records(stream, operation) &&
-		       (operation_of_range(operation->kind) || progress->at.keys > 0);
+	bool records = progress->at.part == COPY_KEYS && !copy_stream_skips_records(stream);
 	progress->at.part = records ? COPY_RECORDS : COPY_SCANNED;
 }
 
@@ -335,7 +333,7 @@ enum copy_result copy_stream_queue(
 	stream->queued.at.position = read->truncated ? read->rows[read->named - 1].index : stream->read_upto;
 	stream->queued.caught_up = stream->queued.at.position >= stream->read_position;
 	if (read->scan.space != 0) {
-		advance_scan(stream, operation);
+		advance_scan(stream);
 		moves_charge(node, node->moves.queued_bytes - bytes_before);
 	}
 	round->number = stream->last_round;

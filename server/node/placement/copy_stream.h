@@ -47,7 +47,7 @@ enum copy_result copy_stream_queue(struct copy_stream *stream, struct node *node
 /* Advances `delivered` past the rounds that are fully acknowledged. */
 void copy_stream_settle(struct copy_stream *stream);
 struct copy_checkpoint copy_stream_checkpoint(const struct copy_stream *stream, const struct cluster_map *map);
-/* The scan found keys but skipped the deduplication table. */
-bool copy_stream_skips_records(const struct copy_stream *stream, const struct map_operation *operation);
+/* There are too many destinations to send the deduplication table to each. */
+bool copy_stream_skips_records(const struct copy_stream *stream);
 
 #endif

@@ -327,7 +327,10 @@ static bool unfence(struct node *node, struct hosted *hosted)
 		const struct map_operation *operation = map_operation_find(node_map_in_force(node), fence.operation);
 		uint64_t token;
 
-		if (operation != NULL && map_operation_fences(operation))
+		/* A handover was undone. Another may follow, so the order of the two commands matters. */
+		fence.ordered = operation != NULL && map_operation_copies_online(operation) &&
+				operation->stage != STAGE_HANDOVER;
+		if (operation != NULL && map_operation_fences(operation) && !fence.ordered)
 			continue;
 		if (node_map_in_force(node)->epoch < fence.map_epoch)
 			continue;

@@ -176,7 +176,7 @@ bool moves_propose(struct node *node, struct move_task *task, struct command *co
 	command->map_epoch = map->epoch;
 	command->operation_floor = moves_operation_floor(map);
 	task->proposals++;
-	if (command->kind == COMMAND_FENCE || command->kind == COMMAND_UNFENCE)
+	if (command->kind == COMMAND_FENCE)
 		driver_propose(task->hosted->driver, command, 0, token, node->time);
 	else
 		moves_propose_unread(node, task->hosted, command, token);

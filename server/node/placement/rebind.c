@@ -87,6 +87,9 @@ enum map_move rebind_route(const struct cluster_map *map, const struct map_opera
 {
 	enum map_move move = map_operation_moves_from(map, operation, source, key, to);
 
+	/* The log also names keys of writes that the source rejected. Their absence here means nothing. */
+	if (map_operation_copies_online(operation) && !map_lives_in(map, source, key))
+		return MOVE_STAYS;
 	return move != MOVE_STAYS && (*to == NULL || loosens(map, operation, key)) ? MOVE_NOWHERE : move;
 }
 
@@ -562,7 +565,7 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 		status = STATUS_INVALID;
 	else
 		status = judge(node, from, adopt, adopt->online ? &import : NULL, shard);
-	const bool empty = adopt->online && import.rows.size + import.records.size == 0;
+	const bool empty = adopt->online && import.rows.size == 0;
 	if (!residency_adopt_receive(node, shard->policy, status))
 		status = STATUS_RESIDENCY_REFUSED;
 	if (status == STATUS_OK && residency_evacuates(node, hosted))
