@@ -4,6 +4,7 @@
 
 #include "policy/controller/replace.h"
 #include "server/node/node_internal.h"
+#include "tests/sim/faults.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
 
@@ -217,7 +218,34 @@ static void play_growth(struct world *world)
 	story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, 1);
 }
 
+static void eager(struct world_knobs *knobs)
+{
+	eight_nodes(knobs);
+	knobs->keys = 100;
+	knobs->value_size_max = 1000;
+	knobs->witness = knobs->wide && !knobs->bit_flips && !knobs->damages; /* As in world_knobs_from_seed(). */
+	knobs->crashes = knobs->partitions = true;
+	knobs->drains = knobs->loses = false;
+	knobs->autopilot = (struct controller_settings){
+		.dead_after_us = 2000000, .cooldown_us = 2000000, .split_size = 6 << 10, .balance_gap = 2 << 10
+	};
+}
+
+/* Random faults, with thresholds so low that the controller acts all the time. The usual checks apply. */
+static void play_faults(struct world *world)
+{
+	faults_start(world);
+	story_wait_ms(world, 60000);
+	faults_stop(world);
+	world_heal(world);
+	story_wait_ms(world, 10000);
+	if (state_of(world)->decision_count == 0)
+		world_fail(world, "the autopilot decided nothing: the run does not count");
+	story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, 1);
+}
+
 static const struct scenario scenarios[] = {
+	{ "autopilot-faults", "repairs, splits and balancing amid random faults", eager, play_faults },
 	{ "autopilot-dead", "a node is lost: its replicas and vote are replaced, and it is used again on return",
 		eight_nodes, play_dead },
 	{ "autopilot-leader", "meta's leader crashes before and during the repair of a lost node", eight_nodes,
