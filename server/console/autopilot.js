@@ -3,18 +3,33 @@ import { html } from 'htm/preact';
 import { usePolled } from './live.js';
 import { Command, Table } from './parts.js';
 
+/**
+ * The fields of docs/schema/Autopilot.json that this page uses.
+ * @typedef {{ place: string, since: string, replicas: number }} DeadNode
+ * @typedef {{ place: string, policy: ?string, replicas: number, reason: string, fix: string }} Wait
+ * @typedef {{ at: string, action: string, reason: string, operation: ?string, outcome: ?string }} Decision
+ * @typedef {{ state: keyof typeof states, dead_nodes: DeadNode[], waiting: Wait[], decisions: Decision[] }} Status
+ */
+/**
+ * @template Row
+ * @typedef {[string, (row: Row) => string | number, string?][]} Columns
+ */
+
 const states = {
 	active: 'Active.',
 	paused: 'Paused by an operator. Run domctl autopilot resume to continue.',
 	holding: 'Holding back, because too many nodes are unreachable at once.',
 	unavailable: 'Unavailable until the upgrade is finalized.',
 };
+/** @param {string} at */
 const time = (at) => (at ? new Date(at).toLocaleString() : '–');
+/** @type {Columns<DeadNode>} */
 const dead_columns = [
 	['Node', (one) => one.place],
 	['Dead since', (one) => time(one.since)],
 	['Replicas', (one) => one.replicas, 'number'],
 ];
+/** @type {Columns<Wait>} */
 const waiting_columns = [
 	['Node', (one) => one.place],
 	['Policy', (one) => one.policy ?? 'meta vote'],
@@ -22,6 +37,7 @@ const waiting_columns = [
 	['Reason', (one) => one.reason],
 	['Fix', (one) => one.fix],
 ];
+/** @type {Columns<Decision>} */
 const decision_columns = [
 	['Time', (one) => time(one.at)],
 	['Decision', (one) => one.action],
@@ -31,7 +47,7 @@ const decision_columns = [
 ];
 
 export function Autopilot() {
-	const autopilot = usePolled('v1/autopilot')?.[0];
+	const autopilot = /** @type {?Status[]} */ (usePolled('v1/autopilot'))?.[0];
 	if (!autopilot) return html`<p class="faint">Loading.</p>`;
 	const { state, dead_nodes, waiting, decisions } = autopilot;
 	return html`<p>${states[state]}</p>

@@ -106,12 +106,11 @@ static void play_leader_crashes(struct world *world)
 {
 	story_wait_ms(world, 5000);
 	const unsigned victim = pick_follower(world, false);
-	unsigned leader = meta_leader(world);
 
 	story_kill(world, victim, true);
 	story_wait_ms(world, DEAD_AFTER_MS - 3000);
 	expect_alive(world, victim, "before dead_after");
-	leader = meta_leader(world);
+	unsigned leader = meta_leader(world);
 	story_kill(world, leader, false);
 	story_wait_ms(world, 2000);
 	story_start(world, leader);
