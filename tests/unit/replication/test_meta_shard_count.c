@@ -194,18 +194,21 @@ static void test_lookup_survives_a_stale_index(void **state)
 static struct cluster_map *finish_wide_phase(struct cluster_map *map, uint64_t id)
 {
 	const struct map_operation start = *map_operation_find(map, id);
-	struct change report = { .kind = start.phase == PHASE_FENCE ? CHANGE_FENCE_REPORT : CHANGE_MOVE_REPORT,
+	const bool copies = map_operation_copies_online(&start);
+	struct change report = { .kind = CHANGE_MOVE_REPORT,
 		.operation = id,
 		.phase = start.phase,
-		.keys_found = start.phase == PHASE_FENCE };
+		.generation = copies ? start.phase_epoch : 0,
+		.state = copies ? COPY_STEP_DONE : 0,
+		.keys_found = copies };
 	for (uint32_t i = map->shard_count, done = 0; done < start.steps;) {
 		assert_true(i > 0);
 		report.shard = map->shards[--i].id;
 		if (!map_operation_awaits(map_operation_find(map, id), report.shard)) {
-			assert_int_equal(apply_unchecked(map, &report), STATUS_INVALID);
+			assert_false(map_operation_includes(map_operation_find(map, id), report.shard));
 			continue;
 		}
-		assert_int_equal(map_operation_find(map, id)->phase, start.phase);
+		assert_int_equal(map_operation_find(map, id)->phase_epoch, start.phase_epoch);
 		assert_int_equal(apply_unchecked(map, &report), STATUS_OK);
 		if (++done == start.steps)
 			break;
@@ -237,13 +240,13 @@ static void test_wide_rebind_waits_for_every_shard(void **state)
 	uint64_t id;
 	struct cluster_map *map = wide_rebind(&id);
 	map = finish_wide_phase(map, id);
-	assert_int_equal(map_operation_find(map, id)->keys, 700);
 	assert_refused(split_first(map, "a"), STATUS_CONFLICT, "is moving");
 	assert_refused(split_first(map, "target"), STATUS_CONFLICT, "is moving");
 	assert_int_equal(split_first(map, "other").status, STATUS_OK); /* Shifts all other shards. */
 	while (map_operation_find(map, id)->state == OPERATION_RUNNING)
 		map = finish_wide_phase(map, id);
 	assert_int_equal(map_operation_find(map, id)->state, OPERATION_DONE);
+	assert_int_equal(map_operation_find(map, id)->keys, 700);
 	free(map);
 }
 
