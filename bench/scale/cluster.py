@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Callable
 
 OPERATION_TIMEOUT_S = 1800
+PROBE_PERIOD_MS = 10  # A pause can be this much longer than the delay that a node's probe sees.
 WAN3_RTT_MS = {("eu-west-1", "us-east-1"): 68, ("ap-southeast-1", "eu-west-1"): 175,
                ("ap-southeast-1", "us-east-1"): 215}
 
@@ -84,12 +85,6 @@ def enable_delays() -> None:
     wait_until("the cluster is healthy", is_healthy)
 
 
-def pause_autopilot() -> None:
-    """Keeps the shards as the benchmark arranges them. Releases without an autopilot can be measured too."""
-    if try_domctl("autopilot", "--help").returncode == 0:
-        domctl("autopilot", "pause")
-
-
 def shards(policy: str) -> list[Any]:
     return sorted(domctl("shard", "list", "--policy", policy), key=lambda shard: str(shard["hash_first"]))
 
@@ -129,6 +124,10 @@ class Node:
         values = [value for series, value in self.metrics().items()
                   if series.partition("{")[0] == name and label in series]
         return sum(values) if values else None
+
+    def longest_pause_ms(self) -> float:
+        """An upper bound on the event loop's pauses since the process started."""
+        return self.metrics()["domicile_loop_delay_max_seconds"] * 1000 + PROBE_PERIOD_MS
 
     def process_status(self) -> dict[str, str]:
         try:

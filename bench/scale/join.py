@@ -57,7 +57,7 @@ def run(report: Report, workload: Workload) -> None:
     report.heading(f"join: a {size / 1e9:.2f} GB replica at {RTT_MS} ms, {workload.rate:,} operations/s")
     old, spare = cluster.Node("ap-southeast-1-n1"), cluster.Node("ap-southeast-1-n2")
     cluster.proxy("delay off")
-    cluster.pause_autopilot()
+    cluster.domctl("autopilot", "pause")
     cluster.drain(cluster.nodes("-n2"))
     cluster.merge_shards("source", range(8))
     cluster.domctl("node", "undrain", spare.place)

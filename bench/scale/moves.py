@@ -19,7 +19,7 @@ def run(report: Report, workload: Workload) -> dict[str, float]:
     report.heading(f"moves: {workload.keys:,} keys on wan3, {workload.rate:,} operations/s")
     old, spare = cluster.Node("ap-southeast-1-n1"), cluster.Node("ap-southeast-1-n2")
     cluster.proxy("delay off")
-    cluster.pause_autopilot()
+    cluster.domctl("autopilot", "pause")
     cluster.drain(cluster.nodes("-n2"))
     arrange_shards()
     cluster.domctl("node", "undrain", spare.place)

@@ -11,6 +11,12 @@ SPREAD_MAX = 0.2
 WAIT_S = 300
 
 
+def node_settings(keys: int) -> dict[str, str]:
+    """Shortens the autopilot's waits, and lets it balance a small data set."""
+    return {"DOMICILED_DEAD_AFTER": f"{DEAD_AFTER_S}s", "DOMICILED_AUTOPILOT_COOLDOWN": "10s",
+            "DOMICILED_AUTOPILOT_BALANCE_GAP": str(min(32 << 20, keys * VALUE_BYTES // 16))}
+
+
 def remove(nodes: list[cluster.Node]) -> None:
     """Leaves empty directories, from which the same places join as new nodes."""
     cluster.drain(nodes)

@@ -7,6 +7,7 @@ Exits with 1 if a check failed or a target was missed, and with 75 if a cluster 
 import argparse
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -59,7 +60,7 @@ def parse_arguments() -> argparse.Namespace:
 def print_node_warnings() -> None:
     for node in cluster.nodes():
         lines = (node.directory / "log").read_text(errors="replace").splitlines()
-        for line in [line for line in lines if "level=info" not in line][-4:]:
+        for line in [line for line in lines if not re.search("level=info|slow operation", line)][-4:]:
             print(f"  {node.name}: {line[:240]}", file=sys.stderr)
 
 
@@ -88,7 +89,7 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
     # The demo shrinks the first two for clusters of more than three nodes; these are the defaults.
     settings = {"DOMICILED_CACHE": "256MiB", "DOMICILED_JOURNAL_SEGMENT": "64MiB"}
     if part == "repair":
-        settings["DOMICILED_DEAD_AFTER"] = f"{repair.DEAD_AFTER_S}s"
+        settings |= repair.node_settings(keys)
     start = cluster.now()
     with tempfile.TemporaryDirectory() as scratch:
         result = Path(scratch, "result")
