@@ -5,6 +5,12 @@
 #include "server/replica/group_driver_internal.h"
 #include "wire/txn.h"
 
+enum {
+	KEYS_MAX = 1024, /* Per job. This also bounds the rows that the following batch reads on the event loop. */
+	BULK_PROBES =
+		16, /* Further rows of a move's command go to the job unchecked: checking costs as much as reading. */
+};
+
 struct cold_key {
 	struct cold_key *next;
 	size_t size;
@@ -15,17 +21,12 @@ struct prefetch_job {
 	struct driver *driver;
 	struct engine *engine;
 	struct cold_key *keys;
+	uint32_t count;
 };
 
 /* Without memory the key is left for apply to read. */
-static void note_key(struct driver *driver, struct bytes key)
+static void add_key(struct prefetch *prefetch, struct bytes key)
 {
-	struct prefetch *prefetch = &driver->prefetch;
-	struct buffer *row = NULL;
-	enum status status = engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row);
-	buffer_unref(row);
-	if (status != STATUS_BUSY)
-		return;
 	if (prefetch->job == NULL)
 		prefetch->job = calloc(1, sizeof(*prefetch->job));
 	struct cold_key *cold = prefetch->job != NULL ? malloc(sizeof(*cold) + key.size) : NULL;
@@ -36,6 +37,20 @@ static void note_key(struct driver *driver, struct bytes key)
 	if (key.size > 0)
 		memcpy(cold->data, key.data, key.size);
 	prefetch->job->keys = cold;
+	prefetch->job->count++;
+}
+
+static void note_key(struct driver *driver, struct bytes key)
+{
+	struct buffer *row = NULL;
+	if (engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row) == STATUS_BUSY)
+		add_key(&driver->prefetch, key);
+	buffer_unref(row);
+}
+
+bool prefetch_is_full(const struct prefetch *prefetch)
+{
+	return prefetch->job != NULL && prefetch->job->count >= KEYS_MAX;
 }
 
 void prefetch_note(struct driver *driver, struct bytes body)
@@ -62,8 +77,12 @@ void prefetch_note(struct driver *driver, struct bytes body)
 		break;
 	case COMMAND_ADOPT:
 	case COMMAND_PURGE:
-		while (command_row_next(command.kind, &items, &row))
-			note_key(driver, row.key);
+		for (unsigned i = 0; command_row_next(command.kind, &items, &row); i++) {
+			if (i < BULK_PROBES)
+				note_key(driver, row.key);
+			else
+				add_key(&driver->prefetch, row.key);
+		}
 		break;
 	default:
 		break;

@@ -17,6 +17,7 @@ struct prefetch {
 
 /* Notes the rows that the encoded command reads and that are not in memory. */
 void prefetch_note(struct driver *driver, struct bytes body);
+bool prefetch_is_full(const struct prefetch *prefetch); /* Later entries should wait for the next job. */
 /* Starts to load the rows noted for the entries up to `index`. False if there are none. */
 bool prefetch_start(struct driver *driver, uint64_t index);
 

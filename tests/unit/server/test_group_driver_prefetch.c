@@ -160,6 +160,32 @@ static void test_apply_waits_for_cold_rows(void **state)
 	assert_converged(&cluster, SLOT_SHARD);
 }
 
+static void test_a_large_purge_is_applied_in_parts(void **state)
+{
+	enum { COMMANDS = 12 };
+	static uint8_t packed[COMMAND_ROWS_BYTES];
+	struct packer rows;
+	(void)state;
+	lead_from_cold();
+	cluster.owners[COLD].block = hold;
+	pack_init(&rows, packed, sizeof(packed));
+	for (unsigned i = 0; i < COMMAND_ROWS_MAX; i++)
+		assert_true(command_row_add(
+			COMMAND_PURGE, &rows, &(struct command_row){ .version = 1, .key = bytes_of(&i, sizeof(i)) }));
+	const struct command purge = { .kind = COMMAND_PURGE, .operation = 1, .value = pack_result(&rows) };
+	uint64_t applied = driver_applied(cold_driver());
+	for (unsigned i = 0; i < COMMANDS; i++)
+		propose(&cluster, COLD, &purge);
+	cluster_run(&cluster, 200);
+	assert_int_equal(driver_applied(cold_driver()), applied);
+	finish_job(0);
+	cluster_run(&cluster, 50);
+	assert_in_range(driver_applied(cold_driver()) - applied, 1, COMMANDS / 2);
+	stop_holding();
+	cluster_run(&cluster, 50);
+	assert_int_equal(driver_applied(cold_driver()) - applied, COMMANDS);
+}
+
 static void test_a_key_written_during_a_page_expires(void **state)
 {
 	(void)state;
@@ -218,6 +244,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_apply_waits_for_cold_rows, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_large_purge_is_applied_in_parts, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_key_written_during_a_page_expires, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_old_page_does_not_write_an_erased_key, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_new_erasure_does_not_reuse_a_page, setup, teardown),
