@@ -148,7 +148,13 @@ static void clock_look(struct node *node)
 		node->time.now_ns = now_ns;
 }
 
-enum { LATER_ENTRIES = 2048 };
+enum { LATER_ENTRIES = 2048, TURNS_NS = 10000000 };
+
+/* After a restart every replica has a megabyte to apply per turn, which would add up to a long pause. */
+static bool turns_overdue(const struct node *node)
+{
+	return node->io.now(node->io.arg) > node->time.now_ns + TURNS_NS;
+}
 
 static void later_turns(struct node *node)
 {
@@ -157,7 +163,7 @@ static void later_turns(struct node *node)
 	clock_look(node);
 	for (size_t i = 0; i < node->hosted_count && !list_empty(&node->later) && !node->failed; i++) {
 		applied += turn_take(node, &node->later);
-		if (applied >= LATER_ENTRIES)
+		if (applied >= LATER_ENTRIES || turns_overdue(node))
 			return;
 	}
 }
@@ -169,8 +175,12 @@ void node_turn(struct node *node)
 	clock_look(node);
 	node->gathered = 0;
 	for (unsigned round = 0; round < 64; round++) {
-		while (!list_empty(&node->turns) && !node->failed)
+		while (!list_empty(&node->turns) && !node->failed) {
 			turn_take(node, &node->turns);
+			if (!list_empty(&node->turns) && turns_overdue(node))
+				while (!list_empty(&node->turns))
+					list_push_back(&node->later, list_pop_front(&node->turns));
+		}
 		node_map_noticed(node);
 		if (!node->mover_wanted && node->mover_ns > node->time.now_ns)
 			break;

@@ -556,10 +556,11 @@ static void apply_report(struct driver *driver, struct apply *apply)
 /* True if the batch has to wait for rows to be loaded. */
 static bool apply_prefetch(struct driver *driver, const struct apply *apply)
 {
-	for (uint32_t i = 0; driver->owner->block && i < apply->count; i++)
+	uint32_t i = 0;
+	for (; driver->owner->block && i < apply->count && !prefetch_is_full(&driver->prefetch); i++)
 		if (apply->at[i].entry.kind == ENTRY_COMMAND)
 			prefetch_note(driver, buffer_bytes(apply->at[i].body));
-	return prefetch_start(driver, driver->applied + apply->count);
+	return prefetch_start(driver, driver->applied + i);
 }
 
 static void apply_batch(struct driver *driver)
