@@ -150,6 +150,19 @@ static enum status fill(struct disk_file *file, const struct identity *identity)
 	return status == STATUS_OK ? disk_sync(file) : status;
 }
 
+/* Leaves a placeholder that the next store removes first. A node must store its identity before it deletes a replica,
+ * so without this a full disk could never be emptied. */
+static void reserve_space(const char *path)
+{
+	static const uint8_t zeroes[IDENTITY_SIZE];
+	const struct bytes slice = bytes_of(zeroes, sizeof(zeroes));
+	struct disk_file *file;
+	if (disk_open(path, DISK_CREATE | DISK_EXCLUSIVE, &file) != STATUS_OK)
+		return;
+	(void)!disk_write(file, 0, &slice, 1);
+	disk_close(file);
+}
+
 enum status identity_store(const char *dir, const struct identity *identity)
 {
 	assert(memchr(identity->name, 0, sizeof(identity->name)));
@@ -171,5 +184,9 @@ enum status identity_store(const char *dir, const struct identity *identity)
 	disk_close(file);
 	if (status == STATUS_OK)
 		status = disk_rename(fresh, path);
-	return status == STATUS_OK ? disk_sync_dir(dir) : status;
+	if (status == STATUS_OK)
+		status = disk_sync_dir(dir);
+	if (status == STATUS_OK)
+		reserve_space(fresh);
+	return status;
 }
