@@ -7,8 +7,8 @@
 #include "server/node/placement/row_reader.h"
 
 enum {
-	PROPOSALS_MAX = 32,
-	ROW_COST = 256, /* Bytes charged to the rate limit for removing a row. */
+	PROPOSALS_MAX = 16,
+	ROW_COST = 1024, /* Bytes charged to the rate limit for removing a row. */
 };
 
 struct purge {
