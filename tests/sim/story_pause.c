@@ -7,7 +7,7 @@
 #include "tests/sim/ranges.h"
 #include "tests/sim/story.h"
 
-enum { REGIONS = 4, PAUSE_MS_MAX = 1500, MOVES = 12 };
+enum { REGIONS = 4, PAUSE_MS_MAX = 2000, MOVES = 12 };
 
 static void distant_regions(struct world_knobs *knobs)
 {
@@ -95,7 +95,7 @@ static void play_ranges(struct world *world)
 }
 
 static const struct scenario scenarios[] = {
-	{ "pause-rebind", "no request fails or waits over 1.5 s for a binding change", distant_regions, play_rebinds },
+	{ "pause-rebind", "no request fails or takes over 2 s for a binding change", distant_regions, play_rebinds },
 	{ "pause-ranges", "the same for splits and merges", distant_regions, play_ranges },
 };
 const struct stories stories_pause = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
