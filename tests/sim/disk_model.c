@@ -595,6 +595,8 @@ enum status disk_rename(const char *from, const char *to)
 	inode->refs++;
 	names_remove(&directory->current, at);
 	name = split(to, parent);
+	if (names_find(&directory_of(parent)->current, name) != SIZE_MAX && disk_remove(to) != STATUS_OK)
+		abort(); /* The replaced file's space is freed. */
 	names_set(&directory_of(parent)->current, name, inode);
 	inode_unref(inode);
 	return STATUS_OK;

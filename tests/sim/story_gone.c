@@ -104,7 +104,7 @@ static void play_full_disk(struct world *world)
 			(slot == world->node_count ||
 				world->nodes[i].node->hosted_count > world->nodes[slot].node->hosted_count))
 			slot = i;
-	disk_model_quota(world->nodes[slot].dir, 2048); /* an IDENTITY has room, a map has not */
+	disk_model_quota(world->nodes[slot].dir, 0);
 	story_wait_ms(world, 1000);
 	story_insist(world, CHANGE_NODE_STATE, world->nodes[slot].id, NODE_DRAINING);
 	story_wait_ms(world, 30000);
