@@ -11,6 +11,7 @@
 
 #define PREFIX "b/"
 enum { KEYS = 500, VALUE_SIZE = 4000, MOVE_RATE = 500000, MOVE_MS_MAX = 120000, FENCE_MS_MAX = 9000 };
+enum { RESET_FENCE_MS_MAX = 2000 };
 
 enum fault {
 	FAULT_NONE,
@@ -21,6 +22,8 @@ enum fault {
 	FAULT_CRASH_META,
 	FAULT_LOSE_LOG,
 	FAULT_STALL,
+	FAULT_LOSE_LOG_FENCED,
+	FAULT_LOSE_BATCH,
 };
 
 struct run {
@@ -29,19 +32,6 @@ struct run {
 	struct map_operation operation;
 	uint64_t source, target;
 };
-
-static const struct cluster_map *newest_map(const struct world *world)
-{
-	const struct cluster_map *newest = NULL;
-
-	for (unsigned i = 0; i < world->node_count; i++) {
-		const struct cluster_map *map = world->nodes[i].node == NULL ? NULL : node_map(world->nodes[i].node);
-
-		if (map != NULL && (newest == NULL || map->epoch > newest->epoch))
-			newest = map;
-	}
-	return newest;
-}
 
 static struct bytes key_named(unsigned name)
 {
@@ -57,19 +47,16 @@ static uint64_t home_of(const struct cluster_map *map, struct bytes key)
 	return binding == NULL ? 0 : map_shard_of(map, binding->policy, key)->id;
 }
 
-/* Proposes at the leader of the key's shard, if that node's own map agrees. Nobody waits for the outcome. */
-static void write_key(struct run *run, unsigned index, bool deletes)
+/* Proposes at the shard's leader, if its own map has the key in `home`. Nobody waits for the outcome. */
+static void propose_write(struct world *world, uint64_t shard, uint64_t home, struct bytes key, bool deletes)
 {
 	static const uint8_t value[VALUE_SIZE];
-	struct world *world = run->world;
-	const struct bytes key = key_named(run->names[index]);
-	const uint64_t shard = home_of(newest_map(world), key);
 	const int slot = story_leader_slot_of(world, shard);
 
 	if (slot < 0 || world->nodes[slot].paused_until_ns > world->now_ns)
 		return;
 	struct node *node = world->nodes[slot].node;
-	if (home_of(node_map(node), key) != shard)
+	if (home_of(node_map(node), key) != home)
 		return;
 	struct command command = { .kind = deletes ? COMMAND_DELETE : COMMAND_PUT,
 		.map_epoch = node_map(node)->epoch,
@@ -78,6 +65,24 @@ static void write_key(struct run *run, unsigned index, bool deletes)
 	driver_propose(node_hosted(node, shard)->driver, &command, hash64(key), 0, node_now(&world->nodes[slot]));
 	node_touch(node, node_hosted(node, shard));
 	node_kick(&world->nodes[slot]);
+}
+
+static void write_key(struct run *run, unsigned index, bool deletes)
+{
+	const struct bytes key = key_named(run->names[index]);
+	const uint64_t home = home_of(world_newest_map(run->world), key);
+
+	propose_write(run->world, home, home, key, deletes);
+}
+
+/* A misrouted delete makes another source's log name a key that it does not hold. */
+static void delete_at_wrong_shard(struct run *run, unsigned index)
+{
+	const struct cluster_map *map = world_newest_map(run->world);
+	const struct map_shard *shard = &map->shards[prng_below(&run->world->faults, map->shard_count)];
+
+	if (shard->id != run->source && shard->policy == map_shard_find(map, run->source)->policy)
+		propose_write(run->world, shard->id, run->source, key_named(run->names[index]), true);
 }
 
 /* The running replica that has applied most, or NULL. */
@@ -166,7 +171,7 @@ static void inject(struct run *run, enum fault fault)
 
 static const struct map_operation *running_move(const struct world *world)
 {
-	const struct cluster_map *map = newest_map(world);
+	const struct cluster_map *map = world_newest_map(world);
 
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (map_operation_copies_online(&map->operations[i]))
@@ -174,12 +179,28 @@ static const struct map_operation *running_move(const struct world *world)
 	return NULL;
 }
 
+/* Waits for the trim, so that the log is gone whichever replica leads next. */
+static void lose_log_while_fenced(struct run *run)
+{
+	trim_logs(run->world, run->source);
+	story_wait_ms(run->world, 300);
+	inject(run, FAULT_CRASH_SOURCE);
+}
+
+/* Delays all scans, so that a reset lasts as long as it would with much data. */
+static void delay_scans(struct world *world)
+{
+	for (unsigned i = 0; i < world->node_count; i++)
+		if (world->nodes[i].node != NULL)
+			world->nodes[i].node->moves.paced_ns = node_now(&world->nodes[i]).now_ns + WORLD_SECOND / 10;
+}
+
 /* Writes until the move has switched, with the fault at random moments of its stages. */
 static void write_during_move(struct run *run, enum fault fault)
 {
 	struct world *world = run->world;
-	unsigned faults_left = 3, fenced_ms = 0;
-	bool stalled = false;
+	unsigned faults_left = 3, fenced_ms = 0, reset_ms = 0;
+	bool injected = false;
 
 	for (unsigned ms = 0; world->failure[0] == '\0'; ms += 2) {
 		const struct map_operation *operation = running_move(world);
@@ -193,9 +214,21 @@ static void write_during_move(struct run *run, enum fault fault)
 		fenced_ms = source != NULL && driver_fence_of(source, operation->id) ? fenced_ms + 2 : 0;
 		if (fault == FAULT_STALL && fenced_ms > FENCE_MS_MAX)
 			world_fail(world, "keys stay fenced while their destination does not answer");
-		if (fault == FAULT_STALL && handover && !stalled) {
+		reset_ms = fault == FAULT_LOSE_LOG_FENCED && operation->stage == STAGE_RESET ? reset_ms + 2 : 0;
+		if (reset_ms > RESET_FENCE_MS_MAX && fenced_ms > 0)
+			world_fail(world, "keys stay fenced while their destination is reset");
+		if (reset_ms > 0 && reset_ms <= RESET_FENCE_MS_MAX)
+			delay_scans(world);
+		if (fault == FAULT_LOSE_LOG_FENCED && handover && !injected)
+			world->adopts_lost_until_ns = world->now_ns + (uint64_t)WORLD_SECOND;
+		if (fault == FAULT_STALL && handover && !injected) {
 			world->adopts_lost_until_ns = world->now_ns + 12 * (uint64_t)WORLD_SECOND;
-			stalled = true;
+			injected = true;
+		} else if (fault == FAULT_LOSE_LOG_FENCED && fenced_ms > 0 && !injected) {
+			lose_log_while_fenced(run);
+			injected = true;
+		} else if (fault == FAULT_LOSE_BATCH && ms == 2000) {
+			world->adopts_lost_until_ns = world->now_ns + WORLD_SECOND / 2;
 		} else if (faults_left > 0 && prng_below(&world->faults, handover ? 100 : 1500) == 0) {
 			inject(run, fault);
 			faults_left--;
@@ -205,6 +238,8 @@ static void write_during_move(struct run *run, enum fault fault)
 				world->nodes[i].node->options.move_rate = MOVE_RATE;
 		if (ms % 20 == 0)
 			write_key(run, (unsigned)prng_below(&world->faults, KEYS), prng_below(&world->faults, 3) == 0);
+		if (ms % 100 == 0)
+			delete_at_wrong_shard(run, (unsigned)prng_below(&world->faults, KEYS));
 		story_wait_ms(world, 2);
 	}
 }
@@ -227,9 +262,9 @@ static bool move_and_compare(struct run *run, const char *policy, enum fault fau
 	const struct bytes key = bytes_of(PREFIX, sizeof(PREFIX) - 1);
 	uint64_t before[KEYS], after[KEYS];
 
-	run->source = home_of(newest_map(world), key_named(run->names[0]));
-	run->target = map_shard_of(
-		newest_map(world), map_policy_by_name(newest_map(world), policy)->id, key_named(run->names[0]))
+	run->source = home_of(world_newest_map(world), key_named(run->names[0]));
+	run->target = map_shard_of(world_newest_map(world), map_policy_by_name(world_newest_map(world), policy)->id,
+		key_named(run->names[0]))
 			      ->id;
 	if (run->source == run->target)
 		return false;
@@ -246,9 +281,9 @@ static bool move_and_compare(struct run *run, const char *policy, enum fault fau
 		read_versions(run, source, before);
 	if (!wait_until_settled(world))
 		return false;
-	if (map_binding_by_prefix(newest_map(world), key)->policy != run->operation.binding_policy)
+	if (map_binding_by_prefix(world_newest_map(world), key)->policy != run->operation.binding_policy)
 		world_fail(world, "a move was given up: %s",
-			map_operation_find(newest_map(world), run->operation.id)->text);
+			map_operation_find(world_newest_map(world), run->operation.id)->text);
 	read_versions(run, best_replica(world, run->target), after);
 	for (unsigned i = 0; comparable && i < KEYS; i++)
 		if (before[i] != after[i])
@@ -294,7 +329,8 @@ static void play_crashes(struct world *world)
 
 static void play_setbacks(struct world *world)
 {
-	static const enum fault faults[] = { FAULT_LOSE_LOG, FAULT_STALL, FAULT_LOSE_LOG, FAULT_STALL };
+	static const enum fault faults[] = { FAULT_LOSE_LOG, FAULT_STALL, FAULT_LOSE_LOG, FAULT_STALL,
+		FAULT_LOSE_LOG_FENCED, FAULT_LOSE_BATCH };
 
 	play(world, faults, sizeof(faults) / sizeof(faults[0]));
 }
@@ -323,7 +359,7 @@ static const struct scenario scenarios[] = {
 	{ "online", "a large shard is copied under writes while leaders crash, pause and change", over_wan,
 		play_crashes },
 	{ "online-lossy", "the same, while batches are lost, repeated and reordered", over_lossy_wan, play_crashes },
-	{ "online-setbacks", "a copy loses the log after its checkpoint, and a handover stalls", over_wan,
+	{ "online-setbacks", "a copy loses a batch or the log after its checkpoint, and a handover stalls", over_wan,
 		play_setbacks },
 };
 const struct stories stories_online = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
