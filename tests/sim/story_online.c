@@ -195,6 +195,23 @@ static void delay_scans(struct world *world)
 			world->nodes[i].node->moves.paced_ns = node_now(&world->nodes[i]).now_ns + WORLD_SECOND / 10;
 }
 
+/* A source cannot know when the switch happens, so its fast read path must decline from the fence on. */
+static void check_fast_read(struct run *run)
+{
+	const int slot = story_leader_slot_of(run->world, run->source);
+	struct row_read read;
+
+	if (slot < 0)
+		return;
+	const struct world_node *leader = &run->world->nodes[slot];
+	if (!driver_fence_of(node_hosted(leader->node, run->source)->driver, run->operation.id) ||
+		!node_read(leader->node, &leader->who, key_named(run->names[0]), node_map(leader->node)->epoch, &read))
+		return;
+	buffer_unref(read.owner);
+	if (read.shard == run->source)
+		world_fail(run->world, "a source answered a read of a fenced key");
+}
+
 /* Writes until the move has switched, with the fault at random moments of its stages. */
 static void write_during_move(struct run *run, enum fault fault)
 {
@@ -238,6 +255,8 @@ static void write_during_move(struct run *run, enum fault fault)
 				world->nodes[i].node->options.move_rate = MOVE_RATE;
 		if (ms % 20 == 0)
 			write_key(run, (unsigned)prng_below(&world->faults, KEYS), prng_below(&world->faults, 3) == 0);
+		if (handover)
+			check_fast_read(run);
 		if (ms % 100 == 0)
 			delete_at_wrong_shard(run, (unsigned)prng_below(&world->faults, KEYS));
 		story_wait_ms(world, 2);
