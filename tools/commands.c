@@ -573,8 +573,9 @@ const struct command commands[] = {
 		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
 		.summary = "bind a prefix, or with --exact one key, to a policy",
 		.detail = "Starts an operation that moves existing keys to the policy's shards. Reads and\n"
-			  "writes of those keys wait during the move. Fails without changes if the policy\n"
-			  "allows something that an enclosing binding forbids.",
+			  "writes of those keys wait only for the final switch (at feature level 1, for the\n"
+			  "whole copy). Fails without changes if the policy allows something that an enclosing\n"
+			  "binding forbids.",
 		.example = "domctl binding set pat/eu/ eu-health",
 		.flags = FLAGS(&flag_exact, &flag_key_format, &flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -663,8 +664,9 @@ const struct command commands[] = {
 		.complete = COMPLETE_SHARD,
 		.summary = "split a shard in two",
 		.detail = "The upper half of the hash range moves to a new shard on the same nodes. Requests\n"
-			  "for those keys wait during the copy. A policy has at most 4096 shards. Refused (exit\n"
-			  "16) while an operation is moving the shard or its policy's keys.",
+			  "for those keys wait for a few round trips (at feature level 1, until they are\n"
+			  "copied). A policy has at most 4096 shards. Refused (exit 16) while an operation is\n"
+			  "moving the shard or its policy's keys.",
 		.example = "domctl shard split 12",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",
@@ -678,8 +680,8 @@ const struct command commands[] = {
 		.complete = COMPLETE_SHARD,
 		.summary = "merge two adjacent shards",
 		.detail = "Moves the second shard's keys to the first and removes the second. Requests for\n"
-			  "those keys wait during the copy. The shards must have the same policy, adjacent hash\n"
-			  "ranges and the same nodes.",
+			  "those keys wait only for the final switch (at feature level 1, for the whole copy).\n"
+			  "The shards must have the same policy, adjacent hash ranges and the same nodes.",
 		.example = "domctl shard merge 12 40",
 		.flags = FLAGS(&flag_wait, &flag_detach),
 		.kind = "ChangeResult",

@@ -135,7 +135,7 @@ static void test_every_status(void **state)
 		{ STATUS_NOT_LEADER, OPERATION_GET, MOVES_ON, 0, 0 },
 		{ STATUS_QUORUM_UNAVAILABLE, OPERATION_PUT, MOVES_ON, 0, 0 },
 		{ STATUS_QUORUM_UNAVAILABLE, OPERATION_GET, MOVES_ON, 0, 0 },
-		{ STATUS_STALE_MAP, OPERATION_PUT, MOVES_ON, 0, 0 },
+		{ STATUS_STALE_MAP, OPERATION_PUT, WAITS, 0, 0 },
 		{ STATUS_BUSY, OPERATION_PUT, WAITS, 0, 0 },
 		{ STATUS_BUSY, OPERATION_GET, MOVES_ON, 0, 0 },
 		{ STATUS_IO, OPERATION_GET, MOVES_ON, 0, 0 },
@@ -309,6 +309,25 @@ static void test_a_session_that_saw_a_newer_map(void **state)
 }
 
 /* Its caller writes the keys one by one then: so not after a send that may be in a log. */
+static void test_a_fenced_key_is_polled_at_the_nearest_replica(void **state)
+{
+	(void)state;
+	struct bench bench;
+	bench_start(&bench, OPERATION_PUT, "eu/k");
+	const uint64_t nearest = bench.action.node;
+	for (unsigned poll = 0; poll < 40; poll++) {
+		reply(&bench, bench.action.attempt, STATUS_STALE_MAP, 0, 7);
+		assert_int_equal(bench.action.kind, OPERATION_WAIT);
+		assert_in_range(bench.action.until_ns - bench.now_ns, 30 * MS, 60 * MS);
+		expire(&bench);
+		assert_int_equal(bench.action.node, nearest);
+	}
+	reply(&bench, bench.action.attempt, STATUS_STALE_MAP, 0, 7); /* By now that replica may be cut off. */
+	assert_int_equal(bench.action.kind, OPERATION_SEND);
+	assert_int_not_equal(bench.action.node, nearest);
+	bench_end(&bench);
+}
+
 static void test_separable_does_not_wait_at_a_fence(void **state)
 {
 	(void)state;
@@ -319,10 +338,12 @@ static void test_separable_does_not_wait_at_a_fence(void **state)
 		if (loss)
 			lose(&bench, true);
 		reply(&bench, bench.action.attempt, STATUS_STALE_MAP, 0, 7);
-		if (loss)
+		if (loss) {
+			expire(&bench);
 			assert_true(sent(&bench).retry);
-		else
+		} else {
 			expect_finished(&bench, STATUS_INVALID);
+		}
 		bench_end(&bench);
 	}
 }
@@ -569,7 +590,7 @@ static void test_deadlines(void **state)
 		assert_true(bench.now_ns >= bench.spec.deadline_ns);
 		assert_true(bench.now_ns < bench.spec.deadline_ns + 20 * MS);
 		assert_true(sends >= 3);
-		assert_true(sends < 150); /* the waits grow */
+		assert_true(sends < 150 + (cases[i].says == STATUS_STALE_MAP ? 40U : 0)); /* the waits grow */
 		assert_true(bench.operation.text[0] != '\0');
 		bench_end(&bench);
 	}
@@ -1198,6 +1219,7 @@ int main(void)
 		cmocka_unit_test(test_an_answer_counts_once),
 		cmocka_unit_test(test_hints),
 		cmocka_unit_test(test_a_session_that_saw_a_newer_map),
+		cmocka_unit_test(test_a_fenced_key_is_polled_at_the_nearest_replica),
 		cmocka_unit_test(test_separable_does_not_wait_at_a_fence),
 		cmocka_unit_test(test_separable_whose_keys_have_parted),
 		cmocka_unit_test(test_written_for_is_judged_by_each_map),

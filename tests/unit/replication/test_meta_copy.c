@@ -146,7 +146,7 @@ static void test_an_outer_prefix_waits_without_fences(void **state)
 	const uint64_t inner = binding_at(map, "x/y/")->pending_operation;
 	assert_int_equal(outer->stage, STAGE_QUEUED);
 	assert_int_equal(outer->phase, PHASE_WAIT);
-	assert_refused(set_binding(map, binding_of("x/z/", "eu")), STATUS_CONFLICT, "is moving keys");
+	assert_refused(set_binding(map, binding_of("x/z/", "eu")), STATUS_CONFLICT, "is still changing");
 	finish_fence(map, inner);
 	assert_int_equal(outer->stage, STAGE_STREAM);
 	free(map);

@@ -34,6 +34,8 @@ static size_t level_1_size(struct message message)
 		message.append_reply.polling = false;
 	if (message.kind == MESSAGE_SNAPSHOT_CHUNK)
 		message.chunk.terms.size = 0;
+	if (message.kind == MESSAGE_ADOPT)
+		message.adopt.online = false;
 	if (message.kind == MESSAGE_VOTE)
 		message.vote.terms.size = 0;
 	free(encode_exact(&message, &size));
