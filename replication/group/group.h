@@ -237,6 +237,7 @@ struct group_status {
 struct group_progress { /* leader's view of one member */
 	uint64_t match, next, commit;
 	bool active, snapshotting;
+	bool polling; /* It has lost state, and counts towards no quorum yet. */
 };
 
 struct group;

@@ -433,6 +433,7 @@ bool group_progress(const struct group *group, uint64_t replica, struct group_pr
 	progress->next = own ? group->last + 1 : follower->next;
 	progress->commit = own ? group->commit : follower->commit;
 	progress->active = follower->active;
+	progress->polling = follower->polling;
 	progress->snapshotting = follower->state == FOLLOWER_SNAPSHOT;
 	return true;
 }

@@ -133,6 +133,19 @@ static void forget_learners(struct membership *next, const struct membership *wa
 	next->count = (uint8_t)kept;
 }
 
+static bool replaces_dead_voter(const struct node *node, const struct membership *now, const struct membership *wanted)
+{
+	for (unsigned i = 0; i < now->count; i++) {
+		const struct member *member = &now->at[i];
+
+		if (membership_is_voter(now, member->replica) && !membership_is_voter(wanted, member->replica) &&
+			member->node != node->identity.node &&
+			!liveness_alive(node->liveness, member->node, node->time.now_ns))
+			return true;
+	}
+	return false;
+}
+
 /* The next plain membership on the way from `now` to `wanted`: first every missing member as a learner, then wanted
  * itself once they have caught up. False: nothing to do at the moment. */
 static bool next_membership(const struct node *node, const struct group *group, const struct membership *wanted,
@@ -162,6 +175,10 @@ static bool next_membership(const struct node *node, const struct group *group, 
 			 * whose map is older than the membership wants one back that was removed. */
 			if (!group_progress(group, wanted->at[i].replica, &progress) || progress.match == 0 ||
 				progress.match + LEADER_LAG_ENTRIES < last)
+				behind = true;
+			/* Promoted now, it and one recovering voter could form a write quorum and both wait for the
+			 * operator. But its poll needs every voter, so a dead one must be replaced first. */
+			if (!behind && progress.polling && !replaces_dead_voter(node, now, wanted))
 				behind = true;
 		}
 	}
