@@ -76,10 +76,9 @@ static bool reserve(struct packer *packer, size_t size)
 
 static struct copy_batch *batch_with_room(struct copy_link *link, uint64_t round, uint64_t position, size_t size)
 {
-	struct copy_batch *batch =
-		list_empty(&link->batches) ? NULL : LIST_ENTRY(link->batches.prev, struct copy_batch, link);
+	struct copy_batch *batch = LIST_ENTRY(link->batches.prev, struct copy_batch, link);
 
-	if (batch != NULL && batch->round == round && batch->row_count < COMMAND_ROWS_MAX &&
+	if (!list_empty(&link->batches) && batch->round == round && batch->row_count < COMMAND_ROWS_MAX &&
 		(batch_size(batch) == 0 || batch_size(batch) + size <= COMMAND_ROWS_BYTES))
 		return batch;
 	batch = calloc(1, sizeof(*batch));
@@ -87,7 +86,6 @@ static struct copy_batch *batch_with_room(struct copy_link *link, uint64_t round
 		return NULL;
 	batch->round = round;
 	batch->position = position;
-	list_init(&batch->link);
 	list_push_back(&link->batches, &batch->link);
 	return batch;
 }
@@ -225,18 +223,18 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 	link->reached = true;
 	link->closed = batch->closes;
 	link->failures = link->timeouts = 0;
-	const uint64_t oldest = copy_link_oldest_round(link);
-	const bool head = &batch->link == link->batches.next;
-	drop_batch(link, &node->moves, batch);
-	link->window += copy_link_oldest_round(link) != oldest && link->window < WINDOW_INITIAL;
-	if (!head)
-		return; /* Later batches must not keep a lost one from timing out. */
-	link->deadline_ns = 0;
-	LIST_EACH_SAFE(at, &link->batches)
-	{
-		if (LIST_ENTRY(at, struct copy_batch, link)->number != 0)
-			arm_timeout(node, link);
+	if (&batch->link == link->batches.next) { /* Later batches must not keep a lost one from timing out. */
+		struct list *next = batch->link.next;
+		bool ends_round =
+			next == &link->batches || LIST_ENTRY(next, struct copy_batch, link)->round != batch->round;
+
+		link->window += ends_round && link->window < WINDOW_INITIAL;
+		link->deadline_ns = 0;
+		for (; next != &link->batches; next = next->next)
+			if (LIST_ENTRY(next, struct copy_batch, link)->number != 0)
+				arm_timeout(node, link);
 	}
+	drop_batch(link, &node->moves, batch);
 }
 
 enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, uint64_t from,

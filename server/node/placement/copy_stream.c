@@ -25,7 +25,7 @@ static void progress_set(struct copy_progress *to, const struct copy_progress *f
 {
 	struct buffer *after = from->after == NULL ? NULL : buffer_ref(from->after);
 
-	buffer_unref(to->after);
+	buffer_unref(to->after); /* NOLINT(clang-analyzer-unix.Malloc): it does not follow reference counts. */
 	*to = *from;
 	to->after = after;
 }
@@ -90,7 +90,7 @@ void copy_stream_free(struct copy_stream *stream, struct moves *moves)
 {
 	copy_stream_rewind(stream, moves);
 	buffer_unref(stream->queued.after);
-	buffer_unref(stream->delivered.after);
+	buffer_unref(stream->delivered.after); /* NOLINT(clang-analyzer-unix.Malloc): as in progress_set. */
 	free(stream->links);
 }
 
@@ -268,7 +268,7 @@ static enum copy_result queue_row(const struct queueing *queueing, const struct 
 	stream->queued.at.sent_rows = true;
 	if (read->index == 0) {
 		stream->queued.at.keys++;
-		stream->queued.at.bytes += key.size + read->row->size;
+		stream->queued.at.bytes += key.size + buffer_bytes(read->row).size;
 	}
 	return COPY_FINE;
 }

@@ -32,7 +32,9 @@ struct read_job {
 
 struct move_read *move_read_new(void)
 {
-	return calloc(1, sizeof(struct read_job));
+	struct read_job *job = calloc(1, sizeof(*job));
+
+	return job == NULL ? NULL : &job->read;
 }
 
 static void drop_rows_from(struct move_read *read, uint32_t first)
