@@ -245,6 +245,8 @@ void controller_decide(
 	decide_liveness(controller);
 	if (decide_hold(controller) || map->controller.paused || batch->count > 0)
 		return;
+	if (autopilot_operation_room(map, wall_us) < CONTROLLER_BATCH_MAX)
+		return;
 	controller_repair(controller);
 	if (batch->count > 0)
 		return;

@@ -169,3 +169,19 @@ bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *s
 	}
 	return false;
 }
+
+/* Counts in the order in which meta_operation_begin() evicts. The wall clock may have stepped back. */
+uint32_t autopilot_operation_room(const struct cluster_map *map, uint64_t wall_us)
+{
+	enum { FAILURE_KEPT_US = 10000000 };
+	uint32_t room = map->operation_max - map->operation_count;
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+		const uint64_t ended_us = operation->ended_us;
+		const uint64_t age_us = wall_us > ended_us ? wall_us - ended_us : ended_us - wall_us;
+		if (operation->state == OPERATION_FAILED && age_us < FAILURE_KEPT_US)
+			return room;
+		room += operation->state != OPERATION_RUNNING;
+	}
+	return UINT32_MAX;
+}

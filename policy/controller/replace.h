@@ -47,4 +47,8 @@ struct placement shard_placement_with(const struct map_shard *shard, uint64_t fr
 bool shard_may_colocate(const struct map_shard *shard, const struct map_shard *other);
 bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *shard); /* By its wanted replicas. */
 
+/* How many operations the autopilot may start before one would evict an operation that failed in the last 10 s. A
+ * waiting domctl takes a missing operation for a success, so it must get to see a failure. UINT32_MAX: no limit. */
+uint32_t autopilot_operation_room(const struct cluster_map *map, uint64_t wall_us);
+
 #endif

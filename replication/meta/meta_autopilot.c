@@ -199,6 +199,8 @@ static bool apply_decision(
 		return refuse(result, "it is paused or holding back");
 	if (record->kind == DECISION_REPLACE_VOTER)
 		return apply_voter(map, change, record, result);
+	if (autopilot_operation_room(map, change->now_us) == 0)
+		return refuse(result, "it would evict an operation that has just failed");
 	return apply_to_shard(map, change, result);
 }
 

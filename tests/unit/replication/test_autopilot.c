@@ -311,6 +311,32 @@ static void test_last_voter_is_not_the_dead_one(void **state)
 	model_free(model);
 }
 
+static void test_a_recent_failure_is_not_evicted(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 3, 8192 * MIB);
+	struct cluster_map *map = model->map;
+	const struct decision split = { .kind = DECISION_SPLIT_SIZE, .shard = map->shards[0].id };
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 });
+	model_run(model, COOLDOWN);
+	while (map->operation_count < map->operation_max) {
+		struct map_operation *operation =
+			meta_operation_begin(map, OPERATION_PLACE, map->shards[0].policy, 0, SECOND);
+		meta_operation_add_shard(operation, split.shard);
+		operation->cancelled = map->operation_count == 1; /* The first to start fails, and ends last. */
+		meta_operation_moved(operation, split.shard, operation->cancelled ? model->now_us : SECOND);
+	}
+	const uint64_t failed = map->operations[0].id;
+	assert_int_equal(map->operations[0].state, OPERATION_FAILED);
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE });
+	assert_refused(model_change(model, decision_of(model, split)), STATUS_CONFLICT, "just failed");
+	assert_int_equal(model_run(model, 9), 0);
+	assert_non_null(map_operation_find(map, failed));
+	assert_true(model_run(model, 1) > 0);
+	assert_null(map_operation_find(map, failed));
+	model_free(model);
+}
+
 /* --- splits and merges --- */
 
 static void test_splits_then_merges_to_the_floor(void **state)
@@ -548,6 +574,7 @@ int main(void)
 		cmocka_unit_test(test_no_command_picks_a_dead_node),
 		cmocka_unit_test(test_commands_beside_a_dead_replica),
 		cmocka_unit_test(test_last_voter_is_not_the_dead_one),
+		cmocka_unit_test(test_a_recent_failure_is_not_evicted),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
 		cmocka_unit_test(test_halves_are_not_split_before_compaction),
 		cmocka_unit_test(test_hot_shard),
