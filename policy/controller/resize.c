@@ -7,6 +7,7 @@ enum {
 	QUIET_COOLDOWNS = 3, /* Shards must be small and quiet for this many cooldowns before they merge. */
 	/* Load splits stop at ranges of 1 / (this * nodes) of the hash space. One hot key cannot be split at all. */
 	HOT_SHARDS_PER_NODE = 4,
+	LEVEL1_SCAN_SHARDS_MAX = 2048, /* The most shards that a level-1 client can scan or watch at once. */
 };
 
 /* Level-1 clients are refused above LEVEL1_SHARDS_MAX, so only an operator may take the cluster past it. */
@@ -14,6 +15,12 @@ static bool keeps_old_clients(const struct controller *controller)
 {
 	const uint32_t count = controller->map->shard_count;
 	return count > LEVEL1_SHARDS_MAX || count + controller->resizes < LEVEL1_SHARDS_MAX;
+}
+
+/* Whether a policy with `count` shards may get another. Only an operator may take it past LEVEL1_SCAN_SHARDS_MAX. */
+static bool policy_may_grow(uint32_t count)
+{
+	return count < SHARDS_PER_POLICY_MAX && count != LEVEL1_SCAN_SHARDS_MAX;
 }
 
 bool controller_may_split(const struct controller *controller, uint32_t shard)
@@ -135,8 +142,10 @@ void controller_resize(struct controller *controller)
 		const unsigned before = controller->batch->count;
 		while (end < map->shard_count && map->shards[end].policy == map->shards[first].policy)
 			end++;
-		for (uint32_t at = first; at < end && end - first < SHARDS_PER_POLICY_MAX; at++)
-			consider_split(controller, at);
+		for (uint32_t at = first; at < end; at++) {
+			if (policy_may_grow(end - first + controller->batch->count - before))
+				consider_split(controller, at);
+		}
 		if (controller->batch->count == before && !controller_batch_full(controller) &&
 			controller->resizes < CONTROLLER_RESIZES_MAX)
 			consider_merge(controller, first, end);

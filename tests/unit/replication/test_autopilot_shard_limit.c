@@ -15,9 +15,8 @@ static void add_policy(struct model *model, const char *name, uint16_t shards)
 	model_policy(model, policy);
 }
 
-static void test_only_an_operator_passes_the_limit(void **state)
+static struct model *large_model(void)
 {
-	(void)state;
 	struct model *model = model_new(1, 1, 1);
 	struct cluster_map *map =
 		cluster_map_init(calloc(1, cluster_map_size(&map_limits_default)), &map_limits_default);
@@ -26,6 +25,14 @@ static void test_only_an_operator_passes_the_limit(void **state)
 	model->map = map;
 	model->settings.cooldown_us = 10 * SECOND;
 	model_elect(model);
+	return model;
+}
+
+static void test_only_an_operator_passes_the_limit(void **state)
+{
+	(void)state;
+	struct model *model = large_model();
+	const struct cluster_map *map = model->map;
 	add_policy(model, "large", 8);
 	add_policy(model, "a", SHARDS_PER_POLICY_MAX);
 	add_policy(model, "b", (uint16_t)(LEVEL1_SHARDS_MAX - 1 - map->shard_count));
@@ -39,8 +46,28 @@ static void test_only_an_operator_passes_the_limit(void **state)
 	model_free(model);
 }
 
+static void test_only_an_operator_passes_the_scan_limit(void **state)
+{
+	(void)state;
+	struct model *model = large_model();
+	const struct cluster_map *map = model->map;
+	add_policy(model, "large", 2047);
+	model_spread(model->bytes[0], 0, SLICES, 4096 * (1024 * MIB));
+
+	model_run(model, 60);
+	assert_int_equal(map->shard_count, 2048);
+	const struct change split = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[100].id };
+	assert_int_equal(model_change(model, split).status, STATUS_OK);
+	model_run(model, 20);
+	assert_true(map->shard_count > 2049);
+	model_free(model);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(test_only_an_operator_passes_the_limit) };
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_only_an_operator_passes_the_limit),
+		cmocka_unit_test(test_only_an_operator_passes_the_scan_limit),
+	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
