@@ -14,7 +14,7 @@ bool meta_autopilot_supported(const struct cluster_map *map, struct meta_result 
 	       meta_refuse(result, STATUS_UNSUPPORTED, 0,
 		       TEXTS("the autopilot needs feature level ", meta_number(FEATURE_AUTOPILOT).text,
 			       ", and the cluster is at level ", meta_number(map->feature_level).text),
-		       TEXTS("upgrade every node, then run `domctl upgrade finalize`"));
+		       TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
 }
 
 static bool refuse(struct meta_result *result, const char *why)

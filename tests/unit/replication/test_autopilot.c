@@ -236,6 +236,7 @@ static void test_nothing_at_level_one(void **state)
 	struct meta_result result;
 	map->feature_level = 1;
 	assert_false(meta_prepare(map, &pause, &result));
+	assert_non_null(strstr(apply(map, &pause).flaw.cure, "`domctl cluster upgrade finalize`"));
 	assert_refused(apply(map, &pause), STATUS_UNSUPPORTED, "feature level 2");
 	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id }).status,
 		STATUS_OK);
