@@ -250,6 +250,15 @@ bool meta_check_dead_nodes(const struct cluster_map *map, const struct change *c
 	return true;
 }
 
+const char *meta_autopilot_hint(const struct cluster_map *map, uint64_t operation)
+{
+	const struct map_operation *blocking = map_operation_find(map, operation);
+	if (!map_feature(map, FEATURE_AUTOPILOT) || map->controller.paused || !blocking ||
+		!operation_of_range(blocking->kind))
+		return "";
+	return "; to keep the autopilot from starting more splits or merges: domctl autopilot pause";
+}
+
 bool meta_shard_fits_beside_dead(const struct cluster_map *map, const struct policy *policy,
 	const struct map_shard *shard, struct placement *placement)
 {

@@ -12,6 +12,8 @@ bool meta_apply_autopilot(
 bool meta_check_dead_nodes(const struct cluster_map *map, const struct change *change, struct meta_result *result);
 /* After any change that took effect: pins what an operator chose, and forgets dead nodes that left the map. */
 void meta_autopilot_observe(struct cluster_map *map, const struct change *change);
+/* A suffix for the fix of a change that `operation` blocks. Empty unless the autopilot may start more of its kind. */
+const char *meta_autopilot_hint(const struct cluster_map *map, uint64_t operation);
 
 /* A policy that needs a dead node cannot get new shards, but its shards can keep the replicas that they have there.
  * These say whether that is enough for one shard, or for all shards of an existing policy. False if no node is dead. */

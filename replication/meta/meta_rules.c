@@ -209,8 +209,11 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 		return false;
 	const uint64_t busy = now ? meta_policy_busy(trial->map, now->id) : 0;
 	if (busy != 0)
-		return meta_refuse_running(result, busy, policy->line,
-			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"));
+		return meta_refuse(result, STATUS_CONFLICT, policy->line,
+			TEXTS("operation ", meta_number(busy).text, " on policy ", policy->name, " is still running"),
+			TEXTS("wait until it is done: domctl operation wait ", meta_number(busy).text,
+				"; or cancel it: domctl operation cancel ", meta_number(busy).text,
+				meta_autopilot_hint(trial->map, busy)));
 	fresh->policies += now == NULL;
 	fresh->shards += now == NULL ? policy_shards(policy) : 0;
 	*moving += now != NULL;
@@ -826,8 +829,8 @@ static bool judge_ranges(const struct trial *trial)
 				TEXTS("operation ", meta_number(operation->id).text,
 					" is splitting or merging a shard that keys of ", name_of(binding).text,
 					" may be in"),
-				TEXTS("wait until it is done: domctl operation wait ",
-					meta_number(operation->id).text));
+				TEXTS("wait until it is done: domctl operation wait ", meta_number(operation->id).text,
+					meta_autopilot_hint(trial->map, operation->id)));
 	}
 	return true;
 }

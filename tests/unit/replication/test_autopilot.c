@@ -338,6 +338,27 @@ static void test_a_recent_failure_is_not_evicted(void **state)
 	model_free(model);
 }
 
+static void test_a_blocked_change_suggests_a_pause(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 3, 0);
+	struct cluster_map *map = model->map;
+	struct policy changed = policy_of("eu", "eu", 3, SPREAD_REGION);
+	struct change_binding all = binding_of("", "eu"), some = binding_of("a/", "other");
+	const struct decision split = { .kind = DECISION_SPLIT_SIZE, .shard = map->shards[0].id };
+	model_policy(model, policy_of("other", "eu", 3, SPREAD_REGION));
+	assert_int_equal(apply_rules(map, NULL, 0, &all, 1).status, STATUS_OK);
+	assert_int_equal(model_change(model, decision_of(model, split)).status, STATUS_OK);
+	changed.erase_within_s += 3600;
+	assert_non_null(strstr(apply_rules(map, &changed, 1, NULL, 0).flaw.cure, "domctl autopilot pause"));
+	assert_non_null(strstr(apply_rules(map, NULL, 0, &some, 1).flaw.cure, "domctl autopilot pause"));
+	model_change(model, (struct change){ .kind = CHANGE_AUTOPILOT_PAUSE, .state = 1 });
+	const struct meta_result paused = apply_rules(map, &changed, 1, NULL, 0);
+	assert_refused(paused, STATUS_CONFLICT, "still running");
+	assert_null(strstr(paused.flaw.cure, "autopilot"));
+	model_free(model);
+}
+
 /* --- splits and merges --- */
 
 static void test_splits_then_merges_to_the_floor(void **state)
@@ -576,6 +597,7 @@ int main(void)
 		cmocka_unit_test(test_commands_beside_a_dead_replica),
 		cmocka_unit_test(test_last_voter_is_not_the_dead_one),
 		cmocka_unit_test(test_a_recent_failure_is_not_evicted),
+		cmocka_unit_test(test_a_blocked_change_suggests_a_pause),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
 		cmocka_unit_test(test_halves_are_not_split_before_compaction),
 		cmocka_unit_test(test_hot_shard),
