@@ -116,9 +116,14 @@ static bool is_steady(const struct controller *controller, uint16_t node)
 	return controller->nodes[node].steady_us >= STEADY_POLLS * controller->poll_us;
 }
 
-bool controller_may_receive(const struct controller *controller, uint16_t node)
+static bool is_healthy(const struct controller *controller, uint16_t node)
 {
 	return controller->replacer.usable[node] && is_steady(controller, node);
+}
+
+bool controller_may_receive(const struct controller *controller, uint16_t node)
+{
+	return is_healthy(controller, node) && !controller->nodes[node].disk_full;
 }
 
 bool controller_cooled(const struct controller *controller, uint64_t since_us)
@@ -134,7 +139,7 @@ bool controller_at_rest(const struct controller *controller, uint32_t shard)
 		!controller_has_leader(controller, record) || !controller_cooled(controller, record->resized_us))
 		return false;
 	for (unsigned i = 0; i < entry->wanted_count; i++) {
-		if (!controller_may_receive(controller, node_position(controller->map, entry->wanted[i].node)))
+		if (!is_healthy(controller, node_position(controller->map, entry->wanted[i].node)))
 			return false;
 	}
 	return !controller_pinned(&controller->map->controller, entry->id, controller->wall_us);

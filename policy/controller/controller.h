@@ -32,6 +32,8 @@ uint64_t controller_tick_us(const struct controller *controller); /* The interva
 
 /* Somebody has heard from the node. `direct`: meta's leader itself has. */
 void controller_heard(struct controller *controller, uint64_t node, bool direct);
+/* Whether the node's disk is full, by its latest report. */
+void controller_disk_reported(struct controller *controller, uint64_t node, bool full);
 /* One replica's load. It is ignored unless the map has a replica of the shard on the node `from`. */
 void controller_measured(
 	struct controller *controller, const struct cluster_map *map, uint64_t from, const struct shard_load *load);

@@ -12,6 +12,7 @@ struct node_record {
 	uint64_t silent_us; /* For how long the controller has run without anybody hearing the node. */
 	uint64_t missed_us; /* The same for meta's leader alone; UINT64_MAX until it first hears the node. */
 	uint64_t steady_us; /* For how long the node has been reachable without a break. */
+	bool disk_full;	    /* By its latest report. */
 };
 
 /* What a node will carry once the running moves end. Recomputed by every controller_decide(). */
@@ -74,7 +75,7 @@ void controller_emit(struct controller *controller, struct decision decision);
 /* Accounts for a move of shard->wanted[replica] to the node `to`, and emits the decision. */
 void controller_emit_move(
 	struct controller *controller, uint32_t shard, unsigned replica, uint16_t to, struct decision decision);
-bool controller_may_receive(const struct controller *controller, uint16_t node); /* Alive, and steadily so. */
+bool controller_may_receive(const struct controller *controller, uint16_t node); /* Steadily alive; disk not full. */
 /* Measured, led, idle, on healthy nodes, not pinned, and not split or merged within the cooldown. */
 bool controller_at_rest(const struct controller *controller, uint32_t shard);
 bool controller_cooled(const struct controller *controller, uint64_t since_us);

@@ -1,17 +1,19 @@
 /* See load_report.h. */
 #include "policy/controller/load_report.h"
 
-enum { FORMAT = 1, HEADER_SIZE = 3, HEARD_SIZE = 8, SHARD_SIZE = 17 };
+enum { FORMAT = 1, HEADER_SIZE = 4, HEARD_SIZE = 8, SHARD_SIZE = 17 };
 enum { FLAG_LEADER = 1, FLAG_BLOATED = 2 };
+enum { NODE_FLAG_DISK_FULL = 1 };
 
 size_t load_report_size(size_t heard_count, size_t shard_count)
 {
 	return HEADER_SIZE + heard_count * HEARD_SIZE + shard_count * SHARD_SIZE;
 }
 
-void load_report_begin(struct packer *packer, const uint64_t heard[], uint16_t heard_count)
+void load_report_begin(struct packer *packer, bool disk_full, const uint64_t heard[], uint16_t heard_count)
 {
 	pack_u8(packer, FORMAT);
+	pack_u8(packer, disk_full ? NODE_FLAG_DISK_FULL : 0);
 	pack_u16(packer, heard_count);
 	for (unsigned i = 0; i < heard_count; i++)
 		pack_u64(packer, heard[i]);
@@ -30,6 +32,7 @@ bool load_report_open(struct bytes bytes, struct load_report *report)
 	struct unpacker *rest = &report->shards;
 	unpack_init(rest, bytes);
 	const uint8_t format = unpack_u8(rest);
+	report->disk_full = (unpack_u8(rest) & NODE_FLAG_DISK_FULL) != 0;
 	const size_t heard_count = unpack_u16(rest);
 	unpack_init(&report->heard, unpack_raw(rest, heard_count * HEARD_SIZE));
 	return format == FORMAT && !rest->bad && (rest->size - rest->at) % SHARD_SIZE == 0;

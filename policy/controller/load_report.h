@@ -16,10 +16,11 @@ struct shard_load {
 
 /* A report is one header, then any number of shard loads. */
 size_t load_report_size(size_t heard_count, size_t shard_count);
-void load_report_begin(struct packer *packer, const uint64_t heard[], uint16_t heard_count);
+void load_report_begin(struct packer *packer, bool disk_full, const uint64_t heard[], uint16_t heard_count);
 void load_report_add(struct packer *packer, const struct shard_load *load);
 
 struct load_report {
+	bool disk_full; /* The sender has no room for another replica. */
 	struct unpacker heard, shards;
 };
 bool load_report_open(struct bytes bytes, struct load_report *report); /* False: malformed. Borrows the bytes. */

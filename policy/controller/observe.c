@@ -9,7 +9,7 @@ enum { BLOATED_COOLDOWNS = 12 }; /* A size that stays bloated for this long is t
 
 /* --- nodes --- */
 
-void controller_heard(struct controller *controller, uint64_t node, bool direct)
+static struct node_record *find_node(struct controller *controller, uint64_t node)
 {
 	uint32_t low = 0, high = controller->node_count;
 	while (low < high) {
@@ -19,11 +19,24 @@ void controller_heard(struct controller *controller, uint64_t node, bool direct)
 		else
 			high = middle;
 	}
-	if (low == controller->node_count || controller->nodes[low].id != node)
+	return low < controller->node_count && controller->nodes[low].id == node ? &controller->nodes[low] : NULL;
+}
+
+void controller_heard(struct controller *controller, uint64_t node, bool direct)
+{
+	struct node_record *record = find_node(controller, node);
+	if (!record)
 		return;
-	controller->nodes[low].silent_us = 0;
+	record->silent_us = 0;
 	if (direct)
-		controller->nodes[low].missed_us = 0;
+		record->missed_us = 0;
+}
+
+void controller_disk_reported(struct controller *controller, uint64_t node, bool full)
+{
+	struct node_record *record = find_node(controller, node);
+	if (record)
+		record->disk_full = full;
 }
 
 bool controller_reachable(const struct controller *controller, uint16_t node)

@@ -76,7 +76,8 @@ static bool may_colocate(const struct controller *controller, uint32_t at, const
 	const struct map_shard *shard = &controller->map->shards[at];
 	for (unsigned i = 0; i < other->wanted_count; i++) {
 		const uint16_t node = node_position(controller->map, other->wanted[i].node);
-		if (controller->totals[node].arriving >= controller->settings.moves)
+		if (controller->totals[node].arriving >= controller->settings.moves ||
+			controller->nodes[node].disk_full)
 			return false;
 	}
 	return controller->moves < CONTROLLER_MOVES_MAX &&

@@ -59,7 +59,7 @@ static struct buffer *make_report(struct node *node)
 			heard[heard_count++] = map->nodes[i].id;
 	}
 	pack_init(&packer, report->data, report->size);
-	load_report_begin(&packer, heard, heard_count);
+	load_report_begin(&packer, node_condition_active(node, CONDITION_DISK_FULL), heard, heard_count);
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 
@@ -87,6 +87,7 @@ static void take_report(struct node *node, uint64_t from, struct bytes body)
 		node->dropped++;
 		return;
 	}
+	controller_disk_reported(controller, from, report.disk_full);
 	controller_heard(controller, from, true);
 	while (load_report_next_heard(&report, &heard))
 		controller_heard(controller, heard, false);

@@ -25,6 +25,7 @@ struct model {
 	unsigned noise_percent;		       /* Of every measurement. */
 	uint64_t bloated_size;		       /* If not 0, every shard reports this size, as bloated. */
 	bool down[MODEL_NODES];		       /* By position in the map. */
+	bool full[MODEL_NODES];		       /* Disks, by position in the map. */
 	unsigned made[DECISION_KIND_LAST + 1]; /* Decisions, by kind. */
 	unsigned decisions, moving_max;
 	/* By position of the policy: running sums over equal slices of the hash space. */
@@ -136,8 +137,10 @@ static inline void model_report(struct model *model)
 {
 	const struct cluster_map *map = model->map;
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (!model->down[i])
-			controller_heard(model->controller, map->nodes[i].id, true);
+		if (model->down[i])
+			continue;
+		controller_heard(model->controller, map->nodes[i].id, true);
+		controller_disk_reported(model->controller, map->nodes[i].id, model->full[i]);
 	}
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		struct shard_load load = { .shard = map->shards[i].id, .leader = true };

@@ -359,6 +359,39 @@ static void test_a_blocked_change_suggests_a_pause(void **state)
 	model_free(model);
 }
 
+static void test_a_full_node_gets_no_replica(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 3, 1024 * MIB);
+	const unsigned full = model_add_node(model, 0, 'b');
+	model->full[full] = true;
+	assert_int_equal(model_run(model, HOUR), 0);
+	model->down[0] = true;
+	model_run(model, HOUR);
+	assert_true(is_dead(model, 0));
+	assert_true(is_empty(model, full));
+	model->full[full] = false;
+	model_run(model, 180);
+	assert_true(is_empty(model, 0));
+	model_free(model);
+}
+
+static void test_a_report_carries_the_disk_state(void **state)
+{
+	(void)state;
+	for (unsigned full = 0; full < 2; full++) {
+		const uint64_t heard = 7;
+		uint8_t data[32];
+		struct packer packer;
+		struct load_report report;
+		pack_init(&packer, data, sizeof(data));
+		load_report_begin(&packer, full == 1, &heard, 1);
+		assert_int_equal(packer.size, load_report_size(1, 0));
+		assert_true(load_report_open(bytes_of(data, packer.size), &report));
+		assert_int_equal(report.disk_full, full);
+	}
+}
+
 /* --- splits and merges --- */
 
 static void test_splits_then_merges_to_the_floor(void **state)
@@ -598,6 +631,8 @@ int main(void)
 		cmocka_unit_test(test_last_voter_is_not_the_dead_one),
 		cmocka_unit_test(test_a_recent_failure_is_not_evicted),
 		cmocka_unit_test(test_a_blocked_change_suggests_a_pause),
+		cmocka_unit_test(test_a_full_node_gets_no_replica),
+		cmocka_unit_test(test_a_report_carries_the_disk_state),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
 		cmocka_unit_test(test_halves_are_not_split_before_compaction),
 		cmocka_unit_test(test_hot_shard),
