@@ -198,7 +198,9 @@ static void advance(struct driver *driver, struct node_time time)
 	if (sealed(in)) {
 		in->poll_ns = time.now_ns + (uint64_t)ENGINE_POLL_MS * 1000000;
 		driver_flush_settle(driver, time);
-		if (!driver->failed && replace_possible(driver, &in->snapshot))
+		if (!driver->failed && replace_blocked_by_full_disk(driver))
+			transfer_fail(driver, in, STATUS_NO_SPACE); /* Deleting its files frees space. */
+		else if (!driver->failed && replace_possible(driver, &in->snapshot))
 			transfer_decided(driver, in, replace_begin(driver, &in->snapshot, time));
 	} else if (in->transfer != 0 && !in->writer_stale && in->written < in->received) {
 		write_next(driver, in);

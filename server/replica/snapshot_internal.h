@@ -100,6 +100,7 @@ enum replace_outcome {
 	REPLACE_REFUSED,
 };
 bool replace_possible(const struct driver *driver, const struct received_snapshot *snapshot);
+bool replace_blocked_by_full_disk(const struct driver *driver); /* The engine must be reopened first. */
 /* The snapshot stays the caller's, and must live until the outcome is known. */
 enum replace_outcome replace_begin(
 	struct driver *driver, const struct received_snapshot *snapshot, struct node_time time) MUST;

@@ -142,9 +142,15 @@ static enum replace_outcome replace_under_log(
 	return swap_start(driver, snapshot, true) ? REPLACE_PENDING : REPLACE_REFUSED;
 }
 
+/* A damaged engine is never reopened, so its replacement must not wait for that. */
+bool replace_blocked_by_full_disk(const struct driver *driver)
+{
+	return driver->flush.restore_due && !driver->reseed.running;
+}
+
 bool replace_possible(const struct driver *driver, const struct received_snapshot *snapshot)
 {
-	if (driver->flush.running || driver->erase.running || driver->flush.restore_due)
+	if (driver->flush.running || driver->erase.running || replace_blocked_by_full_disk(driver))
 		return false;
 	return !snapshot->install || engine_install_request(snapshot->install);
 }

@@ -222,6 +222,41 @@ static void an_install_waits_for_an_open_iterator(void **state)
 	assert_catches_up(1);
 }
 
+/* A flush has found the disk full, and an iterator keeps the engine from being reopened. */
+static void a_full_disk_fails_a_sealed_snapshot(void **state)
+{
+	(void)state;
+	struct engine_iter *iter;
+	struct bytes all = bytes_of(NULL, 0);
+	assert_int_equal(
+		engine_iter_open(driver_engine(driver_of(receiver)), ENGINE_SPACE_KEYS, all, all, &iter), STATUS_OK);
+	driver_of(receiver)->flush.restore_due = true;
+	resume_receiver();
+	for (unsigned i = 0; i < 2000 && totals_of(leader)->out.failed == 0; i++)
+		cluster_step(&cluster);
+	cluster.nodes[receiver].cut = true;
+	cluster_run(&cluster, 100);
+	const bool kept = driver_of(receiver)->snapshots.in != NULL;
+	engine_iter_close(iter);
+	assert_int_equal(totals_of(leader)->out.failed, 1);
+	assert_false(kept);
+	cluster.nodes[receiver].cut = false;
+	cluster_run(&cluster, 2000);
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+/* A flush that began before the damage was found has ended on a full disk. */
+static void a_damaged_engine_is_replaced_after_a_full_disk(void **state)
+{
+	(void)state;
+	driver_of(receiver)->reseed = (struct reseeding){ .running = true, .ask_ns = UINT64_MAX };
+	driver_of(receiver)->flush.restore_due = true;
+	resume_receiver();
+	cluster_run(&cluster, 2000);
+	assert_false(driver_of(receiver)->reseed.running);
+	assert_catches_up(1);
+}
+
 static void erasure_waits_for_a_snapshot_until_it_is_urgent(void **state)
 {
 	(void)state;
@@ -336,6 +371,8 @@ int main(void)
 		SNAPSHOT_TEST(a_slow_disk_neither_fails_the_transfer_nor_fills_memory),
 		SNAPSHOT_TEST(lost_chunks_are_sent_again),
 		SNAPSHOT_TEST(an_install_waits_for_an_open_iterator),
+		SNAPSHOT_TEST(a_full_disk_fails_a_sealed_snapshot),
+		SNAPSHOT_TEST(a_damaged_engine_is_replaced_after_a_full_disk),
 		SNAPSHOT_TEST(erasure_waits_for_a_snapshot_until_it_is_urgent),
 		SNAPSHOT_TEST(urgent_erasure_trims_the_retained_log),
 		SNAPSHOT_TEST(appends_wait_for_the_swap),
