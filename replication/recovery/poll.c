@@ -30,6 +30,18 @@ bool poll_has_answer(const struct recovery_poll *poll, uint64_t replica)
 	return at < poll->answer_count && !poll->answers[at].unchecked;
 }
 
+/* A learner may hold the last entry of a leader that lost its disk. No write depends on it, and no candidate could
+ * reach a floor that included it. */
+static struct log_position best_voter_log(const struct recovery_poll *poll)
+{
+	struct log_position best = { 0 };
+	for (uint32_t i = 0; i < poll->answer_count; i++)
+		if (membership_is_voter(&poll->roster, poll->answers[i].replica) &&
+			log_position_before(best, poll->answers[i].last))
+			best = poll->answers[i].last;
+	return best;
+}
+
 void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const struct message_recover_reply *reply)
 {
 	uint32_t at = find_answer(poll, replica);
@@ -40,12 +52,11 @@ void poll_add(struct recovery_poll *poll, uint64_t replica, uint64_t term, const
 		poll->answer_count++;
 	if (term > poll->term)
 		poll->term = term;
-	if (log_position_before(poll->floor, reply->last))
-		poll->floor = reply->last;
 	if (membership_valid(&reply->membership) && !log_position_before(reply->last, poll->roster_from)) {
 		poll->roster = reply->membership;
 		poll->roster_from = reply->last;
 	}
+	poll->floor = best_voter_log(poll);
 }
 
 /* Whether `members` alone could commit under one configuration of the roster, with its rule at the weakest. */

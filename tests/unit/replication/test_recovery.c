@@ -44,6 +44,22 @@ static void test_poll_follows_the_newest_membership(void **state)
 	assert_int_equal(poll.term, 5);
 }
 
+static void test_a_learner_sets_no_floor(void **state)
+{
+	struct membership members = voters("1234");
+	(void)state;
+	members.at[3].role_new = ROLE_LEARNER;
+	poll_begin(&poll, 7);
+	for (unsigned round = 0; round < 2; round++) {
+		poll_next_round(&poll);
+		assert_int_equal(answer(1, 0, true, members), POLL_WAITING);
+		assert_int_equal(answer(4, 19, false, members), POLL_WAITING);
+		assert_int_equal(answer(2, 17, false, members), POLL_PARTIAL);
+		assert_int_equal(answer(3, 18, false, members), POLL_COMPLETE);
+		assert_int_equal(poll.floor.index, 18);
+	}
+}
+
 static void test_poll_ignores_another_round(void **state)
 {
 	(void)state;
@@ -163,6 +179,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_poll_follows_the_newest_membership),
+		cmocka_unit_test(test_a_learner_sets_no_floor),
 		cmocka_unit_test(test_poll_ignores_another_round),
 		cmocka_unit_test(test_poll_knows_when_a_quorum_is_lost),
 		cmocka_unit_test(test_poll_knows_when_only_a_witness_is_ahead),
