@@ -44,6 +44,16 @@ static void add(struct totals *totals, const struct world *world)
 	totals->digest = world->digest;
 }
 
+/* A node that crashed after meta admitted it, and before it heard so, asks again as the daemon does. */
+static void repeat_unanswered_joins(struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	for (unsigned i = 0; map != NULL && i < world->node_count; i++)
+		if (world->nodes[i].id == 0 && map_node_by_place(map, world->nodes[i].who.place.text) != NULL)
+			found_joins(world);
+}
+
 /* After healing: new operations succeed, replicas become equal. */
 static void heal_and_check(struct world *world)
 {
@@ -76,6 +86,8 @@ static void heal_and_check(struct world *world)
 									: "replicas do not become equal after healing");
 			return;
 		}
+		if (!drains_done(world))
+			repeat_unanswered_joins(world);
 		if (!world_run_until(world, world->now_ns + WORLD_SECOND / 2))
 			return;
 	}
