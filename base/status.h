@@ -34,7 +34,8 @@
 	X(NO_SPACE, 44, "the disk is full", true, false)                                                               \
 	X(DENIED, 45, "denied", false, false)                                                                          \
 	X(UNSUPPORTED, 46, "not supported", false, false)                                                              \
-	X(END, 47, "no more", false, false)
+	X(END, 47, "no more", false, false)                                                                            \
+	X(NOT_HOME, 48, "the subject is not served by this shard", true, false)
 
 enum status {
 #define X(name, number, text, retryable, maybe) STATUS_##name = number,

@@ -88,6 +88,8 @@ typedef struct {
 	/* put, cas, delete, txn, of a program that writes for others: their place. Refuse unless write_from allows it
 	 * too, by the very rules under which the write is sent. It only narrows what the certificate may. */
 	const char *written_for;
+	/* put, cas, txn: the policy that becomes the home of the key's subject if it has none yet. */
+	const char *home;
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 
@@ -96,7 +98,7 @@ typedef struct {
 /* clang-format off */
 #if defined(__cplusplus) && __cplusplus >= 201103L
 #define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
-#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #else
 #define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
 #define DOM_OPTIONS { .size = sizeof(dom_options) }
@@ -155,6 +157,41 @@ DOM_MUST dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options);
 DOM_API void dom_txn_free(dom_txn *txn); /* instead of dom_txn_commit: nothing happens */
 /* One transaction may write both, by the newest map that the client has. Any thread. */
 DOM_API bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b);
+
+/* Subjects. Under a subject binding, each subject (such as "cust/42") has one home policy that stores all its keys.
+ * `subject` is its name or any of its keys; DOM_INVALID if no subject binding covers it. DOM_NOT_FOUND: it has no home.
+ *
+ * After each of these calls, dom_call_home and dom_call_subject_state describe the subject. */
+enum dom_subject_state {
+	DOM_SUBJECT_NONE = 0,
+	DOM_SUBJECT_SETTLED = 1,
+	DOM_SUBJECT_MOVING = 2,
+	DOM_SUBJECT_ERASING = 3
+};
+typedef struct {
+	dom_bytes subject;
+	const char *policy;
+} dom_subject_home;
+
+/* Gives a subject its first home. DOM_OK also if it has that home already; DOM_CONFLICT if it has another. */
+DOM_MUST dom_call *dom_subject_set(
+	dom_client *client, dom_bytes subject, const char *policy, const dom_options *options);
+/* The same for up to 10,000 subjects, in batches. If the call is DOM_OK, dom_call_row_status has each row's result. */
+DOM_MUST dom_call *dom_subject_set_many(
+	dom_client *client, const dom_subject_home *rows, size_t count, const dom_options *options);
+DOM_MUST dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options);
+/* These two end once the job is durably queued, and the cluster finishes it without the caller. Repeating a call is
+ * harmless. DOM_CONFLICT: another move or an erasure is in progress. */
+DOM_MUST dom_call *dom_subject_move(
+	dom_client *client, dom_bytes subject, const char *policy, const dom_options *options);
+DOM_MUST dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options);
+/* Ends when no move or erasure is in progress and the former home has deleted its keys, or with DOM_TIMED_OUT. After an
+ * erasure the result is DOM_OK with DOM_SUBJECT_NONE. */
+DOM_MUST dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options);
+DOM_API const char *dom_call_home(const dom_call *call, size_t row); /* A policy's name; "" if there is none. */
+DOM_API const char *dom_call_destination(const dom_call *call);	     /* Of a move in progress; otherwise "". */
+DOM_API enum dom_subject_state dom_call_subject_state(const dom_call *call);
+DOM_API enum dom_status dom_call_row_status(const dom_call *call, size_t row);
 
 /* Watches: what happens to the keys with a prefix, told by any replica that may be read from here.
  *

@@ -118,13 +118,20 @@ struct map_node {
 	bool away;		   /* only while a change is applied that says so; of no map that anybody sees */
 	struct ledger_head ledger; /* the newest that it told; not a rule, so the epoch does not move with it */
 };
+enum subject_kind { SUBJECT_NONE, SUBJECT_BY_SEGMENT, SUBJECT_BY_TAG, SUBJECT_BY_KEY };
+enum { SUBJECT_HOMES_MAX = 32 };
 struct map_binding {
-	uint64_t policy;
+	uint64_t policy; /* 0 in a subject binding, so that code unaware of subjects refuses its keys. */
 	bool exact;
 	struct hash128 hash;  /* exact: keyed hash of the key */
 	uint16_t prefix_size; /* else: the prefix */
 	uint8_t prefix[BINDING_PREFIX_MAX];
 	uint64_t pending_operation; /* not 0: an operation decides on it; writes to its keys are refused meanwhile */
+	uint8_t subject;	    /* enum subject_kind. The fields below apply only if it is not SUBJECT_NONE. */
+	uint8_t among_count;
+	uint64_t among[SUBJECT_HOMES_MAX]; /* IDs of the policies that a subject may have as its home. */
+	uint64_t default_home;		   /* One of `among`, or 0. */
+	uint64_t directory;		   /* ID of the policy that stores the directory entries. */
 };
 struct map_replica {
 	uint64_t replica, node;

@@ -303,11 +303,21 @@ enum operation {
 	 * something; 0: from now on, which is answered at once. Any replica. OK: rows, and in `index` behind what to
 	 * ask next. END: behind `index` likewise, but not all can be told of what was before. */
 	OPERATION_CHANGES = 8,
+	/* Level 2. Queues a job for the subject named by `key`: a move to the policy with ID `version`, or an erasure
+	 * if that is 0. It is a write without a session. CONFLICT: the subject has a different job. */
+	OPERATION_SUBJECT_JOB = 9,
 };
 enum read_level { READ_STRONG = 1, READ_SESSION = 2, READ_BOUNDED = 3, READ_NEAREST = 4 };
 /* Lives and ends of values. Versions have 52 bits of us, so a life after any of them does not overflow. */
 #define LIFE_US_MAX   ((uint64_t)1 << 62)
 #define LIFE_FOR_EVER UINT64_MAX
+/* What a client expects of the marker of a request's subject. Level 2; omitted from the wire when `id` is 0.
+ * A mismatch is answered with NOT_HOME, whose one row has the marker as its value; there is no row without a marker. */
+struct request_subject {
+	uint64_t id;
+	uint32_t generation;
+	uint64_t claim_until_us; /* A write may create the marker before this Unix time; 0: it may not. */
+};
 struct message_request {
 	uint8_t operation;     /* enum operation */
 	uint8_t level;	       /* enum read_level, for reads */
@@ -330,6 +340,7 @@ struct message_request {
 	struct bytes after;  /* SCAN: resume behind this key */
 	struct bytes value;
 	struct trace_context trace; /* none: not on the wire */
+	struct request_subject subject;
 };
 #define ROW_GONE UINT64_MAX
 struct reply_row {
