@@ -159,10 +159,42 @@ static enum status take(struct driver *driver, const struct entry *entry, struct
 	return status;
 }
 
+/* The peer does not have the first missing entry, usually because it has applied and trimmed it. Waiting cannot help,
+ * so the entry is made unnecessary. */
+static void bypass_lost_entry(struct driver *driver, uint64_t peer, struct node_time time)
+{
+	const uint64_t index = driver->missing[0].index;
+
+	if (index <= driver->applied) {
+		/* Followers that still need it get a snapshot once it is trimmed here. */
+		if (driver->reseed.running || driver_replacing_engine(driver))
+			return;
+		if (index <= engine_flushed(driver->engine)) {
+			driver_log_trim_to(driver, index, 0, time);
+			return;
+		}
+		driver->flush_due = true;
+		driver_flush_when_due(driver, time);
+	} else if (driver->leads) {
+		driver_transfer(driver, peer, time); /* Only a follower can be sent a snapshot. */
+	} else if (peer == driver->leader) {
+		struct message request = { .kind = MESSAGE_REPAIR, /* Entry 0 requests a snapshot. */
+			.group = driver->options.group,
+			.from = driver->options.replica,
+			.to = peer,
+			.term = group_status(driver->group, time.now_ns).term };
+		driver_send(driver, peer, &request);
+	}
+}
+
 void driver_repair_received(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_append *reply = &message->repair_reply;
 	uint32_t before = driver->missing_count;
+	if (before > 0 && reply->last < reply->first && reply->first == driver->missing[0].index) {
+		bypass_lost_entry(driver, message->from, time);
+		return;
+	}
 	for (uint64_t index = reply->first; reply->entries && index <= reply->last && !driver->failed; index++) {
 		size_t at = (size_t)(index - reply->first);
 		if (at >= APPEND_ENTRIES_MAX || reply->entries[at].index != index)
