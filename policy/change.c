@@ -101,13 +101,24 @@ static void node_decode(struct unpacker *unpacker, struct map_node *node)
 		unpacker->bad = true;
 }
 
+void change_binding_set_key(struct change_binding *binding, const struct cluster_map *map, struct bytes key)
+{
+	binding->exact = true;
+	binding->hash = hash_keyed(key, map->hash_secret);
+	if (map_feature(map, FEATURE_PREFIX_FILTER))
+		binding->filter = prefix_filter_of(key, map->hash_secret);
+}
+
 static void binding_encode(const struct change_binding *binding, struct packer *packer)
 {
 	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
-	pack_u8(packer, binding->exact ? 1 : 0);
+	assert(binding->exact || !binding->filter.present);
+	pack_u8(packer, binding->filter.present ? BINDING_EXACT_FILTERED : binding->exact);
 	if (binding->exact) {
 		pack_u64(packer, binding->hash.high);
 		pack_u64(packer, binding->hash.low);
+		if (binding->filter.present)
+			prefix_filter_encode(&binding->filter, packer);
 	} else {
 		pack_bytes(packer, bytes_of(binding->prefix, binding->prefix_size));
 	}
@@ -119,12 +130,14 @@ static void binding_decode(struct unpacker *unpacker, struct change_binding *bin
 {
 	uint8_t exact = unpack_u8(unpacker);
 	memset(binding, 0, sizeof(*binding));
-	if (exact > 1)
+	if (exact > BINDING_EXACT_FILTERED)
 		unpacker->bad = true;
-	binding->exact = exact == 1;
+	binding->exact = exact != 0;
 	if (binding->exact) {
 		binding->hash.high = unpack_u64(unpacker);
 		binding->hash.low = unpack_u64(unpacker);
+		if (exact == BINDING_EXACT_FILTERED)
+			prefix_filter_decode(unpacker, &binding->filter);
 	} else {
 		struct bytes prefix = unpack_bytes(unpacker, BINDING_PREFIX_MAX);
 		binding->prefix_size = (uint16_t)prefix.size;

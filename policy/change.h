@@ -61,7 +61,11 @@ struct change_binding {
 	uint8_t prefix[BINDING_PREFIX_MAX];
 	char policy[POLICY_NAME_MAX]; /* by name: of the file or of the map */
 	uint32_t line;		      /* in the file; for flaws */
+	struct prefix_filter filter;  /* Of an exact binding; needs FEATURE_PREFIX_FILTER. */
 };
+/* Makes it the exact binding of `key`, in the form that the map's feature level allows. */
+void change_binding_set_key(struct change_binding *binding, const struct cluster_map *map, struct bytes key);
+
 struct change {
 	uint8_t kind;	/* enum change_kind */
 	bool dry_run;	/* check and answer, change nothing */

@@ -524,9 +524,11 @@ unsigned map_policies_under(const struct cluster_map *map, struct bytes prefix, 
 	const struct map_binding *own = closest(map, prefix, BINDING_PREFIX_IN_FORCE);
 	if (own && !insert_policy(policies, &count, max, own->policy))
 		return max + 1;
+	const struct prefix_probe probe = prefix_probe_of(prefix, map->hash_secret);
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
-		bool below = binding->exact || bytes_starts_with(prefix_of(binding), prefix);
+		bool below = binding->exact ? prefix_filter_matches(&binding->filter, &probe)
+					    : bytes_starts_with(prefix_of(binding), prefix);
 		if (!below || !map_binding_in_force(map, binding))
 			continue;
 		if (!insert_policy(policies, &count, max, binding->policy))

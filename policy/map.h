@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "policy/controller/state.h"
 #include "policy/ledger_record.h"
+#include "policy/prefix_filter.h"
 #include "policy/rules.h"
 
 enum {
@@ -126,8 +127,9 @@ struct map_binding {
 	struct hash128 hash;  /* exact: keyed hash of the key */
 	uint16_t prefix_size; /* else: the prefix */
 	uint8_t prefix[BINDING_PREFIX_MAX];
-	uint64_t pending_operation; /* not 0: an operation decides on it; writes to its keys are refused meanwhile */
-	uint8_t subject;	    /* enum subject_kind. The fields below apply only if it is not SUBJECT_NONE. */
+	uint64_t pending_operation;  /* not 0: an operation decides on it; writes to its keys are refused meanwhile */
+	struct prefix_filter filter; /* Of an exact binding: which prefixes its key may have. */
+	uint8_t subject;	     /* enum subject_kind. The fields below apply only if it is not SUBJECT_NONE. */
 	uint8_t among_count;
 	uint64_t among[SUBJECT_HOMES_MAX]; /* IDs of the policies that a subject may have as its home. */
 	uint64_t default_home;		   /* One of `among`, or 0. */
@@ -446,7 +448,8 @@ uint64_t map_switches(const struct cluster_map *map);
 /* ... and it knows all that came after the operation with this id (0: all). Ended ones make room for others. */
 bool map_operations_since(const struct cluster_map *map, uint64_t operation);
 /* Policies whose bindings in force can hold a key with this prefix: the binding of the prefix itself, all below it, and
- * every exact one (whose key is not known). In order of id; the count, or max + 1 when there are more than max. */
+ * each exact one whose filter matches. In order of id; the count, or max + 1 when there are more than max. Scans and
+ * watches on every port choose their policies here. */
 unsigned map_policies_under(const struct cluster_map *map, struct bytes prefix, uint64_t *policies, unsigned max);
 
 #endif

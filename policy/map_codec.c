@@ -174,28 +174,35 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 	node->state = unpack_bounded(unpacker, NODE_ACTIVE, NODE_GONE);
 }
 
-static void binding_encode(const struct map_binding *binding, struct packer *packer)
+static void binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
 {
+	const bool filtered = binding->filter.present && map_feature(map, FEATURE_PREFIX_FILTER);
 	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
 	pack_u64(packer, binding->policy);
 	pack_u64(packer, binding->pending_operation);
-	pack_u8(packer, binding->exact);
+	pack_u8(packer, filtered ? BINDING_EXACT_FILTERED : binding->exact);
 	if (binding->exact) {
 		pack_u64(packer, binding->hash.high);
 		pack_u64(packer, binding->hash.low);
+		if (filtered)
+			prefix_filter_encode(&binding->filter, packer);
 	} else {
 		pack_bytes(packer, bytes_of(binding->prefix, binding->prefix_size));
 	}
 }
 
-static void binding_decode(struct unpacker *unpacker, struct map_binding *binding)
+static void binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding)
 {
 	binding->policy = unpack_u64(unpacker);
 	binding->pending_operation = unpack_u64(unpacker);
-	binding->exact = unpack_flag(unpacker);
+	const uint8_t kind =
+		unpack_bounded(unpacker, 0, map_feature(map, FEATURE_PREFIX_FILTER) ? BINDING_EXACT_FILTERED : 1);
+	binding->exact = kind != 0;
 	if (binding->exact) {
 		binding->hash.high = unpack_u64(unpacker);
 		binding->hash.low = unpack_u64(unpacker);
+		if (kind == BINDING_EXACT_FILTERED)
+			prefix_filter_decode(unpacker, &binding->filter);
 		return;
 	}
 	struct bytes prefix = unpack_bytes(unpacker, sizeof(binding->prefix));
@@ -608,7 +615,7 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		pack_u64(packer, map->policies[i].changed_us);
 	ENCODE_SECTION(map->version_count, false, version_encode(map, &map->versions[i], packer));
-	ENCODE_SECTION(map->binding_count, false, binding_encode(&map->bindings[i], packer));
+	ENCODE_SECTION(map->binding_count, false, binding_encode(map, &map->bindings[i], packer));
 	ENCODE_SECTION(map->shard_count, false, shard_encode(&map->shards[i], compact, packer));
 	ENCODE_SECTION(map->operation_count, false, operation_encode(map, &map->operations[i], packer));
 	/* Fields added here form the last piece. */
@@ -699,7 +706,7 @@ static void rules_decode(struct unpacker *unpacker, struct cluster_map *map, boo
 	count = unpack_count(unpacker, map->binding_max, too_large);
 	for (uint32_t i = 0; !unpacker->bad && i < count; map->binding_count = ++i) {
 		map->bindings[i] = (struct map_binding){ 0 };
-		binding_decode(unpacker, &map->bindings[i]);
+		binding_decode(unpacker, map, &map->bindings[i]);
 		if (i > 0 && map_binding_compare(&map->bindings[i - 1], &map->bindings[i]) >= 0)
 			unpacker->bad = true;
 	}

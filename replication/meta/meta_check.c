@@ -519,6 +519,8 @@ static void mix_binding(struct digest *digest, const struct map_binding *binding
 	if (binding->exact) {
 		mix_u64(digest, binding->hash.high);
 		mix_u64(digest, binding->hash.low);
+		if (binding->filter.present)
+			mix(digest, binding->filter.words, sizeof(binding->filter.words));
 	} else {
 		mix_u64(digest, binding->prefix_size);
 		mix(digest, binding->prefix, binding->prefix_size);

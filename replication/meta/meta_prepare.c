@@ -32,9 +32,17 @@ static bool check_new_region(const struct cluster_map *map, const struct map_reg
 	return true;
 }
 
+/* A level 1 replica could not decode a prefix filter. */
+static void drop_unsupported_filters(const struct cluster_map *map, struct change *change)
+{
+	for (uint32_t i = 0; !map_feature(map, FEATURE_PREFIX_FILTER) && i < change->binding_count; i++)
+		change->bindings[i].filter = (struct prefix_filter){ 0 };
+}
+
 bool meta_prepare(const struct cluster_map *map, struct change *change, struct meta_result *result)
 {
 	*result = (struct meta_result){ .epoch = map->epoch };
+	drop_unsupported_filters(map, change);
 	switch (change->kind) {
 	case CHANGE_APPLY:
 		resolve_names(map, change);

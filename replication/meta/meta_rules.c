@@ -792,6 +792,18 @@ static void commit_bindings(struct trial *trial)
 	}
 }
 
+/* Also for bindings that are otherwise unchanged: that is how one made at level 1 gets its filter. */
+static void commit_filters(const struct trial *trial)
+{
+	struct cluster_map *map = trial->map;
+	for (uint32_t i = 0; map_feature(map, FEATURE_PREFIX_FILTER) && i < trial->change->binding_count; i++) {
+		const struct change_binding *from = &trial->change->bindings[i];
+		const struct map_binding *binding = from->filter.present ? map_binding_by_hash(map, from->hash) : NULL;
+		if (binding)
+			map->bindings[binding - map->bindings].filter = from->filter;
+	}
+}
+
 /* While keys move, every node must find the same of where each goes. */
 static bool judge_moves(const struct trial *trial)
 {
@@ -862,6 +874,7 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	/* A target that is new in this change has an id from here on, and still holds no key. */
 	commit_policies(&trial);
 	commit_bindings(&trial);
+	commit_filters(&trial);
 	return true;
 }
 

@@ -200,8 +200,7 @@ void faults_rebind(struct world *world)
 			node = world->nodes[i].node != NULL ? &world->nodes[i] : node;
 		if (node->node == NULL)
 			return;
-		binding.exact = true;
-		binding.hash = hash_keyed(bytes_text(text), node_map(node->node)->hash_secret);
+		change_binding_set_key(&binding, node_map(node->node), bytes_text(text));
 	} else {
 		binding.prefix_size = (uint16_t)strlen(text);
 		memcpy(binding.prefix, text, binding.prefix_size);

@@ -71,9 +71,8 @@ static int name_binding(
 	const struct session *session, const struct owned_bytes *bytes, bool exact, struct change_binding *binding)
 {
 	memset(binding, 0, sizeof(*binding));
-	binding->exact = exact;
 	if (exact) {
-		binding->hash = hash_keyed(owned(bytes), session->map->hash_secret);
+		change_binding_set_key(binding, session->map, owned(bytes));
 		return EXIT_OK;
 	}
 	if (bytes->size > BINDING_PREFIX_MAX)

@@ -296,11 +296,10 @@ static struct change_binding *hashed_bindings(const struct policy_file *file, co
 	for (uint32_t i = 0; i < file->binding_count; i++) {
 		const struct binding_text *text = &file->bindings[i];
 
-		bindings[i].exact = text->exact;
 		bindings[i].line = text->line;
 		memcpy(bindings[i].policy, text->policy, sizeof(bindings[i].policy));
 		if (text->exact) {
-			bindings[i].hash = hash_keyed(bytes_of(text->bytes, text->size), map->hash_secret);
+			change_binding_set_key(&bindings[i], map, bytes_of(text->bytes, text->size));
 		} else {
 			bindings[i].prefix_size = (uint16_t)text->size;
 			if (text->size > 0)

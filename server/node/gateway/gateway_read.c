@@ -157,15 +157,26 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 	reply_value(node, hosted, pending->connection, &reply, &stored);
 }
 
+static bool fenced_key_may_have_prefix(const struct cluster_map *map, const struct command *fence, struct bytes prefix)
+{
+	const struct map_binding *binding =
+		map_binding_by_hash(map, (struct hash128){ .high = fence->exact_hash[0], .low = fence->exact_hash[1] });
+	const struct prefix_probe probe = prefix_probe_of(prefix, map->hash_secret);
+
+	return binding == NULL || prefix_filter_matches(&binding->filter, &probe);
+}
+
 /* The key, or with `scan` anything under it. */
 static bool fence_covers(const struct node *node, const struct command *fence, struct bytes key, bool scan)
 {
 	if (fence->range)
 		return scan || hash_within(hash_key(key), fence->hash_first, fence->hash_last);
+	if (fence->exact && scan)
+		return fenced_key_may_have_prefix(node_map_in_force(node), fence, key);
 	if (fence->exact) {
 		struct hash128 hash = hash_keyed(key, node_map_in_force(node)->hash_secret);
 
-		return scan || (hash.high == fence->exact_hash[0] && hash.low == fence->exact_hash[1]);
+		return hash.high == fence->exact_hash[0] && hash.low == fence->exact_hash[1];
 	}
 	return bytes_starts_with(key, fence->key) || (scan && bytes_starts_with(fence->key, key));
 }
@@ -194,7 +205,9 @@ static enum status judge_fences(const struct node *node, const struct hosted *ho
 		if (pending->kind == PENDING_READ || pending->map_epoch < node_map_in_force(node)->epoch)
 			return STATUS_STALE_MAP;
 	}
-	return STATUS_OK;
+	/* A fence is lifted if some of its keys stay here. A scan planned before the switch would miss the others. */
+	return pending->kind == PENDING_SCAN && pending->map_epoch < node->switched_epoch ? STATUS_STALE_MAP
+											  : STATUS_OK;
 }
 
 /* Whoever scans by a map in which the shard has other hashes asks too many shards, or too few. */
