@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/subject_binding.h"
+
 enum { CHANGE_FORMAT = 8, FLAG_DRY_RUN = 1 };
 static_assert(sizeof(double) == sizeof(uint64_t), "coordinates travel as the bits of a double");
 
@@ -113,7 +115,10 @@ static void binding_encode(const struct change_binding *binding, struct packer *
 {
 	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
 	assert(binding->exact || !binding->filter.present);
-	pack_u8(packer, binding->filter.present ? BINDING_EXACT_FILTERED : binding->exact);
+	if (binding->subject != SUBJECT_NONE)
+		pack_u8(packer, BINDING_SUBJECT);
+	else
+		pack_u8(packer, binding->filter.present ? BINDING_EXACT_FILTERED : binding->exact);
 	if (binding->exact) {
 		pack_u64(packer, binding->hash.high);
 		pack_u64(packer, binding->hash.low);
@@ -122,6 +127,8 @@ static void binding_encode(const struct change_binding *binding, struct packer *
 	} else {
 		pack_bytes(packer, bytes_of(binding->prefix, binding->prefix_size));
 	}
+	if (binding->subject != SUBJECT_NONE)
+		change_subject_encode(binding, packer);
 	pack_text(packer, binding->policy);
 	pack_u32(packer, binding->line);
 }
@@ -130,9 +137,9 @@ static void binding_decode(struct unpacker *unpacker, struct change_binding *bin
 {
 	uint8_t exact = unpack_u8(unpacker);
 	memset(binding, 0, sizeof(*binding));
-	if (exact > BINDING_EXACT_FILTERED)
+	if (exact > BINDING_SUBJECT)
 		unpacker->bad = true;
-	binding->exact = exact != 0;
+	binding->exact = exact != 0 && exact != BINDING_SUBJECT;
 	if (binding->exact) {
 		binding->hash.high = unpack_u64(unpacker);
 		binding->hash.low = unpack_u64(unpacker);
@@ -144,6 +151,8 @@ static void binding_decode(struct unpacker *unpacker, struct change_binding *bin
 		if (prefix.size > 0)
 			memcpy(binding->prefix, prefix.data, prefix.size);
 	}
+	if (exact == BINDING_SUBJECT)
+		change_subject_decode(unpacker, binding);
 	unpack_text(unpacker, binding->policy, sizeof(binding->policy));
 	binding->line = unpack_u32(unpacker);
 }

@@ -62,6 +62,10 @@ struct change_binding {
 	char policy[POLICY_NAME_MAX]; /* by name: of the file or of the map */
 	uint32_t line;		      /* in the file; for flaws */
 	struct prefix_filter filter;  /* Of an exact binding; needs FEATURE_PREFIX_FILTER. */
+	/* A subject binding, which needs FEATURE_SUBJECTS. `policy` names its directory. */
+	uint8_t subject;      /* enum subject_kind */
+	uint8_t default_home; /* Position in `among`, from 1; 0 if there is no default. */
+	struct bytes among;   /* Policy names separated by commas. Borrowed. */
 };
 /* Makes it the exact binding of `key`, in the form that the map's feature level allows. */
 void change_binding_set_key(struct change_binding *binding, const struct cluster_map *map, struct bytes key);

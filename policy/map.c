@@ -7,6 +7,9 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/subject.h"
+#include "policy/subject_binding.h"
+
 const struct map_limits map_limits_default = {
 	.regions = MAP_REGIONS_MAX,
 	.nodes = MAP_NODES_MAX,
@@ -360,7 +363,7 @@ const struct map_shard *map_shards_of(const struct cluster_map *map, uint64_t po
 
 const struct map_shard *map_shard_of(const struct cluster_map *map, uint64_t policy, struct bytes key)
 {
-	uint64_t hash = hash_key(key);
+	uint64_t hash = map_key_hash(map, key);
 	uint32_t first = 0; /* of those beyond (policy, hash) */
 	for (uint32_t end = map->shard_count; first < end;) {
 		uint32_t middle = first + (end - first) / 2;
@@ -458,19 +461,8 @@ const struct map_binding *map_binding_by_hash(const struct cluster_map *map, str
 	return NULL;
 }
 
-enum binding_wanted { BINDING_IN_FORCE, BINDING_PENDING, BINDING_PREFIX_IN_FORCE };
-
-/* The closest binding that covers the key and is in force; or, with BINDING_PENDING, the closest of all if that one is
- * pending. */
-static const struct map_binding *closest(const struct cluster_map *map, struct bytes key, enum binding_wanted wanted)
+static const struct map_binding *closest_prefix(const struct cluster_map *map, struct bytes key, bool any)
 {
-	bool any = wanted == BINDING_PENDING;
-	bool exact_exist = map->binding_count > 0 && map->bindings[0].exact;
-	if (exact_exist && wanted != BINDING_PREFIX_IN_FORCE) {
-		const struct map_binding *binding = map_binding_by_hash(map, hash_keyed(key, map->hash_secret));
-		if (binding && (any || map_binding_in_force(map, binding)))
-			return binding;
-	}
 	size_t size = key.size;
 	uint32_t first = first_no_longer(map, 0, size);
 	while (first < map->binding_count) {
@@ -483,6 +475,25 @@ static const struct map_binding *closest(const struct cluster_map *map, struct b
 		first = end;
 	}
 	return NULL;
+}
+
+enum binding_wanted { BINDING_IN_FORCE, BINDING_PENDING, BINDING_PREFIX_IN_FORCE };
+
+/* The closest binding that covers the key and is in force; or, with BINDING_PENDING, the closest of all if that one is
+ * pending. */
+static const struct map_binding *closest(const struct cluster_map *map, struct bytes key, enum binding_wanted wanted)
+{
+	bool any = wanted == BINDING_PENDING;
+	bool exact_exist = map->binding_count > 0 && map->bindings[0].exact;
+	if (exact_exist && wanted != BINDING_PREFIX_IN_FORCE) {
+		const struct map_binding *binding = map_binding_by_hash(map, hash_keyed(key, map->hash_secret));
+		if (binding && (any || map_binding_in_force(map, binding))) {
+			/* Meta cannot see an exact key, so it cannot refuse one that belongs to a subject. */
+			const struct map_binding *outer = closest_prefix(map, key, false);
+			return outer && outer->subject != SUBJECT_NONE ? outer : binding;
+		}
+	}
+	return closest_prefix(map, key, any);
 }
 
 const struct map_binding *map_binding_of(const struct cluster_map *map, struct bytes key)
@@ -517,13 +528,25 @@ static bool insert_policy(uint64_t *policies, unsigned *count, unsigned max, uin
 	return true;
 }
 
+static bool insert_homes(uint64_t *policies, unsigned *count, unsigned max, const struct map_binding *binding)
+{
+	unsigned home_count;
+	const uint64_t *homes = binding_homes(binding, &home_count);
+	for (unsigned i = 0; i < home_count; i++)
+		if (!insert_policy(policies, count, max, homes[i]))
+			return false;
+	return true;
+}
+
 unsigned map_policies_under(const struct cluster_map *map, struct bytes prefix, uint64_t *policies, unsigned max)
 {
 	assert(policies || max == 0);
 	unsigned count = 0;
 	const struct map_binding *own = closest(map, prefix, BINDING_PREFIX_IN_FORCE);
-	if (own && !insert_policy(policies, &count, max, own->policy))
+	if (own && !insert_homes(policies, &count, max, own))
 		return max + 1;
+	if (own && own->subject != SUBJECT_NONE)
+		return count; /* No other binding applies inside it. */
 	const struct prefix_probe probe = prefix_probe_of(prefix, map->hash_secret);
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
@@ -531,7 +554,7 @@ unsigned map_policies_under(const struct cluster_map *map, struct bytes prefix, 
 					    : bytes_starts_with(prefix_of(binding), prefix);
 		if (!below || !map_binding_in_force(map, binding))
 			continue;
-		if (!insert_policy(policies, &count, max, binding->policy))
+		if (!insert_homes(policies, &count, max, binding))
 			return max + 1;
 	}
 	assert(count <= max);

@@ -365,7 +365,7 @@ const struct map_replica *map_replica_on(const struct map_replica replicas[], un
 /* The order of bindings[]: exact ones first, by hash; then prefixes, the longest first, equally long ones by bytes. */
 int map_binding_compare(const struct map_binding *a, const struct map_binding *b);
 /* Longest match among the bindings in force: an exact one, else the longest prefix. NULL: no binding covers the key,
- * which is refused. What is in force says map_binding_in_force. */
+ * which is refused. What is in force says map_binding_in_force. A subject binding overrides exact ones. */
 const struct map_binding *map_binding_of(const struct cluster_map *map, struct bytes key);
 /* The closest binding of the key, if an operation decides on it: writes of the key are refused meanwhile. Or NULL. */
 const struct map_binding *map_binding_pending_of(const struct cluster_map *map, struct bytes key);

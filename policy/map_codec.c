@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "policy/map_delta.h"
+#include "policy/subject_binding.h"
 
 static void pack_double(struct packer *packer, double value)
 {
@@ -177,10 +178,12 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 static void binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
 {
 	const bool filtered = binding->filter.present && map_feature(map, FEATURE_PREFIX_FILTER);
+	/* A level 1 client sees a prefix bound to policy 0, and refuses its keys. */
+	const bool subject = binding->subject != SUBJECT_NONE && map_feature(map, FEATURE_SUBJECTS);
 	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
 	pack_u64(packer, binding->policy);
 	pack_u64(packer, binding->pending_operation);
-	pack_u8(packer, filtered ? BINDING_EXACT_FILTERED : binding->exact);
+	pack_u8(packer, subject ? BINDING_SUBJECT : filtered ? BINDING_EXACT_FILTERED : binding->exact);
 	if (binding->exact) {
 		pack_u64(packer, binding->hash.high);
 		pack_u64(packer, binding->hash.low);
@@ -189,15 +192,16 @@ static void binding_encode(const struct cluster_map *map, const struct map_bindi
 	} else {
 		pack_bytes(packer, bytes_of(binding->prefix, binding->prefix_size));
 	}
+	if (subject)
+		map_subject_encode(binding, packer);
 }
 
 static void binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding)
 {
 	binding->policy = unpack_u64(unpacker);
 	binding->pending_operation = unpack_u64(unpacker);
-	const uint8_t kind =
-		unpack_bounded(unpacker, 0, map_feature(map, FEATURE_PREFIX_FILTER) ? BINDING_EXACT_FILTERED : 1);
-	binding->exact = kind != 0;
+	const uint8_t kind = unpack_bounded(unpacker, 0, map_feature(map, FEATURE_SUBJECTS) ? BINDING_SUBJECT : 1);
+	binding->exact = kind != 0 && kind != BINDING_SUBJECT;
 	if (binding->exact) {
 		binding->hash.high = unpack_u64(unpacker);
 		binding->hash.low = unpack_u64(unpacker);
@@ -209,6 +213,8 @@ static void binding_decode(struct unpacker *unpacker, const struct cluster_map *
 	binding->prefix_size = (uint16_t)prefix.size;
 	if (prefix.size > 0)
 		memcpy(binding->prefix, prefix.data, prefix.size);
+	if (kind == BINDING_SUBJECT)
+		map_subject_decode(unpacker, binding);
 }
 
 /* Shards are most of a large map, so from level 2 on they are `compact`: numbers are LEB128 varints, `wanted` is

@@ -3,6 +3,9 @@
 
 #include <assert.h>
 
+#include "policy/subject.h"
+#include "policy/subject_binding.h"
+
 const struct map_operation *map_operation_find(const struct cluster_map *map, uint64_t id)
 {
 	assert(map->operation_count <= map->operation_max);
@@ -40,7 +43,7 @@ bool map_operation_has(const struct cluster_map *map, const struct map_operation
 	if (map_splits_in_place(operation) && operation->phase == PHASE_PURGE)
 		return true; /* Each shard has the other's rows. */
 	if (operation_of_range(operation->kind))
-		return hash_within(hash_key(key), operation->hash_first, operation->hash_last);
+		return hash_within(map_key_hash(map, key), operation->hash_first, operation->hash_last);
 	if (operation->exact)
 		return hash128_equal(hash_keyed(key, map->hash_secret), operation->hash);
 	return bytes_starts_with(key, bytes_of(operation->prefix, operation->prefix_size));
@@ -149,6 +152,8 @@ enum map_move map_operation_moves_from(const struct cluster_map *map, const stru
 bool map_lives_in(const struct cluster_map *map, const struct map_shard *shard, struct bytes key)
 {
 	const struct map_binding *binding = map_binding_of(map, key);
+	if (binding && binding->subject != SUBJECT_NONE) /* Markers, not the map, say which home is valid. */
+		return binding_uses_policy(binding, shard->policy) && map_shard_has(shard, map_key_hash(map, key));
 	return binding && binding->policy == shard->policy && map_shard_has(shard, hash_key(key));
 }
 
@@ -222,7 +227,7 @@ static bool binds_inside(const struct cluster_map *map, uint64_t policy, struct 
 {
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
-		if (binding->policy == policy && map_binding_in_force(map, binding) &&
+		if (binding_uses_policy(binding, policy) && map_binding_in_force(map, binding) &&
 			(binding->exact || bytes_starts_with(bytes_of(binding->prefix, binding->prefix_size), prefix)))
 			return true;
 	}
@@ -232,6 +237,8 @@ static bool binds_inside(const struct cluster_map *map, uint64_t policy, struct 
 bool map_fence_moved(const struct cluster_map *map, uint64_t operation, uint64_t policy, bool exact,
 	const uint64_t exact_hash[2], struct bytes prefix)
 {
+	if (exact && map_stores_subjects_in(map, policy))
+		return false; /* The key may belong to a subject. */
 	if (exact) {
 		struct hash128 hash = { .high = exact_hash[0], .low = exact_hash[1] };
 		const struct map_binding *binding = map_binding_by_hash(map, hash);
@@ -246,7 +253,7 @@ bool map_fence_moved(const struct cluster_map *map, uint64_t operation, uint64_t
 	for (size_t size = prefix.size + 1; size-- > 0;) {
 		const struct map_binding *binding = map_binding_by_prefix(map, bytes_of(prefix.data, size));
 		if (binding && map_binding_in_force(map, binding))
-			return binding->policy != policy && !binds_inside(map, policy, prefix);
+			return !binding_uses_policy(binding, policy) && !binds_inside(map, policy, prefix);
 	}
 	return !binds_inside(map, policy, prefix);
 }

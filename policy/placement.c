@@ -9,6 +9,7 @@
 #include <limits.h>
 
 #include "base/text.h"
+#include "policy/subject_binding.h"
 
 /* --- candidates -------------------------------------------------------------------------------------- */
 
@@ -529,10 +530,9 @@ static const struct map_binding *around(const struct cluster_map *map, const str
 }
 
 /* The policy of a binding as it would be with this one applied. */
-static const struct policy *policy_then(
-	const struct cluster_map *map, const struct map_binding *binding, const struct policy *policy)
+static const struct policy *policy_then(const struct cluster_map *map, uint64_t bound, const struct policy *policy)
 {
-	const struct policy *now = map_policy_find(map, binding->policy);
+	const struct policy *now = map_policy_find(map, bound);
 	return now && strcmp(now->name, policy->name) == 0 ? policy : now;
 }
 
@@ -546,15 +546,19 @@ static bool bindings_tighten(const struct cluster_map *map, const struct policy 
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
 		const struct map_binding *outer = binding->exact ? NULL : around(map, binding);
-		if (!outer || (binding->policy != self->id && outer->policy != self->id))
-			continue;
-		const struct policy *inner_policy = policy_then(map, binding, policy);
-		const struct policy *outer_policy = policy_then(map, outer, policy);
-		if (!inner_policy || !outer_policy || inner_policy == outer_policy)
-			continue;
-		if (!placement_tightens(map, inner_policy, outer_policy, flaw)) {
-			flaw->line = policy->line;
-			return false;
+		unsigned count;
+		const uint64_t *homes = binding_homes(binding, &count);
+		for (unsigned j = 0; outer && j < count; j++) {
+			if (homes[j] != self->id && outer->policy != self->id)
+				continue;
+			const struct policy *inner_policy = policy_then(map, homes[j], policy);
+			const struct policy *outer_policy = policy_then(map, outer->policy, policy);
+			if (!inner_policy || !outer_policy || inner_policy == outer_policy)
+				continue;
+			if (!placement_tightens(map, inner_policy, outer_policy, flaw)) {
+				flaw->line = policy->line;
+				return false;
+			}
 		}
 	}
 	return true;

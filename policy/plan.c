@@ -64,6 +64,11 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 		digest = mix_u64(digest, binding->prefix_size);
 		digest = mix(digest, binding->prefix, binding->prefix_size);
 		digest = mix_text(digest, binding->policy);
+		if (binding->subject != SUBJECT_NONE) {
+			digest = mix_u64(digest, binding->subject);
+			digest = mix_u64(digest, binding->default_home);
+			digest = mix(digest, binding->among.data, binding->among.size);
+		}
 	}
 	return digest;
 }
@@ -107,6 +112,20 @@ static uint64_t mix_rules(uint64_t digest, const struct cluster_map *map)
 	return digest;
 }
 
+/* Only for changes that have a subject binding: released clients cannot see these fields of the map. */
+static uint64_t mix_subjects(uint64_t digest, const struct cluster_map *map, const struct change *change)
+{
+	for (uint32_t i = 0; i < change->binding_count; i++) {
+		const struct change_binding *from = &change->bindings[i];
+		if (from->subject == SUBJECT_NONE)
+			continue;
+		const struct map_binding *now = map_binding_by_prefix(map, bytes_of(from->prefix, from->prefix_size));
+		if (now)
+			digest = mix_u64(mix_u64(digest, now->among_count), now->default_home);
+	}
+	return digest;
+}
+
 static bool named(const struct cluster_map *map, const struct change *change, uint64_t policy)
 {
 	const struct policy *now = map_policy_find(map, policy);
@@ -141,6 +160,7 @@ uint64_t plan_id(const struct cluster_map *map, const struct change *change)
 	uint64_t digest = mix_change(0, change);
 	digest = mix_places(digest, map);
 	digest = mix_rules(digest, map);
+	digest = mix_subjects(digest, map, change);
 	digest = mix_shards(digest, map, change);
 	return digest == 0 ? 1 : digest;
 }

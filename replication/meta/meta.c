@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "policy/plan.h"
 #include "replication/meta/meta_autopilot.h"
+#include "policy/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
 
@@ -127,6 +128,24 @@ static bool judge_region(const struct cluster_map *map, const struct map_region 
 	return true;
 }
 
+static bool region_keeps_nesting(
+	const struct policy *a, const struct policy *b, const struct site *site, struct meta_result *result)
+{
+	assert(a);
+	assert(b);
+	bool witness = policy_may_witness(a, site) && !policy_may_witness(b, site);
+	bool loosens = (policy_may_store(a, site) && !policy_may_store(b, site)) ||
+		       (witness && !policy_may_store(b, site)) ||
+		       (policy_may_read(a, site) && !policy_may_read(b, site)) ||
+		       (policy_may_write(a, site) && !policy_may_write(b, site));
+	if (loosens)
+		return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
+			TEXTS("in region ", site->place.text, " policy ", a->name,
+				" would allow what the enclosing policy ", b->name, " forbids"),
+			TEXTS("narrow ", a->name, " first, or register the region without the tag that it names"));
+	return true;
+}
+
 /* A place with tags may turn a rule that named a tag into a looser one than the rule around it. */
 static bool judge_region_against_bindings(
 	const struct cluster_map *map, const struct map_region *region, struct meta_result *result)
@@ -136,23 +155,12 @@ static bool judge_region_against_bindings(
 		if (inner->exact)
 			continue;
 		const struct map_binding *outer = meta_binding_around(map, bytes_of(inner->prefix, inner->prefix_size));
-		if (!outer || outer->policy == inner->policy)
-			continue;
-		const struct policy *a = map_policy_find(map, inner->policy), *b = map_policy_find(map, outer->policy);
-		assert(a);
-		assert(b);
-		const struct site *site = &region->site;
-		bool witness = policy_may_witness(a, site) && !policy_may_witness(b, site);
-		bool loosens = (policy_may_store(a, site) && !policy_may_store(b, site)) ||
-			       (witness && !policy_may_store(b, site)) ||
-			       (policy_may_read(a, site) && !policy_may_read(b, site)) ||
-			       (policy_may_write(a, site) && !policy_may_write(b, site));
-		if (loosens)
-			return meta_refuse(result, STATUS_RESIDENCY_REFUSED, 0,
-				TEXTS("in region ", site->place.text, " policy ", a->name,
-					" would allow what the enclosing policy ", b->name, " forbids"),
-				TEXTS("narrow ", a->name,
-					" first, or register the region without the tag that it names"));
+		unsigned count;
+		const uint64_t *homes = binding_homes(inner, &count);
+		for (unsigned j = 0; outer && j < count; j++)
+			if (!region_keeps_nesting(map_policy_find(map, homes[j]), map_policy_find(map, outer->policy),
+				    &region->site, result))
+				return false;
 	}
 	return true;
 }

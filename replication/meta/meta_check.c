@@ -5,6 +5,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "replication/meta/meta_subjects.h"
+
 /* --- invariants -------------------------------------------------------------------------------------- */
 
 static void check_id(const struct cluster_map *map, uint64_t id)
@@ -235,18 +237,25 @@ static void check_tightens(const struct cluster_map *map, const struct map_bindi
 	for (uint32_t i = 0; i < map->region_count; i++)
 		sites[i] = map->regions[i].site;
 	const struct map_binding *outer = meta_binding_around(map, bytes_of(inner->prefix, inner->prefix_size));
-	if (!outer || outer->policy == inner->policy)
-		return;
-	bool tightens = policy_tightens(map_policy_find(map, inner->policy), map_policy_find(map, outer->policy), sites,
-		map->region_count, &flaw);
-	assert(tightens);
+	unsigned count;
+	const uint64_t *homes = binding_homes(inner, &count);
+	assert(!outer || outer->subject == SUBJECT_NONE);
+	for (unsigned i = 0; outer && i < count; i++) {
+		bool tightens = homes[i] == outer->policy ||
+				policy_tightens(map_policy_find(map, homes[i]), map_policy_find(map, outer->policy),
+					sites, map->region_count, &flaw);
+		assert(tightens);
+	}
 }
 
 static void check_bindings(const struct cluster_map *map)
 {
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
-		assert(map_policy_find(map, binding->policy));
+		if (binding->subject != SUBJECT_NONE)
+			meta_subject_check(map, binding);
+		else
+			assert(map_policy_find(map, binding->policy));
 		if (i > 0)
 			assert(map_binding_compare(&map->bindings[i - 1], binding) < 0);
 		if (!binding->exact)
@@ -525,6 +534,12 @@ static void mix_binding(struct digest *digest, const struct map_binding *binding
 		mix_u64(digest, binding->prefix_size);
 		mix(digest, binding->prefix, binding->prefix_size);
 	}
+	if (binding->subject == SUBJECT_NONE)
+		return;
+	mix_u64(digest, binding->subject);
+	mix_u64(digest, binding->directory);
+	mix_u64(digest, binding->default_home);
+	mix(digest, binding->among, binding->among_count * sizeof(binding->among[0]));
 }
 
 static void mix_replicas(struct digest *digest, const struct map_replica replicas[], unsigned count)

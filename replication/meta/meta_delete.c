@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+#include "policy/subject_binding.h"
+
 bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result)
 {
 	return map_feature(map, FEATURE_POLICY_DELETE) ||
@@ -29,13 +31,15 @@ static bool check_unused(const struct cluster_map *map, const struct policy *pol
 		char binding[128];
 		struct text text;
 
-		if (map->bindings[i].policy != policy->id)
+		if (!binding_uses_policy(&map->bindings[i], policy->id))
 			continue;
 		text_init(&text, binding, sizeof(binding));
 		meta_binding_describe(&text, &map->bindings[i]);
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("policy ", policy->name, " is used by ", binding),
-			TEXTS("move its keys with `domctl binding set`, or delete them and run `domctl binding "
-			      "unset`"));
+			TEXTS(map->bindings[i].subject != SUBJECT_NONE
+					? "erase its subjects"
+					: "move its keys with `domctl binding set`, or delete them",
+				" and run `domctl binding unset`"));
 	}
 	return true;
 }

@@ -5,6 +5,7 @@
 #include "policy/plan.h"
 #include "policy/resolve.h"
 #include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_subjects.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
 {
@@ -43,6 +44,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 {
 	*result = (struct meta_result){ .epoch = map->epoch };
 	drop_unsupported_filters(map, change);
+	if (!meta_subjects_supported(map, change, result))
+		return false;
 	switch (change->kind) {
 	case CHANGE_APPLY:
 		resolve_names(map, change);

@@ -24,6 +24,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/subject_binding.h"
 
 void meta_phase_begin(
 	struct cluster_map *map, struct map_operation *operation, enum operation_phase phase, const uint64_t policies[])
@@ -91,7 +92,8 @@ const struct map_operation *meta_rebind_under_way(const struct cluster_map *map,
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 		if (operation->kind == OPERATION_BINDING && operation->state == OPERATION_RUNNING &&
-			operation->phase != PHASE_FENCE &&
+			(operation->phase != PHASE_FENCE || binding->subject != SUBJECT_NONE ||
+				map_subject_binding_of_operation(map, operation)) &&
 			map_operation_overlaps(operation, binding->exact, binding->hash,
 				bytes_of(binding->prefix, binding->prefix_size)))
 			return operation;
@@ -166,7 +168,11 @@ static bool find_targets(const struct cluster_map *map, struct map_operation *op
 	bool more = false;
 	operation->target_count = 0;
 	memset(operation->targets, 0, sizeof(operation->targets));
-	if (operation->binding_policy != 0) {
+	const struct map_binding *subjects = map_subject_binding_of_operation(map, operation);
+	if (subjects && !map_binding_in_force(map, subjects)) {
+		for (unsigned i = 0; i < subjects->among_count; i++)
+			add_target(operation, subjects->among[i], above, &more);
+	} else if (operation->binding_policy != 0) {
 		add_target(operation, operation->binding_policy, above, &more);
 	} else if (!operation->exact) {
 		const struct map_binding *around = around_now(map, operation);
@@ -229,7 +235,14 @@ static const struct map_operation *inside(const struct cluster_map *map, const s
 static void copy_begin(struct cluster_map *map, struct map_operation *operation, uint64_t now_us)
 {
 	assert(!inside(map, operation));
-	if (find_targets(map, operation, 0)) {
+	const struct map_binding *subjects = map_subject_binding_of_operation(map, operation);
+	if (subjects && map_binding_in_force(map, subjects)) {
+		fail_fenced(map, operation, now_us, "subjects cannot leave their binding",
+			"erase every subject, and allow 15 minutes for their tombstones to expire");
+	} else if (subjects) {
+		fail_fenced(map, operation, now_us, "a subject binding needs an empty prefix",
+			"delete them, or use a new prefix");
+	} else if (find_targets(map, operation, 0)) {
 		fail_fenced(map, operation, now_us, "they have more than 8 possible destination policies",
 			"bind the key directly to the intended policy");
 	} else if (operation->target_count == 0 && operation->keys == 0) {
@@ -251,7 +264,9 @@ static void copy_begin(struct cluster_map *map, struct map_operation *operation,
 /* With no destination, or too many, the change can succeed only if there are no keys. The fence decides that. */
 static void online_begin(struct cluster_map *map, struct map_operation *operation)
 {
-	if (!find_targets(map, operation, 0) && operation->target_count > 0) {
+	if (map_subject_binding_of_operation(map, operation)) {
+		operation->keys = 0; /* The count that follows includes keys that other operations have brought. */
+	} else if (!find_targets(map, operation, 0) && operation->target_count > 0) {
 		meta_copy_begin(map, operation);
 		return;
 	}

@@ -14,6 +14,7 @@
 
 #include "base/text.h"
 #include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_subjects.h"
 
 #define MARK ((uint64_t)1 << 63) /* above every id */
 enum { FENCED_POLICIES_MAX = OPERATION_POLICIES_MAX };
@@ -68,13 +69,30 @@ static struct bytes prefix_of(const struct map_binding *binding)
 
 struct homes {
 	unsigned count;
-	const struct policy *at[2];
+	const struct policy *at[SUBJECT_HOMES_MAX];
 	bool sure; /* the binding is there whatever becomes of its operation */
 };
+
+/* A change can only add to `among`, so a marked binding's list includes the present one. */
+static struct homes subject_homes_then(const struct trial *trial, const struct map_binding *binding)
+{
+	struct homes homes = { .sure = true };
+	struct home_names names;
+	if (is_marked(binding) && home_names_parse(mark_of(trial, binding)->among, &names)) {
+		for (; homes.count < names.count; homes.count++)
+			homes.at[homes.count] = policy_then_by_name(trial, names.at[homes.count]);
+		return homes;
+	}
+	for (; homes.count < binding->among_count; homes.count++)
+		homes.at[homes.count] = policy_then(trial, binding->among[homes.count]);
+	return homes;
+}
 
 /* The policies that the binding may have. */
 static struct homes homes_then(const struct trial *trial, const struct map_binding *binding)
 {
+	if (binding->subject != SUBJECT_NONE)
+		return subject_homes_then(trial, binding);
 	struct homes homes = { .sure = true };
 	bool unset = trial->change->kind == CHANGE_BINDING_UNSET;
 	uint64_t pending = binding->pending_operation;
@@ -341,6 +359,17 @@ static bool judge_existing(
 	if (is_marked(binding))
 		return meta_refuse(trial->result, STATUS_INVALID, from->line,
 			TEXTS(name_of(binding).text, " is set twice"), TEXTS("keep one of them"));
+	if (binding->subject != SUBJECT_NONE) {
+		*mark = unset || !meta_subject_unchanged(trial->map, from, binding);
+		if (binding->pending_operation == 0)
+			return true;
+		const bool removing = map_binding_in_force(trial->map, binding);
+		if (removing ? !unset : *mark)
+			return refuse_pending(trial, binding, from->line);
+		*mark = false;
+		trial->result->id = binding->pending_operation;
+		return true;
+	}
 	const struct policy *target = map_policy_by_name(trial->map, from->policy);
 	if (binding->pending_operation != 0) {
 		const struct map_operation *operation = map_operation_find(trial->map, binding->pending_operation);
@@ -371,7 +400,10 @@ static bool mark_binding(const struct trial *trial, uint32_t at)
 	binding.pending_operation = MARK | at;
 	if (from->exact) {
 		binding.hash = from->hash;
+		if (map_feature(map, FEATURE_PREFIX_FILTER))
+			binding.filter = from->filter;
 	} else {
+		binding.subject = from->subject;
 		binding.prefix_size = from->prefix_size;
 		memcpy(binding.prefix, from->prefix, from->prefix_size);
 	}
@@ -407,7 +439,7 @@ static void unmark(struct cluster_map *map)
 	uint32_t kept = 0, count = map->binding_count;
 	for (uint32_t i = 0; i < count; i++) {
 		struct map_binding *binding = &map->bindings[i];
-		if (is_marked(binding) && binding->policy == 0)
+		if (is_marked(binding) && binding->policy == 0 && binding->among_count == 0)
 			continue;
 		if (is_marked(binding))
 			binding->pending_operation = 0;
@@ -460,6 +492,8 @@ static bool judge_exact(const struct trial *trial, const struct map_binding *bin
 		const struct map_binding *prefix = &trial->map->bindings[i - 1];
 		if (prefix->exact)
 			break;
+		if (prefix->subject != SUBJECT_NONE)
+			continue; /* An exact binding has no effect under it. */
 		struct homes homes = homes_then(trial, prefix);
 		bool fits = true;
 		for (unsigned j = 0; j < homes.count; j++)
@@ -545,6 +579,10 @@ static void fence_all_prefixes(const struct cluster_map *map, uint64_t target, s
 static struct fenced fenced_by(const struct trial *trial, const struct map_binding *binding)
 {
 	struct fenced fenced = { 0 };
+	if (binding->subject != SUBJECT_NONE) {
+		fenced.count = meta_subject_sources(trial->map, trial->change, binding, fenced.policies);
+		return fenced;
+	}
 	bool unset = trial->change->kind == CHANGE_BINDING_UNSET;
 	const struct policy *named = unset ? NULL : map_policy_by_name(trial->map, mark_of(trial, binding)->policy);
 	uint64_t target = named ? named->id : 0; /* 0 too for one that the change brings: nothing lives there */
@@ -748,6 +786,23 @@ static void operation_describe(struct map_operation *operation, const struct map
 	text_add(&text, " shards are counting the affected keys");
 }
 
+static void commit_subject_binding(struct trial *trial, struct map_binding *binding, const struct fenced *fenced)
+{
+	struct cluster_map *map = trial->map;
+	const bool unset = trial->change->kind == CHANGE_BINDING_UNSET;
+	if (!unset)
+		meta_subject_assign(map, mark_of(trial, binding), binding);
+	binding->pending_operation = 0;
+	if (fenced->count == 0)
+		return;
+	struct map_operation *operation =
+		meta_operation_begin(map, OPERATION_BINDING, unset ? 0 : fenced->policies[0], 0, trial->change->now_us);
+	binding->pending_operation = operation->id;
+	meta_rebind_begin(map, operation, binding, fenced->policies, fenced->count);
+	if (trial->result->id == 0)
+		trial->result->id = operation->id;
+}
+
 static void commit_binding(struct trial *trial, struct map_binding *binding, const struct fenced *fenced)
 {
 	struct cluster_map *map = trial->map;
@@ -786,7 +841,10 @@ static void commit_bindings(struct trial *trial)
 		struct fenced fenced = fenced_by(trial, binding);
 		assert(!fenced.too_many);
 		uint32_t count = trial->map->binding_count;
-		commit_binding(trial, binding, &fenced);
+		if (binding->subject != SUBJECT_NONE)
+			commit_subject_binding(trial, binding, &fenced);
+		else
+			commit_binding(trial, binding, &fenced);
 		if (trial->map->binding_count < count)
 			break; /* the one that a change may unset is gone */
 	}
@@ -832,7 +890,9 @@ static bool judge_ranges(const struct trial *trial)
 			unset ? NULL : map_policy_by_name(trial->map, mark_of(trial, binding)->policy);
 		struct fenced fenced = fenced_by(trial, binding);
 		const struct map_operation *operation = NULL;
-		if (fenced.count > 0 && (unset || to)) /* unset: to any policy */
+		if (binding->subject != SUBJECT_NONE) /* It changes the hashes of keys, even if it fences nothing. */
+			operation = meta_range_under_way(trial->map, 0);
+		else if (fenced.count > 0 && (unset || to)) /* unset: to any policy */
 			operation = meta_range_under_way(trial->map, unset ? 0 : to->id);
 		for (unsigned j = 0; !operation && j < fenced.count; j++)
 			operation = meta_range_under_way(trial->map, fenced.policies[j]);
@@ -861,6 +921,8 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	struct trial trial = { .map = map, .change = change, .result = result };
 	uint32_t moving = 0;
 	if (!judge_counts(change, result) || !judge_policies(&trial, &moving))
+		return false;
+	if (!meta_subjects_validate(map, change, result))
 		return false;
 	bool good = true;
 	for (uint32_t i = 0; good && i < change->binding_count; i++)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/subject_binding.h"
 #include "server/node/node_internal.h"
 
 enum {
@@ -188,7 +189,9 @@ void move_read_start(
 	struct move_read *read, struct node *node, struct hosted *hosted, const struct map_operation *operation)
 {
 	struct read_job *job = (struct read_job *)read;
-	const bool range = operation_of_range(operation->kind) && !map_splits_in_place(operation);
+	/* The ring hash of a subject's key needs the map, so with subjects the caller alone filters by range. */
+	const bool range = operation_of_range(operation->kind) && !map_splits_in_place(operation) &&
+			   !map_stores_subjects_in(node_map_in_force(node), 0);
 	const bool records = read->scan.space == ENGINE_SPACE_SESSIONS;
 
 	job->node = node;
