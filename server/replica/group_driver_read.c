@@ -15,24 +15,24 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "wire/txn.h"
+#include "wire/command_keys.h"
 
 enum { HOLD_SLOTS = 512 };
 
 /* --- what is pending ---------------------------------------------------------------------------------- */
 
-/* The slot of each key that it writes. False: it is no transaction. */
+/* The slot of each key that it writes. False: it is neither a transaction nor a claim. */
 static bool note_txn(struct driver *driver, uint64_t index, struct bytes body)
 {
 	struct command command;
-	struct unpacker parts;
-	struct txn_part part;
-	if (command_decode(body, &command) != STATUS_OK || command.kind != COMMAND_TXN)
+	struct command_keys keys;
+	struct bytes key;
+	if (command_decode(body, &command) != STATUS_OK ||
+		(command.kind != COMMAND_TXN && command.guard.claim.size == 0))
 		return false;
-	unpack_init(&parts, command.value);
-	while (txn_part_next(&parts, &part))
-		if (part.kind != TXN_EXPECT)
-			driver->hold_slots[hash64(part.key) % HOLD_SLOTS] = index;
+	command_keys_begin(&keys, &command);
+	while (command_keys_next(&keys, &key))
+		driver->hold_slots[hash64(key) % HOLD_SLOTS] = index;
 	return true;
 }
 
@@ -70,13 +70,12 @@ static uint64_t hold_for_key(struct driver *driver, uint64_t key_hash)
 
 static bool writes_under(const struct command *command, struct bytes prefix)
 {
-	struct unpacker parts;
-	struct txn_part part;
-	if (command->kind != COMMAND_TXN)
-		return bytes_starts_with(command->key, prefix);
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part))
-		if (part.kind != TXN_EXPECT && bytes_starts_with(part.key, prefix))
+	struct command_keys keys;
+	struct bytes key;
+	command_keys_begin(&keys, command);
+	while (command_keys_next(&keys, &key)) /* A marker's key does not show which prefixes depend on it. */
+		if (bytes_starts_with(key, prefix) ||
+			(guard_has_marker(&command->guard) && bytes_equal(key, command->guard.marker)))
 			return true;
 	return false;
 }
@@ -103,6 +102,8 @@ static uint64_t hold_for_prefix(const struct driver *driver, struct bytes prefix
 static uint64_t hold_index(struct driver *driver, const struct driver_read_of *of)
 {
 	uint64_t index = of->scan ? hold_for_prefix(driver, of->prefix) : hold_for_key(driver, of->key_hash);
+	if (of->marker_hash != 0 && hold_for_key(driver, of->marker_hash) > index)
+		index = hold_for_key(driver, of->marker_hash);
 	return index < driver->tail.last ? index : driver->tail.last;
 }
 

@@ -55,7 +55,7 @@ static void check_command(struct bytes body)
 	command_encode(&command, &packer);
 	assert(bytes_equal(pack_result(&packer), body));
 	free(again);
-	assert(command_rows(body) <= COMMAND_ROWS_MAX);
+	assert(command_rows(body) <= COMMAND_ROWS_MAX + (command.guard.claim.size > 0 ? 1U : 0U));
 	if (command.kind == COMMAND_TXN)
 		check_parts(command.value);
 }

@@ -1,0 +1,293 @@
+/* See server/replica/markers.h. A slot always equals the engine's row: apply empties it when it writes the row, and
+ * later entries of the same batch find the row in their overlay first. */
+#include "server/replica/markers.h"
+
+#include <stdlib.h>
+
+#include "replication/group/hlc.h"
+#include "server/replica/group_driver_internal.h"
+#include "wire/txn.h"
+
+enum {
+	SLOTS_MIN = 64,
+	SLOTS_MAX = 16384, /* 1 MiB per replica. */
+	LOAD_KEYS_MAX = 64,
+};
+
+struct marker_slot {
+	struct hash128 subject;
+	struct marker_row row;
+	bool used;
+};
+
+/* --- the cache ---------------------------------------------------------------------------------------------- */
+
+void markers_clear(struct markers *markers)
+{
+	free(markers->slots);
+	markers->slots = NULL;
+	markers->capacity = markers->fills = 0;
+}
+
+void markers_batch_begin(struct driver *driver)
+{
+	if (driver->markers.applied == driver->applied)
+		return;
+	markers_clear(&driver->markers);
+	driver->markers.applied = driver->markers.arrival_index = driver->applied;
+}
+
+void markers_batch_end(struct driver *driver)
+{
+	driver->markers.applied = driver->applied;
+}
+
+uint64_t driver_arrival_index(struct driver *driver)
+{
+	markers_batch_begin(driver);
+	return driver->markers.arrival_index;
+}
+
+static struct marker_slot *slot_of(const struct markers *markers, struct hash128 subject)
+{
+	return markers->slots == NULL ? NULL : &markers->slots[subject.high & (markers->capacity - 1)];
+}
+
+void markers_key_written(struct markers *markers, struct bytes key)
+{
+	struct hash128 subject;
+
+	if (markers->slots != NULL && guard_parse_key(key, &subject) != 0)
+		slot_of(markers, subject)->used = false;
+}
+
+/* Without memory the row is not cached. */
+static void remember(struct markers *markers, struct hash128 subject, const struct marker_row *row)
+{
+	if (markers->fills++ >= markers->capacity && markers->capacity < SLOTS_MAX) {
+		const uint32_t capacity = markers->capacity == 0 ? SLOTS_MIN : 4 * markers->capacity;
+
+		markers_clear(markers);
+		markers->slots = calloc(capacity, sizeof(*markers->slots));
+		markers->capacity = markers->slots != NULL ? capacity : 0;
+	}
+	if (markers->slots != NULL)
+		*slot_of(markers, subject) = (struct marker_slot){ .subject = subject, .row = *row, .used = true };
+}
+
+enum status marker_read(struct engine *engine, struct bytes key, bool may_block, struct marker_row *row)
+{
+	struct buffer *buffer = NULL;
+	struct stored_value stored;
+	enum status status = (may_block ? engine_get : engine_get_cached)(engine, ENGINE_SPACE_KEYS, key, &buffer);
+
+	*row = (struct marker_row){ 0 };
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	status = stored_value_decode(buffer_bytes(buffer), &stored);
+	row->version = stored.version;
+	if (subject_marker_decode(stored.value, &row->marker) != STATUS_OK)
+		row->marker = (struct subject_marker){ 0 };
+	buffer_unref(buffer);
+	return status;
+}
+
+static enum status lookup(struct driver *driver, struct bytes key, bool may_block, struct marker_row *row)
+{
+	struct hash128 subject;
+
+	markers_batch_begin(driver);
+	(void)guard_parse_key(key, &subject);
+	const struct marker_slot *slot = slot_of(&driver->markers, subject);
+	if (slot != NULL && slot->used && hash128_equal(slot->subject, subject)) {
+		*row = slot->row;
+		return STATUS_OK;
+	}
+	const enum status status = marker_read(driver->engine, key, may_block, row);
+	if (status == STATUS_OK)
+		remember(&driver->markers, subject, row);
+	return status;
+}
+
+enum status markers_lookup(struct driver *driver, struct bytes key, struct marker_row *row)
+{
+	return lookup(driver, key, true, row);
+}
+
+enum status driver_marker(struct driver *driver, struct bytes key, bool may_block, struct marker_row *row)
+{
+	*row = (struct marker_row){ 0 };
+	return driver_rows_whole(driver) ? lookup(driver, key, may_block, row) : STATUS_BUSY;
+}
+
+/* --- fences and sessions -------------------------------------------------------------------------------------- */
+
+static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
+{
+	struct hash128 subject;
+
+	(void)guard_parse_key(key, &subject);
+	for (uint32_t i = 0; i < driver->fence_count; i++) {
+		const struct fence *fence = &driver->fences[i];
+
+		if (fence->range ? hash_within(subject.low, fence->hash_first, fence->hash_last)
+				 : !fence->exact && bytes_starts_with(key, buffer_bytes(fence->prefix)))
+			return true;
+	}
+	return false;
+}
+
+bool driver_guard_fenced(const struct driver *driver, const struct command *command)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (driver->fence_count == 0)
+		return false;
+	if (guard_has_marker(&command->guard))
+		return reserved_key_fenced(driver, command->guard.marker);
+	if (command->kind != COMMAND_TXN)
+		return reserved_key_fenced(driver, command->key);
+	unpack_init(&parts, command->value);
+	while (txn_part_next(&parts, &part))
+		if (reserved_key_fenced(driver, part.key))
+			return true;
+	return false;
+}
+
+bool driver_recorded_outcome(const struct driver *driver, const struct command *write, struct driver_outcome *outcome)
+{
+	struct session_result result;
+	struct txn_part part = { 0 };
+
+	if (write->client == 0)
+		return false;
+	const enum session_verdict verdict = session_check(
+		driver->sessions, write->client, write->sequence, write->low_water, write->retry, &result);
+	*outcome = (struct driver_outcome){ .status = STATUS_UNKNOWN_OUTCOME };
+	if (verdict != SESSION_REPEAT)
+		return verdict == SESSION_UNKNOWN;
+	if (write->kind == COMMAND_TXN && result.status == STATUS_CONFLICT)
+		(void)txn_part_at(write->value, result.part, &part);
+	*outcome = (struct driver_outcome){ .status = (enum status)result.status,
+		.version = result.version,
+		.index = result.index,
+		.part = result.part,
+		.key = part.key,
+		.duplicate = true,
+		.degraded = result.index <= driver->degraded };
+	return true;
+}
+
+/* --- the leader's check ------------------------------------------------------------------------------------- */
+
+static bool queued_guard(const struct driver *driver, uint32_t position, struct command_guard *guard)
+{
+	const struct bytes body = buffer_bytes(driver->proposals.about[driver->proposals.begin + position].body);
+
+	return !driver_is_meta(driver) && command_peek_guard(body, guard) && guard_has_marker(guard);
+}
+
+/* A new leader's log may hold a committed LEFT marker that it has not applied yet. */
+static bool is_behind(const struct driver *driver)
+{
+	return driver->applied_term != group_status(driver->group, driver->now_ns).term;
+}
+
+bool markers_screen_waits(const struct driver *driver)
+{
+	struct command_guard guard;
+
+	return queued_guard(driver, 0, &guard) && (driver->markers.loading || is_behind(driver));
+}
+
+struct load_job {
+	struct driver *driver;
+	struct engine *engine;
+	struct buffer *keys[LOAD_KEYS_MAX];
+	uint32_t count;
+};
+
+static void load_run(void *arg)
+{
+	const struct load_job *job = arg;
+
+	for (uint32_t i = 0; i < job->count; i++)
+		prefetch_row(job->engine, buffer_bytes(job->keys[i]));
+}
+
+static void load_done(void *arg)
+{
+	struct load_job *job = arg;
+
+	job->driver->markers.loading = false;
+	job->driver->markers.loaded = job->count;
+	job->driver->reads_running--;
+	for (uint32_t i = 0; i < job->count; i++)
+		buffer_unref(job->keys[i]);
+	free(job);
+}
+
+/* Loads the cold markers of the first `count` proposals. False: out of memory. */
+static bool load_start(struct driver *driver, uint32_t count)
+{
+	struct load_job *job = calloc(1, sizeof(*job));
+	struct command_guard guard;
+	struct marker_row row;
+
+	if (job == NULL)
+		return false;
+	for (uint32_t i = 0; i < count && job->count < LOAD_KEYS_MAX; i++) {
+		if (!queued_guard(driver, i, &guard) ||
+			(i > 0 && lookup(driver, guard.marker, false, &row) != STATUS_BUSY))
+			continue;
+		job->keys[job->count] = buffer_copy(guard.marker);
+		job->count += job->keys[job->count] != NULL;
+	}
+	job->driver = driver;
+	job->engine = driver->engine;
+	driver->markers.loading = true;
+	driver_read_job(driver, load_run, load_done, job);
+	return true;
+}
+
+/* OK, NOT_HOME, BUSY if the marker is cold, or the engine's error. */
+static enum status screen_guard(struct driver *driver, const struct command_guard *guard, struct node_time time)
+{
+	struct marker_row row;
+
+	if (guard->deadline_us != 0 && hlc_wall_us(hlc_next(driver->version_max, time.wall_us)) >= guard->deadline_us)
+		return STATUS_NOT_HOME;
+	/* An origin can apply an entry before the leader does. The subject cannot have left since that entry. */
+	if (guard->version > driver->version_max)
+		return STATUS_OK;
+	enum status status = lookup(driver, guard->marker, driver->owner->block == NULL, &row);
+	if (status == STATUS_BUSY && driver->markers.loaded > 0) {
+		driver->markers.loaded--;
+		status = lookup(driver, guard->marker, true, &row);
+	}
+	return status == STATUS_OK && row.version != guard->version ? STATUS_NOT_HOME : status;
+}
+
+uint32_t markers_screen(struct driver *driver, uint32_t count, struct node_time time, enum status *refusal)
+{
+	struct command_guard guard;
+	enum status status = STATUS_OK;
+	uint32_t passed = 0;
+	bool ready = false;
+
+	*refusal = STATUS_OK;
+	for (; passed < count; passed++) {
+		if (!queued_guard(driver, passed, &guard))
+			continue;
+		if (!ready && (driver->markers.loading || is_behind(driver)))
+			return passed;
+		ready = true;
+		status = driver_rows_whole(driver) ? screen_guard(driver, &guard, time) : STATUS_CLOSED;
+		if (status != STATUS_OK)
+			break;
+	}
+	if (passed == 0 && (status != STATUS_BUSY || !load_start(driver, count)))
+		*refusal = status == STATUS_NOT_HOME ? status : STATUS_BUSY;
+	return passed;
+}
