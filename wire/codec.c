@@ -184,7 +184,7 @@ static size_t value_size_max(const struct message_request *ask)
 static void request_encode(const struct message_request *ask, struct packer *packer)
 {
 	assert(ask->operation >= OPERATION_GET);
-	assert(ask->operation <= OPERATION_CHANGES);
+	assert(ask->operation <= OPERATION_SUBJECT_JOB);
 	assert(ask->level <= READ_NEAREST);
 	pack_u8(packer, ask->operation);
 	pack_u8(packer, ask->level);
@@ -211,7 +211,15 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 		pack_u64(packer, ask->trace.id[1]);
 		pack_u64(packer, ask->trace.span);
 	}
+	if (ask->subject.id != 0) {
+		pack_u64(packer, ask->subject.id);
+		pack_u32(packer, ask->subject.generation);
+		pack_u64(packer, ask->subject.claim_until_us);
+	}
 }
+
+/* A request may end with a trace context (24 bytes), a subject (20 bytes), or both in that order. */
+enum { REQUEST_TRACE_SIZE = 24 };
 
 static void request_decode(struct unpacker *unpacker, struct message_request *ask)
 {
@@ -235,13 +243,19 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 	ask->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	ask->after = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	ask->value = unpack_bytes(unpacker, value_size_max(ask));
-	if (unpacker->at < unpacker->size) {
+	if (unpacker->size - unpacker->at >= REQUEST_TRACE_SIZE) {
 		ask->trace.id[0] = unpack_u64(unpacker);
 		ask->trace.id[1] = unpack_u64(unpacker);
 		ask->trace.span = unpack_u64(unpacker);
 		unpacker->bad = unpacker->bad || !trace_is_recorded(&ask->trace);
 	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_CHANGES || ask->level > READ_NEAREST)
+	if (unpacker->at < unpacker->size) {
+		ask->subject.id = unpack_u64(unpacker);
+		ask->subject.generation = unpack_u32(unpacker);
+		ask->subject.claim_until_us = unpack_u64(unpacker);
+		unpacker->bad = unpacker->bad || ask->subject.id == 0;
+	}
+	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_SUBJECT_JOB || ask->level > READ_NEAREST)
 		unpacker->bad = true;
 }
 

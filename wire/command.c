@@ -12,6 +12,7 @@ enum { COMMAND_VERSION = 3 };
 enum { FLAG_RETRY = 1 << 0, FLAG_EXACT = 1 << 1, FLAG_RANGE = 1 << 2, FLAG_LIFE = 1 << 3, FLAG_EXPIRES = 1 << 4 };
 enum { FLAG_SPLIT = 1 << 7 }; /* FEATURE_SPLIT_IN_PLACE */
 enum { FLAG_ORDERED = 1 << 5 };
+enum { FLAG_GUARD = 1 << 6 }; /* Level 2. The guard follows the map epoch. */
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -27,9 +28,10 @@ static size_t value_size_max(uint8_t kind)
 static uint8_t flags_of(uint8_t kind)
 {
 	if (command_has_value(kind))
-		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES;
-	if (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT ||
-		kind == COMMAND_IMPORT)
+		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD;
+	if (kind == COMMAND_DELETE)
+		return FLAG_RETRY | FLAG_GUARD;
+	if (kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT || kind == COMMAND_IMPORT)
 		return FLAG_RETRY;
 	if (kind == COMMAND_FENCE)
 		return FLAG_EXACT | FLAG_RANGE | FLAG_ORDERED | FLAG_SPLIT;
@@ -161,6 +163,8 @@ static void move_decode(struct unpacker *unpacker, struct command *command)
 static void write_encode(const struct command *command, struct packer *packer)
 {
 	assert(command->key.size <= KEY_SIZE_MAX);
+	if (command->guard.kind != GUARD_NONE)
+		guard_encode(&command->guard, packer);
 	pack_u64(packer, command->client);
 	pack_u64(packer, command->sequence);
 	pack_u64(packer, command->low_water);
@@ -198,7 +202,7 @@ static int flags_set(const struct command *command)
 	return (command->retry ? FLAG_RETRY : 0) | (command->exact ? FLAG_EXACT : 0) |
 	       (command->range ? FLAG_RANGE : 0) | (command->life_us != 0 ? FLAG_LIFE : 0) |
 	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0) |
-	       (command->ordered ? FLAG_ORDERED : 0);
+	       (command->ordered ? FLAG_ORDERED : 0) | (command->guard.kind != GUARD_NONE ? FLAG_GUARD : 0);
 }
 
 void command_encode(const struct command *command, struct packer *packer)
@@ -234,6 +238,8 @@ static uint64_t life_decode(struct unpacker *unpacker)
 /* Parts and rows are looked at here, so that whoever applies them meets no malformed one half-way. */
 static void write_decode(struct unpacker *unpacker, uint8_t flags, struct command *command)
 {
+	if (flags & FLAG_GUARD)
+		guard_decode(unpacker, &command->guard);
 	command->client = unpack_u64(unpacker);
 	command->sequence = unpack_u64(unpacker);
 	command->low_water = unpack_u64(unpacker);
@@ -247,7 +253,9 @@ static void write_decode(struct unpacker *unpacker, uint8_t flags, struct comman
 		command->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	if (command_has_value(command->kind))
 		command->value = unpack_bytes(unpacker, value_size_max(command->kind));
-	if (command->kind == COMMAND_TXN && txn_check(command->value) != STATUS_OK)
+	if (guard_is_job_step(&command->guard))
+		unpacker->bad |= command->kind != COMMAND_TXN || txn_check_copy(command->value) != STATUS_OK;
+	else if (command->kind == COMMAND_TXN && txn_check(command->value) != STATUS_OK)
 		unpacker->bad = true;
 }
 
@@ -269,6 +277,18 @@ static void fence_decode(struct unpacker *unpacker, struct command *command)
 	}
 	if (command->split && command->hash_first == 0) /* Not a range, or one that leaves the parent nothing. */
 		unpacker->bad = true;
+}
+
+bool command_peek_guard(struct bytes body, struct command_guard *guard)
+{
+	enum { GUARD_OFFSET = 3 + 8 };
+	const uint8_t *head = body.data;
+	struct unpacker unpacker;
+	if (body.size < GUARD_OFFSET || !command_is_write(head[1]) || (head[2] & FLAG_GUARD) == 0)
+		return false;
+	unpack_init(&unpacker, bytes_of(head + GUARD_OFFSET, body.size - GUARD_OFFSET));
+	guard_decode(&unpacker, guard);
+	return !unpacker.bad;
 }
 
 bool command_is_split(struct bytes body)
@@ -329,11 +349,11 @@ uint32_t command_rows(struct bytes body)
 	uint32_t count = 0;
 	uint8_t kind = body.size < 2 ? 0 : ((const uint8_t *)body.data)[1];
 	if (kind != COMMAND_TXN && !command_moves(kind))
-		return 1;
+		return command_peek_guard(body, &command.guard) && command.guard.claim.size > 0 ? 2 : 1;
 	if (command_decode(body, &command) != STATUS_OK)
 		return 0;
 	if (command.kind == COMMAND_TXN)
-		return txn_write_count(command.value);
+		return txn_write_count(command.value) + (command.guard.claim.size > 0 ? 1U : 0U);
 	unpack_init(&rows, command_moved_rows(&command, &kind));
 	while (command_row_next(kind, &rows, &row))
 		count++;

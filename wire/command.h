@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 #include "base/pack.h"
+#include "wire/command_guard.h"
 
 enum command_kind {
 	COMMAND_PUT = 1,
@@ -57,7 +58,8 @@ struct command {
 	uint64_t operation_floor; /* IMPORT, CHECKPOINT: all operations with a lower ID have ended. */
 	uint64_t exact_hash[2];
 	uint64_t hash_first, hash_last;
-	struct bytes key, value; /* TXN: value is the parts; ADOPT, PURGE: the rows; INHERIT: the records */
+	struct bytes key, value;    /* TXN: value is the parts; ADOPT, PURGE: the rows; INHERIT: the records */
+	struct command_guard guard; /* Writes under a subject binding. */
 };
 
 /* What clients ask for: it has a client and a sequence, and may come through an origin. */
@@ -88,6 +90,8 @@ bool command_record_next(struct unpacker *records, struct command_record *record
 struct bytes command_moved_rows(const struct command *command, uint8_t *kind);
 /* How many keys a body writes at most. */
 uint32_t command_rows(struct bytes body);
+/* Decodes only the guard. False: the body has none. */
+bool command_peek_guard(struct bytes body, struct command_guard *guard);
 /* The body claims to be a FENCE with `split`; it is not validated. */
 bool command_is_split(struct bytes body);
 

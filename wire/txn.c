@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-enum { FLAG_ENDS = 1 << 0 };
+enum { FLAG_ENDS = 1 << 0, FLAG_VERSION = 1 << 1 };
 
 void txn_part_pack(const struct txn_part *part, struct packer *packer)
 {
@@ -12,8 +12,9 @@ void txn_part_pack(const struct txn_part *part, struct packer *packer)
 	pack_u8(packer, part->kind);
 	assert(!part->ends || part->kind == TXN_PUT);
 	assert(part->expires_us <= LIFE_US_MAX);
-	pack_u8(packer, part->ends ? FLAG_ENDS : 0);
-	if (part->kind == TXN_EXPECT)
+	const bool copied = part->kind == TXN_PUT && part->version != 0;
+	pack_u8(packer, (part->ends ? FLAG_ENDS : 0) | (copied ? FLAG_VERSION : 0));
+	if (part->kind == TXN_EXPECT || copied)
 		pack_u64(packer, part->version);
 	if (part->ends)
 		pack_u64(packer, part->expires_us);
@@ -29,10 +30,13 @@ bool txn_part_next(struct unpacker *parts, struct txn_part *part)
 		return false;
 	part->kind = unpack_u8(parts);
 	uint8_t flags = unpack_u8(parts);
-	if (part->kind < TXN_EXPECT || part->kind > TXN_DELETE || flags > (part->kind == TXN_PUT ? FLAG_ENDS : 0))
+	if (part->kind < TXN_EXPECT || part->kind > TXN_DELETE ||
+		flags > (part->kind == TXN_PUT ? FLAG_ENDS | FLAG_VERSION : 0))
 		parts->bad = true;
-	if (part->kind == TXN_EXPECT)
+	if (part->kind == TXN_EXPECT || flags & FLAG_VERSION)
 		part->version = unpack_u64(parts);
+	if (flags & FLAG_VERSION && part->version == 0)
+		parts->bad = true;
 	part->ends = flags & FLAG_ENDS;
 	if (part->ends)
 		part->expires_us = unpack_u64(parts);
@@ -89,14 +93,27 @@ bool txn_sum_add(struct txn_sum *sum, const struct txn_part *part)
 	return true;
 }
 
-enum status txn_check(struct bytes parts)
+static enum status check(struct bytes parts, bool copy)
 {
 	struct unpacker unpacker;
 	struct txn_part part;
 	struct txn_sum sum = { 0 };
 	unpack_init(&unpacker, parts);
-	while (txn_part_next(&unpacker, &part))
+	while (txn_part_next(&unpacker, &part)) {
+		if (!copy && part.kind == TXN_PUT && part.version != 0)
+			return STATUS_INVALID;
 		if (!txn_sum_add(&sum, &part))
 			return STATUS_TOO_LARGE;
+	}
 	return unpacker.bad || parts.size == 0 ? STATUS_INVALID : STATUS_OK;
+}
+
+enum status txn_check(struct bytes parts)
+{
+	return check(parts, false);
+}
+
+enum status txn_check_copy(struct bytes parts)
+{
+	return check(parts, true);
 }

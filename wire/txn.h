@@ -25,7 +25,7 @@ enum {
 
 struct txn_part {
 	uint8_t kind;	  /* enum txn_part_kind */
-	uint64_t version; /* EXPECT; 0: absent */
+	uint64_t version; /* EXPECT; 0: absent. PUT of a copied row: the version that it keeps; otherwise 0. */
 	bool ends; /* PUT: the value has an end of its own; else that which the transaction gives to all of its */
 	uint64_t expires_us; /* then: when, us since 1970; 0: never */
 	struct bytes key, value;
@@ -48,5 +48,7 @@ bool txn_part_at(struct bytes parts, uint32_t at, struct txn_part *part);
 bool txn_sum_add(struct txn_sum *sum, const struct txn_part *part);
 /* INVALID: malformed, or no part at all. TOO_LARGE: above a bound. */
 enum status txn_check(struct bytes parts) MUST;
+/* Also accepts puts that keep their version, which only a subject's move may write (level 2). */
+enum status txn_check_copy(struct bytes parts) MUST;
 
 #endif

@@ -475,6 +475,7 @@ static void driver_free(struct driver *driver)
 	state_forget(driver);
 	meta_forget(driver);
 	free(driver->hold_slots);
+	markers_clear(&driver->markers);
 	free(driver->effects.codes);
 	free(driver->missing);
 	free(driver->polling);

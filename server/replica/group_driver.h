@@ -34,6 +34,7 @@ struct driver_outcome {
 	bool degraded;			 /* perhaps on one copy and the witness only (docs/witness.md) */
 	uint64_t leader;		 /* replica id, with NOT_LEADER */
 	const struct write_times *times; /* server/group_driver_queue.h; borrowed for the call; NULL: not known */
+	struct buffer *body;		 /* NOT_HOME: the command whose guard failed; borrowed for the call. */
 	const struct meta_result *meta;	 /* of a change; borrowed for the call */
 };
 
@@ -50,6 +51,8 @@ struct driver_owner {
 	void (*map_changed)(void *arg, struct driver *driver); /* meta's only */
 	/* A fence, or what moves keys, was applied here (every replica): the owner, if it leads, goes on with it. */
 	void (*fenced)(void *arg, struct driver *driver, const struct command *fence);
+	/* At the leader: a guarded write or an EXPIRE may have changed its keys (wire/command_keys.h). May be NULL. */
+	void (*applied)(void *arg, struct driver *driver, const struct command *command);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);
@@ -145,8 +148,9 @@ bool driver_takes_writes(const struct driver *driver);
 enum driver_read_now { DRIVER_READ_SERVE = 1, DRIVER_READ_HELD, DRIVER_READ_ASK };
 struct driver_read_of {
 	bool scan;
-	uint64_t key_hash;   /* hash64 of the key */
-	struct bytes prefix; /* SCAN; borrowed for the call */
+	uint64_t key_hash;    /* hash64 of the key */
+	struct bytes prefix;  /* SCAN; borrowed for the call */
+	uint64_t marker_hash; /* hash64 of the marker that a read of one key depends on; 0: none. */
 };
 enum driver_read_now driver_read_by_lease(
 	struct driver *driver, uint64_t token, const struct driver_read_of *of, uint64_t now_ns);
@@ -224,6 +228,7 @@ struct driver_changes {
 	uint32_t size;	     /* bytes of the entry */
 	uint64_t version;
 	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
+	struct command_guard guard; /* Of the command. A job's step lists no changes. */
 	uint32_t count;
 	struct driver_change at[DRIVER_CHANGES_MAX];
 };

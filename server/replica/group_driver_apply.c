@@ -31,6 +31,7 @@ struct apply {
 	bool ended; /* the entry at hand found a value that had reached its end, and took it away */
 	struct engine_batch *batch;
 	struct overlay overlay;
+	struct markers *markers;
 	size_t found_size; /* Bytes of the row that state_of last read from the engine; 0 if it read none. */
 };
 
@@ -80,6 +81,7 @@ static void write_value(
 	pack_u64(&packer, state.expires_us);
 	engine_batch_put_two(apply->batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), value);
 	expire_note(driver, apply->batch, key, state);
+	markers_key_written(apply->markers, key);
 	overlay_set(&apply->overlay, key, state);
 }
 
@@ -90,6 +92,7 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 		engine_batch_frees(apply->batch, apply->found_size);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
 	expire_forget(apply->batch, key, was);
+	markers_key_written(apply->markers, key);
 	overlay_set(&apply->overlay, key, (struct key_state){ 0 });
 }
 
@@ -176,10 +179,35 @@ static enum status txn_apply(struct driver *driver, struct apply *apply, struct 
 	while (txn_part_next(&parts, &part)) {
 		if (part.kind == TXN_PUT)
 			write_value(driver, apply, part.key, part.value,
-				(struct key_state){ at->entry.version, part.ends ? part.expires_us : expires_us });
+				(struct key_state){ part.version != 0 ? part.version : at->entry.version,
+					part.ends ? part.expires_us : expires_us });
 		else if (part.kind == TXN_DELETE)
 			write_absence(apply, part.key, (struct key_state){ 0 });
 	}
+	return STATUS_OK;
+}
+
+/* Sets the outcome to NOT_HOME unless the guard holds. If it does, writes the claim. */
+static enum status guard_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct command_guard *guard = &at->command.guard;
+	struct key_state written;
+	struct marker_row row = { 0 };
+	enum status status = STATUS_OK;
+	if (overlay_find(&apply->overlay, guard->marker, &written))
+		row.version = written.version;
+	else
+		status = markers_lookup(driver, guard->marker, &row);
+	const bool late = guard->deadline_us != 0 && hlc_wall_us(at->entry.version) >= guard->deadline_us;
+	if (status != STATUS_OK || row.version != guard->version || late) {
+		at->outcome.status = STATUS_NOT_HOME;
+		at->outcome.body = at->body;
+		return status;
+	}
+	if (guard->claim.size > 0)
+		write_value(driver, apply, guard->marker, guard->claim, (struct key_state){ at->entry.version, 0 });
+	if (guard->kind == GUARD_ARRIVES)
+		apply->markers->arrival_index = at->entry.index;
 	return STATUS_OK;
 }
 
@@ -217,6 +245,8 @@ static bool write_fenced(const struct driver *driver, const struct command *comm
 	struct unpacker parts;
 	struct txn_part part;
 	bool fenced = false;
+	if (command->guard.kind != GUARD_NONE)
+		return driver_guard_fenced(driver, command);
 	if (command->kind != COMMAND_TXN)
 		return state_key_fenced(driver, command->key);
 	unpack_init(&parts, command->value);
@@ -351,6 +381,8 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 	}
 	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
 		return expire_apply(driver, apply, at);
+	if (!command_is_write(command->kind)) /* Rows of other shards may also go without a log entry. */
+		markers_clear(apply->markers);
 	if (command->ordered && !admit_move(driver, apply, at))
 		return STATUS_OK;
 	if (command->kind == COMMAND_FENCE) {
@@ -375,6 +407,10 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		at->outcome.status = STATUS_STALE_MAP;
 		return STATUS_OK;
 	}
+	if (guard_has_marker(&command->guard))
+		status = guard_apply(driver, apply, at);
+	if (status != STATUS_OK || at->outcome.status != STATUS_OK) /* Like a fence, a guard leaves no record. */
+		return status;
 	status = write_apply(driver, apply, at);
 	if (status == STATUS_OK && command->client != 0) {
 		struct session_result result = { .client = command->client,
@@ -488,6 +524,8 @@ static void apply_release(struct apply *apply)
 static enum status apply_write(struct driver *driver, struct apply *apply)
 {
 	size_t keys = 0;
+	apply->markers = &driver->markers;
+	markers_batch_begin(driver);
 	for (uint32_t i = 0; i < apply->count; i++)
 		keys += apply->at[i].entry.kind == ENTRY_COMMAND ? command_rows(buffer_bytes(apply->at[i].body)) : 0;
 	enum status status = overlay_init(&apply->overlay, keys);
@@ -510,6 +548,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	driver->flush.rows += keys;
 	driver->applied_term = last->term;
 	driver->applied = driver->engine_applied = last->index;
+	markers_batch_end(driver);
 	return STATUS_OK;
 }
 
@@ -524,7 +563,7 @@ void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const s
 	struct driver_outcome told = *outcome;
 	told.times = &times;
 	/* A fence says that this copy happened nowhere; another one may come when the fence is gone. */
-	if (waiter->doubtful && told.status == STATUS_STALE_MAP)
+	if (waiter->doubtful && (told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME))
 		told.status = STATUS_UNKNOWN_OUTCOME;
 	waiters_pop_first(&driver->waiters);
 	driver_tell(driver, token, &told);
@@ -549,6 +588,9 @@ static void apply_report(struct driver *driver, struct apply *apply)
 		bool fence = at->command.kind >= COMMAND_FENCE;
 		if (fence && at->outcome.status == STATUS_OK)
 			driver->owner->fenced(driver->owner->arg, driver, &at->command);
+		if (driver->leads && driver->owner->applied && at->outcome.status != STATUS_NOT_HOME &&
+			(guard_has_marker(&at->command.guard) || at->command.kind == COMMAND_EXPIRE))
+			driver->owner->applied(driver->owner->arg, driver, &at->command);
 		driver_answer(driver, at->entry.index, at->entry.term, &at->outcome);
 	}
 }

@@ -86,6 +86,9 @@ static void of_command(struct driver_changes *changes, const struct command *com
 {
 	static const struct bytes none;
 	changes->moved = effect == EFFECT_UNTOLD || command->kind >= COMMAND_ADOPT;
+	changes->guard = command->guard;
+	if (guard_is_job_step(&command->guard))
+		return;
 	if (command->kind == COMMAND_TXN)
 		of_txn(changes, command);
 	else if (command->kind >= COMMAND_ADOPT)
@@ -103,6 +106,7 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 	struct command command;
 	changes->count = changes->size = 0;
 	changes->moved = false;
+	changes->guard.kind = GUARD_NONE;
 	changes->body = NULL;
 	assert(index <= driver->applied);
 	if (!effect_of(&driver->effects, index, &effect))

@@ -324,7 +324,7 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	if (!body)
 		return STATUS_BUSY;
 	struct entry entry = { .kind = ENTRY_COMMAND,
-		.key_hash = of_one ? hash64(command.key) : 0,
+		.key_hash = of_one && command.guard.claim.size == 0 ? hash64(command.key) : 0,
 		.size = (uint32_t)body->size,
 		.origin = (uint16_t)from };
 	struct proposal proposal = { .body = body, .token = number };

@@ -32,6 +32,7 @@
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
+#include "server/replica/markers.h"
 #include "server/replica/move_marks.h"
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
@@ -265,6 +266,7 @@ struct driver {
 	struct polling *polling; /* NULL unless the replica is recovering. */
 	struct divergence divergence;
 	struct split_point split;
+	struct markers markers;
 };
 
 static inline bool driver_is_meta(const struct driver *driver)

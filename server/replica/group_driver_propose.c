@@ -85,6 +85,10 @@ void driver_propose(
 	if ((command->kind == COMMAND_ADOPT || command->kind == COMMAND_CLOSE || command->kind == COMMAND_IMPORT) &&
 		command->version > driver->version_floor)
 		driver->version_floor = command->version;
+	if (command->guard.version_floor > driver->version_floor)
+		driver->version_floor = command->guard.version_floor;
+	if (command->guard.claim.size > 0) /* It writes two keys. */
+		key_hash = 0;
 	gather(driver, body, key_hash, token, !forwardable);
 }
 
@@ -142,7 +146,7 @@ void driver_proposal_refused(
 	struct driver *driver, const struct proposal *proposal, enum status status, uint64_t leader)
 {
 	const struct write_times times = { .ns = { [WRITE_HANDED] = proposal->handed_ns } };
-	struct driver_outcome outcome = { .status = status, .leader = leader, .times = &times };
+	struct driver_outcome outcome = { .status = status, .leader = leader, .times = &times, .body = proposal->body };
 	if (proposal->doubtful)
 		outcome.status = STATUS_UNKNOWN_OUTCOME;
 	driver_tell(driver, proposal->token, &outcome);
@@ -236,6 +240,12 @@ static bool propose_some(struct driver *driver, struct node_time time)
 	uint32_t count = driver_awaits_leader(driver) ? 0 : proposals_fit(driver, room);
 	if (count == 0)
 		return false;
+	enum status refusal;
+	count = markers_screen(driver, count, time, &refusal);
+	if (refusal != STATUS_OK)
+		proposals_refused(driver, 1, refusal, 0);
+	if (count == 0)
+		return refusal != STATUS_OK;
 	struct group_event event = { .kind = GROUP_PROPOSED };
 	event.proposed.entries = driver->proposals.entries + driver->proposals.begin;
 	event.proposed.count = count;
@@ -381,7 +391,8 @@ bool driver_needs_turn(const struct driver *driver)
 		return true;
 	if (proposals_count(&driver->proposals) == 0)
 		return false;
-	return !driver_awaits_leader(driver) && (!driver->leads || proposals_room(driver) > 0);
+	return !driver_awaits_leader(driver) &&
+	       (!driver->leads || (proposals_room(driver) > 0 && !markers_screen_waits(driver)));
 }
 
 void driver_turn(struct driver *driver, struct node_time time)

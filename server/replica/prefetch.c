@@ -59,6 +59,10 @@ void prefetch_note(struct driver *driver, struct bytes body)
 	struct unpacker items;
 	struct txn_part part;
 	struct command_row row;
+	struct marker_row marker;
+	if (command_peek_guard(body, &command.guard) && guard_has_marker(&command.guard) &&
+		driver_marker(driver, command.guard.marker, false, &marker) == STATUS_BUSY)
+		add_key(&driver->prefetch, command.guard.marker);
 	/* The second byte is the kind. Puts read nothing and are the common case, so they are not decoded. */
 	if (body.size < 2 || ((const uint8_t *)body.data)[1] == COMMAND_PUT ||
 		command_decode(body, &command) != STATUS_OK)

@@ -6,7 +6,7 @@
 
 #include "server/node/placement/rebind.h"
 #include "server/replica/move_marks.h"
-#include "wire/txn.h"
+#include "wire/command_keys.h"
 
 enum {
 	LOG_ENTRIES_MAX = 4096, /* Per round. */
@@ -163,16 +163,14 @@ static bool name_key(struct move_read *read, const struct cluster_map *map, cons
 static bool name_keys(struct move_read *read, const struct cluster_map *map, const struct map_operation *operation,
 	uint64_t index, const struct command *command)
 {
-	struct unpacker parts;
-	struct txn_part part;
+	struct command_keys keys;
+	struct bytes key;
 
 	if (!command_is_of_keys(command->kind))
 		return true;
-	if (command->kind != COMMAND_TXN)
-		return name_key(read, map, operation, command->key, index, command);
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part))
-		if (part.kind != TXN_EXPECT && !name_key(read, map, operation, part.key, index, command))
+	command_keys_begin(&keys, command);
+	while (command_keys_next(&keys, &key))
+		if (!name_key(read, map, operation, key, index, command))
 			return false;
 	return true;
 }
