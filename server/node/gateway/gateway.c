@@ -81,6 +81,8 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 	struct unpacker parts;
 	struct txn_part part;
 
+	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
+		return false;
 	if (of_prefix(ask))
 		return true;
 	if (ask->operation != OPERATION_TXN)
@@ -93,21 +95,24 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 }
 
 /* The keys, judged by our own map. NULL: answered. */
-static const struct policy *judge_keys(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static const struct policy *judge_keys(struct node *node, uint64_t connection, const struct peer_identity *who,
+	const struct message *message, struct subject_route *route)
 {
 	const struct message_request *ask = &message->ask;
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = map_shard_find(map, ask->shard);
 	const struct policy *policy = map_policy_find(map, ask->policy);
 	bool behind = map->epoch < ask->map_epoch;
-	bool fits = shard != NULL && policy != NULL && shard->policy == ask->policy && keys_fit(map, shard, ask);
+	bool fits = shard != NULL && policy != NULL && shard->policy == ask->policy &&
+		    (keys_fit(map, shard, ask) || subject_route_of(map, shard, ask, route));
 	char why[256];
 
 	if (!fits) {
 		if (behind)
 			gateway_busy(node, connection, message->request, BUSY_BEHIND,
 				"this node has not received the client's cluster map yet; retry shortly");
+		else if (route->invalid != NULL && map->epoch == ask->map_epoch)
+			gateway_reply(node, connection, message->request, STATUS_INVALID, route->invalid);
 		else
 			gateway_reply(
 				node, connection, message->request, STATUS_STALE_MAP, "the cluster map is out of date");
@@ -181,7 +186,7 @@ static uint8_t command_of(uint8_t operation)
 	case OPERATION_CAS:
 		return COMMAND_CAS;
 	default:
-		assert(operation == OPERATION_TXN);
+		assert(operation == OPERATION_TXN || operation == OPERATION_SUBJECT_JOB);
 		return COMMAND_TXN;
 	}
 }
@@ -199,7 +204,7 @@ static void command_live(struct command *command, const struct message_request *
 }
 
 static void request_write(struct node *node, struct hosted *hosted, const struct policy *policy, uint64_t connection,
-	const struct peer_identity *who, const struct message *message)
+	const struct peer_identity *who, const struct message *message, const struct subject_route *route)
 {
 	const struct message_request *ask = &message->ask;
 	struct command command = {
@@ -229,7 +234,8 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		return;
 	}
 	/* This saves the commit that would say the same. A retry goes on, since it may have a recorded answer. */
-	if (!ask->retry && ask->operation != OPERATION_TXN && driver_fenced(hosted->driver, ask->key, NULL)) {
+	if (!ask->retry && ask->operation != OPERATION_TXN && route->kind == ROUTE_PLAIN &&
+		driver_fenced(hosted->driver, ask->key, NULL)) {
 		gateway_reply(
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
 		return;
@@ -245,13 +251,16 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
 	pending->arrived_ns = node->time.now_ns;
-	pending->operation = ask->operation;
+	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
 	pending->trace = ask->trace;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	command_live(&command, ask, policy);
-	driver_propose(
-		hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token, node->time);
+	if (route->kind != ROUTE_PLAIN)
+		subject_write(node, hosted, token, ask, route, &command);
+	else
+		driver_propose(hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token,
+			node->time);
 	if (!hosted->queued) /* else its turn comes, and looks anew at all that this does */
 		node_touch(node, hosted);
 }
@@ -261,6 +270,7 @@ void gateway_request(
 {
 	const struct message_request *ask = &message->ask;
 	const struct policy *policy;
+	struct subject_route route = { 0 };
 	struct hosted *hosted;
 	const char *why;
 	enum status status;
@@ -270,7 +280,7 @@ void gateway_request(
 		gateway_reply(node, connection, message->request, STATUS_OK, NULL);
 		return;
 	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_CHANGES) {
+	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_SUBJECT_JOB) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"unknown operation; check whether the client is newer than the node");
 		return;
@@ -291,7 +301,7 @@ void gateway_request(
 			"unknown read level; use strong, session, bounded or nearest");
 		return;
 	}
-	policy = judge_keys(node, connection, who, message);
+	policy = judge_keys(node, connection, who, message, &route);
 	if (policy == NULL)
 		return;
 	hosted = node_hosted(node, ask->shard);
@@ -309,10 +319,10 @@ void gateway_request(
 		return;
 	}
 	if (reads(ask)) {
-		gateway_read(node, hosted, connection, who, message);
+		gateway_read(node, hosted, connection, who, message, &route);
 	} else {
 		leading_wrote_at(node, hosted, &who->place, ask);
-		request_write(node, hosted, policy, connection, who, message);
+		request_write(node, hosted, policy, connection, who, message, &route);
 	}
 }
 
@@ -349,6 +359,8 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		pending_release(node, pending);
 		return;
 	}
+	if (pending->subject.expected.id != 0 && subject_write_decided(node, hosted, token, outcome))
+		return;
 	pending_answered(pending, outcome->status);
 	if (outcome->times != NULL)
 		phases_of_write(&pending->phases, outcome->times, pending->arrived_ns);

@@ -31,6 +31,7 @@ static enum status add_row(struct scan_page *page, struct bytes key, struct byte
 enum status scan_page_fill(struct scan_page *page, const struct scan_query *query)
 {
 	const struct map_shard *shard = query->map != NULL ? map_shard_find(query->map, query->shard) : NULL;
+	struct subject_scan subjects = query->subjects;
 	struct bytes key, value;
 	enum status status;
 
@@ -38,6 +39,12 @@ enum status scan_page_fill(struct scan_page *page, const struct scan_query *quer
 		/* A row that is being moved exists in two shards, and only its owner returns it. */
 		if (shard != NULL && !map_lives_in(query->map, shard, key))
 			continue;
+		if (subjects.engine != NULL)
+			status = subject_scan_judge(&subjects, query->map, query->prefix_size, key);
+		if (status == STATUS_NOT_FOUND)
+			continue;
+		if (status != STATUS_OK)
+			break;
 		page->more = page->count == query->limit ||
 			     (page->count > 0 && page->size + key.size + value.size > SCAN_BYTES_MAX);
 		if (page->more)

@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_NODE_GATEWAY_SCAN_PAGE_H
 
 #include "policy/map.h"
+#include "server/node/gateway/subject_scan.h"
 #include "storage/engine/engine.h"
 #include "wire/message.h"
 
@@ -12,6 +13,8 @@ struct scan_query {
 	const struct cluster_map *map; /* Only rows that this map assigns to `shard` are returned. NULL: all rows. */
 	uint64_t shard;
 	uint32_t limit; /* Rows; at most SCAN_ROWS_MAX. */
+	size_t prefix_size;
+	struct subject_scan subjects; /* If it has an engine, `map` is set. */
 };
 
 struct scan_page {

@@ -1,0 +1,103 @@
+/* What reads, writes and watches of subjects share: comparing, loading and returning markers. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/node/node_internal.h"
+#include "server/replica/prefetch.h"
+
+enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */
+
+bool marker_is_open(const struct marker_row *row, const struct request_subject *expected)
+{
+	const struct subject_marker *marker = &row->marker;
+
+	return marker->state == SUBJECT_OPEN && marker->id == expected->id &&
+	       marker->generation == expected->generation;
+}
+
+bool marker_is_past(const struct marker_row *row, const struct request_subject *expected)
+{
+	const struct subject_marker *marker = &row->marker;
+
+	if (marker->id != expected->id)
+		return marker->id > expected->id;
+	if (marker->state == SUBJECT_FROZEN)
+		return false;
+	if (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_INCOMING)
+		return marker->generation > expected->generation;
+	return marker->generation >= expected->generation;
+}
+
+void marker_refuse(struct node *node, const struct hosted *hosted, struct pending *pending,
+	const struct marker_row *row, uint64_t index)
+{
+	uint8_t value[SUBJECT_MARKER_SIZE];
+	const struct reply_row marker = { .value = subject_marker_encode(&row->marker, value),
+		.version = row->version };
+	struct message reply;
+
+	pending_answered(pending, STATUS_NOT_HOME);
+	gateway_reply_begin(node, &reply, pending->request, STATUS_NOT_HOME);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply.reply.index = index;
+	reply.reply.row_count = row->version != 0;
+	reply.reply.rows = &marker;
+	node->replies++;
+	node->io.reply(node->io.arg, pending->connection, &reply);
+}
+
+enum status marker_get(const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row)
+{
+	return driver_marker(hosted->driver, key, node->io.block == NULL, row);
+}
+
+struct marker_job {
+	struct node *node;
+	struct hosted *hosted; /* Not removed while `reading` counts this job. */
+	struct engine *engine;
+	marker_loaded_fn *loaded;
+	uint64_t token;
+	size_t key_size;
+	uint8_t key[];
+};
+
+static void job_run(void *arg)
+{
+	const struct marker_job *job = arg;
+
+	prefetch_row(job->engine, bytes_of(job->key, job->key_size));
+}
+
+/* The row is read again because it may have changed meanwhile. It is in the engine's cache now. */
+static void job_done(void *arg)
+{
+	struct marker_job *job = arg;
+	struct marker_row row;
+	const enum status status = driver_marker(job->hosted->driver, bytes_of(job->key, job->key_size), true, &row);
+
+	(void)status; /* `loaded` meets the same error. */
+	job->hosted->reading--;
+	job->loaded(job->node, job->hosted, job->token);
+	node_touch(job->node, job->hosted);
+	job->node->io.flush_wanted(job->node->io.arg);
+	free(job);
+}
+
+bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token)
+{
+	struct engine *engine = driver_engine(hosted->driver);
+
+	if (node->io.block == NULL || hosted->doomed || hosted->reading >= LOADS_MAX ||
+		!driver_rows_whole(hosted->driver) || engine_damaged(engine) || engine_install_pending(engine))
+		return false;
+	struct marker_job *job = malloc(sizeof(*job) + key.size);
+	if (job == NULL)
+		return false;
+	*job = (struct marker_job){
+		.node = node, .hosted = hosted, .engine = engine, .loaded = loaded, .token = token, .key_size = key.size
+	};
+	memcpy(job->key, key.data, key.size);
+	hosted->reading++;
+	node->io.block(node->io.arg, job_run, job_done, job);
+	return true;
+}

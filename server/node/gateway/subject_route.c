@@ -1,0 +1,120 @@
+/* See server/node/gateway/subject_route.h. */
+#include "server/node/gateway/subject_route.h"
+
+#include "wire/subject.h"
+#include "wire/txn.h"
+
+static const char reserved[] = "the key is reserved: byte 0xFF must not follow the prefix of a subject binding";
+
+static bool refuse(struct subject_route *route, const char *why)
+{
+	route->invalid = why;
+	return false;
+}
+
+static bool is_home_shard(const struct map_shard *shard, const struct subject *subject)
+{
+	return subject_may_live_in(subject->binding, shard->policy) && map_shard_has(shard, subject->hash.low);
+}
+
+/* The request as transaction parts: its own, or one part that stands for it. */
+static bool next_part(const struct message_request *ask, struct unpacker *parts, bool first, struct txn_part *part)
+{
+	if (ask->operation == OPERATION_TXN)
+		return txn_part_next(parts, part);
+	*part = (struct txn_part){ .kind = TXN_DELETE, .key = ask->key, .value = ask->value };
+	if (ask->operation == OPERATION_GET || ask->operation == OPERATION_CAS)
+		part->kind = ask->operation == OPERATION_GET ? TXN_EXPECT : TXN_PUT;
+	return first;
+}
+
+static bool check_entry(const struct map_shard *shard, const struct subject *subject, const struct txn_part *part,
+	struct subject_route *route)
+{
+	struct subject_entry entry;
+
+	if (subject_row_of(subject->binding, part->key) != SUBJECT_ROW_ENTRY || part->kind == TXN_DELETE)
+		return refuse(route, reserved);
+	if (part->kind == TXN_PUT &&
+		(subject_entry_decode(part->value, 1, &entry) != STATUS_OK || part->expires_us != 0))
+		return refuse(route, "the value is not a directory entry; set homes with dom_subject_set");
+	if (part->kind == TXN_PUT && !subject_may_live_in(subject->binding, entry.home))
+		return refuse(route, "the home is not in the binding's among list; choose one that is");
+	return shard->policy == subject->binding->directory && map_shard_has(shard, subject->hash.low);
+}
+
+static bool route_reserved(const struct cluster_map *map, const struct map_shard *shard,
+	const struct message_request *ask, struct subject_route *route)
+{
+	struct unpacker parts;
+	struct txn_part part;
+	struct subject subject;
+
+	if (ask->subject.id != 0)
+		return refuse(route, reserved);
+	if (ask->operation == OPERATION_GET && subject_row_of(route->subject.binding, ask->key) != SUBJECT_ROW_ENTRY)
+		return is_home_shard(shard, &route->subject);
+	route->kind = ROUTE_ENTRIES;
+	unpack_init(&parts, ask->value);
+	for (bool first = true; next_part(ask, &parts, first, &part); first = false) {
+		if (subject_of_key(map, part.key, &subject) != SUBJECT_KEY_RESERVED)
+			return refuse(route, reserved);
+		if (!check_entry(shard, &subject, &part, route))
+			return false;
+	}
+	return true;
+}
+
+static bool is_same_subject(const struct cluster_map *map, struct bytes key, const struct subject *subject)
+{
+	struct subject other;
+
+	return subject_of_key(map, key, &other) == SUBJECT_KEY_USER && hash128_equal(other.hash, subject->hash);
+}
+
+/* `parts` holds the parts of a transaction after its first. */
+static bool route_subject(const struct cluster_map *map, const struct map_shard *shard,
+	const struct message_request *ask, struct unpacker *parts, struct subject_route *route)
+{
+	struct txn_part part;
+
+	if (ask->subject.id == 0 || ask->subject.generation == 0)
+		return refuse(route, "the key is under a subject binding; use a client that supports subjects");
+	while (ask->operation == OPERATION_TXN && txn_part_next(parts, &part))
+		if (!is_same_subject(map, part.key, &route->subject))
+			return refuse(route, "the keys of a transaction must belong to one subject");
+	if (ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0 &&
+		!subject_may_live_in(route->subject.binding, ask->version))
+		return refuse(route, "the destination is not in the binding's among list; choose one that is");
+	route->kind = ROUTE_SUBJECT;
+	return is_home_shard(shard, &route->subject);
+}
+
+bool subject_route_of(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask,
+	struct subject_route *route)
+{
+	struct unpacker parts;
+	struct txn_part first;
+
+	*route = (struct subject_route){ 0 };
+	unpack_init(&parts, ask->value);
+	if (ask->operation == OPERATION_SCAN || ask->operation == OPERATION_CHANGES)
+		return subject_of_prefix(map, ask->key, &route->subject)
+			       ? route_subject(map, shard, ask, &parts, route)
+			       : refuse(route, "the request names a subject, but its prefix does not lie within one");
+	if (!next_part(ask, &parts, true, &first))
+		return false;
+	switch (subject_of_key(map, first.key, &route->subject)) {
+	case SUBJECT_KEY_USER:
+		return route_subject(map, shard, ask, &parts, route);
+	case SUBJECT_KEY_RESERVED:
+		return route_reserved(map, shard, ask, route);
+	case SUBJECT_KEY_MALFORMED:
+		return refuse(route, "the key is under a subject binding but names no subject");
+	case SUBJECT_KEY_OUTSIDE:
+		break;
+	}
+	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
+		return refuse(route, "the request names a subject, but no subject binding covers the key");
+	return false;
+}

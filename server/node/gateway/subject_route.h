@@ -1,0 +1,24 @@
+/* Checks a request for keys under a subject binding against the map, and says what kind of row it addresses. Pure. */
+#ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
+#define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_ROUTE_H
+
+#include "policy/subject.h"
+#include "wire/message.h"
+
+enum route_kind {
+	ROUTE_PLAIN,   /* No marker applies: keys outside subject bindings, or a GET of a marker or job. */
+	ROUTE_ENTRIES, /* Directory entries. */
+	ROUTE_SUBJECT, /* The keys of one subject, or a job for it. */
+};
+
+struct subject_route {
+	enum route_kind kind;
+	struct subject subject; /* ROUTE_SUBJECT only. */
+	const char *invalid;	/* Why this map refuses the request at every shard, or NULL. */
+};
+
+/* Whether the request is valid under a subject binding and belongs to this shard. Its sizes are already checked. */
+bool subject_route_of(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask,
+	struct subject_route *route);
+
+#endif

@@ -1,0 +1,252 @@
+/* Writes and jobs of subjects. A write is proposed with the version of the marker that was just read. If that guard
+ * fails, the marker is read again and the write is judged anew. A refusal that a lagging replica could get wrong waits
+ * for a ReadIndex round.
+ *
+ * A write that waits keeps its encoded command in pending->key. A job keeps its row's value in pending->after. */
+#include <assert.h>
+
+#include "base/buffer.h"
+#include "replication/group/hlc.h"
+#include "server/node/node_internal.h"
+#include "wire/txn.h"
+
+enum {
+	FAILURES_MAX = 4, /* Then the client is told to retry. */
+	JOB_VALUE_MAX = SUBJECT_JOB_HEAD_SIZE + KEY_SIZE_MAX,
+	JOB_PARTS_MAX = 2 * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX) + JOB_VALUE_MAX,
+};
+
+static void finish(struct node *node, struct hosted *hosted, uint64_t token, enum status status)
+{
+	gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = status });
+}
+
+static bool may_claim(const struct node *node, const struct hosted *hosted, const struct marker_row *row,
+	const struct request_subject *expected)
+{
+	const bool vacant =
+		row->version == 0 || (row->marker.state == SUBJECT_TOMBSTONE && row->marker.id < expected->id);
+	const uint64_t next_version = hlc_next(driver_version_max(hosted->driver), node->time.wall_us);
+
+	return vacant && expected->generation == 1 && hlc_wall_us(next_version) < expected->claim_until_us;
+}
+
+static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
+{
+	driver_propose(
+		hosted->driver, command, command->kind == COMMAND_TXN ? 0 : hash64(command->key), token, node->time);
+}
+
+static void propose_guarded(
+	struct node *node, struct hosted *hosted, uint64_t token, struct command *command, const struct marker_row *row)
+{
+	const struct request_subject *expected = &pending_find(node, token)->subject.expected;
+	uint8_t claim[SUBJECT_MARKER_SIZE];
+	struct command_guard *guard = &command->guard;
+
+	*guard = (struct command_guard){ .kind = GUARD_CLIENT, .marker = guard->marker, .version = row->version };
+	if (row->marker.state != SUBJECT_OPEN) {
+		const struct subject_marker marker = { .state = SUBJECT_OPEN,
+			.id = expected->id,
+			.generation = expected->generation,
+			.keep_until_us = expected->claim_until_us > row->marker.keep_until_us
+						 ? expected->claim_until_us
+						 : row->marker.keep_until_us };
+
+		guard->deadline_us = expected->claim_until_us;
+		guard->claim = subject_marker_encode(&marker, claim);
+	}
+	propose(node, hosted, token, command);
+	guard->claim = bytes_of(NULL, 0);
+}
+
+static bool keep(struct pending *pending, const struct command *command)
+{
+	struct packer packer;
+
+	if (pending->key != NULL)
+		return true;
+	pack_init(&packer, NULL, 0);
+	command_encode(command, &packer);
+	pending->key = buffer_new(packer.size);
+	if (pending->key == NULL)
+		return false;
+	pack_init(&packer, pending->key->data, pending->key->size);
+	command_encode(command, &packer);
+	return true;
+}
+
+static struct command kept_command(const struct pending *pending)
+{
+	struct command command;
+	const enum status status = command_decode(buffer_bytes(pending->key), &command);
+
+	assert(status == STATUS_OK);
+	return command;
+}
+
+/* In the order in which apply would decide. The session records are at least as new as the marker. */
+static void refuse(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command,
+	const struct marker_row *row)
+{
+	struct pending *pending = pending_find(node, token);
+	struct driver_outcome outcome;
+
+	if (driver_recorded_outcome(hosted->driver, command, &outcome)) {
+		gateway_proposed(node, hosted, token, &outcome);
+	} else if (command->map_epoch < driver_write_epoch(hosted->driver) ||
+		   driver_guard_fenced(hosted->driver, command)) {
+		finish(node, hosted, token, STATUS_STALE_MAP);
+	} else {
+		marker_refuse(node, hosted, pending, row, driver_applied(hosted->driver));
+		pending_release(node, pending);
+	}
+}
+
+static void resume(struct node *node, struct hosted *hosted, uint64_t token);
+
+static void decide(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
+{
+	struct pending *pending = pending_find(node, token);
+	const struct pending_subject *subject = &pending->subject;
+	struct marker_row row;
+	const enum status status = marker_get(node, hosted, command->guard.marker, &row);
+
+	if (status != STATUS_OK) {
+		if (status != STATUS_BUSY || !keep(pending, command) ||
+			!marker_load(node, hosted, command->guard.marker, resume, token))
+			finish(node, hosted, token, STATUS_BUSY);
+		return;
+	}
+	/* The same guard would fail again: this replica lags, or the claim has expired by the leader's clock. */
+	const bool futile = subject->failures > 0 && row.version == command->guard.version &&
+			    (!subject->confirmed || command->guard.deadline_us != 0);
+	if (!futile && (marker_is_open(&row, &subject->expected) || may_claim(node, hosted, &row, &subject->expected)))
+		propose_guarded(node, hosted, token, command, &row);
+	else if (subject->confirmed || (!command->retry && marker_is_past(&row, &subject->expected)))
+		refuse(node, hosted, token, command, &row);
+	else if (keep(pending, command))
+		driver_read(hosted->driver, token, node->time);
+	else
+		finish(node, hosted, token, STATUS_BUSY);
+}
+
+static void resume(struct node *node, struct hosted *hosted, uint64_t token)
+{
+	const struct pending *pending = pending_find(node, token);
+
+	if (pending == NULL) /* The client has gone. */
+		return;
+	struct command command = kept_command(pending);
+	decide(node, hosted, token, &command);
+}
+
+/* A callback of the driver must not propose, so the write goes on after a pool job even if its marker is cached. */
+static void resume_later(struct node *node, struct hosted *hosted, uint64_t token)
+{
+	if (!marker_load(node, hosted, kept_command(pending_find(node, token)).guard.marker, resume, token))
+		finish(node, hosted, token, STATUS_BUSY);
+}
+
+void subject_write_confirmed(struct node *node, struct hosted *hosted, uint64_t token)
+{
+	pending_find(node, token)->subject.confirmed = true;
+	resume_later(node, hosted, token);
+}
+
+/* --- jobs --------------------------------------------------------------------------------------------------- */
+
+/* A transaction that expects no job and writes this one. A move to the present home writes nothing. */
+static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
+	const struct subject *subject, const struct command *command)
+{
+	uint8_t name[KEY_SIZE_MAX], value[JOB_VALUE_MAX], key[SUBJECT_ROW_KEY_MAX], parts[JOB_PARTS_MAX];
+	const struct subject_job job = { .kind = ask->version != 0 ? SUBJECT_JOB_MOVE : SUBJECT_JOB_ERASE,
+		.destination = ask->version,
+		.name = subject_name(subject->binding, ask->key, name) };
+	struct txn_part part = { .kind = TXN_EXPECT, .key = subject_row_key(subject, SUBJECT_ROW_JOB, key) };
+	struct pending *pending = pending_find(node, token);
+	struct packer packer;
+
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(&part, &packer);
+	part.kind = TXN_PUT;
+	part.value = subject_job_encode(&job, value);
+	if (job.destination != hosted->policy)
+		txn_part_pack(&part, &packer);
+	pending->after = buffer_copy(part.value);
+	if (pending->after == NULL) {
+		finish(node, hosted, token, STATUS_BUSY);
+		return;
+	}
+	decide(node, hosted, token,
+		&(struct command){ .kind = COMMAND_TXN,
+			.map_epoch = command->map_epoch,
+			.value = pack_result(&packer),
+			.guard = command->guard });
+}
+
+/* Apply has just read the job's row, so this read does not wait for the disk. */
+static void answer_job_exists(struct node *node, const struct hosted *hosted, struct pending *pending, struct bytes key)
+{
+	struct buffer *row = NULL;
+	struct stored_value stored;
+
+	if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row) != STATUS_OK ||
+		stored_value_decode(buffer_bytes(row), &stored) != STATUS_OK)
+		gateway_reply(node, pending->connection, pending->request, STATUS_BUSY,
+			"the subject's previous job is ending; retry shortly");
+	else if (bytes_equal(stored.value, buffer_bytes(pending->after)))
+		gateway_reply(node, pending->connection, pending->request, STATUS_OK, NULL);
+	else
+		gateway_reply(node, pending->connection, pending->request, STATUS_CONFLICT,
+			"the subject is already being moved or erased; wait for that to finish");
+	buffer_unref(row);
+	pending_release(node, pending);
+}
+
+/* --- requests and outcomes ---------------------------------------------------------------------------------- */
+
+void subject_write(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
+	const struct subject_route *route, const struct command *command)
+{
+	uint8_t marker[SUBJECT_ROW_KEY_MAX];
+	struct command guarded = *command;
+
+	if (route->kind == ROUTE_ENTRIES) {
+		guarded.guard.kind = GUARD_ENTRIES;
+		guarded.life_us = guarded.expires_us = 0; /* The directory policy's TTL does not apply to entries. */
+		propose(node, hosted, token, &guarded);
+		return;
+	}
+	pending_find(node, token)->subject.expected = ask->subject;
+	guarded.guard.kind = GUARD_CLIENT;
+	guarded.guard.marker = subject_row_key(&route->subject, SUBJECT_ROW_MARKER, marker);
+	if (!ask->retry && driver_guard_fenced(hosted->driver, &guarded))
+		finish(node, hosted, token, STATUS_STALE_MAP);
+	else if (ask->operation == OPERATION_SUBJECT_JOB)
+		queue_job(node, hosted, token, ask, &route->subject, &guarded);
+	else
+		decide(node, hosted, token, &guarded);
+}
+
+bool subject_write_decided(
+	struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
+{
+	struct pending *pending = pending_find(node, token);
+
+	if (outcome->status == STATUS_CONFLICT && pending->after != NULL) {
+		answer_job_exists(node, hosted, pending, outcome->key);
+		return true;
+	}
+	if (outcome->status != STATUS_NOT_HOME)
+		return false;
+	buffer_unref(pending->key);
+	pending->key = buffer_ref(outcome->body);
+	pending->subject.confirmed = false;
+	if (++pending->subject.failures > FAILURES_MAX)
+		finish(node, hosted, token, STATUS_BUSY);
+	else
+		resume_later(node, hosted, token);
+	return true;
+}
