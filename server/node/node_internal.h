@@ -16,6 +16,7 @@
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
 #include "server/node/control/map_feed.h"
+#include "server/node/gateway/subject_gateway.h"
 #include "server/node/node.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
@@ -85,6 +86,7 @@ struct hosted {
 	uint64_t leader_seen;		  /* node */
 	bool follows;			  /* it is led here, and its leader goes where the writers are */
 	struct snapshot_told snapshots;	  /* in the ledger */
+	uint64_t no_subjects_epoch;	  /* The map of this epoch has no subject binding that uses the policy. */
 	struct keys_told keys;		  /* likewise */
 	struct list awaiting;		  /* pending: who waits for changes of its keys */
 	/* residency_evacuates, as judged by this map and membership */
@@ -134,6 +136,7 @@ struct pending {
 	uint8_t operation, path; /* of a client's; enum operation, enum count_path */
 	uint8_t status;		 /* once it is answered */
 	struct phases phases;
+	struct pending_subject subject;
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
 };
@@ -315,7 +318,7 @@ void gateway_changes_end(struct node *node, struct hosted *hosted); /* the repli
 /* The rules and the map speak against an answer from here, by now. True: that was answered. */
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
 void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection, const struct peer_identity *who,
-	const struct message *message);
+	const struct message *message, const struct subject_route *route);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
 void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *detail);
 uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica);

@@ -29,6 +29,7 @@ struct told {
 	size_t size;
 	uint64_t index; /* up to here */
 	bool gap, full;
+	bool unclaimed; /* The watched subject has no marker here. */
 };
 
 /* The row is a copy that an online move has brought here ahead of its switch. It expires here too. */
@@ -45,7 +46,7 @@ static bool is_imported(const struct cluster_map *map, const struct map_shard *s
 }
 
 /* Of one entry: all that the asker is to hear of it, or none. */
-static void take(struct node *node, const struct hosted *hosted, const struct pending *pending,
+static void take(struct node *node, struct hosted *hosted, const struct pending *pending,
 	struct driver_changes *changes, struct told *told)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -53,13 +54,20 @@ static void take(struct node *node, const struct hosted *hosted, const struct pe
 	uint32_t count = told->count;
 	size_t size = told->size;
 
+	if (subject_watch_interrupted(node, pending, changes))
+		told->gap = true;
 	for (uint32_t i = 0; i < changes->count && !told->gap && !told->full; i++) {
 		const struct driver_change *change = &changes->at[i];
 		bool lives;
 
 		if (!bytes_starts_with(change->key, buffer_bytes(pending->key)))
 			continue;
-		lives = gateway_key_fits(map, shard, hosted->policy, change->key);
+		const enum watch_verdict verdict = subject_watch_judge(node, hosted, changes, change->key);
+		told->gap = verdict == WATCH_GAP;
+		told->full = verdict == WATCH_WAIT;
+		if (verdict != WATCH_REPORT)
+			continue;
+		lives = map_lives_in(map, shard, change->key);
 		if (!lives && change->gone && is_imported(map, shard, change->key))
 			continue;
 		told->gap = lives == changes->moved;
@@ -82,7 +90,7 @@ static void take(struct node *node, const struct hosted *hosted, const struct pe
 	told->size = size;
 }
 
-static void gather(struct node *node, const struct hosted *hosted, const struct pending *pending, struct told *told)
+static void gather(struct node *node, struct hosted *hosted, const struct pending *pending, struct told *told)
 {
 	static struct driver_changes changes;
 	const uint64_t applied = driver_applied(hosted->driver);
@@ -114,6 +122,8 @@ static void answer(struct node *node, const struct hosted *hosted, const struct 
 {
 	struct message reply;
 
+	if (told->unclaimed && status == STATUS_OK && told->count == 0)
+		status = STATUS_NOT_HOME;
 	gateway_reply_begin(node, &reply, pending->request, status);
 	reply.reply.leader_node = driver_leader_node(hosted->driver);
 	reply.reply.index = told->index;
@@ -124,15 +134,19 @@ static void answer(struct node *node, const struct hosted *hosted, const struct 
 }
 
 /* True: answered, and the slot is free. due: whatever there is. */
-static bool look(struct node *node, const struct hosted *hosted, struct pending *pending, bool due)
+static bool look(struct node *node, struct hosted *hosted, struct pending *pending, bool due)
 {
 	static struct told told;
 	const uint64_t applied = driver_applied(hosted->driver);
+	const enum watch_verdict verdict = gateway_refused(node, hosted, pending)
+						   ? WATCH_REFUSED
+						   : subject_watch_admit(node, hosted, pending, due);
 
-	if (gateway_refused(node, hosted, pending)) {
+	if (verdict == WATCH_REFUSED)
 		pending_release(node, pending);
-		return true;
-	}
+	if (verdict == WATCH_REFUSED || verdict == WATCH_WAIT)
+		return verdict == WATCH_REFUSED;
+	told.unclaimed = verdict == WATCH_UNCLAIMED;
 	if (pending->session_index == 0 && applied > 0) { /* from now on */
 		told.index = applied;
 		told.count = told.body_count = 0;

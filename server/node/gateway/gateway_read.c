@@ -170,7 +170,8 @@ static bool fenced_key_may_have_prefix(const struct cluster_map *map, const stru
 static bool fence_covers(const struct node *node, const struct command *fence, struct bytes key, bool scan)
 {
 	if (fence->range)
-		return scan || hash_within(hash_key(key), fence->hash_first, fence->hash_last);
+		return scan ||
+		       hash_within(map_key_hash(node_map_in_force(node), key), fence->hash_first, fence->hash_last);
 	if (fence->exact && scan)
 		return fenced_key_may_have_prefix(node_map_in_force(node), fence, key);
 	if (fence->exact) {
@@ -255,7 +256,7 @@ static bool refused(struct node *node, const struct hosted *hosted, struct pendi
 	else if (fences != STATUS_OK)
 		answer_refuse(node, pending, fences, "the cluster map is out of date");
 	else
-		return false;
+		return pending->subject.admitted && subject_read_refused(node, hosted, pending);
 	return true;
 }
 
@@ -322,7 +323,7 @@ static bool read_blocking(
 	return true;
 }
 
-static void reply_page(struct node *node, const struct hosted *hosted, struct pending *pending, enum status status,
+static void reply_page(struct node *node, struct hosted *hosted, struct pending *pending, enum status status,
 	struct scan_page *page, uint64_t index)
 {
 	struct message reply;
@@ -333,6 +334,8 @@ static void reply_page(struct node *node, const struct hosted *hosted, struct pe
 	reply.reply.leader_node = driver_leader_node(hosted->driver);
 	reply.reply.index = index;
 	staleness_tell(node, pending, &reply.reply);
+	if (pending->subject.expected.id == 0 && subject_rows_under(node, hosted, buffer_bytes(pending->key)))
+		reply.reply.version = driver_arrival_index(hosted->driver);
 	reply.reply.more = page->more;
 	reply.reply.row_count = page->count;
 	reply.reply.rows = page->rows;
@@ -340,14 +343,21 @@ static void reply_page(struct node *node, const struct hosted *hosted, struct pe
 	node->io.reply(node->io.arg, pending->connection, &reply);
 }
 
-static enum status scan_open(const struct node *node, const struct hosted *hosted, const struct pending *pending,
-	bool cached, struct scan_query *query)
+static enum status scan_open(const struct node *node, struct hosted *hosted, const struct pending *pending, bool cached,
+	struct scan_query *query)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct bytes prefix = buffer_bytes(pending->key);
 	bool moves = map_moves_under(map, map_shard_find(map, hosted->group), prefix);
 
 	*query = (struct scan_query){ .map = moves ? map : NULL, .shard = hosted->group, .limit = pending->limit };
+	if (pending->subject.expected.id == 0 && subject_rows_under(node, hosted, prefix)) {
+		query->map = map;
+		query->prefix_size = prefix.size;
+		query->subjects = (struct subject_scan){ .engine = driver_engine(hosted->driver),
+			.version_max = driver_version_max(hosted->driver),
+			.may_block = !cached };
+	}
 	return (cached ? engine_iter_open_cached : engine_iter_open)(
 		driver_engine(hosted->driver), ENGINE_SPACE_KEYS, prefix, buffer_bytes(pending->after), &query->iter);
 }
@@ -480,15 +490,17 @@ static void serve(struct node *node, struct hosted *hosted, struct pending *pend
 	if (pending->session_index > index)
 		answer_busy(node, pending, BUSY_BEHIND, "this replica has not caught up with the session yet");
 	else if (!refused(node, hosted, pending))
-		done = pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
-						     : answer_scan(node, hosted, pending, token, index);
+		done = (pending->subject.expected.id == 0 || subject_read_admit(node, hosted, pending, token)) &&
+		       (pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
+						      : answer_scan(node, hosted, pending, token, index));
 	if (done)
 		pending_release(node, pending);
 }
 
 static void read_strong(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	struct driver_read_of of = { .scan = pending->kind == PENDING_SCAN };
+	struct driver_read_of of = { .scan = pending->kind == PENDING_SCAN,
+		.marker_hash = subject_read_marker_hash(pending) };
 
 	if (of.scan)
 		of.prefix = buffer_bytes(pending->key);
@@ -520,6 +532,10 @@ void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, 
 
 	if (pending == NULL)
 		return;
+	if (pending->kind == PENDING_WRITE && status == STATUS_OK) {
+		subject_write_confirmed(node, hosted, token);
+		return;
+	}
 	counts_held(node, pending);
 	if (status == STATUS_OK) {
 		serve(node, hosted, pending, token);
@@ -551,7 +567,8 @@ static void read_begin(struct node *node, struct hosted *hosted, struct pending 
 			      driver_fresh_ns(hosted->driver) != 0;
 	else if (pending->level != READ_STRONG && !driver_may_read(hosted->driver, node->time.now_ns))
 		old_will_do = young_enough(node, hosted, pending);
-	if (!old_will_do || !since_switch(node, hosted)) {
+	const bool hint = pending->subject.hint && driver_rows_whole(hosted->driver);
+	if (!hint && (!old_will_do || !since_switch(node, hosted))) {
 		read_strong(node, hosted, pending, token);
 		return;
 	}
@@ -632,10 +649,14 @@ bool node_read(
 	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX)
 		return false;
 	binding = map_binding_of(map, key);
-	policy = binding != NULL ? map_policy_find(map, binding->policy) : NULL;
-	shard = policy != NULL ? map_shard_of(map, policy->id, key) : NULL;
-	hosted = shard != NULL ? node_hosted(node, shard->id) : NULL;
-	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver) || driver_diverged(hosted->driver) ||
+	if (binding != NULL && binding->subject != SUBJECT_NONE) {
+		hosted = subject_local_home(node, binding, key);
+	} else {
+		shard = binding != NULL ? map_shard_of(map, binding->policy, key) : NULL;
+		hosted = shard != NULL ? node_hosted(node, shard->id) : NULL;
+	}
+	policy = hosted != NULL ? map_policy_find(map, hosted->policy) : NULL;
+	if (policy == NULL || hosted->doomed || driver_is_witness(hosted->driver) || driver_diverged(hosted->driver) ||
 		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, NULL, 0) ||
 		!read_at_once(node, hosted, key, UINT64_MAX / 2, &read))
 		return false;
@@ -643,7 +664,9 @@ bool node_read(
 	node->replies++;
 	hosted->load.reads++;
 	counts_read_at_once(node, hosted, &who->place, 0);
-	*out = (struct row_read){ .status = read.status, .owner = read.row, .shard = shard->id, .index = read.index };
+	*out = (struct row_read){
+		.status = read.status, .owner = read.row, .shard = hosted->group, .index = read.index
+	};
 	if (read.status == STATUS_OK)
 		out->row = (struct reply_row){
 			.value = read.value.value, .version = read.value.version, .expires_us = read.value.expires_us
@@ -652,7 +675,7 @@ bool node_read(
 }
 
 void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection, const struct peer_identity *who,
-	const struct message *message)
+	const struct message *message, const struct subject_route *route)
 {
 	const struct message_request *ask = &message->ask;
 	const bool changes = ask->operation == OPERATION_CHANGES;
@@ -661,6 +684,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 
 	hosted->load.reads++;
 	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG &&
+		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
 		answer_at_once(node, hosted, connection, who, message))
 		return;
 	pending = pending_take(node,
@@ -697,6 +721,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 		gateway_busy(node, connection, message->request, BUSY_MEMORY, "this node is out of memory");
 		return;
 	}
+	subject_read_begin(pending, ask, route);
 	if (changes) {
 		gateway_changes(node, hosted, pending);
 		return;
