@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "wire/command_copy.h"
+#include "wire/command_sweep.h"
 #include "wire/txn.h"
 
 enum { COMMAND_VERSION = 3 };
@@ -40,12 +41,12 @@ static uint8_t flags_of(uint8_t kind)
 
 static bool command_moves(uint8_t kind)
 {
-	return kind >= COMMAND_ADOPT && kind <= COMMAND_CHECKPOINT;
+	return kind >= COMMAND_ADOPT && kind <= COMMAND_SWEEP;
 }
 
 static bool command_is_online(uint8_t kind)
 {
-	return kind == COMMAND_IMPORT || kind == COMMAND_CHECKPOINT;
+	return kind == COMMAND_IMPORT || kind == COMMAND_CHECKPOINT || kind == COMMAND_SWEEP;
 }
 
 bool command_row_add(uint8_t kind, struct packer *packer, const struct command_row *row)
@@ -114,6 +115,9 @@ static bool online_payload_valid(const struct command *command)
 {
 	struct import_batch batch;
 	struct copy_checkpoint checkpoint;
+	struct sweep_step step;
+	if (command->kind == COMMAND_SWEEP)
+		return sweep_step_decode(command->value, &step);
 	return command->kind == COMMAND_IMPORT ? import_batch_decode(command->value, &batch)
 					       : copy_checkpoint_decode(command->value, &checkpoint);
 }
@@ -208,7 +212,7 @@ static int flags_set(const struct command *command)
 void command_encode(const struct command *command, struct packer *packer)
 {
 	assert(command->kind >= COMMAND_PUT);
-	assert(command->kind <= COMMAND_CHECKPOINT);
+	assert(command->kind <= COMMAND_KIND_LAST);
 	assert(!command->exact || !command->range);
 	assert(command->life_us == 0 || command->expires_us == 0);
 	assert((command->life_us | command->expires_us) <= LIFE_US_MAX);
@@ -307,7 +311,7 @@ enum status command_decode(struct bytes body, struct command *command)
 	uint8_t flags = unpack_u8(&unpacker);
 	if (unpacker.bad || version == 0)
 		return STATUS_CORRUPT;
-	if (version != COMMAND_VERSION || kind < COMMAND_PUT || kind > COMMAND_CHECKPOINT)
+	if (version != COMMAND_VERSION || kind < COMMAND_PUT || kind > COMMAND_KIND_LAST)
 		return STATUS_UNSUPPORTED;
 	if (flags & ~flags_of(kind) || (flags & FLAG_LIFE && flags & FLAG_EXPIRES))
 		return STATUS_CORRUPT;

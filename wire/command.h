@@ -26,6 +26,8 @@ enum command_kind {
 	/* Level 2, with a payload from wire/command_copy.h in `value`. */
 	COMMAND_IMPORT = 12,	 /* Rows from the source of an online move. `version` and `retry` as in ADOPT. */
 	COMMAND_CHECKPOINT = 13, /* The source's own progress. */
+	COMMAND_SWEEP = 14,	 /* Level 2. Deletes some rows that `value` selects (wire/command_sweep.h). */
+	COMMAND_KIND_LAST = COMMAND_SWEEP,
 };
 
 /* What an ADOPT and a PURGE carry in `value`. */
@@ -55,7 +57,7 @@ struct command {
 	 * one of the two is not 0; none: never. Up to LIFE_US_MAX. */
 	uint64_t life_us, expires_us;
 	uint64_t operation;	  /* from FENCE on: id of the operation that wants it */
-	uint64_t operation_floor; /* IMPORT, CHECKPOINT: all operations with a lower ID have ended. */
+	uint64_t operation_floor; /* IMPORT, CHECKPOINT, SWEEP: all operations with a lower ID have ended. */
 	uint64_t exact_hash[2];
 	uint64_t hash_first, hash_last;
 	struct bytes key, value;    /* TXN: value is the parts; ADOPT, PURGE: the rows; INHERIT: the records */

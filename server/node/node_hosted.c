@@ -194,7 +194,8 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 	struct hosted *hosted = hosted_of(node, driver);
 
 	/* These come at a high rate, and their proposer learns the outcome by its token. */
-	if (fence->kind == COMMAND_IMPORT || fence->kind == COMMAND_CHECKPOINT || fence->kind == COMMAND_PURGE)
+	if (fence->kind == COMMAND_IMPORT || fence->kind == COMMAND_CHECKPOINT || fence->kind == COMMAND_PURGE ||
+		fence->kind == COMMAND_SWEEP)
 		return;
 	node->mover_wanted = true;
 	if (hosted != NULL)

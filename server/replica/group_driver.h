@@ -229,6 +229,7 @@ struct driver_changes {
 	uint64_t version;
 	bool moved; /* rows came from another shard or went to one, or it cannot be told: these keys may have changed */
 	struct command_guard guard; /* Of the command. A job's step lists no changes. */
+	struct bytes sweep; /* The encoded step of a SWEEP that deleted rows, which are not listed; otherwise empty. */
 	uint32_t count;
 	struct driver_change at[DRIVER_CHANGES_MAX];
 };

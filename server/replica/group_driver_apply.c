@@ -33,6 +33,7 @@ struct apply {
 	struct overlay overlay;
 	struct markers *markers;
 	size_t found_size; /* Bytes of the row that state_of last read from the engine; 0 if it read none. */
+	struct sweeps *sweeps;
 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
@@ -93,6 +94,7 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
 	expire_forget(apply->batch, key, was);
 	markers_key_written(apply->markers, key);
+	sweeps_note_deletion(apply->sweeps, apply->batch, key);
 	overlay_set(&apply->overlay, key, (struct key_state){ 0 });
 }
 
@@ -329,6 +331,8 @@ static enum status move_apply(struct driver *driver, struct apply *apply, struct
 		return import_apply(driver, apply, at);
 	if (command->kind == COMMAND_CHECKPOINT)
 		return move_marks_checkpoint(&driver->move_marks, apply->batch, command, driver->now_ns);
+	if (command->kind == COMMAND_SWEEP)
+		return sweep_apply(driver, apply->batch, command, &apply->ended);
 	if (command->kind == COMMAND_INHERIT)
 		inherit(driver, apply, at, command->value);
 	unpack_init(&rows, command->value);
@@ -428,7 +432,7 @@ static enum effect effect_of(const struct applying *at, bool ended)
 {
 	const uint8_t kind = at->command.kind;
 	bool did = at->outcome.status == STATUS_OK && !at->outcome.duplicate;
-	if (kind == COMMAND_EXPIRE)
+	if (kind == COMMAND_EXPIRE || kind == COMMAND_SWEEP)
 		return ended ? EFFECT_WHOLE : EFFECT_NONE;
 	if (did && (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE || kind == COMMAND_IMPORT))
 		return EFFECT_WHOLE;
@@ -503,9 +507,15 @@ static enum status apply_gather(struct driver *driver, struct apply *apply, uint
 		}
 		if (status != STATUS_OK)
 			return status;
+		/* A sweep reads the engine, which has nothing of this batch yet. */
+		const bool sweeps = sweep_is_entry(&at->entry, buffer_bytes(at->body));
+		if (sweeps && apply->count > 0) {
+			buffer_unref(at->body);
+			break;
+		}
 		size += at->entry.size;
 		apply->count++;
-		if (split_point_ends_batch(&at->entry, buffer_bytes(at->body)))
+		if (sweeps || split_point_ends_batch(&at->entry, buffer_bytes(at->body)))
 			break;
 	}
 	return STATUS_OK;
@@ -531,6 +541,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	enum status status = overlay_init(&apply->overlay, keys);
 	if (status != STATUS_OK)
 		return status;
+	apply->sweeps = &driver->sweeps;
 	apply->batch = engine_batch_new();
 	if (!apply->batch)
 		return STATUS_NO_MEMORY;
@@ -605,12 +616,19 @@ static bool apply_prefetch(struct driver *driver, const struct apply *apply)
 	return prefetch_start(driver, driver->applied + i);
 }
 
+static bool apply_awaits_sweep(struct driver *driver, const struct apply *apply)
+{
+	return apply->count == 1 && sweep_is_entry(&apply->at->entry, buffer_bytes(apply->at->body)) &&
+	       sweep_read_ahead(driver, apply->at->body);
+}
+
 static void apply_batch(struct driver *driver)
 {
 	struct apply apply = { 0 };
 	const bool prefetched = driver->prefetch.index > driver->applied && driver->prefetch.index <= driver->commit;
 	enum status status = apply_gather(driver, &apply, prefetched ? driver->prefetch.index : driver->commit);
-	if (status == STATUS_OK && !prefetched && apply_prefetch(driver, &apply)) {
+	if (status == STATUS_OK &&
+		(apply_awaits_sweep(driver, &apply) || (!prefetched && apply_prefetch(driver, &apply)))) {
 		apply_release(&apply);
 		return;
 	}
@@ -628,7 +646,8 @@ static void apply_batch(struct driver *driver)
 bool driver_applicable(const struct driver *driver)
 {
 	return driver->applied < driver->commit && !driver->prefetch.job && !driver->apply_stalled &&
-	       !driver->flush.restore_due && !driver->reseed.running && !driver->split.paused;
+	       !driver->flush.restore_due && !driver->reseed.running && !driver->split.paused &&
+	       !driver->sweeps.reading;
 }
 
 enum status driver_apply_again(struct driver *driver, uint64_t upto)

@@ -91,6 +91,8 @@ static void of_command(struct driver_changes *changes, const struct command *com
 		return;
 	if (command->kind == COMMAND_TXN)
 		of_txn(changes, command);
+	else if (command->kind == COMMAND_SWEEP)
+		changes->sweep = command->value;
 	else if (command->kind >= COMMAND_ADOPT)
 		of_rows(changes, command);
 	else if (effect == EFFECT_ENDED || command->kind == COMMAND_DELETE || command->kind == COMMAND_EXPIRE)
@@ -107,6 +109,7 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 	changes->count = changes->size = 0;
 	changes->moved = false;
 	changes->guard.kind = GUARD_NONE;
+	changes->sweep = bytes_of(NULL, 0);
 	changes->body = NULL;
 	assert(index <= driver->applied);
 	if (!effect_of(&driver->effects, index, &effect))

@@ -39,6 +39,7 @@
 #include "server/replica/prefetch.h"
 #include "server/replica/snapshot_internal.h"
 #include "server/replica/split_point.h"
+#include "server/replica/sweep.h"
 #include "wire/codec.h"
 
 enum {
@@ -209,6 +210,7 @@ struct driver {
 	struct erasing erase;
 	struct expiring expiring;
 	struct prefetch prefetch;
+	struct sweeps sweeps;
 	uint32_t reads_running; /* Jobs of driver_read_job that have not ended. */
 	struct effects effects;
 	struct reseeding reseed;

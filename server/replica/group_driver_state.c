@@ -10,6 +10,7 @@
  *   marks   "move"                       version u8, newest map by which keys were moved, and by which a fence was
  *                                        lifted; absent: never
  *   marks   "move/" operation, source    progress of online moves (move_marks.c); feature level 2
+ *   marks   "sweep/" operation, cursor   progress of a purge (sweep.c); feature level 2
  *   marks   "terms"                      the term history (divergence.c); feature level 2
  *   marks   "fence/" operation           the FENCE command
  *   sessions client, slot (big-endian)   version u8, client, sequence, version, index, status, part
@@ -440,6 +441,7 @@ void state_forget(struct driver *driver)
 	free(driver->fences);
 	driver->fences = NULL;
 	move_marks_free(&driver->move_marks);
+	sweeps_free(&driver->sweeps);
 	free(driver->sessions_memory);
 	driver->sessions_memory = NULL;
 	driver->sessions = NULL;
@@ -472,6 +474,8 @@ enum status state_load(struct driver *driver)
 		status = load_rows(driver, ENGINE_SPACE_SESSIONS, bytes_of(NULL, 0), session_row);
 	if (status == STATUS_OK && driver->sessions)
 		status = move_marks_load(&driver->move_marks, driver->engine);
+	if (status == STATUS_OK && driver->sessions)
+		status = sweeps_load(&driver->sweeps, driver->engine);
 	if (status == STATUS_OK && driver->sessions)
 		status = expire_load(driver);
 	if (status == STATUS_OK && driver_is_meta(driver))

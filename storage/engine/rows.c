@@ -173,7 +173,8 @@ void rows_handed_over(struct rows *rows, struct rows_ahead *ahead)
 	for (struct list *link; (link = list_pop_front(&ahead->rows));) {
 		struct row *row = LIST_ENTRY(link, struct row, link);
 		may_go(rows, row);
-		if (row_size(row) > rows->size_max / KEPT_PART)
+		/* A bulk deletion would fill the cache with tiny rows, far more of them than it has buckets. */
+		if (!row->value || row_size(row) > rows->size_max / KEPT_PART)
 			forget(rows, place_of_row(rows, row));
 	}
 	ahead->count = 0;

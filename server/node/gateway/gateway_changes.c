@@ -14,6 +14,7 @@
 #include "server/node/node_internal.h"
 
 #include "base/buffer.h"
+#include "server/node/placement/sweep_plan.h"
 
 enum {
 	AWAITING_MAX = PENDING_MAX / 4, /* the other slots are for who waits less long */
@@ -45,6 +46,16 @@ static bool is_imported(const struct cluster_map *map, const struct map_shard *s
 	return false;
 }
 
+/* The entry may have deleted watched keys that have since come back to this shard. */
+static bool swept_watched_keys(
+	const struct cluster_map *map, const struct map_shard *shard, struct bytes sweep, struct bytes prefix)
+{
+	struct sweep_step step;
+
+	return sweep.size > 0 && sweep_step_decode(sweep, &step) && sweep_step_overlaps(&step, prefix) &&
+	       !sweep_spares_shard(map, shard, &step);
+}
+
 /* Of one entry: all that the asker is to hear of it, or none. */
 static void take(struct node *node, struct hosted *hosted, const struct pending *pending,
 	struct driver_changes *changes, struct told *told)
@@ -54,7 +65,8 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 	uint32_t count = told->count;
 	size_t size = told->size;
 
-	if (subject_watch_interrupted(node, pending, changes))
+	if (subject_watch_interrupted(node, pending, changes) ||
+		swept_watched_keys(map, shard, changes->sweep, buffer_bytes(pending->key)))
 		told->gap = true;
 	for (uint32_t i = 0; i < changes->count && !told->gap && !told->full; i++) {
 		const struct driver_change *change = &changes->at[i];

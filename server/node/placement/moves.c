@@ -139,9 +139,14 @@ bool moves_may_scan(struct node *node)
 	return moves->scans < SCANS_MAX && moves->queued_bytes < QUEUED_BYTES_MAX;
 }
 
+uint64_t moves_rate(const struct node *node)
+{
+	return node->options.move_rate != 0 ? node->options.move_rate : MOVE_RATE_DEFAULT;
+}
+
 void moves_charge(struct node *node, size_t bytes)
 {
-	const uint64_t rate = node->options.move_rate != 0 ? node->options.move_rate : MOVE_RATE_DEFAULT;
+	const uint64_t rate = moves_rate(node);
 	const uint64_t burst_ns = (uint64_t)BURST_MS * 1000000;
 	struct moves *moves = &node->moves;
 

@@ -51,6 +51,7 @@ void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, 
 
 /* For tasks. True if the task may start a scan now; if not, it is woken when it may. */
 bool moves_may_scan(struct node *node);
+uint64_t moves_rate(const struct node *node); /* Bytes per second. */
 void moves_charge(struct node *node, size_t bytes);
 /* Fills in the operation and map epoch, and proposes the command. Returns false if the node is too busy. */
 bool moves_propose(struct node *node, struct move_task *task, struct command *command);

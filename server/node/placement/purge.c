@@ -1,12 +1,17 @@
 /* Removes the rows that a move left in a shard where they do not live: in the source after the switch, or in a
- * destination after an abort or reset. The scan runs on the block pool, and several PURGE commands are in flight. Each
- * names the rows' versions, so a late one cannot remove anything written since. */
+ * destination after an abort or reset. The leader proposes SWEEP commands, which describe the rows and let each replica
+ * find them. At feature level 1, and for rows that no sweep can describe, it scans on the block pool and names them in
+ * PURGE commands. Those carry the rows' versions, so a late one cannot remove anything written since. */
 #include <stdlib.h>
 
 #include "server/node/node_internal.h"
 #include "server/node/placement/row_reader.h"
+#include "server/node/placement/sweep_plan.h"
+#include "server/replica/sweep.h"
 
 enum {
+	STEPS_MAX = 2,	       /* Sweep steps in flight. A client's write can queue behind all of them. */
+	STEPS_PER_SECOND = 16, /* At the full rate. */
 	PROPOSALS_MAX = 16,
 	ROW_COST = 1024, /* Bytes charged to the rate limit for removing a row. */
 };
@@ -17,6 +22,7 @@ struct purge {
 	struct move_read *read;
 	struct buffer *after; /* Rows up to this key have been proposed for removal. */
 	bool ended;
+	uint64_t steps; /* Of a sweep, proposed by this task. */
 };
 
 bool purge_is_due(const struct map_operation *operation, uint64_t shard)
@@ -109,14 +115,44 @@ static bool start_read(struct node *node, struct purge *purge, const struct map_
 	return true;
 }
 
-/* After any failure the task ends, and the next one scans from the start. */
+/* Most sweeps end with their first step, which therefore goes alone and is not charged. */
+static bool run_sweep(
+	struct node *node, struct purge *purge, const struct map_operation *operation, struct sweep_step *step)
+{
+	static uint8_t packed[SWEEP_STEP_SIZE_MAX];
+	struct move_task *task = &purge->task;
+	const struct driver *driver = task->hosted->driver;
+	const uint64_t budget = moves_rate(node) / STEPS_PER_SECOND + 1;
+	struct packer packer;
+
+	if (driver_swept(driver, operation->id, operation->phase_epoch)) {
+		moves_report(node, task, operation, COPY_STEP_DONE, 0);
+		return true;
+	}
+	if (task->proposals >= (purge->steps > 1 ? STEPS_MAX : 1) || !moves_may_scan(node))
+		return true;
+	step->budget = budget < SWEEP_BUDGET_MAX ? (uint32_t)budget : SWEEP_BUDGET_MAX;
+	pack_init(&packer, packed, sizeof(packed));
+	sweep_step_encode(step, &packer);
+	if (purge->steps++ > 0)
+		moves_charge(node, step->budget);
+	moves_wake(node, 0);
+	return moves_propose(node, task, &(struct command){ .kind = COMMAND_SWEEP, .value = pack_result(&packer) });
+}
+
+/* After any failure the task ends. The next one resumes a sweep, or scans from the start. */
 static bool purge_run(struct node *node, struct move_task *task, const struct map_operation *operation)
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	struct purge *purge = (struct purge *)task;
+	struct sweep_step step;
 
 	if (task->failed || operation->phase_epoch != purge->phase_epoch ||
 		!purge_is_due(operation, task->hosted->group))
 		return false;
+	if (map_feature(map, FEATURE_ONLINE_MOVES) &&
+		sweep_plan(map, operation, map_shard_find(map, task->hosted->group), &step))
+		return run_sweep(node, purge, operation, &step);
 	/* An empty PURGE first: once it is applied, every row that came in time is here and no other can follow. */
 	if (driver_move_epoch(task->hosted->driver) < operation->phase_epoch)
 		return task->proposals > 0 || moves_propose(node, task, &(struct command){ .kind = COMMAND_PURGE });

@@ -131,7 +131,7 @@ static void test_refusals(void **state)
 	data[0] = 0;
 	assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_CORRUPT);
 	data[0] = 3;
-	data[1] = COMMAND_CHECKPOINT + 1;
+	data[1] = COMMAND_KIND_LAST + 1;
 	assert_int_equal(command_decode(bytes_of(data, size), &decoded), STATUS_UNSUPPORTED);
 	data[1] = COMMAND_DELETE;
 	data[2] = 1 << 1; /* exact has no meaning here */

@@ -1,0 +1,363 @@
+/* See sweep.h. A sweep is stored as one mark. Its key is "sweep/", the operation and the cursor, and its value is the
+ * phase epoch and whether the sweep is done. The cursor is in the key because erasure removes deleted marks from the
+ * disk, but not overwritten ones. */
+#include "server/replica/sweep.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "server/replica/group_driver_internal.h"
+#include "wire/command_sweep.h"
+
+#define MARK_PREFIX "sweep/"
+enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_MAX = PREFIX_SIZE + 8 + KEY_SIZE_MAX, MARK_VALUE_SIZE = 8 + 1 };
+
+struct sweep {
+	uint64_t operation, phase_epoch;
+	bool done;
+	struct buffer *cursor; /* The next row to visit, which always exists. NULL: the first row, or done. */
+};
+
+/* What one step deletes. */
+struct sweep_page {
+	struct driver *driver;
+	uint64_t index; /* Of the step's entry; 0 if the state has been reloaded since. Only the event loop uses it. */
+	struct engine *engine;
+	struct engine_iter *iter; /* Open until the rows have been read. */
+	struct buffer *body;	  /* What `step` borrows from; NULL if the page does not outlive the apply. */
+	struct sweep_step step;
+	uint8_t secret[16];
+	struct buffer *first; /* The cursor before the step. */
+	struct buffer *next;  /* The cursor after it; NULL at the end. */
+	size_t spent;	      /* Of the step's budget. */
+	enum status status;
+	struct packer rows; /* For each selected row: key, version, expiry time and stored size. */
+	uint8_t storage[];
+};
+
+/* --- the replicated state ----------------------------------------------------------------------------------- */
+
+static struct bytes mark_key(const struct sweep *sweep, uint8_t key[MARK_KEY_MAX])
+{
+	struct packer packer;
+
+	pack_init(&packer, key, MARK_KEY_MAX);
+	pack_raw(&packer, MARK_PREFIX, PREFIX_SIZE);
+	pack_u64(&packer, sweep->operation);
+	if (sweep->cursor != NULL)
+		pack_raw(&packer, sweep->cursor->data, sweep->cursor->size);
+	assert(!packer.overflow);
+	return pack_result(&packer);
+}
+
+static void put_mark(const struct sweep *sweep, struct engine_batch *batch)
+{
+	uint8_t key[MARK_KEY_MAX], value[MARK_VALUE_SIZE];
+	struct packer packer;
+
+	pack_init(&packer, value, sizeof(value));
+	pack_u64(&packer, sweep->phase_epoch);
+	pack_u8(&packer, sweep->done);
+	engine_batch_put(batch, ENGINE_SPACE_MARKS, mark_key(sweep, key), pack_result(&packer));
+}
+
+static void delete_mark(struct sweep *sweep, struct engine_batch *batch)
+{
+	uint8_t key[MARK_KEY_MAX];
+
+	engine_batch_delete(batch, ENGINE_SPACE_MARKS, mark_key(sweep, key));
+	buffer_unref(sweep->cursor);
+	sweep->cursor = NULL;
+}
+
+static struct sweep *find_sweep(const struct sweeps *sweeps, uint64_t operation, uint64_t phase_epoch)
+{
+	for (uint32_t i = 0; i < sweeps->count; i++)
+		if (sweeps->at[i].operation == operation && sweeps->at[i].phase_epoch == phase_epoch)
+			return &sweeps->at[i];
+	return NULL;
+}
+
+static bool add_sweep(struct sweeps *sweeps, struct sweep sweep)
+{
+	struct sweep *grown = realloc(sweeps->at, (sweeps->count + 1) * sizeof(*grown));
+
+	if (grown == NULL)
+		return false;
+	sweeps->at = grown;
+	sweeps->at[sweeps->count++] = sweep;
+	return true;
+}
+
+/* Drops the command's own operation, whose mark is about to be replaced, and those that have ended. A late step of an
+ * ended operation comes from an older map than this command, and is rejected for that. */
+static void drop_sweeps(struct sweeps *sweeps, struct engine_batch *batch, const struct command *command)
+{
+	for (uint32_t i = sweeps->count; i-- > 0;) {
+		struct sweep *sweep = &sweeps->at[i];
+
+		if (sweep->operation != command->operation && sweep->operation >= command->operation_floor)
+			continue;
+		delete_mark(sweep, batch);
+		*sweep = sweeps->at[--sweeps->count];
+	}
+}
+
+bool driver_swept(const struct driver *driver, uint64_t operation, uint64_t phase_epoch)
+{
+	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, phase_epoch);
+
+	return sweep != NULL && sweep->done;
+}
+
+/* The cursor must not keep a deleted key on disk. Starting again only costs time. */
+void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, struct bytes key)
+{
+	for (uint32_t i = 0; i < sweeps->count; i++) {
+		struct sweep *sweep = &sweeps->at[i];
+
+		if (sweep->cursor == NULL || !bytes_equal(buffer_bytes(sweep->cursor), key))
+			continue;
+		delete_mark(sweep, batch);
+		put_mark(sweep, batch);
+	}
+}
+
+static enum status load_mark(struct sweeps *sweeps, struct bytes key, struct bytes value)
+{
+	struct unpacker name, fields;
+	struct sweep sweep = { 0 };
+
+	unpack_init(&name, key);
+	(void)unpack_raw(&name, PREFIX_SIZE);
+	sweep.operation = unpack_u64(&name);
+	unpack_init(&fields, value);
+	sweep.phase_epoch = unpack_u64(&fields);
+	sweep.done = unpack_u8(&fields) != 0;
+	if (name.bad || key.size > MARK_KEY_MAX || !unpack_end(&fields))
+		return STATUS_CORRUPT;
+	if (name.at < name.size) {
+		sweep.cursor = buffer_copy(unpack_raw(&name, name.size - name.at));
+		if (sweep.cursor == NULL)
+			return STATUS_NO_MEMORY;
+	}
+	if (add_sweep(sweeps, sweep))
+		return STATUS_OK;
+	buffer_unref(sweep.cursor);
+	return STATUS_NO_MEMORY;
+}
+
+enum status sweeps_load(struct sweeps *sweeps, struct engine *engine)
+{
+	struct engine_iter *iter = NULL;
+	enum status status =
+		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
+
+	while (status == STATUS_OK) {
+		struct bytes key, value;
+
+		status = engine_iter_next(iter, &key, &value);
+		if (status == STATUS_OK)
+			status = load_mark(sweeps, key, value);
+	}
+	if (iter != NULL)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* --- reading a step's rows ---------------------------------------------------------------------------------- */
+
+static void drop_page(struct sweeps *sweeps)
+{
+	struct sweep_page *page = sweeps->page;
+
+	assert(!sweeps->reading);
+	if (page == NULL)
+		return;
+	if (page->iter != NULL)
+		engine_iter_close(page->iter);
+	buffer_unref(page->body);
+	buffer_unref(page->first);
+	buffer_unref(page->next);
+	free(page);
+	sweeps->page = NULL;
+}
+
+void sweeps_free(struct sweeps *sweeps)
+{
+	while (sweeps->count > 0)
+		buffer_unref(sweeps->at[--sweeps->count].cursor);
+	free(sweeps->at);
+	sweeps->at = NULL;
+	if (sweeps->reading)
+		sweeps->page->index = 0;
+	else
+		drop_page(sweeps);
+}
+
+static enum status open_page(struct driver *driver, uint64_t operation, const struct sweep_step *step)
+{
+	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, step->phase_epoch);
+	const size_t capacity = (size_t)step->budget + KEY_SIZE_MAX + SWEEP_ROW_COST; /* The last row may exceed it. */
+
+	drop_page(&driver->sweeps);
+	struct sweep_page *page = malloc(sizeof(*page) + capacity);
+	if (page == NULL)
+		return STATUS_NO_MEMORY;
+	*page = (struct sweep_page){ .driver = driver,
+		.index = driver->applied + 1,
+		.engine = driver->engine,
+		.step = *step,
+		.first = sweep != NULL && sweep->cursor != NULL ? buffer_ref(sweep->cursor) : NULL,
+		.status = STATUS_CANCELLED };
+	memcpy(page->secret, driver->options.hash_secret, sizeof(page->secret));
+	pack_init(&page->rows, page->storage, capacity);
+	driver->sweeps.page = page;
+	return engine_iter_open(page->engine, ENGINE_SPACE_KEYS, step->prefix, buffer_bytes(page->first), &page->iter);
+}
+
+static enum status visit_row(struct sweep_page *page, struct bytes key, struct bytes row)
+{
+	struct stored_value stored;
+
+	if (key.size > KEY_SIZE_MAX || stored_value_decode(row, &stored) != STATUS_OK)
+		return STATUS_CORRUPT;
+	page->spent += key.size + row.size + SWEEP_ROW_COST;
+	if (!sweep_step_selects(&page->step, key, page->secret))
+		return STATUS_OK;
+	pack_bytes(&page->rows, key);
+	pack_u64(&page->rows, stored.version);
+	pack_u64(&page->rows, stored.expires_us);
+	pack_u32(&page->rows, (uint32_t)row.size);
+	assert(!page->rows.overflow);
+	return STATUS_OK;
+}
+
+/* The iterator starts after the cursor. */
+static enum status visit_cursor(struct sweep_page *page)
+{
+	struct buffer *row = NULL;
+	enum status status = engine_get(page->engine, ENGINE_SPACE_KEYS, buffer_bytes(page->first), &row);
+
+	if (status == STATUS_OK)
+		status = visit_row(page, buffer_bytes(page->first), buffer_bytes(row));
+	buffer_unref(row);
+	return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
+}
+
+static void read_page(void *arg)
+{
+	struct sweep_page *page = arg;
+	enum status status = page->first != NULL ? visit_cursor(page) : STATUS_OK;
+
+	while (status == STATUS_OK && page->next == NULL) {
+		struct bytes key, row;
+
+		status = engine_iter_next(page->iter, &key, &row);
+		if (status != STATUS_OK)
+			break;
+		if (page->spent < page->step.budget) {
+			status = visit_row(page, key, row);
+		} else {
+			page->next = buffer_copy(key);
+			status = page->next != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+		}
+	}
+	page->status = status == STATUS_END ? STATUS_OK : status;
+	engine_iter_close(page->iter);
+	page->iter = NULL;
+}
+
+static void page_done(void *arg)
+{
+	struct sweep_page *page = arg;
+
+	if (page->iter != NULL) /* The job did not run. */
+		engine_iter_close(page->iter);
+	page->iter = NULL;
+	page->driver->sweeps.reading = false;
+	page->driver->reads_running--;
+}
+
+static bool has_page(const struct driver *driver)
+{
+	return driver->sweeps.page != NULL && driver->sweeps.page->index == driver->applied + 1;
+}
+
+bool sweep_is_entry(const struct entry *entry, struct bytes body)
+{
+	return entry->kind == ENTRY_COMMAND && body.size >= 2 && ((const uint8_t *)body.data)[1] == COMMAND_SWEEP;
+}
+
+/* This affects timing only. After a failure, sweep_apply reads the rows itself and reports the error. */
+bool sweep_read_ahead(struct driver *driver, struct buffer *body)
+{
+	struct command command;
+	struct sweep_step step;
+
+	if (driver->owner->block == NULL || has_page(driver) ||
+		command_decode(buffer_bytes(body), &command) != STATUS_OK || !sweep_step_decode(command.value, &step))
+		return false;
+	if (command.map_epoch < driver->move_epoch || driver_swept(driver, command.operation, step.phase_epoch) ||
+		open_page(driver, command.operation, &step) != STATUS_OK)
+		return false;
+	driver->sweeps.page->body = buffer_ref(body);
+	driver->sweeps.reading = true;
+	driver_read_job(driver, read_page, page_done, driver->sweeps.page);
+	return driver->sweeps.reading;
+}
+
+/* --- applying a step ---------------------------------------------------------------------------------------- */
+
+static void delete_rows(struct driver *driver, struct engine_batch *batch, const struct sweep_page *page)
+{
+	struct unpacker rows;
+
+	unpack_init(&rows, pack_result(&page->rows));
+	while (rows.at < rows.size) {
+		const struct bytes key = unpack_bytes(&rows, KEY_SIZE_MAX);
+		struct key_state state = { .version = unpack_u64(&rows) };
+
+		state.expires_us = unpack_u64(&rows);
+		engine_batch_frees(batch, unpack_u32(&rows));
+		engine_batch_delete(batch, ENGINE_SPACE_KEYS, key);
+		expire_forget(batch, key, state);
+		sweeps_note_deletion(&driver->sweeps, batch, key);
+		driver->flush.rows++;
+	}
+}
+
+enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const struct command *command, bool *deleted)
+{
+	struct sweeps *sweeps = &driver->sweeps;
+	struct sweep_step step;
+	const bool valid = sweep_step_decode(command->value, &step);
+
+	assert(valid); /* command_decode has checked it. */
+	if (driver_swept(driver, command->operation, step.phase_epoch))
+		return STATUS_OK; /* The keys may live here again by now. */
+	if (!has_page(driver) || sweeps->page->status != STATUS_OK) {
+		enum status status = open_page(driver, command->operation, &step);
+
+		if (status == STATUS_OK) {
+			read_page(sweeps->page);
+			status = sweeps->page->status;
+		}
+		if (status != STATUS_OK) {
+			drop_page(sweeps);
+			return status;
+		}
+	}
+	struct sweep_page *page = sweeps->page;
+	const struct sweep sweep = { command->operation, step.phase_epoch, page->next == NULL, page->next };
+	drop_sweeps(sweeps, batch, command);
+	delete_rows(driver, batch, page);
+	*deleted = page->rows.size > 0;
+	const bool added = add_sweep(sweeps, sweep);
+	if (added) {
+		put_mark(&sweep, batch);
+		page->next = NULL;
+	}
+	drop_page(sweeps);
+	return added ? STATUS_OK : STATUS_NO_MEMORY;
+}

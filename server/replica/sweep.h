@@ -1,0 +1,36 @@
+/* Applies SWEEP commands. Each one visits the next rows after a replicated cursor and deletes those that it selects, so
+ * all replicas delete the same rows at the same index although the log names none. A step is applied in a batch of its
+ * own, after its rows have been read on the block pool. Everything else runs on the event loop. */
+#ifndef DOMICILE_SERVER_REPLICA_SWEEP_H
+#define DOMICILE_SERVER_REPLICA_SWEEP_H
+
+#include "storage/engine/engine.h"
+#include "wire/command.h"
+
+struct driver;
+struct entry;
+struct sweep;
+struct sweep_page;
+
+struct sweeps {
+	struct sweep *at; /* Replicated: one for each recent operation. */
+	uint32_t count;
+	struct sweep_page *page; /* Read ahead for the next entry, or NULL. */
+	bool reading;		 /* A job owns the page; nothing is applied meanwhile. */
+};
+
+bool driver_swept(const struct driver *driver, uint64_t operation, uint64_t phase_epoch);
+
+/* For the driver's own files. */
+bool sweep_is_entry(const struct entry *entry, struct bytes body);
+/* `body` is the SWEEP that is applied next. Returns true if it has to wait for its rows. */
+bool sweep_read_ahead(struct driver *driver, struct buffer *body);
+/* *deleted is set if the step removed a row. An error is the engine's, or NO_MEMORY. */
+enum status sweep_apply(
+	struct driver *driver, struct engine_batch *batch, const struct command *command, bool *deleted) MUST;
+/* Must be called for every user key that an entry deletes. */
+void sweeps_note_deletion(struct sweeps *sweeps, struct engine_batch *batch, struct bytes key);
+enum status sweeps_load(struct sweeps *sweeps, struct engine *engine) MUST;
+void sweeps_free(struct sweeps *sweeps);
+
+#endif
