@@ -432,12 +432,14 @@ static enum effect effect_of(const struct applying *at, bool ended)
 {
 	const uint8_t kind = at->command.kind;
 	bool did = at->outcome.status == STATUS_OK && !at->outcome.duplicate;
-	if (kind == COMMAND_EXPIRE || kind == COMMAND_SWEEP)
+	if (kind == COMMAND_EXPIRE)
 		return ended ? EFFECT_WHOLE : EFFECT_NONE;
 	if (did && (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE || kind == COMMAND_IMPORT))
 		return EFFECT_WHOLE;
 	if (!ended)
 		return EFFECT_NONE;
+	if (kind == COMMAND_SWEEP)
+		return EFFECT_WHOLE;
 	return kind == COMMAND_TXN ? EFFECT_UNTOLD : EFFECT_ENDED;
 }
 

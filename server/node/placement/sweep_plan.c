@@ -10,11 +10,25 @@ static struct bytes prefix_of(const struct map_binding *binding)
 	return bytes_of(binding->prefix, binding->prefix_size);
 }
 
+/* A binding without a policy of its own may place its keys in any policy, and by another hash than a step uses. */
+static bool may_use_policy(const struct map_binding *binding, uint64_t policy)
+{
+	return binding->policy == policy || binding->policy == 0;
+}
+
+static bool all_keys_use_key_hash(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++)
+		if (map->bindings[i].policy == 0)
+			return false;
+	return true;
+}
+
 /* The binding may give the policy a key that the step selects, whatever the binding of the step's own prefix says. */
 static bool claims_selected_key(const struct cluster_map *map, const struct map_binding *binding, uint64_t policy,
 	const struct sweep_step *step)
 {
-	if (binding->policy != policy || !map_binding_in_force(map, binding))
+	if (!may_use_policy(binding, policy) || !map_binding_in_force(map, binding))
 		return false;
 	if (binding->exact)
 		return !sweep_step_keeps_key(step, binding->hash);
@@ -27,14 +41,14 @@ static bool prefix_belongs_to(const struct cluster_map *map, struct bytes prefix
 		const struct map_binding *binding = map_binding_by_prefix(map, bytes_of(prefix.data, size));
 
 		if (binding != NULL && map_binding_in_force(map, binding))
-			return binding->policy == policy;
+			return may_use_policy(binding, policy);
 	}
 	return false;
 }
 
 bool sweep_spares_shard(const struct cluster_map *map, const struct map_shard *shard, const struct sweep_step *step)
 {
-	if (map_range_moved(shard, step->hash_first, step->hash_last))
+	if (map_range_moved(shard, step->hash_first, step->hash_last) && all_keys_use_key_hash(map))
 		return true;
 	if (prefix_belongs_to(map, step->prefix, shard->policy))
 		return false;
