@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "client/composite.h"
 
 enum { STRIPES = 64, ANSWER_SIZE_MIN = 256 };
 
@@ -82,6 +83,7 @@ void call_unref(struct dom_call *call)
 	rows_free(call->pages);
 	watch_unref(call->watch);
 	ask_free(call->ask);
+	composite_free(call->composite);
 	queue_unref(call->queue);
 	if (call->rows != &call->row)
 		free(call->rows);
@@ -149,6 +151,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	run_abandon(&call->run);
 	if (call->parts)
 		parts_stop(call->parts);
+	if (call->composite)
+		composite_stop(call);
 	if (call->has_ticket)
 		lanes_return(&client->lanes, &call->ticket);
 	if (call->counted)
@@ -241,6 +245,10 @@ void call_start(struct dom_call *call)
 	}
 	if (call->kind == CALL_ASK) {
 		ask_start(call);
+		return;
+	}
+	if (call->kind == CALL_COMPOSITE) {
+		composite_step(call);
 		return;
 	}
 	if (call->kind == CALL_NEXT) {

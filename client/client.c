@@ -14,6 +14,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "client/composite.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
 #define MS_NS ((uint64_t)1000000)
@@ -139,6 +140,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		timers_cancel(&client->timers, first);
 		if (run->is_ask)
 			ask_expired(run);
+		else if (run->call->composite)
+			composite_step(run->call);
 		else if (run->call->watch && !run->part)
 			watch_expired(run->call);
 		else

@@ -141,7 +141,14 @@ void run_abandon(struct run *run); /* its answers no longer matter */
 
 /* --- call.c ------------------------------------------------------------------------------------------------ */
 
-enum call_kind { CALL_OPERATION, CALL_SCAN, CALL_ASK, CALL_NEXT, CALL_FEED }; /* the last two: watch.c */
+enum call_kind {
+	CALL_OPERATION,
+	CALL_SCAN,
+	CALL_ASK,
+	CALL_COMPOSITE,
+	CALL_NEXT,
+	CALL_FEED
+}; /* the last two: watch.c */
 struct call_row {
 	struct bytes key, value;
 	uint64_t version, expires_us;
@@ -163,7 +170,8 @@ struct dom_call {
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
 	struct ask *ask;
-	struct place *written_for; /* its own; NULL: nobody else */
+	struct composite *composite; /* COMPOSITE */
+	struct place *written_for;   /* its own; NULL: nobody else */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	bool counted, has_ticket, more, degraded, gap, separable;

@@ -138,6 +138,17 @@ DOM_MUST dom_call *dom_cas(
 DOM_MUST dom_call *dom_scan(
 	dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options);
 
+/* Deletes a key, or every key with a prefix, and has each node that may hold its bytes remove them from its files now.
+ * Needs write access (for a prefix, read access too) and feature level 2. The timeout covers the whole erasure, which
+ * rewrites files; it is safe to repeat.
+ *
+ * DOM_OK: every node has confirmed, whether or not a key existed. DOM_UNKNOWN_OUTCOME with a receipt: the keys are
+ * deleted, and the receipt names the nodes that have not confirmed. Without a receipt, some keys may remain. */
+#define DOM_ERASE_PREFIX  1U /* `key` is a prefix; it must not be empty. */
+#define DOM_ERASE_NO_WAIT 2U /* DOM_OK means only that every node has started. */
+DOM_MUST dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom_options *options);
+DOM_API dom_bytes dom_call_receipt(const dom_call *call); /* JSON for `domctl audit check`; empty if there is none. */
+
 /* Transactions: several keys of one shard, written together or not at all, in one round trip of its log. Keys are in
  * one shard when they have the same {tag}: then only what stands between the first { and the next } places them.
  * Nothing leaves the client before it is committed; keys of different shards or policies end it as DOM_INVALID.

@@ -73,6 +73,10 @@ FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never 
 FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the key (0: must not exist); repeatable");
 FLAG(put, "put", 0, FLAG_TEXT, "KEY=VALUE", "write the key; VALUE may be - or @FILE; repeatable");
 FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key if it exists; repeatable");
+FLAG(erase_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "erase every key with this prefix instead of KEY");
+FLAG(erase_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until every node has confirmed, up to --timeout (60s)");
+FLAG(receipt, "receipt", 0, FLAG_TEXT, "FILE", "write the signed receipt to this file; implies --wait");
+FLAG(erased_name, "key", 0, FLAG_TEXT, "KEY", "also check that a receipt is for this key, prefix or subject");
 FLAG(cluster, "cluster", 0, FLAG_TEXT, "NAME", "name of the cluster");
 FLAG(place, "place", 0, FLAG_TEXT, "PLACE", "the region's place; for a node, followed by /ZONE/NODE");
 FLAG(ca_dir, "ca-dir", 0, FLAG_TEXT, "DIR", "directory of the certificate authorities (default --certs)");
@@ -738,6 +742,20 @@ const struct command commands[] = {
 		.mutates = true,
 		.run = run_key_delete },
 	{ .noun = "key",
+		.verb = "erase",
+		.arguments = "[KEY]",
+		.argument_max = 1,
+		.summary = "delete a key or prefix and remove its bytes from every disk now",
+		.detail = "Every node that may hold or have held the keys rewrites its files and signs a\n"
+			  "confirmation; `audit check` verifies the receipt. Needs a client certificate with write\n"
+			  "access, and feature level 2. Exit 0 also if no key existed; 15: the keys are deleted,\n"
+			  "but a node has not confirmed. It is safe to repeat.",
+		.example = "domctl key erase --prefix pat/eu/4711/ --receipt receipt.json",
+		.flags = FLAGS(&flag_erase_prefix, &flag_erase_wait, &flag_receipt, &flag_key_format, &flag_must_be),
+		.kind = "ErasureReceipt",
+		.mutates = true,
+		.run = run_key_erase },
+	{ .noun = "key",
 		.verb = "cas",
 		.arguments = "KEY VERSION VALUE",
 		.argument_min = 3,
@@ -948,11 +966,12 @@ const struct command commands[] = {
 		.argument_min = 1,
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
-		.summary = "verify a proof against the regions' CA certificates (offline)",
+		.summary = "verify a proof or an erasure receipt against the CA certificates (offline)",
 		.detail = "Prints where replicas were stored, and when. Exit 0: valid; 14: invalid; 15: valid,\n"
-			  "but omits decommissioned nodes.",
+			  "but omits decommissioned nodes. For a receipt, prints each node's confirmation (JSON\n"
+			  "kind ErasureReceipt), and exits 15 if one is missing.",
 		.example = "domctl audit check proof.json --cas cas.pem",
-		.flags = FLAGS(&flag_cas),
+		.flags = FLAGS(&flag_cas, &flag_erased_name, &flag_key_format),
 		.kind = "ProofCheck",
 		.run = run_audit_check },
 

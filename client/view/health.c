@@ -74,6 +74,8 @@ static void nodes_health(const struct cluster_map *map, const struct statuses *s
 									  health->meta_leader) == REPLICA_HEALTH_OK;
 		health->refused_total += field_u64(status->json, "residency.refused_total");
 		health->violation_total += field_u64(status->json, "residency.violation_total");
+		health->deletions_pending += field_u64(status->json, "erasure.deletions_pending");
+		health->erase_requests_pending += field_u64(status->json, "erasure.requests_pending");
 		health->purges_pending += field_u64(status->json, "erasure.purges_pending");
 		health->purges_total += field_u64(status->json, "erasure.purges_total");
 		health->erasures_late += field_u64(status->json, "erasure.late");
@@ -242,6 +244,8 @@ json_t *health_item(const struct cluster_map *map, const struct statuses *status
 		node_label(map, health->meta_leader, label);
 	set(residency, "refused_total", json_integer((json_int_t)health->refused_total));
 	set(residency, "violation_total", json_integer((json_int_t)health->violation_total));
+	set(erasure, "deletions_pending", json_integer((json_int_t)health->deletions_pending));
+	set(erasure, "requests_pending", json_integer((json_int_t)health->erase_requests_pending));
 	set(erasure, "purges_pending", json_integer((json_int_t)health->purges_pending));
 	set(erasure, "purges_total", json_integer((json_int_t)health->purges_total));
 	set(erasure, "late", json_integer((json_int_t)health->erasures_late));

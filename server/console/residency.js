@@ -42,9 +42,11 @@ const door_columns = [
 ];
 const erasure_columns = [
 	['Node', (node) => node.label],
-	['Pending', ({ erasure }) => erasure.purges_pending, 'number'],
-	['Oldest', ({ erasure }) => (erasure.purges_pending > 0 ? duration(erasure.oldest_purge_s) : '–'), 'number'],
-	['Done', ({ erasure }) => erasure.purges_total, 'number'],
+	['With deleted keys', ({ erasure }) => erasure.deletions_pending ?? '–', 'number'],
+	['On demand', ({ erasure }) => erasure.requests_pending ?? '–', 'number'],
+	['Removed', ({ erasure }) => erasure.purges_pending, 'number'],
+	['Oldest removal', ({ erasure }) => (erasure.purges_pending > 0 ? duration(erasure.oldest_purge_s) : '–'), 'number'],
+	['Purged', ({ erasure }) => erasure.purges_total, 'number'],
 	['Overdue', ({ erasure }) => none_wanted(erasure.late), 'number'],
 ];
 const ledger_columns = [

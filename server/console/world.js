@@ -64,7 +64,7 @@ const cluster_facts = (status) => [
 	['Refused', `${plural(status.residency.refused_total, 'request')}, by policy`],
 	['Degraded', plural(status.under_copied, 'shard')],
 	['Running', html`<a href="#/shards">${plural(status.operations_running, 'operation')}</a>`],
-	['Erasing', plural(status.erasure.purges_pending, 'replica')],
+	['Erasing', plural(status.erasure.purges_pending + status.erasure.deletions_pending, 'replica')],
 	['Meta', `${status.meta_voters_alive} of ${status.meta_voters} voters alive`],
 ];
 

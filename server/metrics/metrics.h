@@ -100,6 +100,9 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(VIOLATION, "residency_violation", COUNTER, "", "layer", "Residency violations detected. Must stay 0")        \
 	X(ERASE_PENDING, "erase_pending", GAUGE, "", "policy",                                                         \
 		"Removed replicas whose data may still be on this node's disk")                                        \
+	X(ERASE_DELETIONS, "erase_deletions_pending", GAUGE, "", "",                                                   \
+		"Replicas whose files may still hold deleted or expired keys")                                         \
+	X(ERASE_REQUESTS, "erase_requests_pending", GAUGE, "", "", "Replicas with an unfinished erasure on demand")    \
 	X(ERASE_BYTES, "erase_pending_bytes", GAUGE, "bytes", "policy",                                                \
 		"Size at removal of the replicas awaiting erasure; covers removals since this process started")        \
 	X(ERASE_OLDEST, "erase_oldest_seconds", GAUGE, "seconds", "", "Age of the oldest pending erasure")             \

@@ -13,6 +13,7 @@
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/fitness.h"
 #include "server/node/health/probes.h"
+#include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
 #include "server/node/control/map_feed.h"
@@ -79,6 +80,7 @@ struct hosted {
 	struct lag_samples lag;
 	struct load_counter load;
 	struct cleanliness clean;
+	struct erase_demand demand;
 	struct rebind rebind;
 	struct move_task *move_tasks;	  /* Linked by their `next`. */
 	uint64_t estimated_ns;		  /* when the next was; 0: never */

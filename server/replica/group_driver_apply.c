@@ -28,7 +28,8 @@ struct apply {
 	struct applying *at;
 	uint32_t count;
 	uint64_t first;
-	bool ended; /* the entry at hand found a value that had reached its end, and took it away */
+	bool ended;   /* the entry at hand found a value that had reached its end, and took it away */
+	bool deletes; /* The batch deletes a key. */
 	struct engine_batch *batch;
 	struct overlay overlay;
 	struct markers *markers;
@@ -92,6 +93,7 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 	if (was.version != 0)
 		engine_batch_frees(apply->batch, apply->found_size);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
+	apply->deletes = true;
 	expire_forget(apply->batch, key, was);
 	markers_key_written(apply->markers, key);
 	sweeps_note_deletion(apply->sweeps, apply->batch, key);
@@ -559,6 +561,8 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	if (status != STATUS_OK)
 		return status;
 	driver->flush.rows += keys;
+	if (apply->deletes)
+		driver->last_deletion = last->index;
 	driver->applied_term = last->term;
 	driver->applied = driver->engine_applied = last->index;
 	markers_batch_end(driver);

@@ -45,6 +45,11 @@ bool driver_erased(const struct driver *driver)
 	return driver->erase.index == 0;
 }
 
+uint64_t driver_last_deletion(const struct driver *driver)
+{
+	return driver->last_deletion;
+}
+
 void driver_erase_urgently(struct driver *driver)
 {
 	driver->erase.urgent = driver->erase.index != 0;

@@ -208,6 +208,7 @@ struct driver {
 	bool label_due;			      /* the label is not what it should be: with the next flush */
 	struct flushing flush;
 	struct erasing erase;
+	uint64_t last_deletion; /* See driver_last_deletion(). */
 	struct expiring expiring;
 	struct prefetch prefetch;
 	struct sweeps sweeps;

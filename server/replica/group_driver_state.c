@@ -458,7 +458,7 @@ enum status state_load(struct driver *driver)
 		driver->sessions = session_table_init(driver->sessions_memory, SESSION_CLIENTS_DEFAULT);
 	}
 	engine_applied(driver->engine, &driver->applied, &driver->applied_term);
-	driver->engine_applied = driver->applied;
+	driver->engine_applied = driver->last_deletion = driver->applied;
 	enum status status = load_secret(driver);
 	if (status == STATUS_OK)
 		status = load_mark(driver);

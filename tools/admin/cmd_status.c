@@ -111,6 +111,10 @@ static void print_status(const struct session *session, const struct health *hea
 	printf("residency   %llu violation%s, %llu request%s refused by policy\n",
 		(unsigned long long)health->violation_total, health->violation_total == 1 ? "" : "s",
 		(unsigned long long)health->refused_total, health->refused_total == 1 ? "" : "s");
+	if (health->deletions_pending > 0 || health->erase_requests_pending > 0)
+		printf("deletions   %llu replica%s may still hold deleted keys, %llu erasing on demand\n",
+			(unsigned long long)health->deletions_pending, health->deletions_pending == 1 ? "" : "s",
+			(unsigned long long)health->erase_requests_pending);
 	if (health->purges_pending > 0 || health->erasures_late > 0)
 		printf("erasure     %llu replica%s to be purged, %llu overdue\n",
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "tools/audit/cmd_audit.h"
+#include "tools/audit/receipt_check.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -355,6 +356,11 @@ int run_audit_check(const struct invocation *invocation)
 	if (proof == NULL)
 		return fail(invocation, "DOM-D003", "cannot read the proof", NULL, "%s: %s", invocation->arguments[0],
 			error.text);
+	if (receipt_wanted(invocation, proof)) {
+		code = receipt_check(invocation, proof);
+		json_decref(proof);
+		return code;
+	}
 	code = audit_trust(invocation, &trusted);
 	if (code == EXIT_OK) {
 		checking.items = json_array();

@@ -157,6 +157,16 @@ const struct error_code error_codes[] = {
 		"Cluster information needs a local connection, the token or an admin certificate. Keys need\n"
 		"the token or a client certificate. Cross-origin browser requests are refused. See\n"
 		"docs/guides/http.md." },
+	{ "DOM-E001", EXIT_PARTIAL, "a node has not confirmed an erasure",
+		"The keys are deleted, but their bytes may still be on the nodes that the receipt marks as\n"
+		"unconfirmed. Each erases them within erase_within of learning of the deletion. Repeat the\n"
+		"erasure for a complete receipt once the nodes are reachable and any move has finished." },
+	{ "DOM-E002", EXIT_CHECK, "the receipt is invalid",
+		"The receipt was modified, or a signer's CA is not among the trusted ones. After a CA\n"
+		"rotation, include the former CA in --cas." },
+	{ "DOM-E003", EXIT_CHECK, "the receipt is for another name",
+		"A receipt holds a salted hash of the erased key, prefix or subject. --key must be that exact\n"
+		"name: for a prefix, the prefix and not a key under it." },
 	{ "DOM-L001", EXIT_CHECK, "the audit has findings",
 		"Keep the ledger files, and stop the node until you know the cause. damaged, chain, torn: the\n"
 		"ledger was altered or a file is missing; a crash can cause torn until the node restarts.\n"

@@ -463,6 +463,22 @@ static void newcomer_look(struct node *node, struct hosted *hosted)
 	}
 }
 
+void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns)
+{
+	struct cleanliness *clean = &hosted->clean;
+
+	if (!clean->known || (clean->state != CLEANING_IDLE && clean->state != CLEANING_MARKED))
+		return;
+	if (clean->state == CLEANING_IDLE || clean->marked_index < index) {
+		clean->marked_index = index;
+		clean->marked_ns = (int64_t)before_ns > clean->since_ns ? (int64_t)before_ns : clean->since_ns;
+	}
+	if (!clean->hurry)
+		look_by(node, now_of(node));
+	clean->state = CLEANING_MARKED;
+	clean->hurry = true;
+}
+
 /* The checkpoint of a split keeps the files that a compaction has replaced. */
 static bool engine_clean(const struct hosted *hosted)
 {
@@ -630,6 +646,9 @@ void erasure_run(struct node *node)
 	node->erasure.awaits_journal = false;
 	look_at_left(node);
 	look_at_hosted(node);
+	const uint64_t demand_ns = erase_demand_run(node);
+	if (demand_ns < node->erasure.next_ns)
+		node->erasure.next_ns = demand_ns;
 	records_store(node);
 }
 
@@ -723,7 +742,12 @@ void erasure_json(const struct node *node, struct text *text)
 	struct erasure_numbers numbers;
 
 	erasure_numbers(node, &numbers);
+	const struct erase_backlog backlog = erase_backlog(node);
 	text_add(text, "\"erasure\":{");
+	json_number(text, "deletions_pending", backlog.deletions);
+	text_add(text, ",");
+	json_number(text, "requests_pending", backlog.demands);
+	text_add(text, ",");
 	json_number(text, "purges_pending", numbers.pending);
 	text_add(text, ",");
 	json_number(text, "oldest_purge_s", numbers.oldest_s);

@@ -65,6 +65,9 @@ void erasure_take_gone(struct node *node);	   /* the ledger has removals that di
 bool erasure_owed(const struct node *node);	   /* replicas left, and are not known to be gone */
 bool erasure_goes_on(const struct hosted *hosted); /* what it waited for has come: a look is due */
 void erasure_run(struct node *node);		   /* a look, when it is time or something may have ended */
+/* Cleans the replica up to the applied `index` now, which covers everything deleted before `before_ns`. Has no effect
+ * while a pass is running; call it again until clean_index has reached `index`. */
+void erasure_hurry(struct node *node, struct hosted *hosted, uint64_t index, uint64_t before_ns);
 void erasure_cancel(struct node *node);
 struct erasure_numbers {
 	uint64_t pending, late;	    /* replicas that left; promises that are not kept, of those that stay too */

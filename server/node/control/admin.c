@@ -21,6 +21,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
 
 enum { ADMIN_POLICIES_MAX = 256, ADMIN_BINDINGS_MAX = 2048 };
@@ -484,6 +485,8 @@ void admin_request(
 			metrics_requested(node, connection, message->request);
 	} else if (bytes_equal(verb, bytes_text("residency.search"))) {
 		search_requested(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text(ERASE_VERB))) {
+		erase_confirm_requested(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
 		cluster_init(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {

@@ -221,6 +221,11 @@ static void erasure(const struct node *node, struct metrics *metrics)
 		sizes[slot] += owed->size;
 	}
 	by_policy(node, metrics, METRIC_ERASE_PENDING, pending);
+	const struct erase_backlog backlog = erase_backlog(node);
+	metrics_family(metrics, METRIC_ERASE_DELETIONS);
+	metrics_add(metrics, (double)backlog.deletions, NULL);
+	metrics_family(metrics, METRIC_ERASE_REQUESTS);
+	metrics_add(metrics, (double)backlog.demands, NULL);
 	by_policy(node, metrics, METRIC_ERASE_BYTES, sizes);
 	metrics_family(metrics, METRIC_ERASE_OLDEST);
 	metrics_add(metrics, (double)numbers.oldest_s, NULL);

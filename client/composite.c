@@ -1,0 +1,99 @@
+#include "client/composite.h"
+
+#include <stdlib.h>
+
+enum { MS_NS = 1000000 };
+
+dom_call *composite_submit(struct dom_call *call, struct composite *composite)
+{
+	call->kind = CALL_COMPOSITE;
+	call->composite = composite;
+	composite->deadline_ns = client_now() + call->timeout_ns;
+	return call_submit(call);
+}
+
+void composite_wake_at(struct dom_call *call, uint64_t at_ns)
+{
+	if (at_ns >= call->composite->wake_ns)
+		return;
+	call->composite->wake_ns = at_ns;
+	run_timer(&call->run, at_ns);
+}
+
+static void on_child_done(dom_call *child, void *arg)
+{
+	(void)child;
+	composite_wake_at(arg, client_now());
+}
+
+bool composite_adopt(struct dom_call *call, uint32_t slot, dom_call *child)
+{
+	/* Starting the child can run other calls' callbacks, and one of them may close the client. */
+	if (call->done) {
+		dom_call_free(child);
+		return false;
+	}
+	if (child == NULL) {
+		call_end(call, STATUS_NO_MEMORY, NULL);
+		return false;
+	}
+	assert(call->composite->children[slot] == NULL);
+	call->composite->children[slot] = child;
+	dom_call_on_done(child, on_child_done, call);
+	return true;
+}
+
+void composite_drop(struct dom_call *call, uint32_t slot)
+{
+	dom_call_free(call->composite->children[slot]);
+	call->composite->children[slot] = NULL;
+}
+
+uint32_t composite_left_ms(const struct dom_call *call)
+{
+	const uint64_t now_ns = client_now(), deadline_ns = call->composite->deadline_ns;
+
+	return deadline_ns > now_ns + MS_NS ? (uint32_t)((deadline_ns - now_ns) / MS_NS) : 1;
+}
+
+bool composite_has_feature(struct dom_call *call, enum feature feature, const char *refusal)
+{
+	struct composite *composite = call->composite;
+	const dom_call *refresh = composite->children[0];
+
+	if (map_feature(router_map(call->client->router), feature)) {
+		if (composite->refreshing)
+			composite_drop(call, 0);
+		composite->refreshing = false;
+		return true;
+	}
+	if (!composite->refreshing) {
+		composite->refreshing = composite_adopt(call, 0, client_map(call->client, composite_left_ms(call)));
+	} else if (refresh->done && refresh->status != DOM_OK) {
+		call_end(call, (enum status)refresh->status, refresh->message);
+	} else if (refresh->done) {
+		call_end(call, STATUS_INVALID, refusal);
+	}
+	return false;
+}
+
+void composite_step(struct dom_call *call)
+{
+	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
+	call->composite->wake_ns = UINT64_MAX;
+	call->composite->step(call);
+	call_unref(call);
+}
+
+void composite_stop(struct dom_call *call)
+{
+	for (uint32_t i = 0; i < COMPOSITE_CHILDREN_MAX; i++)
+		composite_drop(call, i);
+}
+
+void composite_free(struct composite *composite)
+{
+	if (composite != NULL && composite->release != NULL)
+		composite->release(composite);
+	free(composite);
+}

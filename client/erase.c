@@ -1,0 +1,242 @@
+/* dom_erase(): deletes a key, or the keys with a prefix a page at a time, and then purges the policies that they were
+ * in (purge.h). Runs on the loop. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client/composite.h"
+#include "client/purge.h"
+#include "policy/erase_scope.h"
+
+enum {
+	PAGE_KEYS = 128,
+	SLOT_MAIN = PAGE_KEYS, /* The scan or the purge. Lower slots hold deletes. */
+	FLAGS_KNOWN = DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT,
+};
+
+enum erase_phase { ERASE_STARTING, ERASE_SCANNING, ERASE_DELETING, ERASE_PURGING };
+
+struct erase {
+	struct composite composite;
+	unsigned flags;
+	enum erase_phase phase;
+	uint64_t deleted;
+	struct erase_target target; /* Only its policies are used. */
+};
+
+static dom_bytes public_key(const struct dom_call *call)
+{
+	return (dom_bytes){ call->key.data, call->key.size };
+}
+
+static dom_options child_options(const struct dom_call *call, bool write)
+{
+	dom_options options = DOM_OPTIONS;
+
+	options.timeout_ms = composite_left_ms(call);
+	options.session = call->session;
+	options.policy = call->policy[0] != '\0' ? call->policy : NULL;
+	options.written_for = write && call->written_for != NULL ? call->written_for->text : NULL;
+	return options;
+}
+
+static void fail(struct dom_call *call, const struct erase *erase, enum dom_status status, const char *why)
+{
+	char message[MESSAGE_SIZE];
+
+	if (erase->deleted == 0)
+		snprintf(message, sizeof(message), "%s", why);
+	else
+		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " keys: %.240s", erase->deleted,
+			why);
+	call_end(call, (enum status)status, message);
+}
+
+static bool add_policy(struct dom_call *call, struct erase *erase, uint64_t policy)
+{
+	if (erase_target_add(&erase->target, policy))
+		return true;
+	fail(call, erase, DOM_INVALID, "the prefix spans more than 64 policies; use a longer prefix");
+	return false;
+}
+
+static void start_purge(struct dom_call *call, struct erase *erase)
+{
+	const bool prefix = (erase->flags & DOM_ERASE_PREFIX) != 0;
+	const struct purge_options options = { .policies = erase->target.policies,
+		.policy_count = erase->target.policy_count,
+		.kind = prefix ? ERASE_PREFIX : ERASE_KEY,
+		.name = call->key,
+		.shard_key = prefix ? bytes_of(NULL, 0) : call->key,
+		.deleted = erase->deleted,
+		.no_wait = (erase->flags & DOM_ERASE_NO_WAIT) != 0,
+		.timeout_ms = composite_left_ms(call) };
+
+	composite_drop(call, SLOT_MAIN);
+	if (composite_adopt(call, SLOT_MAIN, client_purge(call->client, &options)))
+		erase->phase = ERASE_PURGING;
+}
+
+/* Continues after the page in SLOT_MAIN, if there is one. */
+static void start_scan(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+	const dom_options options = child_options(call, false);
+	const dom_bytes after = page == NULL ? (dom_bytes){ NULL, 0 } : dom_call_key(page, dom_call_rows(page) - 1);
+	dom_call *scan = dom_scan(call->client, public_key(call), after, PAGE_KEYS, &options);
+
+	composite_drop(call, SLOT_MAIN);
+	if (composite_adopt(call, SLOT_MAIN, scan))
+		erase->phase = ERASE_SCANNING;
+}
+
+static bool start_delete(struct dom_call *call, struct erase *erase, uint32_t slot, dom_bytes key)
+{
+	const dom_options options = child_options(call, true);
+
+	erase->phase = ERASE_DELETING;
+	return composite_adopt(call, slot, dom_delete(call->client, key, &options));
+}
+
+/* Even a policy without such keys may hold deleted ones. A policy that forbids writes stops the erasure before any key
+ * is deleted. False: the call has ended. */
+static bool add_scanned_policies(struct dom_call *call, struct erase *erase, const struct parts *parts)
+{
+	const struct router *router = call->client->router;
+
+	for (uint32_t i = 0; i < parts->count; i++) {
+		const uint64_t policy = parts->at[i].policy;
+		char why[ROUTER_WHY_MAX];
+
+		if (i > 0 && policy == parts->at[i - 1].policy)
+			continue;
+		enum status status = router_may_access(router, policy, true, why);
+		if (status == STATUS_OK && call->written_for != NULL)
+			status = router_may_write_for(router, policy, call->written_for, why);
+		if (status != STATUS_OK) {
+			fail(call, erase, (enum dom_status)status, why);
+			return false;
+		}
+		if (!add_policy(call, erase, policy))
+			return false;
+	}
+	return true;
+}
+
+static void scanned(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+
+	if (page->status != DOM_OK) {
+		fail(call, erase, page->status, page->message);
+		return;
+	}
+	if (!add_scanned_policies(call, erase, page->parts))
+		return;
+	if (dom_call_rows(page) == 0) {
+		start_purge(call, erase);
+		return;
+	}
+	for (uint32_t row = 0; row < dom_call_rows(page); row++)
+		if (!start_delete(call, erase, row, dom_call_key(page, row)))
+			return;
+}
+
+static void deleted(struct dom_call *call, struct erase *erase)
+{
+	dom_call **children = erase->composite.children;
+	uint32_t count = 0;
+
+	for (; count < PAGE_KEYS && children[count] != NULL; count++)
+		erase->deleted += children[count]->status == DOM_OK;
+	for (uint32_t i = 0; i < count; i++) {
+		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND) {
+			call->refused_by_node = children[i]->refused_by_node;
+			fail(call, erase, children[i]->status, children[i]->message);
+			return;
+		}
+		if (!add_policy(call, erase, children[i]->run.operation.target.policy))
+			return;
+		composite_drop(call, i);
+	}
+	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))
+		start_scan(call, erase);
+	else
+		start_purge(call, erase);
+}
+
+static void purged(struct dom_call *call, const struct erase *erase)
+{
+	const dom_call *purge = erase->composite.children[SLOT_MAIN];
+	const dom_bytes receipt = dom_call_receipt(purge);
+	char message[MESSAGE_SIZE];
+
+	if (receipt.size == 0) {
+		fail(call, erase, purge->status, purge->message);
+		return;
+	}
+	snprintf(message, sizeof(message), "%s", purge->message);
+	if (call_set_value(call, bytes_of(receipt.data, receipt.size), 0))
+		call_end(call, (enum status)purge->status, message);
+	else
+		call_end(call, STATUS_NO_MEMORY, NULL);
+}
+
+/* A child may use the caller's session, so none outlives the call. Each has the call's deadline. */
+static bool children_ended(const struct erase *erase)
+{
+	for (uint32_t i = 0; i <= SLOT_MAIN; i++)
+		if (erase->composite.children[i] != NULL && !erase->composite.children[i]->done)
+			return false;
+	return true;
+}
+
+static void step(struct dom_call *call)
+{
+	struct erase *erase = (struct erase *)call->composite;
+
+	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !children_ended(erase))
+		return;
+	if (erase->phase == ERASE_PURGING)
+		purged(call, erase);
+	else if (erase->phase == ERASE_DELETING)
+		deleted(call, erase);
+	else if (erase->phase == ERASE_SCANNING)
+		scanned(call, erase);
+	else if ((erase->flags & DOM_ERASE_PREFIX) != 0)
+		start_scan(call, erase);
+	else
+		start_delete(call, erase, 0, public_key(call));
+}
+
+dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom_options *options)
+{
+	static const struct bytes none;
+	const bool fits = key.size <= KEY_SIZE_MAX;
+	struct erase *erase = calloc(1, sizeof(*erase));
+	struct dom_call *call = erase == NULL
+					? NULL
+					: client_call(client, OPERATION_DELETE,
+						  fits ? bytes_of(key.data, key.size) : none, none, none, options);
+
+	if (call == NULL) {
+		free(erase);
+		return NULL;
+	}
+	erase->composite.step = step;
+	erase->flags = flags;
+	if (!fits)
+		call_refuse(call, DOM_TOO_LARGE, "the key exceeds 4 KiB");
+	else if ((flags & ~(unsigned)FLAGS_KNOWN) != 0)
+		call_refuse(call, DOM_INVALID, "unknown flag; use DOM_ERASE_PREFIX, DOM_ERASE_NO_WAIT or 0");
+	else if (key.size == 0)
+		call_refuse(call, DOM_INVALID,
+			(flags & DOM_ERASE_PREFIX) != 0 ? "the prefix is empty, which would erase every key"
+							: "the key is empty");
+	return composite_submit(call, &erase->composite);
+}
+
+dom_bytes dom_call_receipt(const dom_call *call)
+{
+	return call->kind == CALL_COMPOSITE ? dom_call_value(call, 0) : (dom_bytes){ NULL, 0 };
+}

@@ -1,0 +1,27 @@
+/* The second step of an erasure: has every node that may hold deleted data of some policies remove it from its files
+ * now, and collects their signed confirmations in a receipt. It deletes nothing, so the keys must be gone already.
+ * Works from any thread and in the embedded client. Not exported from the shared library. */
+#ifndef DOMICILE_CLIENT_PURGE_H
+#define DOMICILE_CLIENT_PURGE_H
+
+#include "client/domicile.h"
+#include "policy/erase_request.h"
+
+struct purge_options {
+	const uint64_t *policies; /* IDs. The caller needs write access to each, or an admin certificate. */
+	uint32_t policy_count;	  /* 1 to ERASE_POLICIES_MAX. */
+	/* `name` is what the receipt is about. Only its salted hash is sent or recorded. Policies that it was rebound
+	 * from or to are added, treating it as a key for ERASE_KEY and as a prefix otherwise. */
+	enum erase_kind kind;
+	struct bytes name;
+	struct bytes shard_key; /* If not empty, purge only the shard that this key hashes to in each policy. */
+	uint64_t deleted;	/* How many keys the caller deleted, for the receipt. */
+	bool no_wait;		/* End with DOM_OK once every node has started. */
+	uint32_t timeout_ms;	/* 0: the client's default. */
+};
+
+/* Copies the options. Ends with DOM_OK if every node has confirmed, and with DOM_UNKNOWN_OUTCOME at the timeout if some
+ * have not; dom_call_receipt() has the receipt in both cases. Below feature level 2 it ends with DOM_INVALID. */
+DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *options);
+
+#endif

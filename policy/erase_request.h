@@ -1,0 +1,93 @@
+/* The messages of erasure on demand: what a client asks of every node, and what a node answers and signs. None holds a
+ * key or a prefix, so they may go to any place. Pure; decoded values borrow from the encoded bytes. */
+#ifndef DOMICILE_POLICY_ERASE_REQUEST_H
+#define DOMICILE_POLICY_ERASE_REQUEST_H
+
+#include "base/sha256.h"
+#include "policy/map.h"
+
+#define FEATURE_ERASE_ON_DEMAND FEATURE_RECOVERY
+#define ERASE_VERB		"erase.purge"
+#define ERASE_NEEDS_LEVEL                                                                                              \
+	"erasure on demand needs feature level 2; upgrade all nodes, then run `domctl cluster upgrade finalize`"
+
+enum {
+	ERASE_POLICIES_MAX = 64,
+	ERASE_SALT_SIZE = 16,
+	ERASE_SIGNATURE_MAX = 1024,
+	ERASE_CERTIFICATE_MAX = 16 << 10,
+	ERASE_REASON_MAX = 200,
+	ERASE_STATEMENT_MAX = 128,
+};
+
+/* What the hashed name stands for. Append only. */
+enum erase_kind { ERASE_KEY = 1, ERASE_PREFIX = 2, ERASE_SUBJECT = 3, ERASE_OLD_HOME = 4 };
+const char *erase_kind_name(uint8_t kind); /* NULL if the kind is unknown. */
+void erase_name_digest(const uint8_t salt[ERASE_SALT_SIZE], struct bytes name, uint8_t digest[SHA256_SIZE]);
+
+struct erase_policy {
+	uint64_t id;
+	uint64_t shard; /* Only this shard and those it exchanged ranges with; 0 means every shard. */
+	struct bytes name;
+};
+
+struct erase_node {
+	uint64_t id;
+	struct bytes place;
+};
+
+/* Every node signs the digest of the same request, so no part of it can be changed afterwards. */
+struct erase_request {
+	uint8_t cluster[16];
+	struct bytes cluster_name;
+	uint8_t kind;
+	uint8_t name_digest[SHA256_SIZE];
+	struct bytes requester_place; /* From the client's certificate; empty for an administrator. */
+	struct bytes requester_name;
+	uint64_t map_epoch; /* A node waits until it has this map. */
+	uint64_t last_move; /* A node waits for moves up to this operation ID that involve the shards. */
+	uint32_t policy_count, node_count;
+	struct erase_policy policies[ERASE_POLICIES_MAX];
+	struct erase_node nodes[MAP_NODES_MAX]; /* All that must confirm, by rising ID. */
+};
+void erase_request_encode(const struct erase_request *request, struct packer *packer);
+enum status erase_request_decode(struct bytes bytes, struct erase_request *request) MUST;
+
+/* When a node started on a request. The client repeats it in every poll, so the node keeps no state per request. */
+struct erase_start {
+	uint64_t boot; /* Identifies the node's process. */
+	uint64_t ns;   /* On that process's monotonic clock; 0 if it has not started. */
+};
+
+/* The body of ERASE_VERB. */
+void erase_poll_encode(struct bytes request, struct erase_start start, struct packer *packer);
+enum status erase_poll_decode(struct bytes body, struct bytes *request, struct erase_start *start) MUST;
+
+/* States that nothing deleted in the request's shards before `started_us` was in the node's files at `erased_us`. */
+struct erase_confirmation {
+	uint64_t started_us, erased_us;
+	uint32_t replicas;	  /* Replicas of those shards that the node has. */
+	struct bytes certificate; /* The node's, in DER. */
+	struct bytes signature;	  /* Of erase_statement(). */
+};
+struct bytes erase_statement(struct bytes request, uint64_t node, const struct erase_confirmation *confirmation,
+	uint8_t out[ERASE_STATEMENT_MAX]);
+
+/* A node's confirmation, or the reason why there is none. */
+struct erase_outcome {
+	bool confirmed;
+	struct erase_confirmation confirmation;
+	struct bytes reason;
+};
+void erase_outcome_encode(const struct erase_outcome *outcome, struct packer *packer);
+void erase_outcome_decode(struct unpacker *unpacker, struct erase_outcome *outcome);
+
+struct erase_answer {
+	uint64_t map_epoch; /* The node's. */
+	struct erase_start start;
+	struct erase_outcome outcome;
+};
+void erase_answer_encode(const struct erase_answer *answer, struct packer *packer);
+enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer) MUST;
+
+#endif

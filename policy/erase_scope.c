@@ -1,0 +1,283 @@
+#include "policy/erase_scope.h"
+
+#include <string.h>
+
+static bool contains(const uint64_t ids[], uint32_t count, uint64_t id)
+{
+	for (uint32_t i = 0; i < count; i++)
+		if (ids[i] == id)
+			return true;
+	return false;
+}
+
+bool erase_target_add(struct erase_target *target, uint64_t policy)
+{
+	if (contains(target->policies, target->policy_count, policy))
+		return true;
+	if (target->policy_count == ERASE_POLICIES_MAX)
+		return false;
+	target->policies[target->policy_count++] = policy;
+	return true;
+}
+
+const struct erase_policy *erase_request_policy(const struct erase_request *request, uint64_t policy)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (request->policies[i].id == policy)
+			return &request->policies[i];
+	return NULL;
+}
+
+const struct erase_node *erase_request_node(const struct erase_request *request, uint64_t node)
+{
+	for (uint32_t i = 0; i < request->node_count; i++)
+		if (request->nodes[i].id == node)
+			return &request->nodes[i];
+	return NULL;
+}
+
+/* --- shards and moves --- */
+
+static bool rebinds_policy(const struct map_operation *operation, uint64_t policy)
+{
+	return operation->kind == OPERATION_BINDING &&
+	       (operation->binding_policy == policy || contains(operation->sources, operation->source_count, policy) ||
+		       contains(operation->targets, operation->target_count, policy));
+}
+
+bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (rebinds_policy(&map->operations[i], policy))
+			return true;
+	return false;
+}
+
+/* A split gives the child all of the parent's files and leaves the child's rows in the parent, so links go both ways.
+ */
+static bool link_shards(const struct map_operation *operation, struct erase_shards *shards)
+{
+	if (!operation_of_range(operation->kind))
+		return false;
+	const bool from = contains(shards->ids, shards->count, operation->shard_from);
+	if (from == contains(shards->ids, shards->count, operation->shard_to))
+		return false;
+	shards->ids[shards->count++] = from ? operation->shard_to : operation->shard_from;
+	return true;
+}
+
+void erase_shards_of(const struct cluster_map *map, const struct erase_request *request, struct erase_shards *shards)
+{
+	shards->all = map->operation_count >= MAP_OPERATIONS_MAX;
+	shards->count = 0;
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (request->policies[i].shard != 0)
+			shards->ids[shards->count++] = request->policies[i].shard;
+	for (bool grew = !shards->all; grew;) {
+		grew = false;
+		for (uint32_t i = 0; i < map->operation_count; i++)
+			grew |= link_shards(&map->operations[i], shards);
+	}
+}
+
+bool erase_covers_shard(
+	const struct erase_request *request, const struct erase_shards *shards, uint64_t policy, uint64_t shard)
+{
+	const struct erase_policy *listed = erase_request_policy(request, policy);
+
+	return listed != NULL && (listed->shard == 0 || shards->all || contains(shards->ids, shards->count, shard));
+}
+
+uint64_t erase_awaited_move(
+	const struct cluster_map *map, const struct erase_request *request, uint64_t policy, uint64_t shard)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (operation->state != OPERATION_RUNNING || operation->id > request->last_move)
+			continue;
+		if (rebinds_policy(operation, policy) ||
+			(operation_of_range(operation->kind) &&
+				(operation->shard_from == shard || operation->shard_to == shard)))
+			return operation->id;
+	}
+	return 0;
+}
+
+/* --- nodes --- */
+
+static bool may_have_stored(const struct cluster_map *map, uint64_t policy_id, const struct site *site)
+{
+	const struct policy *policy = map_policy_find(map, policy_id);
+	uint32_t versions = 0;
+
+	if (policy == NULL || policy_may_store(policy, site))
+		return true;
+	for (uint32_t i = 0; i < map->version_count; i++) {
+		if (map->versions[i].rules.id != policy_id)
+			continue;
+		if (policy_may_store(&map->versions[i].rules, site))
+			return true;
+		versions++;
+	}
+	/* A full history may have dropped a version that allowed the place. */
+	return versions >= POLICY_VERSIONS_MAX || map->version_count >= map->version_max;
+}
+
+static bool has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct map_replica *replica = map_replica_on(shards[i].replicas, shards[i].replica_count, node);
+
+		if (replica != NULL && replica->role != ROLE_WITNESS)
+			return true;
+	}
+	return false;
+}
+
+static bool must_confirm(
+	const struct cluster_map *map, const struct erase_request *request, const struct map_node *node)
+{
+	struct site site;
+
+	if (node->state == NODE_GONE)
+		return false;
+	if (!map_site(map, &node->place, &site))
+		return true;
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (may_have_stored(map, request->policies[i].id, &site) ||
+			has_copy(map, request->policies[i].id, node->id))
+			return true;
+	return false;
+}
+
+static void plan_nodes(const struct cluster_map *map, struct erase_request *request)
+{
+	request->node_count = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+
+		if (!must_confirm(map, request, node))
+			continue;
+		uint32_t at = request->node_count++;
+		for (; at > 0 && request->nodes[at - 1].id > node->id; at--)
+			request->nodes[at] = request->nodes[at - 1];
+		request->nodes[at] = (struct erase_node){ node->id, bytes_text(node->place.text) };
+	}
+}
+
+bool erase_request_matches(const struct cluster_map *map, const struct erase_request *request)
+{
+	if (memcmp(request->cluster, map->cluster, sizeof(map->cluster)) != 0 ||
+		!bytes_equal(request->cluster_name, bytes_text(map->name)))
+		return false;
+	for (uint32_t i = 0; i < request->policy_count; i++) {
+		const struct erase_policy *listed = &request->policies[i];
+		const struct policy *policy = map_policy_find(map, listed->id);
+		const struct map_shard *shard = listed->shard == 0 ? NULL : map_shard_find(map, listed->shard);
+
+		if (!bytes_equal(listed->name, bytes_text(policy == NULL ? "" : policy->name)) ||
+			(listed->shard != 0 && (shard == NULL || shard->policy != listed->id)))
+			return false;
+	}
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+		const struct erase_node *listed = erase_request_node(request, node->id);
+
+		if (listed == NULL ? must_confirm(map, request, node)
+				   : !bytes_equal(listed->place, bytes_text(node->place.text)))
+			return false;
+	}
+	return true;
+}
+
+/* --- planning --- */
+
+static bool rebinds_target(
+	const struct cluster_map *map, const struct map_operation *operation, const struct erase_target *target)
+{
+	if (operation->kind != OPERATION_BINDING)
+		return false;
+	return target->kind == ERASE_KEY
+		       ? map_operation_has(map, operation, target->name)
+		       : map_operation_overlaps(operation, false, (struct hash128){ 0 }, target->name);
+}
+
+static bool add_rebound_policies(const struct map_operation *operation, struct erase_target *target)
+{
+	bool fits = operation->binding_policy == 0 || operation->source_count == 0 ||
+		    erase_target_add(target, operation->binding_policy);
+
+	for (unsigned i = 0; fits && i < operation->source_count; i++)
+		fits = erase_target_add(target, operation->sources[i]);
+	for (unsigned i = 0; fits && i < operation->target_count; i++)
+		fits = erase_target_add(target, operation->targets[i]);
+	return fits;
+}
+
+static uint64_t last_move_of(
+	const struct cluster_map *map, const struct erase_target *target, const struct erase_request *request)
+{
+	struct erase_shards shards;
+	uint64_t last = 0;
+
+	erase_shards_of(map, request, &shards);
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (operation->id > last && (rebinds_target(map, operation, target) ||
+						    (operation_of_range(operation->kind) &&
+							    erase_covers_shard(request, &shards, operation->policy,
+								    operation->shard_from))))
+			last = operation->id;
+	}
+	return last;
+}
+
+enum status erase_plan(const struct cluster_map *map, const struct erase_target *target, struct erase_request *request)
+{
+	struct erase_target widened = *target;
+
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (rebinds_target(map, &map->operations[i], target) &&
+			!add_rebound_policies(&map->operations[i], &widened))
+			return STATUS_TOO_LARGE;
+	memcpy(request->cluster, map->cluster, sizeof(map->cluster));
+	request->cluster_name = bytes_text(map->name);
+	request->kind = target->kind;
+	request->map_epoch = map->epoch;
+	request->policy_count = widened.policy_count;
+	for (uint32_t i = 0; i < widened.policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, widened.policies[i]);
+		const struct map_shard *shard = policy == NULL || target->shard_key.size == 0
+							? NULL
+							: map_shard_of(map, policy->id, target->shard_key);
+
+		request->policies[i] = (struct erase_policy){ .id = widened.policies[i],
+			.shard = shard == NULL ? 0 : shard->id,
+			.name = bytes_text(policy == NULL ? "" : policy->name) };
+	}
+	request->last_move = last_move_of(map, target, request);
+	plan_nodes(map, request);
+	return STATUS_OK;
+}
+
+bool erase_plan_covers(const struct erase_request *request, const struct erase_request *newer)
+{
+	if (newer->last_move > request->last_move || newer->node_count != request->node_count)
+		return false;
+	for (uint32_t i = 0; i < newer->node_count; i++)
+		if (newer->nodes[i].id != request->nodes[i].id)
+			return false;
+	for (uint32_t i = 0; i < newer->policy_count; i++) {
+		const struct erase_policy *listed = erase_request_policy(request, newer->policies[i].id);
+
+		if (listed == NULL || listed->shard != newer->policies[i].shard ||
+			!bytes_equal(listed->name, newer->policies[i].name))
+			return false;
+	}
+	return true;
+}

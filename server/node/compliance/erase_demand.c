@@ -1,0 +1,129 @@
+#include "server/node/compliance/erase_demand.h"
+
+#include "server/node/node_internal.h"
+
+enum {
+	MS_NS = 1000000,
+	POLL_MS = 20,
+	SLOW_POLL_MS = 500, /* Once a demand is older than FAST_FOR_MS. */
+	FAST_FOR_MS = 5000,
+	ASK_AGAIN_MS = 500,
+	FOLLOWER_WAIT_MS = 2000,
+};
+
+static bool cleaned_through(const struct hosted *hosted, uint64_t index)
+{
+	return hosted->clean.known && hosted->clean.clean_index != UINT64_MAX && hosted->clean.clean_index >= index;
+}
+
+/* Trimming the log would cost a follower that lacks these entries a snapshot. */
+static bool awaits_followers(const struct node *node, const struct hosted *hosted)
+{
+	const struct group *group = driver_group(hosted->driver);
+	const struct membership *membership = group_membership(group);
+
+	if (!driver_leads(hosted->driver) ||
+		node->time.now_ns >= hosted->demand.pass_ns + (uint64_t)FOLLOWER_WAIT_MS * MS_NS)
+		return false;
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+		struct group_progress progress;
+
+		if (member->node != node->identity.node &&
+			liveness_alive(node->liveness, member->node, node->time.now_ns) &&
+			group_progress(group, member->replica, &progress) && progress.match < hosted->demand.pass_index)
+			return true;
+	}
+	return false;
+}
+
+static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
+{
+	struct erase_demand *demand = &hosted->demand;
+
+	if (demand->asked_ns >= demand->wanted_ns &&
+		node->time.now_ns < demand->asked_ns + (uint64_t)ASK_AGAIN_MS * MS_NS)
+		return;
+	demand->asked_ns = node->time.now_ns;
+	driver_refresh(hosted->driver);
+	node_touch(node, hosted);
+}
+
+/* A pass is planned only after a ReadIndex round, because the replica may not even have received the deletions. A round
+ * that predates the latest request still serves the earlier ones, so a stream of requests cannot starve them. */
+static void advance(struct node *node, struct hosted *hosted)
+{
+	struct erase_demand *demand = &hosted->demand;
+	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
+
+	if (demand->pass_index == 0 && demand->erased_ns < demand->needed_ns && fresh_ns >= demand->needed_ns) {
+		demand->pass_index = driver_applied(hosted->driver);
+		demand->pass_ns = fresh_ns;
+	}
+	if (demand->pass_index != 0 && cleaned_through(hosted, demand->pass_index)) {
+		demand->erased_ns = demand->pass_ns;
+		demand->pass_index = 0;
+		demand->needed_ns = demand->wanted_ns;
+	}
+	if (demand->pass_index != 0 && !awaits_followers(node, hosted))
+		erasure_hurry(node, hosted, demand->pass_index, demand->pass_ns);
+	if (fresh_ns < demand->wanted_ns)
+		ask_leader_for_commit(node, hosted);
+}
+
+static bool is_pending(const struct hosted *hosted)
+{
+	return hosted->demand.erased_ns < hosted->demand.wanted_ns;
+}
+
+enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint64_t before_ns)
+{
+	struct erase_demand *demand = &hosted->demand;
+
+	if (demand->erased_ns >= before_ns)
+		return ERASE_DONE;
+	if (!is_pending(hosted))
+		demand->needed_ns = before_ns;
+	if (demand->wanted_ns < before_ns) {
+		demand->wanted_ns = before_ns;
+		node->erasure.next_ns = node->time.now_ns;
+	}
+	advance(node, hosted);
+	if (demand->erased_ns >= before_ns)
+		return ERASE_DONE;
+	return demand->pass_index == 0 ? ERASE_CATCHING_UP : ERASE_REWRITING;
+}
+
+uint64_t erase_demand_run(struct node *node)
+{
+	uint64_t next_ns = UINT64_MAX;
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL || hosted->doomed || !is_pending(hosted))
+			continue;
+		advance(node, hosted);
+		const bool recent = node->time.now_ns < hosted->demand.wanted_ns + (uint64_t)FAST_FOR_MS * MS_NS;
+		const uint64_t at_ns = node->time.now_ns + (uint64_t)(recent ? POLL_MS : SLOW_POLL_MS) * MS_NS;
+		if (at_ns < next_ns)
+			next_ns = at_ns;
+	}
+	return next_ns;
+}
+
+struct erase_backlog erase_backlog(const struct node *node)
+{
+	struct erase_backlog backlog = { 0 };
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		const struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL || hosted == node->meta || driver_is_witness(hosted->driver))
+			continue;
+		const uint64_t deleted = driver_last_deletion(hosted->driver);
+		backlog.deletions += deleted != 0 && !cleaned_through(hosted, deleted);
+		backlog.demands += is_pending(hosted);
+	}
+	return backlog;
+}

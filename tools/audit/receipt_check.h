@@ -1,0 +1,11 @@
+/* Verifies an erasure receipt offline, for `domctl audit check`. */
+#ifndef DOMICILE_TOOLS_AUDIT_RECEIPT_CHECK_H
+#define DOMICILE_TOOLS_AUDIT_RECEIPT_CHECK_H
+
+#include "tools/audit/chain.h"
+
+/* The file is a receipt or the JSON output of a command that printed one, or the flags apply only to receipts. */
+bool receipt_wanted(const struct invocation *invocation, const json_t *file);
+int receipt_check(const struct invocation *invocation, json_t *file); /* Returns the exit code. */
+
+#endif

@@ -1,0 +1,45 @@
+#include "tools/cli/receipt_view.h"
+
+#include "client/receipt.h"
+#include "tools/cli/output.h"
+
+static void print_summary(const json_t *receipt, bool each_node)
+{
+	const json_t *nodes = json_object_get(receipt, "nodes"), *policies = json_object_get(receipt, "policies");
+	const unsigned long long deleted = field_u64(receipt, "keys_deleted");
+	size_t confirmed = 0;
+
+	for (size_t i = 0; i < json_array_size(nodes); i++)
+		confirmed += json_is_true(json_object_get(json_array_get(nodes, i), "confirmed"));
+	printf("deleted %llu key%s; ", deleted, deleted == 1 ? "" : "s");
+	if (each_node)
+		printf("%zu of %zu nodes confirmed erasure in", confirmed, json_array_size(nodes));
+	else
+		printf("%zu node%s started erasure in", json_array_size(nodes), json_array_size(nodes) == 1 ? "" : "s");
+	fputs(json_array_size(policies) == 1 ? " policy" : " policies", stdout);
+	for (size_t i = 0; i < json_array_size(policies); i++) {
+		const char *name = field_text(json_array_get(policies, i), "name");
+
+		printf("%s %s", i > 0 ? "," : "", name[0] != '\0' ? name : "(deleted)");
+	}
+	puts(each_node ? "" : " (--wait waits for their confirmations)");
+}
+
+void receipt_show(const struct invocation *invocation, json_t *receipt, bool each_node)
+{
+	static const struct column columns[] = { { .title = "PLACE", .field = "place" },
+		{ .title = "CONFIRMED", .field = "confirmed" },
+		{ .title = "REPLICAS", .field = "replicas", .right = true },
+		{ .title = "STARTED", .field = "started_at", .wide = true },
+		{ .title = "ERASED", .field = "erased_at" }, { .title = "REASON", .field = "reason" }, { 0 } };
+	json_t *items = json_array();
+
+	json_array_append(items, receipt);
+	if (!output_machine(invocation, RECEIPT_KIND, field_text(receipt, "cluster"), items, "erased.sha256")) {
+		if (each_node)
+			output_table(
+				stdout, json_object_get(receipt, "nodes"), columns, invocation->output == OUTPUT_WIDE);
+		print_summary(receipt, each_node);
+	}
+	json_decref(items);
+}

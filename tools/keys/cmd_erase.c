@@ -1,0 +1,71 @@
+/* domctl key erase: a thin caller of dom_erase(). */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/session.h"
+#include "tools/keys/erase_report.h"
+
+static int count_keys(struct session *session, dom_bytes key, bool prefix, const dom_options *options)
+{
+	dom_call *call = prefix ? dom_scan(session->client, key, (dom_bytes){ NULL, 0 }, 0, options)
+				: dom_get(session->client, key, options);
+	int code = EXIT_OK;
+
+	if (call == NULL)
+		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
+	const enum dom_status status = dom_call_wait(call);
+	const size_t count = status == DOM_OK ? dom_call_rows(call) : 0;
+	if (status == DOM_OK || status == DOM_NOT_FOUND)
+		printf("would delete %s%zu key%s; nothing was changed\n", dom_call_more(call) ? "more than " : "",
+			count, count == 1 ? "" : "s");
+	else
+		code = fail(session->invocation, error_code_of(status, false), "cannot count the keys", NULL, "%s",
+			dom_call_message(call));
+	dom_call_free(call);
+	return code;
+}
+
+static int erase(const struct invocation *invocation, dom_bytes key, bool prefix)
+{
+	dom_options options = DOM_OPTIONS;
+	struct session session;
+	int code = session_open(&session, invocation, AS_CLIENT);
+
+	options.timeout_ms = erase_timeout_ms(invocation);
+	options.policy = flag_text(invocation, "must-be");
+	if (code == EXIT_OK && invocation->dry_run) {
+		code = count_keys(&session, key, prefix, &options);
+	} else if (code == EXIT_OK) {
+		const unsigned flags =
+			(prefix ? DOM_ERASE_PREFIX : 0U) | (erase_waits(invocation) ? 0U : DOM_ERASE_NO_WAIT);
+		dom_call *call = dom_erase(session.client, key, flags, &options);
+
+		code = erase_report(invocation, call);
+		dom_call_free(call);
+	}
+	session_close(&session);
+	return code;
+}
+
+int run_key_erase(const struct invocation *invocation)
+{
+	const char *prefix = flag_text(invocation, "prefix");
+	struct owned_bytes key = { 0 };
+
+	if ((prefix != NULL) + invocation->argument_count != 1 ||
+		flag_next(invocation, "prefix", flag_next(invocation, "prefix", -1)) >= 0)
+		return fail(invocation, "DOM-U003", "give exactly one key or one --prefix",
+			"use `domctl key erase KEY` or `domctl key erase --prefix PREFIX`", NULL);
+	if (prefix != NULL && prefix[0] == '\0')
+		return fail(invocation, "DOM-U003", "the prefix is empty, which would erase every key",
+			"give --prefix at least one byte", NULL);
+	int code = erase_check_receipt_path(invocation);
+	if (code == EXIT_OK)
+		code = argument_key(invocation, prefix != NULL ? prefix : invocation->arguments[0], &key);
+	if (code == EXIT_OK)
+		code = erase(invocation, (dom_bytes){ key.data, key.size }, prefix != NULL);
+	free(key.data);
+	return code;
+}
