@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "client/client_internal.h"
 #include "client/composite.h"
+#include "client/subject.h"
 
 enum { STRIPES = 64, ANSWER_SIZE_MIN = 256 };
 
@@ -53,6 +54,7 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 	memset(&call->parts, 0, offsetof(struct dom_call, message) - offsetof(struct dom_call, parts));
 	call->message[0] = '\0';
 	call->served_by[0] = '\0';
+	call->home[0] = '\0';
 	call->rows = NULL;
 	call->row_count = 0;
 	call->owned = NULL;
@@ -84,6 +86,7 @@ void call_unref(struct dom_call *call)
 	watch_unref(call->watch);
 	ask_free(call->ask);
 	composite_free(call->composite);
+	subject_call_free(call->subject);
 	queue_unref(call->queue);
 	if (call->rows != &call->row)
 		free(call->rows);
@@ -126,6 +129,7 @@ static enum dom_status public_status(enum status status)
 	case STATUS_IO:
 	case STATUS_NO_SPACE:
 	case STATUS_END:
+	case STATUS_NOT_HOME:
 		return DOM_BUSY;
 	default:
 		return (enum dom_status)status;
@@ -160,7 +164,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	list_remove(&call->link);
 	call->status = public_status(status);
 	set_message(call, status, message);
-	if (status == STATUS_RESIDENCY_REFUSED)
+	if (status == STATUS_RESIDENCY_REFUSED ||
+		(status == STATUS_INVALID && (call->subject || call->home[0] != '\0')))
 		fetch_doubted(client);
 	if (call->watch)
 		watch_call_ended(call, status, call->message);
@@ -191,6 +196,15 @@ void call_guard(struct dom_call *call, const char *policy)
 		call_refuse(call, DOM_POLICY_MISMATCH, "options.policy is too long to be a policy name");
 	else
 		memcpy(call->policy, policy, strlen(policy) + 1);
+}
+
+void call_home(struct dom_call *call, const char *policy)
+{
+	if (policy[0] == '\0' || strlen(policy) >= sizeof(call->home))
+		call_refuse(
+			call, DOM_INVALID, "the home is empty or too long; name a policy from the binding's `among`");
+	else
+		memcpy(call->home, policy, strlen(policy) + 1);
 }
 
 dom_call *call_submit(struct dom_call *call)
@@ -251,6 +265,10 @@ void call_start(struct dom_call *call)
 		composite_step(call);
 		return;
 	}
+	if (call->kind == CALL_IMPORT) {
+		subject_import_start(call);
+		return;
+	}
 	if (call->kind == CALL_NEXT) {
 		watch_next_start(call);
 		return;
@@ -272,6 +290,9 @@ void call_start(struct dom_call *call)
 	spec.expires_us = call->expires_us;
 	spec.trace = call->trace;
 	spec.guard = call->policy[0] != '\0' ? call->policy : NULL;
+	spec.home = call->home[0] != '\0' ? call->home : NULL;
+	spec.task = call->task;
+	spec.policy = call->directory;
 	spec.map_epoch_min = call_map_epoch_min(call);
 	uint64_t now_ns = client_now();
 	spec.deadline_ns = now_ns + call->timeout_ns;

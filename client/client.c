@@ -52,6 +52,7 @@ void client_destroy(struct dom_client *client, bool in_callback)
 	pthread_cond_destroy(&client->resolved_cond);
 	timers_deinit(&client->timers);
 	free(client->router);
+	free(client->subject_slots);
 	free(client);
 }
 
@@ -275,9 +276,11 @@ enum status client_open_router(struct dom_client *client)
 {
 	uint64_t seeds[2];
 	client->router = calloc(1, router_size(&map_limits_default));
-	if (!client->router)
+	client->subject_slots = calloc(SUBJECTS_CACHED, sizeof(*client->subject_slots));
+	if (!client->router || !client->subject_slots)
 		return STATUS_NO_MEMORY;
 	router_init(client->router, &map_limits_default, client->who.place);
+	subject_cache_init(router_subjects(client->router), client->subject_slots, SUBJECTS_CACHED);
 	if (client->embed.ask)
 		router_set_gateway(client->router);
 	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK)
@@ -487,6 +490,8 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		return;
 	}
 	call_guard(call, options->policy);
+	if (options->home)
+		call_home(call, options->home);
 	if (options->written_for)
 		write_for(call, options->written_for);
 }

@@ -33,6 +33,7 @@ enum {
 	IN_FLIGHT_MAX = 4096,
 	TIMEOUT_MS = 10000,
 	LANES_MAX = 256,
+	SUBJECTS_CACHED = 1 << 18, /* 14 MiB of address space, touched only by keys that have subjects. */
 	BOOTSTRAPS_MAX = 64,
 	NODES_PROBED_MAX = 16,
 	MESSAGE_SIZE = 320,
@@ -146,6 +147,7 @@ enum call_kind {
 	CALL_SCAN,
 	CALL_ASK,
 	CALL_COMPOSITE,
+	CALL_IMPORT,
 	CALL_NEXT,
 	CALL_FEED
 }; /* the last two: watch.c */
@@ -170,10 +172,13 @@ struct dom_call {
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
 	struct ask *ask;
-	struct composite *composite; /* COMPOSITE */
-	struct place *written_for;   /* its own; NULL: nobody else */
+	struct composite *composite;  /* COMPOSITE */
+	struct place *written_for;    /* its own; NULL: nobody else */
+	struct subject_call *subject; /* Results of a dom_subject_* call; otherwise NULL. */
+	uint64_t directory;	      /* If not 0, the keys are directory entries in the policy with this ID. */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
+	uint8_t task; /* enum subject_task */
 	bool counted, has_ticket, more, degraded, gap, separable;
 	bool refused_by_node;	     /* A node answered RESIDENCY_REFUSED. */
 	enum client_refusal refusal; /* See client_embed_refusal(). */
@@ -187,6 +192,7 @@ struct dom_call {
 	enum dom_status status;
 	char message[MESSAGE_SIZE];
 	char served_by[PLACE_TEXT_MAX];
+	char home[POLICY_NAME_MAX]; /* For a subject without a home, or a move's destination; "": none. */
 	struct call_row *rows, row;
 	size_t row_count;
 	void *owned; /* bytes of rows, when area is too small */
@@ -199,6 +205,7 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 /* Before it is submitted: it will end with that. Returns the call. */
 dom_call *call_refuse(struct dom_call *call, enum dom_status status, const char *message);
 void call_guard(struct dom_call *call, const char *policy); /* as options have it; NULL: none */
+void call_home(struct dom_call *call, const char *policy);
 /* To the loop, or at once when on it; or ended, when the client is closed or has too many. */
 dom_call *call_submit(struct dom_call *call);
 void call_start(struct dom_call *call);	 /* on the loop */
@@ -312,6 +319,7 @@ struct dom_client {
 	struct tls_context *tls;
 	struct certificate_name who; /* ours */
 	struct router *router;
+	struct subject_slot *subject_slots; /* Of the router's cache. */
 	pthread_mutex_t map_lock; /* of its map, which only the loop's thread changes: held for that, and to read it
 				     elsewhere */
 	struct lanes lanes;

@@ -177,7 +177,8 @@ enum dom_subject_state {
 	DOM_SUBJECT_NONE = 0,
 	DOM_SUBJECT_SETTLED = 1,
 	DOM_SUBJECT_MOVING = 2,
-	DOM_SUBJECT_ERASING = 3
+	DOM_SUBJECT_ERASING = 3,
+	DOM_SUBJECT_UNKNOWN = 4 /* It has a home, which did not say whether a move or erasure is in progress. */
 };
 typedef struct {
 	dom_bytes subject;
@@ -203,6 +204,7 @@ DOM_API const char *dom_call_home(const dom_call *call, size_t row); /* A policy
 DOM_API const char *dom_call_destination(const dom_call *call);	     /* Of a move in progress; otherwise "". */
 DOM_API enum dom_subject_state dom_call_subject_state(const dom_call *call);
 DOM_API enum dom_status dom_call_row_status(const dom_call *call, size_t row);
+DOM_API const char *dom_call_row_message(const dom_call *call, size_t row); /* "" if the row is DOM_OK. */
 
 /* Watches: what happens to the keys with a prefix, told by any replica that may be read from here.
  *

@@ -86,7 +86,8 @@ bool embed_read(struct dom_call *call)
 {
 	struct row_read read;
 	if (call->kind != CALL_OPERATION || call->operation != OPERATION_GET || call->level != READ_STRONG ||
-		call->policy[0] != '\0' || trace_is_recorded(&call->trace) || !read_now(call->client, call->key, &read))
+		call->subject || call->directory != 0 || call->policy[0] != '\0' || trace_is_recorded(&call->trace) ||
+		!read_now(call->client, call->key, &read))
 		return false;
 	call_saw(call, call->client->own->node, read.shard, read.index, router_epoch(call->client->router));
 	bool kept = read.status != STATUS_OK || call_set_value(call, read.row.value, read.row.version);
@@ -120,7 +121,11 @@ static bool may_relay_call(const struct dom_call *call)
 {
 	const struct router *router = call->client->router;
 	bool allowed = true;
-	if (call->parts) {
+	if (call->kind == CALL_OPERATION && call->directory != 0) {
+		allowed = router_may_relay(router, call->directory);
+	} else if (call->kind == CALL_OPERATION && call->run.operation.step != 0) {
+		allowed = router_may_relay(router, call->run.operation.subject.checked_policy);
+	} else if (call->parts) {
 		uint64_t policies[MAP_POLICIES_MAX];
 		unsigned count = map_policies_under(router_map(router), call->key, policies, MAP_POLICIES_MAX);
 		for (unsigned i = 0; allowed && i < count; i++)

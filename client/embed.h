@@ -49,7 +49,8 @@ void client_embed_answer(dom_client *client, const struct message *message);
 /* What dom_get without options but the session would answer, where its own node can tell at once: OK or NOT_FOUND.
  * Spares whoever reads much a call each. read->owner: the caller's reference. False: ask with dom_get. */
 bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read);
-/* The shard to which a write of the key would go now. 0: it would be refused, or no map is known. */
+/* The shard to which a write of the key would go now. 0: it would be refused, no map is known, or the key has a
+ * subject, whose writes cannot share a transaction with others. */
 uint64_t client_embed_shard(const dom_client *client, struct bytes key);
 /* As dom_txn_commit, of writes without expectations that may as well be made one by one. Where a transaction would wait
  * until one of its keys has moved, this one ends as INVALID, as soon as it is certain that nothing of it is applied. */

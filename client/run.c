@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "client/subject.h"
 
 void run_init(struct run *run, struct dom_call *call)
 {
@@ -69,6 +70,11 @@ static void end_call(
 			return;
 		}
 	}
+	if (call->subject)
+		subject_call_ended(call);
+	if (!action->answered && status == STATUS_CONFLICT && call->operation == OPERATION_TXN &&
+		!call_set_key(call, run->operation.subject.conflict_key, 0))
+		status = STATUS_NO_MEMORY;
 	call_end(call, status, run->operation.text);
 }
 

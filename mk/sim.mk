@@ -1,7 +1,7 @@
 # mk/sim.mk: the simulator: the product's own objects, with models in place of disk, engine and certificates.
 SIM_SERVER := $(filter-out %/attest.c,$(foreach d,node replica metrics,$(call sources,server/$(d))))
 SIM_SOURCES := $(call sources,tests/sim) $(wildcard tests/lib/linearizability.c) $(SIM_SERVER) \
-	storage/identity.c storage/last_map.c storage/small_file.c storage/progress.c storage/ledger.c storage/erasures.c storage/search.c $(wildcard storage/journal/journal*.c) client/routing/router.c client/routing/reach.c client/routing/patience.c client/routing/operation.c client/routing/attempt.c client/routing/lanes.c
+	storage/identity.c storage/last_map.c storage/small_file.c storage/progress.c storage/ledger.c storage/erasures.c storage/search.c $(wildcard storage/journal/journal*.c) $(wildcard client/routing/*.c)
 $(OUT)/tests/sim/sim: $(call objects,$(filter-out tests/sim/idle.c,$(SIM_SOURCES))) $(call archives,replication wire policy base)
 	$(link) $^ $(LIBS_wire) $(call libs,policy base) -lm
 

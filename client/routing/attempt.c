@@ -152,6 +152,7 @@ struct operation_attempt *attempt_push(
 	struct operation_attempt *attempt = &operation->open[operation->open_count++];
 	*attempt = (struct operation_attempt){ .number = operation->attempt_current,
 		.second = second,
+		.retry = operation->maybe_proposed || operation->open_count > 1,
 		.node = node,
 		.shard = operation->target.shard,
 		.sent_ns = now_ns,

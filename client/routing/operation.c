@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "client/routing/attempt.h"
 #include "client/routing/patience.h"
+#include "client/routing/subject_flow.h"
 #include "wire/txn.h"
 
 enum state { STATE_IDLE, STATE_SENT, STATE_WAITING, STATE_FETCHING, STATE_DONE };
@@ -26,7 +27,7 @@ enum {
 
 bool operation_is_write(uint8_t operation)
 {
-	return operation >= OPERATION_PUT && operation <= OPERATION_TXN;
+	return (operation >= OPERATION_PUT && operation <= OPERATION_TXN) || operation == OPERATION_SUBJECT_JOB;
 }
 
 static bool is_write(const struct operation_machine *operation)
@@ -75,6 +76,8 @@ static void set_text(struct operation_machine *operation, struct bytes text)
 
 static struct operation_action finished(struct operation_machine *operation, enum status status, bool answered)
 {
+	if (operation->step != STEP_NONE)
+		subject_finish(operation, status, answered);
 	operation->state = STATE_DONE;
 	operation->attempt_current = 0;
 	return (struct operation_action){ .kind = OPERATION_FINISHED, .status = status, .answered = answered };
@@ -83,7 +86,7 @@ static struct operation_action finished(struct operation_machine *operation, enu
 /* Without an answer: what is certain of a write is only what no send of it can have brought about. */
 static struct operation_action give_up(struct operation_machine *operation, enum status status)
 {
-	if (operation_may_have_been_proposed(operation)) {
+	if (operation->step != STEP_NONE ? subject_in_doubt(operation) : operation_may_have_been_proposed(operation)) {
 		set_text(operation, bytes_text("the write was sent but not answered: it may have been applied, or may "
 					       "be later; read the key before you retry"));
 		return finished(operation, STATUS_UNKNOWN_OUTCOME, false);
@@ -191,6 +194,29 @@ static struct operation_action to_be_separated(struct operation_machine *operati
 	return finished(operation, STATUS_INVALID, false);
 }
 
+/* A read or transaction of directory entries. STALE_MAP: a split has separated the transaction's keys. */
+static enum status resolve_entries(struct operation_machine *operation, struct router_target *target)
+{
+	const struct operation_spec *spec = &operation->spec;
+	const struct cluster_map *map = router_map(operation->router);
+	struct unpacker parts;
+	struct txn_part part;
+	enum status status = router_may_access(operation->router, spec->policy, is_write(operation), operation->text);
+	if (status == STATUS_OK && spec->operation != OPERATION_TXN)
+		return router_locate(
+			operation->router, spec->policy, map_key_hash(map, spec->key), target, operation->text);
+	unpack_init(&parts, spec->value);
+	for (bool first = true; status == STATUS_OK && txn_part_next(&parts, &part); first = false) {
+		struct router_target next = { 0 };
+		status = router_locate(
+			operation->router, spec->policy, map_key_hash(map, part.key), &next, operation->text);
+		if (status == STATUS_OK && !first && next.shard != target->shard)
+			status = STATUS_STALE_MAP;
+		*target = next;
+	}
+	return status;
+}
+
 /* The key under the newest map. OK: the target is of it. */
 static enum status settle(struct operation_machine *operation)
 {
@@ -198,6 +224,10 @@ static enum status settle(struct operation_machine *operation)
 	struct router_target target;
 	if (operation->target.map_epoch == router_epoch(operation->router))
 		return STATUS_OK;
+	if (operation->step != STEP_NONE)
+		return subject_resolve(operation, &operation->target);
+	if (spec->task != SUBJECT_TASK_NONE || (has_plan(spec->operation) && spec->policy == 0))
+		return STATUS_NOT_HOME;
 	if (has_plan(spec->operation)) {
 		if (spec->map_epoch != router_epoch(operation->router))
 			return STATUS_STALE_MAP;
@@ -205,7 +235,8 @@ static enum status settle(struct operation_machine *operation)
 		return router_may_access(operation->router, spec->policy, false, operation->text);
 	}
 	enum status status =
-		spec->operation == OPERATION_TXN
+		spec->policy != 0 ? resolve_entries(operation, &target)
+		: spec->operation == OPERATION_TXN
 			? router_resolve_txn(operation->router, spec->value, spec->guard, &target, operation->text)
 			: router_resolve(operation->router, spec->key, is_write(operation), spec->guard, &target,
 				  operation->text);
@@ -245,14 +276,51 @@ static struct operation_action send(
 	return action;
 }
 
+static struct operation_action go_on(struct operation_machine *operation, uint64_t now_ns);
+
+/* Carries out what the subject's flow has decided. A new step starts a new round at a new target. */
+static struct operation_action take_step(struct operation_machine *operation, struct subject_next next, uint64_t now_ns)
+{
+	if (next.ends) {
+		bool known =
+			next.status == STATUS_OK || next.status == STATUS_NOT_FOUND || next.status == STATUS_CONFLICT;
+		return known ? finished(operation, next.status, false) : give_up(operation, next.status);
+	}
+	assert(operation->open_count == 0);
+	operation->target.map_epoch = 0;
+	operation->attempt_current = 0;
+	operation->second_ns = operation->hint = 0;
+	operation->tried_count = operation->round = operation->seconds = 0;
+	operation->switch_polls = operation->unknowns = 0;
+	operation->hints_left = HINTS_MAX;
+	operation->overloaded = operation->has_nobody = false;
+	if (next.delay_ms == 0)
+		return go_on(operation, now_ns);
+	const uint64_t wait_ns = (uint64_t)next.delay_ms * 1000000;
+	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns / 2 + jitter(operation, wait_ns / 2));
+}
+
+/* The request cannot succeed. For a subject, that may only be the end of one step. */
+static struct operation_action fail(struct operation_machine *operation, enum status status, uint64_t now_ns)
+{
+	if (operation->step != STEP_NONE)
+		return take_step(operation, subject_failed(operation, status, now_ns), now_ns);
+	if (status == STATUS_NOT_HOME && !operation_may_have_been_proposed(operation))
+		return take_step(operation, subject_begin(operation, now_ns), now_ns);
+	return give_up(operation, status);
+}
+
 static struct operation_action go_on(struct operation_machine *operation, uint64_t now_ns)
 {
+	struct subject_next step;
 	assert(operation->state != STATE_DONE);
 	operation->attempt_current = 0;
 	if (now_ns >= operation->spec.deadline_ns)
 		return out_of_time(operation);
 	if (operation->map_wanted > router_epoch(operation->router))
 		return until(operation, STATE_FETCHING, OPERATION_FETCH_MAP, now_ns + (uint64_t)MAP_WAIT_MS * 1000000);
+	if (operation->step != STEP_NONE && subject_interrupts(operation, now_ns, &step))
+		return take_step(operation, step, now_ns);
 	enum status status = settle(operation);
 	if (status == STATUS_QUORUM_UNAVAILABLE) {
 		remember(operation, status,
@@ -261,7 +329,7 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 		return back_off(operation, now_ns);
 	}
 	if (status != STATUS_OK)
-		return give_up(operation, status);
+		return fail(operation, status, now_ns);
 	uint64_t next = 0,
 		 node = operation->open_count < OPERATION_OPEN_MAX ? attempt_choose(operation, now_ns, &next) : 0;
 	if (node != 0)
@@ -311,7 +379,7 @@ struct operation_action operation_start(struct operation_machine *operation, con
 	struct router *router, uint64_t seed, uint64_t now_ns)
 {
 	assert(spec->operation >= OPERATION_GET);
-	assert(spec->operation <= OPERATION_CHANGES);
+	assert(spec->operation <= OPERATION_SUBJECT_JOB);
 	assert(spec->operation != OPERATION_PING);
 	assert(operation_is_write(spec->operation) == (spec->lanes != NULL));
 	memset(operation, 0, offsetof(struct operation_machine, open));
@@ -332,7 +400,7 @@ void operation_message(
 {
 	const struct operation_spec *spec = &operation->spec;
 	uint64_t left_ms = spec->deadline_ns > now_ns ? (spec->deadline_ns - now_ns) / 1000000 : 0;
-	bool planned = has_plan(spec->operation);
+	bool planned = has_plan(spec->operation) && operation->step == STEP_NONE;
 	assert(operation->state == STATE_SENT);
 	memset(message, 0, sizeof(*message));
 	message->kind = MESSAGE_REQUEST;
@@ -362,6 +430,8 @@ void operation_message(
 		message->ask.sequence = spec->ticket.sequence;
 		message->ask.low_water = lanes_low_water(spec->lanes, &spec->ticket);
 	}
+	if (operation->step != STEP_NONE)
+		subject_message(operation, &message->ask);
 }
 
 /* The node says for certain that this request proposed nothing, and did nothing. */
@@ -379,6 +449,7 @@ static bool certainly_nothing(uint32_t status)
 	case STATUS_DENIED:
 	case STATUS_UNSUPPORTED:
 	case STATUS_NO_MEMORY:
+	case STATUS_NOT_HOME:
 		return true;
 	default:
 		return false;
@@ -391,6 +462,7 @@ static bool is_answer(const struct operation_machine *operation, uint32_t status
 	return status == STATUS_OK ||
 	       (status == STATUS_NOT_FOUND && (kind == OPERATION_GET || kind == OPERATION_DELETE)) ||
 	       (status == STATUS_CONFLICT && (kind == OPERATION_CAS || kind == OPERATION_TXN)) ||
+	       (status == STATUS_CONFLICT && kind == OPERATION_SUBJECT_JOB) ||
 	       (status == STATUS_END && kind == OPERATION_CHANGES);
 }
 
@@ -412,7 +484,8 @@ static void follow_hint(struct operation_machine *operation, uint64_t node, uint
 	router_learn_leader(operation->router, shard, leader);
 	if (!is_write(operation) || leader == node)
 		return;
-	router_refused_origin(operation->router, shard, now_ns);
+	if (operation->spec.operation != OPERATION_SUBJECT_JOB) /* Only leaders take those. */
+		router_refused_origin(operation->router, shard, now_ns);
 	operation->hint = leader;
 }
 
@@ -468,7 +541,7 @@ static struct operation_action refusal(
 	case STATUS_TOO_LARGE:
 	case STATUS_INVALID:
 		set_text(operation, reply->detail);
-		return give_up(operation, (enum status)reply->status);
+		return fail(operation, (enum status)reply->status, now_ns);
 	case STATUS_DENIED:
 		set_text(operation, reply->detail);
 		return give_up(operation, STATUS_CANNOT_CONNECT);
@@ -504,6 +577,8 @@ static struct operation_action unknown(
 	set_text(operation, reply->detail.size > 0 ? reply->detail
 						   : bytes_text("the leader changed during the write: it may have been "
 								"applied; read the key before you retry"));
+	if (operation->step != STEP_NONE && operation->step != STEP_REQUEST)
+		return fail(operation, STATUS_UNKNOWN_OUTCOME, now_ns);
 	return finished(operation, STATUS_UNKNOWN_OUTCOME, true);
 }
 
@@ -519,11 +594,18 @@ struct operation_action operation_replied(
 		reply->leader_node != router_leader(operation->router, closed.shard) &&
 		router_may_send(operation->router, operation->target.policy, reply->leader_node))
 		router_learn_leader(operation->router, operation->target.shard, reply->leader_node);
+	if (operation->step == STEP_REQUEST && reply->status == STATUS_NOT_HOME)
+		return take_step(operation, subject_refused(operation, reply, closed.retry, now_ns), now_ns);
 	if (is_answer(operation, reply->status) && !others_may_know(operation, reply->status, now_ns)) {
 		attempt_answered(operation, &closed, now_ns);
 		if (operation->spec.separable && reply->status == STATUS_CONFLICT) /* of the inquiry */
 			return to_be_separated(operation);
+		if (operation->step != STEP_NONE && operation->step != STEP_REQUEST)
+			return take_step(operation, subject_answered(operation, reply, now_ns), now_ns);
 		operation->text[0] = '\0';
+		if (operation->spec.operation == OPERATION_SUBJECT_JOB && reply->status == STATUS_CONFLICT)
+			set_text(operation, bytes_text("another move or an erasure of the subject is in progress; wait "
+						       "for it to end"));
 		struct operation_action action = finished(operation, (enum status)reply->status, true);
 		action.shard = closed.shard;
 		return action;

@@ -25,19 +25,36 @@
  *   - at most OPERATION_OPEN_MAX sends are unanswered at a time, and waits between rounds grow up to a bound, with
  * jitter.
  *
+ * A key under a subject binding may take several requests (client/routing/subject_flow.h). Meanwhile `spec` describes
+ * the current one. If the subject has no home, the operation can finish with OK, NOT_FOUND or CONFLICT without being
+ * `answered`: there are no rows, and the version is 0.
+ *
  * Key, value and after are borrowed until DONE. One thread, the router's. */
 #ifndef DOMICILE_CLIENT_OPERATION_H
 #define DOMICILE_CLIENT_OPERATION_H
 
 #include "client/routing/lanes.h"
 #include "client/routing/router.h"
+#include "policy/subject.h"
+#include "wire/subject.h"
 
 enum { OPERATION_OPEN_MAX = 8 };
+
+/* A call about the subject of `key` itself. The comments give the spec's `operation`. */
+enum subject_task {
+	SUBJECT_TASK_NONE,
+	SUBJECT_TASK_SET,   /* CAS, with `home`. */
+	SUBJECT_TASK_GET,   /* GET */
+	SUBJECT_TASK_WAIT,  /* GET */
+	SUBJECT_TASK_MOVE,  /* SUBJECT_JOB, with `home`. */
+	SUBJECT_TASK_ERASE, /* SUBJECT_JOB */
+};
 
 struct operation_spec {
 	uint8_t operation;	   /* enum operation; not PING */
 	uint8_t level;		   /* enum read_level, for reads */
 	bool separable;		   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
+	uint8_t task;		   /* enum subject_task */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;
@@ -46,7 +63,10 @@ struct operation_spec {
 	uint32_t limit;			 /* SCAN: rows */
 	const char *guard;		 /* policy that the caller expects, or NULL; borrowed until DONE */
 	const struct place *written_for; /* that write_from must allow too, or NULL; likewise */
+	const char *home;		 /* Policy for a subject that has no home, or NULL. Borrowed until DONE. */
 	uint64_t deadline_ns;
+	/* With `policy` 0, SCAN and CHANGES go to the home of the one subject under their prefix. Other operations name
+	 * a policy only to read or write directory entries there. */
 	uint64_t policy, shard, map_epoch; /* SCAN, CHANGES: one shard of a plan made with the map of that epoch */
 	uint64_t map_epoch_min;		   /* not by an older map: its session has seen this one */
 	struct trace_context trace;
@@ -73,9 +93,56 @@ struct operation_action {
 struct operation_attempt {
 	uint32_t number; /* from 1 */
 	bool second;	 /* asked beside another one that is not given up */
+	bool retry;	 /* A write sent while an earlier copy may have been proposed. */
 	uint64_t node, shard, sent_ns;
 	uint64_t silent_ns; /* from then on the node counts as lost */
 };
+
+enum subject_condition {
+	SUBJECT_IS_ABSENT,
+	SUBJECT_IS_SETTLED,
+	SUBJECT_IS_MOVING,
+	SUBJECT_IS_ERASING,
+	SUBJECT_IS_UNKNOWN
+};
+struct subject_result {
+	uint64_t home, destination; /* Policy IDs, or 0. */
+	uint8_t state;		    /* enum subject_condition */
+};
+struct subject_flow {
+	struct subject_result result; /* Of a finished task. */
+	struct bytes conflict_key;    /* The key that a transaction expected in a subject without a home. */
+	struct subject subject;	      /* In the map of `map_epoch`. */
+	struct hash128 cache_key;
+	uint64_t map_epoch;
+	struct subject_place place; /* Where the request goes. */
+	/* The newest place with a copy of the write that may be applied; no home if there is none. Until it is refused
+	 * for good, the write goes to no other home. */
+	struct subject_place bound;
+	uint64_t wanted;	 /* The policy named by `home`, or the binding's default, or 0. */
+	uint64_t erasing_id;	 /* A marker said that the subject with this id is being erased. */
+	uint64_t job_id;	 /* With `task_sent`, the id of the subject that the job was sent for. */
+	uint64_t visited;	 /* The policy that a probe or job read addresses. */
+	uint64_t checked_policy; /* The policy whose rules were checked last. */
+	uint64_t stall_ns;	 /* If the step has not succeeded by then, the home is searched for in another way. */
+	uint32_t unvisited;	 /* Bit i: among[i] is still to be asked. */
+	uint32_t polls, steps;	 /* Steps with a delay, and those without one since. */
+	uint32_t entry_writes, renewals, searches;
+	uint8_t resume;	     /* The step that the probes interrupted. */
+	bool confirmed;	     /* A strong read has shown `place` to be current. */
+	bool unmarked;	     /* The last request found no marker at `place`. */
+	bool superseded;     /* The subject is known to have left `bound`, or to be erased. */
+	bool strong;	     /* A replica was behind, so reads are strong from now on. */
+	bool task_sent;	     /* The task's write may have been applied. */
+	bool lost_directory; /* The directory's policy refuses this client. */
+	bool jobs_done;	     /* A wait has seen every job end. */
+	bool jobs_hidden;    /* A policy refused to show its job row. */
+	/* The rest is not zeroed. */
+	struct operation_spec asked; /* The caller's. */
+	uint8_t entry[SUBJECT_ENTRY_SIZE];
+	uint8_t row_key[SUBJECT_ROW_KEY_MAX];
+};
+
 struct operation_machine {
 	struct operation_spec spec;
 	struct router *router;
@@ -95,10 +162,12 @@ struct operation_machine {
 	bool has_nobody;      /* the policy allows no replica of the shard */
 	bool overloaded;      /* this round met BUSY or silence: the next one costs from the retry budget */
 	uint8_t refused;      /* enum status: the most telling refusal so far; 0: none */
+	uint8_t step;	      /* enum subject_step; 0 unless the key has a subject. */
 	/* Most operations use the first item of each. The rest is not set, and so costs no room in the cache. */
 	struct operation_attempt open[OPERATION_OPEN_MAX]; /* unanswered sends, open_count of them */
 	uint64_t tried[REPLICAS_MAX];			   /* in this round, tried_count of them */
 	char text[ROUTER_WHY_MAX];			   /* for people; "" when there is nothing to say */
+	struct subject_flow subject;			   /* Set only if `step` is not 0. */
 };
 
 struct operation_action operation_start(struct operation_machine *operation, const struct operation_spec *spec,

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "client/routing/router_internal.h"
 #include "policy/resolve.h"
+#include "policy/subject.h"
 #include "wire/txn.h"
 
 static size_t aligned(size_t size)
@@ -46,6 +47,7 @@ struct router *router_init(void *memory, const struct map_limits *limits, const 
 	struct router *router = memory;
 	*router = (struct router){ .retries = RETRY_MAX, .hedges = HEDGE_MAX };
 	memcpy(router->place.text, place, strlen(place) + 1);
+	subject_cache_init(&router->subjects, router->subject_slots, SUBJECT_SLOTS_BUILT_IN);
 	uint8_t *at = (uint8_t *)memory + aligned(sizeof(*router));
 	at = half_init(&router->in_use, at, limits);
 	at = half_init(&router->spare, at, limits);
@@ -62,6 +64,11 @@ void router_set_gateway(struct router *router)
 const struct cluster_map *router_map(const struct router *router)
 {
 	return router->in_use.map;
+}
+
+struct subject_cache *router_subjects(struct router *router)
+{
+	return &router->subjects;
 }
 
 uint64_t router_epoch(const struct router *router)
@@ -222,6 +229,19 @@ enum status router_may_write_for(
 	return STATUS_RESIDENCY_REFUSED;
 }
 
+static enum status target_shard(const struct cluster_map *map, uint64_t policy_id, const struct map_shard *shard,
+	struct router_target *target, char why[ROUTER_WHY_MAX])
+{
+	if (!shard) {
+		const struct policy *policy = map_policy_find(map, policy_id);
+		say(why,
+			(const char *[]){ "policy ", policy ? policy->name : "(deleted)", " has no shards yet", NULL });
+		return STATUS_QUORUM_UNAVAILABLE;
+	}
+	*target = (struct router_target){ .map_epoch = map->epoch, .policy = policy_id, .shard = shard->id };
+	return STATUS_OK;
+}
+
 enum status router_resolve(const struct router *router, struct bytes key, bool write, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX])
 {
@@ -231,6 +251,8 @@ enum status router_resolve(const struct router *router, struct bytes key, bool w
 		return STATUS_QUORUM_UNAVAILABLE;
 	}
 	const struct map_binding *binding = map_binding_of(map, key);
+	if (binding && binding->subject != SUBJECT_NONE)
+		return STATUS_NOT_HOME;
 	const struct policy *policy = binding ? map_policy_find(map, binding->policy) : NULL;
 	if (!policy) {
 		say(why, (const char *[]){ "no binding covers this key; bind its prefix to a policy", NULL });
@@ -243,13 +265,27 @@ enum status router_resolve(const struct router *router, struct bytes key, bool w
 	enum status status = router_may_access(router, policy->id, write, why);
 	if (status != STATUS_OK)
 		return status;
-	const struct map_shard *shard = map_shard_of(map, policy->id, key);
-	if (!shard) {
-		say(why, (const char *[]){ "policy ", policy->name, " has no shards yet", NULL });
-		return STATUS_QUORUM_UNAVAILABLE;
+	return target_shard(map, policy->id, map_shard_of(map, policy->id, key), target, why);
+}
+
+const struct map_shard *router_shard_at(const struct cluster_map *map, uint64_t policy, uint64_t hash)
+{
+	uint32_t count;
+	const struct map_shard *first = map_shards_of(map, policy, &count);
+	while (count > 1) {
+		const uint32_t half = count / 2;
+		const bool below = map_shard_empty(&first[half]) || hash < first[half].hash_first;
+		first += below ? 0 : half;
+		count = below ? half : count - half;
 	}
-	*target = (struct router_target){ .map_epoch = map->epoch, .policy = policy->id, .shard = shard->id };
-	return STATUS_OK;
+	return count == 1 && map_shard_has(first, hash) ? first : NULL;
+}
+
+enum status router_locate(const struct router *router, uint64_t policy_id, uint64_t hash, struct router_target *target,
+	char why[ROUTER_WHY_MAX])
+{
+	const struct cluster_map *map = router->in_use.map;
+	return target_shard(map, policy_id, router_shard_at(map, policy_id, hash), target, why);
 }
 
 enum status router_resolve_txn(const struct router *router, struct bytes parts, const char *guard,
@@ -288,6 +324,12 @@ bool router_together(const struct router *router, struct bytes a, struct bytes b
 	const struct map_binding *of_a = map_binding_of(map, a), *of_b = map_binding_of(map, b);
 	if (!of_a || !of_b || of_a->policy != of_b->policy)
 		return false;
+	if (of_a->subject != SUBJECT_NONE) {
+		struct subject first, second;
+		return of_a == of_b && subject_in_binding(map, of_a, a, &first) == SUBJECT_KEY_USER &&
+		       subject_in_binding(map, of_b, b, &second) == SUBJECT_KEY_USER &&
+		       first.hash.low == second.hash.low && first.hash.high == second.hash.high;
+	}
 	const struct map_shard *shard = map_shard_of(map, of_a->policy, a);
 	return shard && shard == map_shard_of(map, of_b->policy, b);
 }
@@ -394,11 +436,11 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 	if (!shard)
 		return 0;
 	const struct route *route = route_beside(router, shard);
-	bool write = operation >= OPERATION_PUT && operation <= OPERATION_TXN;
+	bool write = (operation >= OPERATION_PUT && operation <= OPERATION_TXN) || operation == OPERATION_SUBJECT_JOB;
 	uint64_t leader = write ? leader_guess(router, shard) : 0;
 	struct candidate candidates[REPLICAS_MAX];
 	unsigned count = 0;
-	leader_first |= now_ns < route->direct_until_ns;
+	leader_first |= now_ns < route->direct_until_ns || operation == OPERATION_SUBJECT_JOB;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_replica *replica = &shard->replicas[i];
 		if (!(route->compliant >> i & 1) || (replica->role != ROLE_VOTER && replica->role != ROLE_LEARNER))

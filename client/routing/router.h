@@ -9,6 +9,7 @@
 #ifndef DOMICILE_CLIENT_ROUTER_H
 #define DOMICILE_CLIENT_ROUTER_H
 
+#include "client/routing/subject_cache.h"
 #include "policy/map.h"
 #include "wire/message.h"
 
@@ -40,13 +41,21 @@ uint64_t router_epoch(const struct router *router);
 /* False if this client is embedded in a node that the policy's transit rule excludes. */
 bool router_may_relay(const struct router *router, uint64_t policy_id);
 /* key -> binding -> policy -> shard. `guard`: the policy that the caller expects, or NULL. RESIDENCY_REFUSED,
- * POLICY_MISMATCH with *why; QUORUM_UNAVAILABLE while there is no map. */
+ * POLICY_MISMATCH with *why; QUORUM_UNAVAILABLE while there is no map. NOT_HOME: a subject binding covers the key, and
+ * the map does not say where it lives. */
 enum status router_resolve(const struct router *router, struct bytes key, bool write, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX]) MUST;
 /* The same for a transaction's parts (wire/txn.h), as a write: all its keys have one target. INVALID: they have not. */
 enum status router_resolve_txn(const struct router *router, struct bytes parts, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX]) MUST;
-/* Both keys are bound to one policy and lie in one shard of it. Reads the map and nothing else. */
+/* The shard at that position of the policy's ring, or NULL. */
+const struct map_shard *router_shard_at(const struct cluster_map *map, uint64_t policy, uint64_t hash);
+/* That shard as a target, whatever the bindings and the rules of access say. */
+enum status router_locate(const struct router *router, uint64_t policy, uint64_t hash, struct router_target *target,
+	char why[ROUTER_WHY_MAX]) MUST;
+/* It has a few built-in slots, which the owner may replace with subject_cache_init(). */
+struct subject_cache *router_subjects(struct router *router);
+/* Both keys are bound to one policy and lie in one shard of it, or belong to one subject. Reads only the map. */
 bool router_together(const struct router *router, struct bytes a, struct bytes b);
 /* May this client read (or write) under that policy? For scans, which name a policy and no key. */
 enum status router_may_access(const struct router *router, uint64_t policy, bool write, char why[ROUTER_WHY_MAX]) MUST;

@@ -11,6 +11,8 @@ enum { /* budgets, thousandths */
 	HEDGE_MAX = 10 * 1000,
 };
 
+enum { SUBJECT_SLOTS_BUILT_IN = 16 };
+
 struct route {			  /* beside the shard of the same position */
 	uint64_t leader;	  /* node; 0: unknown */
 	uint64_t direct_until_ns; /* writes go to the leader first: a replica has just refused to be their origin */
@@ -42,6 +44,8 @@ struct router {
 	bool gateway;
 	struct half in_use, spare;
 	uint32_t retries, hedges; /* budgets, thousandths */
+	struct subject_cache subjects;
+	struct subject_slot subject_slots[SUBJECT_SLOTS_BUILT_IN];
 };
 
 /* Replicas in the order in which they are tried; nodes in that of their distance. */

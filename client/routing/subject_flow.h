@@ -1,0 +1,76 @@
+/* What operation.c asks when its key lies under a subject binding. Such an operation is a series of steps, each one
+ * request that operation.c routes, hedges and retries as usual: the flow puts the step into `spec` and decides what
+ * its result means. See docs/internals/routing.md.
+ *
+ *   subject_step.c  builds and addresses each step
+ *   subject_flow.c  finds the home, and sends the caller's request there
+ *   subject_task.c  set, get and wait */
+#ifndef DOMICILE_CLIENT_SUBJECT_FLOW_H
+#define DOMICILE_CLIENT_SUBJECT_FLOW_H
+
+#include "client/routing/operation.h"
+
+enum subject_step {
+	STEP_NONE,    /* The key has no subject. */
+	STEP_REQUEST, /* The caller's request, at the home. */
+	STEP_LOOKUP,  /* Nearest read of the directory entry. */
+	STEP_CONFIRM, /* Strong read of the entry. */
+	STEP_CREATE,  /* Compare-and-set of an absent entry. */
+	STEP_RENEW,   /* Compare-and-set of an unpinned entry, for a new claim deadline. */
+	STEP_FOLLOW,  /* Sends nothing: another operation of this client is writing the entry. */
+	STEP_PROBE,   /* Read of the marker in one policy, because the directory or the home does not answer. */
+	STEP_JOB,     /* Strong read of the job row in one policy. */
+};
+
+/* Either the operation ends with `status`, or the step now in `spec` starts after the delay. */
+struct subject_next {
+	bool ends;
+	enum status status;
+	uint32_t delay_ms;
+};
+
+/* Events, in subject_flow.c. */
+struct subject_next subject_begin(struct operation_machine *operation, uint64_t now_ns);
+/* Before each send: true if the step is to be replaced by *next. */
+bool subject_interrupts(struct operation_machine *operation, uint64_t now_ns, struct subject_next *next);
+/* An answer to any step but STEP_REQUEST, whose answer is the operation's. */
+struct subject_next subject_answered(
+	struct operation_machine *operation, const struct message_reply *reply, uint64_t now_ns);
+/* NOT_HOME for STEP_REQUEST. `retry`: the attempt was marked as one, so the node has looked for earlier copies. */
+struct subject_next subject_refused(
+	struct operation_machine *operation, const struct message_reply *reply, bool retry, uint64_t now_ns);
+/* The step cannot succeed; `text` says why. */
+struct subject_next subject_failed(struct operation_machine *operation, enum status status, uint64_t now_ns);
+
+/* Steps, in subject_step.c. */
+/* Finds the subject in the newest map. Not OK: `text` says why the request is invalid. */
+enum status subject_identify(struct operation_machine *operation, struct subject *subject) MUST;
+/* Says which policies the binding offers instead of the spec's `home`. Returns INVALID. */
+enum status subject_unknown_home(struct operation_machine *operation) MUST;
+struct subject_next subject_step(
+	struct operation_machine *operation, enum subject_step step, uint32_t delay_ms, uint64_t now_ns);
+/* The same with a delay that grows from one poll to the next. `why` is the message if time runs out. */
+struct subject_next subject_poll(
+	struct operation_machine *operation, enum subject_step step, const char *why, uint64_t now_ns);
+/* `text` is the concatenation of `parts`, which ends with NULL. */
+struct subject_next subject_end(struct operation_machine *operation, enum status status, const char *const parts[]);
+enum status subject_resolve(struct operation_machine *operation, struct router_target *target) MUST;
+/* Whether the caller's request may be sent to that home from here. */
+enum status subject_check_home(struct operation_machine *operation, uint64_t home) MUST;
+void subject_message(const struct operation_machine *operation, struct message_request *ask);
+/* Whether the caller's write may have taken effect. */
+bool subject_in_doubt(const struct operation_machine *operation);
+/* Restores the caller's spec. */
+void subject_finish(struct operation_machine *operation, enum status status, bool answered);
+struct subject_slot *subject_cached(struct operation_machine *operation, bool create);
+const char *subject_policy_name(const struct operation_machine *operation, uint64_t policy);
+
+/* Tasks that send no request to the home, in subject_task.c. */
+bool subject_task_inspects(const struct operation_machine *operation);
+/* `place` is now the subject's current home, or has no home if there is no entry. */
+struct subject_next subject_task_located(struct operation_machine *operation, uint64_t now_ns);
+/* The answer to STEP_JOB; NULL if that policy could not be asked. */
+struct subject_next subject_task_job(
+	struct operation_machine *operation, const struct message_reply *reply, uint64_t now_ns);
+
+#endif
