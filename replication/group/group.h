@@ -237,7 +237,8 @@ struct group_status {
 struct group_progress { /* leader's view of one member */
 	uint64_t match, next, commit;
 	bool active, snapshotting;
-	bool polling; /* It has lost state, and counts towards no quorum yet. */
+	bool polling;  /* It has lost state, and counts towards no quorum yet. */
+	bool keeps_up; /* It has the whole log as of a few round trips ago, however many entries are in flight. */
 };
 
 struct group;

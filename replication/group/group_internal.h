@@ -64,12 +64,15 @@ struct follower {
 	uint64_t epoch;	      /* of its node's support, to which it bound itself in this term; 0: unbound */
 	uint64_t incarnation; /* of its log, as last told; 0: not yet */
 	uint64_t retry_at_ns; /* NEVER: nothing is awaited */
+	/* The current catch-up round: low bits of the leader's last index and of the time when it began. */
+	uint32_t round_index, round_ms;
 	uint32_t inflight[GROUP_WINDOW_MAX]; /* probe numbers, low bits: a ring */
 	uint8_t inflight_begin, inflight_count;
 	uint8_t state, backoff;
 	bool active;  /* false: unreachable, left alone until liveness says UP */
 	bool poke;    /* wants an append even if it lacks nothing */
 	bool polling; /* It reported GROUP_POLLING: its answers count towards no quorum. */
+	bool prompt;  /* It finished the previous catch-up round in time. */
 };
 
 /* The leader's word to one responder (docs/leases.md, L1..L6). */

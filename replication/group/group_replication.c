@@ -35,6 +35,30 @@ static void follower_probe(struct group *group, struct follower *follower)
 	follower->poke = true;
 }
 
+/* Catch-up rounds are from section 4.2.1 of the Raft dissertation. One ends when the follower has every entry that the
+ * leader had at its start. */
+static void round_begin(const struct group *group, struct follower *follower)
+{
+	follower->round_index = (uint32_t)group->last;
+	follower->round_ms = (uint32_t)(group->now_ns / 1000000);
+}
+
+/* Allows two round trips, because an entry may wait for the append window before it is sent. */
+static bool round_is_timely(const struct group *group, const struct follower *follower)
+{
+	uint32_t elapsed_ms = (uint32_t)(group->now_ns / 1000000) - follower->round_ms;
+	uint64_t rtt_us = liveness_rtt_us(group->config.liveness, follower->node);
+	return elapsed_ms <= (group->config.election_us + 2 * rtt_us) / 1000;
+}
+
+static void round_advance(const struct group *group, struct follower *follower)
+{
+	if ((int32_t)((uint32_t)follower->match - follower->round_index) < 0)
+		return;
+	follower->prompt = round_is_timely(group, follower);
+	round_begin(group, follower);
+}
+
 static void follower_begin(struct group *group, struct follower *follower, const struct member *member)
 {
 	memset(follower, 0, sizeof(*follower));
@@ -43,6 +67,7 @@ static void follower_begin(struct group *group, struct follower *follower, const
 	follower->next = group->last + 1;
 	follower->retry_at_ns = NEVER;
 	follower->active = true;
+	round_begin(group, follower);
 	follower_probe(group, follower);
 }
 
@@ -387,6 +412,7 @@ void leader_reply(struct group *group, const struct message *message, struct gro
 	}
 	follower->match = max_u64(follower->match, reply->match);
 	follower->next = max_u64(follower->next, follower->match + 1);
+	round_advance(group, follower);
 	if (follower->state == FOLLOWER_SNAPSHOT)
 		return;
 	if (follower->state == FOLLOWER_PROBE && reply->probe >= follower->probe_from) {
@@ -434,6 +460,7 @@ bool group_progress(const struct group *group, uint64_t replica, struct group_pr
 	progress->commit = own ? group->commit : follower->commit;
 	progress->active = follower->active;
 	progress->polling = follower->polling;
+	progress->keeps_up = own || (follower->prompt && round_is_timely(group, follower));
 	progress->snapshotting = follower->state == FOLLOWER_SNAPSHOT;
 	return true;
 }

@@ -297,6 +297,9 @@ void driver_received(struct driver *driver, uint64_t from_node, const struct mes
 		return;
 	switch (message->kind) {
 	case MESSAGE_APPEND:
+		driver_install_note_append(driver, message);
+		group_received(driver, message, time);
+		break;
 	case MESSAGE_APPEND_REPLY:
 	case MESSAGE_VOTE:
 	case MESSAGE_VOTE_REPLY:

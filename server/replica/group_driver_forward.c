@@ -64,6 +64,8 @@ bool driver_takes_writes(const struct driver *driver)
 		return true;
 	if (driver_is_meta(driver) || !driver->started || driver->reseed.running || driver->options.witness)
 		return false;
+	if (driver_is_catching_up(driver))
+		return false;
 	if (driver->leader == 0 || driver->leader == driver->spurned) /* who gave up does not lead its term again */
 		return driver_awaits_leader(driver);
 	if (!can_be_named(driver->options.replica, driver->leader))

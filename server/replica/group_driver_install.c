@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "policy/quorum.h"
 #include "storage/engine/engine_snapshot.h"
 
 enum {
@@ -130,6 +131,7 @@ static void transfer_decided(struct driver *driver, struct snapshot_in *in, enum
 	if (outcome == REPLACE_PENDING || driver->failed)
 		return;
 	driver->snapshots.result = (struct snapshot_result){ in->transfer, in->last, outcome == REPLACE_DONE };
+	driver->snapshots.awaits_append = outcome == REPLACE_DONE;
 	send_result(driver, in->snapshot.from);
 	transfer_end(driver, in, outcome == REPLACE_DONE);
 }
@@ -281,6 +283,27 @@ static enum status chunk_queue(
 	return STATUS_OK;
 }
 
+bool driver_is_catching_up(const struct driver *driver)
+{
+	const struct snapshot_in *in = driver->snapshots.in;
+	if (driver->leads || driver_is_meta(driver))
+		return false;
+	if (driver->applied < driver->snapshots.backlog_end ||
+		(in && in->transfer != 0 && driver->applied < in->snapshot.index))
+		return true;
+	return membership_find(group_membership(driver->group), driver->options.replica) < 0;
+}
+
+void driver_install_note_append(struct driver *driver, const struct message *message)
+{
+	if (!driver->snapshots.awaits_append)
+		return;
+	driver->snapshots.awaits_append = false;
+	driver->snapshots.backlog_end = message->append.commit;
+	if (driver_is_catching_up(driver))
+		driver_rounds_refuse(driver);
+}
+
 void driver_install_received(struct driver *driver, const struct message *message, struct node_time time)
 {
 	const struct message_snapshot_chunk *chunk = &message->chunk;
@@ -299,6 +322,8 @@ void driver_install_received(struct driver *driver, const struct message *messag
 			send_ack(driver, message->from, chunk->transfer, chunk->sequence, status, false);
 			return;
 		}
+		if (driver_is_catching_up(driver)) /* Reads that already wait. */
+			driver_rounds_refuse(driver);
 	}
 	struct snapshot_in *in = driver->snapshots.in;
 	in->heard_ns = time.now_ns;

@@ -40,7 +40,9 @@ struct snapshots {
 	struct snapshot_in *in;		 /* NULL if nothing is being received or deleted. */
 	struct replacement *replacement; /* NULL unless the engine is being replaced. */
 	struct snapshot_result result;
-	uint64_t transfers; /* Started by this replica; makes their IDs unique. */
+	bool awaits_append;   /* None has arrived since the last install. */
+	uint64_t backlog_end; /* The commit index in the first append after an install. */
+	uint64_t transfers;   /* Started by this replica; makes their IDs unique. */
 };
 
 /* A snapshot that has been received and sealed. */
@@ -86,6 +88,10 @@ uint64_t log_retention_limit(const struct driver *driver, uint64_t index);
 
 /* group_driver_install.c */
 void driver_install_received(struct driver *driver, const struct message *message, struct node_time time);
+/* A follower is receiving a snapshot, applying the log written meanwhile, or not a member by its own log. Reads and
+ * writes would wait for long, so they are redirected. */
+bool driver_is_catching_up(const struct driver *driver);
+void driver_install_note_append(struct driver *driver, const struct message *message);
 void driver_install_expired(struct driver *driver, struct node_time time);
 uint64_t driver_install_deadline(const struct driver *driver);
 bool driver_install_job_running(const struct driver *driver);

@@ -374,6 +374,60 @@ static void play_overtaken(struct world *world)
 	story_whole_again(world);
 }
 
+static void far_apart(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->wide = true;
+	knobs->follow = knobs->local_reads = false;
+	knobs->jitter_percent = 2;
+	knobs->clients_per_region = 1;
+}
+
+/* The simulated clients have too few requests in flight for this, so the leader proposes deletions of an unused key. */
+static void await_under_writes(struct world *world, const struct overtaken *at, const char *what,
+	bool (*holds)(const struct world *world, const struct overtaken *at))
+{
+	const struct command command = { .kind = COMMAND_DELETE, .key = bytes_text("unused") };
+
+	for (unsigned ms = 0; ms < 10000 && world->failure[0] == '\0' && !holds(world, at); ms += 5) {
+		const int slot = story_leader_slot_of(world, at->shard);
+		struct world_node *leader = slot < 0 ? NULL : &world->nodes[slot];
+		uint64_t token;
+
+		for (unsigned i = 0; leader && i < 16 && pending_take(leader->node, PENDING_INTERNAL, &token); i++) {
+			struct hosted *hosted = node_hosted(leader->node, at->shard);
+
+			driver_propose(hosted->driver, &command, hash64(command.key), token, leader->node->time);
+			node_touch(leader->node, hosted);
+		}
+		if (leader)
+			node_kick(leader);
+		story_wait_ms(world, 5);
+	}
+	if (world->failure[0] == '\0' && !holds(world, at))
+		world_fail(world, "shard %llx: %s", (unsigned long long)at->shard, what);
+}
+
+static void play_busy_move(struct world *world)
+{
+	const struct cluster_map *map = node_map(world->nodes[0].node);
+	struct overtaken at = { 0 };
+
+	story_wait_ms(world, 3000);
+	at.meta = (unsigned)story_leader_slot_of(world, META_GROUP);
+	for (uint32_t i = 0; i < map->shard_count && at.shard == 0; i++)
+		at.shard = story_of_world(map, &map->shards[i]) ? map->shards[i].id : 0;
+	place_on(world, at.shard, 0, 1, 2);
+	await(world, &at, "the first move does not end", nothing_moves);
+	story_name_leader(world, at.shard, world->nodes[0].id);
+	await(world, &at, "the named node does not lead", leads_it);
+	place_on(world, at.shard, 0, 1, 3);
+	await_under_writes(world, &at, "the learner is not promoted under writes", nothing_moves);
+	at.leader = 3;
+	story_name_leader(world, at.shard, world->nodes[3].id);
+	await_under_writes(world, &at, "leadership is not transferred under writes", leads_it);
+}
+
 static const struct scenario scenarios[] = {
 	{ "moves", "a policy moves its shards while regions come and go", story_lossy, play_moves },
 	{ "tightened", "most voters of a shard lie outside its tightened policy", story_five_regions, play_tightened },
@@ -385,5 +439,7 @@ static const struct scenario scenarios[] = {
 		play_cancelled },
 	{ "overtaken", "a move is cancelled, and who leads the shard then has heard of the move only", overtaking,
 		play_overtaken },
+	{ "busy-move", "a replica and then leadership move while hundreds of entries are in flight", far_apart,
+		play_busy_move },
 };
 const struct stories stories_moves = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

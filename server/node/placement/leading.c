@@ -51,7 +51,8 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	       (node->resigning || !liveness_impaired(node->liveness, member->node)) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node->time.now_ns) &&
 	       group_progress(group, member->replica, &progress) &&
-	       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node->time.now_ns).last;
+	       (progress.keeps_up ||
+		       progress.match + LEADER_LAG_ENTRIES >= group_status(group, node->time.now_ns).last);
 }
 
 static unsigned rank_of(const struct node *node, const struct policy *policy, const struct member *member)

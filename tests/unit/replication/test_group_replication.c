@@ -535,6 +535,36 @@ static void test_terms_below_the_base_do_not_come_back(void **state)
 	cluster_free(cluster);
 }
 
+static struct group_progress write_for(struct cluster *cluster, unsigned leader, unsigned follower, unsigned ms)
+{
+	struct group_progress progress;
+	for (unsigned i = 0; i < ms; i++) {
+		propose(cluster, leader, 3);
+		run_ms(cluster, 1);
+	}
+	assert_true(group_progress(cluster->nodes[leader].group, follower + 1, &progress));
+	return progress;
+}
+
+static void test_keeping_up_is_measured_in_time(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvv", 4);
+	const unsigned leader = await_leader(cluster, 5000), far = (leader + 1) % 3;
+	cluster->far_us[far] = 15000;
+	run_ms(cluster, 1000);
+	for (unsigned i = 0; i < 4; i++) {
+		const struct group_progress progress = write_for(cluster, leader, far, 50);
+		assert_true(status_of(cluster, leader).last - progress.match > 64);
+		assert_true(progress.keeps_up || i == 0); /* The first round began before the idle time. */
+	}
+	disk_stop(cluster, far);
+	assert_false(write_for(cluster, leader, far, 600).keeps_up);
+	disk_resume(cluster, far);
+	assert_true(write_for(cluster, leader, far, 400).keeps_up);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -550,6 +580,7 @@ int main(void)
 		cmocka_unit_test(test_many_writes_under_way),
 		cmocka_unit_test(test_proposals_are_bounded),
 		cmocka_unit_test(test_a_follower_far_behind_catches_up),
+		cmocka_unit_test(test_keeping_up_is_measured_in_time),
 		cmocka_unit_test(test_an_unreachable_follower_is_left_alone),
 		cmocka_unit_test(test_behind_the_log_a_snapshot),
 		cmocka_unit_test(test_impossible_messages),

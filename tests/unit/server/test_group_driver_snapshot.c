@@ -174,6 +174,33 @@ static void only_the_backlog_is_sent_as_bulk(void **state)
 	assert_true(plain_appends[receiver] > 0);
 }
 
+static void assert_redirects(void)
+{
+	const uint64_t token = token_next(&cluster);
+	assert_false(driver_takes_writes(driver_of(receiver)));
+	driver_read(driver_of(receiver), token, cluster.time);
+	driver_turn(driver_of(receiver), cluster.time);
+	assert_true(cluster.answers[token].done);
+	assert_int_equal(cluster.answers[token].outcome.status, STATUS_NOT_LEADER);
+}
+
+static void requests_wait_neither_for_a_snapshot_nor_for_its_backlog(void **state)
+{
+	(void)state;
+	const struct command command = by(put("key", "value"), 1, 1, false);
+	char found[8];
+	assert_redirects();
+	write_keys("new", 5);
+	resume_receiver();
+	for (unsigned i = 0; i < STEPS_MAX && driver_of(receiver)->snapshots.backlog_end == 0; i++)
+		cluster_step(&cluster);
+	assert_int_equal(totals_of(receiver)->in.finished, 1);
+	assert_false(driver_takes_writes(driver_of(receiver)));
+	assert_catches_up(1);
+	assert_int_equal(await(&cluster, propose(&cluster, receiver, &command))->outcome.status, STATUS_OK);
+	assert_int_not_equal(read_at(&cluster, receiver, "key", found, sizeof(found)), 0);
+}
+
 static void retention_is_bounded(void **state)
 {
 	(void)state;
@@ -367,6 +394,7 @@ int main(void)
 		SNAPSHOT_TEST(one_snapshot_is_enough_under_writes),
 		SNAPSHOT_TEST(the_log_is_kept_until_the_receiver_has_caught_up),
 		SNAPSHOT_TEST(only_the_backlog_is_sent_as_bulk),
+		SNAPSHOT_TEST(requests_wait_neither_for_a_snapshot_nor_for_its_backlog),
 		SNAPSHOT_TEST(retention_is_bounded),
 		SNAPSHOT_TEST(a_slow_disk_neither_fails_the_transfer_nor_fills_memory),
 		SNAPSHOT_TEST(lost_chunks_are_sent_again),
