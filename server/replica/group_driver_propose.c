@@ -278,7 +278,7 @@ static unsigned round_free(const struct driver *driver)
 static void read_some(struct driver *driver, struct node_time time)
 {
 	unsigned at = round_free(driver);
-	if (driver->reseed.running)
+	if (driver->reseed.running || driver_is_catching_up(driver))
 		driver_rounds_refuse(driver);
 	if ((driver->reads_gathered.count == 0 && !driver->refresh_due) || at == GROUP_READS_MAX)
 		return;

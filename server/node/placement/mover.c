@@ -174,7 +174,7 @@ static bool next_membership(const struct node *node, const struct group *group, 
 			/* Who has acknowledged nothing may not be there at all, however short the log is: a leader
 			 * whose map is older than the membership wants one back that was removed. */
 			if (!group_progress(group, wanted->at[i].replica, &progress) || progress.match == 0 ||
-				progress.match + LEADER_LAG_ENTRIES < last)
+				(!progress.keeps_up && progress.match + LEADER_LAG_ENTRIES < last))
 				behind = true;
 			/* Promoted now, it and one recovering voter could form a write quorum and both wait for the
 			 * operator. But its poll needs every voter, so a dead one must be replaced first. */
