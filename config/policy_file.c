@@ -12,8 +12,10 @@
 #include "base/units.h"
 #include "config/schema.h"
 #include "config/sections.h"
+#include "config/subject_binding.h"
 #include "policy/prefix_lint.h"
 #include "policy/resolve.h"
+#include "policy/subject_binding.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -299,7 +301,7 @@ static bool read_field(
 	return schema_unknown(reader, entry->key, "in a policy", known, COUNT(known));
 }
 
-static bool read_policy_name(struct schema_reader *reader, const struct yaml_node *node, const char *what, char *name)
+bool policy_file_read_name(struct schema_reader *reader, const struct yaml_node *node, const char *what, char *name)
 {
 	if (!schema_is_text(reader, node, what))
 		return false;
@@ -317,7 +319,7 @@ static bool read_policy_name(struct schema_reader *reader, const struct yaml_nod
 static bool read_policy(
 	struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy, uint32_t *given)
 {
-	if (!read_policy_name(reader, entry->key, "a policy name", policy->name))
+	if (!policy_file_read_name(reader, entry->key, "a policy name", policy->name))
 		return false;
 	policy->line = entry->key->line;
 	if (!schema_is_map(reader, entry, "a map of rules"))
@@ -371,12 +373,10 @@ struct text_store {
 	size_t left;
 };
 
-static bool add_binding(struct schema_reader *reader, const struct yaml_node *key, const struct yaml_node *policy,
-	bool exact, struct text_store *texts, struct policy_file *file)
+static bool add_key(struct schema_reader *reader, const struct yaml_node *key, bool exact, struct text_store *texts,
+	struct policy_file *file)
 {
 	struct binding_text *binding = &file->bindings[file->binding_count];
-	if (!read_policy_name(reader, policy, "a policy name", binding->policy))
-		return false;
 	if (exact && key->size == 0)
 		return schema_fault(reader, key, "write \"\": POLICY to bind all keys",
 			"an exact binding cannot have an empty key");
@@ -390,21 +390,32 @@ static bool add_binding(struct schema_reader *reader, const struct yaml_node *ke
 	texts->at += key->size;
 	texts->left -= key->size;
 	binding->exact = exact;
-	binding->line = policy->line;
-	binding->column = policy->column;
 	file->binding_count++;
 	return true;
+}
+
+static bool add_binding(struct schema_reader *reader, const struct yaml_node *key, const struct yaml_node *policy,
+	bool exact, struct text_store *texts, struct policy_file *file)
+{
+	struct binding_text *binding = &file->bindings[file->binding_count];
+	binding->line = policy->line;
+	binding->column = policy->column;
+	return policy_file_read_name(reader, policy, "a policy name", binding->policy) &&
+	       add_key(reader, key, exact, texts, file);
 }
 
 static bool read_binding(
 	struct schema_reader *reader, const struct yaml_node *entry, struct text_store *texts, struct policy_file *file)
 {
-	static const char *const known[] = { "exact", "prefix" };
+	static const char *const known[] = { "exact", "prefix", "subject", "among" };
 	if (entry->kind == YAML_SCALAR)
 		return add_binding(reader, entry->key, entry, false, texts, file);
 	if (entry->kind != YAML_MAP || entry->count == 0)
 		return schema_mistake(
 			reader, entry, "a policy name", "write \"prefix/\": POLICY, or \"key\": { exact: POLICY }");
+	if (subject_binding_present(entry))
+		return add_key(reader, entry->key, false, texts, file) &&
+		       subject_binding_read(reader, entry, &file->bindings[file->binding_count - 1]);
 	bool ok = schema_no_duplicates(reader, entry);
 	for (const struct yaml_node *part = entry->first; ok && part; part = part->next) {
 		if (schema_is(part->key, "exact") || schema_is(part->key, "prefix"))
@@ -438,7 +449,7 @@ static bool read_bindings(struct schema_reader *reader, const struct yaml_node *
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next)
 		ok = read_binding(reader, entry, &texts, file) && ok;
 	assert(file->binding_count <= count);
-	return ok;
+	return ok && subject_bindings_check_nesting(reader, file);
 }
 
 bool policy_file_read_section(struct schema_reader *reader, const struct yaml_node *entry, struct policy_file *file)
@@ -496,6 +507,8 @@ bool policy_file_parse(const char *source, struct bytes text, struct policy_file
 
 void policy_file_free(struct policy_file *file)
 {
+	for (uint32_t i = 0; i < file->binding_count; i++)
+		free(file->bindings[i].among);
 	free(file->policies);
 	free(file->given);
 	free(file->bindings);
@@ -521,18 +534,31 @@ static bool in_file(const struct policy_file *file, const char *name)
 	return false;
 }
 
+/* The policies of `among`; none for an ordinary binding. */
+static struct home_names homes_of(const struct binding_text *binding)
+{
+	struct home_names homes;
+	if (!binding->among || !home_names_parse(bytes_text(binding->among), &homes))
+		homes.count = 0;
+	return homes;
+}
+
 bool policy_file_check_bindings(const struct policy_file *file, const char *source,
 	bool (*known)(const void *context, const char *policy), const void *context, struct config_errors *errors)
 {
 	bool ok = true;
 	for (uint32_t i = 0; i < file->binding_count; i++) {
 		const struct binding_text *binding = &file->bindings[i];
-		if (in_file(file, binding->policy) || (known && known(context, binding->policy)))
-			continue;
-		const struct yaml_node at = { .line = binding->line, .column = binding->column };
-		yaml_fault(errors, source, &at, "define it under policies:, or correct the name", "unknown policy ",
-			binding->policy, NULL);
-		ok = false;
+		const struct home_names homes = homes_of(binding);
+		for (unsigned j = 0; j <= homes.count; j++) {
+			const char *name = j < homes.count ? homes.at[j] : binding->policy;
+			if (name[0] == '\0' || in_file(file, name) || (known && known(context, name)))
+				continue;
+			const struct yaml_node at = { .line = binding->line, .column = binding->column };
+			yaml_fault(errors, source, &at, "define it under policies:, or correct the name",
+				"unknown policy ", name, NULL);
+			ok = false;
+		}
 	}
 	return ok;
 }
@@ -571,6 +597,12 @@ static bool is_bound(const struct policy_file *file, const char *policy)
 	for (uint32_t i = 0; i < file->binding_count; i++) {
 		if (strcmp(file->bindings[i].policy, policy) == 0)
 			return true;
+		if (file->bindings[i].subject == SUBJECT_NONE)
+			continue;
+		const struct home_names homes = homes_of(&file->bindings[i]);
+		for (unsigned j = 0; j < homes.count; j++)
+			if (strcmp(homes.at[j], policy) == 0)
+				return true;
 	}
 	return false;
 }

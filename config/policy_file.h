@@ -4,6 +4,7 @@
  *   bindings:
  *     "pat/eu/": eu-health                 # every key with this prefix
  *     "pat/eu/7": { exact: eu-strict }     # this one key; { exact: A, prefix: B } for both
+ *     "cust/": { subject: segment, among: [de, us] }
  *
  * The file owns its heap; one thread. */
 #ifndef DOMICILE_CONFIG_POLICY_FILE_H
@@ -21,6 +22,10 @@ struct binding_text {
 	bool exact;
 	char policy[POLICY_NAME_MAX];
 	uint32_t line, column; /* of the policy's name */
+	/* A subject binding. `policy` is its directory, or "" if the file names none. */
+	uint8_t subject;      /* enum subject_kind */
+	uint8_t default_home; /* Position in `among`, from 1; 0 if there is no default. */
+	char *among;	      /* Policy names separated by commas; owned by the file. */
 };
 struct policy_file {
 	struct policy *policies; /* id and epoch 0; line set; names are unique */

@@ -12,4 +12,7 @@ bool topology_read_regions(struct schema_reader *reader, const struct yaml_node 
 /* Reads a `policies` or `bindings` entry. The caller frees `file`, also after a failure. */
 bool policy_file_read_section(struct schema_reader *reader, const struct yaml_node *entry, struct policy_file *file);
 
+/* Reads a policy name into POLICY_NAME_MAX bytes. */
+bool policy_file_read_name(struct schema_reader *reader, const struct yaml_node *node, const char *what, char *name);
+
 #endif

@@ -178,7 +178,6 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 static void binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
 {
 	const bool filtered = binding->filter.present && map_feature(map, FEATURE_PREFIX_FILTER);
-	/* A level 1 client sees a prefix bound to policy 0, and refuses its keys. */
 	const bool subject = binding->subject != SUBJECT_NONE && map_feature(map, FEATURE_SUBJECTS);
 	assert(binding->prefix_size <= BINDING_PREFIX_MAX);
 	pack_u64(packer, binding->policy);

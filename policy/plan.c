@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "policy/placement.h"
+#include "policy/subject_binding.h"
 
 /* --- the name of a plan --------------------------------------------------------------------------------- */
 
@@ -95,13 +96,17 @@ static uint64_t mix_places(uint64_t digest, const struct cluster_map *map)
 
 static uint64_t mix_rules(uint64_t digest, const struct cluster_map *map)
 {
-	digest = mix_u64(digest, map->policy_count);
+	const bool placeholder = map_needs_placeholder(map); /* Released clients have it in their copy of the map. */
+	digest = mix_u64(digest, map->policy_count + placeholder);
+	if (placeholder)
+		digest = mix_policy(digest, &subject_placeholder);
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		digest = mix_policy(digest, &map->policies[i]);
 	digest = mix_u64(digest, map->binding_count);
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
-		digest = mix_u64(digest, binding->policy);
+		digest = mix_u64(
+			digest, placeholder && binding->subject != SUBJECT_NONE ? PLACEHOLDER_POLICY : binding->policy);
 		digest = mix_u64(digest, binding->pending_operation);
 		digest = mix_u64(digest, binding->exact);
 		digest = mix_u64(digest, binding->hash.high);

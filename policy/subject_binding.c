@@ -44,6 +44,25 @@ const struct map_binding *map_subject_binding_of_operation(
 	return binding;
 }
 
+#define NOWHERE                                                                                                        \
+	{                                                                                                              \
+		.count = 1, .at = { { .kind = SELECTOR_PLACE, .text = "needs-a-newer-client" } }                       \
+	}
+const struct policy subject_placeholder = { .name = "subjects-need-a-newer-client",
+	.id = PLACEHOLDER_POLICY,
+	.epoch = 1,
+	.store_in = NOWHERE,
+	.read_from = NOWHERE,
+	.write_from = NOWHERE,
+	.copies = 1,
+	.spread = SPREAD_NODE,
+	.erase_within_s = ERASE_WITHIN_S_DEFAULT };
+
+bool map_needs_placeholder(const struct cluster_map *map)
+{
+	return map->policy_count < MAP_POLICIES_MAX && map_stores_subjects_in(map, 0);
+}
+
 bool home_names_parse(struct bytes among, struct home_names *names)
 {
 	const char *text = among.data;

@@ -24,6 +24,13 @@ bool map_stores_subjects_in(const struct cluster_map *map, uint64_t policy);
 const struct map_binding *map_subject_binding_of_operation(
 	const struct cluster_map *map, const struct map_operation *operation);
 
+/* Level 1 clients see subject bindings as bound to this policy, which has no shards and that no place may access. Its
+ * ID is that of meta's group, so it is below every real one. */
+enum { PLACEHOLDER_POLICY = 1 };
+extern const struct policy subject_placeholder;
+/* False if the map has no subject binding, or no room for another policy. Without it they see policy 0. */
+bool map_needs_placeholder(const struct cluster_map *map);
+
 struct home_names {
 	unsigned count;
 	char at[SUBJECT_HOMES_MAX][POLICY_NAME_MAX];

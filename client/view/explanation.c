@@ -8,6 +8,8 @@
 #include "base/text.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/subjects.h"
+#include "policy/subject.h"
 
 bool explanation_from(const struct cluster_map *map, const char *text, struct place *from)
 {
@@ -96,8 +98,25 @@ static void binding_text_of(const struct map_binding *binding, char *out, size_t
 		return;
 	}
 	text = form_encode(FORM_ESCAPE, bytes_of(binding->prefix, binding->prefix_size));
-	snprintf(out, capacity, "prefix binding \"%s\"", text);
+	snprintf(out, capacity, "%s binding \"%s\"", binding->subject == SUBJECT_NONE ? "prefix" : "subject", text);
 	free(text);
+}
+
+static void add_subject(const struct explanation *explanation, json_t *item)
+{
+	struct subject subject;
+
+	if (subject_of_key(explanation->map, explanation->key, &subject) != SUBJECT_KEY_USER)
+		return;
+	json_t *fields = json_object();
+	uint8_t *name = malloc(explanation->key.size);
+	if (name == NULL)
+		abort();
+	set_bytes(fields, "name", explanation->form, subject_name(subject.binding, explanation->key, name));
+	set(fields, "home", explanation->home == NULL ? json_null() : json_string(explanation->home->name));
+	subject_binding_fields(explanation->map, subject.binding, fields);
+	set(item, "subject", fields);
+	free(name);
 }
 
 json_t *explanation_item(const struct explanation *explanation)
@@ -109,7 +128,7 @@ json_t *explanation_item(const struct explanation *explanation)
 	char hash[24], binding[1200], ack[96], lead[SELECTORS_TEXT_MAX] = "", description[POLICY_TEXT_MAX] = "";
 	struct text text;
 
-	snprintf(hash, sizeof(hash), "%016llx", (unsigned long long)hash_key(explanation->key));
+	snprintf(hash, sizeof(hash), "%016llx", (unsigned long long)map_key_hash(explanation->map, explanation->key));
 	binding_text_of(judgement->binding, binding, sizeof(binding));
 	set_bytes(item, "key", explanation->form, explanation->key);
 	set(item, "op", json_string(explanation->write ? "put" : "get"));
@@ -147,6 +166,7 @@ json_t *explanation_item(const struct explanation *explanation)
 	set(item, "commit_ms", ms(estimate->commit_us));
 	set(item, "via_leader_ms", ms(explanation->write ? estimate->via_leader_us : LATENCY_UNKNOWN));
 	set(item, "regions", regions_json(explanation));
+	add_subject(explanation, item);
 	return item;
 }
 
@@ -156,7 +176,8 @@ void explain(struct explanation *explanation, const struct statuses *statuses)
 	const struct map_region *region = map_region_of(map, &explanation->from);
 	struct rtt_matrix matrix;
 
-	judge(map, explanation->key, &explanation->from, explanation->write, &explanation->judgement);
+	judge_at_home(map, explanation->key, explanation->home, &explanation->from, explanation->write,
+		&explanation->judgement);
 	explanation->region = region == NULL ? -1 : (int)(region - map->regions);
 	explanation->matching = count_matching(map, explanation->key);
 	explanation->leader = 0;

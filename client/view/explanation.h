@@ -13,7 +13,8 @@ struct explanation {
 	struct bytes key;
 	enum form form; /* of the key in the item */
 	bool write;
-	struct place from; /* of the client */
+	struct place from;	   /* of the client */
+	const struct policy *home; /* Of the key's subject; NULL if it has none or it is not known. */
 	/* explain's */
 	int region; /* of `from` in the map; -1: it is in none */
 	struct judgement judgement;

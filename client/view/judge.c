@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/subject.h"
 
 void selectors_text(const struct selectors *selectors, char *out, size_t capacity)
 {
@@ -69,9 +70,40 @@ static bool writes_fenced(const struct cluster_map *map, struct bytes key)
 	return operation != NULL && (operation->stage == STAGE_OFFLINE || operation->stage == STAGE_HANDOVER);
 }
 
+static void judge_every_home(
+	const struct cluster_map *map, const struct site *site, bool write, struct judgement *judgement)
+{
+	const struct map_binding *binding = judgement->binding;
+
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		judge_policy(map_policy_find(map, binding->among[i]), site, write, judgement);
+		if (judgement->code != NULL)
+			return;
+	}
+	judgement->policy = NULL;
+	snprintf(judgement->rule, sizeof(judgement->rule), "every policy in among");
+}
+
+static void refuse_without_subject(struct judgement *judgement)
+{
+	judgement->code = "DOM-R001";
+	snprintf(judgement->rule, sizeof(judgement->rule), "a key under a subject binding must name a subject");
+	snprintf(judgement->reason, sizeof(judgement->reason),
+		"the key lies under a subject binding but names no subject, so no policy applies to it");
+	snprintf(judgement->cure, sizeof(judgement->cure), "put the subject's identifier after the prefix%s",
+		judgement->binding->subject == SUBJECT_BY_TAG ? ", in braces: {42}" : "");
+}
+
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement)
 {
+	judge_at_home(map, key, NULL, place, write, judgement);
+}
+
+void judge_at_home(const struct cluster_map *map, struct bytes key, const struct policy *home,
+	const struct place *place, bool write, struct judgement *judgement)
+{
+	struct subject subject;
 	struct site site;
 
 	memset(judgement, 0, sizeof(*judgement));
@@ -85,10 +117,19 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 			"bind its prefix: `domctl binding set PREFIX POLICY`");
 		return;
 	}
-	judgement->policy = map_policy_find(map, judgement->binding->policy);
-	judgement->shard = map_shard_of(map, judgement->binding->policy, key);
-	assert(judgement->policy != NULL);
 	site_or_bare(map, place, &site);
+	if (judgement->binding->subject == SUBJECT_NONE) {
+		home = map_policy_find(map, judgement->binding->policy);
+	} else if (subject_in_binding(map, judgement->binding, key, &subject) != SUBJECT_KEY_USER) {
+		refuse_without_subject(judgement);
+		return;
+	} else if (home == NULL) {
+		judge_every_home(map, &site, write, judgement);
+		return;
+	}
+	assert(home != NULL);
+	judgement->policy = home;
+	judgement->shard = map_shard_of(map, home->id, key);
 	judge_policy(judgement->policy, &site, write, judgement);
 	if (judgement->code == NULL && write && writes_fenced(map, key)) {
 		judgement->code = "DOM-R004";

@@ -14,9 +14,13 @@ struct judgement {
 	char reason[SELECTORS_TEXT_MAX + 512]; /* refused: why */
 	char cure[320];
 };
-/* place: of the client, from its certificate or as asked for. */
+/* place: of the client, from its certificate or as asked for. The map does not have a subject's home, so its key is
+ * allowed only if every possible home allows it, and then has no policy or shard. */
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement);
+/* The same for a key whose subject has this home. `home` is ignored for other keys, and may be NULL. */
+void judge_at_home(const struct cluster_map *map, struct bytes key, const struct policy *home,
+	const struct place *place, bool write, struct judgement *judgement);
 /* For reading all keys with a prefix: the first policy that refuses it. No binding or shard is named. */
 void judge_prefix(
 	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement);

@@ -6,6 +6,8 @@
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "client/view/subjects.h"
+#include "policy/subject_binding.h"
 
 static json_t *selectors_json(const struct selectors *selectors)
 {
@@ -27,7 +29,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	text_init(&text, line, sizeof(line));
 	policy_describe(policy, &text);
 	for (uint32_t i = 0; i < map->binding_count; i++)
-		bindings += map->bindings[i].policy == policy->id;
+		bindings += binding_uses_policy(&map->bindings[i], policy->id);
 	for (uint32_t i = 0; i < map->shard_count; i++)
 		shards += map->shards[i].policy == policy->id;
 	for (unsigned i = 0; i < policy->copy_in_count; i++)
@@ -84,6 +86,13 @@ json_t *binding_item(const struct cluster_map *map, const struct map_binding *bi
 	}
 	set(item, "match", json_string(binding->exact ? "key" : "prefix"));
 	set(item, "policy", json_string(policy_name_of(map, binding->policy)));
+	if (binding->subject != SUBJECT_NONE) {
+		char summary[SUBJECT_SUMMARY_MAX];
+
+		subject_binding_summary(map, binding, summary);
+		set(item, "policy", json_string(summary));
+		subject_binding_fields(map, binding, item);
+	}
 	set(item, "state",
 		json_string(binding->pending_operation == 0	 ? "in force"
 			    : map_binding_in_force(map, binding) ? "in force, to go"

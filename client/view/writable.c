@@ -1,5 +1,6 @@
 /* A write needs a policy, an active binding to it, and a client in a place that the policy's write_from allows. */
 #include "client/view/writable.h"
+#include "policy/subject_binding.h"
 
 /* Clients have a region's place; the Redis and HTTP front ends have their node's. */
 static bool has_writer(const struct cluster_map *map, const struct policy *policy)
@@ -30,13 +31,18 @@ const struct write_obstacle *write_obstacle_find(const struct cluster_map *map)
 	const struct write_obstacle *obstacle = map->policy_count == 0 ? &no_policy : &no_binding;
 
 	for (uint32_t i = 0; i < map->binding_count; i++) {
-		const struct policy *policy = map_policy_find(map, map->bindings[i].policy);
+		unsigned count;
+		const uint64_t *homes = binding_homes(&map->bindings[i], &count);
 
-		if (policy == NULL || !map_binding_in_force(map, &map->bindings[i]))
-			continue;
-		if (has_writer(map, policy))
-			return NULL;
-		obstacle = &no_writer;
+		for (unsigned j = 0; j < count; j++) {
+			const struct policy *policy = map_policy_find(map, homes[j]);
+
+			if (policy == NULL || !map_binding_in_force(map, &map->bindings[i]))
+				continue;
+			if (has_writer(map, policy))
+				return NULL;
+			obstacle = &no_writer;
+		}
 	}
 	return obstacle;
 }

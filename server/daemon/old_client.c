@@ -3,8 +3,10 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/pack.h"
+#include "policy/subject_binding.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
 {
@@ -34,6 +36,24 @@ static void cap_levels(struct cluster_map *map, uint8_t level)
 	}
 }
 
+/* The client then refuses every key of a subject binding, and scans that include one, with the placeholder's name. */
+static void hide_subjects(struct cluster_map *map)
+{
+	if (!map_needs_placeholder(map))
+		return;
+	memmove(map->policies + 1, map->policies, map->policy_count++ * sizeof(*map->policies));
+	map->policies[0] = subject_placeholder;
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		struct map_binding *binding = &map->bindings[i];
+		if (binding->subject == SUBJECT_NONE)
+			continue;
+		const struct map_operation *pending = map_operation_find(map, binding->pending_operation);
+		if (pending && map_binding_in_force(map, binding))
+			map->operations[pending - map->operations].policy = PLACEHOLDER_POLICY;
+		binding->policy = PLACEHOLDER_POLICY;
+	}
+}
+
 static enum status send_reencoded(
 	struct connection *connection, uint8_t level, const struct message *message, struct cluster_map *map)
 {
@@ -45,6 +65,8 @@ static enum status send_reencoded(
 		reply.reply.detail = bytes_text(refusal);
 		return connection_send(connection, &reply);
 	}
+	if (level < FEATURE_SUBJECTS)
+		hide_subjects(map);
 	cap_levels(map, level);
 	pack_init(&packer, NULL, 0);
 	cluster_map_encode(map, &packer);

@@ -17,6 +17,7 @@
 #include "server/node/placement/rtt.h"
 #include "server/daemon/server.h"
 #include "server/daemon/server_internal.h"
+#include "policy/subject_binding.h"
 
 enum { EXIT_OTHER = 1 };
 
@@ -56,7 +57,7 @@ static void place_of(void *arg, dom_bytes given, struct redis_placement *placeme
 	struct site site;
 	struct text rules;
 	struct path path;
-	if (!binding || !region || !map_site(map, &server->config.place, &site))
+	if (!binding || binding->subject != SUBJECT_NONE || !region || !map_site(map, &server->config.place, &site))
 		return;
 	const struct policy *policy = map_policy_find(map, binding->policy);
 	const struct map_shard *shard = map_shard_of(map, binding->policy, key);
@@ -77,18 +78,25 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 	struct server *server = arg;
 	const struct cluster_map *map = node_map(server->node);
 	const struct map_binding *binding = map_binding_of(map, bytes_of(given.data, given.size));
-	const struct policy *policy = binding ? map_policy_find(map, binding->policy) : NULL;
 	struct place place;
 	struct site site;
 	const char *why;
-	if (!policy)
+	unsigned count;
+	if (!binding)
 		return true; /* the client says so */
 	bool known = place_parse(text, &place, &why) && map_resolve_site(map, &place, &site);
-	if (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site)))
-		return true;
-	snprintf(error, REDIS_ERROR_MAX, "RESIDENCY policy %s does not allow keys to be %s from %s, this user's place",
-		policy->name, write ? "written" : "read", text);
-	return false;
+	/* A subject's home is not known here, so every possible one must allow it. */
+	const uint64_t *homes = binding_homes(binding, &count);
+	for (unsigned i = 0; i < count; i++) {
+		const struct policy *policy = map_policy_find(map, homes[i]);
+		if (!policy || (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site))))
+			continue;
+		snprintf(error, REDIS_ERROR_MAX,
+			"RESIDENCY policy %s does not allow keys to be %s from %s, this user's place", policy->name,
+			write ? "written" : "read", text);
+		return false;
+	}
+	return true;
 }
 
 /* --- opening --------------------------------------------------------------------------------------------- */

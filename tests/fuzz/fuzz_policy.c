@@ -88,7 +88,7 @@ static void check_policy_file(struct bytes text)
 	for (uint32_t i = 0; i < file.binding_count; i++) {
 		const struct binding_text *binding = &file.bindings[i];
 		assert(binding->size <= (binding->exact ? (uint32_t)BINDING_KEY_MAX : (uint32_t)BINDING_PREFIX_MAX));
-		assert(binding->policy[0]);
+		assert(binding->subject == SUBJECT_NONE ? binding->policy[0] != 0 : binding->among != NULL);
 		assert(binding->line > 0);
 		for (uint32_t j = 0; j < i && i < 50; j++) {
 			const struct binding_text *other = &file.bindings[j];

@@ -11,6 +11,8 @@
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "client/view/items.h"
+#include "policy/subject_binding.h"
+#include "tools/admin/subject_rules.h"
 
 static const struct column binding_columns[] = { { .title = "BINDING", .field = "text" },
 	{ .title = "KIND", .field = "match" }, { .title = "POLICY", .field = "policy" },
@@ -31,7 +33,7 @@ int run_binding_list(const struct invocation *invocation)
 		for (uint32_t i = 0; i < session.map->binding_count; i++) {
 			const struct map_binding *binding = &session.map->bindings[i];
 
-			if (policy == NULL || binding->policy == policy->id)
+			if (policy == NULL || binding_uses_policy(binding, policy->id))
 				json_array_append_new(
 					items, binding_item(session.map, binding, form_of(invocation, "key-format")));
 		}
@@ -126,6 +128,8 @@ static int change_one(const struct invocation *invocation, uint8_t kind, bool ex
 		else
 			snprintf(binding.policy, sizeof(binding.policy), "%s", policy);
 	}
+	if (code == EXIT_OK && policy != NULL && exact)
+		code = subject_rules_check_exact_key(&session, owned(&bytes));
 	if (code == EXIT_OK && policy != NULL && exact)
 		code = judge_around(&session, owned(&bytes), policy);
 	if (code == EXIT_OK) {

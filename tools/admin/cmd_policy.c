@@ -14,6 +14,8 @@
 #include "tools/cli/session.h"
 #include "client/view/items.h"
 #include "client/view/judge.h"
+#include "policy/subject_binding.h"
+#include "tools/admin/subject_rules.h"
 
 /* --- files ------------------------------------------------------------------------------------------ */
 
@@ -103,36 +105,33 @@ static const struct binding_text *file_binding_of(const struct policy_file *file
 	return best;
 }
 
-static void file_judge(const struct policy_file *file, struct bytes key, const struct site *site, bool write,
-	struct judgement *judgement, const struct binding_text **binding)
+static void file_judge(const struct policy_file *file, const struct binding_text *binding, const char *policy,
+	const struct site *site, bool write, struct judgement *judgement)
 {
 	memset(judgement, 0, sizeof(*judgement));
-	*binding = file_binding_of(file, key);
-	for (uint32_t i = 0; *binding != NULL && i < file->policy_count; i++) {
-		if (strcmp(file->policies[i].name, (*binding)->policy) == 0) {
+	for (uint32_t i = 0; binding != NULL && i < file->policy_count; i++) {
+		if (strcmp(file->policies[i].name, policy) == 0) {
 			judge_policy(&file->policies[i], site, write, judgement);
 			return;
 		}
 	}
 	judgement->code = "DOM-R001";
-	if (*binding == NULL)
+	if (binding == NULL)
 		snprintf(judgement->reason, sizeof(judgement->reason), "no binding in the file covers this key");
 	else
 		snprintf(judgement->reason, sizeof(judgement->reason),
-			"line %u binds it to policy %s, which the file does not define", (*binding)->line,
-			(*binding)->policy);
+			"line %u binds it to policy %s, which the file does not define", binding->line, policy);
 	snprintf(judgement->cure, sizeof(judgement->cure), "add a binding; the prefix \"\" covers every key");
 }
 
-/* One key; false: refused. */
-static bool test_key(const struct invocation *invocation, const struct policy_file *file, struct bytes key,
-	const struct site *site, const char *op, json_t *items)
+/* One key under one policy; false: refused. */
+static bool test_policy(const struct invocation *invocation, const struct policy_file *file, struct bytes key,
+	const char *policy, const struct site *site, const char *op, json_t *items)
 {
-	const struct binding_text *binding;
 	struct judgement judgement;
 	json_t *item = json_object();
 
-	file_judge(file, key, site, strcmp(op, "put") == 0, &judgement, &binding);
+	file_judge(file, file_binding_of(file, key), policy, site, strcmp(op, "put") == 0, &judgement);
 	set_bytes(item, "key", form_of(invocation, "key-format"), key);
 	set(item, "op", json_string(op));
 	set(item, "from", json_string(site->place.text));
@@ -143,6 +142,21 @@ static bool test_key(const struct invocation *invocation, const struct policy_fi
 	set(item, "reason", json_string(judgement.reason));
 	json_array_append_new(items, item);
 	return judgement.code == NULL;
+}
+
+/* A subject's key gets one verdict for each possible home. */
+static bool test_key(const struct invocation *invocation, const struct policy_file *file, struct bytes key,
+	const struct site *site, const char *op, json_t *items)
+{
+	const struct binding_text *binding = file_binding_of(file, key);
+	struct home_names homes;
+	bool allowed = true;
+
+	if (binding == NULL || binding->among == NULL || !home_names_parse(bytes_text(binding->among), &homes))
+		return test_policy(invocation, file, key, binding == NULL ? "" : binding->policy, site, op, items);
+	for (unsigned i = 0; i < homes.count; i++)
+		allowed &= test_policy(invocation, file, key, homes.at[i], site, op, items);
+	return allowed;
 }
 
 static void print_verdict(const json_t *item, bool alone)
@@ -246,7 +260,7 @@ static void print_policy(const struct session *session, const struct policy *pol
 		const struct map_binding *binding = &session->map->bindings[i];
 		char *text;
 
-		if (binding->policy != policy->id)
+		if (!binding_uses_policy(binding, policy->id))
 			continue;
 		text = form_encode(FORM_ESCAPE, bytes_of(binding->prefix, binding->prefix_size));
 		if (binding->exact)
@@ -297,6 +311,9 @@ static struct change_binding *hashed_bindings(const struct policy_file *file, co
 		const struct binding_text *text = &file->bindings[i];
 
 		bindings[i].line = text->line;
+		bindings[i].subject = text->subject;
+		bindings[i].default_home = text->default_home;
+		bindings[i].among = bytes_text(text->among == NULL ? "" : text->among);
 		memcpy(bindings[i].policy, text->policy, sizeof(bindings[i].policy));
 		if (text->exact) {
 			change_binding_set_key(&bindings[i], map, bytes_of(text->bytes, text->size));
@@ -309,7 +326,7 @@ static struct change_binding *hashed_bindings(const struct policy_file *file, co
 	return bindings;
 }
 
-/* The bindings are the caller's to free. */
+/* The policies and bindings are the caller's to free. */
 static void change_of(const struct policy_file *file, const struct cluster_map *map, struct change *change)
 {
 	memset(change, 0, sizeof(*change));
@@ -318,6 +335,7 @@ static void change_of(const struct policy_file *file, const struct cluster_map *
 	change->policy_count = file->policy_count;
 	change->bindings = hashed_bindings(file, map);
 	change->binding_count = file->binding_count;
+	subject_rules_add_directories(map, change);
 }
 
 /* plan: its id, or 0. */
@@ -332,8 +350,11 @@ static int apply_planned(
 	change_of(file, session->map, &change);
 	change.plan = plan;
 	code = session_change(session, &change, "the policies were not applied", answer);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK) {
 		rules_warn_file(session->map, file);
+		subject_rules_warn(session->map, &change);
+	}
+	free(change.policies);
 	free(change.bindings);
 	return code;
 }
@@ -380,8 +401,11 @@ int run_policy_plan(const struct invocation *invocation)
 	if (code == EXIT_OK) {
 		change_of(&file, session.map, &change);
 		code = show_plan(&session, &change);
-		if (code == EXIT_OK)
+		if (code == EXIT_OK) {
 			rules_warn_file(session.map, &file);
+			subject_rules_warn(session.map, &change);
+		}
+		free(change.policies);
 		free(change.bindings);
 	}
 	session_close(&session);

@@ -10,6 +10,7 @@
 #include "tools/admin/deployment.h"
 #include "tools/admin/policies.h"
 #include "tools/cli/errors.h"
+#include "tools/admin/subject_rules.h"
 
 enum {
 	DEFAULT_TIMEOUT_MS = 120000,
@@ -156,8 +157,10 @@ static bool find_difference(const struct cluster_map *map, const struct policy_f
 		const struct map_binding *active =
 			wanted->exact ? map_binding_of(map, key) : map_binding_by_prefix(map, key);
 
-		if (active == NULL || active->exact != wanted->exact ||
-			active->policy != map_policy_by_name(map, wanted->policy)->id) {
+		if (wanted->subject != SUBJECT_NONE
+				? !subject_rules_active(map, wanted)
+				: active == NULL || active->exact != wanted->exact ||
+					  active->policy != map_policy_by_name(map, wanted->policy)->id) {
 			snprintf(reason, REASON_SIZE, "the binding on line %u is not active", wanted->line);
 			return true;
 		}

@@ -12,6 +12,7 @@
 #include "tools/admin/fields.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
+#include "client/view/subjects.h"
 
 enum { ASK_ROUNDS = 8, STATUS_TIMEOUT_MS = 3000 };
 
@@ -395,6 +396,22 @@ static json_t *moves_from(const struct cluster_map *map, const struct map_operat
 	return list;
 }
 
+/* A subject binding moves no keys. Its policies are given as a summary. */
+static void describe_subjects(const struct session *session, const struct plan *plan, const struct map_binding *before,
+	const struct map_binding *after, json_t *item)
+{
+	char was[SUBJECT_SUMMARY_MAX] = "", will_be[SUBJECT_SUMMARY_MAX];
+
+	if (before != NULL)
+		subject_binding_summary(session->map, before, was);
+	subject_binding_summary(plan->after, after, will_be);
+	set(item, "action", json_string(before == NULL ? "add" : strcmp(was, will_be) == 0 ? "keep" : "change"));
+	set(item, "policy_before", before == NULL ? json_null() : json_string(was));
+	set(item, "policy_after", json_string(will_be));
+	set(item, "moves_from", json_array());
+	subject_binding_fields(plan->after, after, item);
+}
+
 static json_t *binding_plan(const struct session *session, const struct plan *plan, const struct change_binding *from)
 {
 	const struct map_binding *before = binding_in(session->map, from), *after = binding_in(plan->after, from);
@@ -419,6 +436,8 @@ static json_t *binding_plan(const struct session *session, const struct plan *pl
 	set(item, "policy_after", json_string(from->policy));
 	set(item, "moves_from", moves_from(plan->after, known ? NULL : operation));
 	set(item, "shards_to_ask", json_integer(operation == NULL || known ? 0 : operation->steps));
+	if (after != NULL && after->subject != SUBJECT_NONE)
+		describe_subjects(session, plan, before, after, item);
 	free(text);
 	return item;
 }
@@ -636,6 +655,8 @@ static void print_binding(const json_t *binding)
 		for (size_t i = 0; i < json_array_size(from); i++)
 			printf("%s %s", i > 0 ? "," : "", json_string_value(json_array_get(from, i)));
 		printf(" (%llu source shards)", (unsigned long long)field_u64(binding, "shards_to_ask"));
+	} else if (field_u64(binding, "shards_to_ask") > 0) {
+		printf("; takes effect only if the prefix holds no keys");
 	}
 	printf("\n");
 }

@@ -6,6 +6,7 @@
 
 #include "policy/prefix_lint.h"
 #include "policy/resolve.h"
+#include "tools/admin/subject_rules.h"
 #include "tools/cli/errors.h"
 
 static void warn(const struct flaw *flaw)
@@ -71,7 +72,7 @@ static int check_policy(const struct session *session, const struct policy *poli
 
 int rules_check_file(const struct session *session, const struct policy_file *file)
 {
-	int code = EXIT_OK;
+	int code = subject_rules_check_file(session, file);
 
 	policy_file_resolve(file, session->map);
 	for (uint32_t i = 0; i < file->policy_count && code == EXIT_OK; i++)

@@ -1,0 +1,36 @@
+/* See client/view/subjects.h. */
+#include "client/view/subjects.h"
+
+#include "client/view/json.h"
+#include "client/view/names.h"
+#include "policy/subject_binding.h"
+
+void subject_binding_summary(
+	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX])
+{
+	struct text text;
+
+	text_init(&text, out, SUBJECT_SUMMARY_MAX);
+	text_add(&text, "by ");
+	text_add(&text, subject_kind_name(binding->subject));
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		text_add(&text, i == 0 ? ": " : ", ");
+		text_add(&text, policy_name_of(map, binding->among[i]));
+		text_add(&text, binding->among[i] == binding->default_home ? " (default)" : "");
+	}
+	text_add(&text, "; directory ");
+	text_add(&text, policy_name_of(map, binding->directory));
+}
+
+void subject_binding_fields(const struct cluster_map *map, const struct map_binding *binding, json_t *item)
+{
+	json_t *among = json_array();
+
+	for (unsigned i = 0; i < binding->among_count; i++)
+		json_array_append_new(among, json_string(policy_name_of(map, binding->among[i])));
+	set(item, "subject", json_string(subject_kind_name(binding->subject)));
+	set(item, "among", among);
+	set(item, "default",
+		binding->default_home == 0 ? json_null() : json_string(policy_name_of(map, binding->default_home)));
+	set(item, "directory", json_string(policy_name_of(map, binding->directory)));
+}

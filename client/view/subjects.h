@@ -1,0 +1,17 @@
+/* Subject bindings in JSON views. */
+#ifndef DOMICILE_VIEW_SUBJECTS_H
+#define DOMICILE_VIEW_SUBJECTS_H
+
+#include <jansson.h>
+
+#include "policy/map.h"
+
+enum { SUBJECT_SUMMARY_MAX = (SUBJECT_HOMES_MAX + 3) * (POLICY_NAME_MAX + 2) };
+
+/* "by segment: de (default), us; directory cust-directory" */
+void subject_binding_summary(
+	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX]);
+/* Adds `subject`, `among`, `default` and `directory` to an item. */
+void subject_binding_fields(const struct cluster_map *map, const struct map_binding *binding, json_t *item);
+
+#endif

@@ -1,0 +1,218 @@
+/* See tools/admin/subject_rules.h. */
+#include "tools/admin/subject_rules.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "policy/subject.h"
+#include "policy/subject_binding.h"
+#include "policy/subject_directory.h"
+#include "tools/cli/errors.h"
+
+struct homes {
+	unsigned count;
+	const struct policy *at[SUBJECT_HOMES_MAX];
+};
+
+static struct bytes prefix_of(const struct change_binding *binding)
+{
+	return bytes_of(binding->prefix, binding->prefix_size);
+}
+
+static const struct policy *defined_by(const struct change *change, const char *name)
+{
+	for (uint32_t i = 0; i < change->policy_count; i++)
+		if (strcmp(change->policies[i].name, name) == 0)
+			return &change->policies[i];
+	return NULL;
+}
+
+static const struct policy *policy_after(const struct cluster_map *map, const struct change *change, const char *name)
+{
+	const struct policy *policy = defined_by(change, name);
+
+	return policy ? policy : map_policy_by_name(map, name);
+}
+
+/* Leaves out unknown policies, which meta refuses. */
+static struct homes homes_after(
+	const struct cluster_map *map, const struct change *change, const struct change_binding *binding)
+{
+	struct homes homes = { 0 };
+	struct home_names names;
+
+	if (!home_names_parse(binding->among, &names))
+		return homes;
+	for (unsigned i = 0; i < names.count; i++) {
+		homes.at[homes.count] = policy_after(map, change, names.at[i]);
+		homes.count += homes.at[homes.count] != NULL;
+	}
+	return homes;
+}
+
+/* A policy that nothing uses is not taken: an earlier attempt to create the binding may have left it behind. */
+static bool name_is_taken(const struct cluster_map *map, const struct change *change, const char *name)
+{
+	const struct policy *stored = map_policy_by_name(map, name);
+
+	for (uint32_t i = 0; stored && i < map->binding_count; i++)
+		if (binding_uses_policy(&map->bindings[i], stored->id))
+			return true;
+	for (uint32_t i = 0; i < change->binding_count; i++)
+		if (strcmp(change->bindings[i].policy, name) == 0)
+			return true;
+	return false;
+}
+
+static void choose_name(const struct cluster_map *map, const struct change *change, struct change_binding *binding)
+{
+	char name[POLICY_NAME_MAX];
+	unsigned attempt = 1;
+
+	do
+		subject_directory_name(prefix_of(binding), attempt++, name);
+	while (name_is_taken(map, change, name));
+	memcpy(binding->policy, name, strlen(name) + 1);
+}
+
+static bool has_generated_name(const struct change_binding *binding)
+{
+	char first[POLICY_NAME_MAX];
+
+	subject_directory_name(prefix_of(binding), 1, first);
+	const size_t size = strlen(first);
+	return strncmp(binding->policy, first, size) == 0 &&
+	       strspn(binding->policy + size, "-0123456789") == strlen(binding->policy + size);
+}
+
+static bool homes_change(const struct cluster_map *map, const struct map_binding *stored, const struct homes *homes)
+{
+	for (unsigned i = 0; i < homes->count; i++) {
+		const struct policy *before = map_policy_by_name(map, homes->at[i]->name);
+
+		if (!before || !subject_may_live_in(stored, before->id) || !policy_equal(before, homes->at[i]))
+			return true;
+	}
+	return false;
+}
+
+/* Applying an unchanged file leaves the directory alone, whatever has happened to the cluster. */
+static void add_directory(const struct cluster_map *map, struct change *change, struct change_binding *binding)
+{
+	const struct map_binding *stored = map_binding_by_prefix(map, prefix_of(binding));
+	const struct homes homes = homes_after(map, change, binding);
+	struct policy *policy = &change->policies[change->policy_count];
+
+	if (stored && stored->subject != SUBJECT_NONE) {
+		snprintf(binding->policy, sizeof(binding->policy), "%s", policy_name_of(map, stored->directory));
+		if (!has_generated_name(binding) || !homes_change(map, stored, &homes))
+			return;
+	} else {
+		choose_name(map, change, binding);
+	}
+	if (defined_by(change, binding->policy) || !subject_directory_rules(map, homes.at, homes.count, policy))
+		return;
+	memcpy(policy->name, binding->policy, sizeof(policy->name));
+	policy->line = binding->line;
+	change->policy_count++;
+}
+
+static bool lacks_directory(const struct change_binding *binding)
+{
+	return binding->subject != SUBJECT_NONE && binding->policy[0] == '\0';
+}
+
+void subject_rules_add_directories(const struct cluster_map *map, struct change *change)
+{
+	size_t capacity = (size_t)change->policy_count + 1;
+
+	for (uint32_t i = 0; i < change->binding_count; i++)
+		capacity += lacks_directory(&change->bindings[i]);
+	struct policy *policies = calloc(capacity, sizeof(*policies));
+	if (!policies)
+		abort();
+	if (change->policy_count > 0)
+		memcpy(policies, change->policies, change->policy_count * sizeof(*policies));
+	change->policies = policies;
+	for (uint32_t i = 0; i < change->binding_count; i++)
+		if (lacks_directory(&change->bindings[i]))
+			add_directory(map, change, &change->bindings[i]);
+}
+
+int subject_rules_check_exact_key(const struct session *session, struct bytes key)
+{
+	struct subject subject;
+
+	if (subject_of_key(session->map, key, &subject) == SUBJECT_KEY_OUTSIDE)
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-P005", "the key cannot have a binding of its own",
+		"move its whole subject: `domctl subject move SUBJECT POLICY`",
+		"it lies under a subject binding, where all keys of a subject share one policy");
+}
+
+int subject_rules_check_file(const struct session *session, const struct policy_file *file)
+{
+	struct subject subject;
+
+	for (uint32_t i = 0; i < file->binding_count; i++) {
+		const struct binding_text *binding = &file->bindings[i];
+
+		if (binding->subject != SUBJECT_NONE && !map_feature(session->map, FEATURE_SUBJECTS))
+			return fail(session->invocation, "DOM-P005",
+				"the cluster does not support subject bindings yet",
+				"upgrade every node, then run `domctl cluster upgrade finalize`",
+				"line %u needs feature level 2", binding->line);
+		if (binding->exact && subject_of_key(session->map, bytes_of(binding->bytes, binding->size), &subject) !=
+					      SUBJECT_KEY_OUTSIDE)
+			return fail(session->invocation, "DOM-P005", "a key under a subject binding cannot be bound",
+				"remove the line, and use `domctl subject move SUBJECT POLICY`",
+				"line %u binds such a key", binding->line);
+	}
+	return EXIT_OK;
+}
+
+static void warn_of_gaps(
+	const struct cluster_map *map, const struct change *change, const struct change_binding *binding)
+{
+	const struct policy *directory = policy_after(map, change, binding->policy);
+	const struct homes homes = homes_after(map, change, binding);
+
+	for (unsigned i = 0; directory && i < homes.count; i++) {
+		const struct map_region *region = subject_directory_gap(map, directory, homes.at[i]);
+
+		if (region)
+			fprintf(stderr,
+				"warning: line %u: policy %s is used from %s, which may not look up or change homes; "
+				"add that region to read_from and write_from of policy %s\n",
+				binding->line, homes.at[i]->name, region->name, directory->name);
+	}
+}
+
+void subject_rules_warn(const struct cluster_map *map, const struct change *change)
+{
+	for (uint32_t i = 0; i < change->binding_count; i++)
+		if (change->bindings[i].subject != SUBJECT_NONE)
+			warn_of_gaps(map, change, &change->bindings[i]);
+}
+
+bool subject_rules_active(const struct cluster_map *map, const struct binding_text *wanted)
+{
+	const struct map_binding *stored = map_binding_by_prefix(map, bytes_of(wanted->bytes, wanted->size));
+	struct home_names names;
+	uint64_t default_home = 0;
+
+	if (!stored || stored->subject != wanted->subject || stored->pending_operation != 0 ||
+		!home_names_parse(bytes_text(wanted->among), &names) || names.count != stored->among_count)
+		return false;
+	for (unsigned i = 0; i < names.count; i++) {
+		const struct policy *home = map_policy_by_name(map, names.at[i]);
+
+		if (!home || !subject_may_live_in(stored, home->id))
+			return false;
+		if (i + 1 == wanted->default_home)
+			default_home = home->id;
+	}
+	return default_home == stored->default_home &&
+	       (wanted->policy[0] == '\0' || strcmp(wanted->policy, policy_name_of(map, stored->directory)) == 0);
+}

@@ -1,0 +1,23 @@
+/* What domctl adds to a policy file's subject bindings: their directory policies, and checks that need exact keys. */
+#ifndef DOMICILE_TOOLS_ADMIN_SUBJECT_RULES_H
+#define DOMICILE_TOOLS_ADMIN_SUBJECT_RULES_H
+
+#include "config/policy_file.h"
+#include "policy/change.h"
+#include "tools/cli/session.h"
+
+/* Names a directory in each subject binding that has none, and appends the policies to create or update for them.
+ * Replaces change->policies with an array that the caller frees. */
+void subject_rules_add_directories(const struct cluster_map *map, struct change *change);
+
+/* These print their failure and return an exit code. */
+int subject_rules_check_file(const struct session *session, const struct policy_file *file);
+int subject_rules_check_exact_key(const struct session *session, struct bytes key);
+
+/* Warns on stderr of homes that are used from a region that their directory excludes. */
+void subject_rules_warn(const struct cluster_map *map, const struct change *change);
+
+/* Whether the map has this subject binding of a file, as written and active. */
+bool subject_rules_active(const struct cluster_map *map, const struct binding_text *wanted);
+
+#endif
