@@ -14,6 +14,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "client/scan_subjects.h"
 #include "client/composite.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
@@ -53,6 +54,7 @@ void client_destroy(struct dom_client *client, bool in_callback)
 	timers_deinit(&client->timers);
 	free(client->router);
 	free(client->subject_slots);
+	scan_cursors_free(client->scan_cursors);
 	free(client);
 }
 

@@ -250,20 +250,31 @@ struct part { /* one shard */
 	struct call_row *rows;
 	size_t row_count, row_capacity, size; /* size: bytes of keys and values */
 	bool running;
+	bool of_subject; /* The only part of a prefix within one subject. Its answers set `policy` and `shard`. */
 	/* of a scan */
 	bool more;
 	struct bytes cursor; /* last key that came, kept or dropped; in a page */
+	/* Of a scan across subjects (client/scan_subjects.h). */
+	bool in_home;		     /* Its policy is a home of subjects under the prefix. */
+	bool arrived;		     /* A subject has arrived since its first page. */
+	uint64_t first_index;	     /* Log index of its first page; 0 before that. */
+	struct bytes start, skipped; /* Its first cursor, and the last key before the wanted ones; in a page. */
 	/* of a watch */
-	bool unplaced;	 /* where its log is, is not known yet */
-	bool behind_gap; /* it goes on at `index` once the gap is told */
-	uint64_t index;	 /* where the watch is when the rows are handed out */
+	uint64_t look_up_ns; /* If not 0, the watched subject had no home, and is looked up again then. */
+	bool unplaced;	     /* where its log is, is not known yet */
+	bool behind_gap;     /* it goes on at `index` once the gap is told */
+	uint64_t index;	     /* where the watch is when the rows are handed out */
 };
 struct parts {
 	struct part *at;
 	uint32_t count, running;
 	uint32_t plans;
 	uint64_t map_epoch, deadline_ns;
-	bool starting; /* parts may end while others are begun: judge afterwards */
+	bool starting;	      /* parts may end while others are begun: judge afterwards */
+	bool spans_subjects;  /* A scan has parts that are `in_home`. */
+	bool reread;	      /* A shard was read again because a subject had arrived. */
+	bool checking;	      /* The running parts ask only for arrivals. */
+	uint64_t policy_read; /* The home that was read since the last check; 0: none; UINT64_MAX: several. */
 	enum status failed;
 	char why[MESSAGE_SIZE];
 };
@@ -322,6 +333,7 @@ struct dom_client {
 	struct subject_slot *subject_slots; /* Of the router's cache. */
 	pthread_mutex_t map_lock; /* of its map, which only the loop's thread changes: held for that, and to read it
 				     elsewhere */
+	struct scan_cursors *scan_cursors; /* NULL until a scan across subjects has more rows. */
 	struct lanes lanes;
 	struct lane lane_memory[LANES_MAX];
 	struct list endpoints;

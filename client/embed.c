@@ -125,6 +125,8 @@ static bool may_relay_call(const struct dom_call *call)
 		allowed = router_may_relay(router, call->directory);
 	} else if (call->kind == CALL_OPERATION && call->run.operation.step != 0) {
 		allowed = router_may_relay(router, call->run.operation.subject.checked_policy);
+	} else if (call->parts && call->parts->count == 1 && call->parts->at->run.operation.step != 0) {
+		allowed = router_may_relay(router, call->parts->at->run.operation.subject.checked_policy);
 	} else if (call->parts) {
 		uint64_t policies[MAP_POLICIES_MAX];
 		unsigned count = map_policies_under(router_map(router), call->key, policies, MAP_POLICIES_MAX);

@@ -109,7 +109,8 @@ void part_start(struct dom_call *call, struct part *part, const struct operation
 {
 	struct operation_spec spec = *given;
 	spec.key = call->key;
-	spec.policy = part->policy;
+	spec.policy = part->of_subject ? 0 : part->policy;
+	spec.guard = part->of_subject && call->policy[0] != '\0' ? call->policy : NULL;
 	spec.shard = part->shard;
 	spec.map_epoch = call->parts->map_epoch;
 	part->running = true;
@@ -122,6 +123,8 @@ void part_ended(struct dom_call *call, struct part *part)
 	assert(part->running);
 	assert(call->parts->running > 0);
 	run_abandon(&part->run);
+	if (part->of_subject)
+		part->policy = part->run.operation.target.policy;
 	part->running = false;
 	call->parts->running--;
 }
@@ -181,6 +184,22 @@ static void fill(struct dom_call *call, const uint64_t policies[], unsigned coun
 	assert(at == parts->count);
 }
 
+/* The operation finds the subject's home, and checks the rules there. */
+static bool plan_subject(struct dom_call *call)
+{
+	struct parts *parts = call->parts;
+	parts->at = calloc(1, sizeof(*parts->at));
+	if (!parts->at) {
+		parts_fail(call, NULL, STATUS_NO_MEMORY, "");
+		return false;
+	}
+	parts->count = 1;
+	run_init(&parts->at->run, call);
+	parts->at->run.part = parts->at;
+	parts->at->of_subject = true;
+	return true;
+}
+
 bool parts_plan(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
@@ -190,6 +209,8 @@ bool parts_plan(struct dom_call *call)
 	assert(parts->count == 0);
 	parts->failed = STATUS_OK;
 	parts->map_epoch = map->epoch;
+	if (subject_of_prefix(map, call->key, &(struct subject){ 0 }))
+		return plan_subject(call);
 	if (count > POLICIES_MAX)
 		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans more than 32 policies; use a longer prefix");
 	else if (count == 0)

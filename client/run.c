@@ -91,7 +91,8 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		return false;
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
-	if (run->call->session && !operation_is_write(message.ask.operation))
+	const bool own_request = run->operation.step == 0 || message.ask.subject.id != 0;
+	if (run->call->session && own_request && !operation_is_write(message.ask.operation))
 		message.ask.session_index = session_index(run->call->session, message.ask.shard);
 	/* Nobody answered the dial before this one: ask who does, and come back when this one is up. */
 	bool unheard = endpoint->state == ENDPOINT_DIALLING && endpoint->failures > 0;

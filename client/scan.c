@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/scan_subjects.h"
 
 enum { PLANS_MAX = 8 };
 
@@ -22,7 +23,9 @@ static void plan(struct dom_call *call);
 /* The page's rows that were asked for. The page goes on behind where the part was, or is malformed. */
 static enum status take_page(struct dom_call *call, struct part *part, const struct message_reply *reply)
 {
-	struct bytes last = part->cursor;
+	struct bytes last = part->cursor, skipped = { 0 };
+	if (part->first_index == 0)
+		part->first_index = reply->index;
 	part->more = reply->more;
 	for (uint32_t i = 0; i < reply->row_count; i++) {
 		const struct reply_row *row = &reply->rows[i];
@@ -32,16 +35,22 @@ static enum status take_page(struct dom_call *call, struct part *part, const str
 		if (!bytes_starts_with(row->key, call->key)) {
 			if (bytes_compare(row->key, call->key) > 0)
 				part->more = false; /* beyond all that begin with the prefix */
+			else
+				skipped = row->key;
 			continue;
 		}
-		if (call->after.size > 0 && bytes_compare(row->key, call->after) <= 0)
+		if (call->after.size > 0 && bytes_compare(row->key, call->after) <= 0) {
+			skipped = row->key;
 			continue;
+		}
 		if (!part_keep(part, row))
 			return STATUS_NO_MEMORY;
 	}
 	if (part->more && reply->row_count == 0)
 		return STATUS_INVALID;
 	if (reply->row_count > 0 && !part_copy(part, last, &part->cursor))
+		return STATUS_NO_MEMORY;
+	if (part->in_home && skipped.size > 0 && !part_copy(part, skipped, &part->skipped))
 		return STATUS_NO_MEMORY;
 	return STATUS_OK;
 }
@@ -53,6 +62,8 @@ static uint32_t page_limit(const struct dom_call *call, const struct part *part)
 	enum { FULL_PAGES = 64, PAGE_ROWS_MIN = 16 };
 	const uint32_t limit = call->limit < SCAN_ROWS_MAX ? call->limit : SCAN_ROWS_MAX;
 	uint32_t shards;
+	if (part->in_home && part->first_index != 0)
+		return SCAN_ROWS_MAX;
 	map_shards_of(router_map(call->client->router), part->policy, &shards);
 	if (shards <= FULL_PAGES || part->cursor.size > 0) /* A second page means that rows are being filtered out. */
 		return limit;
@@ -72,6 +83,17 @@ static void next_page(struct dom_call *call, struct part *part)
 		.map_epoch_min = call_map_epoch_min(call),
 		.trace = call->trace,
 	};
+	if (part->of_subject && !bytes_starts_with(spec.after, call->key))
+		spec.after = bytes_of(NULL, 0); /* It may name a subject with another home. */
+	if (part->in_home) {
+		spec.level = READ_STRONG;
+		spec.staleness_max_ms = 0;
+		spec.after_is_own = part->cursor.size > 0;
+	}
+	if (call->parts->checking)
+		spec.limit = 1;
+	else
+		scan_subjects_reading(call->parts, part);
 	part_start(call, part, &spec);
 }
 
@@ -83,11 +105,16 @@ void scan_part_done(
 	struct part *part = run->part;
 	enum status status = action->status;
 	part_ended(call, part);
-	if (action->answered && status == STATUS_OK) {
+	if (part->of_subject && status == STATUS_NOT_FOUND) {
+		part->more = false;
+	} else if (action->answered && status == STATUS_OK && parts->checking) {
+		part->arrived = reply->version > part->first_index;
+	} else if (action->answered && status == STATUS_OK) {
 		status = take_page(call, part, reply);
 		if (call->session) {
-			session_advance(call->session, part->shard, reply->index);
-			session_saw_map(call->session, parts->map_epoch, router_map(call->client->router));
+			session_advance(call->session, action->shard, reply->index);
+			session_saw_map(
+				call->session, run->operation.target.map_epoch, router_map(call->client->router));
 		}
 		if (reply->staleness_ms > call->staleness_ms)
 			call->staleness_ms = reply->staleness_ms;
@@ -138,6 +165,8 @@ static bool merge(struct dom_call *call, bool bounded, struct bytes horizon, boo
 				rows[at++] = *row;
 		}
 	qsort(rows, at, sizeof(*rows), compare_rows);
+	if (parts->spans_subjects)
+		at = scan_subjects_deduplicate(rows, at);
 	*left = bounded || at > call->limit;
 	free(call->rows);
 	call->rows = rows;
@@ -157,6 +186,40 @@ static void next_pages(struct dom_call *call, struct bytes horizon)
 	parts->starting = false;
 }
 
+/* False: the pages need no check. */
+static bool check_arrivals(struct dom_call *call)
+{
+	struct parts *parts = call->parts;
+	parts->starting = true;
+	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
+		if (!scan_subjects_must_check(parts, &parts->at[i]))
+			continue;
+		parts->checking = true;
+		next_page(call, &parts->at[i]);
+	}
+	parts->starting = false;
+	parts->policy_read = 0;
+	return parts->checking;
+}
+
+static void read_arrivals(struct dom_call *call)
+{
+	struct parts *parts = call->parts;
+	parts->checking = false;
+	parts->starting = true;
+	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++) {
+		struct part *part = &parts->at[i];
+		if (!part->arrived)
+			continue;
+		parts->reread = true;
+		if (scan_subjects_rewind(part))
+			next_page(call, part);
+		else
+			parts_fail(call, NULL, STATUS_NO_MEMORY, "");
+	}
+	parts->starting = false;
+}
+
 static void give_up(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
@@ -165,6 +228,12 @@ static void give_up(struct dom_call *call)
 	if (replan) {
 		parts_drop(parts);
 		plan(call);
+		return;
+	}
+	if (parts->failed == STATUS_TIMED_OUT && parts->reread) {
+		call_end(call, STATUS_BUSY,
+			"subjects kept moving between homes during the scan; retry later, or scan one subject at a "
+			"time");
 		return;
 	}
 	call_end(
@@ -177,12 +246,20 @@ static void conclude(struct dom_call *call)
 	struct parts *parts = call->parts;
 	struct bytes horizon = { NULL, 0 };
 	while (parts->failed == STATUS_OK && parts->running == 0) {
+		if (parts->checking) {
+			read_arrivals(call);
+			continue;
+		}
 		bool left, more = find_horizon(parts, &horizon);
 		if (!merge(call, more, horizon, &left)) {
 			parts_fail(call, NULL, STATUS_NO_MEMORY, "");
 			break;
 		}
 		if (call->row_count > 0 || !more) {
+			if (parts->spans_subjects && check_arrivals(call))
+				continue;
+			if (parts->spans_subjects && left)
+				scan_subjects_save_cursors(call);
 			call->more = left;
 			call_end(call, STATUS_OK, "");
 			return;
@@ -200,6 +277,7 @@ static void plan(struct dom_call *call)
 	struct parts *parts = call->parts;
 	parts->plans++;
 	if (parts_plan(call)) {
+		scan_subjects_plan(call);
 		parts->starting = true;
 		for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++)
 			next_page(call, &parts->at[i]);

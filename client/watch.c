@@ -24,6 +24,7 @@
 enum {
 	PLANS_MAX = 8,
 	GAP_MS = 50,
+	LOOK_UP_MS = 500,     /* Between lookups of a watched subject that has no home. */
 	NEXT_BYTES = 1 << 20, /* handed out by one call; the last shard's rows may exceed it */
 	PATIENCE_MS = 5000,   /* for a replica that can be asked, beside the time that a question waits there */
 };
@@ -60,7 +61,7 @@ static void ask(struct dom_call *feed, struct part *part)
 	struct operation_spec spec = { .operation = OPERATION_CHANGES,
 		.level = READ_NEAREST,
 		.deadline_ns = client_now() + (uint64_t)(CHANGES_WAIT_MS + PATIENCE_MS) * 1000000 };
-	part->unplaced = session_index(feed->session, part->shard) == 0;
+	part->unplaced = !part->of_subject && session_index(feed->session, part->shard) == 0;
 	part_start(feed, part, &spec);
 }
 
@@ -89,12 +90,36 @@ static enum status keep(struct dom_call *feed, struct part *part, bool untold, c
 	return STATUS_OK;
 }
 
+/* The part's shard is wherever the subject was found. */
+static enum status keep_subject(struct dom_call *feed, struct part *part, const struct operation_action *action,
+	const struct message_reply *reply)
+{
+	const struct subject_flow *flow = &part->run.operation.subject;
+	const struct message_reply nothing = { .index = flow->refused_index };
+	if (action->status == STATUS_TIMED_OUT && flow->refused_shard != 0)
+		return STATUS_OK; /* A redirect has left too little time for the wait at the node. */
+	if (action->status != STATUS_NOT_FOUND && !action->answered)
+		return action->status;
+	if (!action->answered && !(flow->unmarked && flow->place.home != 0)) {
+		if (part->look_up_ns == 0)
+			gap(feed);
+		part->shard = 0;
+		part->look_up_ns = client_now() + (uint64_t)LOOK_UP_MS * 1000000;
+		return STATUS_OK;
+	}
+	part->shard = action->answered ? action->shard : flow->refused_shard;
+	part->look_up_ns = 0;
+	part->unplaced = session_index(feed->session, part->shard) == 0;
+	const bool untold = action->status == STATUS_END || session_has_others(feed->session, feed->parts);
+	return keep(feed, part, untold, action->answered ? reply : &nothing);
+}
+
 static void plan(struct dom_call *feed)
 {
 	struct parts *parts = feed->parts;
 	parts_stop(parts);
 	parts_drop(parts);
-	if (parts_plan(feed) && session_has_others(feed->session, parts))
+	if (parts_plan(feed) && !parts->at->of_subject && session_has_others(feed->session, parts))
 		gap(feed);
 }
 
@@ -104,7 +129,8 @@ static void ask_idle(struct dom_call *feed)
 	struct parts *parts = feed->parts;
 	parts->starting = true;
 	for (uint32_t i = 0; i < parts->count && parts->failed == STATUS_OK; i++)
-		if (!parts->at[i].running && parts->at[i].row_count == 0 && !parts->at[i].behind_gap)
+		if (!parts->at[i].running && parts->at[i].row_count == 0 && !parts->at[i].behind_gap &&
+			(parts->at[i].look_up_ns == 0 || parts->at[i].look_up_ns <= client_now()))
 			ask(feed, &parts->at[i]);
 	parts->starting = false;
 }
@@ -167,6 +193,8 @@ static void arm(struct dom_call *feed)
 	uint64_t now_ns = client_now(), gap_ns = feed->watch->gap_ns;
 	if (gap_ns > now_ns)
 		run_timer(&feed->run, gap_ns);
+	else if (feed->parts->running == 0 && feed->parts->count == 1 && feed->parts->at->look_up_ns != 0)
+		run_timer(&feed->run, feed->parts->at->look_up_ns);
 	else if (feed->parts->running == 0)
 		run_timer(&feed->run, now_ns + (uint64_t)CHANGES_WAIT_MS * 1000000);
 }
@@ -205,7 +233,9 @@ void watch_part_done(struct run *run, const struct operation_action *action, con
 	struct part *part = run->part;
 	enum status status = action->status;
 	part_ended(feed, part);
-	if (action->answered && (status == STATUS_OK || status == STATUS_END))
+	if (part->of_subject)
+		status = keep_subject(feed, part, action, reply);
+	else if (action->answered && (status == STATUS_OK || status == STATUS_END))
 		status = keep(feed, part, status == STATUS_END, reply);
 	if (status != STATUS_OK)
 		parts_fail(feed, part, status, run->operation.text);

@@ -421,7 +421,8 @@ void operation_message(
 			      : left_ms > UINT32_MAX ? UINT32_MAX
 						     : (uint32_t)left_ms,
 		.key = planned ? router_sendable(operation->router, spec->key, node) : spec->key,
-		.after = planned ? router_sendable(operation->router, spec->after, node) : spec->after,
+		.after = planned && !spec->after_is_own ? router_sendable(operation->router, spec->after, node)
+							: spec->after,
 		.value = spec->value,
 		.trace = spec->trace,
 	};

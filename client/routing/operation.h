@@ -54,6 +54,7 @@ struct operation_spec {
 	uint8_t operation;	   /* enum operation; not PING */
 	uint8_t level;		   /* enum read_level, for reads */
 	bool separable;		   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
+	bool after_is_own;	   /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
 	uint8_t task;		   /* enum subject_task */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
@@ -119,14 +120,15 @@ struct subject_flow {
 	/* The newest place with a copy of the write that may be applied; no home if there is none. Until it is refused
 	 * for good, the write goes to no other home. */
 	struct subject_place bound;
-	uint64_t wanted;	 /* The policy named by `home`, or the binding's default, or 0. */
-	uint64_t erasing_id;	 /* A marker said that the subject with this id is being erased. */
-	uint64_t job_id;	 /* With `task_sent`, the id of the subject that the job was sent for. */
-	uint64_t visited;	 /* The policy that a probe or job read addresses. */
-	uint64_t checked_policy; /* The policy whose rules were checked last. */
-	uint64_t stall_ns;	 /* If the step has not succeeded by then, the home is searched for in another way. */
-	uint32_t unvisited;	 /* Bit i: among[i] is still to be asked. */
-	uint32_t polls, steps;	 /* Steps with a delay, and those without one since. */
+	uint64_t wanted;		       /* The policy named by `home`, or the binding's default, or 0. */
+	uint64_t erasing_id;		       /* A marker said that the subject with this id is being erased. */
+	uint64_t job_id;		       /* With `task_sent`, the id of the subject that the job was sent for. */
+	uint64_t refused_shard, refused_index; /* Of the last NOT_HOME. A watch continues from there. */
+	uint64_t visited;		       /* The policy that a probe or job read addresses. */
+	uint64_t checked_policy;	       /* The policy whose rules were checked last. */
+	uint64_t stall_ns;     /* If the step has not succeeded by then, the home is searched for in another way. */
+	uint32_t unvisited;    /* Bit i: among[i] is still to be asked. */
+	uint32_t polls, steps; /* Steps with a delay, and those without one since. */
 	uint32_t entry_writes, renewals, searches;
 	uint8_t resume;	     /* The step that the probes interrupted. */
 	bool confirmed;	     /* A strong read has shown `place` to be current. */

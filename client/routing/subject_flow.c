@@ -465,6 +465,8 @@ struct subject_next subject_refused(
 		return end(operation, STATUS_INVALID, "cannot decode the subject's marker; upgrade the client");
 	operation->refused = STATUS_OK;
 	flow->confirmed = false;
+	flow->refused_shard = operation->target.shard;
+	flow->refused_index = reply->index;
 	if (!flow->task_sent && subject_in_doubt(operation)) {
 		flow->job_id = flow->place.id;
 		flow->task_sent = flow->asked.task != SUBJECT_TASK_NONE;
@@ -559,8 +561,8 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 		return false;
 	if (operation->step == STEP_JOB)
 		return flow->asked.task != SUBJECT_TASK_WAIT;
-	if (operation->step == STEP_REQUEST && subject_in_doubt(operation))
-		return false;
+	if (operation->step == STEP_REQUEST)
+		return !subject_in_doubt(operation) && (operation->refused != STATUS_OK || operation->overloaded);
 	return may_search(flow);
 }
 

@@ -332,5 +332,6 @@ void subject_finish(struct operation_machine *operation, enum status status, boo
 	if (answered && flow->asked.task != SUBJECT_TASK_NONE)
 		report_job(flow, status);
 	leave_step(operation);
+	operation->target.policy = flow->place.home;
 	operation->spec = flow->asked;
 }
