@@ -7,14 +7,14 @@
 #include <cmocka.h>
 
 #include "client/routing/operation.h"
-#include "tests/unit/client/world.h"
+#include "tests/unit/client/subject_world.h"
 #include "wire/txn.h"
 
 #define MS  ((uint64_t)1000000)
 #define KEY "cust/canary/orders"
 
 /* The homes of "cust/". Clients in us may not use EU_ONLY. */
-enum { FIRST = EU_OPEN, SECOND = TIGHT, CLOSED = EU_ONLY, DIRECTORY = EVERYWHERE };
+enum { FIRST = EU_OPEN, SECOND = TIGHT, CLOSED = EU_ONLY };
 enum { ID = 5 << 12, LATER_ID = 9 << 12 };
 
 static struct world {
@@ -31,15 +31,8 @@ struct script {
 
 static void connect_from(const char *place)
 {
-	struct cluster_map *map = world_map();
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ CLOSED, FIRST, SECOND }, 3);
 
-	bind_prefix(map, "cust/", 0);
-	struct map_binding *binding = &map->bindings[map_binding_by_prefix(map, bytes_text("cust/")) - map->bindings];
-	binding->subject = SUBJECT_BY_SEGMENT;
-	binding->directory = DIRECTORY;
-	binding->among_count = 3;
-	memcpy(binding->among, (const uint64_t[]){ CLOSED, FIRST, SECOND }, 3 * sizeof(uint64_t));
-	map->feature_level = 2;
 	free(world.router);
 	world = (struct world){ .router = router_blank(place), .now_ns = 1000 * MS };
 	assert_int_equal(world_learn(world.router, map), STATUS_OK);
