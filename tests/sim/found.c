@@ -289,11 +289,9 @@ static bool fail_change(struct world *world, const char *what, enum status statu
 	return false;
 }
 
-bool found_cluster(struct world *world)
+bool found_nodes(struct world *world)
 {
 	static struct change change;
-	struct policy policies[4];
-	struct change_binding bindings[2];
 	enum status status;
 
 	memset(&admin, 0, sizeof(admin));
@@ -326,6 +324,18 @@ bool found_cluster(struct world *world)
 			return false;
 		}
 	}
+	return true;
+}
+
+bool found_cluster(struct world *world)
+{
+	static struct change change;
+	struct policy policies[4];
+	struct change_binding bindings[2];
+	enum status status;
+
+	if (!found_nodes(world))
+		return false;
 	memset(&change, 0, sizeof(change));
 	memset(bindings, 0, sizeof(bindings));
 	change.kind = CHANGE_APPLY;

@@ -22,6 +22,7 @@
 #include "tests/sim/history.h"
 #include "tests/sim/load.h"
 #include "tests/sim/scenarios.h"
+#include "tests/sim/subjects.h"
 #include "tests/sim/together.h"
 #include "tests/sim/watchers.h"
 
@@ -101,10 +102,25 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
+static bool subjects;
+
+/* Adds the run to the totals and frees its world. Returns true if it passed. */
+static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
+{
+	const bool good = world->failure[0] == '\0';
+
+	snprintf(failure, failure_size, "%s", world->failure);
+	add(totals, world);
+	totals->failed += !good;
+	world_free(world);
+	return good;
+}
 
 static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, struct totals *totals, char *failure,
 	size_t failure_size)
 {
+	if (subjects)
+		return conclude(subjects_run(seed, verbose, trace_group), totals, failure, failure_size);
 	struct world *world = world_new(seed, scenario == NULL ? NULL : scenario->knobs, verbose);
 	struct load *load = load_new(world);
 	struct watchers *watchers = world->knobs.watched ? watchers_new(world) : NULL;
@@ -139,11 +155,7 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 		if (world->failure[0] == '\0' && world->stats.faults == 0)
 			world_fail(world, "no fault: the run does not count");
 	}
-	good = world->failure[0] == '\0';
-	snprintf(failure, failure_size, "%s", world->failure);
-	add(totals, world);
-	totals->failed += !good;
-	world_free(world);
+	good = conclude(world, totals, failure, failure_size);
 	load_free(load);
 	watchers_free(watchers);
 	return good;
@@ -180,6 +192,9 @@ static void report(const struct totals *totals, double seconds)
 		stats->compactions, stats->degraded);
 	printf("disk rollbacks %" PRIu64 ", losses of files %" PRIu64 ", clock steps %" PRIu64 "\n", stats->rollbacks,
 		stats->lost_files, stats->clock_steps);
+	if (subjects)
+		printf("subjects moved %" PRIu64 ", erased %" PRIu64 "\n", stats->subjects_moved,
+			stats->subjects_erased);
 }
 
 /* Seeds first, first + step, ... One child of --jobs. */
@@ -194,8 +209,10 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 
 		if (!run(seed, scenario, verbose, totals, failure, sizeof(failure))) {
 			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%sSEED=%" PRIu64 "\n", seed, failure,
-				scenario == NULL ? "" : "SCENARIO=", scenario == NULL ? "" : scenario->name,
-				scenario == NULL ? "" : " ", seed);
+				subjects	   ? "SUBJECTS=1 "
+				: scenario == NULL ? ""
+						   : "SCENARIO=",
+				scenario == NULL ? "" : scenario->name, scenario == NULL ? "" : " ", seed);
 			fflush(stdout);
 			if (totals->failed >= failures_max)
 				return;
@@ -235,6 +252,7 @@ int main(int argc, char **argv)
 		{ "trace", 1, NULL, 't' },
 		{ "fail-fast", 0, NULL, 'f' },
 		{ "level1", 0, NULL, '1' },
+		{ "subjects", 0, NULL, 'u' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -275,12 +293,15 @@ int main(int argc, char **argv)
 		case '1':
 			feature_levels_limit_to_first();
 			break;
+		case 'u':
+			subjects = true;
+			break;
 		case 'v':
 			verbose = true;
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--level1] [--verbose] [--trace GROUP]\n",
+			      "[--subjects] [--level1] [--verbose] [--trace GROUP]\n",
 				stderr);
 			return 2;
 		}

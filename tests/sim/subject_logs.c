@@ -1,0 +1,302 @@
+/* Follows every group's log at the replica that applies an entry first, and checks what must hold at all times. Also
+ * scans and watches across subjects, and compares the answers with the logs. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "server/node/node_internal.h"
+#include "server/replica/group_driver_internal.h"
+#include "tests/sim/subjects_internal.h"
+#include "wire/command_keys.h"
+
+enum { GROUPS_MAX = 128, RECENT = 64, PROBES = 64 };
+
+enum visibility { VISIBLE, HIDDEN, GAP };
+
+struct followed_log {
+	uint64_t group, index;
+	struct {
+		uint64_t index, version;
+		enum visibility visibility;
+	} recent[RECENT];
+};
+
+struct subject_logs {
+	struct followed_log logs[GROUPS_MAX]; /* Open addressing by group. */
+	uint64_t requests;
+	struct probe {
+		uint64_t request, group, sent_ns;
+		uint64_t after_index; /* Of a watch; 0 for a scan. */
+	} probes[PROBES];
+};
+
+void subject_logs_new(struct subjects *run)
+{
+	run->logs = calloc(1, sizeof(*run->logs));
+	if (run->logs == NULL)
+		abort();
+}
+
+void subject_logs_free(struct subjects *run)
+{
+	free(run->logs);
+}
+
+static struct followed_log *log_of(struct subjects *run, uint64_t group)
+{
+	for (unsigned i = 0; i < GROUPS_MAX; i++) {
+		struct followed_log *log = &run->logs->logs[(group + i) % GROUPS_MAX];
+
+		if (log->group == 0)
+			log->group = group;
+		if (log->group == group)
+			return log;
+	}
+	abort();
+}
+
+static struct subject_truth *truth_of(struct subjects *run, struct bytes reserved_key)
+{
+	struct hash128 hash;
+
+	(void)guard_parse_key(reserved_key, &hash);
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		if (hash128_equal(run->truth[i].hash, hash))
+			return &run->truth[i];
+	abort();
+}
+
+static void entries_written(struct subjects *run, const struct hosted *hosted, const struct command *command)
+{
+	struct command_keys keys;
+	struct bytes key;
+
+	command_keys_begin(&keys, command);
+	while (command_keys_next(&keys, &key)) {
+		struct buffer *row = NULL;
+		struct stored_value stored;
+		struct subject_entry entry;
+
+		if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row) == STATUS_OK &&
+			stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK &&
+			subject_entry_decode(stored.value, stored.version, &entry) == STATUS_OK)
+			truth_of(run, key)->allowed |= 1U << subject_home_number(run, entry.home);
+		buffer_unref(row);
+	}
+}
+
+static bool holds_keys(const struct subject_marker *marker)
+{
+	return marker->state == SUBJECT_OPEN || marker->state == SUBJECT_FROZEN;
+}
+
+/* The erasure takes effect now. */
+static void erasure_began(struct subjects *run, struct subject_truth *truth, uint64_t id)
+{
+	const unsigned subject = (unsigned)(truth - run->truth);
+
+	truth->erased_id = id;
+	memset(truth->versions, 0, sizeof(truth->versions));
+	for (unsigned key = 0; key < SUBJECT_KEYS; key++)
+		subject_history_add(run, subject, key, HISTORY_WRITE)->value = HISTORY_ABSENT;
+	if (++truth->erasures > truth->erasures_requested)
+		world_fail(run->world, "subject %u was erased more often than requested", subject);
+	run->world->stats.subjects_erased++;
+}
+
+static void marker_seen(struct subjects *run, struct subject_truth *truth, int home, const struct marker_row *row)
+{
+	const unsigned subject = (unsigned)(truth - run->truth);
+	const struct subject_marker *marker = &row->marker, before = truth->markers[home];
+
+	if (row->version <= truth->marker_versions[home])
+		return;
+	world_log(run->world,
+		"subject %u in policy %" PRIu64 ": marker state %u id %" PRIx64 " generation %u peer %" PRIu64, subject,
+		run->homes[home], marker->state, marker->id, marker->generation, marker->peer);
+	truth->markers[home] = *marker;
+	truth->marker_versions[home] = row->version;
+	if (marker->state == SUBJECT_ERASING && (before.state != SUBJECT_ERASING || before.id != marker->id))
+		erasure_began(run, truth, marker->id);
+	run->world->stats.subjects_moved += marker->state == SUBJECT_LEFT && before.state != SUBJECT_LEFT;
+	if (holds_keys(marker) && marker->id == truth->erased_id)
+		world_fail(run->world, "subject %u is open again after its erasure", subject);
+	for (int other = 0; other < HOMES && holds_keys(marker); other++)
+		if (other != home && holds_keys(&truth->markers[other]))
+			world_fail(run->world, "subject %u is open in two homes", subject);
+}
+
+/* The marker is read after the whole batch, so it held for an entry only if its version is lower. */
+static enum visibility guarded_applied(
+	struct subjects *run, const struct hosted *hosted, const struct entry *entry, const struct command_guard *guard)
+{
+	struct subject_truth *truth = truth_of(run, guard->marker);
+	struct marker_row row;
+
+	if (marker_read(driver_engine(hosted->driver), guard->marker, true, &row) == STATUS_OK)
+		marker_seen(run, truth, subject_home_number(run, hosted->policy), &row);
+	if (guard->kind != GUARD_CLIENT)
+		return guard->kind != GUARD_SILENT && row.version == entry->version ? GAP : HIDDEN;
+	if ((row.marker.state == SUBJECT_LEFT || row.marker.state == SUBJECT_TOMBSTONE) &&
+		row.version < entry->version && row.version != guard->version)
+		world_fail(run->world,
+			"a write of subject %u entered the log of shard %" PRIx64 " after the subject left",
+			(unsigned)(truth - run->truth), hosted->group);
+	return VISIBLE;
+}
+
+static enum visibility expiry_applied(
+	const struct world_node *node, const struct hosted *hosted, const struct entry *entry, struct bytes key)
+{
+	uint8_t marker[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+	struct marker_row row;
+
+	if (subject_of_key(node_map(node->node), key, &subject) != SUBJECT_KEY_USER)
+		return HIDDEN;
+	if (marker_read(driver_engine(hosted->driver), subject_row_key(&subject, SUBJECT_ROW_MARKER, marker), true,
+		    &row) != STATUS_OK)
+		return VISIBLE;
+	return row.version < entry->version && !holds_keys(&row.marker) ? HIDDEN : VISIBLE;
+}
+
+static void entry_applied(
+	struct subjects *run, const struct world_node *node, const struct hosted *hosted, struct followed_log *log)
+{
+	struct entry entry;
+	struct buffer *body = NULL;
+	struct command command;
+	enum visibility visibility = HIDDEN;
+
+	if (log->index <= hosted->driver->trimmed ||
+		driver_log_entry(hosted->driver, log->index, &entry, &body) != STATUS_OK)
+		return;
+	subject_check_bytes(run, hosted->policy, buffer_bytes(body), "a log");
+	if (hosted->policy != 0 && entry.kind == ENTRY_COMMAND &&
+		command_decode(buffer_bytes(body), &command) == STATUS_OK) {
+		if (command.guard.kind == GUARD_ENTRIES)
+			entries_written(run, hosted, &command);
+		else if (guard_has_marker(&command.guard))
+			visibility = guarded_applied(run, hosted, &entry, &command.guard);
+		else if (command.kind == COMMAND_EXPIRE)
+			visibility = expiry_applied(node, hosted, &entry, command.key);
+	}
+	if (visibility == GAP)
+		world_log(run->world, "shard %" PRIx64 " has a gap at index %" PRIu64, log->group, log->index);
+	log->recent[log->index % RECENT].index = log->index;
+	log->recent[log->index % RECENT].version = entry.version;
+	log->recent[log->index % RECENT].visibility = visibility;
+	buffer_unref(body);
+}
+
+void subject_logs_observe(struct subjects *run)
+{
+	for (unsigned slot = 0; slot < run->world->node_count; slot++) {
+		const struct world_node *node = &run->world->nodes[slot];
+
+		/* Only a node that has just read its clock can have applied anything. */
+		if (node->node == NULL ||
+			node->last_local_ns < node->offset_ns + (uint64_t)((double)run->world->now_ns * node->rate))
+			continue;
+		for (size_t i = 0; i < node->node->table_size; i++) {
+			const struct hosted *hosted = node->node->table[i];
+
+			if (hosted == NULL || driver_is_witness(hosted->driver))
+				continue;
+			struct followed_log *log = log_of(run, hosted->group);
+			while (log->index < driver_applied(hosted->driver)) {
+				log->index++;
+				entry_applied(run, node, hosted, log);
+			}
+		}
+	}
+}
+
+/* --- scans and watches across subjects ---------------------------------------------------------------------- */
+
+void subject_logs_probe(struct subjects *run)
+{
+	struct world *world = run->world;
+	const struct cluster_map *map = world_newest_map(world);
+	const struct world_node *node = &world->nodes[prng_below(&world->lives, world->node_count)];
+
+	if (map == NULL || map->shard_count == 0)
+		return;
+	const struct map_shard *shard = &map->shards[prng_below(&world->lives, map->shard_count)];
+	const uint64_t index = log_of(run, shard->id)->index, back = prng_below(&world->lives, 12);
+	struct message message = { .kind = MESSAGE_REQUEST, .request = ++run->logs->requests };
+	struct probe *probe = &run->logs->probes[message.request % PROBES];
+
+	*probe = (struct probe){ .request = message.request,
+		.group = shard->id,
+		.sent_ns = world->now_ns,
+		.after_index = prng_below(&world->lives, 2) == 0 && index > back ? index - back : 0 };
+	message.ask =
+		(struct message_request){ .operation = probe->after_index != 0 ? OPERATION_CHANGES : OPERATION_SCAN,
+			.level = READ_STRONG,
+			.map_epoch = map->epoch,
+			.policy = shard->policy,
+			.shard = shard->id,
+			.session_index = probe->after_index,
+			.limit = SCAN_ROWS_MAX,
+			.key = bytes_text(SUBJECT_PREFIX) };
+	world_request(world, OBSERVER_CLIENT, node->region, &node->who, node->slot, &message);
+}
+
+/* Each row is a strong read of its key. */
+static void check_scan(struct subjects *run, const struct probe *probe, const struct message_reply *reply)
+{
+	for (uint32_t i = 0; i < reply->row_count; i++) {
+		const struct reply_row *row = &reply->rows[i];
+		const char *end = (const char *)row->key.data + row->key.size;
+
+		if (end[-2] != 'k')
+			continue;
+		struct history_operation *read = subject_history_add(
+			run, (unsigned)subject_named_in(row->key), (unsigned)(end[-1] - '0'), HISTORY_READ);
+		read->client = OBSERVER_CLIENT;
+		read->invoked = probe->sent_ns;
+		read->seen = subject_load_check_row(run, row);
+	}
+}
+
+static void check_watch(struct subjects *run, const struct probe *probe, const struct message_reply *reply)
+{
+	const struct followed_log *log = log_of(run, probe->group);
+
+	world_log(run->world, "watch of shard %" PRIx64 ": %u rows after index %" PRIu64 " up to %" PRIu64,
+		probe->group, reply->row_count, probe->after_index, reply->index);
+	for (unsigned at = 0; at < RECENT; at++) {
+		if (log->recent[at].index <= probe->after_index || log->recent[at].index > reply->index)
+			continue;
+		if (log->recent[at].visibility == GAP)
+			world_fail(run->world,
+				"a watch of shard %" PRIx64 " got no gap where a subject left or arrived",
+				probe->group);
+		for (uint32_t i = 0; log->recent[at].visibility == HIDDEN && i < reply->row_count; i++)
+			if (reply->rows[i].version == log->recent[at].version)
+				world_fail(run->world, "a watch of shard %" PRIx64 " reported a copied or leftover row",
+					probe->group);
+	}
+	run->world->stats.told += reply->row_count;
+}
+
+void subject_logs_replied(struct subjects *run, const struct message *message)
+{
+	const struct probe *probe = &run->logs->probes[message->request % PROBES];
+
+	run->world->stats.gaps += message->reply.status == STATUS_END;
+	if (probe->request != message->request || message->reply.status != STATUS_OK)
+		return;
+	for (uint32_t i = 0; i < message->reply.row_count; i++) {
+		if (subject_named_in(message->reply.rows[i].key) < 0) {
+			world_fail(run->world, "a scan or watch returned a reserved row");
+			return;
+		}
+	}
+	if (probe->after_index != 0)
+		check_watch(run, probe, &message->reply);
+	else
+		check_scan(run, probe, &message->reply);
+}

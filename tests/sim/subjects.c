@@ -1,0 +1,278 @@
+/* See tests/sim/subjects.h. */
+#define _GNU_SOURCE
+#include "tests/sim/subjects.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/node/node_internal.h"
+#include "tests/sim/accidents.h"
+#include "tests/sim/checkers.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/found.h"
+#include "tests/sim/subjects_internal.h"
+
+enum {
+	FAULTY_MS = 15000,
+	HEALTHY_MS = 2000,
+	SETTLE_MS = 90000,
+	CALM_MS = 3000, /* After settling, for clients to stop avoiding the nodes that were down. */
+	HISTORY_MAX = 1 << 14,
+	SEARCH_STEPS_MAX = 30000000,
+	OPERATIONS_MIN = 50,
+};
+
+/* The faults change the policy `world`, so that home also moves its replicas. */
+const char *const subject_home_names[HOMES] = { "eu-home", "other", "world" };
+
+struct bytes subject_key_text(unsigned subject, const char *rest, char text[SUBJECT_TEXT_MAX])
+{
+	snprintf(text, SUBJECT_TEXT_MAX, SUBJECT_PREFIX SUBJECT_CANARY "%02u/%s", subject, rest);
+	return bytes_text(text);
+}
+
+int subject_named_in(struct bytes bytes)
+{
+	const size_t size = strlen(SUBJECT_CANARY);
+	const char *found = bytes.size < size + 2 ? NULL : memmem(bytes.data, bytes.size - 2, SUBJECT_CANARY, size);
+
+	return found == NULL ? -1 : (found[size] - '0') * 10 + found[size + 1] - '0';
+}
+
+int subject_home_number(const struct subjects *run, uint64_t policy)
+{
+	for (int i = 0; i < HOMES; i++)
+		if (run->homes[i] == policy)
+			return i;
+	return -1;
+}
+
+void subject_check_bytes(struct subjects *run, uint64_t policy, struct bytes bytes, const char *where)
+{
+	const int subject = subject_named_in(bytes), home = subject_home_number(run, policy);
+
+	if (subject >= 0 && (home < 0 || !(run->truth[subject].allowed >> home & 1)))
+		world_fail(run->world, "bytes of subject %d are in %s of policy %" PRIu64 ", which was never its home",
+			subject, where, policy);
+}
+
+struct history_operation *subject_history_add(struct subjects *run, unsigned subject, unsigned key, uint8_t kind)
+{
+	if (run->history_count == HISTORY_MAX)
+		abort();
+	struct history_operation *operation = &run->history[run->history_count++];
+
+	*operation = (struct history_operation){ .key = subject * SUBJECT_KEYS + key,
+		.kind = kind,
+		.outcome = HISTORY_DONE,
+		.invoked = run->world->now_ns,
+		.returned = run->world->now_ns };
+	return operation;
+}
+
+static void choose_knobs(struct world_knobs *knobs)
+{
+	knobs->regions = 4;
+	knobs->nodes_per_region = 1;
+	knobs->copies = 3;
+	knobs->fault_gap_ms = knobs->fault_gap_ms / 2;
+	knobs->bindings = knobs->drains = knobs->ranges = knobs->watched = false;
+	knobs->clock_jumps = false; /* A log that is an hour ahead refuses claims for that long. */
+}
+
+static bool found(struct subjects *run)
+{
+	struct world *world = run->world;
+	struct policy policies[HOMES + 1];
+	struct change_binding binding = { .prefix = SUBJECT_PREFIX,
+		.prefix_size = sizeof(SUBJECT_PREFIX) - 1,
+		.subject = SUBJECT_BY_SEGMENT,
+		.among = bytes_text("eu-home,other,world"),
+		.policy = "directory" };
+	struct change change = { .kind = CHANGE_APPLY,
+		.policies = policies,
+		.policy_count = HOMES + 1,
+		.bindings = &binding,
+		.binding_count = 1 };
+
+	if (!found_nodes(world))
+		return false;
+	for (unsigned i = 0; i <= HOMES; i++) {
+		found_policy_world(&policies[i], i == 0, 3, 0, world->knobs.local_reads);
+		snprintf(policies[i].name, sizeof(policies[i].name), "%s",
+			i < HOMES ? subject_home_names[i] : binding.policy);
+		policies[i].shards = strcmp(policies[i].name, "world") == 0 && world->knobs.moves ? 0 : 1 + i % 2;
+	}
+	const enum status status = found_change(world, &change, MS(20000));
+	if (status != STATUS_OK)
+		world_fail(world, "the subject binding was refused: %s: %s", status_name(status), found_detail());
+	if (!world_run_until(world, world->now_ns + MS(500)))
+		return false;
+	const struct cluster_map *map = world_newest_map(world);
+	for (unsigned i = 0; i < HOMES; i++)
+		run->homes[i] = map_policy_by_name(map, subject_home_names[i])->id;
+	run->directory = map_policy_by_name(map, binding.policy)->id;
+	for (unsigned i = 0; i < SUBJECTS; i++) {
+		char text[SUBJECT_TEXT_MAX];
+		struct subject subject;
+
+		if (subject_of_key(map, subject_key_text(i, "", text), &subject) != SUBJECT_KEY_USER)
+			world_fail(world, "the subject binding is not active");
+		run->truth[i].hash = subject.hash;
+	}
+	return world->failure[0] == '\0';
+}
+
+static bool run_for(struct subjects *run, uint64_t ns)
+{
+	struct world *world = run->world;
+	const uint64_t end_ns = world->now_ns + ns;
+
+	for (const struct heap_node *next; (next = heap_min(&world->events)) != NULL && next->key <= end_ns;) {
+		if (!world_step(world))
+			return false;
+		subject_logs_observe(run);
+	}
+	return world_run_until(world, end_ns);
+}
+
+/* Splits a shard, or merges it with the next one. */
+static void change_ranges(struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	if (map == NULL || map->shard_count == 0)
+		return;
+	const uint32_t at = (uint32_t)prng_below(&world->ranges, map->shard_count);
+	const struct map_shard *shard = &map->shards[at];
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
+
+	if (at + 1 < map->shard_count && shard[1].policy == shard->policy && prng_below(&world->ranges, 4) != 0) {
+		const bool down = prng_below(&world->ranges, 2) == 0;
+
+		change.kind = CHANGE_SHARD_MERGE;
+		change.shard = shard[!down].id;
+		change.merged = shard[down].id;
+	}
+	world_log(world, "shard %" PRIx64 " is to %s", change.shard,
+		change.merged != 0 ? "absorb its neighbour" : "split");
+	found_change_async(world, &change);
+	world->stats.ranges++;
+}
+
+/* Claims and tombstones expire. */
+static void skip_time(struct world *world)
+{
+	world_log(world, "all wall clocks advance by 11 minutes");
+	for (unsigned i = 0; i < world->node_count; i++)
+		world->nodes[i].wall_error_us += (int64_t)(SUBJECT_CLAIM_US + SUBJECT_CLAIM_US / 10);
+	world->stats.clock_steps++;
+}
+
+static bool run_faulty(struct subjects *run)
+{
+	struct world *world = run->world;
+	const bool ranges = world->seed % 2 == 0, skips = world->seed % 3 == 0;
+
+	subject_load_start(run, MS(FAULTY_MS), true);
+	faults_start(world);
+	for (unsigned tick = 0; tick < FAULTY_MS / 50; tick++) {
+		if (!run_for(run, MS(50)))
+			return false;
+		subject_logs_probe(run);
+		if (ranges && prng_below(&world->ranges, 16) == 0)
+			change_ranges(world);
+		if (skips && prng_below(&world->ranges, 30) == 0)
+			skip_time(world);
+	}
+	faults_stop(world);
+	world_heal(world);
+	return world->failure[0] == '\0';
+}
+
+static const char *unsettled(struct subjects *run)
+{
+	if (!subject_load_idle(run))
+		return "operations never end";
+	if (!checkers_settled(run->world))
+		return "a split or merge never ends";
+	if (!accidents_recovered(run->world) || !checkers_converged(run->world))
+		return "replicas do not become equal";
+	return subject_rows_settled(run) ? NULL : "a subject's job never ends";
+}
+
+static bool settle(struct subjects *run)
+{
+	const char *why = NULL;
+
+	for (unsigned ms = 0; ms < SETTLE_MS; ms += 500) {
+		if (!run_for(run, MS(500)))
+			return false;
+		why = unsettled(run);
+		if (why == NULL)
+			return true;
+	}
+	checkers_describe(run->world);
+	world_fail(run->world, "%s after healing", why);
+	return false;
+}
+
+static void check_history(struct subjects *run)
+{
+	struct history_report report;
+	const enum history_verdict verdict =
+		history_check_search(run->history, run->history_count, SEARCH_STEPS_MAX, &report);
+
+	if (verdict == HISTORY_LINEARIZABLE)
+		return;
+	for (size_t i = 0; i < run->history_count; i++) {
+		const struct history_operation *at = &run->history[i];
+
+		if (at->key == report.key)
+			world_log(run->world,
+				"history %zu: client %u kind %u outcome %u value %" PRIu64 " expected %" PRIu64
+				" seen %" PRId64 " from %" PRIu64 " to %" PRIu64 " us",
+				i, at->client, at->kind, at->outcome, at->value, at->expected, (int64_t)at->seen,
+				at->invoked / 1000, at->returned / 1000);
+	}
+	world_fail(run->world, "key %" PRIu64 " of subject %" PRIu64 " is %s at operation %zu",
+		report.key % SUBJECT_KEYS, report.key / SUBJECT_KEYS,
+		verdict == HISTORY_VIOLATION ? "not linearizable" : "undecided", report.operation);
+}
+
+static void play(struct subjects *run)
+{
+	struct world *world = run->world;
+
+	if (!found(run) || !run_faulty(run) || !settle(run) || !run_for(run, MS(CALM_MS)))
+		return;
+	subject_load_start(run, MS(HEALTHY_MS), false);
+	if (!run_for(run, MS(HEALTHY_MS)) || !settle(run))
+		return;
+	subject_rows_check(run);
+	checkers_homes(world);
+	if (world->failure[0] == '\0')
+		check_history(run);
+	if (world->failure[0] == '\0' && world->stats.acknowledged < OPERATIONS_MIN)
+		world_fail(world, "only %" PRIu64 " operations succeeded: the run does not count",
+			world->stats.acknowledged);
+}
+
+struct world *subjects_run(uint64_t seed, bool verbose, uint64_t trace_group)
+{
+	struct subjects run = { .world = world_new(seed, choose_knobs, verbose),
+		.history = malloc(HISTORY_MAX * sizeof(*run.history)) };
+
+	if (run.history == NULL)
+		abort();
+	run.world->trace_group = trace_group;
+	subject_load_new(&run);
+	subject_logs_new(&run);
+	play(&run);
+	subject_logs_free(&run);
+	subject_load_free(&run);
+	free(run.history);
+	return run.world;
+}

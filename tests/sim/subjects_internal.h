@@ -1,0 +1,84 @@
+/* What the files of the subjects run share. One run at a time. */
+#ifndef DOMICILE_TESTS_SIM_SUBJECTS_INTERNAL_H
+#define DOMICILE_TESTS_SIM_SUBJECTS_INTERNAL_H
+
+#include "policy/subject.h"
+#include "tests/lib/linearizability.h"
+#include "tests/sim/world.h"
+#include "wire/subject.h"
+
+#define SUBJECT_PREFIX "s/"
+/* In every name and value, followed by the subject's number in two digits. */
+#define SUBJECT_CANARY "SUBJ-CANARY-"
+#define MS(count)      ((uint64_t)(count)*1000000)
+
+enum {
+	SUBJECTS = 12,
+	SUBJECT_KEYS = 2, /* Per subject, in the linearizability check. */
+	HOMES = 3,
+	FILLS = 2, /* Transactions that make a subject too large for one batch. */
+	FILL_KEYS = 150,
+	SUBJECT_TEXT_MAX = 64,
+	OBSERVER_CLIENT = 100,
+};
+
+/* What is known of one subject from the logs and from the clients' requests. */
+struct subject_truth {
+	struct hash128 hash;
+	unsigned allowed; /* Bit i: homes[i] was in its directory entry, or the destination of a requested move. */
+	struct subject_marker markers[HOMES]; /* The newest that any replica has applied. */
+	uint64_t marker_versions[HOMES];
+	unsigned erasures, erasures_requested;
+	uint64_t erased_id;
+	uint64_t versions[SUBJECT_KEYS]; /* Of the latest acknowledged write since the last erasure. */
+	struct {
+		bool acknowledged;
+		unsigned erasures; /* When it was sent. */
+	} fills[FILLS];
+};
+
+struct subjects {
+	struct world *world;
+	uint64_t homes[HOMES], directory; /* Policy IDs. */
+	struct subject_truth truth[SUBJECTS];
+	struct history_operation *history;
+	size_t history_count;
+	struct subject_load *load;
+	struct subject_logs *logs;
+};
+
+extern const char *const subject_home_names[HOMES];
+
+/* subjects.c */
+struct bytes subject_key_text(unsigned subject, const char *rest, char text[SUBJECT_TEXT_MAX]);
+/* The subject whose canary comes first in the bytes, or -1. */
+int subject_named_in(struct bytes bytes);
+int subject_home_number(const struct subjects *run, uint64_t policy); /* -1: not a home. */
+struct history_operation *subject_history_add(struct subjects *run, unsigned subject, unsigned key, uint8_t kind);
+/* Fails the run if the bytes name a subject that has never had its home in that policy. */
+void subject_check_bytes(struct subjects *run, uint64_t policy, struct bytes bytes, const char *where);
+
+/* subject_load.c */
+void subject_load_new(struct subjects *run);
+void subject_load_free(struct subjects *run);
+/* Clients work for this long, moving through all subjects. Unless `faulty`, every operation must succeed. */
+void subject_load_start(struct subjects *run, uint64_t for_ns, bool faulty);
+bool subject_load_idle(const struct subjects *run);
+/* Checks a row against the write that stored it, and returns its value's number. */
+uint64_t subject_load_check_row(struct subjects *run, const struct reply_row *row);
+
+/* subject_logs.c */
+void subject_logs_new(struct subjects *run);
+void subject_logs_free(struct subjects *run);
+void subject_logs_observe(struct subjects *run); /* After every event. */
+/* Sends a scan or a watch across subjects to some replica; the answer is checked against the logs. */
+void subject_logs_probe(struct subjects *run);
+void subject_logs_replied(struct subjects *run, const struct message *message);
+
+/* subject_rows.c */
+/* No replica has a job, or a marker that is neither open nor a tombstone. */
+bool subject_rows_settled(struct subjects *run);
+/* Once settled: keys, markers and entries agree, and the keys' values are added to the history. */
+void subject_rows_check(struct subjects *run);
+
+#endif
