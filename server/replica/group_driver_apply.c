@@ -478,6 +478,8 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 	} else if (at->entry.kind == ENTRY_COMMAND && at->entry.size > 0) { /* a witness has no bodies */
 		status = command_apply(driver, apply, at);
 	}
+	if (status != STATUS_OK) /* Its effect is unknown, and a snapshot may replace it. */
+		return status;
 	enum effect effect = effect_of(at, apply->ended);
 	/* Behind a fence its version may be above those with which the key goes on elsewhere: no change can be told by
 	 * it. */

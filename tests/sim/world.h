@@ -113,6 +113,7 @@ struct world_stats {
 	uint64_t events, messages, dropped, faults, operations, acknowledged, refused, unknown, reads_checked;
 	uint64_t crashes, power_cuts, partitions, pauses, moves, transfers, stalls, compactions, rebinds, damages,
 		drains, decommissions, cancels, levellings, removals, ranges, txns, told, gaps;
+	uint64_t subjects_moved, subjects_erased;
 	uint64_t rollbacks, lost_files, clock_steps;
 	uint64_t degraded;	 /* times that a witness stood in for a copy */
 	uint64_t moved, aborted; /* changes of bindings and ranges that took keys along, or tried */
