@@ -152,6 +152,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	assert(!call->done);
 	if (status == STATUS_RESIDENCY_REFUSED && client->own)
 		embed_classify_refusal(call);
+	if (status == STATUS_INVALID && (call->subject || call->home[0] != '\0'))
+		fetch_doubted(client); /* The binding or the home may be new. */
 	run_abandon(&call->run);
 	if (call->parts)
 		parts_stop(call->parts);
@@ -164,8 +166,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	list_remove(&call->link);
 	call->status = public_status(status);
 	set_message(call, status, message);
-	if (status == STATUS_RESIDENCY_REFUSED ||
-		(status == STATUS_INVALID && (call->subject || call->home[0] != '\0')))
+	if (status == STATUS_RESIDENCY_REFUSED)
 		fetch_doubted(client);
 	if (call->watch)
 		watch_call_ended(call, status, call->message);
