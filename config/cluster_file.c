@@ -272,14 +272,14 @@ bool cluster_file_load(const char *path, struct cluster_file *file, struct confi
 {
 	struct yaml yaml;
 
-	return yaml_load(path, &yaml, errors) && read_document(&yaml, file, errors);
+	return yaml_load_large(path, &yaml, errors) && read_document(&yaml, file, errors);
 }
 
 bool cluster_file_parse(const char *source, struct bytes text, struct cluster_file *file, struct config_errors *errors)
 {
 	struct yaml yaml;
 
-	return yaml_parse(source, text, &yaml, errors) && read_document(&yaml, file, errors);
+	return yaml_parse_large(source, text, &yaml, errors) && read_document(&yaml, file, errors);
 }
 
 void cluster_file_free(struct cluster_file *file)

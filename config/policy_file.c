@@ -426,6 +426,17 @@ static bool read_binding(
 	return ok;
 }
 
+static bool refuse_binding_count(struct schema_reader *reader, const struct yaml_node *node, uint32_t count)
+{
+	char reason[64];
+	struct text text;
+	text_init(&text, reason, sizeof(reason));
+	text_add(&text, "the file has ");
+	text_add_u64(&text, count);
+	text_add(&text, " bindings; the limit is 10,000");
+	return schema_fault(reader, node, "use fewer, shorter prefixes", reason);
+}
+
 static bool read_bindings(struct schema_reader *reader, const struct yaml_node *node, struct policy_file *file)
 {
 	if (schema_is_null(node))
@@ -438,8 +449,8 @@ static bool read_bindings(struct schema_reader *reader, const struct yaml_node *
 		count += each;
 		size += entry->key->size * each;
 	}
-	if (node->count > MAP_BINDINGS_MAX || count > MAP_BINDINGS_MAX)
-		return schema_fault(reader, node, "use fewer, shorter prefixes", "more than 10,000 bindings");
+	if (node->count > MAP_BINDINGS_MAX)
+		return refuse_binding_count(reader, node, node->count);
 	bool ok = schema_no_duplicates(reader, node);
 	file->bindings = calloc(count + 1, sizeof(*file->bindings));
 	file->texts = malloc(size + 1);
@@ -449,6 +460,8 @@ static bool read_bindings(struct schema_reader *reader, const struct yaml_node *
 	for (const struct yaml_node *entry = node->first; entry; entry = entry->next)
 		ok = read_binding(reader, entry, &texts, file) && ok;
 	assert(file->binding_count <= count);
+	if (file->binding_count > MAP_BINDINGS_MAX)
+		return refuse_binding_count(reader, node, file->binding_count);
 	return ok && subject_bindings_check_nesting(reader, file);
 }
 
@@ -495,14 +508,14 @@ bool policy_file_load(const char *path, struct policy_file *file, struct config_
 {
 	struct yaml yaml;
 	memset(file, 0, sizeof(*file));
-	return yaml_load(path, &yaml, errors) && read_tree(&yaml, file, errors);
+	return yaml_load_large(path, &yaml, errors) && read_tree(&yaml, file, errors);
 }
 
 bool policy_file_parse(const char *source, struct bytes text, struct policy_file *file, struct config_errors *errors)
 {
 	struct yaml yaml;
 	memset(file, 0, sizeof(*file));
-	return yaml_parse(source, text, &yaml, errors) && read_tree(&yaml, file, errors);
+	return yaml_parse_large(source, text, &yaml, errors) && read_tree(&yaml, file, errors);
 }
 
 void policy_file_free(struct policy_file *file)

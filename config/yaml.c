@@ -437,16 +437,25 @@ static bool check_characters(struct builder *builder, struct bytes text)
 	return true;
 }
 
-bool yaml_parse(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors)
+struct limits {
+	size_t size, nodes;
+	const char *too_large;
+};
+static const struct limits small_limits = { YAML_SIZE_MAX, YAML_NODES_MAX, "the file is larger than 64 KiB" };
+static const struct limits large_limits = { YAML_LARGE_SIZE_MAX, YAML_LARGE_NODES_MAX,
+	"the file is larger than 4 MiB" };
+
+static bool parse_within(const struct limits *limits, const char *source, struct bytes text, struct yaml *yaml,
+	struct config_errors *errors)
 {
 	*yaml = (struct yaml){ .source = source };
 	struct builder builder = { .yaml = yaml, .errors = errors, .here = { .line = 1, .column = 1 } };
-	if (text.size > YAML_SIZE_MAX)
-		return refuse(&builder, "the file is larger than 64 KiB", "split it");
+	if (text.size > limits->size)
+		return refuse(&builder, limits->too_large, "split it");
 	if (!check_characters(&builder, text))
 		return false;
 	bool may_merge = text.size > 0 && memchr(text.data, '<', text.size);
-	builder.node_max = !may_merge && text.size + 2 < YAML_NODES_MAX ? text.size + 2 : YAML_NODES_MAX;
+	builder.node_max = !may_merge && text.size + 2 < limits->nodes ? text.size + 2 : limits->nodes;
 	builder.text_max = 2 * text.size + builder.node_max; /* an escape of two bytes makes three at most */
 	yaml->nodes = calloc(builder.node_max, sizeof(*yaml->nodes));
 	yaml->texts = malloc(builder.text_max);
@@ -463,24 +472,44 @@ bool yaml_parse(const char *source, struct bytes text, struct yaml *yaml, struct
 	return ok;
 }
 
-bool yaml_load(const char *path, struct yaml *yaml, struct config_errors *errors)
+static bool load_within(const struct limits *limits, const char *path, struct yaml *yaml, struct config_errors *errors)
 {
 	*yaml = (struct yaml){ .source = path };
 	bool standard_input = strcmp(path, "-") == 0;
 	FILE *file = standard_input ? stdin : fopen(path, "rbe");
-	char *data = file ? malloc(YAML_SIZE_MAX + 1) : NULL;
-	size_t size = data ? fread(data, 1, YAML_SIZE_MAX + 1, file) : 0;
+	char *data = file ? malloc(limits->size + 1) : NULL;
+	size_t size = data ? fread(data, 1, limits->size + 1, file) : 0;
 	bool ok = data && !ferror(file);
 	int error = errno;
 	if (file && !standard_input)
 		fclose(file);
 	if (ok)
-		ok = yaml_parse(path, bytes_of(data, size), yaml, errors);
+		ok = parse_within(limits, path, bytes_of(data, size), yaml, errors);
 	else
 		yaml_fault(errors, path, NULL, "check the path and its permissions",
 			"cannot read the file: ", strerror(error), NULL);
 	free(data);
 	return ok;
+}
+
+bool yaml_parse(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors)
+{
+	return parse_within(&small_limits, source, text, yaml, errors);
+}
+
+bool yaml_load(const char *path, struct yaml *yaml, struct config_errors *errors)
+{
+	return load_within(&small_limits, path, yaml, errors);
+}
+
+bool yaml_parse_large(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors)
+{
+	return parse_within(&large_limits, source, text, yaml, errors);
+}
+
+bool yaml_load_large(const char *path, struct yaml *yaml, struct config_errors *errors)
+{
+	return load_within(&large_limits, path, yaml, errors);
 }
 
 void yaml_free(struct yaml *yaml)

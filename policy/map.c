@@ -501,6 +501,11 @@ const struct map_binding *map_binding_of(const struct cluster_map *map, struct b
 	return closest(map, key, BINDING_IN_FORCE);
 }
 
+const struct map_binding *map_binding_enclosing(const struct cluster_map *map, struct bytes bytes)
+{
+	return closest_prefix(map, bytes, true);
+}
+
 const struct map_binding *map_binding_pending_of(const struct cluster_map *map, struct bytes key)
 {
 	const struct map_binding *binding = closest(map, key, BINDING_PENDING);

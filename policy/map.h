@@ -247,6 +247,7 @@ struct map_operation {
 	uint64_t shard_from, shard_to;
 	uint64_t hash_first, hash_last; /* that go */
 	/* BINDING: */
+	uint32_t batch_size; /* Level 2: number of bindings that change together under `prefix`; 0 if not a batch. */
 	uint8_t source_count, target_count;
 	uint64_t sources[OPERATION_POLICIES_MAX]; /* policies whose shards are fenced */
 	uint64_t targets[OPERATION_POLICIES_MAX]; /* policies to which keys may go; from COPY or SEAL on */
@@ -364,6 +365,9 @@ const struct map_shard *map_shards_of(const struct cluster_map *map, uint64_t po
 const struct map_replica *map_replica_on(const struct map_replica replicas[], unsigned count, uint64_t node);
 /* The order of bindings[]: exact ones first, by hash; then prefixes, the longest first, equally long ones by bytes. */
 int map_binding_compare(const struct map_binding *a, const struct map_binding *b);
+void map_sort_bindings(struct cluster_map *map);
+/* The binding of the longest prefix of `bytes`, whether active or pending; NULL if there is none. */
+const struct map_binding *map_binding_enclosing(const struct cluster_map *map, struct bytes bytes);
 /* Longest match among the bindings in force: an exact one, else the longest prefix. NULL: no binding covers the key,
  * which is refused. What is in force says map_binding_in_force. A subject binding overrides exact ones. */
 const struct map_binding *map_binding_of(const struct cluster_map *map, struct bytes key);
@@ -438,7 +442,7 @@ bool map_lives_in(const struct cluster_map *map, const struct map_shard *shard, 
 /* The key could be bound by both: one prefix begins with the other. An exact key may have any prefix. */
 bool map_operation_overlaps(
 	const struct map_operation *operation, bool exact, struct hash128 hash, struct bytes prefix);
-/* ... and of the two `inner` is the closer one. */
+/* ... and of the two `inner` is the closer one, or the earlier of two batches. */
 bool map_operation_inside(const struct map_operation *inner, const struct map_operation *outer);
 /* In this shard a key with the prefix (any, if empty) may be on its way, or have a row though it lives in another; also
  * when that is over, for states that may be old. */

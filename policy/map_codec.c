@@ -480,6 +480,7 @@ static void operation_encode(
 	if (operation_moves_keys(operation->kind) && map_feature(map, FEATURE_ONLINE_MOVES)) {
 		pack_u8(packer, operation->stage);
 		pack_u64(packer, operation->copy_epoch);
+		pack_u32(packer, operation->batch_size);
 	}
 }
 
@@ -504,6 +505,7 @@ static void operation_decode(struct unpacker *unpacker, struct map_operation *op
 	if (operation_moves_keys(operation->kind) && map_feature(operation->map, FEATURE_ONLINE_MOVES)) {
 		operation->stage = unpack_bounded(unpacker, STAGE_OFFLINE, STAGE_RESET);
 		operation->copy_epoch = unpack_u64(unpacker);
+		operation->batch_size = unpack_u32(unpacker);
 	}
 }
 

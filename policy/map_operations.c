@@ -170,6 +170,8 @@ bool map_operation_overlaps(const struct map_operation *operation, bool exact, s
 bool map_operation_inside(const struct map_operation *inner, const struct map_operation *outer)
 {
 	struct bytes prefix = bytes_of(inner->prefix, inner->prefix_size);
+	if (inner->batch_size > 0 && outer->batch_size > 0)
+		return inner->id < outer->id && map_operation_overlaps(outer, inner->exact, inner->hash, prefix);
 	if (outer->exact || !map_operation_overlaps(outer, inner->exact, inner->hash, prefix))
 		return false;
 	return inner->exact || inner->prefix_size > outer->prefix_size;

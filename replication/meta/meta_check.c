@@ -314,7 +314,9 @@ static void check_operations(const struct cluster_map *map)
 		if (operation_of_range(operation->kind))
 			check_range(map, operation);
 		else if (operation->kind == OPERATION_BINDING)
-			assert(served == (operation->phase < PHASE_PURGE));
+			assert(served == (operation->phase >= PHASE_PURGE    ? 0
+						 : operation->batch_size > 0 ? operation->batch_size
+									     : 1));
 		else
 			assert(served == operation->steps - operation->steps_done);
 	}
@@ -591,6 +593,8 @@ static void mix_operation(struct digest *digest, const struct map_operation *ope
 	mix_u64(digest, operation->phase_epoch);
 	mix_u64(digest, operation->stage);
 	mix_u64(digest, operation->copy_epoch);
+	if (operation->batch_size > 0)
+		mix_u64(digest, operation->batch_size);
 	mix_u64(digest, operation->keys);
 	mix_u64(digest, operation->version);
 	mix_u64(digest, operation->shard_from);

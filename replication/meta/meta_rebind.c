@@ -109,6 +109,16 @@ static void describe_binding(struct text *text, const struct map_operation *oper
 		.exact = operation->exact, .hash = operation->hash, .prefix_size = operation->prefix_size
 	};
 	memcpy(binding.prefix, operation->prefix, operation->prefix_size);
+	if (operation->batch_size > 1) {
+		char prefix[80];
+		text_escape(prefix, sizeof(prefix), bytes_of(operation->prefix, operation->prefix_size));
+		text_add(text, "a batch of ");
+		text_add_u64(text, operation->batch_size);
+		text_add(text, " bindings under \"");
+		text_add(text, prefix);
+		text_add(text, "\"");
+		return;
+	}
 	meta_binding_describe(text, &binding);
 }
 

@@ -14,6 +14,7 @@
 
 #include "base/text.h"
 #include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_batch.h"
 #include "replication/meta/meta_subjects.h"
 
 #define MARK ((uint64_t)1 << 63) /* above every id */
@@ -24,6 +25,12 @@ struct trial {
 	const struct change *change;
 	struct meta_result *result;
 	struct site sites[MAP_REGIONS_MAX];
+	uint32_t added; /* New bindings. They lie behind the map's sorted ones until merge_added(). */
+	/* Policies that prefixes are bound to, or are moving to. Any more would be too many to fence anyway. */
+	unsigned prefix_policy_count;
+	uint64_t prefix_policies[FENCED_POLICIES_MAX + 2];
+	bool batched; /* The moving bindings share the operations in `batches`. */
+	struct batches *batches;
 };
 
 /* --- the map as it would be ---------------------------------------------------------------------------- */
@@ -288,23 +295,11 @@ void meta_binding_remove(struct cluster_map *map, uint32_t at)
 	memset(&map->bindings[map->binding_count], 0, sizeof(*map->bindings));
 }
 
-static void binding_insert(struct cluster_map *map, uint32_t at, const struct map_binding *binding)
-{
-	assert(map->binding_count < map->binding_max);
-	assert(at <= map->binding_count);
-	memmove(&map->bindings[at + 1], &map->bindings[at], (map->binding_count - at) * sizeof(*map->bindings));
-	map->bindings[at] = *binding;
-	map->binding_count++;
-}
-
 struct map_binding *meta_binding_around(const struct cluster_map *map, struct bytes prefix)
 {
-	for (size_t size = prefix.size; size-- > 0;) {
-		const struct map_binding *binding = map_binding_by_prefix(map, bytes_of(prefix.data, size));
-		if (binding)
-			return &map->bindings[binding - map->bindings];
-	}
-	return NULL;
+	const struct map_binding *binding =
+		prefix.size == 0 ? NULL : map_binding_enclosing(map, bytes_of(prefix.data, prefix.size - 1));
+	return binding ? &map->bindings[binding - map->bindings] : NULL;
 }
 
 /* That covers the prefix before the change; not one that the change brings. */
@@ -386,7 +381,7 @@ static bool judge_existing(
 	return true;
 }
 
-static bool mark_binding(const struct trial *trial, uint32_t at)
+static bool mark_binding(struct trial *trial, uint32_t at)
 {
 	struct cluster_map *map = trial->map;
 	const struct change_binding *from = &trial->change->bindings[at];
@@ -422,15 +417,38 @@ static bool mark_binding(const struct trial *trial, uint32_t at)
 	if (unset)
 		return meta_refuse(trial->result, STATUS_NOT_FOUND, from->line,
 			TEXTS("there is no ", name_of(&binding).text), TEXTS("see `domctl binding list`"));
-	if (map->binding_count == map->binding_max)
-		return meta_refuse(trial->result, STATUS_INVALID, from->line,
-			TEXTS("the cluster has ", meta_number(map->binding_count).text,
-				" bindings, which is the limit"),
-			TEXTS("use fewer, shorter prefixes"));
 	const struct map_binding *cover = from->exact ? NULL : cover_now(map, prefix_of(&binding));
 	if (cover && cover->pending_operation != 0 && !is_marked(cover))
 		return refuse_pending(trial, cover, from->line);
-	binding_insert(map, position, &binding);
+	if (trial->added < map->binding_max - map->binding_count)
+		map->bindings[map->binding_count + trial->added] = binding;
+	trial->added++;
+	return true;
+}
+
+/* One sort instead of an insertion each, which would take seconds for a large file. Also runs after a refusal
+ * (`good` is false), so that unmark() finds the new bindings. */
+static bool merge_added(struct trial *trial, bool good)
+{
+	struct cluster_map *map = trial->map;
+	const uint32_t before = map->binding_count;
+	const uint64_t total = (uint64_t)before + trial->added;
+	map->binding_count = total < map->binding_max ? (uint32_t)total : map->binding_max;
+	if (!good || trial->added == 0)
+		return good;
+	if (total > map->binding_max)
+		return meta_refuse(trial->result, STATUS_INVALID, 0,
+			TEXTS("there would be ", meta_number(total).text, " bindings (", meta_number(before).text,
+				" existing), which exceeds the limit of ", meta_number(map->binding_max).text),
+			TEXTS("use fewer, shorter prefixes, or remove unused ones with `domctl binding unset`"));
+	map_sort_bindings(map);
+	for (uint32_t i = 1; i < map->binding_count; i++) {
+		const struct map_binding *a = &map->bindings[i - 1], *b = &map->bindings[i];
+		if (map_binding_compare(a, b) == 0)
+			return meta_refuse(trial->result, STATUS_INVALID,
+				mark_of(trial, a->pending_operation > b->pending_operation ? a : b)->line,
+				TEXTS(name_of(a).text, " is set twice"), TEXTS("keep one of them"));
+	}
 	return true;
 }
 
@@ -557,21 +575,34 @@ static void fence(struct fenced *fenced, uint64_t policy)
 		fenced->policies[fenced->count++] = policy;
 }
 
-/* Nobody but its owner knows which prefix is around an exact key, so it may live under any. */
-static void fence_all_prefixes(const struct cluster_map *map, uint64_t target, struct fenced *fenced)
+static void add_prefix_policy(struct trial *trial, uint64_t policy)
 {
+	for (unsigned i = 0; i < trial->prefix_policy_count; i++)
+		if (trial->prefix_policies[i] == policy)
+			return;
+	if (policy != 0 && trial->prefix_policy_count < FENCED_POLICIES_MAX + 2)
+		trial->prefix_policies[trial->prefix_policy_count++] = policy;
+}
+
+static void find_prefix_policies(struct trial *trial)
+{
+	const struct cluster_map *map = trial->map;
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
 		if (binding->exact || binding->policy == 0)
 			continue;
-		if (binding->policy != target)
-			fence(fenced, binding->policy);
-		const struct map_operation *operation =
-			is_marked(binding) ? NULL : map_operation_find(map, binding->pending_operation);
-		uint64_t comes = operation ? operation->binding_policy : 0;
-		if (comes != 0 && comes != target)
-			fence(fenced, comes);
+		add_prefix_policy(trial, binding->policy);
+		if (binding->pending_operation != 0 && !is_marked(binding))
+			add_prefix_policy(trial, map_operation_find(map, binding->pending_operation)->binding_policy);
 	}
+}
+
+/* Nobody but its owner knows which prefix is around an exact key, so it may live under any. */
+static void fence_all_prefixes(const struct trial *trial, uint64_t target, struct fenced *fenced)
+{
+	for (unsigned i = 0; i < trial->prefix_policy_count; i++)
+		if (trial->prefix_policies[i] != target)
+			fence(fenced, trial->prefix_policies[i]);
 }
 
 /* The policies whose shards may hold keys that the marked binding takes elsewhere. Called for one after the other in
@@ -592,17 +623,32 @@ static struct fenced fenced_by(const struct trial *trial, const struct map_bindi
 		if (!stays)
 			fence(&fenced, binding->policy);
 	} else if (binding->exact) {
-		fence_all_prefixes(trial->map, target, &fenced);
+		fence_all_prefixes(trial, target, &fenced);
 	} else if (cover && cover->policy != target) {
 		fence(&fenced, cover->policy);
 	}
 	return fenced;
 }
 
-static bool judge_room(const struct trial *trial, uint32_t moving)
+/* Those around the binding must still be marked. */
+static struct batch_key batch_key_of(
+	const struct trial *trial, const struct map_binding *binding, const struct fenced *fenced)
+{
+	struct batch_key key = { .depth = binding->exact ? BATCH_DEPTH_EXACT : 0,
+		.target = policy_then_by_name(trial, mark_of(trial, binding)->policy),
+		.source_count = fenced->count };
+	memcpy(key.sources, fenced->policies, sizeof(key.sources));
+	for (const struct map_binding *outer = meta_binding_around(trial->map, prefix_of(binding)); outer;
+		outer = meta_binding_around(trial->map, prefix_of(outer)))
+		key.depth += is_marked(outer);
+	return key;
+}
+
+static bool judge_room(struct trial *trial, uint32_t moving)
 {
 	const struct cluster_map *map = trial->map;
-	uint32_t needed = moving;
+	const bool may_batch = map_feature(map, FEATURE_BINDING_BATCHES) && trial->change->kind == CHANGE_APPLY;
+	uint32_t needed = 0;
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		if (!is_marked(&map->bindings[i]))
 			continue;
@@ -612,13 +658,26 @@ static bool judge_room(const struct trial *trial, uint32_t moving)
 				TEXTS("an exact key cannot be rebound while prefixes are bound to more than 8 policies "
 				      "that could hold it"),
 				TEXTS("bind a prefix instead"));
+		if (map->bindings[i].subject != SUBJECT_NONE) {
+			moving += fenced.count > 0;
+			continue;
+		}
 		needed += fenced.count > 0;
+		if (may_batch && fenced.count > 0) {
+			const struct batch_key key = batch_key_of(trial, &map->bindings[i], &fenced);
+			batches_add(trial->batches, &key, &map->bindings[i]);
+		}
 	}
+	trial->batched = may_batch && needed > BATCH_THRESHOLD && batches_may_begin(trial->batches, map);
+	needed = moving + (trial->batched ? trial->batches->count : needed);
 	if (needed > meta_operations_free(map))
 		return meta_refuse(trial->result, STATUS_CONFLICT, 0,
 			TEXTS("the change would start ", meta_number(needed).text,
 				" operations, and there is room for ", meta_number(meta_operations_free(map)).text),
-			TEXTS("wait for running operations to finish, or change fewer bindings at a time"));
+			TEXTS("wait for running operations to finish, or change fewer bindings at a time",
+				map_feature(map, FEATURE_BINDING_BATCHES)
+					? ""
+					: "; larger changes need `domctl cluster upgrade finalize`"));
 	return true;
 }
 
@@ -798,9 +857,27 @@ static void commit_subject_binding(struct trial *trial, struct map_binding *bind
 	struct map_operation *operation =
 		meta_operation_begin(map, OPERATION_BINDING, unset ? 0 : fenced->policies[0], 0, trial->change->now_us);
 	binding->pending_operation = operation->id;
+	operation->batch_size = trial->batched; /* A batch of one takes its turn among the others. */
 	meta_rebind_begin(map, operation, binding, fenced->policies, fenced->count);
 	if (trial->result->id == 0)
 		trial->result->id = operation->id;
+}
+
+/* Returns the id of the operation that moves the binding's keys. `target` is NULL if the binding is removed. */
+static uint64_t operation_for(const struct trial *trial, const struct map_binding *binding, const struct fenced *fenced,
+	const struct policy *target)
+{
+	struct cluster_map *map = trial->map;
+	if (trial->batched) {
+		const struct batch_key key = batch_key_of(trial, binding, fenced);
+		return batches_operation(trial->batches, &key);
+	}
+	struct map_operation *operation = meta_operation_begin(map, OPERATION_BINDING,
+		fenced->count == 1 ? fenced->policies[0] : 0, target ? target->id : 0, trial->change->now_us);
+	meta_rebind_begin(map, operation, binding, fenced->policies, fenced->count);
+	if (!map_feature(map, FEATURE_ONLINE_MOVES))
+		operation_describe(operation, binding, target ? target->name : NULL);
+	return operation->id;
 }
 
 static void commit_binding(struct trial *trial, struct map_binding *binding, const struct fenced *fenced)
@@ -819,21 +896,33 @@ static void commit_binding(struct trial *trial, struct map_binding *binding, con
 		binding->pending_operation = 0;
 		return;
 	}
-	struct map_operation *operation = meta_operation_begin(map, OPERATION_BINDING,
-		fenced->count == 1 ? fenced->policies[0] : 0, unset ? 0 : target->id, trial->change->now_us);
-	meta_rebind_begin(map, operation, binding, fenced->policies, fenced->count);
-	if (!map_feature(map, FEATURE_ONLINE_MOVES))
-		operation_describe(operation, binding, unset ? NULL : target->name);
-	binding->pending_operation = operation->id;
+	binding->pending_operation = operation_for(trial, binding, fenced, target);
 	if (binding->policy == 0)
 		binding->policy = target->id;
 	if (trial->result->id == 0)
-		trial->result->id = operation->id;
+		trial->result->id = binding->pending_operation;
+}
+
+/* Innermost first: a subject binding may contain exact keys, but no other prefix. */
+static void begin_batches(struct trial *trial)
+{
+	struct cluster_map *map = trial->map;
+	batches_begin(trial->batches, BATCH_DEPTH_EXACT, map, trial->change->now_us);
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		if (!is_marked(&map->bindings[i]) || map->bindings[i].subject == SUBJECT_NONE)
+			continue;
+		const struct fenced fenced = fenced_by(trial, &map->bindings[i]);
+		commit_subject_binding(trial, &map->bindings[i], &fenced);
+	}
+	for (unsigned depth = BATCH_DEPTH_EXACT; depth-- > 0;)
+		batches_begin(trial->batches, depth, map, trial->change->now_us);
 }
 
 /* From the longest prefix to the shortest: what a binding takes keys from is around it, hence still marked. */
 static void commit_bindings(struct trial *trial)
 {
+	if (trial->batched)
+		begin_batches(trial);
 	for (uint32_t i = 0; i < trial->map->binding_count; i++) {
 		struct map_binding *binding = &trial->map->bindings[i];
 		if (!is_marked(binding))
@@ -918,7 +1007,8 @@ static bool judge_counts(const struct change *change, struct meta_result *result
 
 static bool apply_rules(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
-	struct trial trial = { .map = map, .change = change, .result = result };
+	struct batches batches = { 0 };
+	struct trial trial = { .map = map, .change = change, .result = result, .batches = &batches };
 	uint32_t moving = 0;
 	if (!judge_counts(change, result) || !judge_policies(&trial, &moving))
 		return false;
@@ -927,6 +1017,8 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	bool good = true;
 	for (uint32_t i = 0; good && i < change->binding_count; i++)
 		good = mark_binding(&trial, i);
+	good = merge_added(&trial, good);
+	find_prefix_policies(&trial);
 	good = good && judge_moves(&trial) && judge_ranges(&trial) && judge_tighten(&trial) &&
 	       judge_room(&trial, moving);
 	if (!good || change->dry_run) {
@@ -954,18 +1046,24 @@ bool meta_apply_rules(struct cluster_map *map, const struct change *change, stru
 
 void meta_binding_settle(struct cluster_map *map, const struct map_operation *operation, bool failed)
 {
+	uint32_t kept = 0, settled = 0;
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		struct map_binding *binding = &map->bindings[i];
-		if (binding->pending_operation != operation->id)
-			continue;
-		bool old = operation->policy == binding->policy;
-		bool stays = old ? failed || operation->binding_policy != 0 : !failed;
-		binding->pending_operation = 0;
-		if (!stays)
-			meta_binding_remove(map, i);
-		else if (old && !failed)
-			binding->policy = operation->binding_policy;
-		return;
+		if (binding->pending_operation == operation->id) {
+			bool old = operation->policy == binding->policy;
+			bool stays = old ? failed || operation->binding_policy != 0 : !failed;
+			binding->pending_operation = 0;
+			settled++;
+			if (!stays)
+				continue;
+			if (old && !failed)
+				binding->policy = operation->binding_policy;
+		}
+		if (kept != i)
+			map->bindings[kept] = *binding;
+		kept++;
 	}
-	assert(false); /* a running operation has its binding */
+	memset(&map->bindings[kept], 0, (map->binding_count - kept) * sizeof(*map->bindings));
+	map->binding_count = kept;
+	assert(settled > 0); /* a running operation has its binding */
 }

@@ -58,7 +58,7 @@ struct load {
 };
 
 static const struct map_limits limits = {
-	.regions = 8, .nodes = 64, .policies = 8, .bindings = 32, .shards = 256, .operations = 256
+	.regions = 8, .nodes = 64, .policies = 8, .bindings = 128, .shards = 256, .operations = 256
 };
 
 static void carry_out(struct world *world, struct sim_client *client, struct sim_operation *operation,

@@ -16,6 +16,7 @@ extern const struct stories stories_moves;
 extern const struct stories stories_leads;
 extern const struct stories stories_drains;
 extern const struct stories stories_bindings;
+extern const struct stories stories_batches;
 extern const struct stories stories_ranges;
 extern const struct stories stories_split;
 extern const struct stories stories_erasure;

@@ -51,7 +51,7 @@ struct watchers {
 };
 
 static const struct map_limits limits = {
-	.regions = 8, .nodes = 64, .policies = 8, .bindings = 32, .shards = 256, .operations = 256
+	.regions = 8, .nodes = 64, .policies = 8, .bindings = 128, .shards = 256, .operations = 256
 };
 
 static void gap(struct world *world, struct watcher *watcher)

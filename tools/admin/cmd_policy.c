@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/text.h"
 #include "config/policy_file.h"
 #include "tools/admin/rule_checks.h"
@@ -16,6 +17,8 @@
 #include "client/view/judge.h"
 #include "policy/subject_binding.h"
 #include "tools/admin/subject_rules.h"
+
+enum { WAIT_DEFAULT_MS = 60000 };
 
 /* --- files ------------------------------------------------------------------------------------------ */
 
@@ -436,22 +439,66 @@ int policies_running(const struct session *session, uint64_t ids[MAP_OPERATIONS_
 	return count;
 }
 
-/* Operations that this change started: those not there before it. */
-static int started(
-	struct session *session, uint64_t id_before, json_t *list, uint64_t ids[MAP_OPERATIONS_MAX], size_t *count)
+/* The id of the operation that is still changing this binding of the file, or 0. */
+static uint64_t pending_operation(const struct cluster_map *map, const struct binding_text *text)
 {
+	const struct bytes bytes = bytes_of(text->bytes, text->size);
+	const struct map_binding *binding = text->exact ? map_binding_by_hash(map, hash_keyed(bytes, map->hash_secret))
+							: map_binding_by_prefix(map, bytes);
+
+	return binding == NULL ? 0 : binding->pending_operation;
+}
+
+/* Operations that this change started, and those that an interrupted run of the same file left running. */
+static int started(struct session *session, const struct policy_file *file, uint64_t id_before, json_t *list,
+	uint64_t ids[MAP_OPERATIONS_MAX], size_t *count)
+{
+	bool resumed[MAP_OPERATIONS_MAX] = { false };
 	int code = session_refresh(session);
+	const struct cluster_map *map = session->map;
 
+	for (uint32_t i = 0; code == EXIT_OK && !session->invocation->dry_run && i < file->binding_count; i++) {
+		const struct map_operation *operation =
+			map_operation_find(map, pending_operation(map, &file->bindings[i]));
+
+		if (operation != NULL)
+			resumed[operation - map->operations] = true;
+	}
 	*count = 0;
-	for (uint32_t i = 0; i < session->map->operation_count && code == EXIT_OK; i++) {
-		const struct map_operation *operation = &session->map->operations[i];
+	for (uint32_t i = 0; i < map->operation_count && code == EXIT_OK; i++) {
+		const struct map_operation *operation = &map->operations[i];
 
-		if (operation->id < id_before)
+		if (operation->id < id_before && !resumed[i])
 			continue;
 		ids[(*count)++] = operation->id;
 		json_array_append_new(list, json_id(operation->id));
 	}
 	return code;
+}
+
+/* Batches may run one after another, so without --timeout each operation gets the default time. */
+static int wait_with_progress(
+	struct session *session, const struct policy_file *file, const uint64_t ids[], size_t count)
+{
+	const struct invocation *invocation = session->invocation;
+	const uint64_t end_ms = clock_boot_ns() / 1000000 + invocation->timeout_ms;
+	uint32_t shown = UINT32_MAX;
+
+	for (size_t i = 0; i < count; i++) {
+		const uint64_t now_ms = clock_boot_ns() / 1000000, left_ms = end_ms > now_ms ? end_ms - now_ms : 0;
+		int code = session_wait_operations(
+			session, &ids[i], 1, flag_given(invocation, "timeout") ? (uint32_t)left_ms : WAIT_DEFAULT_MS);
+		uint32_t done = 0;
+
+		if (code != EXIT_OK)
+			return code;
+		for (uint32_t j = 0; j < file->binding_count; j++)
+			done += pending_operation(session->map, &file->bindings[j]) == 0;
+		if (done != shown && !invocation->quiet && invocation->output == OUTPUT_TABLE)
+			fprintf(stderr, "%u of %u bindings done\n", done, file->binding_count);
+		shown = done;
+	}
+	return EXIT_OK;
 }
 
 static int report_apply(
@@ -461,7 +508,7 @@ static int report_apply(
 	json_t *items = json_array(), *item = json_object(), *operations = json_array();
 	uint64_t ids[MAP_OPERATIONS_MAX];
 	size_t count;
-	int code = started(session, id_before, operations, ids, &count);
+	int code = started(session, file, id_before, operations, ids, &count);
 
 	set(item, "what", json_string("policy apply"));
 	set(item, "dry_run", json_boolean(invocation->dry_run));
@@ -483,8 +530,10 @@ static int report_apply(
 	if (code != EXIT_OK || count == 0 || flag_given(invocation, "detach") ||
 		!(flag_given(invocation, "wait") || on_terminal(stdout)))
 		return code;
+	if (map_operation_find(session->map, ids[count - 1])->batch_size > 0)
+		return wait_with_progress(session, file, ids, count);
 	return session_wait_operations(
-		session, ids, count, flag_given(invocation, "timeout") ? invocation->timeout_ms : 60000);
+		session, ids, count, flag_given(invocation, "timeout") ? invocation->timeout_ms : WAIT_DEFAULT_MS);
 }
 
 int run_policy_apply(const struct invocation *invocation)

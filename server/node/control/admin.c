@@ -24,7 +24,7 @@
 #include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
 
-enum { ADMIN_POLICIES_MAX = 256, ADMIN_BINDINGS_MAX = 2048 };
+enum { POLICY_BYTES_MIN = 32, BINDING_BYTES_MIN = 8 }; /* Lower bounds of their encoded sizes. */
 
 static void refuse(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *reason)
 {
@@ -77,15 +77,19 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 /* A decoded change needs room for its policies and bindings: big, rare, and freed at once. */
 enum status admin_change_decode(struct bytes body, struct change *change, void **memory)
 {
-	struct change_scratch scratch = { .policy_max = ADMIN_POLICIES_MAX, .binding_max = ADMIN_BINDINGS_MAX };
+	const size_t policies = body.size / POLICY_BYTES_MIN + 1, bindings = body.size / BINDING_BYTES_MIN + 1;
+	struct change_scratch scratch = {
+		.policy_max = policies < MAP_POLICIES_MAX ? (uint32_t)policies : MAP_POLICIES_MAX,
+		.binding_max = bindings < MAP_BINDINGS_MAX ? (uint32_t)bindings : MAP_BINDINGS_MAX,
+	};
 	enum status status;
 
 	*memory = calloc(
-		1, ADMIN_POLICIES_MAX * sizeof(struct policy) + ADMIN_BINDINGS_MAX * sizeof(struct change_binding));
+		1, scratch.policy_max * sizeof(struct policy) + scratch.binding_max * sizeof(struct change_binding));
 	if (*memory == NULL)
 		return STATUS_NO_MEMORY;
 	scratch.policies = *memory;
-	scratch.bindings = (struct change_binding *)(void *)(scratch.policies + ADMIN_POLICIES_MAX);
+	scratch.bindings = (struct change_binding *)(void *)(scratch.policies + scratch.policy_max);
 	status = change_decode(body, &scratch, change);
 	if (status != STATUS_OK) {
 		free(*memory);

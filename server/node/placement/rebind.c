@@ -67,9 +67,10 @@ struct gathered {
 /* What is around an exact key only its owner knows: here meta's rule, that a binding tightens, is kept. */
 static bool loosens(const struct cluster_map *map, const struct map_operation *operation, struct bytes key)
 {
+	const struct map_binding *binding = operation->batch_size > 0 ? map_binding_pending_of(map, key) : NULL;
 	struct flaw flaw;
 
-	if (!operation->exact || operation->binding_policy == 0)
+	if (!(binding != NULL ? binding->exact : operation->exact) || operation->binding_policy == 0)
 		return false;
 	for (size_t size = key.size + 1; size-- > 0;) {
 		const struct map_binding *around = map_binding_by_prefix(map, bytes_of(key.data, size));
