@@ -38,7 +38,7 @@ struct call {
 	bool busy, fetching, must_succeed, has_ticket;
 	enum action action;
 	unsigned subject, key, erasures; /* `erasures`: of the subject when the call began. */
-	uint64_t version_floor;
+	uint64_t version_floor, open_id; /* Of the subject when the call began. */
 	struct lane_ticket ticket;
 	struct history_operation *records[SUBJECT_KEYS]; /* By key; NULL if the call does not touch it. */
 	uint64_t generation, timer_ns;
@@ -181,6 +181,8 @@ static void finish(struct call *call, const struct operation_action *action, con
 		read_succeeded(call, reply);
 	else if (status == STATUS_OK && action->answered && call->action <= FILL)
 		write_succeeded(call, reply->version);
+	else if (status == STATUS_OK && call->action == ERASE && call->open_id != 0)
+		run->truth[call->subject].condemned_id = call->open_id;
 	if (!answered && (call->must_succeed || status == STATUS_INVALID || status == STATUS_RESIDENCY_REFUSED))
 		world_fail(world, "%s of subject %u failed%s: %s: %s", action_names[call->action], call->subject,
 			call->must_succeed ? " after healing" : "", status_name(status), call->machine.text);
@@ -474,6 +476,10 @@ static void describe_task(struct call *call, struct operation_spec *spec)
 	} else if (call->action != SET) {
 		spec->home = NULL;
 	}
+	call->open_id = 0;
+	for (unsigned home = 0; home < HOMES; home++)
+		if (truth->markers[home].state == SUBJECT_OPEN)
+			call->open_id = truth->markers[home].id;
 	truth->erasures_requested += call->action == ERASE;
 }
 

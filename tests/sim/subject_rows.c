@@ -121,6 +121,8 @@ static const char *disagreement(
 
 	if (subject->homes_with_keys & ~(open ? 1U << subject_home_number(run, subject->open_policy) : 0))
 		return "has keys outside its home, or after its erasure";
+	if (open && subject->open.id == truth->condemned_id)
+		return "has survived an acknowledged erasure";
 	if (open && (subject->entry.home != subject->open_policy || subject->entry.id != subject->open.id))
 		return "is open in a home that its directory entry does not name";
 	if (!open && subject->entry.home != 0 && (subject->entry.pinned || subject->entry.id == truth->erased_id))

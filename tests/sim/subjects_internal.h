@@ -30,6 +30,7 @@ struct subject_truth {
 	uint64_t marker_versions[HOMES];
 	unsigned erasures, erasures_requested;
 	uint64_t erased_id;
+	uint64_t condemned_id;		 /* It was open before an erasure that was acknowledged. */
 	uint64_t versions[SUBJECT_KEYS]; /* Of the latest acknowledged write since the last erasure. */
 	struct {
 		bool acknowledged;

@@ -156,7 +156,8 @@ void subject_write_confirmed(struct node *node, struct hosted *hosted, uint64_t 
 
 /* --- jobs --------------------------------------------------------------------------------------------------- */
 
-/* A transaction that expects no job and writes this one. A move to the present home writes nothing. */
+/* A move expects no other job, and writes nothing if it leads to the present home. An erasure replaces any job, so
+ * that a move to a home that is down cannot delay it. */
 static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
 	const struct subject *subject, const struct command *command)
 {
@@ -169,7 +170,8 @@ static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, 
 	struct packer packer;
 
 	pack_init(&packer, parts, sizeof(parts));
-	txn_part_pack(&part, &packer);
+	if (job.kind == SUBJECT_JOB_MOVE)
+		txn_part_pack(&part, &packer);
 	part.kind = TXN_PUT;
 	part.value = subject_job_encode(&job, value);
 	if (job.destination != hosted->policy)
