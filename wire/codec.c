@@ -206,10 +206,11 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 	limited_encode(packer, ask->key, KEY_SIZE_MAX);
 	limited_encode(packer, ask->after, KEY_SIZE_MAX);
 	limited_encode(packer, ask->value, value_size_max(ask));
-	if (trace_is_recorded(&ask->trace)) {
+	if (trace_is_recorded(&ask->trace) ||
+		ask->subject.id != 0) { /* A subject follows a trace, which may be all zero. */
 		pack_u64(packer, ask->trace.id[0]);
 		pack_u64(packer, ask->trace.id[1]);
-		pack_u64(packer, ask->trace.span);
+		pack_u64(packer, trace_is_recorded(&ask->trace) ? ask->trace.span : 0);
 	}
 	if (ask->subject.id != 0) {
 		pack_u64(packer, ask->subject.id);
@@ -217,9 +218,6 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 		pack_u64(packer, ask->subject.claim_until_us);
 	}
 }
-
-/* A request may end with a trace context (24 bytes), a subject (20 bytes), or both in that order. */
-enum { REQUEST_TRACE_SIZE = 24 };
 
 static void request_decode(struct unpacker *unpacker, struct message_request *ask)
 {
@@ -243,11 +241,12 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 	ask->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	ask->after = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	ask->value = unpack_bytes(unpacker, value_size_max(ask));
-	if (unpacker->size - unpacker->at >= REQUEST_TRACE_SIZE) {
+	if (unpacker->at < unpacker->size) {
 		ask->trace.id[0] = unpack_u64(unpacker);
 		ask->trace.id[1] = unpack_u64(unpacker);
 		ask->trace.span = unpack_u64(unpacker);
-		unpacker->bad = unpacker->bad || !trace_is_recorded(&ask->trace);
+		if (!trace_is_recorded(&ask->trace) && (ask->trace.span != 0 || unpacker->at == unpacker->size))
+			unpacker->bad = true;
 	}
 	if (unpacker->at < unpacker->size) {
 		ask->subject.id = unpack_u64(unpacker);
