@@ -18,7 +18,7 @@ bool message_is_group(uint8_t kind)
 
 static bool message_is_known(uint8_t kind)
 {
-	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_HEALTH_REPLY;
+	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_SUBJECT_REPLY;
 	bool client = kind >= MESSAGE_REQUEST && kind <= MESSAGE_ADMIN;
 	return message_is_group(kind) || node || client;
 }
@@ -349,6 +349,12 @@ static void other_message_encode(const struct message *message, struct packer *p
 	case MESSAGE_HEALTH_REPLY:
 		health_reply_encode(&message->health_reply, packer);
 		break;
+	case MESSAGE_SUBJECT_STEP:
+		subject_step_encode(&message->subject_step, packer);
+		break;
+	case MESSAGE_SUBJECT_REPLY:
+		subject_reply_encode(&message->subject_reply, packer);
+		break;
 	case MESSAGE_REQUEST:
 		request_encode(&message->ask, packer);
 		break;
@@ -407,6 +413,12 @@ static void other_message_decode(struct unpacker *unpacker, struct codec_scratch
 		break;
 	case MESSAGE_HEALTH_REPLY:
 		health_reply_decode(unpacker, &message->health_reply);
+		break;
+	case MESSAGE_SUBJECT_STEP:
+		subject_step_decode(unpacker, &message->subject_step);
+		break;
+	case MESSAGE_SUBJECT_REPLY:
+		subject_reply_decode(unpacker, &message->subject_reply);
 		break;
 	case MESSAGE_REQUEST:
 		request_decode(unpacker, &message->ask);

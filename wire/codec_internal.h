@@ -30,4 +30,9 @@ void health_reply_decode(struct unpacker *unpacker, struct message_health_reply 
 void recover_reply_encode(const struct message_recover_reply *reply, struct packer *packer);
 void recover_reply_decode(struct unpacker *unpacker, struct message_recover_reply *reply);
 
+void subject_step_encode(const struct message_subject_step *step, struct packer *packer);
+void subject_step_decode(struct unpacker *unpacker, struct message_subject_step *step);
+void subject_reply_encode(const struct message_subject_reply *reply, struct packer *packer);
+void subject_reply_decode(struct unpacker *unpacker, struct message_subject_reply *reply);
+
 #endif

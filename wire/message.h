@@ -100,6 +100,9 @@ enum message_kind {
 	/* nodes, level 2: disk progress, clocks and fitness to lead */
 	MESSAGE_HEALTH = 28,
 	MESSAGE_HEALTH_REPLY = 29,
+	/* nodes, level 2: one step of a subject's job, sent to the leader of the shard that it concerns */
+	MESSAGE_SUBJECT_STEP = 30,
+	MESSAGE_SUBJECT_REPLY = 31,
 	/* clients */
 	MESSAGE_REQUEST = 40, /* an operation on keys */
 	MESSAGE_REPLY = 41,   /* answers REQUEST, ADMIN and JOIN */
@@ -291,6 +294,38 @@ struct message_adopt_reply {
 	uint32_t status;
 };
 
+enum subject_step_kind {
+	SUBJECT_STEP_PIN = 1,
+	SUBJECT_STEP_SET_HOME,
+	SUBJECT_STEP_REMOVE, /* Deletes the entry. Up to here, steps go to the directory. */
+	SUBJECT_STEP_COPY,
+	SUBJECT_STEP_OPEN,
+	SUBJECT_STEP_DISCARD, /* Removes every copy with a lower generation. */
+};
+static inline bool subject_step_is_for_directory(uint8_t kind)
+{
+	return kind <= SUBJECT_STEP_REMOVE;
+}
+struct message_subject_step {
+	uint8_t kind;		/* enum subject_step_kind */
+	uint64_t source, shard; /* The shard that runs the job, and the one that takes the step. */
+	uint64_t number;	/* Echoed. */
+	uint64_t id;
+	uint32_t generation;
+	uint32_t round;	   /* COPY: from 1. The batches of one round have no key in common. */
+	uint64_t home;	   /* SET_HOME: policy ID. */
+	uint64_t until_us; /* COPY creates no marker after this Unix time, and a tombstone must outlive it. */
+	uint64_t version;  /* COPY, OPEN: no version in the source is higher. */
+	struct bytes key;  /* Of the entry or marker. */
+	struct bytes data; /* COPY: puts and deletes as in wire/txn.h. DISCARD: the subject's name. Otherwise empty. */
+};
+struct message_subject_reply {
+	uint64_t source, number;
+	uint64_t leader_node; /* With NOT_LEADER; 0 if unknown. */
+	uint64_t version;     /* With OK: of the log entry that took the step. */
+	uint32_t status;
+};
+
 enum operation {
 	OPERATION_GET = 1,
 	OPERATION_PUT = 2,
@@ -414,6 +449,8 @@ struct message {
 		struct message_join join;
 		struct message_adopt adopt;
 		struct message_adopt_reply adopt_reply;
+		struct message_subject_step subject_step;
+		struct message_subject_reply subject_reply;
 		struct message_request ask;
 		struct message_reply reply;
 		struct message_admin admin;

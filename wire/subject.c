@@ -55,6 +55,8 @@ struct bytes subject_marker_encode(const struct subject_marker *marker, uint8_t 
 	pack_u32(&packer, marker->generation);
 	pack_u64(&packer, marker->peer);
 	pack_u64(&packer, marker->keep_until_us);
+	if (marker->state == SUBJECT_INCOMING)
+		pack_u32(&packer, marker->round);
 	return pack_result(&packer);
 }
 
@@ -71,6 +73,8 @@ enum status subject_marker_decode(struct bytes value, struct subject_marker *mar
 	marker->generation = unpack_u32(&unpacker);
 	marker->peer = unpack_u64(&unpacker);
 	marker->keep_until_us = unpack_u64(&unpacker);
+	if (marker->state == SUBJECT_INCOMING)
+		marker->round = unpack_u32(&unpacker);
 	const bool known = marker->state >= SUBJECT_OPEN && marker->state <= SUBJECT_TOMBSTONE;
 	return unpack_end(&unpacker) && known && marker->id != 0 && marker->generation != 0 ? STATUS_OK
 											    : STATUS_INVALID;

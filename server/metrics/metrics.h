@@ -120,6 +120,12 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Shards with a replica on a dead node and no replacement under way")                                   \
 	X(AUTOPILOT_DECISIONS, "autopilot_decisions", COUNTER, "", "kind",                                             \
 		"Decisions that this node proposed as meta's leader")                                                  \
+	X(SUBJECT_JOBS_QUEUED, "subject_jobs_queued", COUNTER, "", "",                                                 \
+		"Jobs to move or erase a subject that were written in shards led here")                                \
+	X(SUBJECT_JOBS_FINISHED, "subject_jobs_finished", COUNTER, "", "", "Subject jobs that this node finished")     \
+	X(SUBJECT_JOBS_RETRIED, "subject_jobs_retried", COUNTER, "", "",                                               \
+		"Times that a subject job failed or was restarted on this node")                                       \
+	X(SUBJECT_JOBS_RUNNING, "subject_jobs_running", GAUGE, "", "", "Subject jobs that this node is working on")    \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
 		"Expiry time of this node's certificate, or of its CA if that is earlier")                             \
 	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \

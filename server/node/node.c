@@ -194,6 +194,8 @@ void node_turn(struct node *node)
 	}
 	if (node->moves.wake_ns <= node->time.now_ns && !node->failed)
 		moves_run(node);
+	if (node->subject_jobs.wake_ns <= node->time.now_ns && !node->failed)
+		subject_jobs_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
 		erasure_run(node);
 	admin_init_continue(node);
@@ -395,6 +397,12 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	case MESSAGE_ADOPT_REPLY:
 		rebind_adopted(node, from, message);
 		break;
+	case MESSAGE_SUBJECT_STEP:
+		subject_step_received(node, from, &message->subject_step);
+		break;
+	case MESSAGE_SUBJECT_REPLY:
+		subject_reply_received(node, from, &message->subject_reply);
+		break;
 	case MESSAGE_ADMIN:
 		if (!autopilot_from_peer(node, from, message))
 			admin_from_peer(node, from, message);
@@ -466,7 +474,7 @@ void node_connection_closed(struct node *node, uint64_t connection)
 		if (pending->kind == PENDING_FREE)
 			continue;
 		if (pending->kind != PENDING_INTERNAL && pending->kind != PENDING_ADOPT &&
-			pending->connection == connection) {
+			pending->kind != PENDING_SUBJECT_STEP && pending->connection == connection) {
 			pending_release(node, pending); /* what it proposed goes on; nobody waits for the answer */
 			continue;
 		}
@@ -551,6 +559,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = node->outside.next_ns;
 	if (node->moves.wake_ns < deadline)
 		deadline = node->moves.wake_ns;
+	if (node->subject_jobs.wake_ns < deadline)
+		deadline = node->subject_jobs.wake_ns;
 	if (node->erasure.next_ns < deadline)
 		deadline = node->erasure.next_ns;
 	return node->mover_ns < deadline ? node->mover_ns : deadline;

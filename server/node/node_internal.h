@@ -18,6 +18,7 @@
 #include "server/replica/group_driver.h"
 #include "server/node/control/map_feed.h"
 #include "server/node/gateway/subject_gateway.h"
+#include "server/node/directory/subject_jobs.h"
 #include "server/node/node.h"
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
@@ -82,15 +83,16 @@ struct hosted {
 	struct cleanliness clean;
 	struct erase_demand demand;
 	struct rebind rebind;
-	struct move_task *move_tasks;	  /* Linked by their `next`. */
-	uint64_t estimated_ns;		  /* when the next was; 0: never */
-	struct latency_estimate estimate; /* for clients in our region */
-	uint64_t leader_seen;		  /* node */
-	bool follows;			  /* it is led here, and its leader goes where the writers are */
-	struct snapshot_told snapshots;	  /* in the ledger */
-	uint64_t no_subjects_epoch;	  /* The map of this epoch has no subject binding that uses the policy. */
-	struct keys_told keys;		  /* likewise */
-	struct list awaiting;		  /* pending: who waits for changes of its keys */
+	struct move_task *move_tasks;	       /* Linked by their `next`. */
+	struct subject_runner *subject_runner; /* NULL unless it has led a home of subjects. */
+	uint64_t estimated_ns;		       /* when the next was; 0: never */
+	struct latency_estimate estimate;      /* for clients in our region */
+	uint64_t leader_seen;		       /* node */
+	bool follows;			       /* it is led here, and its leader goes where the writers are */
+	struct snapshot_told snapshots;	       /* in the ledger */
+	uint64_t no_subjects_epoch;	       /* The map of this epoch has no subject binding that uses the policy. */
+	struct keys_told keys;		       /* likewise */
+	struct list awaiting;		       /* pending: who waits for changes of its keys */
 	/* residency_evacuates, as judged by this map and membership */
 	uint64_t evacuates_epoch, evacuates_index, evacuates_term;
 	bool evacuates;
@@ -104,7 +106,8 @@ enum pending_kind {
 	PENDING_CHANGES,
 	PENDING_CHANGE,
 	PENDING_JOIN,
-	PENDING_ADOPT, /* `connection` is a node, `group` the shard that it leads, `request` its number */
+	PENDING_ADOPT,	      /* `connection` is a node, `group` the shard that it leads, `request` its number */
+	PENDING_SUBJECT_STEP, /* As PENDING_ADOPT. `status` is the answer if the command succeeds. */
 	PENDING_INTERNAL
 };
 /* By what a read is known to be as fresh as it must be, when it is answered. */
@@ -255,6 +258,7 @@ struct node {
 	struct probes *probes;	     /* NULL until the node is admitted. */
 	struct node_conditions conditions;
 	struct moves moves;
+	struct subject_jobs subject_jobs;
 };
 
 /* node.c */

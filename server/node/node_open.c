@@ -387,6 +387,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	list_init(&node->later);
 	list_init(&node->writing);
 	moves_init(&node->moves);
+	subject_jobs_init(&node->subject_jobs);
 	heap_init(&node->timers, NULL, 0);
 	size_t data_size = strlen(options->data) + 1, name_size = strlen(options->cluster) + 1;
 
@@ -436,6 +437,7 @@ void node_close(struct node *node)
 		if (node->table[i] != NULL)
 			hosted_free(node->table[i]);
 	}
+	subject_jobs_close(node);
 	node_ledger_end(node);
 	erasure_end(node);
 	autopilot_close(node);

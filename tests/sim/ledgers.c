@@ -223,6 +223,18 @@ static bool carries_nothing(struct ledgers *ledgers, const struct message *messa
 	return true;
 }
 
+static void check_subject_step(
+	struct world *world, const struct world_node *from, const struct message_subject_step *step)
+{
+	struct look look = { .group = step->source, .other = step->shard };
+	struct files files = { 0 };
+
+	disk_model_files(from->dir, ".led", take_file, &files);
+	read_all(world, from, &files, &look);
+	if (!look.sent)
+		world_fail(world, "a subject's keys leave node %u without a ledger record", from->slot);
+}
+
 void ledgers_sent(
 	struct world *world, struct ledgers *ledgers, const struct world_node *from, const struct message *message)
 {
@@ -230,6 +242,8 @@ void ledgers_sent(
 	struct look look = { .group = 0 };
 	struct files files = { 0 };
 
+	if (message->kind == MESSAGE_SUBJECT_STEP && message->subject_step.data.size > 0)
+		check_subject_step(world, from, &message->subject_step);
 	if (!leave && (message->kind != MESSAGE_ADOPT_REPLY || message->adopt_reply.status != STATUS_OK))
 		return;
 	if (carries_nothing(ledgers, message))

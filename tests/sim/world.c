@@ -474,6 +474,9 @@ static void io_send(void *arg, uint64_t to_id, const struct message *message)
 	if (message->kind == MESSAGE_HEALTH && world->now_ns < world->health_lost_until_ns)
 		return;
 	checkers_sent(world, from, to, message);
+	if (message->kind == MESSAGE_SUBJECT_STEP && world->step_filter != NULL &&
+		!world->step_filter(world, from->id, &message->subject_step))
+		return;
 	if (world->verbose && message->group != 0 && message->group == world->trace_group)
 		world_log(world, "node %u -> %u: kind %u term %llu%s", from->slot, to->slot, message->kind,
 			(unsigned long long)message->term,

@@ -136,6 +136,8 @@ struct world {
 	bool mute;				    /* no answer reaches a client */
 	uint64_t health_lost_until_ns;		    /* Health probes are dropped until then. */
 	uint64_t adopts_lost_until_ns;		    /* So are batches of moving keys. */
+	/* Sees every step of a subject's job that is sent, and drops it by returning false. May be NULL. */
+	bool (*step_filter)(struct world *world, uint64_t from, const struct message_subject_step *step);
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */

@@ -637,12 +637,22 @@ void node_ledger_snapshot(
 	write_begin(node);
 }
 
-/* A slot that is free or whose operation has ended, or else a new one. Returns NULL if out of memory. */
-static struct keys_recorded *unused_keys_slot(const struct cluster_map *map, struct keys_told *told)
+static bool subject_record_expired(const struct node *node, const struct keys_recorded *recorded)
 {
+	return recorded->moved.operation == 0 && node->time.now_ns - recorded->time_ns >= UINT64_C(60000000000);
+}
+
+/* A slot that is free or whose operation has ended, or else a new one. Returns NULL if out of memory. */
+static struct keys_recorded *unused_keys_slot(const struct node *node, struct keys_told *told)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
 	for (uint32_t i = 0; i < told->count; i++) {
 		const struct map_operation *operation = map_operation_find(map, told->at[i].moved.operation);
 
+		if (told->at[i].sequence != 0 && told->at[i].moved.operation == 0 &&
+			!subject_record_expired(node, &told->at[i]))
+			continue;
 		if (told->at[i].sequence == 0 || operation == NULL || operation->state != OPERATION_RUNNING)
 			return &told->at[i];
 	}
@@ -670,7 +680,8 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 		const struct keys_moved *at = &told->at[i].moved;
 
 		if (told->at[i].sequence != 0 && at->operation == moved->operation && at->shard == moved->shard &&
-			at->peer == moved->peer && at->sent == moved->sent)
+			at->peer == moved->peer && at->sent == moved->sent &&
+			!subject_record_expired(node, &told->at[i]))
 			return told->at[i].sequence <= ledger_durable(ledger->ledger).sequence ? STATUS_OK
 											       : STATUS_BUSY;
 	}
@@ -687,11 +698,11 @@ enum status node_ledger_keys(struct node *node, struct hosted *hosted, const str
 	record.place = there->place;
 	record.first = moved->shard;
 	record.last = moved->operation;
-	struct keys_recorded *slot = unused_keys_slot(node_map_in_force(node), told);
+	struct keys_recorded *slot = unused_keys_slot(node, told);
 	status = slot == NULL ? STATUS_NO_MEMORY : append(node, &record);
 	if (status != STATUS_OK)
 		return status;
-	*slot = (struct keys_recorded){ *moved, record.sequence };
+	*slot = (struct keys_recorded){ *moved, record.sequence, node->time.now_ns };
 	write_begin(node);
 	return record.sequence <= ledger_durable(ledger->ledger).sequence ? STATUS_OK : STATUS_BUSY;
 }

@@ -30,6 +30,7 @@ struct keys_moved {
 struct keys_recorded {
 	struct keys_moved moved;
 	uint64_t sequence; /* Of the ledger record; 0 if the slot is free. */
+	uint64_t time_ns;  /* When the record was appended. */
 };
 struct keys_told {
 	uint32_t count;
@@ -72,7 +73,8 @@ bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group);
  * in which there is nothing. */
 void node_ledger_snapshot(
 	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent);
-/* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. */
+/* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. Operation 0 stands for the moves of
+ * subjects, and one record covers those of the next minute. */
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved) MUST;
 void node_ledger_map(struct node *node); /* policies and regions that are new with the map in force */
 void node_ledger_certificate(struct node *node, struct bytes certificate);

@@ -35,6 +35,8 @@ static const uint8_t message_kinds[] = {
 	MESSAGE_RECOVER_REPLY,
 	MESSAGE_HEALTH,
 	MESSAGE_HEALTH_REPLY,
+	MESSAGE_SUBJECT_STEP,
+	MESSAGE_SUBJECT_REPLY,
 	MESSAGE_HELLO,
 	MESSAGE_PING,
 	MESSAGE_PONG,
@@ -268,6 +270,15 @@ static void any_node_message(struct random_source *source, struct message *messa
 		message->adopt_reply =
 			(struct message_adopt_reply){ any64(source), any64(source), any64(source), STATUS_STALE_MAP };
 		break;
+	case MESSAGE_SUBJECT_STEP:
+		message->subject_step = (struct message_subject_step){ SUBJECT_STEP_COPY, any64(source), any64(source),
+			any64(source), any64(source), (uint32_t)any64(source), (uint32_t)any64(source), any64(source),
+			any64(source), any64(source), any_bytes(source, 60), any_bytes(source, 300) };
+		break;
+	case MESSAGE_SUBJECT_REPLY:
+		message->subject_reply = (struct message_subject_reply){ any64(source), any64(source), any64(source),
+			any64(source), STATUS_NOT_HOME };
+		break;
 	case MESSAGE_HEALTH:
 		message->health = any_health(source);
 		break;
@@ -455,6 +466,10 @@ static void assert_messages(struct message a, struct message b)
 		break;
 	case MESSAGE_ADOPT:
 		SAME_BYTES(adopt.rows);
+		break;
+	case MESSAGE_SUBJECT_STEP:
+		SAME_BYTES(subject_step.key);
+		SAME_BYTES(subject_step.data);
 		break;
 	case MESSAGE_REQUEST:
 		SAME_BYTES(ask.key);

@@ -1,0 +1,53 @@
+/* The order of a job's phases at the shard that has the job row, and the markers that they write there. Pure.
+ * See docs/internals/subjects.md.
+ *
+ * An OPEN or FROZEN marker's `peer` is a policy that may hold a copy of the keys. Its generation is even while an
+ * attempt to move there is running, and the copy has the next generation. Only the leader that began an attempt knows
+ * which keys changed since, so any other abandons it. */
+#ifndef DOMICILE_REPLICATION_DIRECTORY_PROGRESS_H
+#define DOMICILE_REPLICATION_DIRECTORY_PROGRESS_H
+
+#include "wire/message.h"
+#include "wire/subject.h"
+
+enum job_phase {
+	JOB_DONE,
+	/* One command in the job's own shard. */
+	JOB_ABANDON,
+	JOB_BEGIN,
+	JOB_FREEZE,
+	JOB_LEAVE, /* The commit point of a move. */
+	JOB_BEGIN_ERASE,
+	JOB_BURY,   /* Replaces the marker with a tombstone and deletes the job row. */
+	JOB_CANCEL, /* Deletes the job row of a subject that stays. */
+	/* One step in another shard. */
+	JOB_PIN,
+	JOB_DISCARD,
+	JOB_OPEN,
+	JOB_SET_HOME,
+	JOB_REMOVE_ENTRY,
+	/* Any number of batches. */
+	JOB_COPY,
+	JOB_COPY_FROZEN,
+	JOB_DELETE_KEYS,
+};
+
+struct job_progress {
+	enum job_phase phase;
+	struct subject_marker marker; /* As last read or written; its state is 0 if there is none. */
+	bool erases;
+	uint64_t destination;	  /* Policy ID; 0 if the subject stays or is erased. */
+	uint64_t claims_until_us; /* No claim has a later deadline. Known once the directory has answered. */
+};
+
+/* Where a leader takes up a job. `destination` is 0 for a move that has nowhere to go. */
+struct job_progress job_resume(const struct subject_marker *marker, bool erases, uint64_t destination);
+/* The marker that the current phase writes; false if it writes none. */
+bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struct subject_marker *marker);
+/* The phase has succeeded. `written` is the marker that it wrote, or NULL; `version` that of its last command. */
+void job_advance(struct job_progress *progress, const struct subject_marker *written, uint64_t version);
+/* The step that the current phase sends, without its addresses, round and data. Returns the policy that receives it,
+ * or 0 for the directory. */
+uint64_t job_step(const struct job_progress *progress, struct message_subject_step *step);
+
+#endif

@@ -1,0 +1,247 @@
+/* Delivers the calls of a job's phase. A command in the job's own shard is proposed once. A step is sent until it is
+ * acknowledged or the job has made no progress for too long. */
+#include "server/node/directory/runner.h"
+#include "server/node/placement/rebind.h"
+#include "wire/txn.h"
+
+enum {
+	TIMEOUT_MS = 1000,
+	TIMEOUT_DOUBLINGS_MAX = 3,
+	RETRY_MS = 5,
+	RETRY_DOUBLINGS_MAX = 6,
+	STALL_MS = 8000,
+	STALL_COPYING_MS = 30000, /* Once rows have arrived, starting again costs more than waiting. */
+	STALL_FROZEN_MS = 2500,
+	BULK_BYTES_MIN = 32 << 10,
+	HEAD_SIZE_MAX = SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX,
+};
+
+void job_calls_add(struct job *job, struct buffer *data)
+{
+	assert(job->call_count < JOB_CALLS_MAX);
+	job->calls[job->call_count++] = (struct job_call){ .data = data };
+	job->runner->node->subject_jobs.batch_bytes += buffer_bytes(data).size;
+	job->progress_ns = job->runner->node->time.now_ns;
+}
+
+void job_calls_clear(struct job *job)
+{
+	while (job->call_count > 0) {
+		struct buffer *data = job->calls[--job->call_count].data;
+
+		job->runner->node->subject_jobs.batch_bytes -= buffer_bytes(data).size;
+		buffer_unref(data);
+		if (data != NULL) /* Other jobs may be waiting for the memory. */
+			subject_jobs_wake(job->runner->node, 0);
+	}
+}
+
+static bool is_local(const struct job *job)
+{
+	return job->progress.phase < JOB_PIN || job->progress.phase == JOB_DELETE_KEYS;
+}
+
+/* Starts at a random number, so that a reply to an earlier process matches nothing. */
+static uint64_t new_number(const struct job *job)
+{
+	struct node *node = job->runner->node;
+	const uint64_t serial = (node->boot >> 16) + ++node->subject_jobs.last_number;
+
+	return serial * RUNNER_BUCKETS + job->hash.low % RUNNER_BUCKETS;
+}
+
+/* J3: the command is applied only if neither the marker nor the job row has changed. */
+static void propose(struct job *job, struct job_call *call, const struct subject *subject)
+{
+	struct node *node = job->runner->node;
+	const struct bytes data = buffer_bytes(call->data);
+	struct buffer *body = buffer_new(HEAD_SIZE_MAX + data.size);
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct packer parts;
+
+	if (body == NULL) {
+		job->failed = true;
+		return;
+	}
+	pack_init(&parts, body->data, body->size);
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_EXPECT, .key = buffer_bytes(job->key), .version = job->job_version },
+		&parts);
+	pack_raw(&parts, data.data, data.size);
+	call->number = new_number(job);
+	call->node = node->identity.node;
+	call->in_flight = true;
+	const struct step_origin origin = { call->node, job->runner->hosted->group, call->number, STATUS_OK };
+	const bool leaves = job->progress.phase == JOB_LEAVE || job->progress.phase == JOB_BEGIN_ERASE;
+	const struct command command = { .kind = COMMAND_TXN,
+		.map_epoch = job->map_epoch,
+		.value = pack_result(&parts),
+		.guard = { .kind = leaves ? GUARD_LEAVES : GUARD_SILENT,
+			.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, key),
+			.version = job->marker_version } };
+	subject_propose(node, job->runner->hosted, &origin, &command);
+	buffer_unref(body);
+}
+
+static uint64_t backoff_ns(uint64_t ms, uint8_t *count, uint8_t doublings_max)
+{
+	const uint8_t doublings = *count < doublings_max ? *count : doublings_max;
+
+	if (*count < UINT8_MAX)
+		++*count;
+	return (ms << doublings) * MS_NS;
+}
+
+static uint64_t *hint_for(struct subject_runner *runner, uint64_t shard)
+{
+	uint64_t *hint = runner->hints[shard % RUNNER_HINTS];
+
+	if (hint[0] != shard) {
+		hint[0] = shard;
+		hint[1] = 0;
+	}
+	return &hint[1];
+}
+
+/* Completes the step and returns the shard that takes it, or NULL if the map has none. */
+static const struct map_shard *address_step(const struct job *job, const struct subject *subject,
+	struct message_subject_step *step, uint8_t key[SUBJECT_ROW_KEY_MAX])
+{
+	const struct hosted *hosted = job->runner->hosted;
+	const uint64_t home = job_step(&job->progress, step);
+
+	step->source = hosted->group;
+	step->key = subject_row_key(subject, home != 0 ? SUBJECT_ROW_MARKER : SUBJECT_ROW_ENTRY, key);
+	if (step->kind == SUBJECT_STEP_COPY || step->kind == SUBJECT_STEP_OPEN)
+		step->version = driver_version_max(hosted->driver);
+	if (step->kind == SUBJECT_STEP_COPY)
+		step->round = job->round;
+	if (step->kind == SUBJECT_STEP_DISCARD)
+		step->data = buffer_bytes(job->name);
+	if (home != 0 && !subject_may_live_in(subject->binding, home))
+		return NULL;
+	return map_shard_of(
+		node_map_in_force(job->runner->node), home != 0 ? home : subject->binding->directory, step->key);
+}
+
+static void send_step(struct job *job, struct job_call *call, const struct subject *subject)
+{
+	struct node *node = job->runner->node;
+	struct message message = { .kind = MESSAGE_SUBJECT_STEP };
+	struct message_subject_step *step = &message.subject_step;
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	const struct map_shard *shard = address_step(job, subject, step, key);
+
+	call->resend_ns = node->time.now_ns + TIMEOUT_MS * MS_NS;
+	if (shard == NULL)
+		return;
+	uint64_t *hint = hint_for(job->runner, shard->id);
+	if (call->in_flight && *hint == call->node) /* It timed out. */
+		*hint = 0;
+	call->in_flight = false;
+	const uint64_t to = rebind_choose_node(node, shard, *hint, (uint32_t)call->failures + call->timeouts);
+	if (to == 0)
+		return;
+	if (step->kind == SUBJECT_STEP_COPY)
+		step->data = buffer_bytes(call->data);
+	if (step->data.size > 0 && !rebind_in_ledger(node, job->runner->hosted, 0, shard, to, true)) {
+		*hint = to; /* Another node would need another ledger record. */
+		call->resend_ns = node->time.now_ns + RETRY_MS * MS_NS;
+		return;
+	}
+	if (call->number == 0) /* Kept, so that a late acknowledgement of an earlier send counts. */
+		call->number = new_number(job);
+	step->number = call->number;
+	call->shard = step->shard = shard->id;
+	call->node = to;
+	call->in_flight = true;
+	call->resend_ns = node->time.now_ns + backoff_ns(TIMEOUT_MS, &call->timeouts, TIMEOUT_DOUBLINGS_MAX);
+	message.bulk = job->progress.phase == JOB_COPY && step->data.size >= BULK_BYTES_MIN;
+	if (to == node->identity.node)
+		subject_step_received(node, to, step);
+	else
+		node->io.send(node->io.arg, to, &message);
+}
+
+static uint64_t stall_ms(const struct job *job)
+{
+	if (job->progress.phase == JOB_COPY_FROZEN)
+		return STALL_FROZEN_MS;
+	return job->progress.phase == JOB_COPY && (job->round > 1 || job->calls[0].acknowledged) ? STALL_COPYING_MS
+												 : STALL_MS;
+}
+
+static void run_remote(struct job *job, const struct subject *subject)
+{
+	struct node *node = job->runner->node;
+	const uint64_t limit_ns = job->progress_ns + stall_ms(job) * MS_NS;
+
+	if (node->time.now_ns >= limit_ns) {
+		job->failed = true;
+		return;
+	}
+	job->idle_until_ns = limit_ns;
+	/* The first batch of a round rewrites the marker, which the others would expect unchanged. */
+	for (uint32_t i = 0; i < job->call_count && (i == 0 || job->calls[0].acknowledged); i++) {
+		struct job_call *call = &job->calls[i];
+
+		if (!call->acknowledged && call->resend_ns <= node->time.now_ns)
+			send_step(job, call, subject);
+		if (!call->acknowledged && call->resend_ns < job->idle_until_ns)
+			job->idle_until_ns = call->resend_ns;
+	}
+	subject_jobs_wake(node, job->idle_until_ns);
+}
+
+bool job_calls_run(struct job *job, const struct subject *subject)
+{
+	bool acknowledged = true;
+
+	job->idle_until_ns = UINT64_MAX;
+	for (uint32_t i = 0; i < job->call_count; i++) {
+		acknowledged = acknowledged && job->calls[i].acknowledged;
+		if (is_local(job) && job->calls[i].number == 0 && !job->failed)
+			propose(job, &job->calls[i], subject);
+	}
+	if (!acknowledged && !is_local(job))
+		run_remote(job, subject);
+	return acknowledged;
+}
+
+static void answered(struct job *job, struct job_call *call, uint64_t from, const struct message_subject_reply *reply)
+{
+	struct node *node = job->runner->node;
+
+	if (reply->status == STATUS_OK) {
+		call->acknowledged = true;
+		job->progress_ns = node->time.now_ns;
+		job->answer_version = reply->version;
+		if (!is_local(job))
+			*hint_for(job->runner, call->shard) = from;
+	} else if (is_local(job)) {
+		job->failed = true;
+	} else if (call->in_flight && call->node == from) {
+		const bool leads = reply->status == STATUS_BUSY || reply->status == STATUS_CONFLICT ||
+				   reply->status == STATUS_NOT_HOME;
+
+		*hint_for(job->runner, call->shard) = leads ? from : reply->leader_node;
+		call->in_flight = false;
+		call->timeouts--;
+		call->resend_ns = node->time.now_ns + backoff_ns(RETRY_MS, &call->failures, RETRY_DOUBLINGS_MAX);
+	}
+	job->idle_until_ns = 0;
+	subject_jobs_wake(node, 0);
+}
+
+void subject_reply_received(struct node *node, uint64_t from, const struct message_subject_reply *reply)
+{
+	const struct hosted *hosted = node_hosted(node, reply->source);
+	const struct subject_runner *runner = hosted != NULL ? hosted->subject_runner : NULL;
+
+	if (runner == NULL || runner->buckets == NULL || reply->number == 0)
+		return;
+	for (struct job *job = runner->buckets[reply->number % RUNNER_BUCKETS]; job != NULL; job = job->next)
+		for (uint32_t i = 0; i < job->call_count; i++)
+			if (job->calls[i].number == reply->number && !job->calls[i].acknowledged)
+				answered(job, &job->calls[i], from, reply);
+}

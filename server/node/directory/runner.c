@@ -1,0 +1,266 @@
+/* Creates, schedules and ends runners; see runner.h. A runner without work is in no list and sets no timer. */
+#include "server/node/directory/runner.h"
+
+#include "server/metrics/metrics.h"
+#include "wire/txn.h"
+
+enum { UNREADY_POLL_MS = 20 };
+
+void subject_jobs_init(struct subject_jobs *jobs)
+{
+	*jobs = (struct subject_jobs){ .wake_ns = UINT64_MAX };
+	list_init(&jobs->runners);
+	list_init(&jobs->steps);
+}
+
+void subject_jobs_close(struct node *node)
+{
+	subject_steps_drop(node);
+	free(node->subject_jobs.bindings);
+}
+
+void subject_jobs_wake(struct node *node, uint64_t at_ns)
+{
+	const uint64_t due_ns = at_ns > node->time.now_ns ? at_ns : node->time.now_ns;
+
+	if (due_ns < node->subject_jobs.wake_ns)
+		node->subject_jobs.wake_ns = due_ns;
+}
+
+static void index_bindings(struct subject_jobs *jobs, const struct cluster_map *map)
+{
+	jobs->binding_count = 0;
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		if (map->bindings[i].subject == SUBJECT_NONE)
+			continue;
+		uint32_t *grown = realloc(jobs->bindings, (jobs->binding_count + 1) * sizeof(*grown));
+		if (grown == NULL)
+			return; /* The next call tries again. */
+		jobs->bindings = grown;
+		grown[jobs->binding_count++] = i;
+	}
+	jobs->map_epoch = map->epoch;
+}
+
+const struct map_binding *subject_jobs_binding(struct node *node, uint32_t position)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct subject_jobs *jobs = &node->subject_jobs;
+
+	if (jobs->map_epoch != map->epoch)
+		index_bindings(jobs, map);
+	return position < jobs->binding_count ? &map->bindings[jobs->bindings[position]] : NULL;
+}
+
+bool subject_shard_is_usable(const struct hosted *hosted)
+{
+	return !hosted->doomed && driver_leads(hosted->driver) && driver_rows_whole(hosted->driver);
+}
+
+void key_scan_reset(struct key_scan *scan)
+{
+	subject_read_free(scan->read);
+	buffer_unref(scan->after);
+	*scan = (struct key_scan){ 0 };
+}
+
+bool key_scan_advance(struct key_scan *scan)
+{
+	struct buffer *last = scan->read->last;
+
+	scan->read->last = NULL;
+	key_scan_reset(scan);
+	scan->after = last;
+	return last == NULL;
+}
+
+static struct group_status status_of(const struct node *node, const struct hosted *hosted)
+{
+	return group_status(driver_group(hosted->driver), node->time.now_ns);
+}
+
+static void drop_work(struct subject_runner *runner)
+{
+	LIST_EACH_SAFE(at, &runner->jobs)
+	job_free(LIST_ENTRY(at, struct job, link));
+	key_scan_reset(&runner->sweep.scan);
+	key_scan_reset(&runner->urgent.scan);
+	key_scan_reset(&runner->shared);
+	runner->sweep = runner->urgent = (struct job_sweep){ 0 };
+}
+
+static void stop_runner(struct subject_runner *runner)
+{
+	drop_work(runner);
+	free(runner->buckets);
+	runner->buckets = NULL;
+	list_remove(&runner->link);
+}
+
+void subject_jobs_drop(struct hosted *hosted)
+{
+	if (hosted->subject_runner == NULL)
+		return;
+	stop_runner(hosted->subject_runner);
+	free(hosted->subject_runner);
+	hosted->subject_runner = NULL;
+}
+
+void runner_sweep_again(struct subject_runner *runner, bool urgent)
+{
+	runner->sweep.wanted = true;
+	runner->urgent.wanted = runner->urgent.wanted || urgent;
+	if (!list_linked(&runner->link))
+		list_push_back(&runner->node->subject_jobs.runners, &runner->link);
+	subject_jobs_wake(runner->node, 0);
+}
+
+static bool is_a_home(struct node *node, uint64_t policy)
+{
+	const struct map_binding *binding;
+
+	for (uint32_t i = 0; (binding = subject_jobs_binding(node, i)) != NULL; i++)
+		if (subject_may_live_in(binding, policy))
+			return true;
+	return false;
+}
+
+static struct subject_runner *runner_of(struct node *node, struct hosted *hosted)
+{
+	struct subject_runner *runner = hosted->subject_runner;
+
+	if (runner == NULL && (runner = calloc(1, sizeof(*runner))) != NULL) {
+		runner->node = node;
+		runner->hosted = hosted;
+		list_init(&runner->link);
+		list_init(&runner->jobs);
+		hosted->subject_runner = runner;
+	}
+	return runner;
+}
+
+void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct map_shard *shard)
+{
+	if (!is_a_home(node, shard->policy) || !driver_leads(hosted->driver))
+		return;
+	struct subject_runner *runner = runner_of(node, hosted);
+	const struct group_status status = status_of(node, hosted);
+
+	if (runner == NULL) {
+		mover_soon(node);
+		return;
+	}
+	if (runner->term == status.term && runner->range_epoch == shard->range_epoch)
+		return;
+	if (runner->term != status.term)
+		stop_runner(runner);
+	runner->term = status.term;
+	runner->range_epoch = shard->range_epoch;
+	runner->ready_index = status.last;
+	runner_sweep_again(runner, true);
+}
+
+static void note_write(struct subject_runner *runner, const struct command *command, struct bytes key, bool is_put)
+{
+	struct hash128 hash;
+	const bool may_be_job = is_put && guard_parse_key(key, &hash) == SUBJECT_ROW_JOB;
+	struct subject subject;
+
+	if (may_be_job && subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
+		runner->node->subject_jobs.queued++;
+		runner_sweep_again(runner, false);
+	} else if (runner->job_count > 0 && !guard_is_job_step(&command->guard)) {
+		job_keys_written(runner, key);
+	}
+}
+
+/* Without a runner there is nothing to do: the one that subject_jobs_plan() creates starts with a sweep. */
+void subject_jobs_applied(struct hosted *hosted, const struct command *command)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (hosted->subject_runner == NULL)
+		return;
+	if (command->kind != COMMAND_TXN) {
+		note_write(hosted->subject_runner, command, command->key, command->value.size > 0);
+		return;
+	}
+	unpack_init(&parts, command->value);
+	while (txn_part_next(&parts, &part))
+		if (part.kind != TXN_EXPECT)
+			note_write(hosted->subject_runner, command, part.key, part.kind == TXN_PUT);
+}
+
+/* Returns false if the runner can do nothing now. */
+static bool check_runner(struct subject_runner *runner)
+{
+	struct node *node = runner->node;
+	struct hosted *hosted = runner->hosted;
+
+	if (hosted->doomed || !driver_leads(hosted->driver) || status_of(node, hosted).term != runner->term) {
+		stop_runner(runner);
+		runner->term = 0;
+		return false;
+	}
+	if (!driver_rows_whole(hosted->driver)) { /* Reads may have missed rows that the applied index implies. */
+		drop_work(runner);
+		runner->sweep = runner->urgent = (struct job_sweep){ .wanted = true };
+		runner->ready_index = status_of(node, hosted).last;
+	} else if (driver_applied(hosted->driver) >= runner->ready_index) {
+		if (runner->buckets == NULL)
+			runner->buckets = calloc(RUNNER_BUCKETS, sizeof(struct job *));
+		if (runner->buckets != NULL)
+			return true;
+	}
+	subject_jobs_wake(node, node->time.now_ns + UNREADY_POLL_MS * MS_NS);
+	return false;
+}
+
+static bool sweep_is_idle(const struct job_sweep *sweep)
+{
+	return !sweep->running && !sweep->wanted;
+}
+
+static void run_jobs(struct subject_runner *runner)
+{
+	const uint64_t map_epoch = node_map_in_force(runner->node)->epoch;
+
+	if (runner->map_epoch != map_epoch && (runner->sweep.running || runner->urgent.running))
+		runner_sweep_again(runner, runner->urgent.running); /* The bindings may have new positions. */
+	runner->map_epoch = map_epoch;
+	job_sweep_run(runner, &runner->urgent);
+	job_sweep_run(runner, &runner->sweep);
+	job_keys_scan_shared(runner);
+	LIST_EACH_SAFE(at, &runner->jobs)
+	job_run(LIST_ENTRY(at, struct job, link));
+	if (runner->job_count == 0 && sweep_is_idle(&runner->sweep) && sweep_is_idle(&runner->urgent))
+		stop_runner(runner);
+}
+
+void subject_jobs_run(struct node *node)
+{
+	struct subject_jobs *jobs = &node->subject_jobs;
+
+	jobs->wake_ns = UINT64_MAX;
+	subject_steps_resume(node);
+	LIST_EACH_SAFE(at, &jobs->runners)
+	if (check_runner(LIST_ENTRY(at, struct subject_runner, link)))
+		run_jobs(LIST_ENTRY(at, struct subject_runner, link));
+	if (!list_empty(&jobs->runners)) /* Shards take turns at the limits that they share. */
+		list_push_back(&jobs->runners, list_pop_front(&jobs->runners));
+}
+
+void subject_jobs_metrics(const struct node *node, struct metrics *metrics)
+{
+	const struct subject_jobs *jobs = &node->subject_jobs;
+
+	metrics_family(metrics, METRIC_SUBJECT_JOBS_QUEUED);
+	metrics_add(metrics, (double)jobs->queued, NULL);
+	metrics_family(metrics, METRIC_SUBJECT_JOBS_FINISHED);
+	metrics_add(metrics, (double)jobs->finished, NULL);
+	metrics_family(metrics, METRIC_SUBJECT_JOBS_RETRIED);
+	metrics_add(metrics, (double)jobs->retried, NULL);
+	metrics_family(metrics, METRIC_SUBJECT_JOBS_RUNNING);
+	metrics_add(metrics, jobs->job_count, NULL);
+}

@@ -1,0 +1,250 @@
+/* The decisions of the jobs that move and erase subjects (replication/directory/). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "replication/directory/progress.h"
+#include "replication/directory/step.h"
+#include "replication/group/hlc.h"
+
+enum { ID = 77, SOURCE = 10, DESTINATION = 20, NOW_US = 1000000, UNTIL_US = 5000000 };
+
+static struct message_subject_step step_of(uint8_t kind, uint32_t generation, uint32_t round)
+{
+	return (struct message_subject_step){
+		.kind = kind, .id = ID, .generation = generation, .round = round, .until_us = UNTIL_US
+	};
+}
+
+static struct subject_marker marker_of(uint8_t state, uint32_t generation, uint64_t peer)
+{
+	return (struct subject_marker){ .state = state, .id = ID, .generation = generation, .peer = peer };
+}
+
+static struct step_verdict at_destination(
+	uint8_t kind, uint32_t generation, uint32_t round, const struct subject_marker *marker)
+{
+	const struct message_subject_step step = step_of(kind, generation, round);
+
+	return step_at_destination(&step, SOURCE, marker);
+}
+
+static void assert_verdict(struct step_verdict verdict, enum step_action action, enum status answer)
+{
+	assert_int_equal(verdict.action, action);
+	assert_int_equal(verdict.answer, answer);
+}
+
+static void test_only_a_first_round_creates_a_marker_and_it_has_a_deadline(void **state)
+{
+	struct subject_marker tombstone = marker_of(SUBJECT_TOMBSTONE, 1, SOURCE);
+
+	(void)state;
+	tombstone.keep_until_us = UNTIL_US + 1;
+	const struct step_verdict verdict = at_destination(SUBJECT_STEP_COPY, 3, 1, &tombstone);
+	assert_verdict(verdict, STEP_WRITE, STATUS_OK);
+	assert_int_equal(verdict.marker.state, SUBJECT_INCOMING);
+	assert_int_equal(verdict.marker.peer, SOURCE);
+	assert_int_equal(verdict.marker.keep_until_us, UNTIL_US + 1);
+	assert_int_equal(verdict.deadline_us, UNTIL_US);
+	assert_int_equal(at_destination(SUBJECT_STEP_COPY, 3, 1, NULL).deadline_us, UNTIL_US);
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 2, NULL), STEP_REFUSE, STATUS_CONFLICT);
+}
+
+static void test_a_late_batch_is_refused(void **state)
+{
+	struct subject_marker marker = marker_of(SUBJECT_INCOMING, 3, SOURCE);
+
+	(void)state;
+	marker.round = 2;
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &marker), STEP_REFUSE, STATUS_CONFLICT);
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 1, 2, &marker), STEP_REFUSE, STATUS_CONFLICT);
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 2, &marker), STEP_KEEP, STATUS_OK);
+	assert_int_equal(at_destination(SUBJECT_STEP_COPY, 3, 3, &marker).marker.round, 3);
+	for (uint8_t other = SUBJECT_OPEN; other <= SUBJECT_TOMBSTONE; other++) {
+		marker = marker_of(other, 3, 0);
+		if (other != SUBJECT_INCOMING)
+			assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &marker), STEP_REFUSE, STATUS_CONFLICT);
+	}
+	marker = marker_of(SUBJECT_TOMBSTONE, 1, 0);
+	marker.id++;
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &marker), STEP_REFUSE, STATUS_CONFLICT);
+}
+
+static void test_a_copy_waits_until_older_keys_are_gone(void **state)
+{
+	(void)state;
+	for (uint8_t old = SUBJECT_OPEN; old < SUBJECT_TOMBSTONE; old++) {
+		const struct subject_marker marker = marker_of(old, 3, SOURCE);
+
+		assert_verdict(at_destination(SUBJECT_STEP_COPY, 7, 1, &marker), STEP_REFUSE, STATUS_BUSY);
+	}
+}
+
+static void test_only_the_committed_attempt_opens(void **state)
+{
+	const struct subject_marker incoming = marker_of(SUBJECT_INCOMING, 7, SOURCE);
+	const struct subject_marker frozen = marker_of(SUBJECT_FROZEN, 7, SOURCE);
+	const struct step_verdict verdict = at_destination(SUBJECT_STEP_OPEN, 7, 0, &incoming);
+
+	(void)state;
+	assert_verdict(verdict, STEP_WRITE, STATUS_OK);
+	assert_int_equal(verdict.marker.state, SUBJECT_OPEN);
+	assert_int_equal(verdict.marker.peer, 0);
+	assert_verdict(at_destination(SUBJECT_STEP_OPEN, 3, 0, &incoming), STEP_KEEP, STATUS_OK);
+	assert_verdict(at_destination(SUBJECT_STEP_OPEN, 7, 0, &frozen), STEP_KEEP, STATUS_OK);
+	assert_verdict(at_destination(SUBJECT_STEP_OPEN, 7, 0, NULL), STEP_KEEP, STATUS_OK);
+}
+
+static void test_a_discard_ends_with_a_tombstone(void **state)
+{
+	const struct subject_marker incoming = marker_of(SUBJECT_INCOMING, 3, SOURCE);
+	const struct subject_marker newer = marker_of(SUBJECT_INCOMING, 7, SOURCE);
+	const struct step_verdict left = at_destination(SUBJECT_STEP_DISCARD, 5, 0, &incoming);
+	const struct step_verdict buried = at_destination(SUBJECT_STEP_DISCARD, 5, 0, NULL);
+
+	(void)state;
+	assert_verdict(left, STEP_WRITE, STATUS_BUSY);
+	assert_int_equal(left.marker.state, SUBJECT_LEFT);
+	assert_int_equal(left.marker.peer, SOURCE);
+	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &left.marker), STEP_REFUSE, STATUS_BUSY);
+	assert_verdict(buried, STEP_WRITE, STATUS_OK);
+	assert_true(step_marker_expiry_us(&buried.marker, NOW_US) > UNTIL_US);
+	assert_int_equal(step_marker_expiry_us(&left.marker, NOW_US), 0);
+	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &buried.marker), STEP_REFUSE, STATUS_CONFLICT);
+	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &buried.marker), STEP_KEEP, STATUS_OK);
+	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &newer), STEP_KEEP, STATUS_OK);
+}
+
+static void test_the_directory_ignores_late_steps(void **state)
+{
+	struct subject_entry entry = { ID, 7, SOURCE, true };
+	struct message_subject_step step = step_of(SUBJECT_STEP_SET_HOME, 3, 0);
+
+	(void)state;
+	step.home = DESTINATION;
+	assert_verdict(step_at_directory(&step, SOURCE, &entry), STEP_KEEP, STATUS_OK);
+	step.generation = 9;
+	assert_verdict(step_at_directory(&step, SOURCE, &entry), STEP_WRITE, STATUS_OK);
+	assert_int_equal(step_at_directory(&step, SOURCE, &entry).entry.home, DESTINATION);
+	entry.id++;
+	for (step.kind = SUBJECT_STEP_PIN; step.kind <= SUBJECT_STEP_REMOVE; step.kind++) {
+		assert_verdict(step_at_directory(&step, SOURCE, &entry), STEP_KEEP, STATUS_OK);
+		assert_verdict(step_at_directory(&step, SOURCE, NULL), STEP_KEEP, STATUS_OK);
+	}
+}
+
+static void test_a_job_waits_for_the_previous_home(void **state)
+{
+	const struct subject_entry entry = { ID, 1, SOURCE, false };
+	const struct message_subject_step pin = step_of(SUBJECT_STEP_PIN, 3, 0),
+					  remove = step_of(SUBJECT_STEP_REMOVE, 5, 0);
+
+	(void)state;
+	assert_verdict(step_at_directory(&pin, DESTINATION, &entry), STEP_REFUSE, STATUS_BUSY);
+	assert_verdict(step_at_directory(&remove, DESTINATION, &entry), STEP_REFUSE, STATUS_BUSY);
+	assert_verdict(step_at_directory(&pin, SOURCE, &entry), STEP_WRITE, STATUS_OK);
+	assert_true(step_at_directory(&pin, SOURCE, &entry).entry.pinned);
+	assert_verdict(step_at_directory(&remove, SOURCE, &entry), STEP_DELETE, STATUS_OK);
+}
+
+/* Runs the job through these phases, each answered with a version of `time_us`. */
+static void expect_phases(struct job_progress *progress, const enum job_phase *phases, uint64_t time_us)
+{
+	for (; *phases != JOB_DONE; phases++) {
+		struct subject_marker written;
+
+		assert_int_equal(progress->phase, *phases);
+		const bool writes = job_next_marker(progress, NOW_US, &written);
+		job_advance(progress, writes ? &written : NULL, hlc_next(0, time_us));
+	}
+}
+
+static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
+{
+	const struct subject_marker open = marker_of(SUBJECT_OPEN, 1, 0);
+	struct job_progress progress = job_resume(&open, false, DESTINATION);
+	struct message_subject_step copy, step;
+
+	(void)state;
+	expect_phases(&progress, (enum job_phase[]){ JOB_PIN, JOB_BEGIN, JOB_DONE }, NOW_US);
+	assert_int_equal(job_step(&progress, &copy), DESTINATION);
+	assert_true(copy.generation > progress.marker.generation && progress.marker.generation > 1);
+	assert_int_equal(copy.until_us, progress.marker.keep_until_us);
+	expect_phases(
+		&progress, (enum job_phase[]){ JOB_COPY, JOB_FREEZE, JOB_COPY_FROZEN, JOB_LEAVE, JOB_DONE }, NOW_US);
+	progress = job_resume(&progress.marker, true, 0); /* Too late for an erasure here. */
+	assert_int_equal(job_step(&progress, &step), DESTINATION);
+	assert_int_equal(step.generation, copy.generation);
+	expect_phases(
+		&progress, (enum job_phase[]){ JOB_OPEN, JOB_DELETE_KEYS, JOB_SET_HOME, JOB_BURY, JOB_DONE }, NOW_US);
+	assert_int_equal(progress.phase, JOB_DONE);
+	assert_int_equal(progress.marker.state, SUBJECT_TOMBSTONE);
+	assert_int_equal(progress.marker.peer, DESTINATION);
+}
+
+static void test_a_new_leader_reopens_above_the_abandoned_copy(void **state)
+{
+	(void)state;
+	for (uint8_t running = SUBJECT_OPEN; running <= SUBJECT_FROZEN; running++) {
+		const struct subject_marker marker = marker_of(running, 2, DESTINATION);
+		struct job_progress progress = job_resume(&marker, false, DESTINATION);
+
+		expect_phases(&progress, (enum job_phase[]){ JOB_ABANDON, JOB_DONE }, NOW_US);
+		assert_int_equal(progress.marker.state, SUBJECT_OPEN);
+		assert_true(progress.marker.generation > 3);
+		progress = job_resume(&progress.marker, false, DESTINATION);
+		expect_phases(&progress, (enum job_phase[]){ JOB_DISCARD, JOB_PIN, JOB_BEGIN, JOB_DONE }, NOW_US);
+	}
+}
+
+static void test_an_erasure_discards_the_copy_and_outlives_all_claims(void **state)
+{
+	const struct subject_marker frozen = marker_of(SUBJECT_FROZEN, 2, DESTINATION);
+	const uint64_t directory_us = 100 * SUBJECT_CLAIM_US;
+	struct job_progress progress = job_resume(&frozen, true, 0);
+
+	(void)state;
+	expect_phases(&progress,
+		(enum job_phase[]){
+			JOB_BEGIN_ERASE, JOB_DELETE_KEYS, JOB_DISCARD, JOB_REMOVE_ENTRY, JOB_BURY, JOB_DONE },
+		directory_us);
+	assert_int_equal(progress.marker.peer, 0);
+	assert_true(progress.marker.generation > 3);
+	assert_true(step_marker_expiry_us(&progress.marker, NOW_US) > directory_us + SUBJECT_CLAIM_US);
+}
+
+static void test_a_job_with_nothing_to_do_is_cancelled(void **state)
+{
+	const struct subject_marker open = marker_of(SUBJECT_OPEN, 1, 0);
+	struct job_progress progress = job_resume(&open, false, 0);
+	struct subject_marker written;
+
+	(void)state;
+	assert_int_equal(progress.phase, JOB_CANCEL);
+	assert_false(job_next_marker(&progress, NOW_US, &written));
+	progress = job_resume(NULL, true, 0);
+	assert_int_equal(progress.phase, JOB_CANCEL);
+	assert_false(job_next_marker(&progress, NOW_US, &written));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_only_a_first_round_creates_a_marker_and_it_has_a_deadline),
+		cmocka_unit_test(test_a_late_batch_is_refused),
+		cmocka_unit_test(test_a_copy_waits_until_older_keys_are_gone),
+		cmocka_unit_test(test_only_the_committed_attempt_opens),
+		cmocka_unit_test(test_a_discard_ends_with_a_tombstone),
+		cmocka_unit_test(test_the_directory_ignores_late_steps),
+		cmocka_unit_test(test_a_job_waits_for_the_previous_home),
+		cmocka_unit_test(test_a_move_leaves_with_the_generation_of_its_copy),
+		cmocka_unit_test(test_a_new_leader_reopens_above_the_abandoned_copy),
+		cmocka_unit_test(test_an_erasure_discards_the_copy_and_outlives_all_claims),
+		cmocka_unit_test(test_a_job_with_nothing_to_do_is_cancelled),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
