@@ -202,6 +202,14 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 		rebind_applied(hosted, fence);
 }
 
+static void on_applied(void *arg, struct driver *driver, const struct command *command)
+{
+	struct hosted *hosted = hosted_of(arg, driver);
+
+	if (hosted != NULL)
+		subject_jobs_applied(hosted, command);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -298,6 +306,7 @@ const struct driver_owner hosted_callbacks = {
 	.membership_changed = on_membership_changed,
 	.map_changed = on_map_changed,
 	.fenced = on_fenced,
+	.applied = on_applied,
 	.forwarded = on_forwarded,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
@@ -362,6 +371,7 @@ void hosted_free(struct hosted *hosted)
 {
 	rebind_forget(hosted);
 	moves_drop(hosted);
+	subject_jobs_drop(hosted);
 	free(hosted->keys.at);
 	free(hosted);
 }

@@ -32,7 +32,7 @@ static void check_parts(struct bytes parts)
 	struct unpacker unpacker;
 	struct txn_part part;
 	struct packer packer;
-	if (txn_check(parts) != STATUS_OK)
+	if (txn_check_copy(parts) != STATUS_OK)
 		return;
 	uint8_t *again = block_of(parts.size);
 	pack_init(&packer, again, parts.size);
@@ -73,6 +73,8 @@ static void check_message(struct bytes bytes)
 	free(again);
 	if (message.kind == MESSAGE_REQUEST && message.ask.operation == OPERATION_TXN)
 		check_parts(message.ask.value);
+	if (message.kind == MESSAGE_SUBJECT_STEP && message.subject_step.kind == SUBJECT_STEP_COPY)
+		check_parts(message.subject_step.data);
 	bool entries = message.kind == MESSAGE_APPEND || message.kind == MESSAGE_REPAIR_REPLY;
 	if (!entries || message.append.last < message.append.first)
 		return;

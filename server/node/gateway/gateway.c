@@ -354,6 +354,11 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		pending_release(node, pending);
 		return;
 	}
+	if (pending->kind == PENDING_SUBJECT_STEP) {
+		subject_step_proposed(node, hosted, pending, outcome);
+		pending_release(node, pending);
+		return;
+	}
 	if (pending->kind == PENDING_ADOPT) {
 		rebind_proposed(node, hosted, pending, outcome);
 		pending_release(node, pending);
