@@ -44,7 +44,7 @@ LIBS_http    := $(call PKG,libevent)
 LIBS_client  := $(call PKG,libevent) $(call PKG,libevent_pthreads) $(call PKG,openssl)
 LIBS_view    := $(call PKG,jansson)
 LIBS_redis   := $(call PKG,libevent) -lm
-LIBS_tools   := $(call PKG,jansson) $(call PKG,zlib)
+LIBS_tools   := $(call PKG,jansson) $(call PKG,zlib) -lcsv
 LIBS_domctl  := $(call PKG,libedit)
 # Frees on one thread what another took, all day; sanitizers bring their own.
 LIBS_domiciled := $(if $(filter asan ubsan tsan,$(VARIANT)),,$(call PKG,jemalloc))

@@ -92,7 +92,7 @@ enum status receipt_decode(struct bytes evidence, struct receipt *receipt)
 		erase_outcome_decode(&unpacker, &receipt->outcomes[i]);
 	receipt->certificate = unpack_bytes(&unpacker, ERASE_CERTIFICATE_MAX);
 	receipt->signature = unpack_bytes(&unpacker, ERASE_SIGNATURE_MAX);
-	if (!unpack_end(&unpacker) || receipt->deleted > INT64_MAX)
+	if (!unpack_end(&unpacker) || (receipt->deleted > INT64_MAX && receipt->deleted != RECEIPT_UNCOUNTED))
 		return STATUS_INVALID;
 	receipt->signed_part = bytes_of(evidence.data, evidence.size - sizeof(uint32_t) - receipt->signature.size);
 	return STATUS_OK;
@@ -209,7 +209,10 @@ char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 	print_text(out, ",\n  \"erased\": {\"kind\": ", bytes_text(erase_kind_name(request->kind)));
 	print_hex(out, ", \"salt\": ", receipt->salt, sizeof(receipt->salt));
 	print_hex(out, ", \"sha256\": ", request->name_digest, SHA256_SIZE);
-	fprintf(out, "},\n  \"keys_deleted\": %" PRIu64, receipt->deleted);
+	if (receipt->deleted == RECEIPT_UNCOUNTED)
+		fputs("},\n  \"keys_deleted\": null", out);
+	else
+		fprintf(out, "},\n  \"keys_deleted\": %" PRIu64, receipt->deleted);
 	print_text(out, ",\n  \"requested_by\": {\"place\": ", request->requester_place);
 	print_text(out, ", \"name\": ", request->requester_name);
 	fputc('}', out);

@@ -11,6 +11,7 @@ struct x509_st;
 
 #define RECEIPT_KIND "ErasureReceipt"
 enum { RECEIPT_VERSION = 1 };
+#define RECEIPT_UNCOUNTED UINT64_MAX /* As `deleted`: the cluster deleted the keys, so the requester has no count. */
 
 struct receipt {
 	struct bytes encoded_request;

@@ -14,7 +14,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := autopilot map frame recovery policy topology journal ledger receipt http redis
+FUZZERS := table autopilot map frame recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c) wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -37,6 +37,8 @@ FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
+FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c
+FUZZ_LIBS_table      := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)

@@ -74,6 +74,10 @@ FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the
 FLAG(put, "put", 0, FLAG_TEXT, "KEY=VALUE", "write the key; VALUE may be - or @FILE; repeatable");
 FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key if it exists; repeatable");
 FLAG(erase_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "erase every key with this prefix instead of KEY");
+FLAG(home, "home", 0, FLAG_TEXT, "POLICY", "home for the key's subject, if it has none yet");
+FLAG(assumed_home, "home", 0, FLAG_TEXT, "POLICY",
+	"take this as the home of the key's subject instead of looking it up");
+FLAG(move_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the move has finished, up to --timeout (60s)");
 FLAG(erase_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until every node has confirmed, up to --timeout (60s)");
 FLAG(receipt, "receipt", 0, FLAG_TEXT, "FILE", "write the signed receipt to this file; implies --wait");
 FLAG(erased_name, "key", 0, FLAG_TEXT, "KEY", "also check that a receipt is for this key, prefix or subject");
@@ -633,7 +637,7 @@ const struct command commands[] = {
 		.argument_max = 1,
 		.summary = "show which shard holds a key",
 		.example = "domctl shard of pat/eu/4711",
-		.flags = FLAGS(&flag_key_format),
+		.flags = FLAGS(&flag_key_format, &flag_assumed_home),
 		.kind = "ShardList",
 		.run = run_shard_of },
 	{ .noun = "shard",
@@ -726,7 +730,7 @@ const struct command commands[] = {
 		.complete = COMPLETE_NOTHING " " COMPLETE_FILE,
 		.summary = "write a key; VALUE may be - or @FILE",
 		.example = "domctl key put pat/eu/4711 @record.json",
-		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be),
+		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be, &flag_home),
 		.kind = "Key",
 		.mutates = true,
 		.run = run_key_put },
@@ -765,7 +769,7 @@ const struct command commands[] = {
 		.detail = "VERSION 0 requires that the key does not exist. On a mismatch, prints the current\n"
 			  "version and exits 16.",
 		.example = "domctl key cas pat/eu/4711 7214889871200256 @record.json",
-		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be),
+		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be, &flag_home),
 		.kind = "Key",
 		.mutates = true,
 		.run = run_key_cas },
@@ -775,8 +779,8 @@ const struct command commands[] = {
 		.detail = "Keys with the same {tag} share a shard. Write = in a key as \\x3d. If an expected\n"
 			  "version differs, prints the key and its current version and exits 16.",
 		.example = "domctl key txn --expect 'cart{7}=0' --put 'cart{7}=new' --delete 'wish{7}'",
-		.flags = FLAGS(
-			&flag_expect, &flag_put, &flag_delete_key, &flag_ttl, KEY_FORMS, &flag_session, &flag_must_be),
+		.flags = FLAGS(&flag_expect, &flag_put, &flag_delete_key, &flag_ttl, KEY_FORMS, &flag_session,
+			&flag_must_be, &flag_home),
 		.kind = "Key",
 		.mutates = true,
 		.run = run_key_txn },
@@ -826,7 +830,7 @@ const struct command commands[] = {
 		.summary = "show where a key's replicas are",
 		.detail = "Describes the key's shard, so the key need not exist.",
 		.example = "domctl key where pat/eu/4711",
-		.flags = FLAGS(&flag_key_format),
+		.flags = FLAGS(&flag_key_format, &flag_assumed_home),
 		.kind = "KeyPlaces",
 		.run = run_key_where },
 	{ .noun = "key",
@@ -837,11 +841,87 @@ const struct command commands[] = {
 		.summary = "explain whether a request is allowed and how it is routed",
 		.detail = "Also shows expected read and write latency from each region, next to the\n"
 			  "speed-of-light minimum. The key is not sent to the cluster. Exit 3 if the request\n"
-			  "would be refused.",
+			  "would be refused. Under a subject binding, it looks up the subject's home by its hash,\n"
+			  "which needs a client certificate.",
 		.example = "domctl key explain pat/eu/4711 --op put --from us-east-1",
-		.flags = FLAGS(&flag_op, &flag_from, &flag_key_format),
+		.flags = FLAGS(&flag_op, &flag_from, &flag_key_format, &flag_assumed_home),
 		.kind = "Explanation",
 		.run = run_key_explain },
+
+	{ .noun = "subject",
+		.verb = "set",
+		.arguments = "SUBJECT POLICY",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
+		.summary = "give a subject its first home",
+		.detail = "POLICY must be in the binding's `among`. Exit 0 also if the subject already has that\n"
+			  "home; 16: it has another. All `subject` commands use a client certificate.",
+		.example = "domctl subject set cust/42 de",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_set },
+	{ .noun = "subject",
+		.verb = "show",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "show a subject's home, and whether it is being moved or erased",
+		.detail = "SUBJECT may also be one of its keys. The state is `unknown` if this client may not\n"
+			  "read the home. Exit 1 if the subject has no home.",
+		.example = "domctl subject show cust/42",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "Subject",
+		.run = run_subject_show },
+	{ .noun = "subject",
+		.verb = "move",
+		.arguments = "SUBJECT POLICY",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
+		.summary = "move all of a subject's keys to another home, online",
+		.detail = "Queues the move, and the cluster finishes it. With --receipt, the former home then\n"
+			  "removes the bytes from its disks, and the output is an ErasureReceipt. It is safe to\n"
+			  "repeat. Exit 16: another move or an erasure is in progress.",
+		.example = "domctl subject move cust/42 us --wait",
+		.flags = FLAGS(&flag_move_wait, &flag_receipt, &flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_move },
+	{ .noun = "subject",
+		.verb = "erase",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "delete all of a subject's keys and its directory entry",
+		.detail = "Queues the deletion; the bytes leave the disks within erase_within. With --wait, they\n"
+			  "are removed now from every policy in `among`, and the output is an ErasureReceipt.\n"
+			  "Without an admin certificate, that covers only the policies this client may write.\n"
+			  "Exit 0 also if the subject has no home; 15: a node has not confirmed.",
+		.example = "domctl subject erase cust/42 --wait --receipt receipt.json",
+		.flags = FLAGS(&flag_erase_wait, &flag_receipt, &flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_erase },
+	{ .noun = "subject",
+		.verb = "import",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "give many subjects their first homes from CSV or JSON Lines; FILE may be -",
+		.detail = "Each row has a subject and a policy: `cust/42,de`, or an object with the strings\n"
+			  "`subject` and `policy`. CSV may use commas, semicolons or tabs, in UTF-8 or in UTF-16\n"
+			  "with a byte order mark. A header that names `subject` and `policy` allows any order\n"
+			  "and further columns. Bad rows are reported by line and the others are imported\n"
+			  "(exit 15). No subject is moved, so it is safe to repeat. --dry-run checks the rows\n"
+			  "against the bindings, but not against existing homes.",
+		.example = "domctl subject import customers.csv",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "SubjectImport",
+		.mutates = true,
+		.run = run_subject_import },
 
 	{ .noun = "autopilot",
 		.verb = "status",
@@ -958,7 +1038,7 @@ const struct command commands[] = {
 			  "ledgers of decommissioned nodes (DATA/ledger/*.led) as FILE, or the proof lists\n"
 			  "those nodes as omitted.",
 		.example = "domctl audit proof pat/eu/4711 --file proof.json",
-		.flags = FLAGS(&flag_file, &flag_key_format),
+		.flags = FLAGS(&flag_file, &flag_key_format, &flag_assumed_home),
 		.run = run_audit_proof },
 	{ .noun = "audit",
 		.verb = "check",
@@ -1161,6 +1241,7 @@ static const struct {
 	{ "binding", "assign prefixes and keys to policies" },
 	{ "shard", "inspect, move, split and merge shards" },
 	{ "key", "read, write, watch and locate keys" },
+	{ "subject", "set, move and erase the homes of customers and other subjects" },
 	{ "autopilot", "inspect and pause automatic placement" },
 	{ "operation", "track and cancel long-running operations" },
 	{ "audit", "inspect and verify the residency ledgers" },

@@ -114,6 +114,7 @@ static void add_subject(const struct explanation *explanation, json_t *item)
 		abort();
 	set_bytes(fields, "name", explanation->form, subject_name(subject.binding, explanation->key, name));
 	set(fields, "home", explanation->home == NULL ? json_null() : json_string(explanation->home->name));
+	set(fields, "home_assumed", json_boolean(explanation->home != NULL && explanation->home_assumed));
 	subject_binding_fields(explanation->map, subject.binding, fields);
 	set(item, "subject", fields);
 	free(name);

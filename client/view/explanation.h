@@ -15,6 +15,7 @@ struct explanation {
 	bool write;
 	struct place from;	   /* of the client */
 	const struct policy *home; /* Of the key's subject; NULL if it has none or it is not known. */
+	bool home_assumed;	   /* `home` is a default or was given, and is not from the directory. */
 	/* explain's */
 	int region; /* of `from` in the map; -1: it is in none */
 	struct judgement judgement;

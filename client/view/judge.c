@@ -94,6 +94,21 @@ static void refuse_without_subject(struct judgement *judgement)
 		judgement->binding->subject == SUBJECT_BY_TAG ? ", in braces: {42}" : "");
 }
 
+void judge_without_home(struct judgement *judgement, const struct policy *home)
+{
+	const bool names_no_subject = judgement->code != NULL && judgement->policy == NULL;
+
+	if (home != NULL || names_no_subject || judgement->binding->subject == SUBJECT_NONE)
+		return;
+	judgement->code = "DOM-R001";
+	judgement->policy = NULL;
+	snprintf(judgement->rule, sizeof(judgement->rule), "a subject needs a home");
+	snprintf(judgement->reason, sizeof(judgement->reason),
+		"the key's subject has no home, and its binding has no default");
+	snprintf(judgement->cure, sizeof(judgement->cure),
+		"run `domctl subject set SUBJECT POLICY`, or pass --home POLICY");
+}
+
 void judge(const struct cluster_map *map, struct bytes key, const struct place *place, bool write,
 	struct judgement *judgement)
 {

@@ -21,6 +21,9 @@ void judge(const struct cluster_map *map, struct bytes key, const struct place *
 /* The same for a key whose subject has this home. `home` is ignored for other keys, and may be NULL. */
 void judge_at_home(const struct cluster_map *map, struct bytes key, const struct policy *home,
 	const struct place *place, bool write, struct judgement *judgement);
+/* Turns the result of judge_at_home() into a refusal if the key has a subject and `home` is NULL because it has none.
+ */
+void judge_without_home(struct judgement *judgement, const struct policy *home);
 /* For reading all keys with a prefix: the first policy that refuses it. No binding or shard is named. */
 void judge_prefix(
 	const struct cluster_map *map, struct bytes prefix, const struct place *place, struct judgement *judgement);

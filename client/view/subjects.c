@@ -22,6 +22,17 @@ void subject_binding_summary(
 	text_add(&text, policy_name_of(map, binding->directory));
 }
 
+void subject_homes_text(const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX])
+{
+	struct text text;
+
+	text_init(&text, out, SUBJECT_SUMMARY_MAX);
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		text_add(&text, i == 0 ? "" : ", ");
+		text_add(&text, policy_name_of(map, binding->among[i]));
+	}
+}
+
 void subject_binding_fields(const struct cluster_map *map, const struct map_binding *binding, json_t *item)
 {
 	json_t *among = json_array();

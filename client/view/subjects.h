@@ -11,6 +11,9 @@ enum { SUBJECT_SUMMARY_MAX = (SUBJECT_HOMES_MAX + 3) * (POLICY_NAME_MAX + 2) };
 /* "by segment: de (default), us; directory cust-directory" */
 void subject_binding_summary(
 	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX]);
+/* "de, us" */
+void subject_homes_text(
+	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX]);
 /* Adds `subject`, `among`, `default` and `directory` to an item. */
 void subject_binding_fields(const struct cluster_map *map, const struct map_binding *binding, json_t *item);
 

@@ -10,6 +10,7 @@
 #include "tools/cli/session.h"
 #include "tools/admin/shards.h"
 #include "tools/admin/where.h"
+#include "tools/cli/subject_home.h"
 
 enum { STATUS_TIMEOUT_MS = 3000 };
 
@@ -79,17 +80,15 @@ int run_key_where(const struct invocation *invocation)
 		session_statuses(&session, STATUS_TIMEOUT_MS, &statuses);
 	for (uint32_t i = 0; i < invocation->argument_count && code == EXIT_OK; i++) {
 		struct owned_bytes key;
-		const struct map_binding *binding;
 		const struct map_shard *shard;
 
 		code = argument_key(invocation, invocation->arguments[i], &key);
 		if (code != EXIT_OK)
 			break;
-		binding = map_binding_of(session.map, owned(&key));
-		shard = binding == NULL ? NULL : map_shard_of(session.map, binding->policy, owned(&key));
-		if (shard == NULL)
+		code = subject_home_shard(&session, owned(&key), &shard);
+		if (code == EXIT_OK && shard == NULL)
 			code = no_binding(invocation);
-		else
+		else if (code == EXIT_OK)
 			where_items(&session, &statuses, owned(&key), shard, form_of(invocation, "key-format"), items);
 		free(key.data);
 	}
@@ -107,16 +106,15 @@ int run_shard_of(const struct invocation *invocation)
 	static struct statuses statuses;
 	struct session session;
 	struct owned_bytes key;
+	const struct map_shard *shard = NULL;
 	int code = argument_key(invocation, invocation->arguments[0], &key);
 
 	if (code != EXIT_OK)
 		return code;
 	code = session_open_with_map(&session, invocation, AS_READER);
+	if (code == EXIT_OK)
+		code = subject_home_shard(&session, owned(&key), &shard);
 	if (code == EXIT_OK) {
-		const struct map_binding *binding = map_binding_of(session.map, owned(&key));
-		const struct map_shard *shard =
-			binding == NULL ? NULL : map_shard_of(session.map, binding->policy, owned(&key));
-
 		if (shard == NULL) {
 			code = no_binding(invocation);
 		} else {

@@ -11,6 +11,7 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/audit/stays.h"
+#include "tools/cli/subject_home.h"
 
 /* --- proof ------------------------------------------------------------------------------------------- */
 
@@ -118,11 +119,18 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 {
 	const struct cluster_map *map = auditing->session.map;
 	const struct map_binding *binding = map_binding_of(map, key);
-	const struct map_shard *shard = binding == NULL ? NULL : map_shard_of(map, binding->policy, key);
+	const struct map_shard *shard;
 	static struct proving proving;
 	json_t *proof, *nodes, *absent;
 	int code;
 
+	if (binding != NULL && binding->subject != SUBJECT_NONE && !flag_given(invocation, "home"))
+		return fail(invocation, "DOM-U003", "--home is required for the key of a subject",
+			"make one proof for each home that the subject has had",
+			"a proof covers one shard, and the cluster keeps no history of homes");
+	code = subject_home_shard(&auditing->session, key, &shard);
+	if (code != EXIT_OK)
+		return code;
 	if (shard == NULL)
 		return fail(invocation, "DOM-R001", "no binding covers the key",
 			"see the bound prefixes with `domctl binding list`", NULL);

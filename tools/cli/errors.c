@@ -102,6 +102,12 @@ const struct error_code error_codes[] = {
 	{ "DOM-K004", EXIT_INVALID, "invalid request",
 		"For example, the key is empty or the read consistency is not supported. The message gives\n"
 		"the cause." },
+	{ "DOM-K005", EXIT_NOT_FOUND, "the subject has no home",
+		"It was never given one, or it has been erased. `domctl subject set` and the first write with\n"
+		"--home give it one, and so does any first write if the binding has a default." },
+	{ "DOM-K006", EXIT_PARTIAL, "some rows were not imported",
+		"Each is reported with its line, and all other rows were imported. Correct the file and\n"
+		"import it again; rows that are already imported are not changed." },
 	{ "DOM-M001", EXIT_NOT_FOUND, "not found in the cluster",
 		"No region, node, policy, binding, shard or operation has this name. `domctl NOUN list` shows\n"
 		"those that exist." },

@@ -11,7 +11,8 @@ static void print_summary(const json_t *receipt, bool each_node)
 
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		confirmed += json_is_true(json_object_get(json_array_get(nodes, i), "confirmed"));
-	printf("deleted %llu key%s; ", deleted, deleted == 1 ? "" : "s");
+	if (json_is_integer(json_object_get(receipt, "keys_deleted")))
+		printf("deleted %llu key%s; ", deleted, deleted == 1 ? "" : "s");
 	if (each_node)
 		printf("%zu of %zu nodes confirmed erasure in", confirmed, json_array_size(nodes));
 	else

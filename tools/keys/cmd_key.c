@@ -10,6 +10,7 @@
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "client/view/judge.h"
+#include "tools/cli/subject_home.h"
 
 enum { SCAN_LIMIT_DEFAULT = 1000 };
 
@@ -35,6 +36,7 @@ static int begin(struct key_call *call, const struct invocation *invocation, con
 	call->options = (dom_options)DOM_OPTIONS;
 	call->options.timeout_ms = invocation->timeout_ms;
 	call->options.policy = flag_text(invocation, "must-be");
+	call->options.home = flag_text(invocation, "home");
 	code = argument_bytes(invocation, invocation->arguments[0], "key-format", &call->key);
 	if (code == EXIT_OK && value != NULL)
 		code = argument_bytes(invocation, value, "value-format", &call->value);
@@ -69,7 +71,8 @@ static int refused(struct key_call *call, const char *what, bool write)
 
 	if (dom_call_status(call->call) == DOM_RESIDENCY_REFUSED && session_refresh(&call->session) == EXIT_OK) {
 		judge(call->session.map, owned(&call->key), &call->session.place, write, &judgement);
-		if (judgement.code != NULL)
+		/* Only the client knows which home of a subject refused. */
+		if (judgement.code != NULL && (judgement.binding == NULL || judgement.binding->subject == SUBJECT_NONE))
 			return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
 	}
 	if (dom_call_status(call->call) == DOM_NOT_FOUND)
@@ -163,11 +166,15 @@ int run_key_get(const struct invocation *invocation)
 static int dry(struct key_call *call, const char *what)
 {
 	struct judgement judgement;
+	const struct policy *home = NULL;
 	int code = session_refresh(&call->session);
 
+	if (code == EXIT_OK)
+		code = subject_home_for_write(&call->session, owned(&call->key), &home);
 	if (code != EXIT_OK)
 		return code;
-	judge(call->session.map, owned(&call->key), &call->session.place, true, &judgement);
+	judge_at_home(call->session.map, owned(&call->key), home, &call->session.place, true, &judgement);
+	judge_without_home(&judgement, home);
 	if (judgement.code != NULL)
 		return fail(call->session.invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
 	printf("would be sent to shard %llu of policy %s; nothing was sent\n", (unsigned long long)judgement.shard->id,

@@ -73,6 +73,7 @@ static int begin(struct txn_call *call, const struct invocation *invocation)
 	call->options = (dom_options)DOM_OPTIONS;
 	call->options.timeout_ms = invocation->timeout_ms;
 	call->options.policy = flag_text(invocation, "must-be");
+	call->options.home = flag_text(invocation, "home");
 	for (uint32_t i = 0; i < invocation->given_count && code == EXIT_OK; i++) {
 		for (unsigned f = 0; f < 3 && code == EXIT_OK; f++) {
 			if (strcmp(invocation->given[i].flag->name, flags[f]) != 0)

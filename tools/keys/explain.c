@@ -1,5 +1,5 @@
-/* tools/explain.c: domctl key explain: what would happen to an operation, from the map and what nodes measured. Nothing
- * about the key is sent. */
+/* tools/explain.c: domctl key explain: what would happen to an operation, from the map and what nodes measured. The
+ * key is not sent, only the hash of its subject if it has one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +11,8 @@
 #include "client/view/explanation.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
+#include "tools/cli/subject_home.h"
+#include "policy/subject.h"
 
 enum { STATUS_TIMEOUT_MS = 3000, RULES_WIDTH = 88 };
 
@@ -99,6 +101,32 @@ static void print_rules(const char *rules)
 	printf("\n");
 }
 
+static void print_subject(const struct explanation *explanation, const json_t *subject)
+{
+	if (subject == NULL)
+		return;
+	const char *label = explanation->home_assumed ? "assumed home " : "home ";
+	printf("subject    %s   %s%s   directory %s\n", field_text(subject, "name"),
+		explanation->home == NULL ? "no home" : label, field_text(subject, "home"),
+		field_text(subject, "directory"));
+}
+
+/* Without a home, the explanation is for the one that a first write would give it. */
+static int find_home(const struct session *session, struct explanation *explanation)
+{
+	const char *name = flag_text(session->invocation, "home");
+	struct subject subject;
+
+	if (subject_of_key(session->map, explanation->key, &subject) != SUBJECT_KEY_USER)
+		return EXIT_OK;
+	const int code = name != NULL ? subject_home_named(session, subject.binding, name, &explanation->home)
+				      : subject_home_lookup(session, explanation->key, &explanation->home);
+	explanation->home_assumed = name != NULL || explanation->home == NULL;
+	if (explanation->home == NULL)
+		explanation->home = map_policy_find(session->map, subject.binding->default_home);
+	return code;
+}
+
 static void print_explanation(const struct explanation *explanation, const json_t *item)
 {
 	const struct judgement *judgement = &explanation->judgement;
@@ -107,6 +135,7 @@ static void print_explanation(const struct explanation *explanation, const json_
 
 	printf("key        %s   hash %s%s%s\n", field_text(item, "key"), field_text(item, "hash"),
 		judgement->shard == NULL ? "" : "   shard ", field_text(item, "shard"));
+	print_subject(explanation, json_object_get(item, "subject"));
 	if (judgement->policy != NULL) {
 		printf("policy     %s epoch %llu   by %s", judgement->policy->name,
 			(unsigned long long)judgement->policy->epoch, field_text(item, "binding"));
@@ -165,10 +194,13 @@ int run_key_explain(const struct invocation *invocation)
 	if (code == EXIT_OK && from != NULL && !explanation_from(session.map, from, &explanation.from))
 		code = fail(invocation, "DOM-M001", "no such region",
 			"use a region from `domctl region list`, or a full place such as eu/ie/eu-west-1", "%s", from);
+	if (code == EXIT_OK)
+		code = find_home(&session, &explanation);
 	if (code == EXIT_OK) {
 		session_statuses(&session, STATUS_TIMEOUT_MS, &statuses);
 		explain(&explanation, &statuses);
 		statuses_free(&statuses);
+		judge_without_home(&explanation.judgement, explanation.home);
 		code = show(&session, &explanation);
 	}
 	free(key.data);

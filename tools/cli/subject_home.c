@@ -1,0 +1,99 @@
+/* See tools/cli/subject_home.h. */
+#include "tools/cli/subject_home.h"
+
+#include <string.h>
+
+#include "client/view/subjects.h"
+#include "policy/subject.h"
+#include "tools/cli/errors.h"
+
+int subject_home_named(
+	const struct session *session, const struct map_binding *binding, const char *name, const struct policy **home)
+{
+	char homes[SUBJECT_SUMMARY_MAX];
+
+	*home = map_policy_by_name(session->map, name);
+	if (*home != NULL && subject_may_live_in(binding, (*home)->id))
+		return EXIT_OK;
+	subject_homes_text(session->map, binding, homes);
+	return fail(session->invocation, "DOM-K004", "that policy cannot be the subject's home",
+		"choose one of those, or add the policy to the binding's among", "'%s' is not among %s", name, homes);
+}
+
+static int ask_directory(
+	const struct session *session, dom_client *client, struct bytes key, const struct policy **home)
+{
+	dom_call *call = dom_subject_get(client, (dom_bytes){ key.data, key.size }, NULL);
+	int code = EXIT_OK;
+
+	if (call == NULL)
+		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
+	const enum dom_status status = dom_call_wait(call);
+	if (status == DOM_OK)
+		*home = map_policy_by_name(session->map, dom_call_home(call, 0));
+	else if (status != DOM_NOT_FOUND)
+		code = fail_call(
+			session->invocation, status, dom_call_message(call), "cannot look up the subject's home");
+	dom_call_free(call);
+	return code;
+}
+
+int subject_home_lookup(const struct session *session, struct bytes key, const struct policy **home)
+{
+	struct subject subject;
+	struct session client;
+
+	*home = NULL;
+	if (subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER)
+		return EXIT_OK;
+	if (session->place.text[0] != '\0')
+		return ask_directory(session, session->client, key, home);
+	int code = session_open(&client, session->invocation, AS_CLIENT);
+	if (code == EXIT_OK)
+		code = ask_directory(session, client.client, key, home);
+	session_close(&client);
+	return code;
+}
+
+int subject_home_for_write(const struct session *session, struct bytes key, const struct policy **home)
+{
+	const char *name = flag_text(session->invocation, "home");
+	struct subject subject;
+	const int code = subject_home_lookup(session, key, home);
+
+	if (code != EXIT_OK || *home != NULL || subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER)
+		return code;
+	if (name != NULL)
+		return subject_home_named(session, subject.binding, name, home);
+	*home = map_policy_find(session->map, subject.binding->default_home);
+	return EXIT_OK;
+}
+
+int subject_fail_without_home(const struct invocation *invocation, const char *what)
+{
+	return fail(invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
+		"the subject has no home");
+}
+
+int subject_home_shard(const struct session *session, struct bytes key, const struct map_shard **shard)
+{
+	const struct map_binding *binding = map_binding_of(session->map, key);
+	const char *name = flag_text(session->invocation, "home");
+	const struct policy *home;
+	struct subject subject;
+
+	*shard = NULL;
+	if (subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER) {
+		if (binding != NULL)
+			*shard = map_shard_of(session->map, binding->policy, key);
+		return EXIT_OK;
+	}
+	const int code = name != NULL ? subject_home_named(session, binding, name, &home)
+				      : subject_home_lookup(session, key, &home);
+	if (code != EXIT_OK)
+		return code;
+	if (home == NULL)
+		return subject_fail_without_home(session->invocation, "the key is stored nowhere");
+	*shard = map_shard_of(session->map, home->id, key);
+	return EXIT_OK;
+}

@@ -1,0 +1,339 @@
+/* domctl subject set, show, move and erase. They act as a client; cmd_subject_import.c has the import. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/purge.h"
+#include "client/receipt.h"
+#include "client/view/judge.h"
+#include "policy/subject.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/output.h"
+#include "tools/cli/subject_home.h"
+#include "tools/keys/erase_report.h"
+
+struct subject_command {
+	const struct invocation *invocation;
+	const char *failure; /* What to say first if it fails. */
+	struct session session;
+	struct owned_bytes name;
+	struct subject subject;
+	const struct policy *wanted; /* The POLICY argument, or NULL. */
+	dom_call *call;		     /* The latest one. */
+};
+
+static dom_bytes name_of(const struct subject_command *command)
+{
+	return (dom_bytes){ command->name.data, command->name.size };
+}
+
+/* A key of the subject is refused, so that `subject erase cust/42/orders/7` cannot erase all of cust/42. */
+static int identify(struct subject_command *command, bool any_key)
+{
+	const enum subject_match match = subject_of_key(command->session.map, owned(&command->name), &command->subject);
+
+	if (match == SUBJECT_KEY_OUTSIDE)
+		return fail(command->invocation, "DOM-K004", command->failure,
+			"include the binding's prefix, as in cust/42; `domctl binding list` shows the prefixes",
+			"no subject binding covers this name");
+	if (match != SUBJECT_KEY_USER)
+		return fail(command->invocation, "DOM-K004", command->failure,
+			command->subject.binding->subject == SUBJECT_BY_TAG
+				? "put the identifier in braces, as in cust/{42}"
+				: "put an identifier after the prefix, as in cust/42",
+			"this is not a subject's name");
+	uint8_t *memory = malloc(command->name.size);
+	if (memory == NULL)
+		abort();
+	const struct bytes name = subject_name(command->subject.binding, owned(&command->name), memory);
+	const bool is_name = name.size == command->name.size;
+	free(command->name.data);
+	command->name = (struct owned_bytes){ memory, name.size };
+	if (is_name || any_key)
+		return EXIT_OK;
+	char *text = form_encode(form_of(command->invocation, "key-format"), name);
+	const int code = fail(command->invocation, "DOM-K004", command->failure,
+		"name the subject itself, if the command is meant for all its keys", "this is a key of subject %s",
+		text);
+	free(text);
+	return code;
+}
+
+static int begin(struct subject_command *command, const struct invocation *invocation, const char *failure)
+{
+	*command = (struct subject_command){ .invocation = invocation, .failure = failure };
+	int code = erase_check_receipt_path(invocation);
+
+	if (code == EXIT_OK)
+		code = argument_key(invocation, invocation->arguments[0], &command->name);
+	if (code == EXIT_OK)
+		code = session_open_with_map(&command->session, invocation, AS_CLIENT);
+	if (code == EXIT_OK)
+		code = identify(command, !invocation->command->mutates);
+	if (code == EXIT_OK && invocation->argument_count > 1)
+		code = subject_home_named(
+			&command->session, command->subject.binding, invocation->arguments[1], &command->wanted);
+	return code;
+}
+
+static int end(struct subject_command *command, int code)
+{
+	dom_call_free(command->call);
+	session_close(&command->session);
+	free(command->name.data);
+	return code;
+}
+
+/* Takes over the call and waits for it. With `absent_ok`, a subject without a home is no failure. */
+static int finish(struct subject_command *command, dom_call *call, bool absent_ok)
+{
+	if (call == NULL)
+		return fail(command->invocation, "DOM-X001", "out of memory", NULL, NULL);
+	dom_call_free(command->call);
+	command->call = call;
+	const enum dom_status status = dom_call_wait(call);
+	if (status == DOM_OK || (status == DOM_NOT_FOUND && absent_ok))
+		return EXIT_OK;
+	if (status == DOM_NOT_FOUND)
+		return subject_fail_without_home(command->invocation, command->failure);
+	return fail(command->invocation, error_code_of(status, status == DOM_CONFLICT), command->failure, NULL, "%s",
+		dom_call_message(call));
+}
+
+static int look_up(struct subject_command *command, bool absent_ok)
+{
+	return finish(command, dom_subject_get(command->session.client, name_of(command), NULL), absent_ok);
+}
+
+static int wait_for_job(struct subject_command *command, const char *failure)
+{
+	dom_options options = DOM_OPTIONS;
+
+	options.timeout_ms = erase_timeout_ms(command->invocation);
+	command->failure = failure;
+	return finish(command, dom_subject_wait(command->session.client, name_of(command), &options), false);
+}
+
+static const struct policy *reported_home(const struct subject_command *command)
+{
+	return map_policy_by_name(command->session.map, dom_call_home(command->call, 0));
+}
+
+static json_t *name_or_null(const char *name)
+{
+	return name[0] == '\0' ? json_null() : json_string(name);
+}
+
+/* Prints the subject as the latest call left it. */
+static int report(const struct subject_command *command)
+{
+	static const char *const states[] = { [DOM_SUBJECT_NONE] = "none",
+		[DOM_SUBJECT_SETTLED] = "settled",
+		[DOM_SUBJECT_MOVING] = "moving",
+		[DOM_SUBJECT_ERASING] = "erasing",
+		[DOM_SUBJECT_UNKNOWN] = "unknown" };
+	static const struct column columns[] = { { .title = "SUBJECT", .field = "subject" },
+		{ .title = "HOME", .field = "home" }, { .title = "STATE", .field = "state" },
+		{ .title = "DESTINATION", .field = "destination" },
+		{ .title = "SHARD", .field = "shard", .right = true, .wide = true },
+		{ .title = "DIRECTORY", .field = "directory", .wide = true }, { 0 } };
+	const struct cluster_map *map = command->session.map;
+	const struct policy *home = reported_home(command);
+	const struct map_shard *shard = home == NULL ? NULL : map_shard_of(map, home->id, owned(&command->name));
+	json_t *items = json_array(), *item = json_object();
+
+	set_bytes(item, "subject", form_of(command->invocation, "key-format"), owned(&command->name));
+	set(item, "home", name_or_null(dom_call_home(command->call, 0)));
+	set(item, "state", json_string(states[dom_call_subject_state(command->call)]));
+	set(item, "destination", name_or_null(dom_call_destination(command->call)));
+	set(item, "shard", shard == NULL ? json_null() : json_id(shard->id));
+	set(item, "directory", json_string(policy_name_of(map, command->subject.binding->directory)));
+	json_array_append_new(items, item);
+	return output_items(
+		command->invocation, "Subject", session_cluster(&command->session), items, columns, "subject");
+}
+
+/* Queueing a job needs write access to the home, and seeing its end needs read access. */
+static int check_access(const struct subject_command *command)
+{
+	const struct cluster_map *map = command->session.map;
+	const struct policy *home = reported_home(command);
+	static struct judgement judgement;
+
+	if (home == NULL || home == command->wanted)
+		return EXIT_OK;
+	judge_at_home(map, owned(&command->name), home, &command->session.place, true, &judgement);
+	if (judgement.code == NULL && erase_waits(command->invocation))
+		judge_at_home(map, owned(&command->name), home, &command->session.place, false, &judgement);
+	if (judgement.code == NULL)
+		return EXIT_OK;
+	return fail(command->invocation, judgement.code, command->failure, judgement.cure, "%s", judgement.reason);
+}
+
+static int report_dry_run(const struct subject_command *command)
+{
+	if (command->invocation->output == OUTPUT_TABLE)
+		puts("dry run; the subject stays as it is:");
+	return report(command);
+}
+
+/* Rewrites the files of `only`, or of every possible home but `except`: the directory does not record former homes.
+ * Without an admin certificate, homes that this client may not write are left out. */
+static int purge(const struct subject_command *command, enum erase_kind kind, const struct policy *only,
+	const struct policy *except)
+{
+	const struct cluster_map *map = command->session.map;
+	const struct map_binding *binding = command->subject.binding;
+	uint64_t policies[SUBJECT_HOMES_MAX];
+	struct purge_options options = { .policies = policies,
+		.kind = kind,
+		.name = owned(&command->name),
+		.shard_key = owned(&command->name),
+		.deleted = RECEIPT_UNCOUNTED,
+		.timeout_ms = erase_timeout_ms(command->invocation) };
+	struct session session;
+	struct site site;
+	int code = session_open(&session, command->invocation, AS_READER);
+	const bool restricted = session.place.text[0] != '\0' && map_site(map, &session.place, &site);
+
+	for (unsigned i = 0; code == EXIT_OK && i < binding->among_count; i++) {
+		const struct policy *home = map_policy_find(map, binding->among[i]);
+
+		if (home == except || (only != NULL && home != only))
+			continue;
+		if (!restricted || policy_may_write(home, &site))
+			policies[options.policy_count++] = home->id;
+		else if (command->invocation->output == OUTPUT_TABLE)
+			fprintf(stderr, "note: policy %s is not covered, because this client may not write to it\n",
+				home->name);
+	}
+	if (code == EXIT_OK && options.policy_count == 0)
+		code = fail(command->invocation, "DOM-R003", "there is no former home to erase",
+			"use an admin certificate, or a client that may write to the former home", NULL);
+	if (code == EXIT_OK) {
+		dom_call *call = client_purge(session.client, &options);
+
+		code = erase_report(command->invocation, call);
+		dom_call_free(call);
+	}
+	session_close(&session);
+	return code;
+}
+
+int run_subject_show(const struct invocation *invocation)
+{
+	struct subject_command command;
+	int code = begin(&command, invocation, "cannot show the subject");
+
+	if (code == EXIT_OK)
+		code = look_up(&command, false);
+	return end(&command, code == EXIT_OK ? report(&command) : code);
+}
+
+static int set_dry(struct subject_command *command)
+{
+	const int code = look_up(command, true);
+
+	if (code != EXIT_OK)
+		return code;
+	if (reported_home(command) != NULL && reported_home(command) != command->wanted)
+		return fail(command->invocation, "DOM-P005", command->failure, "use `domctl subject move`",
+			"the subject already has its home in policy %s", reported_home(command)->name);
+	return report_dry_run(command);
+}
+
+int run_subject_set(const struct invocation *invocation)
+{
+	struct subject_command command;
+	int code = begin(&command, invocation, "the home was not set");
+
+	if (code == EXIT_OK && invocation->dry_run)
+		return end(&command, set_dry(&command));
+	if (code == EXIT_OK)
+		code = finish(&command,
+			dom_subject_set(command.session.client, name_of(&command), command.wanted->name, NULL), false);
+	return end(&command, code == EXIT_OK ? report(&command) : code);
+}
+
+/* If the subject had already arrived, the former home is not known, and no possible one may still be deleting. */
+static int purge_former_home(const struct subject_command *command, const struct policy *former)
+{
+	if (former != command->wanted)
+		return purge(command, ERASE_OLD_HOME, former, NULL);
+	if (dom_call_subject_state(command->call) == DOM_SUBJECT_UNKNOWN)
+		return fail(command->invocation, "DOM-R002", "cannot make a receipt for an earlier move",
+			"use a client that may read every policy in among",
+			"the subject is already in policy %s, and this client cannot see whether its former home has "
+			"deleted it",
+			former->name);
+	return purge(command, ERASE_OLD_HOME, NULL, command->wanted);
+}
+
+static int move(struct subject_command *command)
+{
+	const struct invocation *invocation = command->invocation;
+	const struct policy *former = reported_home(command);
+	int code = finish(command,
+		dom_subject_move(command->session.client, name_of(command), command->wanted->name, NULL), false);
+
+	if (code != EXIT_OK || !erase_waits(invocation))
+		return code == EXIT_OK ? report(command) : code;
+	code = wait_for_job(command, "the move is queued, but its end was not seen");
+	if (code == EXIT_OK && reported_home(command) != command->wanted)
+		code = fail(invocation, "DOM-P004", "the subject is not in its new home",
+			"see `domctl subject show`, and repeat the move",
+			"it was moved again or erased, or the move was abandoned");
+	if (code != EXIT_OK)
+		return code;
+	if (flag_given(invocation, "receipt"))
+		return purge_former_home(command, former);
+	/* The wait reports an unknown state if it could not read every possible home. The former one is enough. */
+	if (former != command->wanted)
+		code = look_up(command, false);
+	return code == EXIT_OK ? report(command) : code;
+}
+
+int run_subject_move(const struct invocation *invocation)
+{
+	struct subject_command command;
+	int code = begin(&command, invocation, "the subject was not moved");
+
+	if (code == EXIT_OK)
+		code = look_up(&command, false);
+	if (code == EXIT_OK)
+		code = check_access(&command);
+	if (code == EXIT_OK)
+		code = invocation->dry_run ? report_dry_run(&command) : move(&command);
+	return end(&command, code);
+}
+
+static int erase(struct subject_command *command)
+{
+	int code = finish(command, dom_subject_erase(command->session.client, name_of(command), NULL), true);
+
+	if (code != EXIT_OK || !erase_waits(command->invocation))
+		return code == EXIT_OK ? report(command) : code;
+	code = wait_for_job(command, "the erasure is queued, but its end was not seen");
+	if (code == EXIT_OK && dom_call_subject_state(command->call) != DOM_SUBJECT_NONE)
+		code = fail(command->invocation, "DOM-P004", "the subject still exists",
+			"stop the application that writes its keys, and repeat the erasure",
+			"it has a home in policy %s, so it was probably created again",
+			dom_call_home(command->call, 0));
+	return code == EXIT_OK ? purge(command, ERASE_SUBJECT, NULL, NULL) : code;
+}
+
+int run_subject_erase(const struct invocation *invocation)
+{
+	struct subject_command command;
+	int code = begin(&command, invocation, "the subject was not erased");
+
+	if (code == EXIT_OK)
+		code = look_up(&command, true);
+	if (code == EXIT_OK)
+		code = check_access(&command);
+	if (code == EXIT_OK && reported_home(&command) == NULL && invocation->output == OUTPUT_TABLE)
+		fputs("note: the subject has no home; it is already erased, or its name is misspelled\n", stderr);
+	if (code == EXIT_OK)
+		code = invocation->dry_run ? report_dry_run(&command) : erase(&command);
+	return end(&command, code);
+}

@@ -1,0 +1,354 @@
+/* domctl subject import: gives subjects their first homes from a file of any size. A few batches are in flight while
+ * the next one is read, and bad rows are reported in the order of the file. */
+#include <ctype.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "client/view/subjects.h"
+#include "policy/subject.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/output.h"
+#include "tools/cli/session.h"
+#include "tools/keys/table_reader.h"
+#include "wire/message.h"
+
+enum { BATCH_ROWS = 4096, BATCHES = 4, ERRORS_IN_JSON_MAX = 1000, SHOWN_MAX = 160, REASON_MAX = 512 };
+#define PROGRESS_TERMINAL_NS UINT64_C(250000000)
+#define PROGRESS_LOG_NS	     UINT64_C(5000000000)
+
+static const struct table_layout layout = {
+	.column_count = 2, .columns = { { "subject", NULL }, { "policy", "home" } }, .row_size_max = 1 << 20
+};
+
+struct import_row {
+	uint64_t line;
+	struct owned_bytes name;
+	const struct policy *home;
+	char *error; /* If not NULL, the row is not sent. */
+};
+
+struct import_batch {
+	struct import_row rows[BATCH_ROWS];
+	size_t count;
+	dom_call *call; /* NULL if no row was sent. */
+};
+
+struct import {
+	const struct invocation *invocation;
+	struct session session;
+	struct table_reader *reader;
+	struct import_batch batches[BATCHES];
+	uint64_t rows_read, imported, failed;
+	json_t *errors;
+	enum dom_status stopped; /* Not DOM_OK once a whole batch has failed for a reason outside the file. */
+	char stop_reason[REASON_MAX];
+	uint64_t stop_line;
+	uint64_t started_ns, progress_ns;
+	bool progress_on_line; /* The terminal's cursor is behind a progress line. */
+};
+
+/* --- checking a row ------------------------------------------------------------------------------------- */
+
+__attribute__((format(printf, 2, 3))) static void refuse(struct import_row *row, const char *format, ...)
+{
+	va_list arguments;
+
+	row->error = malloc(REASON_MAX);
+	if (row->error == NULL)
+		abort();
+	va_start(arguments, format);
+	vsnprintf(row->error, REASON_MAX, format, arguments);
+	va_end(arguments);
+}
+
+/* Such a name looks like another one, which would then be left without a home. */
+static bool has_stray_characters(const char *name)
+{
+	static const char *const invisible[] = { "\xc2\xa0", "\xe2\x80\x8b", "\xef\xbb\xbf" }; /* NBSP, ZWSP, BOM. */
+
+	for (size_t i = 0; i < sizeof(invisible) / sizeof(invisible[0]); i++)
+		if (strstr(name, invisible[i]) != NULL)
+			return true;
+	for (const char *at = name; *at != '\0'; at++)
+		if (iscntrl((unsigned char)*at) || (*at == ' ' && (at == name || at[1] == '\0')))
+			return true;
+	return false;
+}
+
+static bool is_whole_name(const struct subject *subject, struct bytes name)
+{
+	uint8_t memory[KEY_SIZE_MAX];
+
+	return subject_name(subject->binding, name, memory).size == name.size;
+}
+
+static const struct map_binding *read_subject(const struct import *import, const char *text, struct import_row *row)
+{
+	const enum form form = form_of(import->invocation, "key-format");
+	const bool maybe_header = import->rows_read == 1 && table_is_headerless_csv(import->reader);
+	enum subject_match match;
+	struct subject subject;
+	char shown[SHOWN_MAX];
+	const char *why;
+
+	text_escape(shown, sizeof(shown), bytes_text(text));
+	if (text[0] == '\0')
+		refuse(row, "the subject is empty");
+	else if (has_stray_characters(text))
+		refuse(row, "'%s' has stray spaces or invisible characters; remove them, or write them as \\xNN",
+			shown);
+	else if (!form_decode(form, text, &row->name, &why))
+		refuse(row, "'%s' cannot be decoded: %s; see --key-format", shown, why);
+	else if (row->name.size > KEY_SIZE_MAX)
+		refuse(row, "the subject's name is longer than %d bytes", KEY_SIZE_MAX);
+	else if ((match = subject_of_key(import->session.map, owned(&row->name), &subject)) == SUBJECT_KEY_OUTSIDE)
+		refuse(row, "no subject binding covers '%s'; include the binding's prefix%s", shown,
+			maybe_header ? ", or if this is a header, name the columns subject and policy" : "");
+	else if (match != SUBJECT_KEY_USER || !is_whole_name(&subject, owned(&row->name)))
+		refuse(row, "'%s' is not a subject's name; write the prefix and the %s, and nothing else", shown,
+			subject.binding->subject == SUBJECT_BY_TAG ? "{tag}" : "identifier");
+	else
+		return subject.binding;
+	return NULL;
+}
+
+/* Policy names are lowercase and have no spaces, so neither can be ambiguous. */
+static void read_home(
+	const struct cluster_map *map, const struct map_binding *binding, const char *text, struct import_row *row)
+{
+	char name[POLICY_NAME_MAX + 1], shown[SHOWN_MAX], homes[SUBJECT_SUMMARY_MAX];
+	size_t size = 0;
+
+	for (const char *at = text + strspn(text, " "); *at != '\0' && size < POLICY_NAME_MAX; at++)
+		name[size++] = (char)tolower((unsigned char)*at);
+	while (size > 0 && name[size - 1] == ' ')
+		size--;
+	name[size] = '\0';
+	row->home = map_policy_by_name(map, name);
+	if (row->home != NULL && subject_may_live_in(binding, row->home->id))
+		return;
+	text_escape(shown, sizeof(shown), bytes_text(text));
+	subject_homes_text(map, binding, homes);
+	refuse(row, "policy '%s' is not among %s", shown, homes);
+}
+
+/* --- batches -------------------------------------------------------------------------------------------- */
+
+/* Returns false at the end of the file. */
+static bool start_batch(struct import *import, struct import_batch *batch)
+{
+	static dom_subject_home homes[BATCH_ROWS];
+	struct table_row read;
+	size_t valid = 0;
+
+	while (batch->count < BATCH_ROWS && table_next(import->reader, &read)) {
+		struct import_row *row = &batch->rows[batch->count++];
+		const struct map_binding *binding;
+
+		*row = (struct import_row){ .line = read.line };
+		import->rows_read++;
+		if (read.error != NULL)
+			refuse(row, "%s", read.error);
+		else if ((binding = read_subject(import, read.values[0], row)) != NULL)
+			read_home(import->session.map, binding, read.values[1], row);
+		if (row->error == NULL)
+			homes[valid++] = (dom_subject_home){ { row->name.data, row->name.size }, row->home->name };
+	}
+	if (valid > 0 && !import->invocation->dry_run) {
+		batch->call = dom_subject_set_many(import->session.client, homes, valid, NULL);
+		if (batch->call == NULL)
+			abort();
+	}
+	return batch->count == BATCH_ROWS;
+}
+
+static void clear_progress(struct import *import)
+{
+	if (import->progress_on_line)
+		fputs("\r\033[K", stderr);
+	import->progress_on_line = false;
+}
+
+static bool prints_for_people(const struct invocation *invocation)
+{
+	return invocation->output != OUTPUT_JSON && invocation->output != OUTPUT_JSONL;
+}
+
+static void show_progress(struct import *import)
+{
+	const uint64_t now_ns = clock_boot_ns();
+	const bool terminal = on_terminal(stderr);
+
+	if (import->invocation->quiet || (!terminal && !prints_for_people(import->invocation)) ||
+		now_ns - import->progress_ns < (terminal ? PROGRESS_TERMINAL_NS : PROGRESS_LOG_NS))
+		return;
+	clear_progress(import);
+	fprintf(stderr, "%llu subjects, %llu bad rows, %.0f subjects/s%s", (unsigned long long)import->imported,
+		(unsigned long long)import->failed,
+		(double)import->imported * 1e9 / (double)(now_ns - import->started_ns), terminal ? "" : "\n");
+	import->progress_ns = now_ns;
+	import->progress_on_line = terminal;
+}
+
+static void report_row(struct import *import, const struct import_row *row)
+{
+	if (++import->failed <= ERRORS_IN_JSON_MAX)
+		json_array_append_new(
+			import->errors, json_pack("{sIss}", "line", (json_int_t)row->line, "reason", row->error));
+	if (!prints_for_people(import->invocation))
+		return;
+	clear_progress(import);
+	fprintf(stderr, "%s:%llu: %s\n", import->invocation->arguments[0], (unsigned long long)row->line, row->error);
+}
+
+static void take_result(const dom_call *call, size_t at, struct import_row *row)
+{
+	char shown[SHOWN_MAX];
+
+	if (dom_call_row_status(call, at) == DOM_OK)
+		return;
+	text_escape(shown, sizeof(shown), owned(&row->name));
+	if (dom_call_row_status(call, at) == DOM_CONFLICT)
+		refuse(row, "'%s' already has its home in policy %s, not %s; use `domctl subject move`", shown,
+			dom_call_home(call, at), row->home->name);
+	else
+		refuse(row, "'%s' was not imported: %s", shown, dom_call_row_message(call, at));
+}
+
+/* True if the directory decided none of the rows, as when it has no quorum or refuses this client. */
+static bool failed_entirely(const struct import_batch *batch)
+{
+	for (size_t i = 0, sent = 0; i < batch->count; i++) {
+		if (batch->rows[i].error != NULL)
+			continue;
+		const enum dom_status status = dom_call_row_status(batch->call, sent++);
+		if (status == DOM_OK || status == DOM_CONFLICT)
+			return false;
+	}
+	return true;
+}
+
+static void finish_batch(struct import *import, struct import_batch *batch)
+{
+	const bool lost = batch->call != NULL && (dom_call_wait(batch->call) != DOM_OK || failed_entirely(batch));
+
+	if (lost && import->stopped == DOM_OK) {
+		import->stopped = dom_call_row_status(batch->call, 0);
+		import->stop_line = batch->rows[0].line;
+		snprintf(import->stop_reason, sizeof(import->stop_reason), "%s", dom_call_row_message(batch->call, 0));
+	}
+	for (size_t i = 0, sent = 0; i < batch->count; i++) {
+		struct import_row *row = &batch->rows[i];
+
+		if (row->error == NULL && batch->call != NULL && !lost)
+			take_result(batch->call, sent++, row);
+		if (row->error != NULL)
+			report_row(import, row);
+		else
+			import->imported += !lost;
+		free(row->name.data);
+		free(row->error);
+	}
+	dom_call_free(batch->call);
+	batch->call = NULL;
+	batch->count = 0;
+}
+
+static void run_batches(struct import *import)
+{
+	unsigned next = 0;
+
+	import->started_ns = import->progress_ns = clock_boot_ns();
+	for (bool more = true; more && import->stopped == DOM_OK; next++) {
+		more = start_batch(import, &import->batches[next % BATCHES]);
+		finish_batch(import, &import->batches[(next + 1) % BATCHES]);
+		show_progress(import);
+	}
+	for (unsigned i = 0; i < BATCHES; i++)
+		finish_batch(import, &import->batches[(next + i) % BATCHES]);
+	clear_progress(import);
+}
+
+/* --- the command ---------------------------------------------------------------------------------------- */
+
+static void print_summary(struct import *import)
+{
+	const double seconds = (double)(clock_boot_ns() - import->started_ns) / 1e9;
+	json_t *items = json_array(), *item = json_object();
+
+	set(item, "imported", json_integer((json_int_t)import->imported));
+	set(item, "failed", json_integer((json_int_t)import->failed));
+	set(item, "seconds", json_real(seconds));
+	set(item, "dry_run", json_boolean(import->invocation->dry_run));
+	set(item, "errors", json_incref(import->errors));
+	json_array_append_new(items, item);
+	if (!output_machine(import->invocation, "SubjectImport", session_cluster(&import->session), items, "imported"))
+		printf("%llu subject%s %s, %llu bad row%s   %.1f s\n", (unsigned long long)import->imported,
+			import->imported == 1 ? "" : "s",
+			import->invocation->dry_run ? "checked but not imported" : "imported",
+			(unsigned long long)import->failed, import->failed == 1 ? "" : "s", seconds);
+	json_decref(items);
+}
+
+static int cannot_read(const struct invocation *invocation, int error)
+{
+	return fail(invocation, "DOM-D003", "cannot read the file",
+		"give a CSV or JSON Lines file, or - for standard input", "%s: %s", invocation->arguments[0],
+		strerror(error));
+}
+
+static int import_file(struct import *import, FILE *file)
+{
+	const struct invocation *invocation = import->invocation;
+
+	import->reader = table_open(file, &layout);
+	const int open_error = errno;
+	if (ferror(file))
+		return cannot_read(invocation, open_error);
+	run_batches(import);
+	if (import->rows_read == 0 && !ferror(file))
+		return fail(invocation, "DOM-P001", "the file has no subjects", "write rows such as cust/42,de", "%s",
+			invocation->arguments[0]);
+	print_summary(import);
+	if (ferror(file))
+		return cannot_read(invocation, EIO);
+	if (import->stopped != DOM_OK)
+		return fail(invocation, error_code_of(import->stopped, false), "the import stopped",
+			"run it again with the same file; finished rows are not changed", "at line %llu: %s",
+			(unsigned long long)import->stop_line, import->stop_reason);
+	if (import->failed > 0)
+		return fail(invocation, "DOM-K006", "the file has rows that were not imported",
+			"correct them, and run the import again with the whole file", "%llu of %llu rows",
+			(unsigned long long)import->failed, (unsigned long long)import->rows_read);
+	return EXIT_OK;
+}
+
+int run_subject_import(const struct invocation *invocation)
+{
+	const char *path = invocation->arguments[0];
+	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+
+	if (file == NULL)
+		return cannot_read(invocation, errno);
+	struct import *import = calloc(1, sizeof(*import));
+	if (import == NULL)
+		abort();
+	import->invocation = invocation;
+	import->errors = json_array();
+	int code = session_open_with_map(&import->session, invocation, AS_CLIENT);
+	if (code == EXIT_OK) {
+		code = import_file(import, file);
+		table_close(import->reader);
+	}
+	json_decref(import->errors);
+	session_close(&import->session);
+	free(import);
+	if (file != stdin)
+		fclose(file);
+	return code;
+}
