@@ -43,8 +43,8 @@ static enum subject_match parse_reserved(struct bytes rest, struct subject *subj
 	return SUBJECT_KEY_RESERVED;
 }
 
-enum subject_match subject_in_binding(
-	const struct cluster_map *map, const struct map_binding *binding, struct bytes key, struct subject *subject)
+static enum subject_match match_key(
+	const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key, struct subject *subject)
 {
 	assert(binding->subject != SUBJECT_NONE);
 	const struct bytes rest = after_prefix(binding, key);
@@ -57,7 +57,7 @@ enum subject_match subject_in_binding(
 		return SUBJECT_KEY_MALFORMED;
 	/* The prefix is hashed too, so that one identifier under two bindings cannot be linked. */
 	if (binding->subject == SUBJECT_BY_TAG) {
-		const struct hash128 scope = hash_keyed(bytes_of(key.data, binding->prefix_size), map->hash_secret);
+		const struct hash128 scope = hash_keyed(bytes_of(key.data, binding->prefix_size), hash_secret);
 		uint8_t secret[HASH_SECRET_SIZE];
 		struct packer packer;
 
@@ -66,9 +66,15 @@ enum subject_match subject_in_binding(
 		pack_u64(&packer, scope.high);
 		subject->hash = hash_keyed(id, secret);
 	} else {
-		subject->hash = hash_keyed(bytes_of(key.data, binding->prefix_size + id.size), map->hash_secret);
+		subject->hash = hash_keyed(bytes_of(key.data, binding->prefix_size + id.size), hash_secret);
 	}
 	return SUBJECT_KEY_USER;
+}
+
+enum subject_match subject_in_binding(
+	const struct cluster_map *map, const struct map_binding *binding, struct bytes key, struct subject *subject)
+{
+	return match_key(map->hash_secret, binding, key, subject);
 }
 
 enum subject_match subject_of_key(const struct cluster_map *map, struct bytes key, struct subject *subject)
@@ -129,10 +135,18 @@ bool subject_may_live_in(const struct map_binding *binding, uint64_t policy)
 	return false;
 }
 
-uint64_t map_key_hash(const struct cluster_map *map, struct bytes key)
+uint64_t subject_key_hash(const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key)
 {
 	struct subject subject;
-	const enum subject_match match = subject_of_key(map, key, &subject);
 
-	return match == SUBJECT_KEY_USER || match == SUBJECT_KEY_RESERVED ? subject.hash.low : hash_key(key);
+	return match_key(hash_secret, binding, key, &subject) == SUBJECT_KEY_MALFORMED ? hash_key(key)
+										       : subject.hash.low;
+}
+
+uint64_t map_key_hash(const struct cluster_map *map, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_of(map, key);
+
+	return binding && binding->subject != SUBJECT_NONE ? subject_key_hash(map->hash_secret, binding, key)
+							   : hash_key(key);
 }

@@ -44,5 +44,7 @@ bool subject_may_live_in(const struct map_binding *binding, uint64_t policy);
 
 /* Where a key lies in its policy's ring: by its subject if it has one, otherwise hash_key(). */
 uint64_t map_key_hash(const struct cluster_map *map, struct bytes key);
+/* The same for a key under this subject binding, of which only `subject` and `prefix_size` are used. */
+uint64_t subject_key_hash(const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key);
 
 #endif

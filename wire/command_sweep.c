@@ -7,6 +7,7 @@ void sweep_step_encode(const struct sweep_step *step, struct packer *packer)
 {
 	assert(step->kept_prefix_count <= SWEEP_KEPT_MAX);
 	assert(step->kept_key_count <= SWEEP_KEPT_MAX);
+	assert(step->subject_binding_count <= SWEEP_SUBJECT_BINDINGS_MAX);
 	pack_u64(packer, step->phase_epoch);
 	pack_u32(packer, step->budget);
 	pack_u64(packer, step->hash_first);
@@ -14,11 +15,16 @@ void sweep_step_encode(const struct sweep_step *step, struct packer *packer)
 	pack_bytes(packer, step->prefix);
 	pack_u8(packer, step->kept_prefix_count);
 	pack_u8(packer, step->kept_key_count);
+	pack_u8(packer, step->subject_binding_count);
 	for (unsigned i = 0; i < step->kept_prefix_count; i++)
 		pack_bytes(packer, step->kept_prefixes[i]);
 	for (unsigned i = 0; i < step->kept_key_count; i++) {
 		pack_u64(packer, step->kept_keys[i].high);
 		pack_u64(packer, step->kept_keys[i].low);
+	}
+	for (unsigned i = 0; i < step->subject_binding_count; i++) {
+		pack_u8(packer, step->subject_bindings[i].kind);
+		pack_bytes(packer, step->subject_bindings[i].prefix);
 	}
 }
 
@@ -34,13 +40,23 @@ bool sweep_step_decode(struct bytes bytes, struct sweep_step *step)
 	step->prefix = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
 	step->kept_prefix_count = unpack_u8(&unpacker);
 	step->kept_key_count = unpack_u8(&unpacker);
-	if (step->kept_prefix_count > SWEEP_KEPT_MAX || step->kept_key_count > SWEEP_KEPT_MAX)
+	step->subject_binding_count = unpack_u8(&unpacker);
+	if (step->subject_binding_count > SWEEP_SUBJECT_BINDINGS_MAX || step->kept_prefix_count > SWEEP_KEPT_MAX ||
+		step->kept_key_count > SWEEP_KEPT_MAX)
 		return false;
 	for (unsigned i = 0; i < step->kept_prefix_count; i++)
 		step->kept_prefixes[i] = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
 	for (unsigned i = 0; i < step->kept_key_count; i++) {
 		step->kept_keys[i].high = unpack_u64(&unpacker);
 		step->kept_keys[i].low = unpack_u64(&unpacker);
+	}
+	for (unsigned i = 0; i < step->subject_binding_count; i++) {
+		struct sweep_subject_binding *binding = &step->subject_bindings[i];
+
+		binding->kind = unpack_u8(&unpacker);
+		binding->prefix = unpack_bytes(&unpacker, SWEEP_PREFIX_MAX);
+		if (binding->kind == 0 || binding->kind > SWEEP_SUBJECT_KIND_MAX)
+			return false;
 	}
 	return unpack_end(&unpacker) && step->phase_epoch != 0 && step->budget != 0 &&
 	       step->budget <= SWEEP_BUDGET_MAX && step->hash_first <= step->hash_last;
@@ -68,10 +84,10 @@ bool sweep_step_overlaps(const struct sweep_step *step, struct bytes prefix)
 	       !keeps_prefix(step, prefix);
 }
 
-bool sweep_step_selects(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16])
+const struct sweep_subject_binding *sweep_step_subject_binding(const struct sweep_step *step, struct bytes key)
 {
-	if (!bytes_starts_with(key, step->prefix) || !hash_within(hash_key(key), step->hash_first, step->hash_last) ||
-		keeps_prefix(step, key))
-		return false;
-	return step->kept_key_count == 0 || !sweep_step_keeps_key(step, hash_keyed(key, hash_secret));
+	for (unsigned i = 0; i < step->subject_binding_count; i++)
+		if (bytes_starts_with(key, step->subject_bindings[i].prefix))
+			return &step->subject_bindings[i];
+	return NULL;
 }

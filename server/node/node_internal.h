@@ -121,9 +121,10 @@ struct pending {
 	uint32_t generation, next_free;
 	uint64_t connection, request, group;
 	uint64_t policy;
-	bool gateway;	      /* the asker is a node */
-	struct list awaiting; /* CHANGES: in the replica's, while it waits */
-	struct buffer *key;   /* GET: the key; SCAN, CHANGES: the prefix */
+	uint64_t paced_operation; /* ADOPT: see copy_acks_operation. */
+	bool gateway;		  /* the asker is a node */
+	struct list awaiting;	  /* CHANGES: in the replica's, while it waits */
+	struct buffer *key;	  /* GET: the key; SCAN, CHANGES: the prefix */
 	struct buffer *after;
 	uint32_t limit;
 	uint64_t session_index;

@@ -333,8 +333,11 @@ static enum status move_apply(struct driver *driver, struct apply *apply, struct
 		return import_apply(driver, apply, at);
 	if (command->kind == COMMAND_CHECKPOINT)
 		return move_marks_checkpoint(&driver->move_marks, apply->batch, command, driver->now_ns);
-	if (command->kind == COMMAND_SWEEP)
-		return sweep_apply(driver, apply->batch, command, &apply->ended);
+	if (command->kind == COMMAND_SWEEP) {
+		status = sweep_apply(driver, apply->batch, command, &apply->ended);
+		apply->deletes = apply->ended; /* It is alone in its batch. */
+		return status;
+	}
 	if (command->kind == COMMAND_INHERIT)
 		inherit(driver, apply, at, command->value);
 	unpack_init(&rows, command->value);

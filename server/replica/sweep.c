@@ -6,11 +6,14 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "policy/subject.h"
 #include "server/replica/group_driver_internal.h"
 #include "wire/command_sweep.h"
 
 #define MARK_PREFIX "sweep/"
 enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_MAX = PREFIX_SIZE + 8 + KEY_SIZE_MAX, MARK_VALUE_SIZE = 8 + 1 };
+static const uint64_t RECENT_NS = 5000000000;
+static_assert((int)SUBJECT_BY_KEY == (int)SWEEP_SUBJECT_KIND_MAX, "a step can name every kind of subject");
 
 struct sweep {
 	uint64_t operation, phase_epoch;
@@ -108,6 +111,11 @@ bool driver_swept(const struct driver *driver, uint64_t operation, uint64_t phas
 	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, phase_epoch);
 
 	return sweep != NULL && sweep->done;
+}
+
+bool driver_is_sweeping(const struct driver *driver, uint64_t now_ns)
+{
+	return now_ns < driver->sweeps.active_until_ns;
 }
 
 /* The cursor must not keep a deleted key on disk. Starting again only costs time. */
@@ -216,6 +224,25 @@ static enum status open_page(struct driver *driver, uint64_t operation, const st
 	return engine_iter_open(page->engine, ENGINE_SPACE_KEYS, step->prefix, buffer_bytes(page->first), &page->iter);
 }
 
+/* What map_key_hash gave in the proposer's map. */
+static uint64_t ring_hash(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16])
+{
+	const struct sweep_subject_binding *found = sweep_step_subject_binding(step, key);
+
+	if (found == NULL)
+		return hash_key(key);
+	const struct map_binding binding = { .subject = found->kind, .prefix_size = (uint16_t)found->prefix.size };
+	return subject_key_hash(hash_secret, &binding, key);
+}
+
+bool sweep_selects(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16])
+{
+	if (!bytes_starts_with(key, step->prefix) || !sweep_step_overlaps(step, key) ||
+		!hash_within(ring_hash(step, key, hash_secret), step->hash_first, step->hash_last))
+		return false;
+	return step->kept_key_count == 0 || !sweep_step_keeps_key(step, hash_keyed(key, hash_secret));
+}
+
 static enum status visit_row(struct sweep_page *page, struct bytes key, struct bytes row)
 {
 	struct stored_value stored;
@@ -223,7 +250,7 @@ static enum status visit_row(struct sweep_page *page, struct bytes key, struct b
 	if (key.size > KEY_SIZE_MAX || stored_value_decode(row, &stored) != STATUS_OK)
 		return STATUS_CORRUPT;
 	page->spent += key.size + row.size + SWEEP_ROW_COST;
-	if (!sweep_step_selects(&page->step, key, page->secret))
+	if (!sweep_selects(&page->step, key, page->secret))
 		return STATUS_OK;
 	pack_bytes(&page->rows, key);
 	pack_u64(&page->rows, stored.version);
@@ -352,6 +379,7 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	const struct sweep sweep = { command->operation, step.phase_epoch, page->next == NULL, page->next };
 	drop_sweeps(sweeps, batch, command);
 	delete_rows(driver, batch, page);
+	sweeps->active_until_ns = sweep.done ? 0 : driver->now_ns + RECENT_NS;
 	*deleted = page->rows.size > 0;
 	const bool added = add_sweep(sweeps, sweep);
 	if (added) {

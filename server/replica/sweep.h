@@ -11,15 +11,20 @@ struct driver;
 struct entry;
 struct sweep;
 struct sweep_page;
+struct sweep_step;
 
 struct sweeps {
 	struct sweep *at; /* Replicated: one for each recent operation. */
 	uint32_t count;
-	struct sweep_page *page; /* Read ahead for the next entry, or NULL. */
-	bool reading;		 /* A job owns the page; nothing is applied meanwhile. */
+	struct sweep_page *page;  /* Read ahead for the next entry, or NULL. */
+	bool reading;		  /* A job owns the page; nothing is applied meanwhile. */
+	uint64_t active_until_ns; /* Another step is expected before this time; 0 after a last one. */
 };
 
 bool driver_swept(const struct driver *driver, uint64_t operation, uint64_t phase_epoch);
+/* A sweep is under way and has advanced recently. */
+bool driver_is_sweeping(const struct driver *driver, uint64_t now_ns);
+bool sweep_selects(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16]);
 
 /* For the driver's own files. */
 bool sweep_is_entry(const struct entry *entry, struct bytes body);

@@ -2,6 +2,7 @@
 #include "server/node/compliance/reclaim.h"
 
 #include "server/node/node_internal.h"
+#include "server/replica/sweep.h"
 
 static const uint64_t DELAY_NS = 5000000000; /* Lets a burst of deletions share one compaction. */
 static const uint64_t PAUSE_NS = 200000000;  /* Between jobs, at least. */
@@ -41,6 +42,8 @@ static bool start_next_job(struct node *node)
 		if (hosted == NULL || !hosted->clean.reclaim_queued || hosted->doomed ||
 			!driver_rows_whole(hosted->driver) || !driver_erased(hosted->driver))
 			continue;
+		if (driver_is_sweeping(hosted->driver, node->time.now_ns))
+			continue; /* It would rewrite rows that are about to be deleted. */
 		struct engine *engine = driver_engine(hosted->driver);
 		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
 			continue;

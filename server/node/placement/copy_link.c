@@ -13,6 +13,8 @@ enum {
 	RETRY_MS = 4,
 	RETRY_DOUBLINGS_MAX = 6,
 	WINDOW_INITIAL = 64,
+	PACE_DIVISOR = 8, /* A node has many more links than snapshots, so each gets this part of such a window. */
+	PACE_RESTART_MS = 5000,
 	ROW_OVERHEAD = 24,
 	RECORD_SIZE = 32,
 };
@@ -24,7 +26,8 @@ struct copy_batch {
 	uint32_t row_count;
 	/* Of the send in flight: */
 	uint64_t number; /* 0: not in flight. */
-	uint64_t node, stage_epoch;
+	uint64_t node, stage_epoch, sent_ns;
+	size_t queued_bytes; /* Of the link, when it was sent. */
 	bool closes;
 };
 
@@ -42,6 +45,7 @@ void copy_link_init(struct copy_link *link, uint64_t shard)
 {
 	*link = (struct copy_link){ .shard = shard, .window = WINDOW_INITIAL };
 	list_init(&link->batches);
+	snapshot_window_init(&link->pace);
 }
 
 static void drop_batch(struct copy_link *link, struct moves *moves, struct copy_batch *batch)
@@ -125,6 +129,23 @@ bool copy_link_has_unsent(const struct copy_link *link)
 	return !list_empty(&link->batches) && LIST_ENTRY(link->batches.prev, struct copy_batch, link)->number == 0;
 }
 
+bool copy_link_is_congested(const struct copy_link *link)
+{
+	return link->queued_bytes >= link->pace.bytes / PACE_DIVISOR;
+}
+
+/* A window that stays at its minimum may rest on a round trip that is no longer possible, so it is measured again. */
+static void measure_delay(struct copy_link *link, const struct copy_batch *batch, uint64_t now_ns)
+{
+	snapshot_window_sample(&link->pace, batch->queued_bytes * PACE_DIVISOR, now_ns - batch->sent_ns);
+	if (link->pace.bytes > SNAPSHOT_WINDOW_MIN) {
+		link->pace_open_ns = now_ns;
+	} else if (now_ns - link->pace_open_ns >= (uint64_t)PACE_RESTART_MS * 1000000) {
+		link->pace_open_ns = now_ns;
+		snapshot_window_init(&link->pace);
+	}
+}
+
 static void start_over(struct node *node, struct copy_link *link, uint64_t leader)
 {
 	LIST_EACH_SAFE(at, &link->batches)
@@ -152,6 +173,8 @@ static void send_batch(struct node *node, struct copy_link *link, struct copy_ba
 
 	batch->number = ++node->adopt_number;
 	batch->node = to;
+	batch->sent_ns = node->time.now_ns;
+	batch->queued_bytes = link->queued_bytes;
 	batch->stage_epoch = sender->stage_epoch;
 	/* Only when every earlier batch has been acknowledged. */
 	batch->closes = sender->drained && link->batches.next == link->batches.prev;
@@ -223,6 +246,8 @@ static void acknowledged(struct node *node, struct copy_link *link, struct copy_
 	link->reached = true;
 	link->closed = batch->closes;
 	link->failures = link->timeouts = 0;
+	if (batch->row_count > 0)
+		measure_delay(link, batch, node->time.now_ns);
 	if (&batch->link == link->batches.next) { /* Later batches must not keep a lost one from timing out. */
 		struct list *next = batch->link.next;
 		bool ends_round =

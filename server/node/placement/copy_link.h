@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_LINK_H
 
 #include "server/node/placement/moves.h"
+#include "server/replica/snapshot_window.h"
 
 struct copy_link {
 	uint64_t shard;
@@ -13,10 +14,12 @@ struct copy_link {
 	uint64_t deadline_ns; /* For the next acknowledgement; 0 if nothing is in flight. */
 	uint64_t resume_ns;   /* Nothing is sent before this time. */
 	uint32_t window;      /* Rounds that may be in flight. One after a conflict, then growing as they arrive. */
-	uint32_t failures;    /* Since the last acknowledgement. */
-	uint32_t timeouts;    /* The failures that were silence. */
-	bool reached;	      /* The last answer was an acknowledgement. Until then one batch is sent at a time. */
-	bool closed;	      /* The destination has everything, as of the current handover. */
+	struct snapshot_window pace; /* Limits the scan's bytes in flight by the measured delay. */
+	uint64_t pace_open_ns;	     /* When `pace` was last above its minimum, or restarted. */
+	uint32_t failures;	     /* Since the last acknowledgement. */
+	uint32_t timeouts;	     /* The failures that were silence. */
+	bool reached; /* The last answer was an acknowledgement. Until then one batch is sent at a time. */
+	bool closed;  /* The destination has everything, as of the current handover. */
 };
 
 /* What the source says in each batch that it sends now. */
@@ -43,6 +46,7 @@ bool copy_link_add(struct copy_link *link, struct moves *moves, uint64_t round, 
 	const struct command_row *row, const struct command_record *record) MUST;
 uint64_t copy_link_oldest_round(const struct copy_link *link); /* UINT64_MAX if the queue is empty. */
 bool copy_link_has_unsent(const struct copy_link *link);
+bool copy_link_is_congested(const struct copy_link *link); /* More rows would only wait in queues. */
 void copy_link_send(struct node *node, struct copy_link *link, const struct copy_sender *sender);
 /* `handover_epoch` is the stage epoch if the operation is in its handover, else 0. */
 enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, uint64_t from,

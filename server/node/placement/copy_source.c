@@ -186,10 +186,10 @@ static bool is_drained(const struct copy_source *source)
 	return source->fenced_index != 0 && queued->part == COPY_SCANNED && queued->position >= source->fenced_index;
 }
 
-static bool has_unsent(const struct copy_stream *stream)
+static bool any_link(const struct copy_stream *stream, bool (*test)(const struct copy_link *))
 {
 	for (uint32_t i = 0; i < stream->link_count; i++)
-		if (copy_link_has_unsent(&stream->links[i]))
+		if (test(&stream->links[i]))
 			return true;
 	return false;
 }
@@ -202,9 +202,10 @@ static enum copy_result start_round(
 
 	/* While a destination holds back, changes collect in the log and make one larger round later. */
 	if (is_drained(source) || copy_stream_queued_bytes(&source->stream) >= WINDOW_BYTES ||
-		has_unsent(&source->stream))
+		any_link(&source->stream, copy_link_has_unsent))
 		return COPY_FINE;
-	bool scan = queued->at.part != COPY_SCANNED && moves_may_scan(node);
+	bool scan = queued->at.part != COPY_SCANNED && !any_link(&source->stream, copy_link_is_congested) &&
+		    moves_may_scan(node);
 	bool behind = queued->at.position < applied || !queued->caught_up;
 	if (!scan && !behind)
 		return COPY_FINE;
@@ -290,7 +291,8 @@ static void run_stream(struct node *node, struct copy_source *source, const stru
 		return;
 	bool reached = send_batches(node, source);
 	checkpoint_when_due(node, source);
-	if (reached && delivered->at.part == COPY_SCANNED && delivered->caught_up && !has_unsent(&source->stream))
+	if (reached && delivered->at.part == COPY_SCANNED && delivered->caught_up &&
+		!any_link(&source->stream, copy_link_has_unsent))
 		report_step(node, source, operation);
 }
 

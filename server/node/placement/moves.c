@@ -48,15 +48,15 @@ void moves_drop(struct hosted *hosted)
 		end_task(hosted->move_tasks);
 }
 
-static bool has_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type)
+struct move_task *moves_find_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type)
 {
-	for (const struct move_task *task = hosted->move_tasks; task != NULL; task = task->next)
+	for (struct move_task *task = hosted->move_tasks; task != NULL; task = task->next)
 		if (task->operation == operation && task->type == type)
-			return true;
-	return false;
+			return task;
+	return NULL;
 }
 
-static void add_task(struct node *node, struct hosted *hosted, uint64_t operation, struct move_task *task)
+void moves_add_task(struct node *node, struct hosted *hosted, uint64_t operation, struct move_task *task)
 {
 	if (task == NULL)
 		return; /* The mover tries again. */
@@ -82,10 +82,10 @@ bool moves_plan(struct node *node, struct hosted *hosted, const struct map_shard
 				    map_operation_has_source(operation, shard);
 
 		wanted = wanted || purges || copies;
-		if (purges && !has_task(hosted, operation->id, &purge_task_type))
-			add_task(node, hosted, operation->id, purge_task_new(operation));
-		if (copies && !has_task(hosted, operation->id, &copy_task_type))
-			add_task(node, hosted, operation->id, copy_task_new(node, operation, shard));
+		if (purges && moves_find_task(hosted, operation->id, &purge_task_type) == NULL)
+			moves_add_task(node, hosted, operation->id, purge_task_new(operation));
+		if (copies && moves_find_task(hosted, operation->id, &copy_task_type) == NULL)
+			moves_add_task(node, hosted, operation->id, copy_task_new(node, operation, shard));
 	}
 	if (hosted->move_tasks != NULL)
 		moves_wake(node, 0);

@@ -11,7 +11,9 @@
 
 struct node;
 struct hosted;
+struct import_batch;
 struct move_task;
+struct pending;
 
 struct move_task_type {
 	/* Does what can be done now. Returns false if the operation no longer needs this task. */
@@ -37,8 +39,9 @@ struct moves {
 	uint64_t wake_ns;  /* When the tasks run next; UINT64_MAX if nothing is due. */
 	uint64_t paced_ns; /* The rate limit allows no scan before this time. */
 	uint64_t last_id;
-	uint32_t scans;	     /* Running on the block pool. */
-	size_t queued_bytes; /* Of batches that destinations have not acknowledged. */
+	uint64_t sweeper, sweeper_until_ns; /* The task whose turn it is to sweep, unless it pauses until then. */
+	uint32_t scans;			    /* Running on the block pool. */
+	size_t queued_bytes;		    /* Of batches that destinations have not acknowledged. */
 };
 
 void moves_init(struct moves *moves);
@@ -48,6 +51,10 @@ void moves_run(struct node *node);
 void moves_wake(struct node *node, uint64_t at_ns); /* Runs the tasks at that time or earlier. */
 void moves_drop(struct hosted *hosted);
 void moves_proposed(struct node *node, struct hosted *hosted, uint64_t task_id, enum status status);
+
+struct move_task *moves_find_task(const struct hosted *hosted, uint64_t operation, const struct move_task_type *type);
+/* Takes ownership of the task, of which only the type must be set. Accepts NULL. */
+void moves_add_task(struct node *node, struct hosted *hosted, uint64_t operation, struct move_task *task);
 
 /* For tasks. True if the task may start a scan now; if not, it is woken when it may. */
 bool moves_may_scan(struct node *node);
@@ -72,5 +79,10 @@ void copy_acknowledged(
 bool copy_task_progress(const struct node *node, const struct move_task *task, uint64_t *sent, uint64_t *left);
 bool purge_is_due(const struct map_operation *operation, uint64_t shard);
 struct move_task *purge_task_new(const struct map_operation *operation);
+
+/* copy_acks.c. Returns the operation's ID if the batch's acknowledgement should wait for the followers, otherwise 0. */
+uint64_t copy_acks_operation(const struct node *node, uint64_t operation, const struct import_batch *batch);
+/* The shard has applied the batch at this index. Returns false if the caller must acknowledge it itself. */
+bool copy_acks_hold(struct node *node, const struct pending *pending, uint64_t shard, uint64_t index);
 
 #endif

@@ -12,6 +12,7 @@
 enum {
 	STEPS_MAX = 2,	       /* Sweep steps in flight. A client's write can queue behind all of them. */
 	STEPS_PER_SECOND = 16, /* At the full rate. */
+	SWEEP_PAUSE_MAX_MS = 1000,
 	PROPOSALS_MAX = 16,
 	ROW_COST = 1024, /* Bytes charged to the rate limit for removing a row. */
 };
@@ -115,7 +116,13 @@ static bool start_read(struct node *node, struct purge *purge, const struct map_
 	return true;
 }
 
-/* Most sweeps end with their first step, which therefore goes alone and is not charged. */
+/* One shard of a node sweeps at a time. Several would fill their memtables together, and then compact together. */
+static bool is_turn_of(const struct node *node, const struct move_task *task)
+{
+	return node->moves.sweeper == task->id || node->moves.sweeper_until_ns <= node->time.now_ns;
+}
+
+/* Most sweeps end with their first step, which therefore goes alone, out of turn and free of charge. */
 static bool run_sweep(
 	struct node *node, struct purge *purge, const struct map_operation *operation, struct sweep_step *step)
 {
@@ -126,16 +133,24 @@ static bool run_sweep(
 	struct packer packer;
 
 	if (driver_swept(driver, operation->id, operation->phase_epoch)) {
+		if (node->moves.sweeper == task->id) {
+			node->moves.sweeper = node->moves.sweeper_until_ns = 0;
+			moves_wake(node, 0);
+		}
 		moves_report(node, task, operation, COPY_STEP_DONE, 0);
 		return true;
 	}
-	if (task->proposals >= (purge->steps > 1 ? STEPS_MAX : 1) || !moves_may_scan(node))
+	if (task->proposals >= (purge->steps > 1 ? STEPS_MAX : 1) || (purge->steps > 0 && !is_turn_of(node, task)) ||
+		!moves_may_scan(node))
 		return true;
 	step->budget = budget < SWEEP_BUDGET_MAX ? (uint32_t)budget : SWEEP_BUDGET_MAX;
 	pack_init(&packer, packed, sizeof(packed));
 	sweep_step_encode(step, &packer);
-	if (purge->steps++ > 0)
+	if (purge->steps++ > 0) {
 		moves_charge(node, step->budget);
+		node->moves.sweeper = task->id;
+		node->moves.sweeper_until_ns = node->time.now_ns + (uint64_t)SWEEP_PAUSE_MAX_MS * 1000000;
+	}
 	moves_wake(node, 0);
 	return moves_propose(node, task, &(struct command){ .kind = COMMAND_SWEEP, .value = pack_result(&packer) });
 }

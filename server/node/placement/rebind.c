@@ -584,6 +584,7 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 	pending->connection = from;
 	pending->request = adopt->number;
 	pending->group = adopt->source;
+	pending->paced_operation = copy_acks_operation(node, adopt->operation, &import);
 	if (adopt->online) {
 		command.kind = COMMAND_IMPORT;
 		command.retry = adopt->evicted;
@@ -606,6 +607,8 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 void rebind_proposed(struct node *node, const struct hosted *hosted, const struct pending *pending,
 	const struct driver_outcome *outcome)
 {
+	if (outcome->status == STATUS_OK && copy_acks_hold(node, pending, hosted->group, outcome->index))
+		return;
 	answer(node, pending->connection, pending->group, pending->request, outcome->status,
 		outcome->status == STATUS_NOT_LEADER ? gateway_leader_node(node, hosted, outcome->leader) : 0);
 }

@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "policy/subject_binding.h"
+
 static_assert((int)BINDING_PREFIX_MAX <= (int)SWEEP_PREFIX_MAX, "a step holds any binding's prefix");
 
 static struct bytes prefix_of(const struct map_binding *binding)
@@ -10,17 +12,24 @@ static struct bytes prefix_of(const struct map_binding *binding)
 	return bytes_of(binding->prefix, binding->prefix_size);
 }
 
-/* A binding without a policy of its own may place its keys in any policy, and by another hash than a step uses. */
-static bool may_use_policy(const struct map_binding *binding, uint64_t policy)
+static bool places_subjects_in(const struct cluster_map *map, const struct map_binding *binding, uint64_t policy)
 {
-	return binding->policy == policy || binding->policy == 0;
+	return binding->subject != SUBJECT_NONE && binding_uses_policy(binding, policy) &&
+	       map_binding_in_force(map, binding);
 }
 
-static bool all_keys_use_key_hash(const struct cluster_map *map)
+/* The step hashes each key of the policy as the map does. */
+static bool hashes_like_map(const struct cluster_map *map, uint64_t policy, const struct sweep_step *step)
 {
-	for (uint32_t i = 0; i < map->binding_count; i++)
-		if (map->bindings[i].policy == 0)
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+
+		if (!places_subjects_in(map, binding, policy))
+			continue;
+		const struct sweep_subject_binding *listed = sweep_step_subject_binding(step, prefix_of(binding));
+		if (listed == NULL || listed->prefix.size != binding->prefix_size || listed->kind != binding->subject)
 			return false;
+	}
 	return true;
 }
 
@@ -28,7 +37,7 @@ static bool all_keys_use_key_hash(const struct cluster_map *map)
 static bool claims_selected_key(const struct cluster_map *map, const struct map_binding *binding, uint64_t policy,
 	const struct sweep_step *step)
 {
-	if (!may_use_policy(binding, policy) || !map_binding_in_force(map, binding))
+	if (!binding_uses_policy(binding, policy) || !map_binding_in_force(map, binding))
 		return false;
 	if (binding->exact)
 		return !sweep_step_keeps_key(step, binding->hash);
@@ -41,14 +50,14 @@ static bool prefix_belongs_to(const struct cluster_map *map, struct bytes prefix
 		const struct map_binding *binding = map_binding_by_prefix(map, bytes_of(prefix.data, size));
 
 		if (binding != NULL && map_binding_in_force(map, binding))
-			return may_use_policy(binding, policy);
+			return binding_uses_policy(binding, policy);
 	}
 	return false;
 }
 
 bool sweep_spares_shard(const struct cluster_map *map, const struct map_shard *shard, const struct sweep_step *step)
 {
-	if (map_range_moved(shard, step->hash_first, step->hash_last) && all_keys_use_key_hash(map))
+	if (map_range_moved(shard, step->hash_first, step->hash_last) && hashes_like_map(map, shard->policy, step))
 		return true;
 	if (prefix_belongs_to(map, step->prefix, shard->policy))
 		return false;
@@ -73,15 +82,26 @@ static void keep_nested_bindings(const struct cluster_map *map, uint64_t policy,
 	}
 }
 
+/* Lists as many as a step can name. */
+static void list_subject_bindings(const struct cluster_map *map, uint64_t policy, struct sweep_step *step)
+{
+	for (uint32_t i = 0; i < map->binding_count && step->subject_binding_count < SWEEP_SUBJECT_BINDINGS_MAX; i++)
+		if (places_subjects_in(map, &map->bindings[i], policy))
+			step->subject_bindings[step->subject_binding_count++] =
+				(struct sweep_subject_binding){ prefix_of(&map->bindings[i]),
+					map->bindings[i].subject };
+}
+
 bool sweep_plan(const struct cluster_map *map, const struct map_operation *operation, const struct map_shard *shard,
 	struct sweep_step *step)
 {
 	*step = (struct sweep_step){ .phase_epoch = operation->phase_epoch, .hash_last = UINT64_MAX };
-	if (map_splits_in_place(operation) && shard->id == operation->shard_to) {
-		step->hash_last = operation->hash_first - 1;
-	} else if (operation_of_range(operation->kind)) {
-		step->hash_first = operation->hash_first;
-		step->hash_last = operation->hash_last;
+	if (operation_of_range(operation->kind)) {
+		const bool child = map_splits_in_place(operation) && shard->id == operation->shard_to;
+
+		step->hash_first = child ? 0 : operation->hash_first;
+		step->hash_last = child ? operation->hash_first - 1 : operation->hash_last;
+		list_subject_bindings(map, shard->policy, step);
 	} else if (operation->kind == OPERATION_BINDING && !operation->exact) {
 		step->prefix = bytes_of(operation->prefix, operation->prefix_size);
 		keep_nested_bindings(map, shard->policy, step);

@@ -1,4 +1,5 @@
 /* How a shard applies SWEEP commands, and which steps a leader may propose. */
+#include "policy/subject.h"
 #include "server/node/placement/sweep_plan.h"
 #include "server/replica/sweep.h"
 #include "tests/unit/server/driver_cluster.h"
@@ -125,6 +126,7 @@ static void test_a_step_deletes_only_its_hash_range(void **state)
 	step.hash_first = step.hash_last = hash_key(bytes_text("b"));
 	apply(command_of(step));
 	assert_rows(ENGINE_SPACE_KEYS, "", "ac");
+	assert_int_equal(driver_last_deletion(driver_of(1)), driver_applied(driver_of(1)));
 }
 
 static void test_a_replica_that_replays_the_log_deletes_the_same_rows(void **state)
@@ -208,6 +210,9 @@ static void test_a_malformed_step_is_not_a_command(void **state)
 	largest.kept_prefix_count = largest.kept_key_count = SWEEP_KEPT_MAX;
 	for (unsigned i = 0; i < SWEEP_KEPT_MAX; i++)
 		largest.kept_prefixes[i] = largest.prefix;
+	largest.subject_binding_count = SWEEP_SUBJECT_BINDINGS_MAX;
+	for (unsigned i = 0; i < SWEEP_SUBJECT_BINDINGS_MAX; i++)
+		largest.subject_bindings[i] = (struct sweep_subject_binding){ largest.prefix, SUBJECT_BY_KEY };
 	const struct bytes whole = command_of(largest).value;
 	for (size_t size = 0; size <= whole.size; size++)
 		assert_int_equal(sweep_step_decode(bytes_of(whole.data, size), &decoded), size == whole.size);
@@ -237,13 +242,13 @@ static void test_a_plan_never_selects_keys_that_live_in_the_shard(void **state)
 
 	for (unsigned i = 0; i < EXACT; i++)
 		bindings[i] = (struct map_binding){ .policy = SOURCE, .exact = true, .hash = { i, i } };
-	bindings[EXACT] = binding_of("", SOURCE);
+	bindings[EXACT] = binding_of("p/kept/", SOURCE);
 	bindings[EXACT + 1] = binding_of("p/", TARGET);
-	bindings[EXACT + 2] = binding_of("p/kept/", SOURCE);
+	bindings[EXACT + 2] = binding_of("", SOURCE);
 	assert_true(sweep_plan(&map, &rebind, &shard, &step));
-	assert_true(sweep_step_selects(&step, bytes_text("p/a"), map.hash_secret));
-	assert_false(sweep_step_selects(&step, bytes_text("p/kept/a"), map.hash_secret));
-	assert_false(sweep_step_selects(&step, bytes_text("q"), map.hash_secret));
+	assert_true(sweep_selects(&step, bytes_text("p/a"), map.hash_secret));
+	assert_false(sweep_selects(&step, bytes_text("p/kept/a"), map.hash_secret));
+	assert_false(sweep_selects(&step, bytes_text("q"), map.hash_secret));
 	assert_true(sweep_step_keeps_key(&step, bindings[1].hash));
 
 	bindings[EXACT + 1].policy = SOURCE; /* The keys came back, or the move was aborted. */
@@ -256,21 +261,39 @@ static void test_a_plan_never_selects_keys_that_live_in_the_shard(void **state)
 	assert_false(sweep_plan(&map, &rebind, &shard, &step));
 }
 
-static void test_a_range_is_swept_only_if_all_keys_are_placed_by_their_own_hash(void **state)
+static void test_a_range_sweep_hashes_subjects_as_the_map_does(void **state)
 {
 	(void)state;
-	static struct map_binding bindings[2];
-	static struct cluster_map map = { .bindings = bindings, .binding_count = 1 };
-	static const struct map_operation merge = { .kind = OPERATION_MERGE, .hash_first = 10, .hash_last = 19 };
-	struct map_shard shard = { .policy = SOURCE, .hash_last = 10 };
+	enum { SUBJECT_BINDINGS = SWEEP_SUBJECT_BINDINGS_MAX + 1 };
+	static struct map_binding bindings[1 + SUBJECT_BINDINGS];
+	static struct cluster_map map = {
+		.bindings = bindings, .binding_count = 1 + SUBJECT_BINDINGS, .hash_secret = "secret"
+	};
+	static const struct map_operation merge = {
+		.kind = OPERATION_MERGE, .hash_first = UINT64_MAX / 2, .hash_last = UINT64_MAX
+	};
+	struct map_shard shard = { .policy = SOURCE, .hash_last = UINT64_MAX / 2 - 1 };
 	struct sweep_step step;
+	char key[32];
 
-	bindings[0] = binding_of("", SOURCE);
-	bindings[1] = binding_of("p/", 0);
+	bindings[SUBJECT_BINDINGS] = binding_of("", SOURCE); /* The map has longer prefixes first. */
+	for (unsigned i = 0; i < SUBJECT_BINDINGS; i++) {
+		snprintf(key, sizeof(key), "%02u/", i);
+		bindings[i] = binding_of(key, 0);
+		bindings[i].subject = (uint8_t)(SUBJECT_BY_SEGMENT + i % SUBJECT_BY_KEY);
+		bindings[i].directory = SOURCE;
+	}
 	assert_false(sweep_plan(&map, &merge, &shard, &step));
-	shard.hash_last = 9;
+	bindings[SUBJECT_BINDINGS - 1].directory = TARGET;
 	assert_true(sweep_plan(&map, &merge, &shard, &step));
-	map.binding_count = 2;
+	step.phase_epoch = step.budget = 1;
+	assert_true(sweep_step_decode(command_of(step).value, &step));
+	for (unsigned i = 0; i < 400; i++) {
+		snprintf(key, sizeof(key), i % 4 == 3 ? "%u-%u" : "%02u/{%u}/order", i % 4, i);
+		assert_int_equal(sweep_selects(&step, bytes_text(key), map.hash_secret),
+			!map_lives_in(&map, &shard, bytes_text(key)));
+	}
+	shard.hash_last++;
 	assert_false(sweep_plan(&map, &merge, &shard, &step));
 }
 
@@ -286,7 +309,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_late_step_spares_keys_that_came_back, setup, teardown),
 		cmocka_unit_test(test_a_malformed_step_is_not_a_command),
 		cmocka_unit_test(test_a_plan_never_selects_keys_that_live_in_the_shard),
-		cmocka_unit_test(test_a_range_is_swept_only_if_all_keys_are_placed_by_their_own_hash),
+		cmocka_unit_test(test_a_range_sweep_hashes_subjects_as_the_map_does),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
