@@ -332,7 +332,7 @@ static void on_reply(struct world *world, unsigned number, const struct message 
 		return;
 	}
 	if (number == OBSERVER_CLIENT) {
-		subject_logs_replied(run, message);
+		subject_probe_replied(run, message);
 		return;
 	}
 	struct subject_client *client = &run->load->clients[number];

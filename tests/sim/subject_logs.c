@@ -1,5 +1,4 @@
-/* Follows every group's log at the replica that applies an entry first, and checks what must hold at all times. Also
- * scans and watches across subjects, and compares the answers with the logs. */
+/* Follows every group's log at the replica that applies an entry first, and checks what must hold at all times. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,25 +9,10 @@
 #include "tests/sim/subjects_internal.h"
 #include "wire/command_keys.h"
 
-enum { GROUPS_MAX = 128, RECENT = 64, PROBES = 64 };
-
-enum visibility { VISIBLE, HIDDEN, GAP };
-
-struct followed_log {
-	uint64_t group, index;
-	struct {
-		uint64_t index, version;
-		enum visibility visibility;
-	} recent[RECENT];
-};
+enum { GROUPS_MAX = 128 };
 
 struct subject_logs {
 	struct followed_log logs[GROUPS_MAX]; /* Open addressing by group. */
-	uint64_t requests;
-	struct probe {
-		uint64_t request, group, sent_ns;
-		uint64_t after_index; /* Of a watch; 0 for a scan. */
-	} probes[PROBES];
 };
 
 void subject_logs_new(struct subjects *run)
@@ -43,7 +27,7 @@ void subject_logs_free(struct subjects *run)
 	free(run->logs);
 }
 
-static struct followed_log *log_of(struct subjects *run, uint64_t group)
+struct followed_log *subject_log_of(struct subjects *run, uint64_t group)
 {
 	for (unsigned i = 0; i < GROUPS_MAX; i++) {
 		struct followed_log *log = &run->logs->logs[(group + i) % GROUPS_MAX];
@@ -137,7 +121,9 @@ static enum visibility guarded_applied(
 	if (marker_read(driver_engine(hosted->driver), guard->marker, true, &row) == STATUS_OK)
 		marker_seen(run, truth, subject_home_number(run, hosted->policy), &row);
 	if (guard->kind != GUARD_CLIENT)
-		return guard->kind != GUARD_SILENT && row.version == entry->version ? GAP : HIDDEN;
+		return guard->kind == GUARD_SILENT || row.version != entry->version ? HIDDEN
+		       : guard->kind == GUARD_ARRIVES				    ? ARRIVAL
+										    : DEPARTURE;
 	if ((row.marker.state == SUBJECT_LEFT || row.marker.state == SUBJECT_TOMBSTONE) &&
 		row.version < entry->version && row.version != guard->version)
 		world_fail(run->world,
@@ -168,6 +154,7 @@ static void entry_applied(
 	struct buffer *body = NULL;
 	struct command command;
 	enum visibility visibility = HIDDEN;
+	const struct subject_truth *subject = NULL;
 
 	if (log->index <= hosted->driver->trimmed ||
 		driver_log_entry(hosted->driver, log->index, &entry, &body) != STATUS_OK)
@@ -175,6 +162,7 @@ static void entry_applied(
 	subject_check_bytes(run, hosted->policy, buffer_bytes(body), "a log");
 	if (hosted->policy != 0 && entry.kind == ENTRY_COMMAND &&
 		command_decode(buffer_bytes(body), &command) == STATUS_OK) {
+		subject = guard_has_marker(&command.guard) ? truth_of(run, command.guard.marker) : NULL;
 		if (command.guard.kind == GUARD_ENTRIES)
 			entries_written(run, hosted, &command);
 		else if (guard_has_marker(&command.guard))
@@ -182,11 +170,9 @@ static void entry_applied(
 		else if (command.kind == COMMAND_EXPIRE)
 			visibility = expiry_applied(node, hosted, &entry, command.key);
 	}
-	if (visibility == GAP)
+	if (visibility == ARRIVAL || visibility == DEPARTURE)
 		world_log(run->world, "shard %" PRIx64 " has a gap at index %" PRIu64, log->group, log->index);
-	log->recent[log->index % RECENT].index = log->index;
-	log->recent[log->index % RECENT].version = entry.version;
-	log->recent[log->index % RECENT].visibility = visibility;
+	log->recent[log->index % RECENT] = (struct followed_entry){ log->index, entry.version, visibility, subject };
 	buffer_unref(body);
 }
 
@@ -204,99 +190,11 @@ void subject_logs_observe(struct subjects *run)
 
 			if (hosted == NULL || driver_is_witness(hosted->driver))
 				continue;
-			struct followed_log *log = log_of(run, hosted->group);
+			struct followed_log *log = subject_log_of(run, hosted->group);
 			while (log->index < driver_applied(hosted->driver)) {
 				log->index++;
 				entry_applied(run, node, hosted, log);
 			}
 		}
 	}
-}
-
-/* --- scans and watches across subjects ---------------------------------------------------------------------- */
-
-void subject_logs_probe(struct subjects *run)
-{
-	struct world *world = run->world;
-	const struct cluster_map *map = world_newest_map(world);
-	const struct world_node *node = &world->nodes[prng_below(&world->lives, world->node_count)];
-
-	if (map == NULL || map->shard_count == 0)
-		return;
-	const struct map_shard *shard = &map->shards[prng_below(&world->lives, map->shard_count)];
-	const uint64_t index = log_of(run, shard->id)->index, back = prng_below(&world->lives, 12);
-	struct message message = { .kind = MESSAGE_REQUEST, .request = ++run->logs->requests };
-	struct probe *probe = &run->logs->probes[message.request % PROBES];
-
-	*probe = (struct probe){ .request = message.request,
-		.group = shard->id,
-		.sent_ns = world->now_ns,
-		.after_index = prng_below(&world->lives, 2) == 0 && index > back ? index - back : 0 };
-	message.ask =
-		(struct message_request){ .operation = probe->after_index != 0 ? OPERATION_CHANGES : OPERATION_SCAN,
-			.level = READ_STRONG,
-			.map_epoch = map->epoch,
-			.policy = shard->policy,
-			.shard = shard->id,
-			.session_index = probe->after_index,
-			.limit = SCAN_ROWS_MAX,
-			.key = bytes_text(SUBJECT_PREFIX) };
-	world_request(world, OBSERVER_CLIENT, node->region, &node->who, node->slot, &message);
-}
-
-/* Each row is a strong read of its key. */
-static void check_scan(struct subjects *run, const struct probe *probe, const struct message_reply *reply)
-{
-	for (uint32_t i = 0; i < reply->row_count; i++) {
-		const struct reply_row *row = &reply->rows[i];
-		const char *end = (const char *)row->key.data + row->key.size;
-
-		if (end[-2] != 'k')
-			continue;
-		struct history_operation *read = subject_history_add(
-			run, (unsigned)subject_named_in(row->key), (unsigned)(end[-1] - '0'), HISTORY_READ);
-		read->client = OBSERVER_CLIENT;
-		read->invoked = probe->sent_ns;
-		read->seen = subject_load_check_row(run, row);
-	}
-}
-
-static void check_watch(struct subjects *run, const struct probe *probe, const struct message_reply *reply)
-{
-	const struct followed_log *log = log_of(run, probe->group);
-
-	world_log(run->world, "watch of shard %" PRIx64 ": %u rows after index %" PRIu64 " up to %" PRIu64,
-		probe->group, reply->row_count, probe->after_index, reply->index);
-	for (unsigned at = 0; at < RECENT; at++) {
-		if (log->recent[at].index <= probe->after_index || log->recent[at].index > reply->index)
-			continue;
-		if (log->recent[at].visibility == GAP)
-			world_fail(run->world,
-				"a watch of shard %" PRIx64 " got no gap where a subject left or arrived",
-				probe->group);
-		for (uint32_t i = 0; log->recent[at].visibility == HIDDEN && i < reply->row_count; i++)
-			if (reply->rows[i].version == log->recent[at].version)
-				world_fail(run->world, "a watch of shard %" PRIx64 " reported a copied or leftover row",
-					probe->group);
-	}
-	run->world->stats.told += reply->row_count;
-}
-
-void subject_logs_replied(struct subjects *run, const struct message *message)
-{
-	const struct probe *probe = &run->logs->probes[message->request % PROBES];
-
-	run->world->stats.gaps += message->reply.status == STATUS_END;
-	if (probe->request != message->request || message->reply.status != STATUS_OK)
-		return;
-	for (uint32_t i = 0; i < message->reply.row_count; i++) {
-		if (subject_named_in(message->reply.rows[i].key) < 0) {
-			world_fail(run->world, "a scan or watch returned a reserved row");
-			return;
-		}
-	}
-	if (probe->after_index != 0)
-		check_watch(run, probe, &message->reply);
-	else
-		check_scan(run, probe, &message->reply);
 }

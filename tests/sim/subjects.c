@@ -181,7 +181,7 @@ static bool run_faulty(struct subjects *run)
 	for (unsigned tick = 0; tick < FAULTY_MS / 50; tick++) {
 		if (!run_for(run, MS(50)))
 			return false;
-		subject_logs_probe(run);
+		subject_probe_send(run);
 		if (ranges && prng_below(&world->ranges, 16) == 0)
 			change_ranges(world);
 		if (skips && prng_below(&world->ranges, 30) == 0)

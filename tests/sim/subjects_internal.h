@@ -20,6 +20,8 @@ enum {
 	FILL_KEYS = 150,
 	SUBJECT_TEXT_MAX = 64,
 	OBSERVER_CLIENT = 100,
+	RECENT = 64, /* Entries that are remembered of each log. */
+	PROBES = 64,
 };
 
 /* What is known of one subject from the logs and from the clients' requests. */
@@ -38,6 +40,26 @@ struct subject_truth {
 	} fills[FILLS];
 };
 
+/* What a watch may be told of a log entry. */
+enum visibility { VISIBLE, HIDDEN, DEPARTURE, ARRIVAL };
+
+struct followed_log {
+	uint64_t group, index;
+	struct followed_entry {
+		uint64_t index, version;
+		enum visibility visibility;
+		const struct subject_truth *subject; /* Of its guard, or NULL. */
+	} recent[RECENT];
+};
+
+struct probe {
+	uint64_t request, group, sent_ns;
+	uint64_t after_index;		     /* Of a watch; 0 for a scan. */
+	const struct subject_truth *watched; /* NULL: all subjects. */
+	int home;
+	uint64_t open_versions[SUBJECTS]; /* Of the markers that were open in the shard; otherwise 0. */
+};
+
 struct subjects {
 	struct world *world;
 	uint64_t homes[HOMES], directory; /* Policy IDs. */
@@ -46,6 +68,8 @@ struct subjects {
 	size_t history_count;
 	struct subject_load *load;
 	struct subject_logs *logs;
+	struct probe probes[PROBES];
+	uint64_t probe_count;
 };
 
 extern const char *const subject_home_names[HOMES];
@@ -72,9 +96,11 @@ uint64_t subject_load_check_row(struct subjects *run, const struct reply_row *ro
 void subject_logs_new(struct subjects *run);
 void subject_logs_free(struct subjects *run);
 void subject_logs_observe(struct subjects *run); /* After every event. */
-/* Sends a scan or a watch across subjects to some replica; the answer is checked against the logs. */
-void subject_logs_probe(struct subjects *run);
-void subject_logs_replied(struct subjects *run, const struct message *message);
+struct followed_log *subject_log_of(struct subjects *run, uint64_t group);
+
+/* subject_probes.c */
+void subject_probe_send(struct subjects *run);
+void subject_probe_replied(struct subjects *run, const struct message *message);
 
 /* subject_rows.c */
 /* No replica has a job, or a marker that is neither open nor a tombstone. */
