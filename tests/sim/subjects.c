@@ -79,6 +79,8 @@ static void choose_knobs(struct world_knobs *knobs)
 	knobs->copies = 3;
 	knobs->fault_gap_ms = knobs->fault_gap_ms / 2;
 	knobs->bindings = knobs->drains = knobs->ranges = knobs->watched = false;
+	if (knobs->cold == 2 || knobs->cold == 3) /* A read may wait for its thread while its subject moves. */
+		knobs->job_wait_us = 800000;
 	knobs->clock_jumps = false; /* A log that is an hour ahead refuses claims for that long. */
 }
 
@@ -192,6 +194,19 @@ static bool run_faulty(struct subjects *run)
 	return world->failure[0] == '\0';
 }
 
+/* A checker's read may have found an engine damaged. After a read of its own the node would look at that replica. */
+static void report_damage(struct world *world)
+{
+	for (struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++) {
+		for (size_t i = 0; at->node != NULL && i < at->node->table_size; i++) {
+			if (at->node->table[i] != NULL && engine_damaged(driver_engine(at->node->table[i]->driver))) {
+				node_touch(at->node, at->node->table[i]);
+				node_kick(at);
+			}
+		}
+	}
+}
+
 static const char *unsettled(struct subjects *run)
 {
 	if (!subject_load_idle(run))
@@ -213,6 +228,7 @@ static bool settle(struct subjects *run)
 		why = unsettled(run);
 		if (why == NULL)
 			return true;
+		report_damage(run->world);
 	}
 	checkers_describe(run->world);
 	world_fail(run->world, "%s after healing", why);
