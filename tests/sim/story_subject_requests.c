@@ -1,0 +1,179 @@
+/* Interleavings of a subject's requests that random runs rarely produce. Requests go straight to a chosen node. */
+#include <string.h>
+
+#include "tests/sim/engine_model.h"
+#include "tests/sim/story.h"
+#include "tests/sim/subject_rig.h"
+
+enum { CONNECTION = 900, WRITER = 77, REQUESTS_MAX = 16, ANSWER_MS = 8000 };
+
+static struct {
+	struct rig rig;
+	struct rig_subject subject;
+	struct node_io io; /* The simulator's own. */
+	uint64_t requests;
+	struct answer {
+		bool arrived, duplicate;
+		enum status status;
+	} answers[REQUESTS_MAX];
+	void (*run)(void *), (*done)(void *); /* The pool job that is held back. */
+	void *job;
+} play;
+
+static void catch_reply(void *arg, uint64_t connection, const struct message *message)
+{
+	if (connection == CONNECTION)
+		play.answers[message->request] =
+			(struct answer){ true, message->reply.duplicate, (enum status)message->reply.status };
+	else
+		play.io.reply(arg, connection, message);
+}
+
+static void hold_job(void *arg, void (*run)(void *), void (*done)(void *), void *job)
+{
+	play.run = run;
+	play.done = done;
+	play.job = job;
+	((struct world_node *)arg)->node->io.block = play.io.block;
+}
+
+/* Sequence 0 reads key 1; any other writes it. */
+static struct message_request request(uint64_t sequence, bool retry)
+{
+	return (struct message_request){ .operation = sequence == 0 ? OPERATION_GET : OPERATION_PUT,
+		.level = sequence == 0 ? READ_STRONG : 0,
+		.retry = retry,
+		.map_epoch = world_newest_map(play.rig.world)->epoch,
+		.policy = play.rig.policies[0],
+		.shard = rig_shard(&play.rig, &play.subject, 0)->id,
+		.client = WRITER,
+		.sequence = sequence,
+		.low_water = 1,
+		.key = rig_key(&play.subject, 1),
+		.subject = { .id = play.subject.id, .generation = 1 } };
+}
+
+static const struct answer *send(struct world_node *to, struct message_request ask)
+{
+	const struct message message = { .kind = MESSAGE_REQUEST, .request = play.requests++, .ask = ask };
+
+	to->node->io.reply = catch_reply;
+	node_requested(to->node, CONNECTION, &to->who, &message, node_now(to));
+	node_kick(to);
+	return &play.answers[message.request];
+}
+
+static enum status await(const struct answer *answer)
+{
+	for (unsigned ms = 0; !answer->arrived && ms < ANSWER_MS; ms++)
+		story_wait_ms(play.rig.world, 1);
+	return answer->arrived ? answer->status : STATUS_TIMED_OUT;
+}
+
+static void expect(const struct answer *answer, enum status status, const char *what)
+{
+	if (await(answer) != status)
+		world_fail(play.rig.world, "%s got %s, not %s", what, status_name(await(answer)), status_name(status));
+}
+
+static struct rig_leader begin_subject(unsigned number)
+{
+	play.subject =
+		(struct rig_subject){ .kind = SUBJECT_BY_SEGMENT, .number = number, .key_count = 2, .id = number };
+	return rig_await_leader(&play.rig, &play.subject, 0);
+}
+
+static void two_claims_at_once(struct rig_leader leader)
+{
+	struct message_request first = request(1, false), second = request(2, false);
+
+	first.subject.claim_until_us = second.subject.claim_until_us = world_wall_us(play.rig.world) + SUBJECT_CLAIM_US;
+	const struct answer *winner = send(leader.at, first), *loser = send(leader.at, second);
+	expect(winner, STATUS_OK, "a first write");
+	expect(loser, STATUS_OK, "a first write that lost the claim");
+}
+
+static void retry_at_a_replica_that_lags(struct rig_leader leader)
+{
+	struct world *world = play.rig.world;
+	const struct map_shard *shard = rig_shard(&play.rig, &play.subject, 0);
+	struct world_node *lagging =
+		world_node_by_id(world, shard->replicas[shard->replicas[0].node == leader.at->id].node);
+
+	world->cut[leader.at->slot][lagging->slot] = true;
+	rig_propose_creation(&play.rig, &play.subject);
+	story_wait_ms(world, 50);
+	expect(send(leader.at, request(3, false)), STATUS_OK, "a write");
+	const struct answer *retry = send(lagging, request(3, true));
+	story_wait_ms(world, 20);
+	story_whole_again(world);
+	if (await(retry) == STATUS_NOT_LEADER) /* Its ReadIndex round was lost. */
+		retry = send(leader.at, request(3, true));
+	expect(retry, STATUS_OK, "the retry of an applied write, at a replica that lags,");
+}
+
+static void read_across_a_move(struct rig_leader leader)
+{
+	struct world *world = play.rig.world;
+
+	engine_model_cold(1);
+	leader.at->node->io.block = hold_job;
+	const struct answer *read = send(leader.at, request(0, false));
+	engine_model_cold(0);
+	if (play.job == NULL) {
+		world_fail(world, "a cold read did not go to the pool");
+		return;
+	}
+	rig_propose_job(&play.rig, &play.subject, false);
+	for (unsigned ms = 0; ms < ANSWER_MS && rig_marker(&play.rig, &play.subject, leader).state != SUBJECT_TOMBSTONE;
+		ms += 10)
+		story_wait_ms(world, 10);
+	play.io.block(leader.at, play.run, play.done, play.job);
+	expect(read, STATUS_NOT_HOME, "a read whose subject left while it waited for the disk");
+}
+
+static void write_after_a_move(struct rig_leader leader)
+{
+	const uint64_t applied = driver_applied(leader.hosted->driver);
+	const struct answer *retry = send(leader.at, request(3, true));
+
+	expect(retry, STATUS_OK, "the retry of a write that was applied before the move");
+	expect(send(leader.at, request(4, true)), STATUS_NOT_HOME, "the retry of a write that was never applied");
+	expect(send(leader.at, request(5, false)), STATUS_NOT_HOME, "a write after the move");
+	story_wait_ms(play.rig.world, 100);
+	if (!retry->duplicate || driver_applied(leader.hosted->driver) != applied)
+		world_fail(play.rig.world, "a write entered the log of a former home");
+}
+
+static void play_requests(struct world *world)
+{
+	memset(&play, 0, sizeof(play));
+	if (!rig_init(&play.rig, world))
+		return;
+	play.io = world->nodes[0].node->io;
+	struct rig_leader leader = begin_subject(1);
+	if (leader.at == NULL)
+		return;
+	two_claims_at_once(leader);
+	leader = begin_subject(2);
+	retry_at_a_replica_that_lags(leader);
+	read_across_a_move(leader);
+	write_after_a_move(leader);
+	world->stats.faults++;
+}
+
+static void calm_lan(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->wide = knobs->local_reads = knobs->follow = knobs->compactions = false;
+	knobs->nodes_per_region = knobs->clients_per_region = 1;
+	knobs->support_us = 1200000;
+	knobs->heartbeat_us = 120000;
+	knobs->loss_ppm = knobs->cold = 0;
+}
+
+static const struct scenario scenarios[] = {
+	{ "subject-requests", "racing claims, a retry at a replica that lags, and a slow read across a move", calm_lan,
+		play_requests },
+};
+const struct stories stories_subject_requests = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
