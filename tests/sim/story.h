@@ -31,6 +31,7 @@ extern const struct stories stories_accidents;
 extern const struct stories stories_online;
 extern const struct stories stories_pause;
 extern const struct stories stories_subjects;
+extern const struct stories stories_subject_requests;
 
 void story_wait_ms(struct world *world, uint64_t ms);
 void story_cut(struct world *world, unsigned from, unsigned to);
