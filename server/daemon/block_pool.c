@@ -13,7 +13,7 @@
 #include "base/list.h"
 #include "server/daemon/worker_thread.h"
 
-enum { SPARE_MAX = 256, STUCK_NS = 2000000 };
+enum { SPARE_MAX = 256, STUCK_NS = 2000000, FINISH_NS = 2000000 };
 
 struct job {
 	struct list link;
@@ -65,14 +65,15 @@ static void *run(void *arg)
 	return NULL;
 }
 
-static void finish(struct block_pool *pool)
+/* Runs completions until none is left (true) or the clock passes `end_ns` (false). */
+static bool finish(struct block_pool *pool, uint64_t end_ns)
 {
-	for (;;) {
+	do {
 		pthread_mutex_lock(&pool->mutex);
 		struct list *link = list_pop_front(&pool->ended);
 		pthread_mutex_unlock(&pool->mutex);
 		if (!link)
-			return;
+			return true;
 		struct job *job = LIST_ENTRY(link, struct job, link);
 		job->done(job->arg);
 		if (pool->spare_count < SPARE_MAX) {
@@ -81,15 +82,19 @@ static void finish(struct block_pool *pool)
 		} else {
 			free(job);
 		}
-	}
+	} while (clock_boot_ns() < end_ns);
+	return false;
 }
 
 static void on_event(evutil_socket_t fd, short what, void *arg)
 {
 	uint64_t count;
 	(void)what;
-	if (read(fd, &count, sizeof(count)) == sizeof(count))
-		finish(arg);
+	if (read(fd, &count, sizeof(count)) != sizeof(count) || finish(arg, clock_boot_ns() + FINISH_NS))
+		return;
+	/* A scan's completion encodes megabytes. Timers and sockets get a turn before the next ones. */
+	ssize_t written = write(fd, &count, sizeof(count));
+	assert(written == sizeof(count));
 }
 
 static bool start(struct block_pool *pool, uint32_t threads)
@@ -157,7 +162,7 @@ void block_pool_free(struct block_pool *pool)
 	pthread_mutex_unlock(&pool->mutex);
 	for (uint32_t i = 0; i < pool->thread_count; i++)
 		pthread_join(pool->threads[i], NULL);
-	finish(pool);
+	(void)finish(pool, UINT64_MAX);
 	for (struct list *link; (link = list_pop_front(&pool->spare));)
 		free(LIST_ENTRY(link, struct job, link));
 	if (pool->event)

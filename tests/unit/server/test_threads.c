@@ -99,6 +99,34 @@ static void a_long_job_does_not_block_the_next(void **state)
 	event_base_free(base);
 }
 
+static void slow_done(void *arg)
+{
+	usleep(3000);
+	done(arg);
+}
+
+static void slow_completions_take_turns_with_other_events(void **state)
+{
+	(void)state;
+	enum { SLOW_JOBS = 5 };
+	struct event_base *base = event_base_new();
+	struct block_pool *pool;
+	struct work work = { .loop = pthread_self() };
+	assert_int_equal(block_pool_new(base, 1, &pool), STATUS_OK);
+	for (unsigned i = 0; i < SLOW_JOBS; i++)
+		block_pool_run(pool, job, slow_done, &work);
+	while (work.ran < SLOW_JOBS)
+		usleep(1000);
+	for (unsigned turn = 1; turn <= SLOW_JOBS; turn++) {
+		event_base_loop(base, EVLOOP_ONCE);
+		assert_true(work.done <= turn);
+	}
+	while (work.done < SLOW_JOBS)
+		event_base_loop(base, EVLOOP_ONCE);
+	block_pool_free(pool);
+	event_base_free(base);
+}
+
 struct flushing {
 	struct journal *journal;
 	struct journal_thread *thread;
@@ -162,6 +190,7 @@ int main(void)
 		cmocka_unit_test(jobs_run_elsewhere_and_end_here),
 		cmocka_unit_test(the_end_of_the_pool_loses_no_job),
 		cmocka_unit_test(a_long_job_does_not_block_the_next),
+		cmocka_unit_test(slow_completions_take_turns_with_other_events),
 		cmocka_unit_test(flushes_come_back_one_at_a_time),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
