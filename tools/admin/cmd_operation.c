@@ -45,6 +45,23 @@ int run_operation_list(const struct invocation *invocation)
 
 /* --- what is left of one ---------------------------------------------------------------------------- */
 
+/* The receiver's engine stays empty until the whole snapshot has arrived, so its leader's account is used instead. */
+static uint64_t snapshot_received(const struct statuses *statuses, uint64_t shard, uint64_t node, uint64_t size)
+{
+	const json_t *leader = statuses_replica(statuses, statuses_leader(statuses, shard), shard);
+	const json_t *members = json_object_get(leader, "members");
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		const json_t *member = json_array_get(members, i);
+		const uint64_t total = field_u64(member, "snapshot_total_bytes");
+
+		if (field_u64(member, "node") == node && total > 0)
+			return (uint64_t)((double)size * (double)field_u64(member, "snapshot_sent_bytes") /
+					  (double)total);
+	}
+	return 0;
+}
+
 /* What the new copies of the shard lack, by what the nodes hold: the largest copy less what is at each of them. One
  * that is in its group and does not vote yet is new; a witness is no copy. False: nobody has said how large it is. */
 static bool shard_left(const struct statuses *statuses, const struct map_shard *shard, uint64_t *left, uint64_t *whole)
@@ -67,6 +84,7 @@ static bool shard_left(const struct statuses *statuses, const struct map_shard *
 
 		if (wanted->role == ROLE_WITNESS || (has != NULL && has->role != ROLE_LEARNER))
 			continue;
+		there += snapshot_received(statuses, shard->id, wanted->node, largest);
 		*whole += largest;
 		*left += largest > there ? largest - there : 0;
 	}
