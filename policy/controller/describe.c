@@ -67,8 +67,9 @@ static void add_amount(struct text *text, uint64_t amount, enum unit unit)
 static void add_node(struct text *text, const struct cluster_map *map, uint64_t id)
 {
 	const struct map_node *node = map_node_find(map, id);
-	text_add(text, node ? node->place.text : "node ");
-	if (!node)
+	/* Meta picks a voter's successor only when it applies the decision, after it is logged. */
+	text_add(text, node ? node->place.text : id == 0 ? "another node" : "node ");
+	if (!node && id != 0)
 		text_add_u64(text, id);
 }
 
