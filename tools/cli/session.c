@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "client/view/states.h"
+#include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/pki/pki.h"
@@ -253,9 +254,9 @@ int session_change(struct session *session, struct change *change, const char *w
 	int code = EXIT_OK;
 
 	change->dry_run = session->invocation->dry_run;
-	call = client_change(session->client, change, session->invocation->timeout_ms);
+	call = autopilot_wait_and_change(session, change, &code);
 	if (call == NULL)
-		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
+		return code;
 	*answer = (struct change_answer){ 0 };
 	if (dom_call_wait(call) != DOM_OK) {
 		enum dom_status status = dom_call_status(call);

@@ -1,0 +1,78 @@
+#include "tools/cli/autopilot_wait.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "tools/cli/errors.h"
+
+enum { POLL_MS = 100, WAIT_DEFAULT_MS = 300000 };
+
+/* The operation that a refusal names; 0 if there is none, or if this kind of change does not wait. */
+static uint64_t blocking_operation(const struct change *change, dom_call *call)
+{
+	static const char marker[] = "operation ";
+
+	if (change->kind != CHANGE_APPLY && change->kind != CHANGE_BINDING_SET &&
+		change->kind != CHANGE_BINDING_UNSET && change->kind != CHANGE_POLICY_DELETE)
+		return 0;
+	const char *at = dom_call_status(call) == DOM_CONFLICT ? strstr(dom_call_message(call), marker) : NULL;
+	return at == NULL ? 0 : strtoull(at + strlen(marker), NULL, 10);
+}
+
+bool started_by_autopilot(const struct cluster_map *map, uint64_t operation)
+{
+	for (unsigned i = 0; i < map->controller.decision_count; i++)
+		if (map->controller.decisions[i].operation == operation)
+			return true;
+	return false;
+}
+
+/* Returns true once the operation has ended, and false if it is an operator's or the time is up. */
+static bool await_operation(struct session *session, uint64_t id, uint64_t end_ns, int *code)
+{
+	bool announced = false;
+
+	for (; clock_boot_ns() < end_ns; usleep(POLL_MS * 1000)) {
+		*code = session_refresh(session);
+		if (*code != EXIT_OK)
+			return false;
+		if (id >= session->map->id_next)
+			continue; /* The node that answered has yet to hear of it. */
+		if (!announced && !started_by_autopilot(session->map, id))
+			return false;
+		if (!announced && !session->invocation->quiet)
+			fprintf(stderr, "waiting for the autopilot's operation %llu\n", (unsigned long long)id);
+		announced = true;
+		const struct map_operation *operation = map_operation_find(session->map, id);
+		if (operation == NULL || operation->state != OPERATION_RUNNING)
+			return true;
+	}
+	return false;
+}
+
+dom_call *autopilot_wait_and_change(struct session *session, const struct change *change, int *code)
+{
+	const struct invocation *invocation = session->invocation;
+	const uint64_t wait_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : WAIT_DEFAULT_MS;
+	const uint64_t end_ns = clock_boot_ns() + wait_ms * 1000000;
+
+	*code = EXIT_OK;
+	for (uint64_t awaited = 0;;) {
+		dom_call *call = client_change(session->client, change, invocation->timeout_ms);
+
+		if (call == NULL) {
+			*code = fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+			return NULL;
+		}
+		const uint64_t id = dom_call_wait(call) == DOM_OK ? 0 : blocking_operation(change, call);
+		if ((id == 0 || id == awaited || !await_operation(session, id, end_ns, code)) && *code == EXIT_OK)
+			return call;
+		dom_call_free(call);
+		if (*code != EXIT_OK)
+			return NULL;
+		awaited = id;
+	}
+}
