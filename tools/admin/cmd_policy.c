@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "config/policy_file.h"
 #include "tools/admin/rule_checks.h"
+#include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -468,7 +469,7 @@ static int started(struct session *session, const struct policy_file *file, uint
 	for (uint32_t i = 0; i < map->operation_count && code == EXIT_OK; i++) {
 		const struct map_operation *operation = &map->operations[i];
 
-		if (operation->id < id_before && !resumed[i])
+		if ((operation->id < id_before || started_by_autopilot(map, operation->id)) && !resumed[i])
 			continue;
 		ids[(*count)++] = operation->id;
 		json_array_append_new(list, json_id(operation->id));
