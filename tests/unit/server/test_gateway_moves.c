@@ -1,0 +1,212 @@
+/* What a node's gateway answers while keys move between two of its shards. The server runs on this thread, so a request
+ * that is made directly is either answered during the call or has to wait. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "server/daemon/own_client.h"
+#include "server/node/node_internal.h"
+#include "server/replica/move_marks.h"
+#include "tests/unit/server/birth.h"
+
+enum { CONNECTION = 77, NO_ANSWER = -1 };
+
+static dom_client *admin;
+static int answered;
+
+static const struct cluster_map *map(void)
+{
+	return node_map(server->node);
+}
+
+static dom_client *client(void)
+{
+	return own_client_handle(server->own_client);
+}
+
+static bool is_idle(void)
+{
+	for (uint32_t i = 0; i < map()->operation_count; i++)
+		if (map()->operations[i].state == OPERATION_RUNNING)
+			return false;
+	return true;
+}
+
+static void put(const char *key, uint64_t ttl_ms)
+{
+	const dom_options options = { .size = sizeof(options), .ttl_ms = ttl_ms };
+
+	assert_int_equal(outcome(dom_put(client(), text(key), text("v"), &options)), DOM_OK);
+}
+
+static void start_cluster(void)
+{
+	static struct policy policies[2] = { { .name = "a", .copies = 1 }, { .name = "b", .copies = 1 } };
+	struct change_binding binding = { .policy = "a" };
+	struct change change = {
+		.kind = CHANGE_APPLY, .policies = policies, .policy_count = 2, .bindings = &binding, .binding_count = 1
+	};
+
+	for (unsigned i = 0; i < 2; i++) {
+		assert_true(selector_parse("*", &policies[i].store_in.at[policies[i].store_in.count++], NULL));
+		policy_complete(&policies[i], FIELD_STORE_IN | FIELD_COPIES);
+	}
+	assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
+	admin = administrator();
+	begin_cluster(admin);
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	UNTIL(outcome(dom_put(client(), text("k"), text("v"), NULL)) == DOM_OK);
+}
+
+static int set_up_cluster(void **state)
+{
+	if (set_up(state) != 0)
+		return -1;
+	start_cluster();
+	return 0;
+}
+
+static int tear_down_cluster(void **state)
+{
+	dom_close(admin);
+	return tear_down(state);
+}
+
+static void bind_prefix(const char *prefix, const char *policy)
+{
+	struct change_binding binding = { .prefix_size = (uint16_t)strlen(prefix) };
+	const struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+
+	memcpy(binding.prefix, prefix, binding.prefix_size);
+	snprintf(binding.policy, sizeof(binding.policy), "%s", policy);
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+}
+
+static const struct map_shard *shard_of(const char *policy, const char *key)
+{
+	return map_shard_of(map(), map_policy_by_name(map(), policy)->id, bytes_text(key));
+}
+
+static struct hosted *replica_of(const char *policy, const char *key)
+{
+	return node_hosted(server->node, shard_of(policy, key)->id);
+}
+
+static bool holds(const char *policy, const char *key)
+{
+	struct buffer *row = NULL;
+	const enum status status =
+		engine_get(driver_engine(replica_of(policy, key)->driver), ENGINE_SPACE_KEYS, bytes_text(key), &row);
+
+	buffer_unref(row);
+	return status == STATUS_OK;
+}
+
+static void note_reply(void *arg, uint64_t connection, const struct message *message)
+{
+	(void)arg;
+	assert_int_equal(connection, CONNECTION);
+	answered = (int)message->reply.status;
+}
+
+/* Returns the status of an immediate reply, or NO_ANSWER. */
+static int ask(const struct map_shard *shard, struct message_request request)
+{
+	struct node *node = server->node;
+	const struct node_io io = node->io;
+	struct peer_identity who = { .role = PEER_CLIENT, .place = node->options.place };
+	struct message message = { .kind = MESSAGE_REQUEST, .request = 1, .ask = request };
+
+	memcpy(who.issuer_spki_sha256, map()->regions[0].spki_sha256, sizeof(who.issuer_spki_sha256));
+	message.ask.map_epoch = map()->epoch;
+	message.ask.policy = shard->policy;
+	message.ask.shard = shard->id;
+	answered = NO_ANSWER;
+	node->io.reply = note_reply;
+	gateway_request(node, CONNECTION, &who, &message);
+	node->io = io;
+	return answered;
+}
+
+static int watch_from(const struct map_shard *shard, const char *prefix, uint64_t index)
+{
+	return ask(shard, (struct message_request){
+				  .operation = OPERATION_CHANGES, .key = bytes_text(prefix), .session_index = index });
+}
+
+static void test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back(void **state)
+{
+	(void)state;
+	put("away/k", 0);
+	const uint64_t index = driver_applied(replica_of("a", "away/k")->driver);
+	bind_prefix("away/", "b");
+	UNTIL(is_idle());
+	assert_false(holds("a", "away/k"));
+	assert_int_equal(outcome(dom_delete(client(), text("away/k"), NULL)), DOM_OK);
+	assert_int_equal(watch_from(shard_of("a", "away/k"), "", index), NO_ANSWER);
+	bind_prefix("away/", "a");
+	UNTIL(is_idle());
+	assert_int_equal(watch_from(shard_of("a", "away/k"), "away/", index), STATUS_END);
+	assert_int_equal(watch_from(shard_of("a", "away/k"), "other/", index), NO_ANSWER);
+}
+
+static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
+{
+	(void)state;
+	bind_prefix("in/resident/", "b"); /* So that the prefix can be watched there. */
+	UNTIL(is_idle());
+	server->node->moves.paced_ns = UINT64_MAX / 2; /* No scan runs, so the move stays in its stream stage. */
+	bind_prefix("in/", "b");
+	const uint64_t operation = moves_operation_floor(map());
+	UNTIL(driver_copy_checkpoint(replica_of("a", "in/k")->driver, operation) != NULL);
+	put("in/k", 0);
+	UNTIL(holds("b", "in/k"));
+	const uint64_t index = driver_applied(replica_of("b", "in/k")->driver);
+
+	/* The source's own expiry must not arrive first, so the destination alone gets one. */
+	const struct command expiring = {
+		.kind = COMMAND_PUT, .map_epoch = map()->epoch, .key = bytes_text("in/k"), .life_us = 1
+	};
+	moves_propose_unread(server->node, replica_of("b", "in/k"), &expiring, 0);
+	node_touch(server->node, replica_of("b", "in/k"));
+	UNTIL(!holds("b", "in/k"));
+	assert_true(driver_applied(replica_of("b", "in/k")->driver) >= index + 2);
+	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", index), STATUS_END);
+	assert_int_equal(watch_from(shard_of("b", "in/k"), "in/", driver_applied(replica_of("b", "in/k")->driver) - 1),
+		NO_ANSWER);
+	server->node->moves.paced_ns = 0;
+	UNTIL(is_idle());
+}
+
+static void test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry(void **state)
+{
+	(void)state;
+	const struct command fence = {
+		.kind = COMMAND_FENCE, .operation = UINT32_MAX, .map_epoch = map()->epoch, .key = bytes_text("fenced/")
+	};
+	struct message_request write = {
+		.operation = OPERATION_PUT, .client = 9, .sequence = 1, .key = bytes_text("fenced/k")
+	};
+	struct hosted *hosted = replica_of("a", "fenced/k");
+
+	driver_propose(hosted->driver, &fence, 0, 0, server->node->time);
+	node_touch(server->node, hosted);
+	UNTIL(driver_fence_of(hosted->driver, fence.operation));
+	assert_int_equal(ask(shard_of("a", "fenced/k"), write), STATUS_STALE_MAP);
+	write.retry = true;
+	assert_int_equal(ask(shard_of("a", "fenced/k"), write), NO_ANSWER);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back),
+		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
+		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),
+	};
+	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
+}
