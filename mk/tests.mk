@@ -98,6 +98,9 @@ cluster: all $(BUILD)/sick.so $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/doc
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_TESTS)
 $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linearizability.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
+cluster: $(OUT)/tests/cluster/subject_api
+$(OUT)/tests/cluster/subject_api: $(call objects,tests/cluster/subject_api.c) $(call archives,$(USES_client))
+	$(link) $^ $(call libs,$(USES_client))
 
 # The next version of the programs, as far as feature levels go: the same objects and another base/feature.o.
 NEXT_VERSION := $(call objects,tests/cluster/next_version.c)
