@@ -193,7 +193,7 @@ DOM_MUST dom_call *dom_subject_set_many(
 	dom_client *client, const dom_subject_home *rows, size_t count, const dom_options *options);
 DOM_MUST dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options);
 /* These two end once the job is durably queued, and the cluster finishes it without the caller. Repeating a call is
- * harmless. DOM_CONFLICT: another move or an erasure is in progress. */
+ * harmless. DOM_CONFLICT: a move finds another job in progress. An erasure replaces a move or follows it. */
 DOM_MUST dom_call *dom_subject_move(
 	dom_client *client, dom_bytes subject, const char *policy, const dom_options *options);
 DOM_MUST dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options);

@@ -1,8 +1,9 @@
 /* dom_subject_set_many: creates directory entries in transactions of up to 256, each within one directory shard.
  *
- * A batch first expects all its entries to be absent. If that conflicts, it reads them from the nearest replica and
- * tries again, expecting what it has read. A row's result therefore always comes from a committed transaction, and a
- * rerun costs two quorum round trips. Runs on the client's loop. */
+ * A batch reads one of its entries from the nearest replica, and if that exists, all of them. Its transaction expects
+ * what it has read, and the others to be absent. After a conflict it reads all and tries again. A row's result thus
+ * always comes from a committed transaction, and both a first run and a rerun cost one quorum round trip.
+ * Runs on the client's loop. */
 #include <stdlib.h>
 
 #include "client/subject.h"
@@ -32,6 +33,7 @@ struct import_batch {
 	uint32_t read_next; /* The next row to read; `count` once all reads are started. */
 	uint32_t open;	    /* Unanswered requests. */
 	uint32_t rounds;
+	bool sampling; /* Only its last row is being read. */
 	bool in_doubt; /* A transaction may have been applied. */
 	bool failed;   /* Its rows have their result. */
 	char *message; /* Why it failed. */
@@ -119,7 +121,8 @@ static void cut(struct dom_call *call, struct import_batch *first, struct import
 		*batch = (struct import_batch){ .call = call,
 			.rows = rows,
 			.count = size,
-			.read_next = like.rounds == 0 ? size : 0,
+			.read_next = like.rounds == 0 ? size - 1 : 0,
+			.sampling = like.rounds == 0 && size > 1,
 			.rounds = like.rounds,
 			.in_doubt = like.in_doubt };
 		for (uint32_t i = 0; i < size; i++)
@@ -184,7 +187,10 @@ static void on_read(dom_call *request, void *arg)
 	batch->open--;
 	if (!call->done) {
 		take_entry(row, request);
-		if (!batch->failed && batch->open == 0 && batch->read_next == batch->count) {
+		if (batch->sampling && row->version != 0)
+			batch->read_next = 0;
+		batch->sampling = false;
+		if (!batch->failed && batch->open == 0) {
 			list_remove(&batch->ready);
 			list_push_back(&call->subject->import->ready, &batch->ready);
 		}
@@ -213,7 +219,7 @@ static void start_request(struct import_batch *batch, struct import_row *row, st
 	request->directory = batch->rows[0].directory;
 	request->timeout_ns = import->deadline_ns - now_ns;
 	request->life_us = row ? 0 : LIFE_FOR_EVER;
-	request->level = batch->rounds == 1 && row ? READ_NEAREST : READ_STRONG;
+	request->level = batch->rounds <= 1 && row ? READ_NEAREST : READ_STRONG;
 	request->fn = row ? on_read : on_written;
 	request->arg = row ? (void *)row : batch;
 	batch->open++;
@@ -248,6 +254,7 @@ static void write_batch(struct import_batch *batch)
 	}
 	assert(!parts.overflow);
 	batch->rounds++;
+	batch->sampling = false;
 	start_request(batch, NULL, pack_result(&parts));
 	free(memory);
 }

@@ -557,6 +557,10 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	if (operation->step == STEP_LOOKUP && flow->searches == 0 &&
 		distance_us(operation, flow->subject.binding->directory, now_ns) == UINT32_MAX)
 		return true;
+	/* Once a write has been sent to a silent home, it can go nowhere else. */
+	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 && is_write(flow) &&
+		distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
+		return true;
 	if (now_ns < flow->stall_ns)
 		return false;
 	if (operation->step == STEP_JOB)

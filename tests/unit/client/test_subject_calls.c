@@ -441,15 +441,30 @@ static void test_import_in_batches(void **state)
 		add_subject(i, 0);
 	dom_call_free(import_all());
 	assert_int_equal(model.transactions, 4);
+	dom_call_free(import_all());
+	assert_int_equal(model.transactions, 4);
 	model.subjects[7].home = WEST;
 	add_subject(600, 0);
 	dom_call *call = import_all();
-	assert_int_equal(model.transactions, 8);
 	assert_int_equal(dom_call_rows(call), 601);
 	for (unsigned i = 0; i < 601; i++) {
 		assert_int_equal(model.subjects[i].home, i == 7 ? WEST : EAST);
 		assert_int_equal(dom_call_row_status(call, i), i == 7 ? DOM_CONFLICT : DOM_OK);
 		assert_string_equal(dom_call_home(call, i), i == 7 ? "eu-open" : "tight");
+	}
+	dom_call_free(call);
+}
+
+static void test_import_retries_after_a_conflict(void **state)
+{
+	(void)state;
+	for (unsigned i = 0; i < 100; i++)
+		add_subject(i, i == 50 ? WEST : 0);
+	dom_call *call = import_all();
+	assert_int_equal(model.transactions, 3);
+	for (unsigned i = 0; i < 100; i++) {
+		assert_int_equal(model.subjects[i].home, i == 50 ? WEST : EAST);
+		assert_int_equal(dom_call_row_status(call, i), i == 50 ? DOM_CONFLICT : DOM_OK);
 	}
 	dom_call_free(call);
 }
@@ -501,6 +516,7 @@ int main(void)
 		TEST(test_scan_checks_again_after_a_second_read),
 		TEST(test_watch_follows_a_subject),
 		TEST(test_import_in_batches),
+		TEST(test_import_retries_after_a_conflict),
 		TEST(test_import_resolves_an_unknown_outcome),
 		TEST(test_import_judges_each_row),
 	};

@@ -619,6 +619,21 @@ static void test_cached_home_is_down(void **state)
 	expect_request(&script, SECOND, ID, 2);
 }
 
+static void test_write_avoids_a_silent_cached_home(void **state)
+{
+	struct script script;
+
+	(void)state;
+	learn(FIRST, 1);
+	router_node_lost(world.router, IE1, world.now_ns);
+	router_node_lost(world.router, IE2, world.now_ns);
+	router_node_lost(world.router, DE1, world.now_ns);
+	start_put(&script, NULL);
+	expect_lookup(&script, READ_NEAREST);
+	reply_entry(&script, SECOND, ID, 2);
+	expect_request(&script, SECOND, ID, 2);
+}
+
 /* --- tasks -------------------------------------------------------------------------------------------------- */
 
 static void start_task(struct script *script, enum subject_task task, const char *home)
@@ -729,6 +744,7 @@ int main(void)
 		TEST(test_session_reads_are_strong),
 		TEST(test_directory_cut_off),
 		TEST(test_cached_home_is_down),
+		TEST(test_write_avoids_a_silent_cached_home),
 		TEST(test_set_and_get),
 		TEST(test_move_and_wait),
 		TEST(test_retried_erasure_spares_the_successor),
