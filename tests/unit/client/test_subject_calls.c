@@ -92,7 +92,10 @@ static void read_entry(const struct message_request *ask, struct message_reply *
 	reply->status = subject && subject->home != 0 ? STATUS_OK : STATUS_NOT_FOUND;
 	if (reply->status != STATUS_OK)
 		return;
-	const struct subject_entry entry = { subject->id, subject->generation, subject->home, subject->generation > 1 };
+	const struct subject_entry entry = { .id = subject->id,
+		.generation = subject->generation,
+		.home = subject->home,
+		.pinned = subject->generation > 1 };
 	*row = (struct reply_row){ .value = subject_entry_encode(&entry, value), .version = subject->id };
 	reply->row_count = 1;
 }
@@ -155,8 +158,10 @@ static bool refuses(const struct message_request *ask, struct message_reply *rep
 
 	if (ask->subject.id == 0 || (subject->home == ask->policy && subject->marked))
 		return false;
-	const struct subject_marker marker = { SUBJECT_TOMBSTONE, ask->subject.id, subject->generation, subject->home,
-		0 };
+	const struct subject_marker marker = { .state = SUBJECT_TOMBSTONE,
+		.id = ask->subject.id,
+		.generation = subject->generation,
+		.peer = subject->home };
 	reply->status = STATUS_NOT_HOME;
 	reply->row_count = subject->marked;
 	row->value = subject_marker_encode(&marker, value);
