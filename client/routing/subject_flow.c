@@ -63,15 +63,8 @@ static void forget(struct operation_machine *operation)
 
 static struct subject_next request(struct operation_machine *operation, uint64_t now_ns)
 {
-	struct subject_flow *flow = &operation->subject;
-
 	if (subject_task_inspects(operation))
 		return subject_task_located(operation, now_ns);
-	/* An earlier attempt has queued this move, and the subject has arrived. */
-	if (flow->task_sent && flow->asked.task == SUBJECT_TASK_MOVE && flow->place.home == flow->wanted) {
-		flow->result = (struct subject_result){ .home = flow->wanted, .state = SUBJECT_IS_SETTLED };
-		return end(operation, STATUS_OK, "");
-	}
 	return subject_step(operation, STEP_REQUEST, 0, now_ns);
 }
 
@@ -117,7 +110,7 @@ static struct subject_next follow(struct operation_machine *operation, uint64_t 
 
 	if (slot && now_ns < slot->writing_until_ns)
 		return subject_step(operation, STEP_FOLLOW, FOLLOW_MS, now_ns);
-	if (slot && slot->place.home != 0)
+	if (slot && slot->place.home != 0 && subject_place_compare(&slot->place, &operation->subject.place) >= 0)
 		return go_to(operation, slot->place, false, now_ns);
 	return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 }
@@ -467,10 +460,7 @@ struct subject_next subject_refused(
 	flow->confirmed = false;
 	flow->refused_shard = operation->target.shard;
 	flow->refused_index = reply->index;
-	if (!flow->task_sent && subject_in_doubt(operation)) {
-		flow->job_id = flow->place.id;
-		flow->task_sent = flow->asked.task != SUBJECT_TASK_NONE;
-	}
+	subject_note_task(operation);
 	bind_or_release(operation, &marker, retry);
 	if (flow->bound.home != 0 && !retry)
 		return subject_step(operation, STEP_REQUEST, 0, now_ns);
@@ -497,7 +487,7 @@ struct subject_next subject_failed(struct operation_machine *operation, enum sta
 		flow->lost_directory = true;
 		return search(operation, now_ns);
 	}
-	if (operation->step == STEP_REQUEST && subject_in_doubt(operation))
+	if (operation->step == STEP_REQUEST && flow->asked.task == SUBJECT_TASK_NONE && subject_in_doubt(operation))
 		return end_as_told(status);
 	operation->refused = STATUS_OK;
 	if (!flow->confirmed)
@@ -609,6 +599,9 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 			flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) ? STEP_CREATE
 												 : STEP_CONFIRM,
 			0, now_ns);
+	/* An erasure stops when it meets a newer id, so it must start with the current one. */
+	if (flow->asked.task == SUBJECT_TASK_ERASE)
+		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 	if (!slot || slot->place.home == 0)
 		return subject_step(operation, STEP_LOOKUP, 0, now_ns);
 	flow->place = slot->place;

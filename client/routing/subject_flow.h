@@ -60,6 +60,8 @@ enum status subject_check_home(struct operation_machine *operation, uint64_t hom
 void subject_message(const struct operation_machine *operation, struct message_request *ask);
 /* Whether the caller's write may have taken effect. */
 bool subject_in_doubt(const struct operation_machine *operation);
+/* Sets `task_sent` if the current step has sent a task's write that may take effect. */
+void subject_note_task(struct operation_machine *operation);
 /* Restores the caller's spec, and makes the target's policy the subject's home, or 0. */
 void subject_finish(struct operation_machine *operation, enum status status, bool answered);
 struct subject_slot *subject_cached(struct operation_machine *operation, bool create);

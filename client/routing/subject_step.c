@@ -126,13 +126,20 @@ bool subject_in_doubt(const struct operation_machine *operation)
 	       (callers_write && operation_may_have_been_proposed(operation));
 }
 
-/* Drops the step's unanswered sends, and remembers whether one of them may take effect. */
-static void leave_step(struct operation_machine *operation)
+void subject_note_task(struct operation_machine *operation)
 {
 	struct subject_flow *flow = &operation->subject;
 
-	if (subject_in_doubt(operation) && flow->asked.task != SUBJECT_TASK_NONE)
-		flow->task_sent = true;
+	if (flow->asked.task == SUBJECT_TASK_NONE || flow->task_sent || !subject_in_doubt(operation))
+		return;
+	flow->task_sent = true;
+	flow->job_id = flow->place.id;
+}
+
+/* Drops the step's unanswered sends, and remembers whether one of them may take effect. */
+static void leave_step(struct operation_machine *operation)
+{
+	subject_note_task(operation);
 	if (writes_entry(operation->step)) {
 		struct subject_slot *slot = subject_cached(operation, false);
 		if (slot)
@@ -196,6 +203,11 @@ static void spec_request(struct operation_machine *operation)
 	flow->resume = STEP_NONE;
 }
 
+static bool reads_nearest(const struct operation_spec *spec)
+{
+	return spec->level == READ_NEAREST && !operation_is_write(spec->operation);
+}
+
 static uint64_t stall_ns(const struct subject_flow *flow, uint64_t now_ns)
 {
 	const unsigned doublings = flow->searches < STALL_DOUBLINGS_MAX ? flow->searches : STALL_DOUBLINGS_MAX;
@@ -217,7 +229,7 @@ struct subject_next subject_step(
 	else if (writes_entry(step))
 		spec_entry_write(operation, step == STEP_CREATE, now_ns);
 	else if (step == STEP_PROBE)
-		spec_row(operation, SUBJECT_ROW_MARKER, flow->asked.level == READ_NEAREST ? READ_NEAREST : READ_STRONG);
+		spec_row(operation, SUBJECT_ROW_MARKER, reads_nearest(&flow->asked) ? READ_NEAREST : READ_STRONG);
 	else if (step == STEP_JOB)
 		spec_row(operation, SUBJECT_ROW_JOB, READ_STRONG);
 	else

@@ -706,6 +706,30 @@ static void test_move_and_wait(void **state)
 	expect_result(&script, STATUS_OK, SECOND, SUBJECT_IS_SETTLED);
 }
 
+/* The redirect may be old, so arriving at the destination proves nothing. */
+static void test_retried_move_asks_the_destination(void **state)
+{
+	struct script script;
+
+	(void)state;
+	learn(FIRST, 1);
+	start_task(&script, SUBJECT_TASK_MOVE, "tight");
+	lose(&script, true);
+	refuse(&script, SUBJECT_TOMBSTONE, 2, SECOND);
+	expect_request(&script, SECOND, ID, 2);
+	refuse(&script, SUBJECT_TOMBSTONE, 3, CLOSED);
+	assert_int_equal(expect_request(&script, CLOSED, ID, 3).version, SECOND);
+
+	connect_from("us/us-east-1");
+	learn(FIRST, 1);
+	start_task(&script, SUBJECT_TASK_MOVE, "eu-only");
+	lose(&script, true);
+	refuse(&script, SUBJECT_TOMBSTONE, 2, CLOSED);
+	expect_lookup(&script, READ_STRONG);
+	reply_entry(&script, CLOSED, ID, 2);
+	expect_result(&script, STATUS_OK, CLOSED, SUBJECT_IS_UNKNOWN);
+}
+
 static void test_retried_erasure_spares_the_successor(void **state)
 {
 	struct script script;
@@ -713,6 +737,8 @@ static void test_retried_erasure_spares_the_successor(void **state)
 	(void)state;
 	learn(FIRST, 1);
 	start_task(&script, SUBJECT_TASK_ERASE, NULL);
+	expect_lookup(&script, READ_STRONG); /* The cached id may have been erased long ago. */
+	reply_entry(&script, FIRST, ID, 1);
 	assert_int_equal(expect_request(&script, FIRST, ID, 1).version, 0);
 	lose(&script, true);
 	refuse(&script, SUBJECT_TOMBSTONE, 1, 0);
@@ -747,6 +773,7 @@ int main(void)
 		TEST(test_write_avoids_a_silent_cached_home),
 		TEST(test_set_and_get),
 		TEST(test_move_and_wait),
+		TEST(test_retried_move_asks_the_destination),
 		TEST(test_retried_erasure_spares_the_successor),
 	};
 
