@@ -470,6 +470,21 @@ static void write_for(struct dom_call *call, const char *place)
 		call_refuse(call, DOM_INVALID, "options.written_for must be a place, such as eu/ie/eu-west-1");
 }
 
+/* The place is kept where a write keeps written_for. */
+static void read_for(struct dom_call *call, const char *place)
+{
+	const char *why;
+	if (call->operation != OPERATION_GET || call->written_for) {
+		call_refuse(call, DOM_INVALID, "options.read_for is valid only for dom_get");
+		return;
+	}
+	call->written_for = malloc(sizeof(*call->written_for));
+	if (!call->written_for)
+		call_refuse(call, DOM_NO_MEMORY, NULL);
+	else if (!place_parse(place, call->written_for, &why))
+		call_refuse(call, DOM_INVALID, "options.read_for must be a place, such as eu/ie/eu-west-1");
+}
+
 /* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
  * options may serve both. */
 static void with_options(struct dom_call *call, const dom_options *options)
@@ -496,6 +511,8 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		call_home(call, options->home);
 	if (options->written_for)
 		write_for(call, options->written_for);
+	if (options->read_for)
+		read_for(call, options->read_for);
 }
 
 dom_call *client_call(dom_client *client, enum operation operation, struct bytes key, struct bytes value,

@@ -90,6 +90,7 @@ typedef struct {
 	const char *written_for;
 	/* put, cas, txn: the policy that becomes the home of the key's subject if it has none yet. */
 	const char *home;
+	const char *read_for; /* get: like written_for, with read_from. */
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 
@@ -98,7 +99,7 @@ typedef struct {
 /* clang-format off */
 #if defined(__cplusplus) && __cplusplus >= 201103L
 #define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
-#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #else
 #define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
 #define DOM_OPTIONS { .size = sizeof(dom_options) }
@@ -200,8 +201,14 @@ DOM_MUST dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, cons
 /* Ends when no move or erasure is in progress and the former home has deleted its keys, or with DOM_TIMED_OUT. After an
  * erasure the result is DOM_OK with DOM_SUBJECT_NONE. */
 DOM_MUST dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options);
-DOM_API const char *dom_call_home(const dom_call *call, size_t row); /* A policy's name; "" if there is none. */
-DOM_API const char *dom_call_destination(const dom_call *call);	     /* Of a move in progress; otherwise "". */
+/* Waits likewise, then has the former homes remove the subject's bytes from their files now, and ends like dom_erase.
+ * `home` is the policy that the subject was moved to, or NULL after an erasure; DOM_CONFLICT if it ended up elsewhere.
+ */
+DOM_MUST dom_call *dom_subject_receipt(
+	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
+DOM_API const char *dom_subject_state_name(enum dom_subject_state state); /* "settled", "moving" and so on. */
+DOM_API const char *dom_call_home(const dom_call *call, size_t row);	  /* A policy's name; "" if there is none. */
+DOM_API const char *dom_call_destination(const dom_call *call);		  /* Of a move in progress; otherwise "". */
 DOM_API enum dom_subject_state dom_call_subject_state(const dom_call *call);
 DOM_API enum dom_status dom_call_row_status(const dom_call *call, size_t row);
 DOM_API const char *dom_call_row_message(const dom_call *call, size_t row); /* "" if the row is DOM_OK. */

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "client/client_internal.h"
+#include "policy/subject.h"
 #include "wire/txn.h"
 
 dom_client *client_embed(const struct client_embed_options *options)
@@ -67,6 +68,17 @@ void client_embed_answer(dom_client *client, const struct message *message)
 	client_leave(client);
 }
 
+enum client_subject client_embed_subject(const dom_client *client, struct bytes key, size_t *binding_size)
+{
+	uint8_t name[KEY_SIZE_MAX];
+	struct subject subject;
+	if (key.size > KEY_SIZE_MAX || subject_of_key(router_map(client->router), key, &subject) != SUBJECT_KEY_USER)
+		return CLIENT_SUBJECT_NONE;
+	if (binding_size)
+		*binding_size = subject.binding->prefix_size;
+	return subject_name(subject.binding, key, name).size == key.size ? CLIENT_SUBJECT_NAME : CLIENT_SUBJECT_KEY;
+}
+
 static bool read_now(dom_client *client, struct bytes key, struct row_read *read)
 {
 	const struct client_embed_options *embed = &client->embed;
@@ -86,8 +98,8 @@ bool embed_read(struct dom_call *call)
 {
 	struct row_read read;
 	if (call->kind != CALL_OPERATION || call->operation != OPERATION_GET || call->level != READ_STRONG ||
-		call->subject || call->directory != 0 || call->policy[0] != '\0' || trace_is_recorded(&call->trace) ||
-		!read_now(call->client, call->key, &read))
+		call->subject || call->written_for || call->directory != 0 || call->policy[0] != '\0' ||
+		trace_is_recorded(&call->trace) || !read_now(call->client, call->key, &read))
 		return false;
 	call_saw(call, call->client->own->node, read.shard, read.index, router_epoch(call->client->router));
 	bool kept = read.status != STATUS_OK || call_set_value(call, read.row.value, read.row.version);

@@ -105,6 +105,17 @@ dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_opti
 	return task_call(client, SUBJECT_TASK_WAIT, subject, NULL, options);
 }
 
+const char *dom_subject_state_name(enum dom_subject_state state)
+{
+	static const char *const names[] = { [DOM_SUBJECT_NONE] = "none",
+		[DOM_SUBJECT_SETTLED] = "settled",
+		[DOM_SUBJECT_MOVING] = "moving",
+		[DOM_SUBJECT_ERASING] = "erasing",
+		[DOM_SUBJECT_UNKNOWN] = "unknown" };
+
+	return names[(unsigned)state <= DOM_SUBJECT_UNKNOWN ? state : DOM_SUBJECT_UNKNOWN];
+}
+
 /* NULL unless it is a subject call that has ended. */
 static const struct subject_call *result_of(const dom_call *call)
 {

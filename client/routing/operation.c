@@ -244,7 +244,8 @@ static enum status settle(struct operation_machine *operation)
 	if (parted && become_inquiry(operation, &target))
 		status = STATUS_OK;
 	if (status == STATUS_OK && spec->written_for)
-		status = router_may_write_for(operation->router, target.policy, spec->written_for, operation->text);
+		status = (is_write(operation) ? router_may_write_for : router_may_read_for)(
+			operation->router, target.policy, spec->written_for, operation->text);
 	if (status != STATUS_OK)
 		return status;
 	/* A shard of another policy does not know what that one applied. One of the same was split off, or merged with

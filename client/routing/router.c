@@ -242,6 +242,18 @@ static enum status target_shard(const struct cluster_map *map, uint64_t policy_i
 	return STATUS_OK;
 }
 
+enum status router_may_read_for(
+	const struct router *router, uint64_t policy_id, const struct place *place, char why[ROUTER_WHY_MAX])
+{
+	const struct policy *policy = map_policy_find(router->in_use.map, policy_id);
+	struct site site;
+	assert(policy);
+	if (map_resolve_site(router->in_use.map, place, &site) && policy_may_read(policy, &site))
+		return STATUS_OK;
+	say(why, (const char *[]){ "policy ", policy->name, " does not allow reads from ", place->text, NULL });
+	return STATUS_RESIDENCY_REFUSED;
+}
+
 enum status router_resolve(const struct router *router, struct bytes key, bool write, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX])
 {

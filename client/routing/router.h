@@ -62,6 +62,8 @@ enum status router_may_access(const struct router *router, uint64_t policy, bool
 /* May somebody at another place write under that policy, which is in the map? */
 enum status router_may_write_for(
 	const struct router *router, uint64_t policy, const struct place *place, char why[ROUTER_WHY_MAX]) MUST;
+enum status router_may_read_for(
+	const struct router *router, uint64_t policy, const struct place *place, char why[ROUTER_WHY_MAX]) MUST;
 
 /* Nodes to try, best first: replicas of the shard with data, voters and learners, on nodes whose place the policy
  * allows, by RTT. A write is handed to the nearest, its origin; the leader goes before one that is less than a

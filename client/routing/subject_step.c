@@ -273,7 +273,8 @@ enum status subject_check_home(struct operation_machine *operation, uint64_t hom
 		router_may_access(operation->router, home, operation_is_write(asked->operation), operation->text);
 	if (status != STATUS_OK || !asked->written_for)
 		return status;
-	return router_may_write_for(operation->router, home, asked->written_for, operation->text);
+	return (operation_is_write(asked->operation) ? router_may_write_for : router_may_read_for)(
+		operation->router, home, asked->written_for, operation->text);
 }
 
 enum status subject_resolve(struct operation_machine *operation, struct router_target *target)

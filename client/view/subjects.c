@@ -45,3 +45,24 @@ void subject_binding_fields(const struct cluster_map *map, const struct map_bind
 		binding->default_home == 0 ? json_null() : json_string(policy_name_of(map, binding->default_home)));
 	set(item, "directory", json_string(policy_name_of(map, binding->directory)));
 }
+
+static json_t *name_or_null(const char *name)
+{
+	return name[0] == '\0' ? json_null() : json_string(name);
+}
+
+json_t *subject_item(const struct cluster_map *map, const struct subject_view *view)
+{
+	const struct map_binding *binding = map_binding_of(map, view->name);
+	const struct policy *home = map_policy_by_name(map, view->home);
+	const struct map_shard *shard = home == NULL ? NULL : map_shard_of(map, home->id, view->name);
+	json_t *item = json_object();
+
+	set_bytes(item, "subject", view->form, view->name);
+	set(item, "home", name_or_null(view->home));
+	set(item, "state", json_string(view->state));
+	set(item, "destination", name_or_null(view->destination));
+	set(item, "shard", shard == NULL ? json_null() : json_id(shard->id));
+	set(item, "directory", json_string(binding == NULL ? "" : policy_name_of(map, binding->directory)));
+	return item;
+}

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "client/view/form.h"
 #include "policy/map.h"
 
 enum { SUBJECT_SUMMARY_MAX = (SUBJECT_HOMES_MAX + 3) * (POLICY_NAME_MAX + 2) };
@@ -16,5 +17,13 @@ void subject_homes_text(
 	const struct cluster_map *map, const struct map_binding *binding, char out[SUBJECT_SUMMARY_MAX]);
 /* Adds `subject`, `among`, `default` and `directory` to an item. */
 void subject_binding_fields(const struct cluster_map *map, const struct map_binding *binding, json_t *item);
+
+struct subject_view {
+	struct bytes name;
+	enum form form;				/* How `name` is encoded. */
+	const char *home, *state, *destination; /* As the dom_subject_* calls report them; "" for none. */
+};
+/* An item of the kind Subject. */
+json_t *subject_item(const struct cluster_map *map, const struct subject_view *view);
 
 #endif

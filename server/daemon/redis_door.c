@@ -57,10 +57,13 @@ static void place_of(void *arg, dom_bytes given, struct redis_placement *placeme
 	struct site site;
 	struct text rules;
 	struct path path;
-	if (!binding || binding->subject != SUBJECT_NONE || !region || !map_site(map, &server->config.place, &site))
+	const struct policy *policy = map_policy_by_name(map, placement->policy);
+	if (binding && binding->subject == SUBJECT_NONE)
+		policy = map_policy_find(map, binding->policy);
+	placement->policy[0] = '\0';
+	if (!binding || !policy || !region || !map_site(map, &server->config.place, &site))
 		return;
-	const struct policy *policy = map_policy_find(map, binding->policy);
-	const struct map_shard *shard = map_shard_of(map, binding->policy, key);
+	const struct map_shard *shard = map_shard_of(map, policy->id, key);
 	memcpy(placement->policy, policy->name, sizeof(policy->name));
 	text_init(&rules, placement->rules, sizeof(placement->rules));
 	policy_describe(policy, &rules);

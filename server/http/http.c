@@ -237,6 +237,7 @@ static const struct route routes[] = {
 	{ "/v1/watch", ACCESS_LOOK, HTTP_GET, watch_begin },
 	{ HTTP_CHANGES_PATH, ACCESS_KEYS, HTTP_GET, changes_begin },
 	{ HTTP_KV_PATH, ACCESS_KEYS, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
+	{ HTTP_SUBJECTS_PATH, ACCESS_KEYS, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve },
 	{ "/v1/", ACCESS_LOOK, HTTP_GET, pages_show },
 	{ "/", ACCESS_OPEN, HTTP_GET, files_show },
 };

@@ -24,8 +24,9 @@
 #include "server/http/visitor.h"
 #include "wire/listening.h"
 
-#define HTTP_KV_PATH	  "/v1/kv/"
-#define HTTP_CHANGES_PATH "/v1/changes/"
+#define HTTP_SUBJECTS_PATH "/v1/subjects/"
+#define HTTP_KV_PATH	   "/v1/kv/"
+#define HTTP_CHANGES_PATH  "/v1/changes/"
 enum { HTTP_MEMORY = 64 << 20 /* at most, for bodies and answers */ };
 enum { HTTP_TLS_MEMORY = 64 << 20 /* besides, with TLS: 256 KiB a connection */ };
 enum { HTTP_CHECKS_MAX = 8, HTTP_TOKEN_MIN = 16, HTTP_TOKEN_MAX = 256 };

@@ -67,6 +67,9 @@ const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit,
 void kv_count_refusal(struct http *http, const dom_call *call);
 void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judgement *judgement);
 
+/* subjects.c */
+void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
 /* files.c */
 void files_show(struct http *http, struct visit *visit, const struct http_request *request);
 

@@ -68,13 +68,19 @@ void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judg
 		"see /v1/explain?key=KEY&from=PLACE for the rule");
 }
 
+/* Only the library knows a subject's home, so it checks the places for such a key: written_for and read_for. */
+static bool has_subject(const struct http *http, struct bytes key)
+{
+	return client_embed_subject(http->client, key, NULL) != CLIENT_SUBJECT_NONE;
+}
+
 /* False: refused. */
 static bool place_may(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
 	const struct visitor *visitor = visit_visitor(visit);
 	static struct judgement judgement;
 
-	if (!visitor->certified)
+	if (!visitor->certified || has_subject(http, key))
 		return true;
 	judge(newest_map(http), key, &visitor->place, write, &judgement);
 	if (judgement.code != NULL) {
@@ -138,7 +144,7 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 	if (status == DOM_RESIDENCY_REFUSED) {
 		kv_count_refusal(http, call);
 		judge(map, key, &http->place, write, &judgement);
-		if (judgement.code != NULL) {
+		if (judgement.code != NULL && !has_subject(http, key)) {
 			kv_refuse_by_rule(http, visit, &judgement);
 			return;
 		}
@@ -322,7 +328,8 @@ static void submit(struct asked *asked, const struct http_request *request)
 	const char *why = NULL;
 	struct bytes traceparent = http_field(request, "traceparent");
 	struct trace_context trace;
-	char parent[64];
+	char parent[64], home_name[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
+	const struct bytes home = http_field(request, "Dom-Home");
 
 	/* One that makes no sense is as none: so the standard has it. */
 	snprintf(parent, sizeof(parent), "%.*s", (int)traceparent.size,
@@ -331,6 +338,12 @@ static void submit(struct asked *asked, const struct http_request *request)
 		options.traceparent = parent;
 	if (writes(request) && visit_visitor(visit)->certified)
 		options.written_for = visit_visitor(visit)->place.text;
+	else if (visit_visitor(visit)->certified && has_subject(asked->http, buffer_bytes(asked->key)))
+		options.read_for = visit_visitor(visit)->place.text;
+	if (request->method == HTTP_PUT && home.data != NULL) {
+		snprintf(home_name, sizeof(home_name), "%.*s", (int)home.size, (const char *)home.data);
+		options.home = home_name;
+	}
 
 	if (asked->write)
 		why = preconditions_syntax_error(request);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "server/http/http_internal.h"
+#include "client/embed.h"
 #include "client/view/explanation.h"
 #include "client/view/json.h"
 #include "client/view/pages.h"
@@ -24,6 +25,7 @@ struct waiting {
 	struct buffer *key;
 	struct place from;
 	bool write;
+	dom_call *home; /* The lookup of the key's subject; NULL if it has none. */
 };
 struct pages {
 	struct http *http;
@@ -40,6 +42,7 @@ static void waiting_free(void *arg)
 
 	list_remove(&waiting->link);
 	buffer_unref(waiting->key);
+	dom_call_free(waiting->home);
 	free(waiting);
 }
 
@@ -104,6 +107,8 @@ static void answer_explanation(struct waiting *waiting)
 		.form = FORM_ESCAPE,
 		.write = waiting->write,
 		.from = waiting->from };
+	if (waiting->home != NULL)
+		explanation.home = map_policy_by_name(map, dom_call_home(waiting->home, 0));
 	explain(&explanation, said(http, &fresh));
 	json_array_append_new(items, explanation_item(&explanation));
 	http_answer_json(http, waiting->visit, 200, json_envelope("Explanation", map->name, items));
@@ -165,6 +170,30 @@ void pages_show(struct http *http, struct visit *visit, const struct http_reques
 		"docs/guides/http.md lists the paths");
 }
 
+static void on_home(dom_call *call, void *arg)
+{
+	struct waiting *waiting = arg;
+
+	(void)call;
+	answer_when_told(waiting->http->pages, waiting);
+}
+
+/* If the lookup fails, the key is explained for every possible home. */
+static void explain_at_home(struct waiting *waiting)
+{
+	dom_client *client = waiting->http->client;
+	const struct bytes key = buffer_bytes(waiting->key);
+
+	if (client_embed_subject(client, key, NULL) != CLIENT_SUBJECT_NONE)
+		waiting->home = dom_subject_get(client, (dom_bytes){ key.data, key.size }, NULL);
+	if (waiting->home == NULL) {
+		answer_when_told(waiting->http->pages, waiting);
+		return;
+	}
+	visit_on_left(waiting->visit, waiting_free, waiting);
+	dom_call_on_done(waiting->home, on_home, waiting);
+}
+
 void pages_explain(struct http *http, struct visit *visit, const struct http_request *request)
 {
 	const struct cluster_map *map = http->sources.map(http->sources.arg);
@@ -205,7 +234,7 @@ void pages_explain(struct http *http, struct visit *visit, const struct http_req
 			"use a region from /v1/map, or a full place such as eu/ie/eu-west-1");
 		return;
 	}
-	answer_when_told(http->pages, waiting);
+	explain_at_home(waiting);
 }
 
 struct pages *pages_new(struct http *http)

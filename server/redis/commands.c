@@ -36,6 +36,12 @@
 		.key_step = 1, .task = function, .group = "domicile", .since = "0.1.0", .syntax = usage,               \
 		.summary = about                                                                                       \
 	}
+#define SUBJECT(text, many, what, function, usage, about)                                                              \
+	{                                                                                                              \
+		.name = text, .arity = many, .kind = COMMAND_TASK, .flags = A | N | (what), .key_first = 1,            \
+		.key_last = 1, .key_step = 1, .task = function, .group = "domicile", .since = "0.1.0",                 \
+		.syntax = usage, .summary = about                                                                      \
+	}
 #define STRING(text, many, what, function, version, usage, about, other)                                               \
 	{                                                                                                              \
 		.name = text, .arity = many, .kind = COMMAND_ONE, .flags = what, .key_first = 1, .key_last = 1,        \
@@ -90,12 +96,18 @@ const struct command commands[] = {
 		"atomic per key, not across keys"),
 	CONNECTION("discard", 1, F | U | A, answer_discard, "2.0.0", "", "Discards the commands queued since MULTI.",
 		NULL),
+	SUBJECT("dom.erase", -2, W, task_dom_erase, "subject [WAIT | RECEIPT]",
+		"Deletes a subject's keys and its home."),
 	DOMICILE("dom.explain", -2, task_dom_explain, "key [GET | PUT | command]",
 		"Shows a key's policy, its rules and the minimum latency from this node."),
+	SUBJECT("dom.home", 2, 0, task_dom_home, "subject", "Shows a subject's home and state."),
 	DOMICILE("dom.meta", 2, task_dom_meta, "key", "Shows a value's version, staleness and serving node."),
+	SUBJECT("dom.move", -3, W, task_dom_move, "subject policy [WAIT | RECEIPT]",
+		"Moves a subject to another home."),
 	DOMICILE("dom.policy", 2, task_dom_policy, "key", "Shows a key's policy and its rules."),
 	CONNECTION("dom.read", -2, A, answer_dom_read, "0.1.0", "STRONG | SESSION | BOUNDED milliseconds | NEAREST",
 		"Sets the connection's read consistency level.", NULL),
+	SUBJECT("dom.sethome", 3, W, task_dom_sethome, "subject policy", "Gives a subject its first home."),
 	CONNECTION("dom.trace", 2, F | N, answer_dom_trace, "0.1.0", "traceparent",
 		"Attaches the next key command to a trace.", NULL),
 	DOMICILE("dom.where", 2, task_dom_where, "key", "Lists the nodes that hold replicas of a key."),

@@ -96,6 +96,7 @@ static struct line *line_of(struct redis *redis, struct bytes key)
 void line_forget(struct line *line)
 {
 	line->known = line->stored = false;
+	line->read_for = NULL;
 	line->value.bytes = bytes_of(NULL, 0);
 	line->value.exists = line->value.changed = false;
 	line->value.expires_ms = EXPIRES_NEVER;
@@ -182,6 +183,13 @@ static bool take_place(struct line *line, const struct request *request)
 	return true;
 }
 
+/* False: the step may see the value only after a read that checks its user's place. */
+static bool may_see(const struct line *line, const struct request *request)
+{
+	const char *place = request->blind ? NULL : request_read_for(request, line_key(line));
+	return !place || same_place(place, line->read_for);
+}
+
 /* Runs waiting steps, behind those that ran, until `limit` have: as long as the value is known, or need not be. */
 static void run_steps(struct line *line, uint32_t limit)
 {
@@ -203,7 +211,7 @@ static void run_steps(struct line *line, uint32_t limit)
 			return;
 		if (line->running > 0 && (share > OUTPUT_HELD_MAX || (is_held(step) && !held)))
 			return; /* it takes some of its answers first */
-		if (!take_place(line, request))
+		if (!may_see(line, request) || !take_place(line, request))
 			return;
 		now = now != 0 ? now : now_ms(line->redis);
 		step_run(step, &line->value, now);
@@ -307,9 +315,12 @@ static const char *trace_of(const struct line *line, uint32_t count)
 static void read_value(struct line *line)
 {
 	const dom_options *level = level_of(first_step(line));
+	const char *read_for = request_read_for(first_step(line)->request, line_key(line));
 	line->asked = 0;
 	for (struct list *link = line->steps.next; link != &line->steps; link = link->next) {
 		const struct step *step = LIST_ENTRY(link, struct step, of_line);
+		if (!same_place(read_for, request_read_for(step->request, line_key(line))))
+			break;
 		if (step->request->whole || (level != &line->redis->strong && level_of(step) != level) ||
 			(line->alone > 0 && line->asked > 0))
 			break;
@@ -318,6 +329,7 @@ static void read_value(struct line *line)
 	line_forget(line);
 	dom_options options = *level;
 	options.traceparent = trace_of(line, line->asked);
+	options.read_for = line->read_for = read_for;
 	wait_for(line, LINE_READING, dom_get(line->redis->client, public_bytes(line_key(line)), &options), on_read);
 }
 

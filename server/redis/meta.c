@@ -1,5 +1,7 @@
 /* server/redis/meta.c: what this protocol has no word for: version, age and origin of an answer (DOM.META), and where a
  * key may be (DOM.WHERE, DOM.POLICY, DOM.EXPLAIN), by the node's map: nothing is asked of the store. */
+#include <stdio.h>
+
 #include "server/redis/answers.h"
 #include "server/redis/redis_internal.h"
 
@@ -38,7 +40,8 @@ static void on_meta(dom_call *call, void *arg)
 
 void task_dom_meta(struct request *request)
 {
-	const dom_options options = traced(request->caller->read, request);
+	dom_options options = traced(request->caller->read, request);
+	options.read_for = request_read_for(request, request->arguments[1]);
 	request->call = dom_get(request->redis->client, public_bytes(request->arguments[1]), &options);
 	if (request->call)
 		dom_call_on_done(request->call, on_meta, request);
@@ -48,10 +51,34 @@ void task_dom_meta(struct request *request)
 
 /* --- by the map ---------------------------------------------------------------------------------------------- */
 
+/* Runs the command again, now with the lookup's result in request->call. */
+static void on_home(dom_call *call, void *arg)
+{
+	struct request *request = arg;
+	char text[STORE_ERROR_MAX];
+	if (dom_call_status(call) == DOM_OK)
+		request->command->task(request);
+	else if (dom_call_status(call) == DOM_NOT_FOUND)
+		request_fail(request, "RESIDENCY the key's subject has no home; give it one with DOM.SETHOME");
+	else
+		request_fail(request, store_error(request, call, text));
+}
+
+/* False: the request has failed, or waits for the home of the key's subject. */
 static bool find_place(struct request *request, struct redis_placement *placement)
 {
 	const struct redis *redis = request->redis;
 	memset(placement, 0, sizeof(*placement));
+	if (request->call) {
+		snprintf(placement->policy, sizeof(placement->policy), "%s", dom_call_home(request->call, 0));
+	} else if (client_embed_subject(redis->client, request->arguments[1], NULL) != CLIENT_SUBJECT_NONE) {
+		request->call = dom_subject_get(redis->client, public_bytes(request->arguments[1]), NULL);
+		if (request->call)
+			dom_call_on_done(request->call, on_home, request);
+		else
+			request_fail(request, "OOM out of memory");
+		return false;
+	}
 	if (redis->place_of)
 		redis->place_of(redis->arg, public_bytes(request->arguments[1]), placement);
 	if (placement->policy[0] != '\0')

@@ -46,6 +46,7 @@ struct redis_placement {
 		const char *role;
 	} copies[REDIS_COPIES_MAX];
 };
+/* For a subject's key, the caller puts the home's name in placement->policy. */
 typedef void redis_place_fn(void *arg, dom_bytes key, struct redis_placement *placement);
 
 struct redis_options {

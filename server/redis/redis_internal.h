@@ -65,6 +65,7 @@ struct line {
 	dom_call *call;		 /* that is open */
 	dom_call *answer;	 /* that `value` borrows from */
 	const char *written_for; /* request_place of the steps that have changed `value` */
+	const char *read_for;	 /* request_read_for of the read that `value` comes from; NULL if there was none. */
 	struct value value;
 	uint64_t hash;
 	uint32_t running, asked;
@@ -354,6 +355,14 @@ static inline dom_options write_options(const struct request *request)
 	dom_options options = traced(request->redis->strong, request);
 	options.written_for = request_place(request);
 	return options;
+}
+
+/* For a read of a subject's key, the place that the library must check, since only it knows the home. Otherwise NULL.
+ */
+static inline const char *request_read_for(const struct request *request, struct bytes key)
+{
+	const char *place = request_place(request);
+	return place && client_embed_subject(request->redis->client, key, NULL) != CLIENT_SUBJECT_NONE ? place : NULL;
 }
 
 static inline dom_bytes public_bytes(struct bytes bytes)

@@ -121,6 +121,8 @@ bool request_is_allowed(struct request *request, char error[STORE_ERROR_MAX])
 	uint32_t count = command_key_count(command, request->argument_count);
 	for (uint32_t i = 0; i < count; i++) {
 		struct bytes key = request->arguments[command_key_position(command, i)];
+		if (client_embed_subject(request->redis->client, key, NULL) != CLIENT_SUBJECT_NONE)
+			continue; /* The library checks the place at the subject's home: written_for and read_for. */
 		if ((writes && !user_authorize(request, key, true, error)) ||
 			(reads && !user_authorize(request, key, false, error)))
 			return false;

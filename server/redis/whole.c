@@ -486,7 +486,7 @@ static void on_key_read(dom_call *call, void *arg)
 static void read_keys(struct request *request)
 {
 	struct whole *whole = request->whole;
-	const dom_options options = traced(request->redis->strong, request);
+	dom_options options = traced(request->redis->strong, request);
 	whole->open = 1;
 	whole->read = request->redis->commands;
 	whole->error[0] = '\0';
@@ -495,6 +495,7 @@ static void read_keys(struct request *request)
 		line_forget(step->line);
 		if (!needs_value(request, whole->keys[i].key))
 			continue;
+		options.read_for = request_read_for(request, whole->keys[i].key);
 		step->line->call = dom_get(request->redis->client, public_bytes(whole->keys[i].key), &options);
 		if (!step->line->call) {
 			memcpy(whole->error, "OOM out of memory", sizeof("OOM out of memory"));

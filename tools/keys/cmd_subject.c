@@ -5,6 +5,7 @@
 #include "client/purge.h"
 #include "client/receipt.h"
 #include "client/view/judge.h"
+#include "client/view/subjects.h"
 #include "policy/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -119,36 +120,22 @@ static const struct policy *reported_home(const struct subject_command *command)
 	return map_policy_by_name(command->session.map, dom_call_home(command->call, 0));
 }
 
-static json_t *name_or_null(const char *name)
-{
-	return name[0] == '\0' ? json_null() : json_string(name);
-}
-
 /* Prints the subject as the latest call left it. */
 static int report(const struct subject_command *command)
 {
-	static const char *const states[] = { [DOM_SUBJECT_NONE] = "none",
-		[DOM_SUBJECT_SETTLED] = "settled",
-		[DOM_SUBJECT_MOVING] = "moving",
-		[DOM_SUBJECT_ERASING] = "erasing",
-		[DOM_SUBJECT_UNKNOWN] = "unknown" };
 	static const struct column columns[] = { { .title = "SUBJECT", .field = "subject" },
 		{ .title = "HOME", .field = "home" }, { .title = "STATE", .field = "state" },
 		{ .title = "DESTINATION", .field = "destination" },
 		{ .title = "SHARD", .field = "shard", .right = true, .wide = true },
 		{ .title = "DIRECTORY", .field = "directory", .wide = true }, { 0 } };
-	const struct cluster_map *map = command->session.map;
-	const struct policy *home = reported_home(command);
-	const struct map_shard *shard = home == NULL ? NULL : map_shard_of(map, home->id, owned(&command->name));
-	json_t *items = json_array(), *item = json_object();
+	const struct subject_view view = { .name = owned(&command->name),
+		.form = form_of(command->invocation, "key-format"),
+		.home = dom_call_home(command->call, 0),
+		.state = dom_subject_state_name(dom_call_subject_state(command->call)),
+		.destination = dom_call_destination(command->call) };
+	json_t *items = json_array();
 
-	set_bytes(item, "subject", form_of(command->invocation, "key-format"), owned(&command->name));
-	set(item, "home", name_or_null(dom_call_home(command->call, 0)));
-	set(item, "state", json_string(states[dom_call_subject_state(command->call)]));
-	set(item, "destination", name_or_null(dom_call_destination(command->call)));
-	set(item, "shard", shard == NULL ? json_null() : json_id(shard->id));
-	set(item, "directory", json_string(policy_name_of(map, command->subject.binding->directory)));
-	json_array_append_new(items, item);
+	json_array_append_new(items, subject_item(command->session.map, &view));
 	return output_items(
 		command->invocation, "Subject", session_cluster(&command->session), items, columns, "subject");
 }

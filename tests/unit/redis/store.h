@@ -458,6 +458,39 @@ bool dom_call_more(const dom_call *call)
 }
 
 /* The model refuses as a node does, so the front end has nothing to count. */
+/* This store has no subject bindings; tests/cluster/test_subject_ports covers them. */
+enum client_subject client_embed_subject(const dom_client *client, struct bytes key, size_t *binding_size)
+{
+	(void)client, (void)key, (void)binding_size;
+	return CLIENT_SUBJECT_NONE;
+}
+
+#define NO_SUBJECTS(type, name, ...)                                                                                   \
+	type name(__VA_ARGS__)                                                                                         \
+	{                                                                                                              \
+		fail_msg("%s was called", #name);                                                                      \
+		return 0;                                                                                              \
+	}
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wunused-parameter"
+NO_SUBJECTS(dom_call *, dom_subject_get, dom_client *c, dom_bytes s, const dom_options *o)
+NO_SUBJECTS(dom_call *, dom_subject_wait, dom_client *c, dom_bytes s, const dom_options *o)
+NO_SUBJECTS(dom_call *, dom_subject_erase, dom_client *c, dom_bytes s, const dom_options *o)
+NO_SUBJECTS(dom_call *, dom_subject_set, dom_client *c, dom_bytes s, const char *p, const dom_options *o)
+NO_SUBJECTS(dom_call *, dom_subject_move, dom_client *c, dom_bytes s, const char *p, const dom_options *o)
+NO_SUBJECTS(dom_call *, dom_subject_receipt, dom_client *c, dom_bytes s, const char *p, const dom_options *o)
+NO_SUBJECTS(const char *, dom_subject_state_name, enum dom_subject_state s)
+NO_SUBJECTS(const char *, dom_call_home, const dom_call *c, size_t r)
+NO_SUBJECTS(const char *, dom_call_destination, const dom_call *c)
+NO_SUBJECTS(enum dom_subject_state, dom_call_subject_state, const dom_call *c)
+#pragma GCC diagnostic pop
+
+dom_bytes dom_call_receipt(const dom_call *call)
+{
+	(void)call;
+	return (dom_bytes){ NULL, 0 };
+}
+
 enum client_refusal client_embed_refusal(const dom_call *call)
 {
 	(void)call;
