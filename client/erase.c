@@ -7,6 +7,8 @@
 #include "client/composite.h"
 #include "client/purge.h"
 #include "policy/erase_scope.h"
+#include "policy/subject.h"
+#include "policy/subject_binding.h"
 
 enum {
 	PAGE_KEYS = 128,
@@ -21,7 +23,6 @@ struct erase {
 	unsigned flags;
 	enum erase_phase phase;
 	uint64_t deleted;
-	struct erase_target target; /* Only its policies are used. */
 };
 
 static dom_bytes public_key(const struct dom_call *call)
@@ -52,26 +53,50 @@ static void fail(struct dom_call *call, const struct erase *erase, enum dom_stat
 	call_end(call, (enum status)status, message);
 }
 
-static bool add_policy(struct dom_call *call, struct erase *erase, uint64_t policy)
+static bool spans_shards(const struct dom_call *call, const struct erase *erase)
 {
-	if (erase_target_add(&erase->target, policy))
-		return true;
-	fail(call, erase, DOM_INVALID, "the prefix spans more than 64 policies; use a longer prefix");
-	return false;
+	struct subject subject;
+
+	return (erase->flags & DOM_ERASE_PREFIX) != 0 &&
+	       !subject_of_prefix(router_map(call->client->router), call->key, &subject);
+}
+
+/* Where the keys may live now; the purge adds where they lived before. False: the call has ended. */
+static bool find_policies(struct dom_call *call, const struct erase *erase, struct erase_target *target)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const struct map_binding *binding = map_binding_of(map, call->key);
+	unsigned count = 0;
+
+	if (spans_shards(call, erase)) {
+		count = map_policies_under(map, call->key, target->policies, ERASE_POLICIES_MAX);
+	} else if (binding != NULL) {
+		const uint64_t *homes = binding_homes(binding, &count);
+
+		memcpy(target->policies, homes, count * sizeof(*homes));
+	}
+	target->policy_count = count;
+	if (count == 0)
+		fail(call, erase, DOM_RESIDENCY_REFUSED, "no binding covers the keys");
+	else if (count > ERASE_POLICIES_MAX)
+		fail(call, erase, DOM_INVALID, "the prefix spans more than 64 policies; use a longer prefix");
+	return !call->done;
 }
 
 static void start_purge(struct dom_call *call, struct erase *erase)
 {
-	const bool prefix = (erase->flags & DOM_ERASE_PREFIX) != 0;
-	const struct purge_options options = { .policies = erase->target.policies,
-		.policy_count = erase->target.policy_count,
-		.kind = prefix ? ERASE_PREFIX : ERASE_KEY,
+	struct erase_target target;
+
+	if (!find_policies(call, erase, &target))
+		return;
+	const struct purge_options options = { .policies = target.policies,
+		.policy_count = target.policy_count,
+		.kind = (erase->flags & DOM_ERASE_PREFIX) != 0 ? ERASE_PREFIX : ERASE_KEY,
 		.name = call->key,
-		.shard_key = prefix ? bytes_of(NULL, 0) : call->key,
+		.shard_key = spans_shards(call, erase) ? bytes_of(NULL, 0) : call->key,
 		.deleted = erase->deleted,
 		.no_wait = (erase->flags & DOM_ERASE_NO_WAIT) != 0,
 		.timeout_ms = composite_left_ms(call) };
-
 	composite_drop(call, SLOT_MAIN);
 	if (composite_adopt(call, SLOT_MAIN, client_purge(call->client, &options)))
 		erase->phase = ERASE_PURGING;
@@ -98,27 +123,25 @@ static bool start_delete(struct dom_call *call, struct erase *erase, uint32_t sl
 	return composite_adopt(call, slot, dom_delete(call->client, key, &options));
 }
 
-/* Even a policy without such keys may hold deleted ones. A policy that forbids writes stops the erasure before any key
- * is deleted. False: the call has ended. */
-static bool add_scanned_policies(struct dom_call *call, struct erase *erase, const struct parts *parts)
+/* A policy that forbids writes stops the erasure before the keys of other policies are deleted. False: the call has
+ * ended. */
+static bool may_delete_prefix(struct dom_call *call, const struct erase *erase)
 {
 	const struct router *router = call->client->router;
+	struct erase_target target;
 
-	for (uint32_t i = 0; i < parts->count; i++) {
-		const uint64_t policy = parts->at[i].policy;
+	if (!find_policies(call, erase, &target))
+		return false;
+	for (uint32_t i = 0; i < target.policy_count; i++) {
 		char why[ROUTER_WHY_MAX];
+		enum status status = router_may_access(router, target.policies[i], true, why);
 
-		if (i > 0 && policy == parts->at[i - 1].policy)
-			continue;
-		enum status status = router_may_access(router, policy, true, why);
 		if (status == STATUS_OK && call->written_for != NULL)
-			status = router_may_write_for(router, policy, call->written_for, why);
+			status = router_may_write_for(router, target.policies[i], call->written_for, why);
 		if (status != STATUS_OK) {
 			fail(call, erase, (enum dom_status)status, why);
 			return false;
 		}
-		if (!add_policy(call, erase, policy))
-			return false;
 	}
 	return true;
 }
@@ -131,7 +154,7 @@ static void scanned(struct dom_call *call, struct erase *erase)
 		fail(call, erase, page->status, page->message);
 		return;
 	}
-	if (!add_scanned_policies(call, erase, page->parts))
+	if (spans_shards(call, erase) && !may_delete_prefix(call, erase))
 		return;
 	if (dom_call_rows(page) == 0) {
 		start_purge(call, erase);
@@ -155,8 +178,6 @@ static void deleted(struct dom_call *call, struct erase *erase)
 			fail(call, erase, children[i]->status, children[i]->message);
 			return;
 		}
-		if (!add_policy(call, erase, children[i]->run.operation.target.policy))
-			return;
 		composite_drop(call, i);
 	}
 	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))

@@ -11,7 +11,8 @@ struct purge_options {
 	const uint64_t *policies; /* IDs. The caller needs write access to each, or an admin certificate. */
 	uint32_t policy_count;	  /* 1 to ERASE_POLICIES_MAX. */
 	/* `name` is what the receipt is about. Only its salted hash is sent or recorded. Policies that it was rebound
-	 * from or to are added, treating it as a key for ERASE_KEY and as a prefix otherwise. */
+	 * from or to are added, treating it as a key for ERASE_KEY and as a prefix otherwise. So are all homes of its
+	 * subject binding, except for ERASE_OLD_HOME. */
 	enum erase_kind kind;
 	struct bytes name;
 	struct bytes shard_key; /* If not empty, purge only the shard that this key hashes to in each policy. */

@@ -53,7 +53,7 @@ static void unpack_array(struct unpacker *unpacker, uint8_t *out, size_t size)
 {
 	const struct bytes bytes = unpack_raw(unpacker, size);
 
-	if (bytes.size == size)
+	if (bytes.data != NULL && bytes.size == size)
 		memcpy(out, bytes.data, size);
 }
 

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "policy/subject_binding.h"
+
 static bool contains(const uint64_t ids[], uint32_t count, uint64_t id)
 {
 	for (uint32_t i = 0; i < count; i++)
@@ -45,8 +47,10 @@ static bool rebinds_policy(const struct map_operation *operation, uint64_t polic
 		       contains(operation->targets, operation->target_count, policy));
 }
 
-bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy)
+bool erase_policy_exchanges_keys(const struct cluster_map *map, uint64_t policy)
 {
+	if (map_stores_subjects_in(map, policy))
+		return true;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (rebinds_policy(&map->operations[i], policy))
 			return true;
@@ -218,6 +222,19 @@ static bool add_rebound_policies(const struct map_operation *operation, struct e
 	return fits;
 }
 
+/* The map does not record where a subject has lived, so every possible home counts. */
+static bool add_subject_homes(const struct cluster_map *map, struct erase_target *target)
+{
+	const struct map_binding *binding = map_binding_of(map, target->name);
+	bool fits = true;
+
+	if (binding == NULL || binding->subject == SUBJECT_NONE || target->kind == ERASE_OLD_HOME)
+		return true;
+	for (unsigned i = 0; fits && i < binding->among_count; i++)
+		fits = erase_target_add(target, binding->among[i]);
+	return fits;
+}
+
 static uint64_t last_move_of(
 	const struct cluster_map *map, const struct erase_target *target, const struct erase_request *request)
 {
@@ -241,6 +258,8 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 {
 	struct erase_target widened = *target;
 
+	if (!add_subject_homes(map, &widened))
+		return STATUS_TOO_LARGE;
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (rebinds_target(map, &map->operations[i], target) &&
 			!add_rebound_policies(&map->operations[i], &widened))

@@ -25,7 +25,8 @@ bool erase_plan_covers(const struct erase_request *request, const struct erase_r
 bool erase_request_matches(const struct cluster_map *map, const struct erase_request *request);
 const struct erase_policy *erase_request_policy(const struct erase_request *request, uint64_t policy);
 const struct erase_node *erase_request_node(const struct erase_request *request, uint64_t node);
-bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy); /* Keys moved to or from it. */
+/* Keys were rebound to or from the policy, or subjects may move there. */
+bool erase_policy_exchanges_keys(const struct cluster_map *map, uint64_t policy);
 
 /* The shards that a request names, and those linked to them by splits and merges. */
 struct erase_shards {

@@ -131,7 +131,8 @@ struct group_event {
 		} change; /* rule_new and role_new count */
 		struct {
 			uint64_t request;
-		} read; /* a batch of reads, named by the driver */
+			bool distant; /* A follower waits long enough for a leader at any round-trip time. */
+		} read;		      /* a batch of reads, named by the driver */
 		struct {
 			uint64_t node;
 			enum liveness_change change;

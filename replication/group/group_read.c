@@ -8,6 +8,8 @@
 
 #include <assert.h>
 
+enum { DISTANT_ELECTIONS = 8 }; /* How many election timeouts a distant read waits: two leases. */
+
 static bool waits(const struct waiting_read *read)
 {
 	return read->request != 0 || read->asker != 0;
@@ -69,7 +71,7 @@ static void give_up(struct group *group, struct waiting_read *read, enum status 
 	*read = (struct waiting_read){ 0 };
 }
 
-void read_local(struct group *group, uint64_t request, struct group_effects *out)
+void read_local(struct group *group, uint64_t request, bool distant, struct group_effects *out)
 {
 	assert(request != 0);
 	if (group->leader == 0) {
@@ -82,6 +84,8 @@ void read_local(struct group *group, uint64_t request, struct group_effects *out
 		return;
 	}
 	read->request = request; /* reads_settle answers at once if it can */
+	if (distant)
+		read->give_up_ns = group->now_ns + DISTANT_ELECTIONS * us_ns(group->config.election_us);
 }
 
 void read_asked(struct group *group, const struct message *message, struct group_effects *out)
@@ -117,6 +121,9 @@ static void ask_leader(struct group *group, struct waiting_read *read, struct gr
 	assert(group->leader != group->config.replica);
 	read->nonce = ++group->nonce;
 	read->retry_at_ns = group->now_ns + us_ns(group->config.retransmit_us);
+	/* A distant read is not repeated, since a new nonce would void an answer that is on its way. */
+	if (read->give_up_ns > group->now_ns + us_ns(group->config.election_us))
+		read->retry_at_ns = read->give_up_ns;
 	struct message *message = message_new(group, out, MESSAGE_READ_INDEX, group->leader);
 	message->read_index.nonce = read->nonce;
 }

@@ -13,6 +13,7 @@
 enum {
 	CHUNKS_ALWAYS_QUEUED = 9, /* Whatever memory_max says: chunk 0 and the first release's window of 8. */
 	ENGINE_POLL_MS = 20,
+	OBSOLETE_SILENCE_MS = 2000,
 };
 
 struct chunk_in {
@@ -336,6 +337,8 @@ void driver_install_received(struct driver *driver, const struct message *messag
 /* By then the sender has given up or lost leadership. */
 static uint64_t abandoned_ns(const struct driver *driver, const struct snapshot_in *in)
 {
+	if (in->snapshot.index < driver->erase.index) /* The log has overtaken it, and it holds up an erasure. */
+		return in->heard_ns + (uint64_t)OBSOLETE_SILENCE_MS * 1000000;
 	return in->heard_ns + snapshot_timeout_ns(driver) * SNAPSHOT_RETRIES_MAX * 2;
 }
 

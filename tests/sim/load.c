@@ -9,6 +9,7 @@
 #include "client/routing/operation.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/found.h"
+#include "tests/sim/story_receipts.h"
 #include "tests/sim/watchers.h"
 #include "wire/txn.h"
 
@@ -337,6 +338,10 @@ static void replied(struct world *world, unsigned number, const struct message *
 {
 	struct sim_client *client;
 
+	if (number >= RECEIPT_CLIENT) {
+		receipts_replied(world, number, message);
+		return;
+	}
 	if (number >= WATCH_CLIENT) {
 		watchers_replied(world, number, message);
 		return;

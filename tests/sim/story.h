@@ -20,6 +20,7 @@ extern const struct stories stories_batches;
 extern const struct stories stories_ranges;
 extern const struct stories stories_split;
 extern const struct stories stories_erasure;
+extern const struct stories stories_receipts;
 extern const struct stories stories_snapshots;
 extern const struct stories stories_lives;
 extern const struct stories stories_txns;

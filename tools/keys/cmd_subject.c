@@ -190,7 +190,7 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 			continue;
 		if (!restricted || policy_may_write(home, &site))
 			policies[options.policy_count++] = home->id;
-		else if (command->invocation->output == OUTPUT_TABLE)
+		else if (kind == ERASE_OLD_HOME && command->invocation->output == OUTPUT_TABLE)
 			fprintf(stderr, "note: policy %s is not covered, because this client may not write to it\n",
 				home->name);
 	}

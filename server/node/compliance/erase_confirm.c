@@ -32,7 +32,7 @@ static void wait_for(struct erase_poll *poll, const char *before, uint64_t id, c
 	text_add(&text, after);
 }
 
-/* Whoever may delete keys may erase them, also from policies that they were rebound from. */
+/* Whoever may delete keys may erase them, also from policies that they have moved from. */
 static bool is_allowed(
 	struct node *node, const struct peer_identity *who, const struct erase_request *request, char *why, size_t size)
 {
@@ -53,7 +53,7 @@ static bool is_allowed(
 			continue;
 		}
 		refusing = policy;
-		if (!erase_policy_was_rebound(map, policy->id))
+		if (!erase_policy_exchanges_keys(map, policy->id))
 			return residency_reader(node, policy, &who->place, gateway, true, why, size);
 	}
 	return writes_one || refusing == NULL ||

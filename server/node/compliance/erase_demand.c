@@ -7,7 +7,7 @@ enum {
 	POLL_MS = 20,
 	SLOW_POLL_MS = 500, /* Once a demand is older than FAST_FOR_MS. */
 	FAST_FOR_MS = 5000,
-	ASK_AGAIN_MS = 500,
+	ASK_AGAIN_MS = 100,
 	FOLLOWER_WAIT_MS = 2000,
 };
 
@@ -45,29 +45,34 @@ static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
 		node->time.now_ns < demand->asked_ns + (uint64_t)ASK_AGAIN_MS * MS_NS)
 		return;
 	demand->asked_ns = node->time.now_ns;
-	driver_refresh(hosted->driver);
+	driver_refresh_distant(hosted->driver);
 	node_touch(node, hosted);
 }
 
 /* A pass is planned only after a ReadIndex round, because the replica may not even have received the deletions. A round
- * that predates the latest request still serves the earlier ones, so a stream of requests cannot starve them. */
+ * that predates the latest request still serves the earlier ones, so a stream of requests cannot starve them.
+ * The pass covers the uncommitted end of the log too, where a retry of a deletion may repeat its key. */
 static void advance(struct node *node, struct hosted *hosted)
 {
 	struct erase_demand *demand = &hosted->demand;
 	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
+	const uint64_t last = group_status(driver_group(hosted->driver), node->time.now_ns).last;
 
 	if (demand->pass_index == 0 && demand->erased_ns < demand->needed_ns && fresh_ns >= demand->needed_ns) {
-		demand->pass_index = driver_applied(hosted->driver);
+		demand->pass_index = last;
 		demand->pass_ns = fresh_ns;
 	}
+	if (demand->pass_index > last) /* The log was truncated, so the plan starts over. */
+		demand->pass_index = 0;
 	if (demand->pass_index != 0 && cleaned_through(hosted, demand->pass_index)) {
 		demand->erased_ns = demand->pass_ns;
 		demand->pass_index = 0;
 		demand->needed_ns = demand->wanted_ns;
 	}
-	if (demand->pass_index != 0 && !awaits_followers(node, hosted))
+	const bool applied = driver_applied(hosted->driver) >= demand->pass_index;
+	if (demand->pass_index != 0 && applied && !awaits_followers(node, hosted))
 		erasure_hurry(node, hosted, demand->pass_index, demand->pass_ns);
-	if (fresh_ns < demand->wanted_ns)
+	if (fresh_ns < demand->wanted_ns || !applied)
 		ask_leader_for_commit(node, hosted);
 }
 
@@ -91,7 +96,8 @@ enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint6
 	advance(node, hosted);
 	if (demand->erased_ns >= before_ns)
 		return ERASE_DONE;
-	return demand->pass_index == 0 ? ERASE_CATCHING_UP : ERASE_REWRITING;
+	return demand->pass_index == 0 || driver_applied(hosted->driver) < demand->pass_index ? ERASE_CATCHING_UP
+											      : ERASE_REWRITING;
 }
 
 uint64_t erase_demand_run(struct node *node)

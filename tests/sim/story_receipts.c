@@ -1,0 +1,438 @@
+/* Scenarios for erasure on demand. Each round writes a canary, deletes it under a different disturbance, and polls the
+ * nodes as a client would. A node that confirms must have no byte of the canary in any file, and once all have
+ * confirmed twice no node may have one. */
+#define _GNU_SOURCE
+#include "tests/sim/story_receipts.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "policy/erase_scope.h"
+#include "server/node/node_internal.h"
+#include "tests/sim/disk_model.h"
+#include "tests/sim/engine_model.h"
+#include "tests/sim/found.h"
+#include "tests/sim/story.h"
+
+#define PREFIX "r/"
+enum { CANARY_SIZE = 24, POLL_MS = 20, PATIENCE_MS = 60000, HOLD_MS = 2500, SLOW_SYNC_US = 50000 };
+
+enum disturbance {
+	CALM,
+	FOLLOWER_CUT_OFF,
+	POWER_CUT,
+	DISTANT_FOLLOWER,
+	SLOW_DISKS,
+	FORMER_HOLDER,
+	REPLICAS_MOVING,
+	SHARD_SPLIT,
+	REBIND_STALLED,
+	REBIND_PURGING,
+	DISTURBANCES
+};
+
+static struct {
+	uint8_t key[sizeof(PREFIX) - 1 + CANARY_SIZE];
+	struct erase_target target;
+	struct erase_request request;
+	uint8_t encoded[4096];
+	size_t encoded_size;
+	struct erase_start starts[WORLD_NODES_MAX];
+	bool confirmed[WORLD_NODES_MAX];
+	uint64_t number; /* Of the current polls; earlier answers are ignored. */
+	unsigned checks;
+	bool found;
+} run;
+
+static struct bytes canary_key(void)
+{
+	return bytes_of(run.key, sizeof(run.key));
+}
+
+/* Half of it is enough, since compression may alter its ends. */
+static void search_bytes(struct bytes content)
+{
+	run.found |=
+		content.size > 0 && memmem(content.data, content.size, run.key + sizeof(run.key) - CANARY_SIZE * 3 / 4,
+					    CANARY_SIZE / 2) != NULL;
+}
+
+static void search_file(void *arg, const char *path, struct bytes content)
+{
+	(void)arg;
+	(void)path;
+	search_bytes(content);
+}
+
+static void search_row(void *arg, uint64_t id, struct bytes key, struct bytes value)
+{
+	(void)arg;
+	(void)id;
+	search_bytes(key);
+	search_bytes(value);
+}
+
+static bool holds_canary(const struct world_node *node)
+{
+	run.found = false;
+	disk_model_files(node->dir, "", search_file, NULL);
+	engine_model_rows(node->dir, search_row, NULL);
+	return run.found;
+}
+
+void receipts_replied(struct world *world, unsigned client, const struct message *message)
+{
+	const unsigned slot = client - RECEIPT_CLIENT;
+	struct erase_answer answer;
+
+	if (message->request != run.number)
+		return;
+	if (message->reply.status != STATUS_OK || erase_answer_decode(message->reply.detail, &answer) != STATUS_OK) {
+		world_fail(world, "node %u refuses an erasure: %s", slot, status_name(message->reply.status));
+		return;
+	}
+	run.starts[slot] = answer.start;
+	run.confirmed[slot] = answer.outcome.confirmed;
+	if (!answer.outcome.confirmed)
+		world_log(world, "node %u: %.*s", slot, (int)answer.outcome.reason.size,
+			(const char *)answer.outcome.reason.data);
+	else if (holds_canary(&world->nodes[slot]))
+		world_fail(world, "node %u confirmed an erasure while the key is in its files", slot);
+	run.checks += answer.outcome.confirmed;
+}
+
+/* --- keys --- */
+
+static const struct map_shard *home_of(const struct cluster_map *map, struct bytes key)
+{
+	return map_shard_of(map, map_binding_of(map, key)->policy, key);
+}
+
+/* The leader's replica of the key's shard; NULL if there is none, or if it has an older map. */
+static struct hosted *leader_of(struct world *world, struct bytes key, struct world_node **node)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	const uint64_t shard = home_of(map, key)->id;
+	const int slot = story_leader_slot_of(world, shard);
+
+	if (slot < 0 || node_map(world->nodes[slot].node)->epoch != map->epoch)
+		return NULL;
+	*node = &world->nodes[slot];
+	return node_hosted((*node)->node, shard);
+}
+
+static bool has_row(const struct hosted *hosted, struct bytes key)
+{
+	struct buffer *row = NULL;
+	const enum status status = engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row);
+
+	buffer_unref(row);
+	return status == STATUS_OK;
+}
+
+static void propose(struct world_node *node, struct hosted *hosted, uint8_t kind, struct bytes key)
+{
+	const struct command command = { .kind = kind,
+		.map_epoch = node_map(node->node)->epoch,
+		.key = key,
+		.value = kind == COMMAND_PUT ? key : bytes_of(NULL, 0) };
+
+	driver_propose(hosted->driver, &command, hash64(key), 0, node_now(node));
+	node_touch(node->node, hosted);
+	node_kick(node);
+}
+
+/* Returns when the leader has applied the write. */
+static void write_key(struct world *world, uint8_t kind, struct bytes key)
+{
+	for (unsigned ms = 0; ms < PATIENCE_MS && world->failure[0] == '\0'; ms++) {
+		struct world_node *node;
+		struct hosted *hosted = leader_of(world, key, &node);
+
+		if (hosted != NULL && ms > 0 && has_row(hosted, key) == (kind == COMMAND_PUT))
+			return;
+		if (hosted != NULL && ms % 1000 == 0)
+			propose(node, hosted, kind, key);
+		story_wait_ms(world, 1);
+	}
+	world_fail(world, "a canary cannot be written or deleted");
+}
+
+static void plant_canary(struct world *world)
+{
+	unsigned holders = 0;
+
+	memcpy(run.key, PREFIX, sizeof(PREFIX) - 1);
+	for (size_t i = sizeof(PREFIX) - 1; i < sizeof(run.key); i++)
+		run.key[i] = (uint8_t)(0x80 | prng_below(&world->faults, 0x80));
+	write_key(world, COMMAND_PUT, canary_key());
+	story_wait_ms(world, 500);
+	for (unsigned i = 0; i < world->node_count; i++)
+		holders += holds_canary(&world->nodes[i]);
+	if (holders < 2)
+		world_fail(world, "only %u nodes hold the canary: the run does not count", holders);
+}
+
+/* --- the client's side --- */
+
+static void plan(struct world *world)
+{
+	static struct erase_request newer;
+	struct packer packer;
+
+	if (erase_plan(world_newest_map(world), &run.target, &newer) != STATUS_OK)
+		world_fail(world, "an erasure cannot be planned");
+	if (run.encoded_size > 0 && erase_plan_covers(&run.request, &newer))
+		return;
+	newer.requester_name = bytes_text(world->admin.name);
+	pack_init(&packer, run.encoded, sizeof(run.encoded));
+	erase_request_encode(&newer, &packer);
+	run.encoded_size = packer.size;
+	if (erase_request_decode(pack_result(&packer), &run.request) != STATUS_OK)
+		world_fail(world, "an erasure request does not decode");
+	memset(run.starts, 0, sizeof(run.starts));
+	memset(run.confirmed, 0, sizeof(run.confirmed));
+	run.number++;
+}
+
+/* True if every node of the plan has confirmed. */
+static bool poll_nodes(struct world *world)
+{
+	bool all = true;
+
+	plan(world);
+	for (uint32_t i = 0; i < run.request.node_count; i++) {
+		const struct world_node *node = world_node_by_id(world, run.request.nodes[i].id);
+		struct message message = { .kind = MESSAGE_ADMIN, .request = run.number };
+		uint8_t body[sizeof(run.encoded) + 32];
+		struct packer packer;
+
+		if (run.confirmed[node->slot])
+			continue;
+		all = false;
+		if (node->node == NULL)
+			continue;
+		pack_init(&packer, body, sizeof(body));
+		erase_poll_encode(bytes_of(run.encoded, run.encoded_size), run.starts[node->slot], &packer);
+		message.admin.verb = bytes_text(ERASE_VERB);
+		message.admin.body = pack_result(&packer);
+		world_request(world, RECEIPT_CLIENT + node->slot, node->region, &world->admin, node->slot, &message);
+	}
+	return all;
+}
+
+static bool poll_for(struct world *world, unsigned for_ms)
+{
+	for (unsigned ms = 0; ms < for_ms && world->failure[0] == '\0'; ms += POLL_MS) {
+		if (poll_nodes(world))
+			return true;
+		story_wait_ms(world, POLL_MS);
+	}
+	return false;
+}
+
+static void delete_canary(struct world *world)
+{
+	write_key(world, COMMAND_DELETE, canary_key());
+	run.target = (struct erase_target){ .kind = ERASE_KEY,
+		.name = canary_key(),
+		.shard_key = canary_key(),
+		.policy_count = 1,
+		.policies = { home_of(world_newest_map(world), canary_key())->policy } };
+	run.encoded_size = 0;
+}
+
+static void finish_erasure(struct world *world)
+{
+	for (unsigned pass = 0; pass < 2; pass++) {
+		if (!poll_for(world, PATIENCE_MS))
+			world_fail(world, "an erasure is still unconfirmed after %u ms", PATIENCE_MS);
+		memset(run.confirmed, 0, sizeof(run.confirmed));
+		run.number++;
+	}
+	for (unsigned i = 0; i < world->node_count; i++)
+		if (holds_canary(&world->nodes[i]))
+			world_fail(world, "node %u has a key whose erasure every node confirmed", i);
+}
+
+/* --- disturbances --- */
+
+static const struct map_operation *running_operation(const struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (map->operations[i].state == OPERATION_RUNNING)
+			return &map->operations[i];
+	return NULL;
+}
+
+static void settle(struct world *world)
+{
+	story_wait_ms(world, 1000);
+	for (unsigned ms = 0; ms < PATIENCE_MS && running_operation(world) != NULL; ms += 100)
+		story_wait_ms(world, 100);
+}
+
+static unsigned a_follower(struct world *world)
+{
+	const struct map_shard *shard = home_of(world_newest_map(world), canary_key());
+	const unsigned first = world_node_by_id(world, shard->replicas[0].node)->slot;
+
+	return (int)first != story_leader_slot_of(world, shard->id)
+		       ? first
+		       : world_node_by_id(world, shard->replicas[1].node)->slot;
+}
+
+static void rebind(struct world *world)
+{
+	static struct change change;
+	const struct cluster_map *map = world_newest_map(world);
+	const bool back = strcmp(map_policy_find(map, home_of(map, canary_key())->policy)->name, "other") == 0;
+	struct change_binding binding = { .prefix_size = sizeof(PREFIX) - 1, .prefix = PREFIX };
+
+	snprintf(binding.policy, sizeof(binding.policy), "%s", back ? "world" : "other");
+	change = (struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+	found_change_async(world, &change);
+	world->stats.rebinds++;
+}
+
+/* The destination gets the canary, and then no batch for a while, so it does not learn of the deletion. */
+static void stall_rebind(struct world *world)
+{
+	const uint64_t source = home_of(world_newest_map(world), canary_key())->id;
+	const uint64_t end_ns = world->now_ns + (uint64_t)PATIENCE_MS * 1000000;
+
+	rebind(world);
+	while (world->now_ns < end_ns && world_step(world)) {
+		const struct map_operation *operation = running_operation(world);
+
+		if (operation == NULL || operation->target_count == 0)
+			continue;
+		const uint64_t to = map_shard_of(world_newest_map(world), operation->targets[0], canary_key())->id;
+		const int slot = story_leader_slot_of(world, to);
+		if (to != source && slot >= 0 && has_row(node_hosted(world->nodes[slot].node, to), canary_key())) {
+			world->adopts_lost_until_ns = world->now_ns + (uint64_t)HOLD_MS * 1000000;
+			return;
+		}
+	}
+	world_fail(world, "a rebind does not copy the canary");
+}
+
+/* The source keeps its row after the switch, because its purge is held back. */
+static void delay_purge(struct world *world)
+{
+	const uint64_t source = home_of(world_newest_map(world), canary_key())->id;
+	const uint64_t end_ns = world->now_ns + (uint64_t)PATIENCE_MS * 1000000;
+
+	rebind(world);
+	while (world->now_ns < end_ns && home_of(world_newest_map(world), canary_key())->id == source)
+		if (!world_step(world))
+			return;
+	for (unsigned i = 0; i < world->node_count; i++)
+		world->nodes[i].node->moves.paced_ns = node_now(&world->nodes[i]).now_ns + (uint64_t)HOLD_MS * 1000000;
+}
+
+static void slow_disks(struct world *world, bool slow)
+{
+	for (unsigned i = 0; i < world->node_count; i++)
+		world->nodes[i].sync_delay_us = slow ? SLOW_SYNC_US : 0;
+}
+
+/* Round trips to the region take longer than an ordinary ReadIndex round may. */
+static void move_away(struct world *world, unsigned region)
+{
+	for (unsigned other = 0; other < WORLD_REGIONS_MAX; other++)
+		if (other != region)
+			world->delay_ns[region][other] = world->delay_ns[other][region] =
+				world->knobs.support_us * 1000 / 6;
+}
+
+/* A node is cut off while its replica is replaced, so it has the canary although the map no longer says so. */
+static void strand_replica(struct world *world)
+{
+	const struct map_shard *shard = home_of(world_newest_map(world), canary_key());
+	const struct world_node *outside = NULL;
+
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		if (!place_within(&world_node_by_id(world, shard->replicas[i].node)->who.place, "eu"))
+			outside = world_node_by_id(world, shard->replicas[i].node);
+	if (outside != NULL)
+		story_cut_regions(world, 1U << outside->region);
+	story_wait_ms(world, 3000);
+	story_apply_world(world, true, 3);
+	settle(world);
+}
+
+static void disturb_before_deletion(struct world *world, enum disturbance disturbance)
+{
+	const uint64_t shard = home_of(world_newest_map(world), canary_key())->id;
+
+	if (disturbance == FOLLOWER_CUT_OFF)
+		story_cut_regions(world, 1U << world->nodes[a_follower(world)].region);
+	else if (disturbance == DISTANT_FOLLOWER)
+		move_away(world, world->nodes[a_follower(world)].region);
+	else if (disturbance == FORMER_HOLDER)
+		strand_replica(world);
+	else if (disturbance == REBIND_STALLED)
+		stall_rebind(world);
+	else if (disturbance == REBIND_PURGING)
+		delay_purge(world);
+	else if (disturbance == REPLICAS_MOVING)
+		story_apply_world(world, false, 3);
+	else if (disturbance == SHARD_SPLIT)
+		found_change_async(world, &(struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = shard });
+	if (disturbance == REPLICAS_MOVING || disturbance == SHARD_SPLIT)
+		story_wait_ms(world, prng_below(&world->faults, 1500));
+	slow_disks(world, disturbance == SLOW_DISKS || disturbance == FORMER_HOLDER);
+}
+
+static void play_round(struct world *world, enum disturbance disturbance)
+{
+	uint64_t delays_ns[WORLD_REGIONS_MAX][WORLD_REGIONS_MAX];
+
+	memcpy(delays_ns, world->delay_ns, sizeof(delays_ns));
+	world_log(world, "erasure with disturbance %u", disturbance);
+	plant_canary(world);
+	disturb_before_deletion(world, disturbance);
+	delete_canary(world);
+	if (disturbance == FOLLOWER_CUT_OFF || disturbance == FORMER_HOLDER) {
+		poll_for(world, HOLD_MS);
+		story_whole_again(world);
+	} else if (disturbance == POWER_CUT) {
+		const unsigned follower = a_follower(world);
+
+		poll_for(world, (unsigned)prng_below(&world->faults, 200));
+		story_kill(world, follower, true);
+		run.confirmed[follower] = false;
+		story_wait_ms(world, 300);
+		story_start(world, follower);
+	}
+	finish_erasure(world);
+	slow_disks(world, false);
+	memcpy(world->delay_ns, delays_ns, sizeof(delays_ns));
+	settle(world);
+}
+
+static void play_receipts(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	story_wait_ms(world, 2000);
+	for (unsigned round = 0; round < DISTURBANCES && world->failure[0] == '\0'; round++)
+		play_round(world, (enum disturbance)round);
+	if (world->failure[0] == '\0' && run.checks < 2 * 3 * DISTURBANCES)
+		world_fail(world, "only %u confirmations were checked: the run does not count", run.checks);
+}
+
+static void receipts_knobs(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->bindings = true; /* For the policy "other". */
+	knobs->clients_per_region = 1;
+}
+
+static const struct scenario scenarios[] = {
+	{ "receipts", "a node confirms an erasure on demand only after the bytes are gone", receipts_knobs,
+		play_receipts },
+};
+const struct stories stories_receipts = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
