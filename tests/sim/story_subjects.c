@@ -215,6 +215,16 @@ static void restart_leader(const struct rig_subject *subject, unsigned policy)
 	story_start(world, (unsigned)slot);
 }
 
+/* With `unnoticed`, the leader is too busy to look at its job rows before the move reaches the commit point. */
+static void supersede(const struct rig_subject *subject, bool unnoticed)
+{
+	const struct rig_leader source = rig_leader(&play.rig, subject, subject->home);
+
+	if (unnoticed)
+		source.hosted->subject_runner->sweep.start_ns = node_now(source.at).now_ns + 3000 * MS_NS;
+	rig_propose_job(&play.rig, subject, true);
+}
+
 static void strike(struct trial *trial)
 {
 	const struct rig_subject *subject = trial->subject;
@@ -225,7 +235,7 @@ static void strike(struct trial *trial)
 	if (trial->fault >= FAULT_RANGE_SOURCE)
 		change_range(subject, policies[trial->fault - FAULT_RANGE_SOURCE]);
 	else if (trial->fault == FAULT_ERASE)
-		rig_propose_job(&play.rig, subject, true);
+		supersede(subject, trial->phase == JOB_COPY);
 	else if (trial->fault == FAULT_OUTAGE)
 		play.outage_until_ns = play.rig.world->now_ns + OUTAGE_MS * MS_NS;
 	else if (trial->fault != FAULT_NONE)
@@ -547,6 +557,12 @@ static void calm_wan(struct world_knobs *knobs)
 	knobs->disk_full = knobs->bit_flips = knobs->damages = false;
 }
 
+static void roomy_wan(struct world_knobs *knobs)
+{
+	calm_wan(knobs);
+	knobs->memory_size = 64 << 20; /* With less, the leader would refuse most of the jobs. */
+}
+
 static void lossy_wan(struct world_knobs *knobs)
 {
 	calm_wan(knobs);
@@ -560,6 +576,6 @@ static const struct scenario scenarios[] = {
 	{ "jobs-setbacks", "a subject's move loses its destination, or is superseded by an erasure", calm_wan,
 		play_setbacks },
 	{ "jobs-ranges", "shards split and merge while a subject moves", lossy_wan, play_ranges },
-	{ "jobs-queue", "more jobs are queued than a leader runs at once, and it restarts", calm_wan, play_queue },
+	{ "jobs-queue", "more jobs are queued than a leader runs at once, and it restarts", roomy_wan, play_queue },
 };
 const struct stories stories_subjects = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -1,5 +1,5 @@
-/* Delivers the calls of a job's phase. A command in the job's own shard is proposed once. A step is sent until it is
- * acknowledged or the job has made no progress for too long. */
+/* Delivers the calls of a job's phase. A step is sent until it is acknowledged, and a command in the job's own shard is
+ * proposed until it enters the log. Either fails if the job makes no progress for too long. */
 #include "server/node/directory/runner.h"
 #include "server/node/placement/rebind.h"
 #include "wire/txn.h"
@@ -71,6 +71,7 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 	call->number = new_number(job);
 	call->node = node->identity.node;
 	call->in_flight = true;
+	call->resend_ns = UINT64_MAX; /* The driver always reports an outcome. */
 	const struct step_origin origin = { call->node, job->runner->hosted->group, call->number, STATUS_OK };
 	const bool leaves = job->progress.phase == JOB_LEAVE || job->progress.phase == JOB_BEGIN_ERASE;
 	const struct command command = { .kind = COMMAND_TXN,
@@ -171,7 +172,7 @@ static uint64_t stall_ms(const struct job *job)
 												 : STALL_MS;
 }
 
-static void run_remote(struct job *job, const struct subject *subject)
+static void send_due_calls(struct job *job, const struct subject *subject)
 {
 	struct node *node = job->runner->node;
 	const uint64_t limit_ns = job->progress_ns + stall_ms(job) * MS_NS;
@@ -181,12 +182,12 @@ static void run_remote(struct job *job, const struct subject *subject)
 		return;
 	}
 	job->idle_until_ns = limit_ns;
-	/* The first batch of a round rewrites the marker, which the others would expect unchanged. */
-	for (uint32_t i = 0; i < job->call_count && (i == 0 || job->calls[0].acknowledged); i++) {
+	/* The first batch of a copy's round rewrites the marker, which the others would expect unchanged. */
+	for (uint32_t i = 0; i < job->call_count && (i == 0 || is_local(job) || job->calls[0].acknowledged); i++) {
 		struct job_call *call = &job->calls[i];
 
 		if (!call->acknowledged && call->resend_ns <= node->time.now_ns)
-			send_step(job, call, subject);
+			(is_local(job) ? propose : send_step)(job, call, subject);
 		if (!call->acknowledged && call->resend_ns < job->idle_until_ns)
 			job->idle_until_ns = call->resend_ns;
 	}
@@ -197,14 +198,10 @@ bool job_calls_run(struct job *job, const struct subject *subject)
 {
 	bool acknowledged = true;
 
-	job->idle_until_ns = UINT64_MAX;
-	for (uint32_t i = 0; i < job->call_count; i++) {
+	for (uint32_t i = 0; i < job->call_count; i++)
 		acknowledged = acknowledged && job->calls[i].acknowledged;
-		if (is_local(job) && job->calls[i].number == 0 && !job->failed)
-			propose(job, &job->calls[i], subject);
-	}
-	if (!acknowledged && !is_local(job))
-		run_remote(job, subject);
+	if (!acknowledged)
+		send_due_calls(job, subject);
 	return acknowledged;
 }
 
@@ -218,6 +215,8 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 		job->answer_version = reply->version;
 		if (!is_local(job))
 			*hint_for(job->runner, call->shard) = from;
+	} else if (is_local(job) && reply->status == STATUS_BUSY) { /* It never entered the log. */
+		call->resend_ns = node->time.now_ns + backoff_ns(RETRY_MS, &call->failures, RETRY_DOUBLINGS_MAX);
 	} else if (is_local(job)) {
 		job->failed = true;
 	} else if (call->in_flight && call->node == from) {

@@ -19,9 +19,9 @@ static struct message_subject_step step_of(uint8_t kind, uint32_t generation, ui
 	};
 }
 
-static struct subject_marker marker_of(uint8_t state, uint32_t generation, uint64_t peer)
+static struct subject_marker marker_of(int state, uint32_t generation, uint64_t peer)
 {
-	return (struct subject_marker){ .state = state, .id = ID, .generation = generation, .peer = peer };
+	return (struct subject_marker){ .state = (uint8_t)state, .id = ID, .generation = generation, .peer = peer };
 }
 
 static struct step_verdict at_destination(
@@ -64,7 +64,7 @@ static void test_a_late_batch_is_refused(void **state)
 	assert_verdict(at_destination(SUBJECT_STEP_COPY, 1, 2, &marker), STEP_REFUSE, STATUS_CONFLICT);
 	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 2, &marker), STEP_KEEP, STATUS_OK);
 	assert_int_equal(at_destination(SUBJECT_STEP_COPY, 3, 3, &marker).marker.round, 3);
-	for (uint8_t other = SUBJECT_OPEN; other <= SUBJECT_TOMBSTONE; other++) {
+	for (int other = SUBJECT_OPEN; other <= SUBJECT_TOMBSTONE; other++) {
 		marker = marker_of(other, 3, 0);
 		if (other != SUBJECT_INCOMING)
 			assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &marker), STEP_REFUSE, STATUS_CONFLICT);
@@ -77,7 +77,7 @@ static void test_a_late_batch_is_refused(void **state)
 static void test_a_copy_waits_until_older_keys_are_gone(void **state)
 {
 	(void)state;
-	for (uint8_t old = SUBJECT_OPEN; old < SUBJECT_TOMBSTONE; old++) {
+	for (int old = SUBJECT_OPEN; old < SUBJECT_TOMBSTONE; old++) {
 		const struct subject_marker marker = marker_of(old, 3, SOURCE);
 
 		assert_verdict(at_destination(SUBJECT_STEP_COPY, 7, 1, &marker), STEP_REFUSE, STATUS_BUSY);
@@ -189,7 +189,7 @@ static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
 static void test_a_new_leader_reopens_above_the_abandoned_copy(void **state)
 {
 	(void)state;
-	for (uint8_t running = SUBJECT_OPEN; running <= SUBJECT_FROZEN; running++) {
+	for (int running = SUBJECT_OPEN; running <= SUBJECT_FROZEN; running++) {
 		const struct subject_marker marker = marker_of(running, 2, DESTINATION);
 		struct job_progress progress = job_resume(&marker, false, DESTINATION);
 
