@@ -52,7 +52,7 @@ struct trial {
 	enum job_phase phase; /* In which the fault strikes. */
 	enum fault fault;
 	/* Observed: */
-	bool struck, left;
+	bool struck, left, wrote_during_copy;
 	uint64_t digest, version_max; /* Of the source at the commit point. */
 	uint64_t frozen_ns;	      /* Since when the marker has been FROZEN; 0 if it is not. */
 };
@@ -295,7 +295,12 @@ static bool observe(struct trial *trial)
 			check_no_keys(subject, rig_leader(&play.rig, subject, 1 - subject->home), "another home");
 		return true;
 	}
-	if (!trial->struck && phase_at(source, subject) == trial->phase)
+	const enum job_phase phase = phase_at(source, subject);
+	if (phase == JOB_COPY && !trial->wrote_during_copy && !subject->quiet) {
+		trial->wrote_during_copy = true;
+		write_any_key(subject);
+	}
+	if (!trial->struck && phase == trial->phase)
 		strike(trial);
 	return false;
 }
@@ -364,6 +369,8 @@ static uint64_t run_trial(struct rig_subject *subject, bool erases, enum job_pha
 	const uint64_t began_ns = play.rig.world->now_ns;
 
 	run_job(&trial);
+	if (!trial.struck && fault != FAULT_NONE && phase != JOB_COPY_FROZEN) /* That phase may have nothing to send. */
+		world_fail(play.rig.world, "the job of subject %u never reached phase %u", subject->number, phase);
 	const uint64_t took_ms = ms_since(began_ns);
 	world_log(play.rig.world, "subject %u: the job took %llu ms", subject->number, (unsigned long long)took_ms);
 	subject->home = 1 - subject->home;
