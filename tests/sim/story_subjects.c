@@ -324,7 +324,8 @@ static void run_job(struct trial *trial)
 			written_ns = world->now_ns;
 			if (!subject->quiet)
 				write_any_key(subject);
-			if (trial->struck && trial->fault != FAULT_NONE && prng_below(&world->faults, 8) == 0)
+			if (trial->struck && trial->fault != FAULT_NONE && world->now_ns >= play.outage_until_ns &&
+				prng_below(&world->faults, 8) == 0)
 				deliver_again((unsigned)prng_below(&world->faults, RECORDED_MAX));
 		}
 		if (ms_since(began_ns) > JOB_MS_MAX)
