@@ -75,7 +75,7 @@ struct audit *audit_init(void *memory, const struct place *place, audit_fn *fn, 
 
 static void find(struct audit *audit, enum audit_kind kind, const struct ledger_record *record, const char *what)
 {
-	struct audit_finding finding = { kind, what, record };
+	struct audit_finding finding = { .kind = kind, .what = what, .record = record };
 	audit->fn(audit->arg, &finding);
 }
 
@@ -269,7 +269,11 @@ static void find_late(
 	struct audit_policy *policy = policy_of(audit, replica->policy);
 	if (policy)
 		policy->late++;
-	find(audit, AUDIT_LATE, record, what);
+	struct audit_finding finding = { .kind = AUDIT_LATE,
+		.what = what,
+		.record = record,
+		.late_since_us = record->kind == LEDGER_OVERDUE ? record->time_us : replica->purge_by_us };
+	audit->fn(audit->arg, &finding);
 }
 
 static bool purge_late(const struct audit_replica *replica, uint64_t at_us)

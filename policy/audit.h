@@ -26,6 +26,7 @@ struct audit_finding {
 	enum audit_kind kind;
 	const char *what; /* a sentence without names */
 	const struct ledger_record *record;
+	uint64_t late_since_us; /* AUDIT_LATE: a purge's deadline, or when the node noticed overdue deletions. */
 };
 typedef void audit_fn(void *arg, const struct audit_finding *finding);
 

@@ -11,6 +11,7 @@
 #include "storage/disk.h"
 
 enum { VERSION = 1, HEAD_SIZE = 16, ITEM_SIZE = 37, CHECK_SIZE = 8 };
+enum { STATE_STAYS = 0, STATE_LEFT = 1, STATE_OWES_NOTHING = 2 }; /* Level 1 reads 2 as 0. */
 static const char magic[8] = { 'D', 'O', 'M', 'E', 'R', 'A', 'S', '\n' };
 
 static enum status path_of(const char *dir, const char *name, char path[DISK_PATH_MAX])
@@ -92,7 +93,7 @@ static void encode(const struct erasures *erasures, uint8_t *data, size_t size)
 		pack_u64(&packer, erasure->policy);
 		pack_u64(&packer, erasure->since_us);
 		pack_u32(&packer, erasure->within_s);
-		pack_u8(&packer, erasure->left);
+		pack_u8(&packer, erasure->left ? STATE_LEFT : erasure->owes_nothing ? STATE_OWES_NOTHING : STATE_STAYS);
 	}
 	pack_u64(&packer, hash64(bytes_of(data, packer.size)));
 	assert(packer.size == size);
@@ -112,7 +113,9 @@ static enum status decode_item(struct unpacker *unpacker, struct erasures *erasu
 	erasure->policy = unpack_u64(unpacker);
 	erasure->since_us = unpack_u64(unpacker);
 	erasure->within_s = unpack_u32(unpacker);
-	erasure->left = unpack_u8(unpacker) == 1;
+	const uint8_t state = unpack_u8(unpacker);
+	erasure->left = state == STATE_LEFT;
+	erasure->owes_nothing = state == STATE_OWES_NOTHING;
 	return STATUS_OK;
 }
 

@@ -18,6 +18,7 @@ struct erasure {
 	uint64_t since_us; /* left: when it was removed; else: all that was deleted before is gone from its files */
 	uint32_t within_s; /* the policy's erase_within then */
 	bool left;	   /* it is no replica here any more */
+	bool owes_nothing; /* Level 2: the replica is still here and holds no deleted or overwritten data. */
 	/* of one that left; the caller's, not stored */
 	bool removed, late; /* its engine is; it was said that its time is over */
 	uint64_t mark;	    /* journal_erase's */

@@ -1047,8 +1047,9 @@ const struct command commands[] = {
 		.argument_max = 1,
 		.complete = COMPLETE_FILE,
 		.summary = "verify a proof or an erasure receipt against the CA certificates (offline)",
-		.detail = "Prints where replicas were stored, and when. Exit 0: valid; 14: invalid; 15: valid,\n"
-			  "but omits decommissioned nodes. For a receipt, prints each node's confirmation (JSON\n"
+		.detail = "Prints where replicas were stored, and when. Exit 0: valid; 14: invalid, or valid with\n"
+			  "findings; 15: valid, but omits decommissioned nodes.\n"
+			  "For a receipt, prints each node's confirmation (JSON\n"
 			  "kind ErasureReceipt), and exits 15 if one is missing.",
 		.example = "domctl audit check proof.json --cas cas.pem",
 		.flags = FLAGS(&flag_cas, &flag_erased_name, &flag_key_format),

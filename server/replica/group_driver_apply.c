@@ -28,8 +28,9 @@ struct apply {
 	struct applying *at;
 	uint32_t count;
 	uint64_t first;
-	bool ended;   /* the entry at hand found a value that had reached its end, and took it away */
-	bool deletes; /* The batch deletes a key. */
+	bool ended;	/* the entry at hand found a value that had reached its end, and took it away */
+	bool deletes;	/* The batch deletes a key. */
+	bool obsoletes; /* The current entry deletes or overwrites a value. */
 	struct engine_batch *batch;
 	struct overlay overlay;
 	struct markers *markers;
@@ -78,6 +79,9 @@ static void write_value(
 {
 	uint8_t head[STORED_HEAD];
 	struct packer packer;
+	struct key_state earlier;
+	apply->obsoletes =
+		apply->obsoletes || overlay_find(&apply->overlay, key, &earlier) || obsolete_put_replaces(driver, key);
 	pack_init(&packer, head, sizeof(head));
 	pack_u64(&packer, state.version);
 	pack_u64(&packer, state.expires_us);
@@ -93,7 +97,7 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 	if (was.version != 0)
 		engine_batch_frees(apply->batch, apply->found_size);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
-	apply->deletes = true;
+	apply->deletes = apply->obsoletes = true;
 	expire_forget(apply->batch, key, was);
 	markers_key_written(apply->markers, key);
 	sweeps_note_deletion(apply->sweeps, apply->batch, key);
@@ -472,7 +476,7 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 	driver->applied_size += at->entry.size;
 	driver->applied_count++;
 	enum status status = STATUS_OK;
-	apply->ended = false;
+	apply->ended = apply->obsoletes = false;
 	if (at->entry.kind == ENTRY_MEMBERSHIP) {
 		status = driver_apply_membership(driver, &at->entry, buffer_bytes(at->body));
 		if (status == STATUS_OK)
@@ -483,6 +487,8 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 	}
 	if (status != STATUS_OK) /* Its effect is unknown, and a snapshot may replace it. */
 		return status;
+	if (apply->obsoletes || apply->ended)
+		obsolete_note(driver, at->entry.index);
 	enum effect effect = effect_of(at, apply->ended);
 	/* Behind a fence its version may be above those with which the key goes on elsewhere: no change can be told by
 	 * it. */

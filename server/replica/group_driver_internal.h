@@ -36,6 +36,7 @@
 #include "server/replica/move_marks.h"
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
+#include "server/replica/obsolete.h"
 #include "server/replica/prefetch.h"
 #include "server/replica/snapshot_internal.h"
 #include "server/replica/split_point.h"
@@ -209,6 +210,7 @@ struct driver {
 	bool label_due;			      /* the label is not what it should be: with the next flush */
 	struct flushing flush;
 	struct erasing erase;
+	struct obsolete obsolete;
 	uint64_t last_deletion; /* See driver_last_deletion(). */
 	struct expiring expiring;
 	struct prefetch prefetch;

@@ -190,6 +190,8 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 	const bool keeps_log = driver->snapshots.replacement->keeps_log;
 	enum status status = driver->snapshots.replacement->job.status;
 	replacement_free(driver);
+	if (driver->applied > 0 || keeps_log) /* The old log may hold values that the snapshot no longer has. */
+		obsolete_note(driver, snapshot->index);
 	if (status == STATUS_OK) {
 		engine_install_attach(snapshot->install);
 		driver_engine_suspend(driver, false);

@@ -115,7 +115,58 @@ static void play_erased(struct world *world)
 			erased_purges());
 }
 
+static void with_idle_policy(struct world_knobs *knobs)
+{
+	erased_soon(knobs);
+	knobs->erased_in_time = false;
+	knobs->bindings = true; /* Creates the policy `other`, which gets no keys here. */
+}
+
+/* Returns the number of the node's replicas of this policy, and in *late those that have missed a deadline. */
+static unsigned count_replicas(const struct node *node, const char *name, unsigned *late)
+{
+	const uint64_t policy = map_policy_by_name(node_map_in_force(node), name)->id;
+	unsigned count = 0;
+
+	*late = 0;
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL || node->table[i]->policy != policy)
+			continue;
+		count++;
+		*late += node->table[i]->clean.late;
+	}
+	return count;
+}
+
+/* Each node in turn is down for longer than erase_within. Only replicas with obsolete data are late. */
+static void play_downtime(struct world *world)
+{
+	unsigned idle_total = 0, late_total = 0, late;
+
+	for (unsigned slot = 0; slot < 3 && world->failure[0] == '\0'; slot++) {
+		story_wait_ms(world, 6000);
+		story_kill(world, slot, false);
+		story_wait_ms(world, 1000 * ((uint64_t)world->knobs.erase_within_s + 1));
+		for (unsigned other = 0; other < world->node_count; other++)
+			story_cut(world, other, slot); /* Without a leader, nothing is replayed. */
+		story_start(world, slot);
+		story_wait_ms(world, 100);
+		if (!map_feature(node_map_in_force(world->nodes[slot].node), FEATURE_ERASE_DEBT))
+			return;
+		idle_total += count_replicas(world->nodes[slot].node, "other", &late);
+		if (late > 0)
+			world_fail(world, "node %u is late in %u replicas that never held a key", slot, late);
+		count_replicas(world->nodes[slot].node, "world", &late);
+		late_total += late;
+		story_whole_again(world);
+	}
+	if (world->failure[0] == '\0' && (idle_total == 0 || late_total == 0))
+		world_fail(world, "%u idle replicas were checked, and %u busy ones were late", idle_total, late_total);
+}
+
 static const struct scenario scenarios[] = {
+	{ "erased-downtime", "downtime makes only those replicas late that hold obsolete data", with_idle_policy,
+		play_downtime },
 	{ "erased", "what is no copy any more is gone from every disk in time", erased_soon, play_erased },
 	{ "erased-witness", "the same beside two copies and a witness, who has nothing", erased_witnessed,
 		play_erased },

@@ -241,7 +241,7 @@ bool chain_fetch(struct session *session, uint64_t node, const char *name, struc
 
 /* --- judging ----------------------------------------------------------------------------------------- */
 
-void chain_find(struct chain *chain, uint64_t sequence, const char *kind, const char *what)
+static json_t *add_finding(struct chain *chain, uint64_t sequence, const char *kind, const char *what)
 {
 	json_t *finding = json_object();
 
@@ -249,11 +249,52 @@ void chain_find(struct chain *chain, uint64_t sequence, const char *kind, const 
 	set(finding, "finding", json_string(kind));
 	set(finding, "what", json_string(what));
 	json_array_append_new(chain->findings, finding);
+	return finding;
+}
+
+void chain_find(struct chain *chain, uint64_t sequence, const char *kind, const char *what)
+{
+	add_finding(chain, sequence, kind, what);
+	chain->broken = true;
 }
 
 static void on_audit(void *arg, const struct audit_finding *finding)
 {
-	chain_find(arg, finding->record->sequence, audit_kind_name(finding->kind), finding->what);
+	const struct ledger_record *record = finding->record;
+	json_t *item = add_finding(arg, record->sequence, audit_kind_name(finding->kind), finding->what);
+
+	if (record->shard != 0) {
+		set(item, "shard", json_id(record->shard));
+		set(item, "replica", json_id(record->replica));
+	}
+	if (finding->kind == AUDIT_LATE) {
+		set(item, "from", json_time_us(finding->late_since_us));
+		set(item, "until", json_null());
+	}
+}
+
+/* The record says that the replica's overdue data is gone. */
+static void end_late_findings(const struct chain *chain, const struct ledger_record *record)
+{
+	for (size_t i = 0; i < json_array_size(chain->findings); i++) {
+		json_t *finding = json_array_get(chain->findings, i);
+
+		if (json_is_null(json_object_get(finding, "until")) && field_u64(finding, "replica") == record->replica)
+			set(finding, "until", json_time_us(record->time_us));
+	}
+}
+
+void chain_print_findings(FILE *out, const char *place, json_t *findings)
+{
+	static const struct column columns[] = { { .title = "RECORD", .field = "sequence", .right = true },
+		{ .title = "FINDING", .field = "finding" }, { .title = "SHARD", .field = "shard", .right = true },
+		{ .title = "FROM", .field = "from" }, { .title = "UNTIL", .field = "until" },
+		{ .title = "WHAT", .field = "what" }, { 0 } };
+
+	if (json_array_size(findings) == 0)
+		return;
+	fprintf(out, "\n%s\n", place);
+	output_table(out, findings, columns, false);
 }
 
 static void take_certificate(struct chain *chain, const struct ledger_record *record, const struct trusted *trusted)
@@ -328,6 +369,8 @@ void chain_take(struct chain *chain, const struct trusted *trusted, const struct
 	if (record->kind == LEDGER_CERTIFICATE)
 		take_certificate(chain, record, trusted);
 	audit_record(chain->audit, record);
+	if (record->kind == LEDGER_ERASED || record->kind == LEDGER_PURGED)
+		end_late_findings(chain, record);
 	if (record->kind == LEDGER_REGION)
 		judge_certificates(chain, record->sequence);
 }

@@ -55,6 +55,7 @@ struct chain {
 	struct ledger_position at; /* behind the last whole record */
 	struct audit *audit;
 	json_t *findings; /* array */
+	bool broken;	  /* A finding questions that the records are authentic, rather than what they say. */
 	uint32_t certificate_count;
 	struct chain_certificate certificates[CERTIFICATES_MAX]; /* recorded, oldest first */
 	struct ledger_position *positions;			 /* behind record i + 1 */
@@ -78,6 +79,7 @@ void chain_judge(struct chain *chain, const struct trusted *trusted);
 /* This head is of this chain, and signed by its node. */
 void chain_judge_head(struct chain *chain, const struct kept_head *kept);
 void chain_find(struct chain *chain, uint64_t sequence, const char *kind, const char *what);
+void chain_print_findings(FILE *out, const char *place, json_t *findings); /* Prints nothing if there are none. */
 /* Every record, in order. */
 typedef void chain_record_fn(void *arg, const struct chain *chain, const struct ledger_record *record,
 	struct bytes encoded, const struct ledger_position *behind);

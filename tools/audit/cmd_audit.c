@@ -442,8 +442,6 @@ int run_audit_verify(const struct invocation *invocation)
 		{ .title = "TO LEAVE", .field = "to_leave", .right = true },
 		{ .title = "FINDINGS", .field = "finding_count", .right = true }, { .title = "WHY", .field = "why" },
 		{ 0 } };
-	static const struct column finding_columns[] = { { .title = "RECORD", .field = "sequence", .right = true },
-		{ .title = "FINDING", .field = "finding" }, { .title = "WHAT", .field = "what" }, { 0 } };
 	static struct auditing auditing;
 	json_t *items = json_array();
 	int code = auditing_begin(invocation, &auditing, AUDIT_FILES_OR_CLUSTER);
@@ -455,12 +453,8 @@ int run_audit_verify(const struct invocation *invocation)
 	if (code == EXIT_OK && !output_machine(invocation, "Audit",
 				       auditing.online ? session_cluster(&auditing.session) : NULL, items, "place")) {
 		output_table(stdout, items, columns, invocation->output == OUTPUT_WIDE);
-		for (uint32_t i = 0; i < auditing.count; i++) {
-			if (json_array_size(auditing.at[i].chain.findings) == 0)
-				continue;
-			printf("\n%s\n", auditing.at[i].chain.place.text);
-			output_table(stdout, auditing.at[i].chain.findings, finding_columns, false);
-		}
+		for (uint32_t i = 0; i < auditing.count; i++)
+			chain_print_findings(stdout, auditing.at[i].chain.place.text, auditing.at[i].chain.findings);
 	}
 	if (code == EXIT_OK)
 		code = auditing_verdict(invocation, &auditing);

@@ -4,8 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tools/audit/cmd_audit.h"
+#include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -15,10 +17,12 @@
 
 /* --- proof ------------------------------------------------------------------------------------------- */
 
-enum { PROOF_VERSION = 2 }; /* 2: names the nodes that it leaves out */
+enum { PROOF_VERSION = 2 };   /* 2: names the nodes that it leaves out */
+enum { SIGNING_WAIT_S = 25 }; /* A node signs new records within 15 s. */
 
 struct proving {
-	uint64_t shard, upto;		     /* upto: sequence of the head */
+	struct proof_scope scope;
+	uint64_t upto;			     /* upto: sequence of the head */
 	uint64_t policies[MAP_POLICIES_MAX]; /* the shard's, and those whose keys it took, or that took some of its */
 	uint32_t policy_count;
 	json_t *records;
@@ -44,10 +48,9 @@ static void find_policies(void *arg, const struct chain *chain, const struct led
 {
 	struct proving *proving = arg;
 
-	(void)chain;
 	(void)encoded;
 	(void)behind;
-	if (record->shard == proving->shard)
+	if (proof_scope_shows(&proving->scope, chain, record))
 		prove_policy(proving, record->policy);
 }
 
@@ -58,11 +61,10 @@ static void prove_record(void *arg, const struct chain *chain, const struct ledg
 	bool shown = record->kind == LEDGER_STARTED || record->kind == LEDGER_CERTIFICATE ||
 		     record->kind == LEDGER_REGION ||
 		     (record->kind == LEDGER_POLICY && proves_policy(proving, record->policy)) ||
-		     record->shard == proving->shard;
+		     proof_scope_shows(&proving->scope, chain, record);
 	uint8_t digest[SHA256_SIZE];
 	json_t *item;
 
-	(void)chain;
 	if (behind->sequence > proving->upto)
 		return;
 	item = json_object();
@@ -115,32 +117,44 @@ static int write_proof(const struct invocation *invocation, json_t *proof)
 		path == NULL ? "stdout" : path);
 }
 
-static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key)
+/* Returns a new array with the node's findings that touch the proof. */
+static json_t *findings_in_scope(const struct proof_scope *scope, const struct audited *audited)
 {
-	const struct cluster_map *map = auditing->session.map;
-	const struct map_binding *binding = map_binding_of(map, key);
-	const struct map_shard *shard;
-	static struct proving proving;
-	json_t *proof, *nodes, *absent;
-	int code;
+	json_t *findings = json_array(), *finding;
+	size_t at;
 
-	if (binding != NULL && binding->subject != SUBJECT_NONE && !flag_given(invocation, "home"))
-		return fail(invocation, "DOM-U003", "--home is required for the key of a subject",
-			"make one proof for each home that the subject has had",
-			"a proof covers one shard, and the cluster keeps no history of homes");
-	code = subject_home_shard(&auditing->session, key, &shard);
-	if (code != EXIT_OK)
-		return code;
-	if (shard == NULL)
-		return fail(invocation, "DOM-R001", "no binding covers the key",
-			"see the bound prefixes with `domctl binding list`", NULL);
-	proving.shard = shard->id;
-	proving.policy_count = 0;
-	prove_policy(&proving, shard->policy);
+	json_array_foreach(audited->chain.findings, at, finding)
+	{
+		if (proof_scope_touches(scope, finding))
+			json_array_append(findings, finding);
+	}
+	return findings;
+}
+
+/* A proof ends at the signed heads. Returns a node where that would hide a finding, or NULL. */
+static const struct audited *unsigned_finding(const struct proof_scope *scope, const struct auditing *auditing)
+{
+	for (uint32_t i = 0; i < auditing->count; i++) {
+		const struct audited *audited = &auditing->at[i];
+		const json_t *finding;
+		size_t at;
+
+		json_array_foreach(audited->chain.findings, at, finding)
+		{
+			if (audited->head != NULL && proof_scope_touches(scope, finding) &&
+				field_u64(finding, "sequence") > audited->head->head.at.sequence)
+				return audited;
+		}
+	}
+	return NULL;
+}
+
+static int require_ledgers(const struct invocation *invocation, const struct auditing *auditing)
+{
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		const struct audited *audited = &auditing->at[i];
 
-		if (audited->read && json_array_size(audited->chain.findings) > 0)
+		if (audited->read && audited->chain.broken)
 			return fail(invocation, "DOM-L001",
 				"cannot build a proof from a ledger that fails verification",
 				"list the findings with `domctl audit verify`", "%s", audited->chain.place.text);
@@ -151,12 +165,36 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 				"%s: %s", audited->chain.place.text,
 				audited->read ? "meta has no ledger head for this node" : audited->why);
 	}
-	proof = json_object();
-	nodes = json_array();
-	absent = json_array();
+	return EXIT_OK;
+}
+
+static void report_findings(const struct proof_scope *scope, const struct auditing *auditing)
+{
+	bool announced = false;
+
+	for (uint32_t i = 0; i < auditing->count; i++) {
+		json_t *findings = findings_in_scope(scope, &auditing->at[i]);
+
+		if (!announced && json_array_size(findings) > 0)
+			fputs("warning: these findings touch the key's shard and are part of the proof\n", stderr);
+		announced = announced || json_array_size(findings) > 0;
+		chain_print_findings(stderr, auditing->at[i].chain.place.text, findings);
+		json_decref(findings);
+	}
+}
+
+static int export_proof(const struct invocation *invocation, const struct auditing *auditing,
+	const struct map_shard *shard, struct proving *proving)
+{
+	const struct cluster_map *map = auditing->session.map;
+	json_t *proof = json_object(), *nodes = json_array(), *absent = json_array();
+	int code;
+
+	proving->policy_count = 0;
+	prove_policy(proving, shard->policy);
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		if (auditing->at[i].read && auditing->at[i].head != NULL)
-			json_array_append_new(nodes, node_proof(&auditing->at[i], &proving));
+			json_array_append_new(nodes, node_proof(&auditing->at[i], proving));
 		else
 			json_array_append_new(absent, absent_node(&auditing->at[i]));
 	}
@@ -170,6 +208,43 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 	set(proof, "absent", absent);
 	code = write_proof(invocation, proof);
 	json_decref(proof);
+	if (code == EXIT_OK)
+		report_findings(&proving->scope, auditing);
+	return code;
+}
+
+/* If *may_wait is set on entry, it stays set when the proof has to wait for a node to sign a finding. */
+static int prove(const struct invocation *invocation, struct auditing *auditing, struct bytes key, bool *may_wait)
+{
+	const struct cluster_map *map = auditing->session.map;
+	const struct map_binding *binding = map_binding_of(map, key);
+	const struct map_shard *shard;
+	static struct proving proving;
+	int code;
+
+	if (binding != NULL && binding->subject != SUBJECT_NONE && !flag_given(invocation, "home"))
+		return fail(invocation, "DOM-U003", "--home is required for the key of a subject",
+			"make one proof for each home that the subject has had",
+			"a proof covers one shard, and the cluster keeps no history of homes");
+	code = subject_home_shard(&auditing->session, key, &shard);
+	if (code != EXIT_OK)
+		return code;
+	if (shard == NULL)
+		return fail(invocation, "DOM-R001", "no binding covers the key",
+			"see the bound prefixes with `domctl binding list`", NULL);
+	code = require_ledgers(invocation, auditing);
+	if (code != EXIT_OK)
+		return code;
+	proof_scope_build(&proving.scope, auditing, shard->id);
+	const struct audited *lagging = unsigned_finding(&proving.scope, auditing);
+	*may_wait = *may_wait && lagging != NULL && lagging->gone_us == 0;
+	if (lagging == NULL)
+		code = export_proof(invocation, auditing, shard, &proving);
+	else if (!*may_wait)
+		code = fail(invocation, "DOM-L002", "a finding about the key's shard is not signed yet",
+			"check that the node can reach meta; for a decommissioned node, leave out its ledger", "%s",
+			lagging->chain.place.text);
+	proof_scope_free(&proving.scope);
 	return code;
 }
 
@@ -181,10 +256,17 @@ int run_audit_proof(const struct invocation *invocation)
 
 	if (code != EXIT_OK)
 		return code;
-	code = auditing_begin(invocation, &auditing, AUDIT_CLUSTER_AND_FILES);
-	if (code == EXIT_OK)
-		code = prove(invocation, &auditing, owned(&key));
-	auditing_end(&auditing);
+	for (unsigned waited_s = 0;; waited_s++) {
+		bool wait = waited_s < SIGNING_WAIT_S;
+
+		code = auditing_begin(invocation, &auditing, AUDIT_CLUSTER_AND_FILES);
+		if (code == EXIT_OK)
+			code = prove(invocation, &auditing, owned(&key), &wait);
+		auditing_end(&auditing);
+		if (code != EXIT_OK || !wait)
+			break;
+		sleep(1);
+	}
 	free(key.data);
 	return code;
 }
@@ -197,6 +279,7 @@ struct checking {
 	uint64_t shard;
 	json_t *items;
 	size_t findings;
+	bool broken; /* Some node's records are not authentic. */
 };
 
 /* One record, shown or by its digest. False: the proof is not one. */
@@ -258,6 +341,7 @@ static void add_stays(struct checking *checking, const struct chain *chain, cons
 	if (!any)
 		add_stay(checking, chain, NULL);
 	checking->findings += json_array_size(chain->findings);
+	checking->broken |= chain->broken;
 }
 
 /* Left out, for it was decommissioned. */
@@ -300,6 +384,7 @@ static bool check_node(struct checking *checking, const json_t *node)
 	chain_begin(&chain, field_u64(node, "incarnation"), &place);
 	json_array_foreach(records, at, item) good = good && check_record(checking, item, &chain, &stays);
 	if (good) {
+		chain.read_us = kept.head.time_us; /* A purge that was overdue when the head was signed is a finding. */
 		chain_end(&chain);
 		chain_judge_head(&chain, &kept);
 		if (audit_node(chain.audit, cluster) == 0 || memcmp(cluster, checking->cluster, sizeof(cluster)) != 0)
@@ -309,6 +394,22 @@ static bool check_node(struct checking *checking, const json_t *node)
 	stays_free(&stays);
 	chain_free(&chain);
 	return good;
+}
+
+/* The items of one node share its array of findings. */
+static void print_findings(const json_t *items)
+{
+	const json_t *printed = NULL, *item;
+	size_t at;
+
+	json_array_foreach(items, at, item)
+	{
+		json_t *findings = json_object_get(item, "findings");
+
+		if (findings != printed)
+			chain_print_findings(stdout, field_text(item, "place"), findings);
+		printed = findings;
+	}
 }
 
 static int judge_proof(const struct invocation *invocation, const json_t *proof, struct checking *checking)
@@ -344,8 +445,14 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 	}
 	output_items(
 		invocation, "ProofCheck", field_text(proof, "cluster"), json_incref(checking->items), columns, "place");
-	if (checking->findings > 0)
+	if (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE)
+		print_findings(checking->items);
+	if (checking->broken)
 		return fail(invocation, "DOM-L001", "the proof failed verification", NULL, "%s", first);
+	if (checking->findings > 0)
+		return fail(invocation, "DOM-L001", "the proof is authentic and has findings",
+			"`domctl help DOM-L001` explains each kind", "%zu finding%s, such as: %s", checking->findings,
+			checking->findings == 1 ? "" : "s", first);
 	if (json_array_size(absent) > 0)
 		return fail(invocation, "DOM-L002", "the proof is valid but omits decommissioned nodes",
 			"create it again with their ledger files: `domctl audit proof KEY LEDGER...`", "%zu of %zu",

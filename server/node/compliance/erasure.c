@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "server/node/node_internal.h"
+#include "server/replica/obsolete.h"
 #include "server/replica/split_point.h"
 #include "storage/disk.h"
 #include "storage/journal/journal.h"
@@ -319,6 +320,8 @@ static void shorten(struct node *node, struct cleanliness *clean, uint32_t befor
 	clean->within_s = after_s;
 	if (after_s >= before_s)
 		return;
+	const int64_t owed_ns = clean->debt.since_ns + (since_ns - clean->since_ns);
+	clean->debt.since_ns = owed_ns < now_of(node) ? owed_ns : now_of(node);
 	clean->since_ns = since_ns < now_of(node) ? since_ns : now_of(node);
 	node->erasure.dirty = true;
 }
@@ -337,8 +340,14 @@ static void clean_begin(struct node *node, struct hosted *hosted)
 		.clean_index = UINT64_MAX,
 		.found_index = last_of(node, hosted),
 		.newcomer = hosted->clean.newcomer };
+	hosted->clean.debt =
+		(struct erase_debt){ .owed = erasure != NULL ? !erasure->owes_nothing : node->erasure.records_lost,
+			.since_ns = hosted->clean.since_ns };
 	shorten(node, &hosted->clean, erasure != NULL && !erasure->left ? erasure->within_s : 0,
 		within_s(node, hosted->policy));
+	/* A debt that a crash kept out of ERASURES matters only if it would be overdue. */
+	if (!hosted->clean.debt.owed && now_of(node) > hosted->clean.since_ns + hosted->clean.within_s * second_ns)
+		hosted->clean.debt.owed = driver_tail_makes_obsolete(hosted->driver, hosted->clean.found_index);
 	if (erasure == NULL)
 		node->erasure.dirty = true; /* from now on there is a record of it */
 }
@@ -347,7 +356,7 @@ static void clean_begin(struct node *node, struct hosted *hosted)
 static void clean_record(struct node *node, const struct hosted *hosted)
 {
 	struct erasure *erasure;
-	int64_t ago_us = (now_of(node) - hosted->clean.since_ns) / 1000;
+	int64_t ago_us = (now_of(node) - erase_debt_start_ns(hosted)) / 1000;
 
 	if (erasures_get(&node->erasure.owed, driver_replica_id(hosted->driver), &erasure) != STATUS_OK ||
 		erasure->left)
@@ -355,6 +364,7 @@ static void clean_record(struct node *node, const struct hosted *hosted)
 	erasure->group = hosted->group;
 	erasure->policy = hosted->policy;
 	erasure->within_s = hosted->clean.within_s;
+	erasure->owes_nothing = !hosted->clean.debt.owed && node->identity.feature_level >= FEATURE_ERASE_DEBT;
 	erasure->since_us = node->time.wall_us > (uint64_t)ago_us ? node->time.wall_us - (uint64_t)ago_us : 0;
 }
 
@@ -363,9 +373,11 @@ bool erasure_inherit(struct node *node, struct hosted *child, struct hosted *par
 {
 	if (!parent->clean.known)
 		clean_begin(node, parent);
+	node->erasure.dirty |= erase_debt_update(parent, now_of(node));
 	child->clean = (struct cleanliness){ .known = true,
 		.since_ns = parent->clean.since_ns,
 		.within_s = parent->clean.within_s,
+		.debt = { .owed = parent->clean.debt.owed, .since_ns = parent->clean.debt.since_ns },
 		.clean_index = UINT64_MAX };
 	clean_record(node, child);
 	const bool others_dirty = node->erasure.dirty;
@@ -380,6 +392,9 @@ static void clean_ended(struct node *node, struct hosted *hosted)
 {
 	struct cleanliness *clean = &hosted->clean;
 
+	if (!clean->doubtful)
+		erase_debt_settle(hosted, now_of(node));
+	clean->debt.owed_next = false;
 	clean->clean_index = clean->marked_index;
 	clean->state = CLEANING_IDLE;
 	clean->hurry = false;
@@ -491,6 +506,8 @@ bool erasure_goes_on(const struct hosted *hosted)
 
 	if (!clean->reclaim_queued && engine_reclaim_due(driver_engine(hosted->driver)))
 		return true;
+	if (erase_debt_is_stale(hosted))
+		return true;
 	if (clean->state == CLEANING_ENGINE)
 		return engine_clean(hosted); /* another may begin */
 	return clean->state == CLEANING_MARKED && clean->asking &&
@@ -506,6 +523,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 
 	if (!clean->known)
 		clean_begin(node, hosted);
+	node->erasure.dirty |= erase_debt_update(hosted, now_of(node));
 	if (erasure_goes_on(hosted))
 		clean->asking = false;
 	if (within_s(node, hosted->policy) != clean->within_s)
@@ -517,6 +535,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 	if (clean->state == CLEANING_IDLE && now_of(node) >= due_ns - within_ns / 2) {
 		if (driver_applied(hosted->driver) == clean->clean_index && !in_doubt(node, hosted)) {
 			clean->since_ns = now_of(node); /* nothing was written: nothing was deleted */
+			clean->debt.owed = false;
 			due_ns = clean->since_ns + within_ns;
 			node->erasure.dirty = true;
 		} else {
@@ -527,7 +546,9 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		begun = clean_engine(node, hosted, due_ns - within_ns / 8);
 	if (begun)
 		clean->state = CLEANING_ENGINE;
-	if (!clean->late && now_of(node) > due_ns) {
+	if (clean->state != CLEANING_IDLE)
+		driver_obsolete_watch(hosted->driver, clean->marked_index);
+	if (!clean->late && clean->debt.owed && now_of(node) > erase_debt_start_ns(hosted) + within_ns) {
 		clean->late = true;
 		node->erasure.late++;
 		log_warn("deleted values have stayed on disk for longer than the policy's erase_within",
@@ -618,7 +639,7 @@ static void records_store(struct node *node)
 
 	if (!node->erasure.dirty)
 		return;
-	if (node->erasure.stored_ns != 0 && now_of(node) < at_ns) {
+	if (node->erasure.stored_ns != 0 && !node->resigning && now_of(node) < at_ns) {
 		look_by(node, at_ns);
 		return;
 	}
@@ -671,6 +692,7 @@ enum status erasure_begin(struct node *node, const char **why)
 						    : "the file ERASURES could not be read";
 		return status;
 	}
+	node->erasure.records_lost = unknown;
 	node->erasure.next_ns = node->time.now_ns;
 	erasure_take_gone(node);
 	if (unknown)
@@ -690,6 +712,7 @@ void erasure_end(struct node *node)
 void erasure_cancel(struct node *node)
 {
 	reclaim_cancel(node);
+	records_store(node); /* Closing flushes the engines, after which a replay would not find a new debt. */
 	for (size_t i = 0; i < node->table_size; i++) {
 		if (node->table[i] != NULL && node->table[i]->clean.state == CLEANING_ENGINE)
 			driver_erase_cancel(node->table[i]->driver);

@@ -12,6 +12,7 @@
 #define DOMICILE_SERVER_ERASURE_H
 
 #include "base/status.h"
+#include "server/node/compliance/erase_debt.h"
 #include "server/node/compliance/reclaim.h"
 #include "storage/erasures.h"
 
@@ -36,6 +37,7 @@ struct cleanliness {
 	bool doubtful;	  /* what is being cleaned is not all that may have been deleted before the mark */
 
 	bool reclaim_queued; /* reclaim_run has seen that the engine is due. */
+	struct erase_debt debt;
 };
 
 struct node_erasure {
@@ -47,6 +49,7 @@ struct node_erasure {
 	bool dirty, checking;	    /* the file is to be written; a search is out */
 	struct purge_search *ended; /* a search that has come back, not judged yet */
 	bool awaits_journal;	    /* segments are on their way out: the next flush may have been the last */
+	bool records_lost;	    /* ERASURES was corrupt at startup, so any replica may hold obsolete data. */
 	uint64_t finished, late;    /* purges of replicas that left; promises not kept in time */
 	uint64_t cleaned;	    /* times that a replica was cleaned */
 	uint64_t last_us, last_ms;  /* the last purge that finished: when, and what it took */
