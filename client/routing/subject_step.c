@@ -332,6 +332,22 @@ static void report_job(struct subject_flow *flow, enum status status)
 	}
 }
 
+/* Names the directory if it is what the operation was waiting for. */
+static void blame_directory(struct operation_machine *operation, enum status status)
+{
+	const struct subject_flow *flow = &operation->subject;
+	const bool unanswered = status == STATUS_CANNOT_CONNECT || status == STATUS_QUORUM_UNAVAILABLE ||
+				(status == STATUS_TIMED_OUT && flow->polls == 0);
+
+	if (!unanswered || operation->step == STEP_REQUEST || operation->step == STEP_JOB ||
+		flow->resume == STEP_REQUEST || flow->map_epoch != router_epoch(operation->router))
+		return;
+	subject_end(operation, status,
+		(const char *[]){ "the subject's directory, policy ",
+			subject_policy_name(operation, flow->subject.binding->directory),
+			", did not answer in time; check its shards with domctl status", NULL });
+}
+
 void subject_finish(struct operation_machine *operation, enum status status, bool answered)
 {
 	struct subject_flow *flow = &operation->subject;
@@ -344,6 +360,7 @@ void subject_finish(struct operation_machine *operation, enum status status, boo
 	}
 	if (answered && flow->asked.task != SUBJECT_TASK_NONE)
 		report_job(flow, status);
+	blame_directory(operation, status);
 	leave_step(operation);
 	operation->target.policy = flow->place.home;
 	operation->spec = flow->asked;

@@ -503,6 +503,7 @@ static void test_doubt_outlives_the_step(void **state)
 	while (script.action.kind != OPERATION_FINISHED)
 		expire(&script);
 	expect_end(&script, STATUS_TIMED_OUT); /* Only the entry's write is in doubt. */
+	assert_non_null(strstr(script.machine.text, "directory, policy everywhere"));
 }
 
 static void test_no_marker_needs_the_directory(void **state)
