@@ -14,6 +14,7 @@ static const struct subcommand {
 	{ "throughput", "[flags]", "measure throughput with a closed or open loop", bench_throughput },
 	{ "ycsb", "a|b|c|d|e|f", "run the YCSB core workloads", bench_ycsb },
 	{ "dataset", "STEP", "preload a data set, run a recorded load on it, or verify it", bench_dataset },
+	{ "subjects", "[flags]", "compare a subject binding with a prefix binding", bench_subjects },
 	{ "geo", "MAP", "measure client latency in every region of a map", bench_geo },
 	{ "floors", "MAP", "compute the lowest possible latencies for a map", bench_floors },
 	{ "peer", "etcd MAP", "run the geo benchmark against etcd", bench_peer },

@@ -29,12 +29,14 @@ struct dataset {
 	const char *prefix;
 	const char *history; /* Directory of the preload's versions and the loads' records. */
 	uint64_t keys;	     /* A multiple of DATASET_BLOCK_KEYS. */
+	bool subjects;	     /* Each key is a subject, and therefore a batch of its own. */
 	uint64_t *versions;  /* Version of each preloaded batch. */
 };
 
 /* rows.c */
-uint64_t dataset_batch_of(uint64_t key);
-uint64_t dataset_batch_key(uint64_t batch, unsigned position);
+unsigned dataset_batch_size(const struct dataset *dataset);
+uint64_t dataset_batch_of(const struct dataset *dataset, uint64_t key);
+uint64_t dataset_batch_key(const struct dataset *dataset, uint64_t batch, unsigned position);
 dom_bytes dataset_key(const struct dataset *dataset, uint64_t key, char text[DATASET_KEY_MAX]);
 /* Incompressible bytes that identify the key and the write. */
 dom_bytes dataset_value(uint64_t key, uint64_t write_id, uint8_t value[DATASET_VALUE_SIZE]);
@@ -45,6 +47,8 @@ uint64_t dataset_write_id(uint64_t key, dom_bytes value);
 int dataset_preload(struct dataset *dataset, dom_client *client);
 /* Runs until SIGTERM or settings->seconds. Concurrent loads need distinct `writer` numbers. */
 int dataset_load(const struct dataset *dataset, struct load_settings *settings, uint64_t writer);
+/* Queues a move of every subject to `policy`, or with `wait` waits until all are there. */
+int dataset_move(const struct dataset *dataset, dom_client *client, const char *policy, bool wait);
 /* Scans one block in every `stride` and checks the whole history. */
 int dataset_verify(const struct dataset *dataset, dom_client *client, uint64_t stride);
 

@@ -11,8 +11,8 @@ static dom_call *commit_batch(const struct dataset *dataset, dom_client *client,
 	dom_txn *txn = dom_txn_new(client);
 	if (txn == NULL)
 		abort();
-	for (unsigned i = 0; i < DATASET_BATCH_KEYS; i++) {
-		uint64_t key = dataset_batch_key(batch, i);
+	for (unsigned i = 0; i < dataset_batch_size(dataset); i++) {
+		uint64_t key = dataset_batch_key(dataset, batch, i);
 		dom_txn_put(txn, dataset_key(dataset, key, text), dataset_value(key, DATASET_PRELOADED, value));
 	}
 	options.timeout_ms = DATASET_BULK_TIMEOUT_MS;
@@ -24,7 +24,7 @@ static dom_call *commit_batch(const struct dataset *dataset, dom_client *client,
 
 int dataset_preload(struct dataset *dataset, dom_client *client)
 {
-	const uint64_t batches = dataset->keys / DATASET_BATCH_KEYS;
+	const uint64_t batches = dataset->keys / dataset_batch_size(dataset);
 	dom_call *window[DATASET_WINDOW];
 	enum dom_status failure = DOM_OK;
 	for (uint64_t sent = 0, done = 0; done < sent || (sent < batches && failure == DOM_OK); done++) {

@@ -5,14 +5,23 @@
 #include "base/prng.h"
 #include "bench/dataset/dataset.h"
 
-uint64_t dataset_batch_of(uint64_t key)
+unsigned dataset_batch_size(const struct dataset *dataset)
 {
+	return dataset->subjects ? 1 : DATASET_BATCH_KEYS;
+}
+
+uint64_t dataset_batch_of(const struct dataset *dataset, uint64_t key)
+{
+	if (dataset->subjects)
+		return key;
 	return key / DATASET_BLOCK_KEYS * DATASET_INTERLEAVE + key % DATASET_INTERLEAVE;
 }
 
-uint64_t dataset_batch_key(uint64_t batch, unsigned position)
+uint64_t dataset_batch_key(const struct dataset *dataset, uint64_t batch, unsigned position)
 {
-	assert(position < DATASET_BATCH_KEYS);
+	assert(position < dataset_batch_size(dataset));
+	if (dataset->subjects)
+		return batch;
 	return batch / DATASET_INTERLEAVE * DATASET_BLOCK_KEYS + position * DATASET_INTERLEAVE +
 	       batch % DATASET_INTERLEAVE;
 }
@@ -20,7 +29,7 @@ uint64_t dataset_batch_key(uint64_t batch, unsigned position)
 dom_bytes dataset_key(const struct dataset *dataset, uint64_t key, char text[DATASET_KEY_MAX])
 {
 	int size = snprintf(text, DATASET_KEY_MAX, "%s%0*" PRIu64 "{%" PRIu64 "}", dataset->prefix, DATASET_DIGITS, key,
-		dataset_batch_of(key));
+		dataset_batch_of(dataset, key));
 	assert(size > 0);
 	assert(size < DATASET_KEY_MAX);
 	return (dom_bytes){ text, (size_t)size };

@@ -47,7 +47,7 @@ static bool next_request(void *arg, uint32_t connection, uint64_t planned_ns, st
 	if (operation->kind != LOAD_GET) {
 		request->write_id = ++traffic->last_write_id;
 		operation->value = dataset_value(request->key, request->write_id, request->value);
-		operation->version = dataset->versions[dataset_batch_of(request->key)];
+		operation->version = dataset->versions[dataset_batch_of(dataset, request->key)];
 	}
 	return true;
 }

@@ -51,7 +51,7 @@ static bool add_record(struct check *check, uint32_t writer, const char *line)
 				      .kind = HISTORY_WRITE,
 				      .outcome = HISTORY_DONE,
 				      .value = DATASET_PRELOADED,
-				      .version = check->dataset->versions[dataset_batch_of(key)] });
+				      .version = check->dataset->versions[dataset_batch_of(check->dataset, key)] });
 	check->in_history[key] = 1;
 	append(check, (struct history_operation){ .key = key,
 			      .client = writer,
@@ -95,7 +95,8 @@ static void check_row(struct check *check, uint64_t key, uint64_t write_id, uint
 				      .version = version,
 				      .invoked = check->began_ns,
 				      .returned = clock_boot_ns() });
-	else if (write_id != DATASET_PRELOADED || version != check->dataset->versions[dataset_batch_of(key)])
+	else if (write_id != DATASET_PRELOADED ||
+		 version != check->dataset->versions[dataset_batch_of(check->dataset, key)])
 		check->wrong++;
 }
 

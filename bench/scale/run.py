@@ -19,11 +19,12 @@ import join
 import moves
 import one_node
 import repair
+import subjects
 from report import Report
 from workload import Workload, keys_for
 
 HERE = Path(__file__).resolve().parent
-PARTS = ["moves", "join", "repair", "node"]
+PARTS = ["moves", "join", "repair", "node", "subjects"]
 WAN3 = ["eu-west-1", "us-east-1", "ap-southeast-1"]
 SETUP_FAILED = 75
 
@@ -47,6 +48,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--join-gb", type=gigabytes, default=2)
     parser.add_argument("--repair-gb", type=gigabytes, default=0.5)
     parser.add_argument("--node-gb", type=gigabytes, default=10)
+    parser.add_argument("--subjects", type=key_count, default=1000000, help="subjects to import")
+    parser.add_argument("--moved-subjects", type=key_count, default=10000)
     parser.add_argument("--rate", type=int, default=1000, help="operations per second")
     parser.add_argument("--no-timing", action="store_true",
                         help="check only correctness, and give operations 60 s instead of 10 s")
@@ -69,10 +72,12 @@ def run_inside(arguments: argparse.Namespace, report: Report) -> None:
     part = arguments.parts[0]
     arguments.inside.write_text("{}")
     workload = Workload(arguments.keys[0], arguments.rate, 60 if arguments.no_timing else 10,
-                        WAN3[:1] if part == "node" else WAN3)
+                        WAN3[:1] if part == "node" else WAN3, *["--subjects"] * (part == "subjects"))
     try:
         if part == "moves":
             arguments.inside.write_text(json.dumps(moves.run(report, workload)))
+        elif part == "subjects":
+            subjects.run(report, workload, arguments.subjects)
         else:
             {"join": join.run, "repair": repair.run, "node": one_node.run}[part](report, workload)
     except cluster.Failure as failure:
@@ -86,6 +91,8 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
     demo: list[str | Path] = ["wan3", "--nodes-per-region", "2", "--policies", HERE / "policies.yaml"]
     if part == "node":
         demo = [HERE / "one_region.yaml", "--nodes-per-region", "1", "--policies", HERE / "one_copy.yaml"]
+    if part == "subjects":
+        demo = ["wan3", "--nodes-per-region", "3", "--policies", HERE / "subjects.yaml"]
     # The demo shrinks the first two for clusters of more than three nodes; these are the defaults.
     settings = {"DOMICILED_CACHE": "256MiB", "DOMICILED_JOURNAL_SEGMENT": "64MiB"}
     if part == "repair":
@@ -94,7 +101,8 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
     with tempfile.TemporaryDirectory() as scratch:
         result = Path(scratch, "result")
         inside: list[str | Path] = [HERE / "run.py", "--inside", result, "--parts", part, "--keys", str(keys),
-                                    "--rate", str(arguments.rate), *["--no-timing"] * arguments.no_timing]
+                                    "--subjects", str(arguments.subjects), "--rate", str(arguments.rate),
+                                    *["--no-timing"] * arguments.no_timing]
         code = subprocess.call(["domctl", "demo", "-q", *demo, "--", *inside], env=settings | dict(os.environ))
         if not result.exists():
             print(f"bench-scale: the cluster for `{part}` did not start", file=sys.stderr)
@@ -107,6 +115,9 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
 
 def run_parts(arguments: argparse.Namespace, report: Report) -> None:
     for part in arguments.parts:
+        if part == "subjects":
+            run_in_demo(arguments, report, part, arguments.moved_subjects)
+            continue
         if part != "moves":
             run_in_demo(arguments, report, part, keys_for(getattr(arguments, f"{part}_gb")))
             continue

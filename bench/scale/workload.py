@@ -48,8 +48,9 @@ def timed(what: str) -> Iterator[Interval]:
 
 
 class Workload:
-    def __init__(self, keys: int, rate: int, timeout_s: int, regions: list[str]):
+    def __init__(self, keys: int, rate: int, timeout_s: int, regions: list[str], *flags: str):
         self.keys, self.rate, self.timeout_s, self.regions = keys, rate, timeout_s, regions
+        self.flags = flags
         self.history = Path(os.environ["DEMO_DIR"], "history")
         self.history.mkdir()
         self.operations: list[Operation] = []
@@ -59,7 +60,7 @@ class Workload:
     def command(self, step: str, region: str, *flags: str) -> list[str]:
         endpoint = os.environ["DOMCTL_ENDPOINT_" + region.upper().replace("-", "_")]
         return ["dombench", "dataset", step, "--history", str(self.history), "--prefix", PREFIX,
-                "--keys", str(self.keys), "--endpoint", endpoint, "--as-region", region, *flags]
+                "--keys", str(self.keys), "--endpoint", endpoint, "--as-region", region, *self.flags, *flags]
 
     def run_step(self, step: str, *flags: str) -> Any:
         result = subprocess.run(self.command(step, self.regions[0], *flags), stdout=subprocess.PIPE)
