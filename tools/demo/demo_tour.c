@@ -19,17 +19,25 @@ void demo_heading(const char *text, const char *aside)
 	fflush(stdout);
 }
 
-/* Shows `domctl WORDS...` and runs it; the words are separated by single spaces. EXIT_OK when it ended as it should. */
+/* Shows `domctl WORDS...` and runs it; the words are separated by single spaces. EXIT_OK when it ended as it should.
+ * A word that starts with $DEMO_DIR is expanded, as a shell would. */
 static int show(struct demo *demo, const char *words, int wanted)
 {
 	char copy[512], *rest = copy, *argv[WORDS_MAX + 1] = { demo->domctl };
+	static const char variable[] = "$DEMO_DIR";
+	char path[sizeof(demo->root) + sizeof(copy)];
 	size_t count = 1;
 	int code;
 
 	snprintf(copy, sizeof(copy), "%s", words);
 	for (char *word = strtok_r(copy, " ", &rest); word != NULL && count < WORDS_MAX;
-		word = strtok_r(NULL, " ", &rest))
-		argv[count++] = word;
+		word = strtok_r(NULL, " ", &rest)) {
+		const bool expands = strncmp(word, variable, sizeof(variable) - 1) == 0;
+
+		if (expands)
+			snprintf(path, sizeof(path), "%s%s", demo->root, word + sizeof(variable) - 1);
+		argv[count++] = expands ? path : word;
+	}
 	argv[count] = NULL;
 	printf("  %s$ domctl %s%s\n", paint(stdout, PAINT_ACCENT), words, paint(stdout, PAINT_OFF));
 	code = demo_run(demo, argv, "    ");
@@ -151,6 +159,55 @@ static int show_bytes(struct demo *demo, const char *canary)
 	return EXIT_OK;
 }
 
+/* Searches every node for the value. It must be only in the home, or with `erased`, nowhere. */
+static int show_traces(struct demo *demo, const char *canary, bool erased)
+{
+	unsigned inside = 0, outside = 0;
+
+	for (uint32_t i = 0; i < demo->node_count; i++)
+		if (demo_search(&demo->nodes[i], bytes_text(canary)) > 0)
+			++*(is_home(demo, &demo->nodes[i]) ? &inside : &outside);
+	printf("  the customer's value is on %u nodes in %s and %u elsewhere\n", inside, demo->home, outside);
+	fflush(stdout);
+	if (outside == 0 && (inside == 0) == erased)
+		return EXIT_OK;
+	return fail(demo->invocation, "DOM-S004", "the customer's value is not where it should be", NULL, NULL);
+}
+
+static int bind_customers(struct demo *demo)
+{
+	char path[sizeof(demo->root) + 32], binding[200];
+
+	snprintf(path, sizeof(path), "%s/customers.yaml", demo->root);
+	snprintf(binding, sizeof(binding), "bindings: { cust/: { subject: segment, among: [default, %s-only] } }",
+		demo->home_label);
+	FILE *file = fopen(path, "w");
+	const bool written = file != NULL && fprintf(file, "%s\n", binding) > 0;
+	if (file == NULL || fclose(file) != 0 || !written)
+		return fail(demo->invocation, "DOM-D003", "cannot write the tour's policy file", NULL, "%s", path);
+	printf("  customers.yaml: %s\n", binding);
+	return show(demo, "policy apply $DEMO_DIR/customers.yaml --wait", EXIT_OK);
+}
+
+static int show_customer(struct demo *demo, const char *canary)
+{
+	const char *region = home_region(demo);
+	char words[400];
+
+	demo_heading("Move and erase one customer", "each customer has a home policy");
+	int code = bind_customers(demo);
+	snprintf(words, sizeof(words), "--as-region %s key put cust/42/name %s --home default", region, canary);
+	if (code != EXIT_OK || (code = show(demo, words, EXIT_OK)) != EXIT_OK)
+		return code;
+	snprintf(words, sizeof(words), "--as-region %s subject move cust/42 %s-only --receipt $DEMO_DIR/moved.json",
+		region, demo->home_label);
+	if ((code = show(demo, words, EXIT_OK)) != EXIT_OK || (code = show_traces(demo, canary, false)) != EXIT_OK)
+		return code;
+	snprintf(words, sizeof(words), "--as-region %s subject erase cust/42 --receipt $DEMO_DIR/erased.json", region);
+	code = show(demo, words, EXIT_OK);
+	return code != EXIT_OK ? code : show_traces(demo, canary, true);
+}
+
 int demo_tour(struct demo *demo)
 {
 	char raw[CANARY_SIZE], canary[2 * CANARY_SIZE + 1];
@@ -175,6 +232,11 @@ int demo_tour(struct demo *demo)
 	if ((code = demo_measure_latencies(demo, "local/{x}")) != EXIT_OK)
 		return code;
 	if ((code = show_bytes(demo, canary)) != EXIT_OK)
+		return code;
+	if (random_bytes(raw, sizeof(raw)) != STATUS_OK)
+		return fail(demo->invocation, "DOM-X001", "cannot generate random bytes", NULL, NULL);
+	hex_encode(canary, sizeof(canary), bytes_of(raw, sizeof(raw)));
+	if ((code = show_customer(demo, canary)) != EXIT_OK)
 		return code;
 	demo_heading("Cluster health", "");
 	return show(demo, "status", EXIT_OK);
