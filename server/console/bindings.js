@@ -7,7 +7,8 @@ import { Command, Table } from './parts.js';
 
 /**
  * @typedef {{name: string, store_in: string[], never_in: string[], read_from: string[], write_from: string[]}} Policy
- * @typedef {{match: 'key' | 'prefix', text: string, policy: string, state: string}} Binding
+ * @typedef {{match: 'key' | 'prefix', text: string, policy: string, state: string, subject?: string, among?: string[],
+ *   default?: string | null}} Binding
  * @typedef {Binding & {rules: Policy | undefined}} Row
  */
 
@@ -20,7 +21,9 @@ const state_labels = { 'in force': 'active', 'in force, to go': 'being removed',
  * The cluster map stores only the hash of an individually bound key.
  * @param {Binding} binding
  */
-function describe_keys({ match, text }) {
+function describe_keys({ match, text, subject, policy, default: first_home }) {
+	if (subject)
+		return html`<code>${text}</code>… of subjects (by ${subject}) with this home${policy === first_home ? ', the default' : ''}`;
 	if (match === 'key') return html`key with hash <code>${text}</code>`;
 	return text === '' ? 'all other keys' : html`<code>${text}</code>…`;
 }
@@ -42,6 +45,7 @@ export function Bindings() {
 	const matching = bindings.filter(({ text, policy }) => text.includes(filter) || policy.includes(filter));
 	const rows = matching
 		.slice(0, ROWS_MAX)
+		.flatMap((binding) => (binding.among ?? [binding.policy]).map((policy) => ({ ...binding, policy })))
 		.map((binding) => ({ ...binding, rules: policies.find(({ name }) => name === binding.policy) }));
 	const caption = `${matching.length > ROWS_MAX ? `First ${ROWS_MAX} of ` : ''}${plural(matching.length, 'binding')}`;
 	return html`

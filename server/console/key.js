@@ -38,6 +38,7 @@ function useExplained(key, op, from) {
 
 function Verdict({ explained }) {
 	const { allowed, rule, policy, binding, reason, fix } = explained;
+	if (policy === null && allowed) return html`<p class="lead" role="status"><${Good} /> Allowed by every possible home.</p>`;
 	if (policy === null) return html`<p class="lead" role="status"><${Bad} /> ${reason}. <span class="faint">${fix}</span></p>`;
 	return html`<p class="lead" role="status">
 		${allowed ? html`<${Good} /> Allowed by ` : html`<${Bad} /> Refused by `}<b>${rule}</b>${' of policy '}
@@ -62,10 +63,16 @@ function described(replica) {
 	return replica.label + (replica.leads ? ' (leader)' : replica.role === 'witness' ? ' (witness, no data)' : '');
 }
 
+function Subject({ subject }) {
+	const home = subject.home === null || subject.home_assumed ? 'has no known home' : `has its home in ${subject.home}`;
+	return html`<p>Subject <b>${subject.name}</b> ${home}. <span class="faint">Possible homes: ${subject.among.join(', ')}.</span></p>`;
+}
+
 function Explained({ explained, regions }) {
 	const rows = explained.regions.map((one) => ({ ...one, id: one.region }));
 	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms ?? 0, one.read_ms ?? 0]));
 	return html`<${Verdict} explained=${explained} />
+		${explained.subject && html`<${Subject} subject=${explained.subject} />`}
 		${
 			explained.policy !== null &&
 			html`<${Timetable} explained=${explained} regions=${regions} />

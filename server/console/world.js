@@ -43,13 +43,14 @@ const Facts = ({ rows }) =>
 
 function bound_keys(binding) {
 	if (binding.match === 'key') return 'one exact key';
+	if (binding.among) return `some subjects under ${binding.text}…`;
 	return binding.text === '' ? 'all others' : `${binding.text}…`;
 }
 const policy_facts = (policy, map) => [
 	[
 		'Keys',
 		map.bindings
-			.filter((one) => one.policy === policy.name)
+			.filter((one) => one.policy === policy.name || one.among?.includes(policy.name))
 			.map(bound_keys)
 			.join(', ') || 'none yet',
 	],
