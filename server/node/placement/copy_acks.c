@@ -66,8 +66,8 @@ static void acks_free(struct move_task *task)
 {
 	struct copy_acks *acks = (struct copy_acks *)task;
 
-	for (struct list *link; (link = list_pop_front(&acks->held)) != NULL;)
-		free(LIST_ENTRY(link, struct held_ack, link));
+	LIST_EACH_SAFE(at, &acks->held)
+	free(LIST_ENTRY(at, struct held_ack, link));
 	free(acks);
 }
 
