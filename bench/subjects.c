@@ -100,8 +100,9 @@ static void measure_first_uses(struct probe *probe, json_t *result)
 		"creating_put_us" };
 	double us[FIGURES][SAMPLES];
 
-	/* This opens the connections to every replica. */
-	measure(probe, probe->cold, ACTION_GET, probe->subjects, SAMPLES, BURST - SAMPLES);
+	/* This opens the connections. A burst would distort the round trips by which the client chooses replicas. */
+	for (unsigned i = SAMPLES; i < BURST; i++)
+		measure(probe, probe->cold, ACTION_GET, probe->subjects, i, 1);
 	for (unsigned i = 0; i < SAMPLES; i++) {
 		us[UNCACHED_GET][i] = measure(probe, probe->cold, ACTION_GET, probe->subjects, i, 1);
 		us[CACHED_GET][i] = measure(probe, probe->client, ACTION_GET, probe->subjects, i, 1);

@@ -15,18 +15,16 @@ static uint64_t for_each_subject(const struct dataset *dataset, dom_client *clie
 	uint64_t failed = 0;
 
 	options.timeout_ms = wait ? JOB_TIMEOUT_MS : DATASET_BULK_TIMEOUT_MS;
-	/* Waiting polls, so it uses a small window. */
-	const uint64_t limit = wait ? DATASET_WINDOW : JOB_WINDOW;
 	for (uint64_t sent = 0, done = 0; done < dataset->keys; done++) {
-		for (; sent < dataset->keys && sent - done < limit; sent++) {
+		for (; sent < dataset->keys && sent - done < JOB_WINDOW; sent++) {
 			const dom_bytes name = dataset_key(dataset, sent, text);
 
-			window[sent % limit] = wait ? dom_subject_wait(client, name, &options)
-						    : dom_subject_move(client, name, policy, &options);
-			if (window[sent % limit] == NULL)
+			window[sent % JOB_WINDOW] = wait ? dom_subject_wait(client, name, &options)
+							 : dom_subject_move(client, name, policy, &options);
+			if (window[sent % JOB_WINDOW] == NULL)
 				abort();
 		}
-		dom_call *call = window[done % limit];
+		dom_call *call = window[done % JOB_WINDOW];
 		const bool good =
 			dom_call_wait(call) == DOM_OK && (!wait || strcmp(dom_call_home(call, 0), policy) == 0);
 
