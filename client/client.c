@@ -475,7 +475,7 @@ static void read_for(struct dom_call *call, const char *place)
 {
 	const char *why;
 	if (call->operation != OPERATION_GET || call->written_for) {
-		call_refuse(call, DOM_INVALID, "options.read_for is valid only for dom_get");
+		call_refuse(call, DOM_INVALID, "options.read_for is valid only for reads of one key or subject");
 		return;
 	}
 	call->written_for = malloc(sizeof(*call->written_for));

@@ -90,7 +90,7 @@ typedef struct {
 	const char *written_for;
 	/* put, cas, txn: the policy that becomes the home of the key's subject if it has none yet. */
 	const char *home;
-	const char *read_for; /* get: like written_for, with read_from. */
+	const char *read_for; /* get, dom_subject_get, dom_subject_wait: like written_for, with read_from. */
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 

@@ -292,6 +292,9 @@ enum status subject_resolve(struct operation_machine *operation, struct router_t
 			policy = flow->visited;
 		flow->checked_policy = policy;
 		status = router_may_access(operation->router, policy, writes_entry(operation->step), operation->text);
+		if (status == STATUS_OK && flow->asked.written_for)
+			status = (writes_entry(operation->step) ? router_may_write_for : router_may_read_for)(
+				operation->router, policy, flow->asked.written_for, operation->text);
 	}
 	if (status != STATUS_OK)
 		return status;

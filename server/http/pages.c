@@ -183,9 +183,13 @@ static void explain_at_home(struct waiting *waiting)
 {
 	dom_client *client = waiting->http->client;
 	const struct bytes key = buffer_bytes(waiting->key);
+	const struct visitor *visitor = visit_visitor(waiting->visit);
+	dom_options options = DOM_OPTIONS;
 
+	if (visitor->certified && visitor->place.text[0] != '\0')
+		options.read_for = visitor->place.text;
 	if (client_embed_subject(client, key, NULL) != CLIENT_SUBJECT_NONE)
-		waiting->home = dom_subject_get(client, (dom_bytes){ key.data, key.size }, NULL);
+		waiting->home = dom_subject_get(client, (dom_bytes){ key.data, key.size }, &options);
 	if (waiting->home == NULL) {
 		answer_when_told(waiting->http->pages, waiting);
 		return;

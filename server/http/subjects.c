@@ -39,7 +39,7 @@ static dom_call *first_call(const struct subject_request *asked, dom_bytes name,
 	if (asked->action == ACTION_MOVE)
 		return dom_subject_move(client, name, asked->policy, options);
 	return asked->action == ACTION_ERASE ? dom_subject_erase(client, name, options)
-					     : dom_subject_get(client, name, NULL);
+					     : dom_subject_get(client, name, options);
 }
 
 /* Frees the request if there is no call. */
@@ -50,8 +50,11 @@ static void start(struct subject_request *asked, bool queued)
 	dom_call *call;
 
 	options.timeout_ms = queued ? JOB_TIMEOUT_MS : 0;
-	if (asked->place.text[0] != '\0' && (!queued || asked->receipt))
-		options.written_for = asked->place.text;
+	const char *place = asked->place.text[0] != '\0' ? asked->place.text : NULL;
+	if (queued ? asked->receipt : asked->action != ACTION_SHOW)
+		options.written_for = place;
+	else
+		options.read_for = place;
 	if (!queued)
 		call = first_call(asked, name, &options);
 	else if (asked->receipt)

@@ -72,7 +72,9 @@ static bool find_place(struct request *request, struct redis_placement *placemen
 	if (request->call) {
 		snprintf(placement->policy, sizeof(placement->policy), "%s", dom_call_home(request->call, 0));
 	} else if (client_embed_subject(redis->client, request->arguments[1], NULL) != CLIENT_SUBJECT_NONE) {
-		request->call = dom_subject_get(redis->client, public_bytes(request->arguments[1]), NULL);
+		dom_options options = redis->strong;
+		options.read_for = request_place(request);
+		request->call = dom_subject_get(redis->client, public_bytes(request->arguments[1]), &options);
 		if (request->call)
 			dom_call_on_done(request->call, on_home, request);
 		else

@@ -162,7 +162,10 @@ static bool check_job(struct request *request)
 
 void task_dom_home(struct request *request)
 {
-	start(request, dom_subject_get(request->redis->client, name_of(request), &request->redis->strong), on_result);
+	dom_options options = request->redis->strong;
+
+	options.read_for = request_place(request);
+	start(request, dom_subject_get(request->redis->client, name_of(request), &options), on_result);
 }
 
 void task_dom_sethome(struct request *request)

@@ -1,6 +1,6 @@
-# lan-a's node may serve both homes. Clients in lan-b may use only us.
+# lan-a's node may serve both homes. Clients in lan-b may use only us, and those in lan-c nothing.
 policies:
   de: { store_in: [lan/lan-a], copies: 1, shards: 2 }
-  us: { store_in: [lan/lan-b], copies: 1, shards: 2, read_from: [lan], write_from: [lan], transit: any }
+  us: { store_in: [lan/lan-b], copies: 1, shards: 2, read_from: [lan/lan-a, lan/lan-b], write_from: [lan/lan-a, lan/lan-b], transit: any }
 bindings:
   "cust/": { subject: segment, among: [de, us] }
