@@ -5,6 +5,8 @@
 
 #include "replication/group/hlc.h"
 
+enum { PATIENT_ROUNDS = 4, SMALL_BACKLOG_BYTES = 256 << 10 };
+
 static bool attempt_is_running(const struct subject_marker *marker)
 {
 	return marker->state == SUBJECT_FROZEN || (marker->peer != 0 && marker->generation % 2 == 0);
@@ -94,7 +96,8 @@ bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struc
 static enum job_phase next_phase(const struct job_progress *progress)
 {
 	static const enum job_phase fixed[] = {
-		[JOB_PIN] = JOB_BEGIN,
+		[JOB_PIN] = JOB_PROBE,
+		[JOB_PROBE] = JOB_BEGIN,
 		[JOB_BEGIN] = JOB_COPY,
 		[JOB_COPY] = JOB_FREEZE,
 		[JOB_FREEZE] = JOB_COPY_FROZEN,
@@ -137,6 +140,7 @@ uint64_t job_step(const struct job_progress *progress, struct message_subject_st
 {
 	static const uint8_t kinds[] = {
 		[JOB_PIN] = SUBJECT_STEP_PIN,
+		[JOB_PROBE] = SUBJECT_STEP_OPEN, /* No copy has the source's generation, so it changes nothing. */
 		[JOB_DISCARD] = SUBJECT_STEP_DISCARD,
 		[JOB_OPEN] = SUBJECT_STEP_OPEN,
 		[JOB_SET_HOME] = SUBJECT_STEP_SET_HOME,
@@ -152,5 +156,18 @@ uint64_t job_step(const struct job_progress *progress, struct message_subject_st
 		.generation = marker->generation + (kinds[progress->phase] == SUBJECT_STEP_COPY),
 		.home = progress->phase == JOB_SET_HOME ? marker->peer : 0,
 		.until_us = marker->keep_until_us };
-	return subject_step_is_for_directory(step->kind) ? 0 : marker->peer;
+	if (subject_step_is_for_directory(step->kind))
+		return 0;
+	return progress->phase == JOB_PROBE ? progress->destination : marker->peer;
+}
+
+/* J6: one batch, or after several tries, one round. */
+bool job_may_freeze(const struct copy_backlog *backlog)
+{
+	const uint64_t bound = backlog->keys * backlog->largest;
+	const uint64_t bytes = backlog->bytes < bound ? backlog->bytes : bound;
+
+	if (backlog->drained_rounds >= PATIENT_ROUNDS)
+		return backlog->keys <= COPY_ROUND_KEYS && bytes <= COPY_ROUND_BYTES;
+	return backlog->drained_rounds > 0 && backlog->keys <= COPY_BATCH_KEYS && bytes <= SMALL_BACKLOG_BYTES;
 }

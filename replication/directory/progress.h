@@ -22,6 +22,7 @@ enum job_phase {
 	JOB_CANCEL, /* Deletes the job row of a subject that stays. */
 	/* One step in another shard. */
 	JOB_PIN,
+	JOB_PROBE, /* Until the destination has answered, the job can end without it. */
 	JOB_DISCARD,
 	JOB_OPEN,
 	JOB_SET_HOME,
@@ -49,5 +50,18 @@ void job_advance(struct job_progress *progress, const struct subject_marker *wri
 /* The step that the current phase sends, without its addresses, round and data. Returns the policy that receives it,
  * or 0 for the directory. */
 uint64_t job_step(const struct job_progress *progress, struct message_subject_step *step);
+
+/* The keys that were written since the last round of a copy began. */
+struct copy_backlog {
+	uint32_t keys;
+	uint64_t bytes;		 /* Of all those writes, even of the same key. */
+	uint64_t largest;	 /* Bytes of the largest one. */
+	uint32_t drained_rounds; /* The latest rounds in a row that left no earlier key uncopied. */
+};
+
+enum { COPY_BATCH_KEYS = 255, COPY_ROUND_KEYS = 16 * COPY_BATCH_KEYS, COPY_ROUND_BYTES = 3 << 20 };
+
+/* True if so little is left to copy that the subject may be frozen for it. */
+bool job_may_freeze(const struct copy_backlog *backlog);
 
 #endif

@@ -121,7 +121,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(AUTOPILOT_DECISIONS, "autopilot_decisions", COUNTER, "", "kind",                                             \
 		"Decisions that this node proposed as meta's leader")                                                  \
 	X(SUBJECT_JOBS_QUEUED, "subject_jobs_queued", COUNTER, "", "",                                                 \
-		"Jobs to move or erase a subject that were written in shards led here")                                \
+		"Requests to move or erase a subject that shards led here have logged")                                \
 	X(SUBJECT_JOBS_FINISHED, "subject_jobs_finished", COUNTER, "", "", "Subject jobs that this node finished")     \
 	X(SUBJECT_JOBS_RETRIED, "subject_jobs_retried", COUNTER, "", "",                                               \
 		"Times that a subject job failed or was restarted on this node")                                       \

@@ -11,7 +11,7 @@
 enum {
 	SMALL_KEYS = 8,
 	LARGE_KEYS = 600,
-	BIG_VALUE = 40000,
+	BIG_VALUE = 100000,
 	RECORDED_MAX = 64,
 	QUEUED_SUBJECTS = RUNNER_JOBS_MAX + 100,
 	JOB_MS_MAX = 90000,
@@ -43,6 +43,7 @@ static struct {
 	struct recorded_step steps[RECORDED_MAX];
 	unsigned step_count, subject_count;
 	uint64_t outage_until_ns;
+	bool homes_cut;			  /* Only steps to the directory arrive. */
 	uint64_t split_off[RIG_POLICIES]; /* The shard that was split last, until it is merged again. */
 } play;
 
@@ -76,7 +77,7 @@ static bool filter_step(struct world *world, uint64_t from, const struct message
 	*slot = (struct recorded_step){ from, *step, buffer_copy(step->key), buffer_copy(step->data) };
 	slot->step.key = buffer_bytes(slot->key);
 	slot->step.data = buffer_bytes(slot->data);
-	return world->now_ns >= play.outage_until_ns;
+	return world->now_ns >= play.outage_until_ns && (!play.homes_cut || subject_step_is_for_directory(step->kind));
 }
 
 static void deliver_again(unsigned index)
@@ -389,8 +390,8 @@ static enum subject_kind any_kind(void)
 	return prng_below(&play.rig.world->faults, 2) == 0 ? SUBJECT_BY_SEGMENT : SUBJECT_BY_TAG;
 }
 
-static const enum job_phase move_phases[] = { JOB_PIN, JOB_BEGIN, JOB_COPY, JOB_FREEZE, JOB_COPY_FROZEN, JOB_LEAVE,
-	JOB_OPEN, JOB_DELETE_KEYS, JOB_SET_HOME, JOB_BURY };
+static const enum job_phase move_phases[] = { JOB_PIN, JOB_BEGIN, JOB_COPY, JOB_PROBE, JOB_FREEZE, JOB_COPY_FROZEN,
+	JOB_LEAVE, JOB_OPEN, JOB_DELETE_KEYS, JOB_SET_HOME, JOB_BURY };
 enum { MOVE_PHASES = sizeof(move_phases) / sizeof(move_phases[0]) };
 
 static void play_restarts(struct world *world)
@@ -455,6 +456,20 @@ static void check_foreign_rows(const struct rig_subject *subject)
 	check_no_keys(&other, rig_await_leader(&play.rig, &other, subject->home), "a shard that was sent foreign rows");
 }
 
+/* The destination was never reached, so the erasure must not wait for it. */
+static void erase_after_unanswered_move(void)
+{
+	struct rig_subject subject = new_subject(SUBJECT_BY_SEGMENT, SMALL_KEYS);
+
+	create(&subject, 1);
+	play.homes_cut = true;
+	rig_propose_job(&play.rig, &subject, false);
+	story_wait_ms(play.rig.world, 2000);
+	rig_propose_job(&play.rig, &subject, true);
+	run_trial(&subject, true, JOB_DONE, FAULT_NONE);
+	play.homes_cut = false;
+}
+
 static void play_setbacks(struct world *world)
 {
 	if (!begin(world))
@@ -473,6 +488,7 @@ static void play_setbacks(struct world *world)
 		create(&subject, 1);
 		run_trial(&subject, false, move_phases[i], FAULT_ERASE);
 	}
+	erase_after_unanswered_move();
 	subject = new_subject(any_kind(), LARGE_KEYS);
 	create(&subject, 1);
 	run_trial(&subject, false, JOB_FREEZE, FAULT_RESTART_SOURCE);

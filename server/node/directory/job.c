@@ -5,7 +5,6 @@
 
 enum {
 	RETRY_MS = 250,
-	SETBACKS_MAX = 8, /* Then the copy cannot catch up, and the subject is frozen anyway. */
 	BATCH_BYTES = 256 << 10,
 	NODE_BATCH_BYTES_MAX = 16 << 20,
 	DELETE_COST = 1024, /* Bytes charged to the move rate for deleting a row. */
@@ -151,6 +150,8 @@ static void end_phase(struct job *job)
 		job->marker_version = job->answer_version;
 	job_advance(&job->progress, job->writes_marker ? &job->written : NULL, job->answer_version);
 	job->writes_marker = false;
+	if (phase == JOB_FREEZE)
+		job->frozen_ns = job->runner->node->time.now_ns;
 	if (phase == JOB_COPY_FROZEN || phase == JOB_DELETE_KEYS)
 		job_keys_end(job);
 	if (job->progress.phase == JOB_DONE || job->gave_up)
@@ -188,7 +189,7 @@ static bool batcher_add(struct batcher *batcher, const struct txn_part *part)
 	/* The largest rows fit only alone, and a round's first batch shares its command with the marker. */
 	const bool shared = batcher->count > 0 || batcher->job->call_count == 0;
 
-	if (batcher->count == JOB_BATCH_KEYS || (shared && size > BATCH_BYTES)) {
+	if (batcher->count == COPY_BATCH_KEYS || (shared && size > BATCH_BYTES)) {
 		if (batcher->job->call_count == JOB_CALLS_MAX - 1)
 			return false;
 		batcher_flush(batcher);
@@ -239,8 +240,7 @@ static void start_reading_values(struct job *job)
 	job->failed = job->failed || job->values == NULL;
 	for (uint32_t i = 0; i < count && !job->failed; i++)
 		job->failed = !subject_read_name(job->values, buffer_bytes(job->keys[job->key_count - 1 - i]));
-	job->setbacks += job->scan_state == SCAN_ENDED && job->key_count >= job->backlog;
-	job->backlog = job->key_count;
+	job->backlog.bytes = job->backlog.largest = 0;
 	job_keys_drop_last(job, count);
 	job->drained = job->scan_state == SCAN_ENDED && job->key_count == 0;
 	if (!job->failed)
@@ -282,6 +282,7 @@ static void begin_copy_round(struct job *job)
 	}
 	batcher_flush(&batcher);
 	job->drained = job->drained && taken == read->count;
+	job->backlog.drained_rounds = job->drained ? job->backlog.drained_rounds + 1 : 0;
 	for (; taken < read->count; taken++)
 		job_keys_add(job, buffer_bytes(read->rows[taken].key));
 	job->round++;
@@ -301,7 +302,11 @@ static bool run_delete(struct job *job)
 
 static bool run_copy(struct job *job)
 {
-	if ((job->drained && job_keys_round(job) <= JOB_BATCH_KEYS) || job->setbacks >= SETBACKS_MAX)
+	if (job->drained) {
+		(void)job_keys_round(job);
+		job->backlog.keys = job->key_count;
+	}
+	if (job_may_freeze(&job->backlog))
 		return true;
 	if (job_keys_wait_for_scan(job) || job->runner->node->subject_jobs.reads >= JOB_READS_MAX ||
 		!may_start_round(job))

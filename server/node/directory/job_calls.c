@@ -11,7 +11,7 @@ enum {
 	RETRY_DOUBLINGS_MAX = 6,
 	STALL_MS = 8000,
 	STALL_COPYING_MS = 30000, /* Once rows have arrived, starting again costs more than waiting. */
-	STALL_FROZEN_MS = 2500,
+	FROZEN_MS = 3000,	  /* In all, whatever the progress. */
 	BULK_BYTES_MIN = 32 << 10,
 	HEAD_SIZE_MAX = SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX,
 };
@@ -164,18 +164,19 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 		node->io.send(node->io.arg, to, &message);
 }
 
-static uint64_t stall_ms(const struct job *job)
+static uint64_t deadline_ns(const struct job *job)
 {
+	const bool rows_arrived = job->progress.phase == JOB_COPY && (job->round > 1 || job->calls[0].acknowledged);
+
 	if (job->progress.phase == JOB_COPY_FROZEN)
-		return STALL_FROZEN_MS;
-	return job->progress.phase == JOB_COPY && (job->round > 1 || job->calls[0].acknowledged) ? STALL_COPYING_MS
-												 : STALL_MS;
+		return job->frozen_ns + FROZEN_MS * MS_NS;
+	return job->progress_ns + (rows_arrived ? STALL_COPYING_MS : STALL_MS) * MS_NS;
 }
 
 static void send_due_calls(struct job *job, const struct subject *subject)
 {
 	struct node *node = job->runner->node;
-	const uint64_t limit_ns = job->progress_ns + stall_ms(job) * MS_NS;
+	const uint64_t limit_ns = deadline_ns(job);
 
 	if (node->time.now_ns >= limit_ns) {
 		job->failed = true;

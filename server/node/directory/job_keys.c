@@ -48,7 +48,7 @@ static void deduplicate(struct job *job)
 uint32_t job_keys_round(struct job *job)
 {
 	deduplicate(job);
-	return job->key_count < JOB_ROUND_KEYS ? job->key_count : JOB_ROUND_KEYS;
+	return job->key_count < COPY_ROUND_KEYS ? job->key_count : COPY_ROUND_KEYS;
 }
 
 static void fail(struct job *job)
@@ -65,7 +65,7 @@ static bool make_room(struct job *job)
 	if (job->key_count < job->key_capacity / 2)
 		return true;
 	const uint32_t capacity = 2 * job->key_capacity + 16;
-	if (job->key_count > JOB_ROUND_KEYS && job->runner->node->subject_jobs.key_bytes > KEY_BYTES_LIMIT)
+	if (job->key_count > COPY_ROUND_KEYS && job->runner->node->subject_jobs.key_bytes > KEY_BYTES_LIMIT)
 		return false;
 	struct buffer **keys = realloc(job->keys, capacity * sizeof(struct buffer *));
 	if (keys == NULL)
@@ -116,12 +116,16 @@ void job_keys_end(struct job *job)
 	job->scan_state = SCAN_NONE;
 }
 
-void job_keys_written(struct subject_runner *runner, struct bytes key)
+void job_keys_written(struct subject_runner *runner, struct bytes key, size_t value_size)
 {
 	struct job *job = job_of_key(runner, key);
 
-	if (job != NULL && job->following)
-		job_keys_add(job, key);
+	if (job == NULL || !job->following)
+		return;
+	job_keys_add(job, key);
+	job->backlog.bytes += key.size + value_size;
+	if (key.size + value_size > job->backlog.largest)
+		job->backlog.largest = key.size + value_size;
 }
 
 /* Hands the keys of a finished read to their jobs, and returns true if that was the scan's last read. */
@@ -146,7 +150,7 @@ static bool wants_keys(const struct job *job)
 {
 	const size_t bytes = job->runner->node->subject_jobs.key_bytes;
 
-	return job->key_count < JOB_ROUND_KEYS && (job->key_count == 0 || bytes < SCAN_BYTES_LIMIT);
+	return job->key_count < COPY_ROUND_KEYS && (job->key_count == 0 || bytes < SCAN_BYTES_LIMIT);
 }
 
 bool job_keys_wait_for_scan(const struct job *job)

@@ -62,6 +62,15 @@ static void load_job(struct subject_runner *runner, const struct subject *subjec
 		can_move ? destination : 0);
 }
 
+/* Erasures pass queued moves, but leave room for blocked subjects. */
+static bool is_urgent(const struct subject_runner *runner, const struct job_rows *rows)
+{
+	if (rows->job.kind == SUBJECT_JOB_ERASE && runner->job_count < RUNNER_JOBS_MAX + RUNNER_JOBS_MAX / 4 &&
+		runner->node->subject_jobs.job_count < NODE_JOBS_MAX + RUNNER_JOBS_MAX)
+		return true;
+	return rows->marker.state == SUBJECT_FROZEN || rows->marker.state == SUBJECT_LEFT;
+}
+
 /* Returns false if there is no room for the job. */
 static bool take_row(struct subject_runner *runner, const struct job_sweep *sweep, const struct found_row *found)
 {
@@ -83,8 +92,7 @@ static bool take_row(struct subject_runner *runner, const struct job_sweep *swee
 		if (loaded->job_version >= rows.stored_job.version)
 			return true;
 		job_free(loaded); /* Superseded. */
-	} else if (sweep == &runner->urgent && rows.marker.state != SUBJECT_FROZEN &&
-		   rows.marker.state != SUBJECT_LEFT) {
+	} else if (sweep == &runner->urgent && !is_urgent(runner, &rows)) {
 		return true;
 	} else if (room_for(runner, sweep) == 0) {
 		return false;

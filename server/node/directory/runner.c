@@ -160,17 +160,20 @@ void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct ma
 	runner_sweep_again(runner, true);
 }
 
-static void note_write(struct subject_runner *runner, const struct command *command, struct bytes key, bool is_put)
+static void note_write(
+	struct subject_runner *runner, const struct command *command, struct bytes key, struct bytes value)
 {
 	struct hash128 hash;
-	const bool may_be_job = is_put && guard_parse_key(key, &hash) == SUBJECT_ROW_JOB;
+	const bool may_be_job = guard_parse_key(key, &hash) == SUBJECT_ROW_JOB;
+	struct subject_job job;
 	struct subject subject;
 
-	if (may_be_job && subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
+	if (may_be_job && subject_job_decode(value, &job) == STATUS_OK &&
+		subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
 		runner->node->subject_jobs.queued++;
-		runner_sweep_again(runner, false);
+		runner_sweep_again(runner, job.kind == SUBJECT_JOB_ERASE && runner->job_count > 0);
 	} else if (runner->job_count > 0 && !guard_is_job_step(&command->guard)) {
-		job_keys_written(runner, key);
+		job_keys_written(runner, key, value.size);
 	}
 }
 
@@ -183,13 +186,13 @@ void subject_jobs_applied(struct hosted *hosted, const struct command *command)
 	if (hosted->subject_runner == NULL)
 		return;
 	if (command->kind != COMMAND_TXN) {
-		note_write(hosted->subject_runner, command, command->key, command->value.size > 0);
+		note_write(hosted->subject_runner, command, command->key, command->value);
 		return;
 	}
 	unpack_init(&parts, command->value);
 	while (txn_part_next(&parts, &part))
 		if (part.kind != TXN_EXPECT)
-			note_write(hosted->subject_runner, command, part.key, part.kind == TXN_PUT);
+			note_write(hosted->subject_runner, command, part.key, part.value);
 }
 
 /* Returns false if the runner can do nothing now. */

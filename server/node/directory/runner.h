@@ -23,9 +23,7 @@ enum {
 	RUNNER_BUCKETS = 256,  /* A call's number holds its job's bucket in the low bits. */
 	RUNNER_HINTS = 64,
 	JOB_CALLS_MAX = 16,
-	JOB_ROUND_KEYS = 2040, /* Keys in one round. */
-	JOB_BATCH_KEYS = 255,  /* A transaction's 256 writes, less the marker. */
-	JOB_READS_MAX = 4,     /* Per node, unless a subject is frozen. */
+	JOB_READS_MAX = 4, /* Per node, unless a subject is frozen. */
 };
 
 /* One command in the job's shard, or one step in another. */
@@ -74,11 +72,11 @@ struct job {
 	enum scan_state scan_state;
 	struct key_scan scan;
 	struct subject_read *values;
-	bool following;	   /* Keys that clients write are added. */
-	uint32_t round;	   /* Of the copy. */
-	bool drained;	   /* The last round took all keys, after the scan had ended. */
-	uint32_t backlog;  /* Keys that waited when the last round began. */
-	uint32_t setbacks; /* Rounds after the scan that did not reduce the backlog. */
+	bool following; /* Keys that clients write are added. */
+	uint32_t round; /* Of the copy. */
+	bool drained;	/* The last round took all keys, after the scan had ended. */
+	struct copy_backlog backlog;
+	uint64_t frozen_ns; /* When the marker became FROZEN. */
 };
 
 /* A pass over the shard's job rows. */
@@ -98,7 +96,7 @@ struct subject_runner {
 	uint64_t term, range_epoch, map_epoch;
 	uint64_t ready_index; /* Nothing is read before this index is applied. */
 	struct job_sweep sweep;
-	struct job_sweep urgent; /* Takes only jobs whose subjects may be blocked. */
+	struct job_sweep urgent; /* Takes only erasures, and jobs whose subjects may be blocked. */
 	struct list jobs;
 	uint32_t job_count;
 	struct job **buckets;		 /* RUNNER_BUCKETS of them; NULL while idle. */
@@ -141,7 +139,7 @@ bool job_keys_wait_for_scan(const struct job *job);
 void job_keys_scan(struct job *job, const struct subject *subject);
 void job_keys_scan_shared(struct subject_runner *runner);
 void job_keys_add(struct job *job, struct bytes key);
-void job_keys_written(struct subject_runner *runner, struct bytes key);
+void job_keys_written(struct subject_runner *runner, struct bytes key, size_t value_size);
 
 /* job_calls.c */
 void job_calls_add(struct job *job, struct buffer *data); /* Takes over the reference. */

@@ -6,7 +6,6 @@
 #include "server/node/directory/runner.h"
 
 enum {
-	VALUE_BYTES_MAX = 1 << 20,
 	KEY_BYTES_MAX = 256 << 10,
 	KEYS_MAX = 4096,
 	JOB_ROWS_MAX = 256,
@@ -174,7 +173,7 @@ static void read_rows(void *arg)
 	struct subject_read *read = &reader->read;
 	size_t bytes = 0;
 
-	while (read->status == STATUS_OK && read->named < read->count && bytes < VALUE_BYTES_MAX) {
+	while (read->status == STATUS_OK && read->named < read->count && bytes < COPY_ROUND_BYTES) {
 		struct found_row *found = &read->rows[read->named++];
 
 		read->status = get_row(reader, buffer_bytes(found->key), &found->row);

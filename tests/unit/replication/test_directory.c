@@ -170,7 +170,7 @@ static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
 	struct message_subject_step copy, step;
 
 	(void)state;
-	expect_phases(&progress, (enum job_phase[]){ JOB_PIN, JOB_BEGIN, JOB_DONE }, NOW_US);
+	expect_phases(&progress, (enum job_phase[]){ JOB_PIN, JOB_PROBE, JOB_BEGIN, JOB_DONE }, NOW_US);
 	assert_int_equal(job_step(&progress, &copy), DESTINATION);
 	assert_true(copy.generation > progress.marker.generation && progress.marker.generation > 1);
 	assert_int_equal(copy.until_us, progress.marker.keep_until_us);
@@ -197,7 +197,8 @@ static void test_a_new_leader_reopens_above_the_abandoned_copy(void **state)
 		assert_int_equal(progress.marker.state, SUBJECT_OPEN);
 		assert_true(progress.marker.generation > 3);
 		progress = job_resume(&progress.marker, false, DESTINATION);
-		expect_phases(&progress, (enum job_phase[]){ JOB_DISCARD, JOB_PIN, JOB_BEGIN, JOB_DONE }, NOW_US);
+		expect_phases(
+			&progress, (enum job_phase[]){ JOB_DISCARD, JOB_PIN, JOB_PROBE, JOB_BEGIN, JOB_DONE }, NOW_US);
 	}
 }
 
@@ -231,6 +232,18 @@ static void test_a_job_with_nothing_to_do_is_cancelled(void **state)
 	assert_false(job_next_marker(&progress, NOW_US, &written));
 }
 
+static void test_a_subject_is_frozen_only_for_a_small_backlog(void **state)
+{
+	(void)state;
+	assert_true(job_may_freeze(&(struct copy_backlog){ .drained_rounds = 1 }));
+	assert_false(job_may_freeze(&(struct copy_backlog){ .keys = 1, .bytes = 10, .largest = 10 }));
+	assert_false(job_may_freeze(&(struct copy_backlog){ 1000, 100000, 100, 1 }));
+	assert_true(job_may_freeze(&(struct copy_backlog){ 1000, 100000, 100, 100 }));
+	assert_false(job_may_freeze(&(struct copy_backlog){ 100000, 1000000, 10, 100 }));
+	assert_false(job_may_freeze(&(struct copy_backlog){ 200, 200 << 20, 1 << 20, 100 }));
+	assert_true(job_may_freeze(&(struct copy_backlog){ 1, 200 << 20, 1 << 20, 100 })); /* One hot key. */
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -245,6 +258,7 @@ int main(void)
 		cmocka_unit_test(test_a_new_leader_reopens_above_the_abandoned_copy),
 		cmocka_unit_test(test_an_erasure_discards_the_copy_and_outlives_all_claims),
 		cmocka_unit_test(test_a_job_with_nothing_to_do_is_cancelled),
+		cmocka_unit_test(test_a_subject_is_frozen_only_for_a_small_backlog),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
