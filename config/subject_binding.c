@@ -88,7 +88,7 @@ static bool read_default(struct schema_reader *reader, const struct yaml_node *n
 
 static char *join(const struct home_names *homes)
 {
-	const size_t capacity = (size_t)homes->count * POLICY_NAME_MAX;
+	const size_t capacity = (size_t)homes->count * POLICY_NAME_MAX + 1;
 	char *joined = malloc(capacity);
 	struct text text;
 

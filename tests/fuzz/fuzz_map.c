@@ -37,7 +37,7 @@ static void must_apply(const struct change *change)
 static void build_base(void)
 {
 	struct policy policies[] = { policy_of("a", "*", 1, SPREAD_NODE), policy_of("b", "*", 1, SPREAD_NODE) };
-	struct change_binding bindings[] = { binding_of("", "a"), binding_of("b/", "b") };
+	struct change_binding bindings[] = { binding_of("", "a"), binding_of("s/", "a"), binding_of("b/", "b") };
 	struct map_cutter cutter = { .end_piece = record_piece };
 	struct change change;
 	struct packer packer;
@@ -47,12 +47,14 @@ static void build_base(void)
 	change_init(&change, "eu/ie", "eu/ie/a/n1");
 	must_apply(&change);
 	policies[0].shards = policies[1].shards = 2;
+	bindings[1].subject = SUBJECT_BY_TAG;
+	bindings[1].among = bytes_text("a,b");
 	must_apply(&(struct change){ .kind = CHANGE_APPLY,
 		.policies = policies,
 		.policy_count = 2,
 		.bindings = bindings,
-		.binding_count = 1 });
-	must_apply(&(struct change){ .kind = CHANGE_BINDING_SET, .bindings = &bindings[1], .binding_count = 1 });
+		.binding_count = 2 });
+	must_apply(&(struct change){ .kind = CHANGE_BINDING_SET, .bindings = &bindings[2], .binding_count = 1 });
 	pack_init(&packer, pieces.bytes, sizeof(pieces.bytes));
 	cluster_map_encode_pieces(base, &packer, &cutter);
 }

@@ -280,12 +280,18 @@ static bool next_json_row(struct table_reader *reader, struct table_row *row)
 
 /* --- the file ------------------------------------------------------------------------------------------- */
 
+/* Such a line says nothing about the format. Unless it is blank, it is still read as a row. */
+static bool is_blank_or_remark(const char *text)
+{
+	return text[0] == '\0' || text[0] == '#' || strncmp(text, "//", 2) == 0 || strncmp(text, "```", 3) == 0;
+}
+
 /* A CSV cell may start with a brace too, but not with a brace and a quote. */
 static void detect_format(struct table_reader *reader)
 {
 	unsigned at = 0;
 
-	while (at < reader->sample_count && *skip_blanks(reader->sample[at].text) == '\0')
+	while (at < reader->sample_count && is_blank_or_remark(skip_blanks(reader->sample[at].text)))
 		at++;
 	if (at == reader->sample_count)
 		return;

@@ -6,8 +6,10 @@
 
 #include <cmocka.h>
 
+/* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
 #include "tools/keys/line_reader.c"
 #include "tools/keys/table_reader.c"
+/* NOLINTEND(bugprone-suspicious-include) */
 
 /* Each row as "LINE:SUBJECT=POLICY " or "LINE:!ERROR ". */
 static const char *rows_of(const char *text, size_t size)
@@ -66,6 +68,7 @@ static void test_json_lines(void **state)
 	(void)state;
 	assert_rows("\n{\"policy\":\"de\",\"subject\":\"a\",\"n\":99999999999999999999}\r\n{\"subject\":1}\n{\n[]\n",
 		"2:a=de 3:!the line needs an obje 4:!invalid JSON at column 5:!the line needs an obje ");
+	assert_rows("# May\n{\"subject\":\"a\",\"home\":\"de\"}\n", "1:!invalid JSON at column 2:a=de ");
 	assert_rows("[\n{\"subject\":\"a\"}\n]\n", "1:!the file is JSON, not  ");
 }
 
