@@ -897,7 +897,6 @@ const struct command commands[] = {
 		.summary = "delete all of a subject's keys and its directory entry",
 		.detail = "Queues the deletion; the bytes leave the disks within erase_within. With --wait, they\n"
 			  "are removed now from every policy in `among`, and the output is an ErasureReceipt.\n"
-			  "Without an admin certificate, that covers only the policies this client may write.\n"
 			  "Exit 0 also if the subject has no home; 15: a node has not confirmed.",
 		.example = "domctl subject erase cust/42 --wait --receipt receipt.json",
 		.flags = FLAGS(&flag_erase_wait, &flag_receipt, &flag_key_format),

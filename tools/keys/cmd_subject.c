@@ -165,7 +165,8 @@ static int report_dry_run(const struct subject_command *command)
 }
 
 /* Rewrites the files of `only`, or of every possible home but `except`: the directory does not record former homes.
- * Without an admin certificate, homes that this client may not write are left out. */
+ * Without an admin certificate, a move leaves out homes that this client may not write; client_purge() adds them to
+ * an erasure. */
 static int purge(const struct subject_command *command, enum erase_kind kind, const struct policy *only,
 	const struct policy *except)
 {
