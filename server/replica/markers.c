@@ -10,7 +10,7 @@
 
 enum {
 	SLOTS_MIN = 64,
-	SLOTS_MAX = 16384, /* 1 MiB per replica. */
+	SLOTS_MAX = 16384, /* 1.25 MiB per replica. */
 	LOAD_KEYS_MAX = 64,
 };
 

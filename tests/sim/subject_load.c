@@ -177,9 +177,9 @@ static void finish(struct call *call, const struct operation_action *action, con
 			call->records[key]->outcome = outcome_of(call->records[key], status);
 		}
 	}
-	if (status == STATUS_OK && action->answered && call->action <= SCAN)
+	if (status == STATUS_OK && action->answered && reply != NULL && call->action <= SCAN)
 		read_succeeded(call, reply);
-	else if (status == STATUS_OK && action->answered && call->action <= FILL)
+	else if (status == STATUS_OK && action->answered && reply != NULL && call->action <= FILL)
 		write_succeeded(call, reply->version);
 	else if (status == STATUS_OK && call->action == ERASE && call->open_id != 0)
 		run->truth[call->subject].condemned_id = call->open_id;

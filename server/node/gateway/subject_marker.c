@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "server/node/node_internal.h"
-#include "server/replica/prefetch.h"
 
 enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */
 
@@ -64,8 +63,10 @@ struct marker_job {
 static void job_run(void *arg)
 {
 	const struct marker_job *job = arg;
+	struct marker_row row;
+	const enum status status = marker_read(job->engine, bytes_of(job->key, job->key_size), true, &row);
 
-	prefetch_row(job->engine, bytes_of(job->key, job->key_size));
+	(void)status; /* The engine remembers a failure, and reports it to the event loop's own read. */
 }
 
 /* The row is read again because it may have changed meanwhile. It is in the engine's cache now. */
