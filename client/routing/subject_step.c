@@ -273,6 +273,9 @@ enum status subject_check_home(struct operation_machine *operation, uint64_t hom
 		router_may_access(operation->router, home, operation_is_write(asked->operation), operation->text);
 	if (status != STATUS_OK || !asked->written_for)
 		return status;
+	if (asked->task == SUBJECT_TASK_MOVE && /* The destination may let that place read the keys. */
+		router_may_read_for(operation->router, home, asked->written_for, operation->text) != STATUS_OK)
+		return STATUS_RESIDENCY_REFUSED;
 	return (operation_is_write(asked->operation) ? router_may_write_for : router_may_read_for)(
 		operation->router, home, asked->written_for, operation->text);
 }

@@ -112,6 +112,23 @@ static void retry_at_a_replica_that_lags(struct rig_leader leader)
 	expect(retry, STATUS_OK, "the retry of an applied write, at a replica that lags,");
 }
 
+static const struct answer *rewrite_entry(unsigned home)
+{
+	const struct rig_leader directory = rig_await_leader(&play.rig, &play.subject, RIG_DIRECTORY);
+	struct message_request ask = request(play.requests + 1, false);
+	uint8_t value[SUBJECT_ENTRY_SIZE];
+
+	ask.operation = OPERATION_CAS;
+	ask.policy = play.rig.policies[RIG_DIRECTORY];
+	ask.shard = directory.hosted->group;
+	ask.subject = (struct request_subject){ 0 };
+	ask.key = rig_row_key(&play.rig, &play.subject, SUBJECT_ROW_ENTRY);
+	ask.version = rig_row(directory, ask.key).version;
+	ask.value = subject_entry_encode(
+		&(struct subject_entry){ play.subject.id, 1, play.rig.policies[home], false }, value);
+	return send(directory.at, ask);
+}
+
 static void read_across_a_move(struct rig_leader leader)
 {
 	struct world *world = play.rig.world;
@@ -157,8 +174,11 @@ static void play_requests(struct world *world)
 	two_claims_at_once(leader);
 	leader = begin_subject(2);
 	retry_at_a_replica_that_lags(leader);
+	expect(rewrite_entry(1), STATUS_INVALID, "a renewal with another home");
+	expect(rewrite_entry(0), STATUS_OK, "a renewal");
 	read_across_a_move(leader);
 	write_after_a_move(leader);
+	expect(rewrite_entry(1), STATUS_INVALID, "a renewal of a pinned entry");
 	world->stats.faults++;
 }
 

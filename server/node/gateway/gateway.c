@@ -129,7 +129,11 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 				"the policy has changed since the client fetched the cluster map");
 		return NULL;
 	}
-	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why))) {
+	/* A move could take the keys to a home that lets this client read them. */
+	const bool moves = ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0;
+	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why)) ||
+		(moves && !residency_reader(
+				  node, policy, &who->place, who->role == PEER_NODE, false, why, sizeof(why)))) {
 		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
 		return NULL;
 	}

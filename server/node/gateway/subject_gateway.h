@@ -33,7 +33,7 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 enum status marker_get(
 	const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row) MUST;
 typedef void marker_loaded_fn(struct node *node, struct hosted *hosted, uint64_t token);
-/* Brings the marker into the replica's cache, then calls `loaded`. False: it cannot be loaded now. */
+/* Brings a marker or entry into memory, then calls `loaded`. False: it cannot be loaded now. */
 bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token);
 
 /* subject_write.c */

@@ -74,7 +74,9 @@ static void job_done(void *arg)
 {
 	struct marker_job *job = arg;
 	struct marker_row row;
-	const enum status status = driver_marker(job->hosted->driver, bytes_of(job->key, job->key_size), true, &row);
+	const struct bytes key = bytes_of(job->key, job->key_size);
+	const enum status status =
+		guard_is_marker_key(key) ? driver_marker(job->hosted->driver, key, true, &row) : STATUS_OK;
 
 	(void)status; /* `loaded` meets the same error. */
 	job->hosted->reading--;

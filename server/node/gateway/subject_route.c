@@ -4,6 +4,7 @@
 #include "wire/subject.h"
 #include "wire/txn.h"
 
+const char subject_entry_replaced[] = "a client cannot replace a directory entry; change a home with dom_subject_move";
 static const char reserved[] = "the key is reserved: byte 0xFF must not follow the prefix of a subject binding";
 
 static bool refuse(struct subject_route *route, const char *why)
@@ -28,16 +29,19 @@ static bool next_part(const struct message_request *ask, struct unpacker *parts,
 	return first;
 }
 
+/* A client may create an entry or renew its claim. `creates`: the request expects the entry to be absent. */
 static bool check_entry(const struct map_shard *shard, const struct subject *subject, const struct txn_part *part,
-	struct subject_route *route)
+	bool creates, struct subject_route *route)
 {
 	struct subject_entry entry;
 
 	if (subject_row_of(subject->binding, part->key) != SUBJECT_ROW_ENTRY || part->kind == TXN_DELETE)
 		return refuse(route, reserved);
 	if (part->kind == TXN_PUT &&
-		(subject_entry_decode(part->value, 1, &entry) != STATUS_OK || part->expires_us != 0))
+		(subject_entry_decode(part->value, 0, &entry) != STATUS_OK || part->expires_us != 0))
 		return refuse(route, "the value is not a directory entry; set homes with dom_subject_set");
+	if (part->kind == TXN_PUT && (entry.pinned || entry.generation != 1 || (entry.id == 0) != creates))
+		return refuse(route, subject_entry_replaced);
 	if (part->kind == TXN_PUT && !subject_may_live_in(subject->binding, entry.home))
 		return refuse(route, "the home is not in the binding's among list; choose one that is");
 	return shard->policy == subject->binding->directory && map_shard_has(shard, subject->hash.low);
@@ -48,6 +52,7 @@ static bool route_reserved(const struct cluster_map *map, const struct map_shard
 {
 	struct unpacker parts;
 	struct txn_part part;
+	struct bytes absent = { 0 }; /* The last key that the transaction expects to be absent. */
 	struct subject subject;
 
 	if (ask->subject.id != 0)
@@ -59,7 +64,11 @@ static bool route_reserved(const struct cluster_map *map, const struct map_shard
 	for (bool first = true; next_part(ask, &parts, first, &part); first = false) {
 		if (subject_of_key(map, part.key, &subject) != SUBJECT_KEY_RESERVED)
 			return refuse(route, reserved);
-		if (!check_entry(shard, &subject, &part, route))
+		if (part.kind == TXN_EXPECT && part.version == 0)
+			absent = part.key;
+		if (part.kind == TXN_PUT && ask->operation == OPERATION_TXN && !bytes_equal(part.key, absent))
+			return refuse(route, subject_entry_replaced);
+		if (!check_entry(shard, &subject, &part, ask->operation == OPERATION_TXN || ask->version == 0, route))
 			return false;
 	}
 	return true;

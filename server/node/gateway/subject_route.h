@@ -17,6 +17,8 @@ struct subject_route {
 	const char *invalid;	/* Why this map refuses the request at every shard, or NULL. */
 };
 
+extern const char subject_entry_replaced[]; /* The reason for refusing such a write. */
+
 /* Whether the request is valid under a subject binding and belongs to this shard. Its sizes are already checked. */
 bool subject_route_of(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask,
 	struct subject_route *route);

@@ -207,6 +207,63 @@ static void answer_job_exists(struct node *node, const struct hosted *hosted, st
 	pending_release(node, pending);
 }
 
+/* --- directory entries -------------------------------------------------------------------------------------- */
+
+/* Checks a compare-and-set of an existing entry against the row that it expects. OK: it keeps the id and home of an
+ * unpinned entry, or will conflict. BUSY: the row is cold. TIMED_OUT: this replica has not applied that version yet. */
+static enum status check_renewal(const struct hosted *hosted, const struct command *command, bool may_block)
+{
+	struct buffer *row = NULL;
+	struct stored_value stored = { 0 };
+	struct subject_entry old, renewed;
+
+	if (!driver_rows_whole(hosted->driver) || command->version > driver_version_max(hosted->driver))
+		return STATUS_TIMED_OUT;
+	enum status status = (may_block ? engine_get : engine_get_cached)(
+		driver_engine(hosted->driver), ENGINE_SPACE_KEYS, command->key, &row);
+	if (status == STATUS_OK)
+		status = stored_value_decode(buffer_bytes(row), &stored);
+	if (status == STATUS_OK && stored.version == command->version &&
+		(subject_entry_decode(stored.value, stored.version, &old) != STATUS_OK ||
+			subject_entry_decode(command->value, 0, &renewed) != STATUS_OK || old.pinned ||
+			old.id != renewed.id || old.home != renewed.home))
+		status = STATUS_INVALID;
+	buffer_unref(row);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+static void resume_entries(struct node *node, struct hosted *hosted, uint64_t token);
+
+static void write_entries(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
+{
+	struct pending *pending = pending_find(node, token);
+	const bool may_block =
+		pending->key != NULL || node->io.block == NULL; /* A kept command's row has been loaded. */
+	const enum status status = command->kind == COMMAND_CAS && command->version != 0
+					   ? check_renewal(hosted, command, may_block)
+					   : STATUS_OK;
+
+	if (status == STATUS_OK) {
+		propose(node, hosted, token, command);
+	} else if (status == STATUS_INVALID) {
+		gateway_reply(node, pending->connection, pending->request, status, subject_entry_replaced);
+		pending_release(node, pending);
+	} else if (status != STATUS_BUSY || may_block || !keep(pending, command) ||
+		   !marker_load(node, hosted, command->key, resume_entries, token)) {
+		finish(node, hosted, token, STATUS_BUSY);
+	}
+}
+
+static void resume_entries(struct node *node, struct hosted *hosted, uint64_t token)
+{
+	const struct pending *pending = pending_find(node, token);
+
+	if (pending == NULL)
+		return;
+	const struct command command = kept_command(pending);
+	write_entries(node, hosted, token, &command);
+}
+
 /* --- requests and outcomes ---------------------------------------------------------------------------------- */
 
 void subject_write(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
@@ -218,7 +275,7 @@ void subject_write(struct node *node, struct hosted *hosted, uint64_t token, con
 	if (route->kind == ROUTE_ENTRIES) {
 		guarded.guard.kind = GUARD_ENTRIES;
 		guarded.life_us = guarded.expires_us = 0; /* The directory policy's TTL does not apply to entries. */
-		propose(node, hosted, token, &guarded);
+		write_entries(node, hosted, token, &guarded);
 		return;
 	}
 	pending_find(node, token)->subject.expected = ask->subject;

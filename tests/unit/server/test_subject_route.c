@@ -142,7 +142,20 @@ static void test_the_directory_takes_only_entries(void **state)
 	assert_false(accepted("de", cas));
 	assert_true(accepted("dir", transaction((struct txn_part){ .kind = TXN_EXPECT, .key = entry_key },
 					    putting(entry_key, cas.value), false)));
-	assert_invalid("dir", transaction(putting(entry_key, cas.value), putting(name, cas.value), false), "reserved");
+	assert_invalid("dir",
+		transaction((struct txn_part){ .kind = TXN_EXPECT, .key = entry_key }, putting(name, cas.value), false),
+		"reserved");
+	assert_invalid("dir", transaction(putting(entry_key, cas.value), putting(entry_key, cas.value), false),
+		"cannot replace");
+	cas.version = 7; /* A renewal names the entry's id. */
+	assert_invalid("dir", cas, "cannot replace");
+	cas.value = subject_entry_encode(&(struct subject_entry){ 7, 1, id_of("de"), false }, value);
+	assert_true(accepted("dir", cas));
+	cas.value = subject_entry_encode(&(struct subject_entry){ 7, 1, id_of("de"), true }, value);
+	assert_invalid("dir", cas, "cannot replace");
+	cas.value = subject_entry_encode(&(struct subject_entry){ 7, 2, id_of("de"), false }, value);
+	assert_invalid("dir", cas, "cannot replace");
+	cas.version = 0;
 	assert_invalid("dir", request(OPERATION_DELETE, entry_key, false), "reserved");
 	cas.value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = id_of("dir") }, value);
 	assert_invalid("dir", cas, "among");
