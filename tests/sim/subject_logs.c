@@ -40,6 +40,15 @@ struct followed_log *subject_log_of(struct subjects *run, uint64_t group)
 	abort();
 }
 
+/* A node that has just restarted may not know it yet. 0 for meta. */
+static uint64_t policy_of(const struct subjects *run, const struct hosted *hosted)
+{
+	const struct map_shard *shard =
+		hosted->policy == 0 ? map_shard_find(world_newest_map(run->world), hosted->group) : NULL;
+
+	return shard != NULL ? shard->policy : hosted->policy;
+}
+
 static struct subject_truth *truth_of(struct subjects *run, struct bytes reserved_key)
 {
 	struct hash128 hash;
@@ -119,7 +128,7 @@ static enum visibility guarded_applied(
 	struct marker_row row;
 
 	if (marker_read(driver_engine(hosted->driver), guard->marker, true, &row) == STATUS_OK)
-		marker_seen(run, truth, subject_home_number(run, hosted->policy), &row);
+		marker_seen(run, truth, subject_home_number(run, policy_of(run, hosted)), &row);
 	if (guard->kind != GUARD_CLIENT)
 		return guard->kind == GUARD_SILENT || row.version != entry->version ? HIDDEN
 		       : guard->kind == GUARD_ARRIVES				    ? ARRIVAL
@@ -133,13 +142,13 @@ static enum visibility guarded_applied(
 }
 
 static enum visibility expiry_applied(
-	const struct world_node *node, const struct hosted *hosted, const struct entry *entry, struct bytes key)
+	const struct subjects *run, const struct hosted *hosted, const struct entry *entry, struct bytes key)
 {
 	uint8_t marker[SUBJECT_ROW_KEY_MAX];
 	struct subject subject;
 	struct marker_row row;
 
-	if (subject_of_key(node_map(node->node), key, &subject) != SUBJECT_KEY_USER)
+	if (subject_of_key(world_newest_map(run->world), key, &subject) != SUBJECT_KEY_USER)
 		return HIDDEN;
 	if (marker_read(driver_engine(hosted->driver), subject_row_key(&subject, SUBJECT_ROW_MARKER, marker), true,
 		    &row) != STATUS_OK)
@@ -147,8 +156,7 @@ static enum visibility expiry_applied(
 	return row.version < entry->version && !holds_keys(&row.marker) ? HIDDEN : VISIBLE;
 }
 
-static void entry_applied(
-	struct subjects *run, const struct world_node *node, const struct hosted *hosted, struct followed_log *log)
+static void entry_applied(struct subjects *run, const struct hosted *hosted, struct followed_log *log)
 {
 	struct entry entry;
 	struct buffer *body = NULL;
@@ -159,8 +167,8 @@ static void entry_applied(
 	if (log->index <= hosted->driver->trimmed ||
 		driver_log_entry(hosted->driver, log->index, &entry, &body) != STATUS_OK)
 		return;
-	subject_check_bytes(run, hosted->policy, buffer_bytes(body), "a log");
-	if (hosted->policy != 0 && entry.kind == ENTRY_COMMAND &&
+	subject_check_bytes(run, policy_of(run, hosted), buffer_bytes(body), "a log");
+	if (policy_of(run, hosted) != 0 && entry.kind == ENTRY_COMMAND &&
 		command_decode(buffer_bytes(body), &command) == STATUS_OK) {
 		subject = guard_has_marker(&command.guard) ? truth_of(run, command.guard.marker) : NULL;
 		if (command.guard.kind == GUARD_ENTRIES)
@@ -168,7 +176,7 @@ static void entry_applied(
 		else if (guard_has_marker(&command.guard))
 			visibility = guarded_applied(run, hosted, &entry, &command.guard);
 		else if (command.kind == COMMAND_EXPIRE)
-			visibility = expiry_applied(node, hosted, &entry, command.key);
+			visibility = expiry_applied(run, hosted, &entry, command.key);
 	}
 	if (visibility == ARRIVAL || visibility == DEPARTURE)
 		world_log(run->world, "shard %" PRIx64 " has a gap at index %" PRIu64, log->group, log->index);
@@ -191,9 +199,12 @@ void subject_logs_observe(struct subjects *run)
 			if (hosted == NULL || driver_is_witness(hosted->driver))
 				continue;
 			struct followed_log *log = subject_log_of(run, hosted->group);
+			if (log->index >= driver_applied(hosted->driver) ||
+				(hosted->group != META_GROUP && policy_of(run, hosted) == 0))
+				continue;
 			while (log->index < driver_applied(hosted->driver)) {
 				log->index++;
-				entry_applied(run, node, hosted, log);
+				entry_applied(run, hosted, log);
 			}
 		}
 	}

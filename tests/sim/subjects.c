@@ -268,6 +268,7 @@ static void play(struct subjects *run)
 	if (!run_for(run, MS(HEALTHY_MS)) || !settle(run))
 		return;
 	subject_rows_check(run);
+	checkers_describe(world);
 	checkers_homes(world);
 	if (world->failure[0] == '\0')
 		check_history(run);
