@@ -300,6 +300,9 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 	if (wait_us > WAIT_US_MAX)
 		wait_us = WAIT_US_MAX;
 	expiring->look_ns = time.now_ns + wait_us * 1000;
+	/* A new leader does not sit out the longer pause that it took as a follower. */
+	if (driver->leads && expiring->retry_ns > time.now_ns + (uint64_t)EXPIRE_RETRY_MS * 1000000)
+		expiring->retry_ns = time.now_ns;
 	if (expiring->look_ns < expiring->retry_ns)
 		expiring->look_ns = expiring->retry_ns;
 }
