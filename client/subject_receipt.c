@@ -33,6 +33,7 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 	const struct policy *home = map_policy_by_name(map, call->home);
 	uint64_t policies[SUBJECT_HOMES_MAX];
 	struct subject subject;
+	bool allowed = false;
 
 	if (subject_of_key(map, call->key, &subject) != SUBJECT_KEY_USER) {
 		call_end(call, STATUS_INVALID, "no subject binding covers this name");
@@ -48,10 +49,12 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 	for (unsigned i = 0; i < subject.binding->among_count; i++) {
 		const uint64_t policy = subject.binding->among[i];
 
-		if ((home == NULL || policy != home->id) && may_write(call, policy))
-			policies[options.policy_count++] = policy;
+		if (home != NULL && policy == home->id)
+			continue;
+		policies[options.policy_count++] = policy;
+		allowed |= may_write(call, policy);
 	}
-	if (options.policy_count == 0)
+	if (!allowed)
 		call_end(call, STATUS_RESIDENCY_REFUSED, "this client may write to none of the possible former homes");
 	else if (!composite_adopt(call, SLOT_PURGE, client_purge(call->client, &options)))
 		return;
