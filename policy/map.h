@@ -373,6 +373,9 @@ const struct map_binding *map_binding_enclosing(const struct cluster_map *map, s
 const struct map_binding *map_binding_of(const struct cluster_map *map, struct bytes key);
 /* The closest binding of the key, if an operation decides on it: writes of the key are refused meanwhile. Or NULL. */
 const struct map_binding *map_binding_pending_of(const struct cluster_map *map, struct bytes key);
+/* True if the key's pending binding would miss a row that is written to `policy` now. That happens when the prefix
+ * around it was unbound as the operation began, so that its policy is not a source. */
+bool map_key_would_be_stranded(const struct cluster_map *map, struct bytes key, uint64_t policy);
 /* Of just this prefix, or just this key's keyed hash; pending or not. */
 const struct map_binding *map_binding_by_prefix(const struct cluster_map *map, struct bytes prefix);
 const struct map_binding *map_binding_by_hash(const struct cluster_map *map, struct hash128 hash);

@@ -37,6 +37,15 @@ static bool runs(const struct map_operation *operation)
 	return operation->kind == OPERATION_BINDING && operation->state == OPERATION_RUNNING;
 }
 
+bool map_key_would_be_stranded(const struct cluster_map *map, struct bytes key, uint64_t policy)
+{
+	const struct map_binding *binding = map_binding_pending_of(map, key);
+	const struct map_operation *operation = binding ? map_operation_find(map, binding->pending_operation) : NULL;
+
+	return operation && policy != operation->binding_policy &&
+	       !names(operation->sources, operation->source_count, policy);
+}
+
 bool map_operation_has(const struct cluster_map *map, const struct map_operation *operation, struct bytes key)
 {
 	assert(operation_moves_keys(operation->kind));

@@ -62,7 +62,8 @@ bool gateway_key_fits(const struct cluster_map *map, const struct map_shard *sha
 {
 	const struct map_binding *binding = map_binding_of(map, key);
 
-	return binding != NULL && binding->policy == policy && map_shard_has(shard, hash_key(key));
+	return binding != NULL && binding->policy == policy && map_shard_has(shard, hash_key(key)) &&
+	       !map_key_would_be_stranded(map, key, policy);
 }
 
 static bool of_prefix(const struct message_request *ask)

@@ -133,6 +133,30 @@ static void test_no_batch_overlaps_a_running_operation(void **state)
 	free(map);
 }
 
+static void test_a_key_under_a_new_prefix_waits_for_its_own_binding(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	const struct bytes key = bytes_text("new/key");
+	struct policy fresh = *map_policy_by_name(map, "default");
+
+	finish_fence(map, unset_binding(map, "").id);
+	snprintf(fresh.name, sizeof(fresh.name), "fresh");
+	file[0] = binding_of("new/", "fresh");
+	file[1] = binding_of("", "default");
+	change_binding_set_key(&file[1], map, key);
+	const uint64_t id = apply_rules(map, &fresh, 1, file, 2).id;
+	const uint64_t around = map_policy_by_name(map, "fresh")->id;
+
+	assert_string_equal(home_of(map, "new/key"), "fresh");
+	assert_true(map_key_would_be_stranded(map, key, around));
+	assert_false(map_key_would_be_stranded(map, bytes_text("new/other"), around));
+	finish_fence(map, id);
+	assert_string_equal(home_of(map, "new/key"), "default");
+	assert_false(map_key_would_be_stranded(map, key, map_policy_by_name(map, "default")->id));
+	free(map);
+}
+
 static void test_level_1_has_no_batches(void **state)
 {
 	(void)state;
@@ -153,6 +177,7 @@ int main(void)
 		cmocka_unit_test(test_a_subject_binding_goes_between_exact_keys_and_prefixes),
 		cmocka_unit_test(test_a_cancelled_batch_leaves_no_binding),
 		cmocka_unit_test(test_no_batch_overlaps_a_running_operation),
+		cmocka_unit_test(test_a_key_under_a_new_prefix_waits_for_its_own_binding),
 		cmocka_unit_test(test_level_1_has_no_batches),
 	};
 
