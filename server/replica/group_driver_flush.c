@@ -80,7 +80,8 @@ static void restore(struct driver *driver, struct node_time time)
 	assert(!driver->flush.running);
 	uint64_t applied = driver->applied, term;
 	driver_snapshots_drop(driver, true);
-	enum status status = engine_reopen(driver->engine);
+	/* A sweep's read may have closed its iterator already, but the replay would still take its page. */
+	enum status status = driver->sweeps.reading ? STATUS_BUSY : engine_reopen(driver->engine);
 	if (status == STATUS_BUSY) {
 		no_space(driver, time);
 		return;

@@ -170,6 +170,7 @@ static void bypass_lost_entry(struct driver *driver, uint64_t peer, struct node_
 		if (driver->reseed.running || driver_replacing_engine(driver))
 			return;
 		if (index <= engine_flushed(driver->engine)) {
+			log_retention_release_below(driver, index);
 			driver_log_trim_to(driver, index, 0, time);
 			return;
 		}
