@@ -220,9 +220,10 @@ static void restart_leader(const struct rig_subject *subject, unsigned policy)
 static void supersede(const struct rig_subject *subject, bool unnoticed)
 {
 	const struct rig_leader source = rig_leader(&play.rig, subject, subject->home);
+	struct subject_runner *runner = source.hosted->subject_runner;
 
 	if (unnoticed)
-		source.hosted->subject_runner->sweep.start_ns = node_now(source.at).now_ns + 3000 * MS_NS;
+		runner->sweep.start_ns = runner->urgent.start_ns = node_now(source.at).now_ns + 3000 * MS_NS;
 	rig_propose_job(&play.rig, subject, true);
 }
 

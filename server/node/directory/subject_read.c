@@ -182,6 +182,7 @@ static void read_rows(void *arg)
 	if (read->status == STATUS_OK && reader->scans)
 		read->status = scan(reader);
 	engine_iter_close(reader->iter);
+	reader->iter = NULL;
 }
 
 static void read_ended(void *arg)
@@ -189,6 +190,10 @@ static void read_ended(void *arg)
 	struct reader *reader = arg;
 	struct node *node = reader->node;
 
+	if (reader->iter != NULL) { /* The process is stopping, and the read never ran. */
+		engine_iter_close(reader->iter);
+		reader->read.status = STATUS_CANCELLED;
+	}
 	reader->running = false;
 	reader->read.done = true;
 	reader->hosted->reading--;
