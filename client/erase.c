@@ -16,7 +16,7 @@ enum {
 	FLAGS_KNOWN = DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT,
 };
 
-enum erase_phase { ERASE_STARTING, ERASE_SCANNING, ERASE_DELETING, ERASE_PURGING };
+enum erase_phase { ERASE_STARTING, ERASE_SCANNING, ERASE_DELETING, ERASE_AWAITING_MOVE, ERASE_PURGING };
 
 struct erase {
 	struct composite composite;
@@ -48,8 +48,8 @@ static void fail(struct dom_call *call, const struct erase *erase, enum dom_stat
 	if (erase->deleted == 0)
 		snprintf(message, sizeof(message), "%s", why);
 	else
-		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " keys: %.240s", erase->deleted,
-			why);
+		snprintf(message, sizeof(message), "stopped after deleting %" PRIu64 " key%s: %.240s", erase->deleted,
+			erase->deleted == 1 ? "" : "s", why);
 	call_end(call, (enum status)status, message);
 }
 
@@ -100,6 +100,57 @@ static void start_purge(struct dom_call *call, struct erase *erase)
 	composite_drop(call, SLOT_MAIN);
 	if (composite_adopt(call, SLOT_MAIN, client_purge(call->client, &options)))
 		erase->phase = ERASE_PURGING;
+}
+
+/* While a subject moves, its other home has a live copy of the key, which no purge would remove. */
+static void await_move(struct dom_call *call, struct erase *erase)
+{
+	dom_options options = DOM_OPTIONS;
+	struct subject subject;
+
+	if (spans_shards(call, erase) ||
+		subject_of_key(router_map(call->client->router), call->key, &subject) != SUBJECT_KEY_USER) {
+		start_purge(call, erase);
+		return;
+	}
+	options.timeout_ms = composite_left_ms(call);
+	composite_drop(call, SLOT_MAIN);
+	if (composite_adopt(call, SLOT_MAIN, dom_subject_wait(call->client, public_key(call), &options)))
+		erase->phase = ERASE_AWAITING_MOVE;
+}
+
+static void move_ended(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *wait = erase->composite.children[SLOT_MAIN];
+
+	if (wait->status == DOM_TIMED_OUT)
+		fail(call, erase, DOM_TIMED_OUT,
+			"cannot confirm that the subject has stopped moving; repeat the erasure later");
+	else if (wait->status != DOM_OK && wait->status != DOM_NOT_FOUND)
+		fail(call, erase, wait->status, wait->message);
+	else if (dom_call_subject_state(wait) == DOM_SUBJECT_UNKNOWN)
+		fail(call, erase, DOM_RESIDENCY_REFUSED,
+			"this client cannot see whether the subject is moving; erase from a place that may read its "
+			"homes");
+	else
+		start_purge(call, erase);
+}
+
+/* Such a prefix would need a wait for every subject, including those whose keys are hidden during a move. */
+static bool spans_subjects(const struct dom_call *call, const struct erase *erase)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+
+	if (!spans_shards(call, erase))
+		return false;
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct bytes bound = bytes_of(map->bindings[i].prefix, map->bindings[i].prefix_size);
+
+		if (map->bindings[i].subject != SUBJECT_NONE &&
+			(bytes_starts_with(bound, call->key) || bytes_starts_with(call->key, bound)))
+			return true;
+	}
+	return false;
 }
 
 /* Continues after the page in SLOT_MAIN, if there is one. */
@@ -157,7 +208,7 @@ static void scanned(struct dom_call *call, struct erase *erase)
 	if (spans_shards(call, erase) && !may_delete_prefix(call, erase))
 		return;
 	if (dom_call_rows(page) == 0) {
-		start_purge(call, erase);
+		await_move(call, erase);
 		return;
 	}
 	for (uint32_t row = 0; row < dom_call_rows(page); row++)
@@ -183,7 +234,7 @@ static void deleted(struct dom_call *call, struct erase *erase)
 	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))
 		start_scan(call, erase);
 	else
-		start_purge(call, erase);
+		await_move(call, erase);
 }
 
 static void purged(struct dom_call *call, const struct erase *erase)
@@ -220,6 +271,12 @@ static void step(struct dom_call *call)
 		return;
 	if (erase->phase == ERASE_PURGING)
 		purged(call, erase);
+	else if (erase->phase == ERASE_AWAITING_MOVE)
+		move_ended(call, erase);
+	else if (spans_subjects(call, erase))
+		fail(call, erase, DOM_INVALID,
+			"the prefix spans several subjects; erase each with `domctl subject erase`, or give a prefix "
+			"within one");
 	else if (erase->phase == ERASE_DELETING)
 		deleted(call, erase);
 	else if (erase->phase == ERASE_SCANNING)

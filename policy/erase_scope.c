@@ -47,10 +47,23 @@ static bool rebinds_policy(const struct map_operation *operation, uint64_t polic
 		       contains(operation->targets, operation->target_count, policy));
 }
 
-bool erase_policy_exchanges_keys(const struct cluster_map *map, uint64_t policy)
+void erase_allow_homes(
+	const struct cluster_map *map, const struct erase_request *request, const bool writable[], bool allowed[])
 {
-	if (map_stores_subjects_in(map, policy))
-		return true;
+	for (uint32_t at = 0; at < map->binding_count; at++) {
+		const struct map_binding *binding = &map->bindings[at];
+		bool shared = false;
+
+		for (uint32_t i = 0; binding->subject != SUBJECT_NONE && i < request->policy_count; i++)
+			shared |=
+				writable[i] && contains(binding->among, binding->among_count, request->policies[i].id);
+		for (uint32_t i = 0; shared && i < request->policy_count; i++)
+			allowed[i] |= contains(binding->among, binding->among_count, request->policies[i].id);
+	}
+}
+
+bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy)
+{
 	for (uint32_t i = 0; i < map->operation_count; i++)
 		if (rebinds_policy(&map->operations[i], policy))
 			return true;

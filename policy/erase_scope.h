@@ -25,8 +25,10 @@ bool erase_plan_covers(const struct erase_request *request, const struct erase_r
 bool erase_request_matches(const struct cluster_map *map, const struct erase_request *request);
 const struct erase_policy *erase_request_policy(const struct erase_request *request, uint64_t policy);
 const struct erase_node *erase_request_node(const struct erase_request *request, uint64_t node);
-/* Keys were rebound to or from the policy, or subjects may move there. */
-bool erase_policy_exchanges_keys(const struct cluster_map *map, uint64_t policy);
+bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy); /* Keys moved to or from it. */
+/* Sets allowed[i] for each policy of the request that is a home in the same subject binding as a writable one. */
+void erase_allow_homes(
+	const struct cluster_map *map, const struct erase_request *request, const bool writable[], bool allowed[]);
 
 /* The shards that a request names, and those linked to them by splits and merges. */
 struct erase_shards {

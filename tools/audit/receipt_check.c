@@ -196,12 +196,23 @@ static int check_evidence(const struct invocation *invocation, json_t *file, str
 	return report_unconfirmed(invocation, file, &receipt);
 }
 
+/* What `-o json` prints around a receipt. Any other field could pass for a verified one. */
+static bool is_envelope(const json_t *file)
+{
+	static const char *const fields[] = { "kind", "v", "cluster", "as_of", "items" };
+	const size_t count = sizeof(fields) / sizeof(fields[0]);
+	const json_t *items = json_object_get(file, "items");
+
+	for (size_t i = 0; i < count; i++)
+		if (json_object_get(file, fields[i]) == NULL)
+			return false;
+	return json_object_size(file) == count && json_array_size(items) == 1 &&
+	       json_equal(json_object_get(file, "cluster"), json_object_get(json_array_get(items, 0), "cluster"));
+}
+
 int receipt_check(const struct invocation *invocation, json_t *file)
 {
-	const json_t *items = json_object_get(file, "items");
-	json_t *receipt = json_array_size(items) == 1 && json_object_get(file, "evidence") == NULL
-				  ? json_array_get(items, 0)
-				  : file;
+	json_t *receipt = is_envelope(file) ? json_array_get(json_object_get(file, "items"), 0) : file;
 	struct owned_bytes evidence = { 0 };
 	const char *why;
 

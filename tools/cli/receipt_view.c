@@ -1,5 +1,7 @@
 #include "tools/cli/receipt_view.h"
 
+#include <string.h>
+
 #include "client/receipt.h"
 #include "tools/cli/output.h"
 
@@ -11,6 +13,11 @@ static void print_summary(const json_t *receipt, bool each_node)
 
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		confirmed += json_is_true(json_object_get(json_array_get(nodes, i), "confirmed"));
+	const char *kind = field_text(receipt, "erased.kind");
+	if (strcmp(kind, erase_kind_name(ERASE_OLD_HOME)) == 0)
+		fputs("former homes of a moved subject (it still exists): ", stdout);
+	else
+		printf("%s erasure: ", kind);
 	if (json_is_integer(json_object_get(receipt, "keys_deleted")))
 		printf("deleted %llu key%s; ", deleted, deleted == 1 ? "" : "s");
 	if (each_node)

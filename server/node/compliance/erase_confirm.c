@@ -38,7 +38,7 @@ static bool is_allowed(
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool gateway = who->role == PEER_NODE;
-	const struct policy *refusing = NULL;
+	bool writable[ERASE_POLICIES_MAX] = { false }, allowed[ERASE_POLICIES_MAX] = { false };
 	bool writes_one = false;
 
 	if (who->role == PEER_ADMIN)
@@ -46,18 +46,19 @@ static bool is_allowed(
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, request->policies[i].id);
 
-		if (policy == NULL) /* It was deleted, and its replicas are being removed anyway. */
-			continue;
-		if (residency_reader(node, policy, &who->place, gateway, true, NULL, 0)) {
-			writes_one = true;
-			continue;
-		}
-		refusing = policy;
-		if (!erase_policy_exchanges_keys(map, policy->id))
+		writable[i] = policy != NULL && residency_reader(node, policy, &who->place, gateway, true, NULL, 0);
+		writes_one |= writable[i];
+	}
+	erase_allow_homes(map, request, writable, allowed);
+	for (uint32_t i = 0; i < request->policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, request->policies[i].id);
+
+		/* The replicas of a deleted policy are being removed anyway. */
+		if (policy != NULL && !writable[i] && !allowed[i] &&
+			!(writes_one && erase_policy_was_rebound(map, policy->id)))
 			return residency_reader(node, policy, &who->place, gateway, true, why, size);
 	}
-	return writes_one || refusing == NULL ||
-	       residency_reader(node, refusing, &who->place, gateway, true, why, size);
+	return true;
 }
 
 /* After a restart, the policy of a replica whose shard has left the map is unknown. */

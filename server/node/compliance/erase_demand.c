@@ -9,6 +9,7 @@ enum {
 	FAST_FOR_MS = 5000,
 	ASK_AGAIN_MS = 100,
 	FOLLOWER_WAIT_MS = 2000,
+	REST_MAX_MS = 10000,
 };
 
 static bool cleaned_through(const struct hosted *hosted, uint64_t index)
@@ -37,6 +38,15 @@ static bool awaits_followers(const struct node *node, const struct hosted *hoste
 	return false;
 }
 
+/* A replica rests for as long as its last pass took. */
+static uint64_t rest_until(const struct node *node, const struct erase_demand *demand)
+{
+	const uint64_t since_ns = demand->pass_ns > demand->rest_until_ns ? demand->pass_ns : demand->rest_until_ns;
+	const uint64_t took_ns = node->time.now_ns > since_ns ? node->time.now_ns - since_ns : 0;
+
+	return node->time.now_ns + (took_ns < (uint64_t)REST_MAX_MS * MS_NS ? took_ns : (uint64_t)REST_MAX_MS * MS_NS);
+}
+
 static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
 {
 	struct erase_demand *demand = &hosted->demand;
@@ -58,7 +68,8 @@ static void advance(struct node *node, struct hosted *hosted)
 	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
 	const uint64_t last = group_status(driver_group(hosted->driver), node->time.now_ns).last;
 
-	if (demand->pass_index == 0 && demand->erased_ns < demand->needed_ns && fresh_ns >= demand->needed_ns) {
+	if (demand->pass_index == 0 && demand->erased_ns < demand->needed_ns && fresh_ns >= demand->needed_ns &&
+		node->time.now_ns >= demand->rest_until_ns) {
 		demand->pass_index = last;
 		demand->pass_ns = fresh_ns;
 	}
@@ -68,6 +79,7 @@ static void advance(struct node *node, struct hosted *hosted)
 		demand->erased_ns = demand->pass_ns;
 		demand->pass_index = 0;
 		demand->needed_ns = demand->wanted_ns;
+		demand->rest_until_ns = rest_until(node, demand);
 	}
 	const bool applied = driver_applied(hosted->driver) >= demand->pass_index;
 	if (demand->pass_index != 0 && applied && !awaits_followers(node, hosted))
@@ -96,6 +108,8 @@ enum erase_progress erase_demand(struct node *node, struct hosted *hosted, uint6
 	advance(node, hosted);
 	if (demand->erased_ns >= before_ns)
 		return ERASE_DONE;
+	if (node->time.now_ns < demand->rest_until_ns)
+		return ERASE_REWRITING;
 	return demand->pass_index == 0 || driver_applied(hosted->driver) < demand->pass_index ? ERASE_CATCHING_UP
 											      : ERASE_REWRITING;
 }

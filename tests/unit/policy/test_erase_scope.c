@@ -150,7 +150,11 @@ static void every_home_of_a_subject_counts(void **state)
 	binding->among[binding->among_count++] = eu;
 	binding->among[binding->among_count++] = us;
 	expect_us_node_needed();
-	assert_true(erase_policy_exchanges_keys(map, us));
+	bool allowed[2] = { false, false };
+	erase_allow_homes(map, &newer, (const bool[]){ false, false }, allowed);
+	assert_false(allowed[1]);
+	erase_allow_homes(map, &newer, (const bool[]){ true, false }, allowed);
+	assert_true(allowed[1]);
 	target.kind = ERASE_OLD_HOME;
 	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
 	assert_null(erase_request_policy(&newer, us));
