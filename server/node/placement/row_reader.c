@@ -167,6 +167,7 @@ static void job_run(void *arg)
 	if (read->status == STATUS_OK && read->scan.space != 0 && !read->truncated)
 		read->status = read_scan(job);
 	engine_iter_close(job->iter);
+	job->iter = NULL;
 }
 
 static void job_done(void *arg)
@@ -174,6 +175,11 @@ static void job_done(void *arg)
 	struct read_job *job = arg;
 	struct node *node = job->node;
 
+	if (job->iter != NULL) { /* The process is stopping, and the read never ran. */
+		engine_iter_close(job->iter);
+		job->iter = NULL;
+		job->read.status = STATUS_CANCELLED;
+	}
 	job->running = false;
 	job->read.done = true;
 	job->hosted->reading--;
