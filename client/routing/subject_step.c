@@ -11,6 +11,7 @@
 enum {
 	POLL_MS_FIRST = 8,
 	POLL_DOUBLINGS_MAX = 3,	     /* 64 ms */
+	WAIT_POLLS_PER_DOUBLING = 4, /* Keeps the delay a small part of the time already waited. */
 	WAIT_POLL_DOUBLINGS_MAX = 6, /* 512 ms: thousands of waits may be open. */
 	STEPS_WITHOUT_DELAY = 12,    /* More steps than this suggest a cycle, which must not spin. */
 	WRITING_MS = 1500,	     /* How long other operations wait for this one's directory write. */
@@ -244,8 +245,10 @@ struct subject_next subject_poll(
 	struct operation_machine *operation, enum subject_step step, const char *why, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
-	const unsigned most = flow->asked.task == SUBJECT_TASK_WAIT ? WAIT_POLL_DOUBLINGS_MAX : POLL_DOUBLINGS_MAX;
-	const unsigned doublings = flow->polls < most ? flow->polls : most;
+	const bool waits = flow->asked.task == SUBJECT_TASK_WAIT;
+	const unsigned most = waits ? WAIT_POLL_DOUBLINGS_MAX : POLL_DOUBLINGS_MAX;
+	const unsigned due = waits ? flow->polls / WAIT_POLLS_PER_DOUBLING : flow->polls;
+	const unsigned doublings = due < most ? due : most;
 
 	flow->polls++;
 	flow->steps = 0;
