@@ -7,10 +7,10 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "server/http/http_internal.h"
-#include "client/embed.h"
 #include "client/view/explanation.h"
 #include "client/view/json.h"
 #include "client/view/pages.h"
+#include "policy/subject.h"
 #include "wire/message.h"
 
 enum { PAGE_FRESH_MS = 1000 };
@@ -181,15 +181,16 @@ static void on_home(dom_call *call, void *arg)
 /* If the lookup fails, the key is explained for every possible home. */
 static void explain_at_home(struct waiting *waiting)
 {
-	dom_client *client = waiting->http->client;
+	const struct http *http = waiting->http;
+	struct subject subject;
 	const struct bytes key = buffer_bytes(waiting->key);
 	const struct visitor *visitor = visit_visitor(waiting->visit);
 	dom_options options = DOM_OPTIONS;
 
 	if (visitor->certified && visitor->place.text[0] != '\0')
 		options.read_for = visitor->place.text;
-	if (client_embed_subject(client, key, NULL) != CLIENT_SUBJECT_NONE)
-		waiting->home = dom_subject_get(client, (dom_bytes){ key.data, key.size }, &options);
+	if (subject_of_key(http->sources.map(http->sources.arg), key, &subject) == SUBJECT_KEY_USER)
+		waiting->home = dom_subject_get(http->client, (dom_bytes){ key.data, key.size }, &options);
 	if (waiting->home == NULL) {
 		answer_when_told(waiting->http->pages, waiting);
 		return;
