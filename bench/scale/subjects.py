@@ -53,7 +53,8 @@ def import_subjects(report: Report, count: int) -> None:
     report.target("import", f"{rate:,.0f}/s", f">= {IMPORT_RATE_MIN:,}/s", rate >= IMPORT_RATE_MIN)
     report.require("map size before, after", f"{before:.0f} B, {after:.0f} B", "equal", 0 < before == after)
     each = engine_bytes() / count / len(cluster.shards("cust-directory")[0]["labels"])
-    report.target("on disk per subject and replica", f"{each:.0f} B", f"<= {ENTRY_BYTES_MAX} B", each <= ENTRY_BYTES_MAX)
+    report.target("on disk per subject and replica", f"{each:.0f} B", f"<= {ENTRY_BYTES_MAX} B",
+                  each <= ENTRY_BYTES_MAX)
 
 
 def measure_costs(report: Report) -> None:

@@ -6,11 +6,13 @@
 #include <stdint.h>
 
 #include "tests/unit/wire/authority.h"
+/* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
 #include "tools/audit/chain.c"
 #include "tools/audit/receipt_check.c"
 #include "tools/cli/errors.c"
 #include "tools/cli/form.c"
 #include "tools/cli/output.c"
+/* NOLINTEND(bugprone-suspicious-include) */
 
 #include <cmocka.h> /* Last, because it defines a macro named `fail`. */
 
