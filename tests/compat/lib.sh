@@ -5,6 +5,7 @@
 OLD_OUT=${RELEASED:?run this through make compat}/build/release
 
 old() { "$OLD_OUT/bin/domctl" "$@"; }
+cli_is_rebound() { domctl binding which cli/a | grep -q home && ! domctl operation list -o json | grep -q '"state":"running"'; }
 level_is() { [ "$(domctl cluster version -o json | json 'd["items"][0]["feature_level"]')" = "$1" ]; }
 newest_level() { domctl cluster version -o json | json 'max(n["newest_level"] for n in d["items"][0]["nodes"])'; }
 first_shard() { old shard list --policy "$1" -o name | head -n 1; }
@@ -79,7 +80,8 @@ check_released_admin_commands() {
 	{ cat "$HERE/policies.yaml"; echo '  "cli/": home'; } >"$SCRATCH/changed.yaml"
 	expect 0 old policy plan "$SCRATCH/changed.yaml" && contains cli/
 	expect 0 old policy apply "$SCRATCH/changed.yaml" --yes --wait --timeout 60s
-	expect 0 domctl binding which cli/a && contains home
+	# The released --wait returns at once if the node that it asks has not applied the change yet.
+	wait_until 60 cli_is_rebound || fail "the binding is not active: $(domctl binding which cli/a 2>&1)"
 	expect 0 old shard split "$(first_shard home)" --wait --timeout 60s
 	expect 0 old node drain lan-b/a/n1 --leads-only
 	expect 0 old node undrain lan-b/a/n1

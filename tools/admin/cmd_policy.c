@@ -451,11 +451,11 @@ static uint64_t pending_operation(const struct cluster_map *map, const struct bi
 }
 
 /* Operations that this change started, and those that an interrupted run of the same file left running. */
-static int started(struct session *session, const struct policy_file *file, uint64_t id_before, json_t *list,
-	uint64_t ids[MAP_OPERATIONS_MAX], size_t *count)
+static int started(struct session *session, const struct policy_file *file, uint64_t id_before, uint64_t epoch,
+	json_t *list, uint64_t ids[MAP_OPERATIONS_MAX], size_t *count)
 {
 	bool resumed[MAP_OPERATIONS_MAX] = { false };
-	int code = session_refresh(session);
+	int code = session_refresh_upto(session, epoch);
 	const struct cluster_map *map = session->map;
 
 	for (uint32_t i = 0; code == EXIT_OK && !session->invocation->dry_run && i < file->binding_count; i++) {
@@ -509,7 +509,7 @@ static int report_apply(
 	json_t *items = json_array(), *item = json_object(), *operations = json_array();
 	uint64_t ids[MAP_OPERATIONS_MAX];
 	size_t count;
-	int code = started(session, file, id_before, operations, ids, &count);
+	int code = started(session, file, id_before, answer->epoch, operations, ids, &count);
 
 	set(item, "what", json_string("policy apply"));
 	set(item, "dry_run", json_boolean(invocation->dry_run));

@@ -280,7 +280,7 @@ static bool wants_wait(const struct invocation *invocation)
 }
 
 /* The node that is asked may hear of a change later than the one that made it. */
-static int refresh_upto(struct session *session, uint64_t epoch)
+int session_refresh_upto(struct session *session, uint64_t epoch)
 {
 	int code = session_refresh(session);
 
@@ -299,7 +299,7 @@ int session_report_change(struct session *session, const char *what, const struc
 	int code;
 
 	/* The id made may be a node's or a policy's too: only the map knows whether it is an operation. */
-	code = refresh_upto(session, answer->epoch);
+	code = session_refresh_upto(session, answer->epoch);
 	operation = code == EXIT_OK && answer->id != 0 ? map_operation_find(session->map, answer->id) : NULL;
 	set(item, "what", json_string(what));
 	set(item, "dry_run", json_boolean(invocation->dry_run));
@@ -374,7 +374,7 @@ int session_wait_operations(struct session *session, const uint64_t ids[], size_
 		progress(session, running, &said_ns);
 		drawn = true;
 		usleep(WAIT_STEP_MS * 1000);
-		code = refresh_upto(session, session->map->epoch);
+		code = session_refresh_upto(session, session->map->epoch);
 		if (code != EXIT_OK)
 			return code;
 	}

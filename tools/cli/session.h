@@ -31,7 +31,8 @@ int session_try_open(struct session *session, const struct invocation *invocatio
 int session_fetch_map(struct session *session);
 /* Connects and fetches the map. */
 int session_open_with_map(struct session *session, const struct invocation *invocation, enum session_as as);
-int session_refresh(struct session *session); /* the newest map into session->map */
+int session_refresh(struct session *session);			   /* the newest map into session->map */
+int session_refresh_upto(struct session *session, uint64_t epoch); /* Repeats it until the map has that epoch. */
 void session_close(struct session *session);
 const char *session_cluster(const struct session *session); /* its name; "" without a map */
 
