@@ -10,7 +10,7 @@
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 
-enum { GROUPS = 64, TYPE_ENTRY = 4, HEADER = 80, BODY_MAX = 1 << 20 };
+enum { GROUPS = 64, TYPE_MARK = 1, BLOCK = 4096, TYPE_ENTRY = 4, HEADER = 80, BODY_MAX = 1 << 20 };
 
 struct watched {
 	uint64_t hosted_ns; /* when it was last seen to be hosted; 0: never */
@@ -76,6 +76,8 @@ static void look_at_file(void *arg, const char *path, struct bytes content)
 		memcpy(&group, data + at + 32, 8);
 		if (group != look->group || data[at + 24] != TYPE_ENTRY)
 			continue;
+		if (at % BLOCK == 24 && data[at] == TYPE_MARK)
+			continue; /* Read from its type byte on, a MARK's record count looks like a group. */
 		memcpy(&index, data + at + 40, 8);
 		memcpy(&stored_size, data + at + 16, 4);
 		memcpy(&body_size, data + at + 20, 4);
