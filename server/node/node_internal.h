@@ -313,8 +313,6 @@ void gateway_reply_begin(const struct node *node, struct message *reply, uint64_
 void gateway_busy(struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail);
 void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request, uint64_t leader_node);
 
-bool gateway_key_fits(const struct cluster_map *map, const struct map_shard *shard, uint64_t policy, struct bytes key);
-
 /* gateway_changes.c */
 void gateway_changes(struct node *node, struct hosted *hosted, struct pending *pending); /* takes the slot */
 void gateway_changes_look(struct node *node, struct hosted *hosted); /* its log went on, or the map did */

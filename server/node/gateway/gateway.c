@@ -58,7 +58,7 @@ void gateway_not_leader(struct node *node, uint64_t connection, uint64_t request
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
-bool gateway_key_fits(const struct cluster_map *map, const struct map_shard *shard, uint64_t policy, struct bytes key)
+static bool key_fits(const struct cluster_map *map, const struct map_shard *shard, uint64_t policy, struct bytes key)
 {
 	const struct map_binding *binding = map_binding_of(map, key);
 
@@ -87,10 +87,10 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 	if (of_prefix(ask))
 		return true;
 	if (ask->operation != OPERATION_TXN)
-		return gateway_key_fits(map, shard, ask->policy, ask->key);
+		return key_fits(map, shard, ask->policy, ask->key);
 	unpack_init(&parts, ask->value);
 	while (txn_part_next(&parts, &part))
-		if (!gateway_key_fits(map, shard, ask->policy, part.key))
+		if (!key_fits(map, shard, ask->policy, part.key))
 			return false;
 	return true;
 }

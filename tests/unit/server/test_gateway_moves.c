@@ -182,6 +182,29 @@ static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
 	UNTIL(is_idle());
 }
 
+/* test_meta_batches shows how an operation comes to lack a source. */
+static void test_a_write_that_its_move_would_miss_is_refused(void **state)
+{
+	(void)state;
+	const struct message_request write = {
+		.operation = OPERATION_PUT, .client = 8, .sequence = 1, .key = bytes_text("missed/k")
+	};
+
+	server->node->moves.paced_ns = UINT64_MAX / 2; /* The move stays in its stream stage. */
+	bind_prefix("missed/", "b");
+	struct map_operation *operation =
+		(struct map_operation *)map_operation_find(map(), moves_operation_floor(map()));
+	const uint8_t source_count = operation->source_count;
+	operation->source_count = 0;
+	const int without_source = ask(shard_of("a", "missed/k"), write);
+	operation->source_count = source_count;
+	const int with_source = ask(shard_of("a", "missed/k"), write);
+	server->node->moves.paced_ns = 0;
+	UNTIL(is_idle());
+	assert_int_equal(without_source, STATUS_STALE_MAP);
+	assert_int_equal(with_source, NO_ANSWER);
+}
+
 static void test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry(void **state)
 {
 	(void)state;
@@ -206,6 +229,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back),
 		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
+		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
 		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
