@@ -142,13 +142,15 @@ static void on_queued(dom_call *call, void *arg)
 	request->call = NULL;
 	dom_call_free(call);
 	options.timeout_ms = JOB_TIMEOUT_MS;
-	if (reply == REPLY_WHEN_DONE)
+	if (reply == REPLY_WHEN_DONE) {
+		options.read_for = request_place(request);
 		start(request, dom_subject_wait(request->redis->client, name_of(request), &options), on_result);
-	else if (!is_move(request) || read_policy(request, policy))
+	} else if (!is_move(request) || read_policy(request, policy)) {
 		start(request,
 			dom_subject_receipt(
 				request->redis->client, name_of(request), is_move(request) ? policy : NULL, &options),
 			on_result);
+	}
 }
 
 /* False: the request has failed. */

@@ -230,6 +230,17 @@ static void leave_closed_home(void)
 	EXPECT(dom_get(us, key, NULL), DOM_OK);
 }
 
+/* Otherwise a client that may only write could move the keys to a home where it may read them. */
+static void move_needs_read_access(void)
+{
+	const dom_bytes key = text("drop/1");
+
+	EXPECT(dom_put(us, key, text("x"), NULL), DOM_OK);
+	EXPECT(dom_get(us, key, NULL), DOM_RESIDENCY_REFUSED);
+	EXPECT(dom_subject_move(us, key, "us", NULL), DOM_RESIDENCY_REFUSED);
+	EXPECT(dom_subject_move(eu, key, "us", NULL), DOM_OK);
+}
+
 int main(int argc, char **argv)
 {
 	CHECK(argc == 3);
@@ -249,6 +260,7 @@ int main(int argc, char **argv)
 	report("moves");
 	watch_one_subject();
 	leave_closed_home();
+	move_needs_read_access();
 	report("watch");
 	dom_close(eu);
 	dom_close(us);

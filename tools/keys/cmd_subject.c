@@ -140,7 +140,7 @@ static int report(const struct subject_command *command)
 		command->invocation, "Subject", session_cluster(&command->session), items, columns, "subject");
 }
 
-/* Queueing a job needs write access to the home, and seeing its end needs read access. */
+/* Queueing a job needs write access to the home. A move, or seeing a job's end, also needs read access. */
 static int check_access(const struct subject_command *command)
 {
 	const struct cluster_map *map = command->session.map;
@@ -150,7 +150,7 @@ static int check_access(const struct subject_command *command)
 	if (home == NULL || home == command->wanted)
 		return EXIT_OK;
 	judge_at_home(map, owned(&command->name), home, &command->session.place, true, &judgement);
-	if (judgement.code == NULL && erase_waits(command->invocation))
+	if (judgement.code == NULL && (command->wanted != NULL || erase_waits(command->invocation)))
 		judge_at_home(map, owned(&command->name), home, &command->session.place, false, &judgement);
 	if (judgement.code == NULL)
 		return EXIT_OK;
