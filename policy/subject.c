@@ -87,6 +87,14 @@ enum subject_match subject_of_key(const struct cluster_map *map, struct bytes ke
 	return subject_in_binding(map, binding, key, subject);
 }
 
+bool subject_has_key(const struct cluster_map *map, const struct subject *subject, struct bytes key)
+{
+	struct subject other;
+
+	return subject_of_key(map, key, &other) == SUBJECT_KEY_USER && other.binding == subject->binding &&
+	       hash128_equal(other.hash, subject->hash);
+}
+
 struct bytes subject_name(const struct map_binding *binding, struct bytes key, uint8_t *out)
 {
 	struct bytes id = identifier(binding, after_prefix(binding, key));

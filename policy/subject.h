@@ -30,6 +30,8 @@ enum subject_match subject_of_key(const struct cluster_map *map, struct bytes ke
 /* The same for a key whose subject binding is already known. */
 enum subject_match subject_in_binding(
 	const struct cluster_map *map, const struct map_binding *binding, struct bytes key, struct subject *subject);
+/* Whether `key` is a SUBJECT_KEY_USER key of this subject, which must come from the same map. */
+bool subject_has_key(const struct cluster_map *map, const struct subject *subject, struct bytes key);
 /* The name of a SUBJECT_KEY_USER key's subject, in `out`, which must have room for key.size bytes. */
 struct bytes subject_name(const struct map_binding *binding, struct bytes key, uint8_t *out);
 /* True if all keys that start with `prefix` belong to one subject, as with "cust/42/". */

@@ -337,10 +337,9 @@ bool router_together(const struct router *router, struct bytes a, struct bytes b
 	if (!of_a || !of_b || of_a->policy != of_b->policy)
 		return false;
 	if (of_a->subject != SUBJECT_NONE) {
-		struct subject first, second;
-		return of_a == of_b && subject_in_binding(map, of_a, a, &first) == SUBJECT_KEY_USER &&
-		       subject_in_binding(map, of_b, b, &second) == SUBJECT_KEY_USER &&
-		       first.hash.low == second.hash.low && first.hash.high == second.hash.high;
+		struct subject subject;
+		return subject_in_binding(map, of_a, a, &subject) == SUBJECT_KEY_USER &&
+		       subject_has_key(map, &subject, b);
 	}
 	const struct map_shard *shard = map_shard_of(map, of_a->policy, a);
 	return shard && shard == map_shard_of(map, of_b->policy, b);

@@ -29,7 +29,7 @@ struct subject_slot *subject_cache_find(struct subject_cache *cache, struct hash
 	struct subject_slot *set = set_of(cache, hash);
 
 	for (unsigned way = 0; way < SUBJECT_CACHE_WAYS; way++)
-		if (set[way].hash.low == hash.low && set[way].hash.high == hash.high)
+		if (hash128_equal(set[way].hash, hash))
 			return way == 0 ? set : put_first(set, way, set[way]);
 	return NULL;
 }

@@ -79,7 +79,7 @@ enum status subject_identify(struct operation_machine *operation, struct subject
 		struct subject next;
 		if (identify_key(operation, part.key, &next) != STATUS_OK)
 			return STATUS_INVALID;
-		if (!first && (next.hash.low != subject->hash.low || next.hash.high != subject->hash.high))
+		if (!first && !hash128_equal(next.hash, subject->hash))
 			return invalid(operation, "the transaction's keys belong to different subjects; use one "
 						  "transaction per subject");
 		*subject = next;

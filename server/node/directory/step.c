@@ -92,14 +92,6 @@ struct checked_step {
 	uint64_t sender; /* Policy ID. */
 };
 
-static bool is_key_of(const struct cluster_map *map, const struct subject *subject, struct bytes key)
-{
-	struct subject other;
-
-	return subject_of_key(map, key, &other) == SUBJECT_KEY_USER && other.binding == subject->binding &&
-	       hash128_equal(other.hash, subject->hash);
-}
-
 static enum status check_data(
 	const struct cluster_map *map, const struct subject *subject, const struct message_subject_step *step)
 {
@@ -107,13 +99,13 @@ static enum status check_data(
 	struct txn_part part;
 
 	if (step->kind == SUBJECT_STEP_DISCARD)
-		return is_key_of(map, subject, step->data) ? STATUS_OK : STATUS_INVALID;
+		return subject_has_key(map, subject, step->data) ? STATUS_OK : STATUS_INVALID;
 	unpack_init(&parts, step->data);
 	while (txn_part_next(&parts, &part)) {
 		if (part.kind == TXN_EXPECT || (part.kind == TXN_PUT && part.version == 0) ||
 			part.version > step->version)
 			return STATUS_INVALID;
-		if (!is_key_of(map, subject, part.key))
+		if (!subject_has_key(map, subject, part.key))
 			return STATUS_RESIDENCY_REFUSED;
 	}
 	return step->data.size == 0 ? STATUS_OK : txn_check_copy(step->data);

@@ -74,13 +74,6 @@ static bool route_reserved(const struct cluster_map *map, const struct map_shard
 	return true;
 }
 
-static bool is_same_subject(const struct cluster_map *map, struct bytes key, const struct subject *subject)
-{
-	struct subject other;
-
-	return subject_of_key(map, key, &other) == SUBJECT_KEY_USER && hash128_equal(other.hash, subject->hash);
-}
-
 /* `parts` holds the parts of a transaction after its first. */
 static bool route_subject(const struct cluster_map *map, const struct map_shard *shard,
 	const struct message_request *ask, struct unpacker *parts, struct subject_route *route)
@@ -90,7 +83,7 @@ static bool route_subject(const struct cluster_map *map, const struct map_shard 
 	if (ask->subject.id == 0 || ask->subject.generation == 0)
 		return refuse(route, "the key is under a subject binding; use a client that supports subjects");
 	while (ask->operation == OPERATION_TXN && txn_part_next(parts, &part))
-		if (!is_same_subject(map, part.key, &route->subject))
+		if (!subject_has_key(map, &route->subject, part.key))
 			return refuse(route, "the keys of a transaction must belong to one subject");
 	if (ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0 &&
 		!subject_may_live_in(route->subject.binding, ask->version))
