@@ -90,8 +90,8 @@ struct hosted {
 	uint64_t leader_seen;		       /* node */
 	bool follows;			       /* it is led here, and its leader goes where the writers are */
 	struct snapshot_told snapshots;	       /* in the ledger */
-	uint64_t no_subjects_epoch;	       /* The map of this epoch has no subject binding that uses the policy. */
 	struct keys_told keys;		       /* likewise */
+	uint64_t no_subjects_epoch;	       /* The map of this epoch has no subject binding that uses the policy. */
 	struct list awaiting;		       /* pending: who waits for changes of its keys */
 	/* residency_evacuates, as judged by this map and membership */
 	uint64_t evacuates_epoch, evacuates_index, evacuates_term;

@@ -22,6 +22,7 @@ task_fn task_exec;
 task_fn task_scan, task_keys, task_dbsize, task_randomkey, task_flushdb, task_flushall;
 /* meta.c */
 task_fn task_dom_meta, task_dom_where, task_dom_policy, task_dom_explain;
+/* subjects.c */
 task_fn task_dom_home, task_dom_sethome, task_dom_move, task_dom_erase;
 
 /* command: in capitals */

@@ -1,5 +1,5 @@
 /* server/redis/meta.c: what this protocol has no word for: version, age and origin of an answer (DOM.META), and where a
- * key may be (DOM.WHERE, DOM.POLICY, DOM.EXPLAIN), by the node's map: nothing is asked of the store. */
+ * key may be (DOM.WHERE, DOM.POLICY, DOM.EXPLAIN), by the node's map and a subject's directory entry. */
 #include <stdio.h>
 
 #include "server/redis/answers.h"

@@ -273,8 +273,10 @@ void job_keys_scan_shared(struct subject_runner *runner)
 	}
 	count = 0;
 	LIST_EACH_SAFE(at, &runner->jobs)
-	if (LIST_ENTRY(at, struct job, link)->scan_state == SCAN_SHARED)
-		hashes[count++] = LIST_ENTRY(at, struct job, link)->hash.low;
+	{
+		if (LIST_ENTRY(at, struct job, link)->scan_state == SCAN_SHARED)
+			hashes[count++] = LIST_ENTRY(at, struct job, link)->hash.low;
+	}
 	subject_read_filter(scan->read, node_map_in_force(runner->node), binding, hashes, count);
 	const struct bytes prefix = bytes_of(binding->prefix, binding->prefix_size);
 	subject_read_start(scan->read, runner->node, runner->hosted, &prefix, buffer_bytes(scan->after));

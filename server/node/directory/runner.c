@@ -82,7 +82,9 @@ static struct group_status status_of(const struct node *node, const struct hoste
 static void drop_work(struct subject_runner *runner)
 {
 	LIST_EACH_SAFE(at, &runner->jobs)
-	job_free(LIST_ENTRY(at, struct job, link));
+	{
+		job_free(LIST_ENTRY(at, struct job, link));
+	}
 	key_scan_reset(&runner->sweep.scan);
 	key_scan_reset(&runner->urgent.scan);
 	key_scan_reset(&runner->shared);
@@ -236,7 +238,9 @@ static void run_jobs(struct subject_runner *runner)
 	job_sweep_run(runner, &runner->sweep);
 	job_keys_scan_shared(runner);
 	LIST_EACH_SAFE(at, &runner->jobs)
-	job_run(LIST_ENTRY(at, struct job, link));
+	{
+		job_run(LIST_ENTRY(at, struct job, link));
+	}
 	if (runner->job_count == 0 && sweep_is_idle(&runner->sweep) && sweep_is_idle(&runner->urgent))
 		stop_runner(runner);
 }
@@ -248,8 +252,10 @@ void subject_jobs_run(struct node *node)
 	jobs->wake_ns = UINT64_MAX;
 	subject_steps_resume(node);
 	LIST_EACH_SAFE(at, &jobs->runners)
-	if (check_runner(LIST_ENTRY(at, struct subject_runner, link)))
-		run_jobs(LIST_ENTRY(at, struct subject_runner, link));
+	{
+		if (check_runner(LIST_ENTRY(at, struct subject_runner, link)))
+			run_jobs(LIST_ENTRY(at, struct subject_runner, link));
+	}
 	if (!list_empty(&jobs->runners)) /* Shards take turns at the limits that they share. */
 		list_push_back(&jobs->runners, list_pop_front(&jobs->runners));
 }

@@ -334,5 +334,7 @@ void subject_steps_resume(struct node *node)
 void subject_steps_drop(struct node *node)
 {
 	LIST_EACH_SAFE(at, &node->subject_jobs.steps)
-	free_waiting(node, LIST_ENTRY(at, struct waiting_step, link));
+	{
+		free_waiting(node, LIST_ENTRY(at, struct waiting_step, link));
+	}
 }

@@ -7,7 +7,9 @@ static void look_again(struct node *node, struct hosted *hosted, uint64_t token)
 {
 	(void)token;
 	LIST_EACH_SAFE(link, &hosted->awaiting)
-	LIST_ENTRY(link, struct pending, awaiting)->subject.loading = false;
+	{
+		LIST_ENTRY(link, struct pending, awaiting)->subject.loading = false;
+	}
 	gateway_changes_look(node, hosted);
 }
 

@@ -67,7 +67,9 @@ static void acks_free(struct move_task *task)
 	struct copy_acks *acks = (struct copy_acks *)task;
 
 	LIST_EACH_SAFE(at, &acks->held)
-	free(LIST_ENTRY(at, struct held_ack, link));
+	{
+		free(LIST_ENTRY(at, struct held_ack, link));
+	}
 	free(acks);
 }
 

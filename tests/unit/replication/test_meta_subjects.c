@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <cmocka.h>
 
 #include "policy/subject.h"
@@ -204,12 +205,12 @@ static void test_only_the_default_and_additions_may_change(void **state)
 	wanted.default_home = 0;
 	assert_int_equal(begin(map, wanted), 0);
 	assert_int_equal(binding_at(map, "cust/")->default_home, 0);
-	strcpy(wanted.policy, "de");
+	snprintf(wanted.policy, sizeof(wanted.policy), "de");
 	assert_refused(set_binding(map, wanted), STATUS_CONFLICT, "directory");
 	wanted.subject = SUBJECT_BY_TAG;
 	assert_refused(set_binding(map, wanted), STATUS_CONFLICT, "subject: segment");
 	assert_refused(apply(map, &deletion), STATUS_CONFLICT, "is used by");
-	strcpy(deletion.name, "dir");
+	snprintf(deletion.name, sizeof(deletion.name), "dir");
 	assert_refused(apply(map, &deletion), STATUS_CONFLICT, "is used by");
 	free(map);
 }

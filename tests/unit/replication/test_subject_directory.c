@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <cmocka.h>
 
 #include "policy/subject_directory.h"
@@ -21,7 +22,7 @@ static struct policy applied_directory(struct cluster_map *map, const struct pol
 	struct policy directory;
 
 	assert_true(subject_directory_rules(map, (const struct policy *const[]){ a, b }, 2, &directory));
-	strcpy(directory.name, "directory");
+	snprintf(directory.name, sizeof(directory.name), "directory");
 	assert_int_equal(apply_rules(map, &directory, 1, NULL, 0).status, STATUS_OK);
 	assert_null(subject_directory_gap(map, &directory, a));
 	assert_null(subject_directory_gap(map, &directory, b));
