@@ -1,0 +1,37 @@
+/* A node's access to backup targets: their stores, credentials and keys, and the threads that wait for them. Runs on
+ * the event loop. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
+#define DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
+
+#include "base/backup_key.h"
+#include "storage/backup/store.h"
+
+struct node;
+
+/* An open target. Any thread may use the fields until it is closed. */
+struct backup_access {
+	struct backup_store *store;
+	struct backup_key catalog;
+	struct backup_key policy; /* Zero if it was opened without a policy. */
+};
+
+/* Opens a target of the map, with the key of `policy` unless that is NULL. Does not block, and is cheap enough to call
+ * per object. The caller checks that the policy's data may be on this node and in the target.
+ *
+ * NOT_FOUND: there is no such target. BUSY: this node lacks a key and is asking its peers; try again in 100 ms.
+ * DENIED: no peer has supplied it for some seconds; a later call asks again. */
+enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
+	struct backup_error *error) MUST;
+/* Accepts NULL. Not while a job uses it. */
+void backup_access_close(struct backup_access *access);
+
+/* Runs job(arg) on a thread that is reserved for targets, and later done(arg) on the event loop. Every call on a store
+ * belongs in such a job. A few jobs per target run at a time, and the rest wait in order.
+ *
+ * When the node stops, calls on the store fail with CANCELLED. A job that still hangs is abandoned and `done` is never
+ * called. A job must therefore use only `access` and memory that `done` frees, never the node or an engine. */
+void backup_access_run(struct backup_access *access, void (*job)(void *), void (*done)(void *), void *arg);
+
+struct backup_salt backup_access_salt(struct node *node);
+
+#endif

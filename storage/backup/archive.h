@@ -1,0 +1,42 @@
+/* The archived changes of one policy, as a target lists them: segments, and the watermarks of idle shards. */
+#ifndef DOMICILE_STORAGE_BACKUP_ARCHIVE_H
+#define DOMICILE_STORAGE_BACKUP_ARCHIVE_H
+
+#include "storage/backup/manifest.h"
+
+struct backup_segment {
+	struct backup_rect rect;
+	uint64_t size; /* Stored bytes. */
+};
+
+struct backup_archive {
+	struct backup_stream_id id;
+	struct backup_segment *segments; /* Sorted by `after`. They may overlap. */
+	size_t segment_count;
+	struct backup_rect *idle; /* From all watermarks. */
+	size_t idle_count;
+	struct backup_error damage; /* Why a watermark was ignored; empty if none was. */
+};
+
+/* Replaces a node's watermark: rectangles in which nothing changed. What the old one said is forgotten, so a shard's
+ * next segment must begin where its last segment ended. Blocks. */
+enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node,
+	const struct backup_rect *idle, size_t count, struct backup_error *error) MUST;
+
+/* Blocks. Leaves the archive empty on failure. */
+enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error) MUST;
+void backup_archive_clear(struct backup_archive *archive);
+
+/* The first hole after the policy's base. Versions from policy->base_cut to hole->after can be restored. */
+enum status backup_archive_hole(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
+	struct backup_rect *hole) MUST;
+/* OK if the state at `version` can be restored from this base. Otherwise NOT_FOUND, and the error names the hole. */
+enum status backup_archive_check(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
+	uint64_t version, struct backup_error *error) MUST;
+/* Whether a restore of `version` from this base has to read the segment. */
+bool backup_segment_needed(
+	const struct backup_rect *segment, const struct backup_manifest_policy *policy, uint64_t version);
+
+#endif

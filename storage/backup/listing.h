@@ -1,0 +1,37 @@
+/* The backups in a target, of all clusters. */
+#ifndef DOMICILE_STORAGE_BACKUP_LISTING_H
+#define DOMICILE_STORAGE_BACKUP_LISTING_H
+
+#include "storage/backup/manifest.h"
+
+enum { BACKUP_LABEL_MAX = 32 };
+
+/* How administrators name a backup: eight hex digits of its cluster's ID, a hyphen, and its ID in decimal. */
+struct backup_label {
+	char text[BACKUP_LABEL_MAX];
+};
+struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id);
+
+/* A manifest that is truncated or altered. */
+struct backup_damaged {
+	uint8_t cluster[BACKUP_CLUSTER_SIZE];
+	uint64_t id;
+	struct backup_error error;
+};
+
+struct backup_listing {
+	struct backup_manifest *manifests; /* Sorted by cut, oldest first. Their `rules` are not loaded. */
+	size_t count;
+	struct backup_damaged *damaged;
+	size_t damaged_count;
+};
+
+/* Blocks. Leaves the listing empty on failure. */
+enum status backup_listing_load(struct backup_store *store, const struct backup_key *catalog,
+	struct backup_listing *listing, struct backup_error *error) MUST;
+void backup_listing_clear(struct backup_listing *listing);
+/* Finds a backup by its label, or by its ID alone. NOT_FOUND; INVALID if several match; CORRUPT if it is damaged. */
+enum status backup_listing_find(const struct backup_listing *listing, const char *label,
+	const struct backup_manifest **manifest, struct backup_error *error) MUST;
+
+#endif

@@ -1,0 +1,74 @@
+/* The names of objects in a target (docs/internals/backup-format.md). No name holds a user's key. Pure. */
+#ifndef DOMICILE_STORAGE_BACKUP_NAMES_H
+#define DOMICILE_STORAGE_BACKUP_NAMES_H
+
+#include "policy/rules.h"
+#include "storage/backup/coverage.h"
+#include "storage/backup/store.h"
+
+#define BACKUP_IDENTITY_NAME	"identity"
+#define BACKUP_MANIFESTS_PREFIX "manifests/"
+#define BACKUP_DATA_PREFIX	"data/"
+
+enum { BACKUP_CLUSTER_SIZE = 16 };
+
+struct backup_name {
+	char text[BACKUP_NAME_MAX];
+};
+
+/* The archive of one policy of one cluster. */
+struct backup_stream_id {
+	uint8_t cluster[BACKUP_CLUSTER_SIZE];
+	char policy[POLICY_NAME_MAX];
+	uint64_t number; /* Changes whenever older segments stop being true of the policy with this name. */
+};
+
+/* One object of a scan. It holds, in key order, the rows after cursor `from` and up to cursor `to`. Chunks with the
+ * same base, hash range and attempt form a piece once they link BACKUP_CURSOR_START to BACKUP_CURSOR_END. Chunks that
+ * are not on that path, such as a deposed leader's, are ignored. */
+struct backup_chunk {
+	uint64_t base;	  /* The ID of the backup that scans. */
+	uint64_t attempt; /* Differs between scans whose chunks must not be mixed. */
+	/* The shard's range. The rows reflect every change stamped up to `after`, and none above `through`. */
+	struct backup_rect rect;
+	uint64_t from, to; /* Keyed hashes of keys, or the two constants. */
+	uint64_t size;	   /* Stored bytes. Not in the name. */
+};
+#define BACKUP_CURSOR_START ((uint64_t)0)
+#define BACKUP_CURSOR_END   UINT64_MAX
+
+struct backup_name backup_name_chunk(const struct backup_stream_id *stream, const struct backup_chunk *chunk);
+struct backup_name backup_name_segment(const struct backup_stream_id *stream, const struct backup_rect *rect);
+struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node);
+struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t backup);
+/* The rules of map epoch `epoch`, which apply from version `stamp` on. */
+struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch);
+
+/* Prefixes for listings. */
+struct backup_name backup_prefix_stream(const struct backup_stream_id *stream);
+struct backup_name backup_prefix_base(const struct backup_stream_id *stream, uint64_t base);
+struct backup_name backup_prefix_changes(const struct backup_stream_id *stream); /* Segments and watermarks. */
+struct backup_name backup_prefix_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE]);
+
+enum backup_object_kind {
+	BACKUP_OBJECT_OTHER,
+	BACKUP_OBJECT_CHUNK,
+	BACKUP_OBJECT_SEGMENT,
+	BACKUP_OBJECT_WATERMARK,
+	BACKUP_OBJECT_MANIFEST,
+	BACKUP_OBJECT_RULES,
+};
+/* Only the fields that the kind's name has are set. */
+struct backup_parsed_name {
+	enum backup_object_kind kind;
+	struct backup_stream_id stream; /* Manifests and rules have only its `cluster`. */
+	struct backup_chunk chunk;
+	struct backup_rect segment;
+	uint64_t node, backup, stamp, epoch;
+};
+/* The kind is OTHER unless one of the functions above produces exactly this name. */
+void backup_name_parse(const char *name, struct backup_parsed_name *parsed);
+
+bool backup_stream_id_equal(const struct backup_stream_id *a, const struct backup_stream_id *b);
+
+#endif

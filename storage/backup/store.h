@@ -1,0 +1,65 @@
+/* An object store: a directory, an S3 bucket, or memory. Names are relative paths (storage/backup/names.h). Every call
+ * may block, and several threads may call at once.
+ *
+ * Failures: NOT_FOUND, NO_SPACE, DENIED, CANNOT_CONNECT (after bounded retries), CANCELLED, NO_MEMORY or IO. */
+#ifndef DOMICILE_STORAGE_BACKUP_STORE_H
+#define DOMICILE_STORAGE_BACKUP_STORE_H
+
+#include <stdatomic.h>
+
+#include "base/bytes.h"
+#include "storage/backup/error.h"
+
+enum { BACKUP_NAME_MAX = 320, BACKUP_LOCATION_MAX = 512 }; /* Bytes of a name and of a URL, with the NUL. */
+
+struct backup_entry {
+	const char *name;
+	uint64_t size;
+	uint64_t modified_us; /* Unix time, by the store's clock. */
+};
+/* Anything but OK ends the listing and is returned from it; the callback then sets the error. */
+typedef enum status backup_entry_fn(void *arg, const struct backup_entry *entry, struct backup_error *error);
+
+/* Part of an object. The caller sets the first three fields. */
+struct backup_range {
+	uint64_t offset;
+	void *data;
+	size_t capacity; /* Not 0. */
+	size_t size;	 /* Bytes read; less than `capacity` only at the end of the object. */
+};
+
+struct backup_store;
+struct backup_store_ops {
+	enum status (*put)(struct backup_store *store, const char *name, struct bytes data, struct backup_error *error);
+	enum status (*get)(
+		struct backup_store *store, const char *name, struct backup_range *range, struct backup_error *error);
+	enum status (*list)(struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg,
+		struct backup_error *error);
+	enum status (*remove)(struct backup_store *store, const char *name, struct backup_error *error);
+	enum status (*clean)(struct backup_store *store, uint64_t before_us, struct backup_error *error);
+	void (*close)(struct backup_store *store);
+};
+/* The first member of each implementation. */
+struct backup_store {
+	const struct backup_store_ops *ops;
+	size_t read_size; /* Bytes that a reader should ask for at a time. */
+	atomic_bool cancelled;
+};
+
+/* Creates or replaces the object atomically. It is durable on return. */
+enum status backup_store_put(
+	struct backup_store *store, const char *name, struct bytes data, struct backup_error *error) MUST;
+enum status backup_store_get(
+	struct backup_store *store, const char *name, struct backup_range *range, struct backup_error *error) MUST;
+/* Visits the objects below `prefix`, which is empty or ends with a slash, at any depth and in no particular order. */
+enum status backup_store_list(struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg,
+	struct backup_error *error) MUST;
+/* Also OK if there is no such object. */
+enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error) MUST;
+/* Discards unfinished uploads that began before this Unix time. */
+enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error) MUST;
+/* Makes running and future calls fail with CANCELLED. Does not block. */
+void backup_store_cancel(struct backup_store *store);
+void backup_store_close(struct backup_store *store); /* Accepts NULL. No call may be running. */
+
+#endif
