@@ -408,6 +408,10 @@ void change_encode(const struct change *change, struct packer *packer)
 	case CHANGE_AUTOPILOT_DECISION:
 		decision_encode(&change->decision, packer);
 		return;
+	case CHANGE_BACKUP:
+	case CHANGE_BACKUP_STEP:
+		pack_bytes(packer, change->backup);
+		return;
 	case CHANGE_POLICY_DELETE:
 		pack_text(packer, change->name);
 		return;
@@ -484,6 +488,10 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 		return STATUS_OK;
 	case CHANGE_AUTOPILOT_DECISION:
 		decision_decode(unpacker, &change->decision);
+		return STATUS_OK;
+	case CHANGE_BACKUP:
+	case CHANGE_BACKUP_STEP:
+		change->backup = unpack_bytes(unpacker, unpacker->size);
 		return STATUS_OK;
 	case CHANGE_POLICY_DELETE:
 		unpack_text(unpacker, change->name, sizeof(change->name));

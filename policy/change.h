@@ -37,8 +37,11 @@ enum change_kind {
 	/* These two need FEATURE_AUTOPILOT. */
 	CHANGE_AUTOPILOT_PAUSE = 28,	/* admin: `state` 1 pauses the placement controller, 0 resumes it */
 	CHANGE_AUTOPILOT_DECISION = 29, /* meta's leader: a `decision` of the placement controller */
+	/* These two need FEATURE_BACKUP. */
+	CHANGE_BACKUP = 30,	 /* admin: changes a target, or starts or cancels a backup */
+	CHANGE_BACKUP_STEP = 31, /* meta's leader: a decision of the backup coordinator */
 };
-enum { CHANGE_KIND_LAST = CHANGE_AUTOPILOT_DECISION };
+enum { CHANGE_KIND_LAST = CHANGE_BACKUP_STEP };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
@@ -113,6 +116,7 @@ struct change {
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
 	struct decision decision; /* AUTOPILOT_DECISION */
+	struct bytes backup;	  /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
 };
 
 struct change_scratch { /* for decoding; sized by the caller */

@@ -50,6 +50,8 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->formers = carve(block, &at, sizeof(*map->formers), limits->formers);
 	map->retired = carve(block, &at, sizeof(*map->retired), MAP_RETIRED_MAX);
 	map->index.slots = carve(block, &at, sizeof(*map->index.slots), map_index_slots(limits->shards));
+	map->backup.stream_max = limits->policies * BACKUP_STREAMS_PER_POLICY;
+	map->backup.streams = carve(block, &at, sizeof(*map->backup.streams), map->backup.stream_max);
 	return at;
 }
 
@@ -85,7 +87,8 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	bool fits = map->region_count <= to->region_max && map->node_count <= to->node_max &&
 		    map->policy_count <= to->policy_max && map->binding_count <= to->binding_max &&
 		    map->shard_count <= to->shard_max && map->operation_count <= to->operation_max &&
-		    map->version_count <= to->version_max && map->former_count <= to->former_max;
+		    map->version_count <= to->version_max && map->former_count <= to->former_max &&
+		    map->backup.stream_count <= to->backup.stream_max;
 	if (!fits)
 		head = (struct cluster_map){ 0 };
 	head.region_max = to->region_max;
@@ -107,7 +110,10 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.retired = to->retired;
 	head.index.slots = to->index.slots;
 	head.loads = NULL;
+	head.backup.streams = to->backup.streams;
+	head.backup.stream_max = to->backup.stream_max;
 	*to = head;
+	memcpy(to->backup.streams, map->backup.streams, to->backup.stream_count * sizeof(*to->backup.streams));
 	memcpy(to->regions, map->regions, to->region_count * sizeof(*to->regions));
 	memcpy(to->nodes, map->nodes, to->node_count * sizeof(*to->nodes));
 	memcpy(to->policies, map->policies, to->policy_count * sizeof(*to->policies));

@@ -9,6 +9,7 @@
 #include "base/feature.h"
 #include "base/hash.h"
 #include "base/pack.h"
+#include "policy/backup.h"
 #include "policy/controller/state.h"
 #include "policy/ledger_record.h"
 #include "policy/prefix_filter.h"
@@ -291,6 +292,7 @@ struct cluster_map {
 	struct map_authority admin; /* in force, of the administrators */
 	struct map_successor admin_successor;
 	struct controller_state controller;
+	struct backup_state backup;
 	uint64_t id_next; /* nodes, replicas, policies, shards, operations: one counter, never reused */
 	uint32_t region_count, node_count, policy_count, binding_count, shard_count, operation_count, version_count,
 		former_count, retired_count;

@@ -628,6 +628,8 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	/* Fields added here form the last piece. */
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_encode(&map->controller, packer);
+	if (map_feature(map, FEATURE_BACKUP))
+		backup_state_encode(&map->backup, packer);
 	end_piece(cutter, packer);
 }
 
@@ -746,6 +748,7 @@ static void map_empty(struct cluster_map *map)
 	memset(map->hash_secret, 0, sizeof(map->hash_secret));
 	map->admin = (struct map_authority){ 0 };
 	memset(&map->controller, 0, sizeof(map->controller));
+	backup_state_clear(&map->backup);
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
 	map->binding_count = map->shard_count = map->operation_count = map->version_count = 0;
@@ -776,6 +779,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	shards_decode(&unpacker, map, &too_large);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_decode(&unpacker, &map->controller);
+	if (map_feature(map, FEATURE_BACKUP))
+		backup_state_decode(&unpacker, &map->backup);
 	if (status == STATUS_OK && unpack_end(&unpacker)) {
 		map_index_shards(map);
 		return STATUS_OK;

@@ -489,6 +489,9 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_policy_delete(map, change, result);
 	case CHANGE_FEATURE_LEVEL:
 		return meta_apply_feature_level(map, change, result, changed);
+	case CHANGE_BACKUP:
+	case CHANGE_BACKUP_STEP:
+		break;
 	}
 	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
 		TEXTS("upgrade this node"));

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "policy/leading.h"
 #include "replication/cluster_clock.h"
+#include "server/node/backup/backup.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/fitness.h"
 #include "server/node/health/probes.h"
@@ -260,6 +261,7 @@ struct node {
 	struct node_conditions conditions;
 	struct moves moves;
 	struct subject_jobs subject_jobs;
+	struct node_backup *backup; /* NULL until the node is admitted. */
 };
 
 /* node.c */

@@ -222,6 +222,9 @@ enum status node_begin(struct node *node, const char **why)
 	status = disk_loss_open(node, &journal.first_flush, why);
 	if (status != STATUS_OK)
 		return status;
+	status = node_backup_open(node, why);
+	if (status != STATUS_OK)
+		return status;
 	node->probes = probes_new(disk_loss_enabled(node));
 	if (node->probes == NULL) {
 		*why = "out of memory";
@@ -354,6 +357,7 @@ static void unbegin(struct node *node)
 	assert(node->hosted_count == 0);
 	node_ledger_end(node);
 	erasure_end(node);
+	node_backup_close(node);
 	disk_loss_close(node);
 	free(node->probes);
 	journal_close(node->journal);
@@ -437,6 +441,7 @@ void node_close(struct node *node)
 		if (node->table[i] != NULL)
 			hosted_free(node->table[i]);
 	}
+	node_backup_close(node);
 	subject_jobs_close(node);
 	node_ledger_end(node);
 	erasure_end(node);

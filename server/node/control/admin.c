@@ -53,6 +53,7 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 	case CHANGE_APPLY:
 	case CHANGE_POLICY_DELETE:
 	case CHANGE_AUTOPILOT_PAUSE:
+	case CHANGE_BACKUP:
 	case CHANGE_BINDING_SET:
 	case CHANGE_BINDING_UNSET:
 	case CHANGE_SHARD_PLACE:
@@ -499,7 +500,7 @@ void admin_request(
 				"only an administrator can read the ledger; use an admin certificate");
 		else
 			node_ledger_requested(node, connection, message);
-	} else {
+	} else if (!node_backup_requested(node, connection, who, message)) {
 		refuse(node, connection, message->request, STATUS_INVALID,
 			"unknown admin command; check whether domctl is newer than the node");
 	}

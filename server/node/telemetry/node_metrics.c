@@ -331,6 +331,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	snapshots(node, metrics);
 	ledger(node, metrics);
 	autopilot_metrics(node, metrics);
+	node_backup_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
 }
 

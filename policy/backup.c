@@ -1,0 +1,103 @@
+/* Lookups in the map's backup state, and the rule for which targets a policy may use. See backup.h. */
+#include "policy/backup.h"
+
+#include <string.h>
+
+#include "policy/map.h"
+
+const struct backup_target *backup_target_find(const struct backup_state *state, uint64_t id)
+{
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		if (state->targets[i].id == id)
+			return &state->targets[i];
+	}
+	return NULL;
+}
+
+const struct backup_target *backup_target_by_name(const struct backup_state *state, const char *name)
+{
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		if (strcmp(state->targets[i].name, name) == 0)
+			return &state->targets[i];
+	}
+	return NULL;
+}
+
+const struct backup_stream *backup_streams_of(const struct backup_state *state, uint64_t policy, uint32_t *count)
+{
+	uint32_t low = 0, high = state->stream_count;
+
+	while (low < high) {
+		const uint32_t middle = low + (high - low) / 2;
+
+		if (state->streams[middle].policy < policy)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	while (high < state->stream_count && state->streams[high].policy == policy)
+		high++;
+	*count = high - low;
+	return state->streams + low;
+}
+
+const struct backup_stream *backup_stream_find(const struct backup_state *state, uint64_t policy, uint64_t target)
+{
+	uint32_t count;
+	const struct backup_stream *streams = backup_streams_of(state, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		if (streams[i].target == target)
+			return &streams[i];
+	}
+	return NULL;
+}
+
+const struct backup_result *backup_result_find(const struct backup_state *state, uint64_t id)
+{
+	for (uint32_t i = 0; i < state->result_count; i++) {
+		if (state->results[i].id == id)
+			return &state->results[i];
+	}
+	return NULL;
+}
+
+/* Whether a never_in selector that does not match `place` itself could match something inside it. */
+static bool may_match_inside(const struct selector *selector, const struct place *place, bool tags_known)
+{
+	struct place forbidden;
+
+	if (selector->kind == SELECTOR_TAG)
+		return !tags_known;
+	return !place_parse(selector->text, &forbidden, NULL) || place_within(&forbidden, place->text);
+}
+
+bool backup_place_complies(const struct cluster_map *map, const struct policy *policy, const struct place *place)
+{
+	struct site site;
+	const bool tags_known = map_site(map, place, &site);
+
+	if (!tags_known)
+		site = (struct site){ .place = *place };
+	if (!policy_may_store(policy, &site))
+		return false;
+	for (unsigned i = 0; i < policy->never_in.count; i++) {
+		if (may_match_inside(&policy->never_in.at[i], place, tags_known))
+			return false;
+	}
+	return true;
+}
+
+bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target)
+{
+	const struct policy *rules = map_policy_find(map, policy);
+	const struct backup_target *found = backup_target_find(&map->backup, target);
+
+	return rules != NULL && found != NULL && backup_place_complies(map, rules, &found->place);
+}
+
+void backup_state_clear(struct backup_state *state)
+{
+	state->target_count = state->stream_count = state->result_count = 0;
+	state->run = (struct backup_run){ 0 };
+}

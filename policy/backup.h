@@ -1,0 +1,127 @@
+/* The backup part of the cluster map: targets, streams, the running backup and the latest results. Only meta changes it
+ * (meta_backup.c). It holds no secret, does not grow with shards or backups, and is not encoded below FEATURE_BACKUP.
+ */
+#ifndef DOMICILE_POLICY_BACKUP_H
+#define DOMICILE_POLICY_BACKUP_H
+
+#include "base/feature.h"
+#include "base/pack.h"
+#include "policy/rules.h"
+
+#define FEATURE_BACKUP FEATURE_RECOVERY /* Level 2. */
+
+enum {
+	BACKUP_TARGETS_MAX = 16,
+	BACKUP_STREAMS_PER_POLICY = 4, /* Targets that one policy can have backups in. */
+	BACKUP_RESULTS_MAX = 8,
+	BACKUP_TARGET_NAME_MAX = 64,
+	BACKUP_TARGET_URL_MAX = 512,
+	BACKUP_TARGET_FINGERPRINT_SIZE = 16,
+	BACKUP_CAUSE_MAX = 320,
+};
+
+struct backup_schedule {
+	uint32_t every_s;      /* Between scheduled backups; 0: none. */
+	uint32_t full_every_s; /* A scheduled backup is full once its base is this old; 0: never. */
+	uint32_t keep_s;       /* How far back restores must be possible; 0: nothing is pruned automatically. */
+	uint64_t rate;	       /* Of automatic backups; see backup_run.rate. */
+};
+
+struct backup_target {
+	uint64_t id;
+	char name[BACKUP_TARGET_NAME_MAX];
+	char url[BACKUP_TARGET_URL_MAX]; /* Without credentials. */
+	struct place place;
+	uint8_t fingerprint[BACKUP_TARGET_FINGERPRINT_SIZE]; /* Of the master key. */
+	bool archive;					     /* Changes are archived between backups too. */
+	uint64_t revision; /* 1 when added; +1 each time it is added again, perhaps with other credentials. */
+	struct backup_schedule schedule;
+	uint64_t scheduled_us; /* Wall clock when its last scheduled backup started; 0: never. */
+};
+
+enum backup_role { BACKUP_ROLE_NONE, BACKUP_ROLE_INCREMENTAL, BACKUP_ROLE_FULL };
+
+/* One policy in one target. */
+struct backup_stream {
+	uint64_t policy, target;
+	/* Not 0 while the policy's shards must archive their changes. Archiving that stops and starts again gets a new
+	 * ID. Meta clears it in the same change that makes the target non-compliant. */
+	uint64_t id;
+	uint8_t role;	   /* enum backup_role, in the running backup. With FULL, shards scan base `run.id`. */
+	bool gap;	   /* Changes since `base` are missing, so the next backup is full. */
+	uint64_t base;	   /* The latest completed full backup; 0: none. */
+	uint64_t base_cut; /* Its cut. */
+	uint64_t last;	   /* The latest completed backup; 0: none. */
+	uint64_t last_cut;
+	uint32_t failures;  /* Failed backups since `last`. */
+	uint64_t failed_us; /* Wall clock at the latest of them. */
+};
+
+enum backup_stage {
+	BACKUP_SCAN = 1,   /* Shards start archiving, and scan if their role is FULL. */
+	BACKUP_SEAL = 2,   /* Shards log an entry above the cut and archive through it. */
+	BACKUP_COMMIT = 3, /* One node per target checks coverage and writes the manifest. */
+};
+enum backup_trigger { BACKUP_BY_OPERATOR = 1, BACKUP_BY_SCHEDULE = 2, BACKUP_BY_GAP = 3 };
+
+/* A change of bindings returns the backup to SCAN, and it then gets a higher cut. So in SEAL and COMMIT, the map's
+ * bindings are those at the cut. */
+struct backup_run {
+	uint64_t id;	 /* 0: no backup is running, and the other fields are 0. */
+	uint8_t stage;	 /* enum backup_stage */
+	uint8_t trigger; /* enum backup_trigger */
+	bool all;	 /* It covers every policy, including those that are created while it runs. */
+	uint64_t target; /* The target that was asked for; 0: any. */
+	uint64_t rate;	 /* Bytes per second that each node may scan; 0: unlimited. */
+	uint64_t started_us;
+	uint64_t stage_epoch; /* Of the map in which this stage began. */
+	uint64_t cut;	      /* A version; 0 in SCAN. */
+	uint64_t bindings;    /* Digest of the active bindings when the stage began. */
+	uint32_t committed;   /* Bit per position in `targets`: its manifest for this cut is written. */
+	uint64_t bytes;	      /* Stored for those manifests. */
+};
+
+enum backup_outcome { BACKUP_COMPLETE = 1, BACKUP_FAILED = 2, BACKUP_CANCELLED = 3 };
+struct backup_result {
+	uint64_t id;
+	uint8_t outcome; /* enum backup_outcome */
+	uint8_t trigger; /* enum backup_trigger */
+	uint32_t policies, full_policies;
+	uint64_t started_us, ended_us;
+	uint64_t cut, bytes;
+	char cause[BACKUP_CAUSE_MAX]; /* Of a failure. */
+};
+
+struct backup_state {
+	uint32_t target_count, stream_count, result_count;
+	uint32_t stream_max;
+	struct backup_target targets[BACKUP_TARGETS_MAX]; /* Oldest first. */
+	struct backup_stream *streams;			  /* In the map's block; sorted by policy, then target. */
+	struct backup_run run;
+	struct backup_result results[BACKUP_RESULTS_MAX]; /* Oldest first. */
+};
+
+struct cluster_map;
+
+/* Lookups return NULL if there is no match. */
+const struct backup_target *backup_target_find(const struct backup_state *state, uint64_t id);
+const struct backup_target *backup_target_by_name(const struct backup_state *state, const char *name);
+const struct backup_stream *backup_stream_find(const struct backup_state *state, uint64_t policy, uint64_t target);
+const struct backup_result *backup_result_find(const struct backup_state *state, uint64_t id);
+/* The policy's streams, which are adjacent. Includes those that do not archive. With none, the position for one. */
+const struct backup_stream *backup_streams_of(const struct backup_state *state, uint64_t policy, uint32_t *count);
+
+/* Whether everything inside `place` satisfies the policy's store_in and never_in. Only a place inside a registered
+ * region has known tags; any other place satisfies no tag in store_in and may have every tag in never_in. */
+bool backup_place_complies(const struct cluster_map *map, const struct policy *policy, const struct place *place);
+/* The same by IDs; false if either is not in the map. Writers call it before each object. */
+bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target);
+
+void backup_state_clear(struct backup_state *state); /* Keeps `streams` and `stream_max`. */
+/* The decoders report malformed input in unpacker->bad. */
+void backup_target_encode(const struct backup_target *target, struct packer *packer);
+void backup_target_decode(struct unpacker *unpacker, struct backup_target *target);
+void backup_state_encode(const struct backup_state *state, struct packer *packer);
+void backup_state_decode(struct unpacker *unpacker, struct backup_state *state);
+
+#endif

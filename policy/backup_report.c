@@ -1,0 +1,40 @@
+/* See backup_report.h. */
+#include "policy/backup_report.h"
+
+enum { FLAG_SCANNED = 1, FLAG_GAP = 2, FLAG_PERMANENT = 4, FLAGS_KNOWN = 7 };
+
+void backup_report_encode(const struct backup_report *report, struct packer *packer)
+{
+	pack_u64(packer, report->shard);
+	pack_u64(packer, report->stream);
+	pack_u64(packer, report->hash_first);
+	pack_u64(packer, report->hash_last);
+	pack_u64(packer, report->base);
+	pack_u8(packer, (uint8_t)((report->scanned ? FLAG_SCANNED : 0) | (report->gap ? FLAG_GAP : 0) |
+				  (report->permanent ? FLAG_PERMANENT : 0)));
+	pack_u64(packer, report->bytes);
+	pack_u64(packer, report->highest);
+	pack_u64(packer, report->archived);
+	pack_u64(packer, report->lag_us);
+	pack_text(packer, report->error);
+}
+
+void backup_report_decode(struct unpacker *unpacker, struct backup_report *report)
+{
+	report->shard = unpack_u64(unpacker);
+	report->stream = unpack_u64(unpacker);
+	report->hash_first = unpack_u64(unpacker);
+	report->hash_last = unpack_u64(unpacker);
+	report->base = unpack_u64(unpacker);
+	const uint8_t flags = unpack_u8(unpacker);
+
+	unpacker->bad |= (flags & ~FLAGS_KNOWN) != 0;
+	report->scanned = (flags & FLAG_SCANNED) != 0;
+	report->gap = (flags & FLAG_GAP) != 0;
+	report->permanent = (flags & FLAG_PERMANENT) != 0;
+	report->bytes = unpack_u64(unpacker);
+	report->highest = unpack_u64(unpacker);
+	report->archived = unpack_u64(unpacker);
+	report->lag_us = unpack_u64(unpacker);
+	unpack_text(unpacker, report->error, sizeof(report->error));
+}

@@ -1,0 +1,141 @@
+/* See backup.h. */
+#include "server/node/backup/backup.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/node/node_internal.h"
+
+static const struct backup_hooks *const parts[BACKUP_PARTS] = {
+	[BACKUP_PART_STORE] = &backup_store_hooks,
+	[BACKUP_PART_CAPTURE] = &backup_capture_hooks,
+	[BACKUP_PART_RESTORE] = &backup_restore_hooks,
+	[BACKUP_PART_CONTROL] = &backup_control_hooks,
+};
+
+enum status node_backup_open(struct node *node, const char **why)
+{
+	enum status status = STATUS_OK;
+
+	node->backup = calloc(1, sizeof(*node->backup));
+	if (node->backup == NULL) {
+		*why = "out of memory";
+		return STATUS_NO_MEMORY;
+	}
+	node->backup->wake_ns = UINT64_MAX;
+	for (unsigned i = 0; i < BACKUP_PARTS; i++)
+		node->backup->part_wake_ns[i] = UINT64_MAX;
+	for (unsigned i = 0; i < BACKUP_PARTS && status == STATUS_OK; i++) {
+		if (parts[i]->open != NULL)
+			status = parts[i]->open(node, why);
+	}
+	return status;
+}
+
+void node_backup_close(struct node *node)
+{
+	for (unsigned i = BACKUP_PARTS; node->backup != NULL && i-- > 0;) {
+		if (parts[i]->close != NULL)
+			parts[i]->close(node);
+	}
+	free(node->backup);
+	node->backup = NULL;
+}
+
+void backup_wake(struct node *node, enum backup_part part, uint64_t at_ns)
+{
+	struct node_backup *backup = node->backup;
+
+	if (at_ns < node->time.now_ns)
+		at_ns = node->time.now_ns;
+	if (at_ns < backup->part_wake_ns[part])
+		backup->part_wake_ns[part] = at_ns;
+	if (at_ns < backup->wake_ns)
+		backup->wake_ns = at_ns;
+}
+
+uint64_t node_backup_deadline(const struct node *node)
+{
+	return node->backup == NULL ? UINT64_MAX : node->backup->wake_ns;
+}
+
+void node_backup_run(struct node *node)
+{
+	struct node_backup *backup = node->backup;
+
+	if (node_backup_deadline(node) > node->time.now_ns)
+		return;
+	for (unsigned i = 0; i < BACKUP_PARTS && !node->failed; i++) {
+		if (backup->part_wake_ns[i] > node->time.now_ns)
+			continue;
+		backup->part_wake_ns[i] = UINT64_MAX;
+		if (parts[i]->run != NULL)
+			parts[i]->run(node);
+	}
+	backup->wake_ns = UINT64_MAX;
+	for (unsigned i = 0; i < BACKUP_PARTS; i++)
+		backup_wake(node, i, backup->part_wake_ns[i]);
+}
+
+void node_backup_map_changed(struct node *node)
+{
+	for (unsigned i = 0; node->backup != NULL && i < BACKUP_PARTS; i++) {
+		if (parts[i]->map_changed != NULL)
+			parts[i]->map_changed(node);
+	}
+}
+
+void node_backup_metrics(const struct node *node, struct metrics *metrics)
+{
+	for (unsigned i = 0; node->backup != NULL && i < BACKUP_PARTS; i++) {
+		if (parts[i]->metrics != NULL)
+			parts[i]->metrics(node, metrics);
+	}
+}
+
+void backup_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
+{
+	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
+
+	node->io.send(node->io.arg, to, &message);
+}
+
+static bool is_backup_verb(const struct node *node, struct bytes verb)
+{
+	static const char prefix[] = "backup.";
+
+	return node->backup != NULL && verb.size >= strlen(prefix) && memcmp(verb.data, prefix, strlen(prefix)) == 0;
+}
+
+bool node_backup_from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	if (!is_backup_verb(node, message->admin.verb))
+		return false;
+	for (unsigned i = 0; i < BACKUP_PARTS; i++) {
+		if (parts[i]->from_peer != NULL && parts[i]->from_peer(node, from, message))
+			return true;
+	}
+	return false;
+}
+
+bool node_backup_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	if (!is_backup_verb(node, message->admin.verb))
+		return false;
+	if (who->role != PEER_ADMIN) {
+		gateway_reply(node, connection, message->request, STATUS_DENIED,
+			"only an administrator can work with backups; use an admin certificate");
+		return true;
+	}
+	if (!map_feature(node_map_in_force(node), FEATURE_BACKUP)) {
+		gateway_reply(node, connection, message->request, STATUS_UNSUPPORTED,
+			"backups need feature level 2; run `domctl cluster upgrade finalize`");
+		return true;
+	}
+	for (unsigned i = 0; i < BACKUP_PARTS; i++) {
+		if (parts[i]->requested != NULL && parts[i]->requested(node, connection, who, message))
+			return true;
+	}
+	return false;
+}
