@@ -188,6 +188,7 @@ nightly:
 	$(Q)+$(MAKE) --no-print-directory sim RUNS=10000 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim VARIANT=asan RUNS=200 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory mutants
+	$(Q)+ANALYZER_NODES=225000 $(MAKE) --no-print-directory lint
 	$(Q)+$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=900
 	$(Q)+CLUSTER_SECONDS=2400 ROUNDS=20 SECONDS_EACH=60 COMMANDS=1000000 REQUESTS=100000 POLICIES=120 $(MAKE) --no-print-directory cluster NIGHTLY=1
 	$(Q)+$(MAKE) --no-print-directory upgrade-from
