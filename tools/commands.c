@@ -1243,6 +1243,7 @@ static const struct {
 	{ "key", "read, write, watch and locate keys" },
 	{ "subject", "set, move and erase the homes of customers and other subjects" },
 	{ "autopilot", "inspect and pause automatic placement" },
+	{ "backup", "back up and restore the cluster" },
 	{ "operation", "track and cancel long-running operations" },
 	{ "audit", "inspect and verify the residency ledgers" },
 	{ "report", "generate compliance reports" },

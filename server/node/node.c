@@ -76,6 +76,7 @@ void node_map_noticed(struct node *node)
 		if (hosted != NULL)
 			gateway_changes_look(node, hosted);
 	}
+	node_backup_map_changed(node);
 	node->io.map_changed(node->io.arg, map);
 }
 
@@ -196,6 +197,7 @@ void node_turn(struct node *node)
 		moves_run(node);
 	if (node->subject_jobs.wake_ns <= node->time.now_ns && !node->failed)
 		subject_jobs_run(node);
+	node_backup_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
 		erasure_run(node);
 	admin_init_continue(node);
@@ -404,7 +406,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		subject_reply_received(node, from, &message->subject_reply);
 		break;
 	case MESSAGE_ADMIN:
-		if (!autopilot_from_peer(node, from, message))
+		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message))
 			admin_from_peer(node, from, message);
 		break;
 	default:
@@ -551,6 +553,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = node->probe_ns;
 	if (autopilot_deadline(node) < deadline)
 		deadline = autopilot_deadline(node);
+	if (node_backup_deadline(node) < deadline)
+		deadline = node_backup_deadline(node);
 	if (probes_deadline(node) < deadline)
 		deadline = probes_deadline(node);
 	if (node->tick_ns < deadline)
