@@ -1,0 +1,31 @@
+/* See restore_formats.h. */
+#include "server/node/backup/restore_formats.h"
+
+#include "server/replica/sweep.h"
+#include "wire/command_sweep.h"
+#include "wire/subject.h"
+
+static bool clear_selects(struct bytes clear, struct bytes key, const uint8_t hash_secret[16])
+{
+	struct sweep_step step;
+
+	return sweep_step_decode(clear, &step) && sweep_selects(&step, key, hash_secret);
+}
+
+static bool marker_counts(struct bytes value, uint64_t version)
+{
+	struct subject_marker marker;
+
+	(void)version;
+	return subject_marker_decode(value, &marker) == STATUS_OK &&
+	       (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN);
+}
+
+static uint64_t entry_home(struct bytes value)
+{
+	struct subject_entry entry;
+
+	return subject_entry_decode(value, 1, &entry) == STATUS_OK && !entry.pinned ? entry.home : 0;
+}
+
+const struct backup_formats restore_formats = { clear_selects, marker_counts, entry_home };

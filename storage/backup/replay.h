@@ -1,0 +1,66 @@
+/* Computes the state of one policy at a version: its base, overlaid with the archived changes, filtered by the bindings
+ * and subject markers at that version (docs/internals/restore.md). Memory does not grow with rows or changes. Blocks.
+ */
+#ifndef DOMICILE_STORAGE_BACKUP_REPLAY_H
+#define DOMICILE_STORAGE_BACKUP_REPLAY_H
+
+#include "policy/subject.h"
+#include "storage/backup/manifest.h"
+#include "storage/backup/record.h"
+
+/* What storage/ cannot decode, because its format belongs to wire/. server/node/backup/restore_formats.h has the one
+ * implementation. */
+struct backup_formats {
+	/* Whether the value of a CLEAR record selects the key. */
+	bool (*clear_selects)(struct bytes clear, struct bytes key, const uint8_t hash_secret[16]);
+	/* Whether the rows beside this marker are the subject's valid copy at `version`. */
+	bool (*marker_counts)(struct bytes marker, uint64_t version);
+	/* The home that a directory entry names; 0 if the entry is pinned, so that only a marker can tell. */
+	uint64_t (*entry_home)(struct bytes entry);
+};
+
+enum backup_row_kind {
+	BACKUP_ROW_KEY = 1,
+	BACKUP_ROW_SUBJECT, /* A subject has `home`. It may be reported by its home and by its directory. */
+};
+struct backup_row {
+	enum backup_row_kind kind;
+	struct bytes key;   /* Of a SUBJECT: the key of its marker or entry. */
+	struct bytes value; /* Of a KEY, like the next two. */
+	uint64_t version;
+	uint64_t expires_us;	/* Unix time, possibly past; 0: never. */
+	struct subject subject; /* By the rules. Its binding is NULL if the key has no subject. */
+	uint64_t home;		/* The ID, in the rules, of the policy that holds the key or subject. */
+};
+
+struct backup_replay_options { /* Everything is borrowed until the replay is closed. */
+	struct backup_store *store;
+	const struct backup_key *catalog, *key; /* `key` is the policy's. */
+	const struct backup_manifest_policy *policy;
+	uint64_t version;
+	const struct cluster_map *rules; /* At `version`. */
+	const struct backup_formats *formats;
+	const char *scratch; /* An existing directory that no other open replay uses. */
+	/* Optional. Called every few thousand records, with the stored bytes that were read and that will be read in
+	 * all. Returning false fails the call with CANCELLED. */
+	bool (*progress)(void *arg, uint64_t done, uint64_t total);
+	void *arg;
+};
+
+/* Checks that the version can be restored, and authenticates every object that it needs. Writes nothing. `visit` is
+ * optional, and gets every PUT record, including obsolete ones. */
+typedef void backup_visit_fn(void *arg, const struct backup_record *record);
+enum status backup_replay_verify(
+	const struct backup_replay_options *options, backup_visit_fn *visit, struct backup_error *error) MUST;
+
+struct backup_replay;
+/* Checks that the version can be restored, and loads the changes. */
+enum status backup_replay_open(
+	const struct backup_replay_options *options, struct backup_replay **replay, struct backup_error *error) MUST;
+/* END after the last row. Each key comes once, and the same options give the same order: the subjects at home, the
+ * unchanged rows of each piece in key order, then the changed rows in key order. The row is valid until the next call.
+ */
+enum status backup_replay_next(struct backup_replay *replay, struct backup_row *row, struct backup_error *error) MUST;
+void backup_replay_close(struct backup_replay *replay); /* Removes the scratch files. Accepts NULL. */
+
+#endif

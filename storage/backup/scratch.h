@@ -1,0 +1,27 @@
+/* The latest change of each key, kept on disk so that a replay's memory does not grow with the number of changes.
+ * Creates no file until the first put. Blocks; one thread at a time. */
+#ifndef DOMICILE_STORAGE_BACKUP_SCRATCH_H
+#define DOMICILE_STORAGE_BACKUP_SCRATCH_H
+
+#include "storage/backup/record.h"
+
+struct backup_scratch;
+
+/* `dir` must exist, and serve no other scratch store until this one is freed. NULL: out of memory. */
+struct backup_scratch *backup_scratch_new(const char *dir) MUST;
+void backup_scratch_free(struct backup_scratch *scratch); /* Removes its files. Accepts NULL. */
+/* Removes the files that a crash left in `dir`. */
+enum status backup_scratch_remove(const char *dir) MUST;
+
+/* Keeps a PUT or DELETE unless the key has one with a higher stamp. Between two commits, stamps must not fall. */
+enum status backup_scratch_put(struct backup_scratch *scratch, const struct backup_record *record) MUST;
+enum status backup_scratch_commit(struct backup_scratch *scratch) MUST; /* Makes the puts visible. */
+/* NOT_FOUND. The record is valid until the next get. */
+enum status backup_scratch_get(struct backup_scratch *scratch, struct bytes key, struct backup_record *record) MUST;
+
+/* Starts a walk, in key order, over the records whose keys have this prefix. */
+enum status backup_scratch_seek(struct backup_scratch *scratch, struct bytes prefix) MUST;
+/* END after the last record. The record is valid until the next step of the walk. */
+enum status backup_scratch_next(struct backup_scratch *scratch, struct backup_record *record) MUST;
+
+#endif
