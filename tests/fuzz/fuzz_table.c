@@ -22,7 +22,9 @@ static void check_row(const struct table_row *row, const struct table_layout *la
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct table_layout layout = { 2, { { "a", NULL }, { "b", "c" } }, 200 };
+	static const struct table_layout layout = {
+		.column_count = 2, .columns = { { "a", NULL }, { "b", "c" } }, .row_size_max = 200
+	};
 	char *copy = malloc(size + 1);
 	struct table_row row;
 

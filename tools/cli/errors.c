@@ -108,6 +108,9 @@ const struct error_code error_codes[] = {
 	{ "DOM-K006", EXIT_PARTIAL, "some rows were not imported",
 		"Each is reported with its line, and all other rows were imported. Correct the file and\n"
 		"import it again; rows that are already imported are not changed." },
+	{ "DOM-K007", EXIT_CONNECT, "the Redis source cannot be read",
+		"It is unreachable, refused the login or a command, or is part of a Redis Cluster. The import\n"
+		"needs INFO or HELLO, SELECT, SCAN, TYPE, GET and PTTL. Keys that were already copied stay." },
 	{ "DOM-M001", EXIT_NOT_FOUND, "not found in the cluster",
 		"No region, node, policy, binding, shard or operation has this name. `domctl NOUN list` shows\n"
 		"those that exist." },

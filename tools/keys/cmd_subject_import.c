@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/text.h"
 #include "client/view/subjects.h"
 #include "policy/subject.h"
@@ -14,12 +13,11 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "tools/keys/progress.h"
 #include "tools/keys/table_reader.h"
 #include "wire/message.h"
 
-enum { BATCH_ROWS = 4096, BATCHES = 4, ERRORS_IN_JSON_MAX = 1000, SHOWN_MAX = 160, REASON_MAX = 512 };
-#define PROGRESS_TERMINAL_NS UINT64_C(250000000)
-#define PROGRESS_LOG_NS	     UINT64_C(5000000000)
+enum { BATCH_ROWS = 4096, BATCHES = 4, SHOWN_MAX = 160, REASON_MAX = 512 };
 
 static const struct table_layout layout = {
 	.column_count = 2, .columns = { { "subject", NULL }, { "policy", "home" } }, .row_size_max = 1 << 20
@@ -43,13 +41,11 @@ struct import {
 	struct session session;
 	struct table_reader *reader;
 	struct import_batch batches[BATCHES];
-	uint64_t rows_read, imported, failed;
-	json_t *errors;
+	uint64_t rows_read, imported;
+	struct progress progress;
 	enum dom_status stopped; /* Not DOM_OK once a whole batch has failed for a reason outside the file. */
 	char stop_reason[REASON_MAX];
 	uint64_t stop_line;
-	uint64_t started_ns, progress_ns;
-	bool progress_on_line; /* The terminal's cursor is behind a progress line. */
 };
 
 /* --- checking a row ------------------------------------------------------------------------------------- */
@@ -167,45 +163,6 @@ static bool start_batch(struct import *import, struct import_batch *batch)
 	return batch->count == BATCH_ROWS;
 }
 
-static void clear_progress(struct import *import)
-{
-	if (import->progress_on_line)
-		fputs("\r\033[K", stderr);
-	import->progress_on_line = false;
-}
-
-static bool prints_for_people(const struct invocation *invocation)
-{
-	return invocation->output != OUTPUT_JSON && invocation->output != OUTPUT_JSONL;
-}
-
-static void show_progress(struct import *import)
-{
-	const uint64_t now_ns = clock_boot_ns();
-	const bool terminal = on_terminal(stderr);
-
-	if (import->invocation->quiet || (!terminal && !prints_for_people(import->invocation)) ||
-		now_ns - import->progress_ns < (terminal ? PROGRESS_TERMINAL_NS : PROGRESS_LOG_NS))
-		return;
-	clear_progress(import);
-	fprintf(stderr, "%llu subjects, %llu bad rows, %.0f subjects/s%s", (unsigned long long)import->imported,
-		(unsigned long long)import->failed,
-		(double)import->imported * 1e9 / (double)(now_ns - import->started_ns), terminal ? "" : "\n");
-	import->progress_ns = now_ns;
-	import->progress_on_line = terminal;
-}
-
-static void report_row(struct import *import, const struct import_row *row)
-{
-	if (++import->failed <= ERRORS_IN_JSON_MAX)
-		json_array_append_new(
-			import->errors, json_pack("{sIss}", "line", (json_int_t)row->line, "reason", row->error));
-	if (!prints_for_people(import->invocation))
-		return;
-	clear_progress(import);
-	fprintf(stderr, "%s:%llu: %s\n", import->invocation->arguments[0], (unsigned long long)row->line, row->error);
-}
-
 static void take_result(const dom_call *call, size_t at, struct import_row *row)
 {
 	char shown[SHOWN_MAX];
@@ -248,7 +205,7 @@ static void finish_batch(struct import *import, struct import_batch *batch)
 		if (row->error == NULL && batch->call != NULL && !lost)
 			take_result(batch->call, sent++, row);
 		if (row->error != NULL)
-			report_row(import, row);
+			progress_bad_row(&import->progress, import->invocation->arguments[0], row->line, row->error);
 		else
 			import->imported += !lost;
 		free(row->name.data);
@@ -263,35 +220,35 @@ static void run_batches(struct import *import)
 {
 	unsigned next = 0;
 
-	import->started_ns = import->progress_ns = clock_boot_ns();
 	for (bool more = true; more && import->stopped == DOM_OK; next++) {
 		more = start_batch(import, &import->batches[next % BATCHES]);
 		finish_batch(import, &import->batches[(next + 1) % BATCHES]);
-		show_progress(import);
+		progress_show(&import->progress, import->imported);
 	}
 	for (unsigned i = 0; i < BATCHES; i++)
 		finish_batch(import, &import->batches[(next + i) % BATCHES]);
-	clear_progress(import);
+	progress_clear(&import->progress);
 }
 
 /* --- the command ---------------------------------------------------------------------------------------- */
 
 static void print_summary(struct import *import)
 {
-	const double seconds = (double)(clock_boot_ns() - import->started_ns) / 1e9;
+	const double seconds = progress_seconds(&import->progress);
 	json_t *items = json_array(), *item = json_object();
 
 	set(item, "imported", json_integer((json_int_t)import->imported));
-	set(item, "failed", json_integer((json_int_t)import->failed));
+	set(item, "failed", json_integer((json_int_t)import->progress.bad_rows));
 	set(item, "seconds", json_real(seconds));
 	set(item, "dry_run", json_boolean(import->invocation->dry_run));
-	set(item, "errors", json_incref(import->errors));
+	set(item, "errors", json_incref(import->progress.errors));
 	json_array_append_new(items, item);
 	if (!output_machine(import->invocation, "SubjectImport", session_cluster(&import->session), items, "imported"))
 		printf("%llu subject%s %s, %llu bad row%s   %.1f s\n", (unsigned long long)import->imported,
 			import->imported == 1 ? "" : "s",
 			import->invocation->dry_run ? "checked but not imported" : "imported",
-			(unsigned long long)import->failed, import->failed == 1 ? "" : "s", seconds);
+			(unsigned long long)import->progress.bad_rows, import->progress.bad_rows == 1 ? "" : "s",
+			seconds);
 	json_decref(items);
 }
 
@@ -321,10 +278,10 @@ static int import_file(struct import *import, FILE *file)
 		return fail(invocation, error_code_of(import->stopped, false), "the import stopped",
 			"run it again with the same file; finished rows are not changed", "at line %llu: %s",
 			(unsigned long long)import->stop_line, import->stop_reason);
-	if (import->failed > 0)
+	if (import->progress.bad_rows > 0)
 		return fail(invocation, "DOM-K006", "the file has rows that were not imported",
 			"correct them, and run the import again with the whole file", "%llu of %llu rows",
-			(unsigned long long)import->failed, (unsigned long long)import->rows_read);
+			(unsigned long long)import->progress.bad_rows, (unsigned long long)import->rows_read);
 	return EXIT_OK;
 }
 
@@ -339,13 +296,13 @@ int run_subject_import(const struct invocation *invocation)
 	if (import == NULL)
 		abort();
 	import->invocation = invocation;
-	import->errors = json_array();
+	progress_start(&import->progress, invocation, "subjects");
 	int code = session_open_with_map(&import->session, invocation, AS_CLIENT);
 	if (code == EXIT_OK) {
 		code = import_file(import, file);
 		table_close(import->reader);
 	}
-	json_decref(import->errors);
+	progress_end(&import->progress);
 	session_close(&import->session);
 	free(import);
 	if (file != stdin)

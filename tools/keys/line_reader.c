@@ -88,7 +88,8 @@ bool line_read(struct line_reader *reader, struct line *line)
 {
 	int byte = read_byte(reader);
 
-	if (reader->after_cr && byte == '\n')
+	line->after_crlf = reader->after_cr && byte == '\n';
+	if (line->after_crlf)
 		byte = read_byte(reader);
 	if (byte == EOF)
 		return false;
@@ -103,6 +104,7 @@ bool line_read(struct line_reader *reader, struct line *line)
 	}
 	reserve_byte(line);
 	line->text[line->size] = '\0';
+	line->end = (char)(byte == EOF ? '\0' : byte);
 	reader->after_cr = byte == '\r';
 	/* A line that a read error cut short must not pass for a whole one. */
 	return byte != EOF || !ferror(reader->file);

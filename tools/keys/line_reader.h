@@ -24,6 +24,8 @@ struct line {
 	size_t size, capacity;
 	uint64_t number;
 	bool too_long;
+	char end;	 /* '\n', '\r' (also for CRLF), or NUL if the stream ends without one. */
+	bool after_crlf; /* The previous line ended with CRLF. */
 };
 
 /* Reuses the memory of `line`, which starts zeroed. Returns false at the end of the stream or on a read error. */

@@ -14,7 +14,9 @@
 /* Each row as "LINE:SUBJECT=POLICY " or "LINE:!ERROR ". */
 static const char *rows_of(const char *text, size_t size)
 {
-	static const struct table_layout layout = { 2, { { "subject", NULL }, { "policy", "home" } }, 64 };
+	static const struct table_layout layout = {
+		.column_count = 2, .columns = { { "subject", NULL }, { "policy", "home" } }, .row_size_max = 64
+	};
 	static char out[4096], copy[4096];
 	FILE *file = fmemopen(memcpy(copy, text, size), size, "r"), *rows = fmemopen(out, sizeof(out), "w");
 	struct table_reader *reader = table_open(file, &layout);

@@ -1,0 +1,234 @@
+/* domctl key export. The next page is fetched while one is written, and subjects' homes are looked up ahead of the row
+ * that needs them. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "policy/subject.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/output.h"
+#include "tools/cli/session.h"
+#include "tools/keys/progress.h"
+#include "tools/transfer/key_reader.h"
+#include "tools/transfer/key_writer.h"
+#include "tools/transfer/whole_file.h"
+
+/* A scan returns at most 1,000 rows or 1 MiB from each shard, so a high limit uses all that one round trip fetches. */
+enum { PAGE_ROWS = 64000, LOOKAHEAD_ROWS = 2048 };
+
+struct home_lookup {
+	bool has_subject;
+	dom_call *call; /* NULL if the row has the same subject as the last row with a call. */
+};
+
+struct key_export {
+	const struct invocation *invocation;
+	struct session session;
+	struct progress progress;
+	struct owned_bytes prefix;
+	const char *path; /* NULL: standard output. */
+	FILE *file;
+	enum table_format format;
+	struct home_lookup lookups[LOOKAHEAD_ROWS]; /* By row of the page, modulo their number. */
+	struct subject last_asked;
+	dom_call *home; /* The lookup for the subject that is being written. */
+	uint64_t exported, erased;
+};
+
+static struct bytes key_at(const dom_call *page, size_t row)
+{
+	const dom_bytes key = dom_call_key(page, row);
+
+	return bytes_of(key.data, key.size);
+}
+
+static dom_call *start_page(const struct key_export *export, dom_bytes after)
+{
+	const dom_bytes prefix = { export->prefix.data, export->prefix.size };
+	dom_call *page = dom_scan(export->session.client, prefix, after, PAGE_ROWS, NULL);
+
+	if (page == NULL)
+		abort();
+	return page;
+}
+
+static void start_lookup(struct key_export *export, const dom_call *page, size_t row)
+{
+	struct home_lookup *lookup = &export->lookups[row % LOOKAHEAD_ROWS];
+	struct subject subject;
+
+	lookup->has_subject = subject_of_key(export->session.map, key_at(page, row), &subject) == SUBJECT_KEY_USER;
+	if (!lookup->has_subject ||
+		(subject.binding == export->last_asked.binding && hash128_equal(subject.hash, export->last_asked.hash)))
+		return;
+	export->last_asked = subject;
+	lookup->call = dom_subject_get(export->session.client, dom_call_key(page, row), NULL);
+	if (lookup->call == NULL)
+		abort();
+}
+
+static int cannot_scan(struct key_export *export, const dom_call *call)
+{
+	const bool partial = export->path == NULL && export->exported > 0;
+	const char *what = partial ? "the export stopped, and its output is incomplete" : "the prefix was not exported";
+
+	progress_clear(&export->progress);
+	if (dom_call_status(call) == DOM_RESIDENCY_REFUSED)
+		return fail(export->invocation, "DOM-R002", what,
+			"use a client in an allowed region (--as-region), or export a longer prefix", "%s",
+			dom_call_message(call));
+	return fail_call(export->invocation, dom_call_status(call), dom_call_message(call), what);
+}
+
+static int cannot_write(struct key_export *export, int error)
+{
+	progress_clear(&export->progress);
+	if (error == EPIPE && export->path == NULL)
+		return EXIT_CLOSED;
+	return fail(export->invocation, "DOM-D003", "cannot write the export",
+		"choose a writable file with enough free space", "%s: %s",
+		export->path ? export->path : "standard output", strerror(error));
+}
+
+static int write_row(struct key_export *export, const dom_call *page, size_t at)
+{
+	struct home_lookup *lookup = &export->lookups[at % LOOKAHEAD_ROWS];
+	const dom_bytes value = dom_call_value(page, at);
+	struct key_row row = { .key = key_at(page, at),
+		.value = bytes_of(value.data, value.size),
+		.expires_at_ms = dom_call_expires_ms(page, at) };
+
+	if (lookup->call != NULL) {
+		dom_call_free(export->home);
+		export->home = lookup->call;
+		lookup->call = NULL;
+	}
+	if (lookup->has_subject) {
+		const enum dom_status status = dom_call_wait(export->home);
+
+		if (status != DOM_OK && status != DOM_NOT_FOUND)
+			return cannot_scan(export, export->home);
+		if (status == DOM_NOT_FOUND || dom_call_subject_state(export->home) == DOM_SUBJECT_ERASING) {
+			export->erased++;
+			return EXIT_OK;
+		}
+		row.home = dom_call_home(export->home, 0);
+	}
+	key_write_row(export->file, export->format, &row);
+	if (ferror(export->file))
+		return cannot_write(export, errno);
+	export->exported++;
+	return EXIT_OK;
+}
+
+static int write_page(struct key_export *export, const dom_call *page)
+{
+	const size_t count = dom_call_rows(page);
+	const bool rows_on_terminal = on_terminal(export->file);
+	int code = EXIT_OK;
+
+	for (size_t written = 0, asked = 0; written < count && code == EXIT_OK; written++) {
+		for (; asked < count && asked - written < LOOKAHEAD_ROWS; asked++)
+			start_lookup(export, page, asked);
+		code = write_row(export, page, written);
+		if (code == EXIT_OK && !rows_on_terminal)
+			progress_show(&export->progress, export->exported);
+	}
+	return code;
+}
+
+/* Nothing is written before the first page has shown that this client may read the prefix. */
+static int write_pages(struct key_export *export)
+{
+	dom_call *page = start_page(export, (dom_bytes){ 0 });
+	int code = EXIT_OK;
+
+	if (dom_call_wait(page) == DOM_OK)
+		key_write_header(export->file, export->format);
+	while (page != NULL && code == EXIT_OK) {
+		dom_call *next = NULL;
+
+		if (dom_call_wait(page) != DOM_OK) {
+			code = cannot_scan(export, page);
+			break;
+		}
+		if (dom_call_more(page))
+			next = start_page(export, dom_call_key(page, dom_call_rows(page) - 1));
+		code = write_page(export, page);
+		dom_call_free(page);
+		page = next;
+	}
+	dom_call_free(page);
+	dom_call_free(export->home);
+	for (size_t i = 0; i < LOOKAHEAD_ROWS; i++)
+		dom_call_free(export->lookups[i].call);
+	progress_clear(&export->progress);
+	return code;
+}
+
+static int write_file(struct key_export *export)
+{
+	export->file = export->path ? whole_file_open(export->path) : stdout;
+	if (export->file == NULL)
+		return cannot_write(export, errno);
+	const int code = write_pages(export);
+	if (code != EXIT_OK) {
+		if (export->path != NULL)
+			whole_file_discard(export->file);
+		return code;
+	}
+	const int error = export->path ? whole_file_commit(export->file) : fflush(stdout) != 0 ? errno : 0;
+	return error == 0 ? EXIT_OK : cannot_write(export, error);
+}
+
+static void print_summary(const struct key_export *export)
+{
+	const struct invocation *invocation = export->invocation;
+	const char *format = export->format == TABLE_CSV ? "csv" : "jsonl",
+		   *cluster = session_cluster(&export->session);
+	const double seconds = progress_seconds(&export->progress);
+	json_t *items = json_pack("[{sIsIsssf}]", "exported", (json_int_t) export->exported, "erased",
+		(json_int_t) export->erased, "format", format, "seconds", seconds);
+	FILE *out = export->path ? stdout : stderr;
+
+	if (export->path == NULL && !prints_for_people(invocation)) {
+		json_t *envelope = json_envelope("KeyExport", cluster, json_incref(items));
+
+		(void)json_dumpf(envelope, stderr, JSON_COMPACT);
+		fputc('\n', stderr);
+		json_decref(envelope);
+	} else if (export->path ? !output_machine(invocation, "KeyExport", cluster, items, "exported")
+				: !invocation->quiet) {
+		fprintf(out, "%llu key%s exported as %s", (unsigned long long)export->exported,
+			export->exported == 1 ? "" : "s", format);
+		if (export->erased > 0)
+			fprintf(out, ", %llu of erased subjects left out", (unsigned long long)export->erased);
+		fprintf(out, "   %.1f s\n", seconds);
+	}
+	json_decref(items);
+}
+
+int run_key_export(const struct invocation *invocation)
+{
+	struct key_export *export = calloc(1, sizeof(*export));
+	const char *path = flag_text(invocation, "file");
+
+	if (export == NULL)
+		abort();
+	export->invocation = invocation;
+	export->path = path != NULL && strcmp(path, "-") != 0 ? path : NULL;
+	export->format = key_file_format(flag_text(invocation, "format"), path);
+	progress_start(&export->progress, invocation, "keys");
+	int code = argument_bytes(invocation, invocation->arguments[0], "key-format", &export->prefix);
+	if (code == EXIT_OK)
+		code = session_open_with_map(&export->session, invocation, AS_CLIENT);
+	if (code == EXIT_OK)
+		code = write_file(export);
+	if (code == EXIT_OK)
+		print_summary(export);
+	progress_end(&export->progress);
+	session_close(&export->session);
+	free(export->prefix.data);
+	free(export);
+	return code;
+}

@@ -1,0 +1,181 @@
+/* See tools/transfer/key_reader.h. */
+#include "tools/transfer/key_reader.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/text.h"
+#include "base/units.h"
+#include "tools/transfer/timestamp.h"
+#include "wire/message.h"
+
+enum column { KEY, VALUE, KEY_B64, VALUE_B64, ESCAPED, EXPIRES_AT, TTL, HOME, COLUMN_COUNT };
+enum { WORD_MAX = 128 };
+
+static const struct table_layout key_layout = {
+	.column_count = COLUMN_COUNT,
+	.optional_count = COLUMN_COUNT - 2,
+	.columns = { { "key", NULL }, { "value", NULL }, { "key_b64", NULL }, { "value_b64", NULL },
+		{ "escaped", NULL }, { "expires_at", "expires" }, { "ttl", NULL }, { "home", NULL } },
+	/* JSON may take six bytes for one, and `key scan` adds base64. */
+	.row_size_max = 8 * (size_t)VALUE_SIZE_MAX,
+	.verbatim = true,
+};
+
+enum table_format key_file_format(const char *name, const char *path)
+{
+	const char *extension = path ? strrchr(path, '.') : NULL;
+
+	if (name == NULL)
+		name = extension ? extension + 1 : "";
+	if (strcasecmp(name, "jsonl") == 0 || strcasecmp(name, "ndjson") == 0 || strcasecmp(name, "json") == 0)
+		return TABLE_JSON_LINES;
+	return strcasecmp(name, "csv") == 0 ? TABLE_CSV : TABLE_DETECT;
+}
+
+/* A cell that holds a setting, trimmed and in lower case. Returns false if it is empty or absent. */
+static bool read_word(const struct table_row *cells, enum column column, char word[WORD_MAX])
+{
+	size_t size = 0;
+
+	for (size_t i = 0; i < cells->sizes[column] && size + 1 < WORD_MAX; i++) {
+		const unsigned char byte = (unsigned char)cells->values[column][i];
+
+		if (size > 0 || !isspace(byte))
+			word[size++] = (char)(isspace(byte) ? ' ' : isprint(byte) ? tolower(byte) : '?');
+	}
+	while (size > 0 && word[size - 1] == ' ')
+		size--;
+	word[size] = '\0';
+	return size > 0;
+}
+
+static struct bytes without_apostrophe(struct bytes text)
+{
+	return bytes_starts_with(text, bytes_text("'")) ? bytes_of((const char *)text.data + 1, text.size - 1) : text;
+}
+
+/* `key scan -o jsonl` writes both a text form and base64. If they differ, someone has edited only one. */
+static bool is_text_form(struct bytes text, struct bytes bytes)
+{
+	static size_t (*const encoders[])(char *, size_t, struct bytes) = { text_escape, hex_encode, base64_encode };
+	const size_t capacity = 4 * bytes.size + 8;
+	char *encoded = malloc(capacity);
+	bool same = bytes_equal(text, bytes);
+
+	if (encoded == NULL)
+		abort();
+	for (size_t i = 0; i < sizeof(encoders) / sizeof(encoders[0]) && !same; i++)
+		same = bytes_equal(text, bytes_of(encoded, encoders[i](encoded, capacity, bytes)));
+	free(encoded);
+	return same;
+}
+
+/* `column` is KEY or VALUE. */
+static struct bytes read_bytes(
+	struct key_reader *reader, const struct table_row *cells, enum column column, bool escaped, struct key_row *row)
+{
+	const enum column encoded = column == KEY ? KEY_B64 : VALUE_B64;
+	const struct bytes text = bytes_of(cells->values[column], cells->sizes[column]);
+	const char *name = key_layout.columns[column].name;
+	size_t size = 0;
+
+	if (text.data == NULL && cells->values[encoded] == NULL)
+		key_row_reject(row, "the line needs an object with the string \"%s\"", name);
+	if (cells->sizes[encoded] == 0)
+		return escaped ? without_apostrophe(text) : text;
+	free(reader->decoded[column]);
+	reader->decoded[column] = malloc(cells->sizes[encoded]);
+	if (reader->decoded[column] == NULL)
+		abort();
+	if (!base64_decode(reader->decoded[column], cells->sizes[encoded],
+		    without_apostrophe(bytes_of(cells->values[encoded], cells->sizes[encoded])), &size))
+		key_row_reject(row, "%s_b64 is not base64; it must be padded with = and have no spaces", name);
+	else if (text.size > 0 && !is_text_form(text, bytes_of(reader->decoded[column], size)))
+		key_row_reject(row, "%s and %s_b64 differ; keep only one of them", name, name);
+	return bytes_of(reader->decoded[column], size);
+}
+
+static void read_key_and_value(struct key_reader *reader, const struct table_row *cells, struct key_row *row)
+{
+	char escaped[WORD_MAX];
+	const bool any = read_word(cells, ESCAPED, escaped), both = strcmp(escaped, "both") == 0;
+	const bool key = both || strcmp(escaped, "key") == 0, value = both || strcmp(escaped, "value") == 0;
+
+	if (any && !key && !value)
+		key_row_reject(row, "escaped is '%s'; write key, value or both, or leave it empty", escaped);
+	row->key = read_bytes(reader, cells, KEY, key, row);
+	row->value = read_bytes(reader, cells, VALUE, value, row);
+}
+
+static void read_expiry(const struct table_row *cells, struct key_row *row)
+{
+	char time[WORD_MAX], ttl[WORD_MAX], shown[KEY_ROW_SHOWN_MAX];
+	const bool has_time = read_word(cells, EXPIRES_AT, time), has_ttl = read_word(cells, TTL, ttl);
+	uint64_t ttl_us;
+
+	if (has_time && has_ttl) {
+		key_row_reject(row, "the row has both expires_at and ttl; keep only one of them");
+	} else if (has_ttl) {
+		if (parse_duration_us(ttl, &ttl_us) && ttl_us % 1000 == 0)
+			row->ttl_ms = ttl_us == 0 ? DOM_TTL_NONE : ttl_us / 1000;
+		else
+			key_row_reject(row,
+				"ttl '%s' is not a duration; add a unit, as in 90s or 30d, or write 0 for no expiry",
+				ttl);
+	} else if (has_time && strcmp(time, "never") != 0) {
+		if (!timestamp_parse(time, &row->expires_at_ms))
+			key_row_reject(row,
+				"expires_at '%s' is not a time with a zone; write it like 2031-05-17T09:30:00Z",
+				key_row_show(bytes_text(cells->values[EXPIRES_AT]), shown));
+		else if (row->expires_at_ms <= 0)
+			row->expires_at_ms = 1; /* 0 would mean that none was given. */
+	} else if (cells->values[EXPIRES_AT] != NULL) {
+		row->ttl_ms = DOM_TTL_NONE;
+	}
+}
+
+static void read_home(struct key_reader *reader, const struct table_row *cells, struct key_row *row)
+{
+	char home[WORD_MAX];
+
+	if (!read_word(cells, HOME, home))
+		return;
+	if (strlen(home) > POLICY_NAME_MAX) {
+		key_row_reject(row, "home '%s' is too long to be a policy's name", home);
+		return;
+	}
+	row->home = memcpy(reader->home, home, strlen(home) + 1);
+}
+
+void key_reader_open(struct key_reader *reader, FILE *file, enum table_format format)
+{
+	*reader = (struct key_reader){ .layout = key_layout };
+	reader->layout.format = format;
+	reader->table = table_open(file, &reader->layout);
+}
+
+bool key_reader_next(struct key_reader *reader, struct key_row *row)
+{
+	struct table_row cells;
+
+	if (!table_next(reader->table, &cells))
+		return false;
+	*row = (struct key_row){ .line = cells.line };
+	if (cells.error != NULL) {
+		key_row_reject(row, "%s", cells.error);
+		return true;
+	}
+	read_key_and_value(reader, &cells, row);
+	read_expiry(&cells, row);
+	read_home(reader, &cells, row);
+	return true;
+}
+
+void key_reader_close(struct key_reader *reader)
+{
+	table_close(reader->table);
+	free(reader->decoded[KEY]);
+	free(reader->decoded[VALUE]);
+}

@@ -1,0 +1,156 @@
+/* See tools/transfer/key_writer.h. */
+#include "tools/transfer/key_writer.h"
+
+#include <stdlib.h>
+
+#include <csv.h>
+#include <jansson.h>
+
+#include "base/text.h"
+#include "tools/transfer/timestamp.h"
+
+/* NULL unless the bytes are UTF-8 without control characters other than tab, LF and CR. */
+static json_t *as_text(struct bytes bytes)
+{
+	const uint8_t *data = bytes.data;
+
+	for (size_t i = 0; i < bytes.size; i++)
+		if ((data[i] < ' ' && data[i] != '\t' && data[i] != '\n' && data[i] != '\r') || data[i] == 0x7f ||
+			(i > 0 && data[i - 1] == 0xc2 && data[i] < 0xa0))
+			return NULL;
+	return json_stringn(bytes.size == 0 ? "" : bytes.data, bytes.size);
+}
+
+static json_t *as_base64(struct bytes bytes)
+{
+	const size_t capacity = bytes.size / 3 * 4 + 8;
+	char *encoded = malloc(capacity);
+
+	if (encoded == NULL)
+		abort();
+	json_t *text = json_stringn_nocheck(encoded, base64_encode(encoded, capacity, bytes));
+	free(encoded);
+	if (text == NULL)
+		abort();
+	return text;
+}
+
+/* --- JSON Lines ----------------------------------------------------------------------------------------- */
+
+static void write_member(FILE *file, const char *name, struct bytes bytes)
+{
+	json_t *text = as_text(bytes);
+
+	fprintf(file, "\"%s%s\":", name, text ? "" : "_b64");
+	text = text ? text : as_base64(bytes);
+	(void)json_dumpf(text, file, JSON_ENCODE_ANY);
+	json_decref(text);
+}
+
+static void write_json_row(FILE *file, const struct key_row *row)
+{
+	char time[TIMESTAMP_TEXT_MAX];
+
+	putc('{', file);
+	write_member(file, "key", row->key);
+	putc(',', file);
+	write_member(file, "value", row->value);
+	if (row->expires_at_ms == 0)
+		fputs(",\"expires_at\":null", file);
+	else
+		fprintf(file, ",\"expires_at\":\"%s\"", timestamp_format(row->expires_at_ms, time));
+	if (row->home != NULL) {
+		putc(',', file);
+		write_member(file, "home", bytes_text(row->home));
+	}
+	fputs("}\n", file);
+}
+
+/* --- CSV ------------------------------------------------------------------------------------------------ */
+
+static bool starts_with_one_of(const char *text, const char *characters)
+{
+	return text[0] != '\0' && strchr(characters, text[0]) != NULL;
+}
+
+/* Spreadsheets may drop leading white space and a leading apostrophe, so those are protected too. */
+static bool needs_apostrophe(const char *text)
+{
+	return starts_with_one_of(text, "=+-@\t\r\n '");
+}
+
+/* A spreadsheet that splits at semicolons or tabs ignores the quotes, and would start a cell within this text. */
+static bool hides_formula(const char *text)
+{
+	while ((text = strpbrk(text, ";\t\r\n")) != NULL) {
+		text += 1 + strspn(text + 1, " \"");
+		if (starts_with_one_of(text, "=+-@"))
+			return true;
+	}
+	return false;
+}
+
+/* A key or value fills one of two cells. */
+struct csv_field {
+	json_t *text, *base64;
+	bool escaped; /* `text` gets an apostrophe. */
+};
+
+static struct csv_field csv_field_of(struct bytes bytes)
+{
+	json_t *text = as_text(bytes);
+
+	if (text != NULL && !hides_formula(json_string_value(text)))
+		return (struct csv_field){ .text = text, .escaped = needs_apostrophe(json_string_value(text)) };
+	json_decref(text);
+	return (struct csv_field){ .base64 = as_base64(bytes) };
+}
+
+/* Takes over `cell`, which may be NULL, and ends it with a comma. */
+static void write_cell(FILE *file, json_t *cell)
+{
+	if (cell != NULL && needs_apostrophe(json_string_value(cell))) {
+		json_t *escaped = json_sprintf("'%s", json_string_value(cell));
+
+		if (escaped == NULL)
+			abort();
+		json_decref(cell);
+		cell = escaped;
+	}
+	const char *text = cell ? json_string_value(cell) : "";
+	if (strpbrk(text, ",;\" \t\r\n") != NULL)
+		(void)csv_fwrite(file, text, json_string_length(cell));
+	else
+		fputs(text, file);
+	putc(',', file);
+	json_decref(cell);
+}
+
+static void write_csv_row(FILE *file, const struct key_row *row)
+{
+	static const char *const escaped[2][2] = { { "", "value" }, { "key", "both" } };
+	const struct csv_field key = csv_field_of(row->key), value = csv_field_of(row->value);
+	char time[TIMESTAMP_TEXT_MAX];
+
+	write_cell(file, key.text);
+	write_cell(file, value.text);
+	fprintf(file, "%s,%s,", row->expires_at_ms == 0 ? "" : timestamp_format(row->expires_at_ms, time),
+		row->home ? row->home : "");
+	write_cell(file, key.base64);
+	write_cell(file, value.base64);
+	fprintf(file, "%s\n", escaped[key.escaped][value.escaped]);
+}
+
+void key_write_header(FILE *file, enum table_format format)
+{
+	if (format == TABLE_CSV)
+		fputs("key,value,expires_at,home,key_b64,value_b64,escaped\n", file);
+}
+
+void key_write_row(FILE *file, enum table_format format, const struct key_row *row)
+{
+	if (format == TABLE_CSV)
+		write_csv_row(file, row);
+	else
+		write_json_row(file, row);
+}

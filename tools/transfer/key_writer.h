@@ -1,0 +1,12 @@
+/* Writes keys as CSV or JSON Lines, such that key_reader.h gives back the same bytes. The caller checks ferror(). */
+#ifndef DOMICILE_TOOLS_TRANSFER_KEY_WRITER_H
+#define DOMICILE_TOOLS_TRANSFER_KEY_WRITER_H
+
+#include "tools/keys/table_reader.h"
+#include "tools/transfer/key_row.h"
+
+void key_write_header(FILE *file, enum table_format format);
+/* Uses the row's key, value, expires_at_ms (0: never) and home. */
+void key_write_row(FILE *file, enum table_format format, const struct key_row *row);
+
+#endif

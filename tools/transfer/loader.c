@@ -1,0 +1,337 @@
+/* See tools/transfer/loader.h.
+ *
+ * Rows wait in a ring. Unless keys may be overwritten, a row is written with create-if-absent. If that conflicts, the
+ * key is read to tell a repeated import from different data. */
+#include "tools/transfer/loader.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/view/judge.h"
+#include "client/view/subjects.h"
+#include "policy/subject.h"
+#include "wire/message.h"
+
+enum {
+	WINDOW_ROWS = 4000, /* Below the client's limit of 4,096 calls in flight. */
+	WINDOW_BYTES = 8 << 20,
+	BUCKETS = 16384,
+	BUSY_PAUSE_US = 20000,
+};
+
+struct pending_row {
+	struct key_row row; /* Its key and value are in `memory`, and its home is in the map. */
+	uint8_t *memory;
+	uint64_t hash;
+	uint64_t previous; /* Number of the previous row in the same bucket, or 0. */
+	dom_call *call;	   /* NULL if the row is not sent. */
+	bool reading;	   /* `call` is a get. */
+};
+
+/* Rows are numbered from 1, and oldest <= next. */
+struct loader {
+	struct load *load;
+	bool dry_run;
+	uint64_t oldest, next;
+	uint64_t compared; /* Rows below this number need no further request. */
+	size_t bytes;
+	uint64_t newest_in_bucket[BUCKETS];
+	struct pending_row ring[WINDOW_ROWS];
+};
+
+static struct pending_row *pending_at(struct loader *loader, uint64_t number)
+{
+	return &loader->ring[number % WINDOW_ROWS];
+}
+
+/* --- checking a row ------------------------------------------------------------------------------------- */
+
+/* Replaces row->home with the map's name of the policy. */
+static const struct policy *check_home(const struct load *load, struct key_row *row)
+{
+	const struct cluster_map *map = load->session->map;
+	char shown[KEY_ROW_SHOWN_MAX], homes[SUBJECT_SUMMARY_MAX];
+	struct subject subject;
+	const enum subject_match match = subject_of_key(map, row->key, &subject);
+	const char *name = row->home == NULL && match == SUBJECT_KEY_USER ? load->home : row->home;
+
+	if (match != SUBJECT_KEY_USER && match != SUBJECT_KEY_OUTSIDE)
+		key_row_reject(
+			row, "'%s' is under a subject binding, but names no subject", key_row_show(row->key, shown));
+	if (name == NULL)
+		return NULL;
+	const struct policy *home = map_policy_by_name(map, name);
+	if (match != SUBJECT_KEY_USER) {
+		key_row_reject(row,
+			"'%s' has a home, but no subject binding covers it; apply the binding first, or remove the "
+			"home",
+			key_row_show(row->key, shown));
+	} else if (home == NULL || !subject_may_live_in(subject.binding, home->id)) {
+		subject_homes_text(map, subject.binding, homes);
+		key_row_reject(row, "home '%s' is not among %s", key_row_show(bytes_text(name), shown), homes);
+	} else if (row->home != NULL) {
+		row->home = home->name;
+		return home;
+	}
+	return NULL;
+}
+
+/* Stands in for the checks that the client makes on a write. A subject's unknown home is not checked. */
+static void check_write_access(const struct load *load, struct key_row *row, const struct policy *home)
+{
+	const struct map_binding *binding = map_binding_of(load->session->map, row->key);
+	char shown[KEY_ROW_SHOWN_MAX];
+	struct judgement judgement;
+
+	if (binding != NULL && binding->subject != SUBJECT_NONE && home == NULL)
+		return;
+	judge_at_home(load->session->map, row->key, home, &load->session->place, true, &judgement);
+	if (judgement.code != NULL)
+		key_row_reject(row, "'%s' cannot be written: %s", key_row_show(row->key, shown), judgement.reason);
+}
+
+static void check_sizes(const struct load *load, struct key_row *row)
+{
+	char shown[KEY_ROW_SHOWN_MAX];
+
+	if (row->key.size == 0)
+		key_row_reject(row, "the key is empty");
+	else if (load->prefix.size + row->key.size > KEY_SIZE_MAX)
+		key_row_reject(row, "the key '%.40s...' has %zu bytes, and the limit is %d",
+			key_row_show(row->key, shown), load->prefix.size + row->key.size, KEY_SIZE_MAX);
+	else if (row->value.size > VALUE_SIZE_MAX)
+		key_row_reject(row, "the value of '%s' has %zu bytes, and the limit is %d",
+			key_row_show(row->key, shown), row->value.size, VALUE_SIZE_MAX);
+}
+
+static uint8_t *append_bytes(uint8_t *to, struct bytes bytes)
+{
+	if (bytes.size > 0)
+		memcpy(to, bytes.data, bytes.size);
+	return to + bytes.size;
+}
+
+static void copy_row(const struct load *load, const struct key_row *row, struct pending_row *pending)
+{
+	const size_t key_size = load->prefix.size + row->key.size;
+
+	pending->memory = malloc(key_size + row->value.size);
+	if (pending->memory == NULL)
+		abort();
+	append_bytes(append_bytes(append_bytes(pending->memory, load->prefix), row->key), row->value);
+	pending->row.key = bytes_of(pending->memory, key_size);
+	pending->row.value = bytes_of(pending->memory + key_size, row->value.size);
+	pending->hash = hash64(pending->row.key);
+}
+
+/* --- requests ------------------------------------------------------------------------------------------- */
+
+static void send_request(const struct loader *loader, struct pending_row *pending)
+{
+	const struct key_row *row = &pending->row;
+	const dom_bytes key = { row->key.data, row->key.size }, value = { row->value.data, row->value.size };
+	dom_client *client = loader->load->session->client;
+	dom_options options = DOM_OPTIONS;
+
+	dom_call_free(pending->call);
+	options.policy = row->home; /* Refuses the row if its subject already has another home. */
+	if (pending->reading) {
+		pending->call = dom_get(client, key, &options);
+	} else {
+		options.home = row->home ? row->home : loader->load->home;
+		options.ttl_ms = row->ttl_ms;
+		options.expires_at_ms = row->expires_at_ms;
+		pending->call = loader->load->existing == EXISTING_OVERWRITE ? dom_put(client, key, value, &options)
+									     : dom_cas(client, key, 0, value, &options);
+	}
+	if (pending->call == NULL)
+		abort();
+}
+
+/* DOM_BUSY is back pressure: the request had no effect, and is repeated until the timeout. */
+static enum dom_status await_request(const struct loader *loader, struct pending_row *pending)
+{
+	uint64_t waited_us = 0;
+
+	while (dom_call_wait(pending->call) == DOM_BUSY && loader->load->stopped == DOM_OK &&
+		waited_us < (uint64_t)loader->load->session->invocation->timeout_ms * 1000) {
+		if (waited_us > 0)
+			usleep(BUSY_PAUSE_US);
+		waited_us += BUSY_PAUSE_US;
+		send_request(loader, pending);
+	}
+	return dom_call_status(pending->call);
+}
+
+static bool needs_comparison(const struct loader *loader, struct pending_row *pending)
+{
+	return loader->load->existing == EXISTING_FAIL && pending->call != NULL && !pending->reading &&
+	       await_request(loader, pending) == DOM_CONFLICT;
+}
+
+/* Starts the reads for the whole ring at once, so that they share a round trip. */
+static void start_comparisons(struct loader *loader)
+{
+	loader->compared = loader->compared > loader->oldest ? loader->compared : loader->oldest;
+	for (; loader->compared < loader->next; loader->compared++) {
+		struct pending_row *pending = pending_at(loader, loader->compared);
+
+		if (needs_comparison(loader, pending)) {
+			pending->reading = true;
+			send_request(loader, pending);
+		}
+	}
+}
+
+/* --- results -------------------------------------------------------------------------------------------- */
+
+/* A relative TTL gives a different time on each run, so any expiry matches it. */
+static bool has_same_expiry(const struct key_row *row, int64_t stored_ms)
+{
+	if (row->expires_at_ms != 0 || row->ttl_ms == DOM_TTL_NONE)
+		return stored_ms == row->expires_at_ms;
+	return row->ttl_ms == 0 || stored_ms != 0;
+}
+
+static void count_existing(struct load *load, struct pending_row *pending)
+{
+	const dom_bytes stored = dom_call_value(pending->call, 0);
+	const bool same_value = bytes_equal(bytes_of(stored.data, stored.size), pending->row.value);
+	char shown[KEY_ROW_SHOWN_MAX];
+
+	if (load->existing == EXISTING_OVERWRITE)
+		load->imported++;
+	else if (load->existing == EXISTING_SKIP)
+		load->skipped++;
+	else if (same_value && has_same_expiry(&pending->row, dom_call_expires_ms(pending->call, 0)))
+		load->unchanged++;
+	else
+		key_row_reject(&pending->row,
+			"'%s' already has another %s, in the cluster or from an earlier row; pass --existing skip or "
+			"overwrite",
+			key_row_show(pending->row.key, shown), same_value ? "expiry time" : "value");
+}
+
+static void count_result(struct loader *loader, struct pending_row *pending)
+{
+	const enum dom_status status = await_request(loader, pending);
+	const bool unreadable = pending->reading && (status == DOM_NOT_FOUND || status == DOM_RESIDENCY_REFUSED);
+	struct load *load = loader->load;
+	struct key_row *row = &pending->row;
+	char shown[KEY_ROW_SHOWN_MAX];
+
+	if (status == DOM_OK && pending->reading) {
+		count_existing(load, pending);
+	} else if (status == DOM_OK || (unreadable && loader->dry_run)) {
+		load->imported++;
+	} else if (status == DOM_CONFLICT) {
+		load->skipped++;
+	} else if (unreadable) {
+		key_row_reject(row,
+			"'%s' existed, and cannot be read for comparison; pass --existing skip or overwrite",
+			key_row_show(row->key, shown));
+	} else if (status == DOM_POLICY_MISMATCH) {
+		key_row_reject(row,
+			"the subject of '%s' already has a home other than %s; move it, or change the row's home",
+			key_row_show(row->key, shown), row->home);
+	} else if (status == DOM_RESIDENCY_REFUSED || status == DOM_TOO_LARGE || status == DOM_INVALID) {
+		key_row_reject(row, "'%s' cannot be written: %s", key_row_show(row->key, shown),
+			dom_call_message(pending->call));
+	} else if (load->stopped == DOM_OK) {
+		load->stopped = status;
+		snprintf(load->stop_reason, sizeof(load->stop_reason), "at '%s': %s", key_row_show(row->key, shown),
+			dom_call_message(pending->call));
+	}
+}
+
+static void finish_oldest(struct loader *loader)
+{
+	struct pending_row *pending = pending_at(loader, loader->oldest);
+	struct load *load = loader->load;
+
+	if (needs_comparison(loader, pending))
+		start_comparisons(loader);
+	if (pending->call != NULL)
+		count_result(loader, pending);
+	if (pending->row.error[0] != '\0')
+		progress_bad_row(load->progress, load->source, pending->row.line, pending->row.error);
+	loader->bytes -= pending->row.key.size + pending->row.value.size;
+	dom_call_free(pending->call);
+	free(pending->memory);
+	loader->oldest++;
+	progress_show(load->progress, load->imported + load->unchanged + load->skipped);
+}
+
+/* --- the ring ------------------------------------------------------------------------------------------- */
+
+/* Concurrent writes to one key may be applied in any order. */
+static void finish_rows_with_hash(struct loader *loader, uint64_t hash)
+{
+	uint64_t number = loader->newest_in_bucket[hash % BUCKETS];
+
+	while (number >= loader->oldest && pending_at(loader, number)->hash != hash)
+		number = pending_at(loader, number)->previous;
+	while (loader->oldest <= number)
+		finish_oldest(loader);
+}
+
+static void start_row(struct loader *loader, struct pending_row *pending)
+{
+	const struct policy *home = check_home(loader->load, &pending->row);
+
+	if (loader->dry_run)
+		check_write_access(loader->load, &pending->row, home);
+	if (pending->row.error[0] != '\0')
+		return;
+	finish_rows_with_hash(loader, pending->hash);
+	pending->previous = loader->newest_in_bucket[pending->hash % BUCKETS];
+	loader->newest_in_bucket[pending->hash % BUCKETS] = loader->next;
+	pending->reading = loader->dry_run;
+	if (loader->load->stopped == DOM_OK)
+		send_request(loader, pending);
+}
+
+struct loader *loader_new(struct load *load)
+{
+	struct loader *loader = calloc(1, sizeof(*loader));
+
+	if (loader == NULL)
+		abort();
+	loader->load = load;
+	loader->dry_run = load->session->invocation->dry_run;
+	loader->oldest = loader->next = 1;
+	return loader;
+}
+
+void loader_add(struct loader *loader, struct key_row *row)
+{
+	struct load *load = loader->load;
+
+	load->rows++;
+	check_sizes(load, row);
+	if (row->error[0] == '\0' && row->expires_at_ms != 0 &&
+		row->expires_at_ms <= (int64_t)(clock_wall_us() / 1000)) {
+		load->expired++;
+		return;
+	}
+	while (loader->next - loader->oldest == WINDOW_ROWS || loader->bytes > WINDOW_BYTES)
+		finish_oldest(loader);
+	struct pending_row *pending = pending_at(loader, loader->next);
+	*pending = (struct pending_row){ .row = *row };
+	pending->row.key = pending->row.value = bytes_of(NULL, 0);
+	if (row->error[0] == '\0') {
+		copy_row(load, row, pending);
+		start_row(loader, pending);
+	}
+	loader->bytes += pending->row.key.size + pending->row.value.size;
+	loader->next++;
+}
+
+void loader_finish(struct loader *loader)
+{
+	while (loader->oldest < loader->next)
+		finish_oldest(loader);
+	progress_clear(loader->load->progress);
+	free(loader);
+}
