@@ -45,7 +45,7 @@ LIBS_client  := $(call PKG,libevent) $(call PKG,libevent_pthreads) $(call PKG,op
 LIBS_view    := $(call PKG,jansson)
 LIBS_redis   := $(call PKG,libevent) -lm
 LIBS_tools   := $(call PKG,jansson) $(call PKG,zlib) -lcsv
-LIBS_domctl  := $(call PKG,libedit)
+LIBS_domctl  := $(call PKG,libedit) $(call PKG,hiredis)
 # Frees on one thread what another took, all day; sanitizers bring their own.
 LIBS_domiciled := $(if $(filter asan ubsan tsan,$(VARIANT)),,$(call PKG,jemalloc))
 LIBS_bench   := -lm $(call PKG,zlib)

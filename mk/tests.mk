@@ -37,8 +37,12 @@ FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
-FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c
+FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c base/text.c
 FUZZ_LIBS_table      := $(LIBS_tools)
+FUZZERS += key_file
+FUZZ_SOURCES_key_file := tests/fuzz/fuzz_key_file.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) base/units.c \
+	$(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c)
+FUZZ_LIBS_key_file   := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)

@@ -67,6 +67,15 @@ FLAG(session, "session", 0, FLAG_TEXT, "FILE", "session token file, for read-you
 FLAG(limit, "limit", 0, FLAG_NUMBER, "N", "maximum number of rows (default 1000)");
 FLAG(changes, "limit", 0, FLAG_NUMBER, "N", "stop after N changes; with --from, at the end of that batch");
 FLAG(from_file, "from", 0, FLAG_TEXT, "FILE", "resume from the cursor in this file, and keep it updated");
+FLAG(table_format, "format", 0, FLAG_WORD, "jsonl|csv", "file format (default: by extension or content, else jsonl)");
+FLAG(existing, "existing", 0, FLAG_WORD, "fail|skip|overwrite",
+	"what to do with a row whose key exists with other data (default fail)");
+FLAG(add_prefix, "add-prefix", 0, FLAG_TEXT, "PREFIX", "put this in front of every key");
+FLAG(from_redis, "from", 0, FLAG_TEXT, "URL", "copy from redis[s]://[USER:PASSWORD@]HOST[:PORT][/DB] instead of FILE");
+FLAG(match, "match", 0, FLAG_TEXT, "PATTERN", "copy only the Redis keys that match this glob pattern");
+FLAG(redis_ca, "redis-ca", 0, FLAG_TEXT, "FILE", "CA certificates for rediss:// (default: the system's)");
+FLAG(redis_cert, "redis-cert", 0, FLAG_TEXT, "FILE", "PEM file with a client certificate and its key, for rediss://");
+FLAG(one_node, "one-node", 0, FLAG_SWITCH, NULL, "accept a Redis Cluster primary, and copy only that node's keys");
 FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
 FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
@@ -809,6 +818,37 @@ const struct command commands[] = {
 		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_after, &flag_read, &flag_session, &flag_must_be),
 		.kind = "KeyList",
 		.run = run_key_scan },
+	{ .noun = "key",
+		.verb = "export",
+		.arguments = "PREFIX",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "write keys with a prefix as JSON Lines or CSV",
+		.detail = "Exports keys, values, expiry times and subjects' homes for `key import`. Keys are read\n"
+			  "page by page, so this is not a snapshot. It fails if this client may not read the whole\n"
+			  "prefix. --file appears only when complete; without it the summary goes to stderr.",
+		.example = "domctl key export pat/eu/ --file patients.csv",
+		.flags = FLAGS(&flag_file, &flag_table_format, &flag_key_format),
+		.kind = "KeyExport",
+		.only_does = true,
+		.run = run_key_export },
+	{ .noun = "key",
+		.verb = "import",
+		.arguments = "[FILE]",
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "load keys from JSON Lines, CSV or a Redis server; FILE may be -",
+		.detail = "A row has a `key` and a `value`, and optionally `ttl` or `expires_at`, and `home`. Bad\n"
+			  "rows are reported by line and the others are imported (exit 15). Existing keys are kept\n"
+			  "unless you pass --existing overwrite, so it is safe to repeat. Expired rows are skipped.\n"
+			  "--from copies Redis strings with their TTLs, and reports keys of other types as bad rows.\n"
+			  "The Redis password may be in REDISCLI_AUTH.",
+		.example = "domctl key import patients.csv",
+		.flags = FLAGS(&flag_table_format, &flag_existing, &flag_add_prefix, &flag_home, &flag_from_redis,
+			&flag_match, &flag_redis_ca, &flag_redis_cert, &flag_one_node),
+		.kind = "KeyImport",
+		.mutates = true,
+		.run = run_key_import },
 	{ .noun = "key",
 		.verb = "watch",
 		.arguments = "PREFIX",

@@ -157,6 +157,8 @@ int run_key_erase(const struct invocation *invocation);
 int run_key_cas(const struct invocation *invocation);
 int run_key_txn(const struct invocation *invocation);
 int run_key_scan(const struct invocation *invocation);
+int run_key_export(const struct invocation *invocation);
+int run_key_import(const struct invocation *invocation);
 int run_key_watch(const struct invocation *invocation);
 int run_key_where(const struct invocation *invocation);
 int run_key_explain(const struct invocation *invocation);
