@@ -76,6 +76,15 @@ static unsigned required_count(const struct table_layout *layout)
 	return layout->column_count - layout->optional_count;
 }
 
+static void note_ignored(struct table_reader *reader, const char *name)
+{
+	const size_t used = strlen(reader->ignored);
+	char shown[64];
+
+	text_escape(shown, sizeof(shown), bytes_text(name));
+	snprintf(reader->ignored + used, sizeof(reader->ignored) - used, "%s%s", used > 0 ? ", " : "", shown);
+}
+
 /* --- CSV ------------------------------------------------------------------------------------------------ */
 
 static void on_cell(void *data, size_t size, void *arg)
@@ -203,17 +212,15 @@ static bool is_header(const struct table_reader *reader)
 static void take_header(struct table_reader *reader, struct table_row *row)
 {
 	const struct table_layout *layout = reader->layout;
-	struct text ignored;
 
 	reader->header_width = json_array_size(reader->cells);
 	reader->header_names = count_names(reader, layout->column_count);
 	for (unsigned i = 0; i < layout->column_count; i++)
 		reader->positions[i] = find_column(reader, &layout->columns[i]);
-	text_init(&ignored, reader->ignored, sizeof(reader->ignored));
+	reader->ignored[0] = '\0';
 	for (size_t at = 0; at < reader->header_width; at++) {
 		const char *name = cell_at(reader, at) ? cell_at(reader, at) : "?";
 		bool used = name[0] == '\0';
-		char shown[64];
 
 		for (unsigned i = 0; i < layout->column_count; i++) {
 			used |= reader->positions[i] == at;
@@ -223,11 +230,8 @@ static void take_header(struct table_reader *reader, struct table_row *row)
 				reader->stopped = true;
 			}
 		}
-		if (used)
-			continue;
-		text_escape(shown, sizeof(shown), bytes_text(name));
-		text_add(&ignored, ignored.size > 0 ? ", " : "");
-		text_add(&ignored, shown);
+		if (!used)
+			note_ignored(reader, name);
 	}
 }
 
@@ -392,6 +396,22 @@ static void take_members(struct table_reader *reader, struct table_row *row)
 	}
 }
 
+static void note_ignored_members(struct table_reader *reader)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach(reader->cells, name, value)
+	{
+		unsigned i = 0;
+
+		while (i < reader->layout->column_count && !names_column(name, &reader->layout->columns[i]))
+			i++;
+		if (i == reader->layout->column_count)
+			note_ignored(reader, name);
+	}
+}
+
 static bool next_json_row(struct table_reader *reader, struct table_row *row)
 {
 	const struct line *line;
@@ -412,6 +432,8 @@ static bool next_json_row(struct table_reader *reader, struct table_row *row)
 	else if (reader->cells == NULL)
 		reject(reader, row, "invalid JSON at column %d; write one whole object on each line", error.column);
 	take_members(reader, row);
+	if (reader->ignored[0] == '\0')
+		note_ignored_members(reader);
 	return true;
 }
 

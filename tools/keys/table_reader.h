@@ -41,8 +41,9 @@ struct table_row {
 struct table_reader *table_open(FILE *file, const struct table_layout *layout); /* Borrows both. */
 /* Returns false at the end, or after a read error, which ferror() reports. */
 bool table_next(struct table_reader *reader, struct table_row *row);
-bool table_is_headerless_csv(const struct table_reader *reader);      /* As far as it has been read. */
-const char *table_ignored_columns(const struct table_reader *reader); /* Of the last CSV header: "a, b", or "". */
+bool table_is_headerless_csv(const struct table_reader *reader); /* As far as it has been read. */
+/* Such as "a, b", or empty. Of the last CSV header, or of the first JSON object that has any. */
+const char *table_ignored_columns(const struct table_reader *reader);
 void table_close(struct table_reader *reader);
 
 #endif

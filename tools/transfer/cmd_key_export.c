@@ -2,6 +2,7 @@
  * that needs them. */
 #include <errno.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "policy/subject.h"
 #include "tools/cli/errors.h"
@@ -208,6 +209,23 @@ static void print_summary(const struct key_export *export)
 	json_decref(items);
 }
 
+/* Refuses a name that promises a format which the export does not write. */
+static int choose_format(struct key_export *export)
+{
+	static const char *const others[] = { ".tsv", ".xls", ".xlsx", ".ods", ".gz", ".zip", ".zst" };
+	const char *extension = export->path ? strrchr(export->path, '.') : NULL;
+
+	export->format = key_file_format(flag_text(export->invocation, "format"), export->path);
+	if (export->format != TABLE_DETECT)
+		return EXIT_OK;
+	export->format = TABLE_JSON_LINES;
+	for (size_t i = 0; extension != NULL && i < sizeof(others) / sizeof(others[0]); i++)
+		if (strcasecmp(extension, others[i]) == 0)
+			return fail(export->invocation, "DOM-U003", "the export cannot write this format",
+				"name the file .csv or .jsonl, or pass --format", "%s", export->path);
+	return EXIT_OK;
+}
+
 int run_key_export(const struct invocation *invocation)
 {
 	struct key_export *export = calloc(1, sizeof(*export));
@@ -217,9 +235,10 @@ int run_key_export(const struct invocation *invocation)
 		abort();
 	export->invocation = invocation;
 	export->path = path != NULL && strcmp(path, "-") != 0 ? path : NULL;
-	export->format = key_file_format(flag_text(invocation, "format"), path);
 	progress_start(&export->progress, invocation, "keys");
-	int code = argument_bytes(invocation, invocation->arguments[0], "key-format", &export->prefix);
+	int code = choose_format(export);
+	if (code == EXIT_OK)
+		code = argument_bytes(invocation, invocation->arguments[0], "key-format", &export->prefix);
 	if (code == EXIT_OK)
 		code = session_open_with_map(&export->session, invocation, AS_CLIENT);
 	if (code == EXIT_OK)

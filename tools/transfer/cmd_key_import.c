@@ -86,6 +86,8 @@ static void print_notes(const struct load *load, const struct table_reader *tabl
 
 	if (invocation->quiet || !prints_for_people(invocation))
 		return;
+	if (load->rows == 0)
+		fprintf(stderr, "%s: the input has no rows\n", load->source);
 	if (table_is_headerless_csv(table) && load->imported > 0)
 		fprintf(stderr, "%s: no header names key and value, so the first row was taken as data\n",
 			load->source);
@@ -108,7 +110,8 @@ static int import_file(struct load *load, const char *path)
 	while (load->stopped == DOM_OK && key_reader_next(&reader, &row))
 		loader_add(loader, &row);
 	loader_finish(loader);
-	print_notes(load, reader.table);
+	if (!ferror(file))
+		print_notes(load, reader.table);
 	if (load->rows > 0 || !ferror(file))
 		print_summary(load, NULL);
 	const int code = ferror(file) ? unreadable_file(load, open_error) : report_outcome(load);
@@ -197,6 +200,7 @@ static enum existing existing_of(const struct invocation *invocation)
 int run_key_import(const struct invocation *invocation)
 {
 	const char *path = NULL, *prefix_text = flag_text(invocation, "add-prefix");
+	const char *home = flag_text(invocation, "home");
 	struct owned_bytes prefix = { 0 };
 	struct redis_url url = { 0 };
 	struct session session = { 0 };
@@ -208,12 +212,15 @@ int run_key_import(const struct invocation *invocation)
 		code = fail(invocation, "DOM-U005", "--add-prefix cannot be decoded", NULL, "%s", why);
 	if (code == EXIT_OK)
 		code = session_open_with_map(&session, invocation, AS_CLIENT);
+	if (code == EXIT_OK && home != NULL && map_policy_by_name(session.map, home) == NULL)
+		code = fail(
+			invocation, "DOM-U003", "--home is not a policy", "see `domctl policy list`", "got '%s'", home);
 	if (code == EXIT_OK) {
 		struct load load = { .session = &session,
 			.progress = &progress,
 			.existing = existing_of(invocation),
 			.prefix = owned(&prefix),
-			.home = flag_text(invocation, "home") };
+			.home = home };
 
 		progress_start(&progress, invocation, "keys");
 		code = path != NULL ? import_file(&load, path) : import_redis(&load, &url);

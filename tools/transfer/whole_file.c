@@ -2,6 +2,8 @@
 #include "tools/transfer/whole_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -54,6 +56,17 @@ FILE *whole_file_open(const char *path)
 	return file;
 }
 
+/* Some file systems cannot sync a directory, and the file is whole either way. */
+static void sync_directory(void)
+{
+	const int fd = open(dirname(final_path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	(void)fsync(fd);
+	(void)close(fd);
+}
+
 int whole_file_commit(FILE *file)
 {
 	const int named_later = partial_path[0] != '\0';
@@ -65,6 +78,8 @@ int whole_file_commit(FILE *file)
 		error = errno;
 	if (error != 0)
 		remove_partial();
+	else if (named_later)
+		sync_directory();
 	partial_path[0] = '\0';
 	return error;
 }
