@@ -229,7 +229,7 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 		change_membership(group, event, out);
 		break;
 	case GROUP_READ:
-		read_local(group, event->read.request, event->read.distant, out);
+		read_local(group, event->read.request, out);
 		break;
 	case GROUP_EXPIRED:
 		expired(group, out);

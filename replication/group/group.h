@@ -131,8 +131,7 @@ struct group_event {
 		} change; /* rule_new and role_new count */
 		struct {
 			uint64_t request;
-			bool distant; /* A follower waits long enough for a leader at any round-trip time. */
-		} read;		      /* a batch of reads, named by the driver */
+		} read; /* a batch of reads, named by the driver */
 		struct {
 			uint64_t node;
 			enum liveness_change change;

@@ -346,7 +346,7 @@ void rule_settle(struct group *group, struct group_effects *out);
 uint64_t rule_send_max(const struct group *group, unsigned at); /* the last index that this follower may be sent */
 
 /* group_read.c */
-void read_local(struct group *group, uint64_t request, bool distant, struct group_effects *out);
+void read_local(struct group *group, uint64_t request, struct group_effects *out);
 void read_asked(struct group *group, const struct message *message, struct group_effects *out);
 void read_answered(struct group *group, const struct message *message, struct group_effects *out);
 void reads_settle(struct group *group, struct group_effects *out);

@@ -8,8 +8,6 @@
 
 #include <assert.h>
 
-enum { DISTANT_ELECTIONS = 8 }; /* How many election timeouts a distant read waits: two leases. */
-
 static bool waits(const struct waiting_read *read)
 {
 	return read->request != 0 || read->asker != 0;
@@ -71,7 +69,16 @@ static void give_up(struct group *group, struct waiting_read *read, enum status 
 	*read = (struct waiting_read){ 0 };
 }
 
-void read_local(struct group *group, uint64_t request, bool distant, struct group_effects *out)
+/* 0 at the leader itself, and until it has been measured. */
+static uint64_t leader_round_trip_ns(const struct group *group)
+{
+	const struct membership *membership = membership_in_force(group);
+	const int at = group->role == GROUP_LEADER ? -1 : membership_find(membership, group->leader);
+
+	return at < 0 ? 0 : us_ns(liveness_rtt_us(group->config.liveness, membership->at[at].node));
+}
+
+void read_local(struct group *group, uint64_t request, struct group_effects *out)
 {
 	assert(request != 0);
 	if (group->leader == 0) {
@@ -84,8 +91,7 @@ void read_local(struct group *group, uint64_t request, bool distant, struct grou
 		return;
 	}
 	read->request = request; /* reads_settle answers at once if it can */
-	if (distant)
-		read->give_up_ns = group->now_ns + DISTANT_ELECTIONS * us_ns(group->config.election_us);
+	read->give_up_ns += leader_round_trip_ns(group);
 }
 
 void read_asked(struct group *group, const struct message *message, struct group_effects *out)
@@ -120,10 +126,8 @@ static void ask_leader(struct group *group, struct waiting_read *read, struct gr
 {
 	assert(group->leader != group->config.replica);
 	read->nonce = ++group->nonce;
-	read->retry_at_ns = group->now_ns + us_ns(group->config.retransmit_us);
-	/* A distant read is not repeated, since a new nonce would void an answer that is on its way. */
-	if (read->give_up_ns > group->now_ns + us_ns(group->config.election_us))
-		read->retry_at_ns = read->give_up_ns;
+	/* An earlier retry would void, with its new nonce, an answer that is still on its way. */
+	read->retry_at_ns = group->now_ns + us_ns(group->config.retransmit_us) + leader_round_trip_ns(group);
 	struct message *message = message_new(group, out, MESSAGE_READ_INDEX, group->leader);
 	message->read_index.nonce = read->nonce;
 }

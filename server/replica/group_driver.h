@@ -164,9 +164,6 @@ bool driver_key_settled(struct driver *driver, uint64_t key_hash);
  * told; 0: none did yet. driver_refresh wants another such round. */
 uint64_t driver_fresh_ns(const struct driver *driver);
 void driver_refresh(struct driver *driver);
-/* An ordinary round fails if the leader is more than an election timeout away. This one waits longer, so at most one is
- * open, and it carries no client's read. */
-void driver_refresh_distant(struct driver *driver);
 /* The end of the node's turn: proposes and asks what was gathered, applies what was committed. */
 void driver_turn(struct driver *driver, struct node_time time);
 enum status driver_change_membership(

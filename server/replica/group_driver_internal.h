@@ -80,8 +80,7 @@ struct read_round {
 	uint64_t request; /* 0: free */
 	uint64_t index;
 	uint64_t asked_ns;
-	bool ready;   /* index is known */
-	bool distant; /* See driver_refresh_distant(). */
+	bool ready; /* index is known */
 	struct tokens tokens;
 };
 
@@ -247,7 +246,6 @@ struct driver {
 	uint64_t *hold_slots; /* made by the first such read */
 	uint64_t hold_all;    /* entries up to here hold every read */
 	uint64_t fresh_ns;    /* all that was acknowledged before this instant is applied; 0: never known */
-	bool distant_due;     /* See driver_refresh_distant(). */
 	bool refresh_due;     /* a round is wanted for that alone */
 	bool installed;	      /* a snapshot was put in place since it was opened */
 

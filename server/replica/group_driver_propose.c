@@ -274,14 +274,6 @@ static unsigned round_free(const struct driver *driver)
 	return i;
 }
 
-void driver_refresh_distant(struct driver *driver)
-{
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++)
-		if (driver->rounds[i].distant)
-			return;
-	driver->distant_due = driver->refresh_due = true;
-}
-
 /* The reads of a turn share a round; while all rounds are out, the next one gathers. */
 static void read_some(struct driver *driver, struct node_time time)
 {
@@ -300,11 +292,6 @@ static void read_some(struct driver *driver, struct node_time time)
 	driver->reads_gathered = (struct tokens){ 0 };
 	struct group_event event = { .kind = GROUP_READ };
 	event.read.request = round->request;
-	event.read.distant = round->distant = driver->distant_due && round->tokens.count == 0;
-	if (driver->distant_due && !round->distant)
-		driver->refresh_due = true;
-	else
-		driver->distant_due = false;
 	driver_step(driver, &event, time);
 }
 

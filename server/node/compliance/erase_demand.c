@@ -55,7 +55,7 @@ static void ask_leader_for_commit(struct node *node, struct hosted *hosted)
 		node->time.now_ns < demand->asked_ns + (uint64_t)ASK_AGAIN_MS * MS_NS)
 		return;
 	demand->asked_ns = node->time.now_ns;
-	driver_refresh_distant(hosted->driver);
+	driver_refresh(hosted->driver);
 	node_touch(node, hosted);
 }
 

@@ -146,6 +146,23 @@ static void test_every_attempt_has_its_nonce(void **state)
 	cluster_free(cluster);
 }
 
+/* The round trip exceeds both the election timeout and the retransmission interval. */
+static void test_a_distant_follower_completes_a_read(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvl", 6);
+	await_leader(cluster, 5000);
+	cluster->far_us[2] = cluster->election_us * 6 / 10;
+	run_ms(cluster, 10000);
+	struct read_record *read = ask_read(cluster, 2);
+	run_ms(cluster, 550);
+	assert_false(read->done);
+	run_ms(cluster, 450);
+	assert_true(read->done);
+	assert_false(read->refused);
+	cluster_free(cluster);
+}
+
 static void test_reads_are_bounded(void **state)
 {
 	(void)state;
@@ -305,6 +322,7 @@ int main(void)
 		cmocka_unit_test(test_a_leader_cut_off_reads_nothing),
 		cmocka_unit_test(test_a_read_before_the_no_op_waits),
 		cmocka_unit_test(test_every_attempt_has_its_nonce),
+		cmocka_unit_test(test_a_distant_follower_completes_a_read),
 		cmocka_unit_test(test_reads_are_bounded),
 		cmocka_unit_test(test_a_promise_keeps_out_of_elections),
 		cmocka_unit_test(test_leases_never_overlap),
