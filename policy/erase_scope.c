@@ -62,10 +62,23 @@ void erase_allow_homes(
 	}
 }
 
-bool erase_policy_was_rebound(const struct cluster_map *map, uint64_t policy)
+/* Whether the erasure of a key or prefix in `policy` can include this rebind in its plan. An operation does not record
+ * the prefixes of a single key, and keys without a binding belong to no policy, so those concern every policy. */
+static bool rebind_concerns(const struct cluster_map *map, const struct map_operation *operation, uint64_t policy)
+{
+	uint64_t present[ERASE_POLICIES_MAX];
+
+	if (operation->exact || rebinds_policy(operation, policy))
+		return true;
+	const unsigned count = map_policies_under(
+		map, bytes_of(operation->prefix, operation->prefix_size), present, ERASE_POLICIES_MAX);
+	return count == 0 || count > ERASE_POLICIES_MAX || contains(present, count, policy);
+}
+
+bool erase_rebind_links(const struct cluster_map *map, uint64_t policy, uint64_t other)
 {
 	for (uint32_t i = 0; i < map->operation_count; i++)
-		if (rebinds_policy(&map->operations[i], policy))
+		if (rebinds_policy(&map->operations[i], other) && rebind_concerns(map, &map->operations[i], policy))
 			return true;
 	return false;
 }

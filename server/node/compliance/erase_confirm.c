@@ -32,6 +32,15 @@ static void wait_for(struct erase_poll *poll, const char *before, uint64_t id, c
 	text_add(&text, after);
 }
 
+static bool is_linked_to_writable(
+	const struct cluster_map *map, const struct erase_request *request, const bool writable[], uint64_t policy)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (writable[i] && erase_rebind_links(map, request->policies[i].id, policy))
+			return true;
+	return false;
+}
+
 /* Whoever may delete keys may erase them, also from policies that they have moved from. */
 static bool is_allowed(
 	struct node *node, const struct peer_identity *who, const struct erase_request *request, char *why, size_t size)
@@ -39,7 +48,6 @@ static bool is_allowed(
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool gateway = who->role == PEER_NODE;
 	bool writable[ERASE_POLICIES_MAX] = { false }, allowed[ERASE_POLICIES_MAX] = { false };
-	bool writes_one = false;
 
 	if (who->role == PEER_ADMIN)
 		return true;
@@ -47,7 +55,6 @@ static bool is_allowed(
 		const struct policy *policy = map_policy_find(map, request->policies[i].id);
 
 		writable[i] = policy != NULL && residency_reader(node, policy, &who->place, gateway, true, NULL, 0);
-		writes_one |= writable[i];
 	}
 	erase_allow_homes(map, request, writable, allowed);
 	for (uint32_t i = 0; i < request->policy_count; i++) {
@@ -55,7 +62,7 @@ static bool is_allowed(
 
 		/* The replicas of a deleted policy are being removed anyway. */
 		if (policy != NULL && !writable[i] && !allowed[i] &&
-			!(writes_one && erase_policy_was_rebound(map, policy->id)))
+			!is_linked_to_writable(map, request, writable, policy->id))
 			return residency_reader(node, policy, &who->place, gateway, true, why, size);
 	}
 	return true;

@@ -141,6 +141,28 @@ static void a_rebind_adds_its_source_and_is_awaited(void **state)
 	expect_us_node_needed();
 }
 
+static void a_rebind_links_only_the_policies_of_its_keys(void **state)
+{
+	const uint64_t third = add_policy("eu/ie");
+
+	(void)state;
+	bind_prefix(map, "cust/", eu);
+	bind_prefix(map, "", third);
+	map_sort_bindings(map);
+	assert_false(erase_rebind_links(map, eu, us));
+	struct map_operation *operation = add_rebind("cust/");
+	assert_true(erase_rebind_links(map, eu, us));
+	assert_false(erase_rebind_links(map, eu, third));
+	assert_false(erase_rebind_links(map, third, us));
+	assert_false(erase_rebind_links(map, third, eu));
+	operation->exact = true;
+	assert_true(erase_rebind_links(map, third, us));
+	operation->exact = false;
+	bind_prefix(map, "cust/vip/", third); /* The plan for its keys includes the rebind of cust/. */
+	map_sort_bindings(map);
+	assert_true(erase_rebind_links(map, third, us));
+}
+
 static void every_home_of_a_subject_counts(void **state)
 {
 	struct map_binding *binding = bind_prefix(map, "cust/", eu);
@@ -186,6 +208,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(formerly_allowed_places_confirm, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_full_history_involves_every_node, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_rebind_adds_its_source_and_is_awaited, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_rebind_links_only_the_policies_of_its_keys, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(every_home_of_a_subject_counts, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(splits_link_shards_in_both_directions, set_up, tear_down),
 	};
