@@ -923,7 +923,8 @@ const struct command commands[] = {
 		.summary = "move all of a subject's keys to another home, online",
 		.detail = "Queues the move, and the cluster finishes it. With --receipt, the former home then\n"
 			  "removes the bytes from its disks, and the output is an ErasureReceipt. It is safe to\n"
-			  "repeat. Exit 16: another move or an erasure is in progress.",
+			  "repeat. A move to the present home cancels a queued move. Exit 16: another move or an\n"
+			  "erasure is in progress.",
 		.example = "domctl subject move cust/42 us --wait",
 		.flags = FLAGS(&flag_move_wait, &flag_receipt, &flag_key_format),
 		.kind = "Subject",

@@ -606,8 +606,10 @@ struct operation_action operation_replied(
 			return take_step(operation, subject_answered(operation, reply, now_ns), now_ns);
 		operation->text[0] = '\0';
 		if (operation->spec.operation == OPERATION_SUBJECT_JOB && reply->status == STATUS_CONFLICT)
-			set_text(operation, bytes_text("another move or an erasure of the subject is in progress; wait "
-						       "for it to end"));
+			set_text(operation,
+				bytes_text(
+					"another move or an erasure of the subject is in progress; wait "
+					"for it to end, or cancel a move by moving the subject to its present home"));
 		struct operation_action action = finished(operation, (enum status)reply->status, true);
 		action.shard = closed.shard;
 		return action;

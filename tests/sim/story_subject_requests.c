@@ -5,7 +5,7 @@
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"
 
-enum { CONNECTION = 900, WRITER = 77, REQUESTS_MAX = 16, ANSWER_MS = 8000 };
+enum { CONNECTION = 900, WRITER = 77, REQUESTS_MAX = 24, ANSWER_MS = 8000 };
 
 static struct {
 	struct rig rig;
@@ -162,6 +162,95 @@ static void write_after_a_move(struct rig_leader leader)
 		world_fail(play.rig.world, "a write entered the log of a former home");
 }
 
+static bool lose_copy_step(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	(void)world;
+	(void)from;
+	return step->kind != SUBJECT_STEP_COPY;
+}
+
+static void await_state(struct rig_leader leader, enum subject_state state)
+{
+	for (unsigned ms = 0; rig_marker(&play.rig, &play.subject, leader).state != state; ms++) {
+		if (ms == ANSWER_MS) {
+			world_fail(play.rig.world, "subject %u does not reach state %u", play.subject.number, state);
+			return;
+		}
+		story_wait_ms(play.rig.world, 1);
+	}
+}
+
+/* A destination of 0 asks for an erasure. */
+static const struct answer *send_job(struct rig_leader leader, uint64_t destination)
+{
+	struct message_request ask = request(1, false);
+
+	ask.operation = OPERATION_SUBJECT_JOB;
+	ask.client = ask.sequence = ask.low_water = 0;
+	ask.key = rig_key(&play.subject, 0);
+	ask.version = destination;
+	ask.subject.generation = rig_marker(&play.rig, &play.subject, leader).generation;
+	return send(leader.at, ask);
+}
+
+static struct rig_leader create_subject(unsigned number)
+{
+	const struct rig_leader leader = begin_subject(number);
+
+	rig_propose_creation(&play.rig, &play.subject);
+	story_wait_ms(play.rig.world, 200);
+	expect(send(leader.at, request(10 + number, false)), STATUS_OK, "a write");
+	return leader;
+}
+
+/* The leader does not look at its job rows for a while. */
+static void delay_runner(struct rig_leader leader)
+{
+	struct subject_runner *runner = leader.hosted->subject_runner;
+
+	runner->sweep.start_ns = runner->urgent.start_ns = node_now(leader.at).now_ns + 1000 * MS_NS;
+}
+
+static void cancel_a_move(unsigned number)
+{
+	const struct rig_leader source = create_subject(number);
+	const struct map_shard *shard = rig_shard(&play.rig, &play.subject, 1);
+	const uint64_t digest = rig_digest(&play.subject, source);
+
+	/* Only steps between nodes can be lost. */
+	story_name_leader(play.rig.world, shard->id, shard->replicas[shard->replicas[0].node == source.at->id].node);
+	story_wait_ms(play.rig.world, 4000);
+	const struct rig_leader destination = rig_await_leader(&play.rig, &play.subject, 1);
+	play.rig.world->step_filter = lose_copy_step;
+	expect(send_job(source, play.rig.policies[1]), STATUS_OK, "a move");
+	story_wait_ms(play.rig.world, 500);
+	if (rig_marker(&play.rig, &play.subject, source).peer == 0)
+		world_fail(play.rig.world, "the move has not begun");
+	expect(send_job(source, play.rig.policies[0]), STATUS_OK, "a move to the present home");
+	play.rig.world->step_filter = NULL;
+	story_wait_ms(play.rig.world, 3000);
+	const struct subject_marker marker = rig_marker(&play.rig, &play.subject, source);
+	if (marker.state != SUBJECT_OPEN || marker.peer != 0 || rig_digest(&play.subject, source) != digest ||
+		rig_row(source, rig_row_key(&play.rig, &play.subject, SUBJECT_ROW_JOB)).version != 0 ||
+		rig_digest(&play.subject, destination) != 0 ||
+		rig_marker(&play.rig, &play.subject, destination).state != SUBJECT_TOMBSTONE)
+		world_fail(play.rig.world, "a cancelled move has left its subject in state %u", marker.state);
+}
+
+/* With `racing`, the erasure replaces the move after the cancellation has read that move's row. */
+static void cancel_an_erasure(unsigned number, bool racing)
+{
+	const struct rig_leader source = create_subject(number);
+
+	delay_runner(source);
+	expect(send_job(source, racing ? play.rig.policies[1] : 0), STATUS_OK, "a job");
+	const struct answer *cancellation = send_job(source, play.rig.policies[0]);
+	if (racing)
+		expect(send_job(source, 0), STATUS_OK, "an erasure");
+	expect(cancellation, STATUS_CONFLICT, "a move to the present home that meets an erasure");
+	await_state(source, SUBJECT_TOMBSTONE);
+}
+
 static void play_requests(struct world *world)
 {
 	memset(&play, 0, sizeof(play));
@@ -179,6 +268,9 @@ static void play_requests(struct world *world)
 	read_across_a_move(leader);
 	write_after_a_move(leader);
 	expect(rewrite_entry(1), STATUS_INVALID, "a renewal of a pinned entry");
+	cancel_a_move(3);
+	cancel_an_erasure(4, false);
+	cancel_an_erasure(5, true);
 	world->stats.faults++;
 }
 
@@ -193,7 +285,8 @@ static void calm_lan(struct world_knobs *knobs)
 }
 
 static const struct scenario scenarios[] = {
-	{ "subject-requests", "racing claims, a retry at a replica that lags, and a slow read across a move", calm_lan,
+	{ "subject-requests",
+		"racing claims, a retry at a replica that lags, a slow read across a move, and cancellations", calm_lan,
 		play_requests },
 };
 const struct stories stories_subject_requests = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

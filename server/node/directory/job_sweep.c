@@ -62,10 +62,10 @@ static void load_job(struct subject_runner *runner, const struct subject *subjec
 		can_move ? destination : 0);
 }
 
-/* Erasures pass queued moves, but leave room for blocked subjects. */
+/* Erasures and cancellations pass queued moves, but leave room for blocked subjects. */
 static bool is_urgent(const struct subject_runner *runner, const struct job_rows *rows)
 {
-	if (rows->job.kind == SUBJECT_JOB_ERASE && runner->job_count < RUNNER_JOBS_MAX + RUNNER_JOBS_MAX / 4 &&
+	if (job_may_supersede(runner, &rows->job) && runner->job_count < RUNNER_JOBS_MAX + RUNNER_JOBS_MAX / 4 &&
 		runner->node->subject_jobs.job_count < NODE_JOBS_MAX + RUNNER_JOBS_MAX)
 		return true;
 	return rows->marker.state == SUBJECT_FROZEN || rows->marker.state == SUBJECT_LEFT;

@@ -162,6 +162,11 @@ void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct ma
 	runner_sweep_again(runner, true);
 }
 
+bool job_may_supersede(const struct subject_runner *runner, const struct subject_job *job)
+{
+	return job->kind == SUBJECT_JOB_ERASE || job->destination == runner->hosted->policy;
+}
+
 static void note_write(
 	struct subject_runner *runner, const struct command *command, struct bytes key, struct bytes value)
 {
@@ -173,7 +178,7 @@ static void note_write(
 	if (may_be_job && subject_job_decode(value, &job) == STATUS_OK &&
 		subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
 		runner->node->subject_jobs.queued++;
-		runner_sweep_again(runner, job.kind == SUBJECT_JOB_ERASE && runner->job_count > 0);
+		runner_sweep_again(runner, job_may_supersede(runner, &job) && runner->job_count > 0);
 	} else if (runner->job_count > 0 && !guard_is_job_step(&command->guard)) {
 		job_keys_written(runner, key, value.size);
 	}

@@ -108,6 +108,8 @@ struct subject_runner {
 /* runner.c */
 void subject_jobs_wake(struct node *node, uint64_t at_ns);
 void runner_sweep_again(struct subject_runner *runner, bool urgent);
+/* An erasure, or a move to the present home, which cancels another move. */
+bool job_may_supersede(const struct subject_runner *runner, const struct subject_job *job);
 /* The subject binding at a position of subject_jobs.bindings, or NULL past the end. */
 const struct map_binding *subject_jobs_binding(struct node *node, uint32_t position);
 /* The shard is led here and its rows can be read. */

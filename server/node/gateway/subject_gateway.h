@@ -16,6 +16,7 @@ struct pending_subject {
 	struct hash128 hash;		 /* Reads: with the first `prefix_size` bytes of the key, names the marker. */
 	uint16_t prefix_size;
 	uint8_t failures; /* Writes: how often the guard has failed. */
+	uint8_t cancels;  /* Jobs: how often it has tried to replace a move. */
 	bool confirmed;	  /* Writes: a ReadIndex round has ended since the request arrived or its guard last failed. */
 	bool admitted;	  /* Reads: the marker was as expected before the rows were read. */
 	bool loading;	  /* Watches: the marker is being loaded. */

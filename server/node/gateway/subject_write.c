@@ -156,8 +156,8 @@ void subject_write_confirmed(struct node *node, struct hosted *hosted, uint64_t 
 
 /* --- jobs --------------------------------------------------------------------------------------------------- */
 
-/* A move expects no other job, and writes nothing if it leads to the present home. An erasure replaces any job, so
- * that a move to a home that is down cannot delay it. */
+/* A move expects no other job. One that leads to the present home writes nothing, unless it meets a move to cancel. An
+ * erasure replaces any job, so that a move to a home that is down cannot delay it. */
 static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, const struct message_request *ask,
 	const struct subject *subject, const struct command *command)
 {
@@ -177,34 +177,75 @@ static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, 
 	if (job.destination != hosted->policy)
 		txn_part_pack(&part, &packer);
 	pending->after = buffer_copy(part.value);
-	if (pending->after == NULL) {
+	struct command txn = { .kind = COMMAND_TXN,
+		.map_epoch = command->map_epoch,
+		.value = pack_result(&packer),
+		.guard = command->guard };
+	if (pending->after != NULL && keep(pending, &txn))
+		decide(node, hosted, token, &txn);
+	else
 		finish(node, hosted, token, STATUS_BUSY);
-		return;
-	}
-	decide(node, hosted, token,
-		&(struct command){ .kind = COMMAND_TXN,
-			.map_epoch = command->map_epoch,
-			.value = pack_result(&packer),
-			.guard = command->guard });
+}
+
+static bool cancels(const struct hosted *hosted, struct bytes asked_row, struct bytes queued_row)
+{
+	struct subject_job asked, queued;
+
+	return subject_job_decode(asked_row, &asked) == STATUS_OK && asked.destination == hosted->policy &&
+	       subject_job_decode(queued_row, &queued) == STATUS_OK && queued.kind == SUBJECT_JOB_MOVE &&
+	       queued.destination != asked.destination;
+}
+
+/* Turns the command that met a move into one that replaces it with a move to the present home. The runner then discards
+ * any copy. J12: it expects the version of that move's row, so that it cannot replace an erasure. */
+static void cancel_move(
+	struct node *node, struct hosted *hosted, uint64_t token, struct bytes job_key, uint64_t job_version)
+{
+	struct pending *pending = pending_find(node, token);
+	struct buffer *previous = pending->key;
+	struct command command = kept_command(pending);
+	uint8_t parts[JOB_PARTS_MAX];
+	struct packer packer;
+
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = job_key, .version = job_version }, &packer);
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_PUT, .key = job_key, .value = buffer_bytes(pending->after) }, &packer);
+	command.value = pack_result(&packer);
+	pending->key = NULL;
+	pending->subject.failures = 0; /* The guard has held. */
+	const bool kept = keep(pending, &command);
+	buffer_unref(previous);
+	if (kept && ++pending->subject.cancels <= FAILURES_MAX)
+		resume_later(node, hosted, token);
+	else
+		finish(node, hosted, token, STATUS_BUSY);
+}
+
+static void answer(struct node *node, struct pending *pending, enum status status, const char *why)
+{
+	gateway_reply(node, pending->connection, pending->request, status, why);
+	pending_release(node, pending);
 }
 
 /* Apply has just read the job's row, so this read does not wait for the disk. */
-static void answer_job_exists(struct node *node, const struct hosted *hosted, struct pending *pending, struct bytes key)
+static void met_job(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome)
 {
+	struct pending *pending = pending_find(node, token);
 	struct buffer *row = NULL;
 	struct stored_value stored;
 
-	if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row) != STATUS_OK ||
+	if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, outcome->key, &row) != STATUS_OK ||
 		stored_value_decode(buffer_bytes(row), &stored) != STATUS_OK)
-		gateway_reply(node, pending->connection, pending->request, STATUS_BUSY,
-			"the subject's previous job is ending; retry shortly");
+		answer(node, pending, STATUS_BUSY, "the subject's previous job is ending; retry shortly");
 	else if (bytes_equal(stored.value, buffer_bytes(pending->after)))
-		gateway_reply(node, pending->connection, pending->request, STATUS_OK, NULL);
+		answer(node, pending, STATUS_OK, NULL);
+	else if (cancels(hosted, buffer_bytes(pending->after), stored.value))
+		cancel_move(node, hosted, token, outcome->key, stored.version);
 	else
-		gateway_reply(node, pending->connection, pending->request, STATUS_CONFLICT,
+		answer(node, pending, STATUS_CONFLICT,
 			"the subject is already being moved or erased; wait for that to finish");
 	buffer_unref(row);
-	pending_release(node, pending);
 }
 
 /* --- directory entries -------------------------------------------------------------------------------------- */
@@ -246,8 +287,7 @@ static void write_entries(struct node *node, struct hosted *hosted, uint64_t tok
 	if (status == STATUS_OK) {
 		propose(node, hosted, token, command);
 	} else if (status == STATUS_INVALID) {
-		gateway_reply(node, pending->connection, pending->request, status, subject_entry_replaced);
-		pending_release(node, pending);
+		answer(node, pending, status, subject_entry_replaced);
 	} else if (status != STATUS_BUSY || may_block || !keep(pending, command) ||
 		   !marker_load(node, hosted, command->key, resume_entries, token)) {
 		finish(node, hosted, token, STATUS_BUSY);
@@ -295,7 +335,7 @@ bool subject_write_decided(
 	struct pending *pending = pending_find(node, token);
 
 	if (outcome->status == STATUS_CONFLICT && pending->after != NULL) {
-		answer_job_exists(node, hosted, pending, outcome->key);
+		met_job(node, hosted, token, outcome);
 		return true;
 	}
 	if (outcome->status != STATUS_NOT_HOME)
