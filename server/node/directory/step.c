@@ -7,13 +7,13 @@
 #include "server/node/placement/rebind.h"
 #include "wire/txn.h"
 
-enum { WAITING_BYTES_MAX = 32 << 20, WAITING_OVERHEAD = 16 << 10 };
+enum { WAITING_BYTES_MAX = 32 << 20, WAITING_OVERHEAD = 16 << 10, LEDGER_POLL_MS = 4, LEDGER_WAIT_MS = 200 };
 #define AHEAD_US_MAX ((uint64_t)366 * 86400 * 1000000)
 
-/* A request whose row is not in memory. */
+/* A request whose row is not in memory, or whose ledger record is not durable yet. */
 struct waiting_step {
 	struct list link;
-	uint64_t from;
+	uint64_t from, arrived_ns;
 	struct message_subject_step step; /* Borrows from `read` and `data`. */
 	struct buffer *data;
 	struct subject_read *read;
@@ -89,7 +89,8 @@ void subject_marker_pack(
 struct checked_step {
 	struct hosted *hosted;
 	struct subject subject;
-	uint64_t sender; /* Policy ID. */
+	uint64_t sender;    /* Policy ID. */
+	bool awaits_ledger; /* Only the ledger record is missing. Waiting for it saves the sender a round trip. */
 };
 
 static enum status check_data(
@@ -149,6 +150,7 @@ static enum status check_step(
 {
 	struct hosted *hosted = node_hosted(node, step->shard);
 
+	checked->awaits_ledger = false;
 	if (hosted == NULL || hosted == node->meta || !subject_shard_is_usable(hosted))
 		return STATUS_NOT_LEADER;
 	checked->hosted = hosted;
@@ -158,10 +160,10 @@ static enum status check_step(
 	if (status != STATUS_OK)
 		return status;
 	const struct map_shard *source = map_shard_find(node_map_in_force(node), step->source);
-	if (residency_evacuates(node, hosted) ||
-		(step->data.size > 0 && !rebind_in_ledger(node, hosted, 0, source, from, false)))
+	if (residency_evacuates(node, hosted))
 		return STATUS_BUSY;
-	return STATUS_OK;
+	checked->awaits_ledger = step->data.size > 0 && !rebind_in_ledger(node, hosted, 0, source, from, false);
+	return checked->awaits_ledger ? STATUS_BUSY : STATUS_OK;
 }
 
 static struct step_verdict decide(
@@ -278,9 +280,11 @@ static bool wait_for_row(
 
 	if (waiting == NULL)
 		return false;
-	*waiting = (struct waiting_step){
-		.from = from, .step = *step, .data = buffer_copy(step->data), .read = subject_read_new(READ_ROW)
-	};
+	*waiting = (struct waiting_step){ .from = from,
+		.arrived_ns = node->time.now_ns,
+		.step = *step,
+		.data = buffer_copy(step->data),
+		.read = subject_read_new(READ_ROW) };
 	list_push_back(&jobs->steps, &waiting->link);
 	jobs->step_bytes += step->data.size + WAITING_OVERHEAD;
 	if (waiting->data == NULL || waiting->read == NULL || !subject_read_name(waiting->read, step->key)) {
@@ -300,7 +304,8 @@ void subject_step_received(struct node *node, uint64_t from, const struct messag
 	enum status status = check_step(node, from, step, &checked);
 
 	if (status != STATUS_OK) {
-		refuse(node, from, step, status);
+		if (!checked.awaits_ledger || !wait_for_row(node, from, step, checked.hosted))
+			refuse(node, from, step, status);
 		return;
 	}
 	status = engine_get_cached(driver_engine(checked.hosted->driver), ENGINE_SPACE_KEYS, step->key, &row);
@@ -316,13 +321,17 @@ void subject_steps_resume(struct node *node)
 	LIST_EACH_SAFE(at, &node->subject_jobs.steps)
 	{
 		struct waiting_step *waiting = LIST_ENTRY(at, struct waiting_step, link);
-		struct checked_step checked;
+		struct checked_step checked = { 0 };
 
 		if (!waiting->read->done)
 			continue;
 		const enum status status = waiting->read->status == STATUS_OK
 						   ? check_step(node, waiting->from, &waiting->step, &checked)
 						   : STATUS_BUSY;
+		if (checked.awaits_ledger && node->time.now_ns < waiting->arrived_ns + LEDGER_WAIT_MS * MS_NS) {
+			subject_jobs_wake(node, node->time.now_ns + LEDGER_POLL_MS * MS_NS);
+			continue;
+		}
 		if (status == STATUS_OK)
 			take_step(node, waiting->from, &waiting->step, &checked, waiting->read->rows[0].row);
 		else
