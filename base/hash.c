@@ -3,6 +3,8 @@
 #include "base/hash.h"
 
 #include <assert.h>
+#include <endian.h>
+#include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -56,13 +58,12 @@ static uint64_t rotate(uint64_t x, unsigned bits)
 
 static uint64_t load64(const uint8_t *at)
 {
-	uint64_t value = 0;
-	for (unsigned i = 0; i < 8; i++)
-		value |= (uint64_t)at[i] << (8 * i);
-	return value;
+	uint64_t little;
+	memcpy(&little, at, sizeof(little));
+	return le64toh(little);
 }
 
-static void sip_rounds(uint64_t v[4], unsigned count)
+static inline void sip_rounds(uint64_t v[4], unsigned count)
 {
 	for (unsigned i = 0; i < count; i++) {
 		v[0] += v[1];
@@ -78,7 +79,7 @@ static void sip_rounds(uint64_t v[4], unsigned count)
 	}
 }
 
-static void sip_absorb(uint64_t v[4], uint64_t word)
+static inline void sip_absorb(uint64_t v[4], uint64_t word)
 {
 	v[3] ^= word;
 	sip_rounds(v, 2);

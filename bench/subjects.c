@@ -7,7 +7,7 @@
 #include "bench/bench.h"
 #include "bench/run.h"
 
-enum { SAMPLES = 101, BURST = 1000, BURST_ROUNDS = 41, KEY_MAX = 160 };
+enum { SAMPLES = 101, BURST = 1000, BURST_ROUNDS = 201, KEY_MAX = 160 };
 
 enum action { ACTION_GET, ACTION_PUT, ACTION_SET_HOME };
 

@@ -278,7 +278,7 @@ enum status client_open_router(struct dom_client *client)
 {
 	uint64_t seeds[2];
 	client->router = calloc(1, router_size(&map_limits_default));
-	client->subject_slots = calloc(SUBJECTS_CACHED, sizeof(*client->subject_slots));
+	client->subject_slots = aligned_alloc(sizeof(struct subject_slot), SUBJECT_CACHE_SIZE(SUBJECTS_CACHED));
 	if (!client->router || !client->subject_slots)
 		return STATUS_NO_MEMORY;
 	router_init(client->router, &map_limits_default, client->who.place);

@@ -33,7 +33,7 @@ enum {
 	IN_FLIGHT_MAX = 4096,
 	TIMEOUT_MS = 10000,
 	LANES_MAX = 256,
-	SUBJECTS_CACHED = 1 << 18, /* 14 MiB of address space, touched only by keys that have subjects. */
+	SUBJECTS_CACHED = 1 << 18, /* 17 MiB of address space, touched only by keys that have subjects. */
 	BOOTSTRAPS_MAX = 64,
 	NODES_PROBED_MAX = 16,
 	MESSAGE_SIZE = 320,

@@ -194,7 +194,8 @@ DOM_MUST dom_call *dom_subject_set_many(
 	dom_client *client, const dom_subject_home *rows, size_t count, const dom_options *options);
 DOM_MUST dom_call *dom_subject_get(dom_client *client, dom_bytes subject, const dom_options *options);
 /* These two end once the job is durably queued, and the cluster finishes it without the caller. Repeating a call is
- * harmless. DOM_CONFLICT: a move finds another job in progress. An erasure replaces a move or follows it. */
+ * harmless. DOM_CONFLICT: a move finds another job in progress. An erasure replaces a move or follows it. So does a
+ * move to the present home, which thereby cancels it. */
 DOM_MUST dom_call *dom_subject_move(
 	dom_client *client, dom_bytes subject, const char *policy, const dom_options *options);
 DOM_MUST dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_options *options);

@@ -115,7 +115,7 @@ static void await_move(struct dom_call *call, struct erase *erase)
 	}
 	options.timeout_ms = composite_left_ms(call);
 	composite_drop(call, SLOT_MAIN);
-	if (composite_adopt(call, SLOT_MAIN, dom_subject_wait(call->client, public_key(call), &options)))
+	if (composite_adopt(call, SLOT_MAIN, client_wait_former_homes(call->client, public_key(call), NULL, &options)))
 		erase->phase = ERASE_AWAITING_MOVE;
 }
 

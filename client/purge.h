@@ -24,5 +24,9 @@ struct purge_options {
 /* Copies the options. Ends with DOM_OK if every node has confirmed, and with DOM_UNKNOWN_OUTCOME at the timeout if some
  * have not; dom_call_receipt() has the receipt in both cases. Below feature level 2 it ends with DOM_INVALID. */
 DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *options);
+/* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
+ * requires. If `former` is not NULL, it waits only for the job in that policy. */
+DOM_MUST dom_call *client_wait_former_homes(
+	dom_client *client, dom_bytes subject, const char *former, const dom_options *options);
 
 #endif

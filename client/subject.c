@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "client/purge.h"
+
 bool subject_call_attach(struct dom_call *call, size_t count)
 {
 	call->subject = calloc(1, sizeof(*call->subject) + count * sizeof(*call->subject->rows));
@@ -57,6 +59,7 @@ static dom_call *task_call(
 		[SUBJECT_TASK_SET] = OPERATION_CAS,
 		[SUBJECT_TASK_GET] = OPERATION_GET,
 		[SUBJECT_TASK_WAIT] = OPERATION_GET,
+		[SUBJECT_TASK_WAIT_FORMER] = OPERATION_GET,
 		[SUBJECT_TASK_MOVE] = OPERATION_SUBJECT_JOB,
 		[SUBJECT_TASK_ERASE] = OPERATION_SUBJECT_JOB,
 	};
@@ -75,7 +78,7 @@ static dom_call *task_call(
 		call_refuse(call, DOM_TOO_LARGE, "the subject's name exceeds 4 KiB");
 	else if (subject.size == 0)
 		call_refuse(call, DOM_INVALID, "the subject's name is empty");
-	else if (subject_call_attach(call, 1) && (task == SUBJECT_TASK_SET || task == SUBJECT_TASK_MOVE))
+	else if (subject_call_attach(call, 1) && (policy || task == SUBJECT_TASK_SET || task == SUBJECT_TASK_MOVE))
 		call_home(call, policy ? policy : "");
 	return call_submit(call);
 }
@@ -103,6 +106,12 @@ dom_call *dom_subject_erase(dom_client *client, dom_bytes subject, const dom_opt
 dom_call *dom_subject_wait(dom_client *client, dom_bytes subject, const dom_options *options)
 {
 	return task_call(client, SUBJECT_TASK_WAIT, subject, NULL, options);
+}
+
+dom_call *client_wait_former_homes(
+	dom_client *client, dom_bytes subject, const char *former, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_WAIT_FORMER, subject, former, options);
 }
 
 const char *dom_subject_state_name(enum dom_subject_state state)

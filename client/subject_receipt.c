@@ -97,7 +97,8 @@ static void step(struct dom_call *call)
 		options.timeout_ms = composite_left_ms(call);
 		receipt->waiting = true;
 		if (!composite_adopt(call, SLOT_WAIT,
-			    dom_subject_wait(call->client, (dom_bytes){ call->key.data, call->key.size }, &options)))
+			    client_wait_former_homes(
+				    call->client, (dom_bytes){ call->key.data, call->key.size }, NULL, &options)))
 			return;
 	} else if (purge != NULL && purge->done) {
 		purged(call, purge);

@@ -10,18 +10,15 @@ enum { RESERVED_BYTE = 0xff, MARKER_ROW = 'm', SUFFIX_SIZE = 2 + 16 };
 
 uint8_t guard_parse_key(struct bytes key, struct hash128 *hash)
 {
-	struct unpacker suffix;
+	const uint8_t *suffix = key.size >= SUFFIX_SIZE ? (const uint8_t *)key.data + key.size - SUFFIX_SIZE : NULL;
+	uint64_t words[2];
 
 	*hash = (struct hash128){ 0 };
-	if (key.size < SUFFIX_SIZE)
+	if (suffix == NULL || suffix[0] != RESERVED_BYTE)
 		return 0;
-	unpack_init(&suffix, bytes_of((const uint8_t *)key.data + key.size - SUFFIX_SIZE, SUFFIX_SIZE));
-	if (unpack_u8(&suffix) != RESERVED_BYTE)
-		return 0;
-	const uint8_t row = unpack_u8(&suffix);
-	hash->low = unpack_u64(&suffix);
-	hash->high = unpack_u64(&suffix);
-	return row;
+	memcpy(words, suffix + 2, sizeof(words));
+	*hash = (struct hash128){ .low = le64toh(words[0]), .high = le64toh(words[1]) };
+	return suffix[1];
 }
 
 bool guard_is_marker_key(struct bytes key)

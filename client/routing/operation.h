@@ -43,9 +43,11 @@ enum { OPERATION_OPEN_MAX = 8 };
 /* A call about the subject of `key` itself. The comments give the spec's `operation`. */
 enum subject_task {
 	SUBJECT_TASK_NONE,
-	SUBJECT_TASK_SET,   /* CAS, with `home`. */
-	SUBJECT_TASK_GET,   /* GET */
-	SUBJECT_TASK_WAIT,  /* GET */
+	SUBJECT_TASK_SET,  /* CAS, with `home`. */
+	SUBJECT_TASK_GET,  /* GET */
+	SUBJECT_TASK_WAIT, /* GET */
+	/* GET. Until no former home has a job row either. With `home`, it looks only in that policy. */
+	SUBJECT_TASK_WAIT_FORMER,
 	SUBJECT_TASK_MOVE,  /* SUBJECT_JOB, with `home`. */
 	SUBJECT_TASK_ERASE, /* SUBJECT_JOB */
 };
@@ -128,6 +130,7 @@ struct subject_flow {
 	uint64_t checked_policy;	       /* The policy whose rules were checked last. */
 	uint64_t stall_ns;     /* If the step has not succeeded by then, the home is searched for in another way. */
 	uint32_t unvisited;    /* Bit i: among[i] is still to be asked. */
+	uint32_t waited;       /* Bit i: a wait has asked among[i] for its job row. */
 	uint32_t polls, steps; /* Steps with a delay, and those without one since. */
 	uint32_t entry_writes, renewals, searches;
 	uint8_t resume;	     /* The step that the probes interrupted. */
@@ -137,7 +140,6 @@ struct subject_flow {
 	bool strong;	     /* A replica was behind, so reads are strong from now on. */
 	bool task_sent;	     /* The task's write may have been applied. */
 	bool lost_directory; /* The directory's policy refuses this client. */
-	bool jobs_done;	     /* A wait has seen every job end. */
 	bool jobs_hidden;    /* A policy refused to show its job row. */
 	/* The rest is not zeroed. */
 	struct operation_spec asked; /* The caller's. */

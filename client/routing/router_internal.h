@@ -45,7 +45,7 @@ struct router {
 	struct half in_use, spare;
 	uint32_t retries, hedges; /* budgets, thousandths */
 	struct subject_cache subjects;
-	struct subject_slot subject_slots[SUBJECT_SLOTS_BUILT_IN];
+	uint64_t subject_slots[SUBJECT_CACHE_SIZE(SUBJECT_SLOTS_BUILT_IN) / sizeof(uint64_t)];
 };
 
 /* Replicas in the order in which they are tried; nodes in that of their distance. */

@@ -1,11 +1,9 @@
 /* A bounded cache from a subject's hash to its home. Every slot is a hint: nodes check it against the marker.
- * Four-way set associative, with the least recently used slot of a set evicted. Caller's memory; one thread. */
+ * Caller's memory; one thread. */
 #ifndef DOMICILE_CLIENT_SUBJECT_CACHE_H
 #define DOMICILE_CLIENT_SUBJECT_CACHE_H
 
-#include "base/hash.h"
-
-enum { SUBJECT_CACHE_WAYS = 4 };
+#include "base/hash_slots.h"
 
 struct subject_place {
 	uint64_t home; /* Policy ID; 0: unknown. */
@@ -15,18 +13,21 @@ struct subject_place {
 };
 
 struct subject_slot {
-	struct hash128 hash;
+	struct hash_slot head;
 	struct subject_place place;
 	uint64_t writing_until_ns; /* Until then, an operation of this client is writing the directory entry. */
 };
 
+_Static_assert(sizeof(struct subject_slot) == 64, "an aligned slot fills one cache line");
+
 struct subject_cache {
-	struct subject_slot *slots;
-	uint32_t set_mask;
+	struct hash_slots table;
 };
 
-/* `slots` must be zeroed. `count` is a power of two, at least SUBJECT_CACHE_WAYS. */
-void subject_cache_init(struct subject_cache *cache, struct subject_slot *slots, uint32_t count);
+#define SUBJECT_CACHE_SIZE(count) HASH_SLOTS_SIZE(count, sizeof(struct subject_slot))
+
+/* `memory` has SUBJECT_CACHE_SIZE(count) bytes. `count` is a power of two. */
+void subject_cache_init(struct subject_cache *cache, void *memory, uint32_t count);
 /* The subject's slot, or NULL. It is valid until the next call on the cache. */
 struct subject_slot *subject_cache_find(struct subject_cache *cache, struct hash128 hash);
 /* The same, but evicts another subject if needed. A new slot has no home. */

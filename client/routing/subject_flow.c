@@ -253,7 +253,7 @@ static struct subject_next search(struct operation_machine *operation, uint64_t 
 
 static bool may_search(const struct subject_flow *flow)
 {
-	return flow->asked.task != SUBJECT_TASK_SET && flow->asked.task != SUBJECT_TASK_WAIT;
+	return flow->asked.task != SUBJECT_TASK_SET && !subject_task_waits(flow);
 }
 
 static struct subject_next probed(
@@ -511,7 +511,7 @@ static enum status read_binding(struct operation_machine *operation)
 		return STATUS_INVALID;
 	flow->map_epoch = map->epoch;
 	flow->wanted = flow->subject.binding->default_home;
-	if (!flow->asked.home || !is_write(flow))
+	if (!flow->asked.home || !(is_write(flow) || subject_task_waits(flow)))
 		return STATUS_OK;
 	const struct policy *policy = map_policy_by_name(map, flow->asked.home);
 	if (!policy || !subject_may_live_in(flow->subject.binding, policy->id))
@@ -554,7 +554,7 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	if (now_ns < flow->stall_ns)
 		return false;
 	if (operation->step == STEP_JOB)
-		return flow->asked.task != SUBJECT_TASK_WAIT;
+		return !subject_task_waits(flow);
 	if (operation->step == STEP_REQUEST)
 		return !subject_in_doubt(operation) && (operation->refused != STATUS_OK || operation->overloaded);
 	return may_search(flow);
@@ -594,6 +594,8 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 		return end_as_told(status);
 	flow->cache_key = cache_key(&flow->subject);
 	const struct subject_slot *slot = subject_cached(operation, false);
+	if (subject_task_waits(flow) && flow->asked.home) /* It needs no entry to know where to wait. */
+		return subject_task_located(operation, now_ns);
 	if (subject_task_inspects(operation))
 		return subject_step(operation,
 			flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) ? STEP_CREATE

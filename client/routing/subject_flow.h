@@ -69,6 +69,7 @@ const char *subject_policy_name(const struct operation_machine *operation, uint6
 
 /* Tasks that send no request to the home, in subject_task.c. */
 bool subject_task_inspects(const struct operation_machine *operation);
+bool subject_task_waits(const struct subject_flow *flow);
 /* `place` is now the subject's current home, or has no home if there is no entry. */
 struct subject_next subject_task_located(struct operation_machine *operation, uint64_t now_ns);
 /* The answer to STEP_JOB; NULL if that policy could not be asked. */

@@ -245,7 +245,7 @@ struct subject_next subject_poll(
 	struct operation_machine *operation, enum subject_step step, const char *why, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
-	const bool waits = flow->asked.task == SUBJECT_TASK_WAIT;
+	const bool waits = subject_task_waits(flow);
 	const unsigned most = waits ? WAIT_POLL_DOUBLINGS_MAX : POLL_DOUBLINGS_MAX;
 	const unsigned due = waits ? flow->polls / WAIT_POLLS_PER_DOUBLING : flow->polls;
 	const unsigned doublings = due < most ? due : most;
@@ -361,6 +361,13 @@ void subject_finish(struct operation_machine *operation, enum status status, boo
 {
 	struct subject_flow *flow = &operation->subject;
 
+	/* The usual end. It needs nothing of the flow, which has probably left the processor's cache by now. */
+	if (answered && status == STATUS_OK && operation->step == STEP_REQUEST &&
+		operation->spec.task == SUBJECT_TASK_NONE) {
+		operation->open_count = 0;
+		operation->maybe_proposed = false;
+		return;
+	}
 	if (operation->step == STEP_REQUEST && status == STATUS_UNKNOWN_OUTCOME) {
 		/* The subject may have left a home that is now unreachable. The next operation looks it up. */
 		struct subject_slot *slot = subject_cached(operation, false);

@@ -6,11 +6,16 @@
 
 #include "client/routing/subject_flow.h"
 
+bool subject_task_waits(const struct subject_flow *flow)
+{
+	return flow->asked.task == SUBJECT_TASK_WAIT || flow->asked.task == SUBJECT_TASK_WAIT_FORMER;
+}
+
 bool subject_task_inspects(const struct operation_machine *operation)
 {
 	const enum subject_task task = operation->subject.asked.task;
 
-	return task == SUBJECT_TASK_SET || task == SUBJECT_TASK_GET || task == SUBJECT_TASK_WAIT;
+	return task == SUBJECT_TASK_SET || task == SUBJECT_TASK_GET || subject_task_waits(&operation->subject);
 }
 
 static struct subject_next report(struct operation_machine *operation, enum subject_condition state)
@@ -42,20 +47,40 @@ static struct subject_next read_job(struct operation_machine *operation, uint64_
 	return subject_step(operation, STEP_JOB, 0, now_ns);
 }
 
-/* A job stays in one policy until it ends, so it is enough to see each policy without one once. */
-static struct subject_next wait_for_next_policy(struct operation_machine *operation, uint64_t now_ns)
+/* The entry names a home until that home has deleted its keys. All that a former home can still have is the job row,
+ * which holds the subject's name and so matters only to a receipt. */
+static bool must_wait_in(const struct subject_flow *flow, uint64_t policy)
 {
-	struct subject_flow *flow = &operation->subject;
+	if (flow->asked.home)
+		return policy == flow->wanted;
+	return policy == flow->place.home ||
+	       (flow->asked.task == SUBJECT_TASK_WAIT_FORMER && flow->place.generation != 1);
+}
+
+/* Returns 0 if there is none. A job stays in one policy until it ends, so each is waited in only once. */
+static uint64_t take_policy_to_wait_in(struct subject_flow *flow)
+{
 	const struct map_binding *binding = flow->subject.binding;
 
 	for (unsigned i = 0; i < binding->among_count; i++) {
-		if (!(flow->unvisited >> i & 1))
+		if (flow->waited >> i & 1 || !must_wait_in(flow, binding->among[i]))
 			continue;
-		flow->unvisited &= ~((uint32_t)1 << i);
-		return read_job(operation, binding->among[i], now_ns);
+		flow->waited |= (uint32_t)1 << i;
+		return binding->among[i];
 	}
-	flow->jobs_done = true;
-	return subject_step(operation, STEP_CONFIRM, 0, now_ns);
+	return 0;
+}
+
+static struct subject_next wait_located(struct operation_machine *operation, uint64_t now_ns)
+{
+	struct subject_flow *flow = &operation->subject;
+	const uint64_t policy = take_policy_to_wait_in(flow);
+
+	if (policy != 0)
+		return read_job(operation, policy, now_ns);
+	if (flow->place.home == 0)
+		return report(operation, SUBJECT_IS_ABSENT);
+	return report(operation, flow->jobs_hidden ? SUBJECT_IS_UNKNOWN : SUBJECT_IS_SETTLED);
 }
 
 struct subject_next subject_task_located(struct operation_machine *operation, uint64_t now_ns)
@@ -64,14 +89,8 @@ struct subject_next subject_task_located(struct operation_machine *operation, ui
 	const bool absent = flow->place.home == 0;
 
 	assert(subject_task_inspects(operation));
-	if (flow->asked.task == SUBJECT_TASK_WAIT && flow->jobs_done)
-		return report(operation, absent		     ? SUBJECT_IS_ABSENT
-					 : flow->jobs_hidden ? SUBJECT_IS_UNKNOWN
-							     : SUBJECT_IS_SETTLED);
-	if (flow->asked.task == SUBJECT_TASK_WAIT && flow->place.generation != 1) { /* It may have a former home. */
-		flow->unvisited = UINT32_MAX;
-		return wait_for_next_policy(operation, now_ns);
-	}
+	if (subject_task_waits(flow))
+		return wait_located(operation, now_ns);
 	if (absent && flow->asked.task == SUBJECT_TASK_SET)
 		return subject_step(operation, STEP_CREATE, 0, now_ns);
 	if (absent)
@@ -98,7 +117,7 @@ struct subject_next subject_task_job(
 	flow->result = (struct subject_result){
 		.home = flow->visited, .destination = job.destination, .state = (uint8_t)state
 	};
-	if (flow->asked.task != SUBJECT_TASK_WAIT)
+	if (!subject_task_waits(flow))
 		return report(operation, state);
 	if (running)
 		return subject_poll(operation, STEP_JOB,
@@ -106,5 +125,6 @@ struct subject_next subject_task_job(
 						   : "the wait timed out; the erasure continues",
 			now_ns);
 	flow->jobs_hidden |= !reply;
-	return wait_for_next_policy(operation, now_ns);
+	const uint64_t next = take_policy_to_wait_in(flow);
+	return next != 0 ? read_job(operation, next, now_ns) : subject_step(operation, STEP_CONFIRM, 0, now_ns);
 }

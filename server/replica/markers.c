@@ -9,24 +9,28 @@
 #include "wire/txn.h"
 
 enum {
-	SLOTS_MIN = 64,
-	SLOTS_MAX = 16384, /* 1.25 MiB per replica. */
+	SLOTS_MAX = 16384, /* Up to 1.1 MiB per replica. */
+	CACHE_LINE = 64,
 	LOAD_KEYS_MAX = 64,
 };
 
+/* A struct marker_row without padding, so that a lookup misses the processor's cache at most once here. It has no room
+ * for a round, so a marker that has one is not cached. */
 struct marker_slot {
-	struct hash128 subject;
-	struct marker_row row;
+	struct hash_slot head;
+	uint64_t version, id, peer, keep_until_us;
+	uint32_t generation;
+	uint8_t state;
 	bool used;
 };
+_Static_assert(sizeof(struct marker_slot) == CACHE_LINE, "a slot fills one cache line");
 
 /* --- the cache ---------------------------------------------------------------------------------------------- */
 
 void markers_clear(struct markers *markers)
 {
-	free(markers->slots);
-	markers->slots = NULL;
-	markers->capacity = markers->fills = 0;
+	free(markers->cache.slots);
+	markers->cache = (struct hash_slots){ 0 };
 }
 
 void markers_batch_begin(struct driver *driver)
@@ -48,31 +52,40 @@ uint64_t driver_arrival_index(struct driver *driver)
 	return driver->markers.arrival_index;
 }
 
-static struct marker_slot *slot_of(const struct markers *markers, struct hash128 subject)
-{
-	return markers->slots == NULL ? NULL : &markers->slots[subject.high & (markers->capacity - 1)];
-}
-
 void markers_key_written(struct markers *markers, struct bytes key)
 {
 	struct hash128 subject;
 
-	if (markers->slots != NULL && guard_parse_key(key, &subject) != 0)
-		slot_of(markers, subject)->used = false;
+	if (markers->cache.count == 0 || guard_parse_key(key, &subject) == 0)
+		return;
+	struct marker_slot *slot = hash_slots_find(&markers->cache, subject);
+	if (slot != NULL)
+		slot->used = false;
 }
 
 /* Without memory the row is not cached. */
 static void remember(struct markers *markers, struct hash128 subject, const struct marker_row *row)
 {
-	if (markers->fills++ >= markers->capacity && markers->capacity < SLOTS_MAX) {
-		const uint32_t capacity = markers->capacity == 0 ? SLOTS_MIN : 4 * markers->capacity;
+	const struct subject_marker *marker = &row->marker;
 
-		markers_clear(markers);
-		markers->slots = calloc(capacity, sizeof(*markers->slots));
-		markers->capacity = markers->slots != NULL ? capacity : 0;
+	if (marker->round != 0)
+		return;
+	if (markers->cache.slots == NULL) {
+		void *memory = aligned_alloc(CACHE_LINE, HASH_SLOTS_SIZE(SLOTS_MAX, sizeof(struct marker_slot)));
+
+		if (memory == NULL)
+			return;
+		hash_slots_init(&markers->cache, memory, SLOTS_MAX, sizeof(struct marker_slot));
 	}
-	if (markers->slots != NULL)
-		*slot_of(markers, subject) = (struct marker_slot){ .subject = subject, .row = *row, .used = true };
+	struct marker_slot *slot = hash_slots_take(&markers->cache, subject);
+	*slot = (struct marker_slot){ .head = slot->head,
+		.version = row->version,
+		.id = marker->id,
+		.peer = marker->peer,
+		.keep_until_us = marker->keep_until_us,
+		.generation = marker->generation,
+		.state = marker->state,
+		.used = true };
 }
 
 enum status marker_read(struct engine *engine, struct bytes key, bool may_block, struct marker_row *row)
@@ -98,9 +111,14 @@ static enum status lookup(struct driver *driver, struct bytes key, bool may_bloc
 
 	markers_batch_begin(driver);
 	(void)guard_parse_key(key, &subject);
-	const struct marker_slot *slot = slot_of(&driver->markers, subject);
-	if (slot != NULL && slot->used && hash128_equal(slot->subject, subject)) {
-		*row = slot->row;
+	const struct marker_slot *slot = hash_slots_find(&driver->markers.cache, subject);
+	if (slot != NULL && slot->used) {
+		*row = (struct marker_row){ .version = slot->version,
+			.marker = { .state = slot->state,
+				.id = slot->id,
+				.generation = slot->generation,
+				.peer = slot->peer,
+				.keep_until_us = slot->keep_until_us } };
 		return STATUS_OK;
 	}
 	const enum status status = marker_read(driver->engine, key, may_block, row);

@@ -3,6 +3,7 @@
 #ifndef DOMICILE_SERVER_REPLICA_MARKERS_H
 #define DOMICILE_SERVER_REPLICA_MARKERS_H
 
+#include "base/hash_slots.h"
 #include "server/replica/group_driver.h"
 #include "server/replica/node_time.h"
 #include "wire/subject.h"
@@ -25,11 +26,9 @@ bool driver_recorded_outcome(const struct driver *driver, const struct command *
 bool driver_guard_fenced(const struct driver *driver, const struct command *command);
 
 /* The rest is for the driver's own files. */
-struct marker_slot;
 struct markers {
-	struct marker_slot *slots; /* Direct-mapped by the subject's hash; NULL until a marker is read. */
-	uint32_t capacity, fills;  /* `fills` counts the rows cached since the table last grew. */
-	uint64_t applied;	   /* The slots and `arrival_index` describe the state at this log index. */
+	struct hash_slots cache; /* By the subject's hash. It has no memory until a marker is read. */
+	uint64_t applied;	 /* The slots and `arrival_index` describe the state at this log index. */
 	uint64_t arrival_index;
 	bool loading;	 /* A job is loading the markers of queued proposals. */
 	uint32_t loaded; /* So many of the next markers that are not in memory may be read with blocking. */

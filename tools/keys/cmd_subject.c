@@ -106,13 +106,18 @@ static int look_up(struct subject_command *command, bool absent_ok)
 	return finish(command, dom_subject_get(command->session.client, name_of(command), NULL), absent_ok);
 }
 
-static int wait_for_job(struct subject_command *command, const char *failure)
+/* Waits for the job in `former` if that is known. Otherwise, with `purges`, for those of all possible homes. */
+static int wait_for_job(struct subject_command *command, const struct policy *former, bool purges, const char *failure)
 {
+	dom_client *client = command->session.client;
 	dom_options options = DOM_OPTIONS;
 
 	options.timeout_ms = erase_timeout_ms(command->invocation);
 	command->failure = failure;
-	return finish(command, dom_subject_wait(command->session.client, name_of(command), &options), false);
+	dom_call *call = former != NULL || purges ? client_wait_former_homes(client, name_of(command),
+							    former != NULL ? former->name : NULL, &options)
+						  : dom_subject_wait(client, name_of(command), &options);
+	return finish(command, call, false);
 }
 
 static const struct policy *reported_home(const struct subject_command *command)
@@ -257,28 +262,43 @@ static int purge_former_home(const struct subject_command *command, const struct
 	return purge(command, ERASE_OLD_HOME, NULL, command->wanted);
 }
 
+/* Fails with the reason and a suggested fix if the subject has no home, or this client may not move it. */
+static int check_move(struct subject_command *command)
+{
+	const int code = look_up(command, false);
+
+	return code == EXIT_OK ? check_access(command) : code;
+}
+
+/* The checks cost a round trip to the home, so they run only to explain a refusal. */
+static int queue_move(struct subject_command *command)
+{
+	dom_call *call = dom_subject_move(command->session.client, name_of(command), command->wanted->name, NULL);
+	const int code = call != NULL && dom_call_wait(call) == DOM_RESIDENCY_REFUSED ? check_move(command) : EXIT_OK;
+
+	if (code == EXIT_OK)
+		return finish(command, call, false);
+	dom_call_free(call);
+	return code;
+}
+
 static int move(struct subject_command *command)
 {
 	const struct invocation *invocation = command->invocation;
-	const struct policy *former = reported_home(command);
-	int code = finish(command,
-		dom_subject_move(command->session.client, name_of(command), command->wanted->name, NULL), false);
+	int code = queue_move(command);
 
 	if (code != EXIT_OK || !erase_waits(invocation))
 		return code == EXIT_OK ? report(command) : code;
-	code = wait_for_job(command, "the move is queued, but its end was not seen");
+	const struct policy *former = reported_home(command);
+	code = wait_for_job(command, former != command->wanted ? former : NULL, flag_given(invocation, "receipt"),
+		"the move is queued, but its end was not seen");
 	if (code == EXIT_OK && reported_home(command) != command->wanted)
 		code = fail(invocation, "DOM-P004", "the subject is not in its new home",
 			"see `domctl subject show`, and repeat the move",
-			"it was moved again or erased, or the move was abandoned");
+			"it was moved again or erased, or the move was cancelled");
 	if (code != EXIT_OK)
 		return code;
-	if (flag_given(invocation, "receipt"))
-		return purge_former_home(command, former);
-	/* The wait reports an unknown state if it could not read every possible home. The former one is enough. */
-	if (former != command->wanted)
-		code = look_up(command, false);
-	return code == EXIT_OK ? report(command) : code;
+	return flag_given(invocation, "receipt") ? purge_former_home(command, former) : report(command);
 }
 
 int run_subject_move(const struct invocation *invocation)
@@ -286,10 +306,8 @@ int run_subject_move(const struct invocation *invocation)
 	struct subject_command command;
 	int code = begin(&command, invocation, "the subject was not moved");
 
-	if (code == EXIT_OK)
-		code = look_up(&command, false);
-	if (code == EXIT_OK)
-		code = check_access(&command);
+	if (code == EXIT_OK && invocation->dry_run)
+		code = check_move(&command);
 	if (code == EXIT_OK)
 		code = invocation->dry_run ? report_dry_run(&command) : move(&command);
 	return end(&command, code);
@@ -301,7 +319,7 @@ static int erase(struct subject_command *command)
 
 	if (code != EXIT_OK || !erase_waits(command->invocation))
 		return code == EXIT_OK ? report(command) : code;
-	code = wait_for_job(command, "the erasure is queued, but its end was not seen");
+	code = wait_for_job(command, NULL, true, "the erasure is queued, but its end was not seen");
 	if (code == EXIT_OK && dom_call_subject_state(command->call) != DOM_SUBJECT_NONE)
 		code = fail(command->invocation, "DOM-P004", "the subject still exists",
 			"stop the application that writes its keys, and repeat the erasure",

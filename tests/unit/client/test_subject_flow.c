@@ -219,12 +219,12 @@ static void test_lookup_is_cached(void **state)
 
 static void test_cache_evicts_least_recently_used(void **state)
 {
-	struct subject_slot slots[SUBJECT_CACHE_WAYS] = { 0 };
+	uint64_t slots[SUBJECT_CACHE_SIZE(4) / sizeof(uint64_t)];
 	struct subject_cache cache;
 
 	(void)state;
-	subject_cache_init(&cache, slots, SUBJECT_CACHE_WAYS);
-	for (uint64_t i = 1; i <= SUBJECT_CACHE_WAYS; i++)
+	subject_cache_init(&cache, slots, 4);
+	for (uint64_t i = 1; i <= 4; i++)
 		subject_cache_take(&cache, (struct hash128){ i, i })->place.home = i;
 	assert_int_equal(subject_cache_find(&cache, (struct hash128){ 1, 1 })->place.home, 1);
 	assert_int_equal(subject_cache_take(&cache, (struct hash128){ 9, 9 })->place.home, 0);
@@ -693,7 +693,7 @@ static void test_move_and_wait(void **state)
 	reply(&script, STATUS_OK, 0);
 	expect_result(&script, STATUS_OK, FIRST, SUBJECT_IS_MOVING);
 
-	start_task(&script, SUBJECT_TASK_WAIT, NULL);
+	start_task(&script, SUBJECT_TASK_WAIT_FORMER, NULL);
 	reply_entry(&script, SECOND, ID, 2);
 	expect_row(&script, OPERATION_GET, SUBJECT_ROW_JOB, CLOSED);
 	reply(&script, STATUS_NOT_FOUND, 0);
@@ -705,6 +705,33 @@ static void test_move_and_wait(void **state)
 		reply(&script, STATUS_NOT_FOUND, 0);
 	reply_entry(&script, SECOND, ID, 2);
 	expect_result(&script, STATUS_OK, SECOND, SUBJECT_IS_SETTLED);
+}
+
+static void expect_no_job(struct script *script, uint64_t policy)
+{
+	expect_row(script, OPERATION_GET, SUBJECT_ROW_JOB, policy);
+	reply(script, STATUS_NOT_FOUND, 0);
+}
+
+static void test_wait_asks_no_unrelated_home(void **state)
+{
+	struct script script;
+
+	(void)state;
+	start_task(&script, SUBJECT_TASK_WAIT, NULL);
+	reply_entry(&script, FIRST, ID, 3);
+	expect_row(&script, OPERATION_GET, SUBJECT_ROW_JOB, FIRST);
+	reply_job(&script, SECOND);
+	expect_no_job(&script, FIRST);
+	reply_entry(&script, SECOND, ID, 5);
+	expect_no_job(&script, SECOND); /* The next job may have been queued before the wait began. */
+	reply_entry(&script, SECOND, ID, 5);
+	expect_result(&script, STATUS_OK, SECOND, SUBJECT_IS_SETTLED);
+
+	start_task(&script, SUBJECT_TASK_WAIT_FORMER, "tight");
+	expect_no_job(&script, SECOND);
+	reply_entry(&script, FIRST, ID, 7);
+	expect_result(&script, STATUS_OK, FIRST, SUBJECT_IS_SETTLED);
 }
 
 /* The redirect may be old, so arriving at the destination proves nothing. */
@@ -774,6 +801,7 @@ int main(void)
 		TEST(test_write_avoids_a_silent_cached_home),
 		TEST(test_set_and_get),
 		TEST(test_move_and_wait),
+		TEST(test_wait_asks_no_unrelated_home),
 		TEST(test_retried_move_asks_the_destination),
 		TEST(test_retried_erasure_spares_the_successor),
 	};
