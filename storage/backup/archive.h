@@ -39,4 +39,15 @@ enum status backup_archive_check(const struct backup_archive *archive, const str
 bool backup_segment_needed(
 	const struct backup_rect *segment, const struct backup_manifest_policy *policy, uint64_t version);
 
+/* The Unix time in a version; see replication/group/hlc.h. */
+static inline uint64_t backup_version_us(uint64_t version)
+{
+	return version >> 12;
+}
+/* That time in UTC, for messages. */
+struct backup_time {
+	char text[40];
+};
+struct backup_time backup_time_of(uint64_t version);
+
 #endif

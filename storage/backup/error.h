@@ -13,6 +13,11 @@ struct backup_error {
 /* Sets the text and returns `status`. An argument may be the previous text. */
 enum status backup_fail(struct backup_error *error, enum status status, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-enum status backup_no_memory(struct backup_error *error);
+
+static inline enum status backup_no_memory(struct backup_error *error)
+{
+	backup_fail(error, STATUS_NO_MEMORY, "out of memory");
+	return STATUS_NO_MEMORY;
+}
 
 #endif

@@ -11,6 +11,8 @@ struct backup_label {
 	char text[BACKUP_LABEL_MAX];
 };
 struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id);
+/* Whether `text` is the label of this backup, or its ID alone. */
+bool backup_label_matches(const char *text, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id);
 
 /* A manifest that is truncated or altered. */
 struct backup_damaged {

@@ -70,5 +70,7 @@ struct backup_parsed_name {
 void backup_name_parse(const char *name, struct backup_parsed_name *parsed);
 
 bool backup_stream_id_equal(const struct backup_stream_id *a, const struct backup_stream_id *b);
+/* The length of the policy name at the start of `text`; 0 if there is none that can be part of an object name. */
+size_t backup_policy_name_length(const char *text);
 
 #endif

@@ -1,0 +1,190 @@
+/* See storage/backup/commit.h. */
+#include "storage/backup/commit.h"
+
+#include <inttypes.h>
+
+#include "storage/backup/archive.h"
+#include "storage/backup/array.h"
+#include "storage/backup/object.h"
+#include "storage/backup/pieces.h"
+
+struct commit {
+	struct backup_store *store;
+	const struct backup_key *catalog;
+	struct backup_manifest *manifest;
+	struct backup_manifest parent; /* The last one loaded; most policies have the same. */
+	struct backup_error *error;
+};
+
+/* Moves the pieces and idle rectangles out of the parent's manifest. */
+static enum status inherit(struct commit *commit, struct backup_manifest_policy *policy)
+{
+	struct backup_manifest *parent = &commit->parent;
+
+	if (parent->id != policy->parent) {
+		backup_manifest_clear(parent);
+		enum status status = backup_manifest_get(commit->store, commit->catalog, commit->manifest->cluster,
+			policy->parent, parent, commit->error);
+
+		if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
+			return backup_fail(commit->error, STATUS_NOT_FOUND,
+				"policy %s: the previous backup is unusable (%s); take a full backup",
+				policy->stream.policy, commit->error->text);
+		if (status != STATUS_OK)
+			return status;
+	}
+	const struct backup_manifest_policy *found = backup_manifest_find(parent, policy->stream.policy);
+
+	if (!found || found->piece_count == 0 || !backup_stream_id_equal(&found->stream, &policy->stream) ||
+		parent->cut > commit->manifest->cut)
+		return backup_fail(commit->error, STATUS_NOT_FOUND,
+			"policy %s: backup %" PRIu64 " cannot be continued; take a full backup", policy->stream.policy,
+			parent->id);
+	*policy = *found;
+	policy->parent = parent->id;
+	parent->policies[found - parent->policies] = (struct backup_manifest_policy){ 0 };
+	return backup_pieces_check(commit->store, policy, commit->error);
+}
+
+static int compare_idle(const void *a, const void *b)
+{
+	const struct backup_rect *x = a, *y = b;
+
+	if (x->first != y->first)
+		return BACKUP_ORDER(x->first, y->first);
+	return x->last != y->last ? BACKUP_ORDER(x->last, y->last) : BACKUP_ORDER(x->after, y->after);
+}
+
+/* Joins rectangles of one range that touch, so that a chain's manifests do not grow while its shards are idle. */
+static uint32_t join_idle(struct backup_rect *idle, uint32_t count)
+{
+	uint32_t kept = 0;
+
+	backup_sort(idle, count, sizeof(*idle), compare_idle);
+	for (uint32_t i = 0; i < count; i++) {
+		struct backup_rect *last = kept > 0 ? &idle[kept - 1] : NULL;
+
+		if (!last || last->first != idle[i].first || last->last != idle[i].last ||
+			idle[i].after > last->through)
+			idle[kept++] = idle[i];
+		else if (idle[i].through > last->through)
+			last->through = idle[i].through;
+	}
+	return kept;
+}
+
+static bool keep_idle(struct backup_manifest_policy *policy, const struct backup_archive *archive, uint64_t cut)
+{
+	struct backup_rect *idle =
+		reallocarray(policy->idle, policy->idle_count + archive->idle_count + 1, sizeof(*idle));
+
+	if (!idle)
+		return false;
+	policy->idle = idle;
+	for (size_t i = 0; i < archive->idle_count; i++)
+		if (backup_segment_needed(&archive->idle[i], policy, cut))
+			idle[policy->idle_count++] = archive->idle[i];
+	policy->idle_count = join_idle(idle, policy->idle_count);
+	return true;
+}
+
+static uint64_t restore_size(
+	const struct backup_manifest_policy *policy, const struct backup_archive *archive, uint64_t cut)
+{
+	uint64_t size = 0;
+
+	for (uint32_t i = 0; i < policy->piece_count; i++)
+		for (uint32_t j = 0; j < policy->pieces[i].chunk_count; j++)
+			size += policy->pieces[i].chunks[j].size;
+	for (size_t i = 0; i < archive->segment_count; i++)
+		if (backup_segment_needed(&archive->segments[i].rect, policy, cut))
+			size += archive->segments[i].size;
+	return size;
+}
+
+static enum status complete_policy(struct commit *commit, struct backup_manifest_policy *policy)
+{
+	uint64_t cut = commit->manifest->cut;
+	struct backup_archive archive;
+
+	assert(!policy->pieces && !policy->idle);
+	policy->base = commit->manifest->id;
+	policy->base_cut = cut;
+	enum status status = policy->parent != 0 ? inherit(commit, policy)
+						 : backup_pieces_find(commit->store, policy, commit->error);
+
+	if (status == STATUS_OK)
+		status = backup_archive_load(commit->store, commit->catalog, &policy->stream, &archive, commit->error);
+	if (status != STATUS_OK)
+		return status;
+	status = keep_idle(policy, &archive, cut) ? backup_archive_check(&archive, policy, cut, commit->error)
+						  : backup_no_memory(commit->error);
+	uint64_t parent_size = policy->parent != 0 ? policy->total_size : 0;
+
+	policy->total_size = restore_size(policy, &archive, cut);
+	policy->size = policy->total_size > parent_size ? policy->total_size - parent_size : 0;
+	backup_archive_clear(&archive);
+	return status;
+}
+
+static enum status put_manifest(const struct commit *commit, const struct backup_salt *salt)
+{
+	struct backup_name name = backup_name_manifest(commit->manifest->cluster, commit->manifest->id);
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	backup_manifest_encode(commit->manifest, &packer);
+	struct buffer *content = buffer_new(packer.size);
+
+	if (!content)
+		return backup_no_memory(commit->error);
+	pack_init(&packer, content->data, content->size);
+	backup_manifest_encode(commit->manifest, &packer);
+	enum status status =
+		backup_blob_put(commit->store, name.text, commit->catalog, salt, buffer_bytes(content), commit->error);
+
+	buffer_unref(content);
+	return status;
+}
+
+/* A prune removes a manifest, lists the rest, and then removes what they do not need. So if the parents still exist
+ * after this manifest was written, any prune that removes them will see it. */
+static enum status check_parents_remain(const struct commit *commit)
+{
+	const struct backup_manifest *manifest = commit->manifest;
+	enum status status = STATUS_OK;
+	uint64_t checked = 0;
+
+	for (uint32_t i = 0; i < manifest->policy_count && status == STATUS_OK; i++) {
+		uint64_t parent = manifest->policies[i].parent;
+		struct backup_name name = backup_name_manifest(manifest->cluster, parent);
+		uint8_t byte;
+
+		if (parent != 0 && parent != checked)
+			status = backup_store_get(
+				commit->store, name.text, &(struct backup_range){ 0, &byte, 1, 0 }, commit->error);
+		checked = parent;
+	}
+	if (status != STATUS_NOT_FOUND)
+		return status;
+	struct backup_name own = backup_name_manifest(manifest->cluster, manifest->id);
+
+	status = backup_store_remove(commit->store, own.text, commit->error);
+	if (status != STATUS_OK)
+		return status;
+	return backup_fail(commit->error, STATUS_NOT_FOUND, "the previous backup was deleted; take a full backup");
+}
+
+enum status backup_commit(struct backup_store *store, const struct backup_key *catalog, const struct backup_salt *salt,
+	struct backup_manifest *manifest, struct backup_error *error)
+{
+	struct commit commit = { .store = store, .catalog = catalog, .manifest = manifest, .error = error };
+	enum status status = STATUS_OK;
+
+	for (uint32_t i = 0; i < manifest->policy_count && status == STATUS_OK; i++)
+		status = complete_policy(&commit, &manifest->policies[i]);
+	backup_manifest_clear(&commit.parent);
+	if (status == STATUS_OK)
+		status = put_manifest(&commit, salt);
+	return status == STATUS_OK ? check_parents_remain(&commit) : status;
+}

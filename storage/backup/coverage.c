@@ -1,0 +1,121 @@
+/* See storage/backup/coverage.h. The ring is cut into strips at every edge of a rectangle. Taking the rectangles in
+ * order of `after`, each one extends the strips that it touches without a gap. */
+#include "storage/backup/coverage.h"
+
+#include "storage/backup/array.h"
+
+struct strip {
+	uint64_t first;	  /* It ends where the next one begins. */
+	uint64_t reach;	  /* Covered up to this version; UINT64_MAX if it is not needed. */
+	uint64_t resumes; /* The lowest `after` above `reach`; UINT64_MAX if there is none. */
+};
+
+void backup_rect_encode(const struct backup_rect *rect, struct packer *packer)
+{
+	pack_u64(packer, rect->first);
+	pack_u64(packer, rect->last);
+	pack_u64(packer, rect->after);
+	pack_u64(packer, rect->through);
+}
+
+struct backup_rect backup_rect_decode(struct unpacker *unpacker)
+{
+	struct backup_rect rect;
+
+	rect.first = unpack_u64(unpacker);
+	rect.last = unpack_u64(unpacker);
+	rect.after = unpack_u64(unpacker);
+	rect.through = unpack_u64(unpacker);
+	if (!backup_rect_valid(&rect))
+		unpacker->bad = true;
+	return rect;
+}
+
+static int by_first(const void *a, const void *b)
+{
+	return BACKUP_ORDER(((const struct strip *)a)->first, ((const struct strip *)b)->first);
+}
+
+static int by_after(const void *a, const void *b)
+{
+	return BACKUP_ORDER(((const struct backup_rect *)a)->after, ((const struct backup_rect *)b)->after);
+}
+
+static struct strip *add_edges(struct strip *next, const struct backup_rect *rects, size_t count)
+{
+	for (size_t i = 0; i < count; i++) {
+		*next++ = (struct strip){ rects[i].first, UINT64_MAX, UINT64_MAX };
+		*next++ = (struct strip){ rects[i].last + 1, UINT64_MAX, UINT64_MAX }; /* May wrap to 0. */
+	}
+	return next;
+}
+
+static size_t sort_unique(struct strip *strips, size_t count)
+{
+	size_t kept = 1;
+
+	backup_sort(strips, count, sizeof(*strips), by_first);
+	for (size_t i = 1; i < count; i++)
+		if (strips[i].first != strips[kept - 1].first)
+			strips[kept++] = strips[i];
+	return kept;
+}
+
+static size_t strip_at(const struct strip *strips, size_t count, uint64_t first)
+{
+	const struct strip *found =
+		bsearch(&(struct strip){ .first = first }, strips, count, sizeof(*strips), by_first);
+
+	assert(found);
+	return (size_t)(found - strips);
+}
+
+static struct backup_rect earliest_hole(const struct strip *strips, size_t count)
+{
+	size_t lowest = 0;
+
+	for (size_t i = 1; i < count; i++)
+		if (strips[i].reach < strips[lowest].reach)
+			lowest = i;
+	const struct strip *hole = &strips[lowest];
+	size_t end = lowest + 1;
+
+	while (end < count && strips[end].reach == hole->reach && strips[end].resumes == hole->resumes)
+		end++;
+	return (struct backup_rect){ hole->first, end < count ? strips[end].first - 1 : UINT64_MAX, hole->reach,
+		hole->resumes };
+}
+
+enum status backup_coverage_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
+	size_t need_count, struct backup_rect *hole)
+{
+	assert(need_count > 0);
+	size_t count = 2 * (have_count + need_count);
+	struct strip *strips = calloc(count, sizeof(*strips));
+
+	if (!strips)
+		return STATUS_NO_MEMORY;
+	add_edges(add_edges(strips, have, have_count), need, need_count);
+	count = sort_unique(strips, count);
+	for (const struct backup_rect *rect = need; rect < need + need_count; rect++)
+		for (size_t i = strip_at(strips, count, rect->first); i < count && strips[i].first <= rect->last; i++)
+			if (rect->after < strips[i].reach)
+				strips[i].reach = rect->after;
+
+	backup_sort(have, have_count, sizeof(*have), by_after);
+	for (size_t r = 0; r < have_count; r++) {
+		const struct backup_rect *rect = &have[r];
+
+		for (size_t i = strip_at(strips, count, rect->first); i < count && strips[i].first <= rect->last; i++) {
+			struct strip *strip = &strips[i];
+
+			if (rect->after <= strip->reach && rect->through > strip->reach)
+				strip->reach = rect->through;
+			else if (rect->after > strip->reach && rect->after < strip->resumes)
+				strip->resumes = rect->after;
+		}
+	}
+	*hole = earliest_hole(strips, count);
+	free(strips);
+	return STATUS_OK;
+}

@@ -1,0 +1,125 @@
+/* See storage/backup/listing.h. */
+#include "storage/backup/listing.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "storage/backup/array.h"
+
+struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+{
+	struct backup_label label;
+
+	snprintf(label.text, sizeof(label.text), "%02x%02x%02x%02x-%" PRIu64, cluster[0], cluster[1], cluster[2],
+		cluster[3], id);
+	return label;
+}
+
+struct found_names {
+	struct backup_parsed_name *names;
+	size_t count;
+};
+
+static enum status add_name(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	struct found_names *found = arg;
+	struct backup_parsed_name name;
+
+	backup_name_parse(entry->name, &name);
+	if (name.kind != BACKUP_OBJECT_MANIFEST || BACKUP_APPEND(found->names, found->count, name))
+		return STATUS_OK;
+	return backup_no_memory(error);
+}
+
+static enum status load_manifest(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_parsed_name *name, struct backup_listing *listing, struct backup_error *error)
+{
+	struct backup_manifest manifest;
+	enum status status = backup_manifest_get(store, catalog, name->stream.cluster, name->backup, &manifest, error);
+
+	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED) {
+		struct backup_damaged damaged = { .id = name->backup, .error = *error };
+
+		memcpy(damaged.cluster, name->stream.cluster, sizeof(damaged.cluster));
+		return BACKUP_APPEND(listing->damaged, listing->damaged_count, damaged) ? STATUS_OK
+											: backup_no_memory(error);
+	}
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status; /* It was pruned meanwhile. */
+	buffer_unref(manifest.rules);
+	manifest.rules = NULL;
+	if (BACKUP_APPEND(listing->manifests, listing->count, manifest))
+		return STATUS_OK;
+	backup_manifest_clear(&manifest);
+	return backup_no_memory(error);
+}
+
+static int by_cut(const void *a, const void *b)
+{
+	const struct backup_manifest *x = a, *y = b;
+
+	return x->cut != y->cut ? BACKUP_ORDER(x->cut, y->cut) : BACKUP_ORDER(x->id, y->id);
+}
+
+enum status backup_listing_load(struct backup_store *store, const struct backup_key *catalog,
+	struct backup_listing *listing, struct backup_error *error)
+{
+	struct found_names found = { 0 };
+	enum status status = backup_store_list(store, BACKUP_MANIFESTS_PREFIX, add_name, &found, error);
+
+	*listing = (struct backup_listing){ 0 };
+	for (size_t i = 0; i < found.count && status == STATUS_OK; i++)
+		status = load_manifest(store, catalog, &found.names[i], listing, error);
+	free(found.names);
+	if (status != STATUS_OK)
+		backup_listing_clear(listing);
+	backup_sort(listing->manifests, listing->count, sizeof(*listing->manifests), by_cut);
+	return status;
+}
+
+void backup_listing_clear(struct backup_listing *listing)
+{
+	for (size_t i = 0; i < listing->count; i++)
+		backup_manifest_clear(&listing->manifests[i]);
+	free(listing->manifests);
+	free(listing->damaged);
+	*listing = (struct backup_listing){ 0 };
+}
+
+bool backup_label_matches(const char *text, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+{
+	struct backup_label label = backup_label_of(cluster, id);
+
+	return strcmp(text, label.text) == 0 || strcmp(text, strchr(label.text, '-') + 1) == 0;
+}
+
+enum status backup_listing_find(const struct backup_listing *listing, const char *label,
+	const struct backup_manifest **manifest, struct backup_error *error)
+{
+	const struct backup_damaged *damaged = NULL;
+	size_t matches = 0;
+
+	*manifest = NULL;
+	for (size_t i = 0; i < listing->count; i++) {
+		if (backup_label_matches(label, listing->manifests[i].cluster, listing->manifests[i].id)) {
+			*manifest = &listing->manifests[i];
+			matches++;
+		}
+	}
+	for (size_t i = 0; i < listing->damaged_count; i++) {
+		if (backup_label_matches(label, listing->damaged[i].cluster, listing->damaged[i].id)) {
+			damaged = &listing->damaged[i];
+			matches++;
+		}
+	}
+	if (matches > 1) {
+		*manifest = NULL;
+		return backup_fail(error, STATUS_INVALID,
+			"several clusters have a backup %s; give the whole ID that `domctl backup list` shows", label);
+	}
+	if (damaged)
+		return backup_fail(error, STATUS_CORRUPT, "backup %s is damaged: %s", label, damaged->error.text);
+	if (matches == 0)
+		return backup_fail(error, STATUS_NOT_FOUND, "there is no backup %s; see `domctl backup list`", label);
+	return STATUS_OK;
+}

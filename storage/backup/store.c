@@ -1,0 +1,54 @@
+/* See storage/backup/store.h. */
+#include "storage/backup/store.h"
+
+#include <assert.h>
+
+static enum status cancelled(struct backup_error *error)
+{
+	return backup_fail(error, STATUS_CANCELLED, "the node is stopping, or the target was removed");
+}
+
+enum status backup_store_put(
+	struct backup_store *store, const char *name, struct bytes data, struct backup_error *error)
+{
+	assert(strlen(name) < BACKUP_NAME_MAX);
+	return store->cancelled ? cancelled(error) : store->ops->put(store, name, data, error);
+}
+
+enum status backup_store_get(
+	struct backup_store *store, const char *name, struct backup_range *range, struct backup_error *error)
+{
+	assert(range->capacity > 0);
+	range->size = 0;
+	return store->cancelled ? cancelled(error) : store->ops->get(store, name, range, error);
+}
+
+enum status backup_store_list(
+	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+{
+	assert(prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/');
+	return store->cancelled ? cancelled(error) : store->ops->list(store, prefix, visit, arg, error);
+}
+
+enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error)
+{
+	return store->cancelled ? cancelled(error) : store->ops->remove(store, name, error);
+}
+
+enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
+{
+	if (store->cancelled)
+		return cancelled(error);
+	return store->ops->clean ? store->ops->clean(store, before_us, error) : STATUS_OK;
+}
+
+void backup_store_cancel(struct backup_store *store)
+{
+	store->cancelled = true;
+}
+
+void backup_store_close(struct backup_store *store)
+{
+	if (store)
+		store->ops->close(store);
+}
