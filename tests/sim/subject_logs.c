@@ -68,11 +68,14 @@ static void entries_written(struct subjects *run, const struct hosted *hosted, c
 	command_keys_begin(&keys, command);
 	while (command_keys_next(&keys, &key)) {
 		struct buffer *row = NULL;
-		struct stored_value stored;
+		/* A damaged engine cannot tell whether the write succeeded, so it is assumed to have. */
+		struct stored_value stored = { .version = 1, .value = command->value };
 		struct subject_entry entry;
+		enum status status = engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row);
 
-		if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row) == STATUS_OK &&
-			stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK &&
+		if (status == STATUS_OK)
+			status = stored_value_decode(buffer_bytes(row), &stored);
+		if (status != STATUS_NOT_FOUND &&
 			subject_entry_decode(stored.value, stored.version, &entry) == STATUS_OK)
 			truth_of(run, key)->allowed |= 1U << subject_home_number(run, entry.home);
 		buffer_unref(row);
