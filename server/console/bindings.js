@@ -23,7 +23,7 @@ const state_labels = { 'in force': 'active', 'in force, to go': 'being removed',
  */
 function describe_keys({ match, text, subject, policy, default: first_home }) {
 	if (subject)
-		return html`<code>${text}</code>… of subjects (by ${subject}) with this home${policy === first_home ? ', the default' : ''}`;
+		return html`<code>${text}</code>… <span class="faint">subjects by ${subject}, if this is their home${policy === first_home ? ' (default)' : ''}</span>`;
 	if (match === 'key') return html`key with hash <code>${text}</code>`;
 	return text === '' ? 'all other keys' : html`<code>${text}</code>…`;
 }

@@ -36,8 +36,10 @@ function useExplained(key, op, from) {
 	return answer;
 }
 
-function Verdict({ explained }) {
-	const { allowed, rule, policy, binding, reason, fix } = explained;
+function Verdict({ explained, op }) {
+	const { allowed, rule, policy, binding, reason, fix, subject } = explained;
+	if (policy === null && allowed && op === 'put' && subject?.default === null)
+		return html`<p class="lead" role="status">Allowed once the subject has a home, or if the write names one.</p>`;
 	if (policy === null && allowed) return html`<p class="lead" role="status"><${Good} /> Allowed by every possible home.</p>`;
 	if (policy === null) return html`<p class="lead" role="status"><${Bad} /> ${reason}. <span class="faint">${fix}</span></p>`;
 	return html`<p class="lead" role="status">
@@ -65,13 +67,14 @@ function described(replica) {
 
 function Subject({ subject }) {
 	const home = subject.home === null || subject.home_assumed ? 'has no known home' : `has its home in ${subject.home}`;
-	return html`<p>Subject <b>${subject.name}</b> ${home}. <span class="faint">Possible homes: ${subject.among.join(', ')}.</span></p>`;
+	const homes = subject.among.map((name) => (name === subject.default ? `${name} (default)` : name));
+	return html`<p>Subject <b>${subject.name}</b> ${home}. <span class="faint">Possible homes: ${homes.join(', ')}.</span></p>`;
 }
 
-function Explained({ explained, regions }) {
+function Explained({ explained, op, regions }) {
 	const rows = explained.regions.map((one) => ({ ...one, id: one.region }));
 	const most = Math.max(1, ...rows.flatMap((one) => [one.write_ms ?? 0, one.read_ms ?? 0]));
-	return html`<${Verdict} explained=${explained} />
+	return html`<${Verdict} explained=${explained} op=${op} />
 		${explained.subject && html`<${Subject} subject=${explained.subject} />`}
 		${
 			explained.policy !== null &&
@@ -117,6 +120,6 @@ export function Key() {
 			The key need not exist. Nothing is read or written.</p>`
 		}
 		${error && html`<p class="notice" role="alert">${error.message}. ${error.why} ${error.cure}</p>`}
-		${explained && html`<${Explained} explained=${explained} regions=${regions} />`}
+		${explained && html`<${Explained} explained=${explained} op=${op} regions=${regions} />`}
 		<${Command} line=${`domctl key explain ${quoted(key || 'KEY')} --op ${op} --from ${from}`} />`;
 }
