@@ -244,9 +244,16 @@ static void cancel_an_erasure(unsigned number, bool racing)
 
 	delay_runner(source);
 	expect(send_job(source, racing ? play.rig.policies[1] : 0), STATUS_OK, "a job");
-	const struct answer *cancellation = send_job(source, play.rig.policies[0]);
+	play.job = NULL;
 	if (racing)
+		source.at->node->io.block = hold_job;
+	const struct answer *cancellation = send_job(source, play.rig.policies[0]);
+	if (racing) {
+		story_wait_ms(play.rig.world, 100);
 		expect(send_job(source, 0), STATUS_OK, "an erasure");
+		if (play.job != NULL)
+			play.io.block(source.at, play.run, play.done, play.job);
+	}
 	expect(cancellation, STATUS_CONFLICT, "a move to the present home that meets an erasure");
 	await_state(source, SUBJECT_TOMBSTONE);
 }
