@@ -62,7 +62,7 @@ static uint32_t evict(struct hash_slots *table)
 	struct hash_slot *victim;
 
 	for (;; victim->recent = false) {
-		table->hand = table->hand % table->capacity + 1;
+		table->hand = table->hand < table->capacity ? table->hand + 1 : 1;
 		victim = slot_at(table, table->hand);
 		if (!victim->recent)
 			break;
