@@ -1038,6 +1038,13 @@ static size_t tagged(uint8_t out[ENGINE_KEY_MAX + 1], enum engine_space space, s
 	return key.size + 1;
 }
 
+static bool inspecting;
+
+void engine_model_inspect(bool on)
+{
+	inspecting = on;
+}
+
 enum status engine_get(struct engine *engine, enum engine_space space, struct bytes key, struct buffer **row)
 {
 	uint8_t full[ENGINE_KEY_MAX + 1];
@@ -1048,7 +1055,7 @@ enum status engine_get(struct engine *engine, enum engine_space space, struct by
 	*row = NULL;
 	if (engine->detached)
 		return STATUS_BUSY;
-	if (met(engine))
+	if (met(engine) && !inspecting)
 		return STATUS_CORRUPT;
 	if (!found)
 		return STATUS_NOT_FOUND;

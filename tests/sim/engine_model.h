@@ -23,6 +23,8 @@ void engine_model_fail(const char *dir, int status);
 /* Something that was flushed of one engine under dir is not any more what was written: sooner or later a call meets it.
  * False: nothing is there. */
 bool engine_model_damage(const char *dir, struct prng *prng);
+/* While on, engine_get returns the rows of a damaged engine too. For checkers, which must not miss a change. */
+void engine_model_inspect(bool on);
 bool engine_model_damaged(void);			  /* some engine anywhere, found or not */
 void engine_model_links_fail(const char *dir, bool fail); /* Whether checkpoints under dir fail from now on. */
 /* From now on one read in so many finds nothing in the cache; 0: none. */

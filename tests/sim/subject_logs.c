@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "tests/sim/engine_model.h"
 #include "tests/sim/subjects_internal.h"
 #include "wire/command_keys.h"
 
@@ -68,14 +69,11 @@ static void entries_written(struct subjects *run, const struct hosted *hosted, c
 	command_keys_begin(&keys, command);
 	while (command_keys_next(&keys, &key)) {
 		struct buffer *row = NULL;
-		/* A damaged engine cannot tell whether the write succeeded, so it is assumed to have. */
-		struct stored_value stored = { .version = 1, .value = command->value };
+		struct stored_value stored;
 		struct subject_entry entry;
-		enum status status = engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row);
 
-		if (status == STATUS_OK)
-			status = stored_value_decode(buffer_bytes(row), &stored);
-		if (status != STATUS_NOT_FOUND &&
+		if (engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row) == STATUS_OK &&
+			stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK &&
 			subject_entry_decode(stored.value, stored.version, &entry) == STATUS_OK)
 			truth_of(run, key)->allowed |= 1U << subject_home_number(run, entry.home);
 		buffer_unref(row);
@@ -205,10 +203,12 @@ void subject_logs_observe(struct subjects *run)
 			if (log->index >= driver_applied(hosted->driver) ||
 				(hosted->group != META_GROUP && policy_of(run, hosted) == 0))
 				continue;
+			engine_model_inspect(true);
 			while (log->index < driver_applied(hosted->driver)) {
 				log->index++;
 				entry_applied(run, hosted, log);
 			}
+			engine_model_inspect(false);
 		}
 	}
 }
