@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/ledger_backup.h"
+
 enum { AUDIT_REGIONS_MAX = 4 * MAP_REGIONS_MAX }; /* with those that have gone */
 
 enum { AUDIT_POLICIES_MAX = 4 * MAP_POLICIES_MAX }; /* Includes deleted policies. */
@@ -319,6 +321,21 @@ static void take_snapshot(struct audit *audit, const struct ledger_record *recor
 			"a snapshot was received in a place that its policy forbids");
 }
 
+/* A restore may read from a target that the policy no longer allows; what counts then is this node's place. */
+static void take_backup(struct audit *audit, const struct ledger_record *record)
+{
+	const struct audit_policy *policy = policy_of(audit, record->first);
+	struct site site = { .place = record->place };
+	const bool tags_known = site_of(audit, &record->place, &site);
+	if (!policy || policy->epoch != record->policy_epoch)
+		find(audit, AUDIT_NO_RULES, record, "a backup record refers to a policy version that is not active");
+	else if (record->kind == LEDGER_KEYS_TAKEN)
+		judge_place(audit, record, policy->id, false, &audit->place,
+			"a backup was read in a place that its policy forbids");
+	else if (!backup_site_complies(&policy->rules, &site, tags_known))
+		find(audit, AUDIT_AGAINST_RULES, record, "a backup was written to a place that its policy forbids");
+}
+
 /* Keys of one policy come to be of another: to where they went the new one must allow them, and so it must here. */
 static void take_keys(struct audit *audit, const struct ledger_record *record)
 {
@@ -394,7 +411,10 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 		return;
 	case LEDGER_KEYS_SENT:
 	case LEDGER_KEYS_TAKEN:
-		take_keys(audit, record);
+		if (ledger_record_is_backup(record))
+			take_backup(audit, record);
+		else
+			take_keys(audit, record);
 		return;
 	case LEDGER_CERTIFICATE:
 		if (!audit_pins(audit, record->digest))

@@ -62,6 +62,32 @@ const struct backup_result *backup_result_find(const struct backup_state *state,
 	return NULL;
 }
 
+uint32_t backup_targets_to_commit(const struct backup_state *state)
+{
+	uint32_t targets = 0;
+
+	for (uint32_t i = 0; i < state->stream_count; i++) {
+		if (state->streams[i].role != BACKUP_ROLE_NONE)
+			targets |= 1U << (backup_target_find(state, state->streams[i].target) - state->targets);
+	}
+	return targets & ~state->run.committed;
+}
+
+bool backup_target_has_gap(const struct backup_state *state, uint64_t target)
+{
+	for (uint32_t i = 0; i < state->stream_count; i++) {
+		if (state->streams[i].target == target && state->streams[i].id != 0 && state->streams[i].gap)
+			return true;
+	}
+	return false;
+}
+
+bool backup_gap_is_news(const struct backup_state *state, const struct backup_stream *stream, uint64_t base)
+{
+	return stream->base != 0 && !stream->gap && base >= stream->base &&
+	       (stream->role == BACKUP_ROLE_NONE || state->run.stage != BACKUP_COMMIT);
+}
+
 /* Whether a never_in selector that does not match `place` itself could match something inside it. */
 static bool may_match_inside(const struct selector *selector, const struct place *place, bool tags_known)
 {
@@ -72,6 +98,15 @@ static bool may_match_inside(const struct selector *selector, const struct place
 	return !place_parse(selector->text, &forbidden, NULL) || place_within(&forbidden, place->text);
 }
 
+bool backup_site_complies(const struct policy *policy, const struct site *site, bool tags_known)
+{
+	for (unsigned i = 0; i < policy->never_in.count; i++) {
+		if (may_match_inside(&policy->never_in.at[i], &site->place, tags_known))
+			return false;
+	}
+	return policy_may_store(policy, site);
+}
+
 bool backup_place_complies(const struct cluster_map *map, const struct policy *policy, const struct place *place)
 {
 	struct site site;
@@ -79,13 +114,7 @@ bool backup_place_complies(const struct cluster_map *map, const struct policy *p
 
 	if (!tags_known)
 		site = (struct site){ .place = *place };
-	if (!policy_may_store(policy, &site))
-		return false;
-	for (unsigned i = 0; i < policy->never_in.count; i++) {
-		if (may_match_inside(&policy->never_in.at[i], place, tags_known))
-			return false;
-	}
-	return true;
+	return backup_site_complies(policy, &site, tags_known);
 }
 
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target)
@@ -99,5 +128,6 @@ bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint
 void backup_state_clear(struct backup_state *state)
 {
 	state->target_count = state->stream_count = state->result_count = 0;
+	state->rules_digest = state->rules_epoch = state->rules_us = 0;
 	state->run = (struct backup_run){ 0 };
 }

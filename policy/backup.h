@@ -64,19 +64,19 @@ enum backup_stage {
 };
 enum backup_trigger { BACKUP_BY_OPERATOR = 1, BACKUP_BY_SCHEDULE = 2, BACKUP_BY_GAP = 3 };
 
-/* A change of bindings returns the backup to SCAN, and it then gets a higher cut. So in SEAL and COMMIT, the map's
- * bindings are those at the cut. */
+/* A change of the rules returns the backup to SCAN, and it then gets a higher cut. So in SEAL and COMMIT, the map's
+ * rules are those at the cut. */
 struct backup_run {
 	uint64_t id;	 /* 0: no backup is running, and the other fields are 0. */
 	uint8_t stage;	 /* enum backup_stage */
 	uint8_t trigger; /* enum backup_trigger */
-	bool all;	 /* It covers every policy, including those that are created while it runs. */
+	bool all;	 /* No policies were named, so it also covers those that are created while it runs. */
 	uint64_t target; /* The target that was asked for; 0: any. */
+	bool full;	 /* Every policy is scanned. */
 	uint64_t rate;	 /* Bytes per second that each node may scan; 0: unlimited. */
 	uint64_t started_us;
 	uint64_t stage_epoch; /* Of the map in which this stage began. */
 	uint64_t cut;	      /* A version; 0 in SCAN. */
-	uint64_t bindings;    /* Digest of the active bindings when the stage began. */
 	uint32_t committed;   /* Bit per position in `targets`: its manifest for this cut is written. */
 	uint64_t bytes;	      /* Stored for those manifests. */
 };
@@ -97,6 +97,10 @@ struct backup_state {
 	uint32_t stream_max;
 	struct backup_target targets[BACKUP_TARGETS_MAX]; /* Oldest first. */
 	struct backup_stream *streams;			  /* In the map's block; sorted by policy, then target. */
+	/* Policies, active bindings and regions are the rules. These are tracked while there is a target. */
+	uint64_t rules_digest;
+	uint64_t rules_epoch; /* Of the map in which the rules last changed. */
+	uint64_t rules_us;    /* Wall clock then; never falls. */
 	struct backup_run run;
 	struct backup_result results[BACKUP_RESULTS_MAX]; /* Oldest first. */
 };
@@ -111,9 +115,25 @@ const struct backup_result *backup_result_find(const struct backup_state *state,
 /* The policy's streams, which are adjacent. Includes those that do not archive. With none, the position for one. */
 const struct backup_stream *backup_streams_of(const struct backup_state *state, uint64_t policy, uint32_t *count);
 
+/* The targets that still lack the running backup's manifest, as in backup_run.committed. */
+uint32_t backup_targets_to_commit(const struct backup_state *state);
+bool backup_target_has_gap(const struct backup_state *state, uint64_t target); /* In a stream that is archiving. */
+/* Whether a gap that a shard reports after its scan of `base` breaks a chain that the map takes for sound. In COMMIT
+ * the answer is no: coverage decides that backup, and the shard will repeat its report. */
+bool backup_gap_is_news(const struct backup_state *state, const struct backup_stream *stream, uint64_t base);
+
+/* A version is a hybrid logical clock: microseconds of wall time above a counter. */
+enum { BACKUP_VERSION_SHIFT = 12 };
+static inline uint64_t backup_cut_us(uint64_t version)
+{
+	return version >> BACKUP_VERSION_SHIFT;
+}
+
 /* Whether everything inside `place` satisfies the policy's store_in and never_in. Only a place inside a registered
  * region has known tags; any other place satisfies no tag in store_in and may have every tag in never_in. */
 bool backup_place_complies(const struct cluster_map *map, const struct policy *policy, const struct place *place);
+/* The same for a site, which has no tags unless `tags_known`. */
+bool backup_site_complies(const struct policy *policy, const struct site *site, bool tags_known);
 /* The same by IDs; false if either is not in the map. Writers call it before each object. */
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target);
 
@@ -121,6 +141,7 @@ void backup_state_clear(struct backup_state *state); /* Keeps `streams` and `str
 /* The decoders report malformed input in unpacker->bad. */
 void backup_target_encode(const struct backup_target *target, struct packer *packer);
 void backup_target_decode(struct unpacker *unpacker, struct backup_target *target);
+uint64_t backup_state_digest(const struct backup_state *state);
 void backup_state_encode(const struct backup_state *state, struct packer *packer);
 void backup_state_decode(struct unpacker *unpacker, struct backup_state *state);
 

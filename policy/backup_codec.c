@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/hash.h"
+
 static uint8_t unpack_range(struct unpacker *unpacker, uint8_t min, uint8_t max)
 {
 	const uint8_t value = unpack_u8(unpacker);
@@ -83,11 +85,11 @@ static void run_encode(const struct backup_run *run, struct packer *packer)
 	pack_u8(packer, run->trigger);
 	pack_u8(packer, run->all);
 	pack_u64(packer, run->target);
+	pack_u8(packer, run->full);
 	pack_u64(packer, run->rate);
 	pack_u64(packer, run->started_us);
 	pack_u64(packer, run->stage_epoch);
 	pack_u64(packer, run->cut);
-	pack_u64(packer, run->bindings);
 	pack_u32(packer, run->committed);
 	pack_u64(packer, run->bytes);
 }
@@ -101,11 +103,11 @@ static void run_decode(struct unpacker *unpacker, struct backup_run *run)
 	run->trigger = unpack_range(unpacker, BACKUP_BY_OPERATOR, BACKUP_BY_GAP);
 	run->all = unpack_range(unpacker, 0, 1);
 	run->target = unpack_u64(unpacker);
+	run->full = unpack_range(unpacker, 0, 1);
 	run->rate = unpack_u64(unpacker);
 	run->started_us = unpack_u64(unpacker);
 	run->stage_epoch = unpack_u64(unpacker);
 	run->cut = unpack_u64(unpacker);
-	run->bindings = unpack_u64(unpacker);
 	run->committed = unpack_u32(unpacker);
 	run->bytes = unpack_u64(unpacker);
 }
@@ -151,10 +153,45 @@ void backup_state_encode(const struct backup_state *state, struct packer *packer
 	pack_u32(packer, state->stream_count);
 	for (uint32_t i = 0; i < state->stream_count; i++)
 		stream_encode(&state->streams[i], packer);
+	pack_u64(packer, state->rules_digest);
+	pack_u64(packer, state->rules_epoch);
+	pack_u64(packer, state->rules_us);
 	run_encode(&state->run, packer);
 	pack_u8(packer, (uint8_t)state->result_count);
 	for (uint32_t i = 0; i < state->result_count; i++)
 		result_encode(&state->results[i], packer);
+}
+
+/* Folds what was packed into the digest, and empties the packer. */
+static uint64_t fold(struct packer *packer, uint64_t digest)
+{
+	assert(!packer->overflow);
+	digest = hash64_seeded(pack_result(packer), digest);
+	packer->size = 0;
+	return digest;
+}
+
+uint64_t backup_state_digest(const struct backup_state *state)
+{
+	uint8_t bytes[2 * sizeof(struct backup_target)];
+	struct packer packer;
+	uint64_t digest = state->rules_digest ^ state->rules_epoch ^ state->rules_us;
+
+	pack_init(&packer, bytes, sizeof(bytes));
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		backup_target_encode(&state->targets[i], &packer);
+		digest = fold(&packer, digest);
+	}
+	for (uint32_t i = 0; i < state->stream_count; i++) {
+		stream_encode(&state->streams[i], &packer);
+		digest = fold(&packer, digest);
+	}
+	for (uint32_t i = 0; i < state->result_count; i++) {
+		result_encode(&state->results[i], &packer);
+		digest = fold(&packer, digest);
+	}
+	run_encode(&state->run, &packer);
+	return fold(&packer, digest);
 }
 
 static bool streams_in_order(const struct backup_stream *before, const struct backup_stream *after)
@@ -185,6 +222,9 @@ void backup_state_decode(struct unpacker *unpacker, struct backup_state *state)
 	for (uint32_t i = 0; i < state->target_count; i++)
 		backup_target_decode(unpacker, &state->targets[i]);
 	streams_decode(unpacker, state);
+	state->rules_digest = unpack_u64(unpacker);
+	state->rules_epoch = unpack_u64(unpacker);
+	state->rules_us = unpack_u64(unpacker);
 	run_decode(unpacker, &state->run);
 	state->result_count = unpack_range(unpacker, 0, BACKUP_RESULTS_MAX);
 	for (uint32_t i = 0; i < state->result_count; i++)

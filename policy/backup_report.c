@@ -38,3 +38,27 @@ void backup_report_decode(struct unpacker *unpacker, struct backup_report *repor
 	report->lag_us = unpack_u64(unpacker);
 	unpack_text(unpacker, report->error, sizeof(report->error));
 }
+
+void backup_progress_encode(uint64_t stream, const struct backup_progress *progress, struct packer *packer)
+{
+	pack_u64(packer, stream);
+	pack_u32(packer, progress->shards);
+	pack_u32(packer, progress->reporting);
+	pack_u32(packer, progress->done);
+	pack_u64(packer, progress->bytes);
+	pack_u64(packer, progress->lag_us);
+	pack_text(packer, progress->error);
+}
+
+uint64_t backup_progress_decode(struct unpacker *unpacker, struct backup_progress *progress)
+{
+	const uint64_t stream = unpack_u64(unpacker);
+
+	progress->shards = unpack_u32(unpacker);
+	progress->reporting = unpack_u32(unpacker);
+	progress->done = unpack_u32(unpacker);
+	progress->bytes = unpack_u64(unpacker);
+	progress->lag_us = unpack_u64(unpacker);
+	unpack_text(unpacker, progress->error, sizeof(progress->error));
+	return stream;
+}

@@ -23,4 +23,18 @@ struct backup_report {
 void backup_report_encode(const struct backup_report *report, struct packer *packer);
 void backup_report_decode(struct unpacker *unpacker, struct backup_report *report); /* Sets unpacker->bad. */
 
+/* The coordinator's sum of the reports about one stream. The admin verb "backup.progress" returns one per stream. */
+struct backup_progress {
+	uint32_t shards;
+	uint32_t reporting;	      /* Shards with a fresh report. */
+	uint32_t done;		      /* Shards that have finished the running backup's stage. */
+	uint64_t bytes;		      /* Scanned for the running backup. */
+	uint64_t lag_us;	      /* The highest archive lag of a shard. A silent shard lags by its silence. */
+	char error[BACKUP_CAUSE_MAX]; /* Why a shard cannot write to the target; empty if all can. */
+};
+
+void backup_progress_encode(uint64_t stream, const struct backup_progress *progress, struct packer *packer);
+/* Returns the stream's ID. Sets unpacker->bad. */
+uint64_t backup_progress_decode(struct unpacker *unpacker, struct backup_progress *progress);
+
 #endif

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "policy/plan.h"
 #include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_backup.h"
 #include "policy/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
@@ -491,7 +492,7 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_feature_level(map, change, result, changed);
 	case CHANGE_BACKUP:
 	case CHANGE_BACKUP_STEP:
-		break;
+		return meta_apply_backup(map, change, result);
 	}
 	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
 		TEXTS("upgrade this node"));
@@ -553,6 +554,8 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	mark_away(map, change, false);
 	if (taken && changed && !change->dry_run)
 		meta_autopilot_observe(map, change);
+	if (taken && changed && !change->dry_run)
+		meta_backup_observe(map, change);
 	assert(taken == (result->status == STATUS_OK));
 	if (!taken)
 		result->id = 0;

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_subjects.h"
 
 /* --- invariants -------------------------------------------------------------------------------------- */
@@ -399,6 +400,7 @@ void meta_check(const struct cluster_map *map)
 	check_bindings(map);
 	check_operations(map);
 	check_ids_once(map);
+	meta_backup_check(map);
 }
 
 /* --- digest -------------------------------------------------------------------------------------------- */
@@ -629,6 +631,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_u64(&digest, map->id_next);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		mix_u64(&digest, controller_state_digest(&map->controller));
+	if (map->backup.target_count + map->backup.result_count > 0)
+		mix_u64(&digest, backup_state_digest(&map->backup));
 	mix_u64(&digest, map->region_count);
 	for (uint32_t i = 0; i < map->region_count; i++)
 		mix_region(&digest, &map->regions[i]);

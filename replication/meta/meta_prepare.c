@@ -5,6 +5,7 @@
 #include "policy/plan.h"
 #include "policy/resolve.h"
 #include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_subjects.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
@@ -56,6 +57,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return meta_policy_delete_supported(map, result);
 	case CHANGE_AUTOPILOT_PAUSE:
 		return meta_autopilot_supported(map, result);
+	case CHANGE_BACKUP:
+		return meta_backup_supported(map, result);
 	default:
 		return true;
 	}

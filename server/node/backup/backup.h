@@ -32,7 +32,8 @@ extern const struct backup_hooks backup_store_hooks, backup_capture_hooks, backu
 
 /* node->backup. Each part allocates and frees its own state. */
 struct node_backup {
-	struct backup_access *access;
+	struct backup_targets *targets;
+	struct backup_tasks *tasks;
 	struct backup_capture *capture;
 	struct backup_restore *restore;
 	struct backup_control *control;

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "policy/backup_change.h"
 #include "tests/unit/replication/meta_binding.h"
 
 /* Of this test, in the place of the program's: the level has room to rise. */
@@ -287,6 +288,30 @@ static void random_decision(struct prng *prng, const struct cluster_map *map, st
 	decision->to = map->nodes[prng_below(prng, map->node_count)].id;
 }
 
+/* Any backup action, aimed at the running backup so that some steps are accepted. */
+static void random_backup(struct prng *prng, const struct cluster_map *map, struct change *change)
+{
+	static const char *const places[] = { "eu", "eu/de/eu-central-1", "us" };
+	static struct backup_change_bytes storage;
+	const struct backup_state *state = &map->backup;
+	const unsigned which = (unsigned)prng_below(prng, 3);
+	struct backup_change backup = { .action = (uint8_t)(1 + prng_below(prng, BACKUP_ACTION_LAST)),
+		.target = { .archive = prng_chance(prng, 800000), .schedule.every_s = 1 },
+		.run = state->run.id,
+		.stage_epoch = state->run.stage_epoch,
+		.cut = 1 };
+	if (prng_chance(prng, 500000))
+		backup.action = state->target_count < 2 ? BACKUP_ADD_TARGET
+				: state->run.id == 0	? BACKUP_CREATE
+							: (uint8_t)(BACKUP_BEGIN_SEAL + state->run.stage - BACKUP_SCAN);
+	if (backup.action != BACKUP_CREATE)
+		backup.target.name[0] = backup.target.url[0] = (char)('a' + which);
+	strcpy(backup.target.place.text, places[which]);
+	backup.target.id = which < state->target_count ? state->targets[which].id : 0;
+	backup.stream = which < state->stream_count ? state->streams[which].id : 0;
+	backup_change_wrap(&backup, &storage, change);
+}
+
 static void random_change(
 	struct prng *prng, const struct cluster_map *map, struct store *store, struct random_change *out)
 {
@@ -364,7 +389,9 @@ static void random_change(
 		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);
 	} else if (dice < 53) {
 		random_decision(prng, map, change);
-	} else if (dice < 62 || map->operation_count == 0) {
+	} else if (dice < 59) {
+		random_backup(prng, map, change);
+	} else if (dice < 66 || map->operation_count == 0) {
 		random_report(prng, map, out);
 	} else {
 		random_step(prng, map, store, out);

@@ -1,0 +1,486 @@
+/* See backup_coordinator.h. */
+#include "policy/backup_coordinator.h"
+
+#include <string.h>
+
+#define SECOND_US UINT64_C(1000000)
+
+/* A scan may report its progress only once per object, so a slow one gets the time to read this much. */
+enum { STALL_BYTES = 64 << 20 };
+
+/* The latest report of one shard about one stream. */
+struct entry {
+	uint64_t shard, stream; /* Shard 0: the slot is free. */
+	struct backup_reporter from;
+	uint64_t hash_first, hash_last, base, bytes, highest, archived, lag_us;
+	uint64_t heard_us;
+	uint64_t failing_us; /* Since when it reports errors; valid if `failing`. */
+	bool scanned, gap, failing, permanent;
+};
+
+struct backup_coordinator {
+	uint64_t stage_epoch, stage_us; /* The stage of the running backup, and when it was first seen here. */
+	uint64_t progress, progress_us; /* The most that the stage has achieved, and when it did. */
+	char errors[BACKUP_TARGETS_MAX][BACKUP_CAUSE_MAX]; /* The latest, by position of the target. */
+	uint32_t used, slots;				   /* `slots` is a power of two. */
+	struct entry entries[];				   /* Open addressing. */
+};
+
+uint32_t backup_coordinator_need(const struct cluster_map *map)
+{
+	uint32_t need = 0;
+
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		uint32_t count = 0;
+
+		if (map->backup.streams[i].id != 0)
+			map_shards_of(map, map->backup.streams[i].policy, &count);
+		need += count;
+	}
+	return need;
+}
+
+static uint32_t slots_for(uint32_t reports)
+{
+	uint32_t slots = 16;
+
+	while (slots < 2 * reports)
+		slots *= 2;
+	return slots;
+}
+
+size_t backup_coordinator_size(uint32_t reports)
+{
+	return sizeof(struct backup_coordinator) + slots_for(reports) * sizeof(struct entry);
+}
+
+struct backup_coordinator *backup_coordinator_init(void *zeroed_memory, uint32_t reports)
+{
+	struct backup_coordinator *coordinator = zeroed_memory;
+
+	coordinator->slots = slots_for(reports);
+	return coordinator;
+}
+
+/* The slot with this report, or the free one where it belongs. */
+static uint32_t slot_of(const struct backup_coordinator *coordinator, uint64_t shard, uint64_t stream)
+{
+	uint32_t slot = (uint32_t)hash64_seeded(bytes_of(&shard, sizeof(shard)), stream);
+
+	for (;; slot++) {
+		const struct entry *entry = &coordinator->entries[slot & (coordinator->slots - 1)];
+
+		if (entry->shard == 0 || (entry->shard == shard && entry->stream == stream))
+			return slot & (coordinator->slots - 1);
+	}
+}
+
+static const struct entry *entry_of(
+	const struct backup_coordinator *coordinator, const struct map_shard *shard, const struct backup_stream *stream)
+{
+	const struct entry *entry = &coordinator->entries[slot_of(coordinator, shard->id, stream->id)];
+
+	return entry->shard == 0 ? NULL : entry;
+}
+
+/* Entries of former shards and streams fill the table over time. It is then emptied, since reports are repeated. */
+static struct entry *entry_for(struct backup_coordinator *coordinator, const struct backup_report *report)
+{
+	struct entry *entry = &coordinator->entries[slot_of(coordinator, report->shard, report->stream)];
+
+	if (entry->shard != 0)
+		return entry;
+	if (coordinator->used >= coordinator->slots / 4 * 3) {
+		memset(coordinator->entries, 0, coordinator->slots * sizeof(*entry));
+		coordinator->used = 0;
+		entry = &coordinator->entries[slot_of(coordinator, report->shard, report->stream)];
+	}
+	coordinator->used++;
+	return entry;
+}
+
+static bool has_copy(const struct map_replica replicas[], unsigned count, uint64_t node)
+{
+	const struct map_replica *replica = map_replica_on(replicas, count, node);
+
+	return replica != NULL && replica->role != ROLE_WITNESS;
+}
+
+static const struct backup_stream *reported_stream(
+	const struct cluster_map *map, uint64_t node, const struct backup_report *report)
+{
+	const struct map_shard *shard = map_shard_find(map, report->shard);
+	uint32_t count;
+
+	if (shard == NULL || report->stream == 0 ||
+		!(has_copy(shard->replicas, shard->replica_count, node) ||
+			has_copy(shard->wanted, shard->wanted_count, node)))
+		return NULL;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, shard->policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		if (streams[i].id == report->stream)
+			return &streams[i];
+	}
+	return NULL;
+}
+
+static ptrdiff_t target_position(const struct cluster_map *map, const struct backup_stream *stream)
+{
+	return backup_target_find(&map->backup, stream->target) - map->backup.targets;
+}
+
+void backup_coordinator_report(struct backup_coordinator *coordinator, const struct cluster_map *map,
+	struct backup_reporter from, const struct backup_report *report, uint64_t now_us)
+{
+	const struct backup_stream *stream = reported_stream(map, from.node, report);
+
+	if (stream == NULL)
+		return;
+	struct entry *entry = entry_for(coordinator, report);
+	const bool failing = report->error[0] != '\0';
+
+	*entry = (struct entry){ .shard = report->shard,
+		.stream = report->stream,
+		.from = from,
+		.hash_first = report->hash_first,
+		.hash_last = report->hash_last,
+		.base = report->base,
+		.bytes = report->bytes,
+		.highest = report->highest,
+		.archived = report->archived,
+		.lag_us = report->lag_us,
+		.heard_us = now_us,
+		.failing_us = entry->failing ? entry->failing_us : now_us,
+		.scanned = report->scanned,
+		.gap = report->gap,
+		.failing = failing,
+		.permanent = report->permanent };
+	if (failing)
+		memcpy(coordinator->errors[target_position(map, stream)], report->error, BACKUP_CAUSE_MAX);
+}
+
+static bool is_fresh(const struct entry *entry, uint64_t now_us)
+{
+	return entry != NULL && now_us - entry->heard_us < BACKUP_REPORT_FRESH_S * SECOND_US;
+}
+
+static bool is_current(const struct map_shard *shard, const struct entry *entry)
+{
+	return entry != NULL && entry->hash_first == shard->hash_first && entry->hash_last == shard->hash_last;
+}
+
+static bool lacks_piece(const struct backup_run *run, const struct backup_stream *stream, const struct entry *entry)
+{
+	return stream->role == BACKUP_ROLE_FULL && (entry->base != run->id || !entry->scanned || entry->gap);
+}
+
+static bool stage_done(const struct backup_run *run, const struct backup_stream *stream, const struct map_shard *shard,
+	const struct entry *entry)
+{
+	if (run->stage == BACKUP_COMMIT)
+		return true;
+	if (!is_current(shard, entry) || lacks_piece(run, stream, entry))
+		return false;
+	if (run->stage == BACKUP_SEAL)
+		return entry->archived >= run->cut;
+	/* An earlier report may not include the versions that a binding change has moved into the shard. */
+	return entry->from.epoch >= run->stage_epoch;
+}
+
+struct backup_progress backup_coordinator_progress(const struct backup_coordinator *coordinator,
+	const struct cluster_map *map, const struct backup_stream *stream, uint64_t now_us)
+{
+	const struct backup_run *run = &map->backup.run;
+	struct backup_progress progress = { 0 };
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, stream->policy, &count);
+
+	for (uint32_t i = 0; stream->id != 0 && i < count; i++) {
+		const struct entry *entry = entry_of(coordinator, &shards[i], stream);
+
+		if (map_shard_empty(&shards[i]))
+			continue;
+		progress.shards++;
+		progress.done += stream->role != BACKUP_ROLE_NONE && stage_done(run, stream, &shards[i], entry);
+		if (entry == NULL)
+			continue;
+		const uint64_t lag_us = entry->lag_us + (is_fresh(entry, now_us) ? 0 : now_us - entry->heard_us);
+
+		progress.reporting += is_fresh(entry, now_us);
+		if (stream->role == BACKUP_ROLE_FULL && entry->base == run->id)
+			progress.bytes += entry->bytes;
+		if (lag_us > progress.lag_us)
+			progress.lag_us = lag_us;
+		if (entry->failing)
+			memcpy(progress.error, coordinator->errors[target_position(map, stream)], BACKUP_CAUSE_MAX);
+	}
+	return progress;
+}
+
+/* What the shards of the running backup have reported. */
+struct survey {
+	uint64_t progress; /* Rises with each byte scanned and each shard done. */
+	uint64_t highest;
+	const struct backup_stream *waiting_stream; /* Of the first shard that is not done; NULL if all are. */
+	uint64_t waiting_shard;
+	bool piece_lost; /* Shards scan only in SCAN, so the cut has to be given up. */
+};
+
+static void describe_shard(
+	struct text *text, const struct cluster_map *map, const struct backup_stream *stream, uint64_t shard)
+{
+	text_add(text, "shard ");
+	text_add_u64(text, shard);
+	text_add(text, " of policy ");
+	text_add(text, map_policy_find(map, stream->policy)->name);
+}
+
+static bool has_failed_too_long(const struct backup_coordinator *coordinator, const struct entry *entry)
+{
+	const uint64_t since_us = entry->failing_us > coordinator->stage_us ? entry->failing_us : coordinator->stage_us;
+	const uint64_t limit_s = entry->permanent ? BACKUP_PERMANENT_ERROR_S : BACKUP_ERROR_S;
+
+	return entry->failing && entry->heard_us >= since_us + limit_s * SECOND_US;
+}
+
+/* Leaves a cause in `cause` if the backup cannot succeed. */
+static void survey_stream(const struct backup_coordinator *coordinator, const struct cluster_map *map,
+	const struct backup_stream *stream, struct survey *survey, struct text *cause)
+{
+	const struct backup_run *run = &map->backup.run;
+	const ptrdiff_t target = target_position(map, stream);
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, stream->policy, &count);
+
+	for (uint32_t i = 0; i < count && cause->size == 0; i++) {
+		const struct entry *entry = entry_of(coordinator, &shards[i], stream);
+		const bool done = map_shard_empty(&shards[i]) || stage_done(run, stream, &shards[i], entry);
+
+		survey->progress += done;
+		if (!done && survey->waiting_stream == NULL) {
+			survey->waiting_stream = stream;
+			survey->waiting_shard = shards[i].id;
+		}
+		if (entry == NULL)
+			continue;
+		survey->progress += entry->base == run->id ? entry->bytes : 0;
+		if (entry->highest > survey->highest)
+			survey->highest = entry->highest;
+		survey->piece_lost |= run->stage == BACKUP_SEAL && !done && is_current(&shards[i], entry) &&
+				      entry->from.epoch >= run->stage_epoch && lacks_piece(run, stream, entry);
+		if (!done && has_failed_too_long(coordinator, entry)) {
+			text_add(cause, "cannot write to target ");
+			text_add(cause, map->backup.targets[target].name);
+			text_add(cause, ": ");
+			text_add(cause, coordinator->errors[target]);
+		}
+	}
+}
+
+/* A binding change whose keys are fenced is about to switch, which would discard the cut. */
+static const struct map_operation *binding_handover(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		const struct map_operation *operation = &map->operations[i];
+
+		if (operation->kind != OPERATION_BINDING || operation->state != OPERATION_RUNNING)
+			continue;
+		if (operation->phase == PHASE_CLOSE || operation->phase == PHASE_SEAL ||
+			(operation->phase == PHASE_COPY && operation->stage == STAGE_HANDOVER))
+			return operation;
+	}
+	return NULL;
+}
+
+static bool has_stalled(
+	struct backup_coordinator *coordinator, const struct backup_run *run, uint64_t progress, uint64_t now_us)
+{
+	uint64_t limit_s = run->stage == BACKUP_COMMIT ? BACKUP_COMMIT_S : BACKUP_STALL_S;
+
+	if (run->stage == BACKUP_SCAN && run->rate != 0)
+		limit_s += STALL_BYTES / run->rate;
+	if (progress != coordinator->progress) {
+		coordinator->progress = progress;
+		coordinator->progress_us = now_us;
+	}
+	return now_us - coordinator->progress_us >= limit_s * SECOND_US;
+}
+
+static void describe_stall(
+	struct text *cause, const struct cluster_map *map, const struct survey *survey, uint64_t stalled_us)
+{
+	text_add(cause, "no progress for ");
+	text_add_u64(cause, stalled_us / SECOND_US);
+	text_add(cause, " s: ");
+	if (survey->waiting_stream != NULL) {
+		describe_shard(cause, map, survey->waiting_stream, survey->waiting_shard);
+		text_add(cause, " has no leader, or target ");
+		text_add(cause, backup_target_find(&map->backup, survey->waiting_stream->target)->name);
+		text_add(cause, " does not answer; run `domctl doctor`");
+	} else if (map->backup.run.stage == BACKUP_COMMIT) {
+		text_add(cause, "no node could write the manifest; check that the target answers");
+	} else {
+		text_add(cause, "a binding change is stuck in its handover; see `domctl operation list`");
+	}
+}
+
+static bool decide_run(struct backup_coordinator *coordinator, const struct cluster_map *map, struct backup_clock clock,
+	struct backup_change *step)
+{
+	const struct backup_run *run = &map->backup.run;
+	struct survey survey = { .progress = run->committed };
+	struct text cause;
+
+	if (coordinator->stage_epoch != run->stage_epoch) {
+		coordinator->stage_epoch = run->stage_epoch;
+		coordinator->stage_us = coordinator->progress_us = clock.now_us;
+	}
+	text_init(&cause, step->cause, sizeof(step->cause));
+	for (uint32_t i = 0; run->stage != BACKUP_COMMIT && i < map->backup.stream_count; i++) {
+		if (map->backup.streams[i].role != BACKUP_ROLE_NONE)
+			survey_stream(coordinator, map, &map->backup.streams[i], &survey, &cause);
+	}
+	const bool done = survey.waiting_stream == NULL;
+
+	step->run = run->id;
+	step->stage_epoch = run->stage_epoch;
+	if (cause.size > 0) {
+		step->action = BACKUP_FAIL;
+	} else if (survey.piece_lost) {
+		step->action = BACKUP_RESCAN;
+	} else if (done && run->stage == BACKUP_SCAN && binding_handover(map) == NULL) {
+		const uint64_t announced = (clock.wall_us + clock.notice_us) << BACKUP_VERSION_SHIFT;
+
+		step->action = BACKUP_BEGIN_SEAL;
+		step->cut = announced > survey.highest ? announced : survey.highest;
+	} else if (done && run->stage == BACKUP_SEAL) {
+		step->action = BACKUP_BEGIN_COMMIT;
+	} else if (has_stalled(coordinator, run, survey.progress, clock.now_us)) {
+		step->action = BACKUP_FAIL;
+		describe_stall(&cause, map, &survey, clock.now_us - coordinator->progress_us);
+	}
+	return step->action != 0;
+}
+
+static bool decide_gap(
+	const struct backup_coordinator *coordinator, const struct cluster_map *map, struct backup_change *step)
+{
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &map->backup.streams[i];
+		uint32_t count;
+		const struct map_shard *shards = map_shards_of(map, stream->policy, &count);
+
+		for (uint32_t j = 0; stream->id != 0 && j < count; j++) {
+			const struct entry *entry = entry_of(coordinator, &shards[j], stream);
+
+			if (entry == NULL || !entry->gap || !backup_gap_is_news(&map->backup, stream, entry->base))
+				continue;
+			step->action = BACKUP_NOTE_GAP;
+			step->stream = stream->id;
+			step->run = entry->base;
+			return true;
+		}
+	}
+	return false;
+}
+
+uint64_t backup_schedule_due_us(const struct backup_target *target, uint64_t wall_us)
+{
+	const uint64_t period_us = target->schedule.every_s * SECOND_US;
+
+	assert(period_us != 0);
+	/* A start that lies far in the future was recorded by a wrong clock, and must not suspend the schedule. */
+	if (target->scheduled_us == 0 || target->scheduled_us > wall_us + period_us)
+		return 0;
+	return target->scheduled_us + period_us;
+}
+
+/* The target that has waited longest goes first, so that a short interval cannot starve the others. */
+static bool decide_schedule(const struct backup_state *state, uint64_t wall_us, struct backup_change *step)
+{
+	uint64_t earliest_us = wall_us + 1;
+
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		const struct backup_target *target = &state->targets[i];
+
+		if (target->schedule.every_s == 0 || backup_schedule_due_us(target, wall_us) >= earliest_us)
+			continue;
+		earliest_us = backup_schedule_due_us(target, wall_us);
+		step->action = BACKUP_START_SCHEDULED;
+		step->target.id = target->id;
+		step->target.scheduled_us = target->scheduled_us;
+	}
+	return step->action != 0;
+}
+
+static bool repair_is_paused(const struct backup_state *state, uint64_t wall_us)
+{
+	for (uint32_t i = 0; i < state->result_count; i++) {
+		const struct backup_result *result = &state->results[i];
+
+		if (result->trigger == BACKUP_BY_GAP && result->outcome != BACKUP_COMPLETE &&
+			result->ended_us <= wall_us && wall_us - result->ended_us < BACKUP_REPAIR_PAUSE_S * SECOND_US)
+			return true;
+	}
+	return false;
+}
+
+/* A stream is repaired once all its shards can write again. The one that failed longest ago goes first. */
+static bool decide_repair(const struct backup_coordinator *coordinator, const struct cluster_map *map,
+	struct backup_clock clock, struct backup_change *step)
+{
+	const struct backup_stream *chosen = NULL;
+
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &map->backup.streams[i];
+
+		if (stream->id == 0 || !stream->gap || (chosen != NULL && chosen->failed_us <= stream->failed_us))
+			continue;
+		const struct backup_progress progress =
+			backup_coordinator_progress(coordinator, map, stream, clock.now_us);
+
+		if (progress.reporting == progress.shards && progress.error[0] == '\0')
+			chosen = stream;
+	}
+	if (chosen == NULL || repair_is_paused(&map->backup, clock.wall_us))
+		return false;
+	step->action = BACKUP_START_REPAIR;
+	step->target.id = chosen->target;
+	return true;
+}
+
+bool backup_coordinator_decide(struct backup_coordinator *coordinator, const struct cluster_map *map,
+	struct backup_clock clock, struct backup_change *step)
+{
+	memset(step, 0, sizeof(*step));
+	if (decide_gap(coordinator, map, step))
+		return true;
+	if (map->backup.run.id != 0)
+		return decide_run(coordinator, map, clock, step);
+	return decide_repair(coordinator, map, clock, step) || decide_schedule(&map->backup, clock.wall_us, step);
+}
+
+uint64_t backup_coordinator_writer(const struct backup_coordinator *coordinator, const struct cluster_map *map,
+	uint64_t target, uint64_t preferred, uint64_t now_us)
+{
+	uint64_t best = 0;
+
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &map->backup.streams[i];
+		uint32_t count;
+		const struct map_shard *shards = map_shards_of(map, stream->policy, &count);
+
+		for (uint32_t j = 0; stream->target == target && j < count; j++) {
+			const struct entry *entry = entry_of(coordinator, &shards[j], stream);
+
+			if (!is_fresh(entry, now_us))
+				continue;
+			if (entry->from.node == preferred)
+				return preferred;
+			if (best == 0 || entry->from.node < best)
+				best = entry->from.node;
+		}
+	}
+	return best;
+}

@@ -1,0 +1,23 @@
+/* How well one policy is backed up, over all targets that it allows. For metrics, `doctor` and `backup status`. */
+#ifndef DOMICILE_POLICY_BACKUP_SUMMARY_H
+#define DOMICILE_POLICY_BACKUP_SUMMARY_H
+
+#include "policy/map.h"
+
+struct backup_summary {
+	bool has_target;		    /* Some target is compliant. */
+	const struct backup_stream *latest; /* The stream with the latest backup; NULL if there is none. */
+	uint64_t since_us;		    /* The latest backup's cut; without one, the policy's last change. */
+	uint32_t every_s;		    /* The shortest schedule that covers the policy; 0: none. */
+	uint32_t failures;		    /* The most failures in a row in one target. */
+	bool gap;			    /* An archive has a gap that no full backup has repaired yet. */
+};
+
+struct backup_summary backup_summary_of(const struct cluster_map *map, const struct policy *policy);
+
+static inline uint64_t backup_summary_age_s(const struct backup_summary *summary, uint64_t wall_us)
+{
+	return wall_us > summary->since_us ? (wall_us - summary->since_us) / 1000000 : 0;
+}
+
+#endif

@@ -1,0 +1,38 @@
+/* Meta's side of backups: meta_backup_target.c (targets), meta_backup_plan.c (which policy goes to which target) and
+ * meta_backup.c (the running backup). Folder-internal. */
+#ifndef DOMICILE_REPLICATION_META_BACKUP_H
+#define DOMICILE_REPLICATION_META_BACKUP_H
+
+#include "policy/backup_change.h"
+#include "replication/meta/meta.h"
+
+bool meta_backup_supported(const struct cluster_map *map, struct meta_result *result);
+/* CHANGE_BACKUP and CHANGE_BACKUP_STEP. */
+bool meta_apply_backup(struct cluster_map *map, const struct change *change, struct meta_result *result);
+/* After any change that took effect: brings the streams and the running backup in line with the rules. */
+void meta_backup_observe(struct cluster_map *map, const struct change *change);
+void meta_backup_check(const struct cluster_map *map); /* Asserts the invariants. */
+
+/* meta_backup_target.c */
+bool meta_backup_add_target(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
+bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
+bool meta_backup_set_schedule(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
+/* Refuses the change if it returns NULL. */
+struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result);
+/* Stops archiving, which breaks the chain. */
+void meta_backup_stop_stream(struct backup_stream *stream);
+void meta_backup_remove_stream(struct backup_state *state, uint32_t position);
+
+/* meta_backup_plan.c */
+struct backup_plan {
+	uint64_t targets[MAP_POLICIES_MAX]; /* By position of the policy; 0: it joins no backup now. */
+};
+/* Finds a target for each policy that `run` must cover and does not cover yet. `named` is backup_change.policies. */
+bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *run, struct bytes named,
+	struct backup_plan *plan, struct meta_result *result);
+/* Gives the planned streams their roles in the running backup, and starts those that are not archiving. */
+void meta_backup_enrol(struct cluster_map *map, const struct backup_plan *plan);
+
+#endif

@@ -1,0 +1,155 @@
+/* Adds, schedules and removes backup targets. See meta_backup.h. */
+#include <string.h>
+
+#include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_internal.h"
+
+struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result)
+{
+	const struct backup_target *found = backup_target_by_name(&map->backup, name);
+
+	if (found != NULL)
+		return &map->backup.targets[found - map->backup.targets];
+	meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no backup target ", name),
+		TEXTS("see `domctl backup target list`"));
+	return NULL;
+}
+
+void meta_backup_stop_stream(struct backup_stream *stream)
+{
+	stream->id = 0;
+	stream->gap = stream->base != 0;
+}
+
+void meta_backup_remove_stream(struct backup_state *state, uint32_t position)
+{
+	assert(position < state->stream_count);
+	state->stream_count--;
+	memmove(state->streams + position, state->streams + position + 1,
+		(state->stream_count - position) * sizeof(*state->streams));
+}
+
+static bool check_fields(const struct backup_target *target, struct meta_result *result)
+{
+	struct place place;
+	const char *why = "";
+
+	if (!place_parse(target->name, &place, NULL) || place_depth(&place) != 1)
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid target name '", target->name, "'"),
+			TEXTS("use lower-case letters, digits and hyphens"));
+	if (!place_parse(target->place.text, &place, &why))
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid place '", target->place.text, "': ", why),
+			TEXTS("write a path from broad to specific, such as eu/ie/eu-west-1"));
+	if (target->url[0] == '\0')
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("target ", target->name, " has no URL"),
+			TEXTS("give a file:// or s3:// URL"));
+	return true;
+}
+
+static bool check_same(const struct backup_target *old, const struct backup_target *wanted, struct meta_result *result)
+{
+	const char *fix = "choose another name, or first run `domctl backup target remove ";
+
+	if (strcmp(old->url, wanted->url) != 0)
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("target ", old->name, " already exists with the URL ", old->url),
+			TEXTS(fix, old->name, "`"));
+	if (!place_equal(&old->place, &wanted->place))
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("target ", old->name, " already exists with the place ", old->place.text),
+			TEXTS(fix, old->name, "`"));
+	return true;
+}
+
+/* Under two names, one store could have two places, and two retention periods for the same objects. */
+static bool check_new(const struct backup_state *state, const struct backup_target *wanted, struct meta_result *result)
+{
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		if (strcmp(state->targets[i].url, wanted->url) == 0)
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("target ", state->targets[i].name, " already has the URL ", wanted->url),
+				TEXTS("use that target, or choose another directory or prefix"));
+	}
+	return state->target_count < BACKUP_TARGETS_MAX ||
+	       meta_refuse(result, STATUS_INVALID, 0,
+		       TEXTS("the cluster has ", meta_number(BACKUP_TARGETS_MAX).text,
+			       " backup targets, which is the limit"),
+		       TEXTS("remove one with `domctl backup target remove`"));
+}
+
+static void update_target(struct backup_state *state, struct backup_target *target, bool archive)
+{
+	target->revision++;
+	target->archive = archive;
+	for (uint32_t i = 0; !archive && i < state->stream_count; i++) {
+		if (state->streams[i].target == target->id && state->streams[i].role == BACKUP_ROLE_NONE)
+			meta_backup_stop_stream(&state->streams[i]);
+	}
+}
+
+bool meta_backup_add_target(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+{
+	struct backup_state *state = &map->backup;
+	const struct backup_target *old = backup_target_by_name(state, wanted->name);
+
+	if (!check_fields(wanted, result) ||
+		!(old ? check_same(old, wanted, result) : check_new(state, wanted, result)))
+		return false;
+	if (old != NULL && memcmp(old->fingerprint, wanted->fingerprint, sizeof(old->fingerprint)) != 0)
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("target ", old->name, " has another key"),
+			TEXTS("pass the key file that it was added with; a new key needs a new target"));
+	if (dry_run)
+		return true;
+	if (old != NULL) {
+		update_target(state, &state->targets[old - state->targets], wanted->archive);
+		return true;
+	}
+	struct backup_target *target = &state->targets[state->target_count++];
+
+	*target = *wanted;
+	target->id = map->id_next++;
+	target->revision = 1;
+	target->schedule = (struct backup_schedule){ 0 };
+	target->scheduled_us = 0;
+	return true;
+}
+
+bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result)
+{
+	struct backup_state *state = &map->backup;
+	struct backup_target *target = meta_backup_target(map, name, result);
+
+	if (target == NULL)
+		return false;
+	for (uint32_t i = 0; i < state->stream_count; i++) {
+		if (state->streams[i].target == target->id && state->streams[i].role != BACKUP_ROLE_NONE)
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("backup ", meta_number(state->run.id).text, " is writing to target ", name),
+				TEXTS("wait for it, or run `domctl backup cancel`"));
+	}
+	if (dry_run)
+		return true;
+	for (uint32_t i = state->stream_count; i-- > 0;) {
+		if (state->streams[i].target == target->id)
+			meta_backup_remove_stream(state, i);
+	}
+	const uint32_t position = (uint32_t)(target - state->targets), before = (1U << position) - 1;
+
+	state->run.committed = (state->run.committed & before) | ((state->run.committed >> 1) & ~before);
+	state->target_count--;
+	memmove(target, target + 1, (state->target_count - position) * sizeof(*target));
+	if (state->target_count == 0)
+		state->rules_digest = state->rules_epoch = state->rules_us = 0;
+	return true;
+}
+
+bool meta_backup_set_schedule(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+{
+	struct backup_target *target = meta_backup_target(map, wanted->name, result);
+
+	if (target != NULL && !dry_run)
+		target->schedule = wanted->schedule;
+	return target != NULL;
+}

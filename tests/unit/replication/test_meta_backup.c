@@ -1,0 +1,308 @@
+/* Meta's backup changes: targets, which policy goes where, the stages, and rules that change meanwhile. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/replication/backup_cluster.h"
+
+static bool complies(const struct cluster_map *map, const char *store_in, const char *never_in, const char *text)
+{
+	struct policy policy = policy_of("p", store_in, 3, SPREAD_NODE);
+	struct place place;
+
+	if (never_in != NULL)
+		assert_true(selectors_add(&policy.never_in, never_in));
+	assert_true(place_parse(text, &place, NULL));
+	return backup_place_complies(map, &policy, &place);
+}
+
+static void test_all_of_a_place_must_comply(void **state)
+{
+	(void)state;
+	struct cluster_map *map = cluster();
+
+	assert_true(complies(map, "eu", NULL, "eu"));
+	assert_true(complies(map, "eu", NULL, "eu/fr/vault"));
+	assert_false(complies(map, "eu", NULL, "europe"));
+	assert_false(complies(map, "eu/de", NULL, "eu"));
+	assert_true(complies(map, "eu", "eu/ie", "eu/de"));
+	assert_false(complies(map, "eu", "eu/ie", "eu/ie/eu-west-1"));
+	assert_false(complies(map, "eu", "eu/ie", "eu"));
+	assert_true(complies(map, "cloud=aws", NULL, "us/us-east-1"));
+	assert_false(complies(map, "cloud=aws", NULL, "us"));
+	assert_false(complies(map, "*", "cloud=aws", "us/us-east-1/a"));
+	assert_false(complies(map, "*", "cloud=aws", "eu/fr/vault"));
+	assert_true(complies(map, "*", "cloud=aws", "eu/de/eu-central-1"));
+	free(map);
+}
+
+static void test_targets_are_validated(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change other = adding("eu", "eu/de");
+
+	assert_refused(submit(map, adding("Big Bucket", "eu")), STATUS_INVALID, "Big Bucket");
+	assert_refused(submit(map, adding("x", "EU")), STATUS_INVALID, "'EU'");
+	assert_refused(submit(map, adding("eu", "eu/ie")), STATUS_CONFLICT, "eu/de");
+	assert_int_equal(submit(map, other).status, STATUS_OK);
+	assert_int_equal(backup_target_by_name(&map->backup, "eu")->revision, 2);
+	other.target.fingerprint[0] = 1;
+	assert_refused(submit(map, other), STATUS_CONFLICT, "another key");
+	strcpy(other.target.name, "alias");
+	assert_refused(submit(map, other), STATUS_CONFLICT, "already has the URL");
+	assert_refused(submit(map, naming(BACKUP_REMOVE_TARGET, "none")), STATUS_NOT_FOUND, "none");
+	free(map);
+	map = offline(ruled());
+	assert_refused(submit(map, adding("eu", "eu")), STATUS_CONFLICT, "level 2");
+	free(map);
+}
+
+static void test_an_administrator_cannot_send_a_step(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change_bytes storage;
+	struct change change;
+
+	create(map, "");
+	const struct backup_change seal = stepping(map, BACKUP_BEGIN_SEAL, NULL);
+
+	backup_change_wrap(&seal, &storage, &change);
+	change.kind = CHANGE_BACKUP;
+	assert_refused(apply(map, &change), STATUS_INVALID, "malformed");
+	free(map);
+}
+
+static void test_a_policy_without_a_target_is_named(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	struct backup_change some = naming(BACKUP_CREATE, "us");
+	const uint64_t id = htole64(map_policy_by_name(map, "default")->id);
+
+	assert_int_equal(submit(map, adding("us", "us")).status, STATUS_OK);
+	assert_refused(submit(map, naming(BACKUP_CREATE, "")), STATUS_RESIDENCY_REFUSED, "policy eu has no compliant");
+	assert_refused(submit(map, some), STATUS_RESIDENCY_REFUSED, "policy eu may not be stored in target us");
+	some.policies = bytes_of(&id, sizeof(id));
+	assert_int_equal(submit(map, some).status, STATUS_OK);
+	assert_int_equal(map->backup.stream_count, 1);
+	free(map);
+}
+
+static void test_full_then_incremental_across_targets(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	const uint64_t first = create(map, "");
+
+	assert_refused(submit(map, naming(BACKUP_CREATE, "")), STATUS_CONFLICT, "still running");
+	assert_refused(submit(map, naming(BACKUP_REMOVE_TARGET, "us")), STATUS_CONFLICT, "is writing");
+	assert_int_equal(stream_of(map, "default", "us")->role, BACKUP_ROLE_FULL);
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_FULL);
+	map = reopened(map);
+	complete(map);
+	assert_int_equal(last_result(map)->bytes, 200);
+	const uint64_t second = create(map, "eu");
+
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_INCREMENTAL);
+	assert_int_equal(stream_of(map, "default", "eu")->role, BACKUP_ROLE_FULL);
+	complete(map);
+	assert_int_equal(stream_of(map, "eu", "eu")->base, first);
+	assert_int_equal(stream_of(map, "eu", "eu")->last, second);
+	create(map, "");
+	assert_int_equal(stream_of(map, "default", "eu")->role, BACKUP_ROLE_INCREMENTAL);
+	assert_int_equal(submit(map, naming(BACKUP_REMOVE_TARGET, "us")).status, STATUS_OK);
+	complete(map);
+	assert_int_equal(map->backup.stream_count, 2);
+	free(reopened(map));
+}
+
+static void test_a_failure_keeps_earlier_backups(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	const uint64_t first = create(map, "");
+
+	complete(map);
+	const uint64_t second = create(map, "");
+
+	reach_commit(map);
+	assert_int_equal(submit(map, stepping(map, BACKUP_NOTE_MANIFEST, "us")).status, STATUS_OK);
+	assert_refused(submit(map, stepping(map, BACKUP_NOTE_MANIFEST, "us")), STATUS_CONFLICT, "moved on");
+	assert_int_equal(submit(map, stepping(map, BACKUP_FAIL, NULL)).status, STATUS_OK);
+	assert_int_equal(stream_of(map, "default", "us")->last, second);
+	assert_int_equal(stream_of(map, "eu", "eu")->last, first);
+	assert_int_equal(stream_of(map, "eu", "eu")->failures, 1);
+	create(map, "");
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_INCREMENTAL);
+	assert_int_equal(submit(map, stepping(map, BACKUP_FAIL, "eu")).status, STATUS_OK);
+	create(map, "");
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_FULL);
+	complete(map);
+	assert_int_equal(stream_of(map, "eu", "eu")->failures, 0);
+	free(map);
+}
+
+static void test_archiving_stops_without_a_base_or_when_off(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change off = adding("eu", "eu/de");
+
+	create(map, "");
+	assert_int_equal(submit(map, stepping(map, BACKUP_CANCEL, NULL)).status, STATUS_OK);
+	assert_int_equal(stream_of(map, "eu", "eu")->id, 0);
+	off.target.archive = false;
+	assert_int_equal(submit(map, off).status, STATUS_OK);
+	create(map, "");
+	complete(map);
+	assert_int_equal(stream_of(map, "eu", "eu")->id, 0);
+	assert_int_not_equal(stream_of(map, "default", "us")->id, 0);
+	create(map, "");
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_FULL);
+	free(map);
+}
+
+static void forbid(struct cluster_map *map, const char *place)
+{
+	struct policy policy = policy_of("eu", "eu", 3, SPREAD_REGION);
+
+	assert_true(selectors_add(&policy.never_in, place));
+	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
+}
+
+static void test_tightening_stops_the_stream(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+
+	create(map, "");
+	complete(map);
+	create(map, "");
+	forbid(map, "eu/de/berlin");
+	assert_int_equal(last_result(map)->outcome, BACKUP_FAILED);
+	assert_non_null(strstr(last_result(map)->cause, "policy eu no longer allows target eu"));
+	assert_int_equal(stream_of(map, "eu", "eu")->id, 0);
+	assert_int_not_equal(stream_of(map, "eu", "eu")->last, 0);
+	forbid(map, "eu/fr");
+	create(map, "");
+	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_FULL);
+	free(map);
+}
+
+static void test_new_rules_discard_the_cut(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct policy late = policy_of("late", "eu", 3, SPREAD_NODE),
+		      swedish = policy_of("se", "eu/se", 1, SPREAD_NODE);
+	const struct change delete = { .kind = CHANGE_POLICY_DELETE, .name = "late" };
+
+	create(map, "");
+	reach_commit(map);
+	const struct backup_change stale = stepping(map, BACKUP_NOTE_MANIFEST, "eu");
+
+	assert_int_equal(apply_rules(map, &late, 1, NULL, 0).status, STATUS_OK);
+	assert_int_equal(map->backup.run.stage, BACKUP_SCAN);
+	assert_int_equal(map->backup.rules_epoch, map->epoch);
+	assert_int_equal(stream_of(map, "late", "eu")->role, BACKUP_ROLE_FULL);
+	reach_commit(map);
+	assert_refused(submit(map, stale), STATUS_CONFLICT, "moved on");
+	assert_int_equal(apply(map, &delete).status, STATUS_OK);
+	assert_int_equal(map->backup.stream_count, 2);
+	assert_int_equal(apply_rules(map, &swedish, 1, NULL, 0).status, STATUS_OK);
+	assert_non_null(strstr(last_result(map)->cause, "policy se has no compliant backup target"));
+	free(map);
+}
+
+static void test_a_binding_switch_discards_the_cut(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct change_binding binding = binding_of("moved/", "eu");
+
+	create(map, "");
+	reach_commit(map);
+	const uint64_t id = apply_rules(map, NULL, 0, &binding, 1).id;
+
+	for (unsigned round = 0; !map_binding_in_force(map, binding_at(map, "moved/")); round++) {
+		const struct map_operation *operation = map_operation_find(map, id);
+		struct change report = { .kind = CHANGE_MOVE_REPORT,
+			.operation = id,
+			.shard = operation->shards_done[operation->steps_done],
+			.phase = operation->phase,
+			.generation = operation->phase_epoch,
+			.state = COPY_STEP_DONE };
+
+		assert_true(round < 100);
+		assert_int_equal(map->backup.run.stage, BACKUP_COMMIT);
+		if (operation->phase == PHASE_FENCE)
+			report.kind = CHANGE_FENCE_REPORT;
+		assert_int_equal(apply(map, &report).status, STATUS_OK);
+	}
+	assert_int_equal(map->backup.run.stage, BACKUP_SCAN);
+	free(map);
+}
+
+static void test_a_home_brings_its_directory(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change some = naming(BACKUP_CREATE, "");
+	const uint64_t id = htole64(map_policy_by_name(map, "eu")->id);
+	struct change_binding binding = binding_of("users/", "default");
+
+	binding.subject = SUBJECT_BY_SEGMENT;
+	binding.among = bytes_text("eu");
+	assert_int_equal(apply_rules(map, NULL, 0, &binding, 1).status, STATUS_OK);
+	some.policies = bytes_of(&id, sizeof(id));
+	assert_int_equal(submit(map, some).status, STATUS_OK);
+	assert_int_equal(stream_of(map, "default", "us")->role, BACKUP_ROLE_FULL);
+	free(map);
+}
+
+static void test_a_policy_has_a_limited_number_of_streams(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	char name[] = "t0";
+
+	for (; name[1] <= '0' + BACKUP_STREAMS_PER_POLICY; name[1]++)
+		assert_int_equal(submit(map, adding(name, "eu")).status, STATUS_OK);
+	for (name[1] = '0' + BACKUP_STREAMS_PER_POLICY; name[1] > '0'; name[1]--) {
+		create(map, name);
+		complete(map);
+	}
+	assert_refused(submit(map, naming(BACKUP_CREATE, "t0")), STATUS_CONFLICT, "limit");
+	struct backup_change off = adding("t2", "eu");
+
+	off.target.archive = false;
+	assert_int_equal(submit(map, off).status, STATUS_OK);
+	create(map, "t0");
+	assert_null(stream_of(map, "eu", "t2"));
+	free(reopened(map));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_all_of_a_place_must_comply),
+		cmocka_unit_test(test_targets_are_validated),
+		cmocka_unit_test(test_an_administrator_cannot_send_a_step),
+		cmocka_unit_test(test_a_policy_without_a_target_is_named),
+		cmocka_unit_test(test_full_then_incremental_across_targets),
+		cmocka_unit_test(test_a_failure_keeps_earlier_backups),
+		cmocka_unit_test(test_archiving_stops_without_a_base_or_when_off),
+		cmocka_unit_test(test_tightening_stops_the_stream),
+		cmocka_unit_test(test_new_rules_discard_the_cut),
+		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
+		cmocka_unit_test(test_a_home_brings_its_directory),
+		cmocka_unit_test(test_a_policy_has_a_limited_number_of_streams),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
