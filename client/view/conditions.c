@@ -29,6 +29,8 @@ static const struct condition_info known[] = {
 		"node" },
 	{ "trace_export", false, "cannot export traces", "spans may be lost; requests are not affected",
 		"check the trace collector and the trace settings in the node's configuration" },
+	{ "backup_target", false, "cannot write to a backup target", "its shards' changes are not being archived",
+		"check the target's free space, credentials and network path; see `domctl backup status`" },
 };
 
 const struct condition_info *condition_lookup(const char *name)

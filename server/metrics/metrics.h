@@ -30,7 +30,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Bytes of cluster map sent to clients and peers, before compression. form: full, delta")               \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
-		"disk_slow, log_blocked, connection_limit, trace_export")                                              \
+		"disk_slow, log_blocked, connection_limit, trace_export, backup_target")                               \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
 		"Request latency at this node. path: local (leader or lease holder), held (local, after waiting for "  \
 		"a write to the key), origin (forwarded to the leader), readindex (confirmed with the leader)")        \
@@ -120,6 +120,16 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Shards with a replica on a dead node and no replacement under way")                                   \
 	X(AUTOPILOT_DECISIONS, "autopilot_decisions", COUNTER, "", "kind",                                             \
 		"Decisions that this node proposed as meta's leader")                                                  \
+	X(BACKUP_AGE, "backup_age_seconds", GAUGE, "seconds", "policy",                                                \
+		"Age of the latest backup in a compliant target; without one, time since the policy last changed")     \
+	X(BACKUP_INTERVAL, "backup_interval_seconds", GAUGE, "seconds", "policy",                                      \
+		"Interval of the shortest backup schedule that covers the policy; 0 if none does")                     \
+	X(BACKUP_FAILURES, "backup_failures", GAUGE, "", "policy",                                                     \
+		"Failed backups since the last successful one in the same target")                                     \
+	X(BACKUP_GAP, "backup_archive_gap", GAUGE, "", "policy",                                                       \
+		"1 from a gap in the archived changes until the next full backup")                                     \
+	X(BACKUP_LAG, "backup_archive_lag_seconds", GAUGE, "seconds", "policy",                                        \
+		"Age of the oldest change that is not archived yet, over the shards that this node leads")             \
 	X(SUBJECT_JOBS_QUEUED, "subject_jobs_queued", COUNTER, "", "",                                                 \
 		"Requests to move or erase a subject that shards led here have logged")                                \
 	X(SUBJECT_JOBS_FINISHED, "subject_jobs_finished", COUNTER, "", "", "Subject jobs that this node finished")     \

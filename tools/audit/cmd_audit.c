@@ -1,4 +1,5 @@
 /* tools/cmd_audit.c: domctl audit heads, show, verify. */
+#include "policy/ledger_backup.h"
 #include "tools/audit/cmd_audit.h"
 
 #include <assert.h>
@@ -476,6 +477,8 @@ static uint64_t policy_of(struct showing *showing, const struct ledger_record *r
 	const struct stay *stay;
 
 	stays_take(&showing->stays, record);
+	if (ledger_record_is_backup(record))
+		return record->first;
 	if (record->shard == 0 || record->policy != 0)
 		return record->policy;
 	stay = stays_find(&showing->stays, record->shard, record->replica);
@@ -504,6 +507,15 @@ static bool in_region(const struct place *place, const char *region)
 	struct place own = place_prefix(place, place_depth(place) - 2);
 
 	return strcmp(place_last(&own), region) == 0;
+}
+
+static void show_backup_record(json_t *item, const struct ledger_record *record)
+{
+	static const char *const unused[] = { "shard", "replica", "other_shard", "operation" };
+
+	set(item, "event", json_string(record->kind == LEDGER_KEYS_SENT ? "backup-written" : "backup-read"));
+	for (size_t i = 0; i < sizeof(unused) / sizeof(unused[0]); i++)
+		set(item, unused[i], json_null());
 }
 
 static void show_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
@@ -538,6 +550,8 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	set(item, "other_shard", keys ? json_id(record->first) : json_null());
 	set(item, "operation", keys ? json_id(record->last) : json_null());
 	set(item, "last_index", record->last == 0 || keys ? json_null() : json_integer((json_int_t)record->last));
+	if (ledger_record_is_backup(record))
+		show_backup_record(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));
 	json_array_append_new(showing->items, item);
 }

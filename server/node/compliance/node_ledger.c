@@ -664,6 +664,18 @@ static struct keys_recorded *unused_keys_slot(const struct node *node, struct ke
 	return &grown[told->count++];
 }
 
+enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record)
+{
+	if (node_map_in_force(node)->epoch != node->ledger->map_epoch)
+		node_ledger_map(node);
+	const struct recorded_policy *known = policy_find(node->ledger, rules->id, 0);
+	const enum status status = known != NULL && known->epoch == rules->epoch ? append(node, record) : STATUS_BUSY;
+
+	if (status == STATUS_OK)
+		write_begin(node);
+	return status;
+}
+
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved)
 {
 	struct node_ledger *ledger = node->ledger;

@@ -10,7 +10,9 @@
 
 struct node;
 struct hosted;
+struct ledger_record;
 struct node_ledger;
+struct policy;
 
 /* The last transfers of a replica that are in the ledger: what is sent again is not recorded again. */
 enum { SNAPSHOTS_TOLD_MAX = 8 };
@@ -76,6 +78,8 @@ void node_ledger_snapshot(
 /* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. Operation 0 stands for the moves of
  * subjects, and one record covers those of the next minute. */
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved) MUST;
+/* Appends a record that refers to these rules, and sets its sequence. BUSY: they are not in the ledger yet. */
+enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record) MUST;
 void node_ledger_map(struct node *node); /* policies and regions that are new with the map in force */
 void node_ledger_certificate(struct node *node, struct bytes certificate);
 void node_ledger_tick(struct node *node);

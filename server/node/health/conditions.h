@@ -18,6 +18,7 @@ enum node_condition {
 	CONDITION_LOG_BLOCKED,	    /* Log lines are dropped because stderr does not accept them. */
 	CONDITION_CONNECTION_LIMIT, /* The node has reached its connection limit. */
 	CONDITION_TRACE_EXPORT,	    /* Spans do not reach the trace collector. */
+	CONDITION_BACKUP_TARGET,    /* A shard led here cannot write to a backup target. */
 	CONDITION_COUNT,
 };
 
