@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/view/backup_findings.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
 #include "client/view/names.h"
@@ -537,6 +538,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	far_leaders(&diagnosis);
 	versions(&diagnosis);
 	old_clients(&diagnosis);
+	backup_findings_advise(map, now_us, diagnosis.items[VERDICT_WELL]);
 	rule_findings_advise(map, diagnosis.items[VERDICT_DEGRADED], diagnosis.items[VERDICT_WELL]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_DEGRADED]);
 	json_array_extend(diagnosis.items[VERDICT_UNAVAILABLE], diagnosis.items[VERDICT_WELL]);

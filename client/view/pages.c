@@ -2,6 +2,7 @@
 #include "client/view/pages.h"
 
 #include "client/view/autopilot.h"
+#include "client/view/backup.h"
 #include "client/view/health.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
@@ -87,4 +88,5 @@ const struct page pages_list[PAGES] = {
 	{ "slow", "SlowList", true, slow_items },
 	{ "latency", "LatencyList", true, latency_items },
 	{ "autopilot", "Autopilot", false, autopilot_items },
+	{ "backup", "BackupStatus", false, backup_status_items },
 };

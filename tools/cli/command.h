@@ -92,6 +92,7 @@ int run_autopilot_status(const struct invocation *invocation);
 int run_autopilot_pause(const struct invocation *invocation);
 int run_autopilot_resume(const struct invocation *invocation);
 int run_backup_target(const struct invocation *invocation);
+int run_backup_keygen(const struct invocation *invocation);
 int run_backup_create(const struct invocation *invocation);
 int run_backup_status(const struct invocation *invocation);
 int run_backup_cancel(const struct invocation *invocation);

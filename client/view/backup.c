@@ -1,0 +1,213 @@
+/* See backup.h. */
+#include "client/view/backup.h"
+
+#include "client/view/json.h"
+#include "policy/backup_summary.h"
+
+/* The same form as the labels of `backup list`. */
+static json_t *label_of(const struct cluster_map *map, uint64_t id)
+{
+	char cluster[9];
+
+	if (id == 0)
+		return json_null();
+	hex_encode(cluster, sizeof(cluster), bytes_of(map->cluster, sizeof(cluster) / 2));
+	return json_sprintf("%s-%llu", cluster, (unsigned long long)id);
+}
+
+static json_t *number_or_null(uint64_t number)
+{
+	return number == 0 ? json_null() : json_integer((json_int_t)number);
+}
+
+/* An error may quote a server, or have been cut inside a character. */
+static json_t *text_or_null(const char *text)
+{
+	char escaped[4 * BACKUP_CAUSE_MAX];
+
+	text_escape(escaped, sizeof(escaped), bytes_text(text));
+	return text[0] == '\0' ? json_null() : json_string(escaped);
+}
+
+json_t *backup_target_item(const struct cluster_map *map, const struct backup_target *target)
+{
+	json_t *item = json_object(), *policies = json_array();
+	char fingerprint[2 * BACKUP_TARGET_FINGERPRINT_SIZE + 1];
+
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (backup_place_complies(map, &map->policies[i], &target->place))
+			json_array_append_new(policies, json_string(map->policies[i].name));
+	}
+	hex_encode(fingerprint, sizeof(fingerprint), bytes_of(target->fingerprint, sizeof(target->fingerprint)));
+	set(item, "name", json_string(target->name));
+	set(item, "url", json_string(target->url));
+	set(item, "place", json_string(target->place.text));
+	set(item, "key_fingerprint", json_string(fingerprint));
+	set(item, "archive", json_boolean(target->archive));
+	set(item, "policies", policies);
+	set(item, "every_s", number_or_null(target->schedule.every_s));
+	set(item, "full_every_s", number_or_null(target->schedule.full_every_s));
+	set(item, "keep_s", number_or_null(target->schedule.keep_s));
+	set(item, "rate", number_or_null(target->schedule.rate));
+	set(item, "last_scheduled_at", json_time_us(target->scheduled_us));
+	return item;
+}
+
+static const char *trigger_name(uint8_t trigger)
+{
+	if (trigger == BACKUP_BY_OPERATOR)
+		return "operator";
+	return trigger == BACKUP_BY_SCHEDULE ? "schedule" : "gap";
+}
+
+static json_t *result_item(const struct cluster_map *map, const struct backup_result *result)
+{
+	static const char *const outcomes[] = { [0] = "running",
+		[BACKUP_COMPLETE] = "complete",
+		[BACKUP_FAILED] = "failed",
+		[BACKUP_CANCELLED] = "cancelled" };
+	const char *kind = result->full_policies == result->policies ? "full" : "mixed";
+	json_t *item = json_object();
+
+	set(item, "id", label_of(map, result->id));
+	set(item, "state", json_string(outcomes[result->outcome]));
+	set(item, "trigger", json_string(trigger_name(result->trigger)));
+	set(item, "type", json_string(result->full_policies == 0 ? "incremental" : kind));
+	set(item, "policies", json_integer(result->policies));
+	set(item, "started_at", json_time_us(result->started_us));
+	set(item, "ended_at", json_time_us(result->ended_us));
+	set(item, "cut_at", json_time_us(backup_cut_us(result->cut)));
+	set(item, "bytes", json_integer((json_int_t)result->bytes));
+	set(item, "cause", text_or_null(result->cause));
+	set(item, "progress", json_null());
+	return item;
+}
+
+static bool find_progress(struct bytes all, const struct backup_stream *stream, struct backup_progress *progress)
+{
+	struct unpacker unpacker;
+
+	for (unpack_init(&unpacker, all); !unpacker.bad && !unpack_end(&unpacker);) {
+		if (backup_progress_decode(&unpacker, progress) == stream->id && !unpacker.bad)
+			return true;
+	}
+	return false;
+}
+
+static json_t *running_item(const struct cluster_map *map, struct bytes progress)
+{
+	static const char *const stages[] = {
+		[BACKUP_SCAN] = "scan", [BACKUP_SEAL] = "seal", [BACKUP_COMMIT] = "commit"
+	};
+	const struct backup_run *run = &map->backup.run;
+	struct backup_result so_far = { .id = run->id,
+		.trigger = run->trigger,
+		.started_us = run->started_us,
+		.cut = run->cut,
+		.bytes = run->bytes };
+	struct backup_progress sum = { 0 }, one;
+
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &map->backup.streams[i];
+
+		if (stream->role == BACKUP_ROLE_NONE)
+			continue;
+		so_far.policies++;
+		so_far.full_policies += stream->role == BACKUP_ROLE_FULL;
+		if (!find_progress(progress, stream, &one))
+			continue;
+		sum.shards += one.shards;
+		sum.done += one.done;
+		sum.bytes += one.bytes;
+	}
+	json_t *item = result_item(map, &so_far);
+
+	set(item, "progress",
+		json_pack("{sssisisI}", "stage", stages[run->stage], "shards", (int)sum.shards, "shards_done",
+			(int)sum.done, "scanned_bytes", (json_int_t)sum.bytes));
+	return item;
+}
+
+json_t *backup_run_item(const struct cluster_map *map, uint64_t id, struct bytes progress)
+{
+	const struct backup_result *result = backup_result_find(&map->backup, id);
+
+	if (id != 0 && id == map->backup.run.id)
+		return running_item(map, progress);
+	return result == NULL ? NULL : result_item(map, result);
+}
+
+static const char *archive_state(const struct cluster_map *map, const struct backup_stream *stream)
+{
+	if (!backup_target_complies(map, stream->policy, stream->target))
+		return "non_compliant";
+	if (stream->id == 0)
+		return "off";
+	return stream->gap ? "gap" : "on";
+}
+
+/* `stream` is NULL for a policy that has none. */
+static json_t *policy_item(const struct cluster_map *map, const struct policy *policy,
+	const struct backup_stream *stream, struct bytes progress)
+{
+	static const struct backup_stream none;
+	const struct backup_stream *known = stream == NULL ? &none : stream;
+	const struct backup_target *target = backup_target_find(&map->backup, known->target);
+	struct backup_progress now;
+	const bool reported = known->id != 0 && find_progress(progress, known, &now);
+	json_t *item = json_object();
+
+	set(item, "policy", json_string(policy->name));
+	set(item, "target", target == NULL ? json_null() : json_string(target->name));
+	if (stream != NULL)
+		set(item, "archive", json_string(archive_state(map, stream)));
+	else
+		set(item, "archive", json_string(backup_summary_of(map, policy).has_target ? "off" : "no_target"));
+	set(item, "last_backup", label_of(map, known->last));
+	set(item, "last_backup_at", json_time_us(backup_cut_us(known->last_cut)));
+	set(item, "last_full_at", json_time_us(backup_cut_us(known->base_cut)));
+	set(item, "failures", json_integer(known->failures));
+	set(item, "lag_us", reported && now.reporting > 0 ? json_integer((json_int_t)now.lag_us) : json_null());
+	set(item, "error", text_or_null(reported ? now.error : ""));
+	return item;
+}
+
+static json_t *policy_items(const struct cluster_map *map, struct bytes progress)
+{
+	json_t *items = json_array();
+
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		uint32_t count;
+		const struct backup_stream *streams = backup_streams_of(&map->backup, map->policies[i].id, &count);
+
+		if (count == 0)
+			json_array_append_new(items, policy_item(map, &map->policies[i], NULL, progress));
+		for (uint32_t j = 0; j < count; j++)
+			json_array_append_new(items, policy_item(map, &map->policies[i], &streams[j], progress));
+	}
+	return items;
+}
+
+json_t *backup_status_item(const struct cluster_map *map, struct bytes progress)
+{
+	const struct backup_state *state = &map->backup;
+	const char *name = state->target_count == 0 ? "unconfigured" : "idle";
+	json_t *item = json_object(), *recent = json_array();
+
+	if (state->run.id != 0) {
+		name = "running";
+		json_array_append_new(recent, running_item(map, progress));
+	}
+	for (uint32_t i = state->result_count; i-- > 0;)
+		json_array_append_new(recent, result_item(map, &state->results[i]));
+	set(item, "state", json_string(map_feature(map, FEATURE_BACKUP) ? name : "unavailable"));
+	set(item, "policies", policy_items(map, progress));
+	set(item, "recent", recent);
+	return item;
+}
+
+json_t *backup_status_items(const struct cluster_map *map, const struct statuses *statuses)
+{
+	(void)statuses;
+	return json_pack("[o]", backup_status_item(map, bytes_of(NULL, 0)));
+}

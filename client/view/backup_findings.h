@@ -1,0 +1,13 @@
+/* What `doctor` and `status` say about backups. A cluster without a target has no findings. None of them changes the
+ * verdict, which is about serving data. */
+#ifndef DOMICILE_VIEW_BACKUP_FINDINGS_H
+#define DOMICILE_VIEW_BACKUP_FINDINGS_H
+
+#include <jansson.h>
+
+#include "policy/map.h"
+
+/* Appends items of docs/schema/Diagnosis.json. `now_us` is the wall clock. */
+void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items);
+
+#endif
