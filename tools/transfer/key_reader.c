@@ -92,7 +92,7 @@ static struct bytes read_bytes(
 	if (!base64_decode(reader->decoded[column], cells->sizes[encoded],
 		    without_apostrophe(bytes_of(cells->values[encoded], cells->sizes[encoded])), &size))
 		key_row_reject(row, "%s_b64 is not base64; it must be padded with = and have no spaces", name);
-	else if (text.size > 0 && !is_text_form(text, bytes_of(reader->decoded[column], size)))
+	else if (text.data != NULL && text.size > 0 && !is_text_form(text, bytes_of(reader->decoded[column], size)))
 		key_row_reject(row, "%s and %s_b64 differ; keep only one of them", name, name);
 	return bytes_of(reader->decoded[column], size);
 }

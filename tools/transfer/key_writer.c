@@ -73,10 +73,10 @@ static bool starts_with_one_of(const char *text, const char *characters)
 	return text[0] != '\0' && strchr(characters, text[0]) != NULL;
 }
 
-/* Spreadsheets may drop leading white space and a leading apostrophe, so those are protected too. */
+/* Spreadsheets may drop leading white space, quotes and a leading apostrophe, so those do not hide a formula. */
 static bool needs_apostrophe(const char *text)
 {
-	return starts_with_one_of(text, "=+-@\t\r\n '");
+	return starts_with_one_of(text, "\t\r\n '") || starts_with_one_of(text + strspn(text, " \""), "=+-@");
 }
 
 /* A spreadsheet that splits at semicolons or tabs ignores the quotes, and would start a cell within this text. */
