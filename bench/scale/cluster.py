@@ -136,6 +136,10 @@ class Node:
             return {}
         return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
 
+    def memory_bound(self) -> int:
+        """Bytes, as logged at the last start."""
+        return int(re.findall(r'"memory bounds".* total=(\d+)', (self.directory / "log").read_text())[-1])
+
     def has_exited(self) -> bool:
         status = self.process_status()
         return not status or (status["State"].startswith("Z") and status["Threads"] == "1")

@@ -14,6 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import backup
 import cluster
 import join
 import moves
@@ -24,7 +25,8 @@ from report import Report
 from workload import Workload, keys_for
 
 HERE = Path(__file__).resolve().parent
-PARTS = ["moves", "join", "repair", "node", "subjects"]
+PARTS = ["moves", "join", "repair", "node", "subjects", "backup"]
+LAN3 = ["lan-a", "lan-b", "lan-c"]
 WAN3 = ["eu-west-1", "us-east-1", "ap-southeast-1"]
 SETUP_FAILED = 75
 
@@ -50,10 +52,12 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--node-gb", type=gigabytes, default=10)
     parser.add_argument("--subjects", type=key_count, default=1000000, help="subjects to import")
     parser.add_argument("--moved-subjects", type=key_count, default=10000)
+    parser.add_argument("--backup-gb", nargs="+", type=gigabytes, default=[0.2, 2], help="sizes of `backup`")
     parser.add_argument("--rate", type=int, default=1000, help="operations per second")
     parser.add_argument("--no-timing", action="store_true",
                         help="check only correctness, and give operations 60 s instead of 10 s")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    parser.add_argument("--shared", type=Path, help=argparse.SUPPRESS)  # Passes a backup to the next cluster.
     arguments = parser.parse_args()
     if arguments.rate < 30:
         parser.error(f"--rate: {arguments.rate} is below the minimum of 30")
@@ -72,12 +76,15 @@ def run_inside(arguments: argparse.Namespace, report: Report) -> None:
     part = arguments.parts[0]
     arguments.inside.write_text("{}")
     workload = Workload(arguments.keys[0], arguments.rate, 60 if arguments.no_timing else 10,
-                        WAN3[:1] if part == "node" else WAN3, *["--subjects"] * (part == "subjects"))
+                        {"node": WAN3[:1], "backup": LAN3}.get(part, WAN3), *["--subjects"] * (part == "subjects"))
     try:
         if part == "moves":
             arguments.inside.write_text(json.dumps(moves.run(report, workload)))
         elif part == "subjects":
             subjects.run(report, workload, arguments.subjects)
+        elif part == "backup":
+            step = backup.run_restore if (arguments.shared / "backup.json").exists() else backup.run_backup
+            step(report, workload, arguments.shared)
         else:
             {"join": join.run, "repair": repair.run, "node": one_node.run}[part](report, workload)
     except cluster.Failure as failure:
@@ -87,12 +94,14 @@ def run_inside(arguments: argparse.Namespace, report: Report) -> None:
         print_node_warnings()
 
 
-def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: int) -> dict[str, float]:
+def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: int, *flags: str) -> dict[str, float]:
     demo: list[str | Path] = ["wan3", "--nodes-per-region", "2", "--policies", HERE / "policies.yaml"]
     if part == "node":
         demo = [HERE / "one_region.yaml", "--nodes-per-region", "1", "--policies", HERE / "one_copy.yaml"]
     if part == "subjects":
         demo = ["wan3", "--nodes-per-region", "3", "--policies", HERE / "subjects.yaml"]
+    if part == "backup":
+        demo = ["lan3", "--policies", HERE / "lan.yaml"]
     # The demo shrinks the first two for clusters of more than three nodes; these are the defaults.
     settings = {"DOMICILED_CACHE": "256MiB", "DOMICILED_JOURNAL_SEGMENT": "64MiB"}
     if part == "repair":
@@ -102,7 +111,7 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
         result = Path(scratch, "result")
         inside: list[str | Path] = [HERE / "run.py", "--inside", result, "--parts", part, "--keys", str(keys),
                                     "--subjects", str(arguments.subjects), "--rate", str(arguments.rate),
-                                    *["--no-timing"] * arguments.no_timing]
+                                    *["--no-timing"] * arguments.no_timing, *flags]
         code = subprocess.call(["domctl", "demo", "-q", *demo, "--", *inside], env=settings | dict(os.environ))
         if not result.exists():
             print(f"bench-scale: the cluster for `{part}` did not start", file=sys.stderr)
@@ -113,8 +122,19 @@ def run_in_demo(arguments: argparse.Namespace, report: Report, part: str, keys: 
     return durations
 
 
+def run_backup_part(arguments: argparse.Namespace, report: Report, keys: int) -> None:
+    with tempfile.TemporaryDirectory() as shared:
+        run_in_demo(arguments, report, "backup", keys, "--shared", shared)
+        if Path(shared, "backup.json").exists():
+            run_in_demo(arguments, report, "backup", keys, "--shared", shared)
+
+
 def run_parts(arguments: argparse.Namespace, report: Report) -> None:
     for part in arguments.parts:
+        if part == "backup":
+            for size in arguments.backup_gb:
+                run_backup_part(arguments, report, keys_for(size))
+            continue
         if part == "subjects":
             run_in_demo(arguments, report, part, arguments.moved_subjects)
             continue

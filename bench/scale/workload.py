@@ -48,10 +48,10 @@ def timed(what: str) -> Iterator[Interval]:
 
 
 class Workload:
-    def __init__(self, keys: int, rate: int, timeout_s: int, regions: list[str], *flags: str):
+    def __init__(self, keys: int, rate: int, timeout_s: int, regions: list[str], *flags: str, name: str = "history"):
         self.keys, self.rate, self.timeout_s, self.regions = keys, rate, timeout_s, regions
         self.flags = flags
-        self.history = Path(os.environ["DEMO_DIR"], "history")
+        self.history = Path(os.environ["DEMO_DIR"], name)
         self.history.mkdir()
         self.operations: list[Operation] = []
         self.unsent = 0
