@@ -97,6 +97,16 @@ static size_t compress_into(struct bytes payload, uint8_t *out)
 	return size > 0 && payload.size / LZ4_RATIO_MAX <= (size_t)size ? (size_t)size : 0;
 }
 
+/* A large payload is judged by its start, since LZ4 on incompressible data costs more than encrypting it. */
+static bool may_compress(struct bytes payload, uint8_t *scratch)
+{
+	enum { SAMPLE_SIZE = 16 << 10, SAMPLED_ABOVE = 64 << 10 };
+
+	if (payload.size > SAMPLED_ABOVE)
+		return compress_into(bytes_of(payload.data, SAMPLE_SIZE), scratch) > 0;
+	return payload.size > FRAME_COMPRESS_ABOVE;
+}
+
 size_t frame_encode(struct bytes payload, bool compress, uint8_t *out, size_t capacity)
 {
 	assert(payload.size > 0);
@@ -105,7 +115,7 @@ size_t frame_encode(struct bytes payload, bool compress, uint8_t *out, size_t ca
 	uint8_t *wire = out + FRAME_HEADER_SIZE;
 	size_t wire_size = 0;
 	assert(!compress || payload.data != wire);
-	if (compress && payload.size > FRAME_COMPRESS_ABOVE)
+	if (compress && may_compress(payload, wire))
 		wire_size = compress_into(payload, wire);
 	bool compressed = wire_size > 0;
 	if (!compressed) {

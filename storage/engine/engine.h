@@ -42,7 +42,7 @@ struct engine_options {
 	const char *dir;	      /* the data directory; shards/ is made in it */
 	uint64_t cache_size;	      /* bytes of blocks, index and filters in memory; default 64 MiB */
 	uint64_t write_buffer_budget; /* bytes of all memtables; above it the largest wants a flush; default 64 MiB */
-	uint64_t write_buffer_size;   /* of one engine; default 4 MiB */
+	uint64_t write_buffer_size;   /* of one engine; default a quarter of the budget, from 4 to 16 MiB */
 	uint32_t threads;	      /* for flushes and compactions of all engines; default 2 */
 };
 

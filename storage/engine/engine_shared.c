@@ -17,6 +17,17 @@
 #include "storage/engine/table_files.h"
 
 enum { ID_DIGITS = 16, MEMTABLE_ARENA_MIN = 64 << 10, ROWS_PART = 4 /* of the cache are rows */ };
+enum {
+	/* Every flush spans the whole key range, so each level 0 compaction rewrites the base level below it. Write
+	 * amplification is low only if level 0 holds about as much as that level by then. */
+	LEVEL0_FILES = 8,
+	BASE_LEVEL_SIZE = 128 << 20,
+	MEMTABLE_LIMIT_MIN = 4 << 20,
+	MEMTABLE_LIMIT_MAX = 16 << 20,
+	MEMTABLE_BUDGET_DIVISOR = 4,
+	TABLE_BLOCK_SIZE = 16 << 10, /* Compactions and scans pay per block for a read, a cache lookup and LZ4. */
+	COMPACTION_READAHEAD = 256 << 10,
+};
 static const uint64_t MEMTABLE_NEVER_FULL = UINT64_C(32) << 30; /* RocksDB flushes when it is asked to, and only then */
 
 void engine_path(const struct engine_shared *shared, uint64_t id, const char *suffix, char path[ENGINE_PATH_MAX])
@@ -104,9 +115,14 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_options_set_manifest_preallocation_size(options, 0); /* else 4 MiB of the disk, each time */
 	rocksdb_options_set_compression(options, rocksdb_lz4_compression);
 	rocksdb_options_set_target_file_size_base(options, 16 << 20);
-	rocksdb_options_set_max_bytes_for_level_base(options, 64 << 20);
+	rocksdb_options_set_max_bytes_for_level_base(options, BASE_LEVEL_SIZE);
+	rocksdb_options_set_level0_file_num_compaction_trigger(options, LEVEL0_FILES);
+	rocksdb_options_set_level0_slowdown_writes_trigger(options, 4 * LEVEL0_FILES);
+	rocksdb_options_set_level0_stop_writes_trigger(options, 6 * LEVEL0_FILES);
 	rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
+	rocksdb_options_compaction_readahead_size(options, COMPACTION_READAHEAD);
 
+	rocksdb_block_based_options_set_block_size(shared->table, TABLE_BLOCK_SIZE);
 	rocksdb_block_based_options_set_block_cache(shared->table, shared->cache);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(shared->table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(shared->table, 0);
@@ -274,6 +290,15 @@ static enum status tidy(struct engine_shared *shared)
 	return status == STATUS_OK ? tidy_labels(shared) : status;
 }
 
+static uint64_t memtable_limit(uint64_t budget)
+{
+	const uint64_t share = budget / MEMTABLE_BUDGET_DIVISOR;
+
+	if (share < MEMTABLE_LIMIT_MIN)
+		return MEMTABLE_LIMIT_MIN;
+	return share < MEMTABLE_LIMIT_MAX ? share : MEMTABLE_LIMIT_MAX;
+}
+
 enum status engine_shared_open(const struct engine_options *options, struct engine_shared **out)
 {
 	*out = NULL;
@@ -295,7 +320,8 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	pthread_mutex_init(&shared->lock, NULL);
 	pthread_cond_init(&shared->released, NULL);
 	shared->write_buffer_budget = options->write_buffer_budget ? options->write_buffer_budget : 64 << 20;
-	shared->write_buffer_size = options->write_buffer_size ? options->write_buffer_size : 4 << 20;
+	shared->write_buffer_size =
+		options->write_buffer_size ? options->write_buffer_size : memtable_limit(shared->write_buffer_budget);
 	shared->env = rocksdb_create_default_env();
 	uint64_t cache_size = options->cache_size ? options->cache_size : 64 << 20;
 	shared->cache = rocksdb_cache_create_lru((size_t)(cache_size - cache_size / ROWS_PART));

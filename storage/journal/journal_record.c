@@ -92,10 +92,20 @@ enum status record_unpack(const uint8_t *body, const struct record *record, uint
 	return size >= 0 && (uint32_t)size == record->body_size ? STATUS_OK : STATUS_CORRUPT;
 }
 
+/* A large body is tried only if its first 16 KiB shrink by an eighth. */
+static bool worth_trying(struct bytes body, uint8_t *scratch)
+{
+	enum { SAMPLE_SIZE = 16 << 10, SAMPLED_ABOVE = 4 * SAMPLE_SIZE };
+
+	if (body.size <= SAMPLED_ABOVE)
+		return body.size > COMPRESS_ABOVE;
+	return LZ4_compress_default(body.data, (char *)scratch, SAMPLE_SIZE, SAMPLE_SIZE - SAMPLE_SIZE / 8) > 0;
+}
+
 uint32_t record_pack(struct bytes body, uint8_t *out)
 {
 	assert(body.size <= LZ4_MAX_INPUT_SIZE);
-	if (body.size > COMPRESS_ABOVE) {
+	if (worth_trying(body, out)) {
 		int size = LZ4_compress_default(body.data, (char *)out, (int)body.size, (int)body.size - 1);
 		if (size > 0)
 			return (uint32_t)size;
