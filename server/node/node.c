@@ -149,9 +149,9 @@ static void clock_look(struct node *node)
 		node->time.now_ns = now_ns;
 }
 
-enum { LATER_ENTRIES = 2048, TURNS_NS = 10000000 };
+enum { LATER_ENTRIES = 2048, TURNS_NS = 5000000 };
 
-/* After a restart every replica has a megabyte to apply per turn, which would add up to a long pause. */
+/* After a restart every replica has a full batch to apply per turn, which would add up to a long pause. */
 static bool turns_overdue(const struct node *node)
 {
 	return node->io.now(node->io.arg) > node->time.now_ns + TURNS_NS;
@@ -190,6 +190,8 @@ void node_turn(struct node *node)
 		node->mover_wanted = false;
 		if (node->mover_ns <= node->time.now_ns)
 			node->mover_ns = node->time.now_ns + (uint64_t)MOVER_PERIOD_MS * 1000000;
+		if (!node_may_block(node) && node->rested_ns < node->mover_ns)
+			node->mover_ns = node->rested_ns; /* More replicas may be waiting to be created or removed. */
 		if (list_empty(&node->turns))
 			break;
 	}

@@ -409,19 +409,27 @@ void node_touch(struct node *node, struct hosted *hosted)
 	}
 }
 
-/* Making or removing a replica holds the loop for several syncs, and one change of the map may ask for thousands. All
- * in one go, every lease of this node would run out, and on all nodes at once. So after a part of a lease they wait for
- * as long, and the mover comes back to them. */
-enum { BLOCKED_PART = 5 };
+/* Creating or removing a replica blocks the event loop for several syncs, and one map change may ask for thousands. So
+ * they run in short slices, each followed by a rest of the same length. A slice also costs a run of the mover over all
+ * shards, and therefore grows with the map. It stays well below a lease. */
+enum { SLICE_MIN_US = 5000, SLICE_US_PER_SHARD = 4, LEASE_DIVISOR = 5 };
 
-static uint64_t blocked_ns_max(const struct node *node)
+static uint64_t within_lease(const struct node *node, uint64_t ns)
 {
-	return (uint64_t)node->options.support_us * 1000 / BLOCKED_PART;
+	const uint64_t max_ns = (uint64_t)node->options.support_us * 1000 / LEASE_DIVISOR;
+
+	return ns < max_ns ? ns : max_ns;
+}
+
+static uint64_t slice_ns(const struct node *node)
+{
+	return within_lease(
+		node, (SLICE_MIN_US + (uint64_t)node_map_in_force(node)->shard_count * SLICE_US_PER_SHARD) * 1000);
 }
 
 bool node_may_block(const struct node *node)
 {
-	return node->blocked_ns < blocked_ns_max(node) || node->time.now_ns >= node->rested_ns;
+	return node->blocked_ns < slice_ns(node) || node->time.now_ns >= node->rested_ns;
 }
 
 static void blocked_since(struct node *node, uint64_t began_ns)
@@ -431,7 +439,8 @@ static void blocked_since(struct node *node, uint64_t began_ns)
 	if (began_ns >= node->rested_ns)
 		node->blocked_ns = 0;
 	node->blocked_ns += now_ns - began_ns;
-	node->rested_ns = now_ns + blocked_ns_max(node);
+	node->rested_ns =
+		now_ns + (node->blocked_ns > slice_ns(node) ? within_lease(node, node->blocked_ns) : slice_ns(node));
 }
 
 enum status node_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy,

@@ -3,7 +3,7 @@
 
 #include "server/replica/group_driver_internal.h"
 
-enum { DISK_READS_MAX = 32 }; /* Per erasure pass, so that a bulk load does not block the event loop. */
+enum { DISK_READS_MAX = 32 }; /* Per erasure pass, so that a bulk load does not wait for the disk. */
 
 static bool is_looking(const struct obsolete *obsolete)
 {
@@ -20,6 +20,11 @@ void obsolete_note(struct driver *driver, uint64_t index)
 		obsolete->last = index;
 }
 
+bool obsolete_reads_disk(const struct obsolete *obsolete)
+{
+	return is_looking(obsolete) && obsolete->disk_reads < DISK_READS_MAX;
+}
+
 bool obsolete_put_replaces(struct driver *driver, struct bytes key)
 {
 	struct buffer *row = NULL;
@@ -27,7 +32,7 @@ bool obsolete_put_replaces(struct driver *driver, struct bytes key)
 	if (!is_looking(&driver->obsolete))
 		return false;
 	enum status status = engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row);
-	if (status == STATUS_BUSY && driver->obsolete.disk_reads < DISK_READS_MAX) {
+	if (status == STATUS_BUSY && obsolete_reads_disk(&driver->obsolete)) {
 		driver->obsolete.disk_reads++;
 		status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
 	}

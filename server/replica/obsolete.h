@@ -16,10 +16,12 @@ struct driver;
 struct obsolete {
 	uint64_t first, last;	/* Lowest and highest index known to have made data obsolete; 0 if none. */
 	uint64_t watched_after; /* If any applied entry above this index made data obsolete, `last` is above it too. */
-	uint32_t disk_reads;	/* Lookups that missed the cache since watched_after was set. */
+	uint32_t disk_reads;	/* Prefetch jobs and uncached lookups since watched_after was set. */
 };
 
 void obsolete_note(struct driver *driver, uint64_t index);
+/* True if the next put's lookup would go to the disk for a cold row, which is therefore worth a prefetch. */
+bool obsolete_reads_disk(const struct obsolete *obsolete);
 /* Call before a put is applied. Returns true if it replaces a stored value, or if that is too costly to rule out.
  * Returns false without looking once the answer no longer matters. */
 bool obsolete_put_replaces(struct driver *driver, struct bytes key);

@@ -22,6 +22,7 @@ struct prefetch_job {
 	struct engine *engine;
 	struct cold_key *keys;
 	uint32_t count;
+	bool has_puts; /* Some keys are loaded only to tell whether a put overwrites them (obsolete.h). */
 };
 
 /* Without memory the key is left for apply to read. */
@@ -40,12 +41,33 @@ static void add_key(struct prefetch *prefetch, struct bytes key)
 	prefetch->job->count++;
 }
 
-static void note_key(struct driver *driver, struct bytes key)
+/* Returns true if the row is cold. */
+static bool note_key(struct driver *driver, struct bytes key)
 {
 	struct buffer *row = NULL;
-	if (engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row) == STATUS_BUSY)
+	const bool cold = engine_get_cached(driver->engine, ENGINE_SPACE_KEYS, key, &row) == STATUS_BUSY;
+	if (cold)
 		add_key(&driver->prefetch, key);
 	buffer_unref(row);
+	return cold;
+}
+
+static void note_put(struct driver *driver, struct bytes key)
+{
+	if (obsolete_reads_disk(&driver->obsolete) && note_key(driver, key) && driver->prefetch.job != NULL)
+		driver->prefetch.job->has_puts = true;
+}
+
+static void note_import(struct driver *driver, const struct command *command)
+{
+	struct unpacker rows;
+	struct command_row row;
+	uint8_t kind;
+	if (!obsolete_reads_disk(&driver->obsolete))
+		return;
+	unpack_init(&rows, command_moved_rows(command, &kind));
+	while (command_row_next(kind, &rows, &row))
+		note_put(driver, row.key);
 }
 
 bool prefetch_is_full(const struct prefetch *prefetch)
@@ -63,21 +85,31 @@ void prefetch_note(struct driver *driver, struct bytes body)
 	if (command_peek_guard(body, &command.guard) && guard_has_marker(&command.guard) &&
 		driver_marker(driver, command.guard.marker, false, &marker) == STATUS_BUSY)
 		add_key(&driver->prefetch, command.guard.marker);
-	/* The second byte is the kind. Puts read nothing and are the common case, so they are not decoded. */
-	if (body.size < 2 || ((const uint8_t *)body.data)[1] == COMMAND_PUT ||
+	/* The second byte is the kind. Puts are the common case and rarely read, so most are not decoded. */
+	if (body.size < 2 ||
+		(((const uint8_t *)body.data)[1] == COMMAND_PUT && !obsolete_reads_disk(&driver->obsolete)) ||
 		command_decode(body, &command) != STATUS_OK)
 		return;
 	unpack_init(&items, command.value);
 	switch (command.kind) {
+	case COMMAND_PUT:
+		note_put(driver, command.key);
+		break;
+	case COMMAND_IMPORT:
+		note_import(driver, &command);
+		break;
 	case COMMAND_DELETE:
 	case COMMAND_CAS:
 	case COMMAND_EXPIRE:
 		note_key(driver, command.key);
 		break;
 	case COMMAND_TXN:
-		while (txn_part_next(&items, &part))
+		while (txn_part_next(&items, &part)) {
 			if (part.kind == TXN_EXPECT)
 				note_key(driver, part.key);
+			else if (part.kind == TXN_PUT)
+				note_put(driver, part.key);
+		}
 		break;
 	case COMMAND_ADOPT:
 	case COMMAND_PURGE:
@@ -129,6 +161,7 @@ bool prefetch_start(struct driver *driver, uint64_t index)
 	job->driver = driver;
 	job->engine = driver->engine;
 	driver->prefetch.index = index;
+	driver->obsolete.disk_reads += job->has_puts;
 	driver_read_job(driver, job_run, job_done, job);
 	return true;
 }

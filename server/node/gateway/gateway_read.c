@@ -23,6 +23,8 @@ enum {
 	DRIFT_PERCENT = 1, /* our clock against true time */
 	MS_NS = 1000 * 1000,
 	REPLICA_JOBS_MAX = 64, /* A replica with this many pool jobs accepts no further scan job. */
+	LOOP_PAGE_BYTES =
+		64 << 10, /* Larger pages are read on the pool: one iteration may receive hundreds of scans. */
 };
 
 /* --- how old --------------------------------------------------------------------------------------------- */
@@ -446,6 +448,7 @@ static bool answer_scan(
 		return true;
 	enum status status = scan_open(node, hosted, pending, may_defer, &query);
 	if (status == STATUS_OK) {
+		query.busy_size = may_defer && hosted->reading < REPLICA_JOBS_MAX ? LOOP_PAGE_BYTES : 0;
 		status = scan_page_fill(&page, &query);
 		engine_iter_close(query.iter);
 	}

@@ -49,7 +49,10 @@ enum status scan_page_fill(struct scan_page *page, const struct scan_query *quer
 			     (page->count > 0 && page->size + key.size + value.size > SCAN_BYTES_MAX);
 		if (page->more)
 			return STATUS_OK;
-		status = add_row(page, key, value);
+		if (query->busy_size != 0 && page->size + key.size + value.size > query->busy_size)
+			status = STATUS_BUSY;
+		else
+			status = add_row(page, key, value);
 		if (status != STATUS_OK)
 			break;
 	}

@@ -12,7 +12,8 @@ struct scan_query {
 	struct engine_iter *iter;
 	const struct cluster_map *map; /* Only rows that this map assigns to `shard` are returned. NULL: all rows. */
 	uint64_t shard;
-	uint32_t limit; /* Rows; at most SCAN_ROWS_MAX. */
+	uint32_t limit;	  /* Rows; at most SCAN_ROWS_MAX. */
+	size_t busy_size; /* A page that needs more bytes of keys and values fails with BUSY. 0: no such limit. */
 	size_t prefix_size;
 	struct subject_scan subjects; /* If it has an engine, `map` is set. */
 };

@@ -1,6 +1,8 @@
 /* Apply, expiry and the erasure sweep read cold rows in jobs, and stay correct however long a job takes. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "server/replica/obsolete.h"
+
 enum { JOBS_MAX = 16, COLD = 1 }; /* COLD: the node whose caches are emptied and whose jobs are held. */
 
 static struct cluster cluster;
@@ -67,7 +69,7 @@ static void restart_cold(void)
 /* The values are larger than a block, so that each row has one of its own. */
 static uint64_t put_row(const char *key, uint64_t ttl_ms)
 {
-	static char value[8192];
+	static char value[20000];
 	memset(value, 'v', sizeof(value) - 1);
 	struct command command = put(key, value);
 	command.life_us = ttl_ms * 1000;
@@ -135,7 +137,13 @@ static void test_apply_waits_for_cold_rows(void **state)
 	put_row("e", 0);
 	restart_cold();
 	uint64_t applied = driver_applied(cold_driver());
-	submit(put("a", "a put reads nothing"));
+	submit(put("c", "erasure needs to know of the first overwrite"));
+	assert_int_equal(job_count, 1);
+	assert_int_equal(driver_applied(cold_driver()), applied);
+	finish_job(0);
+	cluster_run(&cluster, 50);
+	assert_int_equal(driver_obsolete(cold_driver())->last, ++applied);
+	submit(put("e", "later puts read nothing"));
 	assert_int_equal(job_count, 0);
 	assert_int_equal(driver_applied(cold_driver()), ++applied);
 
