@@ -47,7 +47,7 @@ enum {
 	APPEND_BYTES_MAX = 4 << 20,  /* bodies in one append; at least one entry goes whatever its size */
 	PROPOSE_BYTES_MAX = 1 << 20, /* bodies in one GROUP_PROPOSED, likewise */
 	PROPOSE_ENTRIES_MAX = 1024,
-	APPLY_BYTES_MAX = 1 << 20, /* bodies in one engine batch, likewise */
+	APPLY_BYTES_MAX = 1 << 19, /* bodies in one engine batch, likewise */
 	APPLY_ENTRIES_MAX = 1024,
 	KEEP_ENTRIES = 10000, /* journal entries kept below the flushed index for slow followers */
 	KEEP_BYTES = 64 << 20,
