@@ -28,6 +28,7 @@ struct block_pool {
 	struct list waiting, ended; /* under the mutex */
 	bool stop;		    /* likewise */
 	uint32_t running;	    /* Jobs in progress; under the mutex. */
+	uint32_t unfinished;	    /* Jobs that are waiting or in progress; under the mutex. */
 	uint64_t last_start_ns;	    /* When a thread last took a job; under the mutex. */
 	struct list spare;	    /* the loop's */
 	uint32_t spare_count, thread_count;
@@ -53,6 +54,7 @@ static void *run(void *arg)
 		job->job(job->arg);
 		pthread_mutex_lock(&pool->mutex);
 		pool->running--;
+		pool->unfinished--;
 		bool first = list_empty(&pool->ended);
 		list_push_back(&pool->ended, &job->link);
 		uint64_t one = 1;
@@ -144,12 +146,43 @@ void block_pool_run(struct block_pool *pool, void (*job_run)(void *), void (*don
 	pthread_mutex_lock(&pool->mutex);
 	assert(!pool->stop);
 	list_push_back(&pool->waiting, &job->link);
+	pool->unfinished++;
 	pthread_cond_signal(&pool->wake);
 	bool stuck = pool->running == pool->thread_count && clock_boot_ns() - pool->last_start_ns > STUCK_NS;
 	pthread_mutex_unlock(&pool->mutex);
 	/* Reads, and writes that need a cold row, must not queue behind flushes. On failure the job just waits. */
 	if (stuck && pool->thread_count < BLOCK_POOL_THREADS_MAX)
 		(void)start(pool, pool->thread_count + 1);
+}
+
+static uint32_t unfinished(struct block_pool *pool)
+{
+	pthread_mutex_lock(&pool->mutex);
+	uint32_t count = pool->unfinished;
+	pthread_mutex_unlock(&pool->mutex);
+	return count;
+}
+
+void block_pool_run_at_once(struct block_pool *pool, void (*job)(void *), void (*done)(void *), void *arg)
+{
+	if (unfinished(pool) >= pool->thread_count && pool->thread_count < BLOCK_POOL_THREADS_MAX)
+		(void)start(pool, pool->thread_count + 1);
+	block_pool_run(pool, job, done, arg);
+}
+
+bool block_pool_free_within(struct block_pool *pool, uint32_t wait_ms)
+{
+	if (!pool)
+		return true;
+	for (uint32_t waited_ms = 0; waited_ms < wait_ms && unfinished(pool) > 0; waited_ms++)
+		usleep(1000);
+	if (unfinished(pool) == 0) {
+		block_pool_free(pool);
+		return true;
+	}
+	(void)finish(pool, UINT64_MAX);
+	event_free(pool->event);
+	return false;
 }
 
 void block_pool_free(struct block_pool *pool)

@@ -4,6 +4,7 @@
 #ifndef DOMICILE_SERVER_BLOCK_POOL_H
 #define DOMICILE_SERVER_BLOCK_POOL_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/status.h"
@@ -17,6 +18,11 @@ struct block_pool;
 enum status block_pool_new(struct event_base *base, uint32_t threads, struct block_pool **pool) MUST;
 /* Without memory for a place in the queue the job runs at once, here. */
 void block_pool_run(struct block_pool *pool, void (*job)(void *), void (*done)(void *), void *arg);
+/* For jobs that may hang: adds a thread unless one is idle. */
+void block_pool_run_at_once(struct block_pool *pool, void (*job)(void *), void (*done)(void *), void *arg);
+/* Like block_pool_free() if all jobs end in time. Otherwise it returns false and leaks the pool, and the remaining jobs
+ * get no `done`. */
+bool block_pool_free_within(struct block_pool *pool, uint32_t wait_ms);
 /* Runs what is queued, calls every `done`, ends the threads. NULL is fine. */
 void block_pool_free(struct block_pool *pool);
 

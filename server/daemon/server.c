@@ -23,6 +23,7 @@
 #include "base/text.h"
 #include "base/units.h"
 #include "server/daemon/block_pool.h"
+#include "storage/backup/store_open.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/join.h"
 #include "server/daemon/journal_thread.h"
@@ -233,6 +234,25 @@ static void io_block(void *arg, void (*job)(void *), void (*done)(void *), void 
 		job(job_arg);
 		done(job_arg);
 	}
+}
+
+static void io_transfer(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	struct server *server = arg;
+	if (!server->transfer_pool && server->block_pool &&
+		block_pool_new(server->base, 1, &server->transfer_pool) != STATUS_OK)
+		log_warn("cannot start a thread for backup targets");
+	if (server->transfer_pool)
+		block_pool_run_at_once(server->transfer_pool, job, done, job_arg);
+	else
+		io_block(arg, job, done, job_arg);
+}
+
+static struct backup_store *io_open_store(
+	void *arg, const char *url, const struct backup_credentials *credentials, struct backup_error *error)
+{
+	(void)arg;
+	return backup_store_open(url, credentials, error);
 }
 
 static uint64_t io_random(void *arg)
@@ -456,6 +476,8 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.fatal = io_fatal,
 		.told = io_told,
 		.block = io_block,
+		.transfer = io_transfer,
+		.open_store = io_open_store,
 		.random = io_random,
 		.sign = io_sign,
 		.now = io_now,
@@ -623,6 +645,8 @@ int server_run(struct server *server)
 	return server->exit_code;
 }
 
+enum { TRANSFERS_WAIT_MS = 1500 };
+
 /* Threads first: what they were about comes back into a node that still stands; one more turn sends the answers. */
 void server_free(struct server *server)
 {
@@ -633,8 +657,11 @@ void server_free(struct server *server)
 		struct journal_thread *thread = server->journal_thread;
 		server->journal_thread = NULL;
 		journal_thread_free(thread);
-		struct block_pool *pool = server->block_pool;
-		server->block_pool = NULL;
+		struct block_pool *pool = server->block_pool, *transfers = server->transfer_pool;
+		server->block_pool = server->transfer_pool = NULL;
+		node_cancel_transfers(server->node);
+		if (!block_pool_free_within(transfers, TRANSFERS_WAIT_MS))
+			log_warn("a backup target does not respond; stopping without waiting for it");
 		block_pool_free(pool);
 		if (server->exit_code == 0)
 			event_base_loop(server->base, EVLOOP_NONBLOCK);

@@ -22,6 +22,9 @@
 #include "wire/message.h"
 
 struct node;
+struct backup_credentials;
+struct backup_error;
+struct backup_store;
 struct buffer;
 struct journal_flush;
 
@@ -49,6 +52,12 @@ struct node_io {
 	/* Runs job(job_arg) where it may block, later calls done(done_arg) on this thread. NULL: the node runs it
 	 * itself. */
 	void (*block)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
+	/* Like `block`, for jobs that wait for a backup target and may hang. At shutdown, `done` may never be called.
+	 * NULL: `block` is used. */
+	void (*transfer)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
+	/* Opens a backup target's store without I/O. Returns NULL on failure. May be NULL if there are no backups. */
+	struct backup_store *(*open_store)(
+		void *arg, const char *url, const struct backup_credentials *credentials, struct backup_error *error);
 	uint64_t (*random)(void *arg);
 	/* Signs with the key of our certificate. False: it cannot. NULL: nobody signs here, no head is told. */
 	bool (*sign)(void *arg, struct bytes text, uint8_t *signature, size_t capacity, size_t *size);
@@ -165,6 +174,8 @@ struct node_service {
 };
 /* policy_name: only its replicas count; NULL: all. */
 struct node_service node_service(struct node *node, struct node_time time, const char *policy_name);
+/* Makes all present and future calls on backup targets fail, so that io.transfer jobs end. */
+void node_cancel_transfers(struct node *node);
 /* Graceful stop: hand over leads; true when nothing is led here any more. */
 bool node_resign(struct node *node, struct node_time time);
 

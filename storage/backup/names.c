@@ -65,6 +65,11 @@ struct backup_name backup_prefix_changes(const struct backup_stream_id *stream)
 	return extend(backup_prefix_stream(stream), "changes/", &stream->number);
 }
 
+struct backup_name backup_prefix_data(const uint8_t cluster[BACKUP_CLUSTER_SIZE])
+{
+	return extend(of_cluster(BACKUP_DATA_PREFIX, cluster), "/", &(uint64_t){ 0 });
+}
+
 struct backup_name backup_prefix_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE])
 {
 	return extend(of_cluster(RULES_PREFIX, cluster), "/", &(uint64_t){ 0 });
@@ -102,10 +107,18 @@ struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE],
 	return extend(backup_prefix_rules(cluster), "#-#", (const uint64_t[]){ stamp, epoch });
 }
 
+int backup_stream_id_compare(const struct backup_stream_id *a, const struct backup_stream_id *b)
+{
+	int order = memcmp(a->cluster, b->cluster, sizeof(a->cluster));
+
+	if (order == 0)
+		order = strcmp(a->policy, b->policy);
+	return order != 0 ? order : (a->number > b->number) - (a->number < b->number);
+}
+
 bool backup_stream_id_equal(const struct backup_stream_id *a, const struct backup_stream_id *b)
 {
-	return a->number == b->number && memcmp(a->cluster, b->cluster, sizeof(a->cluster)) == 0 &&
-	       strcmp(a->policy, b->policy) == 0;
+	return backup_stream_id_compare(a, b) == 0;
 }
 
 size_t backup_policy_name_length(const char *text)

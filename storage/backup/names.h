@@ -45,6 +45,7 @@ struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZ
 struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch);
 
 /* Prefixes for listings. */
+struct backup_name backup_prefix_data(const uint8_t cluster[BACKUP_CLUSTER_SIZE]); /* All of a cluster's streams. */
 struct backup_name backup_prefix_stream(const struct backup_stream_id *stream);
 struct backup_name backup_prefix_base(const struct backup_stream_id *stream, uint64_t base);
 struct backup_name backup_prefix_changes(const struct backup_stream_id *stream); /* Segments and watermarks. */
@@ -69,6 +70,7 @@ struct backup_parsed_name {
 /* The kind is OTHER unless one of the functions above produces exactly this name. */
 void backup_name_parse(const char *name, struct backup_parsed_name *parsed);
 
+int backup_stream_id_compare(const struct backup_stream_id *a, const struct backup_stream_id *b);
 bool backup_stream_id_equal(const struct backup_stream_id *a, const struct backup_stream_id *b);
 /* The length of the policy name at the start of `text`; 0 if there is none that can be part of an object name. */
 size_t backup_policy_name_length(const char *text);

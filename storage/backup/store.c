@@ -44,7 +44,8 @@ enum status backup_store_clean(struct backup_store *store, uint64_t before_us, s
 
 void backup_store_cancel(struct backup_store *store)
 {
-	store->cancelled = true;
+	for (; store; store = store->wrapped)
+		store->cancelled = true;
 }
 
 void backup_store_close(struct backup_store *store)

@@ -44,6 +44,7 @@ struct backup_store {
 	const struct backup_store_ops *ops;
 	size_t read_size; /* Bytes that a reader should ask for at a time. */
 	atomic_bool cancelled;
+	struct backup_store *wrapped; /* The store that this one forwards to, or NULL. */
 };
 
 /* Creates or replaces the object atomically. It is durable on return. */

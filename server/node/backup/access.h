@@ -3,7 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
 #define DOMICILE_SERVER_NODE_BACKUP_ACCESS_H
 
-#include "base/backup_key.h"
+#include "policy/backup_secrets.h"
 #include "storage/backup/store.h"
 
 struct node;
@@ -22,7 +22,7 @@ struct backup_access {
  * DENIED: no peer has supplied it for some seconds; a later call asks again. */
 enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
 	struct backup_error *error) MUST;
-/* Accepts NULL. Not while a job uses it. */
+/* Accepts NULL. Not while a job uses it; that job's `done` may call it. */
 void backup_access_close(struct backup_access *access);
 
 /* Runs job(arg) on a thread that is reserved for targets, and later done(arg) on the event loop. Every call on a store
@@ -33,5 +33,8 @@ void backup_access_close(struct backup_access *access);
 void backup_access_run(struct backup_access *access, void (*job)(void *), void (*done)(void *), void *arg);
 
 struct backup_salt backup_access_salt(struct node *node);
+/* Stores secrets that an administrator sent. */
+enum status backup_access_install(
+	struct node *node, const struct backup_secrets *secrets, struct backup_error *error) MUST;
 
 #endif

@@ -7,8 +7,8 @@
 struct node;
 
 /* Applies the target's schedule.keep_s in the background and logs the outcome. It needs only the catalog key. Does
- * nothing while this node is pruning the target. If this node cannot reach the target, it asks one inside the target's
- * place. */
+ * nothing while this node is pruning the target. If this node cannot reach the target, it asks one that is nearer to
+ * it. */
 void backup_retention_start(struct node *node, const struct backup_target *target);
 
 #endif

@@ -1,0 +1,153 @@
+/* See server/node/backup/access.h. */
+#include "server/node/backup/access.h"
+
+#include <stdio.h>
+
+#include "base/io_error.h"
+#include "server/node/backup/link.h"
+#include "server/node/backup/targets.h"
+#include "server/node/node_internal.h"
+
+#define KEY_WAIT_NS	   ((uint64_t)3 * 1000000000)
+#define KEY_WAIT_FORGET_NS ((uint64_t)120 * 1000000000)
+
+struct handle {
+	struct backup_access access;
+	struct backup_link *link;
+};
+
+static struct key_wait *find_wait(struct node *node, uint64_t target, const char *policy)
+{
+	struct key_wait *waits = node->backup->targets->waits, *oldest = waits;
+	uint64_t now_ns = node->time.now_ns;
+
+	for (struct key_wait *wait = waits; wait < waits + KEY_WAITS_MAX; wait++) {
+		if (wait->target == target && strcmp(wait->policy, policy) == 0 &&
+			now_ns < wait->last_ns + KEY_WAIT_FORGET_NS)
+			return wait;
+		if (wait->last_ns < oldest->last_ns)
+			oldest = wait;
+	}
+	*oldest = (struct key_wait){ .target = target, .first_ns = now_ns };
+	snprintf(oldest->policy, sizeof(oldest->policy), "%s", policy);
+	return oldest;
+}
+
+static enum status await_key(
+	struct node *node, const struct backup_target *target, const char *policy, struct backup_error *error)
+{
+	struct key_wait *wait = find_wait(node, target->id, policy ? policy : "");
+
+	wait->last_ns = node->time.now_ns;
+	key_exchange_ask_soon(node);
+	if (wait->last_ns < wait->first_ns + KEY_WAIT_NS)
+		return backup_fail(error, STATUS_BUSY, "waiting for a key of target %s from other nodes", target->name);
+	return backup_fail(error, STATUS_DENIED,
+		"node %s lacks the key of %s%s%starget %s, and no other node supplied it; run `domctl backup target "
+		"add "
+		"%s` again with the same URL and key file",
+		node->options.place.text, policy ? "policy " : "", policy ? policy : "", policy ? " for " : "",
+		target->name, target->name);
+}
+
+static enum status make_handle(struct backup_link *link, const struct backup_key *catalog,
+	const struct backup_key *policy, struct backup_access **access, struct backup_error *error)
+{
+	struct handle *handle = malloc(sizeof(*handle));
+
+	if (!handle)
+		return backup_no_memory(error);
+	*handle = (struct handle){ { link->store, *catalog, *policy }, link };
+	link->refs++;
+	*access = &handle->access;
+	return STATUS_OK;
+}
+
+enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
+	struct backup_error *error)
+{
+	const struct backup_target *listed = backup_target_by_name(&node_map_in_force(node)->backup, target);
+	struct backup_key key = { 0 };
+
+	*access = NULL;
+	if (!listed)
+		return backup_fail(error, STATUS_NOT_FOUND,
+			"there is no backup target %s; see `domctl backup target list`", target);
+	struct keyring_entry *entry = keyring_find(&node->backup->targets->keyring, listed);
+
+	if (!entry || (policy && !keyring_policy_key(&entry->secrets, policy, &key)))
+		return await_key(node, listed, entry ? policy : NULL, error);
+	if (!entry->link)
+		entry->link = backup_link_open(node, &entry->secrets, error);
+	enum status status =
+		entry->link ? make_handle(entry->link, &entry->secrets.catalog, &key, access, error) : STATUS_IO;
+
+	backup_wipe(&key, sizeof(key));
+	return status;
+}
+
+enum status backup_access_probe(struct node *node, const struct backup_secrets *secrets, struct backup_access **access,
+	struct backup_error *error)
+{
+	struct backup_link *link = backup_link_open(node, secrets, error);
+
+	*access = NULL;
+	if (!link)
+		return STATUS_IO;
+	enum status status = make_handle(link, &secrets->catalog, &(struct backup_key){ 0 }, access, error);
+
+	backup_link_unref(link);
+	return status;
+}
+
+void backup_access_close(struct backup_access *access)
+{
+	struct handle *handle = (struct handle *)access;
+
+	if (!handle)
+		return;
+	backup_link_unref(handle->link);
+	backup_wipe(handle, sizeof(*handle));
+	free(handle);
+}
+
+void backup_access_run(struct backup_access *access, void (*job)(void *), void (*done)(void *), void *arg)
+{
+	backup_link_run(((struct handle *)access)->link, job, done, arg);
+}
+
+struct backup_salt backup_access_salt(struct node *node)
+{
+	struct backup_salt salt;
+	struct packer packer;
+
+	pack_init(&packer, salt.bytes, sizeof(salt.bytes));
+	while (packer.size < sizeof(salt.bytes))
+		pack_u64(&packer, node->io.random(node->io.arg));
+	return salt;
+}
+
+enum status backup_access_install(struct node *node, const struct backup_secrets *secrets, struct backup_error *error)
+{
+	struct backup_targets *targets = node->backup->targets;
+	enum status status = keyring_put(&targets->keyring, secrets, node->time.now_ns);
+
+	targets->checked_rules = 0;
+	backup_wake(node, BACKUP_PART_STORE, 0);
+	if (status == STATUS_TOO_LARGE)
+		return backup_fail(error, status, "too many targets are being added; try again in 10 minutes");
+	if (status != STATUS_OK)
+		return backup_fail(error, status, "cannot save the keys in %s: %s", node->data, io_error_text(status));
+	return STATUS_OK;
+}
+
+void node_cancel_transfers(struct node *node)
+{
+	struct backup_targets *targets = node->backup ? node->backup->targets : NULL;
+
+	if (!targets)
+		return;
+	targets->stopping = true;
+	for (struct list *at = targets->links.next; at != &targets->links; at = at->next)
+		backup_store_cancel(LIST_ENTRY(at, struct backup_link, link)->store);
+}

@@ -1,0 +1,37 @@
+/* The secrets that a node holds for its backup targets, kept in the file BACKUP_KEYS. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_KEYRING_H
+#define DOMICILE_SERVER_NODE_BACKUP_KEYRING_H
+
+#include "base/buffer.h"
+#include "policy/backup_secrets.h"
+
+struct backup_link;
+
+struct keyring_entry {
+	struct buffer *encoded;
+	struct backup_secrets secrets; /* Borrows from `encoded`. */
+	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
+	uint64_t grace_ns;	  /* Until then it is kept even if the map lacks the target. */
+	struct backup_link *link; /* The open store; NULL until it is first used. */
+};
+
+enum { KEYRING_ENTRIES_MAX = 2 * BACKUP_TARGETS_MAX };
+
+struct keyring {
+	const char *directory;
+	struct keyring_entry entries[KEYRING_ENTRIES_MAX];
+	uint32_t count;
+};
+
+enum status keyring_load(struct keyring *keyring, const char *directory, uint64_t now_ns) MUST;
+void keyring_clear(struct keyring *keyring);
+/* The entry with the target's name, URL and key, or NULL. Valid until the keyring changes. */
+struct keyring_entry *keyring_find(struct keyring *keyring, const struct backup_target *target);
+/* Adds or replaces an entry, and saves the file. `secrets` may borrow from the entry that it replaces. */
+enum status keyring_put(struct keyring *keyring, const struct backup_secrets *secrets, uint64_t now_ns) MUST;
+/* Deletes the entries of removed targets. Returns when to call it again if the map does not change. */
+uint64_t keyring_forget_removed(struct keyring *keyring, const struct cluster_map *map, uint64_t now_ns);
+
+bool keyring_policy_key(const struct backup_secrets *secrets, const char *policy, struct backup_key *key);
+
+#endif

@@ -1,0 +1,129 @@
+/* See server/node/backup/link.h. */
+#include "server/node/backup/link.h"
+
+#include <stdlib.h>
+
+#include "server/node/backup/targets.h"
+#include "server/node/node_internal.h"
+#include "storage/backup/identity.h"
+
+enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
+
+struct link_job {
+	struct list link;
+	struct backup_link *owner;
+	void (*job)(void *);
+	void (*done)(void *);
+	void *arg;
+	bool ran;
+};
+
+struct backup_link *backup_link_open(
+	struct node *node, const struct backup_secrets *secrets, struct backup_error *error)
+{
+	static const uint8_t unchecked[BACKUP_IDENTITY_SIZE];
+	struct backup_targets *targets = node->backup->targets;
+
+	if (!node->io.open_store) {
+		backup_fail(error, STATUS_UNSUPPORTED, "this node cannot open backup targets");
+		return NULL;
+	}
+	struct backup_store *store = node->io.open_store(node->io.arg, secrets->url, &secrets->credentials, error);
+
+	if (!store)
+		return NULL;
+	if (memcmp(secrets->identity, unchecked, sizeof(unchecked)) != 0)
+		store = backup_identity_guard(store, &secrets->catalog, secrets->identity);
+	struct backup_link *link = store ? calloc(1, sizeof(*link)) : NULL;
+
+	if (!link) {
+		backup_store_close(store);
+		backup_no_memory(error);
+		return NULL;
+	}
+	*link = (struct backup_link){ .node = node, .store = store, .refs = 1 };
+	list_init(&link->link);
+	list_init(&link->waiting);
+	list_push_back(&targets->links, &link->link);
+	if (targets->stopping)
+		backup_store_cancel(store);
+	return link;
+}
+
+void backup_link_unref(struct backup_link *link)
+{
+	if (!link || --link->refs > 0)
+		return;
+	assert(link->running == 0 && list_empty(&link->waiting));
+	list_remove(&link->link);
+	backup_store_close(link->store);
+	free(link);
+}
+
+static void run_job(void *arg)
+{
+	struct link_job *job = arg;
+
+	job->job(job->arg);
+	job->ran = true;
+}
+
+static void start_waiting(struct backup_link *link);
+
+static void finish_job(void *arg)
+{
+	struct link_job *job = arg;
+	struct backup_link *link = job->owner;
+
+	/* The simulator skips the jobs of a node that crashes. This gives `done` a result without touching the target.
+	 */
+	if (!job->ran) {
+		backup_store_cancel(link->store);
+		run_job(job);
+	}
+	link->running--;
+	job->done(job->arg);
+	free(job);
+	start_waiting(link);
+	backup_link_unref(link);
+}
+
+static void start_waiting(struct backup_link *link)
+{
+	const struct node_io *io = &link->node->io;
+	void (*hand_over)(void *, void (*)(void *), void (*)(void *), void *) = io->transfer ? io->transfer : io->block;
+
+	if (link->starting)
+		return;
+	link->starting = true;
+	while (link->running < RUNNING_MAX && !list_empty(&link->waiting)) {
+		struct link_job *job = LIST_ENTRY(list_pop_front(&link->waiting), struct link_job, link);
+
+		link->running++;
+		if (hand_over) {
+			hand_over(io->arg, run_job, finish_job, job);
+		} else {
+			run_job(job);
+			finish_job(job);
+		}
+	}
+	link->starting = false;
+}
+
+void backup_link_run(struct backup_link *link, void (*job)(void *), void (*done)(void *), void *arg)
+{
+	struct link_job *queued = malloc(sizeof(*queued));
+
+	/* As in the block pool, a job that cannot be queued runs here. */
+	if (!queued) {
+		job(arg);
+		done(arg);
+		return;
+	}
+	*queued = (struct link_job){ .owner = link, .job = job, .done = done, .arg = arg };
+	list_init(&queued->link);
+	list_push_back(&link->waiting, &queued->link);
+	link->refs += 2; /* One for the job, and one for this call in case it finishes inline. */
+	start_waiting(link);
+	backup_link_unref(link);
+}

@@ -1,0 +1,220 @@
+/* See server/node/backup/task_work.h. */
+#include "server/node/backup/task_work.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "storage/backup/archive.h"
+#include "storage/backup/identity.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/windows.h"
+
+/* Bytes above 127 become '?', because paths and servers' messages need not be UTF-8. */
+static void put_text(FILE *out, const char *text)
+{
+	fputc('"', out);
+	for (const uint8_t *at = (const uint8_t *)text; *at != '\0'; at++) {
+		if (*at < ' ' || *at == '"' || *at == '\\')
+			fprintf(out, "\\u%04x", *at);
+		else
+			fputc(*at < 128 ? *at : '?', out);
+	}
+	fputc('"', out);
+}
+
+static const char *comma(size_t index)
+{
+	return index > 0 ? "," : "";
+}
+
+static enum status probe(struct task_work *work, FILE *out)
+{
+	const struct backup_access *access = work->access;
+	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	char hex[2 * BACKUP_IDENTITY_SIZE + 1];
+
+	memcpy(identity, work->nonce.bytes, sizeof(identity));
+	enum status status =
+		work->request.kind == BACKUP_TASK_CLAIM
+			? backup_identity_claim(access->store, &access->catalog, &work->salt, identity, &work->error)
+			: backup_identity_get(access->store, &access->catalog, identity, &work->error);
+
+	hex_encode(hex, sizeof(hex), bytes_of(identity, sizeof(identity)));
+	fprintf(out, "{\"identity\":\"%s\"}", hex);
+	return status;
+}
+
+static void put_policy(FILE *out, const struct backup_manifest *manifest, const struct backup_manifest_policy *policy)
+{
+	fprintf(out,
+		"{\"policy\":\"%s\",\"type\":\"%s\",\"base\":\"%s\",\"bytes\":%" PRIu64 ",\"restore_bytes\":%" PRIu64
+		"}",
+		policy->stream.policy, policy->parent == 0 ? "full" : "incremental",
+		backup_label_of(manifest->cluster, policy->base).text, policy->size, policy->total_size);
+}
+
+static void put_manifest(FILE *out, const struct backup_manifest *manifest)
+{
+	fprintf(out, "{\"id\":\"%s\",\"cluster\":", backup_label_of(manifest->cluster, manifest->id).text);
+	put_text(out, manifest->cluster_name);
+	fprintf(out, ",\"time\":\"%s\",\"version\":\"%" PRIu64 "\",\"duration_us\":%" PRIu64 ",\"policies\":[",
+		backup_time_of(manifest->cut).text, manifest->cut,
+		manifest->ended_us > manifest->started_us ? manifest->ended_us - manifest->started_us : 0);
+	for (uint32_t i = 0; i < manifest->policy_count; i++) {
+		fputs(comma(i), out);
+		put_policy(out, manifest, &manifest->policies[i]);
+	}
+	fputs("],\"elsewhere\":[", out);
+	for (uint32_t i = 0; i < manifest->elsewhere_count; i++) {
+		fprintf(out, "%s{\"policy\":", comma(i));
+		put_text(out, manifest->elsewhere[i].policy);
+		fputs(",\"target\":", out);
+		put_text(out, manifest->elsewhere[i].target);
+		fputs("}", out);
+	}
+	fputs("]}", out);
+}
+
+static enum status list(struct task_work *work, const struct backup_listing *listing, FILE *out)
+{
+	struct backup_window *windows;
+	size_t count;
+	enum status status = backup_windows_find(
+		work->access->store, &work->access->catalog, listing, &windows, &count, &work->error);
+
+	if (status != STATUS_OK)
+		return status;
+	fputs("{\"backups\":[", out);
+	for (size_t i = 0; i < listing->count; i++) {
+		fputs(comma(i), out);
+		put_manifest(out, &listing->manifests[i]);
+	}
+	fputs("],\"windows\":[", out);
+	for (size_t i = 0; i < count; i++) {
+		const struct backup_manifest *manifest = windows[i].manifest;
+
+		fprintf(out, "%s{\"id\":\"%s\",\"policy\":\"%s\",\"complete\":%s,\"from\":\"%s\",\"to\":\"%s\"}",
+			comma(i), backup_label_of(manifest->cluster, manifest->id).text,
+			windows[i].policy->stream.policy, windows[i].through >= manifest->cut ? "true" : "false",
+			backup_time_of(windows[i].policy->base_cut).text, backup_time_of(windows[i].through).text);
+	}
+	fputs("],\"damaged\":[", out);
+	for (size_t i = 0; i < listing->damaged_count; i++) {
+		const struct backup_damaged *damaged = &listing->damaged[i];
+
+		fprintf(out, "%s{\"id\":\"%s\",\"error\":", comma(i),
+			backup_label_of(damaged->cluster, damaged->id).text);
+		put_text(out, damaged->error.text);
+		fputs("}", out);
+	}
+	fputs("]}", out);
+	free(windows);
+	return STATUS_OK;
+}
+
+/* Only a node whose place the backup's own rules allow may decrypt it. */
+static enum status check_residency(struct task_work *work, const struct backup_manifest *listed)
+{
+	struct backup_manifest manifest;
+	struct cluster_map *rules = NULL;
+	enum status status = backup_manifest_get(
+		work->access->store, &work->access->catalog, listed->cluster, listed->id, &manifest, &work->error);
+
+	if (status == STATUS_OK)
+		status = backup_rules_decode(buffer_bytes(manifest.rules), &rules, &work->error);
+	const struct policy *policy = rules ? map_policy_by_name(rules, work->request.policy) : NULL;
+
+	if (status == STATUS_OK && (!policy || !policy_may_store(policy, &work->site)))
+		status = backup_fail(&work->error, STATUS_RESIDENCY_REFUSED,
+			"policy %s, as it was in backup %s, does not allow its data in %s", work->request.policy,
+			backup_label_of(listed->cluster, listed->id).text, work->site.place.text);
+	backup_rules_free(rules);
+	backup_manifest_clear(&manifest);
+	return status;
+}
+
+static enum status verify(struct task_work *work, const struct backup_listing *listing, FILE *out)
+{
+	struct backup_verification *result = &work->verification;
+	const struct backup_manifest *manifests = listing->manifests;
+	size_t count = listing->count;
+	enum status status = STATUS_OK;
+
+	if (work->request.label[0] != '\0') {
+		status = backup_listing_find(listing, work->request.label, &manifests, &work->error);
+		count = 1;
+	}
+	for (size_t i = 0; i < count && status == STATUS_OK; i++)
+		if (backup_manifest_find(&manifests[i], work->request.policy))
+			status = check_residency(work, &manifests[i]);
+	const struct backup_verify request = {
+		.store = work->access->store,
+		.catalog = &work->access->catalog,
+		.key = &work->access->policy,
+		.policy = work->request.policy,
+		.manifests = manifests,
+		.manifest_count = count,
+		.archive = work->request.label[0] == '\0',
+	};
+	if (status == STATUS_OK)
+		status = backup_verify(&request, result, &work->error);
+	fprintf(out,
+		"{\"backups\":%" PRIu64 ",\"objects\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
+		",\"problem_count\":%" PRIu64 ",\"problems\":[",
+		result->backups, result->objects, result->records, (uint64_t)result->bytes, result->problem_count);
+	for (size_t i = 0; i < result->problem_count && i < BACKUP_PROBLEMS_MAX; i++) {
+		fputs(comma(i), out);
+		put_text(out, result->problems[i].text);
+	}
+	fputs("]}", out);
+	return status;
+}
+
+static enum status prune(struct task_work *work, FILE *out)
+{
+	struct backup_pruned pruned;
+	enum status status =
+		backup_prune(work->access->store, &work->access->catalog, &work->prune, &pruned, &work->error);
+
+	fputs("{\"deleted\":[", out);
+	for (size_t i = 0; i < pruned.deleted_count; i++)
+		fprintf(out, "%s\"%s\"", comma(i), pruned.deleted[i].text);
+	fprintf(out, "],\"kept\":%zu,\"other_clusters\":%zu,\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64 "}",
+		pruned.kept, pruned.foreign, pruned.objects, pruned.bytes);
+	work->pruned_objects = pruned.objects;
+	free(pruned.deleted);
+	return status;
+}
+
+static enum status dispatch(struct task_work *work, FILE *out)
+{
+	uint8_t kind = work->request.kind;
+	struct backup_listing listing;
+
+	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM)
+		return probe(work, out);
+	if (kind == BACKUP_TASK_PRUNE)
+		return prune(work, out);
+	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
+
+	if (status == STATUS_OK)
+		status = kind == BACKUP_TASK_LIST ? list(work, &listing, out) : verify(work, &listing, out);
+	backup_listing_clear(&listing);
+	return status;
+}
+
+void task_work_run(struct task_work *work)
+{
+	FILE *out = open_memstream(&work->json, &work->json_size);
+
+	work->status = out ? dispatch(work, out) : backup_no_memory(&work->error);
+	if (out && fclose(out) != 0 && work->status == STATUS_OK)
+		work->status = backup_no_memory(&work->error);
+}
+
+void task_work_clear(struct task_work *work)
+{
+	backup_access_close(work->access);
+	free(work->prune.streams);
+	free(work->json);
+}

@@ -1,0 +1,28 @@
+/* The blocking part of a task. It gets copies of what it needs, and never touches the node. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_TASK_WORK_H
+#define DOMICILE_SERVER_NODE_BACKUP_TASK_WORK_H
+
+#include "policy/backup_task.h"
+#include "server/node/backup/access.h"
+#include "storage/backup/prune.h"
+#include "storage/backup/verify.h"
+
+struct task_work {
+	struct backup_task request; /* Without its `secrets`. */
+	struct backup_access *access;
+	struct backup_salt salt, nonce; /* CLAIM: for the identity object, and its content. */
+	struct site site;		/* VERIFY: this node's. */
+	struct backup_verification verification;
+	struct backup_prune prune;
+
+	enum status status;
+	struct backup_error error;
+	char *json; /* With OK; from malloc(). */
+	size_t json_size;
+	uint64_t pruned_objects;
+};
+
+void task_work_run(struct task_work *work);
+void task_work_clear(struct task_work *work);
+
+#endif

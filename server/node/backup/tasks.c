@@ -1,0 +1,357 @@
+/* See server/node/backup/tasks.h. A request is held until its task ends or HOLD_NS passes. */
+#include "server/node/backup/tasks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/log.h"
+#include "server/node/backup/retention.h"
+#include "server/node/backup/targets.h"
+#include "server/node/backup/task_work.h"
+#include "server/node/node_internal.h"
+
+#define HOLD_NS	     ((uint64_t)1000000000)
+#define FORGET_NS    (15 * HOLD_NS)
+#define KEY_RETRY_NS (HOLD_NS / 10)
+
+enum { TASKS_MAX = 32 };
+enum task_state { TASK_AWAITS_KEY, TASK_RUNNING, TASK_ENDED };
+
+struct task {
+	struct node *node;
+	enum task_state state;
+	bool automatic; /* Started by the retention timer. */
+	bool may_delegate;
+	bool held;     /* A request waits for its reply. */
+	bool answered; /* The result was sent. */
+	uint64_t connection, request;
+	uint64_t asked_ns;
+	struct task_work work;
+};
+
+struct backup_tasks {
+	struct task *slots[TASKS_MAX];
+};
+
+bool backup_tasks_open(struct node *node)
+{
+	node->backup->tasks = calloc(1, sizeof(struct backup_tasks));
+	return node->backup->tasks != NULL;
+}
+
+static void task_free(struct task **slot)
+{
+	task_work_clear(&(*slot)->work);
+	free(*slot);
+	*slot = NULL;
+}
+
+void backup_tasks_close(struct node *node)
+{
+	struct backup_tasks *tasks = node->backup->tasks;
+
+	/* A task that still runs was abandoned, and its thread may yet write to it. */
+	for (unsigned i = 0; tasks && i < TASKS_MAX; i++)
+		if (tasks->slots[i] && tasks->slots[i]->state != TASK_RUNNING)
+			task_free(&tasks->slots[i]);
+	free(tasks);
+	node->backup->tasks = NULL;
+}
+
+static void reply(struct node *node, uint64_t connection, uint64_t request, enum status status, struct bytes text)
+{
+	struct buffer *detail = text.size < DETAIL_SIZE_MAX ? buffer_new(1 + text.size) : NULL;
+	struct message message;
+
+	if (!detail) {
+		gateway_reply(node, connection, request, STATUS_TOO_LARGE,
+			"the answer is too large for this node; prune old backups");
+		return;
+	}
+	detail->data[0] = (uint8_t)status;
+	memcpy(detail->data + 1, text.data, text.size);
+	gateway_reply_begin(node, &message, request, STATUS_OK);
+	message.reply.detail = buffer_bytes(detail);
+	node->io.reply(node->io.arg, connection, &message);
+	buffer_unref(detail);
+}
+
+static void answer(struct task *task)
+{
+	const struct task_work *work = &task->work;
+	char progress[48];
+
+	task->held = false;
+	if (task->state == TASK_ENDED) {
+		task->answered = true;
+		reply(task->node, task->connection, task->request, work->status,
+			work->status == STATUS_OK ? bytes_of(work->json, work->json_size)
+						  : bytes_text(work->error.text));
+		return;
+	}
+	snprintf(progress, sizeof(progress), "{\"bytes\":%" PRIu64 "}", (uint64_t)work->verification.bytes);
+	reply(task->node, task->connection, task->request, STATUS_BUSY, bytes_text(progress));
+}
+
+static void run_work(void *arg)
+{
+	task_work_run(&((struct task *)arg)->work);
+}
+
+static void task_done(void *arg)
+{
+	struct task *task = arg;
+
+	task->state = TASK_ENDED;
+	if (task->held)
+		answer(task);
+	backup_wake(task->node, BACKUP_PART_STORE, 0);
+}
+
+/* Tells the prune what the cluster is still writing. */
+static enum status prepare_prune(struct task *task)
+{
+	const struct cluster_map *map = node_map_in_force(task->node);
+	const struct backup_state *state = &map->backup;
+	struct task_work *work = &task->work;
+	struct backup_prune *prune = &work->prune;
+
+	*prune = (struct backup_prune){
+		.now_us = task->node->time.wall_us,
+		.keep_us = work->request.keep_us,
+		.label = work->request.label[0] != '\0' ? work->request.label : NULL,
+		.dry_run = work->request.dry_run,
+		.running = state->run.id,
+		.id_next = map->id_next,
+		.streams = calloc(state->stream_count + 1, sizeof(*prune->streams)),
+	};
+	if (!prune->streams)
+		return backup_no_memory(&work->error);
+	memcpy(prune->cluster, map->cluster, sizeof(prune->cluster));
+	/* Those of all targets, since two targets may have the same URL. */
+	for (uint32_t i = 0; i < state->stream_count; i++)
+		if (state->streams[i].id != 0)
+			prune->streams[prune->stream_count++] = state->streams[i].id;
+	return STATUS_OK;
+}
+
+static enum status prepare_verify(struct task *task)
+{
+	const struct cluster_map *map = node_map_in_force(task->node);
+	const struct place *place = &task->node->options.place;
+	struct task_work *work = &task->work;
+	const struct policy *policy = map_policy_by_name(map, work->request.policy);
+
+	if (map_site(map, place, &work->site) && (!policy || policy_may_store(policy, &work->site)))
+		return STATUS_OK;
+	return backup_fail(&work->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data in %s",
+		work->request.policy, place->text);
+}
+
+static enum status prepare(struct task *task, struct bytes encoded_secrets)
+{
+	struct task_work *work = &task->work;
+	uint8_t kind = work->request.kind;
+	struct backup_secrets secrets;
+	enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task) : STATUS_OK;
+
+	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM) {
+		work->salt = backup_access_salt(task->node);
+		work->nonce = backup_access_salt(task->node);
+		status = backup_secrets_decode(encoded_secrets, &secrets)
+				 ? backup_access_probe(task->node, &secrets, &work->access, &work->error)
+				 : backup_fail(&work->error, STATUS_INVALID, "cannot decode the target's credentials");
+		backup_wipe(&secrets, sizeof(secrets));
+		return status;
+	}
+	if (status == STATUS_OK)
+		status = backup_access_open(task->node, work->request.target,
+			kind == BACKUP_TASK_VERIFY ? work->request.policy : NULL, &work->access, &work->error);
+	return status == STATUS_OK && kind == BACKUP_TASK_PRUNE ? prepare_prune(task) : status;
+}
+
+static void try_start(struct task *task, struct bytes encoded_secrets)
+{
+	enum status status = prepare(task, encoded_secrets);
+
+	if (status == STATUS_OK) {
+		task->state = TASK_RUNNING;
+		backup_access_run(task->work.access, run_work, task_done, task);
+	} else if (status != STATUS_BUSY) {
+		task->work.status = status;
+		task_done(task);
+	}
+}
+
+static struct task *task_new(struct node *node, const struct backup_task *request)
+{
+	struct task **slots = node->backup->tasks->slots, **chosen = NULL;
+
+	/* An answered task is kept only in case its reply was lost. */
+	for (struct task **slot = slots; slot < slots + TASKS_MAX; slot++)
+		if (!*slot || (!chosen && (*slot)->state == TASK_ENDED && (*slot)->answered))
+			chosen = slot;
+	if (chosen && *chosen)
+		task_free(chosen);
+	struct task *task = chosen ? calloc(1, sizeof(*task)) : NULL;
+
+	if (!task)
+		return NULL;
+	task->node = node;
+	task->asked_ns = node->time.now_ns;
+	task->work.request = *request;
+	task->work.request.secrets = bytes_of(NULL, 0);
+	backup_wake(node, BACKUP_PART_STORE, node->time.now_ns + KEY_RETRY_NS);
+	return *chosen = task;
+}
+
+static struct task *find_task(const struct node *node, uint64_t id)
+{
+	for (unsigned i = 0; i < TASKS_MAX; i++) {
+		struct task *task = node->backup->tasks->slots[i];
+
+		if (task && task->work.request.id == id)
+			return task;
+	}
+	return NULL;
+}
+
+void backup_task_requested(struct node *node, uint64_t connection, const struct message *message)
+{
+	struct backup_task request;
+
+	if (!backup_task_decode(message->admin.body, &request)) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"cannot decode the request; use the same version of domctl and domiciled");
+		return;
+	}
+	struct task *task = find_task(node, request.id);
+	bool is_new = task == NULL;
+
+	if (is_new)
+		task = task_new(node, &request);
+	if (!task) {
+		reply(node, connection, message->request, STATUS_TOO_LARGE,
+			bytes_text("this node runs too many backup commands; try again later"));
+		return;
+	}
+	if (task->held)
+		answer(task);
+	task->held = true;
+	task->connection = connection;
+	task->request = message->request;
+	task->asked_ns = node->time.now_ns;
+	backup_wake(node, BACKUP_PART_STORE, task->asked_ns + HOLD_NS);
+	if (is_new)
+		try_start(task, request.secrets);
+	else if (task->state == TASK_ENDED)
+		answer(task);
+}
+
+static void start_retention(struct node *node, const struct backup_target *target, bool may_delegate)
+{
+	struct backup_task request = {
+		.id = target->id,
+		.kind = BACKUP_TASK_PRUNE,
+		.keep_us = (uint64_t)target->schedule.keep_s * 1000000,
+	};
+
+	snprintf(request.target, sizeof(request.target), "%s", target->name);
+	struct task *task = find_task(node, request.id) ? NULL : task_new(node, &request);
+
+	if (!task)
+		return;
+	task->automatic = true;
+	task->may_delegate = may_delegate;
+	try_start(task, request.secrets);
+}
+
+void backup_retention_start(struct node *node, const struct backup_target *target)
+{
+	start_retention(node, target, true);
+}
+
+void backup_retention_delegated(struct node *node, struct bytes body)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	const struct backup_target *target =
+		backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&unpacker));
+
+	if (target)
+		start_retention(node, target, false);
+}
+
+/* Hands the prune to a random node among those nearest to the target. False if this node is one of them. */
+static bool delegate_retention(struct node *node, uint64_t target_id)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct backup_target *target = backup_target_find(&map->backup, target_id);
+	uint32_t start = (uint32_t)node->io.random(node->io.arg) % MAP_NODES_MAX;
+	const struct place *best = &node->options.place;
+	uint64_t chosen = 0;
+	uint8_t body[8];
+	struct packer packer;
+
+	for (uint32_t i = 0; target && i < map->node_count; i++) {
+		const struct map_node *peer = &map->nodes[(start + i) % map->node_count];
+
+		if (backup_nearness(&peer->place, &target->place) > backup_nearness(best, &target->place)) {
+			best = &peer->place;
+			chosen = peer->id;
+		}
+	}
+	if (chosen == 0)
+		return false;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, target_id);
+	backup_send(node, chosen, BACKUP_VERB_RETENTION, pack_result(&packer));
+	return true;
+}
+
+static void end_retention(const struct task *task)
+{
+	const struct task_work *work = &task->work;
+
+	if (work->status == STATUS_OK && work->pruned_objects > 0)
+		log_info("pruned a backup target", LOG_S("target", work->request.target), LOG_S("result", work->json));
+	else if (work->status != STATUS_OK && !(task->may_delegate && delegate_retention(task->node, work->request.id)))
+		log_warn("cannot prune a backup target", LOG_S("target", work->request.target),
+			LOG_S("error", work->error.text));
+}
+
+/* Returns when to look at the task again. */
+static uint64_t step(struct task **slot)
+{
+	struct task *task = *slot;
+	uint64_t now_ns = task->node->time.now_ns;
+	bool forgotten = !task->automatic && now_ns >= task->asked_ns + FORGET_NS;
+
+	if (task->state == TASK_AWAITS_KEY && !forgotten)
+		try_start(task, bytes_of(NULL, 0));
+	if (task->held && now_ns >= task->asked_ns + HOLD_NS)
+		answer(task);
+	if (task->state == TASK_RUNNING && (forgotten || task->automatic)) {
+		task->work.verification.stop = true;
+		return UINT64_MAX;
+	}
+	if (task->state == TASK_ENDED && task->automatic)
+		end_retention(task);
+	if (forgotten || (task->state == TASK_ENDED && task->automatic)) {
+		task_free(slot);
+		return UINT64_MAX;
+	}
+	if (task->state == TASK_AWAITS_KEY)
+		return now_ns + KEY_RETRY_NS;
+	return task->asked_ns + (task->held ? HOLD_NS : FORGET_NS);
+}
+
+void backup_tasks_run(struct node *node)
+{
+	struct task **slots = node->backup->tasks->slots;
+
+	for (struct task **slot = slots; slot < slots + TASKS_MAX; slot++)
+		if (*slot)
+			backup_wake(node, BACKUP_PART_STORE, step(slot));
+}

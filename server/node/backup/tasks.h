@@ -1,0 +1,15 @@
+/* Runs the tasks of policy/backup_task.h, and automatic pruning. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_TASKS_H
+#define DOMICILE_SERVER_NODE_BACKUP_TASKS_H
+
+#include "server/node/node.h"
+
+#define BACKUP_VERB_RETENTION "backup.retention" /* Between nodes. The body is the target's ID. */
+
+bool backup_tasks_open(struct node *node) MUST; /* False: out of memory. */
+void backup_tasks_close(struct node *node);
+void backup_tasks_run(struct node *node);
+void backup_task_requested(struct node *node, uint64_t connection, const struct message *message);
+void backup_retention_delegated(struct node *node, struct bytes body);
+
+#endif

@@ -1,0 +1,140 @@
+/* See storage/backup/identity.h. */
+#include "storage/backup/identity.h"
+
+#include "storage/backup/listing.h"
+#include "storage/backup/object.h"
+
+enum status backup_identity_get(struct backup_store *store, const struct backup_key *catalog,
+	uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error)
+{
+	struct buffer *content;
+	enum status status = backup_blob_get(store, BACKUP_IDENTITY_NAME, catalog, &content, error);
+
+	if (status == STATUS_NOT_FOUND)
+		return backup_fail(error, status,
+			"this node finds no identity object in the target; a file:// directory must be shared by the "
+			"nodes and mounted at the same path");
+	if (status == STATUS_CORRUPT)
+		return backup_fail(error, status, "%s; delete it and add the target again", error->text);
+	if (status != STATUS_OK)
+		return status;
+	if (content->size == BACKUP_IDENTITY_SIZE)
+		memcpy(identity, content->data, BACKUP_IDENTITY_SIZE);
+	else
+		status = backup_fail(error, STATUS_CORRUPT, "the target's identity object is invalid");
+	buffer_unref(content);
+	return status;
+}
+
+enum status backup_identity_claim(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_salt *salt, uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error)
+{
+	struct backup_listing listing;
+	struct backup_error ignored;
+	enum status status = backup_identity_get(store, catalog, identity, error);
+
+	if (status != STATUS_NOT_FOUND)
+		return status;
+	status = backup_blob_put(
+		store, BACKUP_IDENTITY_NAME, catalog, salt, bytes_of(identity, BACKUP_IDENTITY_SIZE), error);
+	if (status != STATUS_OK)
+		return status;
+	status = backup_listing_load(store, catalog, &listing, error);
+	backup_listing_clear(&listing);
+	if (status != STATUS_OK)
+		(void)!backup_store_remove(store, BACKUP_IDENTITY_NAME, &ignored);
+	return status;
+}
+
+struct guard {
+	struct backup_store store;
+	struct backup_key catalog;
+	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	atomic_bool checked;
+};
+
+static enum status check(struct backup_store *store, struct backup_error *error)
+{
+	struct guard *guard = (struct guard *)store;
+	uint8_t found[BACKUP_IDENTITY_SIZE];
+
+	if (guard->checked)
+		return STATUS_OK;
+	enum status status = backup_identity_get(store->wrapped, &guard->catalog, found, error);
+
+	/* To the caller, these two would be about the object that it asked for. */
+	if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
+		return STATUS_CONFLICT;
+	if (status != STATUS_OK)
+		return status;
+	if (memcmp(found, guard->identity, sizeof(found)) != 0)
+		return backup_fail(error, STATUS_CONFLICT,
+			"the URL leads this node to a different target than the one that was added; fix the mount, or "
+			"run `domctl backup target add` again");
+	guard->checked = true;
+	return STATUS_OK;
+}
+
+static enum status guard_put(
+	struct backup_store *store, const char *name, struct bytes data, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_put(store->wrapped, name, data, error) : status;
+}
+
+static enum status guard_get(
+	struct backup_store *store, const char *name, struct backup_range *range, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_get(store->wrapped, name, range, error) : status;
+}
+
+static enum status guard_list(
+	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_list(store->wrapped, prefix, visit, arg, error) : status;
+}
+
+static enum status guard_remove(struct backup_store *store, const char *name, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_remove(store->wrapped, name, error) : status;
+}
+
+static enum status guard_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_clean(store->wrapped, before_us, error) : status;
+}
+
+static void guard_close(struct backup_store *store)
+{
+	backup_store_close(store->wrapped);
+	backup_wipe(store, sizeof(struct guard));
+	free(store);
+}
+
+struct backup_store *backup_identity_guard(
+	struct backup_store *store, const struct backup_key *catalog, const uint8_t identity[BACKUP_IDENTITY_SIZE])
+{
+	static const struct backup_store_ops ops = { guard_put, guard_get, guard_list, guard_remove, guard_clean,
+		guard_close };
+	struct guard *guard = calloc(1, sizeof(*guard));
+
+	if (!guard) {
+		backup_store_close(store);
+		return NULL;
+	}
+	guard->store.ops = &ops;
+	guard->store.read_size = store->read_size;
+	guard->store.wrapped = store;
+	guard->catalog = *catalog;
+	memcpy(guard->identity, identity, sizeof(guard->identity));
+	return &guard->store;
+}

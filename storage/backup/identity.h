@@ -1,0 +1,22 @@
+/* A target's identity object: random bytes under the catalog key. It reveals a wrong key, and a path that leads to
+ * different directories on different nodes. */
+#ifndef DOMICILE_STORAGE_BACKUP_IDENTITY_H
+#define DOMICILE_STORAGE_BACKUP_IDENTITY_H
+
+#include "policy/backup_secrets.h"
+#include "storage/backup/store.h"
+
+/* NOT_FOUND if there is none; DENIED if the key is wrong. Blocks. */
+enum status backup_identity_get(struct backup_store *store, const struct backup_key *catalog,
+	uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error) MUST;
+/* The same, but first stores `identity` if there is none. If that leaves backups with another key in the target, it is
+ * undone and the result is DENIED. Blocks. */
+enum status backup_identity_claim(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_salt *salt, uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error) MUST;
+
+/* Wraps a store so that its calls fail with CONFLICT until it has shown this identity. Takes over `store`, also when it
+ * returns NULL for lack of memory. */
+struct backup_store *backup_identity_guard(struct backup_store *store, const struct backup_key *catalog,
+	const uint8_t identity[BACKUP_IDENTITY_SIZE]) MUST;
+
+#endif

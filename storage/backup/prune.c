@@ -1,0 +1,254 @@
+/* See storage/backup/prune.h. This file decides which manifests go. */
+#include "storage/backup/prune.h"
+
+#include "storage/backup/archive.h"
+#include "storage/backup/array.h"
+#include "storage/backup/garbage.h"
+
+#define UPLOAD_AGE_US ((uint64_t)6 * 3600 * 1000000) /* An unfinished upload this old has been abandoned. */
+
+struct pruner {
+	struct backup_store *store;
+	const struct backup_key *catalog;
+	struct backup_prune
+		writers; /* The request; for another cluster's backup, what can be assumed of that cluster. */
+	struct backup_listing listing;
+	uint64_t *doomed; /* IDs in writers.cluster. */
+	size_t doomed_count;
+	struct backup_pruned *pruned;
+	struct backup_error *error;
+};
+
+static bool in_scope(const struct pruner *pruner, const uint8_t cluster[BACKUP_CLUSTER_SIZE])
+{
+	return memcmp(cluster, pruner->writers.cluster, BACKUP_CLUSTER_SIZE) == 0;
+}
+
+static bool is_doomed(const struct pruner *pruner, uint64_t id)
+{
+	for (size_t i = 0; i < pruner->doomed_count; i++)
+		if (pruner->doomed[i] == id)
+			return true;
+	return false;
+}
+
+static enum status doom(struct pruner *pruner, uint64_t id)
+{
+	return BACKUP_APPEND(pruner->doomed, pruner->doomed_count, id) ? STATUS_OK : backup_no_memory(pruner->error);
+}
+
+/* A surviving backup of the policy that is newer than `manifest`. */
+static const struct backup_manifest_policy *successor(
+	const struct pruner *pruner, const struct backup_manifest *later, const struct backup_manifest_policy *policy)
+{
+	return in_scope(pruner, later->cluster) && !is_doomed(pruner, later->id)
+		       ? backup_manifest_find(later, policy->stream.policy)
+		       : NULL;
+}
+
+/* Whether an old backup must stay for the sake of one of its policies: it is the newest, a kept backup builds on it, or
+ * only its base reaches back to the horizon. */
+static bool is_required(const struct pruner *pruner, const struct backup_manifest *manifest,
+	const struct backup_manifest_policy *policy, uint64_t horizon_us)
+{
+	const struct backup_manifest *end = pruner->listing.manifests + pruner->listing.count;
+	bool superseded = false, horizon_covered = false;
+	bool continues = backup_stream_is_live(&pruner->writers, policy->stream.number);
+
+	for (const struct backup_manifest *later = manifest + 1; later < end; later++) {
+		const struct backup_manifest_policy *next = successor(pruner, later, policy);
+
+		if (!next)
+			continue;
+		if (next->base == manifest->id)
+			return true;
+		superseded = true;
+		continues |= next->stream.number == policy->stream.number;
+		horizon_covered |= backup_version_us(next->base_cut) <= horizon_us;
+	}
+	return !superseded || (continues && !horizon_covered);
+}
+
+static enum status doom_by_age(struct pruner *pruner)
+{
+	const struct backup_prune *request = &pruner->writers;
+	enum status status = STATUS_OK;
+
+	if (request->keep_us == 0 || request->keep_us >= request->now_us)
+		return STATUS_OK;
+	uint64_t horizon_us = request->now_us - request->keep_us;
+
+	for (size_t i = pruner->listing.count; i-- > 0 && status == STATUS_OK;) {
+		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
+		bool keep = !in_scope(pruner, manifest->cluster) || backup_version_us(manifest->cut) >= horizon_us ||
+			    manifest->id == request->running;
+
+		for (uint32_t j = 0; j < manifest->policy_count && !keep; j++)
+			keep = is_required(pruner, manifest, &manifest->policies[j], horizon_us);
+		if (!keep)
+			status = doom(pruner, manifest->id);
+	}
+	return status;
+}
+
+/* Another cluster may be alive. Whatever is newer than its newest manifest is taken to be in use. */
+static void enter_cluster(struct pruner *pruner, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+{
+	struct backup_prune *writers = &pruner->writers;
+
+	if (in_scope(pruner, cluster))
+		return;
+	memcpy(writers->cluster, cluster, BACKUP_CLUSTER_SIZE);
+	writers->running = 0;
+	writers->stream_count = 0;
+	writers->id_next = id + 1;
+	for (size_t i = 0; i < pruner->listing.count; i++) {
+		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
+
+		if (!in_scope(pruner, manifest->cluster))
+			continue;
+		if (manifest->id >= writers->id_next)
+			writers->id_next = manifest->id + 1;
+		for (uint32_t j = 0; j < manifest->policy_count; j++)
+			if (manifest->policies[j].stream.number >= writers->id_next)
+				writers->id_next = manifest->policies[j].stream.number + 1;
+	}
+}
+
+static enum status check_unused(const struct pruner *pruner, uint64_t id)
+{
+	const char *label = pruner->writers.label;
+	bool superseded = false;
+
+	for (size_t i = pruner->listing.count; i-- > 0;) {
+		const struct backup_manifest *other = &pruner->listing.manifests[i];
+
+		if (!in_scope(pruner, other->cluster) || other->id <= id)
+			continue;
+		superseded = true;
+		for (uint32_t j = 0; j < other->policy_count; j++)
+			if (other->policies[j].base == id)
+				return backup_fail(pruner->error, STATUS_CONFLICT,
+					"incremental backup %s builds on backup %s; delete that one first",
+					backup_label_of(other->cluster, other->id).text, label);
+	}
+	if (pruner->writers.running != 0 && !superseded)
+		return backup_fail(pruner->error, STATUS_CONFLICT,
+			"the running backup may build on backup %s; wait for it or cancel it", label);
+	return STATUS_OK;
+}
+
+static enum status doom_by_label(struct pruner *pruner)
+{
+	const struct backup_listing *listing = &pruner->listing;
+	const struct backup_manifest *manifest;
+	enum status status = backup_listing_find(listing, pruner->writers.label, &manifest, pruner->error);
+
+	if (status == STATUS_OK) {
+		enter_cluster(pruner, manifest->cluster, manifest->id);
+		status = check_unused(pruner, manifest->id);
+		return status == STATUS_OK ? doom(pruner, manifest->id) : status;
+	}
+	for (size_t i = 0; i < listing->damaged_count && status == STATUS_CORRUPT; i++) {
+		const struct backup_damaged *damaged = &listing->damaged[i];
+
+		if (backup_label_matches(pruner->writers.label, damaged->cluster, damaged->id)) {
+			enter_cluster(pruner, damaged->cluster, damaged->id);
+			status = doom(pruner, damaged->id);
+		}
+	}
+	return status;
+}
+
+static enum status check_undamaged(const struct pruner *pruner)
+{
+	for (size_t i = 0; i < pruner->listing.damaged_count; i++) {
+		const struct backup_damaged *damaged = &pruner->listing.damaged[i];
+		struct backup_label label = backup_label_of(damaged->cluster, damaged->id);
+
+		if (in_scope(pruner, damaged->cluster) && !is_doomed(pruner, damaged->id))
+			return backup_fail(pruner->error, STATUS_CORRUPT,
+				"cannot tell which objects backup %s needs (%s); repair it, or delete it with `domctl "
+				"backup prune %s`",
+				label.text, damaged->error.text, label.text);
+	}
+	return STATUS_OK;
+}
+
+static enum status remove_manifests(struct pruner *pruner)
+{
+	struct backup_pruned *pruned = pruner->pruned;
+
+	for (size_t i = 0; i < pruner->doomed_count; i++) {
+		struct backup_name name = backup_name_manifest(pruner->writers.cluster, pruner->doomed[i]);
+		struct backup_label label = backup_label_of(pruner->writers.cluster, pruner->doomed[i]);
+		enum status status = pruner->writers.dry_run
+					     ? STATUS_OK
+					     : backup_store_remove(pruner->store, name.text, pruner->error);
+
+		if (status != STATUS_OK)
+			return status;
+		if (!BACKUP_APPEND(pruned->deleted, pruned->deleted_count, label))
+			return backup_no_memory(pruner->error);
+		pruned->objects++;
+	}
+	if (pruner->doomed_count == 0 || pruner->writers.dry_run)
+		return STATUS_OK;
+	/* A backup that built on one of them may have finished meanwhile; see check_parents_remain() in commit.c. */
+	backup_listing_clear(&pruner->listing);
+	return backup_listing_load(pruner->store, pruner->catalog, &pruner->listing, pruner->error);
+}
+
+static enum status collect(struct pruner *pruner, const uint8_t own_cluster[BACKUP_CLUSTER_SIZE])
+{
+	const struct backup_manifest **kept = calloc(pruner->listing.count + 1, sizeof(*kept));
+	size_t count = 0;
+
+	if (!kept)
+		return backup_no_memory(pruner->error);
+	for (size_t i = 0; i < pruner->listing.count; i++) {
+		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
+
+		if (in_scope(pruner, manifest->cluster) && is_doomed(pruner, manifest->id))
+			continue;
+		if (in_scope(pruner, manifest->cluster))
+			kept[count++] = manifest;
+		if (memcmp(manifest->cluster, own_cluster, BACKUP_CLUSTER_SIZE) == 0)
+			pruner->pruned->kept++;
+		else
+			pruner->pruned->foreign++;
+	}
+	enum status status = check_undamaged(pruner);
+
+	if (status == STATUS_OK)
+		status = backup_collect_garbage(
+			pruner->store, &pruner->writers, kept, count, pruner->pruned, pruner->error);
+	else if (pruner->writers.label)
+		status = STATUS_OK; /* The backup is deleted, and its objects go once no manifest is damaged. */
+	free(kept);
+	return status;
+}
+
+enum status backup_prune(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *request, struct backup_pruned *pruned, struct backup_error *error)
+{
+	struct pruner pruner = {
+		.store = store, .catalog = catalog, .writers = *request, .pruned = pruned, .error = error
+	};
+	enum status status = backup_listing_load(store, catalog, &pruner.listing, error);
+
+	*pruned = (struct backup_pruned){ 0 };
+	if (status == STATUS_OK && !request->label)
+		status = check_undamaged(&pruner);
+	if (status == STATUS_OK)
+		status = request->label ? doom_by_label(&pruner) : doom_by_age(&pruner);
+	if (status == STATUS_OK)
+		status = remove_manifests(&pruner);
+	if (status == STATUS_OK)
+		status = collect(&pruner, request->cluster);
+	if (status == STATUS_OK && !request->dry_run && request->now_us > UPLOAD_AGE_US)
+		status = backup_store_clean(store, request->now_us - UPLOAD_AGE_US, error);
+	backup_listing_clear(&pruner.listing);
+	free(pruner.doomed);
+	return status;
+}

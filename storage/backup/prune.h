@@ -1,0 +1,34 @@
+/* Deletes backups, and then the objects that no remaining backup needs. Manifests go first, so a prune that is
+ * interrupted leaves only garbage, which the next one collects. */
+#ifndef DOMICILE_STORAGE_BACKUP_PRUNE_H
+#define DOMICILE_STORAGE_BACKUP_PRUNE_H
+
+#include "storage/backup/listing.h"
+
+struct backup_prune {
+	/* Deletes this backup, which may be another cluster's. NULL: deletes this cluster's by age. */
+	const char *label;
+	uint64_t now_us;
+	uint64_t keep_us; /* How far back restores must stay possible; 0: no backup is too old. */
+	bool dry_run;
+
+	/* From a map of this cluster that was read before the call. It may be out of date. */
+	uint8_t cluster[BACKUP_CLUSTER_SIZE];
+	uint64_t running;  /* The ID of the running backup, or 0. */
+	uint64_t id_next;  /* Backups and streams with this ID or a higher one are newer than the map. */
+	uint64_t *streams; /* The numbers of the streams that are being archived. */
+	size_t stream_count;
+};
+
+struct backup_pruned {
+	struct backup_label *deleted; /* The caller frees it, also after a failure. */
+	size_t deleted_count;
+	size_t kept, foreign;	 /* Remaining backups of this cluster and of others. */
+	uint64_t objects, bytes; /* Removed. The bytes do not include manifests. */
+};
+
+/* CONFLICT: another backup builds on `label`. CORRUPT: a damaged manifest hides what is needed. Blocks. */
+enum status backup_prune(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *request, struct backup_pruned *pruned, struct backup_error *error) MUST;
+
+#endif

@@ -1,0 +1,23 @@
+/* See storage/backup/store_open.h. */
+#include "storage/backup/store_open.h"
+
+#include "policy/backup_url.h"
+#include "storage/backup/store_file.h"
+
+struct backup_store *backup_store_open(
+	const char *url, const struct backup_credentials *credentials, struct backup_error *error)
+{
+	struct backup_url parsed;
+	const char *why;
+
+	if (!backup_url_parse(url, &parsed, &why)) {
+		backup_fail(error, STATUS_INVALID, "%s", why);
+		return NULL;
+	}
+	(void)credentials;
+	struct backup_store *store = parsed.s3 ? NULL : backup_file_open(parsed.path);
+
+	if (!store)
+		backup_no_memory(error);
+	return store;
+}

@@ -1,0 +1,186 @@
+/* See storage/backup/verify.h. Each object is read once, however many backups share it. */
+#include "storage/backup/verify.h"
+
+#include "storage/backup/archive.h"
+#include "storage/backup/array.h"
+#include "storage/backup/listing.h"
+#include "storage/backup/object.h"
+
+/* A backup of the policy. */
+struct checked_backup {
+	const struct backup_manifest *manifest;
+	const struct backup_manifest_policy *policy;
+};
+
+struct verifier {
+	const struct backup_verify *request;
+	struct backup_verification *result;
+	struct backup_error *error;
+};
+
+/* Turns a failure that is about the backup's content into a problem. */
+static enum status note(const struct verifier *verifier, enum status status)
+{
+	struct backup_verification *result = verifier->result;
+
+	if (status != STATUS_CORRUPT && status != STATUS_NOT_FOUND && status != STATUS_DENIED)
+		return status;
+	if (result->problem_count < BACKUP_PROBLEMS_MAX)
+		result->problems[result->problem_count] = *verifier->error;
+	result->problem_count++;
+	return STATUS_OK;
+}
+
+static bool fits(const struct backup_record *record, const struct backup_rect *rect, bool is_segment)
+{
+	if (!is_segment)
+		return record->kind == BACKUP_RECORD_PUT;
+	return record->stamp > rect->after && record->stamp <= rect->through;
+}
+
+static enum status read_object(
+	const struct verifier *verifier, const char *name, const struct backup_segment *expected, bool is_segment)
+{
+	struct backup_verification *result = verifier->result;
+	struct backup_reader *reader;
+	struct backup_record record;
+
+	if (result->stop)
+		return backup_fail(verifier->error, STATUS_CANCELLED, "the verification was cancelled");
+	enum status status =
+		backup_reader_open(verifier->request->store, name, verifier->request->key, &reader, verifier->error);
+
+	while (status == STATUS_OK && (status = backup_reader_next(reader, &record, verifier->error)) == STATUS_OK) {
+		result->records++;
+		if (!fits(&record, &expected->rect, is_segment))
+			status = backup_fail(
+				verifier->error, STATUS_CORRUPT, "object %s has a record that its name excludes", name);
+	}
+	backup_reader_close(reader);
+	result->objects++;
+	result->bytes += expected->size;
+	return status == STATUS_END ? STATUS_OK : note(verifier, status);
+}
+
+static enum status read_base(const struct verifier *verifier, const struct backup_manifest_policy *policy)
+{
+	enum status status = STATUS_OK;
+
+	for (uint32_t i = 0; i < policy->piece_count; i++) {
+		for (uint32_t j = 0; j < policy->pieces[i].chunk_count && status == STATUS_OK; j++) {
+			const struct backup_chunk *chunk = &policy->pieces[i].chunks[j];
+			struct backup_name name = backup_name_chunk(&policy->stream, chunk);
+
+			status = read_object(
+				verifier, name.text, &(struct backup_segment){ chunk->rect, chunk->size }, false);
+		}
+	}
+	return status;
+}
+
+static enum status check_coverage(
+	const struct verifier *verifier, const struct backup_archive *archive, const struct checked_backup *member)
+{
+	const struct backup_manifest *manifest = member->manifest;
+	enum status status = backup_archive_check(archive, member->policy, manifest->cut, verifier->error);
+
+	if (status == STATUS_NOT_FOUND)
+		backup_fail(verifier->error, status, "backup %s is incomplete: %s",
+			backup_label_of(manifest->cluster, manifest->id).text, verifier->error->text);
+	return note(verifier, status);
+}
+
+static bool is_needed(const struct verifier *verifier, const struct checked_backup *members, size_t count,
+	const struct backup_rect *segment)
+{
+	for (size_t i = 0; i < count; i++)
+		if (backup_segment_needed(segment, members[i].policy,
+			    verifier->request->archive ? UINT64_MAX : members[i].manifest->cut))
+			return true;
+	return false;
+}
+
+static enum status verify_stream(const struct verifier *verifier, const struct checked_backup *members, size_t count)
+{
+	const struct backup_verify *request = verifier->request;
+	struct backup_archive archive;
+	enum status status = backup_archive_load(
+		request->store, request->catalog, &members->policy->stream, &archive, verifier->error);
+
+	if (status == STATUS_OK && request->archive && archive.damage.text[0] != '\0')
+		status = note(verifier, backup_fail(verifier->error, STATUS_CORRUPT, "%s", archive.damage.text));
+	for (size_t i = 0; i < count && status == STATUS_OK; i++) {
+		if (i == 0 || members[i].policy->base != members[i - 1].policy->base)
+			status = read_base(verifier, members[i].policy);
+		if (status == STATUS_OK)
+			status = check_coverage(verifier, &archive, &members[i]);
+	}
+	for (size_t i = 0; i < archive.segment_count && status == STATUS_OK; i++) {
+		const struct backup_segment *segment = &archive.segments[i];
+		struct backup_name name = backup_name_segment(&archive.id, &segment->rect);
+
+		if (is_needed(verifier, members, count, &segment->rect))
+			status = read_object(verifier, name.text, segment, true);
+	}
+	backup_archive_clear(&archive);
+	return status;
+}
+
+static enum status read_rules(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	const struct verifier *verifier = arg;
+	struct backup_parsed_name name;
+	struct buffer *content;
+
+	backup_name_parse(entry->name, &name);
+	if (name.kind != BACKUP_OBJECT_RULES)
+		return STATUS_OK;
+	enum status status =
+		backup_blob_get(verifier->request->store, entry->name, verifier->request->catalog, &content, error);
+
+	buffer_unref(content);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : note(verifier, status);
+}
+
+static int compare_members(const void *a, const void *b)
+{
+	const struct checked_backup *x = a, *y = b;
+	int order = backup_stream_id_compare(&x->policy->stream, &y->policy->stream);
+
+	return order != 0 ? order : BACKUP_ORDER(x->manifest, y->manifest);
+}
+
+enum status backup_verify(
+	const struct backup_verify *request, struct backup_verification *result, struct backup_error *error)
+{
+	struct verifier verifier = { request, result, error };
+	struct checked_backup *members = calloc(request->manifest_count + 1, sizeof(*members));
+	enum status status = STATUS_OK;
+	size_t count = 0;
+
+	if (!members)
+		return backup_no_memory(error);
+	for (size_t i = 0; i < request->manifest_count; i++) {
+		const struct backup_manifest *manifest = &request->manifests[i];
+
+		members[count] = (struct checked_backup){ manifest, backup_manifest_find(manifest, request->policy) };
+		count += members[count].policy != NULL;
+	}
+	result->backups = count;
+	backup_sort(members, count, sizeof(*members), compare_members);
+	for (size_t start = 0, end = 0; start < count && status == STATUS_OK; start = end) {
+		const struct backup_stream_id *stream = &members[start].policy->stream;
+
+		while (end < count && backup_stream_id_equal(&members[end].policy->stream, stream))
+			end++;
+		status = verify_stream(&verifier, members + start, end - start);
+		bool last_of_cluster = end == count || memcmp(members[end].manifest->cluster, stream->cluster,
+							       BACKUP_CLUSTER_SIZE) != 0;
+		struct backup_name rules = backup_prefix_rules(stream->cluster);
+
+		if (status == STATUS_OK && request->archive && last_of_cluster)
+			status = backup_store_list(request->store, rules.text, read_rules, &verifier, error);
+	}
+	free(members);
+	return status;
+}

@@ -1,0 +1,31 @@
+/* Reads and authenticates every object that some backups of one policy need. */
+#ifndef DOMICILE_STORAGE_BACKUP_VERIFY_H
+#define DOMICILE_STORAGE_BACKUP_VERIFY_H
+
+#include "storage/backup/manifest.h"
+
+enum { BACKUP_PROBLEMS_MAX = 20 };
+
+struct backup_verify {
+	struct backup_store *store;
+	const struct backup_key *catalog, *key;
+	const char *policy;
+	const struct backup_manifest *manifests; /* Sorted by cut. Those without the policy are skipped. */
+	size_t manifest_count;
+	bool archive; /* Also the changes after the backups' cuts, and the archived rules. */
+};
+
+/* Start with all fields zero. Other threads may use the atomic fields meanwhile. */
+struct backup_verification {
+	atomic_bool stop;
+	_Atomic uint64_t bytes; /* Of the objects read so far. */
+	uint64_t backups, objects, records;
+	uint64_t problem_count;
+	struct backup_error problems[BACKUP_PROBLEMS_MAX]; /* The first ones. */
+};
+
+/* Truncated, altered and missing objects are problems. It fails only if the target cannot be read. Blocks. */
+enum status backup_verify(
+	const struct backup_verify *request, struct backup_verification *result, struct backup_error *error) MUST;
+
+#endif
