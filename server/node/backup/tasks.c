@@ -167,6 +167,9 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 	if (status == STATUS_OK)
 		status = backup_access_open(task->node, work->request.target,
 			kind == BACKUP_TASK_VERIFY ? work->request.policy : NULL, &work->access, &work->error);
+	if (status == STATUS_NOT_FOUND)
+		return backup_fail(
+			&work->error, STATUS_STALE_MAP, "its map does not have target %s", work->request.target);
 	return status == STATUS_OK && kind == BACKUP_TASK_PRUNE ? prepare_prune(task) : status;
 }
 

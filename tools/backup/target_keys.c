@@ -1,0 +1,339 @@
+/* See tools/backup/target_keys.h. No node stores anything until the nodes nearest to the target have all read the same
+ * identity from it. */
+#include "tools/backup/target_keys.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/secret.h"
+#include "client/view/json.h"
+#include "policy/backup_url.h"
+#include "tools/backup/credentials.h"
+#include "tools/backup/task_call.h"
+#include "tools/cli/errors.h"
+
+#define FAILURE "the target was not added"
+
+enum { KEY_FILE_MIN = 32, SECRET_FILE_MAX = 64 << 10, KEYS_TIMEOUT_MS = 10000 };
+
+struct distribution {
+	struct session *session;
+	const struct backup_target *target;
+	struct backup_secrets secrets; /* Without the master key and policy keys. */
+	struct backup_key master;
+	struct buffer *credentials_text, *ca_bundle; /* The secrets borrow from these. */
+	uint32_t order[MAP_NODES_MAX];		     /* Nodes, nearest first. */
+	uint32_t nearest_count;
+};
+
+static void release(struct buffer *secret)
+{
+	if (secret)
+		backup_wipe(secret->data, secret->size);
+	buffer_unref(secret);
+}
+
+static int read_file(
+	const struct invocation *invocation, const char *path, bool is_secret, size_t size_max, struct buffer **content)
+{
+	FILE *file = fopen(path, "re");
+	struct stat about;
+
+	*content = buffer_new(size_max + 1);
+	if (!*content)
+		abort();
+	(*content)->size = file ? fread((*content)->data, 1, size_max + 1, file) : 0;
+	bool failed = !file || ferror(file) || fstat(fileno(file), &about) != 0;
+	int error = errno;
+
+	if (file)
+		fclose(file);
+	if (failed)
+		return fail(invocation, "DOM-D003", FAILURE, NULL, "cannot read %s: %s", path, strerror(error));
+	if ((*content)->size > size_max)
+		return fail(invocation, "DOM-D003", FAILURE, "check that it is the right file",
+			"%s is larger than %zu bytes", path, size_max);
+	if (is_secret && S_ISREG(about.st_mode) && !secret_kept(&about))
+		return fail(
+			invocation, "DOM-D003", FAILURE, "restrict it with chmod 600", "other users can read %s", path);
+	return EXIT_OK;
+}
+
+static int read_key(struct distribution *distribution, const char *path)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	struct buffer *content;
+	int code = read_file(invocation, path, true, SECRET_FILE_MAX, &content);
+
+	if (code == EXIT_OK && content->size < KEY_FILE_MIN)
+		code = fail(invocation, "DOM-D003", FAILURE, "create a key with `domctl backup keygen FILE`",
+			"%s has %zu bytes, and a key needs at least %d", path, content->size, KEY_FILE_MIN);
+	if (code == EXIT_OK) {
+		distribution->master = backup_key_master(buffer_bytes(content));
+		distribution->secrets.catalog = backup_key_catalog(&distribution->master);
+	}
+	release(content);
+	return code;
+}
+
+static int read_ca_bundle(struct distribution *distribution, struct bytes name)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	char path[4096];
+
+	snprintf(path, sizeof(path), "%.*s", (int)name.size, (const char *)name.data);
+	int code = read_file(invocation, path, false, BACKUP_CA_BUNDLE_MAX, &distribution->ca_bundle);
+
+	if (code == EXIT_OK && distribution->ca_bundle->size == 0)
+		return fail(invocation, "DOM-D003", FAILURE, "name a file with PEM certificates", "%s is empty", path);
+	distribution->secrets.credentials.ca_bundle = buffer_bytes(distribution->ca_bundle);
+	return code;
+}
+
+static int read_credentials(struct distribution *distribution, const struct backup_url *url, const char *path)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	struct s3_settings settings;
+	struct text problem;
+	char why[256];
+
+	if (!url->s3)
+		return !path ? EXIT_OK
+			     : fail(invocation, "DOM-U002", FAILURE, "leave out --credentials-file",
+				       "a file:// target has no credentials");
+	int code = path ? read_file(invocation, path, true, SECRET_FILE_MAX, &distribution->credentials_text) : EXIT_OK;
+
+	if (code != EXIT_OK)
+		return code;
+	text_init(&problem, why, sizeof(why));
+	if (path ? !s3_settings_parse(
+			   buffer_bytes(distribution->credentials_text), getenv("AWS_PROFILE"), &settings, &problem)
+		 : !s3_settings_from_environment(&settings, &problem))
+		return fail(invocation, path ? "DOM-P001" : "DOM-U003", FAILURE,
+			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in --credentials-file",
+			"%s: %s", path ? path : "S3 credentials", why);
+	/* Otherwise data that is meant for a private server would go to Amazon. */
+	if (settings.endpoint.size > 0 && url->host[0] == '\0')
+		return fail(invocation, "DOM-U003", FAILURE, "append ?endpoint=https://HOST:PORT to the URL",
+			"AWS_ENDPOINT_URL is set, but only the target's URL can name its server");
+	distribution->secrets.credentials = settings.credentials;
+	return settings.ca_path.size > 0 ? read_ca_bundle(distribution, settings.ca_path) : EXIT_OK;
+}
+
+static struct buffer *encode(const struct backup_secrets *secrets)
+{
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	backup_secrets_encode(secrets, &packer);
+	struct buffer *encoded = buffer_new(packer.size);
+
+	if (!encoded)
+		abort();
+	pack_init(&packer, encoded->data, encoded->size);
+	backup_secrets_encode(secrets, &packer);
+	return encoded;
+}
+
+static const struct map_node *node_at(const struct distribution *distribution, uint32_t rank)
+{
+	return &distribution->session->map->nodes[distribution->order[rank]];
+}
+
+static void start_probe(const struct distribution *distribution, uint32_t rank, uint8_t kind, struct task_call *call)
+{
+	struct buffer *secrets = encode(&distribution->secrets);
+	struct backup_task task = { .kind = kind, .secrets = buffer_bytes(secrets) };
+
+	task_call_start(call, distribution->session, node_at(distribution, rank), &task);
+	release(secrets);
+}
+
+static void finish_probe(struct task_call *call, uint8_t identity[BACKUP_IDENTITY_SIZE])
+{
+	size_t size = 0;
+
+	task_call_finish(call);
+	if (call->status == STATUS_OK &&
+		!hex_decode(identity, BACKUP_IDENTITY_SIZE, bytes_text(field_text(call->result, "identity")), &size)) {
+		call->status = STATUS_INVALID;
+		snprintf(call->error, sizeof(call->error), "its answer has no identity");
+	}
+	json_decref(call->result);
+	if (call->status == STATUS_NOT_FOUND && !call->node_silent)
+		call->status = STATUS_CANNOT_CONNECT;
+}
+
+/* The first of the nearest nodes that answers creates the identity, or reads it. */
+static int claim(const struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
+{
+	struct task_call call;
+	uint32_t rank = 0;
+
+	do {
+		start_probe(distribution, rank, BACKUP_TASK_CLAIM, &call);
+		finish_probe(&call, identity);
+	} while (call.node_silent && ++rank < distribution->nearest_count);
+	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
+}
+
+/* A distant node needs the target only if it stores a policy that allows it, and may use another target for that. */
+static bool must_probe(const struct distribution *distribution, uint32_t rank)
+{
+	const struct cluster_map *map = distribution->session->map;
+
+	for (uint32_t i = 0; i < map->policy_count && rank >= distribution->nearest_count; i++)
+		if (backup_place_complies(map, &map->policies[i], &distribution->target->place) &&
+			backup_may_hold_key(map, &node_at(distribution, rank)->place, &map->policies[i]))
+			return true;
+	return rank < distribution->nearest_count;
+}
+
+static int probe_all(const struct distribution *distribution, const uint8_t identity[BACKUP_IDENTITY_SIZE])
+{
+	uint32_t count = distribution->session->map->node_count;
+	struct task_call *calls = calloc(count, sizeof(*calls));
+	int code = EXIT_OK;
+
+	if (!calls)
+		abort();
+	for (uint32_t rank = 0; rank < count; rank++)
+		if (must_probe(distribution, rank))
+			start_probe(distribution, rank, BACKUP_TASK_PROBE, &calls[rank]);
+	for (uint32_t rank = 0; rank < count; rank++) {
+		struct task_call *call = &calls[rank];
+		uint8_t seen[BACKUP_IDENTITY_SIZE] = { 0 };
+
+		if (!call->node)
+			continue;
+		finish_probe(call, seen);
+		if (call->status == STATUS_OK && memcmp(seen, identity, sizeof(seen)) != 0) {
+			call->status = STATUS_CANNOT_CONNECT;
+			snprintf(call->error, sizeof(call->error),
+				"the URL leads it to a different target than other nodes; mount the same directory");
+		}
+		if (call->status == STATUS_OK || call->node_silent || code != EXIT_OK)
+			continue;
+		if (rank < distribution->nearest_count)
+			code = task_fail(call, FAILURE);
+		else
+			fprintf(stderr, "warning: backups of shards that %s leads cannot go to this target: %s\n",
+				call->node->place.text, call->error);
+	}
+	free(calls);
+	return code;
+}
+
+static dom_call *send_keys(const struct distribution *distribution, const struct map_node *node)
+{
+	const struct cluster_map *map = distribution->session->map;
+	struct backup_secrets secrets = distribution->secrets;
+	struct buffer *keys = buffer_new((size_t)map->policy_count * BACKUP_POLICY_KEY_SIZE_MAX);
+	struct backup_policy_key key;
+	struct packer packer;
+
+	if (!keys)
+		abort();
+	pack_init(&packer, keys->data, keys->size);
+	secrets.has_master = backup_may_hold_master(&node->place, &distribution->target->place);
+	secrets.master = distribution->master;
+	for (uint32_t i = 0; i < map->policy_count && !secrets.has_master; i++) {
+		if (!backup_may_hold_key(map, &node->place, &map->policies[i]))
+			continue;
+		snprintf(key.policy, sizeof(key.policy), "%s", map->policies[i].name);
+		key.key = backup_key_policy(&distribution->master, key.policy);
+		backup_policy_key_encode(&key, &packer);
+	}
+	secrets.policy_keys = pack_result(&packer);
+	struct buffer *body = encode(&secrets);
+	dom_call *call = client_admin(
+		distribution->session->client, node->id, BACKUP_VERB_KEYS, buffer_bytes(body), KEYS_TIMEOUT_MS);
+
+	if (!call)
+		abort();
+	release(body);
+	release(keys);
+	backup_wipe(&key, sizeof(key));
+	backup_wipe(&secrets, sizeof(secrets));
+	return call;
+}
+
+static int install_all(const struct distribution *distribution)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	uint32_t count = distribution->session->map->node_count, nearest_installed = 0;
+	dom_call *calls[MAP_NODES_MAX];
+
+	for (uint32_t rank = 0; rank < count; rank++)
+		calls[rank] = send_keys(distribution, node_at(distribution, rank));
+	for (uint32_t rank = 0; rank < count; rank++) {
+		if (dom_call_wait(calls[rank]) == DOM_OK)
+			nearest_installed += rank < distribution->nearest_count;
+		else
+			fprintf(stderr, "warning: %s did not get the keys and will ask the other nodes: %s\n",
+				node_at(distribution, rank)->place.text, dom_call_message(calls[rank]));
+		dom_call_free(calls[rank]);
+	}
+	if (nearest_installed == 0)
+		return fail(invocation, "DOM-B010", FAILURE, NULL, "no node near %s stored the keys",
+			distribution->target->place.text);
+	if (!backup_may_hold_master(&node_at(distribution, 0)->place, &distribution->target->place) &&
+		!invocation->quiet)
+		fprintf(stderr,
+			"note: no node is inside %s, so none holds the master key; repeat this command after creating "
+			"a policy\n",
+			distribution->target->place.text);
+	return EXIT_OK;
+}
+
+static int distribute(struct distribution *distribution)
+{
+	const struct cluster_map *map = distribution->session->map;
+	const struct backup_target *target = distribution->target;
+	const struct backup_target *old = backup_target_by_name(&map->backup, target->name);
+	struct backup_secrets *secrets = &distribution->secrets;
+	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 0 };
+
+	if (old && memcmp(old->fingerprint, target->fingerprint, sizeof(old->fingerprint)) != 0)
+		return fail(distribution->session->invocation, "DOM-B012", FAILURE,
+			"use its original key file, or add a target with another name and URL",
+			"target %s exists and has a different key", target->name);
+	memcpy(secrets->target, target->name, sizeof(secrets->target));
+	memcpy(secrets->url, target->url, sizeof(secrets->url));
+	secrets->revision = old ? old->revision + 1 : 1;
+	secrets->epoch = map->epoch;
+	nodes_by_nearness(map, &target->place, distribution->order);
+	while (distribution->nearest_count < map->node_count &&
+		backup_nearness(&node_at(distribution, distribution->nearest_count)->place, &target->place) ==
+			backup_nearness(&node_at(distribution, 0)->place, &target->place))
+		distribution->nearest_count++;
+	int code = claim(distribution, identity);
+
+	if (code == EXIT_OK)
+		code = probe_all(distribution, identity);
+	memcpy(secrets->identity, identity, sizeof(identity));
+	return code == EXIT_OK ? install_all(distribution) : code;
+}
+
+int backup_distribute_keys(
+	struct session *session, struct backup_target *target, const char *key_file, const char *credentials_file)
+{
+	struct distribution distribution = { .session = session, .target = target };
+	struct backup_url url;
+	const char *why;
+
+	if (!backup_url_parse(target->url, &url, &why))
+		return fail(session->invocation, "DOM-U003", FAILURE, NULL, "invalid URL: %s", why);
+	int code = read_key(&distribution, key_file);
+
+	if (code == EXIT_OK)
+		code = read_credentials(&distribution, &url, credentials_file);
+	if (code == EXIT_OK) {
+		backup_key_fingerprint(&distribution.secrets.catalog, target->fingerprint);
+		code = distribute(&distribution);
+	}
+	release(distribution.credentials_text);
+	buffer_unref(distribution.ca_bundle);
+	backup_wipe(&distribution, sizeof(distribution));
+	return code;
+}

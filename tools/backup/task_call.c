@@ -1,0 +1,167 @@
+/* See tools/backup/task_call.h. */
+#include "tools/backup/task_call.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "policy/backup_secrets.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+
+enum { REPLY_TIMEOUT_MS = 5000 }; /* A node answers within a second, even while the task goes on. */
+
+static void send_request(struct task_call *call)
+{
+	call->call = client_admin(
+		call->session->client, call->node->id, BACKUP_VERB_TASK, buffer_bytes(call->body), REPLY_TIMEOUT_MS);
+	if (!call->call)
+		abort();
+}
+
+void task_call_start(
+	struct task_call *call, struct session *session, const struct map_node *node, struct backup_task *task)
+{
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	backup_task_encode(task, &packer);
+	*call = (struct task_call){ .session = session, .node = node, .body = buffer_new(packer.size) };
+	if (!call->body || random_bytes(&task->id, sizeof(task->id)) != STATUS_OK)
+		abort();
+	pack_init(&packer, call->body->data, call->body->size);
+	backup_task_encode(task, &packer);
+	send_request(call);
+}
+
+static void take_reply(struct task_call *call)
+{
+	enum dom_status status = dom_call_wait(call->call);
+	dom_bytes reply = status == DOM_OK ? dom_call_value(call->call, 0) : (dom_bytes){ 0 };
+	const char *text = reply.data;
+
+	call->node_silent = reply.size == 0;
+	if (call->node_silent) {
+		call->status = status == DOM_OK ? STATUS_INVALID : (enum status)status;
+		snprintf(call->error, sizeof(call->error), "%s", dom_call_message(call->call));
+		return;
+	}
+	call->status = (enum status)(uint8_t)text[0];
+	if (call->status != STATUS_OK && call->status != STATUS_BUSY) {
+		snprintf(call->error, sizeof(call->error), "%.*s", (int)reply.size - 1, text + 1);
+		return;
+	}
+	call->result = json_loadb(text + 1, reply.size - 1, 0, NULL);
+	if (!call->result) {
+		call->status = STATUS_INVALID;
+		snprintf(call->error, sizeof(call->error), "its answer is not valid JSON");
+	}
+}
+
+void task_call_finish(struct task_call *call)
+{
+	const struct invocation *invocation = call->session->invocation;
+	uint64_t deadline_ns = flag_given(invocation, "timeout")
+				       ? clock_boot_ns() + (uint64_t)invocation->timeout_ms * 1000000
+				       : UINT64_MAX;
+	bool progress_shown = false;
+
+	for (;;) {
+		take_reply(call);
+		dom_call_free(call->call);
+		if (call->status != STATUS_BUSY || call->node_silent)
+			break;
+		uint64_t bytes = field_u64(call->result, "bytes");
+
+		json_decref(call->result);
+		call->result = NULL;
+		if (bytes > 0 && !invocation->quiet && on_terminal(stderr)) {
+			fprintf(stderr, "\r%.0f MiB read", (double)bytes / (1 << 20));
+			progress_shown = true;
+		}
+		if (clock_boot_ns() >= deadline_ns) {
+			call->status = STATUS_TIMED_OUT;
+			snprintf(call->error, sizeof(call->error),
+				"it was still working on the target when --timeout passed");
+			break;
+		}
+		send_request(call);
+	}
+	if (progress_shown)
+		fputs("\r\033[K", stderr);
+	backup_wipe(call->body->data, call->body->size);
+	buffer_unref(call->body);
+}
+
+void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX])
+{
+	uint32_t count = 0;
+
+	for (unsigned nearness = PLACE_DEPTH_MAX + 1; nearness-- > 0;)
+		for (uint32_t i = 0; i < map->node_count; i++)
+			if (backup_nearness(&map->nodes[i].place, place) == nearness)
+				order[count++] = i;
+	assert(count == map->node_count);
+}
+
+static const char *error_code(enum status status)
+{
+	switch (status) {
+	case STATUS_NOT_FOUND:
+		return "DOM-M001";
+	case STATUS_RESIDENCY_REFUSED:
+		return "DOM-R005";
+	case STATUS_INVALID:
+		return "DOM-K004";
+	case STATUS_TIMED_OUT:
+		return "DOM-Q003";
+	case STATUS_CONFLICT:
+		return "DOM-P005";
+	case STATUS_CORRUPT:
+		return "DOM-B011";
+	case STATUS_DENIED:
+		return "DOM-B012";
+	default:
+		return "DOM-B010";
+	}
+}
+
+int task_fail(const struct task_call *call, const char *what)
+{
+	const struct invocation *invocation = call->session->invocation;
+
+	if (call->node_silent)
+		return fail_call(invocation, (enum dom_status)call->status, call->error, what);
+	return fail(
+		invocation, error_code(call->status), what, NULL, "node %s: %s", call->node->place.text, call->error);
+}
+
+int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
+	json_t **result)
+{
+	enum { KEYLESS_NODES_MAX = 3 }; /* Each of them first waits some seconds for its peers. */
+	uint32_t order[MAP_NODES_MAX], keyless = 0;
+	struct task_call call, reported = { .session = session, .node_silent = true, .status = STATUS_CANNOT_CONNECT };
+
+	*result = NULL;
+	snprintf(task->target, sizeof(task->target), "%s", target->name);
+	nodes_by_nearness(session->map, &target->place, order);
+	for (uint32_t i = 0; i < session->map->node_count && keyless < KEYLESS_NODES_MAX; i++) {
+		task_call_start(&call, session, &session->map->nodes[order[i]], task);
+		task_call_finish(&call);
+		if (call.status == STATUS_OK) {
+			*result = call.result;
+			return EXIT_OK;
+		}
+		/* A node whose map does not have the target yet is as good as silent. */
+		bool ineligible =
+			call.node_silent || call.status == STATUS_RESIDENCY_REFUSED || call.status == STATUS_STALE_MAP;
+
+		if (!ineligible && call.status != STATUS_DENIED)
+			return task_fail(&call, what);
+		keyless += !ineligible;
+		if (i == 0 || (!ineligible && keyless == 1) || (call.node_silent && keyless == 0))
+			reported = call;
+	}
+	return task_fail(&reported, what);
+}

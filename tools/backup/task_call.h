@@ -1,0 +1,35 @@
+/* Runs a task (policy/backup_task.h) on a node and waits for its result. */
+#ifndef DOMICILE_TOOLS_BACKUP_TASK_CALL_H
+#define DOMICILE_TOOLS_BACKUP_TASK_CALL_H
+
+#include "base/buffer.h"
+#include "policy/backup_task.h"
+#include "tools/cli/session.h"
+
+struct task_call {
+	struct session *session;
+	const struct map_node *node;
+	struct buffer *body;
+	dom_call *call;
+
+	enum status status;
+	bool node_silent; /* The node did not answer, so the status says nothing about the target. */
+	json_t *result;	  /* With OK. The caller releases it. */
+	char error[1024];
+};
+
+/* Gives the task a new ID. Several calls may be under way at once. */
+void task_call_start(
+	struct task_call *call, struct session *session, const struct map_node *node, struct backup_task *task);
+/* Waits while the node reports that it is working, but not beyond a --timeout that was given. */
+void task_call_finish(struct task_call *call);
+
+/* Positions in the map's nodes, those nearest to the place first. */
+void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX]);
+/* Runs the task on the nearest node that answers, may read the data and has the key. Returns an exit code, and has
+ * printed the error under the heading `what` if that is not 0. */
+int task_run(struct session *session, const struct backup_target *target, struct backup_task *task, const char *what,
+	json_t **result);
+int task_fail(const struct task_call *call, const char *what);
+
+#endif
