@@ -228,6 +228,15 @@ const struct error_code error_codes[] = {
 		"`domctl cluster prepare` with --region or --admin has created your CA. To issue\n"
 		"certificates it also needs the public certificate of every other CA. Copy their ca-*.crt\n"
 		"files into DIR/ca and run it again. Never copy a ca-*.key file." },
+	{ "DOM-B010", EXIT_CONNECT, "a backup target cannot be used",
+		"A node cannot reach, read or write the target, or the target is full. A file:// directory\n"
+		"must be mounted at the same path on the nodes, and writable by domiciled." },
+	{ "DOM-B011", EXIT_CHECK, "a backup is damaged",
+		"Objects are truncated, altered or missing. Copy them back from a copy of the target, or run\n"
+		"`domctl backup create --full` and delete the damaged backup with `domctl backup prune ID`." },
+	{ "DOM-B012", EXIT_CONNECT, "wrong key or credentials for a backup target",
+		"The key file is not the one that the target was created with, a node lacks a key, or the\n"
+		"target denies access. Run `domctl backup target add` with the right key and credentials." },
 	{ "DOM-X001", EXIT_BUG, "internal error",
 		"This is a bug. Please report it with the command line and its output." },
 };
