@@ -28,7 +28,7 @@ struct backup_row {
 	struct bytes key;   /* Of a SUBJECT: the key of its marker or entry. */
 	struct bytes value; /* Of a KEY, like the next two. */
 	uint64_t version;
-	uint64_t expires_us;	/* Unix time, possibly past; 0: never. */
+	uint64_t expires_us;	/* Unix time, after that of the version; 0: never. */
 	struct subject subject; /* By the rules. Its binding is NULL if the key has no subject. */
 	uint64_t home;		/* The ID, in the rules, of the policy that holds the key or subject. */
 };

@@ -1,0 +1,319 @@
+/* The state that storage/backup/replay.h computes from hand-written backups. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "server/node/backup/restore_formats.h"
+#include "storage/backup/object.h"
+#include "storage/backup/store_memory.h"
+#include "tests/unit/policy/policies.h"
+#include "wire/command_sweep.h"
+#include "wire/subject.h"
+
+enum { EU = 10, US = 11, START = 100, CUT = 200, END = 1 << 30 };
+#define HALF (UINT64_MAX / 2)
+
+static struct fixture {
+	struct backup_memory memory;
+	struct backup_store *store;
+	struct backup_writer *writer;
+	struct backup_key key;
+	struct backup_salt salt;
+	struct backup_chunk chunks[2];
+	struct backup_piece pieces[2];
+	struct backup_rect idle;
+	struct backup_manifest_policy policy;
+	struct cluster_map *rules;
+	struct backup_error error;
+	char dir[64];
+} f;
+
+static void begin_object(void)
+{
+	f.salt.bytes[0]++;
+	backup_writer_begin(f.writer, &f.key, &f.salt);
+}
+
+static size_t end_object(struct backup_name name)
+{
+	struct bytes object;
+
+	assert_int_equal(backup_writer_finish(f.writer, name.text, &object, &f.error), STATUS_OK);
+	assert_int_equal(backup_store_put(f.store, name.text, object, &f.error), STATUS_OK);
+	begin_object();
+	return object.size;
+}
+
+static void end_piece(uint64_t first, uint64_t last, uint64_t after)
+{
+	struct backup_chunk *chunk = &f.chunks[f.policy.piece_count];
+
+	*chunk = (struct backup_chunk){ .base = 1, .rect = { 0, UINT64_MAX, after, CUT }, .to = BACKUP_CURSOR_END };
+	chunk->size = end_object(backup_name_chunk(&f.policy.stream, chunk));
+	f.pieces[f.policy.piece_count++] = (struct backup_piece){ { first, last, after, CUT }, chunk, 1 };
+}
+
+static void end_segment(uint64_t after, uint64_t through)
+{
+	end_object(backup_name_segment(&f.policy.stream, &(struct backup_rect){ 0, UINT64_MAX, after, through }));
+}
+
+static void add(uint64_t stamp, struct bytes key, struct bytes value, uint64_t expires_us)
+{
+	backup_writer_add(f.writer,
+		&(struct backup_record){ .kind = value.data != NULL ? BACKUP_RECORD_PUT : BACKUP_RECORD_DELETE,
+			.hash = map_key_hash(f.rules, key),
+			.stamp = stamp,
+			.version = value.data == NULL ? 0 : stamp + 1,
+			.expires_us = expires_us,
+			.key = key,
+			.value = value });
+}
+
+/* A NULL value deletes. */
+static void put(uint64_t stamp, const char *key, const char *value)
+{
+	add(stamp, bytes_text(key), bytes_text(value), 0);
+}
+
+static void put_reserved(uint64_t stamp, const char *name, enum subject_row row, struct bytes value)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+
+	assert_int_equal(subject_of_key(f.rules, bytes_text(name), &subject), SUBJECT_KEY_USER);
+	add(stamp, subject_row_key(&subject, row, key), value, 0);
+}
+
+static void mark(uint64_t stamp, const char *name, enum subject_state state)
+{
+	const struct subject_marker marker = {
+		.state = (uint8_t)state, .id = 1, .generation = 1, .peer = state == SUBJECT_INCOMING ? US : 0
+	};
+	uint8_t value[SUBJECT_MARKER_SIZE];
+
+	put_reserved(stamp, name, SUBJECT_ROW_MARKER, subject_marker_encode(&marker, value));
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	f = (struct fixture){ .idle = { 0, UINT64_MAX, 0, END }, .dir = "/tmp/test_restore_replay.XXXXXX" };
+	f.policy = (struct backup_manifest_policy){
+		.stream.policy = "eu", .base = 1, .base_cut = CUT, .pieces = f.pieces, .idle = &f.idle, .idle_count = 1
+	};
+	f.store = backup_memory_open(&f.memory);
+	f.writer = backup_writer_new();
+	f.rules = map_new();
+	f.rules->policies[0] = (struct policy){ .name = "eu", .id = EU };
+	f.rules->policies[1] = (struct policy){ .name = "us", .id = US };
+	f.rules->policy_count = 2;
+	bind_prefix(f.rules, "", EU);
+	bind_prefix(f.rules, "us/", US);
+	add_binding(f.rules, (struct map_binding){ .prefix = "cust/",
+				     .prefix_size = 5,
+				     .subject = SUBJECT_BY_SEGMENT,
+				     .among = { EU, US },
+				     .among_count = 2,
+				     .directory = EU });
+	begin_object();
+	return mkdtemp(f.dir) != NULL ? 0 : -1;
+}
+
+/* Fails unless the replay has removed its scratch files. */
+static int tear_down(void **state)
+{
+	char shards[80];
+
+	(void)state;
+	backup_writer_free(f.writer);
+	backup_store_close(f.store);
+	backup_memory_clear(&f.memory);
+	free(f.rules);
+	snprintf(shards, sizeof(shards), "%s/shards", f.dir);
+	(void)rmdir(shards);
+	return rmdir(f.dir);
+}
+
+static struct backup_replay_options options_at(uint64_t version)
+{
+	return (struct backup_replay_options){ .store = f.store,
+		.catalog = &f.key,
+		.key = &f.key,
+		.policy = &f.policy,
+		.version = version,
+		.rules = f.rules,
+		.formats = &restore_formats,
+		.scratch = f.dir };
+}
+
+/* "key=value " for each key and "@home " for each subject, in the replay's order. */
+static const char *state_at(uint64_t version)
+{
+	static char rows[512];
+	const struct backup_replay_options options = options_at(version);
+	struct backup_replay *replay;
+	struct backup_row row;
+	struct text text;
+	enum status status;
+
+	text_init(&text, rows, sizeof(rows));
+	assert_int_equal(backup_replay_verify(&options, NULL, &f.error), STATUS_OK);
+	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_OK);
+	while ((status = backup_replay_next(replay, &row, &f.error)) == STATUS_OK) {
+		const bool is_key = row.kind == BACKUP_ROW_KEY;
+
+		text_add_bytes(&text, is_key ? row.key : bytes_of(NULL, 0));
+		text_add(&text, is_key ? "=" : "@");
+		text_add_bytes(&text, is_key ? row.value : bytes_text(map_policy_find(f.rules, row.home)->name));
+		text_add(&text, " ");
+	}
+	assert_int_equal(status, STATUS_END);
+	backup_replay_close(replay);
+	return rows;
+}
+
+static void test_changes_overlay_the_base(void **state)
+{
+	(void)state;
+	put(0, "a", "0"), put(0, "b", "0"), put(0, "c", "0"), put(0, "us/leftover", "0");
+	add(0, bytes_text("w"), bytes_text("ttl"), 5);
+	end_piece(0, UINT64_MAX, START);
+	put(START, "a", "older than the base"), put(150, "b", "1"), put(300, "c", NULL), put(400, "b", "2");
+	put(400, "b", "3"), put(500, "d", "1");
+	end_segment(50, 500);
+	put(150, "b", "1"); /* From a deposed leader, and loaded later. */
+	end_segment(START, 160);
+	assert_string_equal(state_at(CUT), "a=0 c=0 w=ttl b=1 ");
+	assert_string_equal(state_at(399), "a=0 w=ttl b=1 ");
+	assert_string_equal(state_at(400), "a=0 w=ttl b=3 ");
+	assert_string_equal(state_at(5 << 12), "a=0 b=3 d=1 ");
+}
+
+static void test_a_piece_counts_only_for_its_range(void **state)
+{
+	const char *const expected[] = { "a=low ", "a=high " };
+
+	(void)state;
+	put(0, "a", "low");
+	end_piece(0, HALF, START);
+	put(0, "a", "high");
+	end_piece(HALF + 1, UINT64_MAX, START + 1);
+	assert_string_equal(state_at(CUT), expected[hash_key(bytes_text("a")) > HALF]);
+}
+
+static void test_a_clear_kills_older_rows(void **state)
+{
+	const struct sweep_step step = {
+		.phase_epoch = 1, .budget = 1, .hash_last = UINT64_MAX, .prefix = { "p/", 2 }
+	};
+	uint8_t encoded[SWEEP_STEP_SIZE_MAX];
+	struct packer packer;
+
+	(void)state;
+	pack_init(&packer, encoded, sizeof(encoded));
+	sweep_step_encode(&step, &packer);
+	put(0, "p/base", "0"), put(0, "q", "0");
+	end_piece(0, UINT64_MAX, START);
+	put(250, "p/changed", "1");
+	backup_writer_add(f.writer,
+		&(struct backup_record){ .kind = BACKUP_RECORD_CLEAR, .stamp = 300, .value = pack_result(&packer) });
+	put(350, "p/back", "2");
+	end_segment(START, 400);
+	assert_string_equal(state_at(299), "p/base=0 q=0 p/changed=1 ");
+	assert_string_equal(state_at(400), "q=0 p/back=2 ");
+}
+
+static void test_markers_decide_on_subjects(void **state)
+{
+	uint8_t entry[SUBJECT_ENTRY_SIZE];
+
+	(void)state;
+	put(0, "cust/1/k", "1"), put(0, "cust/2/k", "2"), put(0, "cust/3/k", "no marker");
+	put_reserved(0, "cust/4", SUBJECT_ROW_ENTRY,
+		subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = US }, entry));
+	put_reserved(0, "cust/5", SUBJECT_ROW_ENTRY,
+		subject_entry_encode(
+			&(struct subject_entry){ .id = 1, .generation = 1, .home = US, .pinned = true }, entry));
+	mark(0, "cust/1", SUBJECT_OPEN);
+	mark(0, "cust/2", SUBJECT_INCOMING);
+	end_piece(0, UINT64_MAX, START);
+	mark(300, "cust/1", SUBJECT_ERASING);
+	mark(300, "cust/2", SUBJECT_OPEN);
+	end_segment(START, 300);
+	assert_string_equal(state_at(CUT), "@eu cust/1/k=1 @us ");
+	assert_string_equal(state_at(300), "@eu cust/2/k=2 @us ");
+}
+
+static void test_changes_spill_to_disk(void **state)
+{
+	enum { KEYS = 3000, SIZE = 8 << 10 };
+	static uint8_t value[SIZE];
+	const struct backup_replay_options options = options_at(END);
+	struct backup_replay *replay;
+	struct backup_row row;
+	char key[16];
+	unsigned count = 0;
+
+	(void)state;
+	end_piece(0, UINT64_MAX, START);
+	for (unsigned round = 2; round > 0; round--) {
+		value[0] = (uint8_t)round;
+		for (unsigned i = 0; i < KEYS; i++) {
+			snprintf(key, sizeof(key), "k%u", i);
+			add(CUT + round * KEYS + i, bytes_text(key), bytes_of(value, SIZE), 0);
+		}
+		end_segment(START + 2 - round, END); /* The older changes are loaded last. */
+	}
+	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_OK);
+	for (; backup_replay_next(replay, &row, &f.error) == STATUS_OK; count++) {
+		assert_int_equal(row.value.size, SIZE);
+		assert_int_equal(*(const uint8_t *)row.value.data, 2);
+	}
+	backup_replay_close(replay);
+	assert_int_equal(count, KEYS);
+}
+
+static void test_damage_is_found_by_verify(void **state)
+{
+	const struct backup_replay_options options = options_at(300);
+	struct backup_replay *replay;
+
+	(void)state;
+	f.policy.idle_count = 0;
+	put(0, "a", "0");
+	end_piece(0, UINT64_MAX, START);
+	put(150, "a", "1");
+	end_segment(START, CUT);
+	assert_int_equal(backup_replay_verify(&options, NULL, &f.error), STATUS_NOT_FOUND);
+	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_NOT_FOUND);
+	end_segment(CUT, 300);
+	assert_int_equal(f.memory.count, 3);
+	for (size_t i = 0; i < f.memory.count; i++) {
+		struct buffer *object = f.memory.objects[i].content;
+
+		object->data[object->size - 1] ^= 1;
+		assert_int_equal(backup_replay_verify(&options, NULL, &f.error), STATUS_CORRUPT);
+		object->data[object->size - 1] ^= 1;
+	}
+	assert_string_equal(state_at(300), "a=1 ");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_changes_overlay_the_base, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_piece_counts_only_for_its_range, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_clear_kills_older_rows, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_markers_decide_on_subjects, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_changes_spill_to_disk, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_damage_is_found_by_verify, set_up, tear_down),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
