@@ -1,0 +1,453 @@
+/* See replay.h. A base row counts as stamped with the start of its piece, so any loaded change or clear overrides it.
+ * Markers sort after their subjects' keys, so a first pass over the base copies them into the scratch store. */
+#include "storage/backup/replay.h"
+
+#include "policy/subject_binding.h"
+#include "storage/backup/archive.h"
+#include "storage/backup/object.h"
+#include "storage/backup/scratch.h"
+
+enum { PROGRESS_RECORDS = 2048, VERSION_COUNTER_BITS = 12 };
+
+/* All steps of one shard's sweep. They repeat one selection, and no selected key is written between them. */
+struct clear {
+	uint64_t first, last; /* The hashes of the segment that had it. */
+	uint64_t stamp;	      /* Of the latest step. */
+	struct buffer *selection;
+};
+
+enum phase { WALK_SUBJECTS, WALK_BASE, WALK_CHANGES };
+
+struct backup_replay {
+	struct backup_replay_options options;
+	uint64_t policy; /* Its ID in the rules. */
+	struct backup_archive archive;
+	struct backup_scratch *scratch;
+	struct clear *clears;
+	size_t clear_count;
+	struct backup_reader *reader; /* The open object, or NULL. */
+	uint64_t reader_size;	      /* Its stored bytes. */
+	uint64_t done, total, records;
+	enum phase phase;
+	uint32_t binding;	/* SUBJECTS: the position of the next binding to walk. */
+	uint32_t piece, chunk;	/* The open or next chunk of the base. */
+	struct subject checked; /* The subject whose marker was read last. */
+	bool checked_counts;
+};
+
+/* --- objects ------------------------------------------------------------------------------------------------ */
+
+static enum status scratch_failed(enum status status, struct backup_error *error)
+{
+	return backup_fail(
+		error, status, "cannot use the scratch space in the data directory: %s", status_text(status));
+}
+
+static enum status tick(struct backup_replay *replay, struct backup_error *error)
+{
+	const struct backup_replay_options *options = &replay->options;
+
+	if (replay->records++ % PROGRESS_RECORDS != 0 || options->progress == NULL ||
+		options->progress(options->arg, replay->done, replay->total))
+		return STATUS_OK;
+	return backup_fail(error, STATUS_CANCELLED, "the restore was cancelled");
+}
+
+static enum status open_object(
+	struct backup_replay *replay, const struct backup_name *name, uint64_t size, struct backup_error *error)
+{
+	assert(replay->reader == NULL);
+	replay->reader_size = size;
+	replay->records = 0;
+	return backup_reader_open(replay->options.store, name->text, replay->options.key, &replay->reader, error);
+}
+
+/* Closes the object at its END. */
+static enum status read_object(struct backup_replay *replay, struct backup_record *record, struct backup_error *error)
+{
+	enum status status = tick(replay, error);
+
+	if (status == STATUS_OK)
+		status = backup_reader_next(replay->reader, record, error);
+	if (status == STATUS_END) {
+		backup_reader_close(replay->reader);
+		replay->reader = NULL;
+		replay->done += replay->reader_size;
+	}
+	return status;
+}
+
+/* The next row of the base, stamped. After END, the next call starts again. */
+static enum status read_base(struct backup_replay *replay, struct backup_record *record, struct backup_error *error)
+{
+	const struct backup_manifest_policy *policy = replay->options.policy;
+
+	while (replay->piece < policy->piece_count) {
+		const struct backup_piece *piece = &policy->pieces[replay->piece];
+		enum status status = STATUS_OK;
+
+		if (replay->chunk == piece->chunk_count) {
+			replay->piece++;
+			replay->chunk = 0;
+			continue;
+		}
+		if (replay->reader == NULL) {
+			const struct backup_chunk *chunk = &piece->chunks[replay->chunk];
+			const struct backup_name name = backup_name_chunk(&policy->stream, chunk);
+
+			status = open_object(replay, &name, chunk->size, error);
+		}
+		if (status == STATUS_OK)
+			status = read_object(replay, record, error);
+		if (status == STATUS_END) {
+			replay->chunk++;
+		} else if (status != STATUS_OK || hash_within(record->hash, piece->rect.first, piece->rect.last)) {
+			record->stamp = piece->rect.after;
+			return status;
+		}
+	}
+	replay->piece = 0;
+	return STATUS_END;
+}
+
+static bool is_needed(const struct backup_replay *replay, const struct backup_segment *segment)
+{
+	return backup_segment_needed(&segment->rect, replay->options.policy, replay->options.version);
+}
+
+static enum status open_segment(
+	struct backup_replay *replay, const struct backup_segment *segment, struct backup_error *error)
+{
+	const struct backup_name name = backup_name_segment(&replay->options.policy->stream, &segment->rect);
+
+	return open_object(replay, &name, segment->size, error);
+}
+
+/* Checks coverage, and adds up the bytes for `base_passes` over the base and one over the changes. */
+static enum status begin(struct backup_replay *replay, unsigned base_passes, struct backup_error *error)
+{
+	const struct backup_replay_options *options = &replay->options;
+	const struct backup_manifest_policy *policy = options->policy;
+	enum status status =
+		backup_archive_load(options->store, options->catalog, &policy->stream, &replay->archive, error);
+
+	if (status == STATUS_OK)
+		status = backup_archive_check(&replay->archive, policy, options->version, error);
+	for (uint32_t i = 0; i < policy->piece_count; i++) {
+		for (uint32_t j = 0; j < policy->pieces[i].chunk_count; j++) {
+			replay->total += base_passes * policy->pieces[i].chunks[j].size;
+		}
+	}
+	for (size_t i = 0; i < replay->archive.segment_count; i++) {
+		if (is_needed(replay, &replay->archive.segments[i]))
+			replay->total += replay->archive.segments[i].size;
+	}
+	return status;
+}
+
+static void release(struct backup_replay *replay)
+{
+	backup_reader_close(replay->reader);
+	backup_scratch_free(replay->scratch);
+	backup_archive_clear(&replay->archive);
+	for (size_t i = 0; i < replay->clear_count; i++) {
+		buffer_unref(replay->clears[i].selection);
+	}
+	free(replay->clears);
+}
+
+enum status backup_replay_verify(
+	const struct backup_replay_options *options, backup_visit_fn *visit, struct backup_error *error)
+{
+	struct backup_replay replay = { .options = *options };
+	struct backup_record record;
+	enum status status = begin(&replay, 1, error);
+
+	while (status == STATUS_OK && (status = read_base(&replay, &record, error)) == STATUS_OK) {
+		if (visit != NULL)
+			visit(options->arg, &record);
+	}
+	for (size_t i = 0; status == STATUS_END && i < replay.archive.segment_count; i++) {
+		if (!is_needed(&replay, &replay.archive.segments[i]))
+			continue;
+		status = open_segment(&replay, &replay.archive.segments[i], error);
+		while (status == STATUS_OK && (status = read_object(&replay, &record, error)) == STATUS_OK) {
+			if (visit != NULL && record.kind == BACKUP_RECORD_PUT)
+				visit(options->arg, &record);
+		}
+	}
+	release(&replay);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* --- loading the changes ------------------------------------------------------------------------------------ */
+
+/* Changes of this hash count if their stamp is above the result. */
+static uint64_t piece_start(const struct backup_manifest_policy *policy, uint64_t hash)
+{
+	uint32_t low = 0, high = policy->piece_count - 1;
+
+	while (low < high) {
+		const uint32_t middle = low + (high - low) / 2;
+
+		if (hash > policy->pieces[middle].rect.last)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return policy->pieces[low].rect.after;
+}
+
+static enum status add_clear(
+	struct backup_replay *replay, const struct backup_rect *segment, const struct backup_record *record)
+{
+	for (size_t i = replay->clear_count; i-- > 0;) {
+		struct clear *clear = &replay->clears[i];
+
+		if (clear->first == segment->first && clear->last == segment->last &&
+			bytes_equal(buffer_bytes(clear->selection), record->value)) {
+			clear->stamp = record->stamp > clear->stamp ? record->stamp : clear->stamp;
+			return STATUS_OK;
+		}
+	}
+	struct clear *grown = realloc(replay->clears, (replay->clear_count + 1) * sizeof(*grown));
+	if (grown == NULL)
+		return STATUS_NO_MEMORY;
+	replay->clears = grown;
+	struct buffer *selection = buffer_copy(record->value);
+	if (selection == NULL)
+		return STATUS_NO_MEMORY;
+	grown[replay->clear_count++] = (struct clear){ segment->first, segment->last, record->stamp, selection };
+	return STATUS_OK;
+}
+
+static enum status load_segment(
+	struct backup_replay *replay, const struct backup_segment *segment, struct backup_error *error)
+{
+	struct backup_record record;
+	enum status status = open_segment(replay, segment, error), kept = STATUS_OK;
+
+	while (status == STATUS_OK && kept == STATUS_OK &&
+		(status = read_object(replay, &record, error)) == STATUS_OK) {
+		if (record.stamp > replay->options.version)
+			continue;
+		if (record.kind == BACKUP_RECORD_CLEAR)
+			kept = add_clear(replay, &segment->rect, &record);
+		else if (record.stamp > piece_start(replay->options.policy, record.hash))
+			kept = backup_scratch_put(replay->scratch, &record);
+	}
+	if (status == STATUS_END)
+		kept = backup_scratch_commit(replay->scratch);
+	if (kept != STATUS_OK)
+		return scratch_failed(kept, error);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+static bool is_home_of(const struct backup_replay *replay, const struct map_binding *binding)
+{
+	return binding->subject != SUBJECT_NONE && subject_may_live_in(binding, replay->policy) &&
+	       map_binding_in_force(replay->options.rules, binding);
+}
+
+static bool is_home(const struct backup_replay *replay)
+{
+	const struct cluster_map *rules = replay->options.rules;
+
+	for (uint32_t i = 0; i < rules->binding_count; i++) {
+		if (is_home_of(replay, &rules->bindings[i]))
+			return true;
+	}
+	return false;
+}
+
+static enum status load_markers(struct backup_replay *replay, struct backup_error *error)
+{
+	struct backup_record record;
+	struct subject subject;
+	enum status status = STATUS_OK, kept = STATUS_OK;
+
+	while (kept == STATUS_OK && (status = read_base(replay, &record, error)) == STATUS_OK) {
+		if (memchr(record.key.data, SUBJECT_RESERVED_BYTE, record.key.size) != NULL &&
+			subject_of_key(replay->options.rules, record.key, &subject) == SUBJECT_KEY_RESERVED &&
+			subject_row_of(subject.binding, record.key) == SUBJECT_ROW_MARKER)
+			kept = backup_scratch_put(replay->scratch, &record);
+	}
+	if (status == STATUS_END)
+		kept = backup_scratch_commit(replay->scratch);
+	if (kept != STATUS_OK)
+		return scratch_failed(kept, error);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+static enum status load(struct backup_replay *replay, struct backup_error *error)
+{
+	const char *name = replay->options.policy->stream.policy;
+	const struct policy *policy = map_policy_by_name(replay->options.rules, name);
+
+	if (policy == NULL)
+		return backup_fail(error, STATUS_NOT_FOUND, "policy %s did not exist at that time", name);
+	replay->policy = policy->id;
+	replay->scratch = backup_scratch_new(replay->options.scratch);
+	if (replay->scratch == NULL)
+		return backup_no_memory(error);
+	const bool home = is_home(replay);
+	enum status status = begin(replay, home ? 2 : 1, error);
+	for (size_t i = 0; status == STATUS_OK && i < replay->archive.segment_count; i++) {
+		if (is_needed(replay, &replay->archive.segments[i]))
+			status = load_segment(replay, &replay->archive.segments[i], error);
+	}
+	return status == STATUS_OK && home ? load_markers(replay, error) : status;
+}
+
+enum status backup_replay_open(
+	const struct backup_replay_options *options, struct backup_replay **replay, struct backup_error *error)
+{
+	*replay = calloc(1, sizeof(**replay));
+	if (*replay == NULL)
+		return backup_no_memory(error);
+	(*replay)->options = *options;
+	const enum status status = load(*replay, error);
+	if (status != STATUS_OK) {
+		backup_replay_close(*replay);
+		*replay = NULL;
+	}
+	return status;
+}
+
+void backup_replay_close(struct backup_replay *replay)
+{
+	if (replay != NULL)
+		release(replay);
+	free(replay);
+}
+
+/* --- rows --------------------------------------------------------------------------------------------------- */
+
+static bool exists(const struct backup_replay *replay, const struct backup_record *record)
+{
+	const struct backup_replay_options *options = &replay->options;
+
+	for (size_t i = 0; i < replay->clear_count; i++) {
+		const struct clear *clear = &replay->clears[i];
+
+		if (clear->stamp > record->stamp && hash_within(record->hash, clear->first, clear->last) &&
+			options->formats->clear_selects(
+				buffer_bytes(clear->selection), record->key, options->rules->hash_secret))
+			return false;
+	}
+	/* Expiries are not archived. */
+	return record->kind == BACKUP_RECORD_PUT &&
+	       (record->expires_us == 0 || record->expires_us > options->version >> VERSION_COUNTER_BITS);
+}
+
+static bool marker_counts(const struct backup_replay *replay, const struct backup_record *marker)
+{
+	return exists(replay, marker) && replay->options.formats->marker_counts(marker->value, replay->options.version);
+}
+
+/* NOT_FOUND unless the subject is at home in this policy. */
+static enum status check_subject(struct backup_replay *replay, const struct subject *subject)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct backup_record marker;
+
+	if (subject->binding != replay->checked.binding || !hash128_equal(subject->hash, replay->checked.hash)) {
+		const enum status status =
+			backup_scratch_get(replay->scratch, subject_row_key(subject, SUBJECT_ROW_MARKER, key), &marker);
+
+		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+			return status;
+		replay->checked = *subject;
+		replay->checked_counts = status == STATUS_OK && marker_counts(replay, &marker);
+	}
+	return replay->checked_counts ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+static enum status subject_row(struct backup_replay *replay, const struct backup_record *record, struct backup_row *row)
+{
+	const struct map_binding *binding = row->subject.binding;
+	const enum subject_row type = subject_row_of(binding, record->key);
+
+	*row = (struct backup_row){ .kind = BACKUP_ROW_SUBJECT, .key = record->key, .subject = row->subject };
+	if (type == SUBJECT_ROW_MARKER && replay->phase == WALK_SUBJECTS && marker_counts(replay, record))
+		row->home = replay->policy;
+	if (type == SUBJECT_ROW_ENTRY && binding->directory == replay->policy)
+		row->home = replay->options.formats->entry_home(record->value);
+	return row->home != 0 ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+/* NOT_FOUND if the record is no part of the state. Other failures are the scratch store's. */
+static enum status make_row(struct backup_replay *replay, const struct backup_record *record, struct backup_row *row)
+{
+	const struct cluster_map *rules = replay->options.rules;
+	const struct map_binding *binding = map_binding_of(rules, record->key);
+
+	if (binding == NULL || !exists(replay, record))
+		return STATUS_NOT_FOUND;
+	*row = (struct backup_row){ .kind = BACKUP_ROW_KEY,
+		.key = record->key,
+		.value = record->value,
+		.version = record->version,
+		.expires_us = record->expires_us,
+		.home = replay->policy };
+	if (binding->subject == SUBJECT_NONE)
+		return binding->policy == replay->policy ? STATUS_OK : STATUS_NOT_FOUND;
+	switch (subject_in_binding(rules, binding, record->key, &row->subject)) {
+	case SUBJECT_KEY_USER:
+		return check_subject(replay, &row->subject);
+	case SUBJECT_KEY_RESERVED:
+		return subject_row(replay, record, row);
+	default:
+		return STATUS_NOT_FOUND;
+	}
+}
+
+/* Walks the markers of the next binding; after the last one, moves on to the base. */
+static enum status next_binding(struct backup_replay *replay)
+{
+	const struct cluster_map *rules = replay->options.rules;
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	while (replay->binding < rules->binding_count) {
+		const struct subject subject = { .binding = &rules->bindings[replay->binding++] };
+
+		if (is_home_of(replay, subject.binding)) {
+			const struct bytes marker = subject_row_key(&subject, SUBJECT_ROW_MARKER, key);
+
+			return backup_scratch_seek(replay->scratch, bytes_of(key, marker.size - sizeof(subject.hash)));
+		}
+	}
+	replay->phase = WALK_BASE;
+	return STATUS_OK;
+}
+
+enum status backup_replay_next(struct backup_replay *replay, struct backup_row *row, struct backup_error *error)
+{
+	struct backup_record record, change;
+
+	for (;;) {
+		const enum phase phase = replay->phase;
+		enum status status = phase == WALK_BASE ? read_base(replay, &record, error) : tick(replay, error);
+
+		if (status != STATUS_OK && status != STATUS_END)
+			return status;
+		if (status == STATUS_END) {
+			replay->phase = WALK_CHANGES;
+			status = backup_scratch_seek(replay->scratch, bytes_of(NULL, 0));
+		} else if (phase == WALK_BASE) {
+			status = backup_scratch_get(replay->scratch, record.key, &change);
+			if (status == STATUS_NOT_FOUND && (status = make_row(replay, &record, row)) == STATUS_OK)
+				return STATUS_OK;
+		} else {
+			status = backup_scratch_next(replay->scratch, &record);
+			if (status == STATUS_OK && (status = make_row(replay, &record, row)) == STATUS_OK)
+				return STATUS_OK;
+			if (status == STATUS_END && phase == WALK_CHANGES)
+				return STATUS_END;
+			if (status == STATUS_END)
+				status = next_binding(replay);
+		}
+		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+			return scratch_failed(status, error);
+	}
+}
