@@ -1,0 +1,106 @@
+/* See meta_lost.h. */
+#include "replication/meta/meta_lost.h"
+
+#include <assert.h>
+
+#include "replication/meta/meta_autopilot.h"
+#include "replication/meta/meta_internal.h"
+
+bool meta_recover_supported(const struct cluster_map *map, struct meta_result *result)
+{
+	return map_feature(map, FEATURE_REBUILD) ||
+	       meta_refuse(result, STATUS_UNSUPPORTED, 0,
+		       TEXTS("recovery from a lost quorum needs feature level ", meta_number(FEATURE_REBUILD).text,
+			       ", and the cluster is at level ", meta_number(map->feature_level).text),
+		       TEXTS("start the nodes that are down"));
+}
+
+/* Collects the nodes that are in the map and not yet lost, and marks them. Returns their number. */
+static unsigned mark_lost(
+	struct cluster_map *map, const uint64_t nodes[], unsigned count, struct map_node *marked[MAP_NODES_MAX])
+{
+	unsigned marked_count = 0;
+	for (unsigned i = 0; i < count; i++) {
+		struct map_node *node = meta_node(map, nodes[i]);
+		if (node != NULL && !node->lost) {
+			node->lost = true;
+			marked[marked_count++] = node;
+		}
+	}
+	return marked_count;
+}
+
+/* Q8: the shard may forget rows that it has acknowledged to a source, or a fence that it has reported. After the switch
+ * an operation can only go forward. */
+static bool abort_moves(struct cluster_map *map, uint64_t shard_id, uint64_t now_us)
+{
+	bool aborted = false;
+	for (uint32_t i = 0; i < map->operation_count; i++) {
+		struct map_operation *operation = &map->operations[i];
+		const struct map_shard *shard = map_shard_find(map, shard_id); /* An abort may reorder the shards. */
+		if (shard == NULL || operation->state != OPERATION_RUNNING || !operation_moves_keys(operation->kind) ||
+			operation->phase >= PHASE_PURGE)
+			continue;
+		if (map_operation_has_source(operation, shard) || map_operation_has_target(operation, shard)) {
+			operation->cancelled = true;
+			aborted |= meta_rebind_cancel(map, operation, now_us);
+		}
+	}
+	return aborted;
+}
+
+bool meta_apply_shard_recover(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	struct map_node *marked[MAP_NODES_MAX];
+	if (!meta_recover_supported(map, result))
+		return false;
+	if (map_shard_find(map, change->shard) == NULL)
+		return meta_refuse(result, STATUS_NOT_FOUND, 0,
+			TEXTS("there is no shard ", meta_number(change->shard).text), TEXTS("see `domctl shard list`"));
+	const unsigned count = mark_lost(map, change->away, change->away_count, marked);
+	const bool allowed = count == 0 || meta_may_fence(map, result);
+	if (!allowed || change->dry_run) {
+		for (unsigned i = 0; i < count; i++)
+			marked[i]->lost = false;
+		return allowed;
+	}
+	*changed = abort_moves(map, change->shard, change->now_us) || count > 0;
+	if (count > 0)
+		meta_replace_lost(map, marked[0]->id, change->now_us);
+	return true;
+}
+
+/* Meta needs a node that accepts its replica, even if all survivors were being drained. */
+static void keep_one_host(struct cluster_map *map, struct map_node *survivor)
+{
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (map_node_takes_replicas(map, &map->nodes[i]))
+			return;
+	}
+	survivor->state = NODE_ACTIVE;
+	map->regions[survivor->region].state = REGION_ACTIVE;
+}
+
+void meta_rebuild(struct cluster_map *map, const struct meta_rebuild *rebuild)
+{
+	struct map_node *marked[MAP_NODES_MAX];
+	struct map_node *survivor = meta_node(map, rebuild->survivor);
+	assert(rebuild->epoch > map->epoch);
+	assert(rebuild->id_next > map->id_next);
+	map->epoch = rebuild->epoch;
+	map->id_next = rebuild->id_next;
+	map_index_shards(map);
+	const unsigned count = mark_lost(map, rebuild->lost, rebuild->lost_count, marked);
+	assert(survivor != NULL && !survivor->lost);
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		struct map_node *node = &map->nodes[i];
+		node->meta_voting = node == survivor;
+		if (!node->lost && controller_dead(&map->controller, node->id)) /* It has just answered the survey. */
+			controller_unmark_dead(&map->controller, node->id);
+	}
+	keep_one_host(map, survivor);
+	meta_replace_lost(map, count > 0 ? marked[0]->id : 0, rebuild->now_us);
+	map->epoch++;
+	map_index_shards(map);
+}

@@ -1,0 +1,144 @@
+/* See fence.h. */
+#include "server/node/recovery/fence.h"
+
+#include <string.h>
+
+#include "base/log.h"
+#include "server/node/node_internal.h"
+#include "storage/small_file.h"
+
+static const struct small_file fence_file = { "FENCES", "FENCES.new", "DOMIFNC\n", 1 };
+static const char NOTICE_VERB[] = "fenced"; /* Sent to a fenced node over the peer protocol, without a body. */
+static const char FENCED_TEXT[] =
+	"this node was fenced by a recovery from a lost quorum, and its data is outdated; wipe it and join as a new "
+	"node (docs/operations/lost-quorum.md)";
+
+static_assert((int)NODE_SET_MAX > (int)MAP_NODES_MAX, "a full set has a node that has left the map");
+
+enum status fence_load(struct node *node, const char **why)
+{
+	struct node_fence *fence = &node->fence;
+	struct buffer *content = NULL;
+	struct unpacker unpacker;
+	enum status status = small_file_load(&fence_file, node->data, &content);
+	fence->since_ns = node->time.now_ns;
+	if (status == STATUS_NOT_FOUND)
+		return STATUS_OK;
+	if (status == STATUS_OK) {
+		unpack_init(&unpacker, buffer_bytes(content));
+		node_set_decode(&unpacker, &fence->nodes);
+		status = unpack_end(&unpacker) ? STATUS_OK : STATUS_CORRUPT;
+	}
+	buffer_unref(content);
+	if (status != STATUS_OK) {
+		*why = "cannot read FENCES in the data directory; copy that file from another running node";
+		return status;
+	}
+	if (!node_set_has(&fence->nodes, node->identity.node))
+		return STATUS_OK;
+	*why = FENCED_TEXT;
+	return STATUS_CONFLICT;
+}
+
+static enum status store(struct node *node)
+{
+	uint8_t content[sizeof(struct node_set)];
+	struct packer packer;
+	if (!node->fence.dirty)
+		return STATUS_OK;
+	pack_init(&packer, content, sizeof(content));
+	node_set_encode(&node->fence.nodes, &packer);
+	const enum status status = small_file_store(&fence_file, node->data, pack_result(&packer));
+	node->fence.dirty = status != STATUS_OK;
+	if (status != STATUS_OK)
+		log_warn("cannot write FENCES in the data directory", LOG_S("status", status_text(status)));
+	return status;
+}
+
+/* A full set gives up its oldest decommissioned node, whose connections are refused anyway. */
+static void insert(struct node *node, uint64_t id)
+{
+	struct node_set *nodes = &node->fence.nodes;
+	if (node_set_has(nodes, id))
+		return;
+	for (unsigned i = 0; nodes->count == NODE_SET_MAX; i++) {
+		if (map_node_find(node_map_in_force(node), nodes->ids[i]) == NULL)
+			memmove(&nodes->ids[i], &nodes->ids[i + 1], (--nodes->count - i) * sizeof(nodes->ids[0]));
+	}
+	nodes->ids[nodes->count++] = id;
+	node->fence.dirty = true;
+	node->fence.since_ns = node->time.now_ns;
+	log_warn("node fenced as lost", LOG_U("node", id));
+}
+
+enum status fence_add(struct node *node, const struct node_set *lost)
+{
+	for (unsigned i = 0; i < lost->count; i++)
+		insert(node, lost->ids[i]);
+	return store(node);
+}
+
+/* Q3: a lease ends at most support_max_us after this node's last heartbeat reply. The clock tolerance is added so that
+ * new versions are above those that a lost leader with a fast clock assigned. */
+bool fence_has_settled(const struct node *node, const struct node_set *lost)
+{
+	const uint64_t lease_us = node->identity.support_max_us;
+	const uint64_t wait_us =
+		lease_us + 2 * lease_us * node->options.drift_ppm / 1000000 + 2 * (uint64_t)CLOCK_TOLERANCE_US;
+	for (unsigned i = 0; i < lost->count; i++) {
+		if (!node_set_has(&node->fence.nodes, lost->ids[i]))
+			return false;
+	}
+	return !node->fence.dirty && node->time.now_ns - node->fence.since_ns >= wait_us * 1000;
+}
+
+/* Q4. If the file cannot be written, the next start ends the same way. */
+static void stop_for_good(struct node *node)
+{
+	insert(node, node->identity.node);
+	(void)store(node);
+	node->failed = true;
+	node->io.fatal(node->io.arg, STATUS_DENIED, FENCED_TEXT);
+}
+
+void fence_map_noticed(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	if (!node->running || node->failed)
+		return;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (map->nodes[i].lost)
+			insert(node, map->nodes[i].id);
+	}
+	if (node_set_has(&node->fence.nodes, node->identity.node))
+		stop_for_good(node);
+	else
+		(void)store(node); /* Tried again with the next map. */
+}
+
+/* Only a peer that could already disrupt one of this node's groups is believed. */
+static void notice_received(struct node *node, uint64_t from)
+{
+	if (!disk_loss_enabled(node) || !liveness_watches(node->liveness, from) ||
+		map_node_fenced(node_directory(node), from)) {
+		node->dropped++;
+		return;
+	}
+	log_warn("a peer has fenced this node", LOG_U("peer", from));
+	stop_for_good(node);
+}
+
+bool fence_intercepts(struct node *node, uint64_t from, const struct message *message)
+{
+	if (node_set_has(&node->fence.nodes, from)) { /* Q2 */
+		const struct message notice = { .kind = MESSAGE_ADMIN, .admin.verb = bytes_text(NOTICE_VERB) };
+		if (message->kind == MESSAGE_PING || message->kind == MESSAGE_HEALTH)
+			node->io.send(node->io.arg, from, &notice);
+		node->dropped++;
+		return true;
+	}
+	if (message->kind != MESSAGE_ADMIN || !bytes_equal(message->admin.verb, bytes_text(NOTICE_VERB)))
+		return false;
+	notice_received(node, from);
+	return true;
+}

@@ -1,0 +1,28 @@
+/* The nodes that an operator has declared lost, as this node knows them (docs/internals/lost-quorum.md). The set is in
+ * the file FENCES as well as in the map, because it must hold while meta has no quorum, and directly after a restart,
+ * when the active map may be an old checkpoint. A node that finds itself in the set stops and never starts again.
+ * Runs on the event loop; the rare writes block it. */
+#ifndef DOMICILE_SERVER_NODE_RECOVERY_FENCE_H
+#define DOMICILE_SERVER_NODE_RECOVERY_FENCE_H
+
+#include "wire/rebuild.h"
+
+struct node;
+
+struct node_fence {
+	struct node_set nodes;
+	bool dirty;	   /* `nodes` has members that the file lacks. */
+	uint64_t since_ns; /* When the set last grew or was loaded. */
+};
+
+/* Fails with CONFLICT if this node is fenced. */
+enum status fence_load(struct node *node, const char **why) MUST;
+/* Takes effect at once, and is durable if the result is OK. */
+enum status fence_add(struct node *node, const struct node_set *lost) MUST;
+/* True if all of `lost` are durably fenced, and every lease that this node supported for them has expired. */
+bool fence_has_settled(const struct node *node, const struct node_set *lost);
+void fence_map_noticed(struct node *node);
+/* Returns true if the message needs no further handling: it comes from a fenced node, or says that this one is. */
+bool fence_intercepts(struct node *node, uint64_t from, const struct message *message);
+
+#endif

@@ -1,0 +1,208 @@
+/* See rebuild_verbs.h. domctl decides, but the node checks again whatever it can know by itself. */
+#include "server/node/recovery/rebuild_verbs.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "replication/meta/meta_lost.h"
+#include "server/node/node_internal.h"
+#include "server/node/recovery/survey.h"
+#include "server/replica/rebuild.h"
+
+struct outcome {
+	enum status status;
+	const char *why; /* Set unless the status is OK. */
+	bool done;	 /* If the status is OK: false asks the caller to repeat the request. */
+};
+static const struct outcome PENDING = { STATUS_OK, NULL, false };
+static const struct outcome DONE = { STATUS_OK, NULL, true };
+
+static struct outcome refusal(enum status status, const char *why)
+{
+	return (struct outcome){ status, why, false };
+}
+
+static struct outcome malformed(void)
+{
+	return refusal(STATUS_INVALID, "cannot decode the request; use a domctl of the same version as the node");
+}
+
+static struct outcome fence(struct node *node, struct unpacker *body)
+{
+	struct node_set lost;
+	node_set_decode(body, &lost);
+	if (!unpack_end(body))
+		return malformed();
+	if (node_set_has(&lost, node->identity.node))
+		return refusal(STATUS_INVALID, "this node is running, so it is not lost");
+	const enum status status = fence_add(node, &lost);
+	if (status != STATUS_OK)
+		return refusal(status, "cannot write FENCES in the data directory; check its disk");
+	return fence_has_settled(node, &lost) ? DONE : PENDING;
+}
+
+static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order *order)
+{
+	const struct meta_rebuild rebuild = { .survivor = node->identity.node,
+		.lost = order->lost.ids,
+		.lost_count = order->lost.count,
+		.epoch = order->map_epoch,
+		.id_next = order->id_next,
+		.now_us = node->time.wall_us };
+	struct buffer *encoded = NULL;
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+	struct cluster_map *map = memory == NULL ? NULL : cluster_map_init(memory, &map_limits_default);
+	if (map != NULL && cluster_map_copy(node_map_in_force(node), map)) {
+		meta_rebuild(map, &rebuild);
+		encoded = map_packed(map);
+	}
+	free(memory);
+	return encoded;
+}
+
+/* Q9: the ledger has the record before the group can serve. */
+static struct outcome record_and_rebuild(struct node *node, struct hosted *hosted, const struct rebuild_order *order)
+{
+	const uint64_t last = group_last_position(driver_group(hosted->driver)).index;
+	struct driver_rebuild rebuild = { .base = order->base, .map_epoch = node_map_in_force(node)->epoch };
+	if (!driver_can_rebuild(hosted->driver))
+		return PENDING;
+	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);
+	if (status != STATUS_OK)
+		return status == STATUS_BUSY ? PENDING : refusal(status, "cannot write the ledger; check the disk");
+	struct buffer *map = hosted == node->meta ? rebuilt_map(node, order) : NULL;
+	if (hosted == node->meta && map == NULL)
+		return refusal(STATUS_NO_MEMORY, "this node is out of memory");
+	rebuild.map = buffer_bytes(map);
+	status = driver_rebuild(hosted->driver, &rebuild, node->time);
+	buffer_unref(map);
+	if (status != STATUS_OK)
+		return refusal(status, "cannot write the replica's state; check the disk");
+	log_warn("group rebuilt from this replica; later writes on the lost nodes are discarded",
+		LOG_H("group", hosted->group), LOG_U("last_index", last), LOG_U("new_index", order->base.index));
+	return DONE;
+}
+
+static struct outcome rebuild_shard(struct node *node, struct hosted *hosted, const struct rebuild_order *order)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	for (unsigned i = 0; i < order->lost.count; i++) {
+		const struct map_node *lost = map_node_find(map, order->lost.ids[i]);
+		if (lost != NULL && !lost->lost)
+			return PENDING; /* With this older map, the mover would invite the lost nodes back. */
+	}
+	return driver_replay_log(hosted->driver, node->time) ? record_and_rebuild(node, hosted, order) : PENDING;
+}
+
+static struct outcome rebuild_meta(struct node *node, const struct rebuild_order *order)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_node *own = map_node_find(map, node->identity.node);
+	if (own == NULL || own->state == NODE_GONE)
+		return refusal(STATUS_CONFLICT, "this node was decommissioned; stop it and run the command again");
+	if (order->map_epoch <= map->epoch || order->id_next <= map->id_next)
+		return refusal(STATUS_CONFLICT, "this node's map has changed since the plan; run the command again");
+	return record_and_rebuild(node, node->meta, order);
+}
+
+/* DONE if the order may be carried out now. */
+static struct outcome check_order(struct node *node, const struct hosted *hosted, const struct rebuild_order *order)
+{
+	if (survey_condition(node, hosted) != REPLICA_USABLE)
+		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");
+	if (order->lost.count == 0 || driver_may_read(hosted->driver, node->time.now_ns))
+		return refusal(STATUS_CONFLICT, "the group has a leader or has lost no member, and needs no recovery");
+	for (unsigned i = 0; i < order->lost.count; i++) {
+		if (!node_set_has(&node->fence.nodes, order->lost.ids[i]))
+			return refusal(STATUS_CONFLICT, "a lost node is not fenced here; run the command again");
+	}
+	return fence_has_settled(node, &order->lost) ? DONE : PENDING;
+}
+
+static struct outcome carry_out(
+	struct node *node, struct hosted *hosted, const struct rebuild_order *order, bool replay_only)
+{
+	const struct group_status status = group_status(driver_group(hosted->driver), node->time.now_ns);
+	if (!replay_only && order->base.index != 0 && status.snapshot_index == order->base.index)
+		return DONE; /* A repeated request. */
+	const struct outcome checked = check_order(node, hosted, order);
+	if (!checked.done)
+		return checked;
+	if (replay_only)
+		return driver_replay_log(hosted->driver, node->time) ? DONE : PENDING;
+	if (order->base.index <= status.last || order->base.term <= status.term)
+		return refusal(STATUS_CONFLICT, "this replica's log has changed since the plan; run the command again");
+	return hosted == node->meta ? rebuild_meta(node, order) : rebuild_shard(node, hosted, order);
+}
+
+static struct outcome order_received(struct node *node, struct unpacker *body, bool replay_only)
+{
+	struct rebuild_order order;
+	rebuild_order_decode(body, &order);
+	if (!unpack_end(body))
+		return malformed();
+	struct hosted *hosted = node_hosted(node, order.group);
+	if (hosted == NULL || hosted->doomed || driver_replica_id(hosted->driver) != order.replica)
+		return refusal(STATUS_NOT_FOUND, "this node does not have that replica; run the command again");
+	const struct outcome outcome = carry_out(node, hosted, &order, replay_only);
+	node_touch(node, hosted);
+	return outcome;
+}
+
+static void reply_with(struct node *node, uint64_t connection, uint64_t request, struct bytes detail)
+{
+	struct message reply;
+	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	reply.reply.detail = detail;
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+}
+
+static void survey_requested(struct node *node, uint64_t connection, uint64_t request)
+{
+	struct buffer *survey = survey_encoded(node);
+	if (survey == NULL)
+		gateway_reply(node, connection, request, STATUS_NO_MEMORY, "this node is out of memory");
+	else
+		reply_with(node, connection, request, buffer_bytes(survey));
+	buffer_unref(survey);
+}
+
+static bool is_verb(struct bytes verb, const char *name)
+{
+	return bytes_equal(verb, bytes_text(name));
+}
+
+bool rebuild_verb_known(struct bytes verb)
+{
+	return is_verb(verb, REBUILD_VERB_SURVEY) || is_verb(verb, REBUILD_VERB_FENCE) ||
+	       is_verb(verb, REBUILD_VERB_REPLAY) || is_verb(verb, REBUILD_VERB_REBUILD);
+}
+
+void rebuild_verb_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct bytes verb = message->admin.verb;
+	struct unpacker body;
+	struct outcome outcome;
+	unpack_init(&body, message->admin.body);
+	if (who->role != PEER_ADMIN) {
+		outcome = refusal(STATUS_DENIED, "only an administrator can recover a group; use an admin certificate");
+	} else if (!node->running) {
+		outcome = refusal(STATUS_NOT_FOUND, "this node belongs to no cluster");
+	} else if (!disk_loss_enabled(node)) {
+		outcome = refusal(STATUS_UNSUPPORTED, "recovery from a lost quorum needs feature level 2");
+	} else if (is_verb(verb, REBUILD_VERB_SURVEY)) {
+		survey_requested(node, connection, message->request);
+		return;
+	} else if (is_verb(verb, REBUILD_VERB_FENCE)) {
+		outcome = fence(node, &body);
+	} else {
+		outcome = order_received(node, &body, is_verb(verb, REBUILD_VERB_REPLAY));
+	}
+	const uint8_t progress = outcome.done ? REBUILD_DONE : REBUILD_PENDING;
+	if (outcome.status == STATUS_OK)
+		reply_with(node, connection, message->request, bytes_of(&progress, 1));
+	else
+		gateway_reply(node, connection, message->request, outcome.status, outcome.why);
+}

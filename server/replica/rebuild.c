@@ -1,0 +1,89 @@
+/* See rebuild.h. As with a snapshot, the engine reaches the new position durably before the journal's reset is
+ * appended, and a restart between the two writes the missing reset (group_driver_recover.c). */
+#include "server/replica/rebuild.h"
+
+#include <assert.h>
+
+#include "server/replica/group_driver_internal.h"
+
+bool driver_is_damaged(const struct driver *driver)
+{
+	return driver->reseed.running || repair_awaits_upto(driver, group_last_position(driver->group).index);
+}
+
+bool driver_replay_log(struct driver *driver, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_COMMIT_LOG };
+	if (driver->failed || driver_replacing_engine(driver))
+		return false;
+	driver_step(driver, &event, time);
+	return driver->applied == group_last_position(driver->group).index;
+}
+
+bool driver_can_rebuild(const struct driver *driver)
+{
+	return !driver->failed && !driver->leads && !driver_blocked(driver) && !driver->flush.running &&
+	       !driver->erase.running && driver_rows_whole(driver) && !driver_replacing_engine(driver) &&
+	       driver_split_stage(driver, 0) == SPLIT_NONE;
+}
+
+static void put_state(struct driver *driver, const struct driver_rebuild *rebuild, struct engine_batch *batch)
+{
+	const struct membership alone = {
+		.index = rebuild->base.index,
+		.count = 1,
+		.map_epoch = rebuild->map_epoch,
+		.at = { { .replica = driver->options.replica, .node = driver->options.node, .role_new = ROLE_VOTER } }
+	};
+	state_put_membership(batch, &alone);
+	state_put_mark(driver, batch);
+	/* Q7: a survivor with a conflicting log would take the old terms for a divergence. */
+	divergence_delete_terms(batch);
+	if (driver_is_meta(driver))
+		engine_batch_put(batch, ENGINE_SPACE_KEYS, bytes_text("map"), rebuild->map);
+}
+
+static void restart_log(struct driver *driver, struct log_position base, struct node_time time)
+{
+	struct group_event event = { .kind = GROUP_REBUILT,
+		.installed = { .index = base.index,
+			.term = base.term,
+			.version_max = driver->version_max,
+			.membership = driver->membership } };
+	obsolete_note(driver, base.index); /* The journal still has the old entries. */
+	label_write(driver);
+	driver->commit = base.index;
+	driver_waiters_lost(driver, 0);
+	driver_log_reset(driver, base.index, base.term);
+	driver_rounds_refuse(driver);
+	if (!driver->failed)
+		driver_step(driver, &event, time);
+	driver_expire_arm(driver, time);
+}
+
+enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time)
+{
+	uint64_t flushed;
+	assert(driver_can_rebuild(driver));
+	assert(!driver->options.witness);
+	/* Flushes the bulk first, while a full disk is still harmless. */
+	enum status status = driver_flush(driver, UINT64_MAX, time);
+	if (status != STATUS_OK)
+		return status;
+	struct engine_batch *batch = engine_batch_new();
+	if (batch == NULL)
+		return STATUS_NO_MEMORY;
+	put_state(driver, rebuild, batch);
+	status = engine_apply(driver->engine, batch, rebuild->base.index, rebuild->base.term);
+	engine_batch_free(batch);
+	if (status == STATUS_OK)
+		status = engine_flush(driver->engine, &flushed);
+	if (status == STATUS_OK)
+		status = state_load(driver);
+	if (status != STATUS_OK) {
+		driver_fail(driver, status, "cannot write the state of a recovered group");
+		return STATUS_IO;
+	}
+	restart_log(driver, rebuild->base, time);
+	return driver->failed ? STATUS_IO : STATUS_OK;
+}

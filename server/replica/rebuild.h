@@ -1,0 +1,24 @@
+/* Turns one replica into the only member of its group (docs/internals/lost-quorum.md). The caller must have fenced the
+ * lost members and waited for their leases. Runs on the event loop and blocks it for two engine flushes. */
+#ifndef DOMICILE_SERVER_REPLICA_REBUILD_H
+#define DOMICILE_SERVER_REPLICA_REBUILD_H
+
+#include "server/replica/group_driver.h"
+
+/* The engine is corrupt or the log lacks entry bodies, so the replica cannot reach the end of its log by itself. */
+bool driver_is_damaged(const struct driver *driver);
+/* Declares the whole log committed. Returns true once it is applied. */
+bool driver_replay_log(struct driver *driver, struct node_time time);
+/* False while background work uses the engine. */
+bool driver_can_rebuild(const struct driver *driver);
+
+struct driver_rebuild {
+	struct log_position base; /* Above the replica's term and last index. */
+	uint64_t map_epoch;	  /* Of the map that the new membership is based on. */
+	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
+};
+/* Discards the log, keeps the applied state, and restarts the log after `base`. Atomic across crashes. NO_SPACE and
+ * NO_MEMORY leave the replica unchanged; other errors are fatal to it. */
+enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time) MUST;
+
+#endif

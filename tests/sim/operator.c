@@ -1,0 +1,181 @@
+/* See operator.h. */
+#include "tests/sim/operator.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/node/node_internal.h"
+#include "tests/sim/checkers.h"
+#include "tests/sim/drains.h"
+#include "tests/sim/found.h"
+#include "tests/sim/story.h"
+#include "tools/recover/procedure.h"
+
+enum { ATTEMPTS_MAX = 30, PAUSE_MS = 100, PAUSES_MAX = 300 };
+
+struct attempt {
+	struct world *world;
+	const struct operator_orders *orders;
+	struct cluster_map *map;
+	unsigned pauses;
+	const char *crash_verb; /* The attempt ends at a request with this verb; NULL: never. */
+	unsigned crash_skips;	/* That many such requests pass first. */
+	bool crashed;
+};
+
+static bool reaches(const struct attempt *attempt, unsigned slot)
+{
+	return !attempt->crashed && slot < attempt->world->node_count && attempt->world->nodes[slot].node != NULL &&
+	       !(attempt->orders->lost >> slot & 1);
+}
+
+/* A lost node that still has a survivor's promise may hold a lease. */
+static void check_promises(const struct attempt *attempt)
+{
+	struct world *world = attempt->world;
+	for (unsigned i = 0; i < world->node_count; i++) {
+		for (unsigned j = 0; reaches(attempt, i) && j < world->node_count; j++) {
+			struct world_node *survivor = &world->nodes[i];
+			if (world->nodes[j].fenced && liveness_promised_until_ns(survivor->node->liveness,
+							      world->nodes[j].id) > node_now(survivor).now_ns)
+				world_fail(world, "a group is rebuilt while node %u still supports lost node %u", i, j);
+		}
+	}
+}
+
+/* The request is under way, or has just arrived, when its node loses power and the operator's terminal dies. */
+static void crash_during(struct attempt *attempt, unsigned slot, const struct message *request)
+{
+	struct world *world = attempt->world;
+	(void)found_request(world, slot, &world->admin, request, prng_below(&world->faults, 2000000));
+	story_kill(world, slot, true);
+	story_start(world, slot);
+	attempt->crashed = true;
+}
+
+static void ask(void *arg, const struct node_set *nodes, const char *verb, struct bytes body,
+	recovery_answer_fn *answered, void *answered_arg)
+{
+	struct attempt *attempt = arg;
+	struct world *world = attempt->world;
+	const struct message request = { .kind = MESSAGE_ADMIN, .admin = { bytes_text(verb), body, 1000 } };
+	if (strcmp(verb, REBUILD_VERB_REBUILD) == 0)
+		check_promises(attempt);
+	for (unsigned i = 0; i < nodes->count; i++) {
+		const unsigned slot = story_slot_of(world, nodes->ids[i]);
+		if (reaches(attempt, slot) && attempt->crash_verb != NULL && strcmp(verb, attempt->crash_verb) == 0 &&
+			attempt->crash_skips-- == 0)
+			crash_during(attempt, slot, &request);
+		const struct message_reply *reply =
+			reaches(attempt, slot) ? found_request(world, slot, &world->admin, &request, WORLD_SECOND)
+					       : NULL;
+		if (reply == NULL)
+			answered(answered_arg, nodes->ids[i], STATUS_TIMED_OUT, bytes_text("no answer"));
+		else
+			answered(answered_arg, nodes->ids[i], (enum status)reply->status, reply->detail);
+	}
+}
+
+static const struct cluster_map *newest_map(void *arg, uint64_t epoch)
+{
+	const struct attempt *attempt = arg;
+	for (unsigned i = 0; i < attempt->world->node_count; i++) {
+		const struct cluster_map *map = reaches(attempt, i) ? node_map(attempt->world->nodes[i].node) : NULL;
+		const bool wanted = attempt->map->epoch == 0 || attempt->map->epoch < epoch;
+		if (wanted && map != NULL && map->epoch > attempt->map->epoch && !cluster_map_copy(map, attempt->map))
+			abort();
+	}
+	return attempt->map->epoch == 0 ? NULL : attempt->map;
+}
+
+static enum status change_map(void *arg, struct change *change, char why[RECOVERY_TEXT_MAX])
+{
+	const struct attempt *attempt = arg;
+	const enum status status = found_change(attempt->world, change, 10 * (uint64_t)WORLD_SECOND);
+	snprintf(why, RECOVERY_TEXT_MAX, "%s", found_detail());
+	return status;
+}
+
+static bool pause_briefly(void *arg)
+{
+	struct attempt *attempt = arg;
+	story_wait_ms(attempt->world, PAUSE_MS);
+	return attempt->world->failure[0] == '\0' && attempt->pauses++ < PAUSES_MAX;
+}
+
+static void announce(struct world *world, const struct recovery *recovery)
+{
+	for (unsigned i = 0; i < recovery->lost.count; i++)
+		world_node_by_id(world, recovery->lost.ids[i])->fenced = true;
+	for (size_t i = 0; i < recovery->target_count; i++)
+		checkers_rebuilding(world, recovery->targets[i].group);
+}
+
+/* `*planned` says whether there was anything to recover. */
+static enum status run_attempt(struct attempt *attempt, bool confirmed, bool *planned)
+{
+	struct recovery *recovery = calloc(1, sizeof(*recovery));
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+	if (recovery == NULL || memory == NULL)
+		abort();
+	attempt->map = cluster_map_init(memory, &map_limits_default);
+	recovery->io = (struct recovery_io){ attempt, ask, newest_map, change_map, pause_briefly };
+	*planned = recovery_plan(recovery, attempt->orders->scope);
+	if (*planned && confirmed) {
+		announce(attempt->world, recovery);
+		if (attempt->orders->confirmed != NULL)
+			attempt->orders->confirmed(attempt->world, attempt->orders);
+		(void)recovery_run(recovery);
+	}
+	const enum status status = recovery->status;
+	world_log(attempt->world, "recovery of %zu groups: %s %s", recovery->target_count, status_name(status),
+		recovery->why);
+	recovery_free(recovery);
+	free(recovery);
+	free(memory);
+	return status;
+}
+
+enum status operator_plan(struct world *world, const struct operator_orders *orders)
+{
+	struct attempt attempt = { .world = world, .orders = orders };
+	bool planned;
+	return run_attempt(&attempt, false, &planned);
+}
+
+bool operator_recover(struct world *world, const struct operator_orders *orders)
+{
+	bool begun = false;
+	for (unsigned i = 0; i < ATTEMPTS_MAX && world->failure[0] == '\0'; i++) {
+		struct attempt attempt = { .world = world, .orders = orders };
+		bool planned;
+		if (i < orders->crashes) {
+			attempt.crash_verb = i % 2 == 0 ? REBUILD_VERB_FENCE : REBUILD_VERB_REBUILD;
+			attempt.crash_skips = (unsigned)prng_below(&world->faults, i % 2 == 0 ? 6 : 3);
+		}
+		const enum status status = run_attempt(&attempt, true, &planned);
+		/* An interrupted attempt may have got far enough. */
+		if (status == STATUS_OK || (begun && !planned && status == STATUS_CONFLICT))
+			return true;
+		begun |= planned;
+		story_wait_ms(world, 3000);
+	}
+	world_fail(world, "the recovery never succeeds");
+	return false;
+}
+
+void operator_replace_fenced(struct world *world)
+{
+	for (unsigned i = 0; i < world->node_count; i++) {
+		const uint64_t id = world->nodes[i].id;
+		if (world->nodes[i].fenced && !(story_insist(world, CHANGE_NODE_STATE, id, NODE_DRAINING) &&
+						      story_insist(world, CHANGE_NODE_REMOVE, id, 0)))
+			return;
+	}
+	for (unsigned round = 0; round < 30; round++) {
+		story_wait_ms(world, 500);
+		drains_replace(world);
+		found_joins(world);
+	}
+}

@@ -1,0 +1,412 @@
+/* See procedure.h. */
+#include "tools/recover/procedure.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char RUN_AGAIN[] = "run the command again; it continues an interrupted recovery";
+
+__attribute__((format(printf, 4, 5))) static bool fail_with(
+	struct recovery *recovery, enum status status, const char *fix, const char *format, ...)
+{
+	va_list arguments;
+	if (recovery->status != STATUS_OK)
+		return false;
+	va_start(arguments, format);
+	vsnprintf(recovery->why, sizeof(recovery->why), format, arguments);
+	va_end(arguments);
+	recovery->status = status;
+	recovery->fix = fix;
+	return false;
+}
+
+struct name {
+	char text[PLACE_TEXT_MAX];
+};
+
+static struct name node_name(const struct recovery *recovery, uint64_t id)
+{
+	const struct map_node *node = map_node_find(recovery->map, id);
+	struct name name;
+	if (node != NULL)
+		snprintf(name.text, sizeof(name.text), "%s", node->place.text);
+	else
+		snprintf(name.text, sizeof(name.text), "node %llu", (unsigned long long)id);
+	return name;
+}
+
+static struct name group_name(uint64_t group)
+{
+	struct name name = { "meta" };
+	if (group != META_GROUP)
+		snprintf(name.text, sizeof(name.text), "shard %llu", (unsigned long long)group);
+	return name;
+}
+
+static bool node_failed(struct recovery *recovery, uint64_t node, enum status status, struct bytes reason)
+{
+	return fail_with(recovery, status, status == STATUS_DENIED || status == STATUS_UNSUPPORTED ? NULL : RUN_AGAIN,
+		"%s: %.*s", node_name(recovery, node).text, (int)reason.size, (const char *)reason.data);
+}
+
+/* --- surveys --- */
+
+static void take_survey(void *arg, uint64_t node, enum status status, struct bytes answer)
+{
+	struct recovery *recovery = arg;
+	if (status != STATUS_OK)
+		node_failed(recovery, node, status, answer);
+	else if (!survey_add(&recovery->survey, node, answer))
+		node_failed(recovery, node, STATUS_INVALID, bytes_text("cannot decode its answer"));
+}
+
+/* A node that refuses the request is running, and must not be taken for lost. */
+static void take_survey_or_silence(void *arg, uint64_t node, enum status status, struct bytes answer)
+{
+	if (status == STATUS_OK || status == STATUS_DENIED || status == STATUS_UNSUPPORTED ||
+		status == STATUS_INVALID || status == STATUS_NO_MEMORY)
+		take_survey(arg, node, status, answer);
+}
+
+static bool fetch_map(struct recovery *recovery, uint64_t epoch)
+{
+	recovery->map = recovery->io.map(recovery->io.arg, epoch);
+	return recovery->map != NULL || fail_with(recovery, STATUS_QUORUM_UNAVAILABLE,
+						"pass a running node to --endpoint", "cannot read the cluster map");
+}
+
+/* A newer map may name more nodes, which are then asked too. */
+static bool survey_cluster(struct recovery *recovery)
+{
+	struct node_set asked = { 0 };
+	for (;;) {
+		struct node_set more = { 0 };
+		const uint64_t epoch = survey_map_epoch(&recovery->survey);
+		if (!fetch_map(recovery, epoch))
+			return false;
+		if (recovery->map->epoch < epoch)
+			return fail_with(recovery, STATUS_CONFLICT, "pass another running node to --endpoint",
+				"the node that was asked has map epoch %llu, but another has %llu",
+				(unsigned long long)recovery->map->epoch, (unsigned long long)epoch);
+		if (!map_feature(recovery->map, FEATURE_REBUILD))
+			return fail_with(recovery, STATUS_UNSUPPORTED, "start the nodes that are down",
+				"recovery needs feature level %d, and the cluster is at level %d", FEATURE_REBUILD,
+				recovery->map->feature_level);
+		for (uint32_t i = 0; i < recovery->map->node_count; i++) {
+			const struct map_node *node = &recovery->map->nodes[i];
+			if (!node->lost && !node_set_has(&asked, node->id) && node_set_add(&asked, node->id))
+				(void)node_set_add(&more, node->id);
+		}
+		if (more.count == 0)
+			return recovery->survey.count > 0 || fail_with(recovery, STATUS_QUORUM_UNAVAILABLE,
+								     "check that this machine reaches the nodes' "
+								     "advertised addresses: domctl node list",
+								     "no node answered the survey");
+		recovery->io.ask(recovery->io.arg, &more, REBUILD_VERB_SURVEY, bytes_of(NULL, 0),
+			take_survey_or_silence, recovery);
+		if (recovery->status != STATUS_OK)
+			return false;
+	}
+}
+
+static void list_survivors(const struct recovery *recovery, struct node_set *survivors)
+{
+	survivors->count = 0;
+	for (unsigned i = 0; i < recovery->survey.count; i++) {
+		const uint64_t node = recovery->survey.nodes[i]->id;
+		if (!survey_is_fenced(&recovery->survey, node))
+			(void)node_set_add(survivors, node);
+	}
+}
+
+static bool survey_again(struct recovery *recovery)
+{
+	struct node_set survivors;
+	list_survivors(recovery, &survivors);
+	survey_clear(&recovery->survey);
+	recovery->io.ask(recovery->io.arg, &survivors, REBUILD_VERB_SURVEY, bytes_of(NULL, 0), take_survey, recovery);
+	return recovery->status == STATUS_OK;
+}
+
+/* --- the plan --- */
+
+static void add_target(struct recovery *recovery, const struct group_plan *plan)
+{
+	recovery->targets[recovery->target_count++] = (struct recovery_target){
+		.group = plan->group, .node = plan->chosen->node->id, .last = plan->chosen->replica->last
+	};
+	for (unsigned i = 0; i < plan->lost.count; i++)
+		(void)node_set_add(&recovery->lost, plan->lost.ids[i]);
+}
+
+static bool check_recoverable(struct recovery *recovery, const struct group_plan *plan)
+{
+	const struct name name = group_name(plan->group);
+	switch (plan->verdict) {
+	case GROUP_RECOVERABLE:
+		return true;
+	case GROUP_HAS_LEADER:
+		return fail_with(recovery, STATUS_CONFLICT,
+			"replace lost nodes with `domctl node drain`; if writes fail because `ack` needs a lost copy, "
+			"restart the leader's node and run the command again",
+			"%s has a leader", name.text);
+	case GROUP_HAS_QUORUM:
+		return fail_with(recovery, STATUS_CONFLICT, "wait for the election, or see `domctl doctor`",
+			plan->lost.count == 0 ? "every member of %s is running" : "%s still has a quorum", name.text);
+	case GROUP_HAS_NO_COPY:
+		break;
+	}
+	return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, "start a node that has a copy, or restore a backup",
+		"no running node has a usable copy of %s", name.text);
+}
+
+static bool plan_all_shards(struct recovery *recovery)
+{
+	struct group_plan plan;
+	for (uint32_t i = 0; i < recovery->map->shard_count; i++) {
+		if (map_shard_empty(&recovery->map->shards[i]))
+			continue; /* The child of a split goes when its parent's recovery aborts that. */
+		plan_group(&recovery->survey, recovery->map, recovery->map->shards[i].id, &plan);
+		if (plan.verdict == GROUP_RECOVERABLE)
+			add_target(recovery, &plan);
+		recovery->hopeless_count += plan.verdict == GROUP_HAS_NO_COPY;
+	}
+	if (recovery->target_count == 0 && recovery->hopeless_count > 0)
+		return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE,
+			"start a node that has a copy, or restore a backup",
+			"no running node has a usable copy of the %zu shards without a quorum",
+			recovery->hopeless_count);
+	return recovery->target_count > 0 ||
+	       fail_with(recovery, STATUS_CONFLICT, "see `domctl doctor`", "every shard has a quorum");
+}
+
+static bool plan_one_group(struct recovery *recovery, uint64_t group)
+{
+	const struct map_shard *shard = map_shard_find(recovery->map, group);
+	struct group_plan plan;
+	if (group != META_GROUP && shard == NULL)
+		return fail_with(recovery, STATUS_NOT_FOUND, "see `domctl shard list`", "there is no %s",
+			group_name(group).text);
+	if (group != META_GROUP && map_shard_empty(shard))
+		return fail_with(recovery, STATUS_CONFLICT, "recover the shard that is being split",
+			"%s is being split off and has no keys yet", group_name(group).text);
+	plan_group(&recovery->survey, recovery->map, group, &plan);
+	if (!check_recoverable(recovery, &plan))
+		return false;
+	add_target(recovery, &plan);
+	return true;
+}
+
+static bool check_meta_works(struct recovery *recovery)
+{
+	struct group_plan plan;
+	plan_group(&recovery->survey, recovery->map, META_GROUP, &plan);
+	return plan.verdict == GROUP_HAS_LEADER || plan.verdict == GROUP_HAS_QUORUM ||
+	       fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, "run `domctl cluster recover` first",
+		       "meta has no quorum, and a shard's recovery must be recorded there");
+}
+
+/* Q1: a node that only this client cannot reach is not lost. */
+static bool check_lost_are_silent(struct recovery *recovery)
+{
+	for (unsigned i = 0; i < recovery->lost.count; i++) {
+		const uint64_t hearer = survey_hearer_of(&recovery->survey, recovery->lost.ids[i]);
+		if (hearer != 0)
+			return fail_with(recovery, STATUS_CONFLICT,
+				"stop that node, or run the command from a machine that can reach it",
+				"%s does not answer here, but %s still hears its heartbeats",
+				node_name(recovery, recovery->lost.ids[i]).text, node_name(recovery, hearer).text);
+	}
+	return true;
+}
+
+bool recovery_plan(struct recovery *recovery, uint64_t scope)
+{
+	if (!survey_cluster(recovery))
+		return false;
+	recovery->targets = calloc(recovery->map->shard_count + 1, sizeof(*recovery->targets));
+	if (recovery->targets == NULL)
+		abort();
+	if (scope != META_GROUP && !check_meta_works(recovery))
+		return false;
+	const bool planned = scope == RECOVER_ALL_SHARDS ? plan_all_shards(recovery) : plan_one_group(recovery, scope);
+	return planned && check_lost_are_silent(recovery);
+}
+
+/* --- carrying it out --- */
+
+struct round {
+	struct recovery *recovery;
+	bool pending;
+};
+
+static void take_progress(void *arg, uint64_t node, enum status status, struct bytes answer)
+{
+	struct round *round = arg;
+	if (status != STATUS_OK)
+		node_failed(round->recovery, node, status, answer);
+	else
+		round->pending |= answer.size != 1 || *(const uint8_t *)answer.data != REBUILD_DONE;
+}
+
+/* True if every node has finished. */
+static bool ask_all(struct recovery *recovery, const struct node_set *nodes, const char *verb, struct bytes body)
+{
+	struct round round = { .recovery = recovery };
+	recovery->io.ask(recovery->io.arg, nodes, verb, body, take_progress, &round);
+	return recovery->status == STATUS_OK && !round.pending;
+}
+
+static bool send_order(struct recovery *recovery, uint64_t node, const char *verb, const struct rebuild_order *order)
+{
+	const struct node_set one = { .count = 1, .ids = { node } };
+	uint8_t body[sizeof(*order)];
+	struct packer packer;
+	pack_init(&packer, body, sizeof(body));
+	rebuild_order_encode(order, &packer);
+	return ask_all(recovery, &one, verb, pack_result(&packer));
+}
+
+/* False after a failure, or if time is up. */
+static bool wait_for(struct recovery *recovery, const char *what)
+{
+	return recovery->status == STATUS_OK &&
+	       (recovery->io.pause(recovery->io.arg) ||
+		       fail_with(recovery, STATUS_TIMED_OUT, RUN_AGAIN, "timed out waiting for %s", what));
+}
+
+/* From here on the decision stands, even if this process ends. */
+static bool record_in_meta(struct recovery *recovery)
+{
+	struct change change = { .kind = CHANGE_SHARD_RECOVER };
+	char why[RECOVERY_TEXT_MAX];
+	for (unsigned i = 0; i < recovery->lost.count && i < MAP_NODES_MAX; i++)
+		change.away[change.away_count++] = recovery->lost.ids[i];
+	for (size_t i = 0; i < recovery->target_count; i++) {
+		change.shard = recovery->targets[i].group;
+		const enum status status = recovery->io.change(recovery->io.arg, &change, why);
+		if (status != STATUS_OK)
+			return fail_with(recovery, status, RUN_AGAIN, "%s", why);
+	}
+	return true;
+}
+
+/* Q2, Q3: every survivor ignores the lost nodes, and has waited for the leases that it gave them. */
+static bool fence_lost_nodes(struct recovery *recovery)
+{
+	uint8_t body[sizeof(struct node_set)];
+	struct node_set survivors;
+	struct packer packer;
+	list_survivors(recovery, &survivors);
+	pack_init(&packer, body, sizeof(body));
+	node_set_encode(&recovery->lost, &packer);
+	while (!ask_all(recovery, &survivors, REBUILD_VERB_FENCE, pack_result(&packer))) {
+		if (!wait_for(recovery, "the leases of the lost nodes to expire"))
+			return false;
+	}
+	return true;
+}
+
+/* Logs may have grown until the fence. What the operator confirmed must still cover every lost node. */
+static bool plan_again(struct recovery *recovery, uint64_t group, struct group_plan *plan)
+{
+	plan_group(&recovery->survey, recovery->map, group, plan);
+	for (unsigned i = 0; i < plan->lost.count; i++) {
+		if (!node_set_has(&recovery->lost, plan->lost.ids[i]))
+			return fail_with(recovery, STATUS_CONFLICT, RUN_AGAIN,
+				"%s is unreachable too, and is not in the plan",
+				node_name(recovery, plan->lost.ids[i]).text);
+	}
+	return check_recoverable(recovery, plan);
+}
+
+/* The end of the best log may hold the newest map. */
+static bool replay_meta(struct recovery *recovery)
+{
+	struct group_plan plan;
+	struct rebuild_order order;
+	if (!plan_again(recovery, META_GROUP, &plan))
+		return false;
+	plan_order(&recovery->survey, &plan, plan.chosen, &recovery->lost, &order);
+	while (!send_order(recovery, plan.chosen->node->id, REBUILD_VERB_REPLAY, &order)) {
+		if (!wait_for(recovery, "meta's log to be applied"))
+			return false;
+	}
+	return survey_again(recovery);
+}
+
+static bool prepare_order(struct recovery *recovery, struct recovery_target *target)
+{
+	struct group_plan plan;
+	if (!plan_again(recovery, target->group, &plan))
+		return false;
+	const struct survivor *from = target->group == META_GROUP ? plan_newest_map(&plan) : plan.chosen;
+	target->node = from->node->id;
+	target->last = from->replica->last;
+	target->order = malloc(sizeof(*target->order));
+	if (target->order == NULL)
+		abort();
+	plan_order(&recovery->survey, &plan, from, &recovery->lost, target->order);
+	return true;
+}
+
+static bool rebuild_targets(struct recovery *recovery)
+{
+	for (size_t i = 0; i < recovery->target_count; i++) {
+		if (!prepare_order(recovery, &recovery->targets[i]))
+			return false;
+	}
+	size_t left = recovery->target_count;
+	do {
+		for (size_t i = 0; i < recovery->target_count && recovery->status == STATUS_OK; i++) {
+			struct recovery_target *target = &recovery->targets[i];
+			if (target->order == NULL ||
+				!send_order(recovery, target->node, REBUILD_VERB_REBUILD, target->order))
+				continue;
+			free(target->order);
+			target->order = NULL;
+			left--;
+		}
+	} while (left > 0 && wait_for(recovery, "the survivors to apply their logs"));
+	return left == 0;
+}
+
+static bool is_served(const struct survey *survey, uint64_t group)
+{
+	for (unsigned i = 0; i < survey->count; i++) {
+		const struct survey_replica *replica = survey_replica_of(survey->nodes[i], group);
+		if (replica != NULL && replica->serving)
+			return true;
+	}
+	return false;
+}
+
+static bool await_leaders(struct recovery *recovery)
+{
+	size_t served = 0;
+	while (survey_again(recovery)) {
+		while (served < recovery->target_count && is_served(&recovery->survey, recovery->targets[served].group))
+			served++;
+		if (served == recovery->target_count)
+			return true;
+		if (!wait_for(recovery, "a leader"))
+			break;
+	}
+	return false;
+}
+
+bool recovery_run(struct recovery *recovery)
+{
+	const bool meta = recovery->targets[0].group == META_GROUP;
+	return (meta || record_in_meta(recovery)) && fence_lost_nodes(recovery) && survey_again(recovery) &&
+	       (!meta || replay_meta(recovery)) && rebuild_targets(recovery) && await_leaders(recovery);
+}
+
+void recovery_free(struct recovery *recovery)
+{
+	for (size_t i = 0; i < recovery->target_count; i++)
+		free(recovery->targets[i].order);
+	free(recovery->targets);
+	survey_clear(&recovery->survey);
+}
