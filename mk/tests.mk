@@ -14,7 +14,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := table autopilot map frame recovery policy topology journal ledger receipt http redis
+FUZZERS := table autopilot map frame rebuild recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c) wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -25,6 +25,8 @@ FUZZ_SOURCES_journal := tests/fuzz/fuzz_journal.c $(filter-out storage/engine/en
 FUZZ_LIBS_journal    := $(LIBS_storage) $(LIBS_base)
 FUZZ_SOURCES_recovery := tests/fuzz/fuzz_recovery.c storage/progress.c replication/recovery/term_history.c $(FUZZ_BASE)
 FUZZ_LIBS_recovery   := $(LIBS_base)
+FUZZ_SOURCES_rebuild := tests/fuzz/fuzz_rebuild.c tools/recover/plan.c wire/rebuild.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
+FUZZ_LIBS_rebuild    := $(FUZZ_LIBS_frame) -lm
 FUZZ_SOURCES_ledger  := tests/fuzz/fuzz_ledger.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_ledger     := $(LIBS_base) -lm
 FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/receipt.c policy/erase_request.c wire/certificate.c $(FUZZ_BASE)

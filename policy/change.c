@@ -388,6 +388,10 @@ void change_encode(const struct change *change, struct packer *packer)
 		pack_u64(packer, change->shard);
 		pack_u64(packer, change->merged);
 		return;
+	case CHANGE_SHARD_RECOVER:
+		pack_u64(packer, change->shard);
+		away_encode(change, packer);
+		return;
 	case CHANGE_REBALANCE:
 		away_encode(change, packer);
 		return;
@@ -468,6 +472,10 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_SHARD_MERGE:
 		change->shard = unpack_u64(unpacker);
 		change->merged = unpack_u64(unpacker);
+		return STATUS_OK;
+	case CHANGE_SHARD_RECOVER:
+		change->shard = unpack_u64(unpacker);
+		away_decode(unpacker, change);
 		return STATUS_OK;
 	case CHANGE_REBALANCE:
 		away_decode(unpacker, change);

@@ -38,10 +38,11 @@ enum change_kind {
 	CHANGE_AUTOPILOT_PAUSE = 28,	/* admin: `state` 1 pauses the placement controller, 0 resumes it */
 	CHANGE_AUTOPILOT_DECISION = 29, /* meta's leader: a `decision` of the placement controller */
 	/* These two need FEATURE_BACKUP. */
-	CHANGE_BACKUP = 30,	 /* admin: changes a target, or starts or cancels a backup */
-	CHANGE_BACKUP_STEP = 31, /* meta's leader: a decision of the backup coordinator */
+	CHANGE_BACKUP = 30,	   /* admin: changes a target, or starts or cancels a backup */
+	CHANGE_BACKUP_STEP = 31,   /* meta's leader: a decision of the backup coordinator */
+	CHANGE_SHARD_RECOVER = 32, /* admin: `shard` has lost the nodes in `away`; needs FEATURE_REBUILD */
 };
-enum { CHANGE_KIND_LAST = CHANGE_BACKUP_STEP };
+enum { CHANGE_KIND_LAST = CHANGE_SHARD_RECOVER };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */

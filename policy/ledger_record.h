@@ -63,6 +63,12 @@ struct ledger_record {
 void ledger_record_encode(const struct ledger_record *record, struct packer *packer);
 /* The one encoding of each record and nothing else: INVALID; UNSUPPORTED: a newer version's. Borrows. */
 enum status ledger_record_decode(struct bytes bytes, struct ledger_record *record) MUST;
+/* A group was rebuilt from this replica after a lost quorum. Released clients reject unknown kinds, so this is a
+ * snapshot that the node took from itself; first..last are the log indexes that were given up. */
+static inline bool ledger_record_is_recovery(const struct ledger_record *record)
+{
+	return record->kind == LEDGER_SNAPSHOT_TAKEN && record->first != 0;
+}
 const char *ledger_kind_name(uint8_t kind); /* "created"; "?" for none of them */
 
 /* The body of a LEDGER_REGION: tags, and the key that is pinned beside the one in force; all 0: none is. */

@@ -241,7 +241,7 @@ const struct map_node *map_node_find(const struct cluster_map *map, uint64_t id)
 bool map_node_takes_replicas(const struct cluster_map *map, const struct map_node *node)
 {
 	assert(node->region < map->region_count);
-	return node->state < NODE_DRAINING && map->regions[node->region].state == REGION_ACTIVE;
+	return !node->lost && node->state < NODE_DRAINING && map->regions[node->region].state == REGION_ACTIVE;
 }
 
 bool map_node_takes_leads(const struct cluster_map *map, const struct map_node *node)
@@ -252,7 +252,13 @@ bool map_node_takes_leads(const struct cluster_map *map, const struct map_node *
 bool map_node_fenced(const struct cluster_map *map, uint64_t node)
 {
 	const struct map_node *there = map_node_find(map, node);
-	return there && map->regions[there->region].state == REGION_FENCED;
+	return there && (there->lost || map->regions[there->region].state == REGION_FENCED);
+}
+
+bool map_node_lost(const struct cluster_map *map, uint64_t node)
+{
+	const struct map_node *there = map_node_find(map, node);
+	return there && there->lost;
 }
 
 const struct map_shard *map_shard_on(const struct cluster_map *map, uint64_t node)

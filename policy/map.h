@@ -117,6 +117,7 @@ struct map_node {
 	bool meta_voter;	   /* wanted */
 	bool meta_voting;	   /* in fact, as meta's leader last reported */
 	uint8_t state;		   /* enum node_state; its region's counts too */
+	bool lost;		   /* Level 2: fenced for good by a recovery from a lost quorum. */
 	bool away;		   /* only while a change is applied that says so; of no map that anybody sees */
 	struct ledger_head ledger; /* the newest that it told; not a rule, so the epoch does not move with it */
 };
@@ -344,7 +345,8 @@ const struct map_node *map_node_find(const struct cluster_map *map, uint64_t id)
 /* May a new replica come to it; may it lead. By its own state and its region's; what a policy says comes on top. */
 bool map_node_takes_replicas(const struct cluster_map *map, const struct map_node *node);
 bool map_node_takes_leads(const struct cluster_map *map, const struct map_node *node);
-bool map_node_fenced(const struct cluster_map *map, uint64_t node); /* of a fenced region */
+bool map_node_fenced(const struct cluster_map *map, uint64_t node); /* lost, or of a fenced region */
+bool map_node_lost(const struct cluster_map *map, uint64_t node);
 /* The first shard that has a replica there, or is to have one; NULL: none. */
 const struct map_shard *map_shard_on(const struct cluster_map *map, uint64_t node);
 const struct map_node *map_node_by_place(const struct cluster_map *map, const char *place_or_last_components);

@@ -140,7 +140,17 @@ static void region_decode(struct unpacker *unpacker, struct map_region *region)
 	region->state = unpack_bounded(unpacker, REGION_ACTIVE, REGION_FENCED);
 }
 
-static void node_encode(const struct map_node *node, struct packer *packer)
+enum { NODE_LOST_BIT = 0x80 };
+
+/* Level 1 has no lost nodes. Its clients see them as draining. */
+static uint8_t node_state_byte(const struct cluster_map *map, const struct map_node *node)
+{
+	if (node->lost && map_feature(map, FEATURE_REBUILD))
+		return node->state | NODE_LOST_BIT;
+	return node->lost && node->state < NODE_DRAINING ? NODE_DRAINING : node->state;
+}
+
+static void node_encode(const struct cluster_map *map, const struct map_node *node, struct packer *packer)
 {
 	pack_u64(packer, node->id);
 	pack_u64(packer, node->incarnation);
@@ -154,7 +164,7 @@ static void node_encode(const struct map_node *node, struct packer *packer)
 	pack_u8(packer, node->meta_voter);
 	pack_u8(packer, node->meta_voting);
 	ledger_head_encode(&node->ledger, packer);
-	pack_u8(packer, node->state);
+	pack_u8(packer, node_state_byte(map, node));
 }
 
 static void node_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_node *node)
@@ -172,7 +182,11 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 	node->meta_voter = unpack_flag(unpacker);
 	node->meta_voting = unpack_flag(unpacker);
 	ledger_head_decode(unpacker, &node->ledger);
-	node->state = unpack_bounded(unpacker, NODE_ACTIVE, NODE_GONE);
+	const uint8_t state = unpack_u8(unpacker);
+	node->lost = map_feature(map, FEATURE_REBUILD) && (state & NODE_LOST_BIT) != 0;
+	node->state = node->lost ? state ^ NODE_LOST_BIT : state;
+	if (node->state > NODE_GONE)
+		unpacker->bad = true;
 }
 
 static void binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
@@ -615,7 +629,7 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	end_piece(cutter, packer);
 	pack_u64(packer, map->id_next);
 	ENCODE_SECTION(map->region_count, false, region_encode(&map->regions[i], packer));
-	ENCODE_SECTION(map->node_count, true, node_encode(&map->nodes[i], packer));
+	ENCODE_SECTION(map->node_count, true, node_encode(map, &map->nodes[i], packer));
 	ENCODE_SECTION(map->former_count, false, former_encode(&map->formers[i], packer));
 	ENCODE_SECTION(map->retired_count, false, retired_encode(&map->retired[i], packer));
 	ENCODE_SECTION(map->policy_count, false, rules_encode(map, &map->policies[i], packer));

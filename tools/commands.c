@@ -41,6 +41,7 @@ FLAG(ca, "ca", 0, FLAG_TEXT, "FILE", "certificate of the region's CA");
 FLAG(at, "at", 0, FLAG_TEXT, "LAT,LON", "coordinates in degrees, used to compute the minimum possible latency");
 FLAG(tag, "tag", 0, FLAG_TEXT, "KEY=VALUE", "a tag that policies can select; repeatable");
 FLAG(floor, "floor", 0, FLAG_SWITCH, NULL, "also show the speed-of-light minimum in fibre, and the ratio to it");
+FLAG(all_lost, "all", 0, FLAG_SWITCH, NULL, "every shard that has lost its quorum");
 FLAG(until, "until", 0, FLAG_WORD, "healthy|settled", "what to wait for (default healthy)");
 FLAG(wait, "wait", 0, FLAG_SWITCH, NULL,
 	"wait for the resulting operations (default on a terminal), up to --timeout (60s)");
@@ -286,6 +287,16 @@ const struct command commands[] = {
 		.kind = "ClusterVersion",
 		.mutates = true,
 		.run = run_cluster_upgrade },
+	{ .noun = "cluster",
+		.verb = "recover",
+		.summary = "rebuild meta from the best survivor after it has lost its quorum",
+		.detail = "Shows the plan, and carries it out only with --confirm CLUSTER. Recent changes to the\n"
+			  "cluster map may be lost, and every unreachable node is fenced for good. See\n"
+			  "docs/operations/lost-quorum.md.",
+		.example = "domctl cluster recover --confirm prod",
+		.kind = "RecoveryPlan",
+		.mutates = true,
+		.run = run_cluster_recover },
 
 	{ .noun = "region",
 		.verb = "add",
@@ -716,6 +727,20 @@ const struct command commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_shard_rebalance },
+	{ .noun = "shard",
+		.verb = "recover",
+		.arguments = "[SHARD]",
+		.argument_max = 1,
+		.complete = COMPLETE_SHARD,
+		.summary = "rebuild shards from the best survivor after they have lost their quorum",
+		.detail = "Shows the plan, and carries it out only with --confirm SHARD, or --confirm CLUSTER for\n"
+			  "--all. Acknowledged writes may be lost, and the shards' unreachable nodes are fenced\n"
+			  "for good. Exits 15 if other shards have no copy left. See docs/operations/lost-quorum.md.",
+		.example = "domctl shard recover --all --confirm prod",
+		.flags = FLAGS(&flag_all_lost),
+		.kind = "RecoveryPlan",
+		.mutates = true,
+		.run = run_shard_recover },
 
 	{ .noun = "key",
 		.verb = "get",

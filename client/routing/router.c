@@ -99,7 +99,7 @@ static bool cached_may_store(const struct cluster_map *map, struct store_verdict
 	const size_t at = (size_t)(node - map->nodes);
 	assert(at < MAP_NODES_MAX);
 	if (!verdicts->known[at])
-		verdicts->allowed[at] = node_may_store(map, verdicts->policy, node_id);
+		verdicts->allowed[at] = !node->lost && node_may_store(map, verdicts->policy, node_id);
 	verdicts->known[at] = true;
 	return verdicts->allowed[at];
 }

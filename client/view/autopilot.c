@@ -11,7 +11,7 @@ static const struct {
 	[WAIT_NO_NODE] = { "no_node", "no other node can take it within the policy",
 		"start a node in the same region as the dead one, or restart the dead one" },
 	[WAIT_NO_QUORUM] = { "no_quorum", "half or more of the shard's voters are dead",
-		"restart one of the dead nodes" },
+		"restart one of the dead nodes; if they are lost for good, run `domctl shard recover --all`" },
 	[WAIT_PAUSED] = { "paused", "the autopilot is paused", "domctl autopilot resume" },
 	[WAIT_HOLDING] = { "holding", "too many nodes are unreachable at once",
 		"restore the nodes; if they are lost for good, run domctl node drain or domctl region fence" },

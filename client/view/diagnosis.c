@@ -64,8 +64,12 @@ static void meta(struct diagnosis *diagnosis)
 			json_sprintf("%u of its %u voters are available and it needs a majority; policies, nodes and "
 				     "placement cannot be changed, but keys are still served",
 				health->meta_voters_alive, health->meta_voters),
-			"start the nodes that are down; if a majority is up, check the network between them with "
-			"`domctl region rtt`");
+			health->meta_voters_alive * 2 > health->meta_voters
+				? "start the nodes that are down; if a majority is up, check the network between them "
+				  "with "
+				  "`domctl region rtt`"
+				: "start the nodes that are down; if they are lost for good, run `domctl cluster "
+				  "recover`");
 	else if (health->meta_voters < health->meta_voters_wanted)
 		advise(diagnosis, VERDICT_DEGRADED,
 			json_sprintf(
@@ -102,10 +106,10 @@ static void shards(struct diagnosis *diagnosis)
 			health->shards - health->led, health->shards),
 		json_sprintf("shard %llu (policy %s) has %u of %u voters available", (unsigned long long)first->id,
 			policy_name_of(map, first->policy), answer, voters),
-		answer * 2 > voters ? "wait a few seconds for the election; if no leader appears, check the network "
-				      "between the voters with `domctl region rtt`"
-				    : "start the nodes that are down; if a region is permanently lost, run `domctl "
-				      "region fence REGION`");
+		answer * 2 > voters
+			? "wait a few seconds for the election; if no leader appears, check the network "
+			  "between the voters with `domctl region rtt`"
+			: "start the nodes that are down; if they are lost for good, run `domctl shard recover --all`");
 }
 
 static bool has_unhealthy_replica(const struct diagnosis *diagnosis)

@@ -254,6 +254,12 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 	case GROUP_SEEDED:
 		follower_seeded(group, event, out);
 		break;
+	case GROUP_COMMIT_LOG:
+		rebuild_commit_log(group, out);
+		break;
+	case GROUP_REBUILT:
+		rebuild_restart_log(group, event, out);
+		break;
 	case GROUP_STATE_LOST:
 		recovery_begin(group, out);
 		break;

@@ -93,6 +93,8 @@ enum group_event_kind {
 	GROUP_POLLED,	    /* all other voters have answered a recovery poll */
 	GROUP_CONFLICT,	    /* the driver found that the leader's history contradicts this log */
 	GROUP_SEEDED,	    /* a replica with an empty log got the group's first state locally; uses `installed` */
+	GROUP_COMMIT_LOG,   /* the quorum is lost for good: the whole log counts as committed */
+	GROUP_REBUILT,	    /* the driver made this replica the only member; uses `installed` */
 };
 struct group_event {
 	enum group_event_kind kind;

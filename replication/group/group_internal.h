@@ -339,6 +339,10 @@ static inline bool recovery_polling(const struct group *group)
 	return group->recovery.integrity == GROUP_POLLING;
 }
 
+/* group_rebuild.c */
+void rebuild_commit_log(struct group *group, struct group_effects *out);
+void rebuild_restart_log(struct group *group, const struct group_event *event, struct group_effects *out);
+
 /* group_rule.c */
 bool rule_degraded(const struct membership *membership);
 bool rule_told(const struct group *group); /* what is committed here is on two copies, unless the log says otherwise */

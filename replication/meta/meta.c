@@ -12,6 +12,7 @@
 #include "policy/plan.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_lost.h"
 #include "policy/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
@@ -413,7 +414,7 @@ void meta_membership_wanted(const struct cluster_map *map, unsigned learners_max
 	for (unsigned voters = 1; voters != 2; voters = voters == 1 ? 0 : 2) {
 		for (uint32_t i = 0; i < map->node_count && membership->count < REPLICAS_MAX; i++) {
 			const struct map_node *node = &map->nodes[i];
-			if (node->meta_voter != (voters == 1) || node->state == NODE_GONE ||
+			if (node->meta_voter != (voters == 1) || node->state == NODE_GONE || node->lost ||
 				(!node->meta_voter && learners == learners_max))
 				continue;
 			learners += !node->meta_voter;
@@ -475,6 +476,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_shard_split(map, change, result);
 	case CHANGE_SHARD_MERGE:
 		return meta_apply_shard_merge(map, change, result);
+	case CHANGE_SHARD_RECOVER:
+		return meta_apply_shard_recover(map, change, result, changed);
 	case CHANGE_REBALANCE:
 		return meta_apply_rebalance(map, change, result, changed);
 	case CHANGE_AUTHORITY:

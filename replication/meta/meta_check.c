@@ -484,6 +484,8 @@ static void mix_node(struct digest *digest, const struct map_node *node)
 	mix_u64(digest, node->ledger.at.sequence);
 	mix(digest, node->ledger.at.hash, sizeof(node->ledger.at.hash));
 	mix_u64(digest, node->state);
+	if (node->lost)
+		mix_u64(digest, node->id);
 }
 
 static void mix_formers(struct digest *digest, const struct cluster_map *map)

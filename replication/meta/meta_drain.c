@@ -344,6 +344,20 @@ static bool take_state(struct cluster_map *map, const struct change *change, uin
 	return true;
 }
 
+bool meta_may_fence(const struct cluster_map *map, struct meta_result *result)
+{
+	return judge_meta(map, "the lost nodes", result) && judge_moves(map, "the lost nodes", result);
+}
+
+void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us)
+{
+	const struct change change = { .kind = CHANGE_NODE_STATE, .target_node = first, .now_us = now_us };
+	bool turned = false;
+	if (first != 0)
+		(void)begin_moves(map, "the lost nodes", &change, &turned);
+	meta_voters_choose(map);
+}
+
 static bool refuse_state(struct meta_result *result)
 {
 	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested state"),
@@ -361,6 +375,10 @@ bool meta_apply_node_state(
 	if (node->state == NODE_GONE)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS(node->place.text, " was decommissioned"),
 			TEXTS("start a node with an empty data directory there"));
+	if (node->lost && change->state != NODE_DRAINING)
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS(node->place.text, " was fenced by a recovery and cannot return to service"),
+			TEXTS("drain and decommission it, then join a node with an empty data directory"));
 	return take_state(map, change, &node->state, node->place.text, result, changed);
 }
 

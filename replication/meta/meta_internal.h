@@ -120,6 +120,9 @@ bool meta_apply_node_remove(
 /* Takes decommissioned nodes that are no members of meta any more, as reported, out of the map. True: there were some.
  */
 bool meta_forget_gone(struct cluster_map *map, const struct change *report);
+/* Both are called with the lost nodes marked. `first` is one of the newly lost, or 0 if there is none. */
+bool meta_may_fence(const struct cluster_map *map, struct meta_result *result);
+void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us);
 /* Meta's voters after nodes came, went, or changed their state. */
 void meta_voters_choose(struct cluster_map *map);
 

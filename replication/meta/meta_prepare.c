@@ -6,6 +6,7 @@
 #include "policy/resolve.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_subjects.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
@@ -59,6 +60,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return meta_autopilot_supported(map, result);
 	case CHANGE_BACKUP:
 		return meta_backup_supported(map, result);
+	case CHANGE_SHARD_RECOVER:
+		return meta_recover_supported(map, result);
 	default:
 		return true;
 	}

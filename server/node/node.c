@@ -54,6 +54,7 @@ void node_map_noticed(struct node *node)
 	node->stranger_ns = 0; /* who is still none knocks again */
 	node->mover_wanted = true;
 	node_ledger_map(node);
+	fence_map_noticed(node);
 	node->erasure.next_ns = node->time.now_ns; /* it may be promised sooner now */
 	/* Who was away for long may have missed a switch that the map does not tell any more. */
 	if (map_switches(map) != node->switches || !map_operations_since(map, node->operation_seen)) {
@@ -347,7 +348,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	struct node_time time)
 {
 	node_enter(node, time);
-	if (!node->running || node->failed || who->role != PEER_NODE)
+	if (!node->running || node->failed || who->role != PEER_NODE || fence_intercepts(node, from, message))
 		return;
 	if (map_node_fenced(node_directory(node), from)) { /* declared lost: nothing it says counts */
 		if (outside_meta_leader(node) == 0)

@@ -28,6 +28,7 @@
 #include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/placement/split.h"
+#include "server/node/recovery/fence.h"
 #include "server/node/telemetry/trace.h"
 #include "storage/identity.h"
 
@@ -255,6 +256,7 @@ struct node {
 	struct spans spans;
 	struct cluster_clock clock; /* Turns the system clock into time.wall_us. */
 	struct fitness fitness;
+	struct node_fence fence;
 	struct autopilot autopilot;
 	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
 	struct probes *probes;	     /* NULL until the node is admitted. */

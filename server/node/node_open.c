@@ -183,7 +183,9 @@ enum status node_begin(struct node *node, const char **why)
 	liveness.fresh = node->identity.boot == 0; /* nothing was begun with this identity, so nothing was promised */
 	if (liveness.support_max_us < node->identity.support_max_us)
 		liveness.support_max_us = node->identity.support_max_us;
-	status = node_ledger_begin(node, why);
+	status = fence_load(node, why);
+	if (status == STATUS_OK)
+		status = node_ledger_begin(node, why);
 	if (status != STATUS_OK)
 		return status;
 	node->identity.support_max_us = liveness.support_max_us;

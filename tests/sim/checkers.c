@@ -33,6 +33,7 @@ struct group_watch {
 	uint64_t led_term[WORLD_NODES_MAX]; /* last term in which we saw it lead */
 	uint64_t replica[WORLD_NODES_MAX];  /* the last that we saw there */
 	bool degraded;			    /* as its leader was last seen */
+	bool rebuilding;		    /* An operator has given up its old log; see checkers_rebuilding(). */
 };
 
 struct checkers {
@@ -137,6 +138,11 @@ static struct group_watch *watch_of(struct checkers *checkers, uint64_t group)
 	return &checkers->groups[checkers->group_count++];
 }
 
+void checkers_rebuilding(struct world *world, uint64_t group)
+{
+	watch_of(world->checkers, group)->rebuilding = true;
+}
+
 static void look_at_leader(
 	struct world *world, struct world_node *node, const struct group *group, struct group_watch *watch)
 {
@@ -183,6 +189,10 @@ static void look_at_group(struct world *world, struct world_node *node, const st
 		watch->replica[node->slot] = driver_replica_id(hosted->driver);
 		ledgers_came(world, checkers->ledgers, node, hosted->group, watch->replica[node->slot]);
 	}
+	if (watch->rebuilding && group->base_index < UINT32_MAX && group->recovery.integrity != GROUP_DIVERGED)
+		return;
+	if (watch->seen[node->slot] + 1 < group->base_index) /* Terms below the base are not known. */
+		watch->seen[node->slot] = group->base_index - 1;
 	for (uint64_t index = watch->seen[node->slot] + 1; index <= group->commit; index++) {
 		uint64_t term = group_term_of(group, index);
 

@@ -30,4 +30,7 @@ void checkers_homes(struct world *world);
 void checkers_describe(struct world *world);		/* verbose: every replica's state */
 uint64_t checkers_committed(const struct world *world); /* entries seen committed */
 
+/* The group's old log may be committed by decree from now on. The log after the rebuild is checked as usual. */
+void checkers_rebuilding(struct world *world, uint64_t group);
+
 #endif

@@ -14,6 +14,8 @@ static struct {
 	enum status status;
 	uint64_t leader_node, version;
 	char detail[512];
+	struct message_reply reply;
+	uint8_t answer[1 << 16];
 } admin;
 
 /* The simulator's regions are attested by their number. */
@@ -77,6 +79,12 @@ void found_replied(struct world *world, unsigned client, const struct message *r
 	if (reply->kind != MESSAGE_REPLY || reply->request != admin.request_last)
 		return;
 	admin.answered = reply->request;
+	admin.reply = reply->reply;
+	admin.reply.rows = NULL;
+	admin.reply.detail = bytes_of(admin.answer, reply->reply.detail.size);
+	assert(reply->reply.detail.size <= sizeof(admin.answer));
+	if (reply->reply.detail.size > 0)
+		memcpy(admin.answer, reply->reply.detail.data, reply->reply.detail.size);
 	admin.status = (enum status)reply->reply.status;
 	admin.leader_node = reply->reply.leader_node;
 	admin.version = reply->reply.version;
@@ -85,20 +93,26 @@ void found_replied(struct world *world, unsigned client, const struct message *r
 		(const char *)reply->reply.detail.data);
 }
 
-static bool ask(struct world *world, unsigned slot, const char *verb, struct bytes body, uint64_t wait_ns)
+const struct message_reply *found_request(struct world *world, unsigned slot, const struct peer_identity *who,
+	const struct message *request, uint64_t wait_ns)
 {
-	struct message message = { .kind = MESSAGE_ADMIN, .request = ++admin.request_last };
+	struct message message = *request;
 	uint64_t end_ns = world->now_ns + wait_ns;
 
-	message.admin.verb = bytes_text(verb);
-	message.admin.body = body;
-	message.admin.timeout_ms = 1000;
-	world_request(world, ADMIN_CLIENT, world->nodes[slot].region, &world->admin, slot, &message);
+	message.request = ++admin.request_last;
+	world_request(world, ADMIN_CLIENT, world->nodes[slot].region, who, slot, &message);
 	while (admin.answered != admin.request_last && world->now_ns < end_ns) {
 		if (!world_step(world))
-			return false;
+			return NULL;
 	}
-	return admin.answered == admin.request_last;
+	return admin.answered == admin.request_last ? &admin.reply : NULL;
+}
+
+static bool ask(struct world *world, unsigned slot, const char *verb, struct bytes body, uint64_t wait_ns)
+{
+	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { bytes_text(verb), body, 1000 } };
+
+	return found_request(world, slot, &world->admin, &message, wait_ns) != NULL;
 }
 
 static struct bytes encode(const struct change *change)

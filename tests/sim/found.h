@@ -14,6 +14,9 @@ bool found_nodes(struct world *world);			       /* The same without policies and
 void found_region(struct map_region *region, unsigned number); /* to be registered */
 /* Submits a change wherever meta leads, trying for up to `for_ns` of virtual time. The last answer's status. */
 enum status found_change(struct world *world, struct change *change, uint64_t for_ns);
+/* Sends a request to one node and waits. NULL: no answer in time. The reply has no rows and lasts until the next. */
+const struct message_reply *found_request(struct world *world, unsigned slot, const struct peer_identity *who,
+	const struct message *request, uint64_t wait_ns);
 const char *found_detail(void); /* why the last one was refused */
 /* Submits it and does not wait: the answer, if any, is dropped. For changes in the midst of faults. */
 void found_change_async(struct world *world, const struct change *change);

@@ -74,7 +74,7 @@ static void take_file(void *arg, const char *path, struct bytes content)
 
 struct look {
 	uint64_t group, replica;
-	bool created, removed;
+	bool created, removed, recovered;
 	struct audit *audit;
 	struct ledger_position wanted; /* a head: the chain must pass through it */
 	bool passed;
@@ -113,6 +113,7 @@ static bool look_at(
 	(void)encoded;
 	if (record->shard == look->group && record->replica == look->replica)
 		came_or_went(record, &look->created, &look->removed);
+	look->recovered |= record->shard == look->group && ledger_record_is_recovery(record);
 	if (look->seen != NULL && record->replica != 0) {
 		struct seen *seen = seen_find(look->seen, record->replica, look->slot);
 
@@ -190,6 +191,16 @@ void ledgers_came(
 		return;
 	*seen = (struct seen){ .group = group, .replica = replica, .slot = node->slot, .life = node->former_count };
 	seen_first(world, ledgers, node, seen);
+}
+
+bool ledgers_show_recovery(struct world *world, const struct world_node *node, uint64_t group)
+{
+	struct look look = { .group = group };
+	struct files files = { 0 };
+
+	disk_model_files(node->dir, ".led", take_file, &files);
+	read_all(world, node, &files, &look);
+	return look.recovered;
 }
 
 void ledgers_forget(struct ledgers *ledgers, unsigned slot)

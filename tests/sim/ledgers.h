@@ -16,6 +16,7 @@ void ledgers_sent(
 	struct world *world, struct ledgers *ledgers, const struct world_node *from, const struct message *message);
 /* The node's ledger was rolled back, so it need not name the replicas seen there so far. */
 void ledgers_forget(struct ledgers *ledgers, unsigned slot);
+bool ledgers_show_recovery(struct world *world, const struct world_node *node, uint64_t group);
 void ledgers_check(struct world *world, struct ledgers *ledgers); /* when all is quiet */
 
 #endif

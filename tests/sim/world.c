@@ -626,7 +626,7 @@ static void io_fatal(void *arg, enum status status, const char *what)
 	struct world_node *node = arg;
 
 	world_log(node->world, "node %u stops: %s: %s", node->slot, status_name(status), what);
-	if (status == STATUS_DENIED)
+	if (status == STATUS_DENIED && !node->fenced)
 		check_withdrawn(node);
 	node->failed = true;
 }
@@ -762,7 +762,7 @@ void node_start(struct world *world, unsigned slot)
 		world->ruined = true;
 		return;
 	}
-	if (status == STATUS_CONFLICT && world->knobs.drains) {
+	if (status == STATUS_CONFLICT && (world->knobs.drains || node->fenced)) {
 		world_log(world, "node %u does not start: %s", slot, why); /* until an operator comes */
 		node->node = NULL;
 		return;
@@ -846,7 +846,7 @@ void node_replace(struct world *world, unsigned slot)
 	}
 	node->former[node->former_count++] = node->id;
 	node->id = 0;
-	node->lost = false;
+	node->lost = node->fenced = false;
 	world_node_dir(slot, node->former_count, node->dir);
 	node_start(world, slot);
 }

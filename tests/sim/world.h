@@ -102,6 +102,7 @@ struct world_node {
 	bool dead;	      /* it is being freed: what it says is said to nobody */
 	bool flipped, ruined; /* a bit of its disk was flipped; it found that it cannot be trusted any more */
 	bool lost;	      /* for ever, with its disk: until another is started in its place */
+	bool fenced;	      /* An operator has declared it lost. It may stop, and refuse to start. */
 	struct prng prng;
 	uint64_t join_ns;
 	uint64_t sync_delay_us; /* Added to every sync. */

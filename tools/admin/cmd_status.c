@@ -70,6 +70,18 @@ static void print_problems(const json_t *item)
 			paint(stdout, PAINT_OFF), field_text(item, "unwritable"));
 }
 
+static void suggest_recovery(const struct health *health)
+{
+	const char *const format = "%squorum%s      %s; if the nodes that are down are lost for good, run `%s`\n";
+
+	if (health->meta_leader == 0 && 2 * health->meta_voters_alive <= health->meta_voters)
+		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "meta has none",
+			"domctl cluster recover");
+	if (health->led < health->shards && health->alive < health->nodes)
+		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "some shards may have none",
+			"domctl shard recover --all");
+}
+
 static void print_status(const struct session *session, const struct health *health, const json_t *item, bool details)
 {
 	static const struct column regions[] = { { .title = "REGION", .field = "region" },
@@ -120,6 +132,7 @@ static void print_status(const struct session *session, const struct health *hea
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",
 			(unsigned long long)health->erasures_late);
 	print_problems(item);
+	suggest_recovery(health);
 	warn_of_certificates(item);
 	if (details) {
 		printf("\n");

@@ -537,7 +537,8 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	set(item, "at", json_time_us(record->time_us));
 	set(item, "place", json_string(chain->place.text));
 	set(item, "sequence", json_integer((json_int_t)record->sequence));
-	set(item, "event", json_string(ledger_kind_name(record->kind)));
+	set(item, "event",
+		json_string(ledger_record_is_recovery(record) ? "recovered" : ledger_kind_name(record->kind)));
 	set(item, "reconciled", json_boolean(record->flags & LEDGER_RECONCILED));
 	set(item, "witness", json_boolean(record->flags & LEDGER_WITNESS));
 	set(item, "map_epoch", json_integer((json_int_t)record->map_epoch));

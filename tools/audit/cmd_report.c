@@ -32,7 +32,8 @@ static void collect(void *arg, const struct chain *chain, const struct ledger_re
 	(void)encoded;
 	(void)behind;
 	stays_take(&collecting->stays, record);
-	if (record->kind != LEDGER_SNAPSHOT_SENT && record->kind != LEDGER_SNAPSHOT_TAKEN)
+	if ((record->kind != LEDGER_SNAPSHOT_SENT && record->kind != LEDGER_SNAPSHOT_TAKEN) ||
+		ledger_record_is_recovery(record))
 		return;
 	if (collecting->traffic_count == collecting->traffic_capacity) {
 		size_t capacity = collecting->traffic_capacity == 0 ? 256 : 2 * collecting->traffic_capacity;

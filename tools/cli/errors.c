@@ -82,7 +82,7 @@ const struct error_code error_codes[] = {
 	{ "DOM-Q001", EXIT_QUORUM, "no quorum",
 		"A majority of the shard's replicas, or of the meta group, is unreachable. Nothing was\n"
 		"written. `domctl status` lists unreachable nodes. Replicas never move to a forbidden place\n"
-		"to restore availability." },
+		"to restore availability. If the nodes are lost for good, see docs/operations/lost-quorum.md." },
 	{ "DOM-Q002", EXIT_UNKNOWN, "the outcome is unknown",
 		"The write was sent but not acknowledged in time. It may have been applied, or may still be.\n"
 		"Read the key before retrying, or retry with `key cas`." },
@@ -129,7 +129,7 @@ const struct error_code error_codes[] = {
 		"that may sign for its place. Issue one with `domctl cert create-node`." },
 	{ "DOM-N005", EXIT_CONFLICT, "the data directory belongs to another node or process",
 		"domiciled cannot start: the directory belongs to another node or cluster, is a copy, was\n"
-		"decommissioned or is in use. Start a new node with an empty directory, never a copy." },
+		"decommissioned or fenced, or is in use. Start a new node with an empty directory, never a copy." },
 	{ "DOM-N006", 1, "the data directory cannot be opened",
 		"domiciled cannot start because of an I/O error, or corruption that peers cannot repair.\n"
 		"Check the disk and permissions, or replace the node." },

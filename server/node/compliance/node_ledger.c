@@ -637,6 +637,29 @@ void node_ledger_snapshot(
 	write_begin(node);
 }
 
+enum status node_ledger_rebuilt(struct node *node, struct hosted *hosted, uint64_t last_index, uint64_t base_index)
+{
+	struct ledger_record record = { .kind = LEDGER_SNAPSHOT_TAKEN,
+		.shard = hosted->group,
+		.replica = driver_replica_id(hosted->driver),
+		.node = node->identity.node,
+		.place = node->options.place,
+		.first = last_index + 1,
+		.last = base_index };
+	struct snapshot_told *told = &hosted->snapshots;
+
+	if (told->rebuilt_index != base_index) {
+		const enum status status = append(node, &record);
+
+		if (status != STATUS_OK)
+			return status;
+		told->rebuilt_index = base_index;
+		told->rebuilt_sequence = ledger_appended(node->ledger->ledger);
+	}
+	write_begin(node);
+	return told->rebuilt_sequence <= node_ledger_durable(node) ? STATUS_OK : STATUS_BUSY;
+}
+
 static bool subject_record_expired(const struct node *node, const struct keys_recorded *recorded)
 {
 	return recorded->moved.operation == 0 && node->time.now_ns - recorded->time_ns >= UINT64_C(60000000000);

@@ -22,6 +22,7 @@ struct snapshot_told {
 		uint64_t peer, index;
 		bool sent;
 	} at[SNAPSHOTS_TOLD_MAX];
+	uint64_t rebuilt_index, rebuilt_sequence; /* Of the last node_ledger_rebuilt() record; 0 if none. */
 };
 
 /* Keys that go to, or come from, a shard of another policy; the last that are in the ledger. */
@@ -75,6 +76,9 @@ bool node_ledger_here(const struct node *node, uint32_t *at, uint64_t *group);
  * in which there is nothing. */
 void node_ledger_snapshot(
 	struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message, bool sent);
+/* Before the group is rebuilt from this replica, whose log ends at `last_index`. BUSY: not durable yet, ask again. */
+enum status node_ledger_rebuilt(
+	struct node *node, struct hosted *hosted, uint64_t last_index, uint64_t base_index) MUST;
 /* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. Operation 0 stands for the moves of
  * subjects, and one record covers those of the next minute. */
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved) MUST;

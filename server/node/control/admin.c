@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
+#include "server/node/recovery/rebuild_verbs.h"
 
 enum { POLICY_BYTES_MIN = 32, BINDING_BYTES_MIN = 8 }; /* Lower bounds of their encoded sizes. */
 
@@ -60,6 +61,7 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 	case CHANGE_SHARD_LEAD:
 	case CHANGE_SHARD_SPLIT:
 	case CHANGE_SHARD_MERGE:
+	case CHANGE_SHARD_RECOVER:
 	case CHANGE_REBALANCE:
 	case CHANGE_NODE_STATE:
 	case CHANGE_REGION_STATE:
@@ -127,6 +129,8 @@ static enum status attest_authority(
  * rises past him. Whom this node does not watch is as well as any. */
 void admin_name_away(const struct node *node, struct change *change)
 {
+	if (change->kind == CHANGE_SHARD_RECOVER)
+		return; /* The administrator has named them. */
 	change->away_count = 0;
 	if (change->kind != CHANGE_NODE_STATE && change->kind != CHANGE_REGION_STATE &&
 		change->kind != CHANGE_REBALANCE && change->kind != CHANGE_FEATURE_LEVEL)
@@ -492,6 +496,8 @@ void admin_request(
 		search_requested(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text(ERASE_VERB))) {
 		erase_confirm_requested(node, connection, who, message);
+	} else if (rebuild_verb_known(verb)) {
+		rebuild_verb_requested(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
 		cluster_init(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {

@@ -162,7 +162,9 @@ static bool next_membership(const struct node *node, const struct group *group, 
 
 		if (at < 0 && wanted->at[i].role_new == ROLE_WITNESS)
 			continue; /* it has nothing to catch up with */
-		if (at < 0) {
+		if (at < 0 && map_node_lost(node_map_in_force(node), wanted->at[i].node)) {
+			behind = true; /* As a learner it would be reported, and level 1 clients would use it. */
+		} else if (at < 0) {
 			if (next->count == REPLICAS_MAX)
 				return false;
 			next->at[next->count] = wanted->at[i];

@@ -387,7 +387,12 @@ static void random_change(
 	} else if (dice < 47) {
 		change->kind = CHANGE_POLICY_DELETE;
 		strcpy(change->name, map->policies[prng_below(prng, map->policy_count)].name);
-	} else if (dice < 53) {
+	} else if (dice < 49) {
+		change->kind = CHANGE_SHARD_RECOVER;
+		change->shard = map->shards[prng_below(prng, map->shard_count)].id;
+		while (change->away_count < 2)
+			change->away[change->away_count++] = map->nodes[prng_below(prng, map->node_count)].id;
+	} else if (dice < 55) {
 		random_decision(prng, map, change);
 	} else if (dice < 59) {
 		random_backup(prng, map, change);
