@@ -32,7 +32,7 @@ class Memory:
 
     def watch(self, stop: threading.Event) -> None:
         while not stop.wait(0.05):
-            self.peak = list(map(max, self.peak, self.sample()))
+            self.peak = [max(pair) for pair in zip(self.peak, self.sample())]
 
     def report(self, report: Report) -> None:
         growth = max(peak - before for peak, before in zip(self.peak, self.before))
