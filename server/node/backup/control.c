@@ -1,9 +1,97 @@
-/* See backup.h. */
-#include "server/node/backup/backup.h"
+/* The hooks of the control part. See control.h. */
+#include "server/node/backup/control.h"
 
-const struct backup_hooks backup_control_hooks = { 0 };
+#include <stdlib.h>
 
-void backup_report_soon(struct node *node)
+#include "server/node/node_internal.h"
+
+enum { TICK_PERIOD_MS = 500 };
+
+static enum status control_open(struct node *node, const char **why)
 {
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	node->backup->control = calloc(1, sizeof(*node->backup->control));
+	if (node->backup->control != NULL)
+		return STATUS_OK;
+	*why = "out of memory";
+	return STATUS_NO_MEMORY;
 }
+
+static void control_close(struct node *node)
+{
+	struct backup_control *control = node->backup->control;
+
+	if (control == NULL)
+		return;
+	backup_coordination_close(&control->coordination);
+	backup_commits_close(control);
+	backup_rules_archive_close(&control->rules);
+	free(control->recorded);
+	free(control);
+	node->backup->control = NULL;
+}
+
+static void control_run(struct node *node)
+{
+	backup_rules_archive_run(node);
+	backup_reporting_run(node);
+	backup_coordination_run(node);
+	backup_commits_run(node);
+	if (node_map_in_force(node)->backup.target_count > 0)
+		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + TICK_PERIOD_MS * BACKUP_MS_NS);
+}
+
+static void control_map_changed(struct node *node)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	if (state->run.id != 0)
+		backup_report_soon(node);
+	else if (state->target_count > 0)
+		backup_wake(node, BACKUP_PART_CONTROL, 0);
+}
+
+static bool deliver(struct node *node, uint64_t from, struct bytes verb, struct bytes body)
+{
+	if (bytes_equal(verb, bytes_text("backup.report")))
+		backup_reports_received(node, from, body);
+	else if (bytes_equal(verb, bytes_text("backup.commit")))
+		backup_commit_received(node, from, body);
+	else if (bytes_equal(verb, bytes_text("backup.committed")))
+		backup_committed_received(node, from, body);
+	else
+		return false;
+	return true;
+}
+
+void backup_control_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
+{
+	if (to == node->identity.node)
+		deliver(node, to, bytes_text(verb), body);
+	else if (to != 0)
+		backup_send(node, to, verb, body);
+}
+
+static bool control_from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	return deliver(node, from, message->admin.verb, message->admin.body);
+}
+
+static bool control_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	(void)who;
+	if (!bytes_equal(message->admin.verb, bytes_text("backup.progress")))
+		return false;
+	backup_progress_requested(node, connection, message->request);
+	return true;
+}
+
+const struct backup_hooks backup_control_hooks = {
+	.open = control_open,
+	.close = control_close,
+	.run = control_run,
+	.map_changed = control_map_changed,
+	.from_peer = control_from_peer,
+	.requested = control_requested,
+	.metrics = backup_control_metrics,
+};

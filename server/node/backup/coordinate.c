@@ -1,0 +1,241 @@
+/* Runs the backup coordinator (policy/backup_coordinator.h) on meta's leader: feeds it reports, proposes its steps,
+ * asks nodes to write manifests, and starts automatic pruning. See control.h. */
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "base/log.h"
+#include "server/node/backup/control.h"
+#include "server/node/backup/retention.h"
+#include "server/node/node_internal.h"
+
+enum {
+	REPEAT_MS = 1000, /* Of a proposal that has not changed the map, and of a request for a manifest. */
+	NOTICE_MIN_US = 30000,
+	NOTICE_ROUND_TRIPS = 3,
+	NOTICE_POLL_US = 1100000, /* Nodes outside meta ask for the map once per second. */
+	PRUNES_PER_RETENTION = 8,
+	PRUNE_PERIOD_MAX_S = 3600,
+};
+
+void backup_coordination_close(struct backup_coordination *coordination)
+{
+	free(coordination->coordinator);
+	*coordination = (struct backup_coordination){ 0 };
+}
+
+/* NULL unless this node leads meta and there is a target. */
+static struct backup_coordinator *coordinator_of(struct node *node)
+{
+	struct backup_coordination *coordination = &node->backup->control->coordination;
+
+	if (node->meta == NULL || !driver_leads(node->meta->driver) || node->map->backup.target_count == 0) {
+		backup_coordination_close(coordination);
+		return NULL;
+	}
+	const uint32_t need = backup_coordinator_need(node->map);
+
+	if (coordination->coordinator == NULL || need > coordination->capacity) {
+		free(coordination->coordinator);
+		coordination->capacity = 2 * need;
+		void *memory = calloc(1, backup_coordinator_size(coordination->capacity));
+
+		coordination->coordinator = memory ? backup_coordinator_init(memory, coordination->capacity) : NULL;
+	}
+	return coordination->coordinator;
+}
+
+void backup_reports_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct backup_coordinator *coordinator = coordinator_of(node);
+	struct unpacker unpacker;
+
+	if (coordinator == NULL)
+		return;
+	unpack_init(&unpacker, body);
+	const struct backup_reporter reporter = { .node = from, .epoch = unpack_u64(&unpacker) };
+
+	while (!unpack_end(&unpacker)) {
+		struct backup_report report;
+
+		backup_report_decode(&unpacker, &report);
+		if (unpacker.bad) {
+			node->dropped++;
+			break;
+		}
+		backup_coordinator_report(coordinator, node->map, reporter, &report, node->time.now_ns / 1000);
+	}
+	if (node->map->backup.run.id != 0)
+		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + BACKUP_MS_NS);
+}
+
+static void log_step(const struct backup_change *step)
+{
+	if (step->action == BACKUP_FAIL)
+		log_warn("backup failed", LOG_U("backup", step->run), LOG_S("cause", step->cause));
+	else if (step->action == BACKUP_NOTE_GAP)
+		log_warn("the backup archive has a gap", LOG_U("stream", step->stream));
+	else if (step->action == BACKUP_NOTE_MANIFEST)
+		log_info("backup stored", LOG_U("backup", step->run), LOG_U("target", step->target.id),
+			LOG_U("bytes", step->bytes));
+}
+
+/* A step that meta would refuse stays out of the log. */
+static void propose(struct node *node, const struct backup_change *step)
+{
+	struct backup_change_bytes storage;
+	struct change change;
+	struct meta_result result;
+
+	backup_change_wrap(step, &storage, &change);
+	change.dry_run = true;
+	meta_apply(node->map, &change, &result);
+	if (result.status != STATUS_OK)
+		return;
+	change.dry_run = false;
+	log_step(step);
+	mover_send_change(node, &change);
+}
+
+void backup_committed_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct backup_change step = { .run = node->map->backup.run.id };
+	struct unpacker unpacker;
+
+	(void)from;
+	unpack_init(&unpacker, body);
+	step.stage_epoch = unpack_u64(&unpacker);
+	const uint64_t target = unpack_u64(&unpacker);
+	const uint8_t status = unpack_u8(&unpacker);
+
+	step.bytes = unpack_u64(&unpacker);
+	unpack_text(&unpacker, step.cause, sizeof(step.cause));
+	step.action = status == STATUS_OK ? BACKUP_NOTE_MANIFEST : BACKUP_FAIL;
+	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
+		step.target.id = target;
+	if (!unpack_end(&unpacker))
+		node->dropped++;
+	else if (coordinator_of(node) != NULL)
+		propose(node, &step);
+}
+
+static void ask_for_manifests(struct node *node, struct backup_coordination *coordination)
+{
+	const struct backup_state *state = &node->map->backup;
+	const uint32_t lacking = backup_targets_to_commit(state);
+
+	if (coordination->asked_epoch == state->run.stage_epoch &&
+		node->time.now_ns < coordination->asked_ns + REPEAT_MS * BACKUP_MS_NS)
+		return;
+	coordination->asked_epoch = state->run.stage_epoch;
+	coordination->asked_ns = node->time.now_ns;
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		uint8_t bytes[2 * sizeof(uint64_t)];
+		struct packer packer;
+
+		if ((lacking & (1U << i)) == 0)
+			continue;
+		const uint64_t writer = backup_coordinator_writer(coordination->coordinator, node->map,
+			state->targets[i].id, node->identity.node, node->time.now_ns / 1000);
+
+		pack_init(&packer, bytes, sizeof(bytes));
+		pack_u64(&packer, state->run.stage_epoch);
+		pack_u64(&packer, state->targets[i].id);
+		backup_control_send(node, writer, "backup.commit", pack_result(&packer));
+	}
+}
+
+static void prune_when_due(struct node *node, struct backup_coordination *coordination)
+{
+	for (uint32_t i = 0; i < node->map->backup.target_count; i++) {
+		const struct backup_target *target = &node->map->backup.targets[i];
+		uint64_t period_s = target->schedule.keep_s / PRUNES_PER_RETENTION + 1;
+
+		if (period_s > PRUNE_PERIOD_MAX_S)
+			period_s = PRUNE_PERIOD_MAX_S;
+		const uint64_t due_ns = coordination->pruned_ns[i] + period_s * 1000 * BACKUP_MS_NS;
+
+		if (target->schedule.keep_s == 0 || (coordination->pruned_ns[i] != 0 && node->time.now_ns < due_ns))
+			continue;
+		coordination->pruned_ns[i] = node->time.now_ns;
+		backup_retention_start(node, target);
+	}
+}
+
+/* Long enough for meta to commit a cut and for every node to hear of it. */
+static uint64_t notice_us(const struct node *node)
+{
+	uint32_t row_us[MAP_REGIONS_MAX];
+	uint64_t farthest_us = 0;
+
+	rtt_own_row(node, row_us);
+	for (uint32_t i = 0; i < node->map->region_count; i++) {
+		if (row_us[i] != LATENCY_UNKNOWN && row_us[i] > farthest_us)
+			farthest_us = row_us[i];
+	}
+	const bool polled = group_membership(driver_group(node->meta->driver))->count < node->map->node_count;
+
+	return NOTICE_MIN_US + NOTICE_ROUND_TRIPS * farthest_us + (polled ? NOTICE_POLL_US : 0);
+}
+
+void backup_coordination_run(struct node *node)
+{
+	struct backup_coordination *coordination = &node->backup->control->coordination;
+	struct backup_coordinator *coordinator = coordinator_of(node);
+	struct backup_change step;
+
+	if (coordinator == NULL)
+		return;
+	prune_when_due(node, coordination);
+	if (node->map->backup.run.stage == BACKUP_COMMIT)
+		ask_for_manifests(node, coordination);
+	if (coordination->proposed_epoch == node->map->epoch &&
+		node->time.now_ns < coordination->proposed_ns + REPEAT_MS * BACKUP_MS_NS)
+		return;
+	const struct backup_clock clock = { node->time.now_ns / 1000, node->time.wall_us, notice_us(node) };
+
+	if (!backup_coordinator_decide(coordinator, node->map, clock, &step))
+		return;
+	coordination->proposed_epoch = node->map->epoch;
+	coordination->proposed_ns = node->time.now_ns;
+	propose(node, &step);
+}
+
+static void pack_progress(const struct node *node, const struct backup_coordinator *coordinator, struct packer *packer)
+{
+	for (uint32_t i = 0; coordinator != NULL && i < node->map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &node->map->backup.streams[i];
+		const struct backup_progress progress =
+			backup_coordinator_progress(coordinator, node->map, stream, node->time.now_ns / 1000);
+
+		if (stream->id != 0)
+			backup_progress_encode(stream->id, &progress, packer);
+	}
+}
+
+void backup_progress_requested(struct node *node, uint64_t connection, uint64_t request)
+{
+	struct message reply;
+	struct packer packer;
+
+	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
+		admin_not_leader(node, connection, request);
+		return;
+	}
+	const struct backup_coordinator *coordinator = coordinator_of(node);
+
+	pack_init(&packer, NULL, 0);
+	pack_progress(node, coordinator, &packer);
+	struct buffer *answer = buffer_new(packer.size);
+
+	if (answer == NULL) {
+		gateway_reply(node, connection, request, STATUS_BUSY, "this node is out of memory");
+		return;
+	}
+	pack_init(&packer, answer->data, answer->size);
+	pack_progress(node, coordinator, &packer);
+	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	reply.reply.detail = buffer_bytes(answer);
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+	buffer_unref(answer);
+}

@@ -1,0 +1,78 @@
+/* See ledger.h, and policy/ledger_backup.h for the record. */
+#include "server/node/backup/ledger.h"
+
+#include <stdlib.h>
+
+#include "policy/ledger_backup.h"
+#include "server/node/backup/control.h"
+#include "server/node/node_internal.h"
+
+/* The latest record of one policy, target and direction. */
+struct backup_recorded {
+	uint64_t policy, target;
+	enum backup_direction direction;
+	uint64_t policy_epoch, id;
+	uint64_t sequence; /* 0: none yet. */
+};
+
+/* Reuses the slot of a policy or target that has left the map. NULL: out of memory. */
+static struct backup_recorded *slot_for(struct node *node, const struct backup_recorded *wanted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct backup_control *control = node->backup->control;
+	uint32_t at = 0;
+
+	for (uint32_t i = 0; i < control->recorded_count; i++) {
+		struct backup_recorded *slot = &control->recorded[i];
+
+		if (slot->policy == wanted->policy && slot->target == wanted->target &&
+			slot->direction == wanted->direction)
+			return slot;
+	}
+	while (at < control->recorded_count && map_policy_find(map, control->recorded[at].policy) != NULL &&
+		backup_target_find(&map->backup, control->recorded[at].target) != NULL)
+		at++;
+	if (at == control->recorded_count) {
+		struct backup_recorded *grown = realloc(control->recorded, (at + 1) * sizeof(*grown));
+
+		if (grown == NULL)
+			return NULL;
+		control->recorded = grown;
+		control->recorded_count++;
+	}
+	control->recorded[at] = *wanted;
+	return &control->recorded[at];
+}
+
+enum status backup_ledger_record(struct node *node, enum backup_direction direction, uint64_t policy,
+	const struct backup_target *target, uint64_t id)
+{
+	const struct policy *rules = map_policy_find(node_map_in_force(node), policy);
+
+	if (rules == NULL || node->meta == NULL)
+		return STATUS_BUSY;
+	struct backup_recorded *slot = slot_for(
+		node, &(struct backup_recorded){ .policy = policy, .target = target->id, .direction = direction });
+
+	if (slot == NULL)
+		return STATUS_NO_MEMORY;
+	if (slot->sequence == 0 || slot->policy_epoch != rules->epoch || slot->id != id) {
+		struct ledger_record record = { .kind = direction == BACKUP_TO_TARGET ? LEDGER_KEYS_SENT
+										      : LEDGER_KEYS_TAKEN,
+			.shard = LEDGER_BACKUP_SHARD,
+			.replica = driver_replica_id(node->meta->driver),
+			.policy_epoch = rules->epoch,
+			.node = node->identity.node,
+			.place = target->place,
+			.first = policy,
+			.last = id };
+		const enum status status = node_ledger_append(node, rules, &record);
+
+		if (status != STATUS_OK)
+			return status;
+		slot->policy_epoch = rules->epoch;
+		slot->id = id;
+		slot->sequence = record.sequence;
+	}
+	return slot->sequence <= node_ledger_durable(node) ? STATUS_OK : STATUS_BUSY;
+}
