@@ -1,6 +1,7 @@
 /* Adds, schedules and removes backup targets. See meta_backup.h. */
 #include <string.h>
 
+#include "policy/backup_url.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
 
@@ -31,6 +32,7 @@ void meta_backup_remove_stream(struct backup_state *state, uint32_t position)
 
 static bool check_fields(const struct backup_target *target, struct meta_result *result)
 {
+	struct backup_url url;
 	struct place place;
 	const char *why = "";
 
@@ -40,9 +42,9 @@ static bool check_fields(const struct backup_target *target, struct meta_result 
 	if (!place_parse(target->place.text, &place, &why))
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid place '", target->place.text, "': ", why),
 			TEXTS("write a path from broad to specific, such as eu/ie/eu-west-1"));
-	if (target->url[0] == '\0')
-		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("target ", target->name, " has no URL"),
-			TEXTS("give a file:// or s3:// URL"));
+	if (!backup_url_parse(target->url, &url, &why))
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid target URL: ", why),
+			TEXTS("write file:///DIRECTORY or s3://BUCKET/PREFIX"));
 	return true;
 }
 

@@ -55,6 +55,8 @@ static void test_targets_are_validated(void **state)
 	assert_refused(submit(map, other), STATUS_CONFLICT, "another key");
 	strcpy(other.target.name, "alias");
 	assert_refused(submit(map, other), STATUS_CONFLICT, "already has the URL");
+	strcpy(other.target.url, "ftp://host/dir");
+	assert_refused(submit(map, other), STATUS_INVALID, "invalid target URL");
 	assert_refused(submit(map, naming(BACKUP_REMOVE_TARGET, "none")), STATUS_NOT_FOUND, "none");
 	free(map);
 	map = offline(ruled());

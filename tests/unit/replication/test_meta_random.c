@@ -305,7 +305,8 @@ static void random_backup(struct prng *prng, const struct cluster_map *map, stru
 				: state->run.id == 0	? BACKUP_CREATE
 							: (uint8_t)(BACKUP_BEGIN_SEAL + state->run.stage - BACKUP_SCAN);
 	if (backup.action != BACKUP_CREATE)
-		backup.target.name[0] = backup.target.url[0] = (char)('a' + which);
+		backup.target.name[0] = (char)('a' + which);
+	snprintf(backup.target.url, sizeof(backup.target.url), "file:///%u", which);
 	strcpy(backup.target.place.text, places[which]);
 	backup.target.id = which < state->target_count ? state->targets[which].id : 0;
 	backup.stream = which < state->stream_count ? state->streams[which].id : 0;
