@@ -1,0 +1,276 @@
+/* domctl backup create, status and cancel. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/view/backup.h"
+#include "tools/backup/control.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+
+enum {
+	PROGRESS_TIMEOUT_MS = 1000,
+	POLL_MIN_MS = 10,
+	POLL_MAX_MS = 250,
+	POLLS_PER_WAIT = 20, /* A wait ends at most a twentieth of its length late. */
+	REDRAW_MS = 250,
+	PROGRESS_LINE_MS = 5000, /* Between lines when stderr is not a terminal. */
+	MS_NS = 1000000,
+	BYTES_PER_MB = 1000000,
+};
+
+/* Only meta's leader answers. Progress is optional, so this returns NULL if nobody does. */
+static dom_call *ask_progress(const struct session *session, uint64_t *leader)
+{
+	const struct cluster_map *map = session->map;
+
+	for (uint32_t i = 0; map->backup.stream_count > 0 && i <= map->node_count; i++) {
+		const struct map_node *node = i == 0 ? map_node_find(map, *leader) : &map->nodes[i - 1];
+
+		if (node == NULL || !node->meta_voting)
+			continue;
+		dom_call *call = client_admin(
+			session->client, node->id, "backup.progress", bytes_of(NULL, 0), PROGRESS_TIMEOUT_MS);
+
+		if (call != NULL && dom_call_wait(call) == DOM_OK && dom_call_rows(call) > 0) {
+			*leader = node->id;
+			return call;
+		}
+		dom_call_free(call);
+	}
+	return NULL;
+}
+
+static struct bytes answer_of(dom_call *call)
+{
+	const dom_bytes value = call == NULL ? (dom_bytes){ 0 } : dom_call_value(call, 0);
+
+	return bytes_of(value.data, value.size);
+}
+
+static void print_progress(FILE *out, const json_t *item)
+{
+	const json_t *progress = json_object_get(item, "progress");
+
+	fprintf(out, "backup %s: %s, %llu of %llu shards, %.1f MB scanned", field_text(item, "id"),
+		field_text(progress, "stage"), (unsigned long long)field_u64(progress, "shards_done"),
+		(unsigned long long)field_u64(progress, "shards"),
+		(double)field_u64(progress, "scanned_bytes") / BYTES_PER_MB);
+}
+
+struct waiting {
+	uint64_t started_ns, shown_ns;
+	uint64_t leader; /* The node that last told the progress. */
+	bool drawn;	 /* A progress line is on the terminal. */
+};
+
+static void show_progress(const struct session *session, struct waiting *waiting)
+{
+	const bool redraw = on_terminal(stderr);
+	const uint64_t period_ns = (uint64_t)(redraw ? REDRAW_MS : PROGRESS_LINE_MS) * MS_NS;
+
+	if (session->invocation->quiet || clock_boot_ns() - waiting->shown_ns < period_ns)
+		return;
+	dom_call *call = ask_progress(session, &waiting->leader);
+	json_t *item = backup_run_item(session->map, session->map->backup.run.id, answer_of(call));
+
+	fputs(redraw ? "\r\033[K" : "", stderr);
+	print_progress(stderr, item);
+	fputs(redraw ? "" : "\n", stderr);
+	waiting->drawn = redraw;
+	waiting->shown_ns = clock_boot_ns();
+	json_decref(item);
+	dom_call_free(call);
+}
+
+/* The cluster fails a backup that makes no progress, so there is no time limit unless --timeout is given. */
+static int wait_for_end(struct session *session, uint64_t id, struct waiting *waiting)
+{
+	const struct invocation *invocation = session->invocation;
+	int code = EXIT_OK;
+	bool late = false;
+
+	while (code == EXIT_OK && !late && session->map->backup.run.id == id) {
+		const uint64_t waited_ms = (clock_boot_ns() - waiting->started_ns) / MS_NS;
+		const uint64_t pause_ms = POLL_MIN_MS + waited_ms / POLLS_PER_WAIT;
+
+		late = flag_given(invocation, "timeout") && waited_ms >= invocation->timeout_ms;
+		show_progress(session, waiting);
+		usleep((useconds_t)(pause_ms < POLL_MAX_MS ? pause_ms : POLL_MAX_MS) * 1000);
+		code = session_refresh_upto(session, session->map->epoch);
+	}
+	fputs(waiting->drawn ? "\r\033[K" : "", stderr);
+	waiting->drawn = false;
+	if (code == EXIT_OK && session->map->backup.run.id == id)
+		return fail(invocation, "DOM-Q003", "a backup is still running",
+			"it continues in the background; see `domctl backup status`",
+			"backup %llu did not end within --timeout", (unsigned long long)id);
+	return code;
+}
+
+static int read_request(const struct session *session, struct backup_change *backup, struct packer *policies)
+{
+	const struct invocation *invocation = session->invocation;
+	const char *target = flag_text(invocation, "target");
+	int code = backup_rate_flag(invocation, &backup->rate);
+
+	if (code == EXIT_OK && target != NULL)
+		code = backup_find_target(session, target, &backup->target);
+	for (int at = -1; code == EXIT_OK && (at = flag_next(invocation, "policy", at)) >= 0;) {
+		const struct policy *policy = session_policy(session, invocation->given[at].value);
+
+		if (policy == NULL)
+			return EXIT_NOT_FOUND;
+		pack_u64(policies, policy->id);
+	}
+	backup->policies = pack_result(policies);
+	backup->full = flag_given(invocation, "full");
+	return code;
+}
+
+static void print_backup(const json_t *item, const struct backup_result *result)
+{
+	const unsigned long long policies = field_u64(item, "policies");
+
+	printf("backup %s %s: %s, %llu polic%s", field_text(item, "id"), result == NULL ? "started" : "complete",
+		field_text(item, "type"), policies, policies == 1 ? "y" : "ies");
+	if (result == NULL)
+		printf("; see `domctl backup status`\n");
+	else
+		printf(", %.1f MB stored, as of %s\n", (double)result->bytes / BYTES_PER_MB,
+			field_text(item, "cut_at"));
+}
+
+static int report_backup(const struct session *session, uint64_t id)
+{
+	const struct invocation *invocation = session->invocation;
+	const struct backup_result *result = backup_result_find(&session->map->backup, id);
+	json_t *items = json_array(), *item = backup_run_item(session->map, id, bytes_of(NULL, 0));
+	int code = EXIT_OK;
+
+	json_array_append_new(items, item);
+	if (item == NULL)
+		code = fail(invocation, "DOM-Q002", "the backup's outcome is unknown", "see `domctl backup list`",
+			"the map that was read does not have backup %llu", (unsigned long long)id);
+	else if (result != NULL && result->outcome == BACKUP_CANCELLED)
+		code = fail(invocation, "DOM-P004", "the backup did not complete", NULL, "backup %s was cancelled",
+			field_text(item, "id"));
+	else if (result != NULL && result->outcome == BACKUP_FAILED)
+		code = fail(invocation, "DOM-P004", "the backup failed",
+			"earlier backups are not affected; remove the cause and run it again", "%s",
+			field_text(item, "cause"));
+	else if (!output_machine(invocation, "BackupRun", session_cluster(session), items, "id"))
+		print_backup(item, result);
+	json_decref(items);
+	return code;
+}
+
+static int create(struct session *session, const struct backup_change *backup)
+{
+	const struct invocation *invocation = session->invocation;
+	const bool wait = !flag_given(invocation, "detach") && (flag_given(invocation, "wait") || on_terminal(stdout));
+	struct waiting waiting = { .started_ns = clock_boot_ns(), .shown_ns = clock_boot_ns() };
+	struct change_answer answer;
+	int code = EXIT_OK;
+
+	if (invocation->dry_run)
+		return backup_submit_and_report(session, backup, "backup create", "the backup would not start");
+	while (code == EXIT_OK && wait && session->map->backup.run.id != 0)
+		code = wait_for_end(session, session->map->backup.run.id, &waiting);
+	if (code == EXIT_OK)
+		code = backup_submit(session, backup, "the backup was not started", &answer);
+	if (code == EXIT_OK)
+		code = session_refresh_upto(session, answer.epoch);
+	if (code == EXIT_OK && wait)
+		code = wait_for_end(session, answer.id, &waiting);
+	return code == EXIT_OK ? report_backup(session, answer.id) : code;
+}
+
+int run_backup_create(const struct invocation *invocation)
+{
+	struct backup_change backup = { .action = BACKUP_CREATE };
+	uint8_t ids[GIVEN_MAX * sizeof(uint64_t)];
+	struct packer policies;
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+
+	pack_init(&policies, ids, sizeof(ids));
+	if (code == EXIT_OK)
+		code = read_request(&session, &backup, &policies);
+	if (code == EXIT_OK)
+		code = create(&session, &backup);
+	session_close(&session);
+	return code;
+}
+
+int run_backup_cancel(const struct invocation *invocation)
+{
+	struct backup_change backup = { .action = BACKUP_CANCEL };
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+
+	if (code == EXIT_OK && session.map->backup.run.id == 0)
+		code = fail(invocation, "DOM-M001", "nothing was cancelled", "see `domctl backup status`",
+			"no backup is running");
+	if (code == EXIT_OK) {
+		backup.run = session.map->backup.run.id;
+		code = backup_submit_and_report(&session, &backup, "backup cancel", "the backup was not cancelled");
+	}
+	session_close(&session);
+	return code;
+}
+
+static void print_status(const json_t *status, bool wide)
+{
+	static const struct column policy_columns[] = { { .title = "POLICY", .field = "policy" },
+		{ .title = "TARGET", .field = "target" }, { .title = "LAST BACKUP", .field = "last_backup" },
+		{ .title = "AS OF", .field = "last_backup_at" }, { .title = "ARCHIVE", .field = "archive" },
+		{ .title = "LAG", .field = "lag_us", .right = true, .form = FORM_MS },
+		{ .title = "FAILURES", .field = "failures", .right = true },
+		{ .title = "LAST FULL", .field = "last_full_at", .wide = true }, { .title = "ERROR", .field = "error" },
+		{ 0 } };
+	static const struct column recent_columns[] = { { .title = "BACKUP", .field = "id" },
+		{ .title = "STARTED", .field = "started_at" }, { .title = "BY", .field = "trigger" },
+		{ .title = "TYPE", .field = "type" }, { .title = "STATE", .field = "state" },
+		{ .title = "BYTES", .field = "bytes", .right = true }, { .title = "CAUSE", .field = "cause" }, { 0 } };
+	const char *state = field_text(status, "state");
+	const json_t *recent = json_object_get(status, "recent");
+
+	if (strcmp(state, "unavailable") == 0) {
+		printf("backups are unavailable until `domctl cluster upgrade finalize`\n");
+		return;
+	}
+	if (strcmp(state, "unconfigured") == 0) {
+		printf("there is no backup target; add one with `domctl backup target add`\n");
+		return;
+	}
+	if (strcmp(state, "running") == 0) {
+		print_progress(stdout, json_array_get(recent, 0));
+		printf("\n\n");
+	}
+	output_table(stdout, json_object_get(status, "policies"), policy_columns, wide);
+	if (json_array_size(recent) > 0) {
+		printf("\n");
+		output_table(stdout, recent, recent_columns, wide);
+	}
+}
+
+int run_backup_status(const struct invocation *invocation)
+{
+	struct session session;
+	const int code = session_open_with_map(&session, invocation, AS_READER);
+
+	if (code == EXIT_OK) {
+		uint64_t leader = 0;
+		dom_call *call = ask_progress(&session, &leader);
+		json_t *items = json_pack("[o]", backup_status_item(session.map, answer_of(call)));
+
+		if (!output_machine(invocation, "BackupStatus", session_cluster(&session), items, "state"))
+			print_status(json_array_get(items, 0), invocation->output == OUTPUT_WIDE);
+		json_decref(items);
+		dom_call_free(call);
+	}
+	session_close(&session);
+	return code;
+}

@@ -1,0 +1,285 @@
+/* domctl backup target add, list and remove; backup keygen; backup schedule. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "base/backup_key.h"
+#include "base/units.h"
+#include "client/view/backup.h"
+#include "tools/backup/control.h"
+#include "tools/backup/target_keys.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+
+enum { SECOND_US = 1000000, FULL_EVERY_DEFAULT_S = 7 * 24 * 3600 };
+
+#define ADD_USAGE "domctl backup target add NAME URL --place PLACE --key-file FILE"
+
+static int copy_argument(
+	const struct invocation *invocation, const char *what, const char *text, char *out, size_t size)
+{
+	if ((size_t)snprintf(out, size, "%s", text) < size)
+		return EXIT_OK;
+	return fail(invocation, "DOM-U003", "the target was not added", "choose a shorter one",
+		"its %s has %zu bytes, and the limit is %zu", what, strlen(text), size - 1);
+}
+
+/* A registered region may be given by its name. */
+static int read_target(const struct session *session, struct backup_target *target)
+{
+	const struct invocation *invocation = session->invocation;
+	const char *place = flag_text(invocation, "place"), *archive = flag_text(invocation, "archive");
+	const struct map_region *region = map_region_find(session->map, place);
+	const struct backup_target *old = backup_target_by_name(&session->map->backup, invocation->arguments[1]);
+	int code = copy_argument(invocation, "name", invocation->arguments[1], target->name, sizeof(target->name));
+
+	if (code == EXIT_OK)
+		code = copy_argument(invocation, "URL", invocation->arguments[2], target->url, sizeof(target->url));
+	if (code == EXIT_OK)
+		code = copy_argument(invocation, "place", region == NULL ? place : region->site.place.text,
+			target->place.text, sizeof(target->place.text));
+	target->archive = archive == NULL ? old == NULL || old->archive : strcmp(archive, "on") == 0;
+	if (old != NULL)
+		memcpy(target->fingerprint, old->fingerprint, sizeof(target->fingerprint));
+	return code;
+}
+
+/* Nothing is sent to the nodes or the target for a change that meta would refuse. */
+static int check_with_meta(const struct session *session, const struct backup_change *backup)
+{
+	static struct invocation dry_run;
+	struct session trial = *session;
+	struct change_answer answer;
+
+	dry_run = *session->invocation;
+	dry_run.dry_run = true;
+	trial.invocation = &dry_run;
+	return backup_submit(&trial, backup, "the target was not added", &answer);
+}
+
+static void warn_if_unusable(const struct session *session, const struct backup_target *target)
+{
+	for (uint32_t i = 0; i < session->map->policy_count; i++) {
+		if (backup_place_complies(session->map, &session->map->policies[i], &target->place))
+			return;
+	}
+	if (session->map->policy_count > 0 && !session->invocation->quiet)
+		fprintf(stderr, "warning: no policy allows all of %s, so nothing can be backed up to %s\n",
+			target->place.text, target->name);
+}
+
+static int add_target(struct session *session)
+{
+	const struct invocation *invocation = session->invocation;
+	struct backup_change backup = { .action = BACKUP_ADD_TARGET };
+	int code = read_target(session, &backup.target);
+
+	if (code == EXIT_OK)
+		code = check_with_meta(session, &backup);
+	if (code == EXIT_OK && !invocation->dry_run)
+		code = backup_distribute_keys(session, &backup.target, flag_text(invocation, "key-file"),
+			flag_text(invocation, "credentials-file"));
+	if (code == EXIT_OK)
+		code = backup_submit_and_report(session, &backup, "backup target add", "the target was not added");
+	if (code == EXIT_OK)
+		warn_if_unusable(session, &backup.target);
+	return code;
+}
+
+static int remove_target(struct session *session)
+{
+	struct backup_change backup = { .action = BACKUP_REMOVE_TARGET };
+	const int code = backup_find_target(session, session->invocation->arguments[1], &backup.target);
+
+	if (code != EXIT_OK)
+		return code;
+	return backup_submit_and_report(session, &backup, "backup target remove", "the target was not removed");
+}
+
+static void add_duration_column(json_t *item, const char *name, uint32_t seconds)
+{
+	char text[UNITS_TEXT_MAX];
+
+	set(item, name,
+		seconds == 0 ? json_null()
+			     : json_string(format_duration(text, sizeof(text), (uint64_t)seconds * SECOND_US)));
+}
+
+static int list_targets(struct session *session)
+{
+	static const struct column columns[] = { { .title = "NAME", .field = "name" },
+		{ .title = "PLACE", .field = "place" }, { .title = "URL", .field = "url" },
+		{ .title = "EVERY", .field = "every" }, { .title = "FULL EVERY", .field = "full_every" },
+		{ .title = "KEEP", .field = "keep" }, { .title = "POLICIES", .field = "policies" },
+		{ .title = "ARCHIVE", .field = "archive", .wide = true },
+		{ .title = "KEY", .field = "key_fingerprint", .wide = true }, { 0 } };
+	const struct backup_state *state = &session->map->backup;
+	json_t *items = json_array();
+
+	for (uint32_t i = 0; i < state->target_count; i++)
+		json_array_append_new(items, backup_target_item(session->map, &state->targets[i]));
+	if (!output_machine(session->invocation, "BackupTargetList", session_cluster(session), items, "name")) {
+		for (uint32_t i = 0; i < state->target_count; i++) {
+			const struct backup_schedule *schedule = &state->targets[i].schedule;
+
+			add_duration_column(json_array_get(items, i), "every", schedule->every_s);
+			add_duration_column(json_array_get(items, i), "full_every", schedule->full_every_s);
+			add_duration_column(json_array_get(items, i), "keep", schedule->keep_s);
+		}
+		output_table(stdout, items, columns, session->invocation->output == OUTPUT_WIDE);
+	}
+	json_decref(items);
+	return EXIT_OK;
+}
+
+static const struct action {
+	const char *name, *usage;
+	uint32_t argument_count; /* Including the action. */
+	enum session_as as;
+	int (*run)(struct session *session);
+} actions[] = {
+	{ "add", ADD_USAGE, 3, AS_ADMIN, add_target },
+	{ "list", "domctl backup target list", 1, AS_READER, list_targets },
+	{ "remove", "domctl backup target remove NAME", 2, AS_ADMIN, remove_target },
+};
+
+static int check_usage(const struct invocation *invocation, const struct action *action)
+{
+	if (invocation->argument_count != action->argument_count)
+		return fail(invocation, "DOM-U004", "wrong number of arguments", action->usage, "`%s` takes %u",
+			action->name, action->argument_count - 1);
+	for (const struct flag *const *flag = invocation->command->flags; *flag != NULL; flag++) {
+		const char *name = (*flag)->name;
+		const bool required = strcmp(name, "place") == 0 || strcmp(name, "key-file") == 0;
+
+		if (action->run == add_target && required && !flag_given(invocation, name))
+			return fail(
+				invocation, "DOM-U003", "a flag is missing", action->usage, "`add` needs --%s", name);
+		if (action->run != add_target && flag_given(invocation, name))
+			return fail(
+				invocation, "DOM-U002", "unknown flag", action->usage, "--%s is only for `add`", name);
+	}
+	return EXIT_OK;
+}
+
+int run_backup_target(const struct invocation *invocation)
+{
+	for (size_t i = 0; i < sizeof(actions) / sizeof(actions[0]); i++) {
+		struct session session;
+
+		if (strcmp(invocation->arguments[0], actions[i].name) != 0)
+			continue;
+		int code = check_usage(invocation, &actions[i]);
+
+		if (code != EXIT_OK)
+			return code;
+		code = session_open_with_map(&session, invocation, actions[i].as);
+		if (code == EXIT_OK)
+			code = actions[i].run(&session);
+		session_close(&session);
+		return code;
+	}
+	return fail(invocation, "DOM-U001", "unknown command", "use add, list or remove", "`backup target` has no '%s'",
+		invocation->arguments[0]);
+}
+
+static bool write_key(int fd)
+{
+	uint8_t key[BACKUP_KEY_SIZE];
+	char line[2 * BACKUP_KEY_SIZE + 2];
+
+	if (getrandom(key, sizeof(key), 0) != (ssize_t)sizeof(key))
+		return false;
+	size_t size = hex_encode(line, sizeof(line), bytes_of(key, sizeof(key)));
+
+	line[size++] = '\n';
+	const bool written = write(fd, line, size) == (ssize_t)size && fsync(fd) == 0;
+
+	backup_wipe(key, sizeof(key));
+	backup_wipe(line, sizeof(line));
+	return written;
+}
+
+int run_backup_keygen(const struct invocation *invocation)
+{
+	const char *path = invocation->arguments[0];
+	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	const bool written = fd >= 0 && write_key(fd);
+	const int error = errno;
+
+	if (fd >= 0)
+		close(fd);
+	if (fd >= 0 && !written)
+		unlink(path);
+	if (!written)
+		return fail(invocation, "DOM-D003", "the key was not written",
+			"name a new file in a writable directory; an existing key is never overwritten", "%s: %s", path,
+			strerror(error));
+	if (!invocation->quiet)
+		printf("wrote %s; keep a copy outside the cluster, because backups cannot be restored without it\n",
+			path);
+	return EXIT_OK;
+}
+
+/* Leaves *seconds alone unless the flag is given. */
+static int period_flag(const struct invocation *invocation, const char *name, uint32_t *seconds)
+{
+	const char *given = flag_text(invocation, name);
+	uint64_t us = 0;
+
+	if (given == NULL)
+		return EXIT_OK;
+	if ((strcmp(given, "off") != 0 && !parse_duration_us(given, &us)) || us % SECOND_US != 0 ||
+		us / SECOND_US > UINT32_MAX)
+		return fail(invocation, "DOM-U003", "invalid duration",
+			"give whole seconds, such as 90s, 6h or 30d, or off", "--%s is '%s'", name, given);
+	*seconds = (uint32_t)(us / SECOND_US);
+	return EXIT_OK;
+}
+
+static int read_schedule(const struct invocation *invocation, struct backup_schedule *schedule)
+{
+	const bool is_new = schedule->every_s == 0 && schedule->full_every_s == 0;
+	int code = period_flag(invocation, "every", &schedule->every_s);
+
+	if (is_new && schedule->every_s != 0)
+		schedule->full_every_s = FULL_EVERY_DEFAULT_S;
+	if (code == EXIT_OK)
+		code = period_flag(invocation, "full-every", &schedule->full_every_s);
+	if (code == EXIT_OK)
+		code = period_flag(invocation, "keep", &schedule->keep_s);
+	if (code == EXIT_OK)
+		code = backup_rate_flag(invocation, &schedule->rate);
+	if (code == EXIT_OK && schedule->every_s == 0 && schedule->full_every_s != 0 &&
+		flag_given(invocation, "full-every"))
+		return fail(invocation, "DOM-U003", "the schedule was not changed", "add --every DURATION",
+			"--full-every applies to scheduled backups, and the target has none");
+	return code;
+}
+
+int run_backup_schedule(const struct invocation *invocation)
+{
+	struct backup_change backup = { .action = BACKUP_SET_SCHEDULE };
+	struct session session;
+	bool given = false;
+
+	for (const struct flag *const *flag = invocation->command->flags; *flag != NULL; flag++)
+		given |= flag_given(invocation, (*flag)->name);
+	if (!given)
+		return fail(invocation, "DOM-U003", "nothing to change",
+			"`domctl backup target list` shows the schedules",
+			"give --every, --full-every, --keep or --rate");
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+
+	if (code == EXIT_OK)
+		code = backup_find_target(&session, invocation->arguments[0], &backup.target);
+	if (code == EXIT_OK)
+		code = read_schedule(invocation, &backup.target.schedule);
+	if (code == EXIT_OK)
+		code = backup_submit_and_report(&session, &backup, "backup schedule", "the schedule was not changed");
+	session_close(&session);
+	return code;
+}

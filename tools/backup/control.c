@@ -1,0 +1,61 @@
+/* See control.h. */
+#include "tools/backup/control.h"
+
+#include <string.h>
+
+#include "base/units.h"
+#include "tools/cli/errors.h"
+
+enum { RATE_MIN = 1024 };
+
+int backup_submit(
+	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer)
+{
+	struct backup_change_bytes storage;
+	struct change change;
+
+	if (!map_feature(session->map, FEATURE_BACKUP))
+		return fail(session->invocation, "DOM-P005", failure,
+			"upgrade every node, then run `domctl cluster upgrade finalize`",
+			"backups require feature level 2");
+	backup_change_wrap(backup, &storage, &change);
+	return session_change(session, &change, failure, answer);
+}
+
+int backup_submit_and_report(
+	struct session *session, const struct backup_change *backup, const char *what, const char *failure)
+{
+	struct change_answer answer;
+	const int code = backup_submit(session, backup, failure, &answer);
+
+	return code == EXIT_OK ? session_report_change(session, what, &answer) : code;
+}
+
+int backup_find_target(const struct session *session, const char *name, struct backup_target *target)
+{
+	const struct backup_target *found = backup_target_by_name(&session->map->backup, name);
+
+	if (found == NULL)
+		return fail(session->invocation, "DOM-M001", "no such backup target", "see `domctl backup target list`",
+			"there is no target '%s'", name);
+	*target = *found;
+	return EXIT_OK;
+}
+
+int backup_rate_flag(const struct invocation *invocation, uint64_t *rate)
+{
+	const char *given = flag_text(invocation, "rate");
+	char size[2 * UNITS_TEXT_MAX];
+	struct text text;
+
+	if (given == NULL)
+		return EXIT_OK;
+	text_init(&text, size, sizeof(size));
+	text_add(&text, strcmp(given, "off") == 0 ? "0" : given);
+	if (text.size > 2 && strcmp(size + text.size - 2, "/s") == 0)
+		size[text.size - 2] = '\0';
+	if (!text_full(&text) && parse_size(size, rate) && (*rate == 0 || (*rate >= RATE_MIN && *rate <= INT64_MAX)))
+		return EXIT_OK;
+	return fail(invocation, "DOM-U003", "invalid --rate", "give bytes per second, such as 50MiB, or off",
+		"'%s' is not a size of at least 1KiB", given);
+}

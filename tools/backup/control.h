@@ -1,0 +1,18 @@
+/* What the commands that change the map's backup state share. Functions that return int return an exit code, and have
+ * printed the error if it is not 0. */
+#ifndef DOMICILE_TOOLS_BACKUP_CONTROL_H
+#define DOMICILE_TOOLS_BACKUP_CONTROL_H
+
+#include "policy/backup_change.h"
+#include "tools/cli/session.h"
+
+int backup_submit(
+	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer);
+/* Submits the change and prints a ChangeResult that says `what`. */
+int backup_submit_and_report(
+	struct session *session, const struct backup_change *backup, const char *what, const char *failure);
+int backup_find_target(const struct session *session, const char *name, struct backup_target *target);
+/* Leaves *rate alone unless --rate is given. */
+int backup_rate_flag(const struct invocation *invocation, uint64_t *rate);
+
+#endif
