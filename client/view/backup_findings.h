@@ -7,7 +7,7 @@
 
 #include "policy/map.h"
 
-/* Appends items of docs/schema/Diagnosis.json. `now_us` is the wall clock. */
+/* Appends items of docs/schema/AdviceList.json. `now_us` is the wall clock. */
 void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items);
 
 #endif

@@ -148,3 +148,38 @@ groups:
         annotations:
           summary: "{{ $value }} followers of {{ $labels.instance }} are not catching up"
           action: "Run `domctl doctor` to find their nodes."
+
+      - alert: DomicileBackupTooOld
+        expr: >
+          max by (job, policy) (
+            domicile_backup_age_seconds > (2 * (domicile_backup_interval_seconds > 0) + 3600)
+            or domicile_backup_age_seconds > 26 * 3600 and domicile_backup_interval_seconds == 0)
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "Policy {{ $labels.policy }} has had no backup for {{ $value | humanizeDuration }}"
+          action: "Run `domctl backup status`. See docs/operations/backup.md."
+
+      - alert: DomicileBackupFailing
+        expr: max by (job, policy) (domicile_backup_failures) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The last {{ $value }} backups of policy {{ $labels.policy }} failed"
+          action: "`domctl backup status` shows the cause."
+
+      - alert: DomicileBackupArchiveBehind
+        expr: max by (job, policy) (domicile_backup_archive_lag_seconds) > 300
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Changes to policy {{ $labels.policy }} have not been archived for {{ $value | humanizeDuration }}"
+          action: "Check the backup target's free space, credentials and network path. Run `domctl backup status`."
+
+      - alert: DomicileBackupArchiveGap
+        expr: max by (job, policy) (domicile_backup_archive_gap) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The backup archive of policy {{ $labels.policy }} has a gap"
+          action: "A full backup starts once the target accepts writes. Run `domctl backup status`."

@@ -127,3 +127,46 @@ tests:
           - { labels: '{alertname="DomicileEraseLate"}', value: 1 }
           - { labels: '{alertname="DomicileLedgerUncovered"}', value: 1 }
           - { labels: '{alertname="DomicileCertificateEnds"}', value: 1 }
+  - interval: 15s # backups: only the policies "late" and "forgotten" are in trouble
+    input_series:
+      - series: 'domicile_backup_age_seconds{instance="n1", policy="hourly"}'
+        values: "3000x240"
+      - series: 'domicile_backup_interval_seconds{instance="n1", policy="hourly"}'
+        values: "3600x240"
+      - series: 'domicile_backup_age_seconds{instance="n1", policy="late"}'
+        values: "11000x240"
+      - series: 'domicile_backup_interval_seconds{instance="n1", policy="late"}'
+        values: "3600x240"
+      - series: 'domicile_backup_age_seconds{instance="n1", policy="weekly"}'
+        values: "500000x240"
+      - series: 'domicile_backup_interval_seconds{instance="n1", policy="weekly"}'
+        values: "604800x240"
+      - series: 'domicile_backup_age_seconds{instance="n1", policy="manual"}'
+        values: "80000x240"
+      - series: 'domicile_backup_interval_seconds{instance="n1", policy="manual"}'
+        values: "0x240"
+      - series: 'domicile_backup_age_seconds{instance="n1", policy="forgotten"}'
+        values: "100000x240"
+      - series: 'domicile_backup_interval_seconds{instance="n1", policy="forgotten"}'
+        values: "0x240"
+      - series: 'domicile_backup_failures{instance="n1", policy="hourly"}'
+        values: "0x190 1x50"
+      - series: 'domicile_backup_failures{instance="n1", policy="late"}'
+        values: "3x240"
+      - series: 'domicile_backup_archive_lag_seconds{instance="n1", policy="hourly"}'
+        values: "4x240"
+      - series: 'domicile_backup_archive_lag_seconds{instance="n1", policy="late"}'
+        values: "0+15x240"
+      - series: 'domicile_backup_archive_gap{instance="n1", policy="hourly"}'
+        values: "0x190 1x50"
+      - series: 'domicile_backup_archive_gap{instance="n1", policy="late"}'
+        values: "1x240"
+    promql_expr_test:
+      - expr: 'count by (alertname, policy) (ALERTS{alertstate="firing"})'
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="DomicileBackupTooOld", policy="late"}', value: 1 }
+          - { labels: '{alertname="DomicileBackupTooOld", policy="forgotten"}', value: 1 }
+          - { labels: '{alertname="DomicileBackupFailing", policy="late"}', value: 1 }
+          - { labels: '{alertname="DomicileBackupArchiveBehind", policy="late"}', value: 1 }
+          - { labels: '{alertname="DomicileBackupArchiveGap", policy="late"}', value: 1 }

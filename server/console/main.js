@@ -2,6 +2,7 @@
 import { html, render } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Autopilot } from './autopilot.js';
+import { Backup } from './backup.js';
 import { Bindings } from './bindings.js';
 import { duration, links_of, plural, regions_of } from './cluster.js';
 import { age_ms, listen, live, silent, useLive } from './live.js';
@@ -21,6 +22,7 @@ const pages = [
 	['key', 'Key', Key],
 	['shards', 'Shards', Shards],
 	['autopilot', 'Autopilot', Autopilot],
+	['backup', 'Backup', Backup],
 	['slow', 'Slow', Slow],
 	['nodes', 'Nodes', Nodes],
 ];

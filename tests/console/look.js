@@ -100,6 +100,7 @@ const pages = {
 	key: ['form input[type=text]'],
 	shards: ['.range rect >> nth=23', 'details.finished:not([open]) td:text-is("done")'],
 	autopilot: ['caption:has-text("Decisions")', 'text=Active.'],
+	backup: ['text=There is no backup target', 'td:text-is("no compliant target")'],
 	slow: ['caption:has-text("Slow operations")', 'text=other replicas'],
 	nodes: ['tbody tr >> nth=8'],
 };

@@ -9,6 +9,7 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "client/view/backup_findings.h"
 #include "client/view/health.h"
 
 enum { STATUS_TIMEOUT_MS = 3000, WAIT_STEP_MS = 200, WAIT_DEFAULT_MS = 60000, DAYS_SOON = 30 };
@@ -41,6 +42,17 @@ static void warn_of_certificates(const json_t *item)
 			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), field_text(node, "label"), days,
 			days == 1 ? "" : "s");
 	}
+}
+
+static void warn_of_backups(const struct cluster_map *map)
+{
+	json_t *findings = json_array();
+
+	backup_findings_advise(map, clock_wall_us(), findings);
+	for (size_t i = 0; i < json_array_size(findings); i++)
+		printf("%sbackup%s      %s\n", paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF),
+			field_text(json_array_get(findings, i), "what"));
+	json_decref(findings);
 }
 
 static void print_node_problems(const json_t *node)
@@ -134,6 +146,7 @@ static void print_status(const struct session *session, const struct health *hea
 	print_problems(item);
 	suggest_recovery(health);
 	warn_of_certificates(item);
+	warn_of_backups(session->map);
 	if (details) {
 		printf("\n");
 		output_table(stdout, json_object_get(item, "nodes"), nodes, false);

@@ -11,6 +11,7 @@
 
 #include "base/prng.h"
 #include "policy/audit.h"
+#include "policy/ledger_backup.h"
 #include "tests/unit/policy/policies.h"
 
 enum { FINDINGS_MAX = 8 };
@@ -220,6 +221,36 @@ static void tell_keys(uint8_t kind, uint64_t shard, uint64_t policy, uint64_t ep
 	record.first = 300;
 	record.last = 77;
 	tell(record);
+}
+
+static void tell_backup(uint8_t kind, uint64_t policy, uint64_t epoch, const char *place)
+{
+	struct ledger_record record = at_place(kind, place);
+	record.shard = LEDGER_BACKUP_SHARD;
+	record.replica = 3;
+	record.node = 9;
+	record.first = policy;
+	record.policy_epoch = epoch;
+	tell(record);
+}
+
+static void backups_go_only_to_compliant_targets(void **state)
+{
+	(void)state;
+	begin();
+	tell_policy(51, 8, "eu", "eu/fr");
+	tell_backup(LEDGER_KEYS_SENT, 51, 8, "eu/de/vault");
+	tell_backup(LEDGER_KEYS_TAKEN, 51, 8, "us");
+	assert_int_equal(finding_count, 0);
+	tell_backup(LEDGER_KEYS_SENT, 51, 8, "us/us-east-1");
+	assert_found(AUDIT_AGAINST_RULES);
+	tell_backup(LEDGER_KEYS_SENT, 51, 8, "eu");
+	assert_found(AUDIT_AGAINST_RULES);
+	tell_backup(LEDGER_KEYS_SENT, 51, 7, "eu/de/vault");
+	assert_found(AUDIT_NO_RULES);
+	tell_policy(51, 9, "us", "");
+	tell_backup(LEDGER_KEYS_TAKEN, 51, 9, "us");
+	assert_found(AUDIT_AGAINST_RULES);
 }
 
 /* Keys that a changed binding takes to another policy go only where that one allows them. */
@@ -538,7 +569,8 @@ static void certificates_of_their_time(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = { TEST(a_good_life), TEST(a_copy_where_it_may_not_be),
-		TEST(a_snapshot_to_where_it_may_not_be), TEST(keys_to_where_they_may_not_be), TEST(a_witness_with_keys),
+		TEST(a_snapshot_to_where_it_may_not_be), TEST(keys_to_where_they_may_not_be),
+		TEST(backups_go_only_to_compliant_targets), TEST(a_witness_with_keys),
 		TEST(a_witness_where_copies_may_not_be), TEST(rules_that_change), TEST(rules_that_are_missing),
 		TEST(the_wrong_order), TEST(purges_that_were_late), TEST(purges_that_never_came),
 		TEST(nothing_to_purge), TEST(deletions_that_stayed), TEST(a_region_in_the_place_of_another),
