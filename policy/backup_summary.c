@@ -7,9 +7,25 @@ static void add_stream(struct backup_summary *summary, const struct backup_strea
 		summary->latest = stream;
 		summary->since_us = backup_cut_us(stream->last_cut);
 	}
-	if (stream->failures > summary->failures)
-		summary->failures = stream->failures;
 	summary->gap |= stream->id != 0 && stream->gap;
+}
+
+/* Nothing retries a target without a schedule, so its failures count only until the policy is backed up elsewhere. */
+static uint32_t failures_of(const struct cluster_map *map, uint64_t policy, const struct backup_summary *summary)
+{
+	uint32_t count, failures = 0;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct backup_stream *stream = &streams[i];
+		const bool superseded = summary->latest != NULL && summary->latest != stream &&
+					summary->since_us > stream->failed_us &&
+					backup_target_find(&map->backup, stream->target)->schedule.every_s == 0;
+
+		if (stream->failures > failures && !superseded && backup_target_complies(map, policy, stream->target))
+			failures = stream->failures;
+	}
+	return failures;
 }
 
 struct backup_summary backup_summary_of(const struct cluster_map *map, const struct policy *policy)
@@ -29,5 +45,6 @@ struct backup_summary backup_summary_of(const struct cluster_map *map, const str
 		if (stream != NULL)
 			add_stream(&summary, stream);
 	}
+	summary.failures = failures_of(map, policy->id, &summary);
 	return summary;
 }

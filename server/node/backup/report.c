@@ -73,6 +73,8 @@ static void report_shard(struct pass *pass, struct hosted *hosted)
 
 void backup_report_soon(struct node *node)
 {
+	if (node->backup->control == NULL) /* The node is closing. */
+		return;
 	node->backup->control->reporting.wanted = true;
 	backup_wake(node, BACKUP_PART_CONTROL, 0);
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "policy/backup_summary.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 static bool complies(const struct cluster_map *map, const char *store_in, const char *never_in, const char *text)
@@ -147,6 +148,29 @@ static void test_a_failure_keeps_earlier_backups(void **state)
 	assert_int_equal(stream_of(map, "eu", "eu")->role, BACKUP_ROLE_FULL);
 	complete(map);
 	assert_int_equal(stream_of(map, "eu", "eu")->failures, 0);
+	free(map);
+}
+
+static void test_the_summary_forgets_a_superseded_failure(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us");
+	const struct policy *policy = map_policy_by_name(map, "default");
+
+	create(map, "");
+	assert_int_equal(submit_at(map, stepping(map, BACKUP_FAIL, NULL), NOON - SECOND).status, STATUS_OK);
+	assert_int_equal(backup_summary_of(map, policy).failures, 1);
+	assert_null(backup_summary_of(map, policy).latest);
+	create(map, "eu");
+	complete(map);
+	assert_int_equal(backup_summary_of(map, policy).failures, 0);
+	assert_int_equal(backup_summary_of(map, policy).since_us, NOON);
+	schedule.target.schedule.every_s = 60;
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	assert_int_equal(backup_summary_of(map, policy).failures, 1);
+	assert_int_equal(backup_summary_of(map, policy).every_s, 60);
+	assert_int_equal(backup_summary_of(map, map_policy_by_name(map, "eu")).every_s, 0);
 	free(map);
 }
 
@@ -299,6 +323,7 @@ int main(void)
 		cmocka_unit_test(test_a_policy_without_a_target_is_named),
 		cmocka_unit_test(test_full_then_incremental_across_targets),
 		cmocka_unit_test(test_a_failure_keeps_earlier_backups),
+		cmocka_unit_test(test_the_summary_forgets_a_superseded_failure),
 		cmocka_unit_test(test_archiving_stops_without_a_base_or_when_off),
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
