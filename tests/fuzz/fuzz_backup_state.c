@@ -1,0 +1,65 @@
+/* The map's backup state, its changes and the shards' reports: whatever decodes must encode to the same bytes. */
+#include <assert.h>
+
+#include "policy/backup_change.h"
+#include "policy/backup_report.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static uint8_t encoded[64 << 10];
+
+static void fuzz_state(struct bytes input)
+{
+	static struct backup_stream streams[16];
+	static struct backup_state state = { .streams = streams, .stream_max = 16 };
+	struct unpacker unpacker;
+	struct packer packer;
+
+	unpack_init(&unpacker, input);
+	backup_state_decode(&unpacker, &state);
+	if (unpacker.bad)
+		return;
+	pack_init(&packer, encoded, sizeof(encoded));
+	backup_state_encode(&state, &packer);
+	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
+	assert(backup_targets_to_commit(&state) >> state.target_count == 0);
+}
+
+static void fuzz_report(struct bytes input)
+{
+	struct backup_report report;
+	struct unpacker unpacker;
+	struct packer packer;
+
+	unpack_init(&unpacker, input);
+	backup_report_decode(&unpacker, &report);
+	if (unpacker.bad)
+		return;
+	pack_init(&packer, encoded, sizeof(encoded));
+	backup_report_encode(&report, &packer);
+	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
+}
+
+static void fuzz_change(struct bytes input, uint8_t kind)
+{
+	static struct change change;
+	struct backup_change_bytes storage;
+	struct backup_change backup;
+
+	change.kind = kind;
+	change.backup = input;
+	if (!backup_change_unwrap(&change, &backup))
+		return;
+	backup_change_wrap(&backup, &storage, &change);
+	assert(change.kind == kind);
+	assert(bytes_equal(change.backup, input));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	fuzz_state(bytes_of(data, size));
+	fuzz_report(bytes_of(data, size));
+	fuzz_change(bytes_of(data, size), CHANGE_BACKUP);
+	fuzz_change(bytes_of(data, size), CHANGE_BACKUP_STEP);
+	return 0;
+}
