@@ -14,7 +14,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := table autopilot map frame rebuild recovery policy topology journal ledger receipt http redis
+FUZZERS := table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c) wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -33,6 +33,8 @@ FUZZ_SOURCES_receipt := tests/fuzz/fuzz_receipt.c client/receipt.c policy/erase_
 FUZZ_LIBS_receipt    := $(LIBS_base)
 FUZZ_SOURCES_autopilot := tests/fuzz/fuzz_autopilot.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_autopilot  := $(FUZZ_LIBS_ledger)
+FUZZ_SOURCES_backup_state := tests/fuzz/fuzz_backup_state.c $(call sources,policy) $(FUZZ_BASE)
+FUZZ_LIBS_backup_state := $(FUZZ_LIBS_ledger)
 FUZZ_SOURCES_map     := tests/fuzz/fuzz_map.c $(call sources,policy) $(call sources,replication/meta) $(FUZZ_BASE)
 FUZZ_LIBS_map        := $(LIBS_base) -lm
 FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c) base/units.c base/text.c

@@ -103,6 +103,22 @@ FLAG(days, "days", 0, FLAG_NUMBER, "N", "validity in days (default 90; 1826 for 
 FLAG(heads, "heads", 0, FLAG_TEXT, "FILE", "output of `domctl audit heads -o json`, to check ledger files against");
 FLAG(file, "file", 0, FLAG_TEXT, "FILE", "write to this file instead of standard output");
 FLAG(keys, "keys", 0, FLAG_NUMBER, "N", "canary keys per policy, 1 to 64 (default 8)");
+FLAG(target_place, "place", 0, FLAG_TEXT, "PLACE",
+	"where the target keeps its data, such as eu/de; or a region's name");
+FLAG(target_key, "key-file", 0, FLAG_TEXT, "FILE", "the master key, from `backup keygen`");
+FLAG(target_credentials, "credentials-file", 0, FLAG_TEXT, "FILE", "S3 credentials (default: the AWS_ variables)");
+FLAG(target_archive, "archive", 0, FLAG_WORD, "on|off", "archive changes between backups (default on)");
+FLAG(create_target, "target", 0, FLAG_TEXT, "NAME", "write to this target (default: a compliant one for each policy)");
+FLAG(create_policy, "policy", 0, FLAG_TEXT, "POLICY", "back up only this policy; repeatable");
+FLAG(create_full, "full", 0, FLAG_SWITCH, NULL, "scan all data even if an incremental backup is possible");
+FLAG(create_wait, "wait", 0, FLAG_SWITCH, NULL,
+	"wait for the result (default on a terminal), up to --timeout if given");
+FLAG(create_detach, "detach", 0, FLAG_SWITCH, NULL, "print the backup's ID without waiting");
+FLAG(scan_rate, "rate", 0, FLAG_TEXT, "SIZE|off", "bytes per second that each node may scan (default off)");
+FLAG(schedule_every, "every", 0, FLAG_TEXT, "DURATION|off", "interval between backups");
+FLAG(schedule_full, "full-every", 0, FLAG_TEXT, "DURATION|off", "interval between full backups (default 7d)");
+FLAG(schedule_keep, "keep", 0, FLAG_TEXT, "DURATION|off",
+	"prune what restores of this period do not need (default off)");
 FLAG(keep_canaries, "keep", 0, FLAG_TEXT, "FILE", "keep the canaries and record them in this file");
 FLAG(canaries, "canaries", 0, FLAG_TEXT, "FILE",
 	"search for the canaries recorded by --keep instead of writing new ones");
@@ -1012,6 +1028,71 @@ const struct command commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_autopilot_resume },
+
+	{ .noun = "backup",
+		.verb = "keygen",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "generate a master key for a backup target",
+		.example = "domctl backup keygen eu.key",
+		.only_does = true,
+		.run = run_backup_keygen },
+	{ .noun = "backup",
+		.verb = "target",
+		.arguments = "add NAME URL | list | remove NAME",
+		.argument_min = 1,
+		.argument_max = 3,
+		.complete = "add|list|remove -",
+		.summary = "add, list or remove the places that backups go to",
+		.detail = "add needs --place and --key-file. The URL is file:///DIR, a directory that the nodes\n"
+			  "share, or s3://BUCKET/PREFIX. Repeat it to change the credentials or --archive.\n"
+			  "remove stops archiving and deletes no backup. The JSON kind of both is ChangeResult.",
+		.example = "domctl backup target add eu file:///mnt/backups --place eu/de --key-file eu.key",
+		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials, &flag_target_archive),
+		.kind = "BackupTargetList",
+		.mutates = true,
+		.run = run_backup_target },
+	{ .noun = "backup",
+		.verb = "create",
+		.summary = "back up all policies, or some, at one point in time",
+		.detail = "The backup is incremental for each policy whose changes were archived without a gap\n"
+			  "since its last full backup. A policy without a compliant target is refused by name\n"
+			  "(exit 3). One backup runs at a time: --wait first waits for the running one, and\n"
+			  "exits 16 if the new one fails.",
+		.example = "domctl backup create --wait",
+		.flags = FLAGS(&flag_create_target, &flag_create_policy, &flag_create_full, &flag_scan_rate,
+			&flag_create_wait, &flag_create_detach),
+		.kind = "BackupRun",
+		.mutates = true,
+		.run = run_backup_create },
+	{ .noun = "backup",
+		.verb = "status",
+		.summary = "show each policy's last backup and archive lag, and recent results",
+		.example = "domctl backup status",
+		.kind = "BackupStatus",
+		.run = run_backup_status },
+	{ .noun = "backup",
+		.verb = "cancel",
+		.summary = "stop the running backup",
+		.example = "domctl backup cancel",
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_backup_cancel },
+	{ .noun = "backup",
+		.verb = "schedule",
+		.arguments = "TARGET",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "set a target's backup intervals and retention",
+		.detail = "A scheduled backup covers every policy that allows the target. The first one starts at\n"
+			  "once. Settings that are not given keep their values.",
+		.example = "domctl backup schedule eu --every 1h --full-every 7d --keep 30d",
+		.flags = FLAGS(&flag_schedule_every, &flag_schedule_full, &flag_schedule_keep, &flag_scan_rate),
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_backup_schedule },
 
 	{ .noun = "operation",
 		.verb = "list",

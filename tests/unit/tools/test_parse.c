@@ -20,6 +20,8 @@
 /* clang-format off */
 VERB(status) VERB(doctor) VERB(slow) VERB(top) VERB(demo) VERB(cluster_init) VERB(cluster_show) VERB(cluster_wait) VERB(cluster_version) VERB(cluster_upgrade) VERB(region_add)
 VERB(autopilot_status) VERB(autopilot_pause) VERB(autopilot_resume)
+VERB(backup_keygen) VERB(backup_target) VERB(backup_create) VERB(backup_status) VERB(backup_cancel) VERB(backup_schedule)
+VERB(backup_list) VERB(backup_show) VERB(backup_verify) VERB(backup_prune) VERB(backup_restore)
 VERB(region_list) VERB(region_rtt) VERB(node_list) VERB(node_show) VERB(node_drain) VERB(node_undrain)
 VERB(node_decommission) VERB(region_drain) VERB(region_undrain)
 VERB(region_fence) VERB(region_readmit) VERB(policy_lint)
