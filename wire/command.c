@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "wire/command_archive.h"
 #include "wire/command_copy.h"
 #include "wire/command_sweep.h"
 #include "wire/txn.h"
@@ -32,8 +33,10 @@ static uint8_t flags_of(uint8_t kind)
 		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD;
 	if (kind == COMMAND_DELETE)
 		return FLAG_RETRY | FLAG_GUARD;
-	if (kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT || kind == COMMAND_IMPORT)
+	if (kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT)
 		return FLAG_RETRY;
+	if (kind == COMMAND_IMPORT || kind == COMMAND_PURGE || kind == COMMAND_SWEEP) /* FLAG_RANGE needs level 2. */
+		return FLAG_RANGE | (kind == COMMAND_IMPORT ? FLAG_RETRY : 0);
 	if (kind == COMMAND_FENCE)
 		return FLAG_EXACT | FLAG_RANGE | FLAG_ORDERED | FLAG_SPLIT;
 	return kind == COMMAND_UNFENCE ? FLAG_ORDERED : 0;
@@ -226,6 +229,8 @@ void command_encode(const struct command *command, struct packer *packer)
 		pack_bytes(packer, command->key);
 	else if (command_moves(command->kind))
 		move_encode(command, packer);
+	else if (command->kind == COMMAND_ARCHIVE)
+		pack_bytes(packer, command->value);
 	else
 		fence_encode(command, packer);
 }
@@ -283,6 +288,14 @@ static void fence_decode(struct unpacker *unpacker, struct command *command)
 		unpacker->bad = true;
 }
 
+static void archive_decode(struct unpacker *unpacker, struct command *command)
+{
+	struct archive_step step;
+	command->value = unpack_bytes(unpacker, ARCHIVE_STEP_SIZE);
+	if (!archive_step_decode(command->value, &step))
+		unpacker->bad = true;
+}
+
 bool command_peek_guard(struct bytes body, struct command_guard *guard)
 {
 	enum { GUARD_OFFSET = 3 + 8 };
@@ -328,6 +341,8 @@ enum status command_decode(struct bytes body, struct command *command)
 		command->key = unpack_bytes(&unpacker, KEY_SIZE_MAX);
 	else if (command_moves(kind))
 		move_decode(&unpacker, command);
+	else if (kind == COMMAND_ARCHIVE)
+		archive_decode(&unpacker, command);
 	else
 		fence_decode(&unpacker, command);
 	if (unpack_end(&unpacker))

@@ -27,7 +27,8 @@ enum command_kind {
 	COMMAND_IMPORT = 12,	 /* Rows from the source of an online move. `version` and `retry` as in ADOPT. */
 	COMMAND_CHECKPOINT = 13, /* The source's own progress. */
 	COMMAND_SWEEP = 14,	 /* Level 2. Deletes some rows that `value` selects (wire/command_sweep.h). */
-	COMMAND_KIND_LAST = COMMAND_SWEEP,
+	COMMAND_ARCHIVE = 15,	 /* Level 2. Progress of a backup, in `value` (wire/command_archive.h). */
+	COMMAND_KIND_LAST = COMMAND_ARCHIVE,
 };
 
 /* What an ADOPT and a PURGE carry in `value`. */
@@ -47,7 +48,7 @@ struct command {
 	bool retry;   /* may be a second copy: without a record of the first, answer unknown outcome. ADOPT, CLOSE,
 		       * INHERIT:   from here on no record proves nothing */
 	bool exact;   /* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
-	bool range;   /* FENCE: it is the keys of hash_first..hash_last */
+	bool range;   /* FENCE: it is the keys of hash_first..hash_last. IMPORT, PURGE, SWEEP: of a split or merge */
 	bool split;   /* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
 	bool ordered; /* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
 	uint64_t client, sequence, low_water;

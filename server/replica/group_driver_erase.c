@@ -142,6 +142,8 @@ static void cut(struct driver *driver, struct node_time time)
 		return;
 	if (!erase->urgent && move_marks_hold_log(&driver->move_marks, erase->index, time.now_ns))
 		return;
+	if (archive_delays_erasure(driver))
+		return;
 	driver_log_trim_to(driver, flushed, flushed - erase->index, time);
 	if (driver->failed || driver->trimmed < erase->index)
 		return;

@@ -27,6 +27,7 @@
 #include "server/replica/group_driver.h"
 
 #include "base/buffer.h"
+#include "server/replica/archive_log.h"
 #include "server/replica/divergence.h"
 #include "server/replica/expiry_page.h"
 #include "server/replica/group_driver_overlay.h"
@@ -272,6 +273,7 @@ struct driver {
 	struct divergence divergence;
 	struct split_point split;
 	struct markers markers;
+	struct archive archive;
 };
 
 static inline bool driver_is_meta(const struct driver *driver)

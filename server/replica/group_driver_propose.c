@@ -236,6 +236,8 @@ static bool propose_some(struct driver *driver, struct node_time time)
 		proposals_refused(driver, (uint32_t)proposals_count(&driver->proposals), STATUS_BUSY, 0);
 		return false;
 	}
+	if (archive_holds_proposals(driver, time))
+		return false;
 	uint64_t room = proposals_room(driver);
 	uint32_t count = driver_awaits_leader(driver) ? 0 : proposals_fit(driver, room);
 	if (count == 0)
@@ -389,7 +391,7 @@ bool driver_needs_turn(const struct driver *driver)
 		return true;
 	if ((driver->reads_gathered.count > 0 || driver->refresh_due) && round_free(driver) < GROUP_READS_MAX)
 		return true;
-	if (proposals_count(&driver->proposals) == 0)
+	if (proposals_count(&driver->proposals) == 0 || (driver->leads && driver->archive.holding))
 		return false;
 	return !driver_awaits_leader(driver) &&
 	       (!driver->leads || (proposals_room(driver) > 0 && !markers_screen_waits(driver)));

@@ -94,7 +94,7 @@ uint64_t log_retention_limit(const struct driver *driver, uint64_t index)
 	for (const struct log_hold *hold = driver->snapshots.holds; hold; hold = hold->next)
 		if (hold->index < index)
 			index = hold->index;
-	return index;
+	return archive_trim_limit(driver, index);
 }
 
 static uint64_t hold_bytes(const struct driver *driver, const struct log_hold *hold)

@@ -57,9 +57,12 @@ static struct engine_iter *iter_new(enum engine_space space, struct bytes prefix
 	return iter;
 }
 
+enum iter_mode { ITER_PLAIN, ITER_CACHED, ITER_BULK };
+
 static enum status iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
-	bool cached, struct engine_iter **out)
+	enum iter_mode mode, struct engine_iter **out)
 {
+	const bool cached = mode == ITER_CACHED;
 	*out = NULL;
 	assert(engine_space_known((uint8_t)space));
 	if (prefix.size > ENGINE_KEY_MAX || after.size > ENGINE_KEY_MAX)
@@ -82,6 +85,7 @@ static enum status iter_open(struct engine *engine, enum engine_space space, str
 	iter->read = rocksdb_readoptions_create();
 	rocksdb_readoptions_set_verify_checksums(iter->read, 1);
 	rocksdb_readoptions_set_iterate_upper_bound(iter->read, iter->end.data, iter->end.size);
+	rocksdb_readoptions_set_fill_cache(iter->read, mode != ITER_BULK);
 	if (cached) {
 		rocksdb_readoptions_set_read_tier(iter->read, 1); /* kBlockCacheTier */
 		rocksdb_readoptions_set_max_skippable_internal_keys(iter->read, ENGINE_ITER_STEPS - 1);
@@ -95,13 +99,18 @@ static enum status iter_open(struct engine *engine, enum engine_space space, str
 enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
 	struct engine_iter **out)
 {
-	return iter_open(engine, space, prefix, after, false, out);
+	return iter_open(engine, space, prefix, after, ITER_PLAIN, out);
+}
+
+enum status engine_iter_open_bulk(struct engine *engine, struct bytes after, struct engine_iter **out)
+{
+	return iter_open(engine, ENGINE_SPACE_KEYS, bytes_of(NULL, 0), after, ITER_BULK, out);
 }
 
 enum status engine_iter_open_cached(struct engine *engine, enum engine_space space, struct bytes prefix,
 	struct bytes after, struct engine_iter **out)
 {
-	return iter_open(engine, space, prefix, after, true, out);
+	return iter_open(engine, space, prefix, after, ITER_CACHED, out);
 }
 
 uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct bytes after)

@@ -1100,6 +1100,11 @@ enum status engine_iter_open(struct engine *engine, enum engine_space space, str
 	return STATUS_OK;
 }
 
+enum status engine_iter_open_bulk(struct engine *engine, struct bytes after, struct engine_iter **out)
+{
+	return engine_iter_open(engine, ENGINE_SPACE_KEYS, bytes_of(NULL, 0), after, out);
+}
+
 enum status engine_iter_open_cached(struct engine *engine, enum engine_space space, struct bytes prefix,
 	struct bytes after, struct engine_iter **out)
 {

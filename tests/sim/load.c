@@ -66,7 +66,7 @@ static void carry_out(struct world *world, struct sim_client *client, struct sim
 	struct operation_action action, const struct message_reply *reply);
 static void on_client_timer(struct world *world, void *arg, uint64_t value, struct buffer *bytes);
 
-static uint64_t parse_value(struct bytes value)
+uint64_t load_value_number(struct bytes value)
 {
 	const char *text = value.data;
 	uint64_t number = 0;
@@ -151,7 +151,7 @@ static void scanned(struct world *world, struct sim_client *client, struct sim_o
 			if (!bytes_equal(reply->rows[i].key, bytes_text(text)))
 				continue;
 			record->status = STATUS_OK;
-			record->value = parse_value(reply->rows[i].value);
+			record->value = load_value_number(reply->rows[i].value);
 			record->version = reply->rows[i].version;
 			record->expires_us = reply->rows[i].expires_us;
 			found++;
@@ -229,7 +229,7 @@ static void finish(struct world *world, struct sim_client *client, struct sim_op
 			record->version = reply->version;
 		record->staleness_ms = operation_is_write(record->operation) ? 0 : reply->staleness_ms;
 		if (record->operation == OPERATION_GET && action->status == STATUS_OK && reply->row_count == 1) {
-			record->value = parse_value(reply->rows[0].value);
+			record->value = load_value_number(reply->rows[0].value);
 			record->version = reply->rows[0].version;
 			record->expires_us = reply->rows[0].expires_us;
 		}

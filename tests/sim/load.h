@@ -27,6 +27,7 @@ struct load_record {
 };
 
 void load_key_text(const struct world *world, unsigned key, char text[64]);
+uint64_t load_value_number(struct bytes value); /* As in load_record.value. */
 struct load *load_new(struct world *world);
 void load_free(struct load *load);
 void load_start(struct world *world); /* from now on clients work */

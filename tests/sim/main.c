@@ -13,6 +13,7 @@
 
 #include "base/log.h"
 #include "tests/sim/accidents.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/drains.h"
 #include "tests/sim/faults.h"
@@ -102,7 +103,7 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects;
+static bool subjects, backups;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -112,7 +113,9 @@ static bool conclude(struct world *world, struct totals *totals, char *failure, 
 	snprintf(failure, failure_size, "%s", world->failure);
 	add(totals, world);
 	totals->failed += !good;
+	struct sim_backups *targets = world->backups;
 	world_free(world);
+	backups_free(targets);
 	return good;
 }
 
@@ -128,11 +131,15 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 
 	world->trace_group = trace_group;
 
-	if (found_cluster(world)) {
+	world->knobs.backups = world->knobs.backups || backups;
+
+	if (found_cluster(world) && (!world->knobs.backups || backups_begin(world))) {
 		uint64_t end_ns = world->now_ns + LOAD_SECONDS * (uint64_t)WORLD_SECOND;
 
 		load_start(world);
 		watchers_start(world);
+		if (backups)
+			backups_operate(world);
 		if (scenario == NULL) {
 			faults_start(world);
 		} else {
@@ -149,6 +156,8 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 			freshness_check(world);
 		if (world->failure[0] == '\0')
 			together_check(world);
+		if (world->failure[0] == '\0' && world->knobs.backups)
+			backups_check(world);
 		if (world->failure[0] == '\0' && world->stats.operations < OPERATIONS_MIN)
 			world_fail(
 				world, "only %" PRIu64 " operations: the run does not count", world->stats.operations);
@@ -192,6 +201,9 @@ static void report(const struct totals *totals, double seconds)
 		stats->compactions, stats->degraded);
 	printf("disk rollbacks %" PRIu64 ", losses of files %" PRIu64 ", clock steps %" PRIu64 "\n", stats->rollbacks,
 		stats->lost_files, stats->clock_steps);
+	if (stats->backups > 0)
+		printf("backups checked %" PRIu64 ", states of a policy restored %" PRIu64 "\n", stats->backups,
+			stats->restores);
 	if (subjects)
 		printf("subjects moved %" PRIu64 ", erased %" PRIu64 "\n", stats->subjects_moved,
 			stats->subjects_erased);
@@ -208,7 +220,8 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 		struct totals again = { 0 };
 
 		if (!run(seed, scenario, verbose, totals, failure, sizeof(failure))) {
-			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%sSEED=%" PRIu64 "\n", seed, failure,
+			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
+				backups ? "BACKUPS=1 " : "",
 				subjects	   ? "SUBJECTS=1 "
 				: scenario == NULL ? ""
 						   : "SCENARIO=",
@@ -253,6 +266,7 @@ int main(int argc, char **argv)
 		{ "fail-fast", 0, NULL, 'f' },
 		{ "level1", 0, NULL, '1' },
 		{ "subjects", 0, NULL, 'u' },
+		{ "backups", 0, NULL, 'b' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
 	};
@@ -293,6 +307,9 @@ int main(int argc, char **argv)
 		case '1':
 			feature_levels_limit_to_first();
 			break;
+		case 'b':
+			backups = true;
+			break;
 		case 'u':
 			subjects = true;
 			break;
@@ -301,7 +318,7 @@ int main(int argc, char **argv)
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--subjects] [--level1] [--verbose] [--trace GROUP]\n",
+			      "[--subjects] [--backups] [--level1] [--verbose] [--trace GROUP]\n",
 				stderr);
 			return 2;
 		}

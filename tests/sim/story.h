@@ -32,6 +32,7 @@ extern const struct stories stories_accidents;
 extern const struct stories stories_lost_quorum;
 extern const struct stories stories_online;
 extern const struct stories stories_pause;
+extern const struct stories stories_backups;
 extern const struct stories stories_subjects;
 extern const struct stories stories_subject_requests;
 

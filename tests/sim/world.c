@@ -12,6 +12,7 @@
 #include "replication/group/group_internal.h"
 #include "server/node/node_internal.h"
 #include "storage/journal/journal.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
@@ -729,6 +730,8 @@ void node_start(struct world *world, unsigned slot)
 		.map_changed = io_map_changed,
 		.fatal = io_fatal,
 		.block = io_block,
+		.transfer = io_block,
+		.open_store = backups_open_store,
 		.random = io_random,
 		.sign = io_sign,
 		.now = io_clock,

@@ -72,6 +72,7 @@ struct world_knobs {
 	bool txns;	     /* clients write two keys at once; then keys have tags */
 	bool outside;	     /* meta has no members but its voters: the other nodes follow the map from outside */
 	bool follow;	     /* the world's policy: leaders follow the writers, who shift */
+	bool backups;	     /* It has backup targets (backups.h). */
 	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
 	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
 };
@@ -115,6 +116,7 @@ struct world_stats {
 	uint64_t crashes, power_cuts, partitions, pauses, moves, transfers, stalls, compactions, rebinds, damages,
 		drains, decommissions, cancels, levellings, removals, ranges, txns, told, gaps;
 	uint64_t subjects_moved, subjects_erased;
+	uint64_t backups, restores; /* Checked: manifests, and states of a policy. */
 	uint64_t rollbacks, lost_files, clock_steps;
 	uint64_t degraded;	 /* times that a witness stood in for a copy */
 	uint64_t moved, aborted; /* changes of bindings and ranges that took keys along, or tried */
@@ -151,7 +153,8 @@ struct world {
 	bool verbose, healing, ruined; /* ruined: a region is lost for good; no more faults */
 	struct checkers *checkers;
 	struct load *load_state;
-	struct watchers *watchers; /* NULL: nobody watches */
+	struct sim_backups *backups; /* NULL without knobs.backups. */
+	struct watchers *watchers;   /* NULL: nobody watches */
 };
 
 /* --- life ------------------------------------------------------------------------------------------------------------

@@ -161,7 +161,7 @@ static void prune_when_due(struct node *node, struct backup_coordination *coordi
 	}
 }
 
-/* Long enough for meta to commit a cut and for every node to hear of it. */
+/* Long enough for meta to commit a cut and for every node to hear of it before its own clock gets there. */
 static uint64_t notice_us(const struct node *node)
 {
 	uint32_t row_us[MAP_REGIONS_MAX];
@@ -174,7 +174,8 @@ static uint64_t notice_us(const struct node *node)
 	}
 	const bool polled = group_membership(driver_group(node->meta->driver))->count < node->map->node_count;
 
-	return NOTICE_MIN_US + NOTICE_ROUND_TRIPS * farthest_us + (polled ? NOTICE_POLL_US : 0);
+	return NOTICE_MIN_US + probes_clock_skew(node).behind_us + NOTICE_ROUND_TRIPS * farthest_us +
+	       (polled ? NOTICE_POLL_US : 0);
 }
 
 void backup_coordination_run(struct node *node)

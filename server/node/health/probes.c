@@ -103,6 +103,30 @@ static bool compare_clocks(struct node *node)
 	return 2 * rates_differing > count;
 }
 
+static uint64_t widen_skew(uint64_t skew_us, int64_t sample_us)
+{
+	const int64_t bounded_us = sample_us < 2 * CLOCK_TOLERANCE_US ? sample_us : 2 * CLOCK_TOLERANCE_US;
+	return bounded_us > (int64_t)skew_us ? (uint64_t)bounded_us : skew_us;
+}
+
+struct clock_skew probes_clock_skew(const struct node *node)
+{
+	const int64_t now_us = (int64_t)(node->time.now_ns / 1000);
+	struct clock_skew skew = { 0 };
+	for (uint32_t i = 0; i < node->probes->count; i++) {
+		const struct peer_clock *peer = &node->probes->peers[i].clock;
+		const int64_t age_us = now_us - peer->latest.own_us;
+		if (peer->boot == 0 || age_us > (int64_t)CLOCK_SAMPLE_AGE_S * 1000000)
+			continue;
+		const int64_t lead_us =
+			node->clock.offset_us - (peer->confirmed ? peer->confirmed_offset_us : peer->system_offset_us);
+		const int64_t error_us = peer->latest.error_us + age_us * node->options.drift_ppm / 1000000;
+		skew.ahead_us = widen_skew(skew.ahead_us, error_us + lead_us);
+		skew.behind_us = widen_skew(skew.behind_us, error_us - lead_us);
+	}
+	return skew;
+}
+
 static void send_reply(struct node *node, uint64_t peer, const struct message_health *probe)
 {
 	struct message message = { .kind = MESSAGE_HEALTH_REPLY };

@@ -19,6 +19,11 @@ bool probes_admit(struct node *node, uint64_t peer);
 /* Answers every peer's latest probe again, now as impaired, so that none transfers leadership back to a stopping node.
  * To the peer this is a late duplicate with a wide, but still correct, bound on the clock. */
 void probes_announce_stop(struct node *node);
+/* By how much the time in use here may be ahead of and behind that of a peer that answers probes; at most 2 s. */
+struct clock_skew {
+	uint64_t ahead_us, behind_us;
+};
+struct clock_skew probes_clock_skew(const struct node *node);
 void probes_expired(struct node *node);
 uint64_t probes_deadline(const struct node *node);
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "server/node/placement/rebind.h"
+#include "server/replica/archive_marks.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -191,7 +192,7 @@ static void send_batch(struct node *node, struct copy_link *link, struct copy_ba
 		.source = hosted->group,
 		.shard = link->shard,
 		.map_epoch = node_map_in_force(node)->epoch,
-		.version = driver_version_max(hosted->driver),
+		.version = driver_handoff_version(hosted->driver),
 		.number = batch->number,
 		.evicted = batch->closes && sender->records_lost,
 		.online = true,

@@ -402,6 +402,7 @@ static bool move_shard(struct node *node, struct hosted *hosted, const struct ma
 	if (!moves_plan(node, hosted, shard))
 		settled = false;
 	subject_jobs_plan(node, hosted, shard);
+	capture_plan(node, hosted);
 	lead = leading_wanted(node, hosted, shard);
 	if (lead.waits)
 		node->leads_move = true;

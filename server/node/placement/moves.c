@@ -180,6 +180,8 @@ bool moves_propose(struct node *node, struct move_task *task, struct command *co
 	command->operation = task->operation;
 	command->map_epoch = map->epoch;
 	command->operation_floor = moves_operation_floor(map);
+	if (command->kind != COMMAND_FENCE && map_feature(map, FEATURE_BACKUP))
+		command->range = operation_of_range(map_operation_find(map, task->operation)->kind);
 	task->proposals++;
 	if (command->kind == COMMAND_FENCE)
 		driver_propose(task->hosted->driver, command, 0, token, node->time);

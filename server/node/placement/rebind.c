@@ -587,6 +587,8 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 	pending->paced_operation = copy_acks_operation(node, adopt->operation, &import);
 	if (adopt->online) {
 		command.kind = COMMAND_IMPORT;
+		command.range =
+			map_operation_find(node_map_in_force(node), adopt->operation)->kind != OPERATION_BINDING;
 		command.retry = adopt->evicted;
 		command.operation_floor = moves_operation_floor(node_map_in_force(node));
 	} else if (adopt->records) {

@@ -1,0 +1,214 @@
+/* Follows a shard's log and stores its changes as segments. A segment ends at each change of the shard's range, and
+ * none passes a handoff whose outcome is unknown. */
+#include "server/node/backup/capture_internal.h"
+
+enum {
+	SEGMENT_PERIOD_MS = 2000,
+	SEGMENT_BYTES = 4 << 20,
+	SEGMENTS_MAX = 8,    /* In progress on a node, per target. */
+	SLICE_ENTRIES = 512, /* Read in one event-loop iteration. */
+	SLICE_BYTES = 256 << 10,
+};
+
+void capture_changes_end(struct capture_changes *changes)
+{
+	capture_upload_free(changes->upload);
+	*changes = (struct capture_changes){ 0 };
+}
+
+/* The first resize that the stored position does not reflect, or NULL. */
+static const struct archive_handoff *next_resize(const struct capture_context *context)
+{
+	const struct archive_position *stored = &context->stream->changes.stored;
+
+	for (uint32_t i = 0; i < context->marks->resize_count; i++) {
+		const struct archive_handoff *resize = &context->marks->resizes[i];
+
+		if (resize->index > stored->index ||
+			(resize->index == stored->index && !hash_range_equal(resize->range, stored->range)))
+			return resize;
+	}
+	return NULL;
+}
+
+/* How far the next segment may go. Returns true if that is a handoff. */
+static bool find_limit(const struct capture_context *context, struct archive_position *limit)
+{
+	const struct archive_handoff *handoff = next_resize(context);
+
+	if (handoff == NULL && context->marks->open.index != 0)
+		handoff = &context->marks->open;
+	limit->range = context->stream->changes.stored.range;
+	limit->index = handoff != NULL ? handoff->index : driver_applied(context->driver);
+	limit->version = handoff != NULL ? handoff->version : driver_version_max(context->driver);
+	return handoff != NULL;
+}
+
+static bool begin_segment(const struct capture_context *context)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	uint32_t *slots = &context->all->segments[context->wanted->target % BACKUP_TARGETS_MAX];
+
+	if (*slots >= SEGMENTS_MAX)
+		return false;
+	changes->upload = capture_upload_new(context, slots, &changes->fault);
+	changes->end = changes->stored;
+	list_remove(&context->capture->link);
+	list_push_back(&context->all->served, &context->capture->link);
+	return changes->upload != NULL;
+}
+
+static void send_segment(struct capture_upload *upload, struct hash_range range, uint64_t after, uint64_t through)
+{
+	const struct backup_rect rect = { range.first, range.last, after, through };
+
+	capture_upload_start(upload, backup_name_segment(&upload->stream, &rect));
+}
+
+/* After a merge, an empty segment connects the source's last segment with this shard's next one. */
+static void pass_resize(const struct capture_context *context, const struct archive_handoff *resize)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	const struct hash_range old = changes->stored.range;
+	struct hash_range gained = resize->range;
+
+	if (hash_range_covers(old, resize->range)) {
+		changes->stored.range = resize->range;
+		capture_wake(context->node);
+		return;
+	}
+	if (!begin_segment(context))
+		return;
+	if (gained.first < old.first)
+		gained.last = old.first - 1;
+	else
+		gained.first = old.last + 1;
+	changes->end.range = resize->range;
+	send_segment(changes->upload, gained, resize->since, resize->version);
+}
+
+static void add_record(void *writer, const struct backup_record *record)
+{
+	backup_writer_add(writer, record);
+}
+
+static void give_up_segment(const struct capture_context *context, enum status status)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	struct backup_error error;
+
+	capture_upload_free(changes->upload);
+	changes->upload = NULL;
+	changes->lost = status == STATUS_NOT_FOUND;
+	if (!changes->lost)
+		capture_fail(context, &changes->fault,
+			backup_fail(&error, status, "cannot read the shard's log: %s", status_name(status)), &error);
+	node_touch(context->node, context->capture->hosted);
+	capture_wake(context->node);
+}
+
+static void fill_segment(const struct capture_context *context)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	struct backup_writer *writer = changes->upload->writer;
+	struct archive_position limit;
+	size_t bytes = 0;
+
+	(void)find_limit(context, &limit);
+	for (unsigned entries = 0; backup_writer_size(writer) < SEGMENT_BYTES; entries++) {
+		const uint64_t index = driver_next_change(context->driver, changes->end.index);
+		struct entry entry;
+
+		if (index > limit.index) {
+			changes->end = limit;
+			break;
+		}
+		if (entries == SLICE_ENTRIES || bytes >= SLICE_BYTES) {
+			backup_wake(context->node, BACKUP_PART_CAPTURE, context->node->time.now_ns + 1);
+			return;
+		}
+		const enum status status =
+			driver_read_changes(context->driver, index, limit.range, add_record, writer, &entry);
+		if (status != STATUS_OK) {
+			give_up_segment(context, status);
+			return;
+		}
+		bytes += entry.size;
+		changes->end.index = index;
+		changes->end.version = entry.version;
+	}
+	send_segment(changes->upload, limit.range, changes->stored.version, changes->end.version);
+}
+
+static void finish_segment(const struct capture_context *context)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	struct capture_upload *upload = changes->upload;
+
+	if (upload->status == STATUS_OK) {
+		changes->stored = changes->end;
+		if (backup_writer_size(upload->writer) < SEGMENT_BYTES) /* Otherwise there is a backlog. */
+			changes->pending_ns = 0;
+		capture_succeed(context->node, &changes->fault);
+	} else {
+		capture_fail(context, &changes->fault, upload->status, &upload->error);
+	}
+	capture_upload_free(upload);
+	changes->upload = NULL;
+	capture_wake(context->node); /* Another shard may be waiting for the slot. */
+}
+
+/* A follower's erasure may have only an eighth of erase_within to wait for the archive. */
+static uint64_t segment_period_ms(const struct capture_context *context)
+{
+	const uint64_t ms = (uint64_t)map_policy_find(context->map, context->shard->policy)->erase_within_s * 1000 / 32;
+
+	return ms != 0 && ms < SEGMENT_PERIOD_MS ? ms : SEGMENT_PERIOD_MS;
+}
+
+static bool segment_is_due(const struct capture_context *context)
+{
+	const struct capture_changes *changes = &context->stream->changes;
+	const uint64_t cut = capture_cut_wanted(context);
+	struct archive_position limit;
+	const bool handoff = find_limit(context, &limit);
+
+	if (limit.index <= changes->stored.index)
+		return false;
+	if (handoff || changes->fault.text[0] != '\0' || (changes->stored.version < cut && cut <= limit.version))
+		return true;
+	return changes->pending_ns != 0 &&
+	       (context->node->time.now_ns - changes->pending_ns >= segment_period_ms(context) * CAPTURE_MS_NS ||
+		       driver_archive_is_urgent(context->driver));
+}
+
+static void start_when_due(const struct capture_context *context)
+{
+	const struct archive_handoff *resize = next_resize(context);
+
+	if (resize != NULL && resize->index == context->stream->changes.stored.index)
+		pass_resize(context, resize);
+	else if (segment_is_due(context))
+		(void)begin_segment(context);
+}
+
+void capture_changes_run(const struct capture_context *context)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	const struct archive_position *applied = &context->applied->position;
+	const uint64_t now_ns = context->node->time.now_ns;
+
+	if (changes->upload != NULL && changes->upload->done)
+		finish_segment(context);
+	if (changes->pending_ns == 0 && driver_next_change(context->driver, changes->stored.index) != UINT64_MAX)
+		changes->pending_ns = now_ns;
+	if (changes->upload == NULL && now_ns >= changes->fault.retry_ns)
+		start_when_due(context);
+	if (changes->upload != NULL && !changes->upload->running && !changes->upload->done)
+		fill_segment(context);
+	if (changes->stored.index > applied->index || !hash_range_equal(changes->stored.range, applied->range))
+		capture_propose(context, (struct archive_step){ .kind = ARCHIVE_ADVANCE,
+						 .index = changes->stored.index,
+						 .version = changes->stored.version,
+						 .range = changes->stored.range });
+}

@@ -1,0 +1,137 @@
+/* What the files of capture.h share:
+ *
+ *   capture.c            the life of a shard's streams, and their reports
+ *   capture_changes.c    segments
+ *   capture_scan.c       the chunks of a base
+ *   capture_cut.c        the hold and the seal at a cut
+ *   capture_watermark.c  idle shards
+ *   capture_upload.c     one object on its way to a target */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_CAPTURE_INTERNAL_H
+#define DOMICILE_SERVER_NODE_BACKUP_CAPTURE_INTERNAL_H
+
+#include "server/node/backup/access.h"
+#include "server/node/backup/backup.h"
+#include "server/node/node_internal.h"
+#include "server/replica/archive_log.h"
+#include "storage/backup/names.h"
+#include "storage/backup/object.h"
+
+#define CAPTURE_MS_NS UINT64_C(1000000)
+enum { CAPTURE_RETRY_MS = 500 };
+
+struct backup_capture {
+	struct list shards;	/* Of struct shard_capture. The one that has waited longest for a slot comes first. */
+	struct list served;	/* During a run: those that took a slot, and go to the back. */
+	uint32_t scans;		/* Chunks that are being read or uploaded. */
+	uint64_t paced_ns;	/* The rate limit allows no read before this time. */
+	struct map_copy *map;	/* The latest one that a scan uses, or NULL. */
+	uint64_t flush_version; /* Every shard is to be archived through this version. */
+	uint64_t watermark_ns;	/* When the next watermarks are due. */
+	uint32_t watermarks;	/* Uploads in progress. */
+	uint32_t segments[BACKUP_TARGETS_MAX]; /* In progress, by target ID modulo the size. */
+};
+
+/* An object that is built and then stored. */
+struct capture_upload {
+	struct node *node;
+	struct backup_access *access;
+	struct backup_writer *writer;
+	struct backup_stream_id stream;
+	struct backup_name name;
+	uint64_t policy, target;
+	uint32_t *slots; /* Counts it until it is freed. */
+	bool running, abandoned;
+	bool done; /* The next two fields are set. */
+	enum status status;
+	struct backup_error error;
+};
+
+struct capture_fault {
+	uint64_t retry_ns;
+	bool permanent;
+	char text[BACKUP_CAUSE_MAX]; /* Empty after a success. */
+};
+
+struct capture_changes {
+	struct archive_position stored; /* At least the replicated position. */
+	struct archive_position end;	/* Of the segment in progress. */
+	struct capture_upload *upload;
+	bool lost;		 /* This replica lacks an entry after `stored`. */
+	uint64_t pending_ns;	 /* Since when a change has waited; 0: none does. */
+	struct backup_rect idle; /* For the watermark; `through` is 0 if there is none. */
+	struct capture_fault fault;
+};
+
+struct capture_scan {
+	struct archive_scan stored; /* At least the replicated progress. Its base is 0 until a scan begins. */
+	struct buffer *after;	    /* The key that `stored.cursor` stands for; NULL if it must be found. */
+	struct chunk_job *chunk;
+	struct capture_fault fault;
+};
+
+struct stream_capture {
+	uint64_t id, started; /* As in struct archive_stream. ID 0: the slot is free. */
+	struct capture_changes changes;
+	struct capture_scan scan;
+};
+
+struct shard_capture {
+	struct list link;
+	struct hosted *hosted;
+	uint64_t term;
+	uint64_t proposed_ns;	 /* When the last ARCHIVE command was proposed. */
+	uint64_t proposed_count; /* driver_archive_commands() then. */
+	uint64_t reported_count; /* The same at the last run. */
+	uint64_t passed_cut;	 /* The last cut whose hold has ended. */
+	struct stream_capture streams[ARCHIVE_STREAMS_MAX];
+};
+
+/* One stream of one shard, for one run of the part. */
+struct capture_context {
+	struct node *node;
+	struct backup_capture *all;
+	const struct cluster_map *map;
+	const struct map_shard *shard;
+	struct shard_capture *capture;
+	struct driver *driver;
+	const struct archive_marks *marks;
+	const struct backup_stream *wanted;
+	const struct archive_stream *applied;
+	struct stream_capture *stream;
+};
+
+static inline struct hash_range capture_range_of(const struct map_shard *shard)
+{
+	return (struct hash_range){ shard->hash_first, shard->hash_last };
+}
+
+/* capture.c. One command per shard is in flight; the caller repeats its call until the state shows the step. */
+void capture_propose(const struct capture_context *context, struct archive_step step);
+void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
+	const struct backup_error *error);
+void capture_succeed(struct node *node, struct capture_fault *fault);
+
+void capture_changes_run(const struct capture_context *context);
+void capture_changes_end(struct capture_changes *changes);
+
+void capture_scan_run(const struct capture_context *context);
+void capture_scan_end(struct capture_scan *scan);
+
+/* The version through which the stream must be archived now; 0: none. */
+uint64_t capture_cut_wanted(const struct capture_context *context);
+void capture_cut_hold(const struct capture_context *context); /* Needs no stream in the context. */
+void capture_cut_seal(const struct capture_context *context);
+
+void capture_watermarks_run(struct node *node);
+
+/* Opens the stream's target for writing, if it complies with the policy. BUSY: try again soon. */
+enum status capture_target_open(struct node *node, const struct backup_stream *stream, struct backup_access **access,
+	struct backup_stream_id *id, struct backup_error *error) MUST;
+/* Returns NULL after recording the cause in `fault`. */
+struct capture_upload *capture_upload_new(
+	const struct capture_context *context, uint32_t *slots, struct capture_fault *fault);
+/* Capture is woken when the upload is done. */
+void capture_upload_start(struct capture_upload *upload, struct backup_name name);
+void capture_upload_free(struct capture_upload *upload); /* Accepts NULL, and an upload that is running. */
+
+#endif

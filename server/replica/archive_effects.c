@@ -1,0 +1,186 @@
+/* See archive_effects.h. A row's key is "effects/" and its block's number, big-endian. Its value is the bits. */
+#include "server/replica/archive_effects.h"
+
+#include <endian.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MARK_PREFIX "effects/"
+enum {
+	PREFIX_SIZE = sizeof(MARK_PREFIX) - 1,
+	MARK_KEY_SIZE = PREFIX_SIZE + 8,
+	PER_BYTE = 4,
+	PER_BLOCK = 256,
+	BLOCKS_MAX = 16384, /* 4 million entries in 1.1 MiB. */
+};
+
+struct effect_block {
+	uint64_t number; /* Its first index, divided by PER_BLOCK. */
+	uint8_t bits[PER_BLOCK / PER_BYTE];
+};
+
+static struct bytes mark_key(const struct effect_block *block, uint8_t key[MARK_KEY_SIZE])
+{
+	const uint64_t number = htobe64(block->number);
+
+	memcpy(key, MARK_PREFIX, PREFIX_SIZE);
+	memcpy(key + PREFIX_SIZE, &number, sizeof(number));
+	return bytes_of(key, MARK_KEY_SIZE);
+}
+
+static uint64_t last_index(const struct effect_block *block)
+{
+	return block->number * PER_BLOCK + PER_BLOCK - 1;
+}
+
+static unsigned effect_in(const struct effect_block *block, uint64_t index)
+{
+	return block->bits[index % PER_BLOCK / PER_BYTE] >> (2 * (index % PER_BYTE)) & 3;
+}
+
+/* Returns NULL if out of memory. */
+static struct effect_block *append(struct archive_effects *effects, uint64_t number)
+{
+	if (effects->count == effects->capacity) {
+		const uint32_t capacity = effects->capacity == 0 ? 4 : 2 * effects->capacity;
+		struct effect_block *blocks = reallocarray(effects->blocks, capacity, sizeof(*blocks));
+
+		if (blocks == NULL)
+			return NULL;
+		effects->blocks = blocks;
+		effects->capacity = capacity;
+	}
+	effects->blocks[effects->count] = (struct effect_block){ .number = number };
+	return &effects->blocks[effects->count++];
+}
+
+void archive_effects_store(struct archive_effects *effects, struct engine_batch *batch)
+{
+	uint8_t key[MARK_KEY_SIZE];
+
+	if (effects->dirty && effects->count > 0) {
+		const struct effect_block *block = &effects->blocks[effects->count - 1];
+
+		engine_batch_put(
+			batch, ENGINE_SPACE_MARKS, mark_key(block, key), bytes_of(block->bits, sizeof(block->bits)));
+	}
+	effects->dirty = false;
+}
+
+enum status archive_effects_add(
+	struct archive_effects *effects, struct engine_batch *batch, uint64_t index, unsigned effect)
+{
+	struct effect_block *block = effects->count > 0 ? &effects->blocks[effects->count - 1] : NULL;
+
+	if (block == NULL || index > last_index(block)) {
+		archive_effects_store(effects, batch);
+		block = append(effects, index / PER_BLOCK);
+	}
+	if (block == NULL)
+		return STATUS_NO_MEMORY;
+	block->bits[index % PER_BLOCK / PER_BYTE] |= (uint8_t)(effect << (2 * (index % PER_BYTE)));
+	effects->dirty = true;
+	return STATUS_OK;
+}
+
+/* The position of the first block that ends at `index` or later. */
+static uint32_t seek(const struct archive_effects *effects, uint64_t index)
+{
+	uint32_t low = 0;
+
+	for (uint32_t high = effects->count; low < high;) {
+		const uint32_t middle = low + (high - low) / 2;
+
+		if (last_index(&effects->blocks[middle]) < index)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+unsigned archive_effects_at(const struct archive_effects *effects, uint64_t index)
+{
+	const uint32_t at = seek(effects, index);
+
+	if (at == effects->count || effects->blocks[at].number != index / PER_BLOCK)
+		return 0;
+	return effect_in(&effects->blocks[at], index);
+}
+
+uint64_t archive_effects_next(const struct archive_effects *effects, uint64_t index)
+{
+	for (uint32_t at = seek(effects, index + 1); at < effects->count; at++) {
+		const struct effect_block *block = &effects->blocks[at];
+		const uint64_t first = block->number * PER_BLOCK;
+
+		for (uint64_t next = first > index ? first : index + 1; next <= last_index(block); next++)
+			if (effect_in(block, next) != 0)
+				return next;
+	}
+	return UINT64_MAX;
+}
+
+void archive_effects_drop(struct archive_effects *effects, struct engine_batch *batch, uint64_t upto)
+{
+	uint8_t key[MARK_KEY_SIZE];
+	uint32_t dropped = 0;
+
+	for (; dropped < effects->count && last_index(&effects->blocks[dropped]) <= upto; dropped++)
+		engine_batch_delete(batch, ENGINE_SPACE_MARKS, mark_key(&effects->blocks[dropped], key));
+	if (dropped == 0)
+		return;
+	effects->count -= dropped;
+	memmove(effects->blocks, effects->blocks + dropped, effects->count * sizeof(*effects->blocks));
+}
+
+bool archive_effects_full(const struct archive_effects *effects)
+{
+	return effects->count >= BLOCKS_MAX;
+}
+
+uint64_t archive_effects_drop_oldest(struct archive_effects *effects, struct engine_batch *batch)
+{
+	const uint64_t upto = last_index(&effects->blocks[0]);
+
+	archive_effects_drop(effects, batch, upto);
+	return upto;
+}
+
+static enum status load_block(struct archive_effects *effects, struct bytes key, struct bytes bits)
+{
+	uint64_t number;
+
+	if (key.size != MARK_KEY_SIZE || bits.size != PER_BLOCK / PER_BYTE)
+		return STATUS_CORRUPT;
+	memcpy(&number, (const uint8_t *)key.data + PREFIX_SIZE, sizeof(number));
+	struct effect_block *block = append(effects, be64toh(number));
+	if (block == NULL)
+		return STATUS_NO_MEMORY;
+	memcpy(block->bits, bits.data, bits.size);
+	return STATUS_OK;
+}
+
+enum status archive_effects_load(struct archive_effects *effects, struct engine *engine)
+{
+	struct engine_iter *iter = NULL;
+	enum status status =
+		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
+
+	while (status == STATUS_OK) {
+		struct bytes key, bits;
+
+		status = engine_iter_next(iter, &key, &bits);
+		if (status == STATUS_OK)
+			status = load_block(effects, key, bits);
+	}
+	if (iter != NULL)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+void archive_effects_free(struct archive_effects *effects)
+{
+	free(effects->blocks);
+	*effects = (struct archive_effects){ 0 };
+}

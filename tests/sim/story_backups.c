@@ -1,0 +1,163 @@
+/* Scenarios for backups. Besides the checks of backup_check.c, most require that the archive has no gap. */
+#include <string.h>
+
+#include "server/node/node_internal.h"
+#include "tests/sim/backups.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/ranges.h"
+#include "tests/sim/story.h"
+
+static void backed_up(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->backups = true;
+	knobs->clock_jumps = knobs->clock_steps = knobs->outside = knobs->watched = false;
+	knobs->keys = 15;
+	knobs->value_size_max = 0;
+}
+
+static void short_logs(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->compactions = true;
+}
+
+static void with_ranges(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->ranges = true;
+}
+
+static void with_bindings(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->bindings = true;
+	knobs->txns = false;
+}
+
+static void erasing(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->erase_within_s = ERASE_WITHIN_S_MIN;
+	knobs->erased_in_time = true;
+}
+
+static void lan(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->wide = false;
+}
+
+/* An incremental backup is possible only if nothing is missing since `first`. */
+static void expect_no_gap(struct world *world, struct backup_result first)
+{
+	const struct backup_result last = backups_complete(world, false);
+	const struct backup_state *state = &world_newest_map(world)->backup;
+
+	for (uint32_t i = 0; i < state->stream_count; i++)
+		if (state->streams[i].base != first.id || state->streams[i].last != last.id)
+			world_fail(world, "the archive of policy %llu had a gap",
+				(unsigned long long)state->streams[i].policy);
+}
+
+static void set_target_down(struct world *world, uint64_t ms)
+{
+	world->backups->targets[TARGET_EU].down_until_ns = world->now_ns + ms * 1000000;
+	world->stats.faults++;
+}
+
+static void play_outage(struct world *world)
+{
+	const struct backup_result first = backups_complete(world, true);
+
+	story_wait_ms(world, 3000);
+	set_target_down(world, 14000);
+	story_wait_ms(world, 8000);
+	for (unsigned i = 0; i < world->node_count; i++)
+		story_kill(world, i, false);
+	for (unsigned i = 0; i < world->node_count; i++)
+		story_start(world, i);
+	story_wait_ms(world, 8000);
+	expect_no_gap(world, first);
+}
+
+static void play_ranges(struct world *world)
+{
+	const struct backup_result first = backups_complete(world, true);
+
+	for (unsigned round = 0; round < 30; round++) {
+		ranges_change(world);
+		if (round % 10 == 5)
+			set_target_down(world, 4000);
+		story_wait_ms(world, 1000);
+		backups_request(world, false, 0);
+		story_wait_ms(world, 500);
+	}
+	expect_no_gap(world, first);
+	if (ranges_done(world, OPERATION_SPLIT) == 0 || ranges_done(world, OPERATION_MERGE) == 0)
+		world_fail(world, "no split or no merge: the run does not count");
+}
+
+/* Slow scans, so that leaders and ranges change under them. */
+static void play_scans(struct world *world)
+{
+	for (unsigned round = 0; round < 40; round++) {
+		backups_request(world, true, 60);
+		story_wait_ms(world, 300);
+		ranges_change(world);
+		if (round % 4 == 0)
+			story_disturb(world, round / 4 % world->node_count, 0);
+		story_wait_ms(world, 700);
+	}
+}
+
+static void play_bindings(struct world *world)
+{
+	for (unsigned round = 0; round < 50; round++) {
+		faults_rebind(world);
+		world->stats.faults++;
+		if (round % 5 == 0) /* The copy then waits with rows in the destination. */
+			world->adopts_lost_until_ns = world->now_ns + WORLD_SECOND;
+		story_wait_ms(world, prng_below(&world->faults, 600));
+		backups_request(world, round % 2 == 0, 0);
+		story_wait_ms(world, 700);
+	}
+}
+
+static void play_erasure(struct world *world)
+{
+	const struct backup_result first = backups_complete(world, true);
+
+	story_wait_ms(world, 25000);
+	expect_no_gap(world, first);
+	set_target_down(world, 25000);
+	story_wait_ms(world, 35000);
+	for (uint32_t i = 0; i < world_newest_map(world)->backup.result_count; i++)
+		if (world_newest_map(world)->backup.results[i].trigger == BACKUP_BY_GAP)
+			return;
+	world_fail(world, "erasure cut the log, and no backup repaired the gap");
+}
+
+static void play_skew(struct world *world)
+{
+	for (unsigned i = 0; i < world->node_count; i++)
+		world->nodes[i].wall_error_us = (int64_t)prng_below(&world->clocks, 800000);
+	world->stats.faults++;
+	story_wait_ms(world, 5000);
+	for (unsigned round = 0; round < 15; round++)
+		(void)backups_complete(world, false);
+}
+
+static const struct scenario scenarios[] = {
+	{ "backup-outage", "the target is down while logs are trimmed and all nodes restart; the archive has no gap",
+		short_logs, play_outage },
+	{ "backup-ranges", "shards split and merge, also while the target is down; the archive has no gap", with_ranges,
+		play_ranges },
+	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },
+	{ "backup-bindings", "keys change their policy during full and incremental backups", with_bindings,
+		play_bindings },
+	{ "backup-erasure", "erasure leaves no gap while the target works, and meets its deadline when it does not",
+		erasing, play_erasure },
+	{ "backup-skew", "cuts respect real-time order although clocks differ by up to 0.8 s", lan, play_skew },
+};
+const struct stories stories_backups = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -1,0 +1,207 @@
+/* A shard's replicated state for backups, and the changes that its log yields. */
+#include "server/replica/archive_log.h"
+#include "tests/unit/server/driver_cluster.h"
+
+enum { STREAM = 21, OPERATION = 40, EPOCH = 7 };
+static const struct hash_range whole = { 0, UINT64_MAX }, lower = { 0, UINT64_MAX / 2 };
+
+static struct cluster cluster;
+
+static int setup(void **state)
+{
+	*state = &cluster;
+	cluster_open(&cluster);
+	cluster_of_three(&cluster, SLOT_SHARD);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	cluster_close(&cluster);
+	return 0;
+}
+
+static struct driver *replica(void)
+{
+	assert_converged(&cluster, SLOT_SHARD);
+	return cluster.nodes[1].drivers[SLOT_SHARD];
+}
+
+static const struct archive_stream *stream(void)
+{
+	return archive_stream_find(driver_archive(replica()), STREAM);
+}
+
+static uint64_t run(struct command command)
+{
+	return commit(&cluster, &command).index;
+}
+
+static uint64_t take_step(struct archive_step step, uint64_t map_epoch)
+{
+	uint8_t bytes[ARCHIVE_STEP_SIZE];
+	struct packer packer;
+
+	step.stream = STREAM;
+	pack_init(&packer, bytes, sizeof(bytes));
+	archive_step_encode(&step, &packer);
+	return run((struct command){ .kind = COMMAND_ARCHIVE, .map_epoch = map_epoch, .value = pack_result(&packer) });
+}
+
+static uint64_t start(uint64_t map_epoch)
+{
+	return take_step((struct archive_step){ .kind = ARCHIVE_START, .range = whole }, map_epoch);
+}
+
+static uint64_t fence(uint64_t operation, struct hash_range range)
+{
+	return run((struct command){ .kind = COMMAND_FENCE,
+		.range = true,
+		.operation = operation,
+		.map_epoch = EPOCH,
+		.hash_first = range.first,
+		.hash_last = range.last });
+}
+
+static uint64_t fence_upper(uint64_t operation)
+{
+	return fence(operation, (struct hash_range){ lower.last + 1, UINT64_MAX });
+}
+
+static void describe(void *text, const struct backup_record *record)
+{
+	snprintf((char *)text + strlen(text), 32, "%.*s%c%.*s ", (int)record->key.size, (const char *)record->key.data,
+		record->kind == BACKUP_RECORD_PUT ? '=' : '!', (int)record->value.size,
+		record->value.size > 0 ? (const char *)record->value.data : "");
+}
+
+static void assert_changes(const char *expected)
+{
+	char text[256] = "";
+	struct entry entry;
+
+	for (uint64_t index = stream()->position.index; (index = driver_next_change(replica(), index)) != UINT64_MAX;)
+		assert_int_equal(driver_read_changes(replica(), index, whole, describe, text, &entry), STATUS_OK);
+	assert_string_equal(text, expected);
+}
+
+static void test_only_changes_are_read_even_after_a_restart(void **state)
+{
+	(void)state;
+	struct command compare = put("a", "lost");
+
+	compare.kind = COMMAND_CAS;
+	run(put("before", "0"));
+	start(EPOCH);
+	run(by(put("a", "1"), 9, 1, false));
+	run(compare);
+	run(put("a", "2"));
+	run(by(put("a", "1"), 9, 1, true));
+	run((struct command){ .kind = COMMAND_DELETE, .key = bytes_text("a") });
+	assert_int_equal(driver_flush(replica(), 0, cluster.time), STATUS_OK);
+	node_stop(&cluster.nodes[1], true);
+	node_start(&cluster.nodes[1]);
+	assert_changes("a=1 a=2 a! ");
+}
+
+static void test_a_claim_counts_although_its_write_fails(void **state)
+{
+	(void)state;
+	struct command compare = put("a", "lost");
+	const char marker[] = "s/\xffm0123456789abcdef";
+
+	compare.kind = COMMAND_CAS;
+	compare.version = 5;
+	compare.guard = (struct command_guard){ GUARD_CLIENT, bytes_text(marker), .claim = bytes_text("open") };
+	start(EPOCH);
+	assert_int_equal(commit(&cluster, &compare).status, STATUS_CONFLICT);
+	assert_changes("s/\xffm0123456789abcdef=open ");
+}
+
+static void test_no_stream_starts_past_an_unknown_handoff(void **state)
+{
+	(void)state;
+	fence_upper(OPERATION);
+	start(EPOCH - 1);
+	assert_null(stream());
+}
+
+static void test_only_a_later_map_decides_a_handoff(void **state)
+{
+	(void)state;
+	start(EPOCH - 1);
+	struct archive_step decide = { .kind = ARCHIVE_RANGE, .index = fence_upper(OPERATION), .range = whole };
+
+	take_step(decide, EPOCH - 1);
+	assert_int_equal(driver_archive(replica())->open.index, decide.index);
+	decide.range = lower;
+	take_step(decide, EPOCH + 1);
+	const struct archive_marks *marks = driver_archive(replica());
+	assert_int_equal(marks->open.index, 0);
+	assert_int_equal(marks->resize_count, 1);
+	assert_int_equal(marks->resizes[0].index, decide.index);
+	assert_true(hash_range_equal(marks->range, lower));
+}
+
+static void test_an_overtaken_handoff_is_a_gap(void **state)
+{
+	(void)state;
+	start(EPOCH);
+	fence_upper(OPERATION);
+	fence_upper(OPERATION + 1);
+	assert_true(stream()->position.index < driver_archive(replica())->forgotten);
+}
+
+static void test_a_merge_keeps_the_version_of_its_first_fence(void **state)
+{
+	(void)state;
+	start(EPOCH);
+	fence(OPERATION, whole);
+	const uint64_t version = driver_version_max(replica());
+
+	fence(OPERATION, whole);
+	assert_true(driver_version_max(replica()) > version);
+	assert_int_equal(driver_handoff_version(replica()), version);
+}
+
+static void test_progress_from_before_a_gap_is_ignored(void **state)
+{
+	(void)state;
+	start(EPOCH);
+	const uint64_t started = stream()->started;
+
+	take_step(
+		(struct archive_step){ .kind = ARCHIVE_START, .gap = true, .started = started, .range = whole }, EPOCH);
+	take_step((struct archive_step){ .kind = ARCHIVE_SCAN, .started = started, .base = 3, .range = whole }, EPOCH);
+	assert_true(stream()->gap);
+	take_step((struct archive_step){ .kind = ARCHIVE_STOP, .started = stream()->started }, EPOCH);
+	assert_null(driver_archive(replica()));
+}
+
+static void test_a_malformed_step_is_rejected(void **state)
+{
+	(void)state;
+	uint8_t bytes[ARCHIVE_STEP_SIZE] = { ARCHIVE_SEAL };
+	struct archive_step step;
+
+	assert_true(archive_step_decode(bytes_of(bytes, sizeof(bytes)), &step));
+	assert_false(archive_step_decode(bytes_of(bytes, sizeof(bytes) - 1), &step));
+	bytes[0]++;
+	assert_false(archive_step_decode(bytes_of(bytes, sizeof(bytes)), &step));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_only_changes_are_read_even_after_a_restart, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_claim_counts_although_its_write_fails, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_no_stream_starts_past_an_unknown_handoff, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_only_a_later_map_decides_a_handoff, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_overtaken_handoff_is_a_gap, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_merge_keeps_the_version_of_its_first_fence, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_progress_from_before_a_gap_is_ignored, setup, teardown),
+		cmocka_unit_test(test_a_malformed_step_is_rejected),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
