@@ -128,7 +128,7 @@ check:
 .PHONY: sim
 sim: $(OUT)/tests/sim/sim
 	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
-	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects)
+	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(BACKUPS),--backups)
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

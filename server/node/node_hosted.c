@@ -193,9 +193,11 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 	struct node *node = arg;
 	struct hosted *hosted = hosted_of(node, driver);
 
+	if (hosted != NULL && hosted->capture != NULL)
+		capture_wake(node);
 	/* These come at a high rate, and their proposer learns the outcome by its token. */
 	if (fence->kind == COMMAND_IMPORT || fence->kind == COMMAND_CHECKPOINT || fence->kind == COMMAND_PURGE ||
-		fence->kind == COMMAND_SWEEP)
+		fence->kind == COMMAND_SWEEP || fence->kind == COMMAND_ARCHIVE)
 		return;
 	node->mover_wanted = true;
 	if (hosted != NULL)
@@ -371,6 +373,7 @@ void hosted_free(struct hosted *hosted)
 {
 	rebind_forget(hosted);
 	moves_drop(hosted);
+	capture_drop(hosted);
 	subject_jobs_drop(hosted);
 	free(hosted->keys.at);
 	free(hosted);

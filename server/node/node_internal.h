@@ -11,6 +11,7 @@
 #include "policy/leading.h"
 #include "replication/cluster_clock.h"
 #include "server/node/backup/backup.h"
+#include "server/node/backup/capture.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/fitness.h"
 #include "server/node/health/probes.h"
@@ -86,6 +87,7 @@ struct hosted {
 	struct erase_demand demand;
 	struct rebind rebind;
 	struct move_task *move_tasks;	       /* Linked by their `next`. */
+	struct shard_capture *capture;	       /* NULL unless it is led here and has backup streams. */
 	struct subject_runner *subject_runner; /* NULL unless it has led a home of subjects. */
 	uint64_t estimated_ns;		       /* when the next was; 0: never */
 	struct latency_estimate estimate;      /* for clients in our region */

@@ -392,6 +392,8 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		at->outcome.status = STATUS_INVALID; /* on every replica alike: the body is under a checksum */
 		return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
 	}
+	if (command->kind == COMMAND_ARCHIVE)
+		return archive_apply(driver, apply->batch, &at->entry, command);
 	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
 		return expire_apply(driver, apply, at);
 	if (!command_is_write(command->kind)) /* Rows of other shards may also go without a log entry. */
@@ -484,6 +486,9 @@ static enum status entry_apply(struct driver *driver, struct apply *apply, struc
 		driver->flush_due = driver->label_due = true;
 	} else if (at->entry.kind == ENTRY_COMMAND && at->entry.size > 0) { /* a witness has no bodies */
 		status = command_apply(driver, apply, at);
+		if (status == STATUS_OK)
+			status = archive_note(driver, apply->batch, &at->entry, &at->command, &at->outcome,
+				apply->obsoletes || apply->ended);
 	}
 	if (status != STATUS_OK) /* Its effect is unknown, and a snapshot may replace it. */
 		return status;
@@ -566,6 +571,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 			return status;
 	}
 	const struct entry *last = &apply->at[apply->count - 1].entry;
+	archive_effects_store(&driver->archive.effects, apply->batch);
 	state_put_mark(driver, apply->batch);
 	divergence_put_terms(driver, apply->batch, last->index);
 	status = engine_apply(driver->engine, apply->batch, last->index, last->term);

@@ -140,6 +140,8 @@ enum status engine_get_cached(
  * failure *iter is NULL. */
 enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
 	struct engine_iter **iter) MUST;
+/* For a scan of all keys: the blocks that it reads do not enter the cache. */
+enum status engine_iter_open_bulk(struct engine *engine, struct bytes after, struct engine_iter **iter) MUST;
 /* For the event loop: engine_iter_next returns BUSY, from then on, when it would read the disk or has stepped over
  * ENGINE_ITER_STEPS entries, including tombstones. One call takes at most that many steps. */
 enum { ENGINE_ITER_STEPS = 4096 };
