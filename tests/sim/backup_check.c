@@ -184,7 +184,7 @@ static void check_order(const struct comparison *comparison)
 }
 
 static void check_backup(struct world *world, const struct sim_target *target, struct backup_store *store,
-	const struct backup_manifest *listed)
+	const struct backup_manifest *listed, uint64_t version)
 {
 	struct backup_manifest manifest = { 0 };
 	struct cluster_map *rules = NULL;
@@ -201,11 +201,11 @@ static void check_backup(struct world *world, const struct sim_target *target, s
 	for (uint32_t i = 0; i < manifest.policy_count && world->failure[0] == '\0'; i++) {
 		const struct backup_manifest_policy *policy = &manifest.policies[i];
 
-		comparison.version = manifest.cut;
+		comparison.version = version;
 		check_policy(&comparison, target, store, policy);
 		if (world->stats.rebinds > 0 || policy->base_cut == manifest.cut) /* The rules are those at the cut. */
 			continue;
-		comparison.version -= prng_below(&world->backups->prng, manifest.cut - policy->base_cut);
+		comparison.version = manifest.cut - prng_below(&world->backups->prng, manifest.cut - policy->base_cut);
 		check_policy(&comparison, target, store, policy);
 	}
 	world->stats.backups++;
@@ -237,25 +237,36 @@ static void check_abroad(struct world *world, const struct sim_target *target, s
 	}
 }
 
+/* With `version` 0 checks every backup at its cut, otherwise the latest one at that version. */
+static void check_target(struct world *world, unsigned number, uint64_t version)
+{
+	struct sim_target *target = &world->backups->targets[number];
+	struct backup_store *store = backup_memory_open(&target->memory);
+	struct backup_listing listing;
+	struct backup_error error;
+
+	if (store == NULL)
+		abort();
+	if (backup_listing_load(store, &target->catalog, &listing, &error) != STATUS_OK || listing.damaged_count > 0 ||
+		(number == TARGET_EU && listing.count == 0))
+		world_fail(world, "cannot list the backups in target %s", target->name);
+	for (size_t i = version == 0 ? 0 : listing.count - 1; i < listing.count; i++)
+		check_backup(
+			world, target, store, &listing.manifests[i], version == 0 ? listing.manifests[i].cut : version);
+	if (number == TARGET_US)
+		check_abroad(world, target, store);
+	backup_listing_clear(&listing);
+	backup_store_close(store);
+}
+
 void backups_check(struct world *world)
 {
 	(void)backups_complete(world, false);
-	for (unsigned i = 0; i < SIM_TARGETS && world->failure[0] == '\0'; i++) {
-		struct sim_target *target = &world->backups->targets[i];
-		struct backup_store *store = backup_memory_open(&target->memory);
-		struct backup_listing listing;
-		struct backup_error error;
+	for (unsigned i = 0; i < SIM_TARGETS && world->failure[0] == '\0'; i++)
+		check_target(world, i, 0);
+}
 
-		if (store == NULL)
-			abort();
-		if (backup_listing_load(store, &target->catalog, &listing, &error) != STATUS_OK ||
-			listing.damaged_count > 0 || (i == TARGET_EU && listing.count == 0))
-			world_fail(world, "cannot list the backups in target %s", target->name);
-		for (size_t j = 0; j < listing.count; j++)
-			check_backup(world, target, store, &listing.manifests[j]);
-		if (i == TARGET_US)
-			check_abroad(world, target, store);
-		backup_listing_clear(&listing);
-		backup_store_close(store);
-	}
+void backups_check_time(struct world *world, uint64_t time_us)
+{
+	check_target(world, TARGET_EU, time_us << HLC_COUNTER_BITS);
 }

@@ -37,5 +37,7 @@ void backups_operate(struct world *world); /* Random backups and target faults, 
 
 /* backup_check.c. Takes a last backup, then compares all backups in the targets with the clients' history. */
 void backups_check(struct world *world);
+/* The same for this Unix time, which must be restorable from the latest backup in the EU target. */
+void backups_check_time(struct world *world, uint64_t time_us);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "server/node/node_internal.h"
 #include "tests/sim/backups.h"
+#include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/story.h"
@@ -98,6 +99,36 @@ static void play_ranges(struct world *world)
 		world_fail(world, "no split or no merge: the run does not count");
 }
 
+static void play_moves(struct world *world)
+{
+	const struct backup_result first = backups_complete(world, true);
+
+	for (unsigned round = 0; round < 4; round++) {
+		story_apply_world(world, round % 2 == 0, 3);
+		story_wait_ms(world, 3000);
+		backups_request(world, false, 0);
+		story_wait_ms(world, 7000);
+	}
+	expect_no_gap(world, first);
+}
+
+/* Idle shards write no log entries and no segments, and yet a recent time can be restored. */
+static void play_idle(struct world *world)
+{
+	(void)backups_complete(world, true);
+	story_wait_ms(world, 20000);
+	world->silent = ~0U;
+	story_wait_ms(world, 8000);
+	const uint64_t committed = checkers_committed(world);
+	const size_t objects = world->backups->targets[TARGET_EU].memory.count;
+	story_wait_ms(world, 15000);
+	if (world->backups->targets[TARGET_EU].memory.count != objects || checkers_committed(world) > committed + 20)
+		world_fail(world, "idle shards wrote objects or log entries");
+	backups_check_time(world, world_wall_us(world) - 8000000);
+	world->silent = 0;
+	world->stats.faults++;
+}
+
 /* Slow scans, so that leaders and ranges change under them. */
 static void play_scans(struct world *world)
 {
@@ -153,6 +184,8 @@ static const struct scenario scenarios[] = {
 		short_logs, play_outage },
 	{ "backup-ranges", "shards split and merge, also while the target is down; the archive has no gap", with_ranges,
 		play_ranges },
+	{ "backup-moves", "replicas move and start from snapshots; the archive has no gap", short_logs, play_moves },
+	{ "backup-idle", "watermarks keep idle shards restorable", backed_up, play_idle },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },
 	{ "backup-bindings", "keys change their policy during full and incremental backups", with_bindings,
 		play_bindings },

@@ -6,11 +6,15 @@
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
 
-enum { PERIOD_MS = 250, BUSY_RETRY_MS = 10 };
+enum {
+	PERIOD_MS = 250,
+	BUSY_RETRY_MS = 10,
+	REST_NS = 3000, /* Between runs, per shard: about ten times what a look at it takes. */
+};
 
 void capture_wake(struct node *node)
 {
-	backup_wake(node, BACKUP_PART_CAPTURE, 0);
+	backup_wake(node, BACKUP_PART_CAPTURE, node->backup->capture->rested_ns);
 }
 
 void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
@@ -277,6 +281,7 @@ static void run(struct node *node)
 	struct backup_capture *all = node->backup->capture;
 
 	list_init(&all->served);
+	all->rested_ns = node->time.now_ns + REST_NS * node->hosted_count;
 	LIST_EACH_SAFE(at, &all->shards)
 	{
 		run_shard(node, LIST_ENTRY(at, struct shard_capture, link)->hosted);
@@ -330,7 +335,9 @@ bool backup_capture_report(
 		.archived = hash_range_equal(changes->stored.range, marks->range) ? changes->stored.version : 0,
 		.lag_us = changes->pending_ns != 0 ? (node->time.now_ns - changes->pending_ns) / 1000 : 0,
 		.permanent = fault->permanent };
-	snprintf(report->error, sizeof(report->error), "%s", fault->text);
+	snprintf(report->error, sizeof(report->error), "%s",
+		engine_damaged(driver_engine(hosted->driver)) ? "the shard's data on its leader is damaged"
+							      : fault->text);
 	return true;
 }
 

@@ -124,7 +124,7 @@ static void fill_segment(const struct capture_context *context)
 			break;
 		}
 		if (entries == SLICE_ENTRIES || bytes >= SLICE_BYTES) {
-			backup_wake(context->node, BACKUP_PART_CAPTURE, context->node->time.now_ns + 1);
+			capture_wake(context->node);
 			return;
 		}
 		const enum status status =

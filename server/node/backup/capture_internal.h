@@ -27,8 +27,9 @@ struct backup_capture {
 	struct map_copy *map;	/* The latest one that a scan uses, or NULL. */
 	uint64_t flush_version; /* Every shard is to be archived through this version. */
 	uint64_t watermark_ns;	/* When the next watermarks are due. */
-	uint32_t watermarks;	/* Uploads in progress. */
-	uint32_t segments[BACKUP_TARGETS_MAX]; /* In progress, by target ID modulo the size. */
+	uint64_t rested_ns;	/* No run is requested before this time. */
+	/* Uploads in progress, by target ID modulo the size. */
+	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX];
 };
 
 /* An object that is built and then stored. */

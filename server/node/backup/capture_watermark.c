@@ -1,6 +1,7 @@
 /* Tells each target which of the shards led here are idle, in one object per stream, so that they need neither segments
  * nor log entries. The claim ends far enough in the past that no later leader's clock can be behind it. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "replication/group/hlc.h"
@@ -11,7 +12,7 @@
 enum { WATERMARK_PERIOD_MS = 5000, MARGIN_US = 2 * CLOCK_TOLERANCE_US };
 
 struct watermark {
-	struct node *node;
+	uint32_t *uploads;
 	uint64_t node_id;
 	struct backup_access *access;
 	struct backup_stream_id stream;
@@ -43,7 +44,7 @@ static void put_done(void *arg)
 {
 	struct watermark *watermark = arg;
 
-	watermark->node->backup->capture->watermarks--;
+	--*watermark->uploads;
 	watermark_free(watermark);
 }
 
@@ -92,14 +93,18 @@ void capture_watermarks_run(struct node *node)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 	struct backup_capture *all = node->backup->capture;
+	uint32_t unfinished[BACKUP_TARGETS_MAX];
 	struct backup_error error;
 
-	if (node->time.now_ns < all->watermark_ns || all->watermarks > 0)
+	if (node->time.now_ns < all->watermark_ns)
 		return;
+	memcpy(unfinished, all->watermarks, sizeof(unfinished));
 	all->watermark_ns = node->time.now_ns + WATERMARK_PERIOD_MS * CAPTURE_MS_NS;
 	for (const struct backup_stream *stream = state->streams; stream < state->streams + state->stream_count;
 		stream++) {
-		struct watermark *watermark = stream->id != 0 ? calloc(1, sizeof(*watermark)) : NULL;
+		const uint64_t slot = stream->target % BACKUP_TARGETS_MAX;
+		struct watermark *watermark =
+			stream->id != 0 && unfinished[slot] == 0 ? calloc(1, sizeof(*watermark)) : NULL;
 
 		if (watermark == NULL)
 			continue;
@@ -108,10 +113,10 @@ void capture_watermarks_run(struct node *node)
 			watermark_free(watermark);
 			continue;
 		}
-		watermark->node = node;
+		watermark->uploads = &all->watermarks[slot];
 		watermark->node_id = node->identity.node;
 		watermark->salt = backup_access_salt(node);
-		all->watermarks++;
+		++*watermark->uploads;
 		backup_access_run(watermark->access, put, put_done, watermark);
 	}
 }
