@@ -1,4 +1,117 @@
-/* See backup.h. */
+/* The node's part of a restore: the two verbs with which domctl chooses what to restore (policy/restore.h), and the
+ * start of a job. */
 #include "server/node/backup/backup.h"
+#include "server/node/backup/ledger.h"
+#include "server/node/backup/restore.h"
+#include "server/node/node_internal.h"
+#include "storage/backup/restore_point.h"
 
-const struct backup_hooks backup_restore_hooks = { 0 };
+struct inquiry {
+	struct node *node; /* Only for the event loop. */
+	uint64_t connection, request;
+	struct backup_access *access;
+	struct restore_source source;
+	bool points, windows;
+	enum status status;
+	struct buffer *answer;
+	struct backup_error error;
+};
+
+static void inquiry_run(void *arg)
+{
+	struct inquiry *inquiry = arg;
+	const struct backup_access *access = inquiry->access;
+	struct backup_manifest manifest = { 0 };
+
+	if (inquiry->points) {
+		inquiry->status = backup_list_points(access->store, &access->catalog, inquiry->source.target,
+			inquiry->windows, &inquiry->answer, &inquiry->error);
+		return;
+	}
+	inquiry->status =
+		backup_load_source(access->store, &access->catalog, &inquiry->source, &manifest, &inquiry->error);
+	if (inquiry->status == STATUS_OK)
+		inquiry->answer = buffer_ref(manifest.rules);
+	backup_manifest_clear(&manifest);
+}
+
+static void inquiry_done(void *arg)
+{
+	struct inquiry *inquiry = arg;
+	struct node *node = inquiry->node;
+	const struct bytes content =
+		inquiry->status == STATUS_OK ? buffer_bytes(inquiry->answer) : bytes_text(inquiry->error.text);
+	struct buffer *detail = content.size < ADMIN_SIZE_MAX ? buffer_new(1 + content.size) : NULL;
+	struct message reply;
+	struct packer packer;
+
+	if (detail == NULL) {
+		gateway_reply(node, inquiry->connection, inquiry->request, STATUS_TOO_LARGE,
+			"the target has too many backups to list; run `domctl backup prune`");
+	} else {
+		pack_init(&packer, detail->data, detail->size);
+		pack_u8(&packer, (uint8_t)inquiry->status);
+		pack_raw(&packer, content.data, content.size);
+		gateway_reply_begin(node, &reply, inquiry->request, STATUS_OK);
+		reply.reply.detail = buffer_bytes(detail);
+		node->io.reply(node->io.arg, inquiry->connection, &reply);
+	}
+	buffer_unref(detail);
+	buffer_unref(inquiry->answer);
+	backup_access_close(inquiry->access);
+	free(inquiry);
+}
+
+static bool requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const bool points = bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_POINTS));
+	struct unpacker unpacker;
+
+	(void)who;
+	if (!points && !bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_RULES)))
+		return false;
+	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
+	if (inquiry == NULL) {
+		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
+		return true;
+	}
+	*inquiry = (struct inquiry){ .node = node, .connection = connection, .request = message->request };
+	unpack_init(&unpacker, message->admin.body);
+	restore_source_decode(&unpacker, &inquiry->source);
+	inquiry->points = points;
+	inquiry->windows = points && unpack_u8(&unpacker) != 0;
+	inquiry->status =
+		unpack_end(&unpacker)
+			? backup_access_open(node, inquiry->source.target, NULL, &inquiry->access, &inquiry->error)
+			: backup_fail(&inquiry->error, STATUS_INVALID, "the request is malformed");
+	if (inquiry->status == STATUS_OK)
+		backup_access_run(inquiry->access, inquiry_run, inquiry_done, inquiry);
+	else
+		inquiry_done(inquiry);
+	return true;
+}
+
+const struct backup_hooks backup_restore_hooks = { .requested = requested };
+
+enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
+	struct backup_access **access, struct backup_error *error)
+{
+	const struct restore_source *source = &request->source;
+
+	node_enter(node, time);
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct policy *policy = map_policy_by_name(map, source->policy);
+	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
+	enum status status = STATUS_OK;
+	if (request->mode == RESTORE_WRITE && policy != NULL && target != NULL)
+		status = backup_ledger_record(node, BACKUP_FROM_TARGET, policy->id, target, source->backup);
+	if (map->epoch < request->map_epoch)
+		status = STATUS_BUSY;
+	if (status == STATUS_OK)
+		status = backup_access_open(node, source->target, source->policy, access, error);
+	else
+		backup_fail(error, status, "cannot record the restore in the ledger: %s", status_text(status));
+	node_turn(node);
+	return status;
+}

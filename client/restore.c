@@ -1,0 +1,25 @@
+/* See client/restore.h. */
+#include "client/restore.h"
+
+#include "client/client_internal.h"
+
+dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
+{
+	const dom_options options = { .size = sizeof(options), .policy = request->policy, .home = request->home };
+	struct dom_call *call =
+		client_call(client, request->operation, request->key, request->value, bytes_of(NULL, 0), &options);
+
+	if (call == NULL)
+		return NULL;
+	call->version = request->version;
+	call->directory = request->directory;
+	call->expires_us = request->expires_us;
+	if (request->operation != OPERATION_GET && request->expires_us == 0)
+		call->life_us = LIFE_FOR_EVER;
+	return call_submit(call);
+}
+
+void client_restore_raise(dom_client *client, uint64_t version)
+{
+	router_set_restore(client->router, version);
+}

@@ -1,0 +1,24 @@
+/* The requests of a restore, for an embedded client with a `restore_version`. Such a client may read and write a policy
+ * wherever its node may store it, and its writes get versions above that one. Not exported from the shared library. */
+#ifndef DOMICILE_CLIENT_RESTORE_H
+#define DOMICILE_CLIENT_RESTORE_H
+
+#include "client/domicile.h"
+#include "wire/message.h"
+
+struct restore_call {
+	enum operation operation; /* GET, CAS or TXN. */
+	struct bytes key, value;  /* TXN: `value` is its packed parts. Both are copied. */
+	uint64_t version;	  /* CAS: expected. */
+	uint64_t expires_us;	  /* CAS: Unix time; 0: never. */
+	uint64_t directory;	  /* If not 0, the keys are directory entries in the policy with this ID. */
+	const char *policy;	  /* As in dom_options, like `home`. */
+	const char *home;
+};
+
+/* Any thread. NULL: out of memory. */
+DOM_MUST dom_call *client_restore_call(dom_client *client, const struct restore_call *request);
+/* Raises the client's `restore_version`. Runs on its loop. */
+void client_restore_raise(dom_client *client, uint64_t version);
+
+#endif

@@ -1,0 +1,19 @@
+/* Lets a new cluster adopt the hash secret of a backup, whose subjects and exact bindings are known only by their keyed
+ * hashes. Replicas keep the secret that they were created with, so this is possible only before the first policy. */
+#include "replication/meta/meta_internal.h"
+
+bool meta_apply_hash_secret(
+	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
+{
+	if (!map_feature(map, FEATURE_BACKUP))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a restore needs feature level 2"),
+			TEXTS("run `domctl cluster upgrade finalize`"));
+	*changed = memcmp(map->hash_secret, change->hash_secret, sizeof(map->hash_secret)) != 0;
+	if (*changed && (map->policy_count > 0 || map->shard_count > 0))
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("the hash secret cannot change once the cluster has a policy"),
+			TEXTS("run the restore again"));
+	if (!change->dry_run)
+		memcpy(map->hash_secret, change->hash_secret, sizeof(map->hash_secret));
+	return true;
+}

@@ -1,0 +1,241 @@
+/* See restore_run.h. A checkpoint counts the rows of the replay that are durable. The replay's order is fixed, so a job
+ * resumes by skipping that many, and finds those that it wrote after the checkpoint unchanged. */
+#include "server/daemon/restore_run.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "server/node/backup/restore_formats.h"
+#include "storage/backup/restore_point.h"
+#include "storage/backup/rules.h"
+
+enum { CHECKPOINT_MS = 2000, PACE_BYTES = 32 << 10, PAUSE_MAX_US = 50000, REHASH_SIZE = 48 };
+
+struct run {
+	struct restore_job *job;
+	struct restore_progress progress; /* Ahead of the job's. */
+	struct backup_error error;
+	struct backup_manifest manifest;
+	struct cluster_map *rules, *map;
+	struct backup_replay_options replay;
+	struct restore_writer *writer;
+	uint64_t wall_us, checkpoint_ns;
+	uint64_t paced_ns;    /* When the bytes so far are paid for, at the request's rate. */
+	size_t unpaced;	      /* Bytes since then. */
+	bool *rehashed;	      /* By the position of an exact binding in the rules. */
+	struct packer rehash; /* Owns its data. */
+};
+
+static void publish(const struct run *run)
+{
+	pthread_mutex_lock(&run->job->gate.lock);
+	run->job->progress = run->progress;
+	pthread_mutex_unlock(&run->job->gate.lock);
+}
+
+static bool on_progress(void *arg, uint64_t done, uint64_t total)
+{
+	struct run *run = arg;
+
+	run->progress.done = done;
+	run->progress.total = total;
+	publish(run);
+	return !run->job->gate.stop;
+}
+
+/* Loads the manifest and the rules, and checks that this node may hold the policy's data. */
+static enum status prepare(struct run *run)
+{
+	struct restore_job *job = run->job;
+	const struct restore_source *source = &job->request.source;
+	struct site site;
+	enum status status =
+		backup_load_source(job->access->store, &job->access->catalog, source, &run->manifest, &run->error);
+
+	if (status == STATUS_OK)
+		status = backup_rules_decode(buffer_bytes(run->manifest.rules), &run->rules, &run->error);
+	if (status == STATUS_OK)
+		status = restore_fetch_map(&job->gate, &run->map, &run->error);
+	if (status != STATUS_OK)
+		return status;
+	run->replay = (struct backup_replay_options){ .store = job->access->store,
+		.catalog = &job->access->catalog,
+		.key = &job->access->policy,
+		.policy = backup_manifest_find(&run->manifest, source->policy),
+		.version = source->version,
+		.rules = run->rules,
+		.formats = &restore_formats,
+		.scratch = job->scratch,
+		.progress = on_progress,
+		.arg = run };
+	const struct policy *then = map_policy_by_name(run->rules, source->policy);
+	const struct policy *now = map_policy_by_name(run->map, source->policy);
+	if (then == NULL || run->replay.policy == NULL)
+		return backup_fail(&run->error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
+	if (!map_site(run->map, &job->place, &site) || (now != NULL && !policy_may_store(now, &site)) ||
+		(!policy_may_store(then, &site) && (now == NULL || !job->request.relocate)))
+		return backup_fail(&run->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data on %s",
+			source->policy, job->place.text);
+	return STATUS_OK;
+}
+
+/* --- checking ----------------------------------------------------------------------------------------------- */
+
+static void rehash_binding(void *arg, const struct backup_record *record)
+{
+	struct run *run = arg;
+	const struct map_binding *binding = map_binding_of(run->rules, record->key);
+
+	if (binding == NULL || !binding->exact || run->rehashed[binding - run->rules->bindings])
+		return;
+	run->rehashed[binding - run->rules->bindings] = true;
+	restore_rehash_encode(&(struct restore_rehash){ binding->hash, hash_keyed(record->key, run->map->hash_secret),
+				      prefix_filter_of(record->key, run->map->hash_secret) },
+		&run->rehash);
+}
+
+static enum status check(struct run *run)
+{
+	const struct cluster_map *rules = run->rules;
+	const size_t capacity = (size_t)rules->binding_count * REHASH_SIZE;
+
+	if (rules->binding_count == 0 || !rules->bindings[0].exact ||
+		memcmp(rules->hash_secret, run->map->hash_secret, sizeof(rules->hash_secret)) == 0)
+		return backup_replay_verify(&run->replay, NULL, &run->error);
+	run->rehashed = calloc(rules->binding_count, sizeof(*run->rehashed));
+	pack_init(&run->rehash, malloc(capacity), capacity);
+	if (run->rehashed == NULL || run->rehash.data == NULL)
+		return backup_no_memory(&run->error);
+	const enum status status = backup_replay_verify(&run->replay, rehash_binding, &run->error);
+	assert(!run->rehash.overflow);
+	struct buffer *rehashes = buffer_copy(pack_result(&run->rehash));
+	pthread_mutex_lock(&run->job->gate.lock);
+	run->job->rehashes = rehashes;
+	pthread_mutex_unlock(&run->job->gate.lock);
+	return rehashes != NULL ? status : backup_no_memory(&run->error);
+}
+
+/* --- writing ------------------------------------------------------------------------------------------------ */
+
+/* Whether the row is to be restored. This is the one place to drop a row, or to change a subject's home. */
+static bool screen_row(struct run *run, struct backup_row *row)
+{
+	if (!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
+		return false;
+	if (row->expires_us != 0 && row->expires_us <= run->wall_us) {
+		run->progress.counts[RESTORE_EXPIRED]++;
+		return false;
+	}
+	return true;
+}
+
+static enum status checkpoint(struct run *run, uint64_t position)
+{
+	enum status status = restore_writer_flush(run->writer);
+
+	if (status != STATUS_OK)
+		return status;
+	run->progress.position = position;
+	run->checkpoint_ns = clock_boot_ns();
+	publish(run);
+	status = restore_file_store(run->job, &run->progress);
+	if (status != STATUS_OK)
+		return backup_fail(&run->error, status, "cannot write to %s: %s", run->job->dir, status_text(status));
+	return STATUS_OK;
+}
+
+/* Enforces the rate, and takes a checkpoint when one is due. */
+static enum status pace(struct run *run, uint64_t position)
+{
+	const uint64_t rate = run->job->request.rate;
+	uint64_t now_ns = clock_boot_ns();
+
+	if (rate != 0) {
+		const uint64_t earliest_ns = now_ns - UINT64_C(1000) * PAUSE_MAX_US;
+
+		run->paced_ns = run->paced_ns > earliest_ns ? run->paced_ns : earliest_ns;
+		run->paced_ns += run->unpaced * UINT64_C(1000000000) / rate;
+	}
+	while (run->paced_ns > now_ns && !run->job->gate.stop) {
+		const uint64_t left_us = (run->paced_ns - now_ns) / 1000 + 1;
+
+		usleep(left_us < PAUSE_MAX_US ? (useconds_t)left_us : PAUSE_MAX_US);
+		now_ns = clock_boot_ns();
+	}
+	if (run->job->gate.stop)
+		return backup_fail(&run->error, STATUS_CANCELLED, "the restore was cancelled");
+	run->unpaced = 0;
+	run->wall_us = clock_wall_us();
+	return now_ns - run->checkpoint_ns < UINT64_C(1000000) * CHECKPOINT_MS ? STATUS_OK : checkpoint(run, position);
+}
+
+static enum status write_rows(struct run *run)
+{
+	struct restore_job *job = run->job;
+	const uint64_t skipped = run->progress.position;
+	struct backup_replay *replay = NULL;
+	struct backup_row row;
+	enum status status = backup_replay_open(&run->replay, &replay, &run->error);
+
+	if (status == STATUS_OK)
+		status = restore_writer_open(
+			&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
+	run->wall_us = clock_wall_us();
+	run->checkpoint_ns = clock_boot_ns();
+	for (uint64_t position = 1; status == STATUS_OK; position++) {
+		status = backup_replay_next(replay, &row, &run->error);
+		if (status != STATUS_OK || position <= skipped || !screen_row(run, &row))
+			continue;
+		status = restore_writer_add(run->writer, &row);
+		run->unpaced += row.key.size + row.value.size;
+		if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
+			status = pace(run, position);
+	}
+	if (status == STATUS_END)
+		status = restore_writer_flush(run->writer);
+	restore_writer_close(run->writer);
+	backup_replay_close(replay);
+	return status;
+}
+
+static void finish(struct run *run, enum status status)
+{
+	struct restore_progress *progress = &run->progress;
+
+	progress->ended_us = clock_wall_us();
+	if (status == STATUS_OK) {
+		progress->state = RESTORE_COMPLETE;
+		progress->done = progress->total;
+	} else if (run->job->cancelled) {
+		progress->state = RESTORE_CANCELLED;
+	} else {
+		progress->state = RESTORE_FAILED;
+		progress->status = (uint8_t)status;
+		snprintf(progress->cause, sizeof(progress->cause), "%s", run->error.text);
+	}
+	status = restore_file_store(run->job, progress);
+	if (status != STATUS_OK)
+		log_warn("cannot record the end of a restore; it will run again after a restart",
+			LOG_H("restore", run->job->request.id), LOG_S("status", status_text(status)));
+	publish(run);
+}
+
+void *restore_run(void *arg)
+{
+	struct restore_job *job = arg;
+	struct run run = { .job = job, .progress = job->progress };
+	enum status status = prepare(&run);
+
+	if (status == STATUS_OK)
+		status = job->request.mode == RESTORE_CHECK ? check(&run) : write_rows(&run);
+	free(run.rehashed);
+	free(run.rehash.data);
+	backup_rules_free(run.map);
+	backup_rules_free(run.rules);
+	backup_manifest_clear(&run.manifest);
+	if (status == STATUS_OK || !job->gate.stop || job->cancelled)
+		finish(&run, status);
+	return NULL;
+}

@@ -1,0 +1,33 @@
+/* One job of a restore: replays one policy of a backup on a thread of its own (docs/internals/restore.md). */
+#ifndef DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
+#define DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
+
+#include "server/daemon/restore_writer.h"
+#include "server/node/backup/access.h"
+#include "storage/disk.h"
+
+struct restore_job {
+	/* The thread reads these, and nobody changes them while it runs. */
+	struct restore_request request;
+	struct backup_access *access;
+	struct place place;	 /* Of this node. */
+	char dir[DISK_PATH_MAX]; /* Of the job's file. */
+	char scratch[DISK_PATH_MAX];
+
+	struct restore_gate gate;
+	atomic_bool cancelled; /* By an administrator. A job that stops without it resumes at the next start. */
+	/* Guarded by gate.lock. */
+	struct restore_progress progress;
+	struct buffer *rehashes; /* From a complete CHECK: encoded struct restore_rehash; may be NULL. */
+};
+
+void *restore_run(void *job); /* The thread's function. Continues from job->progress. */
+
+/* The file of a WRITE job. These block. Storing a job of another mode does nothing. */
+enum status restore_file_store(const struct restore_job *job, const struct restore_progress *progress) MUST;
+/* NOT_FOUND if the name is not that of a job's file. */
+enum status restore_file_load(
+	const char *dir, const char *name, struct restore_request *request, struct restore_progress *progress) MUST;
+enum status restore_file_remove(const struct restore_job *job) MUST;
+
+#endif

@@ -1,0 +1,35 @@
+/* Writes the rows of a restore through an embedded client: batched per shard, pipelined, and never over a key that it
+ * has not compared. Blocks; runs on a restore's thread. */
+#ifndef DOMICILE_SERVER_DAEMON_RESTORE_WRITER_H
+#define DOMICILE_SERVER_DAEMON_RESTORE_WRITER_H
+
+#include <pthread.h>
+
+#include "client/domicile.h"
+#include "policy/restore.h"
+#include "storage/backup/replay.h"
+
+/* The event loop may close the client once it has set `client` to NULL. That also ends the calls that are waited for.
+ */
+struct restore_gate {
+	pthread_mutex_t lock; /* Held while a call is started. */
+	dom_client *client;
+	atomic_bool stop; /* The job is cancelled, or the node is stopping. */
+};
+
+struct restore_writer;
+
+/* Borrows its arguments. It adds to progress->counts, and puts the first refusal in progress->cause. */
+enum status restore_writer_open(struct restore_gate *gate, const struct restore_request *request,
+	const struct cluster_map *rules, struct restore_progress *progress, struct restore_writer **writer,
+	struct backup_error *error) MUST;
+/* Copies the row. Each key may be added once. */
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row) MUST;
+/* Returns when all rows are durable and counted. Both calls explain a failure in the error given to open. */
+enum status restore_writer_flush(struct restore_writer *writer) MUST;
+void restore_writer_close(struct restore_writer *writer); /* Waits for open calls. Accepts NULL. */
+
+/* The cluster's current map; release it with backup_rules_free(). */
+enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **map, struct backup_error *error) MUST;
+
+#endif

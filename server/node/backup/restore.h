@@ -1,0 +1,15 @@
+/* What the daemon's restore jobs (server/daemon/restore_jobs.h) need from the node. These are entry points, like those
+ * of node.h. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_RESTORE_H
+#define DOMICILE_SERVER_NODE_BACKUP_RESTORE_H
+
+#include "policy/restore.h"
+#include "server/node/backup/access.h"
+#include "server/replica/node_time.h"
+
+/* Opens the job's target, with the results of backup_access_open(). Also BUSY until the node has the
+ * request's map, and until a WRITE is durable in the ledger. */
+enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
+	struct backup_access **access, struct backup_error *error) MUST;
+
+#endif

@@ -1,0 +1,46 @@
+/* A cluster adopts a backup's hash secret only while no replica has the old one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/replication/meta_apply.h"
+
+static struct meta_result adopt(struct cluster_map *map, uint8_t byte, bool dry_run)
+{
+	struct change change = { .kind = CHANGE_HASH_SECRET, .dry_run = dry_run };
+
+	memset(change.hash_secret, byte, sizeof(change.hash_secret));
+	return apply(map, &change);
+}
+
+static void test_only_before_the_first_policy(void **state)
+{
+	struct cluster_map *map = cluster();
+	struct policy policy = policy_of("eu", "eu", 3, SPREAD_NODE);
+	struct change change = { .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+
+	(void)state;
+	map->feature_level = 1;
+	assert_refused(adopt(map, 0xa1, false), STATUS_CONFLICT, "feature level 2");
+	map->feature_level = FEATURE_BACKUP;
+	assert_int_equal(adopt(map, 0xa1, false).status, STATUS_OK);
+	assert_int_equal(adopt(map, 0xa2, true).status, STATUS_OK);
+	assert_int_equal(map->hash_secret[15], 0xa1);
+
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	assert_refused(adopt(map, 0xa2, false), STATUS_CONFLICT, "once the cluster has a policy");
+	assert_int_equal(adopt(map, 0xa1, false).status, STATUS_OK);
+	assert_int_equal(map->hash_secret[15], 0xa1);
+	free(map);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = { cmocka_unit_test(test_only_before_the_first_policy) };
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

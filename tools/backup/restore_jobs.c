@@ -1,0 +1,388 @@
+/* Starts, follows and shows the jobs of a restore. See restore_plan.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "tools/backup/restore_plan.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+
+enum {
+	PROBE_TIMEOUT_MS = 2000,
+	POLL_MIN_US = 10000,
+	POLL_MAX_US = 250000,
+	SILENCE_S = 120, /* A node may restart meanwhile, and resume its jobs. */
+	PROGRESS_S = 5,
+	VERSION_COUNTER_BITS = 12,
+};
+
+void *restore_must(void *memory)
+{
+	if (memory == NULL)
+		abort();
+	return memory;
+}
+
+void restore_reports_clear(struct restore_reports *reports)
+{
+	for (size_t i = 0; i < reports->count; i++) {
+		free(reports->at[i].rehashes.data);
+	}
+	free(reports->at);
+	*reports = (struct restore_reports){ 0 };
+}
+
+static struct restore_report *add_report(struct restore_reports *reports, uint64_t node)
+{
+	reports->at = restore_must(realloc(reports->at, (reports->count + 1) * sizeof(*reports->at)));
+	reports->at[reports->count] = (struct restore_report){ .node = node };
+	return &reports->at[reports->count++];
+}
+
+static dom_call *ask(const struct session *session, uint64_t node, const char *verb, uint64_t id, uint32_t timeout_ms)
+{
+	uint8_t body[sizeof(id)];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, id);
+	return restore_must(client_admin(session->client, node, verb, pack_result(&packer), timeout_ms));
+}
+
+/* Adds the node's jobs of that mode, and frees the call. False if the node did not answer. */
+static bool take_answer(dom_call *call, uint64_t node, enum restore_mode mode, struct restore_reports *reports)
+{
+	const bool answered = dom_call_wait(call) == DOM_OK;
+	const dom_bytes answer = answered ? dom_call_value(call, 0) : (dom_bytes){ 0 };
+	struct restore_report report = { .node = node };
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes_of(answer.data, answer.size));
+	while (!unpacker.bad && unpacker.at < unpacker.size) {
+		restore_request_decode(&unpacker, &report.request);
+		restore_progress_decode(&unpacker, &report.progress);
+		const struct bytes rehashes = unpack_bytes(&unpacker, unpacker.size);
+		if (unpacker.bad || report.request.mode != mode)
+			continue;
+		report.rehashes = (struct owned_bytes){ restore_must(malloc(rehashes.size + 1)), rehashes.size };
+		if (rehashes.size > 0)
+			memcpy(report.rehashes.data, rehashes.data, rehashes.size);
+		*add_report(reports, node) = report;
+	}
+	dom_call_free(call);
+	return answered && !unpacker.bad;
+}
+
+static int compare_reports(const void *left, const void *right)
+{
+	const struct restore_report *a = left, *b = right;
+
+	if (a->request.id != b->request.id)
+		return a->request.id < b->request.id ? -1 : 1;
+	return strcmp(a->request.source.policy, b->request.source.policy);
+}
+
+unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports)
+{
+	const struct cluster_map *map = session->map;
+	dom_call *calls[MAP_NODES_MAX];
+	unsigned silent = 0;
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		calls[i] = ask(session, map->nodes[i].id, verb, id, session->invocation->timeout_ms);
+	}
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (take_answer(calls[i], map->nodes[i].id, RESTORE_WRITE, reports))
+			continue;
+		fprintf(stderr, "%s did not respond\n", map->nodes[i].place.text);
+		silent++;
+	}
+	if (reports->count > 0)
+		qsort(reports->at, reports->count, sizeof(*reports->at), compare_reports);
+	return silent;
+}
+
+void restore_probe_nodes(struct restore_plan *plan)
+{
+	const struct cluster_map *map = plan->session.map;
+	dom_call *calls[MAP_NODES_MAX];
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		calls[i] = restore_must(client_ping(plan->session.client, map->nodes[i].id, PROBE_TIMEOUT_MS));
+	}
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		plan->silent[i] = dom_call_wait(calls[i]) != DOM_OK;
+		dom_call_free(calls[i]);
+	}
+}
+
+/* --- starting ----------------------------------------------------------------------------------------------- */
+
+static struct restore_request request_of(
+	const struct restore_plan *plan, const struct restore_part *part, enum restore_mode mode)
+{
+	struct restore_request request = plan->request;
+
+	request.mode = (uint8_t)mode;
+	request.source = part->source;
+	request.map_epoch = plan->session.map->epoch;
+	return request;
+}
+
+/* Among equally suitable nodes, successive parts take turns. */
+static uint64_t choose_node(const struct restore_plan *plan, uint32_t position)
+{
+	const struct cluster_map *map = plan->session.map;
+	const uint8_t *penalty = plan->parts[position].penalty;
+	uint32_t best[MAP_NODES_MAX] = { 0 }, count = 1;
+
+	for (uint32_t i = 1; i < map->node_count; i++) {
+		count = penalty[i] < penalty[best[0]] ? 0 : count;
+		if (count == 0 || penalty[i] == penalty[best[0]])
+			best[count++] = i;
+	}
+	return map->nodes[best[position % count]].id;
+}
+
+int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
+{
+	const struct invocation *invocation = plan->session.invocation;
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
+		struct restore_part *part = &plan->parts[i];
+		const struct restore_request request = request_of(plan, part, mode);
+		uint8_t body[512];
+		struct packer packer;
+		char what[200];
+
+		pack_init(&packer, body, sizeof(body));
+		restore_request_encode(&request, &packer);
+		part->node = part->node != 0 ? part->node : choose_node(plan, i);
+		dom_call *call = restore_must(client_admin(plan->session.client, part->node, RESTORE_VERB_START,
+			pack_result(&packer), invocation->timeout_ms));
+		snprintf(what, sizeof(what), "cannot start the restore of policy %s on node %" PRIu64 "%s",
+			part->source.policy, part->node,
+			mode == RESTORE_WRITE && i > 0 ? "; others are running, see `domctl restore status`" : "");
+		if (dom_call_wait(call) != DOM_OK)
+			code = fail_call(invocation, dom_call_status(call), dom_call_message(call), what);
+		dom_call_free(call);
+	}
+	return code;
+}
+
+void restore_expect_jobs(const struct restore_plan *plan, enum restore_mode mode, struct restore_reports *reports)
+{
+	for (uint32_t i = 0; i < plan->part_count; i++) {
+		struct restore_report *report = add_report(reports, plan->parts[i].node);
+
+		report->request = request_of(plan, &plan->parts[i], mode);
+		report->progress.state = RESTORE_QUEUED;
+	}
+}
+
+/* --- waiting ------------------------------------------------------------------------------------------------ */
+
+/* Updates the reports that share this one's node and restore, and marks them. A job that its node no longer knows has
+ * failed. */
+static bool update(const struct session *session, struct restore_reports *reports, size_t first, bool *asked)
+{
+	const uint64_t node = reports->at[first].node, id = reports->at[first].request.id;
+	struct restore_reports fresh = { 0 };
+	const bool answered = take_answer(ask(session, node, RESTORE_VERB_STATUS, id, session->invocation->timeout_ms),
+		node, reports->at[first].request.mode, &fresh);
+
+	for (size_t i = first; i < reports->count; i++) {
+		struct restore_report *report = &reports->at[i];
+		size_t j = 0;
+
+		if (report->node != node || report->request.id != id)
+			continue;
+		asked[i] = true;
+		while (j < fresh.count && compare_reports(&fresh.at[j], report) != 0) {
+			j++;
+		}
+		if (j < fresh.count) {
+			free(report->rehashes.data);
+			*report = fresh.at[j];
+			fresh.at[j].rehashes.data = NULL;
+		} else if (answered && !restore_has_ended(&report->progress)) {
+			report->progress = (struct restore_progress){ .state = RESTORE_FAILED,
+				.status = STATUS_CLOSED,
+				.cause = "its node restarted and lost the job" };
+		}
+	}
+	restore_reports_clear(&fresh);
+	return answered;
+}
+
+static void show_progress(const struct session *session, const struct restore_reports *reports, uint64_t *shown_ns)
+{
+	static const char *const doing[] = {
+		[RESTORE_CHECK] = "verifying", [RESTORE_COMPARE] = "comparing", [RESTORE_WRITE] = "restoring"
+	};
+	const bool redraw = on_terminal(stderr);
+	uint64_t done = 0, total = 0, keys = 0;
+
+	if (session->invocation->quiet || (!redraw && clock_boot_ns() - *shown_ns < UINT64_C(1000000000) * PROGRESS_S))
+		return;
+	*shown_ns = clock_boot_ns();
+	for (size_t i = 0; i < reports->count; i++) {
+		const struct restore_progress *progress = &reports->at[i].progress;
+
+		done += progress->done;
+		total += progress->total;
+		keys += progress->counts[RESTORE_WRITTEN] + progress->counts[RESTORE_REPLACED];
+	}
+	fprintf(stderr, "%s%s: %" PRIu64 " of %" PRIu64 " MiB read", redraw ? "\r\033[K" : "",
+		doing[reports->at[0].request.mode], done >> 20, total >> 20);
+	if (reports->at[0].request.mode == RESTORE_WRITE)
+		fprintf(stderr, ", %" PRIu64 " keys written", keys);
+	fputs(redraw ? "" : "\n", stderr);
+}
+
+static bool is_over(const struct restore_reports *reports)
+{
+	bool ended = true;
+
+	for (size_t i = 0; i < reports->count; i++) {
+		const struct restore_report *report = &reports->at[i];
+
+		if (report->request.mode == RESTORE_CHECK && report->progress.state == RESTORE_FAILED)
+			return true;
+		ended = ended && restore_has_ended(&report->progress);
+	}
+	return ended;
+}
+
+int restore_wait(struct session *session, struct restore_reports *reports)
+{
+	const uint64_t start_ns = clock_boot_ns();
+	uint64_t shown_ns = start_ns, heard_ns = start_ns, silent = 0;
+	bool *asked = restore_must(malloc(reports->count + 1));
+
+	while (!is_over(reports) && clock_boot_ns() - heard_ns < UINT64_C(1000000000) * SILENCE_S) {
+		const uint64_t pause_us = POLL_MIN_US + (clock_boot_ns() - start_ns) / 1000 / 100;
+
+		usleep(pause_us < POLL_MAX_US ? (useconds_t)pause_us : POLL_MAX_US);
+		memset(asked, 0, reports->count);
+		silent = 0;
+		for (size_t i = 0; i < reports->count; i++) {
+			if (!asked[i] && !restore_has_ended(&reports->at[i].progress) &&
+				!update(session, reports, i, asked))
+				silent = reports->at[i].node;
+		}
+		heard_ns = silent == 0 ? clock_boot_ns() : heard_ns;
+		show_progress(session, reports, &shown_ns);
+	}
+	free(asked);
+	if (on_terminal(stderr) && !session->invocation->quiet)
+		fputs("\r\033[K", stderr);
+	if (is_over(reports))
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-B024", "a node that runs the restore is unreachable",
+		"restart the node, or run the restore again to continue on another",
+		"node %" PRIu64 " has not answered for %d s", silent, SILENCE_S);
+}
+
+/* --- results ------------------------------------------------------------------------------------------------ */
+
+static json_t *report_json(const struct session *session, const struct restore_report *report)
+{
+	static const char *const states[] = { "", "queued", "running", "complete", "failed", "cancelled" };
+	static const char *const counts[RESTORE_COUNTS] = { "written", "replaced", "unchanged", "differing", "expired",
+		"excluded", "refused", "subjects", "bytes" };
+	const struct restore_progress *progress = &report->progress;
+	const struct restore_source *source = &report->request.source;
+	const struct map_node *node = map_node_find(session->map, report->node);
+	char label[RESTORE_LABEL_MAX];
+	json_t *item = json_object();
+
+	set(item, "id", json_id(report->request.id));
+	set(item, "policy", json_string(source->policy));
+	set(item, "backup", json_string(restore_label(source, label)));
+	set(item, "target", json_string(source->target));
+	set(item, "as_of", json_time_us(source->version >> VERSION_COUNTER_BITS));
+	set(item, "node", node != NULL ? json_string(node->place.text) : json_null());
+	set(item, "state", json_string(states[progress->state]));
+	set(item, "dry_run", json_boolean(report->request.mode != RESTORE_WRITE));
+	set(item, "started", json_time_us(progress->started_us));
+	set(item, "ended", json_time_us(progress->ended_us));
+	set(item, "percent",
+		json_integer(progress->total > 0 ? (json_int_t)(100 * progress->done / progress->total) : 0));
+	for (unsigned i = 0; i < RESTORE_COUNTS; i++) {
+		set(item, counts[i], json_integer((json_int_t)progress->counts[i]));
+	}
+	set(item, "cause", progress->cause[0] != '\0' ? json_string(progress->cause) : json_null());
+	return item;
+}
+
+void restore_print(const struct session *session, const struct restore_reports *reports)
+{
+	static const struct column columns[] = { { .title = "ID", .field = "id" },
+		{ .title = "POLICY", .field = "policy" }, { .title = "BACKUP", .field = "backup" },
+		{ .title = "AS OF", .field = "as_of" }, { .title = "STATE", .field = "state" },
+		{ .title = "%", .field = "percent", .right = true },
+		{ .title = "WRITTEN", .field = "written", .right = true },
+		{ .title = "REPLACED", .field = "replaced", .right = true },
+		{ .title = "UNCHANGED", .field = "unchanged", .right = true },
+		{ .title = "DIFFERING", .field = "differing", .right = true },
+		{ .title = "EXPIRED", .field = "expired", .right = true },
+		{ .title = "EXCLUDED", .field = "excluded", .right = true, .wide = true },
+		{ .title = "REFUSED", .field = "refused", .right = true, .wide = true },
+		{ .title = "SUBJECTS", .field = "subjects", .right = true, .wide = true },
+		{ .title = "TARGET", .field = "target", .wide = true },
+		{ .title = "NODE", .field = "node", .wide = true },
+		{ .title = "CAUSE", .field = "cause", .wide = true }, { 0 } };
+	json_t *items = json_array();
+
+	for (size_t i = 0; i < reports->count; i++) {
+		json_array_append_new(items, report_json(session, &reports->at[i]));
+	}
+	output_items(session->invocation, "RestoreList", session_cluster(session), items, columns, "id");
+}
+
+static int fail_job(const struct session *session, const struct restore_report *report)
+{
+	const struct restore_progress *progress = &report->progress;
+	const char *policy = report->request.source.policy;
+
+	if (report->request.mode != RESTORE_WRITE && progress->state == RESTORE_FAILED)
+		return fail(session->invocation, "DOM-B020",
+			"the backup cannot be read completely; nothing was restored",
+			"repair the target, or name an older backup from `domctl backup list`", "policy %s: %s", policy,
+			progress->cause);
+	if (progress->state == RESTORE_COMPLETE)
+		return fail(session->invocation, "DOM-B024", "today's rules refuse some of the keys",
+			"correct the rules, then run the restore again", "policy %s: %" PRIu64 " refused: %s", policy,
+			progress->counts[RESTORE_REFUSED], progress->cause);
+	return fail(session->invocation, "DOM-B024", "the restore did not finish",
+		"the keys that were written stay; run the restore again to add the rest", "policy %s: %s", policy,
+		progress->state == RESTORE_CANCELLED ? "it was cancelled" : progress->cause);
+}
+
+int restore_verdict(const struct session *session, const struct restore_reports *reports)
+{
+	uint64_t differing = 0;
+
+	for (size_t i = 0; i < reports->count; i++) {
+		differing += reports->at[i].progress.counts[RESTORE_DIFFERING];
+	}
+	if (differing > 0)
+		fprintf(stderr,
+			"%swarning: %" PRIu64 " existing keys differ from the backup and %s kept%s; "
+			"to replace them, add --overwrite --confirm %s\n",
+			paint(stderr, PAINT_WARN), differing,
+			reports->at[0].request.mode == RESTORE_WRITE ? "were" : "would be", paint(stderr, PAINT_OFF),
+			session_cluster(session));
+	for (size_t i = 0; i < reports->count; i++) {
+		const struct restore_progress *progress = &reports->at[i].progress;
+
+		if (restore_has_ended(progress) &&
+			(progress->state != RESTORE_COMPLETE || progress->counts[RESTORE_REFUSED] > 0))
+			return fail_job(session, &reports->at[i]);
+	}
+	return EXIT_OK;
+}

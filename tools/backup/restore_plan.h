@@ -1,0 +1,64 @@
+/* What `domctl backup restore` is going to do. restore_points.c chooses the backup of each policy, restore_rules.c
+ * compares its rules with today's, and restore_jobs.c talks to the nodes that do the work. Functions that return int
+ * have printed their failure, and return its exit code. */
+#ifndef DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
+#define DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
+
+#include "policy/restore.h"
+#include "tools/cli/form.h"
+#include "tools/cli/session.h"
+
+struct restore_part { /* One policy. */
+	struct restore_source source;
+	uint64_t node; /* That runs its jobs; 0 until one has started. */
+	/* By position in today's map: how unsuitable a node is for that. RESTORE_NODE_FORBIDDEN rules it out. */
+	uint8_t penalty[MAP_NODES_MAX];
+};
+enum { RESTORE_NODE_FORBIDDEN = UINT8_MAX };
+
+struct restore_plan {
+	struct session session;
+	struct owned_bytes name;	/* Of --prefix or --subject. It is sent to no node. */
+	struct restore_request request; /* Common to all jobs, except for `mode` and `source`. */
+	struct cluster_map *rules;	/* The backup's; at the start of its own allocation. */
+	struct restore_part *parts;
+	uint32_t part_count;
+	bool silent[MAP_NODES_MAX]; /* By position: the node did not answer at the start. */
+};
+
+struct restore_report { /* One job, as its node describes it. */
+	uint64_t node;
+	struct restore_request request;
+	struct restore_progress progress;
+	struct owned_bytes rehashes;
+};
+struct restore_reports {
+	struct restore_report *at;
+	size_t count;
+};
+
+enum { RESTORE_LABEL_MAX = 32 };
+const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX]);
+void *restore_must(void *memory); /* Aborts if it is NULL. */
+
+/* Sets the rules, the selection and the parts. */
+int restore_choose_points(struct restore_plan *plan);
+
+/* Checks that the missing rules can be created and that today's keep residency, and sets the parts' penalties. */
+int restore_check_rules(struct restore_plan *plan);
+/* Creates them, and waits until they are active. `checks` are the complete CHECK jobs. */
+int restore_create_rules(struct restore_plan *plan, const struct restore_reports *checks);
+
+void restore_probe_nodes(struct restore_plan *plan); /* Sets `silent`. */
+int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode);
+/* Sends a STATUS or CANCEL to all nodes, and keeps the WRITE jobs. Returns how many nodes did not answer. */
+unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports);
+/* Reports for the parts' jobs of that mode, all queued. */
+void restore_expect_jobs(const struct restore_plan *plan, enum restore_mode mode, struct restore_reports *reports);
+/* Updates the reports until every job has ended, or a CHECK has failed. */
+int restore_wait(struct session *session, struct restore_reports *reports);
+void restore_print(const struct session *session, const struct restore_reports *reports);
+int restore_verdict(const struct session *session, const struct restore_reports *reports);
+void restore_reports_clear(struct restore_reports *reports);
+
+#endif
