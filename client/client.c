@@ -285,6 +285,7 @@ enum status client_open_router(struct dom_client *client)
 	subject_cache_init(router_subjects(client->router), client->subject_slots, SUBJECTS_CACHED);
 	if (client->embed.ask)
 		router_set_gateway(client->router);
+	router_set_restore(client->router, client->embed.restore_version);
 	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK)
 		return STATUS_UNSUPPORTED;
 	lanes_init(&client->lanes, client->lane_memory, LANES_MAX, seeds[0]);

@@ -43,6 +43,9 @@ FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
 FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c base/text.c
 FUZZ_LIBS_table      := $(LIBS_tools)
+FUZZERS += restore
+FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_BASE)
+FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)
 FUZZERS += key_file
 FUZZ_SOURCES_key_file := tests/fuzz/fuzz_key_file.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) base/units.c \
 	$(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c)
@@ -106,6 +109,9 @@ cluster: all $(BUILD)/sick.so $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/doc
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_TESTS)
 $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linearizability.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
+cluster: $(OUT)/tests/cluster/backup_dump
+$(OUT)/tests/cluster/backup_dump: $(call objects,tests/cluster/backup_dump.c) $(call archives,$(USES_storage))
+	$(link) $^ $(call libs,$(USES_storage))
 cluster: $(OUT)/tests/cluster/subject_api
 $(OUT)/tests/cluster/subject_api: $(call objects,tests/cluster/subject_api.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))

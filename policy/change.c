@@ -416,6 +416,9 @@ void change_encode(const struct change *change, struct packer *packer)
 	case CHANGE_BACKUP_STEP:
 		pack_bytes(packer, change->backup);
 		return;
+	case CHANGE_HASH_SECRET:
+		pack_raw(packer, change->hash_secret, sizeof(change->hash_secret));
+		return;
 	case CHANGE_POLICY_DELETE:
 		pack_text(packer, change->name);
 		return;
@@ -500,6 +503,9 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_BACKUP:
 	case CHANGE_BACKUP_STEP:
 		change->backup = unpack_bytes(unpacker, unpacker->size);
+		return STATUS_OK;
+	case CHANGE_HASH_SECRET:
+		unpack_exactly(unpacker, change->hash_secret, sizeof(change->hash_secret));
 		return STATUS_OK;
 	case CHANGE_POLICY_DELETE:
 		unpack_text(unpacker, change->name, sizeof(change->name));

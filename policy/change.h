@@ -41,8 +41,9 @@ enum change_kind {
 	CHANGE_BACKUP = 30,	   /* admin: changes a target, or starts or cancels a backup */
 	CHANGE_BACKUP_STEP = 31,   /* meta's leader: a decision of the backup coordinator */
 	CHANGE_SHARD_RECOVER = 32, /* admin: `shard` has lost the nodes in `away`; needs FEATURE_REBUILD */
+	CHANGE_HASH_SECRET = 33,   /* admin: a cluster without policies adopts a backup's `hash_secret`; level 2 */
 };
-enum { CHANGE_KIND_LAST = CHANGE_SHARD_RECOVER };
+enum { CHANGE_KIND_LAST = CHANGE_HASH_SECRET };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */

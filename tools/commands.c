@@ -128,6 +128,18 @@ FLAG(last, "last", 0, FLAG_DURATION, "DURATION", "how far back to look, at most 
 FLAG(over_floor, "over-floor", 0, FLAG_TEXT, "Nx", "show only requests that took N times the minimum possible latency");
 FLAG(by, "by", 0, FLAG_WORD, "shard|region", "how to group the load (default shard)");
 FLAG(history, "history", 0, FLAG_TEXT, "FILE", "save command history, including keys and values (default: not saved)");
+FLAG(restore_target, "target", 0, FLAG_TEXT, "NAME", "read only this target (default: all)");
+FLAG(restore_policy, "policy", 0, FLAG_TEXT, "POLICY", "restore only this policy; repeatable");
+FLAG(restore_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "restore only the keys with this prefix");
+FLAG(restore_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "restore only this subject");
+FLAG(restore_to, "to", 0, FLAG_TEXT, "TIME", "restore the state at an RFC 3339 time, 'DURATION ago' or latest");
+FLAG(overwrite, "overwrite", 0, FLAG_SWITCH, NULL, "replace keys that differ; needs --confirm CLUSTER");
+FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,
+	"allow places that the backup's policies did not; needs --confirm CLUSTER");
+FLAG(restore_rate, "rate", 0, FLAG_TEXT, "SIZE", "bytes per second for each policy (default: no limit)");
+FLAG(restore_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the restore has finished (default on a terminal)");
+FLAG(restore_detach, "detach", 0, FLAG_SWITCH, NULL, "return once the backup is verified and writing has begun");
+FLAG(follow_restore, "wait", 0, FLAG_SWITCH, NULL, "wait for the restore, by default the newest; exit 15 if it fails");
 FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "name of the client or administrator");
 
 #define FLAGS(...)                                                                                                     \
@@ -1093,6 +1105,41 @@ const struct command commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_backup_schedule },
+	{ .noun = "backup",
+		.verb = "restore",
+		.arguments = "[BACKUP]",
+		.argument_max = 1,
+		.summary = "restore keys and missing rules from a backup, by default the newest",
+		.detail = "Nodes first verify the whole backup; if it is damaged, nothing changes (exit 14). Missing\n"
+			  "policies and bindings are then created, and existing ones kept. Missing keys are written,\n"
+			  "and keys that differ are counted and kept unless you pass --overwrite. No key is deleted,\n"
+			  "and it is safe to repeat. See docs/operations/restore.md.",
+		.example = "domctl backup restore --prefix orders/ --to '10m ago' --wait",
+		.flags = FLAGS(&flag_restore_target, &flag_restore_policy, &flag_restore_prefix, &flag_restore_subject,
+			&flag_restore_to, &flag_overwrite, &flag_relocate, &flag_restore_rate, &flag_restore_wait,
+			&flag_restore_detach, &flag_key_format),
+		.kind = "RestoreList",
+		.mutates = true,
+		.run = run_backup_restore },
+
+	{ .noun = "restore",
+		.verb = "status",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.summary = "show running restores and those of the last 7 days",
+		.example = "domctl restore status --wait",
+		.flags = FLAGS(&flag_follow_restore),
+		.kind = "RestoreList",
+		.run = run_restore_status },
+	{ .noun = "restore",
+		.verb = "cancel",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.summary = "stop a restore, by default all; the keys that were written stay",
+		.example = "domctl restore cancel",
+		.kind = "RestoreList",
+		.mutates = true,
+		.run = run_restore_cancel },
 
 	{ .noun = "operation",
 		.verb = "list",
@@ -1391,6 +1438,7 @@ static const struct {
 	{ "subject", "set, move and erase the homes of customers and other subjects" },
 	{ "autopilot", "inspect and pause automatic placement" },
 	{ "backup", "back up and restore the cluster" },
+	{ "restore", "follow and cancel what `backup restore` has started" },
 	{ "operation", "track and cancel long-running operations" },
 	{ "audit", "inspect and verify the residency ledgers" },
 	{ "report", "generate compliance reports" },

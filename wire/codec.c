@@ -181,6 +181,8 @@ static size_t value_size_max(const struct message_request *ask)
 	return ask->operation == OPERATION_TXN ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
 }
 
+enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2 };
+
 static void request_encode(const struct message_request *ask, struct packer *packer)
 {
 	assert(ask->operation >= OPERATION_GET);
@@ -188,7 +190,9 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 	assert(ask->level <= READ_NEAREST);
 	pack_u8(packer, ask->operation);
 	pack_u8(packer, ask->level);
-	pack_flag(packer, ask->retry);
+	pack_u8(packer, (ask->retry ? REQUEST_RETRY : 0) | (ask->restore_version != 0 ? REQUEST_RESTORE : 0));
+	if (ask->restore_version != 0)
+		pack_u64(packer, ask->restore_version);
 	pack_u64(packer, ask->map_epoch);
 	pack_u64(packer, ask->policy);
 	pack_u64(packer, ask->policy_epoch);
@@ -223,7 +227,11 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 {
 	ask->operation = unpack_u8(unpacker);
 	ask->level = unpack_u8(unpacker);
-	ask->retry = unpack_flag(unpacker);
+	const uint8_t flags = unpack_u8(unpacker);
+	ask->retry = flags & REQUEST_RETRY;
+	ask->restore_version = flags & REQUEST_RESTORE ? unpack_u64(unpacker) : 0;
+	if (flags > (REQUEST_RETRY | REQUEST_RESTORE) || (flags & REQUEST_RESTORE && ask->restore_version == 0))
+		unpacker->bad = true;
 	ask->map_epoch = unpack_u64(unpacker);
 	ask->policy = unpack_u64(unpacker);
 	ask->policy_epoch = unpack_u64(unpacker);

@@ -376,6 +376,8 @@ struct message_request {
 	struct bytes value;
 	struct trace_context trace; /* none: not on the wire */
 	struct request_subject subject;
+	/* Level 2. If not 0, a node asks for a restore of this version, and a write gets a higher one. */
+	uint64_t restore_version;
 };
 #define ROW_GONE UINT64_MAX
 struct reply_row {

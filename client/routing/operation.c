@@ -426,6 +426,7 @@ void operation_message(
 							: spec->after,
 		.value = spec->value,
 		.trace = spec->trace,
+		.restore_version = router_restore_version(operation->router),
 	};
 	if (is_write(operation)) {
 		message->ask.client = spec->ticket.client;

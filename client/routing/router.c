@@ -61,6 +61,18 @@ void router_set_gateway(struct router *router)
 	router->gateway = true;
 }
 
+void router_set_restore(struct router *router, uint64_t version)
+{
+	assert(router->restore_version != 0 || router_epoch(router) == 0);
+	if (version > router->restore_version)
+		router->restore_version = version;
+}
+
+uint64_t router_restore_version(const struct router *router)
+{
+	return router->restore_version;
+}
+
 const struct cluster_map *router_map(const struct router *router)
 {
 	return router->in_use.map;
@@ -113,6 +125,8 @@ static void compute_access(const struct router *router, struct half *half)
 		half->access[i].read = known && policy_may_read(policy, &site);
 		half->access[i].write = known && policy_may_write(policy, &site);
 		half->access[i].relay = !router->gateway || (known && policy_may_relay(policy, &site));
+		if (router->restore_version != 0 && known && policy_may_store(policy, &site))
+			half->access[i].read = half->access[i].write = true;
 	}
 }
 
@@ -452,6 +466,7 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 	struct candidate candidates[REPLICAS_MAX];
 	unsigned count = 0;
 	leader_first |= now_ns < route->direct_until_ns || operation == OPERATION_SUBJECT_JOB;
+	leader_first |= router->restore_version != 0;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_replica *replica = &shard->replicas[i];
 		if (!(route->compliant >> i & 1) || (replica->role != ROLE_VOTER && replica->role != ROLE_LEARNER))

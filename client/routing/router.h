@@ -31,6 +31,10 @@ struct router *router_init(void *memory, const struct map_limits *limits, const 
 /* We are a node that asks for clients of its own place: where bytes may not rest, a policy must let us relay them.
  * Before the first map. */
 void router_set_gateway(struct router *router);
+/* Makes this the router of a node's restores, or raises the version that they restore. It may then read and write
+ * wherever its place may store, and sends writes to leaders. The first call must precede the first map. */
+void router_set_restore(struct router *router, uint64_t version);
+uint64_t router_restore_version(const struct router *router); /* 0 unless it restores. */
 
 /* A map as it came from a node. An older or equal epoch changes nothing and is OK. INVALID: malformed. UNSUPPORTED: of
  * a newer format. DENIED: of another cluster. On failure the map in use stays. */

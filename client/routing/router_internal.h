@@ -42,6 +42,7 @@ struct half { /* a map and what was computed from it */
 struct router {
 	struct place place; /* "": none */
 	bool gateway;
+	uint64_t restore_version; /* See router_set_restore(). */
 	struct half in_use, spare;
 	uint32_t retries, hedges; /* budgets, thousandths */
 	struct subject_cache subjects;

@@ -489,6 +489,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_AUTOPILOT_DECISION:
 		return meta_apply_autopilot(map, change, result, changed);
+	case CHANGE_HASH_SECRET:
+		return meta_apply_hash_secret(map, change, result, changed);
 	case CHANGE_POLICY_DELETE:
 		return meta_apply_policy_delete(map, change, result);
 	case CHANGE_FEATURE_LEVEL:

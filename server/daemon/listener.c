@@ -18,6 +18,7 @@
 #include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
+#include "server/daemon/restore_jobs.h"
 #include "server/daemon/server_internal.h"
 #include "wire/frame.h"
 #include "wire/listening.h"
@@ -471,7 +472,8 @@ static enum status request(struct incoming *incoming, const struct message *mess
 		incoming->paused = true;
 		connection_pause_reading(incoming->connection, true);
 	}
-	node_requested(server->node, incoming->number, &incoming->who, message, server_time());
+	if (!restore_jobs_requested(server->restores, incoming->number, &incoming->who, message))
+		node_requested(server->node, incoming->number, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }

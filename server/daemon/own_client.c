@@ -10,9 +10,10 @@
 #include <string.h>
 
 #include "client/embed.h"
+#include "client/restore.h"
 #include "server/daemon/server_internal.h"
 
-enum { ANSWERS_SIZE_MIN = 64 << 10 };
+enum { ANSWERS_SIZE_MIN = 64 << 10, RESTORE_CALLS_MAX = 1 << 16 };
 
 struct plain { /* an answer that borrows nothing, as those to writes do: kept as it is, neither packed nor unpacked */
 	uint64_t request;
@@ -24,6 +25,8 @@ struct answers { /* u32 size, then the encoded message, or 0 and a struct plain;
 };
 struct own_client {
 	struct server *server;
+	struct own_client *restorer; /* The one that restores use; NULL until there is one, and in itself. */
+	uint64_t connection;
 	dom_client *client;
 	struct peer_identity who;
 	struct event *deliver;
@@ -40,7 +43,7 @@ static enum status ask(void *arg, const struct message *message)
 	if (!server->node || own->waiting.size > server->limits.client_output)
 		return STATUS_BUSY;
 	memcpy(own->who.issuer_spki_sha256, server->own.issuer_spki_sha256, 32); /* may have been renewed */
-	node_requested(server->node, OWN_CONNECTION, &own->who, message, server_time());
+	node_requested(server->node, own->connection, &own->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }
@@ -170,7 +173,7 @@ static void on_deliver(evutil_socket_t fd, short what, void *arg)
 
 /* --- life --------------------------------------------------------------------------------------------------- */
 
-enum status own_client_new(struct server *server, struct own_client **out)
+static enum status open_client(struct server *server, uint64_t restore_version, struct own_client **out)
 {
 	struct own_client *own = calloc(1, sizeof(*own));
 	const char *why;
@@ -178,13 +181,16 @@ enum status own_client_new(struct server *server, struct own_client **out)
 	if (!own)
 		return STATUS_NO_MEMORY;
 	own->server = server;
+	own->connection = restore_version != 0 ? RESTORE_CONNECTION : OWN_CONNECTION;
 	own->deliver = event_new(server->base, -1, 0, on_deliver, own);
 	struct client_embed_options options = { .base = server->base,
 		.tls = server->tls,
 		.ask = ask,
 		.read = read_now,
 		.count_refusal = count_refusal,
-		.arg = own };
+		.arg = own,
+		.restore_version = restore_version,
+		.in_flight_max = restore_version != 0 ? RESTORE_CALLS_MAX : 0 };
 	enum status status = certificate_name_of(tls_context_certificate(server->tls), &options.who, &why);
 	assert(status == STATUS_OK); /* it was looked at when it was read */
 	bool placed = server_identity(&options.who, server->own.issuer_spki_sha256, &own->who);
@@ -198,10 +204,35 @@ enum status own_client_new(struct server *server, struct own_client **out)
 	return STATUS_OK;
 }
 
+enum status own_client_new(struct server *server, struct own_client **out)
+{
+	return open_client(server, 0, out);
+}
+
+dom_client *own_client_restorer(struct server *server, uint64_t version)
+{
+	if (!server->own_client && own_client_new(server, &server->own_client) != STATUS_OK)
+		return NULL;
+	struct own_client *own = server->own_client;
+	if (!own->restorer && open_client(server, version, &own->restorer) != STATUS_OK)
+		return NULL;
+	client_restore_raise(own->restorer->client, version);
+	own_client_map_changed(own);
+	return own->restorer->client;
+}
+
+void own_client_restorer_reply(struct own_client *own, const struct message *message)
+{
+	own_client_reply(own ? own->restorer : NULL, message);
+}
+
 void own_client_free(struct own_client *own)
 {
 	if (!own)
 		return;
+	struct own_client *restorer = own->restorer;
+	own->restorer = NULL;
+	own_client_free(restorer);
 	dom_close(own->client);
 	if (own->deliver)
 		event_free(own->deliver);
@@ -225,16 +256,18 @@ void own_client_map_changed(struct own_client *own)
 	const struct node *node = own ? own->server->node : NULL;
 	if (node && node_id(node) != 0 && node_map(node)->epoch != 0)
 		client_embed_map(own->client, node_id(node), node_map(node)->epoch);
+	if (own)
+		own_client_map_changed(own->restorer);
 }
 
 void own_client_set_tls(struct own_client *own, struct tls_context *tls)
 {
-	if (own)
+	for (; own; own = own->restorer)
 		client_embed_set_tls(own->client, tls);
 }
 
 void own_client_judge_anew(struct own_client *own)
 {
-	if (own)
+	for (; own; own = own->restorer)
 		client_embed_revoked(own->client, own->server->own.revocations);
 }

@@ -36,6 +36,7 @@
 #include "server/redis/redis.h"
 #include "server/daemon/redis_door.h"
 #include "server/daemon/resources.h"
+#include "server/daemon/restore_jobs.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/shell_metrics.h"
 #include "server/daemon/trace_sender.h"
@@ -190,6 +191,8 @@ static void io_reply(void *arg, uint64_t connection, const struct message *messa
 	struct server *server = arg;
 	if (connection == OWN_CONNECTION)
 		own_client_reply(server->own_client, message);
+	else if (connection == RESTORE_CONNECTION)
+		own_client_restorer_reply(server->own_client, message);
 	else if (server->listener)
 		listener_reply(server->listener, connection, message);
 }
@@ -587,7 +590,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 		return false;
 	server->resources = resources_new(server);
 	server->loop_probe = loop_probe_new(server->base);
-	if (!server->resources || !server->loop_probe)
+	server->restores = restore_jobs_new(server);
+	if (!server->resources || !server->loop_probe || !server->restores)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008", "out of memory", "", "");
 	if (!trace_sender_begin(server, failure))
 		return false;
@@ -650,6 +654,7 @@ enum { TRANSFERS_WAIT_MS = 1500 };
 /* Threads first: what they were about comes back into a node that still stands; one more turn sends the answers. */
 void server_free(struct server *server)
 {
+	restore_jobs_stop(server->restores);
 	web_free(server->web);
 	server->web = NULL;
 	trace_sender_free(server->trace_sender);
@@ -673,6 +678,7 @@ void server_free(struct server *server)
 	redis_close(server->redis);
 	own_client_free(server->own_client);
 	server->own_client = NULL;
+	restore_jobs_free(server->restores);
 	join_free(server->join);
 	listener_free(server->listener);
 	peers_free(server->peers);

@@ -59,6 +59,7 @@ struct server {
 	struct peers *peers;
 	struct own_client *own_client; /* NULL: there is no door that needs one */
 	struct redis *redis;	       /* NULL: off */
+	struct restore_jobs *restores;
 	struct join *join;
 	struct resources *resources;
 	struct loop_probe *loop_probe;

@@ -147,6 +147,7 @@ struct pending {
 	uint8_t status;		 /* once it is answered */
 	struct phases phases;
 	struct pending_subject subject;
+	uint64_t restore_version; /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
 };
@@ -415,6 +416,8 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer);
 bool residency_adopt_receive(struct node *node, uint64_t policy, enum status judged);
 bool residency_hold(struct node *node, uint64_t policy, bool witness); /* a copy, or a witness, may be here */
+/* Whether a node at this place may restore keys of the policy, whatever read_from and write_from say. */
+bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place);
 bool residency_evacuates(const struct node *node, struct hosted *hosted);
 /* The asker's place may read or write keys of this policy; as a gateway, relay them too. *why: for people. */
 bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,

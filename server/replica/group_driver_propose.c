@@ -58,7 +58,7 @@ void driver_propose(
 	driver->now_ns = time.now_ns;
 	assert(!driver_is_meta(driver));
 	enum status status = driver_room_for_proposal(driver);
-	bool forwardable = command_is_write(command->kind) && command->client != 0;
+	bool forwardable = command_is_write(command->kind) && command->client != 0 && command->guard.version_floor == 0;
 	if (status == STATUS_OK && !driver->leads && !forwardable)
 		status = STATUS_NOT_LEADER;
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && driver->fence_count >= FENCES_MAX &&

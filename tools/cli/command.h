@@ -102,6 +102,8 @@ int run_backup_show(const struct invocation *invocation);
 int run_backup_verify(const struct invocation *invocation);
 int run_backup_prune(const struct invocation *invocation);
 int run_backup_restore(const struct invocation *invocation);
+int run_restore_status(const struct invocation *invocation);
+int run_restore_cancel(const struct invocation *invocation);
 int run_slow(const struct invocation *invocation);
 int run_top(const struct invocation *invocation);
 int run_demo(const struct invocation *invocation);

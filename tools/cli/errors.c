@@ -216,6 +216,21 @@ const struct error_code error_codes[] = {
 	{ "DOM-S008", EXIT_CHECK, "the upgrade cannot be finalized yet",
 		"A node runs an older version or is unreachable, or this domctl is too old.\n"
 		"`domctl cluster upgrade status` lists them. See docs/operations/upgrade.md." },
+	{ "DOM-B020", EXIT_CHECK, "the backup cannot be restored",
+		"Its target is unreachable, or an object is missing, truncated, altered or has another key.\n"
+		"The cluster was not changed. `domctl backup verify` checks the other backups." },
+	{ "DOM-B021", EXIT_NOT_FOUND, "no backup matches",
+		"No registered target has that backup, policy or time. --to needs a backup from before that\n"
+		"time, and the changes that were archived since." },
+	{ "DOM-B022", EXIT_RESIDENCY, "no node may restore a policy",
+		"The node that reads a backup must be in a place that both the backup's and today's policy\n"
+		"allow. --relocate drops the first condition." },
+	{ "DOM-B023", EXIT_CONFLICT, "the backup's rules do not fit this cluster",
+		"A policy cannot be placed on these nodes, or a binding conflicts with an existing one. A\n"
+		"restore keeps the policies and bindings that exist, so apply your own first." },
+	{ "DOM-B024", EXIT_PARTIAL, "a restore is incomplete",
+		"It failed, was cancelled, or has keys that today's rules refuse. What was written stays.\n"
+		"Running the same restore again writes only what is still missing." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"Pass -y, or --confirm NAME if the command's help requires it." },
 	{ "DOM-D001", EXIT_CHECK, "the local cluster did not start",

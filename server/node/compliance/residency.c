@@ -220,6 +220,13 @@ static bool was_let_in(
 	       place_equal(&last->place, place);
 }
 
+bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place)
+{
+	struct site site;
+
+	return map_site(node_map_in_force(node), place, &site) && policy_may_store(policy, &site);
+}
+
 bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,
 	bool write, char *why, size_t why_size)
 {

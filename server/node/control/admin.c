@@ -52,6 +52,7 @@ static bool may_change(const struct peer_identity *who, uint8_t kind)
 	switch (kind) {
 	case CHANGE_REGION_ADD:
 	case CHANGE_APPLY:
+	case CHANGE_HASH_SECRET:
 	case CHANGE_POLICY_DELETE:
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_BACKUP:

@@ -130,6 +130,13 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 				"the policy has changed since the client fetched the cluster map");
 		return NULL;
 	}
+	if (ask->restore_version != 0 && (who->role != PEER_NODE || !map_feature(map, FEATURE_BACKUP))) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"only a node can restore keys, at feature level 2; run `domctl backup restore`");
+		return NULL;
+	}
+	if (ask->restore_version != 0 && residency_restorer(node, policy, &who->place))
+		return policy;
 	/* A move could take the keys to a home that lets this client read them. */
 	const bool moves = ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0;
 	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why)) ||
@@ -222,6 +229,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		.version = ask->version,
 		.key = ask->key,
 		.value = ask->value,
+		.guard.version_floor = ask->restore_version,
 	};
 	struct pending *pending;
 	uint64_t token;
@@ -258,6 +266,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->arrived_ns = node->time.now_ns;
 	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
 	pending->trace = ask->trace;
+	pending->restore_version = ask->restore_version;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	command_live(&command, ask, policy);
@@ -326,7 +335,8 @@ void gateway_request(
 	if (reads(ask)) {
 		gateway_read(node, hosted, connection, who, message, &route);
 	} else {
-		leading_wrote_at(node, hosted, &who->place, ask);
+		if (ask->restore_version == 0) /* A restore must not draw leaders to its node. */
+			leading_wrote_at(node, hosted, &who->place, ask);
 		request_write(node, hosted, policy, connection, who, message, &route);
 	}
 }

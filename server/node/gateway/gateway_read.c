@@ -97,6 +97,8 @@ static bool still_allowed(struct node *node, struct pending *pending)
 	if (pending->allowed_epoch == node_map_in_force(node)->epoch)
 		return true;
 	policy = map_policy_find(node_map_in_force(node), pending->policy);
+	if (policy != NULL && pending->restore_version != 0 && residency_restorer(node, policy, &pending->place))
+		return true;
 	if (policy != NULL &&
 		residency_reader(node, policy, &pending->place, pending->gateway, false, why, sizeof(why)))
 		return true;
@@ -706,6 +708,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->policy = hosted->policy;
 	place_copy(&pending->place, &who->place);
 	pending->gateway = who->role == PEER_NODE;
+	pending->restore_version = ask->restore_version;
 	pending->limit = ask->limit;
 	pending->operation = changes ? 0 : ask->operation; /* how long it waits says nothing of us */
 	pending->level = ask->level;

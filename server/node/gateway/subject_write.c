@@ -33,8 +33,11 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 
 static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
+	struct command floored = *command;
+
+	floored.guard.version_floor = pending_find(node, token)->restore_version;
 	driver_propose(
-		hosted->driver, command, command->kind == COMMAND_TXN ? 0 : hash64(command->key), token, node->time);
+		hosted->driver, &floored, command->kind == COMMAND_TXN ? 0 : hash64(command->key), token, node->time);
 }
 
 static void propose_guarded(
