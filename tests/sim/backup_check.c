@@ -5,11 +5,8 @@
 #include <string.h>
 
 #include "replication/group/hlc.h"
-#include "server/node/backup/restore_formats.h"
-#include "storage/backup/listing.h"
 #include "storage/backup/object.h"
-#include "storage/backup/rules.h"
-#include "tests/sim/backups.h"
+#include "tests/sim/backup_read.h"
 #include "tests/sim/load.h"
 
 enum { KEYS_MAX = 256, DOUBT_SECONDS = 15 };
@@ -25,6 +22,7 @@ struct comparison {
 	uint64_t version;
 	const struct load_record *history;
 	size_t count;
+	struct restored rows[KEYS_MAX]; /* Of one policy. */
 };
 
 static bool is_write(const struct load_record *record)
@@ -104,22 +102,15 @@ static unsigned key_number(const struct world *world, struct bytes key)
 	return number;
 }
 
-static enum status read_policy(const struct comparison *comparison, const struct backup_replay_options *options,
-	struct restored rows[KEYS_MAX], struct backup_error *error)
+static void note_row(void *arg, const struct backup_row *row)
 {
-	struct backup_replay *replay = NULL;
-	struct backup_row row;
-	enum status status = backup_replay_open(options, &replay, error);
+	struct comparison *comparison = arg;
+	const unsigned key = key_number(comparison->world, row->key);
 
-	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, error)) == STATUS_OK) {
-		struct restored *slot = &rows[key_number(comparison->world, row.key)];
-
-		if (slot->version != 0 || slot == &rows[2 * comparison->world->knobs.keys])
-			status = backup_fail(error, STATUS_CORRUPT, "a key is unknown or comes twice");
-		*slot = (struct restored){ row.version, load_value_number(row.value), row.expires_us };
-	}
-	backup_replay_close(replay);
-	return status == STATUS_END ? STATUS_OK : status;
+	if (comparison->rows[key].version != 0 || key == 2 * comparison->world->knobs.keys)
+		world_fail(comparison->world, "backup %" PRIu64 " has a key twice, or an unknown one",
+			comparison->manifest->id);
+	comparison->rows[key] = (struct restored){ row->version, load_value_number(row->value), row->expires_us };
 }
 
 /* NULL if the key has no policy. */
@@ -132,18 +123,15 @@ static const char *policy_of(const struct comparison *comparison, unsigned key)
 	return binding == NULL ? NULL : map_policy_find(comparison->rules, binding->policy)->name;
 }
 
-static void check_policy(const struct comparison *comparison, const struct sim_target *target,
-	struct backup_store *store, const struct backup_manifest_policy *policy)
+static void check_policy(struct comparison *comparison, const struct stored_backup *backup,
+	const struct backup_manifest_policy *policy, uint64_t version)
 {
-	const struct backup_key key = backup_key_policy(&target->master, policy->stream.policy);
-	const struct backup_replay_options options = { store, &target->catalog, &key, policy, comparison->version,
-		comparison->rules, &restore_formats, .scratch = "/restore" };
 	struct world *world = comparison->world;
-	struct restored rows[KEYS_MAX] = { 0 };
-	struct backup_error error;
+	const struct restored *rows = comparison->rows;
 
-	if (read_policy(comparison, &options, rows, &error) != STATUS_OK)
-		world_fail(world, "cannot restore backup %" PRIu64 ": %s", comparison->manifest->id, error.text);
+	memset(comparison->rows, 0, sizeof(comparison->rows));
+	comparison->version = version;
+	stored_backup_rows(backup, policy, version, note_row, comparison);
 	for (unsigned i = 0; i < 2 * world->knobs.keys; i++) {
 		const char *name = policy_of(comparison, i);
 
@@ -156,7 +144,6 @@ static void check_policy(const struct comparison *comparison, const struct sim_t
 			comparison->manifest->id, name, comparison->version, comparison->manifest->cut, i,
 			rows[i].version, known == NULL ? 0 : known->version);
 	}
-	world->stats.restores++;
 }
 
 /* No write in the backup began after one that is not in it had been acknowledged. */
@@ -183,39 +170,43 @@ static void check_order(const struct comparison *comparison)
 			comparison->manifest->id, (last_in_ns - first_out_ns) / 1000);
 }
 
-static void check_backup(struct world *world, const struct sim_target *target, struct backup_store *store,
-	const struct backup_manifest *listed, uint64_t version)
+static struct comparison comparison_of(const struct stored_backup *backup)
 {
-	struct backup_manifest manifest = { 0 };
-	struct cluster_map *rules = NULL;
-	struct backup_error error;
+	struct comparison comparison = { backup->world, &backup->manifest, backup->rules,
+		.version = backup->manifest.cut };
 
-	if (backup_manifest_get(store, &target->catalog, listed->cluster, listed->id, &manifest, &error) != STATUS_OK ||
-		backup_rules_decode(buffer_bytes(manifest.rules), &rules, &error) != STATUS_OK)
-		world_fail(world, "cannot read backup %" PRIu64 ": %s", listed->id, error.text);
-	struct comparison comparison = { world, &manifest, rules, .version = manifest.cut };
-	comparison.history = load_history(world, &comparison.count);
+	comparison.history = load_history(backup->world, &comparison.count);
+	return comparison;
+}
+
+static void check_backup(void *arg, const struct stored_backup *backup)
+{
+	struct world *world = arg;
+	struct comparison comparison = comparison_of(backup);
+	const uint64_t cut = backup->manifest.cut;
+
 	/* Clocks that go wrong while a leader cannot hear of the cut are beyond the guarantee. */
-	if (rules != NULL && !world->knobs.clock_jumps && !world->knobs.clock_steps)
+	if (!world->knobs.clock_jumps && !world->knobs.clock_steps)
 		check_order(&comparison);
-	for (uint32_t i = 0; i < manifest.policy_count && world->failure[0] == '\0'; i++) {
-		const struct backup_manifest_policy *policy = &manifest.policies[i];
+	for (uint32_t i = 0; i < backup->manifest.policy_count; i++) {
+		const struct backup_manifest_policy *policy = &backup->manifest.policies[i];
 
-		comparison.version = version;
-		check_policy(&comparison, target, store, policy);
-		if (world->stats.rebinds > 0 || policy->base_cut == manifest.cut) /* The rules are those at the cut. */
-			continue;
-		comparison.version = manifest.cut - prng_below(&world->backups->prng, manifest.cut - policy->base_cut);
-		check_policy(&comparison, target, store, policy);
+		check_policy(&comparison, backup, policy, cut);
+		if (world->stats.rebinds == 0 && policy->base_cut < cut) /* The rules are those at the cut. */
+			check_policy(&comparison, backup, policy,
+				cut - prng_below(&world->backups->prng, cut - policy->base_cut));
 	}
 	world->stats.backups++;
-	backup_rules_free(rules);
-	backup_manifest_clear(&manifest);
 }
 
 /* Also covers the objects of backups that never finished. */
-static void check_abroad(struct world *world, const struct sim_target *target, struct backup_store *store)
+static void check_abroad(struct world *world)
 {
+	struct sim_target *target = &world->backups->targets[TARGET_US];
+	struct backup_store *store = backup_memory_open(&target->memory);
+
+	if (store == NULL)
+		abort();
 	for (size_t i = 0; i < target->memory.count; i++) {
 		const char *object = target->memory.objects[i].name;
 		struct backup_reader *reader = NULL;
@@ -235,38 +226,25 @@ static void check_abroad(struct world *world, const struct sim_target *target, s
 		if (status != STATUS_END || bytes_starts_with(bytes_text(name.stream.policy), bytes_text("eu-")))
 			world_fail(world, "%s is outside the EU, and is unreadable or holds EU data", object);
 	}
-}
-
-/* With `version` 0 checks every backup at its cut, otherwise the latest one at that version. */
-static void check_target(struct world *world, unsigned number, uint64_t version)
-{
-	struct sim_target *target = &world->backups->targets[number];
-	struct backup_store *store = backup_memory_open(&target->memory);
-	struct backup_listing listing;
-	struct backup_error error;
-
-	if (store == NULL)
-		abort();
-	if (backup_listing_load(store, &target->catalog, &listing, &error) != STATUS_OK || listing.damaged_count > 0 ||
-		(number == TARGET_EU && listing.count == 0))
-		world_fail(world, "cannot list the backups in target %s", target->name);
-	for (size_t i = version == 0 ? 0 : listing.count - 1; i < listing.count; i++)
-		check_backup(
-			world, target, store, &listing.manifests[i], version == 0 ? listing.manifests[i].cut : version);
-	if (number == TARGET_US)
-		check_abroad(world, target, store);
-	backup_listing_clear(&listing);
 	backup_store_close(store);
 }
 
 void backups_check(struct world *world)
 {
 	(void)backups_complete(world, false);
-	for (unsigned i = 0; i < SIM_TARGETS && world->failure[0] == '\0'; i++)
-		check_target(world, i, 0);
+	stored_backups_each(world, check_backup, world);
+	check_abroad(world);
+}
+
+static void check_latest(void *version, const struct stored_backup *backup)
+{
+	struct comparison comparison = comparison_of(backup);
+
+	for (uint32_t i = 0; backup->latest && i < backup->manifest.policy_count; i++)
+		check_policy(&comparison, backup, &backup->manifest.policies[i], *(const uint64_t *)version);
 }
 
 void backups_check_time(struct world *world, uint64_t time_us)
 {
-	check_target(world, TARGET_EU, time_us << HLC_COUNTER_BITS);
+	stored_backups_each(world, check_latest, &(uint64_t){ time_us << HLC_COUNTER_BITS });
 }

@@ -123,7 +123,7 @@ static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, st
 	size_t failure_size)
 {
 	if (subjects)
-		return conclude(subjects_run(seed, verbose, trace_group), totals, failure, failure_size);
+		return conclude(subjects_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
 	struct world *world = world_new(seed, scenario == NULL ? NULL : scenario->knobs, verbose);
 	struct load *load = load_new(world);
 	struct watchers *watchers = world->knobs.watched ? watchers_new(world) : NULL;

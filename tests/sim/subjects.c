@@ -9,6 +9,7 @@
 
 #include "server/node/node_internal.h"
 #include "tests/sim/accidents.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
@@ -178,6 +179,8 @@ static bool run_faulty(struct subjects *run)
 	struct world *world = run->world;
 	const bool ranges = world->seed % 2 == 0, skips = world->seed % 3 == 0;
 
+	if (world->knobs.backups && backups_begin(world))
+		backups_operate(world);
 	subject_load_start(run, MS(FAULTY_MS), true);
 	faults_start(world);
 	for (unsigned tick = 0; tick < FAULTY_MS / 50; tick++) {
@@ -272,12 +275,14 @@ static void play(struct subjects *run)
 	checkers_homes(world);
 	if (world->failure[0] == '\0')
 		check_history(run);
+	if (world->failure[0] == '\0' && world->knobs.backups)
+		subject_backups_check(run);
 	if (world->failure[0] == '\0' && world->stats.acknowledged < OPERATIONS_MIN)
 		world_fail(world, "only %" PRIu64 " operations succeeded: the run does not count",
 			world->stats.acknowledged);
 }
 
-struct world *subjects_run(uint64_t seed, bool verbose, uint64_t trace_group)
+struct world *subjects_run(uint64_t seed, bool backups, bool verbose, uint64_t trace_group)
 {
 	struct subjects run = { .world = world_new(seed, choose_knobs, verbose),
 		.history = malloc(HISTORY_MAX * sizeof(*run.history)) };
@@ -285,6 +290,7 @@ struct world *subjects_run(uint64_t seed, bool verbose, uint64_t trace_group)
 	if (run.history == NULL)
 		abort();
 	run.world->trace_group = trace_group;
+	run.world->knobs.backups = backups;
 	subject_load_new(&run);
 	subject_logs_new(&run);
 	play(&run);

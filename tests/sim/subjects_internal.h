@@ -102,6 +102,9 @@ struct followed_log *subject_log_of(struct subjects *run, uint64_t group);
 void subject_probe_send(struct subjects *run);
 void subject_probe_replied(struct subjects *run, const struct message *message);
 
+/* subject_backups.c */
+void subject_backups_check(struct subjects *run); /* Once settled. */
+
 /* subject_rows.c */
 /* No replica has a job, or a marker that is neither open nor a tombstone. */
 bool subject_rows_settled(struct subjects *run);

@@ -1,6 +1,7 @@
 /* A shard's replicated state for backups, and the changes that its log yields. */
 #include "server/replica/archive_log.h"
 #include "tests/unit/server/driver_cluster.h"
+#include "wire/command_sweep.h"
 
 enum { STREAM = 21, OPERATION = 40, EPOCH = 7 };
 static const struct hash_range whole = { 0, UINT64_MAX }, lower = { 0, UINT64_MAX / 2 };
@@ -119,6 +120,35 @@ static void test_a_claim_counts_although_its_write_fails(void **state)
 	assert_changes("s/\xffm0123456789abcdef=open ");
 }
 
+static uint64_t sweep_all(uint64_t operation, bool of_range)
+{
+	static uint8_t bytes[SWEEP_STEP_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, bytes, sizeof(bytes));
+	sweep_step_encode(
+		&(struct sweep_step){ .phase_epoch = EPOCH, .budget = 4096, .hash_last = UINT64_MAX }, &packer);
+	return run((struct command){ .kind = COMMAND_SWEEP,
+		.range = of_range,
+		.operation = operation,
+		.map_epoch = EPOCH,
+		.value = pack_result(&packer) });
+}
+
+static void test_only_the_sweep_of_a_binding_change_is_archived(void **state)
+{
+	(void)state;
+	start(EPOCH);
+	const uint64_t first = run(put("a", "1"));
+
+	sweep_all(OPERATION, true);
+	const uint64_t second = run(put("a", "2")), swept = sweep_all(OPERATION + 1, false);
+	sweep_all(OPERATION + 2, false); /* It finds nothing. */
+	assert_int_equal(driver_next_change(replica(), first), second);
+	assert_int_equal(driver_next_change(replica(), second), swept);
+	assert_int_equal(driver_next_change(replica(), swept), UINT64_MAX);
+}
+
 static void test_no_stream_starts_past_an_unknown_handoff(void **state)
 {
 	(void)state;
@@ -196,6 +226,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_only_changes_are_read_even_after_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_claim_counts_although_its_write_fails, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_only_the_sweep_of_a_binding_change_is_archived, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_stream_starts_past_an_unknown_handoff, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_only_a_later_map_decides_a_handoff, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_overtaken_handoff_is_a_gap, setup, teardown),
