@@ -2,6 +2,7 @@
 #include "storage/backup/store_open.h"
 
 #include "policy/backup_url.h"
+#include "storage/backup/s3_store.h"
 #include "storage/backup/store_file.h"
 
 struct backup_store *backup_store_open(
@@ -14,8 +15,9 @@ struct backup_store *backup_store_open(
 		backup_fail(error, STATUS_INVALID, "%s", why);
 		return NULL;
 	}
-	(void)credentials;
-	struct backup_store *store = parsed.s3 ? NULL : backup_file_open(parsed.path);
+	if (parsed.s3)
+		return backup_s3_open(&parsed, credentials, error);
+	struct backup_store *store = backup_file_open(parsed.path);
 
 	if (!store)
 		backup_no_memory(error);

@@ -1,0 +1,426 @@
+/* See storage/backup/s3_request.h. libcurl computes the SigV4 signature, from the payload hash that it is given. */
+#include "storage/backup/s3_request.h"
+
+#include <curl/curl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/sha256.h"
+
+#define RETRY_WINDOW_NS ((uint64_t)30 * 1000000000) /* No attempt starts later than this after the first. */
+
+enum {
+	CURL_OLDEST = 0x075700, /* 7.87.0 is the first to sign a given x-amz-content-sha256. */
+	ATTEMPTS_MAX = 5,
+	FIRST_PAUSE_MS = 100, /* It doubles with each attempt. */
+	PAUSE_SLICE_MS = 50,
+	CONNECT_TIMEOUT_S = 10,
+	STALL_TIMEOUT_S = 20,
+	STALL_BYTES_PER_S = 100,
+	REPLY_SIZE_MAX = 16 << 20,
+	IDLE_HANDLES_MAX = 8,
+	URL_MAX = 512 + 3 * (BACKUP_LOCATION_MAX + BACKUP_NAME_MAX) + S3_QUERY_MAX,
+};
+
+struct s3_client {
+	const atomic_bool *cancelled;
+	char base[512]; /* The bucket's URL, without a final slash. */
+	char region[64];
+	char access_key[BACKUP_CREDENTIAL_MAX + 1], secret_key[BACKUP_CREDENTIAL_MAX + 1];
+	char token_header[BACKUP_CREDENTIAL_MAX + 32]; /* Empty without a session token. */
+	struct curl_blob ca_bundle;
+	bool virtual_host;
+	pthread_mutex_t mutex;
+	CURL *idle[IDLE_HANDLES_MAX]; /* They keep their connections open. Under the mutex. */
+	uint32_t idle_count;
+};
+
+struct transfer {
+	struct s3_client *client;
+	const struct s3_request *request;
+	struct s3_reply *reply;
+	CURL *curl;
+	struct curl_slist *headers;
+	size_t sent;
+	char url[URL_MAX];
+	char failure[CURL_ERROR_SIZE];
+};
+
+void s3_escape(struct text *out, const char *value, bool keep_slashes)
+{
+	static const char unreserved[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
+
+	for (; *value != '\0'; value++) {
+		char escaped[4] = { *value };
+
+		if (!strchr(unreserved, *value) && !(keep_slashes && *value == '/'))
+			snprintf(escaped, sizeof(escaped), "%%%02X", (uint8_t)*value);
+		text_add(out, escaped);
+	}
+}
+
+static void copy_setting(char *out, size_t capacity, const char *prefix, struct bytes value)
+{
+	struct text text;
+
+	text_init(&text, out, capacity);
+	text_add(&text, value.size > 0 ? prefix : "");
+	text_add_bytes(&text, value);
+}
+
+static void set_location(struct s3_client *client, const struct backup_url *url, struct bytes default_region)
+{
+	const char *scheme = url->plain_http ? "http" : "https";
+	struct bytes region = url->region[0] != '\0' ? bytes_text(url->region) : default_region;
+	char amazon[128];
+
+	copy_setting(client->region, sizeof(client->region), "", region.size > 0 ? region : bytes_text("us-east-1"));
+	snprintf(amazon, sizeof(amazon), "s3.%s.amazonaws.com", client->region);
+	const char *host = url->host[0] != '\0' ? url->host : amazon;
+
+	client->virtual_host = url->virtual_host;
+	if (url->virtual_host)
+		snprintf(client->base, sizeof(client->base), "%s://%s.%s", scheme, url->bucket, host);
+	else
+		snprintf(client->base, sizeof(client->base), "%s://%s/%s", scheme, host, url->bucket);
+}
+
+struct s3_client *s3_client_new(const struct backup_url *url, const struct backup_credentials *credentials,
+	const atomic_bool *cancelled, struct backup_error *error)
+{
+	const curl_version_info_data *library = curl_version_info(CURLVERSION_NOW);
+
+	if (library->version_num < CURL_OLDEST) {
+		backup_fail(error, STATUS_UNSUPPORTED, "S3 needs libcurl 7.87 or newer, not %s", library->version);
+		return NULL;
+	}
+	struct s3_client *client = calloc(1, sizeof(*client));
+	void *ca_bundle = malloc(credentials->ca_bundle.size + 1);
+
+	if (!client || !ca_bundle || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+		free(client);
+		free(ca_bundle);
+		backup_no_memory(error);
+		return NULL;
+	}
+	client->cancelled = cancelled;
+	set_location(client, url, credentials->region);
+	copy_setting(client->access_key, sizeof(client->access_key), "", credentials->access_key);
+	copy_setting(client->secret_key, sizeof(client->secret_key), "", credentials->secret_key);
+	copy_setting(client->token_header, sizeof(client->token_header),
+		"x-amz-security-token: ", credentials->session_token);
+	copy_setting(ca_bundle, credentials->ca_bundle.size + 1, "", credentials->ca_bundle);
+	client->ca_bundle = (struct curl_blob){ ca_bundle, credentials->ca_bundle.size, CURL_BLOB_COPY };
+	pthread_mutex_init(&client->mutex, NULL);
+	return client;
+}
+
+void s3_client_free(struct s3_client *client)
+{
+	while (client->idle_count > 0)
+		curl_easy_cleanup(client->idle[--client->idle_count]);
+	pthread_mutex_destroy(&client->mutex);
+	free(client->ca_bundle.data);
+	backup_wipe(client, sizeof(*client));
+	free(client);
+	curl_global_cleanup();
+}
+
+static CURL *take_handle(struct s3_client *client)
+{
+	pthread_mutex_lock(&client->mutex);
+	CURL *curl = client->idle_count > 0 ? client->idle[--client->idle_count] : NULL;
+
+	pthread_mutex_unlock(&client->mutex);
+	return curl ? curl : curl_easy_init();
+}
+
+static void return_handle(struct s3_client *client, CURL *curl)
+{
+	curl_easy_reset(curl);
+	pthread_mutex_lock(&client->mutex);
+	bool kept = client->idle_count < IDLE_HANDLES_MAX;
+
+	if (kept)
+		client->idle[client->idle_count++] = curl;
+	pthread_mutex_unlock(&client->mutex);
+	if (!kept)
+		curl_easy_cleanup(curl);
+}
+
+static size_t on_send(char *out, size_t size, size_t count, void *arg)
+{
+	struct transfer *transfer = arg;
+	struct bytes body = transfer->request->body;
+	size_t taken = size * count < body.size - transfer->sent ? size * count : body.size - transfer->sent;
+
+	if (taken > 0)
+		memcpy(out, (const char *)body.data + transfer->sent, taken);
+	transfer->sent += taken;
+	return taken;
+}
+
+/* libcurl rewinds when a reused connection turns out to be closed. */
+static int on_seek(void *arg, curl_off_t offset, int origin)
+{
+	if (offset != 0 || origin != SEEK_SET)
+		return CURL_SEEKFUNC_CANTSEEK;
+	((struct transfer *)arg)->sent = 0;
+	return CURL_SEEKFUNC_OK;
+}
+
+static size_t on_receive(char *data, size_t size, size_t count, void *arg)
+{
+	struct transfer *transfer = arg;
+	struct backup_range *range = transfer->request->range;
+	struct s3_reply *reply = transfer->reply;
+	long status = 0;
+
+	size *= count;
+	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
+	if (range && (status == 206 || (status == 200 && range->offset == 0))) {
+		if (size > range->capacity - range->size)
+			return 0;
+		memcpy((char *)range->data + range->size, data, size);
+		range->size += size;
+		return size;
+	}
+	char *body =
+		reply->body_size + size <= REPLY_SIZE_MAX ? realloc(reply->body, reply->body_size + size + 1) : NULL;
+
+	if (!body)
+		return 0;
+	memcpy(body + reply->body_size, data, size);
+	reply->body = body;
+	reply->body_size += size;
+	return size;
+}
+
+static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_off_t up_total, curl_off_t up)
+{
+	(void)down_total;
+	(void)down;
+	(void)up_total;
+	(void)up;
+	return *((struct transfer *)arg)->client->cancelled;
+}
+
+static bool add_header(struct transfer *transfer, const char *header)
+{
+	struct curl_slist *headers = curl_slist_append(transfer->headers, header);
+
+	if (headers)
+		transfer->headers = headers;
+	return headers != NULL;
+}
+
+static bool set_headers(struct transfer *transfer)
+{
+	uint8_t digest[SHA256_SIZE];
+	char hex[2 * SHA256_SIZE + 1], header[128];
+
+	sha256_of(transfer->request->body, digest);
+	hex_encode(hex, sizeof(hex), bytes_of(digest, sizeof(digest)));
+	snprintf(header, sizeof(header), "x-amz-content-sha256: %s", hex);
+	return add_header(transfer, header) &&
+	       (transfer->client->token_header[0] == '\0' || add_header(transfer, transfer->client->token_header));
+}
+
+static void build_url(struct transfer *transfer)
+{
+	const struct s3_request *request = transfer->request;
+	struct text url;
+
+	text_init(&url, transfer->url, sizeof(transfer->url));
+	text_add(&url, transfer->client->base);
+	text_add(&url, request->key[0] != '\0' || transfer->client->virtual_host ? "/" : "");
+	s3_escape(&url, request->key, true);
+	text_add(&url, request->query ? "?" : "");
+	text_add(&url, request->query ? request->query : "");
+	assert(!text_full(&url));
+}
+
+#define SET(option, value) (curl_easy_setopt(transfer->curl, CURLOPT_##option, value) == CURLE_OK)
+
+static bool set_connection(struct transfer *transfer)
+{
+	struct s3_client *client = transfer->client;
+	char signing[128];
+
+	snprintf(signing, sizeof(signing), "aws:amz:%s:s3", client->region);
+	return SET(URL, transfer->url) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+	       SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(USERAGENT, "domicile/" DOMICILE_VERSION) &&
+	       SET(AWS_SIGV4, signing) && SET(USERNAME, client->access_key) && SET(PASSWORD, client->secret_key) &&
+	       SET(CONNECTTIMEOUT, (long)CONNECT_TIMEOUT_S) && SET(LOW_SPEED_TIME, (long)STALL_TIMEOUT_S) &&
+	       SET(LOW_SPEED_LIMIT, (long)STALL_BYTES_PER_S) && SET(ERRORBUFFER, transfer->failure) &&
+	       SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, transfer) && SET(NOPROGRESS, 0L) &&
+	       (client->ca_bundle.len == 0 || (SET(CAINFO_BLOB, &client->ca_bundle) && SET(CAPATH, NULL)));
+}
+
+static bool set_request(struct transfer *transfer)
+{
+	const struct s3_request *request = transfer->request;
+	const struct backup_range *range = request->range;
+	long has_body = strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0;
+	char bytes[48] = "";
+
+	if (range)
+		snprintf(bytes, sizeof(bytes), "%" PRIu64 "-%" PRIu64, range->offset,
+			range->offset + range->capacity - 1);
+	return set_headers(transfer) && SET(HTTPHEADER, transfer->headers) && SET(UPLOAD, has_body) &&
+	       SET(CUSTOMREQUEST, request->method) && SET(INFILESIZE_LARGE, (curl_off_t)request->body.size) &&
+	       SET(READFUNCTION, on_send) && SET(READDATA, transfer) && SET(SEEKFUNCTION, on_seek) &&
+	       SET(SEEKDATA, transfer) && SET(WRITEFUNCTION, on_receive) && SET(WRITEDATA, transfer) &&
+	       SET(UPLOAD_BUFFERSIZE, 512L << 10) && SET(BUFFERSIZE, 256L << 10) && (!range || SET(RANGE, bytes));
+}
+
+/* The result of one attempt. */
+struct verdict {
+	enum status status;
+	bool transient;
+	const char *fix;
+};
+
+static struct verdict judge_transport(const struct transfer *transfer, CURLcode code)
+{
+	if (*transfer->client->cancelled)
+		return (struct verdict){ STATUS_CANCELLED, false, "" };
+	if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE)
+		return (struct verdict){ STATUS_CANNOT_CONNECT, false,
+			"; for a private CA, set AWS_CA_BUNDLE to its PEM file when adding the target" };
+	if (code == CURLE_WRITE_ERROR)
+		return (struct verdict){ STATUS_IO, false, "; the server sent more than was asked for" };
+	return (struct verdict){ STATUS_CANNOT_CONNECT, true, "; check the endpoint and the network" };
+}
+
+static struct verdict judge_refusal(const struct s3_reply *reply)
+{
+	static const char region_fix[] = "; add the bucket's region to the URL, as in ?region=eu-central-1";
+	static const char space_fix[] = "; free space in the target, for example with `domctl backup prune`";
+	static const struct {
+		const char *code;
+		struct verdict verdict;
+	} known[] = {
+		{ "NoSuchKey", { STATUS_NOT_FOUND, false, "" } },
+		{ "NoSuchBucket", { STATUS_CANNOT_CONNECT, false, "; create the bucket first" } },
+		{ "PermanentRedirect", { STATUS_CANNOT_CONNECT, false, region_fix } },
+		{ "AuthorizationHeaderMalformed", { STATUS_CANNOT_CONNECT, false, region_fix } },
+		{ "RequestTimeTooSkewed", { STATUS_DENIED, false, "; correct this node's clock" } },
+		{ "ExpiredToken", { STATUS_DENIED, false, "; add the target again with fresh credentials" } },
+		{ "QuotaExceeded", { STATUS_NO_SPACE, false, space_fix } },
+		{ "RequestTimeout", { STATUS_CANNOT_CONNECT, true, "" } },
+		{ "InternalError", { STATUS_CANNOT_CONNECT, true, "" } },
+		{ "SlowDown", { STATUS_CANNOT_CONNECT, true, "" } },
+	};
+	long status = reply->http_status;
+
+	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
+		if (strcmp(reply->document.code, known[i].code) == 0)
+			return known[i].verdict;
+	if (status == 401 || status == 403)
+		return (struct verdict){ STATUS_DENIED, false, "; check the credentials and their permissions" };
+	if (status == 507)
+		return (struct verdict){ STATUS_NO_SPACE, false, space_fix };
+	if (status == 408 || status == 429 || (status >= 500 && status != 501))
+		return (struct verdict){ STATUS_CANNOT_CONNECT, true, "" };
+	return (struct verdict){ STATUS_IO, false,
+		reply->document.code[0] == '\0' ? "; check that the endpoint is an S3 server" : "" };
+}
+
+/* Completing an upload can fail with HTTP 200 and an error in the body. */
+static bool is_success(const struct s3_request *request, const struct s3_reply *reply, bool parsed)
+{
+	long status = reply->http_status;
+
+	if (request->range)
+		return status == 206 || status == 416 || (status == 200 && request->range->offset == 0);
+	return status / 100 == 2 && (!request->root || (parsed && strcmp(reply->document.root, request->root) == 0));
+}
+
+static struct verdict attempt(struct transfer *transfer, struct backup_error *error)
+{
+	const struct s3_request *request = transfer->request;
+	struct s3_reply *reply = transfer->reply;
+	struct curl_header *etag;
+
+	free(reply->body);
+	*reply = (struct s3_reply){ 0 };
+	transfer->sent = 0;
+	if (request->range)
+		request->range->size = 0;
+	CURLcode code = curl_easy_perform(transfer->curl);
+
+	if (code != CURLE_OK) {
+		backup_fail(error, STATUS_IO, "%s",
+			transfer->failure[0] != '\0' ? transfer->failure : curl_easy_strerror(code));
+		return judge_transport(transfer, code);
+	}
+	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &reply->http_status);
+	if (curl_easy_header(transfer->curl, "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK)
+		snprintf(reply->etag, sizeof(reply->etag), "%s", etag->value);
+	bool parsed =
+		reply->body && s3_xml_parse(bytes_of(reply->body, reply->body_size), &reply->document, NULL, NULL);
+
+	if (is_success(request, reply, parsed))
+		return (struct verdict){ STATUS_OK, false, "" };
+	if (reply->document.code[0] == '\0')
+		backup_fail(error, STATUS_IO, "unexpected reply (HTTP %ld)", reply->http_status);
+	else
+		backup_fail(error, STATUS_IO, "%s (%s, HTTP %ld)", reply->document.message, reply->document.code,
+			reply->http_status);
+	return judge_refusal(reply);
+}
+
+static bool pause_before_retry(const struct s3_client *client, uint32_t attempts)
+{
+	for (uint32_t ms = 0; ms < (uint32_t)FIRST_PAUSE_MS << (attempts - 1) && !*client->cancelled;
+		ms += PAUSE_SLICE_MS)
+		usleep(PAUSE_SLICE_MS * 1000);
+	return !*client->cancelled;
+}
+
+static enum status perform(struct transfer *transfer, struct backup_error *error)
+{
+	uint64_t started_ns = clock_boot_ns();
+	uint32_t attempts = 0;
+	struct verdict verdict;
+	char retries[32] = "";
+
+	do {
+		verdict = attempt(transfer, error);
+	} while (verdict.transient && ++attempts < ATTEMPTS_MAX && clock_boot_ns() - started_ns < RETRY_WINDOW_NS &&
+		 pause_before_retry(transfer->client, attempts));
+	if (verdict.status == STATUS_OK)
+		return STATUS_OK;
+	if (attempts > 1)
+		snprintf(retries, sizeof(retries), " in %" PRIu32 " attempts", attempts);
+	return backup_fail(error, *transfer->client->cancelled ? STATUS_CANCELLED : verdict.status,
+		"cannot %s %s/%s%s: %s%s", transfer->request->action, transfer->client->base, transfer->request->key,
+		retries, error->text, verdict.fix);
+}
+
+enum status s3_send(
+	struct s3_client *client, const struct s3_request *request, struct s3_reply *reply, struct backup_error *error)
+{
+	struct transfer transfer = {
+		.client = client, .request = request, .reply = reply, .curl = take_handle(client)
+	};
+
+	*reply = (struct s3_reply){ 0 };
+	if (!transfer.curl)
+		return backup_no_memory(error);
+	build_url(&transfer);
+	enum status status =
+		set_connection(&transfer) && set_request(&transfer)
+			? perform(&transfer, error)
+			: backup_fail(error, STATUS_IO, "libcurl is out of memory, or was built without SigV4 or TLS");
+
+	return_handle(client, transfer.curl);
+	curl_slist_free_all(transfer.headers);
+	return status;
+}
