@@ -1,0 +1,144 @@
+/* domctl backup prune. */
+#include "base/units.h"
+#include "tools/backup/inventory.h"
+#include "tools/backup/task_call.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+
+static int prune_target(
+	struct session *session, const struct backup_target *target, struct backup_task *task, json_t *results)
+{
+	json_t *result;
+	char what[128];
+
+	snprintf(what, sizeof(what), "cannot prune target %s", target->name);
+	int code = task_run(session, target, task, what, &result);
+
+	if (code == EXIT_OK) {
+		set(result, "target", json_string(target->name));
+		set(result, "dry_run", json_boolean(task->dry_run));
+		json_array_append(results, result);
+	}
+	json_decref(result);
+	return code;
+}
+
+/* `keep_us` 0: each target's own retention. */
+static int prune_by_age(struct session *session, uint64_t keep_us, json_t *results)
+{
+	const struct backup_state *state = &session->map->backup;
+	int code = inventory_check_targets(session);
+
+	for (uint32_t i = 0; i < state->target_count; i++) {
+		const struct backup_target *target = &state->targets[i];
+		struct backup_task task = {
+			.kind = BACKUP_TASK_PRUNE,
+			.dry_run = session->invocation->dry_run,
+			.keep_us = keep_us != 0 ? keep_us : (uint64_t)target->schedule.keep_s * 1000000,
+		};
+		int pruned = inventory_selects_target(session, target) ? prune_target(session, target, &task, results)
+								       : EXIT_OK;
+
+		code = code == EXIT_OK ? pruned : code;
+	}
+	return code;
+}
+
+static int delete_from_targets(struct session *session, const json_t *backups, bool dry_run, json_t *results)
+{
+	int code = EXIT_OK;
+
+	for (size_t i = 0; i < json_array_size(backups) && code == EXIT_OK; i++) {
+		const json_t *backup = json_array_get(backups, i);
+		struct backup_task task = { .kind = BACKUP_TASK_PRUNE, .dry_run = dry_run };
+
+		snprintf(task.label, sizeof(task.label), "%s", field_text(backup, "id"));
+		code = prune_target(session, backup_target_by_name(&session->map->backup, field_text(backup, "target")),
+			&task, results);
+	}
+	return code;
+}
+
+/* A dry run comes first, so that a backup is not deleted from one target when another would refuse. */
+static int prune_by_id(struct session *session, const char *id, json_t *results)
+{
+	const struct invocation *invocation = session->invocation;
+	json_t *backups;
+	int code = inventory_load(session, &backups);
+
+	if (code == EXIT_OK)
+		code = inventory_select(session, backups, id);
+	if (code == EXIT_OK)
+		code = delete_from_targets(session, backups, true, results);
+	const char *label = field_text(json_array_get(backups, 0), "id"), *given = invocation->confirm;
+	bool confirmed = invocation->yes || (given && (strcmp(given, id) == 0 || strcmp(given, label) == 0));
+
+	if (code != EXIT_OK || !invocation->dry_run)
+		json_array_clear(results);
+	if (code == EXIT_OK && !invocation->dry_run)
+		code = confirmed ? delete_from_targets(session, backups, false, results)
+				 : fail(invocation, "DOM-A001", "deleting a backup cannot be undone",
+					   "pass --confirm with the backup's ID, or -y", "backup %s would be deleted",
+					   label);
+	json_decref(backups);
+	return code;
+}
+
+static void print_results(const struct invocation *invocation, json_t *results)
+{
+	static const struct column columns[] = { { .title = "TARGET", .field = "target" },
+		{ .title = "KEPT", .field = "kept", .right = true },
+		{ .title = "OBJECTS REMOVED", .field = "objects", .right = true },
+		{ .title = "FREED", .field = "size", .right = true },
+		{ .title = "BACKUPS DELETED", .field = "deleted" }, { 0 } };
+
+	for (size_t i = 0; i < json_array_size(results); i++)
+		set(json_array_get(results, i), "size",
+			inventory_size_text(field_u64(json_array_get(results, i), "bytes")));
+	output_table(stdout, results, columns, false);
+	for (size_t i = 0; i < json_array_size(results) && invocation->argument_count == 0; i++) {
+		const json_t *result = json_array_get(results, i);
+
+		if (field_u64(result, "other_clusters") > 0)
+			printf("target %s also has backups of other clusters, which are deleted only by ID\n",
+				field_text(result, "target"));
+	}
+	if (invocation->dry_run)
+		puts("dry run: nothing was deleted");
+}
+
+static int read_keep(const struct invocation *invocation, uint64_t *keep_us)
+{
+	const char *given = flag_text(invocation, "keep");
+
+	*keep_us = 0;
+	if (given && invocation->argument_count > 0)
+		return fail(invocation, "DOM-U003", "nothing was pruned", "give an ID or --keep, but not both",
+			"--keep selects backups by age");
+	if (given && (!parse_duration_us(given, keep_us) || *keep_us == 0))
+		return fail(invocation, "DOM-U003", "invalid duration", "give a positive duration, such as 12h or 30d",
+			"--keep is '%s'", given);
+	return EXIT_OK;
+}
+
+int run_backup_prune(const struct invocation *invocation)
+{
+	struct session session;
+	uint64_t keep_us;
+	int code = read_keep(invocation, &keep_us);
+
+	if (code != EXIT_OK)
+		return code;
+	json_t *results = json_array();
+
+	code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = invocation->argument_count > 0 ? prune_by_id(&session, invocation->arguments[0], results)
+						      : prune_by_age(&session, keep_us, results);
+	if (json_array_size(results) > 0 &&
+		!output_machine(invocation, "BackupPrune", session_cluster(&session), results, "target"))
+		print_results(invocation, results);
+	json_decref(results);
+	session_close(&session);
+	return code;
+}

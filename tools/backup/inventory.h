@@ -1,0 +1,19 @@
+/* The backups in a cluster's targets, as nodes report them, in the form of docs/schema/BackupList.json. Functions that
+ * return int return an exit code, and have printed the error if it is not 0. */
+#ifndef DOMICILE_TOOLS_BACKUP_INVENTORY_H
+#define DOMICILE_TOOLS_BACKUP_INVENTORY_H
+
+#include "tools/cli/session.h"
+
+/* Fails unless the cluster has a target, and the one that --target names. */
+int inventory_check_targets(const struct session *session);
+bool inventory_selects_target(const struct session *session, const struct backup_target *target);
+/* One item per backup and selected target, oldest first, narrowed to --policy. After a failure, *items has those of
+ * the other targets. The caller releases it. */
+int inventory_load(struct session *session, json_t **items);
+/* Keeps the items of one backup, given by its whole ID or its number. NULL selects the newest. */
+int inventory_select(const struct session *session, json_t *items, const char *id);
+
+json_t *inventory_size_text(uint64_t bytes); /* "1.5 MiB" */
+
+#endif
