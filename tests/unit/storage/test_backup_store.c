@@ -1,0 +1,425 @@
+/* What every object store must do, and how the S3 store treats a failing server. tests/cluster/test_backup_targets sets
+ * TEST_S3_URL to run the common part against a real one. */
+#define _GNU_SOURCE
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "base/prng.h"
+#include "storage/backup/identity.h"
+#include "storage/backup/s3_store.h"
+#include "storage/backup/store_memory.h"
+#include "storage/backup/store_open.h"
+
+static struct backup_error error;
+
+#define assert_ok(call)                                                                                                \
+	do {                                                                                                           \
+		if ((call) != STATUS_OK)                                                                               \
+			fail_msg("%s", error.text);                                                                    \
+	} while (0)
+
+static void assert_fails(enum status status, enum status expected, const char *words)
+{
+	if (status != expected || !strstr(error.text, words))
+		fail_msg("%s: %s", status_name(status), error.text);
+}
+
+static enum status put(struct backup_store *store, const char *name, const char *text)
+{
+	return backup_store_put(store, name, bytes_text(text), &error);
+}
+
+static char content[16];
+
+static enum status get(struct backup_store *store, const char *name, uint64_t offset, size_t capacity)
+{
+	struct backup_range range = { offset, content, capacity, 0 };
+	enum status status = backup_store_get(store, name, &range, &error);
+
+	content[range.size] = '\0';
+	return status;
+}
+
+struct totals {
+	uint64_t count, size;
+};
+
+static enum status add_up(void *arg, const struct backup_entry *entry, struct backup_error *unused)
+{
+	(void)unused;
+	((struct totals *)arg)->count++;
+	((struct totals *)arg)->size += entry->size;
+	return STATUS_OK;
+}
+
+static void assert_lists(struct backup_store *store, const char *prefix, uint64_t count, uint64_t size)
+{
+	struct totals totals = { 0 };
+
+	assert_ok(backup_store_list(store, prefix, add_up, &totals, &error));
+	assert_int_equal(totals.count, count);
+	assert_int_equal(totals.size, size);
+}
+
+static void check_large_object(struct backup_store *store)
+{
+	size_t size = 2 * S3_PART_SIZE + 1000;
+	uint64_t *data = malloc(size);
+	struct backup_range range = { 0, malloc(size + 1), size + 1, 0 };
+	struct prng prng;
+
+	prng_seed(&prng, 1);
+	for (size_t i = 0; i < size / 8; i++)
+		data[i] = prng_next(&prng);
+	assert_ok(backup_store_put(store, "data/large", bytes_of(data, size), &error));
+	assert_ok(backup_store_get(store, "data/large", &range, &error));
+	assert_true(bytes_equal(bytes_of(range.data, range.size), bytes_of(data, size)));
+	free(range.data);
+	free(data);
+}
+
+static void check_store(struct backup_store *store, unsigned many)
+{
+	char name[32];
+
+	assert_fails(get(store, "identity", 0, 4), STATUS_NOT_FOUND, "identity is missing");
+	assert_ok(put(store, "identity", "x"));
+	assert_lists(store, "data/", 0, 0);
+	assert_ok(put(store, "data/a/b/one", "old content"));
+	assert_ok(put(store, "data/a/b/one", "0123456789"));
+	assert_ok(put(store, "data/ab/two", "22"));
+	assert_lists(store, "data/a/", 1, 10);
+	assert_lists(store, "", 3, 13);
+	assert_ok(get(store, "data/a/b/one", 3, 4));
+	assert_string_equal(content, "3456");
+	assert_ok(get(store, "data/a/b/one", 8, 4));
+	assert_string_equal(content, "89");
+	assert_ok(get(store, "data/a/b/one", 10, 4));
+	assert_string_equal(content, "");
+	assert_ok(backup_store_remove(store, "data/a/b/one", &error));
+	assert_ok(backup_store_remove(store, "data/a/b/one", &error));
+	assert_fails(get(store, "data/a/b/one", 0, 4), STATUS_NOT_FOUND, "data/a/b/one is missing");
+	check_large_object(store);
+	for (unsigned i = 0; i < many; i++) {
+		snprintf(name, sizeof(name), "data/many/%u", i);
+		assert_ok(put(store, name, "."));
+	}
+	assert_ok(backup_store_clean(store, UINT64_MAX, &error));
+	assert_lists(store, "data/many/", many, many);
+	backup_store_cancel(store);
+	assert_int_equal(put(store, "late", "x"), STATUS_CANCELLED);
+	backup_store_close(store);
+}
+
+static void test_memory_store(void **state)
+{
+	struct backup_memory memory = { 0 };
+	(void)state;
+	check_store(backup_memory_open(&memory), 100);
+	backup_memory_clear(&memory);
+}
+
+static void test_real_s3_server(void **state)
+{
+	const struct backup_credentials credentials = { .access_key = bytes_text(getenv("AWS_ACCESS_KEY_ID")),
+		.secret_key = bytes_text(getenv("AWS_SECRET_ACCESS_KEY")) };
+	(void)state;
+	/* A second page of the listing takes 1,000 uploads. */
+	check_store(backup_store_open(getenv("TEST_S3_URL"), &credentials, &error), getenv("NIGHTLY") ? 1005 : 5);
+}
+
+static char directory[64];
+
+static struct backup_store *open_directory(const char *below)
+{
+	char url[128];
+
+	snprintf(url, sizeof(url), "file://%s/%s", directory, below);
+	return backup_store_open(url, &(struct backup_credentials){ 0 }, &error);
+}
+
+static int make_directory(void **state)
+{
+	(void)state;
+	snprintf(directory, sizeof(directory), "/tmp/backup-store-XXXXXX");
+	return mkdtemp(directory) && chdir(directory) == 0 ? 0 : -1;
+}
+
+static int remove_path(const char *path, const struct stat *about, int kind, struct FTW *where)
+{
+	(void)about;
+	(void)kind;
+	(void)where;
+	return remove(path);
+}
+
+static int remove_directory(void **state)
+{
+	(void)state;
+	return chdir("/") || nftw(directory, remove_path, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static void test_file_store(void **state)
+{
+	(void)state;
+	check_store(open_directory("new/target"), 5);
+	assert_int_not_equal(access("new/target/data/a", F_OK), 0);
+}
+
+static void test_unmounted_directory_is_not_an_empty_target(void **state)
+{
+	struct backup_store *store = open_directory("");
+	(void)state;
+	assert_fails(put(store, "data/x", "x"), STATUS_CANNOT_CONNECT, "mount");
+	assert_fails(get(store, "data/x", 0, 1), STATUS_CANNOT_CONNECT, "mount");
+	assert_fails(backup_store_list(store, "", add_up, NULL, &error), STATUS_CANNOT_CONNECT, "mount");
+	backup_store_close(store);
+}
+
+static void test_failed_write_leaves_the_old_object(void **state)
+{
+	struct backup_store *store = open_directory("");
+	struct rlimit limit;
+	(void)state;
+	assert_ok(put(store, "identity", "old"));
+	signal(SIGXFSZ, SIG_IGN);
+	getrlimit(RLIMIT_FSIZE, &limit);
+	setrlimit(RLIMIT_FSIZE, &(struct rlimit){ 4, limit.rlim_max });
+	enum status status = put(store, "identity", "longer than the limit");
+
+	setrlimit(RLIMIT_FSIZE, &limit);
+	assert_fails(status, STATUS_IO, "cannot write");
+	assert_ok(get(store, "identity", 0, 10));
+	assert_string_equal(content, "old");
+	assert_int_equal(rmdir("uploads"), 0);
+	backup_store_close(store);
+}
+
+static void test_only_old_uploads_are_cleaned(void **state)
+{
+	struct backup_store *store = open_directory("");
+	(void)state;
+	assert_ok(put(store, "identity", "x"));
+	close(creat("uploads/abandoned", 0600));
+	assert_lists(store, "", 1, 1);
+	assert_ok(backup_store_clean(store, 1, &error));
+	assert_int_equal(access("uploads/abandoned", F_OK), 0);
+	assert_ok(backup_store_clean(store, UINT64_MAX, &error));
+	assert_int_not_equal(access("uploads/abandoned", F_OK), 0);
+	backup_store_close(store);
+}
+
+static void test_identity_detects_another_key_or_directory(void **state)
+{
+	struct backup_key key = { { 1 } }, other_key = { { 2 } };
+	uint8_t first[BACKUP_IDENTITY_SIZE] = { 1 }, second[BACKUP_IDENTITY_SIZE] = { 2 };
+	struct backup_store *a = open_directory("a"), *b = open_directory("b");
+	(void)state;
+	assert_ok(backup_identity_claim(a, &key, &(struct backup_salt){ { 1 } }, first, &error));
+	assert_ok(backup_identity_claim(b, &key, &(struct backup_salt){ { 2 } }, second, &error));
+	assert_fails(backup_identity_claim(a, &other_key, &(struct backup_salt){ { 3 } }, second, &error),
+		STATUS_DENIED, "different key");
+	assert_ok(backup_identity_claim(a, &key, &(struct backup_salt){ { 4 } }, second, &error));
+	assert_memory_equal(first, second, sizeof(first));
+	a = backup_identity_guard(a, &key, first);
+	b = backup_identity_guard(b, &key, first);
+	assert_ok(put(a, "data/x", "x"));
+	assert_fails(put(b, "data/x", "x"), STATUS_CONFLICT, "different target");
+	backup_store_close(a);
+	backup_store_close(b);
+}
+
+/* A server on loopback that answers each connection with the next "STATUS BODY". An empty one drops the connection. */
+static struct {
+	int listener;
+	pthread_t thread;
+	const char *const *script;
+	char requests[16384];
+	struct backup_store *cancel; /* If set, it is cancelled at the first request, which gets no answer. */
+} mock;
+
+static void serve_one(int fd, const char *reply)
+{
+	FILE *in = fdopen(fd, "r");
+	char line[1024];
+	size_t length = 0;
+
+	while (fgets(line, sizeof(line), in) && line[0] != '\r') {
+		strncat(mock.requests, line, sizeof(mock.requests) - strlen(mock.requests) - 1);
+		if (strncmp(line, "Content-Length:", 15) == 0)
+			length = strtoul(line + 15, NULL, 10);
+		if (strncmp(line, "Expect:", 7) == 0)
+			dprintf(fd, "HTTP/1.1 100 Continue\r\n\r\n");
+	}
+	if (mock.cancel) {
+		backup_store_cancel(mock.cancel);
+		length = SIZE_MAX;
+	}
+	while (length > 0 && getc_unlocked(in) != EOF)
+		length--;
+	if (reply[0] != '\0')
+		dprintf(fd, "HTTP/1.1 %.3s X\r\nConnection: close\r\nETag: \"e\"\r\nContent-Length: %zu\r\n\r\n%s",
+			reply, strlen(reply + 4), reply + 4);
+	fclose(in);
+}
+
+static void *serve(void *unused)
+{
+	int fd;
+
+	while (*mock.script && (fd = accept(mock.listener, NULL, NULL)) >= 0)
+		serve_one(fd, *mock.script++);
+	return unused;
+}
+
+static struct backup_store *mock_start(const char *const *script, bool hang)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	const struct backup_credentials credentials = { bytes_text("id"), bytes_text("secret"), bytes_text("token"),
+		bytes_text("eu-1"), { 0 } };
+	socklen_t size = sizeof(address);
+	char url[128];
+
+	mock.listener = socket(AF_INET, SOCK_STREAM, 0);
+	assert_int_equal(bind(mock.listener, (struct sockaddr *)&address, size), 0);
+	assert_int_equal(listen(mock.listener, 4) | getsockname(mock.listener, (struct sockaddr *)&address, &size), 0);
+	snprintf(url, sizeof(url), "s3://bucket/p?endpoint=http://127.0.0.1:%u", ntohs(address.sin_port));
+	struct backup_store *store = backup_store_open(url, &credentials, &error);
+
+	mock.script = script;
+	mock.requests[0] = '\0';
+	mock.cancel = hang ? store : NULL;
+	assert_int_equal(pthread_create(&mock.thread, NULL, serve, NULL), 0);
+	return store;
+}
+#define MOCK(...) mock_start((const char *const[]){ __VA_ARGS__, NULL }, false)
+
+static void mock_end(struct backup_store *store, const char *expected_request)
+{
+	shutdown(mock.listener, SHUT_RDWR);
+	pthread_join(mock.thread, NULL);
+	close(mock.listener);
+	backup_store_close(store);
+	assert_null(*mock.script);
+	if (!strstr(mock.requests, expected_request))
+		fail_msg("no %s in %s", expected_request, mock.requests);
+}
+
+#define S3_ERROR(status, code) status " <Error><Code>" code "</Code><Message>why</Message></Error>"
+
+static void test_s3_retries_transient_failures_a_few_times(void **state)
+{
+	struct backup_store *store = MOCK(S3_ERROR("503", "SlowDown"), "", "200 ");
+	(void)state;
+	assert_ok(put(store, "x", "abc"));
+	mock_end(store, "x-amz-content-sha256: ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+	assert_non_null(strstr(mock.requests, "/eu-1/s3/aws4_request"));
+	assert_non_null(strstr(mock.requests, "host;x-amz-content-sha256;x-amz-date;x-amz-security-token"));
+	store = MOCK("500 ", "500 ", "500 ", "500 ", "500 ");
+	assert_fails(put(store, "x", "abc"), STATUS_CANNOT_CONNECT, "in 5 attempts");
+	mock_end(store, "PUT /bucket/p/x ");
+}
+
+static void test_s3_explains_refusals(void **state)
+{
+	struct backup_store *store = MOCK(S3_ERROR("403", "AccessDenied"), S3_ERROR("404", "NoSuchBucket"),
+		S3_ERROR("301", "PermanentRedirect"), "507 ", "404 <html>", "200 the whole object", "200 <html/>");
+	(void)state;
+	assert_fails(put(store, "x", "x"), STATUS_DENIED, "credentials");
+	assert_fails(get(store, "x", 0, 1), STATUS_CANNOT_CONNECT, "create the bucket");
+	assert_fails(get(store, "x", 0, 1), STATUS_CANNOT_CONNECT, "region=");
+	assert_fails(put(store, "x", "x"), STATUS_NO_SPACE, "prune");
+	assert_fails(get(store, "x", 0, 1), STATUS_IO, "is an S3 server");
+	assert_fails(get(store, "x", 4, 5), STATUS_IO, "HTTP 200");
+	assert_fails(backup_store_list(store, "", add_up, NULL, &error), STATUS_IO, "is an S3 server");
+	mock_end(store, "Range: bytes=4-8");
+}
+
+#define PAGE(more) "200 <ListBucketResult><Contents><Key>p/a</Key><Size>3</Size></Contents>" more "</ListBucketResult>"
+
+static void test_s3_never_takes_part_of_a_listing_for_all(void **state)
+{
+	struct backup_store *store =
+		MOCK(PAGE("<IsTruncated>true</IsTruncated><NextContinuationToken>a+/=&amp;</NextContinuationToken>"),
+			PAGE(""), PAGE("<IsTruncated>true</IsTruncated>"), "200 <ListBucketResult><Contents>");
+	(void)state;
+	assert_lists(store, "", 2, 6);
+	assert_fails(backup_store_list(store, "", add_up, &(struct totals){ 0 }, &error), STATUS_IO, "cut the listing");
+	assert_fails(backup_store_list(store, "", add_up, NULL, &error), STATUS_IO, "unexpected reply");
+	mock_end(store, "GET /bucket?continuation-token=a%2B%2F%3D%26&list-type=2&prefix=p%2F ");
+}
+
+static void test_s3_aborts_an_upload_that_fails_with_http_200(void **state)
+{
+	struct backup_store *store =
+		MOCK("200 <InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>",
+			"200 ", "200 ", S3_ERROR("200", "InvalidPart"), "204 ");
+	void *data = calloc(1, S3_PART_SIZE + 1);
+	(void)state;
+	assert_fails(backup_store_put(store, "x", bytes_of(data, S3_PART_SIZE + 1), &error), STATUS_IO, "InvalidPart");
+	mock_end(store, "DELETE /bucket/p/x?uploadId=u ");
+	free(data);
+}
+
+#define OWN_KEY "p/manifests/00000000000000000000000000000000-0000000000000001"
+#define UPLOAD(key, id, year)                                                                                          \
+	"<Upload><Key>" key "</Key><UploadId>" id "</UploadId><Initiated>" year                                        \
+	"-01-01T00:00:00.000Z</Initiated></Upload>"
+
+static void test_s3_cleans_only_its_own_old_uploads(void **state)
+{
+	struct backup_store *store = MOCK(
+		"200 <ListMultipartUploadsResult>" UPLOAD("p/holiday.mp4", "foreign", "2000")
+			UPLOAD(OWN_KEY, "new", "2020") UPLOAD(OWN_KEY, "old", "2000") "</ListMultipartUploadsResult>",
+		"204 ");
+	(void)state;
+	assert_ok(backup_store_clean(store, (uint64_t)1300000000 * 1000000, &error));
+	mock_end(store, "?uploadId=old ");
+}
+
+static void test_cancel_interrupts_a_hanging_server(void **state)
+{
+	struct backup_store *store = mock_start((const char *const[]){ "", NULL }, true);
+	(void)state;
+	assert_fails(get(store, "x", 0, 1), STATUS_CANCELLED, "aborted");
+	mock_end(store, "GET /bucket/p/x ");
+}
+
+int main(void)
+{
+	const struct CMUnitTest real[] = { cmocka_unit_test(test_real_s3_server) };
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_memory_store),
+		cmocka_unit_test_setup_teardown(test_file_store, make_directory, remove_directory),
+		cmocka_unit_test_setup_teardown(
+			test_unmounted_directory_is_not_an_empty_target, make_directory, remove_directory),
+		cmocka_unit_test_setup_teardown(
+			test_failed_write_leaves_the_old_object, make_directory, remove_directory),
+		cmocka_unit_test_setup_teardown(test_only_old_uploads_are_cleaned, make_directory, remove_directory),
+		cmocka_unit_test_setup_teardown(
+			test_identity_detects_another_key_or_directory, make_directory, remove_directory),
+		cmocka_unit_test(test_s3_retries_transient_failures_a_few_times),
+		cmocka_unit_test(test_s3_explains_refusals),
+		cmocka_unit_test(test_s3_never_takes_part_of_a_listing_for_all),
+		cmocka_unit_test(test_s3_aborts_an_upload_that_fails_with_http_200),
+		cmocka_unit_test(test_s3_cleans_only_its_own_old_uploads),
+		cmocka_unit_test(test_cancel_interrupts_a_hanging_server),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	return getenv("TEST_S3_URL") ? cmocka_run_group_tests(real, NULL, NULL)
+				     : cmocka_run_group_tests(tests, NULL, NULL);
+}
