@@ -115,6 +115,9 @@ FLAG(create_wait, "wait", 0, FLAG_SWITCH, NULL,
 	"wait for the result (default on a terminal), up to --timeout if given");
 FLAG(create_detach, "detach", 0, FLAG_SWITCH, NULL, "print the backup's ID without waiting");
 FLAG(scan_rate, "rate", 0, FLAG_TEXT, "SIZE|off", "bytes per second that each node may scan (default off)");
+FLAG(stored_target, "target", 0, FLAG_TEXT, "NAME", "use only this target");
+FLAG(stored_policy, "policy", 0, FLAG_TEXT, "POLICY", "only this policy; repeatable");
+FLAG(prune_keep, "keep", 0, FLAG_TEXT, "DURATION", "keep what restores of this period need (default: the schedule's)");
 FLAG(schedule_every, "every", 0, FLAG_TEXT, "DURATION|off", "interval between backups");
 FLAG(schedule_full, "full-every", 0, FLAG_TEXT, "DURATION|off", "interval between full backups (default 7d)");
 FLAG(schedule_keep, "keep", 0, FLAG_TEXT, "DURATION|off",
@@ -1105,6 +1108,48 @@ const struct command commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_backup_schedule },
+	{ .noun = "backup",
+		.verb = "list",
+		.summary = "list the backups in the targets and the times that can be restored",
+		.detail = "Includes the backups of other clusters. It reads only manifests and object names;\n"
+			  "`backup verify` reads the data.",
+		.example = "domctl backup list",
+		.flags = FLAGS(&flag_stored_target, &flag_stored_policy),
+		.kind = "BackupList",
+		.run = run_backup_list },
+	{ .noun = "backup",
+		.verb = "show",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.summary = "show the policies in a backup, by default the newest",
+		.example = "domctl backup show",
+		.flags = FLAGS(&flag_stored_target),
+		.kind = "BackupList",
+		.run = run_backup_show },
+	{ .noun = "backup",
+		.verb = "verify",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.summary = "decrypt backups and report truncated, altered or missing objects",
+		.detail = "Without an ID it checks every backup and the archived changes. Nodes that may store a\n"
+			  "policy read its objects, and no data reaches domctl. Exits with 14 if anything is damaged.",
+		.example = "domctl backup verify",
+		.flags = FLAGS(&flag_stored_target, &flag_stored_policy),
+		.kind = "BackupVerification",
+		.run = run_backup_verify },
+	{ .noun = "backup",
+		.verb = "prune",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.summary = "delete old backups, or one by its ID, and the leftovers of failed ones",
+		.detail = "Age never deletes a policy's newest backup, one that a kept backup builds on, or another\n"
+			  "cluster's. Without --keep or a scheduled retention, only leftovers go. Deleting by ID needs\n"
+			  "--confirm ID or -y.",
+		.example = "domctl backup prune --keep 30d --dry-run",
+		.flags = FLAGS(&flag_stored_target, &flag_prune_keep),
+		.kind = "BackupPrune",
+		.mutates = true,
+		.run = run_backup_prune },
 	{ .noun = "backup",
 		.verb = "restore",
 		.arguments = "[BACKUP]",
