@@ -1,0 +1,477 @@
+/* Chains of backups in one target: coverage, commit, verify and prune. Times are in seconds. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/prng.h"
+#include "storage/backup/archive.h"
+#include "storage/backup/commit.h"
+#include "storage/backup/object.h"
+#include "storage/backup/prune.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/store_memory.h"
+#include "storage/backup/verify.h"
+#include "storage/backup/windows.h"
+
+#define US(seconds)	 ((uint64_t)(seconds)*1000000)
+#define VERSION(seconds) (US(seconds) << 12)
+#define MIDDLE		 ((uint64_t)1 << 63)
+#define ALL		 0, UINT64_MAX
+#define LOWER		 0, MIDDLE - 1
+#define UPPER		 MIDDLE, UINT64_MAX
+#define START		 BACKUP_CURSOR_START
+#define END		 BACKUP_CURSOR_END
+
+static const struct backup_key catalog = { { 1 } }, key = { { 2 } };
+static const struct backup_salt salt = { { 3 } };
+static struct backup_memory memory;
+static struct backup_store *store;
+static struct backup_stream_id stream;
+static struct backup_error error;
+static struct backup_verification verified;
+static struct backup_pruned pruned;
+static uint64_t live_stream;
+
+static int set_up(void **state)
+{
+	(void)state;
+	memory = (struct backup_memory){ 0 };
+	store = backup_memory_open(&memory);
+	stream = (struct backup_stream_id){ { 0xaa }, "eu", 5 };
+	live_stream = stream.number;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	backup_store_close(store);
+	backup_memory_clear(&memory);
+	return 0;
+}
+
+static void assert_fails(enum status status, enum status expected, const char *words)
+{
+	if (status != expected || !strstr(error.text, words))
+		fail_msg("%s: %s", status_name(status), error.text);
+}
+
+static struct backup_name put_object(struct backup_name name, uint64_t stamp)
+{
+	struct backup_writer *writer = backup_writer_new();
+	struct bytes object;
+
+	backup_writer_begin(writer, &key, &salt);
+	backup_writer_add(
+		writer, &(struct backup_record){ .kind = BACKUP_RECORD_PUT, .stamp = stamp, .key = bytes_text("k") });
+	assert_int_equal(backup_writer_finish(writer, name.text, &object, &error), STATUS_OK);
+	assert_int_equal(backup_store_put(store, name.text, object, &error), STATUS_OK);
+	backup_writer_free(writer);
+	return name;
+}
+
+static struct backup_name chunk(uint64_t base, uint64_t first, uint64_t last, unsigned at, uint64_t from, uint64_t to)
+{
+	const struct backup_chunk id = { base, 1, { first, last, VERSION(at), VERSION(at) }, from, to, 0 };
+
+	return put_object(backup_name_chunk(&stream, &id), 0);
+}
+
+static struct backup_name segment(uint64_t first, uint64_t last, unsigned after, unsigned through)
+{
+	const struct backup_rect rect = { first, last, VERSION(after), VERSION(through) };
+
+	return put_object(backup_name_segment(&stream, &rect), rect.through);
+}
+
+static void watermark(uint64_t first, uint64_t last, unsigned after, unsigned through)
+{
+	const struct backup_rect rect = { first, last, VERSION(after), VERSION(through) };
+
+	assert_int_equal(backup_watermark_put(store, &catalog, &salt, &stream, 1, &rect, 1, &error), STATUS_OK);
+}
+
+static struct backup_name rules(unsigned at)
+{
+	struct backup_name name = backup_name_rules(stream.cluster, VERSION(at), at);
+
+	assert_int_equal(
+		backup_blob_put(store, name.text, &catalog, &salt, bytes_of(&at, sizeof(at)), &error), STATUS_OK);
+	return name;
+}
+
+static enum status commit(uint64_t id, uint64_t parent, unsigned cut)
+{
+	struct backup_manifest manifest = { .id = id, .cut = VERSION(cut), .policy_count = 1 };
+
+	memcpy(manifest.cluster, stream.cluster, sizeof(manifest.cluster));
+	manifest.policies = calloc(1, sizeof(*manifest.policies));
+	*manifest.policies = (struct backup_manifest_policy){ .stream = stream, .parent = parent };
+	enum status status = backup_commit(store, &catalog, &salt, &manifest, &error);
+
+	backup_manifest_clear(&manifest);
+	return status;
+}
+
+/* The backup with ID N has its cut at second N, and the stream is archived in steps of 10 seconds. */
+static void back_up(unsigned id, uint64_t parent)
+{
+	if (parent == 0)
+		chunk(id, ALL, id - 5, START, END);
+	segment(ALL, id - 10, id);
+	assert_int_equal(commit(id, parent, id), STATUS_OK);
+}
+
+static bool exists(struct backup_name name)
+{
+	return backup_memory_find(&memory, name.text) != NULL;
+}
+
+static void erase(struct backup_name name)
+{
+	assert_int_equal(backup_store_remove(store, name.text, &error), STATUS_OK);
+}
+
+static bool has_backup(uint64_t id)
+{
+	return exists(backup_name_manifest(stream.cluster, id));
+}
+
+/* Returns the number of problems. */
+static uint64_t verify(void)
+{
+	struct backup_listing listing;
+
+	memset(&verified, 0, sizeof(verified));
+	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
+	const struct backup_verify request = { store, &catalog, &key, "eu", listing.manifests, listing.count, true };
+
+	assert_int_equal(backup_verify(&request, &verified, &error), STATUS_OK);
+	uint64_t problems = verified.problem_count + listing.damaged_count;
+
+	backup_listing_clear(&listing);
+	return problems;
+}
+
+static enum status prune(struct backup_prune request)
+{
+	request.cluster[0] = 0xaa;
+	request.id_next = 100;
+	request.streams = &live_stream;
+	request.stream_count = 1;
+	enum status status = backup_prune(store, &catalog, &request, &pruned, &error);
+
+	free(pruned.deleted);
+	return status;
+}
+
+static enum status prune_before(unsigned horizon)
+{
+	return prune((struct backup_prune){ .now_us = US(1000), .keep_us = US(1000 - horizon) });
+}
+
+/* Compares with a grid of cells, on a ring of 8 hashes. */
+static void test_coverage_matches_a_model(void **state)
+{
+	struct prng prng;
+	(void)state;
+	prng_seed(&prng, 1);
+	for (unsigned run = 0; run < 5000; run++) {
+		struct backup_rect have[24], need[2] = { { 1, 3, run % 3, 0 }, { 4, 6, run / 3 % 3, 0 } }, hole;
+		bool covered[8][16] = { 0 };
+		size_t count = prng_below(&prng, 25);
+		uint64_t lowest = UINT64_MAX;
+
+		for (size_t i = 0; i < count; i++) {
+			uint64_t first = prng_below(&prng, 3) * prng_below(&prng, 4), after = prng_below(&prng, 8);
+
+			have[i] = (struct backup_rect){ first, 7 - prng_below(&prng, 8 - first), after,
+				after + prng_below(&prng, 7) };
+			for (uint64_t hash = first; hash <= have[i].last; hash++)
+				for (uint64_t stamp = after + 1; stamp <= have[i].through; stamp++)
+					covered[hash][stamp] = true;
+		}
+		for (uint64_t hash = 1; hash <= 6; hash++) {
+			uint64_t reach = need[hash > 3].after;
+
+			while (covered[hash][reach + 1])
+				reach++;
+			lowest = reach < lowest ? reach : lowest;
+		}
+		assert_int_equal(backup_coverage_hole(have, count, need, 2, &hole), STATUS_OK);
+		assert_int_equal(hole.after, lowest);
+		assert_false(covered[hole.first][lowest + 1] || covered[hole.last][lowest + 1]);
+	}
+}
+
+static void test_commit_needs_every_scan_and_change(void **state)
+{
+	(void)state;
+	chunk(10, LOWER, 2, START, 77);
+	chunk(10, LOWER, 3, START, 99); /* By a deposed leader. */
+	chunk(10, UPPER, 4, START, END);
+	chunk(10, LOWER, 11, 77, END); /* After the cut. */
+	assert_fails(commit(10, 0, 10), STATUS_NOT_FOUND, "no finished scan of hash 0000000000000000");
+	chunk(10, LOWER, 5, 77, END);
+	segment(LOWER, 3, 10);
+	watermark(UPPER, 4, 10);
+	assert_fails(commit(10, 0, 10), STATUS_NOT_FOUND, "0000000000000000-7fffffffffffffff");
+	assert_false(has_backup(10));
+	segment(ALL, 1, 3);
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	watermark(LOWER, 10, 20); /* Replaces the one that the backup relied on. */
+	assert_int_equal(verify(), 0);
+	assert_int_equal(verified.objects, 5);
+	assert_int_equal(prune_before(1), STATUS_OK);
+	assert_int_equal(pruned.objects, 2);
+	assert_int_equal(verify(), 0);
+	assert_fails(commit(20, 10, 20), STATUS_NOT_FOUND, "8000000000000000-ffffffffffffffff");
+	segment(UPPER, 10, 20);
+	assert_int_equal(commit(20, 10, 20), STATUS_OK);
+}
+
+static void test_overlapping_pieces_count_once(void **state)
+{
+	struct backup_manifest manifest;
+	(void)state;
+	chunk(10, ALL, 2, START, END);
+	chunk(10, LOWER, 6, START, END);
+	segment(UPPER, 2, 10);
+	segment(LOWER, 6, 10);
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, 10, &manifest, &error), STATUS_OK);
+	assert_int_equal(manifest.policies[0].piece_count, 2);
+	assert_true(manifest.policies[0].pieces[1].rect.first == MIDDLE);
+	assert_true(manifest.policies[0].pieces[1].chunks[0].rect.first == 0);
+	backup_manifest_clear(&manifest);
+}
+
+static void test_incremental_needs_its_base(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	segment(ALL, 10, 20);
+	assert_fails(commit(20, 9, 20), STATUS_NOT_FOUND, "take a full backup");
+	erase(chunk(10, ALL, 5, START, END));
+	assert_fails(commit(20, 10, 20), STATUS_NOT_FOUND, "is missing; take a full backup");
+}
+
+static enum status delete_parent_at_put(void *arg, enum backup_call call, const char *name)
+{
+	(void)arg;
+	(void)name;
+	if (call == BACKUP_CALL_PUT)
+		assert_int_equal(prune((struct backup_prune){ .label = "10" }), STATUS_OK);
+	return STATUS_OK;
+}
+
+static void test_commit_notices_a_concurrent_prune(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	segment(ALL, 10, 20);
+	memory.fault = delete_parent_at_put;
+	assert_fails(commit(20, 10, 20), STATUS_NOT_FOUND, "was deleted");
+	assert_false(has_backup(20));
+}
+
+static void test_windows_end_at_the_first_hole(void **state)
+{
+	struct backup_listing listing;
+	struct backup_window *windows;
+	struct buffer *found;
+	size_t count;
+	(void)state;
+	back_up(10, 0);
+	segment(ALL, 10, 13);
+	segment(LOWER, 13, 20);
+	back_up(30, 0);
+	watermark(ALL, 30, 35);
+	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
+	assert_int_equal(backup_windows_find(store, &catalog, &listing, &windows, &count, &error), STATUS_OK);
+	assert_true(count == 2 && windows[0].through == VERSION(13) && windows[1].through == VERSION(35));
+	free(windows);
+	backup_listing_clear(&listing);
+	rules(11);
+	rules(12);
+	rules(14);
+	assert_int_equal(backup_rules_find(store, &catalog, stream.cluster, VERSION(10), VERSION(13), &found, &error),
+		STATUS_OK);
+	assert_memory_equal(found->data, &(unsigned){ 12 }, sizeof(unsigned));
+	buffer_unref(found);
+}
+
+static void test_verify_names_any_damaged_object(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	back_up(20, 10);
+	segment(ALL, 20, 30);
+	watermark(ALL, 30, 40);
+	rules(15);
+	for (size_t i = 0; i < memory.count; i++) {
+		struct backup_memory_object *object = &memory.objects[i];
+
+		object->content->data[object->content->size - 1] ^= 1;
+		assert_int_equal(verify(), 1);
+		assert_true(strstr(object->name, "manifests/") || strstr(verified.problems[0].text, object->name));
+		object->content->data[object->content->size - 1] ^= 1;
+	}
+	erase(segment(ALL, 10, 20));
+	erase(chunk(10, ALL, 5, START, END));
+	assert_int_equal(verify(), 2);
+	assert_non_null(strstr(verified.problems[0].text, "is missing"));
+	assert_non_null(strstr(verified.problems[1].text, "backup aa000000-20 is incomplete"));
+}
+
+static void two_chains(void)
+{
+	back_up(10, 0);
+	back_up(20, 10);
+	back_up(30, 10);
+	back_up(40, 0);
+	back_up(50, 40);
+}
+
+static void test_prune_keeps_what_the_period_needs(void **state)
+{
+	struct backup_name old_rules = rules(1), active_rules = rules(33);
+	(void)state;
+	two_chains();
+	size_t count = memory.count;
+
+	assert_int_equal(prune((struct backup_prune){ .now_us = US(1000), .keep_us = 1, .dry_run = true }), STATUS_OK);
+	assert_true(pruned.deleted_count == 3 && memory.count == count);
+	assert_int_equal(prune_before(35), STATUS_OK); /* Second 35 can be restored only from the first base. */
+	assert_true(has_backup(10) && !has_backup(20) && has_backup(30) && exists(old_rules));
+	assert_int_equal(verify(), 0);
+	assert_int_equal(prune_before(999), STATUS_OK);
+	assert_true(has_backup(40) && has_backup(50) && exists(active_rules));
+	assert_int_equal(memory.count, 6);
+	assert_int_equal(verify(), 0);
+}
+
+static void test_prune_collects_only_ended_backups(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	struct backup_name failed = chunk(20, ALL, 15, START, 1), running = chunk(30, ALL, 25, START, 1);
+	struct backup_name newer_than_the_map = chunk(100, ALL, 35, START, 1);
+	struct backup_name unknown = put_object((struct backup_name){ "data/aa000000000000000000000000000000/x" }, 0);
+
+	stream.number = 4;
+	struct backup_name ended_stream = segment(ALL, 1, 2);
+
+	stream.number = live_stream = 31;
+	struct backup_name new_stream = segment(ALL, 1, 2);
+
+	assert_int_equal(prune((struct backup_prune){ .running = 30 }), STATUS_OK);
+	assert_false(exists(failed) || exists(ended_stream));
+	assert_true(exists(running) && exists(newer_than_the_map) && exists(unknown) && exists(new_stream));
+	assert_int_equal(verify(), 0);
+}
+
+static void test_prune_by_id(void **state)
+{
+	(void)state;
+	two_chains();
+	assert_fails(prune((struct backup_prune){ .label = "10" }), STATUS_CONFLICT, "aa000000-30 builds on");
+	assert_fails(prune((struct backup_prune){ .label = "11" }), STATUS_NOT_FOUND, "no backup 11");
+	assert_fails(prune((struct backup_prune){ .label = "50", .running = 60 }), STATUS_CONFLICT, "running backup");
+	assert_int_equal(prune((struct backup_prune){ .label = "aa000000-20" }), STATUS_OK);
+	assert_true(!has_backup(20) && pruned.objects == 1 && verify() == 0);
+
+	backup_memory_find(&memory, backup_name_manifest(stream.cluster, 40).text)->content->size--;
+	assert_fails(prune_before(999), STATUS_CORRUPT, "domctl backup prune aa000000-40");
+	assert_true(has_backup(10));
+	assert_int_equal(prune((struct backup_prune){ .label = "40" }), STATUS_OK);
+	assert_int_equal(verify(), 0);
+}
+
+static void test_other_clusters_go_only_by_id(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	size_t own = memory.count;
+
+	stream.cluster[0] = 0xbb;
+	back_up(10, 0);
+	back_up(20, 0);
+	struct backup_name perhaps_running = chunk(30, ALL, 25, START, 1);
+
+	assert_int_equal(prune_before(999), STATUS_OK);
+	assert_true(pruned.objects == 0 && pruned.kept == 1 && pruned.foreign == 2);
+	assert_fails(prune((struct backup_prune){ .label = "10" }), STATUS_INVALID, "several clusters");
+	assert_int_equal(prune((struct backup_prune){ .label = "bb000000-10" }), STATUS_OK);
+	assert_int_equal(prune((struct backup_prune){ .label = "bb000000-20" }), STATUS_OK);
+	assert_true(exists(perhaps_running) && memory.count == own + 1 && verify() == 0);
+}
+
+static enum status fail_nth(void *arg, enum backup_call call, const char *name)
+{
+	(void)call;
+	(void)name;
+	return --*(int *)arg == 0 ? STATUS_IO : STATUS_OK;
+}
+
+static void test_a_failure_at_any_call_leaves_sound_backups(void **state)
+{
+	int left = 0;
+
+	for (int n = 1; left <= 0; n++) {
+		tear_down(state);
+		set_up(state);
+		two_chains();
+		segment(ALL, 50, 70);
+		chunk(70, ALL, 65, START, END);
+		left = n;
+		memory.fault = fail_nth;
+		memory.fault_arg = &left;
+		enum status status = commit(60, 50, 60);
+
+		if (status == STATUS_OK)
+			status = commit(70, 0, 70);
+		if (status == STATUS_OK)
+			status = prune_before(45);
+		memory.fault = NULL;
+		assert_int_equal(status, left > 0 ? STATUS_OK : STATUS_IO);
+		assert_true(has_backup(40) && has_backup(50) && verify() == 0);
+		assert_int_equal(prune_before(45), STATUS_OK);
+		assert_true(!has_backup(10) && verify() == 0);
+	}
+}
+
+static void test_full_target_gets_no_manifest(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	segment(ALL, 10, 20);
+	memory.capacity = memory.size + 100;
+	assert_fails(commit(20, 10, 20), STATUS_NO_SPACE, "full");
+	assert_true(!has_backup(20) && verify() == 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_coverage_matches_a_model),
+		TEST(test_commit_needs_every_scan_and_change),
+		TEST(test_overlapping_pieces_count_once),
+		TEST(test_incremental_needs_its_base),
+		TEST(test_commit_notices_a_concurrent_prune),
+		TEST(test_windows_end_at_the_first_hole),
+		TEST(test_verify_names_any_damaged_object),
+		TEST(test_prune_keeps_what_the_period_needs),
+		TEST(test_prune_collects_only_ended_backups),
+		TEST(test_prune_by_id),
+		TEST(test_other_clusters_go_only_by_id),
+		TEST(test_a_failure_at_any_call_leaves_sound_backups),
+		TEST(test_full_target_gets_no_manifest),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
