@@ -5,6 +5,7 @@
 
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "tests/sim/accidents.h"
 #include "tests/sim/found.h"
 #include "tests/sim/ledgers.h"
 #include "tests/sim/operator.h"
@@ -29,6 +30,13 @@ static void five_voters(struct world_knobs *knobs)
 {
 	three_voters(knobs);
 	knobs->regions = 5;
+}
+
+static void erasing(struct world_knobs *knobs)
+{
+	five_voters(knobs);
+	knobs->erase_within_s = 20;
+	knobs->lives = true;
 }
 
 static void unwatched(struct world_knobs *knobs)
@@ -119,14 +127,17 @@ static void silence_clients(struct world *world)
 }
 
 /* Shards may have lost their quorum along with the group. */
+static bool recover_shards(struct world *world, const struct cast *cast, unsigned crashes)
+{
+	const struct operator_orders orders = { .scope = RECOVER_ALL_SHARDS, .lost = cast->lost, .crashes = crashes };
+	story_wait_ms(world, 2000);
+	return operator_plan(world, &orders) == STATUS_CONFLICT || operator_recover(world, &orders);
+}
+
 static bool recover_everything(struct world *world, const struct cast *cast, unsigned crashes)
 {
-	struct operator_orders orders = { .scope = cast->group, .lost = cast->lost, .crashes = crashes };
-	if (!operator_recover(world, &orders))
-		return false;
-	story_wait_ms(world, 2000);
-	orders.scope = RECOVER_ALL_SHARDS;
-	return operator_plan(world, &orders) == STATUS_CONFLICT || operator_recover(world, &orders);
+	const struct operator_orders orders = { .scope = cast->group, .lost = cast->lost, .crashes = crashes };
+	return operator_recover(world, &orders) && recover_shards(world, cast, crashes);
 }
 
 /* The lost nodes come back together. They must stop, and stay stopped even where no survivor can tell them again. */
@@ -293,9 +304,6 @@ static void play_lagging(struct world *world)
 		return;
 	if (!ledgers_show_recovery(world, &world->nodes[cast.survivor], cast.group))
 		world_fail(world, "the survivor's ledger does not record the recovery");
-	const struct driver *rebuilt = node_hosted(world->nodes[cast.survivor].node, cast.group)->driver;
-	if (rebuilt->divergence.terms.at[0].first <= lost.index)
-		world_fail(world, "other survivors would compare their logs with a term that was given up");
 	struct message_request ask = { .operation = OPERATION_GET, .level = READ_SESSION, .session_index = lost.index };
 	const struct message_reply read = probe(world, cast.survivor, ask);
 	if (read.status != STATUS_OK || read.version != kept.version)
@@ -308,6 +316,9 @@ static void play_lagging(struct world *world)
 	const struct message_reply next = write_probe(world, cast.survivor, OPERATION_DELETE);
 	if (next.version <= lost.version || next.index <= lost.index)
 		world_fail(world, "a version or an index of a lost write is used again");
+	const struct driver *rebuilt = node_hosted(world->nodes[cast.survivor].node, cast.group)->driver;
+	if (rebuilt->divergence.terms.at[0].first <= lost.index)
+		world_fail(world, "other survivors would compare their logs with a term that was given up");
 	epilogue(world, &cast);
 }
 
@@ -348,6 +359,10 @@ static void play_meta(struct world *world)
 	const struct operator_orders shards = { .scope = RECOVER_ALL_SHARDS, .lost = cast.lost };
 	if (operator_plan(world, &shards) != STATUS_QUORUM_UNAVAILABLE)
 		world_fail(world, "shards would be recovered without meta");
+	if (world->seed % 2 == 0) { /* The survivor then waits for the lost voters to tell it what it has forgotten. */
+		accidents_lose_files(world, cast.survivor, LOST_PROGRESS);
+		story_start(world, cast.survivor);
+	}
 	if (recover_everything(world, &cast, 4))
 		epilogue(world, &cast);
 }
@@ -378,20 +393,22 @@ static void play_stale_meta(struct world *world)
 		if (i != cast.leader && i != cast.second)
 			isolate(world, i);
 	}
-	for (unsigned i = 0; i < 10; i++)
+	for (unsigned i = 0; i < 40; i++)
 		story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, i % 2 == 0);
 	const uint64_t epoch = world_newest_map(world)->epoch, id_next = world_newest_map(world)->id_next;
 	lose(world, &cast);
 	if (split_shards != shards + 1)
 		world_fail(world, "the split did not happen");
-	if (!recover_everything(world, &cast, 0))
+	const struct operator_orders orders = { .scope = META_GROUP, .lost = cast.lost };
+	if (!operator_recover(world, &orders))
 		return;
 	const struct cluster_map *map = world_newest_map(world);
 	if (map->shard_count != split_shards)
 		world_fail(world, "the recovered map has forgotten a shard that nodes already serve");
 	if (map->epoch <= epoch || map->id_next <= id_next)
 		world_fail(world, "epochs or IDs of the lost map are used again");
-	epilogue(world, &cast);
+	if (recover_shards(world, &cast, 0))
+		epilogue(world, &cast);
 }
 
 static void cut_off(struct world *world, uint64_t lost, bool from_lost)
@@ -435,14 +452,12 @@ static void play_partitioned(struct world *world)
 	story_wait_ms(world, 5000);
 	old_members_return(world, &cast);
 	world->silent = ~0U;
-	const struct operator_orders shards = { .scope = RECOVER_ALL_SHARDS, .lost = cast.lost };
-	if (operator_plan(world, &shards) != STATUS_CONFLICT && !operator_recover(world, &shards))
-		return;
-	epilogue(world, &cast);
+	if (recover_shards(world, &cast, 0))
+		epilogue(world, &cast);
 }
 
 static const struct scenario scenarios[] = {
-	{ "quorum-shard", "a shard loses two replicas; its recovery is interrupted by power cuts", five_voters,
+	{ "quorum-shard", "a shard loses two replicas; its recovery is interrupted by power cuts", erasing,
 		play_shard },
 	{ "quorum-unannounced", "the survivor's last entry was acknowledged without its knowledge", unwatched,
 		play_unannounced },
