@@ -413,7 +413,10 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	incoming->listener->greeting_count--;
 	incoming->claimed = message->hello.node;
 	if (incoming->peer) {
+		struct message notice;
 		incoming->bulk = message->request == HELLO_BULK;
+		if (!incoming->bulk && node_fence_notice(server->node, incoming->claimed, &notice))
+			status = connection_send(incoming->connection, &notice);
 		attribute(incoming);
 		supersede(incoming);
 		if (incoming->node != 0)
@@ -422,7 +425,7 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		connection_set_frame_size_max(incoming->connection, FRAME_SIZE_MAX_CLIENT);
 		connection_set_budget(incoming->connection, &incoming->listener->budget);
 	}
-	return incoming->hello_deferred ? send_hello(incoming) : STATUS_OK;
+	return incoming->hello_deferred ? send_hello(incoming) : status;
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */

@@ -191,11 +191,16 @@ static void bulk_drop(struct peer *peer)
 	bulk_link_release(&peer->bulk, NULL, NULL);
 }
 
-/* Only HELLO comes on a connection that we dialled; all else the other side sends on its own. */
+/* Only HELLO, or a fence notice, comes on a connection that we dialled; all else the other side sends on its own. */
 static enum status on_received(struct connection *connection, void *arg, const struct message *message)
 {
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
+	if (peer->up && node_is_fence_notice(message)) {
+		node_received(server->node, peer->id, &peer->who, message, server_time());
+		server_after(server);
+		return STATUS_OK;
+	}
 	if (peer->up || message->kind != MESSAGE_HELLO)
 		return STATUS_INVALID;
 	peer->wiped_until_ns = message->hello.node == 0 ? server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000 : 0;

@@ -139,6 +139,10 @@ void node_hello(const struct node *node, struct message *message);
 enum status node_admits(const struct node *node, const struct peer_identity *who, const char **why) MUST;
 /* The same, and counted. */
 enum status node_admits_counted(struct node *node, const struct peer_identity *who, const char **why) MUST;
+/* If `peer` was fenced by a recovery, fills in the message that makes it stop. A decommissioned node is dialled by
+ * nobody, so it gets the notice on its own connection. */
+bool node_fence_notice(const struct node *node, uint64_t peer, struct message *notice);
+bool node_is_fence_notice(const struct message *message);
 /* Our own certificate was renewed: who signed it, when it ends, itself. */
 void node_set_certificate(
 	struct node *node, const uint8_t issuer_spki_sha256[32], int64_t ends_s, struct bytes certificate);

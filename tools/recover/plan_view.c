@@ -155,5 +155,6 @@ void plan_view_print_result(const json_t *view)
 		printf("\nRecovered meta from %s.", field_text(json_array_get(groups, 0), "chosen"));
 	else
 		printf("\nRecovered %zu shard%s.", count, count == 1 ? "" : "s");
-	printf(" There is one copy until the fenced nodes are replaced: see docs/operations/lost-quorum.md.\n");
+	printf(" One copy acknowledges writes alone until others are added.\nNext, replace the fenced nodes: see "
+	       "docs/operations/lost-quorum.md.\n");
 }

@@ -128,16 +128,29 @@ static void notice_received(struct node *node, uint64_t from)
 	stop_for_good(node);
 }
 
+bool node_fence_notice(const struct node *node, uint64_t peer, struct message *notice)
+{
+	if (!node_set_has(&node->fence.nodes, peer))
+		return false;
+	*notice = (struct message){ .kind = MESSAGE_ADMIN, .admin.verb = bytes_text(NOTICE_VERB) };
+	return true;
+}
+
+bool node_is_fence_notice(const struct message *message)
+{
+	return message->kind == MESSAGE_ADMIN && bytes_equal(message->admin.verb, bytes_text(NOTICE_VERB));
+}
+
 bool fence_intercepts(struct node *node, uint64_t from, const struct message *message)
 {
-	if (node_set_has(&node->fence.nodes, from)) { /* Q2 */
-		const struct message notice = { .kind = MESSAGE_ADMIN, .admin.verb = bytes_text(NOTICE_VERB) };
+	struct message notice;
+	if (node_fence_notice(node, from, &notice)) { /* Q2 */
 		if (message->kind == MESSAGE_PING || message->kind == MESSAGE_HEALTH)
 			node->io.send(node->io.arg, from, &notice);
 		node->dropped++;
 		return true;
 	}
-	if (message->kind != MESSAGE_ADMIN || !bytes_equal(message->admin.verb, bytes_text(NOTICE_VERB)))
+	if (!node_is_fence_notice(message))
 		return false;
 	notice_received(node, from);
 	return true;
