@@ -117,7 +117,8 @@ static void the_most_urgent_comes_first(void **state)
 	assert_string_equal(urgency(items, 0), "unavailable");
 	assert_says(items, 0, "what", "1 of 1 shards have no leader");
 	assert_says(items, 0, "why", "shard 7 (policy all) has 1 of 3 voters available");
-	assert_says(items, 0, "do", "region fence");
+	assert_says(items, 0, "do", "shard recover --all");
+	assert_says(items, 1, "do", "region fence");
 	assert_says(items, 1, "what", "region far is unreachable");
 	assert_says(items, 2, "what", "node near/a/n2 is unreachable");
 	assert_says(items, 2, "why", "refused");
