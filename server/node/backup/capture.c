@@ -288,6 +288,10 @@ static void run(struct node *node)
 	}
 	while (!list_empty(&all->served))
 		list_push_back(&all->shards, list_pop_front(&all->served));
+	if (all->scans == 0 && (node_map_in_force(node)->backup.run.id == 0 || list_empty(&all->shards))) {
+		backup_writer_free(all->spare);
+		all->spare = NULL;
+	}
 	if (list_empty(&all->shards))
 		return;
 	capture_watermarks_run(node);
@@ -356,6 +360,8 @@ static enum status open_capture(struct node *node, const char **why)
 
 static void close_capture(struct node *node)
 {
+	if (node->backup->capture != NULL)
+		backup_writer_free(node->backup->capture->spare);
 	free(node->backup->capture);
 	node->backup->capture = NULL;
 }

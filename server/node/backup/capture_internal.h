@@ -20,14 +20,15 @@
 enum { CAPTURE_RETRY_MS = 500 };
 
 struct backup_capture {
-	struct list shards;	/* Of struct shard_capture. The one that has waited longest for a slot comes first. */
-	struct list served;	/* During a run: those that took a slot, and go to the back. */
-	uint32_t scans;		/* Chunks that are being read or uploaded. */
-	uint64_t paced_ns;	/* The rate limit allows no read before this time. */
-	struct map_copy *map;	/* The latest one that a scan uses, or NULL. */
-	uint64_t flush_version; /* Every shard is to be archived through this version. */
-	uint64_t watermark_ns;	/* When the next watermarks are due. */
-	uint64_t rested_ns;	/* No run is requested before this time. */
+	struct list shards; /* Of struct shard_capture. The one that has waited longest for a slot comes first. */
+	struct list served; /* During a run: those that took a slot, and go to the back. */
+	uint32_t scans;	    /* Chunks that are being read or uploaded. */
+	struct backup_writer *spare; /* While a backup runs. Fresh memory costs as much as encrypting it. */
+	uint64_t paced_ns;	     /* The rate limit allows no read before this time. */
+	struct map_copy *map;	     /* The latest one that a scan uses, or NULL. */
+	uint64_t flush_version;	     /* Every shard is to be archived through this version. */
+	uint64_t watermark_ns;	     /* When the next watermarks are due. */
+	uint64_t rested_ns;	     /* No run is requested before this time. */
 	/* Uploads in progress, by target ID modulo the size. */
 	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX];
 };

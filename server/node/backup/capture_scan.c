@@ -1,5 +1,5 @@
-/* Scans a shard's rows into the chunks of a base. A chunk is read, compressed and encrypted in slices on the block
- * pool, each with an iterator of its own, so that a scan pins no files. While a slice runs it owns the job; the event
+/* Scans a shard's rows into the chunks of a base. A chunk is read, compressed and encrypted in slices on a background
+ * thread, each with an iterator of its own, so that a scan pins no files. While a slice runs it owns the job; the event
  * loop may only set `abandoned`. */
 #include <stdlib.h>
 
@@ -7,7 +7,7 @@
 #include "server/node/backup/capture_internal.h"
 
 enum {
-	SCANS_MAX = 2, /* Per node. Leaves the rest of the block pool to clients' reads and to flushes. */
+	SCANS_MAX = 2, /* Per node, so that one can read while the other uploads. */
 	CHUNK_BYTES = 8 << 20,
 	SLICE_BYTES = 1 << 20,
 	SLICES_PER_SECOND = 16, /* Under a rate limit, which also makes a chunk last about a second. */
@@ -249,7 +249,8 @@ static void start_slice(const struct capture_context *context, struct chunk_job 
 	list_remove(&context->capture->link);
 	list_push_back(&context->all->served, &context->capture->link);
 	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, read_slice, slice_done, job);
+		(node->io.background != NULL ? node->io.background : node->io.block)(
+			node->io.arg, read_slice, slice_done, job);
 		return;
 	}
 	read_slice(job);

@@ -32,6 +32,24 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 	return backup_access_open(node, target->name, id->policy, access, error);
 }
 
+static struct backup_writer *take_writer(struct backup_capture *all, const uint32_t *slots)
+{
+	struct backup_writer *writer = all->spare;
+
+	if (writer == NULL || slots != &all->scans)
+		return backup_writer_new();
+	all->spare = NULL;
+	return writer;
+}
+
+static void return_writer(struct backup_capture *all, const uint32_t *slots, struct backup_writer *writer)
+{
+	if (all->spare == NULL && slots == &all->scans)
+		all->spare = writer;
+	else
+		backup_writer_free(writer);
+}
+
 struct capture_upload *capture_upload_new(
 	const struct capture_context *context, uint32_t *slots, struct capture_fault *fault)
 {
@@ -49,7 +67,7 @@ struct capture_upload *capture_upload_new(
 	++*slots;
 	enum status status =
 		capture_target_open(context->node, context->wanted, &upload->access, &upload->stream, &error);
-	if (status == STATUS_OK && (upload->writer = backup_writer_new()) == NULL)
+	if (status == STATUS_OK && (upload->writer = take_writer(context->all, slots)) == NULL)
 		status = backup_no_memory(&error);
 	if (status != STATUS_OK) {
 		capture_upload_free(upload);
@@ -106,7 +124,7 @@ void capture_upload_free(struct capture_upload *upload)
 		return;
 	}
 	--*upload->slots;
-	backup_writer_free(upload->writer);
+	return_writer(upload->node->backup->capture, upload->slots, upload->writer);
 	backup_access_close(upload->access);
 	free(upload);
 }
