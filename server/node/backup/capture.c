@@ -35,6 +35,14 @@ void capture_fail(const struct capture_context *context, struct capture_fault *f
 	backup_report_soon(node);
 }
 
+bool capture_may_try(struct node *node, const struct capture_fault *fault)
+{
+	if (node->time.now_ns >= fault->retry_ns)
+		return true;
+	backup_wake(node, BACKUP_PART_CAPTURE, fault->retry_ns);
+	return false;
+}
+
 void capture_succeed(struct node *node, struct capture_fault *fault)
 {
 	if (fault->text[0] != '\0' || node_map_in_force(node)->backup.run.id != 0)

@@ -202,7 +202,7 @@ void capture_changes_run(const struct capture_context *context)
 		finish_segment(context);
 	if (changes->pending_ns == 0 && driver_next_change(context->driver, changes->stored.index) != UINT64_MAX)
 		changes->pending_ns = now_ns;
-	if (changes->upload == NULL && now_ns >= changes->fault.retry_ns)
+	if (changes->upload == NULL && capture_may_try(context->node, &changes->fault))
 		start_when_due(context);
 	if (changes->upload != NULL && !changes->upload->running && !changes->upload->done)
 		fill_segment(context);

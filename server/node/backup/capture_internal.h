@@ -111,6 +111,7 @@ static inline struct hash_range capture_range_of(const struct map_shard *shard)
 void capture_propose(const struct capture_context *context, struct archive_step step);
 void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
 	const struct backup_error *error);
+bool capture_may_try(struct node *node, const struct capture_fault *fault); /* If not, capture is woken when it may. */
 void capture_succeed(struct node *node, struct capture_fault *fault);
 
 void capture_changes_run(const struct capture_context *context);

@@ -358,7 +358,7 @@ void capture_scan_run(const struct capture_context *context)
 				       : (struct archive_scan){ run->id, BACKUP_CURSOR_START, 0, range };
 	}
 	if (scan->chunk == NULL && scan->stored.cursor != BACKUP_CURSOR_END && may_read &&
-		context->node->time.now_ns >= scan->fault.retry_ns)
+		capture_may_try(context->node, &scan->fault))
 		begin_chunk(context);
 	if (scan->chunk != NULL && !advance_chunk(context, scan->chunk, may_read)) {
 		drop_chunk(scan);
