@@ -2,6 +2,7 @@
 #include "policy/backup_report.h"
 
 enum { FLAG_SCANNED = 1, FLAG_GAP = 2, FLAG_PERMANENT = 4, FLAGS_KNOWN = 7 };
+enum { WORD_MAX = 100, WORD_TAIL = 16 }; /* Bytes. */
 
 void backup_report_encode(const struct backup_report *report, struct packer *packer)
 {
@@ -61,4 +62,23 @@ uint64_t backup_progress_decode(struct unpacker *unpacker, struct backup_progres
 	progress->lag_us = unpack_u64(unpacker);
 	unpack_text(unpacker, progress->error, sizeof(progress->error));
 	return stream;
+}
+
+void backup_cause_add(struct text *cause, const char *error)
+{
+	while (*error != '\0') {
+		size_t size = 0;
+
+		while (error[size] != '\0' && error[size] != ' ')
+			size++;
+		if (size > WORD_MAX) {
+			text_add_bytes(cause, bytes_of(error, WORD_MAX - WORD_TAIL));
+			text_add(cause, "...");
+			error += size - WORD_TAIL;
+			size = WORD_TAIL;
+		}
+		size += error[size] == ' ';
+		text_add_bytes(cause, bytes_of(error, size));
+		error += size;
+	}
 }

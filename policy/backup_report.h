@@ -23,6 +23,9 @@ struct backup_report {
 void backup_report_encode(const struct backup_report *report, struct packer *packer);
 void backup_report_decode(struct unpacker *unpacker, struct backup_report *report); /* Sets unpacker->bad. */
 
+/* Appends an error with its long object names shortened, so that the reason after them fits in BACKUP_CAUSE_MAX. */
+void backup_cause_add(struct text *cause, const char *error);
+
 /* The coordinator's sum of the reports about one stream. The admin verb "backup.progress" returns one per stream. */
 struct backup_progress {
 	uint32_t shards;

@@ -168,7 +168,7 @@ static void tell_outcome(struct node *node, struct backup_commit_slot *slot, con
 		text_add(&text, "cannot complete the backup in target ");
 		text_add(&text, target->name);
 		text_add(&text, ": ");
-		text_add(&text, slot->job->error.text);
+		backup_cause_add(&text, slot->job->error.text);
 	}
 	pack_init(&packer, bytes, sizeof(bytes));
 	pack_u64(&packer, slot->stage_epoch);

@@ -186,6 +186,19 @@ static void test_errors_fail_the_backup_in_bounded_time(void **state)
 	expect_failure_after(false, BACKUP_ERROR_S);
 }
 
+static void test_a_long_path_does_not_hide_the_reason(void **state)
+{
+	(void)state;
+	char error[2 * BACKUP_CAUSE_MAX], cause[BACKUP_CAUSE_MAX], expected[BACKUP_CAUSE_MAX];
+	struct text text;
+
+	snprintf(error, sizeof(error), "cannot write /mnt/%0400d: No space left on device", 7);
+	snprintf(expected, sizeof(expected), "cannot write /mnt/%079d...%015d: No space left on device", 0, 7);
+	text_init(&text, cause, sizeof(cause));
+	backup_cause_add(&text, error);
+	assert_string_equal(cause, expected);
+}
+
 static void test_silence_fails_the_backup_but_slow_progress_does_not(void **state)
 {
 	(void)state;
@@ -293,6 +306,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_seal_waits_for_the_archive_across_a_leader_change, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_lost_piece_is_scanned_again, set_up, tear_down),
+		cmocka_unit_test(test_a_long_path_does_not_hide_the_reason),
 		cmocka_unit_test_setup_teardown(test_errors_fail_the_backup_in_bounded_time, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_silence_fails_the_backup_but_slow_progress_does_not, set_up, tear_down),
