@@ -31,7 +31,10 @@ void capture_fail(const struct capture_context *context, struct capture_fault *f
 		log_warn("cannot back up a shard", LOG_H("group", context->shard->id),
 			LOG_U("stream", context->wanted->id), LOG_S("cause", error->text));
 	fault->permanent = status == STATUS_NO_SPACE || status == STATUS_CORRUPT;
-	snprintf(fault->text, sizeof(fault->text), "%.*s", (int)sizeof(fault->text) - 1, error->text);
+	struct text cause;
+
+	text_init(&cause, fault->text, sizeof(fault->text));
+	backup_cause_add(&cause, error->text);
 	backup_report_soon(node);
 }
 
