@@ -5,6 +5,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/found.h"
 #include "tests/sim/ranges.h"
 #include "tests/sim/story.h"
 
@@ -99,6 +100,27 @@ static void play_ranges(struct world *world)
 		world_fail(world, "no split or no merge: the run does not count");
 }
 
+static void play_dead_target(struct world *world)
+{
+	const struct backup_result first = backups_complete(world, true);
+	const struct cluster_map *map = world_newest_map(world);
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = map->shards[0].id };
+
+	set_target_down(world, 55000);
+	found_change_async(world, &change);
+	story_wait_ms(world, 5000);
+	map = world_newest_map(world);
+	change = (struct change){ .kind = CHANGE_SHARD_MERGE, .shard = map->shards[0].id, .merged = map->shards[1].id };
+	found_change_async(world, &change);
+	story_wait_ms(world, 45000);
+	if (ranges_done(world, OPERATION_MERGE) == 0)
+		world_fail(world, "a target that is down holds up a merge");
+	story_wait_ms(world, 10000);
+	if (backups_complete(world, false).outcome == BACKUP_COMPLETE &&
+		world_newest_map(world)->backup.streams[0].base == first.id)
+		world_fail(world, "a merge removed a log that was not archived, and no full backup followed");
+}
+
 static void play_moves(struct world *world)
 {
 	const struct backup_result first = backups_complete(world, true);
@@ -184,6 +206,8 @@ static const struct scenario scenarios[] = {
 		short_logs, play_outage },
 	{ "backup-ranges", "shards split and merge, also while the target is down; the archive has no gap", with_ranges,
 		play_ranges },
+	{ "backup-dead", "a merge goes on although the target stays down, and a full backup follows", with_ranges,
+		play_dead_target },
 	{ "backup-moves", "replicas move and start from snapshots; the archive has no gap", short_logs, play_moves },
 	{ "backup-idle", "watermarks keep idle shards restorable", backed_up, play_idle },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },

@@ -9,7 +9,9 @@
 enum {
 	PERIOD_MS = 250,
 	BUSY_RETRY_MS = 10,
-	REST_NS = 3000, /* Between runs, per shard: about ten times what a look at it takes. */
+	STUCK_MS = 2000,       /* For one segment. Less than a handover may take. */
+	MERGE_WAIT_MS = 30000, /* Then a merge goes on, and leaves a gap. */
+	REST_NS = 3000,	       /* Between runs, per shard: about ten times what a look at it takes. */
 };
 
 void capture_wake(struct node *node)
@@ -176,6 +178,20 @@ static void start_stream(const struct capture_context *context)
 		capture_propose(context, step);
 }
 
+static bool has_tried_for(const struct node *node, const struct capture_changes *changes, uint64_t ms)
+{
+	return changes->trying_ns != 0 && node->time.now_ns - changes->trying_ns >= ms * CAPTURE_MS_NS;
+}
+
+static bool is_merge_source(const struct cluster_map *map, uint64_t shard)
+{
+	for (uint32_t i = 0; i < map->operation_count; i++)
+		if (map->operations[i].kind == OPERATION_MERGE && map->operations[i].shard_from == shard &&
+			precedes_switch(&map->operations[i]))
+			return true;
+	return false;
+}
+
 static void run_stream(struct capture_context context)
 {
 	context.applied = archive_stream_find(context.marks, context.wanted->id);
@@ -190,6 +206,10 @@ static void run_stream(struct capture_context context)
 			.started = context.applied->started,
 			.changes.stored = context.applied->position };
 	}
+	/* A running merge holds up erasure receipts and binding changes. */
+	if (has_tried_for(context.node, &context.stream->changes, MERGE_WAIT_MS) &&
+		is_merge_source(context.map, context.shard->id))
+		context.stream->changes.lost = true;
 	if (is_lost(context.marks, context.stream)) {
 		start_stream(&context);
 		return;
@@ -309,16 +329,21 @@ static void run(struct node *node)
 	backup_wake(node, BACKUP_PART_CAPTURE, node->time.now_ns + PERIOD_MS * CAPTURE_MS_NS);
 }
 
-bool capture_allows_merge(const struct hosted *source)
+bool capture_allows_merge(const struct node *node, const struct hosted *source)
 {
 	const struct archive_marks *marks = driver_archive(source->driver);
 
 	for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++) {
 		const struct archive_stream *applied = &marks->streams[i];
+		const struct backup_stream *wanted =
+			wanted_stream(node_map_in_force(node), source->policy, applied->id);
 		const struct stream_capture *own =
 			source->capture != NULL ? find_stream(source->capture, applied->id) : NULL;
 
-		if (own == NULL || own->changes.fault.text[0] != '\0' || applied->position.index < marks->open.index)
+		if (own == NULL || wanted == NULL)
+			return false;
+		const bool stuck = own->changes.fault.text[0] != '\0' || has_tried_for(node, &own->changes, STUCK_MS);
+		if (stuck ? wanted->base != 0 && !wanted->gap : applied->position.index < marks->open.index)
 			return false;
 	}
 	return true;

@@ -49,6 +49,8 @@ static bool begin_segment(const struct capture_context *context)
 	struct capture_changes *changes = &context->stream->changes;
 	uint32_t *slots = &context->all->segments[context->wanted->target % BACKUP_TARGETS_MAX];
 
+	if (changes->trying_ns == 0)
+		changes->trying_ns = context->node->time.now_ns;
 	if (*slots >= SEGMENTS_MAX)
 		return false;
 	changes->upload = capture_upload_new(context, slots, &changes->fault);
@@ -147,6 +149,7 @@ static void finish_segment(const struct capture_context *context)
 
 	if (upload->status == STATUS_OK) {
 		changes->stored = changes->end;
+		changes->trying_ns = 0;
 		if (backup_writer_size(upload->writer) < SEGMENT_BYTES) /* Otherwise there is a backlog. */
 			changes->pending_ns = 0;
 		capture_succeed(context->node, &changes->fault);

@@ -59,6 +59,7 @@ struct capture_changes {
 	struct archive_position end;	/* Of the segment in progress. */
 	struct capture_upload *upload;
 	bool lost;		 /* This replica lacks an entry after `stored`. */
+	uint64_t trying_ns;	 /* Since when the next segment has been due; 0: it is not. */
 	uint64_t pending_ns;	 /* Since when a change has waited; 0: none does. */
 	struct backup_rect idle; /* For the watermark; `through` is 0 if there is none. */
 	struct capture_fault fault;

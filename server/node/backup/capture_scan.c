@@ -172,7 +172,9 @@ void capture_scan_end(struct capture_scan *scan)
 {
 	drop_chunk(scan);
 	buffer_unref(scan->after);
-	*scan = (struct capture_scan){ 0 };
+	scan->after = NULL;
+	scan->stored = (struct archive_scan){ 0 };
+	scan->fault = (struct capture_fault){ 0 };
 }
 
 static void slice_done(void *arg)

@@ -279,7 +279,7 @@ static void report_step(struct node *node, struct copy_source *source, const str
 	const struct copy_checkpoint *queued = &source->stream.queued.at;
 
 	if (map_operation_awaits(operation, source->task.hosted->group) &&
-		(operation->kind != OPERATION_MERGE || capture_allows_merge(source->task.hosted)))
+		(operation->kind != OPERATION_MERGE || capture_allows_merge(node, source->task.hosted)))
 		moves_report(node, &source->task, operation, COPY_STEP_DONE,
 			queued->keys > 0 ? queued->keys : queued->sent_rows);
 }
