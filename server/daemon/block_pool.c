@@ -7,13 +7,14 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/list.h"
 #include "server/daemon/worker_thread.h"
 
-enum { SPARE_MAX = 256, STUCK_NS = 2000000, FINISH_NS = 2000000 };
+enum { SPARE_MAX = 256, STUCK_NS = 2000000, FINISH_NS = 2000000, BACKGROUND_NICE = 15 };
 
 struct job {
 	struct list link;
@@ -27,6 +28,7 @@ struct block_pool {
 	pthread_cond_t wake;
 	struct list waiting, ended; /* under the mutex */
 	bool stop;		    /* likewise */
+	bool background;	    /* Under the mutex. */
 	uint32_t running;	    /* Jobs in progress; under the mutex. */
 	uint32_t unfinished;	    /* Jobs that are waiting or in progress; under the mutex. */
 	uint64_t last_start_ns;	    /* When a thread last took a job; under the mutex. */
@@ -40,6 +42,7 @@ struct block_pool {
 static void *run(void *arg)
 {
 	struct block_pool *pool = arg;
+	bool lowered = false;
 	pthread_mutex_lock(&pool->mutex);
 	for (;;) {
 		struct list *link;
@@ -50,7 +53,11 @@ static void *run(void *arg)
 		struct job *job = LIST_ENTRY(link, struct job, link);
 		pool->running++;
 		pool->last_start_ns = clock_boot_ns();
+		const bool lower = pool->background && !lowered;
 		pthread_mutex_unlock(&pool->mutex);
+		if (lower) /* On Linux this affects only the calling thread. */
+			(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + BACKGROUND_NICE);
+		lowered = lowered || lower;
 		job->job(job->arg);
 		pthread_mutex_lock(&pool->mutex);
 		pool->running--;
@@ -128,6 +135,13 @@ enum status block_pool_new(struct event_base *base, uint32_t threads, struct blo
 	}
 	*out = pool;
 	return STATUS_OK;
+}
+
+void block_pool_lower_priority(struct block_pool *pool)
+{
+	pthread_mutex_lock(&pool->mutex);
+	pool->background = true;
+	pthread_mutex_unlock(&pool->mutex);
 }
 
 void block_pool_run(struct block_pool *pool, void (*job_run)(void *), void (*done)(void *), void *arg)

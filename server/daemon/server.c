@@ -239,16 +239,32 @@ static void io_block(void *arg, void (*job)(void *), void (*done)(void *), void 
 	}
 }
 
+/* The pool is started on first use, and has low priority. */
+static void run_for_backup(
+	struct server *server, struct block_pool **pool, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	if (!*pool && server->block_pool) {
+		if (block_pool_new(server->base, 1, pool) == STATUS_OK)
+			block_pool_lower_priority(*pool);
+		else
+			log_warn("cannot start a thread for backups");
+	}
+	if (*pool)
+		block_pool_run_at_once(*pool, job, done, job_arg);
+	else
+		io_block(server, job, done, job_arg);
+}
+
+static void io_background(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	struct server *server = arg;
+	run_for_backup(server, &server->background_pool, job, done, job_arg);
+}
+
 static void io_transfer(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
 {
 	struct server *server = arg;
-	if (!server->transfer_pool && server->block_pool &&
-		block_pool_new(server->base, 1, &server->transfer_pool) != STATUS_OK)
-		log_warn("cannot start a thread for backup targets");
-	if (server->transfer_pool)
-		block_pool_run_at_once(server->transfer_pool, job, done, job_arg);
-	else
-		io_block(arg, job, done, job_arg);
+	run_for_backup(server, &server->transfer_pool, job, done, job_arg);
 }
 
 static struct backup_store *io_open_store(
@@ -479,6 +495,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.fatal = io_fatal,
 		.told = io_told,
 		.block = io_block,
+		.background = io_background,
 		.transfer = io_transfer,
 		.open_store = io_open_store,
 		.random = io_random,
@@ -663,7 +680,9 @@ void server_free(struct server *server)
 		server->journal_thread = NULL;
 		journal_thread_free(thread);
 		struct block_pool *pool = server->block_pool, *transfers = server->transfer_pool;
-		server->block_pool = server->transfer_pool = NULL;
+		struct block_pool *scans = server->background_pool;
+		server->block_pool = server->transfer_pool = server->background_pool = NULL;
+		block_pool_free(scans);
 		node_cancel_transfers(server->node);
 		if (!block_pool_free_within(transfers, TRANSFERS_WAIT_MS))
 			log_warn("a backup target does not respond; stopping without waiting for it");

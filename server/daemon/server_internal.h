@@ -66,7 +66,8 @@ struct server {
 	struct notify *notify; /* NULL: no service manager listens */
 	struct journal_thread *journal_thread;
 	struct block_pool *block_pool;
-	struct block_pool *transfer_pool; /* For backup targets; NULL until one is used. */
+	struct block_pool *background_pool; /* For the scans of backups; NULL until the first. */
+	struct block_pool *transfer_pool;   /* For backup targets; NULL until one is used. */
 	struct event *after, *timer, *retry, *signals[SERVER_SIGNALS], *resign;
 	struct place region; /* our own */
 	struct prng prng;    /* jitter only */
