@@ -303,6 +303,20 @@ static uint64_t rules_digest(const struct cluster_map *map)
 	return digest;
 }
 
+/* A restore looks for later rules only above a backup's cut, which can be ahead of this clock. */
+static uint64_t rules_time_us(const struct backup_state *state, uint64_t now_us)
+{
+	uint64_t cut = state->run.stage == BACKUP_COMMIT ? state->run.cut : 0;
+
+	for (uint32_t i = 0; i < state->stream_count; i++) {
+		if (state->streams[i].last_cut > cut)
+			cut = state->streams[i].last_cut;
+	}
+	if (now_us <= backup_cut_us(cut))
+		now_us = backup_cut_us(cut) + 1;
+	return now_us > state->rules_us ? now_us : state->rules_us;
+}
+
 /* A stream that is no longer compliant stays in the map, so that its backups can be reported. */
 static void enforce_compliance(struct cluster_map *map, uint64_t now_us)
 {
@@ -342,8 +356,7 @@ void meta_backup_observe(struct cluster_map *map, const struct change *change)
 		return;
 	state->rules_digest = digest;
 	state->rules_epoch = map->epoch + 1;
-	if (state->rules_us < change->now_us)
-		state->rules_us = change->now_us;
+	state->rules_us = rules_time_us(state, change->now_us);
 	enforce_compliance(map, change->now_us);
 	if (state->run.id == 0)
 		return;

@@ -24,7 +24,7 @@ static void control_close(struct node *node)
 		return;
 	backup_coordination_close(&control->coordination);
 	backup_commits_close(control);
-	backup_rules_archive_close(&control->rules);
+	backup_rules_archive_close(control->rules);
 	free(control->recorded);
 	free(control);
 	node->backup->control = NULL;

@@ -6,6 +6,7 @@
 
 #include "policy/backup_coordinator.h"
 #include "server/node/backup/backup.h"
+#include "server/node/backup/rules_archive.h"
 
 #define BACKUP_MS_NS UINT64_C(1000000)
 
@@ -30,19 +31,11 @@ struct backup_commit_slot {
 	struct commit_job *job;	      /* Running or finished; NULL before it starts. */
 };
 
-struct backup_rules_archive {
-	struct {
-		uint64_t target, epoch;
-	} queued[BACKUP_TARGETS_MAX]; /* The latest rules that were queued, by position of the target. */
-	struct rules_job *queue;      /* Oldest first. Only the first can be running. */
-	uint64_t retry_ns;
-};
-
 struct backup_control {
 	struct backup_reporting reporting;
 	struct backup_coordination coordination;
 	struct backup_commit_slot commits[BACKUP_TARGETS_MAX];
-	struct backup_rules_archive rules;
+	struct backup_rules_queue rules[BACKUP_TARGETS_MAX];
 	struct backup_recorded *recorded; /* Transfers that are in the ledger; see ledger.c. */
 	uint32_t recorded_count;
 };
@@ -61,9 +54,6 @@ void backup_progress_requested(struct node *node, uint64_t connection, uint64_t 
 void backup_commit_received(struct node *node, uint64_t from, struct bytes body); /* "backup.commit" */
 void backup_commits_run(struct node *node);
 void backup_commits_close(struct backup_control *control);
-
-void backup_rules_archive_run(struct node *node);
-void backup_rules_archive_close(struct backup_rules_archive *archive);
 
 void backup_control_metrics(const struct node *node, struct metrics *metrics);
 

@@ -1,21 +1,20 @@
-/* Archives each version of the rules, for restores to a point in time. For each target, the node that leads the first
- * shard of its first stream does it. Object names come from the map, so a new leader only repeats a write. See
- * control.h. */
+/* See rules_archive.h. */
+#include "server/node/backup/rules_archive.h"
+
 #include <stdlib.h>
 
-#include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 
-enum { RETRY_MS = 1000, QUEUED_BYTES_MAX = 64 << 20 };
+enum { RETRY_MS = 500, KEY_RETRY_MS = 100, QUEUED_BYTES_MAX = 64 << 20 };
 
 struct rules_job {
 	struct rules_job *next;
-	struct node *node; /* NULL once the node has closed. */
-	uint64_t target;
+	struct node *node;
+	struct backup_rules_queue *queue; /* NULL once the target is removed or the node has closed. */
 	struct backup_name name;
 	struct buffer *rules;
 	struct backup_access *access; /* Not NULL while the job runs. */
@@ -30,73 +29,68 @@ static void free_job(struct rules_job *job)
 	free(job);
 }
 
-static struct rules_job *pop(struct backup_rules_archive *archive)
+static void clear_queue(struct backup_rules_queue *queue)
 {
-	struct rules_job *job = archive->queue;
+	while (queue->jobs != NULL) {
+		struct rules_job *job = queue->jobs;
 
-	archive->queue = job->next;
-	job->next = NULL;
-	return job;
-}
-
-static void push(struct backup_rules_archive *archive, struct rules_job *job)
-{
-	struct rules_job **end = &archive->queue;
-
-	while (*end != NULL)
-		end = &(*end)->next;
-	*end = job;
-}
-
-void backup_rules_archive_close(struct backup_rules_archive *archive)
-{
-	while (archive->queue != NULL) {
-		struct rules_job *job = pop(archive);
-
-		job->node = NULL;
+		queue->jobs = job->next;
+		job->queue = NULL;
 		if (job->access == NULL)
 			free_job(job);
 	}
+	*queue = (struct backup_rules_queue){ 0 };
 }
 
-static bool is_responsible(const struct node *node, const struct cluster_map *map, uint64_t target)
+void backup_rules_archive_close(struct backup_rules_queue queues[BACKUP_TARGETS_MAX])
 {
-	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
-		const struct backup_stream *stream = &map->backup.streams[i];
-		uint32_t count;
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
+		clear_queue(&queues[i]);
+}
 
-		if (stream->target != target || stream->id == 0)
-			continue;
-		const struct map_shard *first = map_shards_of(map, stream->policy, &count);
-		const struct hosted *hosted = first == NULL ? NULL : node_hosted(node, first->id);
+static struct backup_rules_queue *queue_of(struct node *node, const struct backup_target *target)
+{
+	struct backup_rules_queue *queues = node->backup->control->rules, *unused = NULL;
 
-		return hosted != NULL && driver_leads(hosted->driver);
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		if (queues[i].target == target->id)
+			return &queues[i];
+		if (backup_target_find(&node_map_in_force(node)->backup, queues[i].target) == NULL)
+			unused = &queues[i];
 	}
-	return false;
+	assert(unused != NULL);
+	clear_queue(unused);
+	unused->target = target->id;
+	return unused;
 }
 
-static bool enqueue(struct node *node, const struct cluster_map *map, uint64_t target)
+/* Does nothing if the map's rules are already queued, or if there is no room for them yet. */
+static void enqueue(struct node *node, struct backup_rules_queue *queue)
 {
-	struct backup_rules_archive *archive = &node->backup->control->rules;
+	const struct cluster_map *map = node_map_in_force(node);
+	struct rules_job **end = &queue->jobs;
 	size_t queued = 0;
 
-	for (const struct rules_job *at = archive->queue; at != NULL; at = at->next)
-		queued += at->target == target ? at->rules->size : 0;
+	if (queue->epoch == map->backup.rules_epoch)
+		return;
+	for (; *end != NULL; end = &(*end)->next)
+		queued += (*end)->rules->size;
 	struct rules_job *job = queued < QUEUED_BYTES_MAX ? calloc(1, sizeof(*job)) : NULL;
 
 	if (job == NULL)
-		return false;
+		return;
 	job->rules = backup_rules_encode(map);
 	if (job->rules == NULL) {
 		free(job);
-		return false;
+		return;
 	}
 	job->node = node;
-	job->target = target;
+	job->queue = queue;
 	job->name =
 		backup_name_rules(map->cluster, map->backup.rules_us << BACKUP_VERSION_SHIFT, map->backup.rules_epoch);
-	push(archive, job);
-	return true;
+	*end = job;
+	queue->epoch = map->backup.rules_epoch;
+	backup_wake(node, BACKUP_PART_CONTROL, 0);
 }
 
 static void write_rules(void *arg)
@@ -107,65 +101,89 @@ static void write_rules(void *arg)
 		buffer_bytes(job->rules), &job->error);
 }
 
-/* The job goes to the back, so that one failing target does not hold up the others. */
-static void retry_later(struct node *node, struct backup_rules_archive *archive)
+static void retry_later(struct rules_job *job)
 {
-	log_debug("cannot archive the rules", LOG_S("error", archive->queue->error.text));
-	push(archive, pop(archive));
-	archive->retry_ns = node->time.now_ns + RETRY_MS * BACKUP_MS_NS;
+	struct backup_rules_queue *queue = job->queue;
+
+	queue->status = job->status;
+	queue->error = job->error;
+	queue->retry_ns =
+		job->node->time.now_ns + (job->status == STATUS_BUSY ? KEY_RETRY_MS : RETRY_MS) * BACKUP_MS_NS;
+	backup_wake(job->node, BACKUP_PART_CONTROL, queue->retry_ns);
 }
 
 static void rules_written(void *arg)
 {
 	struct rules_job *job = arg;
-	struct node *node = job->node;
 
 	backup_access_close(job->access);
 	job->access = NULL;
-	if (node == NULL) {
-		free_job(job);
+	if (job->queue != NULL && job->status != STATUS_OK) {
+		retry_later(job);
 		return;
 	}
-	if (job->status == STATUS_OK)
-		free_job(pop(&node->backup->control->rules));
-	else
-		retry_later(node, &node->backup->control->rules);
-	backup_wake(node, BACKUP_PART_CONTROL, 0);
+	if (job->queue != NULL) {
+		job->queue->jobs = job->next;
+		job->queue->status = STATUS_OK;
+		backup_wake(job->node, BACKUP_PART_CONTROL, 0);
+	}
+	free_job(job);
 }
 
-static void start_next(struct node *node, const struct cluster_map *map, struct backup_rules_archive *archive)
+static void start_first(struct node *node, struct backup_rules_queue *queue, const struct backup_target *target)
 {
-	while (archive->queue != NULL && archive->queue->access == NULL && archive->retry_ns <= node->time.now_ns) {
-		struct rules_job *job = archive->queue;
-		const struct backup_target *target = backup_target_find(&map->backup, job->target);
+	struct rules_job *job = queue->jobs;
 
-		if (target == NULL) {
-			free_job(pop(archive));
-		} else if (backup_access_open(node, target->name, NULL, &job->access, &job->error) != STATUS_OK) {
-			job->access = NULL;
-			retry_later(node, archive);
-		} else {
-			job->salt = backup_access_salt(node);
-			backup_access_run(job->access, write_rules, rules_written, job);
-		}
+	if (job == NULL || job->access != NULL || queue->retry_ns > node->time.now_ns)
+		return;
+	job->status = backup_access_open(node, target->name, NULL, &job->access, &job->error);
+	if (job->status != STATUS_OK) {
+		job->access = NULL;
+		retry_later(job);
+		return;
 	}
+	job->salt = backup_access_salt(node);
+	backup_access_run(job->access, write_rules, rules_written, job);
+}
+
+static bool leads_a_stream(const struct node *node, const struct cluster_map *map, uint64_t target)
+{
+	for (size_t i = 0; i < node->table_size; i++) {
+		const struct hosted *hosted = node->table[i];
+		const struct backup_stream *stream =
+			hosted == NULL ? NULL : backup_stream_find(&map->backup, hosted->policy, target);
+
+		if (stream != NULL && stream->id != 0 && driver_leads(hosted->driver))
+			return true;
+	}
+	return false;
 }
 
 void backup_rules_archive_run(struct node *node)
 {
-	struct backup_rules_archive *archive = &node->backup->control->rules;
 	const struct cluster_map *map = node_map_in_force(node);
 
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
 		const struct backup_target *target = &map->backup.targets[i];
-		const bool queued =
-			archive->queued[i].target == target->id && archive->queued[i].epoch == map->backup.rules_epoch;
+		struct backup_rules_queue *queue = queue_of(node, target);
 
-		if (queued || !target->archive || !is_responsible(node, map, target->id) ||
-			!enqueue(node, map, target->id))
-			continue;
-		archive->queued[i].target = target->id;
-		archive->queued[i].epoch = map->backup.rules_epoch;
+		if (target->archive && queue->epoch != map->backup.rules_epoch && leads_a_stream(node, map, target->id))
+			enqueue(node, queue);
+		start_first(node, queue, target);
 	}
-	start_next(node, map, archive);
+}
+
+enum status backup_rules_stored(struct node *node, const struct backup_target *target, struct backup_error *error)
+{
+	if (!target->archive)
+		return STATUS_OK;
+	struct backup_rules_queue *queue = queue_of(node, target);
+
+	enqueue(node, queue);
+	if (queue->jobs == NULL && queue->epoch == node_map_in_force(node)->backup.rules_epoch)
+		return STATUS_OK;
+	if (queue->status == STATUS_OK)
+		return backup_fail(error, STATUS_BUSY, "the rules are not stored yet");
+	*error = queue->error;
+	return queue->status;
 }

@@ -236,6 +236,7 @@ static void test_new_rules_discard_the_cut(void **state)
 	assert_int_equal(apply_rules(map, &late, 1, NULL, 0).status, STATUS_OK);
 	assert_int_equal(map->backup.run.stage, BACKUP_SCAN);
 	assert_int_equal(map->backup.rules_epoch, map->epoch);
+	assert_int_equal(map->backup.rules_us, NOON + 1); /* The change had an earlier clock than the cut. */
 	assert_int_equal(stream_of(map, "late", "eu")->role, BACKUP_ROLE_FULL);
 	reach_commit(map);
 	assert_refused(submit(map, stale), STATUS_CONFLICT, "moved on");

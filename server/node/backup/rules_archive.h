@@ -1,0 +1,27 @@
+/* Archives each version of the rules, for restores to a point in time. A restore takes a missing version for no change,
+ * so every node that leads an archiving shard stores the rules before any further object of that target. Names come
+ * from the map, so the nodes write the same object. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
+#define DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
+
+#include "policy/backup.h"
+#include "storage/backup/error.h"
+
+struct node;
+
+struct backup_rules_queue {
+	uint64_t target;	/* 0: the slot is free. */
+	uint64_t epoch;		/* Of the latest rules that were queued. */
+	struct rules_job *jobs; /* Oldest first. Only the first can be running. */
+	uint64_t retry_ns;
+	enum status status; /* Of the latest attempt. */
+	struct backup_error error;
+};
+
+/* OK once this node has stored the map's rules in the target. BUSY until then, or the reason why it cannot. */
+enum status backup_rules_stored(struct node *node, const struct backup_target *target, struct backup_error *error) MUST;
+
+void backup_rules_archive_run(struct node *node);
+void backup_rules_archive_close(struct backup_rules_queue queues[BACKUP_TARGETS_MAX]);
+
+#endif
