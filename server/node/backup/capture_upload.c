@@ -5,6 +5,7 @@
 
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/ledger.h"
+#include "server/node/backup/rules_archive.h"
 
 static enum status check_place(
 	const struct cluster_map *map, uint64_t policy, uint64_t target, struct backup_error *error)
@@ -21,6 +22,8 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 	const struct backup_target *target = backup_target_find(&map->backup, stream->target);
 	enum status status = check_place(map, stream->policy, stream->target, error);
 
+	if (status == STATUS_OK)
+		status = backup_rules_stored(node, target, error);
 	if (status != STATUS_OK)
 		return status;
 	status = backup_ledger_record(node, BACKUP_TO_TARGET, stream->policy, target, stream->id);
