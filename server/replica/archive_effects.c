@@ -70,14 +70,12 @@ void archive_effects_store(struct archive_effects *effects, struct engine_batch 
 enum status archive_effects_add(
 	struct archive_effects *effects, struct engine_batch *batch, uint64_t index, unsigned effect)
 {
-	struct effect_block *block = effects->count > 0 ? &effects->blocks[effects->count - 1] : NULL;
-
-	if (block == NULL || index > last_index(block)) {
+	if (effects->count == 0 || index > last_index(&effects->blocks[effects->count - 1])) {
 		archive_effects_store(effects, batch);
-		block = append(effects, index / PER_BLOCK);
+		if (append(effects, index / PER_BLOCK) == NULL)
+			return STATUS_NO_MEMORY;
 	}
-	if (block == NULL)
-		return STATUS_NO_MEMORY;
+	struct effect_block *block = &effects->blocks[effects->count - 1];
 	block->bits[index % PER_BLOCK / PER_BYTE] |= (uint8_t)(effect << (2 * (index % PER_BYTE)));
 	effects->dirty = true;
 	return STATUS_OK;

@@ -11,7 +11,7 @@
 #include "tests/sim/found.h"
 
 #define URL_PREFIX "file:///"
-enum { BACKUP_SECONDS_MAX = 90 };
+enum { BACKUP_SECONDS_MAX = 900 }; /* A scan at the lowest rate takes minutes. */
 
 static struct sim_backups *current; /* For the fault callback. */
 
