@@ -14,7 +14,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_OUT := $(BUILD)/fuzz
 FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
-FUZZERS := table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
+FUZZERS := backup_store table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c) wire/txn.c wire/frame.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
@@ -41,6 +41,10 @@ FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
+FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credentials.c $(call sources,policy) $(FUZZ_BASE) \
+	$(addprefix storage/backup/,archive.c cipher.c coverage.c error.c manifest.c names.c object_reader.c object_writer.c \
+	record.c s3_xml.c store.c store_memory.c)
+FUZZ_LIBS_backup_store := $(LIBS_base) $(call PKG,liblz4) $(call PKG,expat) -lm
 FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c base/text.c
 FUZZ_LIBS_table      := $(LIBS_tools)
 FUZZERS += restore
@@ -112,7 +116,7 @@ $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linea
 cluster: $(OUT)/tests/cluster/backup_dump
 $(OUT)/tests/cluster/backup_dump: $(call objects,tests/cluster/backup_dump.c) $(call archives,$(USES_storage))
 	$(link) $^ $(call libs,$(USES_storage))
-cluster: $(OUT)/tests/cluster/subject_api
+cluster: $(OUT)/tests/cluster/subject_api $(OUT)/tests/unit/storage/test_backup_store
 $(OUT)/tests/cluster/subject_api: $(call objects,tests/cluster/subject_api.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
 

@@ -11,7 +11,7 @@
 
 enum backup_task_kind {
 	BACKUP_TASK_PROBE = 1, /* Reads the identity object, using `secrets`. */
-	BACKUP_TASK_CLAIM,     /* The same, but creates it if there is none. */
+	BACKUP_TASK_CLAIM,     /* Also creates it if need be, and returns the backed-up policies. */
 	BACKUP_TASK_LIST,
 	BACKUP_TASK_VERIFY,
 	BACKUP_TASK_PRUNE,

@@ -24,6 +24,8 @@ struct distribution {
 	struct buffer *credentials_text, *ca_bundle; /* The secrets borrow from these. */
 	uint32_t order[MAP_NODES_MAX];		     /* Nodes, nearest first. */
 	uint32_t nearest_count;
+	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
+	uint32_t absent_count;
 };
 
 static void release(struct buffer *secret)
@@ -159,13 +161,33 @@ static void finish_probe(struct task_call *call, uint8_t identity[BACKUP_IDENTIT
 		call->status = STATUS_INVALID;
 		snprintf(call->error, sizeof(call->error), "its answer has no identity");
 	}
-	json_decref(call->result);
 	if (call->status == STATUS_NOT_FOUND && !call->node_silent)
 		call->status = STATUS_CANNOT_CONNECT;
 }
 
+static void take_absent_policies(struct distribution *distribution, const json_t *policies)
+{
+	distribution->absent = calloc(json_array_size(policies) + 1, sizeof(struct policy));
+	if (!distribution->absent)
+		abort();
+	for (size_t i = 0; i < json_array_size(policies); i++) {
+		struct policy *policy = &distribution->absent[distribution->absent_count];
+		uint8_t encoded[2 * sizeof(*policy)];
+		struct unpacker unpacker;
+		size_t size;
+
+		if (!hex_decode(encoded, sizeof(encoded), bytes_text(json_string_value(json_array_get(policies, i))),
+			    &size))
+			continue;
+		unpack_init(&unpacker, bytes_of(encoded, size));
+		if (policy_decode(&unpacker, policy) == STATUS_OK &&
+			!map_policy_by_name(distribution->session->map, policy->name))
+			distribution->absent_count++;
+	}
+}
+
 /* The first of the nearest nodes that answers creates the identity, or reads it. */
-static int claim(const struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
+static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
 {
 	struct task_call call;
 	uint32_t rank = 0;
@@ -174,6 +196,8 @@ static int claim(const struct distribution *distribution, uint8_t identity[BACKU
 		start_probe(distribution, rank, BACKUP_TASK_CLAIM, &call);
 		finish_probe(&call, identity);
 	} while (call.node_silent && ++rank < distribution->nearest_count);
+	take_absent_policies(distribution, json_object_get(call.result, "policies"));
+	json_decref(call.result);
 	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
 }
 
@@ -207,6 +231,7 @@ static int probe_all(const struct distribution *distribution, const uint8_t iden
 		if (!call->node)
 			continue;
 		finish_probe(call, seen);
+		json_decref(call->result);
 		if (call->status == STATUS_OK && memcmp(seen, identity, sizeof(seen)) != 0) {
 			call->status = STATUS_CANNOT_CONNECT;
 			snprintf(call->error, sizeof(call->error),
@@ -228,7 +253,8 @@ static dom_call *send_keys(const struct distribution *distribution, const struct
 {
 	const struct cluster_map *map = distribution->session->map;
 	struct backup_secrets secrets = distribution->secrets;
-	struct buffer *keys = buffer_new((size_t)map->policy_count * BACKUP_POLICY_KEY_SIZE_MAX);
+	uint32_t count = map->policy_count + distribution->absent_count;
+	struct buffer *keys = buffer_new((size_t)count * BACKUP_POLICY_KEY_SIZE_MAX);
 	struct backup_policy_key key;
 	struct packer packer;
 
@@ -237,10 +263,13 @@ static dom_call *send_keys(const struct distribution *distribution, const struct
 	pack_init(&packer, keys->data, keys->size);
 	secrets.has_master = backup_may_hold_master(&node->place, &distribution->target->place);
 	secrets.master = distribution->master;
-	for (uint32_t i = 0; i < map->policy_count && !secrets.has_master; i++) {
-		if (!backup_may_hold_key(map, &node->place, &map->policies[i]))
+	for (uint32_t i = 0; i < count && !secrets.has_master; i++) {
+		const struct policy *policy =
+			i < map->policy_count ? &map->policies[i] : &distribution->absent[i - map->policy_count];
+
+		if (!backup_may_hold_key(map, &node->place, policy))
 			continue;
-		snprintf(key.policy, sizeof(key.policy), "%s", map->policies[i].name);
+		snprintf(key.policy, sizeof(key.policy), "%s", policy->name);
 		key.key = backup_key_policy(&distribution->master, key.policy);
 		backup_policy_key_encode(&key, &packer);
 	}
@@ -334,6 +363,7 @@ int backup_distribute_keys(
 	}
 	release(distribution.credentials_text);
 	buffer_unref(distribution.ca_bundle);
+	free(distribution.absent);
 	backup_wipe(&distribution, sizeof(distribution));
 	return code;
 }

@@ -27,20 +27,97 @@ static const char *comma(size_t index)
 	return index > 0 ? "," : "";
 }
 
+/* Sets *rules to NULL on failure. */
+static enum status load_rules(struct task_work *work, const struct backup_manifest *listed, struct cluster_map **rules)
+{
+	struct backup_manifest manifest;
+	enum status status = backup_manifest_get(
+		work->access->store, &work->access->catalog, listed->cluster, listed->id, &manifest, &work->error);
+
+	*rules = NULL;
+	if (status == STATUS_OK)
+		status = backup_rules_decode(buffer_bytes(manifest.rules), rules, &work->error);
+	backup_manifest_clear(&manifest);
+	return status;
+}
+
+static bool put_encoded_policy(FILE *out, const struct policy *policy, size_t index)
+{
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	policy_encode(policy, &packer);
+	uint8_t *encoded = malloc(packer.size);
+
+	if (!encoded)
+		return false;
+	pack_init(&packer, encoded, packer.size);
+	policy_encode(policy, &packer);
+	fprintf(out, "%s\"", comma(index));
+	for (size_t i = 0; i < packer.size; i++)
+		fprintf(out, "%02x", encoded[i]);
+	fputc('"', out);
+	free(encoded);
+	return true;
+}
+
+static bool in_later_backup(const struct backup_listing *listing, size_t position, const char *policy)
+{
+	for (size_t i = position + 1; i < listing->count; i++)
+		if (backup_manifest_find(&listing->manifests[i], policy))
+			return true;
+	return false;
+}
+
+/* The newest rules of each policy that has a backup. By them, a cluster that lacks the policy gets its key. */
+static enum status put_stored_policies(struct task_work *work, FILE *out)
+{
+	struct backup_listing listing;
+	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
+	size_t written = 0;
+
+	for (size_t i = 0; i < listing.count && status == STATUS_OK; i++) {
+		const struct backup_manifest *manifest = &listing.manifests[i];
+		struct cluster_map *rules = NULL;
+
+		for (uint32_t j = 0; j < manifest->policy_count && status == STATUS_OK; j++) {
+			const char *name = manifest->policies[j].stream.policy;
+
+			if (in_later_backup(&listing, i, name))
+				continue;
+			if (!rules)
+				status = load_rules(work, manifest, &rules);
+			const struct policy *policy = rules ? map_policy_by_name(rules, name) : NULL;
+
+			if (policy && !put_encoded_policy(out, policy, written++))
+				status = backup_no_memory(&work->error);
+		}
+		backup_rules_free(rules);
+		/* One backup that is being pruned, or that a newer version wrote, must not make the target unusable. */
+		if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED)
+			status = STATUS_OK;
+	}
+	backup_listing_clear(&listing);
+	return status;
+}
+
 static enum status probe(struct task_work *work, FILE *out)
 {
 	const struct backup_access *access = work->access;
+	bool claim = work->request.kind == BACKUP_TASK_CLAIM;
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
 	char hex[2 * BACKUP_IDENTITY_SIZE + 1];
 
 	memcpy(identity, work->nonce.bytes, sizeof(identity));
 	enum status status =
-		work->request.kind == BACKUP_TASK_CLAIM
-			? backup_identity_claim(access->store, &access->catalog, &work->salt, identity, &work->error)
-			: backup_identity_get(access->store, &access->catalog, identity, &work->error);
+		claim ? backup_identity_claim(access->store, &access->catalog, &work->salt, identity, &work->error)
+		      : backup_identity_get(access->store, &access->catalog, identity, &work->error);
 
 	hex_encode(hex, sizeof(hex), bytes_of(identity, sizeof(identity)));
-	fprintf(out, "{\"identity\":\"%s\"}", hex);
+	fprintf(out, "{\"identity\":\"%s\",\"policies\":[", hex);
+	if (status == STATUS_OK && claim)
+		status = put_stored_policies(work, out);
+	fputs("]}", out);
 	return status;
 }
 
@@ -115,13 +192,8 @@ static enum status list(struct task_work *work, const struct backup_listing *lis
 /* Only a node whose place the backup's own rules allow may decrypt it. */
 static enum status check_residency(struct task_work *work, const struct backup_manifest *listed)
 {
-	struct backup_manifest manifest;
-	struct cluster_map *rules = NULL;
-	enum status status = backup_manifest_get(
-		work->access->store, &work->access->catalog, listed->cluster, listed->id, &manifest, &work->error);
-
-	if (status == STATUS_OK)
-		status = backup_rules_decode(buffer_bytes(manifest.rules), &rules, &work->error);
+	struct cluster_map *rules;
+	enum status status = load_rules(work, listed, &rules);
 	const struct policy *policy = rules ? map_policy_by_name(rules, work->request.policy) : NULL;
 
 	if (status == STATUS_OK && (!policy || !policy_may_store(policy, &work->site)))
@@ -129,7 +201,6 @@ static enum status check_residency(struct task_work *work, const struct backup_m
 			"policy %s, as it was in backup %s, does not allow its data in %s", work->request.policy,
 			backup_label_of(listed->cluster, listed->id).text, work->site.place.text);
 	backup_rules_free(rules);
-	backup_manifest_clear(&manifest);
 	return status;
 }
 

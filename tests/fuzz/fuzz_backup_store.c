@@ -1,0 +1,185 @@
+/* Fuzzes the parsers of backup objects, manifests, names, URLs, secrets, credentials files and S3 replies. The first
+ * byte picks one. The rest is its input, or is XORed into a valid input so that the fuzzer gets past the first checks.
+ */
+#include <stdio.h>
+
+#include "policy/backup_task.h"
+#include "policy/backup_url.h"
+#include "storage/backup/archive.h"
+#include "storage/backup/object.h"
+#include "storage/backup/s3_xml.h"
+#include "storage/backup/store_memory.h"
+#include "tools/backup/credentials.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const struct backup_key key = { { 1 } };
+static const struct backup_salt salt = { { 2 } };
+static const struct backup_stream_id stream = { { 3 }, "eu", 4 };
+static struct backup_error error;
+
+static bool mix(void *into, size_t size, struct bytes input)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < size && i < input.size; i++) {
+		changed |= ((const uint8_t *)input.data)[i] != 0;
+		((uint8_t *)into)[i] ^= ((const uint8_t *)input.data)[i];
+	}
+	return changed;
+}
+
+static enum status read_records(struct backup_store *store, const char *name)
+{
+	struct backup_reader *reader;
+	struct backup_record record;
+	enum status status = backup_reader_open(store, name, &key, &reader, &error);
+
+	while (status == STATUS_OK)
+		status = backup_reader_next(reader, &record, &error);
+	backup_reader_close(reader);
+	return status;
+}
+
+/* As the content of an authentic object, and then as damage to it. */
+static void fuzz_object(struct bytes input)
+{
+	struct backup_memory memory = { 0 };
+	struct backup_store *store = backup_memory_open(&memory);
+	struct backup_name name = backup_name_watermark(&stream, 1);
+	struct backup_archive archive;
+	struct buffer *content;
+
+	assert(backup_blob_put(store, name.text, &key, &salt, input, &error) == STATUS_OK);
+	enum status status = read_records(store, name.text);
+
+	assert(status == STATUS_END || status == STATUS_CORRUPT);
+	assert(backup_archive_load(store, &key, &stream, &archive, &error) == STATUS_OK);
+	backup_archive_clear(&archive);
+	bool changed = mix(memory.objects->content->data, memory.objects->content->size, input);
+
+	assert((backup_blob_get(store, name.text, &key, &content, &error) == STATUS_OK) == !changed);
+	buffer_unref(content);
+	backup_store_close(store);
+	backup_memory_clear(&memory);
+}
+
+static void fuzz_manifest(struct bytes input)
+{
+	struct backup_chunk chunk = { .rect = { 0, UINT64_MAX, 1, 2 }, .to = BACKUP_CURSOR_END };
+	struct backup_piece pieces[] = { { { 0, 9, 1, 2 }, &chunk, 1 }, { { 10, UINT64_MAX, 1, 2 }, &chunk, 1 } };
+	struct backup_manifest_policy policy = { stream, 1, 0, 5, 0, 0, pieces, 2, &(struct backup_rect){ 0, 99, 1, 7 },
+		1 };
+	struct backup_manifest manifest = { .cut = 6, .policies = &policy, .policy_count = 1 };
+	uint8_t encoded[1024], again[sizeof(encoded)];
+	struct packer packer;
+
+	pack_init(&packer, encoded, sizeof(encoded));
+	backup_manifest_encode(&manifest, &packer);
+	bool changed = mix(encoded, packer.size, input);
+
+	if (backup_manifest_decode(pack_result(&packer), &manifest) != STATUS_OK) {
+		assert(changed);
+		return;
+	}
+	pack_init(&packer, again, sizeof(again));
+	backup_manifest_encode(&manifest, &packer);
+	assert(memcmp(encoded, again, packer.size) == 0);
+	for (uint32_t i = 0; i < manifest.policy_count; i++) {
+		const struct backup_manifest_policy *decoded = &manifest.policies[i];
+		struct backup_parsed_name parsed;
+
+		backup_name_parse(backup_name_chunk(&decoded->stream, decoded->pieces[0].chunks).text, &parsed);
+		assert(parsed.kind == BACKUP_OBJECT_CHUNK);
+		(void)!backup_archive_check(&(struct backup_archive){ 0 }, decoded, manifest.cut, &error);
+	}
+	backup_manifest_clear(&manifest);
+}
+
+static struct backup_name name_of(const struct backup_parsed_name *parsed)
+{
+	switch (parsed->kind) {
+	case BACKUP_OBJECT_CHUNK:
+		return backup_name_chunk(&parsed->stream, &parsed->chunk);
+	case BACKUP_OBJECT_SEGMENT:
+		return backup_name_segment(&parsed->stream, &parsed->segment);
+	case BACKUP_OBJECT_WATERMARK:
+		return backup_name_watermark(&parsed->stream, parsed->node);
+	case BACKUP_OBJECT_MANIFEST:
+		return backup_name_manifest(parsed->stream.cluster, parsed->backup);
+	default:
+		return backup_name_rules(parsed->stream.cluster, parsed->stamp, parsed->epoch);
+	}
+}
+
+static void fuzz_names(struct bytes input)
+{
+	for (int kind = BACKUP_OBJECT_CHUNK; kind <= BACKUP_OBJECT_RULES; kind++) {
+		struct backup_parsed_name parsed = { .kind = (enum backup_object_kind)kind, .stream = stream };
+		struct backup_name name = name_of(&parsed);
+
+		mix(name.text, strlen(name.text), input);
+		backup_name_parse(name.text, &parsed);
+		assert(parsed.kind == BACKUP_OBJECT_OTHER || strcmp(name_of(&parsed).text, name.text) == 0);
+	}
+}
+
+static void fuzz_urls(struct bytes input)
+{
+	static const char *const starts[] = { "", "file:///", "s3://", "s3://bucket?endpoint=https://" };
+	char text[2 * BACKUP_TARGET_URL_MAX];
+	struct backup_url url;
+	const char *why;
+
+	for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+		snprintf(text, sizeof(text), "%s%.*s", starts[i], (int)input.size, (const char *)input.data);
+		if (backup_url_parse(text, &url, &why))
+			assert(!strstr(url.path, "/../") && !strpbrk(url.host, "@/?# ") && !strpbrk(url.bucket, "@/:"));
+	}
+}
+
+static void fuzz_credentials(struct bytes input)
+{
+	char file[] = "[default]\naws_access_key_id = a\nexport AWS_SECRET_ACCESS_KEY='b' # c\n[x]\nregion=d\n",
+	     why[256];
+	struct s3_settings settings;
+	struct backup_secrets secrets;
+	struct backup_task task;
+	struct text problem;
+
+	text_init(&problem, why, sizeof(why));
+	assert(s3_settings_parse(input, NULL, &settings, &problem) == (problem.size == 0));
+	bool changed = mix(file, strlen(file), input);
+
+	assert(s3_settings_parse(bytes_of(file, sizeof(file) - 1), NULL, &settings, &problem) || changed);
+	if (backup_task_decode(input, &task))
+		(void)!backup_secrets_decode(task.secrets, &secrets);
+	(void)!backup_secrets_decode(input, &secrets);
+}
+
+static bool visit_item(void *arg, const struct s3_item *item)
+{
+	(void)arg;
+	return strlen(item->key) > 0;
+}
+
+static void fuzz_xml(struct bytes input)
+{
+	char xml[] = "<R><Contents><Key>a</Key><Size>1</Size><Initiated>2020-01-01T00:00:00Z</Initiated></Contents>"
+		     "<Code>c</Code><IsTruncated>true</IsTruncated><UploadId>u</UploadId></R>";
+	struct s3_document document;
+	bool changed = mix(xml, strlen(xml), input);
+
+	assert(s3_xml_parse(bytes_of(xml, sizeof(xml) - 1), &document, visit_item, NULL) || changed);
+	(void)!s3_xml_parse(input, &document, visit_item, NULL);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static void (*const parsers[])(
+		struct bytes) = { fuzz_object, fuzz_manifest, fuzz_names, fuzz_urls, fuzz_credentials, fuzz_xml };
+
+	if (size > 0)
+		parsers[data[0] % (sizeof(parsers) / sizeof(parsers[0]))](bytes_of(data + 1, size - 1));
+	return 0;
+}

@@ -1,0 +1,97 @@
+/* Target URLs and S3 credentials, as administrators write them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "policy/backup_url.h"
+#include "tools/backup/credentials.c"
+
+static struct backup_url parsed_url(const char *text)
+{
+	struct backup_url url;
+	const char *why;
+
+	if (!backup_url_parse(text, &url, &why))
+		fail_msg("%s: %s", text, why);
+	return url;
+}
+
+static void test_urls(void **state)
+{
+	struct backup_url url = parsed_url("s3://logs/a//b/?region=eu-1&endpoint=http://[::1]:9000/");
+	(void)state;
+	assert_string_equal(url.path, "a/b");
+	assert_string_equal(url.host, "[::1]:9000");
+	assert_string_equal(url.region, "eu-1");
+	assert_true(url.s3 && url.plain_http && !url.virtual_host);
+	assert_true(parsed_url("s3://logs").virtual_host);
+	assert_false(parsed_url("s3://logs.example").virtual_host);
+	url = parsed_url("file:///mnt/my backups/");
+	assert_string_equal(url.path, "/mnt/my backups");
+}
+
+static void test_invalid_urls_are_explained(void **state)
+{
+	static const char *const cases[][2] = { { "/mnt/backups", "file:///DIRECTORY" },
+		{ "file://mnt/b", "three slashes" }, { "file:///", "name a directory" }, { "file:///a/../b", ".." },
+		{ "file:///a%20b", "escapes" }, { "s3://id:se/cret@logs", "credentials" },
+		{ "s3://logs?secret=x", "credentials" }, { "s3://host:9000/logs", "endpoint=" },
+		{ "s3://logs?endpoint=host", "https://HOST" }, { "s3://logs?endpoint=https://a:b@host", "credentials" },
+		{ "s3://logs?endpoint=http://h:99999", "PORT" }, { "s3://logs?style=dns", "path or virtual" },
+		{ "s3://logs?region=", "region" } };
+	struct backup_url url;
+	const char *why;
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+		if (backup_url_parse(cases[i][0], &url, &why) || !strstr(why, cases[i][1]))
+			fail_msg("%s", cases[i][0]);
+}
+
+/* "ACCESS_KEY SECRET_KEY", or the problem. */
+static const char *read_credentials(const char *file, const char *profile)
+{
+	static char result[256];
+	struct s3_settings settings;
+	struct text text;
+
+	text_init(&text, result, sizeof(result));
+	if (s3_settings_parse(bytes_text(file), profile, &settings, &text)) {
+		text_add_bytes(&text, settings.credentials.access_key);
+		text_add(&text, " ");
+		text_add_bytes(&text, settings.credentials.secret_key);
+	}
+	return result;
+}
+
+#define KEYS(id) "aws_access_key_id = " id "\naws_secret_access_key=s/+#=\n"
+
+static void test_credentials_files(void **state)
+{
+	(void)state;
+	assert_string_equal(read_credentials("[a]\n" KEYS("A") "[default]\n" KEYS("D") "output=json", NULL), "D s/+#=");
+	assert_string_equal(read_credentials("[profile a]\n" KEYS("A") "[default]\n" KEYS("D"), "a"), "A s/+#=");
+	assert_string_equal(read_credentials("; only one\n[a]\n" KEYS("A"), NULL), "A s/+#=");
+	assert_string_equal(read_credentials("\xef\xbb\xbf"
+					     "export AWS_ACCESS_KEY_ID=\"A\" # id\r\n\r\n\tAWS_SECRET_ACCESS_KEY='S'\r",
+				    NULL),
+		"A S");
+	assert_string_equal(
+		read_credentials("[a]\n[b]\n", NULL), "it has no profile [default]; choose one with AWS_PROFILE");
+	assert_string_equal(read_credentials(KEYS("A") KEYS("B"), NULL), "line 3 contradicts an earlier line");
+	assert_string_equal(read_credentials("\nA:S\n", NULL), "line 2 is not NAME = VALUE");
+	assert_string_equal(read_credentials("aws_access_key_id=A", NULL), "AWS_SECRET_ACCESS_KEY is not set");
+	assert_non_null(strstr(read_credentials(KEYS("A\xc2\xa0"), NULL), "non-ASCII"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_urls),
+		cmocka_unit_test(test_invalid_urls_are_explained),
+		cmocka_unit_test(test_credentials_files),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
