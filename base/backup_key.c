@@ -36,14 +36,14 @@ static struct bytes key_bytes(const struct backup_key *key)
 	return bytes_of(key->bytes, sizeof(key->bytes));
 }
 
-struct backup_key backup_key_master(struct bytes key_file)
+struct backup_key backup_key_master(struct bytes key_file, const uint8_t target_salt[BACKUP_TARGET_SALT_SIZE])
 {
 	const uint8_t *text = key_file.data;
 
 	/* Editors and secret stores add or drop the final newline. */
 	while (key_file.size > 1 && (text[key_file.size - 1] == '\n' || text[key_file.size - 1] == '\r'))
 		key_file.size--;
-	return derive(key_file, "domicile backup master", bytes_text(""));
+	return derive(key_file, "domicile backup master", bytes_of(target_salt, BACKUP_TARGET_SALT_SIZE));
 }
 
 struct backup_key backup_key_catalog(const struct backup_key *master)

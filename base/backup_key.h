@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
-enum { BACKUP_KEY_SIZE = 32, BACKUP_SALT_SIZE = 32, BACKUP_FINGERPRINT_SIZE = 16 };
+enum { BACKUP_KEY_SIZE = 32, BACKUP_SALT_SIZE = 32, BACKUP_TARGET_SALT_SIZE = 16, BACKUP_FINGERPRINT_SIZE = 16 };
 
 struct backup_key {
 	uint8_t bytes[BACKUP_KEY_SIZE];
@@ -15,7 +15,8 @@ struct backup_salt {
 	uint8_t bytes[BACKUP_SALT_SIZE];
 };
 
-struct backup_key backup_key_master(struct bytes key_file);
+/* The salt gives targets that share a key file unrelated keys. */
+struct backup_key backup_key_master(struct bytes key_file, const uint8_t target_salt[BACKUP_TARGET_SALT_SIZE]);
 /* For objects without user data: manifests, rules, watermarks, exclusions and the identity. */
 struct backup_key backup_key_catalog(const struct backup_key *master);
 /* For a policy's chunks and segments. */

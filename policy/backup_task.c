@@ -10,6 +10,7 @@ void backup_task_encode(const struct backup_task *task, struct packer *packer)
 	pack_text(packer, task->label);
 	pack_text(packer, task->policy);
 	pack_u64(packer, task->keep_us);
+	pack_raw(packer, task->salt, sizeof(task->salt));
 	pack_bytes(packer, task->secrets);
 }
 
@@ -25,7 +26,8 @@ bool backup_task_decode(struct bytes bytes, struct backup_task *task)
 	unpack_text(&unpacker, task->label, sizeof(task->label));
 	unpack_text(&unpacker, task->policy, sizeof(task->policy));
 	task->keep_us = unpack_u64(&unpacker);
+	unpack_little(&unpacker, task->salt, sizeof(task->salt));
 	task->secrets = unpack_bytes(&unpacker, bytes.size);
-	return unpack_end(&unpacker) && task->kind >= BACKUP_TASK_PROBE && task->kind <= BACKUP_TASK_PRUNE &&
+	return unpack_end(&unpacker) && task->kind >= BACKUP_TASK_PEEK && task->kind <= BACKUP_TASK_PRUNE &&
 	       (task->kind == BACKUP_TASK_VERIFY) == (task->policy[0] != '\0');
 }

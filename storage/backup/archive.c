@@ -105,14 +105,17 @@ static int compare_segments(const void *a, const void *b)
 enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error)
 {
-	struct backup_name prefix = backup_prefix_changes(id);
+	struct backup_name watermarks = backup_prefix_watermarks(id), segments = backup_prefix_changes(id);
 	struct loading loading = { .archive = archive };
 
 	*archive = (struct backup_archive){ .id = *id };
-	enum status status = backup_store_list(store, prefix.text, add_entry, &loading, error);
+	enum status status = backup_store_list(store, watermarks.text, add_entry, &loading, error);
 
 	for (size_t i = 0; i < loading.node_count && status == STATUS_OK; i++)
 		status = load_watermark(store, catalog, loading.nodes[i], archive, error);
+	/* A segment is stored before the watermark that it supersedes is replaced, so this order misses neither. */
+	if (status == STATUS_OK)
+		status = backup_store_list(store, segments.text, add_entry, &loading, error);
 	free(loading.nodes);
 	if (status != STATUS_OK)
 		backup_archive_clear(archive);

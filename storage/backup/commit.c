@@ -127,6 +127,17 @@ static enum status complete_policy(struct commit *commit, struct backup_manifest
 	return status;
 }
 
+/* See backup_target_salt_find(). */
+static enum status add_target_salt(const struct commit *commit, struct backup_salt *salt)
+{
+	struct backup_salt identity;
+	enum status status = backup_object_salt(commit->store, BACKUP_IDENTITY_NAME, &identity, commit->error);
+
+	if (status == STATUS_OK)
+		memcpy(salt->bytes, identity.bytes, BACKUP_TARGET_SALT_SIZE);
+	return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
+}
+
 static enum status put_manifest(const struct commit *commit, const struct backup_salt *salt)
 {
 	struct backup_name name = backup_name_manifest(commit->manifest->cluster, commit->manifest->id);
@@ -179,12 +190,15 @@ enum status backup_commit(struct backup_store *store, const struct backup_key *c
 	struct backup_manifest *manifest, struct backup_error *error)
 {
 	struct commit commit = { .store = store, .catalog = catalog, .manifest = manifest, .error = error };
+	struct backup_salt manifest_salt = *salt;
 	enum status status = STATUS_OK;
 
 	for (uint32_t i = 0; i < manifest->policy_count && status == STATUS_OK; i++)
 		status = complete_policy(&commit, &manifest->policies[i]);
 	backup_manifest_clear(&commit.parent);
 	if (status == STATUS_OK)
-		status = put_manifest(&commit, salt);
+		status = add_target_salt(&commit, &manifest_salt);
+	if (status == STATUS_OK)
+		status = put_manifest(&commit, &manifest_salt);
 	return status == STATUS_OK ? check_parents_remain(&commit) : status;
 }

@@ -53,7 +53,8 @@ static bool has_chunk(const struct backup_manifest_policy *policy, const struct 
 	for (uint32_t i = 0; i < policy->piece_count && policy->base == chunk->base; i++) {
 		const struct backup_piece *piece = &policy->pieces[i];
 
-		for (uint32_t j = 0; j < piece->chunk_count && piece->rect.last == chunk->rect.last; j++)
+		for (uint32_t j = 0; j < piece->chunk_count && backup_rect_shares_hashes(&piece->rect, &chunk->rect);
+			j++)
 			if (memcmp(&piece->chunks[j], chunk, offsetof(struct backup_chunk, size)) == 0)
 				return true;
 	}

@@ -4,6 +4,39 @@
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 
+struct salt_search {
+	struct backup_store *store;
+	struct backup_salt salt;
+};
+
+/* END means found. */
+static enum status try_manifest(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	struct salt_search *search = arg;
+	enum status status = backup_object_salt(search->store, entry->name, &search->salt, error);
+
+	if (status == STATUS_CORRUPT || status == STATUS_NOT_FOUND)
+		return STATUS_OK;
+	return status == STATUS_OK ? STATUS_END : status;
+}
+
+enum status backup_target_salt_find(
+	struct backup_store *store, uint8_t salt[BACKUP_TARGET_SALT_SIZE], struct backup_error *error)
+{
+	struct salt_search search = { .store = store };
+	enum status status = backup_object_salt(store, BACKUP_IDENTITY_NAME, &search.salt, error);
+
+	if (status == STATUS_CORRUPT)
+		return backup_fail(error, status, "%s; delete it and add the target again", error->text);
+	if (status == STATUS_NOT_FOUND) {
+		/* A directory that was never a target cannot be listed. If a bucket cannot, claiming it fails too. */
+		status = backup_store_list(store, BACKUP_MANIFESTS_PREFIX, try_manifest, &search, error);
+		status = status == STATUS_END ? STATUS_OK : STATUS_NOT_FOUND;
+	}
+	memcpy(salt, search.salt.bytes, BACKUP_TARGET_SALT_SIZE);
+	return status;
+}
+
 enum status backup_identity_get(struct backup_store *store, const struct backup_key *catalog,
 	uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error)
 {

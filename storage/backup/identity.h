@@ -6,6 +6,10 @@
 #include "policy/backup_secrets.h"
 #include "storage/backup/store.h"
 
+/* The target's salt is the first half of the identity object's. Manifests repeat it, so that losing that object loses
+ * no backup. NOT_FOUND if the target is empty. Blocks. */
+enum status backup_target_salt_find(
+	struct backup_store *store, uint8_t salt[BACKUP_TARGET_SALT_SIZE], struct backup_error *error) MUST;
 /* NOT_FOUND if there is none; DENIED if the key is wrong. Blocks. */
 enum status backup_identity_get(struct backup_store *store, const struct backup_key *catalog,
 	uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error) MUST;

@@ -65,6 +65,11 @@ struct backup_name backup_prefix_changes(const struct backup_stream_id *stream)
 	return extend(backup_prefix_stream(stream), "changes/", &stream->number);
 }
 
+struct backup_name backup_prefix_watermarks(const struct backup_stream_id *stream)
+{
+	return extend(backup_prefix_stream(stream), "watermarks/", &stream->number);
+}
+
 struct backup_name backup_prefix_data(const uint8_t cluster[BACKUP_CLUSTER_SIZE])
 {
 	return extend(of_cluster(BACKUP_DATA_PREFIX, cluster), "/", &(uint64_t){ 0 });
@@ -94,7 +99,7 @@ struct backup_name backup_name_segment(const struct backup_stream_id *stream, co
 
 struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node)
 {
-	return extend(backup_prefix_changes(stream), "node-#", &node);
+	return extend(backup_prefix_watermarks(stream), "#", &node);
 }
 
 struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t backup)
@@ -185,7 +190,7 @@ static enum backup_object_kind parse_data(const char *text, struct backup_parsed
 		parsed->chunk = (struct backup_chunk){ n[0], n[3], { n[1], n[2], n[4], n[5] }, n[6], n[7], 0 };
 		return backup_rect_valid(&parsed->chunk.rect) ? BACKUP_OBJECT_CHUNK : BACKUP_OBJECT_OTHER;
 	}
-	return matches(text, "changes/node-#", &parsed->node) ? BACKUP_OBJECT_WATERMARK : BACKUP_OBJECT_OTHER;
+	return matches(text, "watermarks/#", &parsed->node) ? BACKUP_OBJECT_WATERMARK : BACKUP_OBJECT_OTHER;
 }
 
 void backup_name_parse(const char *name, struct backup_parsed_name *parsed)

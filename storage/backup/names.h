@@ -48,7 +48,8 @@ struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE],
 struct backup_name backup_prefix_data(const uint8_t cluster[BACKUP_CLUSTER_SIZE]); /* All of a cluster's streams. */
 struct backup_name backup_prefix_stream(const struct backup_stream_id *stream);
 struct backup_name backup_prefix_base(const struct backup_stream_id *stream, uint64_t base);
-struct backup_name backup_prefix_changes(const struct backup_stream_id *stream); /* Segments and watermarks. */
+struct backup_name backup_prefix_changes(const struct backup_stream_id *stream);
+struct backup_name backup_prefix_watermarks(const struct backup_stream_id *stream);
 struct backup_name backup_prefix_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE]);
 
 enum backup_object_kind {

@@ -36,6 +36,10 @@ enum status backup_reader_next(
 	struct backup_reader *reader, struct backup_record *record, struct backup_error *error) MUST;
 void backup_reader_close(struct backup_reader *reader); /* Accepts NULL. */
 
+/* The salt in an object's header, without a key and so without authentication. Blocks. */
+enum status backup_object_salt(
+	struct backup_store *store, const char *name, struct backup_salt *salt, struct backup_error *error) MUST;
+
 /* A blob is an object that is written and read whole. Both calls block. */
 enum status backup_blob_put(struct backup_store *store, const char *name, const struct backup_key *key,
 	const struct backup_salt *salt, struct bytes content, struct backup_error *error) MUST;

@@ -126,6 +126,21 @@ enum status backup_reader_open(struct backup_store *store, const char *name, con
 	return status;
 }
 
+enum status backup_object_salt(
+	struct backup_store *store, const char *name, struct backup_salt *salt, struct backup_error *error)
+{
+	uint8_t header[OBJECT_HEADER_SIZE];
+	struct backup_range range = { 0, header, sizeof(header), 0 };
+	enum status status = backup_store_get(store, name, &range, error);
+
+	if (status != STATUS_OK)
+		return status;
+	if (range.size < sizeof(header) || memcmp(header, OBJECT_MAGIC, OBJECT_MAGIC_SIZE) != 0)
+		return backup_fail(error, STATUS_CORRUPT, "object %s is truncated or altered", name);
+	memcpy(salt->bytes, header + OBJECT_MAGIC_SIZE + 4, sizeof(salt->bytes));
+	return STATUS_OK;
+}
+
 void backup_reader_close(struct backup_reader *reader)
 {
 	if (!reader)

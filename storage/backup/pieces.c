@@ -133,22 +133,42 @@ static struct backup_piece *best_for(const struct finder *finder, uint64_t hash)
 	return best;
 }
 
-static enum status cover_ring(struct finder *finder, struct backup_manifest_policy *policy, struct backup_error *error)
+/* The part of a finished scan from `hash` up to its end, or to where a later scan begins. */
+static struct backup_rect share_of(const struct finder *finder, const struct backup_piece *piece, uint64_t hash)
+{
+	struct backup_rect share = piece->rect;
+
+	share.first = hash;
+	for (size_t i = 0; i < finder->finished_count; i++) {
+		const struct backup_rect *other = &finder->finished[i].rect;
+
+		if (other->after > share.after && other->first > hash && other->first <= share.last)
+			share.last = other->first - 1;
+	}
+	return share;
+}
+
+static enum status cover_ring(
+	const struct finder *finder, struct backup_manifest_policy *policy, struct backup_error *error)
 {
 	uint64_t hash = 0;
 
 	do {
-		struct backup_piece *piece = best_for(finder, hash);
+		const struct backup_piece *best = best_for(finder, hash);
 
-		if (!piece)
+		if (!best)
 			return backup_fail(error, STATUS_NOT_FOUND,
 				"policy %s: the target has no finished scan of hash %016" PRIx64, policy->stream.policy,
 				hash);
-		piece->rect.first = hash;
-		if (!BACKUP_APPEND(policy->pieces, policy->piece_count, *piece))
+		size_t size = best->chunk_count * sizeof(*best->chunks);
+		struct backup_piece piece = { share_of(finder, best, hash), malloc(size), best->chunk_count };
+
+		if (!piece.chunks || !BACKUP_APPEND(policy->pieces, policy->piece_count, piece)) {
+			free(piece.chunks);
 			return backup_no_memory(error);
-		piece->chunks = NULL;
-		hash = piece->rect.last + 1;
+		}
+		memcpy(piece.chunks, best->chunks, size);
+		hash = piece.rect.last + 1;
 	} while (hash != 0);
 	return STATUS_OK;
 }

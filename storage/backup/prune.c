@@ -46,6 +46,14 @@ static const struct backup_manifest_policy *successor(
 		       : NULL;
 }
 
+static bool is_current(const struct backup_prune *request, const char *policy)
+{
+	for (size_t i = 0; i < request->policy_count; i++)
+		if (strcmp(request->policies[i], policy) == 0)
+			return true;
+	return false;
+}
+
 /* Whether an old backup must stay for the sake of one of its policies: it is the newest, a kept backup builds on it, or
  * only its base reaches back to the horizon. */
 static bool is_required(const struct pruner *pruner, const struct backup_manifest *manifest,
@@ -66,7 +74,9 @@ static bool is_required(const struct pruner *pruner, const struct backup_manifes
 		continues |= next->stream.number == policy->stream.number;
 		horizon_covered |= backup_version_us(next->base_cut) <= horizon_us;
 	}
-	return !superseded || (continues && !horizon_covered);
+	if (!superseded)
+		return is_current(&pruner->writers, policy->stream.policy);
+	return continues && !horizon_covered;
 }
 
 static enum status doom_by_age(struct pruner *pruner)
@@ -77,11 +87,14 @@ static enum status doom_by_age(struct pruner *pruner)
 	if (request->keep_us == 0 || request->keep_us >= request->now_us)
 		return STATUS_OK;
 	uint64_t horizon_us = request->now_us - request->keep_us;
+	bool newest = true;
 
 	for (size_t i = pruner->listing.count; i-- > 0 && status == STATUS_OK;) {
 		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
 		bool keep = !in_scope(pruner, manifest->cluster) || backup_version_us(manifest->cut) >= horizon_us ||
-			    manifest->id == request->running;
+			    manifest->id == request->running || manifest->id >= request->id_next || newest;
+
+		newest &= !in_scope(pruner, manifest->cluster);
 
 		for (uint32_t j = 0; j < manifest->policy_count && !keep; j++)
 			keep = is_required(pruner, manifest, &manifest->policies[j], horizon_us);

@@ -18,6 +18,9 @@ struct backup_prune {
 	uint64_t id_next;  /* Backups and streams with this ID or a higher one are newer than the map. */
 	uint64_t *streams; /* The numbers of the streams that are being archived. */
 	size_t stream_count;
+	/* The policies that exist and allow the target. The newest backup of any other one expires like the rest. */
+	char (*policies)[POLICY_NAME_MAX];
+	size_t policy_count;
 };
 
 struct backup_pruned {

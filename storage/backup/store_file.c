@@ -68,7 +68,8 @@ static enum status fail(struct backup_error *error, int number, const char *acti
 
 static enum status check_mounted(const struct backup_store *store, struct backup_error *error)
 {
-	struct path identity = path_of(store, BACKUP_IDENTITY_NAME);
+	struct path identity = path_of(store, BACKUP_IDENTITY_NAME),
+		    manifests = path_of(store, BACKUP_MANIFESTS_PREFIX);
 	struct stat about;
 
 	if (stat(identity.text, &about) == 0)
@@ -291,7 +292,10 @@ static enum status walk_directory(const struct walk *walk, const char *prefix)
 static enum status file_list(
 	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
 {
-	enum status status = check_mounted(store, error);
+	struct path path = path_of(store, prefix);
+	/* The salt of a target that lost its identity is in its manifests. */
+	bool has_manifests = strcmp(prefix, BACKUP_MANIFESTS_PREFIX) == 0 && access(path.text, F_OK) == 0;
+	enum status status = has_manifests ? STATUS_OK : check_mounted(store, error);
 
 	return status != STATUS_OK ? status : walk_directory(&(struct walk){ store, visit, arg, error }, prefix);
 }

@@ -137,7 +137,11 @@ struct lines {
 static bool next_line(struct lines *lines, struct bytes *line)
 {
 	while (lines->at < lines->end) {
-		const char *newline = memchr(lines->at, '\n', (size_t)(lines->end - lines->at));
+		size_t left = (size_t)(lines->end - lines->at);
+		const char *newline = memchr(lines->at, '\n', left);
+
+		if (!newline)
+			newline = memchr(lines->at, '\r', left);
 
 		*line = trim(lines->at, newline ? newline : lines->end);
 		lines->at = newline ? newline + 1 : lines->end;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/random.h"
 #include "base/secret.h"
 #include "client/view/json.h"
 #include "policy/backup_url.h"
@@ -18,12 +19,15 @@ enum { KEY_FILE_MIN = 32, SECRET_FILE_MAX = 64 << 10, KEYS_TIMEOUT_MS = 10000 };
 
 struct distribution {
 	struct session *session;
-	const struct backup_target *target;
+	struct backup_target *target;
+	struct buffer *key_file;
+	uint8_t salt[BACKUP_TARGET_SALT_SIZE];
 	struct backup_secrets secrets; /* Without the master key and policy keys. */
 	struct backup_key master;
 	struct buffer *credentials_text, *ca_bundle; /* The secrets borrow from these. */
 	uint32_t order[MAP_NODES_MAX];		     /* Nodes, nearest first. */
 	uint32_t nearest_count;
+	uint32_t first_rank;   /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
 };
@@ -64,17 +68,12 @@ static int read_file(
 static int read_key(struct distribution *distribution, const char *path)
 {
 	const struct invocation *invocation = distribution->session->invocation;
-	struct buffer *content;
-	int code = read_file(invocation, path, true, SECRET_FILE_MAX, &content);
+	int code = read_file(invocation, path, true, SECRET_FILE_MAX, &distribution->key_file);
 
-	if (code == EXIT_OK && content->size < KEY_FILE_MIN)
-		code = fail(invocation, "DOM-D003", FAILURE, "create a key with `domctl backup keygen FILE`",
-			"%s has %zu bytes, and a key needs at least %d", path, content->size, KEY_FILE_MIN);
-	if (code == EXIT_OK) {
-		distribution->master = backup_key_master(buffer_bytes(content));
-		distribution->secrets.catalog = backup_key_catalog(&distribution->master);
-	}
-	release(content);
+	if (code == EXIT_OK && distribution->key_file->size < KEY_FILE_MIN)
+		return fail(invocation, "DOM-D003", FAILURE, "create a key with `domctl backup keygen FILE`",
+			"%s has %zu bytes, and a key needs at least %d", path, distribution->key_file->size,
+			KEY_FILE_MIN);
 	return code;
 }
 
@@ -147,6 +146,7 @@ static void start_probe(const struct distribution *distribution, uint32_t rank, 
 	struct buffer *secrets = encode(&distribution->secrets);
 	struct backup_task task = { .kind = kind, .secrets = buffer_bytes(secrets) };
 
+	memcpy(task.salt, distribution->salt, sizeof(task.salt));
 	task_call_start(call, distribution->session, node_at(distribution, rank), &task);
 	release(secrets);
 }
@@ -186,16 +186,48 @@ static void take_absent_policies(struct distribution *distribution, const json_t
 	}
 }
 
-/* The first of the nearest nodes that answers creates the identity, or reads it. */
+/* Reads the target's salt through the first of the nearest nodes that answers, or makes one for an empty target. */
+static int derive_keys(struct distribution *distribution, const struct backup_target *old)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	struct backup_target *target = distribution->target;
+	struct task_call call;
+	size_t size = 0;
+
+	do {
+		start_probe(distribution, distribution->first_rank, BACKUP_TASK_PEEK, &call);
+		task_call_finish(&call);
+	} while (call.node_silent && ++distribution->first_rank < distribution->nearest_count);
+	if (call.status != STATUS_OK)
+		return task_fail(&call, FAILURE);
+	bool found = hex_decode(distribution->salt, sizeof(distribution->salt),
+			     bytes_text(field_text(call.result, "salt")), &size) &&
+		     size > 0;
+
+	json_decref(call.result);
+	if (!found && old)
+		return fail(invocation, "DOM-B010", FAILURE,
+			"mount it; or, if it was wiped, remove the target and add it again",
+			"target %s exists, but node %s finds it empty", target->name, call.node->place.text);
+	if (!found && random_bytes(distribution->salt, sizeof(distribution->salt)) != STATUS_OK)
+		abort();
+	distribution->master = backup_key_master(buffer_bytes(distribution->key_file), distribution->salt);
+	distribution->secrets.catalog = backup_key_catalog(&distribution->master);
+	backup_key_fingerprint(&distribution->secrets.catalog, target->fingerprint);
+	if (old && memcmp(old->fingerprint, target->fingerprint, sizeof(old->fingerprint)) != 0)
+		return fail(invocation, "DOM-B012", FAILURE,
+			"use its original key file, or add a target with another name and URL",
+			"target %s exists and has a different key", target->name);
+	return EXIT_OK;
+}
+
+/* Creates the identity, or reads it. */
 static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
 {
 	struct task_call call;
-	uint32_t rank = 0;
 
-	do {
-		start_probe(distribution, rank, BACKUP_TASK_CLAIM, &call);
-		finish_probe(&call, identity);
-	} while (call.node_silent && ++rank < distribution->nearest_count);
+	start_probe(distribution, distribution->first_rank, BACKUP_TASK_CLAIM, &call);
+	finish_probe(&call, identity);
 	take_absent_policies(distribution, json_object_get(call.result, "policies"));
 	json_decref(call.result);
 	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
@@ -323,10 +355,6 @@ static int distribute(struct distribution *distribution)
 	struct backup_secrets *secrets = &distribution->secrets;
 	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 0 };
 
-	if (old && memcmp(old->fingerprint, target->fingerprint, sizeof(old->fingerprint)) != 0)
-		return fail(distribution->session->invocation, "DOM-B012", FAILURE,
-			"use its original key file, or add a target with another name and URL",
-			"target %s exists and has a different key", target->name);
 	memcpy(secrets->target, target->name, sizeof(secrets->target));
 	memcpy(secrets->url, target->url, sizeof(secrets->url));
 	secrets->revision = old ? old->revision + 1 : 1;
@@ -336,8 +364,10 @@ static int distribute(struct distribution *distribution)
 		backup_nearness(&node_at(distribution, distribution->nearest_count)->place, &target->place) ==
 			backup_nearness(&node_at(distribution, 0)->place, &target->place))
 		distribution->nearest_count++;
-	int code = claim(distribution, identity);
+	int code = derive_keys(distribution, old);
 
+	if (code == EXIT_OK)
+		code = claim(distribution, identity);
 	if (code == EXIT_OK)
 		code = probe_all(distribution, identity);
 	memcpy(secrets->identity, identity, sizeof(identity));
@@ -357,10 +387,9 @@ int backup_distribute_keys(
 
 	if (code == EXIT_OK)
 		code = read_credentials(&distribution, &url, credentials_file);
-	if (code == EXIT_OK) {
-		backup_key_fingerprint(&distribution.secrets.catalog, target->fingerprint);
+	if (code == EXIT_OK)
 		code = distribute(&distribution);
-	}
+	release(distribution.key_file);
 	release(distribution.credentials_text);
 	buffer_unref(distribution.ca_bundle);
 	free(distribution.absent);

@@ -86,19 +86,54 @@ static void update(struct node *node, const struct backup_target *target, const 
 	draft_end(&draft);
 }
 
-void key_exchange_received(struct node *node, struct bytes body)
+static bool belongs_to(const struct backup_secrets *secrets, const struct backup_target *target)
 {
-	struct backup_secrets secrets;
+	struct backup_key catalog = secrets->has_master ? backup_key_catalog(&secrets->master) : secrets->catalog;
+	bool consistent = memcmp(&catalog, &secrets->catalog, sizeof(catalog)) == 0;
 	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 
-	if (!backup_secrets_decode(body, &secrets))
-		return;
-	const struct backup_target *target = backup_target_by_name(&node_map_in_force(node)->backup, secrets.target);
+	backup_key_fingerprint(&catalog, fingerprint);
+	backup_wipe(&catalog, sizeof(catalog));
+	return consistent && secrets->revision <= target->revision && strcmp(target->url, secrets->url) == 0 &&
+	       memcmp(target->fingerprint, fingerprint, sizeof(fingerprint)) == 0;
+}
 
-	backup_key_fingerprint(&secrets.catalog, fingerprint);
-	if (target && strcmp(target->url, secrets.url) == 0 &&
-		memcmp(target->fingerprint, fingerprint, sizeof(fingerprint)) == 0)
-		update(node, target, keyring_find(&node->backup->targets->keyring, target), &secrets);
+/* A policy's key cannot be checked, so it is taken only from a node that may know the real one. */
+static void take_offer(struct node *node, const struct map_node *peer, const struct backup_target *target,
+	const struct backup_secrets *offered)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct backup_policy_key key;
+	struct unpacker unpacker;
+	struct draft draft;
+
+	if (!draft_begin(&draft, offered, offered->policy_keys.size))
+		return;
+	unpack_init(&unpacker, offered->policy_keys);
+	while (backup_policy_key_next(&unpacker, &key)) {
+		const struct policy *policy = map_policy_by_name(map, key.policy);
+
+		if (policy && (backup_may_hold_master(&peer->place, &target->place) ||
+				      backup_may_hold_key(map, &peer->place, policy)))
+			draft_add(&draft, &key);
+	}
+	update(node, target, keyring_find(&node->backup->targets->keyring, target), &draft.secrets);
+	backup_wipe(&key, sizeof(key));
+	draft_end(&draft);
+}
+
+void key_exchange_received(struct node *node, uint64_t from, struct bytes body)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_node *peer = map_node_find(map, from);
+	struct backup_secrets secrets;
+
+	if (peer && backup_secrets_decode(body, &secrets)) {
+		const struct backup_target *target = backup_target_by_name(&map->backup, secrets.target);
+
+		if (target && belongs_to(&secrets, target))
+			take_offer(node, peer, target, &secrets);
+	}
 	backup_wipe(&secrets, sizeof(secrets));
 }
 

@@ -60,7 +60,7 @@ static bool store_from_peer(struct node *node, uint64_t from, const struct messa
 	if (is_verb(message, BACKUP_VERB_KEYS_WANTED))
 		key_exchange_wanted(node, from, message->admin.body);
 	else if (is_verb(message, BACKUP_VERB_KEYS))
-		key_exchange_received(node, message->admin.body);
+		key_exchange_received(node, from, message->admin.body);
 	else if (is_verb(message, BACKUP_VERB_RETENTION))
 		backup_retention_delegated(node, message->admin.body);
 	else

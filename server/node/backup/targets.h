@@ -36,6 +36,6 @@ enum status backup_access_probe(struct node *node, const struct backup_secrets *
 void key_exchange_run(struct node *node);
 void key_exchange_ask_soon(struct node *node);
 void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body);
-void key_exchange_received(struct node *node, struct bytes body);
+void key_exchange_received(struct node *node, uint64_t from, struct bytes body);
 
 #endif

@@ -101,6 +101,18 @@ static enum status put_stored_policies(struct task_work *work, FILE *out)
 	return status;
 }
 
+static enum status peek(struct task_work *work, FILE *out)
+{
+	uint8_t salt[BACKUP_TARGET_SALT_SIZE];
+	char hex[2 * BACKUP_TARGET_SALT_SIZE + 1] = "";
+	enum status status = backup_target_salt_find(work->access->store, salt, &work->error);
+
+	if (status == STATUS_OK)
+		hex_encode(hex, sizeof(hex), bytes_of(salt, sizeof(salt)));
+	fprintf(out, "{\"salt\":\"%s\"}", hex);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
 static enum status probe(struct task_work *work, FILE *out)
 {
 	const struct backup_access *access = work->access;
@@ -109,6 +121,7 @@ static enum status probe(struct task_work *work, FILE *out)
 	char hex[2 * BACKUP_IDENTITY_SIZE + 1];
 
 	memcpy(identity, work->nonce.bytes, sizeof(identity));
+	memcpy(work->salt.bytes, work->request.salt, sizeof(work->request.salt));
 	enum status status =
 		claim ? backup_identity_claim(access->store, &access->catalog, &work->salt, identity, &work->error)
 		      : backup_identity_get(access->store, &access->catalog, identity, &work->error);
@@ -262,6 +275,8 @@ static enum status dispatch(struct task_work *work, FILE *out)
 	uint8_t kind = work->request.kind;
 	struct backup_listing listing;
 
+	if (kind == BACKUP_TASK_PEEK)
+		return peek(work, out);
 	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM)
 		return probe(work, out);
 	if (kind == BACKUP_TASK_PRUNE)
@@ -287,5 +302,6 @@ void task_work_clear(struct task_work *work)
 {
 	backup_access_close(work->access);
 	free(work->prune.streams);
+	free(work->prune.policies);
 	free(work->json);
 }

@@ -124,10 +124,16 @@ static enum status prepare_prune(struct task *task)
 		.running = state->run.id,
 		.id_next = map->id_next,
 		.streams = calloc(state->stream_count + 1, sizeof(*prune->streams)),
+		.policies = calloc(map->policy_count + 1, sizeof(*prune->policies)),
 	};
-	if (!prune->streams)
+	if (!prune->streams || !prune->policies)
 		return backup_no_memory(&work->error);
 	memcpy(prune->cluster, map->cluster, sizeof(prune->cluster));
+	const struct backup_target *target = backup_target_by_name(state, work->request.target);
+
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		if (backup_place_complies(map, &map->policies[i], &target->place))
+			memcpy(prune->policies[prune->policy_count++], map->policies[i].name, POLICY_NAME_MAX);
 	/* Those of all targets, since two targets may have the same URL. */
 	for (uint32_t i = 0; i < state->stream_count; i++)
 		if (state->streams[i].id != 0)
@@ -155,7 +161,7 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 	struct backup_secrets secrets;
 	enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task) : STATUS_OK;
 
-	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM) {
+	if (kind <= BACKUP_TASK_CLAIM) {
 		work->salt = backup_access_salt(task->node);
 		work->nonce = backup_access_salt(task->node);
 		status = backup_secrets_decode(encoded_secrets, &secrets)

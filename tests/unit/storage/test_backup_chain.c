@@ -162,6 +162,8 @@ static enum status prune(struct backup_prune request)
 	request.id_next = 100;
 	request.streams = &live_stream;
 	request.stream_count = 1;
+	request.policies = (char[][POLICY_NAME_MAX]){ "eu", "us" };
+	request.policy_count = 2;
 	enum status status = backup_prune(store, &catalog, &request, &pruned, &error);
 
 	free(pruned.deleted);
@@ -247,6 +249,38 @@ static void test_overlapping_pieces_count_once(void **state)
 	assert_true(manifest.policies[0].pieces[1].rect.first == MIDDLE);
 	assert_true(manifest.policies[0].pieces[1].chunks[0].rect.first == 0);
 	backup_manifest_clear(&manifest);
+}
+
+static void test_a_later_scan_replaces_the_middle_of_a_piece(void **state)
+{
+	(void)state;
+	chunk(10, ALL, 2, START, END);
+	chunk(10, 100, 199, 6, START, END);
+	segment(0, 99, 2, 10);
+	segment(100, 199, 6, 10);
+	segment(200, UINT64_MAX, 2, 10);
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	assert_int_equal(prune_before(1), STATUS_OK);
+	assert_true(pruned.objects == 0 && verify() == 0);
+}
+
+static enum status supersede_watermark_at_get(void *arg, enum backup_call call, const char *name)
+{
+	(void)arg;
+	if (call == BACKUP_CALL_GET && strstr(name, "watermarks/")) {
+		segment(ALL, 5, 12);
+		watermark(ALL, 12, 20);
+	}
+	return STATUS_OK;
+}
+
+static void test_commit_while_an_idle_shard_wakes(void **state)
+{
+	(void)state;
+	chunk(10, ALL, 5, START, END);
+	watermark(ALL, 5, 10);
+	memory.fault = supersede_watermark_at_get;
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
 }
 
 static void test_incremental_needs_its_base(void **state)
@@ -374,6 +408,19 @@ static void test_prune_collects_only_ended_backups(void **state)
 	assert_int_equal(verify(), 0);
 }
 
+static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
+{
+	(void)state;
+	stream = (struct backup_stream_id){ { 0xaa }, "deleted", 3 };
+	back_up(10, 0);
+	stream = (struct backup_stream_id){ { 0xaa }, "us", 4 };
+	back_up(20, 0);
+	stream = (struct backup_stream_id){ { 0xaa }, "deleted-later", 6 };
+	back_up(30, 0);
+	assert_int_equal(prune_before(999), STATUS_OK);
+	assert_true(!has_backup(10) && has_backup(20) && has_backup(30) && memory.count == 6);
+}
+
 static void test_prune_by_id(void **state)
 {
 	(void)state;
@@ -468,6 +515,9 @@ int main(void)
 		TEST(test_verify_names_any_damaged_object),
 		TEST(test_prune_keeps_what_the_period_needs),
 		TEST(test_prune_collects_only_ended_backups),
+		TEST(test_only_a_current_policy_keeps_its_newest_backup),
+		TEST(test_a_later_scan_replaces_the_middle_of_a_piece),
+		TEST(test_commit_while_an_idle_shard_wakes),
 		TEST(test_prune_by_id),
 		TEST(test_other_clusters_go_only_by_id),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),

@@ -166,10 +166,11 @@ static void test_wrong_key_and_wrong_name(void **state)
 /* Existing backups become unreadable if this changes. The value was computed with Python's hmac module. */
 static void test_key_derivation_is_stable(void **state)
 {
-	struct backup_key master = backup_key_master(bytes_text("0123456789abcdef0123456789abcdef\r\n"));
+	struct backup_key master = backup_key_master(
+		bytes_text("0123456789abcdef0123456789abcdef\r\n"), (uint8_t[BACKUP_TARGET_SALT_SIZE]){ 1 });
 	struct backup_key policy = backup_key_policy(&master, "eu");
 	(void)state;
-	assert_memory_equal(policy.bytes, "\x47\x9d\xe0\x01\x77\x5c\xd7\xa3", 8);
+	assert_memory_equal(policy.bytes, "\x75\x4d\x73\x85\x5a\x00\x07\xc1", 8);
 }
 
 int main(void)
