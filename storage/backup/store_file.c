@@ -68,8 +68,7 @@ static enum status fail(struct backup_error *error, int number, const char *acti
 
 static enum status check_mounted(const struct backup_store *store, struct backup_error *error)
 {
-	struct path identity = path_of(store, BACKUP_IDENTITY_NAME),
-		    manifests = path_of(store, BACKUP_MANIFESTS_PREFIX);
+	struct path identity = path_of(store, BACKUP_IDENTITY_NAME);
 	struct stat about;
 
 	if (stat(identity.text, &about) == 0)
