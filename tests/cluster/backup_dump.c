@@ -3,6 +3,7 @@
  * AWS_SECRET_ACCESS_KEY. */
 #include <stdio.h>
 
+#include "storage/backup/identity.h"
 #include "storage/backup/names.h"
 #include "storage/backup/object.h"
 #include "storage/backup/store_open.h"
@@ -64,9 +65,11 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	const size_t size = fread(key, 1, sizeof(key), stdin);
-	struct dump dump = { backup_store_open(argv[1], &credentials, &error), backup_key_master(bytes_of(key, size)) };
-	const bool dumped =
-		dump.store != NULL && backup_store_list(dump.store, "", dump_object, &dump, &error) == STATUS_OK;
+	struct dump dump = { .store = backup_store_open(argv[1], &credentials, &error) };
+	uint8_t salt[BACKUP_TARGET_SALT_SIZE] = { 0 };
+	const bool salted = dump.store != NULL && backup_target_salt_find(dump.store, salt, &error) == STATUS_OK;
+	dump.master = backup_key_master(bytes_of(key, size), salt);
+	const bool dumped = salted && backup_store_list(dump.store, "", dump_object, &dump, &error) == STATUS_OK;
 	if (!dumped)
 		fprintf(stderr, "backup_dump: %s\n", error.text);
 	backup_store_close(dump.store);

@@ -79,7 +79,7 @@ static void add_target(struct world *world, struct sim_target *target, const cha
 	const char *why;
 
 	*target = (struct sim_target){ .name = name,
-		.master = backup_key_master(bytes_text(name)),
+		.master = backup_key_master(bytes_text(name), (uint8_t[BACKUP_TARGET_SALT_SIZE]){ 0 }),
 		.memory = { .fault = inject_fault, .fault_arg = target } };
 	target->catalog = backup_key_catalog(&target->master);
 	backup_key_fingerprint(&target->catalog, add.target.fingerprint);
