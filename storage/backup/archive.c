@@ -119,7 +119,8 @@ enum status backup_archive_load(struct backup_store *store, const struct backup_
 	free(loading.nodes);
 	if (status != STATUS_OK)
 		backup_archive_clear(archive);
-	backup_sort(archive->segments, archive->segment_count, sizeof(*archive->segments), compare_segments);
+	else
+		backup_sort(archive->segments, archive->segment_count, sizeof(*archive->segments), compare_segments);
 	return status;
 }
 

@@ -349,7 +349,7 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 	struct curl_header *etag;
 
 	free(reply->body);
-	*reply = (struct s3_reply){ 0 };
+	memset(reply, 0, sizeof(*reply));
 	transfer->sent = 0;
 	if (request->range)
 		request->range->size = 0;

@@ -50,9 +50,10 @@ static void fuzz_object(struct bytes input)
 	struct backup_archive archive;
 	struct buffer *content;
 
-	assert(backup_blob_put(store, name.text, &key, &salt, input, &error) == STATUS_OK);
-	enum status status = read_records(store, name.text);
+	enum status status = backup_blob_put(store, name.text, &key, &salt, input, &error);
 
+	assert(status == STATUS_OK);
+	status = read_records(store, name.text);
 	assert(status == STATUS_END || status == STATUS_CORRUPT);
 	assert(backup_archive_load(store, &key, &stream, &archive, &error) == STATUS_OK);
 	backup_archive_clear(&archive);

@@ -99,6 +99,7 @@ static void start_waiting(struct backup_link *link)
 	while (link->running < RUNNING_MAX && !list_empty(&link->waiting)) {
 		struct link_job *job = LIST_ENTRY(list_pop_front(&link->waiting), struct link_job, link);
 
+		assert(link->waiting.next != &job->link);
 		link->running++;
 		if (hand_over) {
 			hand_over(io->arg, run_job, finish_job, job);

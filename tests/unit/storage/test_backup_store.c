@@ -318,7 +318,7 @@ static void mock_end(struct backup_store *store, const char *expected_request)
 		fail_msg("no %s in %s", expected_request, mock.requests);
 }
 
-#define S3_ERROR(status, code) status " <Error><Code>" code "</Code><Message>why</Message></Error>"
+#define S3_ERROR(status, code) (status " <Error><Code>" code "</Code><Message>why</Message></Error>")
 
 static void test_s3_retries_transient_failures_a_few_times(void **state)
 {
