@@ -24,6 +24,7 @@ enum {
 
 struct purge_node {
 	struct erase_start start;
+	bool awaits_targets;
 	struct buffer *answer; /* What its outcome borrows from; may be NULL. */
 	uint64_t due_ns;       /* Of the next poll; UINT64_MAX if none is needed. */
 };
@@ -127,6 +128,7 @@ static bool take_answer(struct purge *purge, uint32_t at, dom_bytes value)
 	buffer_unref(node->answer);
 	node->answer = copy;
 	node->start = answer.start;
+	node->awaits_targets = answer.awaits_targets;
 	purge->receipt.outcomes[at] = answer.outcome;
 	if (answer.map_epoch > purge->heard_epoch)
 		purge->heard_epoch = answer.map_epoch;
@@ -145,7 +147,7 @@ static void take_poll(struct purge *purge, uint32_t at, const dom_call *poll)
 		set_unconfirmed(purge, at, "it is unreachable");
 	else if (!take_answer(purge, at, dom_call_value(poll, 0)))
 		set_unconfirmed(purge, at, "its reply is malformed");
-	if (purge->receipt.outcomes[at].confirmed || (purge->no_wait && node->start.ns != 0)) {
+	if (purge->receipt.outcomes[at].confirmed || (purge->no_wait && node->start.ns != 0 && !node->awaits_targets)) {
 		node->due_ns = UINT64_MAX;
 		return;
 	}
@@ -256,6 +258,21 @@ static void time_out(struct dom_call *call, const struct purge *purge)
 	end_with_receipt(call, purge, STATUS_UNKNOWN_OUTCOME, message);
 }
 
+static void finish(struct dom_call *call, const struct purge *purge)
+{
+	struct erase_backups target;
+	char message[MESSAGE_SIZE];
+
+	if (!receipt_unexcluded(&purge->receipt, &target)) {
+		end_with_receipt(call, purge, STATUS_OK, "");
+		return;
+	}
+	snprintf(message, sizeof(message), "a restore from backup target %.*s could undo the erasure: %.*s",
+		(int)target.target.size, (const char *)target.target.data, (int)target.problem.size,
+		target.problem.size > 0 ? (const char *)target.problem.data : "");
+	end_with_receipt(call, purge, STATUS_UNKNOWN_OUTCOME, message);
+}
+
 static bool all_answered(const struct purge *purge)
 {
 	for (uint32_t i = 0; i < purge->receipt.request.node_count; i++)
@@ -277,7 +294,7 @@ static void step(struct dom_call *call)
 		if (call->done)
 			return;
 	} else if (all_answered(purge) && (purge->rechecking || purge->no_wait)) {
-		end_with_receipt(call, purge, STATUS_OK, "");
+		finish(call, purge);
 		return;
 	} else if (all_answered(purge)) {
 		purge->rechecking = true;

@@ -107,6 +107,57 @@ uint32_t receipt_unconfirmed(const struct receipt *receipt)
 	return count;
 }
 
+/* Walks what the nodes state about backup targets. */
+struct target_walk {
+	const struct receipt *receipt;
+	uint32_t node; /* The next one. */
+	struct unpacker entries;
+};
+
+static bool next_target(struct target_walk *walk, struct erase_backups *entry)
+{
+	while (!erase_backups_next(&walk->entries, entry)) {
+		if (walk->node == walk->receipt->request.node_count)
+			return false;
+		const struct erase_outcome *outcome = &walk->receipt->outcomes[walk->node++];
+
+		unpack_init(&walk->entries, outcome->confirmed ? outcome->confirmation.backups : bytes_of(NULL, 0));
+	}
+	return true;
+}
+
+bool receipt_unexcluded(const struct receipt *receipt, struct erase_backups *target)
+{
+	for (struct target_walk walk = { .receipt = receipt }; next_target(&walk, target);)
+		if (!target->excluded)
+			return true;
+	return false;
+}
+
+/* Combines the statements about the first target whose name sorts after `after`. It has the exclusion only if no node
+ * says otherwise, and the longest list of backups counts. False if there is no such target. */
+static bool merge_target(const struct receipt *receipt, struct bytes after, struct erase_backups *merged)
+{
+	struct erase_backups entry;
+	bool found = false;
+
+	for (struct target_walk walk = { .receipt = receipt }; next_target(&walk, &entry);) {
+		const int order = found ? bytes_compare(entry.target, merged->target) : -1;
+
+		if (order > 0 || bytes_compare(entry.target, after) <= 0)
+			continue;
+		const bool excluded = entry.excluded && (order < 0 || merged->excluded);
+		const struct bytes problem = order < 0 || !entry.excluded ? entry.problem : merged->problem;
+
+		if (order < 0 || (entry.listed && (!merged->listed || entry.count > merged->count)))
+			*merged = entry;
+		merged->excluded = excluded;
+		merged->problem = problem;
+		found = true;
+	}
+	return found;
+}
+
 /* --- JSON --- */
 
 static void print_text(FILE *out, const char *before, struct bytes text)
@@ -178,6 +229,42 @@ static void print_nodes(FILE *out, const struct receipt *receipt)
 	fputs("\n  ]", out);
 }
 
+static void print_holders(FILE *out, const struct erase_backups *target)
+{
+	if (!target->listed) {
+		fputs(", \"count\": null, \"ids\": null, \"held_until\": null", out);
+		return;
+	}
+	fprintf(out, ", \"count\": %" PRIu32 ", \"ids\": [", target->count);
+	for (uint32_t i = 0; i < erase_backups_named(target); i++)
+		print_text(out, i > 0 ? ", " : "", target->labels[i]);
+	if (target->until_us == 0)
+		fputs("], \"held_until\": null", out);
+	else
+		print_time(out, "], \"held_until\": ", target->until_us);
+}
+
+static void print_backups(FILE *out, const struct receipt *receipt)
+{
+	struct bytes after = { 0 };
+
+	fputs(",\n  \"backups\": [", out);
+	for (struct erase_backups target = { 0 }; merge_target(receipt, after, &target); after = target.target) {
+		print_text(out, after.size > 0 ? ",\n    {\"target\": " : "\n    {\"target\": ", target.target);
+		print_text(out, ", \"place\": ", target.place);
+		fprintf(out, ", \"exclusion_stored\": %s", target.excluded ? "true" : "false");
+		print_holders(out, &target);
+		if (target.keep_s == 0)
+			fputs(", \"keep_s\": null", out);
+		else
+			fprintf(out, ", \"keep_s\": %" PRIu32, target.keep_s);
+		if (!target.excluded || !target.listed)
+			print_text(out, ", \"reason\": ", target.problem);
+		fputc('}', out);
+	}
+	fputs(after.size > 0 ? "\n  ]" : "]", out);
+}
+
 static void print_evidence(FILE *out, struct bytes evidence)
 {
 	enum { PIECE = 3 * 256 };
@@ -196,6 +283,8 @@ static void print_evidence(FILE *out, struct bytes evidence)
 char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 {
 	const struct erase_request *request = &receipt->request;
+	struct erase_backups target;
+	const bool complete = receipt_unconfirmed(receipt) == 0 && !receipt_unexcluded(receipt, &target);
 	char *json = NULL;
 	size_t size;
 	FILE *out = open_memstream(&json, &size);
@@ -205,7 +294,7 @@ char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 	fprintf(out, "{\n  \"kind\": \"" RECEIPT_KIND "\",\n  \"v\": %d", RECEIPT_VERSION);
 	print_text(out, ",\n  \"cluster\": ", request->cluster_name);
 	print_hex(out, ",\n  \"cluster_id\": ", request->cluster, sizeof(request->cluster));
-	fprintf(out, ",\n  \"complete\": %s", receipt_unconfirmed(receipt) == 0 ? "true" : "false");
+	fprintf(out, ",\n  \"complete\": %s", complete ? "true" : "false");
 	print_text(out, ",\n  \"erased\": {\"kind\": ", bytes_text(erase_kind_name(request->kind)));
 	print_hex(out, ", \"salt\": ", receipt->salt, sizeof(receipt->salt));
 	print_hex(out, ", \"sha256\": ", request->name_digest, SHA256_SIZE);
@@ -218,6 +307,7 @@ char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 	fputc('}', out);
 	print_policies(out, request);
 	print_nodes(out, receipt);
+	print_backups(out, receipt);
 	print_evidence(out, evidence);
 	fputs("\n}\n", out);
 	const bool failed = ferror(out) != 0;

@@ -4,6 +4,7 @@
 #ifndef DOMICILE_CLIENT_RECEIPT_H
 #define DOMICILE_CLIENT_RECEIPT_H
 
+#include "policy/erase_backups.h"
 #include "policy/erase_request.h"
 
 struct evp_pkey_st;
@@ -32,6 +33,8 @@ enum status receipt_decode(struct bytes evidence, struct receipt *receipt) MUST;
 /* The text that the requester signs. */
 struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATEMENT_MAX]);
 uint32_t receipt_unconfirmed(const struct receipt *receipt);
+/* Finds a backup target in which a node could not store the exclusion. */
+bool receipt_unexcluded(const struct receipt *receipt, struct erase_backups *target);
 /* The JSON file, NUL-terminated, which the caller frees; NULL if out of memory. */
 char *receipt_render(const struct receipt *receipt, struct bytes evidence);
 

@@ -3,7 +3,9 @@
 #include <assert.h>
 #include <string.h>
 
-enum { REQUEST_VERSION = 1, REQUEST_SIZE_MAX = 128 << 10, REQUESTER_NAME_MAX = 64 };
+#include "policy/erase_backups.h"
+
+enum { PREFIX_SIZE_MAX = 4096, REQUEST_VERSION = 1, REQUEST_SIZE_MAX = 128 << 10, REQUESTER_NAME_MAX = 64 };
 
 const char *erase_kind_name(uint8_t kind)
 {
@@ -32,6 +34,9 @@ void erase_request_encode(const struct erase_request *request, struct packer *pa
 	pack_bytes(packer, request->cluster_name);
 	pack_u8(packer, request->kind);
 	pack_raw(packer, request->name_digest, SHA256_SIZE);
+	pack_u64(packer, request->name_hash.low);
+	pack_u64(packer, request->name_hash.high);
+	pack_u32(packer, request->prefix_size);
 	pack_bytes(packer, request->requester_place);
 	pack_bytes(packer, request->requester_name);
 	pack_u64(packer, request->map_epoch);
@@ -95,6 +100,11 @@ enum status erase_request_decode(struct bytes bytes, struct erase_request *reque
 	request->cluster_name = unpack_bytes(&unpacker, CLUSTER_NAME_MAX - 1);
 	request->kind = unpack_u8(&unpacker);
 	unpack_array(&unpacker, request->name_digest, SHA256_SIZE);
+	request->name_hash.low = unpack_u64(&unpacker);
+	request->name_hash.high = unpack_u64(&unpacker);
+	request->prefix_size = unpack_u32(&unpacker);
+	if (request->prefix_size > PREFIX_SIZE_MAX || (request->prefix_size > 0) != (request->kind == ERASE_PREFIX))
+		return STATUS_INVALID;
 	request->requester_place = unpack_bytes(&unpacker, PLACE_TEXT_MAX - 1);
 	request->requester_name = unpack_bytes(&unpacker, REQUESTER_NAME_MAX - 1);
 	request->map_epoch = unpack_u64(&unpacker);
@@ -141,6 +151,8 @@ struct bytes erase_statement(struct bytes request, uint64_t node, const struct e
 	pack_raw(&packer, digest, sizeof(digest));
 	pack_u64(&packer, node);
 	encode_claims(confirmation, &packer);
+	sha256_of(confirmation->backups, digest);
+	pack_raw(&packer, digest, sizeof(digest));
 	assert(!packer.overflow);
 	return pack_result(&packer);
 }
@@ -154,6 +166,7 @@ void erase_outcome_encode(const struct erase_outcome *outcome, struct packer *pa
 		return;
 	}
 	encode_claims(&outcome->confirmation, packer);
+	pack_bytes(packer, outcome->confirmation.backups);
 	pack_bytes(packer, outcome->confirmation.certificate);
 	pack_bytes(packer, outcome->confirmation.signature);
 }
@@ -172,6 +185,9 @@ void erase_outcome_decode(struct unpacker *unpacker, struct erase_outcome *outco
 	outcome->confirmation.started_us = unpack_u64(unpacker);
 	outcome->confirmation.erased_us = unpack_u64(unpacker);
 	outcome->confirmation.replicas = unpack_u32(unpacker);
+	outcome->confirmation.backups = unpack_bytes(unpacker, ERASE_BACKUPS_SIZE_MAX);
+	if (!erase_backups_valid(outcome->confirmation.backups))
+		unpacker->bad = true;
 	outcome->confirmation.certificate = unpack_bytes(unpacker, ERASE_CERTIFICATE_MAX);
 	outcome->confirmation.signature = unpack_bytes(unpacker, ERASE_SIGNATURE_MAX);
 }
@@ -181,6 +197,7 @@ void erase_answer_encode(const struct erase_answer *answer, struct packer *packe
 	pack_u64(packer, answer->map_epoch);
 	pack_u64(packer, answer->start.boot);
 	pack_u64(packer, answer->start.ns);
+	pack_u8(packer, answer->awaits_targets);
 	erase_outcome_encode(&answer->outcome, packer);
 }
 
@@ -192,6 +209,8 @@ enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer)
 	answer->map_epoch = unpack_u64(&unpacker);
 	answer->start.boot = unpack_u64(&unpacker);
 	answer->start.ns = unpack_u64(&unpacker);
+	const uint8_t awaits_targets = unpack_u8(&unpacker);
+	answer->awaits_targets = awaits_targets == 1;
 	erase_outcome_decode(&unpacker, &answer->outcome);
-	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
+	return unpack_end(&unpacker) && awaits_targets <= 1 ? STATUS_OK : STATUS_INVALID;
 }

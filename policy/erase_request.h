@@ -1,5 +1,5 @@
 /* The messages of erasure on demand: what a client asks of every node, and what a node answers and signs. None holds a
- * key or a prefix, so they may go to any place. Pure; decoded values borrow from the encoded bytes. */
+ * key or a prefix, only hashes, so they may go to any place. Pure; decoded values borrow from the encoded bytes. */
 #ifndef DOMICILE_POLICY_ERASE_REQUEST_H
 #define DOMICILE_POLICY_ERASE_REQUEST_H
 
@@ -8,6 +8,9 @@
 
 #define FEATURE_ERASE_ON_DEMAND FEATURE_RECOVERY
 #define ERASE_VERB		"erase.purge"
+/* Has a node store its pending exclusions in a backup target. The body is the target's ID and a struct erase_start, at
+ * first zero. The answer is the start to repeat, or empty when they are stored. */
+#define ERASE_VERB_FLUSH "backup.exclusions"
 #define ERASE_NEEDS_LEVEL                                                                                              \
 	"erasure on demand needs feature level 2; upgrade all nodes, then run `domctl cluster upgrade finalize`"
 
@@ -42,6 +45,8 @@ struct erase_request {
 	struct bytes cluster_name;
 	uint8_t kind;
 	uint8_t name_digest[SHA256_SIZE];
+	struct hash128 name_hash; /* Of a key or prefix, with the cluster's secret, for backup targets. Otherwise 0. */
+	uint32_t prefix_size;	  /* 0 unless the kind is ERASE_PREFIX. */
 	struct bytes requester_place; /* From the client's certificate; empty for an administrator. */
 	struct bytes requester_name;
 	uint64_t map_epoch; /* A node waits until it has this map. */
@@ -67,6 +72,7 @@ enum status erase_poll_decode(struct bytes body, struct bytes *request, struct e
 struct erase_confirmation {
 	uint64_t started_us, erased_us;
 	uint32_t replicas;	  /* Replicas of those shards that the node has. */
+	struct bytes backups;	  /* See policy/erase_backups.h. Empty if `replicas` is 0. */
 	struct bytes certificate; /* The node's, in DER. */
 	struct bytes signature;	  /* Of erase_statement(). */
 };
@@ -85,6 +91,7 @@ void erase_outcome_decode(struct unpacker *unpacker, struct erase_outcome *outco
 struct erase_answer {
 	uint64_t map_epoch; /* The node's. */
 	struct erase_start start;
+	bool awaits_targets; /* A backup target lacks the exclusion of the key or prefix. */
 	struct erase_outcome outcome;
 };
 void erase_answer_encode(const struct erase_answer *answer, struct packer *packer);

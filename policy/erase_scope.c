@@ -293,6 +293,10 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 	memcpy(request->cluster, map->cluster, sizeof(map->cluster));
 	request->cluster_name = bytes_text(map->name);
 	request->kind = target->kind;
+	request->name_hash = target->kind == ERASE_KEY || target->kind == ERASE_PREFIX
+				     ? hash_keyed(target->name, map->hash_secret)
+				     : (struct hash128){ 0 };
+	request->prefix_size = target->kind == ERASE_PREFIX ? (uint32_t)target->name.size : 0;
 	request->map_epoch = map->epoch;
 	request->policy_count = widened.policy_count;
 	for (uint32_t i = 0; i < widened.policy_count; i++) {

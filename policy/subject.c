@@ -36,14 +36,15 @@ static enum subject_match parse_reserved(struct bytes rest, struct subject *subj
 	unpack_init(&unpacker, rest);
 	(void)unpack_u8(&unpacker);
 	const uint8_t row = unpack_u8(&unpacker);
-	if (row != SUBJECT_ROW_ENTRY && row != SUBJECT_ROW_JOB && row != SUBJECT_ROW_MARKER)
+	if (row != SUBJECT_ROW_ENTRY && row != SUBJECT_ROW_JOB && row != SUBJECT_ROW_MARKER &&
+		row != SUBJECT_ROW_ERASED && row != SUBJECT_ROW_ARRIVED)
 		return SUBJECT_KEY_MALFORMED;
 	subject->hash.low = unpack_u64(&unpacker);
 	subject->hash.high = unpack_u64(&unpacker);
 	return SUBJECT_KEY_RESERVED;
 }
 
-static enum subject_match match_key(
+enum subject_match subject_with_secret(
 	const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key, struct subject *subject)
 {
 	assert(binding->subject != SUBJECT_NONE);
@@ -74,7 +75,7 @@ static enum subject_match match_key(
 enum subject_match subject_in_binding(
 	const struct cluster_map *map, const struct map_binding *binding, struct bytes key, struct subject *subject)
 {
-	return match_key(map->hash_secret, binding, key, subject);
+	return subject_with_secret(map->hash_secret, binding, key, subject);
 }
 
 enum subject_match subject_of_key(const struct cluster_map *map, struct bytes key, struct subject *subject)
@@ -147,8 +148,8 @@ uint64_t subject_key_hash(const uint8_t *hash_secret, const struct map_binding *
 {
 	struct subject subject;
 
-	return match_key(hash_secret, binding, key, &subject) == SUBJECT_KEY_MALFORMED ? hash_key(key)
-										       : subject.hash.low;
+	return subject_with_secret(hash_secret, binding, key, &subject) == SUBJECT_KEY_MALFORMED ? hash_key(key)
+												 : subject.hash.low;
 }
 
 uint64_t map_key_hash(const struct cluster_map *map, struct bytes key)
@@ -157,4 +158,21 @@ uint64_t map_key_hash(const struct cluster_map *map, struct bytes key)
 
 	return binding && binding->subject != SUBJECT_NONE ? subject_key_hash(map->hash_secret, binding, key)
 							   : hash_key(key);
+}
+
+bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+
+		if (binding->subject == SUBJECT_NONE || !subject_may_live_in(binding, policy))
+			continue;
+		for (unsigned j = 0; j < binding->among_count; j++) {
+			const struct policy *home = map_policy_find(map, binding->among[j]);
+
+			if (home != NULL && policy_may_store(home, site))
+				return true;
+		}
+	}
+	return false;
 }

@@ -6,7 +6,14 @@
 #include "policy/map.h"
 
 /* The byte after 0xFF in a reserved key. */
-enum subject_row { SUBJECT_ROW_ENTRY = 'd', SUBJECT_ROW_JOB = 'j', SUBJECT_ROW_MARKER = 'm' };
+enum subject_row {
+	SUBJECT_ROW_ENTRY = 'd',
+	SUBJECT_ROW_JOB = 'j',
+	SUBJECT_ROW_MARKER = 'm',
+	/* Empty rows that remain until the backup targets know of the event. */
+	SUBJECT_ROW_ERASED = 'x',
+	SUBJECT_ROW_ARRIVED = 'y',
+};
 
 enum {
 	SUBJECT_RESERVED_BYTE = 0xff, /* After the binding's prefix; no client key may have it there. */
@@ -21,7 +28,7 @@ struct subject {
 enum subject_match {
 	SUBJECT_KEY_OUTSIDE,   /* No subject binding covers the key. */
 	SUBJECT_KEY_USER,      /* A key of a subject. */
-	SUBJECT_KEY_RESERVED,  /* An entry, marker or job. */
+	SUBJECT_KEY_RESERVED,  /* One of enum subject_row. */
 	SUBJECT_KEY_MALFORMED, /* Under a subject binding but names no subject. Only `binding` is set. */
 };
 
@@ -30,6 +37,9 @@ enum subject_match subject_of_key(const struct cluster_map *map, struct bytes ke
 /* The same for a key whose subject binding is already known. */
 enum subject_match subject_in_binding(
 	const struct cluster_map *map, const struct map_binding *binding, struct bytes key, struct subject *subject);
+/* The same as a cluster with this hash secret sees it. */
+enum subject_match subject_with_secret(
+	const uint8_t *hash_secret, const struct map_binding *binding, struct bytes key, struct subject *subject);
 /* Whether `key` is a SUBJECT_KEY_USER key of this subject, which must come from the same map. */
 bool subject_has_key(const struct cluster_map *map, const struct subject *subject, struct bytes key);
 /* The name of a SUBJECT_KEY_USER key's subject, in `out`, which must have room for key.size bytes. */
@@ -43,6 +53,9 @@ enum subject_row subject_row_of(const struct map_binding *binding, struct bytes 
 
 /* Whether the policy is in the binding's `among`. */
 bool subject_may_live_in(const struct map_binding *binding, uint64_t policy);
+
+/* Whether the site may store a policy from which subjects can move to this one. */
+bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site);
 
 /* Where a key lies in its policy's ring: by its subject if it has one, otherwise hash_key(). */
 uint64_t map_key_hash(const struct cluster_map *map, struct bytes key);

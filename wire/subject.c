@@ -57,6 +57,8 @@ struct bytes subject_marker_encode(const struct subject_marker *marker, uint8_t 
 	pack_u64(&packer, marker->keep_until_us);
 	if (marker->state == SUBJECT_INCOMING)
 		pack_u32(&packer, marker->round);
+	if (marker->state == SUBJECT_LEFT && marker->intact)
+		pack_u8(&packer, 1);
 	return pack_result(&packer);
 }
 
@@ -75,6 +77,9 @@ enum status subject_marker_decode(struct bytes value, struct subject_marker *mar
 	marker->keep_until_us = unpack_u64(&unpacker);
 	if (marker->state == SUBJECT_INCOMING)
 		marker->round = unpack_u32(&unpacker);
+	marker->intact = marker->state == SUBJECT_LEFT && unpacker.at < unpacker.size;
+	if (marker->intact && unpack_u8(&unpacker) != 1)
+		return STATUS_INVALID;
 	const bool known = marker->state >= SUBJECT_OPEN && marker->state <= SUBJECT_TOMBSTONE;
 	return unpack_end(&unpacker) && known && marker->id != 0 && marker->generation != 0 ? STATUS_OK
 											    : STATUS_INVALID;

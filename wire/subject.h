@@ -33,6 +33,7 @@ struct subject_marker {
 	uint64_t peer;		/* Policy ID; see enum subject_state. */
 	uint64_t keep_until_us; /* The latest known deadline of a claim or copy; a tombstone must outlive it. */
 	uint32_t round;		/* INCOMING only: the latest round of the copy that has arrived. */
+	bool intact;		/* LEFT only: all keys are still here, and `peer` may not have opened yet. */
 };
 
 enum subject_job_kind { SUBJECT_JOB_MOVE = 1, SUBJECT_JOB_ERASE };

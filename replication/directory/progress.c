@@ -76,6 +76,10 @@ bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struc
 	case JOB_LEAVE:
 		marker->state = SUBJECT_LEFT;
 		marker->generation++;
+		marker->intact = progress->backed_up;
+		return true;
+	case JOB_RELEASE:
+		marker->intact = false;
 		return true;
 	case JOB_BURY:
 		marker->state = SUBJECT_TOMBSTONE;
@@ -103,7 +107,7 @@ static enum job_phase next_phase(const struct job_progress *progress)
 		[JOB_FREEZE] = JOB_COPY_FROZEN,
 		[JOB_COPY_FROZEN] = JOB_LEAVE,
 		[JOB_LEAVE] = JOB_OPEN,
-		[JOB_OPEN] = JOB_DELETE_KEYS,
+		[JOB_RELEASE] = JOB_DELETE_KEYS,
 		[JOB_SET_HOME] = JOB_BURY,
 		[JOB_BEGIN_ERASE] = JOB_DELETE_KEYS,
 		[JOB_REMOVE_ENTRY] = JOB_BURY,
@@ -116,6 +120,8 @@ static enum job_phase next_phase(const struct job_progress *progress)
 		return discard_if_needed(progress);
 	case JOB_DISCARD:
 		return after_discard(progress);
+	case JOB_OPEN:
+		return progress->marker.intact ? JOB_RELEASE : JOB_DELETE_KEYS;
 	case JOB_DELETE_KEYS:
 		return progress->erases ? discard_if_needed(progress) : JOB_SET_HOME;
 	default:

@@ -16,7 +16,8 @@ enum job_phase {
 	JOB_ABANDON,
 	JOB_BEGIN,
 	JOB_FREEZE,
-	JOB_LEAVE, /* The commit point of a move. */
+	JOB_LEAVE,   /* The commit point of a move. */
+	JOB_RELEASE, /* Clears `intact`, at a version above the one at which the destination opened. */
 	JOB_BEGIN_ERASE,
 	JOB_BURY,   /* Replaces the marker with a tombstone and deletes the job row. */
 	JOB_CANCEL, /* Deletes the job row of a subject that stays. */
@@ -37,6 +38,7 @@ struct job_progress {
 	enum job_phase phase;
 	struct subject_marker marker; /* As last read or written; its state is 0 if there is none. */
 	bool erases;
+	bool backed_up;		  /* The cluster has a backup target. */
 	uint64_t destination;	  /* Policy ID; 0 if the subject stays or is erased. */
 	uint64_t claims_until_us; /* No claim has a later deadline. Known once the directory has answered. */
 };

@@ -149,7 +149,8 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	name_scratch(jobs, slot, job->scratch);
 	job->gate.client = own_client_restorer(server, job->request.source.version);
 	job->progress.state = RESTORE_RUNNING;
-	if (disk_make_dir(job->scratch) != STATUS_OK) {
+	name_scratch(jobs, RUNNING_MAX + slot, job->exclusion_scratch);
+	if (disk_make_dir(job->scratch) != STATUS_OK || disk_make_dir(job->exclusion_scratch) != STATUS_OK) {
 		end_queued(entry, STATUS_IO, "cannot create scratch space in the node's data directory");
 	} else if (job->gate.client == NULL || !worker_thread_start(&entry->thread, restore_run, job)) {
 		end_queued(entry, STATUS_NO_MEMORY, "cannot start a thread; check the node's memory and thread limits");
@@ -375,7 +376,7 @@ struct restore_jobs *restore_jobs_new(struct server *server)
 		free(jobs);
 		return NULL;
 	}
-	for (int slot = 0; slot < RUNNING_MAX; slot++) {
+	for (int slot = 0; slot < 2 * RUNNING_MAX; slot++) {
 		name_scratch(jobs, slot, scratch);
 		if (disk_kind(scratch, &kind) == STATUS_OK && backup_scratch_remove(scratch) != STATUS_OK)
 			log_warn("cannot remove a restore's scratch space", LOG_S("path", scratch));

@@ -8,10 +8,18 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "server/node/backup/restore_formats.h"
+#include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
 
-enum { CHECKPOINT_MS = 2000, PACE_BYTES = 32 << 10, PAUSE_MAX_US = 50000, REHASH_SIZE = 48 };
+enum {
+	CHECKPOINT_MS = 2000,
+	PACE_BYTES = 32 << 10,
+	PAUSE_MAX_US = 50000,
+	REHASH_SIZE = 48,
+	REFRESH_PAUSES = 20,
+	REFRESH_MS = 100
+};
 
 struct run {
 	struct restore_job *job;
@@ -20,6 +28,8 @@ struct run {
 	struct backup_manifest manifest;
 	struct cluster_map *rules, *map;
 	struct backup_replay_options replay;
+	struct backup_exclusions *exclusions;
+	uint64_t refresh_ns; /* When to look for new exclusions. */
 	struct restore_writer *writer;
 	uint64_t wall_us, checkpoint_ns;
 	uint64_t paced_ns;    /* When the bytes so far are paid for, at the request's rate. */
@@ -81,6 +91,11 @@ static enum status prepare(struct run *run)
 	return STATUS_OK;
 }
 
+static enum status open_exclusions(struct run *run)
+{
+	return backup_exclusions_open(&run->replay, run->job->exclusion_scratch, &run->exclusions, &run->error);
+}
+
 /* --- checking ----------------------------------------------------------------------------------------------- */
 
 static void rehash_binding(void *arg, const struct backup_record *record)
@@ -119,7 +134,7 @@ static enum status check(struct run *run)
 
 /* --- writing ------------------------------------------------------------------------------------------------ */
 
-/* Whether the row is to be restored. This is the one place to drop a row, or to change a subject's home. */
+/* Whether the row is selected and has not expired. */
 static bool screen_row(struct run *run, struct backup_row *row)
 {
 	if (!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
@@ -129,6 +144,30 @@ static bool screen_row(struct run *run, struct backup_row *row)
 		return false;
 	}
 	return true;
+}
+
+static enum status write_row(struct run *run, const struct backup_row *row)
+{
+	struct backup_verdict verdict;
+	const enum status status = backup_exclusions_judge(run->exclusions, row, &verdict, &run->error);
+
+	if (status != STATUS_OK)
+		return status;
+	run->progress.counts[RESTORE_EXCLUDED] += verdict.fate == BACKUP_FATE_ERASED && row->kind == BACKUP_ROW_KEY;
+	return verdict.fate == BACKUP_FATE_KEPT ? restore_writer_add(run->writer, row, verdict.home) : STATUS_OK;
+}
+
+/* Takes in the erasures that happen during the restore, in a small fraction of its time. */
+static enum status refresh_exclusions(struct run *run)
+{
+	const uint64_t began_ns = clock_boot_ns();
+
+	if (began_ns < run->refresh_ns)
+		return STATUS_OK;
+	const enum status status = backup_exclusions_refresh(run->exclusions, &run->error);
+
+	run->refresh_ns = began_ns + REFRESH_PAUSES * (clock_boot_ns() - began_ns) + UINT64_C(1000000) * REFRESH_MS;
+	return status;
 }
 
 static enum status checkpoint(struct run *run, uint64_t position)
@@ -180,6 +219,8 @@ static enum status write_rows(struct run *run)
 	enum status status = backup_replay_open(&run->replay, &replay, &run->error);
 
 	if (status == STATUS_OK)
+		status = open_exclusions(run);
+	if (status == STATUS_OK)
 		status = restore_writer_open(
 			&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
 	run->wall_us = clock_wall_us();
@@ -188,10 +229,12 @@ static enum status write_rows(struct run *run)
 		status = backup_replay_next(replay, &row, &run->error);
 		if (status != STATUS_OK || position <= skipped || !screen_row(run, &row))
 			continue;
-		status = restore_writer_add(run->writer, &row);
+		status = write_row(run, &row);
 		run->unpaced += row.key.size + row.value.size;
 		if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
 			status = pace(run, position);
+		if (status == STATUS_OK && run->unpaced == 0)
+			status = refresh_exclusions(run);
 	}
 	if (status == STATUS_END)
 		status = restore_writer_flush(run->writer);
@@ -228,8 +271,11 @@ void *restore_run(void *arg)
 	struct run run = { .job = job, .progress = job->progress };
 	enum status status = prepare(&run);
 
+	if (status == STATUS_OK && job->request.mode == RESTORE_CHECK)
+		status = open_exclusions(&run);
 	if (status == STATUS_OK)
 		status = job->request.mode == RESTORE_CHECK ? check(&run) : write_rows(&run);
+	backup_exclusions_close(run.exclusions);
 	free(run.rehashed);
 	free(run.rehash.data);
 	backup_rules_free(run.map);

@@ -13,6 +13,7 @@ struct restore_job {
 	struct place place;	 /* Of this node. */
 	char dir[DISK_PATH_MAX]; /* Of the job's file. */
 	char scratch[DISK_PATH_MAX];
+	char exclusion_scratch[DISK_PATH_MAX];
 
 	struct restore_gate gate;
 	atomic_bool cancelled; /* By an administrator. A job that stops without it resumes at the next start. */

@@ -34,6 +34,7 @@ struct row {
 	struct bytes key, value;
 	uint64_t expires_us;
 	uint64_t expected; /* The version that the write expects; 0: absent. */
+	uint64_t moved_to; /* Today's ID of the home that its subject has moved to; 0 if it has not. */
 };
 
 /* Rows with equal routes can share a transaction. */
@@ -42,6 +43,7 @@ struct route {
 	uint64_t shard;	     /* 0 for the keys of a subject. */
 	struct hash128 hash; /* Of that subject. */
 	bool entries;
+	bool moved; /* The subject has moved to `policy` since the backup. */
 };
 
 struct batch {
@@ -50,6 +52,8 @@ struct batch {
 	struct packer parts; /* An EXPECT and a PUT for each row. Owns its data. */
 	uint32_t count;
 	uint32_t refusals;
+	bool blind;    /* Its one key is in a home that this node may not read. */
+	bool replaces; /* That key exists, and is being overwritten. */
 	uint64_t sent_ns;
 	dom_call *write;  /* Either this is open, */
 	dom_call **reads; /* or one read for each row. */
@@ -135,7 +139,7 @@ static bool next_row(struct unpacker *parts, struct row *row)
 
 	if (!txn_part_next(parts, &expect) || !txn_part_next(parts, &put))
 		return false;
-	*row = (struct row){ put.key, put.value, put.expires_us, expect.version };
+	*row = (struct row){ put.key, put.value, put.expires_us, expect.version, 0 };
 	return true;
 }
 
@@ -226,8 +230,8 @@ static void send_write(struct restore_writer *writer, struct batch *batch)
 
 	/* A transaction names the key twice, which leaves no room for the largest values. */
 	unpack_init(&parts, request.value);
-	if (batch->parts.size > TXN_BYTES_MAX && next_row(&parts, &row))
-		request = (struct restore_call){ .operation = OPERATION_CAS,
+	if ((batch->parts.size > TXN_BYTES_MAX || batch->replaces) && next_row(&parts, &row))
+		request = (struct restore_call){ .operation = batch->replaces ? OPERATION_PUT : OPERATION_CAS,
 			.key = row.key,
 			.value = row.value,
 			.version = row.expected,
@@ -391,11 +395,13 @@ static enum status route_key(struct restore_writer *writer, const struct row *ro
 		route = (struct route){ .policy = home_today(writer, binding, writer->origin->id),
 			.hash = subject.hash };
 		route.policy = route.policy != 0 ? route.policy : binding->default_home;
+		route.moved = row->moved_to != 0;
+		route.policy = route.moved ? row->moved_to : route.policy;
 	}
 	const struct policy *policy = map_policy_find(writer->map, route.policy);
 	if (policy == NULL)
 		refuse(writer, 1, "a subject binding has no default home and does not list ", writer->origin->name);
-	else if (writer->request->mode == RESTORE_WRITE && !keeps_residency(writer, policy))
+	else if (writer->request->mode == RESTORE_WRITE && !route.moved && !keeps_residency(writer, policy))
 		refuse(writer, 1, "without --relocate, keys cannot go to the wider policy ", policy->name);
 	else
 		return put_in_batch(writer, route, hash_key(row->key), row, refusals);
@@ -414,7 +420,7 @@ static enum status route_entry(struct restore_writer *writer, const struct row *
 
 /* An entry is named by a hash, so it can be copied only between equal bindings and secrets. Otherwise the subject's
  * first key creates it. */
-static enum status route_subject(struct restore_writer *writer, const struct backup_row *from)
+static enum status route_subject(struct restore_writer *writer, const struct backup_row *from, uint64_t moved_to)
 {
 	const struct map_binding *then = from->subject.binding;
 	const struct map_binding *now = map_binding_by_prefix(writer->map, bytes_of(then->prefix, then->prefix_size));
@@ -422,7 +428,8 @@ static enum status route_subject(struct restore_writer *writer, const struct bac
 
 	if (!writer->same_secret || now == NULL || now->subject != then->subject)
 		return STATUS_OK;
-	const struct subject_entry entry = { .generation = 1, .home = home_today(writer, now, from->home) };
+	const struct subject_entry entry = { .generation = 1,
+		.home = moved_to != 0 ? moved_to : home_today(writer, now, from->home) };
 	if (entry.home == 0)
 		return STATUS_OK;
 	const struct row row = { .key = subject_row_key(&from->subject, SUBJECT_ROW_ENTRY, key),
@@ -457,6 +464,7 @@ static enum status retry(struct restore_writer *writer, struct batch *batch, enu
 	unpack_init(&parts, pack_result(&batch->parts));
 	while (status == STATUS_OK && next_row(&parts, &row)) {
 		row.expected = 0;
+		row.moved_to = batch->route.moved ? batch->route.policy : 0;
 		status = (batch->route.entries ? route_entry : route_key)(writer, &row, batch->refusals + refused);
 	}
 	send_all_open(writer);
@@ -513,11 +521,37 @@ static bool compare(struct restore_writer *writer, const struct batch *batch, st
 	return true;
 }
 
+/* Without reads, only a write of each key by itself shows which ones exist. */
+static enum status write_blindly(struct restore_writer *writer, const struct batch *batch)
+{
+	struct unpacker parts;
+	struct row row;
+
+	unpack_init(&parts, pack_result(&batch->parts));
+	while (next_row(&parts, &row)) {
+		if (writer->request->mode != RESTORE_WRITE) {
+			count_written(writer, false, &row);
+			continue;
+		}
+		struct batch *single = batch_new(&batch->route);
+		if (single == NULL || !batch_append(single, &row)) {
+			batch_free(single);
+			return backup_no_memory(writer->error);
+		}
+		single->blind = true;
+		single->refusals = batch->refusals;
+		send_write(writer, single);
+	}
+	return STATUS_OK;
+}
+
 static enum status finish_reads(struct restore_writer *writer, struct batch *batch)
 {
 	for (uint32_t i = 0; i < batch->count; i++) {
 		const enum dom_status status = await(batch->reads[i]);
 
+		if (status == DOM_RESIDENCY_REFUSED && batch->route.moved)
+			return write_blindly(writer, batch);
 		if (status != DOM_OK && status != DOM_NOT_FOUND)
 			return retry(writer, batch, status, batch->reads[i]);
 	}
@@ -542,6 +576,7 @@ static void finish_write(struct restore_writer *writer, const struct batch *batc
 	adjust_window(writer, batch, writer->success_ns - batch->sent_ns);
 	unpack_init(&parts, pack_result(&batch->parts));
 	while (next_row(&parts, &row)) {
+		row.expected = batch->replaces ? UINT64_MAX : row.expected;
 		count_written(writer, batch->route.entries, &row);
 	}
 }
@@ -558,9 +593,12 @@ static enum status finish_oldest(struct restore_writer *writer)
 		status = finish_reads(writer, batch);
 	} else if (await(batch->write) == DOM_OK) {
 		finish_write(writer, batch);
+	} else if (await(batch->write) == DOM_CONFLICT && batch->blind && !writer->request->overwrite) {
+		writer->progress->counts[RESTORE_DIFFERING]++;
 	} else if (await(batch->write) == DOM_CONFLICT) {
 		end_calls(batch);
-		send_reads(writer, batch);
+		batch->replaces = batch->blind;
+		(batch->blind ? send_write : send_reads)(writer, batch);
 		return STATUS_OK;
 	} else {
 		status = retry(writer, batch, await(batch->write), batch->write);
@@ -597,11 +635,26 @@ static bool is_full(const struct restore_writer *writer)
 	       writer->sent_count > BATCHES_IN_FLIGHT_MAX;
 }
 
-enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row)
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
 {
-	enum status status = row->kind == BACKUP_ROW_SUBJECT
-				     ? route_subject(writer, row)
-				     : route_key(writer, &(struct row){ row->key, row->value, row->expires_us, 0 }, 0);
+	const struct map_binding *binding = moved_to[0] != '\0' ? map_binding_of(writer->map, row->key) : NULL;
+	uint64_t home = 0;
+
+	if (binding != NULL && binding->subject != SUBJECT_NONE) {
+		const struct policy *policy = map_policy_by_name(writer->map, moved_to);
+
+		if (policy == NULL || !subject_may_live_in(binding, policy->id)) {
+			refuse(writer, 1,
+				"a subject has moved since the backup; add its new home to the binding's among: ",
+				moved_to);
+			return STATUS_OK;
+		}
+		home = policy->id;
+	}
+	enum status status =
+		row->kind == BACKUP_ROW_SUBJECT
+			? route_subject(writer, row, home)
+			: route_key(writer, &(struct row){ row->key, row->value, row->expires_us, 0, home }, 0);
 
 	while (status == STATUS_OK && is_full(writer)) {
 		status = finish_oldest(writer);

@@ -23,8 +23,8 @@ struct restore_writer;
 enum status restore_writer_open(struct restore_gate *gate, const struct restore_request *request,
 	const struct cluster_map *rules, struct restore_progress *progress, struct restore_writer **writer,
 	struct backup_error *error) MUST;
-/* Copies the row. Each key may be added once. */
-enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row) MUST;
+/* Copies the row. Each key may be added once. `moved_to` names the home that its subject has moved to, or is empty. */
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to) MUST;
 /* Returns when all rows are durable and counted. Both calls explain a failure in the error given to open. */
 enum status restore_writer_flush(struct restore_writer *writer) MUST;
 void restore_writer_close(struct restore_writer *writer); /* Waits for open calls. Accepts NULL. */

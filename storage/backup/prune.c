@@ -3,6 +3,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/exclusion.h"
 #include "storage/backup/garbage.h"
 
 #define UPLOAD_AGE_US ((uint64_t)6 * 3600 * 1000000) /* An unfinished upload this old has been abandoned. */
@@ -259,6 +260,8 @@ enum status backup_prune(struct backup_store *store, const struct backup_key *ca
 		status = remove_manifests(&pruner);
 	if (status == STATUS_OK)
 		status = collect(&pruner, request->cluster);
+	if (status == STATUS_OK && !request->dry_run)
+		status = exclusions_prune(store, &pruner.listing, request->now_us, error);
 	if (status == STATUS_OK && !request->dry_run && request->now_us > UPLOAD_AGE_US)
 		status = backup_store_clean(store, request->now_us - UPLOAD_AGE_US, error);
 	backup_listing_clear(&pruner.listing);

@@ -33,6 +33,7 @@ struct backup_replay {
 	uint32_t piece, chunk;	/* The open or next chunk of the base. */
 	struct subject checked; /* The subject whose marker was read last. */
 	bool checked_counts;
+	uint64_t checked_version, checked_destination; /* Of that marker, if it counts. */
 };
 
 /* --- objects ------------------------------------------------------------------------------------------------ */
@@ -346,8 +347,9 @@ static bool marker_counts(const struct backup_replay *replay, const struct backu
 }
 
 /* NOT_FOUND unless the subject is at home in this policy. */
-static enum status check_subject(struct backup_replay *replay, const struct subject *subject)
+static enum status check_subject(struct backup_replay *replay, struct backup_row *row)
 {
+	const struct subject *subject = &row->subject;
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	struct backup_record marker;
 
@@ -359,7 +361,13 @@ static enum status check_subject(struct backup_replay *replay, const struct subj
 			return status;
 		replay->checked = *subject;
 		replay->checked_counts = status == STATUS_OK && marker_counts(replay, &marker);
+		if (replay->checked_counts) {
+			replay->checked_version = marker.version;
+			replay->checked_destination = replay->options.formats->marker_destination(marker.value);
+		}
 	}
+	row->destination = replay->checked_destination;
+	row->left = row->destination != 0 ? replay->checked_version : 0;
 	return replay->checked_counts ? STATUS_OK : STATUS_NOT_FOUND;
 }
 
@@ -368,9 +376,14 @@ static enum status subject_row(struct backup_replay *replay, const struct backup
 	const struct map_binding *binding = row->subject.binding;
 	const enum subject_row type = subject_row_of(binding, record->key);
 
-	*row = (struct backup_row){ .kind = BACKUP_ROW_SUBJECT, .key = record->key, .subject = row->subject };
-	if (type == SUBJECT_ROW_MARKER && replay->phase == WALK_SUBJECTS && marker_counts(replay, record))
+	*row = (struct backup_row){
+		.kind = BACKUP_ROW_SUBJECT, .key = record->key, .version = record->version, .subject = row->subject
+	};
+	if (type == SUBJECT_ROW_MARKER && replay->phase == WALK_SUBJECTS && marker_counts(replay, record)) {
 		row->home = replay->policy;
+		row->destination = replay->options.formats->marker_destination(record->value);
+		row->left = row->destination != 0 ? record->version : 0;
+	}
 	if (type == SUBJECT_ROW_ENTRY && binding->directory == replay->policy)
 		row->home = replay->options.formats->entry_home(record->value);
 	return row->home != 0 ? STATUS_OK : STATUS_NOT_FOUND;
@@ -394,7 +407,7 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 		return binding->policy == replay->policy ? STATUS_OK : STATUS_NOT_FOUND;
 	switch (subject_in_binding(rules, binding, record->key, &row->subject)) {
 	case SUBJECT_KEY_USER:
-		return check_subject(replay, &row->subject);
+		return check_subject(replay, row);
 	case SUBJECT_KEY_RESERVED:
 		return subject_row(replay, record, row);
 	default:

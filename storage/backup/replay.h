@@ -15,6 +15,8 @@ struct backup_formats {
 	bool (*clear_selects)(struct bytes clear, struct bytes key, const uint8_t hash_secret[16]);
 	/* Whether the rows beside this marker are the subject's valid copy at `version`. */
 	bool (*marker_counts)(struct bytes marker, uint64_t version);
+	/* The policy that the subject has left for; 0 if it has not left. */
+	uint64_t (*marker_destination)(struct bytes marker);
 	/* The home that a directory entry names; 0 if the entry is pinned, so that only a marker can tell. */
 	uint64_t (*entry_home)(struct bytes entry);
 };
@@ -26,11 +28,14 @@ enum backup_row_kind {
 struct backup_row {
 	enum backup_row_kind kind;
 	struct bytes key;   /* Of a SUBJECT: the key of its marker or entry. */
-	struct bytes value; /* Of a KEY, like the next two. */
+	struct bytes value; /* Of a KEY, like `expires_us`. */
 	uint64_t version;
 	uint64_t expires_us;	/* Unix time, after that of the version; 0: never. */
 	struct subject subject; /* By the rules. Its binding is NULL if the key has no subject. */
 	uint64_t home;		/* The ID, in the rules, of the policy that holds the key or subject. */
+	/* Not 0: the subject left `home` at this version, for policy `destination`. That may already have it too, which
+	 * only the exclusions tell (exclusion_set.h). */
+	uint64_t left, destination;
 };
 
 struct backup_replay_options { /* Everything is borrowed until the replay is closed. */

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "config/policy_file.h"
+#include "tools/admin/backup_impact.h"
 #include "tools/admin/rule_checks.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
@@ -342,9 +343,9 @@ static void change_of(const struct policy_file *file, const struct cluster_map *
 	subject_rules_add_directories(map, change);
 }
 
-/* plan: its id, or 0. */
-static int apply_planned(
-	struct session *session, const struct policy_file *file, uint64_t plan, struct change_answer *answer)
+/* plan: its id, or 0. The non-compliant backups are appended to `backups` unless that is NULL. */
+static int apply_planned(struct session *session, const struct policy_file *file, uint64_t plan,
+	struct change_answer *answer, json_t *backups)
 {
 	static struct change change;
 	int code = rules_check_file(session, file);
@@ -353,11 +354,15 @@ static int apply_planned(
 		return code;
 	change_of(file, session->map, &change);
 	change.plan = plan;
+	json_t *impact = backup_impact_of(session, &change);
 	code = session_change(session, &change, "the policies were not applied", answer);
 	if (code == EXIT_OK) {
 		rules_warn_file(session->map, file);
 		subject_rules_warn(session->map, &change);
+		backup_impact_warn(impact);
+		json_array_extend(backups, impact);
 	}
+	json_decref(impact);
 	free(change.policies);
 	free(change.bindings);
 	return code;
@@ -365,7 +370,7 @@ static int apply_planned(
 
 int policies_apply(struct session *session, const struct policy_file *file, struct change_answer *answer)
 {
-	return apply_planned(session, file, 0, answer);
+	return apply_planned(session, file, 0, answer, NULL);
 }
 
 /* --- plan ------------------------------------------------------------------------------------------- */
@@ -381,8 +386,12 @@ static int show_plan(struct session *session, struct change *change)
 		return code;
 	items = json_array();
 	json_array_append_new(items, plan_item(session, change, &plan, invocation->arguments[0]));
+	json_t *impact = plan.after != NULL ? backup_impact_of(session, change) : json_array();
+	set(json_array_get(items, 0), "noncompliant_backups", impact);
 	if (!output_machine(invocation, "PolicyPlan", session_cluster(session), items, "id"))
 		plan_print(json_array_get(items, 0));
+	fflush(stdout);
+	backup_impact_warn(impact);
 	json_decref(items);
 	if (plan.code != NULL)
 		code = fail(invocation, plan.code, "the policies would not be applied", NULL, "%s", plan.refusal);
@@ -502,8 +511,8 @@ static int wait_with_progress(
 	return EXIT_OK;
 }
 
-static int report_apply(
-	struct session *session, const struct policy_file *file, uint64_t id_before, const struct change_answer *answer)
+static int report_apply(struct session *session, const struct policy_file *file, uint64_t id_before,
+	const struct change_answer *answer, json_t *backups)
 {
 	const struct invocation *invocation = session->invocation;
 	json_t *items = json_array(), *item = json_object(), *operations = json_array();
@@ -516,6 +525,8 @@ static int report_apply(
 	set(item, "epoch", json_integer((json_int_t)answer->epoch));
 	set(item, "operation", count == 0 ? json_null() : json_id(ids[0]));
 	set(item, "operations", operations);
+	if (json_array_size(backups) > 0)
+		set(item, "noncompliant_backups", json_incref(backups));
 	json_array_append_new(items, item);
 	if (!output_machine(invocation, "ChangeResult", session_cluster(session), items, "operations")) {
 		printf("%u polic%s and %u binding%s %s", file->policy_count, file->policy_count == 1 ? "y" : "ies",
@@ -555,9 +566,11 @@ int run_policy_apply(const struct invocation *invocation)
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK) {
 		id_before = session.map->id_next;
-		code = apply_planned(&session, &file, plan, &answer);
+		json_t *backups = json_array();
+		code = apply_planned(&session, &file, plan, &answer, backups);
 		if (code == EXIT_OK)
-			code = report_apply(&session, &file, id_before, &answer);
+			code = report_apply(&session, &file, id_before, &answer, backups);
+		json_decref(backups);
 	}
 	session_close(&session);
 	policy_file_free(&file);

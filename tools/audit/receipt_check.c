@@ -157,12 +157,25 @@ static int check_names(const struct invocation *invocation, const struct receipt
 	return code;
 }
 
+static int report_unexcluded(const struct invocation *invocation, const struct receipt *receipt)
+{
+	struct erase_backups target;
+
+	if (!receipt_unexcluded(receipt, &target))
+		return EXIT_OK;
+	char *name = form_encode(FORM_ESCAPE, target.target);
+	const int code = fail(invocation, "DOM-E001", "the receipt is valid, but the erasure is incomplete",
+		"repeat the erasure when the target is available", "backup target %s did not get the exclusion", name);
+	free(name);
+	return code;
+}
+
 static int report_unconfirmed(const struct invocation *invocation, const json_t *file, const struct receipt *receipt)
 {
 	uint32_t first = 0;
 
 	if (receipt_unconfirmed(receipt) == 0)
-		return EXIT_OK;
+		return report_unexcluded(invocation, receipt);
 	while (receipt->outcomes[first].confirmed)
 		first++;
 	return fail(invocation, "DOM-E001", "the receipt is valid, but the erasure is incomplete",

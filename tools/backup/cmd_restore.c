@@ -56,8 +56,10 @@ static int confirm(const struct restore_plan *plan)
 
 static int run_jobs(struct restore_plan *plan, enum restore_mode mode, bool waits, struct restore_reports *reports)
 {
-	int code = restore_start_jobs(plan, mode);
+	int code = mode == RESTORE_CHECK ? EXIT_OK : restore_await_exclusions(plan);
 
+	if (code == EXIT_OK)
+		code = restore_start_jobs(plan, mode);
 	if (code != EXIT_OK)
 		return code;
 	restore_expect_jobs(plan, mode, reports);

@@ -365,11 +365,15 @@ static int fail_job(const struct session *session, const struct restore_report *
 
 int restore_verdict(const struct session *session, const struct restore_reports *reports)
 {
-	uint64_t differing = 0;
+	uint64_t differing = 0, excluded = 0;
 
 	for (size_t i = 0; i < reports->count; i++) {
 		differing += reports->at[i].progress.counts[RESTORE_DIFFERING];
+		excluded += reports->at[i].progress.counts[RESTORE_EXCLUDED];
 	}
+	if (excluded > 0)
+		fprintf(stderr, "left out %" PRIu64 " key%s erased after the backup\n", excluded,
+			excluded == 1 ? " that was" : "s that were");
 	if (differing > 0)
 		fprintf(stderr,
 			"%swarning: %" PRIu64 " existing keys differ from the backup and %s kept%s; "

@@ -50,6 +50,8 @@ int restore_check_rules(struct restore_plan *plan);
 int restore_create_rules(struct restore_plan *plan, const struct restore_reports *checks);
 
 void restore_probe_nodes(struct restore_plan *plan); /* Sets `silent`. */
+/* Waits until the nodes have stored their pending exclusions in the parts' targets. */
+int restore_await_exclusions(const struct restore_plan *plan);
 int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode);
 /* Sends a STATUS or CANCEL to all nodes, and keeps the WRITE jobs. Returns how many nodes did not answer. */
 unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports);

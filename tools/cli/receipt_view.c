@@ -33,6 +33,35 @@ static void print_summary(const json_t *receipt, bool each_node)
 	puts(each_node ? "" : " (--wait waits for their confirmations)");
 }
 
+static void print_target(const json_t *target)
+{
+	const json_t *ids = json_object_get(target, "ids");
+	const unsigned long long count = field_u64(target, "count");
+
+	printf("backup target %s (%s): ", field_text(target, "target"), field_text(target, "place"));
+	fputs(json_is_true(json_object_get(target, "exclusion_stored")) ? "exclusion stored; "
+									: "exclusion NOT stored; ",
+		stdout);
+	if (!json_is_array(ids)) {
+		puts("its backups could not be listed");
+		return;
+	}
+	if (count == 0) {
+		puts("no backup holds the data");
+		return;
+	}
+	printf("%llu backup%s may hold the data ", count, count == 1 ? "" : "s");
+	if (json_is_string(json_object_get(target, "held_until")))
+		printf("until about %.19sZ:", field_text(target, "held_until"));
+	else if (field_u64(target, "keep_s") == 0)
+		fputs("until deleted by hand (no retention is set):", stdout);
+	else
+		fputs("with no end date yet (take a full backup, or delete them):", stdout);
+	for (size_t i = 0; i < json_array_size(ids); i++)
+		printf(" %s", json_string_value(json_array_get(ids, i)));
+	puts(count > json_array_size(ids) ? " ..." : "");
+}
+
 void receipt_show(const struct invocation *invocation, json_t *receipt, bool each_node)
 {
 	static const struct column columns[] = { { .title = "PLACE", .field = "place" },
@@ -48,6 +77,8 @@ void receipt_show(const struct invocation *invocation, json_t *receipt, bool eac
 			output_table(
 				stdout, json_object_get(receipt, "nodes"), columns, invocation->output == OUTPUT_WIDE);
 		print_summary(receipt, each_node);
+		for (size_t i = 0; i < json_array_size(json_object_get(receipt, "backups")); i++)
+			print_target(json_array_get(json_object_get(receipt, "backups"), i));
 	}
 	json_decref(items);
 }

@@ -11,6 +11,7 @@ static const struct backup_hooks *const parts[BACKUP_PARTS] = {
 	[BACKUP_PART_CAPTURE] = &backup_capture_hooks,
 	[BACKUP_PART_RESTORE] = &backup_restore_hooks,
 	[BACKUP_PART_CONTROL] = &backup_control_hooks,
+	[BACKUP_PART_EXCLUSIONS] = &backup_exclusion_hooks,
 };
 
 enum status node_backup_open(struct node *node, const char **why)

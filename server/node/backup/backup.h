@@ -9,7 +9,14 @@
 struct hosted;
 struct metrics;
 
-enum backup_part { BACKUP_PART_STORE, BACKUP_PART_CAPTURE, BACKUP_PART_RESTORE, BACKUP_PART_CONTROL, BACKUP_PARTS };
+enum backup_part {
+	BACKUP_PART_STORE,
+	BACKUP_PART_CAPTURE,
+	BACKUP_PART_RESTORE,
+	BACKUP_PART_CONTROL,
+	BACKUP_PART_EXCLUSIONS,
+	BACKUP_PARTS
+};
 
 /* Any hook may be NULL. Parts open in the order of enum backup_part and close in reverse. */
 struct backup_hooks {
@@ -28,7 +35,8 @@ struct backup_hooks {
 		struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 	void (*metrics)(const struct node *node, struct metrics *metrics);
 };
-extern const struct backup_hooks backup_store_hooks, backup_capture_hooks, backup_restore_hooks, backup_control_hooks;
+extern const struct backup_hooks backup_store_hooks, backup_capture_hooks, backup_restore_hooks, backup_control_hooks,
+	backup_exclusion_hooks;
 
 /* node->backup. Each part allocates and frees its own state. */
 struct node_backup {
@@ -37,6 +45,7 @@ struct node_backup {
 	struct backup_capture *capture;
 	struct backup_restore *restore;
 	struct backup_control *control;
+	struct backup_exclusions_state *exclusions;
 	uint64_t part_wake_ns[BACKUP_PARTS]; /* UINT64_MAX: idle. */
 	uint64_t wake_ns;		     /* The earliest of them. */
 };

@@ -18,7 +18,14 @@ static bool marker_counts(struct bytes value, uint64_t version)
 
 	(void)version;
 	return subject_marker_decode(value, &marker) == STATUS_OK &&
-	       (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN);
+	       (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN || marker.intact);
+}
+
+static uint64_t marker_destination(struct bytes value)
+{
+	struct subject_marker marker;
+
+	return subject_marker_decode(value, &marker) == STATUS_OK && marker.state == SUBJECT_LEFT ? marker.peer : 0;
 }
 
 static uint64_t entry_home(struct bytes value)
@@ -28,4 +35,4 @@ static uint64_t entry_home(struct bytes value)
 	return subject_entry_decode(value, 1, &entry) == STATUS_OK && !entry.pinned ? entry.home : 0;
 }
 
-const struct backup_formats restore_formats = { clear_selects, marker_counts, entry_home };
+const struct backup_formats restore_formats = { clear_selects, marker_counts, marker_destination, entry_home };

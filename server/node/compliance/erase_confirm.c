@@ -5,7 +5,9 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
+#include "policy/erase_backups.h"
 #include "policy/erase_scope.h"
+#include "server/node/backup/exclusions.h"
 #include "server/node/node_internal.h"
 
 struct erase_poll {
@@ -13,9 +15,13 @@ struct erase_poll {
 	struct erase_request request;
 	struct erase_shards shards;
 	struct erase_answer answer;
+	bool admin;
+	/* Unless `admin`, by position in the request: the client may write to the policy, or to another home. */
+	bool writable[ERASE_POLICIES_MAX], shared[ERASE_POLICIES_MAX];
 	char reason[ERASE_REASON_MAX]; /* Why the node cannot confirm yet; empty if it can. */
 	uint8_t signature[ERASE_SIGNATURE_MAX];
-	uint8_t reply[ERASE_CERTIFICATE_MAX + ERASE_SIGNATURE_MAX + 128];
+	uint8_t backups[ERASE_BACKUPS_SIZE_MAX];
+	uint8_t reply[ERASE_BACKUPS_SIZE_MAX + ERASE_CERTIFICATE_MAX + ERASE_SIGNATURE_MAX + 128];
 };
 
 /* Keeps the first reason. `id` may be 0 to leave it out. */
@@ -43,12 +49,14 @@ static bool is_linked_to_writable(
 
 /* Whoever may delete keys may erase them, also from policies that they have moved from. */
 static bool is_allowed(
-	struct node *node, const struct peer_identity *who, const struct erase_request *request, char *why, size_t size)
+	struct node *node, const struct peer_identity *who, struct erase_poll *poll, char *why, size_t size)
 {
+	const struct erase_request *request = &poll->request;
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool gateway = who->role == PEER_NODE;
-	bool writable[ERASE_POLICIES_MAX] = { false }, allowed[ERASE_POLICIES_MAX] = { false };
+	bool *writable = poll->writable, *allowed = poll->shared;
 
+	poll->admin = who->role == PEER_ADMIN;
 	if (who->role == PEER_ADMIN)
 		return true;
 	for (uint32_t i = 0; i < request->policy_count; i++) {
@@ -123,6 +131,86 @@ static void await_purges(const struct node *node, struct erase_poll *poll)
 	}
 }
 
+static bool is_about_keys(const struct erase_request *request)
+{
+	return request->kind == ERASE_KEY || request->kind == ERASE_PREFIX;
+}
+
+/* The leader's version is at least that of the deletions. False: a target's queue is full. */
+static bool queue_exclusion(struct node *node, const struct erase_poll *poll)
+{
+	uint64_t version = 0;
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (!covers_replica(node, poll, node->table[i]))
+			continue;
+		const uint64_t applied = driver_version_max(node->table[i]->driver);
+		const uint64_t now = node->time.wall_us << BACKUP_VERSION_SHIFT;
+		const uint64_t latest = applied > now ? applied : now;
+
+		version = latest > version ? latest : version;
+	}
+	return version == 0 ||
+	       exclusion_request_queue(node, &poll->request, poll->admin ? NULL : poll->writable, version);
+}
+
+static enum exclusion_outcome store_exclusion(struct node *node, const struct erase_poll *poll, uint64_t id)
+{
+	struct exclusion_target *target = exclusion_target_of(node, id);
+	enum exclusion_outcome worst = EXCLUSION_DONE;
+
+	if (is_about_keys(&poll->request))
+		return exclusion_rounds_ask(node, &target->stores, poll->answer.start.ns);
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (!covers_replica(node, poll, node->table[i]))
+			continue;
+		const enum exclusion_outcome outcome =
+			exclusion_outbox_flush(node, node->table[i], target, poll->answer.start.ns);
+		worst = outcome > worst ? outcome : worst;
+	}
+	return worst;
+}
+
+/* Why a restore from the target could undo the erasure, or NULL. */
+static const char *find_problem(
+	struct node *node, const struct erase_poll *poll, uint64_t target, enum exclusion_outcome stored)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	if (stored != EXCLUSION_DONE)
+		return exclusion_target_of(node, target)->error.text;
+	for (uint32_t i = 0; !poll->admin && is_about_keys(&poll->request) && i < poll->request.policy_count; i++)
+		if (!poll->writable[i] && !poll->shared[i] &&
+			backup_stream_find(state, poll->request.policies[i].id, target) != NULL)
+			return "it has backups of a former policy of the keys that this client may not write; repeat "
+			       "the "
+			       "erasure with an admin certificate";
+	return NULL;
+}
+
+/* A target that fails does not hold up the confirmation, which then says so. */
+static void report_backups(struct node *node, struct erase_poll *poll)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	const bool erased = poll->reason[0] == '\0';
+	struct packer packer;
+
+	if (poll->answer.outcome.confirmation.replicas == 0 || (!erased && !is_about_keys(&poll->request)))
+		return;
+	pack_init(&packer, poll->backups, sizeof(poll->backups));
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
+		const enum exclusion_outcome stored = store_exclusion(node, poll, at->id);
+
+		poll->answer.awaits_targets |= stored != EXCLUSION_DONE;
+		if (stored == EXCLUSION_PENDING ||
+			(erased && !exclusion_request_report(node, &poll->request, at->id, poll->answer.start.ns,
+					   find_problem(node, poll, at->id, stored), &packer)))
+			wait_for(poll, "it is waiting for backup target ", 0, at->name);
+	}
+	assert(!packer.overflow);
+	poll->answer.outcome.confirmation.backups = pack_result(&packer);
+}
+
 static void sign(struct node *node, struct erase_poll *poll)
 {
 	struct erase_confirmation *confirmation = &poll->answer.outcome.confirmation;
@@ -158,9 +246,14 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	if (poll->reason[0] != '\0')
 		return;
 	const bool resumes = given.boot == node->boot && given.ns != 0 && given.ns <= node->time.now_ns;
+	if (!resumes && is_about_keys(&poll->request) && !queue_exclusion(node, poll)) {
+		wait_for(poll, "too many erasures are waiting for a backup target", 0, "");
+		return;
+	}
 	poll->answer.start = resumes ? given : (struct erase_start){ node->boot, node->time.now_ns };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
+	report_backups(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
 }
@@ -207,7 +300,7 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 	} else if (!map_feature(map, FEATURE_ERASE_ON_DEMAND)) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID, ERASE_NEEDS_LEVEL);
 		return;
-	} else if (!is_allowed(node, who, &poll->request, why, sizeof(why))) {
+	} else if (!is_allowed(node, who, poll, why, sizeof(why))) {
 		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
 		return;
 	} else {

@@ -133,9 +133,12 @@ static void begin_command(struct job *job, const struct subject *subject)
 	struct packer parts;
 
 	pack_init(&parts, packed, sizeof(packed));
+	job->progress.backed_up = node_map_in_force(node)->backup.target_count > 0;
 	job->writes_marker = job_next_marker(&job->progress, node->time.wall_us, &job->written);
 	if (job->writes_marker)
 		subject_marker_pack(node, subject_row_key(subject, SUBJECT_ROW_MARKER, key), &job->written, &parts);
+	if (phase == JOB_BEGIN_ERASE)
+		subject_outbox_pack(node, subject, SUBJECT_ROW_ERASED, &parts);
 	if (phase == JOB_BURY || phase == JOB_CANCEL)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = buffer_bytes(job->key) }, &parts);
 	assert(!parts.overflow);

@@ -79,7 +79,8 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 		.value = pack_result(&parts),
 		.guard = { .kind = leaves ? GUARD_LEAVES : GUARD_SILENT,
 			.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, key),
-			.version = job->marker_version } };
+			.version = job->marker_version,
+			.version_floor = job->progress.phase == JOB_RELEASE ? job->answer_version : 0 } };
 	subject_propose(node, job->runner->hosted, &origin, &command);
 	buffer_unref(body);
 }

@@ -2,6 +2,7 @@
 #include "server/node/directory/runner.h"
 
 #include "server/metrics/metrics.h"
+#include "server/node/backup/exclusions.h"
 #include "wire/txn.h"
 
 enum { UNREADY_POLL_MS = 20 };
@@ -159,6 +160,7 @@ void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct ma
 	runner->term = status.term;
 	runner->range_epoch = shard->range_epoch;
 	runner->ready_index = status.last;
+	runner->inherits_outbox = true;
 	runner_sweep_again(runner, true);
 }
 
@@ -171,10 +173,13 @@ static void note_write(
 	struct subject_runner *runner, const struct command *command, struct bytes key, struct bytes value)
 {
 	struct hash128 hash;
-	const bool may_be_job = guard_parse_key(key, &hash) == SUBJECT_ROW_JOB;
+	const uint8_t row = guard_parse_key(key, &hash);
+	const bool may_be_job = row == SUBJECT_ROW_JOB;
 	struct subject_job job;
 	struct subject subject;
 
+	if ((row == SUBJECT_ROW_ERASED || row == SUBJECT_ROW_ARRIVED) && guard_is_job_step(&command->guard))
+		exclusion_outbox_notice(runner->node, runner->hosted);
 	if (may_be_job && subject_job_decode(value, &job) == STATUS_OK &&
 		subject_of_key(node_map_in_force(runner->node), key, &subject) == SUBJECT_KEY_RESERVED) {
 		runner->node->subject_jobs.queued++;
@@ -239,6 +244,9 @@ static void run_jobs(struct subject_runner *runner)
 	if (runner->map_epoch != map_epoch && (runner->sweep.running || runner->urgent.running))
 		runner_sweep_again(runner, runner->urgent.running); /* The bindings may have new positions. */
 	runner->map_epoch = map_epoch;
+	if (runner->inherits_outbox)
+		exclusion_outbox_notice(runner->node, runner->hosted);
+	runner->inherits_outbox = false;
 	job_sweep_run(runner, &runner->urgent);
 	job_sweep_run(runner, &runner->sweep);
 	job_keys_scan_shared(runner);

@@ -95,6 +95,7 @@ struct subject_runner {
 	struct hosted *hosted;
 	uint64_t term, range_epoch, map_epoch;
 	uint64_t ready_index; /* Nothing is read before this index is applied. */
+	bool inherits_outbox; /* The term or range is new, so the shard may have outbox rows. */
 	struct job_sweep sweep;
 	struct job_sweep urgent; /* Takes only erasures, and jobs whose subjects may be blocked. */
 	struct list jobs;
@@ -159,6 +160,9 @@ void subject_propose(
 	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
 void subject_marker_pack(
 	const struct node *node, struct bytes key, const struct subject_marker *marker, struct packer *parts);
+/* Adds an outbox row (server/node/backup/exclusions.h) if the cluster has a backup target. */
+void subject_outbox_pack(
+	const struct node *node, const struct subject *subject, enum subject_row row, struct packer *parts);
 void subject_steps_resume(struct node *node);
 void subject_steps_drop(struct node *node);
 

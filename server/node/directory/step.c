@@ -85,6 +85,15 @@ void subject_marker_pack(
 		parts);
 }
 
+void subject_outbox_pack(
+	const struct node *node, const struct subject *subject, enum subject_row row, struct packer *parts)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	if (node_map_in_force(node)->backup.target_count > 0)
+		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = subject_row_key(subject, row, key) }, parts);
+}
+
 /* A request that has passed the checks. */
 struct checked_step {
 	struct hosted *hosted;
@@ -210,6 +219,8 @@ static void pack_writes(const struct node *node, const struct message_subject_st
 			parts);
 	else if (verdict->action == STEP_WRITE)
 		subject_marker_pack(node, step->key, &verdict->marker, parts);
+	if (verdict->marker.state == SUBJECT_OPEN)
+		subject_outbox_pack(node, &checked->subject, SUBJECT_ROW_ARRIVED, parts);
 	if (verdict->marker.state == SUBJECT_LEFT)
 		pack_cleanup_job(checked, step->data, parts);
 	if (step->kind == SUBJECT_STEP_COPY)

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "server/node/backup/backup.h"
 #include "server/node/directory/runner.h"
 
 enum {
@@ -141,7 +142,9 @@ static enum status complete_job_row(const struct reader *reader, struct found_ro
 static enum status scan(struct reader *reader)
 {
 	struct subject_read *read = &reader->read;
-	const uint32_t count_max = reader->kind == READ_JOBS ? JOB_ROWS_MAX : KEYS_MAX;
+	const uint32_t count_max = reader->kind == READ_JOBS	     ? JOB_ROWS_MAX
+				   : reader->kind == READ_EXCLUSIONS ? EXCLUSION_ROWS_MAX
+								     : KEYS_MAX;
 	size_t stepped_bytes = 0, key_bytes = 0;
 	struct bytes key = { 0 }, value;
 
@@ -160,6 +163,8 @@ static enum status scan(struct reader *reader)
 		key_bytes += key.size;
 		if (reader->kind == READ_JOBS)
 			status = complete_job_row(reader, &read->rows[read->count - 1]);
+		if (reader->kind == READ_EXCLUSIONS)
+			status = get_row(reader, key, &read->rows[read->count - 1].row);
 		if (status != STATUS_OK)
 			return status;
 	}
@@ -199,6 +204,8 @@ static void read_ended(void *arg)
 	reader->hosted->reading--;
 	node->subject_jobs.reads -= reader->kind != READ_ROW;
 	subject_jobs_wake(node, 0);
+	if (reader->kind == READ_EXCLUSIONS && !reader->orphaned)
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
 	node_touch(node, reader->hosted);    /* The engine may have turned out to be damaged. */
 	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
 	if (reader->orphaned)

@@ -10,11 +10,13 @@ struct node;
 struct hosted;
 
 enum subject_read_kind {
-	READ_ROW,    /* The named row, for a step. Not counted in subject_jobs.reads. */
-	READ_VALUES, /* The named rows, up to a bound in bytes. */
-	READ_KEYS,   /* The named rows, then the keys under a prefix. */
-	READ_JOBS,   /* The job rows under a prefix, with their markers. */
+	READ_ROW,	 /* The named row, for a step. Not counted in subject_jobs.reads. */
+	READ_VALUES,	 /* The named rows, up to a bound in bytes. */
+	READ_KEYS,	 /* The named rows, then the keys under a prefix. */
+	READ_JOBS,	 /* The job rows under a prefix, with their markers. */
+	READ_EXCLUSIONS, /* At most EXCLUSION_ROWS_MAX outbox rows under a prefix. Wakes the exclusions too. */
 };
+enum { EXCLUSION_ROWS_MAX = 128 };
 
 struct found_row {
 	struct buffer *key;

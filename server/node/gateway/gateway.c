@@ -95,6 +95,16 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 	return true;
 }
 
+/* A former home may send a subject's keys to its present one, as in a move, but it may not read them there. */
+static bool restores_moved_subject(const struct cluster_map *map, const struct policy *policy,
+	const struct peer_identity *who, const struct message_request *ask)
+{
+	struct site site;
+
+	return !reads(ask) && ask->operation != OPERATION_SUBJECT_JOB && ask->subject.id != 0 &&
+	       map_site(map, &who->place, &site) && subject_may_come_from(map, policy->id, &site);
+}
+
 /* The keys, judged by our own map. NULL: answered. */
 static const struct policy *judge_keys(struct node *node, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, struct subject_route *route)
@@ -136,6 +146,8 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 		return NULL;
 	}
 	if (ask->restore_version != 0 && residency_restorer(node, policy, &who->place))
+		return policy;
+	if (ask->restore_version != 0 && restores_moved_subject(map, policy, who, ask))
 		return policy;
 	/* A move could take the keys to a home that lets this client read them. */
 	const bool moves = ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0;

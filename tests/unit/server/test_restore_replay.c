@@ -9,6 +9,8 @@
 #include <cmocka.h>
 
 #include "server/node/backup/restore_formats.h"
+#include "storage/backup/exclusion.h"
+#include "storage/backup/exclusion_set.h"
 #include "storage/backup/object.h"
 #include "storage/backup/store_memory.h"
 #include "tests/unit/policy/policies.h"
@@ -250,6 +252,145 @@ static void test_markers_decide_on_subjects(void **state)
 	assert_string_equal(state_at(300), "@eu cust/2/k=2 @us ");
 }
 
+/* Stores one exclusion, as a cluster with that hash secret would. */
+static void exclude_with(
+	const uint8_t *secret, enum exclusion_kind kind, const char *name, uint64_t version, const char *policy)
+{
+	struct exclusion item = {
+		.kind = (uint8_t)kind, .hash = hash_keyed(bytes_text(name), secret), .version = version
+	};
+	struct exclusion_batch batch = { .items = &item, .count = 1 };
+	const struct backup_salt salts[EXCLUSION_COPIES] = { { { ++f.salt.bytes[1], 1 } }, { { f.salt.bytes[1], 2 } } };
+
+	item.subject_by = kind >= EXCLUSION_SUBJECT ? SUBJECT_BY_SEGMENT : SUBJECT_NONE;
+	item.prefix_size = kind >= EXCLUSION_SUBJECT ? 5 : kind == EXCLUSION_PREFIX ? (uint32_t)strlen(name) : 0;
+	snprintf(item.policy, sizeof(item.policy), "%s", policy);
+	memcpy(batch.hash_secret, secret, sizeof(batch.hash_secret));
+	assert_int_equal(exclusion_batch_put(f.store, &f.key, salts, &batch, &f.error), STATUS_OK);
+}
+
+static void exclude(enum exclusion_kind kind, const char *name, uint64_t version, const char *policy)
+{
+	exclude_with(f.rules->hash_secret, kind, name, version, policy);
+}
+
+/* The keys, and "@" for each subject, that the exclusions keep, each followed by its new home if it has one. */
+static const char *kept_at(uint64_t version)
+{
+	static char rows[512];
+	const struct backup_replay_options options = options_at(version);
+	struct backup_exclusions *set;
+	struct backup_verdict verdict;
+	struct backup_replay *replay;
+	struct backup_row row;
+	struct text text;
+	char dir[80], shards[96];
+
+	snprintf(dir, sizeof(dir), "%s/set.XXXXXX", f.dir);
+	assert_non_null(mkdtemp(dir));
+	text_init(&text, rows, sizeof(rows));
+	assert_int_equal(backup_exclusions_open(&options, dir, &set, &f.error), STATUS_OK);
+	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_OK);
+	while (backup_replay_next(replay, &row, &f.error) == STATUS_OK) {
+		assert_int_equal(backup_exclusions_judge(set, &row, &verdict, &f.error), STATUS_OK);
+		if (verdict.fate != BACKUP_FATE_KEPT)
+			continue;
+		text_add_bytes(&text, row.kind == BACKUP_ROW_KEY ? row.key : bytes_text("@"));
+		text_add(&text, verdict.home[0] != '\0' ? ">" : "");
+		text_add(&text, verdict.home);
+		text_add(&text, " ");
+	}
+	backup_replay_close(replay);
+	backup_exclusions_close(set);
+	snprintf(shards, sizeof(shards), "%s/shards", dir);
+	(void)rmdir(shards);
+	assert_int_equal(rmdir(dir), 0);
+	return rows;
+}
+
+static void test_erased_keys_stay_erased(void **state)
+{
+	(void)state;
+	put(0, "a", "0"), put(0, "ab", "0"), put(0, "c", "0"), put(0, "p", "0"), put(0, "p/1", "0");
+	end_piece(0, UINT64_MAX, START);
+	put(300, "a", NULL), put(300, "p/1", NULL), put(400, "a", "again");
+	end_segment(START, 400);
+	exclude(EXCLUSION_KEY, "a", 300, "eu");
+	exclude(EXCLUSION_PREFIX, "p/", 300, "");
+	exclude(EXCLUSION_KEY, "c", 300, "us"); /* By a client that may write only there. */
+	assert_string_equal(kept_at(CUT), "ab c p ");
+	assert_string_equal(kept_at(400), "ab c p a ");
+}
+
+static void test_erased_subjects_stay_erased(void **state)
+{
+	const uint8_t other_secret[HASH_SECRET_SIZE] = { 7 };
+	uint8_t entry[SUBJECT_ENTRY_SIZE];
+
+	(void)state;
+	put(0, "cust/1/k", "1"), put(0, "user/2/k", "not under a subject binding yet");
+	mark(0, "cust/1", SUBJECT_OPEN);
+	put_reserved(0, "cust/1", SUBJECT_ROW_ENTRY,
+		subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = EU }, entry));
+	end_piece(0, UINT64_MAX, START);
+	mark(300, "cust/1", SUBJECT_ERASING), mark(400, "cust/1", SUBJECT_OPEN);
+	end_segment(START, 400);
+	exclude(EXCLUSION_SUBJECT, "cust/1", 300, "");
+	exclude_with(other_secret, EXCLUSION_SUBJECT, "user/2", 500, "");
+	assert_string_equal(kept_at(CUT), "");
+	assert_string_equal(kept_at(300), ""); /* The directory still has the entry. */
+	assert_string_equal(kept_at(400), "@ cust/1/k ");
+}
+
+static void test_a_moving_subject_counts_once(void **state)
+{
+	struct subject_marker marker = { .state = SUBJECT_LEFT, .id = 1, .generation = 3, .peer = US, .intact = true };
+	uint8_t value[SUBJECT_MARKER_SIZE];
+
+	(void)state;
+	put(0, "cust/1/k", "1"), put(0, "cust/1/x", "1");
+	mark(0, "cust/1", SUBJECT_OPEN);
+	end_piece(0, UINT64_MAX, START);
+	put_reserved(300, "cust/1", SUBJECT_ROW_MARKER, subject_marker_encode(&marker, value));
+	marker.intact = false;
+	put_reserved(500, "cust/1", SUBJECT_ROW_MARKER, subject_marker_encode(&marker, value));
+	end_segment(START, 500);
+	assert_string_equal(kept_at(300), "@>us cust/1/k>us cust/1/x>us ");
+	assert_string_equal(kept_at(500), "");
+	exclude(EXCLUSION_MOVE, "cust/1", 400, "us");
+	exclude(EXCLUSION_KEY, "cust/1/x", 600, "us");
+	assert_string_equal(kept_at(CUT), "@>us cust/1/k>us ");
+	exclude(EXCLUSION_MOVE, "cust/1", 700, "ap");
+	assert_string_equal(kept_at(399), "@>ap cust/1/k>ap ");
+	assert_string_equal(kept_at(400), "");
+}
+
+static size_t batches_after_prune(const struct backup_listing *listing, uint64_t now_us)
+{
+	struct exclusion_object *objects;
+	size_t count;
+
+	assert_int_equal(exclusions_prune(f.store, listing, now_us, &f.error), STATUS_OK);
+	assert_int_equal(exclusion_objects_list(f.store, &objects, &count, &f.error), STATUS_OK);
+	free(objects);
+	return count;
+}
+
+static void test_exclusions_outlive_older_backups(void **state)
+{
+	const uint64_t week_us = UINT64_C(7) * 86400 * 1000000;
+	struct backup_manifest manifest = { .policies = &f.policy, .policy_count = 1 };
+	const struct backup_listing listing = { .manifests = &manifest, .count = 1 };
+
+	(void)state;
+	exclude(EXCLUSION_KEY, "a", week_us << 12, "");
+	assert_int_equal(batches_after_prune(&listing, 3 * week_us), 1);
+	assert_int_equal(batches_after_prune(&(struct backup_listing){ 0 }, week_us + 1), 1);
+	assert_int_equal(batches_after_prune(&(struct backup_listing){ .damaged_count = 1 }, 3 * week_us), 1);
+	f.policy.base_cut = 2 * week_us << 12;
+	assert_int_equal(batches_after_prune(&listing, 3 * week_us), 0);
+}
+
 static void test_changes_spill_to_disk(void **state)
 {
 	enum { KEYS = 3000, SIZE = 8 << 10 };
@@ -311,6 +452,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_piece_counts_only_for_its_range, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_clear_kills_older_rows, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_markers_decide_on_subjects, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_erased_keys_stay_erased, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_erased_subjects_stay_erased, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_exclusions_outlive_older_backups, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_changes_spill_to_disk, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_damage_is_found_by_verify, set_up, tear_down),
 	};

@@ -1,0 +1,359 @@
+/* The command that erases a subject, or opens it in a new home, also writes an outbox row, whose version is that of
+ * the event. A pass reads a shard's rows a slice at a time and stores them in every target. Only then does a leader
+ * delete them (E4). Any replica can make a pass, since the rows are committed. */
+#include <stdio.h>
+
+#include "server/node/backup/exclusions.h"
+#include "server/node/directory/runner.h"
+#include "wire/txn.h"
+
+enum { ROW_TYPES = 2, PASS_GAP_MS = 20, RECHECK_MS = 500, RETRY_MS = 5000, IDLE_MS = 120000 };
+
+struct delivery {
+	uint64_t target; /* The ID that the other fields are about. */
+	struct exclusion_rounds passes;
+	uint64_t stored_version; /* Rows up to this version need not be sent again. */
+	uint64_t dropped;	 /* The target's count when the slice was queued. */
+	bool waiting;		 /* For the slice. */
+	bool failed;		 /* In this pass. */
+};
+
+struct outbox {
+	struct list link;
+	uint64_t group, range_epoch;
+	uint64_t due_ns;   /* Of the next pass; UINT64_MAX if none is needed. */
+	uint64_t began_ns; /* Of the running or last pass. */
+	bool running, found;
+	uint64_t map_epoch; /* When the pass began. */
+	uint32_t position;  /* Counts each subject binding once for each row type. */
+	struct key_scan scan;
+	uint64_t queued_ns; /* When the slice was queued; 0 if it was not. */
+	/* The highest row version that was seen so far, and before the pass. The pass finds every row up to the latter.
+	 */
+	uint64_t seen_version, covered_version;
+	struct delivery deliveries[BACKUP_TARGETS_MAX]; /* By slot. */
+};
+
+static struct delivery *delivery_of(struct node *node, struct outbox *outbox, const struct exclusion_target *target)
+{
+	struct delivery *delivery = &outbox->deliveries[target - node->backup->exclusions->targets];
+
+	if (delivery->target != target->id) /* A target that is new during a pass has missed a part of it. */
+		*delivery = (struct delivery){ .target = target->id, .failed = outbox->running };
+	return delivery;
+}
+
+static struct exclusion_target *target_at(struct node *node, uint32_t position)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	return position < state->target_count ? exclusion_target_of(node, state->targets[position].id) : NULL;
+}
+
+static struct outbox *outbox_of(struct node *node, uint64_t group)
+{
+	struct list *outboxes = &node->backup->exclusions->outboxes;
+
+	for (struct list *at = outboxes->next; at != outboxes; at = at->next)
+		if (LIST_ENTRY(at, struct outbox, link)->group == group)
+			return LIST_ENTRY(at, struct outbox, link);
+	struct outbox *outbox = calloc(1, sizeof(*outbox));
+
+	if (outbox != NULL) {
+		*outbox = (struct outbox){ .group = group, .due_ns = UINT64_MAX };
+		list_init(&outbox->link);
+		list_push_back(outboxes, &outbox->link);
+	}
+	return outbox;
+}
+
+static void free_outbox(struct outbox *outbox)
+{
+	key_scan_reset(&outbox->scan);
+	list_remove(&outbox->link);
+	free(outbox);
+}
+
+static void schedule(struct node *node, struct outbox *outbox, uint64_t at_ns)
+{
+	const uint64_t earliest_ns = outbox->began_ns + PASS_GAP_MS * MS_NS;
+
+	at_ns = at_ns > earliest_ns ? at_ns : earliest_ns;
+	outbox->due_ns = at_ns < outbox->due_ns ? at_ns : outbox->due_ns;
+	backup_wake(node, BACKUP_PART_EXCLUSIONS, outbox->due_ns);
+}
+
+static bool is_home(struct node *node, const struct hosted *hosted)
+{
+	const struct map_binding *binding;
+
+	for (uint32_t i = 0; (binding = subject_jobs_binding(node, i)) != NULL; i++)
+		if (subject_may_live_in(binding, hosted->policy))
+			return !driver_is_witness(hosted->driver);
+	return false;
+}
+
+void exclusion_outbox_notice(struct node *node, const struct hosted *hosted)
+{
+	if (node_map_in_force(node)->backup.target_count == 0)
+		return;
+	struct outbox *outbox = outbox_of(node, hosted->group);
+
+	if (outbox != NULL)
+		schedule(node, outbox, 0);
+}
+
+enum exclusion_outcome exclusion_outbox_flush(
+	struct node *node, const struct hosted *hosted, const struct exclusion_target *target, uint64_t since_ns)
+{
+	if (hosted->doomed || !is_home(node, hosted))
+		return EXCLUSION_DONE;
+	struct outbox *outbox = outbox_of(node, hosted->group);
+
+	if (outbox == NULL)
+		return EXCLUSION_PENDING;
+	const enum exclusion_outcome outcome =
+		exclusion_rounds_ask(node, &delivery_of(node, outbox, target)->passes, since_ns);
+
+	if (outcome == EXCLUSION_PENDING && (!outbox->running || outbox->began_ns <= since_ns))
+		schedule(node, outbox, since_ns + 1);
+	return outcome;
+}
+
+/* False for a row that is gone, or that a split has left behind. */
+static bool read_row(
+	struct node *node, const struct hosted *hosted, const struct found_row *found, struct exclusion *item)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	const struct policy *home = map_policy_find(map, hosted->policy);
+	struct stored_value stored;
+	struct subject subject;
+
+	if (found->row == NULL || shard == NULL || home == NULL ||
+		stored_value_decode(buffer_bytes(found->row), &stored) != STATUS_OK ||
+		subject_of_key(map, buffer_bytes(found->key), &subject) != SUBJECT_KEY_RESERVED ||
+		!map_shard_has(shard, subject.hash.low))
+		return false;
+	*item = (struct exclusion){ .kind = EXCLUSION_SUBJECT,
+		.subject_by = subject.binding->subject,
+		.prefix_size = subject.binding->prefix_size,
+		.hash = subject.hash,
+		.version = stored.version };
+	if (subject_row_of(subject.binding, buffer_bytes(found->key)) == SUBJECT_ROW_ARRIVED) {
+		item->kind = EXCLUSION_MOVE;
+		snprintf(item->policy, sizeof(item->policy), "%s", home->name);
+	}
+	return true;
+}
+
+static void queue_slice(struct node *node, struct outbox *outbox, const struct hosted *hosted)
+{
+	const struct subject_read *read = outbox->scan.read;
+	struct exclusion_target *target;
+	struct exclusion item;
+
+	outbox->queued_ns = node->time.now_ns;
+	for (uint32_t i = 0; i < read->count; i++) {
+		if (!read_row(node, hosted, &read->rows[i], &item))
+			continue;
+		outbox->found = true;
+		if (item.version > outbox->seen_version)
+			outbox->seen_version = item.version;
+		for (uint32_t j = 0; (target = target_at(node, j)) != NULL; j++) {
+			struct delivery *delivery = delivery_of(node, outbox, target);
+
+			if (delivery->failed || item.version <= delivery->stored_version)
+				continue;
+			delivery->failed = !exclusion_enqueue(node, target, &item);
+			delivery->dropped = target->dropped;
+			delivery->waiting = true;
+		}
+	}
+}
+
+static enum exclusion_outcome slice_outcome(struct node *node, struct outbox *outbox)
+{
+	enum exclusion_outcome worst = EXCLUSION_DONE;
+	struct exclusion_target *target;
+
+	for (uint32_t i = 0; (target = target_at(node, i)) != NULL; i++) {
+		struct delivery *delivery = delivery_of(node, outbox, target);
+
+		delivery->failed |= delivery->waiting && delivery->dropped != target->dropped;
+		delivery->waiting = delivery->waiting && !delivery->failed &&
+				    exclusion_rounds_ask(node, &target->stores, outbox->queued_ns) != EXCLUSION_DONE;
+		if (delivery->waiting)
+			worst = EXCLUSION_PENDING;
+		else if (delivery->failed && worst == EXCLUSION_DONE)
+			worst = EXCLUSION_FAILED;
+	}
+	return worst;
+}
+
+/* The next pass shows whether it took effect. */
+static void delete_slice(struct node *node, const struct outbox *outbox, struct hosted *hosted)
+{
+	static uint8_t packed[2 * EXCLUSION_ROWS_MAX * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX)];
+	const struct subject_read *read = outbox->scan.read;
+	struct exclusion item;
+	struct packer parts;
+
+	pack_init(&parts, packed, sizeof(packed));
+	for (uint32_t i = 0; i < read->count; i++) {
+		const struct bytes key = buffer_bytes(read->rows[i].key);
+
+		if (!read_row(node, hosted, &read->rows[i], &item))
+			continue;
+		txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = key, .version = item.version }, &parts);
+		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = key }, &parts);
+	}
+	assert(!parts.overflow);
+	if (parts.size > 0)
+		subject_propose(node, hosted,
+			&(struct step_origin){ .node = node->identity.node, .shard = hosted->group },
+			&(struct command){ .kind = COMMAND_TXN,
+				.map_epoch = node_map_in_force(node)->epoch,
+				.value = pack_result(&parts),
+				.guard = { .kind = GUARD_ENTRIES } });
+}
+
+static void begin_pass(struct node *node, struct outbox *outbox, const struct map_shard *shard)
+{
+	const bool resized = outbox->range_epoch != shard->range_epoch; /* A merge brings rows with old versions. */
+	struct exclusion_target *target;
+
+	for (uint32_t i = 0; (target = target_at(node, i)) != NULL; i++) {
+		struct delivery *delivery = delivery_of(node, outbox, target);
+
+		delivery->failed = delivery->waiting = false;
+		delivery->stored_version = resized ? 0 : delivery->stored_version;
+	}
+	outbox->seen_version = resized ? 0 : outbox->seen_version;
+	outbox->covered_version = outbox->seen_version;
+	outbox->range_epoch = shard->range_epoch;
+	outbox->map_epoch = node_map_in_force(node)->epoch;
+	outbox->began_ns = node->time.now_ns;
+	outbox->due_ns = UINT64_MAX;
+	outbox->position = 0;
+	outbox->running = true;
+	outbox->found = false;
+}
+
+static void end_pass(struct node *node, struct outbox *outbox, const struct hosted *hosted)
+{
+	struct exclusion_target *target;
+	bool failed = false;
+
+	for (uint32_t i = 0; (target = target_at(node, i)) != NULL; i++) {
+		struct delivery *delivery = delivery_of(node, outbox, target);
+
+		failed |= delivery->failed;
+		if (delivery->failed) {
+			delivery->passes.failed_ns = outbox->began_ns;
+		} else {
+			delivery->passes.done_ns = outbox->began_ns;
+			delivery->stored_version = outbox->covered_version;
+		}
+	}
+	outbox->running = false;
+	if (outbox->found && driver_leads(hosted->driver))
+		schedule(node, outbox, node->time.now_ns + (failed ? RETRY_MS : RECHECK_MS) * MS_NS);
+}
+
+static void abandon_pass(struct node *node, struct outbox *outbox, uint64_t pause_ms)
+{
+	key_scan_reset(&outbox->scan);
+	outbox->queued_ns = 0;
+	outbox->running = false;
+	outbox->due_ns = UINT64_MAX;
+	schedule(node, outbox, node->time.now_ns + pause_ms * MS_NS);
+}
+
+/* Returns false at the end of the pass. */
+static bool start_read(struct node *node, struct outbox *outbox, struct hosted *hosted)
+{
+	const struct map_binding *binding;
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+
+	while ((binding = subject_jobs_binding(node, outbox->position / ROW_TYPES)) != NULL &&
+		!subject_may_live_in(binding, hosted->policy))
+		outbox->position++;
+	if (binding == NULL)
+		return false;
+	struct bytes prefix = subject_row_key(&(struct subject){ .binding = binding },
+		outbox->position % ROW_TYPES == 0 ? SUBJECT_ROW_ERASED : SUBJECT_ROW_ARRIVED, key);
+
+	prefix.size -= sizeof(struct hash128);
+	outbox->scan.read = subject_read_new(READ_EXCLUSIONS);
+	if (outbox->scan.read == NULL)
+		abandon_pass(node, outbox, RECHECK_MS);
+	else
+		subject_read_start(outbox->scan.read, node, hosted, &prefix, buffer_bytes(outbox->scan.after));
+	return true;
+}
+
+static void run_pass(struct node *node, struct outbox *outbox, struct hosted *hosted, const struct map_shard *shard)
+{
+	const struct subject_read *read = outbox->scan.read;
+
+	if (read != NULL && !read->done)
+		return;
+	if ((read != NULL && read->status != STATUS_OK) || !driver_rows_whole(hosted->driver) ||
+		shard->range_epoch != outbox->range_epoch) {
+		abandon_pass(node, outbox, RECHECK_MS);
+		return;
+	}
+	if (read != NULL) {
+		if (outbox->queued_ns == 0)
+			queue_slice(node, outbox, hosted);
+		const enum exclusion_outcome outcome = slice_outcome(node, outbox);
+
+		if (outcome == EXCLUSION_PENDING)
+			return;
+		if (outcome == EXCLUSION_DONE && driver_leads(hosted->driver))
+			delete_slice(node, outbox, hosted);
+		outbox->queued_ns = 0;
+		outbox->position += key_scan_advance(&outbox->scan);
+	}
+	if (outbox->map_epoch != node_map_in_force(node)->epoch) /* The bindings may have new positions. */
+		abandon_pass(node, outbox, 0);
+	else if (!start_read(node, outbox, hosted))
+		end_pass(node, outbox, hosted);
+}
+
+static void run_outbox(struct node *node, struct outbox *outbox)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, outbox->group);
+	struct hosted *hosted = node_hosted(node, outbox->group);
+	const bool idle = !outbox->running && outbox->due_ns == UINT64_MAX;
+
+	if (shard == NULL || hosted == NULL || hosted->doomed || map->backup.target_count == 0 ||
+		(idle && node->time.now_ns > outbox->began_ns + IDLE_MS * MS_NS)) {
+		free_outbox(outbox);
+		return;
+	}
+	if (!outbox->running && outbox->due_ns <= node->time.now_ns)
+		begin_pass(node, outbox, shard);
+	if (outbox->running)
+		run_pass(node, outbox, hosted, shard);
+	if (!outbox->running)
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, outbox->due_ns);
+}
+
+void exclusion_outboxes_run(struct node *node)
+{
+	LIST_EACH_SAFE(at, &node->backup->exclusions->outboxes)
+	{
+		run_outbox(node, LIST_ENTRY(at, struct outbox, link));
+	}
+}
+
+void exclusion_outboxes_close(struct node *node)
+{
+	LIST_EACH_SAFE(at, &node->backup->exclusions->outboxes)
+	{
+		free_outbox(LIST_ENTRY(at, struct outbox, link));
+	}
+}

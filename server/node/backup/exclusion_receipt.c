@@ -1,0 +1,68 @@
+/* See exclusions.h. */
+#include <stdio.h>
+
+#include "server/node/backup/exclusions.h"
+#include "server/node/node_internal.h"
+#include "storage/backup/holders.h"
+
+/* A node cannot check a hash, so a client's exclusion counts only for the policies that it may write (E3). */
+bool exclusion_request_queue(
+	struct node *node, const struct erase_request *request, const bool *writable, uint64_t version)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	const bool admin = writable == NULL;
+	struct exclusion item = { .kind = request->kind == ERASE_PREFIX ? EXCLUSION_PREFIX : EXCLUSION_KEY,
+		.prefix_size = request->prefix_size,
+		.hash = request->name_hash,
+		.version = version };
+
+	for (uint32_t i = 0; i < (admin ? 1 : request->policy_count); i++) {
+		const struct bytes name = request->policies[i].name;
+
+		if (!admin && !writable[i])
+			continue;
+		if (!admin)
+			snprintf(item.policy, sizeof(item.policy), "%.*s", (int)name.size, (const char *)name.data);
+		for (uint32_t j = 0; j < state->target_count; j++)
+			if (!exclusion_enqueue(node, exclusion_target_of(node, state->targets[j].id), &item))
+				return false;
+	}
+	return true;
+}
+
+static struct bytes shortened(const char *text)
+{
+	const size_t size = strlen(text);
+
+	return bytes_of(text, size < ERASE_BACKUP_TEXT_MAX ? size : ERASE_BACKUP_TEXT_MAX);
+}
+
+bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
+	uint64_t since_ns, const char *problem, struct packer *packer)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct backup_target *listed = backup_target_find(&map->backup, target);
+	struct exclusion_target *state = exclusion_target_of(node, target);
+	const enum exclusion_outcome listing = exclusion_rounds_ask(node, &state->listings, since_ns);
+	struct erase_backups entry = { .target = shortened(listed->name),
+		.place = shortened(listed->place.text),
+		.excluded = problem == NULL,
+		.listed = listing == EXCLUSION_DONE,
+		.keep_s = listed->schedule.keep_s };
+	struct backup_holders holders;
+
+	if (listing == EXCLUSION_PENDING)
+		return false;
+	if (!entry.excluded || !entry.listed)
+		entry.problem = shortened(problem != NULL ? problem : state->error.text);
+	if (entry.listed) {
+		backup_holders_find(&state->listing, map, listed, request,
+			node->time.wall_us - (node->time.now_ns - since_ns) / 1000, &holders);
+		entry.count = holders.count;
+		entry.until_us = holders.until_us;
+		for (uint32_t i = 0; i < erase_backups_named(&entry); i++)
+			entry.labels[i] = bytes_text(holders.labels[i].text);
+	}
+	erase_backups_encode(&entry, packer);
+	return true;
+}

@@ -1,0 +1,299 @@
+/* See exclusions.h. Each target has one job at a time, which stores the queue, loads the listing, or both. */
+#include "server/node/backup/exclusions.h"
+
+#include "base/log.h"
+#include "server/node/backup/access.h"
+#include "server/node/node_internal.h"
+#include "storage/backup/array.h"
+
+enum { QUEUE_MAX = 1 << 16, KEY_WAIT_MS = 100, RETRY_MS = 2000 };
+
+struct exclusion_job {
+	struct node *node;
+	struct exclusion_target *target; /* NULL once it is gone. */
+	struct backup_access *access;
+	uint64_t began_ns;
+	struct backup_salt salts[EXCLUSION_COPIES];
+	struct exclusion_batch batch; /* Its count may be 0. */
+	bool drains;		      /* The batch is all that was queued. */
+	bool lists;
+	struct backup_listing listing;
+	enum status stored, listed;
+	struct backup_error error;
+};
+
+static void clear_target(struct exclusion_target *target)
+{
+	if (target->job != NULL)
+		target->job->target = NULL;
+	backup_listing_clear(&target->listing);
+	free(target->queue);
+	*target = (struct exclusion_target){ 0 };
+}
+
+struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	struct exclusion_target *targets = node->backup->exclusions->targets, *unused = NULL;
+
+	for (struct exclusion_target *target = targets; target < targets + BACKUP_TARGETS_MAX; target++) {
+		if (target->id == id)
+			return target;
+		if (backup_target_find(state, target->id) == NULL)
+			unused = target;
+	}
+	assert(unused != NULL);
+	clear_target(unused);
+	unused->id = id;
+	return unused;
+}
+
+bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
+{
+	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	return target->queued < QUEUE_MAX && BACKUP_APPEND(target->queue, target->queued, *item);
+}
+
+enum exclusion_outcome exclusion_rounds_ask(struct node *node, struct exclusion_rounds *rounds, uint64_t since_ns)
+{
+	if (rounds->done_ns > since_ns)
+		return EXCLUSION_DONE;
+	if (rounds->failed_ns > since_ns)
+		return EXCLUSION_FAILED;
+	if (rounds->wanted_ns < since_ns) {
+		rounds->wanted_ns = since_ns;
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	}
+	return EXCLUSION_PENDING;
+}
+
+static bool is_wanted(const struct exclusion_rounds *rounds)
+{
+	return rounds->wanted_ns != 0 && rounds->wanted_ns >= rounds->done_ns && rounds->wanted_ns >= rounds->failed_ns;
+}
+
+/* The exclusions of subjects are still in their shards. Those of keys exist only here, so they stay queued. */
+static void fail_store(struct node *node, struct exclusion_target *target, uint64_t began_ns)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < target->queued; i++)
+		if (target->queue[i].kind == EXCLUSION_KEY || target->queue[i].kind == EXCLUSION_PREFIX)
+			target->queue[kept++] = target->queue[i];
+	target->queued = kept;
+	target->dropped++;
+	if (target->stores.failed_ns <= target->stores.done_ns)
+		log_warn("cannot store exclusions in a backup target; retrying", LOG_H("target", target->id),
+			LOG_S("cause", target->error.text));
+	target->stores.failed_ns = began_ns;
+	target->retry_ns = node->time.now_ns + RETRY_MS * EXCLUSION_MS_NS;
+}
+
+static void work(void *arg)
+{
+	struct exclusion_job *job = arg;
+	struct backup_store *store = job->access->store;
+	const struct backup_key *catalog = &job->access->catalog;
+
+	job->stored = job->batch.count > 0 ? exclusion_batch_put(store, catalog, job->salts, &job->batch, &job->error)
+					   : STATUS_OK;
+	if (job->lists && job->stored == STATUS_OK)
+		job->listed = backup_listing_load(store, catalog, &job->listing, &job->error);
+}
+
+static void take_result(struct exclusion_job *job, struct exclusion_target *target)
+{
+	target->job = NULL;
+	if (job->stored != STATUS_OK || (job->lists && job->listed != STATUS_OK))
+		target->error = job->error;
+	if (job->stored != STATUS_OK) {
+		fail_store(job->node, target, job->began_ns);
+	} else if (job->batch.count > 0) {
+		target->queued -= job->batch.count;
+		memmove(target->queue, target->queue + job->batch.count, target->queued * sizeof(*target->queue));
+	}
+	if (job->stored == STATUS_OK && job->drains)
+		target->stores.done_ns = job->began_ns;
+	if (job->lists && job->listed == STATUS_OK) {
+		backup_listing_clear(&target->listing);
+		target->listing = job->listing;
+		job->listing = (struct backup_listing){ 0 };
+		target->listings.done_ns = job->began_ns;
+	} else if (job->lists) {
+		target->listings.failed_ns = job->began_ns;
+	}
+}
+
+static void job_ended(void *arg)
+{
+	struct exclusion_job *job = arg;
+
+	if (job->target != NULL) {
+		take_result(job, job->target);
+		backup_wake(job->node, BACKUP_PART_EXCLUSIONS, 0);
+		job->node->io.flush_wanted(job->node->io.arg); /* The deadline has changed. */
+	}
+	backup_listing_clear(&job->listing);
+	backup_access_close(job->access);
+	free(job->batch.items);
+	free(job);
+}
+
+static struct exclusion_job *new_job(struct node *node, struct exclusion_target *target)
+{
+	const size_t count = target->queued < EXCLUSION_BATCH_MAX ? target->queued : EXCLUSION_BATCH_MAX;
+	struct exclusion_job *job = malloc(sizeof(*job));
+	struct exclusion *items = calloc(count + 1, sizeof(*items));
+
+	if (job == NULL || items == NULL) {
+		free(job);
+		free(items);
+		return NULL;
+	}
+	*job = (struct exclusion_job){ .node = node,
+		.target = target,
+		.began_ns = node->time.now_ns,
+		.batch = { .items = items, .count = (uint32_t)count },
+		.drains = count == target->queued,
+		.lists = is_wanted(&target->listings),
+		.stored = STATUS_CANCELLED,
+		.listed = STATUS_CANCELLED };
+	if (count > 0)
+		memcpy(items, target->queue, count * sizeof(*items));
+	memcpy(job->batch.hash_secret, node_map_in_force(node)->hash_secret, sizeof(job->batch.hash_secret));
+	for (unsigned i = 0; i < EXCLUSION_COPIES; i++)
+		job->salts[i] = backup_access_salt(node);
+	return job;
+}
+
+static void run_target(struct node *node, struct exclusion_target *target, const char *name)
+{
+	const bool asked = is_wanted(&target->stores) || is_wanted(&target->listings);
+	const uint64_t now_ns = node->time.now_ns;
+
+	if (target->job != NULL || (!asked && target->queued == 0))
+		return;
+	/* A round must begin in a later event than the requests that it serves. */
+	if (now_ns <= target->stores.wanted_ns || now_ns <= target->listings.wanted_ns) {
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, now_ns + 1);
+		return;
+	}
+	if (!asked && now_ns < target->retry_ns) {
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, target->retry_ns);
+		return;
+	}
+	struct exclusion_job *job = new_job(node, target);
+	const enum status status =
+		job != NULL ? backup_access_open(node, name, NULL, &job->access, &job->error) : STATUS_BUSY;
+
+	if (status == STATUS_OK) {
+		target->job = job;
+		backup_access_run(job->access, work, job_ended, job);
+		return;
+	}
+	if (status == STATUS_BUSY) {
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, now_ns + KEY_WAIT_MS * EXCLUSION_MS_NS);
+		if (job != NULL)
+			job->target = NULL;
+	}
+	if (job != NULL)
+		job_ended(job);
+}
+
+static void run(struct node *node)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	exclusion_outboxes_run(node);
+	for (uint32_t i = 0; i < state->target_count; i++)
+		run_target(node, exclusion_target_of(node, state->targets[i].id), state->targets[i].name);
+}
+
+/* Asks for everything that this node holds to be stored in the target, as of `since_ns`. */
+static enum exclusion_outcome flush(struct node *node, struct exclusion_target *target, uint64_t since_ns)
+{
+	enum exclusion_outcome worst = exclusion_rounds_ask(node, &target->stores, since_ns);
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		const struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL || hosted == node->meta || hosted->doomed || !driver_rows_whole(hosted->driver))
+			continue;
+		const enum exclusion_outcome outcome = exclusion_outbox_flush(node, hosted, target, since_ns);
+		worst = outcome > worst ? outcome : worst;
+	}
+	return worst;
+}
+
+static bool requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	struct unpacker unpacker;
+	struct message reply;
+	struct packer packer;
+	uint8_t answer[16];
+
+	(void)who;
+	if (!bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH)))
+		return false;
+	unpack_init(&unpacker, message->admin.body);
+	const struct backup_target *listed =
+		backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&unpacker));
+	const uint64_t boot = unpack_u64(&unpacker), given_ns = unpack_u64(&unpacker);
+	const uint64_t since_ns =
+		boot == node->boot && given_ns != 0 && given_ns <= node->time.now_ns ? given_ns : node->time.now_ns;
+
+	if (!unpack_end(&unpacker)) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"the request is malformed; use the same version of domctl and domiciled");
+		return true;
+	}
+	struct exclusion_target *target = listed != NULL ? exclusion_target_of(node, listed->id) : NULL;
+	const enum exclusion_outcome outcome = target != NULL ? flush(node, target, since_ns) : EXCLUSION_PENDING;
+
+	if (outcome == EXCLUSION_FAILED) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID, target->error.text);
+		return true;
+	}
+	pack_init(&packer, answer, sizeof(answer));
+	if (outcome == EXCLUSION_PENDING) {
+		pack_u64(&packer, node->boot);
+		pack_u64(&packer, since_ns);
+	}
+	gateway_reply_begin(node, &reply, message->request, STATUS_OK);
+	reply.reply.detail = pack_result(&packer);
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+	return true;
+}
+
+static enum status open_part(struct node *node, const char **why)
+{
+	node->backup->exclusions = calloc(1, sizeof(*node->backup->exclusions));
+	if (node->backup->exclusions == NULL) {
+		*why = "out of memory";
+		return STATUS_NO_MEMORY;
+	}
+	list_init(&node->backup->exclusions->outboxes);
+	return STATUS_OK;
+}
+
+static void close_part(struct node *node)
+{
+	struct backup_exclusions_state *state = node->backup->exclusions;
+
+	if (state == NULL)
+		return;
+	exclusion_outboxes_close(node);
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
+		clear_target(&state->targets[i]);
+	free(state);
+	node->backup->exclusions = NULL;
+}
+
+const struct backup_hooks backup_exclusion_hooks = {
+	.open = open_part,
+	.close = close_part,
+	.run = run,
+	.requested = requested,
+};

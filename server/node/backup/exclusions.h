@@ -1,0 +1,69 @@
+/* Brings erasures and moves to the backup targets (docs/internals/backup-erasure.md). Times are on the node's monotonic
+ * clock. Runs on the event loop.
+ *
+ *   exclusions.c          queues and uploads for each target, and the hooks
+ *   exclusion_outbox.c    the rows that subjects' jobs leave in a shard
+ *   exclusion_receipt.c   the part of an erasure's confirmation that concerns backups */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_EXCLUSIONS_H
+#define DOMICILE_SERVER_NODE_BACKUP_EXCLUSIONS_H
+
+#include "base/list.h"
+#include "policy/erase_request.h"
+#include "server/node/backup/backup.h"
+#include "storage/backup/exclusion.h"
+
+#define EXCLUSION_MS_NS UINT64_C(1000000)
+
+/* Ordered so that the outcome of several things is the highest of theirs. */
+enum exclusion_outcome { EXCLUSION_DONE, EXCLUSION_FAILED, EXCLUSION_PENDING };
+
+/* Work that is done in rounds. A round serves all requests that were made before it began. */
+struct exclusion_rounds {
+	uint64_t wanted_ns;
+	uint64_t done_ns, failed_ns; /* When the last round with that outcome began. */
+};
+
+struct exclusion_target {
+	uint64_t id; /* 0: the slot is free. */
+	struct exclusion *queue;
+	size_t queued;
+	struct exclusion_rounds stores, listings;
+	struct backup_listing listing; /* Of the last round that was done. */
+	struct exclusion_job *job;
+	uint64_t retry_ns;
+	uint64_t dropped; /* Counts the failures that emptied the queue of subjects' exclusions. */
+	struct backup_error error;
+};
+
+struct backup_exclusions_state {
+	struct exclusion_target targets[BACKUP_TARGETS_MAX];
+	struct list outboxes;
+};
+
+/* exclusions.c */
+/* The state of a target that is in the map. */
+struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id);
+/* False if the queue is full. */
+bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item) MUST;
+/* Asks for a round that begins after `since_ns`, unless there was one. */
+enum exclusion_outcome exclusion_rounds_ask(struct node *node, struct exclusion_rounds *rounds, uint64_t since_ns);
+
+/* exclusion_outbox.c */
+void exclusion_outbox_notice(struct node *node, const struct hosted *hosted); /* A leader's shard may have rows. */
+/* Whether the target has all rows that the replica had applied at `since_ns`. */
+enum exclusion_outcome exclusion_outbox_flush(
+	struct node *node, const struct hosted *hosted, const struct exclusion_target *target, uint64_t since_ns);
+void exclusion_outboxes_run(struct node *node);
+void exclusion_outboxes_close(struct node *node);
+
+/* exclusion_receipt.c */
+/* Queues the exclusion of an erased key or prefix, as of `version`, for the request's policies that are marked in
+ * `writable`; NULL means every policy. False if a queue is full. */
+bool exclusion_request_queue(
+	struct node *node, const struct erase_request *request, const bool *writable, uint64_t version) MUST;
+/* Appends the target's entry of policy/erase_backups.h. `problem` is why it lacks the exclusion, or NULL.
+ * False if its listing is not there yet. */
+bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
+	uint64_t since_ns, const char *problem, struct packer *packer) MUST;
+
+#endif

@@ -1,0 +1,53 @@
+/* Exclusions: what was erased or moved after a backup, so that a restore does not undo it. They name keys and subjects
+ * by keyed hashes, and count for the backups of every cluster in the target. Each batch is stored twice, under two
+ * prefixes, so a restore survives the loss of either copy. See docs/internals/backup-erasure.md. */
+#ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_H
+#define DOMICILE_STORAGE_BACKUP_EXCLUSION_H
+
+#include "base/hash.h"
+#include "storage/backup/listing.h"
+
+enum exclusion_kind { EXCLUSION_KEY = 1, EXCLUSION_PREFIX, EXCLUSION_SUBJECT, EXCLUSION_MOVE };
+enum { EXCLUSION_BATCH_MAX = 4096, EXCLUSION_PREFIX_MAX = 4096, EXCLUSION_COPIES = 2 };
+
+struct exclusion {
+	uint8_t kind;	      /* enum exclusion_kind */
+	uint8_t subject_by;   /* Of a subject: its binding's `subject`. Otherwise SUBJECT_NONE. */
+	uint32_t prefix_size; /* Bytes of an erased prefix, or of the prefix of a subject's binding. */
+	struct hash128 hash;  /* Of the key, prefix or subject. */
+	uint64_t version;     /* When it was erased, or opened in its new home. */
+	/* A move's new home. For a key or prefix, the policy that it counts for; empty means all. */
+	char policy[POLICY_NAME_MAX];
+};
+
+struct exclusion_batch {
+	uint8_t hash_secret[HASH_SECRET_SIZE];
+	struct exclusion *items; /* By rising version. */
+	uint32_t count;		 /* 1 to EXCLUSION_BATCH_MAX. */
+};
+void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer);
+/* On success the caller frees batch->items. CORRUPT or NO_MEMORY otherwise. */
+enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *batch) MUST;
+
+struct exclusion_object {
+	uint64_t version; /* The highest in the batch. */
+	uint64_t nonce;
+};
+int exclusion_object_compare(const void *a, const void *b);
+struct backup_name exclusion_object_name(struct exclusion_object object, unsigned copy);
+
+/* The rest blocks. This call sorts the items, and uses one salt for each copy. */
+enum status exclusion_batch_put(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_salt salts[EXCLUSION_COPIES], struct exclusion_batch *batch,
+	struct backup_error *error) MUST;
+/* Reads the first copy that is intact. NOT_FOUND only if no copy exists. */
+enum status exclusion_batch_get(struct backup_store *store, const struct backup_key *catalog,
+	struct exclusion_object object, struct exclusion_batch *batch, struct backup_error *error) MUST;
+/* The batches that have at least one copy, sorted. On success the caller frees *objects. */
+enum status exclusion_objects_list(
+	struct backup_store *store, struct exclusion_object **objects, size_t *count, struct backup_error *error) MUST;
+/* Deletes the batches that are more than a day older than `now_us` and than every backup in the listing. */
+enum status exclusions_prune(struct backup_store *store, const struct backup_listing *listing, uint64_t now_us,
+	struct backup_error *error) MUST;
+
+#endif

@@ -1,0 +1,76 @@
+/* The encoding of a batch of exclusions; see storage/backup/exclusion.h. Pure. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/backup/exclusion.h"
+
+enum { FORMAT = 1 };
+
+void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer)
+{
+	pack_u8(packer, FORMAT);
+	pack_raw(packer, batch->hash_secret, sizeof(batch->hash_secret));
+	pack_u32(packer, batch->count);
+	for (const struct exclusion *item = batch->items; item < batch->items + batch->count; item++) {
+		pack_u8(packer, item->kind);
+		pack_u8(packer, item->subject_by);
+		pack_u32(packer, item->prefix_size);
+		pack_u64(packer, item->hash.low);
+		pack_u64(packer, item->hash.high);
+		pack_u64(packer, item->version);
+		pack_bytes(packer, bytes_text(item->policy));
+	}
+}
+
+static bool is_subject_binding(const struct exclusion *item)
+{
+	return item->prefix_size <= BINDING_PREFIX_MAX &&
+	       (item->subject_by == SUBJECT_BY_KEY || item->subject_by == SUBJECT_BY_SEGMENT ||
+		       item->subject_by == SUBJECT_BY_TAG);
+}
+
+static bool decode_item(struct unpacker *unpacker, struct exclusion *item)
+{
+	item->kind = unpack_u8(unpacker);
+	item->subject_by = unpack_u8(unpacker);
+	item->prefix_size = unpack_u32(unpacker);
+	item->hash.low = unpack_u64(unpacker);
+	item->hash.high = unpack_u64(unpacker);
+	item->version = unpack_u64(unpacker);
+	const struct bytes policy = unpack_bytes(unpacker, POLICY_NAME_MAX - 1);
+
+	if (policy.size > 0)
+		memcpy(item->policy, policy.data, policy.size);
+	return !unpacker->bad && strlen(item->policy) == policy.size && item->kind >= EXCLUSION_KEY &&
+	       item->kind <= EXCLUSION_MOVE &&
+	       (item->kind >= EXCLUSION_SUBJECT
+			       ? is_subject_binding(item)
+			       : item->subject_by == SUBJECT_NONE && item->prefix_size <= EXCLUSION_PREFIX_MAX &&
+					 (item->prefix_size > 0) == (item->kind == EXCLUSION_PREFIX));
+}
+
+enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *batch)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes);
+	const uint8_t format = unpack_u8(&unpacker);
+	const struct bytes secret = unpack_raw(&unpacker, sizeof(batch->hash_secret));
+
+	batch->count = unpack_u32(&unpacker);
+	if (unpacker.bad || format != FORMAT || batch->count == 0 || batch->count > EXCLUSION_BATCH_MAX)
+		return STATUS_CORRUPT;
+	memcpy(batch->hash_secret, secret.data, secret.size);
+	batch->items = calloc(batch->count, sizeof(*batch->items));
+	if (batch->items == NULL)
+		return STATUS_NO_MEMORY;
+	bool valid = true;
+	for (uint32_t i = 0; valid && i < batch->count; i++)
+		valid = decode_item(&unpacker, &batch->items[i]) &&
+			(i == 0 || batch->items[i - 1].version <= batch->items[i].version);
+	if (valid && unpack_end(&unpacker))
+		return STATUS_OK;
+	free(batch->items);
+	batch->items = NULL;
+	return STATUS_CORRUPT;
+}

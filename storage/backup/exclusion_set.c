@@ -1,0 +1,275 @@
+/* See exclusion_set.h. The scratch store has the latest exclusion of each kind and hash. The rule numbers are those of
+ * docs/internals/backup-erasure.md. */
+#include "storage/backup/exclusion_set.h"
+
+#include <stdio.h>
+
+#include "storage/backup/array.h"
+#include "storage/backup/exclusion.h"
+#include "storage/backup/scratch.h"
+
+/* Besides the kinds of exclusions, the scratch store has a subject's latest move up to the replay's version, and its
+ * latest move to each home. */
+enum { EARLIER_MOVE = EXCLUSION_MOVE + 1, MOVE_TO, KEY_SIZE = 1 + 16 + POLICY_NAME_MAX };
+
+/* One way in which exclusions hash a key: all of it, a prefix, or its subject. */
+struct shape {
+	uint8_t secret[HASH_SECRET_SIZE]; /* Of the cluster that wrote them. */
+	uint8_t subject_by;
+	uint32_t prefix_size;
+};
+
+struct backup_exclusions {
+	const struct backup_replay_options *replay;
+	struct backup_scratch *scratch;
+	struct exclusion_object *loaded; /* Sorted. */
+	size_t loaded_count;
+	struct shape *shapes; /* Distinct. */
+	size_t shape_count;
+};
+
+static enum status scratch_failed(enum status status, struct backup_error *error)
+{
+	return backup_fail(error, status, "cannot keep the exclusions in the data directory: %s", status_text(status));
+}
+
+static struct bytes key_of(uint8_t kind, struct hash128 hash, const char *policy, uint8_t out[KEY_SIZE])
+{
+	struct packer packer;
+
+	pack_init(&packer, out, KEY_SIZE);
+	pack_u8(&packer, kind);
+	pack_u64(&packer, hash.low);
+	pack_u64(&packer, hash.high);
+	pack_raw(&packer, policy, strlen(policy));
+	return pack_result(&packer);
+}
+
+/* --- loading --- */
+
+static bool add_shape(struct backup_exclusions *set, const uint8_t *secret, const struct exclusion *item)
+{
+	struct shape shape = { .subject_by = item->subject_by, .prefix_size = item->prefix_size };
+
+	for (const struct shape *at = set->shapes; at != NULL && at < set->shapes + set->shape_count; at++)
+		if (at->subject_by == shape.subject_by && at->prefix_size == shape.prefix_size &&
+			memcmp(at->secret, secret, HASH_SECRET_SIZE) == 0)
+			return true;
+	memcpy(shape.secret, secret, HASH_SECRET_SIZE);
+	return BACKUP_APPEND(set->shapes, set->shape_count, shape);
+}
+
+static enum status keep(struct backup_exclusions *set, uint8_t kind, const char *policy, const struct exclusion *item)
+{
+	uint8_t key[KEY_SIZE];
+
+	return backup_scratch_put(set->scratch, &(struct backup_record){ .kind = BACKUP_RECORD_PUT,
+							.stamp = item->version,
+							.key = key_of(kind, item->hash, policy, key),
+							.value = bytes_text(item->policy) });
+}
+
+static enum status add_item(struct backup_exclusions *set, const uint8_t *secret, const struct exclusion *item)
+{
+	const bool later = item->version > set->replay->version;
+	const bool of_keys = item->subject_by == SUBJECT_NONE;
+
+	if (of_keys && !later) /* Whatever has that name now was written after the erasure. */
+		return STATUS_OK;
+	if (!add_shape(set, secret, item))
+		return STATUS_NO_MEMORY;
+	const bool foreign = of_keys && strcmp(item->policy, set->replay->policy->stream.policy) != 0;
+	const enum status status = keep(set, item->kind, foreign ? item->policy : "", item);
+
+	if (status != STATUS_OK || item->kind != EXCLUSION_MOVE)
+		return status;
+	return later ? keep(set, MOVE_TO, item->policy, item) : keep(set, EARLIER_MOVE, "", item);
+}
+
+static enum status load_object(
+	struct backup_exclusions *set, struct exclusion_object object, struct backup_error *error)
+{
+	const struct backup_replay_options *replay = set->replay;
+	struct exclusion_batch batch;
+	enum status status = exclusion_batch_get(replay->store, replay->catalog, object, &batch, error);
+
+	if (status == STATUS_NOT_FOUND && object.version <= replay->policy->base_cut) /* It has just been pruned. */
+		return STATUS_OK;
+	if (status != STATUS_OK)
+		return status;
+	for (uint32_t i = 0; status == STATUS_OK && i < batch.count; i++)
+		status = add_item(set, batch.hash_secret, &batch.items[i]);
+	if (status == STATUS_OK)
+		status = backup_scratch_commit(set->scratch);
+	free(batch.items);
+	return status == STATUS_OK ? status : scratch_failed(status, error);
+}
+
+enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error)
+{
+	struct exclusion_object *objects = NULL;
+	size_t count = 0;
+	enum status status = exclusion_objects_list(set->replay->store, &objects, &count, error);
+
+	for (size_t i = 0; status == STATUS_OK && i < count; i++)
+		if (set->loaded_count == 0 || bsearch(&objects[i], set->loaded, set->loaded_count, sizeof(*objects),
+						      exclusion_object_compare) == NULL)
+			status = load_object(set, objects[i], error);
+	if (status != STATUS_OK) {
+		free(objects);
+		return status;
+	}
+	free(set->loaded);
+	set->loaded = objects;
+	set->loaded_count = count;
+	return STATUS_OK;
+}
+
+enum status backup_exclusions_open(const struct backup_replay_options *replay, const char *scratch,
+	struct backup_exclusions **set, struct backup_error *error)
+{
+	*set = calloc(1, sizeof(**set));
+	if (*set == NULL)
+		return backup_no_memory(error);
+	(*set)->replay = replay;
+	(*set)->scratch = backup_scratch_new(scratch);
+	const enum status status =
+		(*set)->scratch != NULL ? backup_exclusions_refresh(*set, error) : backup_no_memory(error);
+
+	if (status != STATUS_OK) {
+		backup_exclusions_close(*set);
+		*set = NULL;
+	}
+	return status;
+}
+
+void backup_exclusions_close(struct backup_exclusions *set)
+{
+	if (set == NULL)
+		return;
+	backup_scratch_free(set->scratch);
+	free(set->shapes);
+	free(set->loaded);
+	free(set);
+}
+
+/* --- judging --- */
+
+/* What the exclusions say about one row. Versions are 0 where there is none. */
+struct findings {
+	struct backup_exclusions *set;
+	const struct backup_row *row;
+	enum status status;
+	uint64_t erased, moved, moved_earlier;
+	char home[POLICY_NAME_MAX];
+};
+
+static void look_up(struct findings *found, uint8_t kind, struct hash128 hash, const char *policy, uint64_t *latest)
+{
+	struct backup_record record;
+	uint8_t key[KEY_SIZE];
+	const enum status status = backup_scratch_get(found->set->scratch, key_of(kind, hash, policy, key), &record);
+
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+		found->status = status;
+	if (status != STATUS_OK || record.stamp <= *latest)
+		return;
+	*latest = record.stamp;
+	if (kind == EXCLUSION_MOVE)
+		snprintf(found->home, sizeof(found->home), "%.*s", (int)record.value.size,
+			(const char *)record.value.data);
+}
+
+/* Looks for the exclusions of keys and prefixes that count for `policy`; "" is the replay's. */
+static void find_key(struct findings *found, const char *policy)
+{
+	const struct bytes key = found->row->key;
+
+	for (size_t i = 0; found->row->kind == BACKUP_ROW_KEY && i < found->set->shape_count; i++) {
+		const struct shape *shape = &found->set->shapes[i];
+		const bool whole = shape->prefix_size == 0;
+
+		if (shape->subject_by == SUBJECT_NONE && shape->prefix_size <= key.size)
+			look_up(found, whole ? EXCLUSION_KEY : EXCLUSION_PREFIX,
+				hash_keyed(whole ? key : bytes_of(key.data, shape->prefix_size), shape->secret), policy,
+				&found->erased);
+	}
+}
+
+/* E3: a key that a client erased in a later home of its subject stays erased. */
+static void find_key_in_later_homes(struct findings *found, struct hash128 subject)
+{
+	const struct cluster_map *rules = found->set->replay->rules;
+	const struct map_binding *binding = found->row->subject.binding;
+
+	find_key(found, found->home);
+	for (unsigned i = 0; binding != NULL && i < binding->among_count; i++) {
+		const struct policy *home = map_policy_find(rules, binding->among[i]);
+		uint64_t arrived = 0;
+
+		if (home != NULL)
+			look_up(found, MOVE_TO, subject, home->name, &arrived);
+		if (arrived != 0)
+			find_key(found, home->name);
+	}
+}
+
+static void find_subject(struct findings *found, struct hash128 subject)
+{
+	look_up(found, EXCLUSION_SUBJECT, subject, "", &found->erased);
+	look_up(found, EXCLUSION_MOVE, subject, "", &found->moved);
+	if (found->row->left != 0)
+		look_up(found, EARLIER_MOVE, subject, "", &found->moved_earlier);
+	if (found->moved > found->set->replay->version)
+		find_key_in_later_homes(found, subject);
+}
+
+/* The key's subject is computed as the exclusion's cluster did, whatever the backup's secret and bindings were. */
+static void find_subjects_of_key(struct findings *found)
+{
+	const struct bytes key = found->row->key;
+	struct subject subject;
+
+	for (size_t i = 0; i < found->set->shape_count; i++) {
+		const struct shape *shape = &found->set->shapes[i];
+
+		if (shape->subject_by == SUBJECT_NONE || shape->prefix_size > key.size)
+			continue;
+		const struct map_binding binding = { .subject = shape->subject_by,
+			.prefix_size = (uint16_t)shape->prefix_size };
+
+		if (subject_with_secret(shape->secret, &binding, key, &subject) == SUBJECT_KEY_USER)
+			find_subject(found, subject.hash);
+	}
+}
+
+/* E1, E2. The directory learns of an erasure or move after the home, so an entry counts as of its own version. */
+static bool predates(const struct backup_exclusions *set, const struct backup_row *row, uint64_t version)
+{
+	return version > set->replay->version || (row->kind == BACKUP_ROW_SUBJECT && version > row->version);
+}
+
+enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
+	struct backup_verdict *verdict, struct backup_error *error)
+{
+	struct findings found = { .set = set, .row = row, .status = STATUS_OK };
+
+	find_key(&found, "");
+	if (row->kind == BACKUP_ROW_KEY)
+		find_subjects_of_key(&found);
+	else
+		find_subject(&found, row->subject.hash);
+	*verdict = (struct backup_verdict){ .fate = BACKUP_FATE_KEPT };
+	if (found.moved_earlier > row->left) {
+		verdict->fate = BACKUP_FATE_DUPLICATE;
+	} else if (predates(set, row, found.erased)) {
+		verdict->fate = BACKUP_FATE_ERASED;
+	} else if (predates(set, row, found.moved)) {
+		memcpy(verdict->home, found.home, sizeof(verdict->home));
+	} else if (row->left != 0) {
+		const struct policy *destination = map_policy_find(set->replay->rules, row->destination);
+
+		snprintf(verdict->home, sizeof(verdict->home), "%s", destination != NULL ? destination->name : "");
+	}
+	return found.status == STATUS_OK ? STATUS_OK : scratch_failed(found.status, error);
+}

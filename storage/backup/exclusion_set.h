@@ -1,0 +1,29 @@
+/* Applies a target's exclusions to the rows of a replay. They are kept on disk; memory grows only by 16 bytes for each
+ * stored batch. Blocks; one thread at a time. */
+#ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_SET_H
+#define DOMICILE_STORAGE_BACKUP_EXCLUSION_SET_H
+
+#include "storage/backup/replay.h"
+
+struct backup_exclusions;
+
+/* Borrows the replay's options. `scratch` is an existing directory other than the replay's. */
+enum status backup_exclusions_open(const struct backup_replay_options *replay, const char *scratch,
+	struct backup_exclusions **set, struct backup_error *error) MUST;
+/* Adds those that were stored since. */
+enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error) MUST;
+void backup_exclusions_close(struct backup_exclusions *set); /* Accepts NULL. */
+
+enum backup_fate {
+	BACKUP_FATE_KEPT,
+	BACKUP_FATE_ERASED,
+	BACKUP_FATE_DUPLICATE, /* The subject's new home has the valid copy at this version. */
+};
+struct backup_verdict {
+	enum backup_fate fate;
+	char home[POLICY_NAME_MAX]; /* Where a kept row's subject has moved to; empty if it has not. */
+};
+enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
+	struct backup_verdict *verdict, struct backup_error *error) MUST;
+
+#endif
