@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "server/node/backup/restore_formats.h"
+#include "storage/backup/exclusion_set.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/rules.h"
 
@@ -15,13 +16,19 @@ void stored_backup_rows(const struct stored_backup *backup, const struct backup_
 	const struct backup_replay_options options = { backup->store, &backup->target->catalog, &key, policy, version,
 		backup->rules, &restore_formats, .scratch = "/restore" };
 	struct backup_replay *replay = NULL;
+	struct backup_exclusions *exclusions = NULL;
+	struct backup_verdict verdict;
 	struct backup_error error;
 	struct backup_row row;
 	enum status status = backup_replay_open(&options, &replay, &error);
 
-	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, &error)) == STATUS_OK)
-		if (row.kind == BACKUP_ROW_KEY)
+	if (status == STATUS_OK)
+		status = backup_exclusions_open(&options, "/exclusions", &exclusions, &error);
+	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, &error)) == STATUS_OK &&
+		(status = backup_exclusions_judge(exclusions, &row, &verdict, &error)) == STATUS_OK)
+		if (row.kind == BACKUP_ROW_KEY && verdict.fate != BACKUP_FATE_DUPLICATE)
 			visit(arg, &row);
+	backup_exclusions_close(exclusions);
 	backup_replay_close(replay);
 	if (status != STATUS_END)
 		world_fail(backup->world, "cannot restore backup %" PRIu64 ": %s", backup->manifest.id, error.text);

@@ -17,7 +17,7 @@ struct stored_backup {
 /* Visits all backups of all targets. */
 typedef void stored_backup_fn(void *arg, const struct stored_backup *backup);
 void stored_backups_each(struct world *world, stored_backup_fn *visit, void *arg);
-/* Visits the keys that one of its policies had at `version`. */
+/* Visits the keys that one of its policies had at `version`, including those that were erased later. */
 typedef void stored_row_fn(void *arg, const struct backup_row *row);
 void stored_backup_rows(const struct stored_backup *backup, const struct backup_manifest_policy *policy,
 	uint64_t version, stored_row_fn *visit, void *arg);

@@ -86,4 +86,5 @@ void subject_backups_check(struct subjects *run)
 {
 	(void)backups_complete(run->world, false);
 	stored_backups_each(run->world, check_backup, run);
+	subject_backup_moves_check(run->world);
 }

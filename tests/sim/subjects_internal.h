@@ -103,6 +103,7 @@ void subject_probe_send(struct subjects *run);
 void subject_probe_replied(struct subjects *run, const struct message *message);
 
 /* subject_backups.c */
+void subject_backup_moves_check(struct world *world);
 void subject_backups_check(struct subjects *run); /* Once settled. */
 
 /* subject_rows.c */
