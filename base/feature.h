@@ -20,6 +20,7 @@ enum feature {
 	FEATURE_RECOVERY = 2,	    /* nodes exchange disk-progress and clock evidence */
 	FEATURE_SPLIT_IN_PLACE = 2, /* shards split at a log index, without copying */
 	FEATURE_ONLINE_MOVES = 2,   /* keys are copied while their source serves them */
+	FEATURE_EXTERNAL_PKI = 2,   /* ledger heads may carry RSA signatures */
 	FEATURE_REBUILD = 2,	    /* a group without a quorum is rebuilt from a survivor */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,

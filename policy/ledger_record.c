@@ -212,7 +212,7 @@ void ledger_head_decode(struct unpacker *unpacker, struct ledger_head *head)
 		return;
 	}
 	memcpy(head->at.hash, hash.data, SHA256_SIZE);
-	head->signature_size = (uint8_t)signature.size;
+	head->signature_size = (uint16_t)signature.size;
 	if (signature.size > 0)
 		memcpy(head->signature, signature.data, signature.size);
 }

@@ -16,7 +16,9 @@
 #include "policy/place.h"
 #include "policy/rules.h"
 
-enum { LEDGER_BODY_MAX = 48 << 10, LEDGER_RECORD_MAX = LEDGER_BODY_MAX + 1024, LEDGER_SIGNATURE_MAX = 128 };
+enum { LEDGER_BODY_MAX = 48 << 10, LEDGER_RECORD_MAX = LEDGER_BODY_MAX + 1024 };
+/* RSA 4096 fits. Feature level 1 decodes only the smaller size. */
+enum { LEDGER_SIGNATURE_MAX = 512, LEDGER_SIGNATURE_MAX_LEVEL_1 = 128 };
 
 /* Which fields count beside sequence, time, map epoch and kind; all others are 0. */
 enum ledger_kind {
@@ -88,7 +90,7 @@ void ledger_advance(struct ledger_position *position, const uint8_t digest[SHA25
 struct ledger_head {
 	struct ledger_position at; /* sequence 0: none yet */
 	uint64_t time_us;
-	uint8_t signature_size;
+	uint16_t signature_size;
 	uint8_t signature[LEDGER_SIGNATURE_MAX];
 };
 enum { LEDGER_HEAD_TEXT_MAX = 128 };

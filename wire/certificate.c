@@ -9,6 +9,7 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
+#include <strings.h>
 #include <time.h>
 
 enum { DNS_SIZE_MAX = 253, LABEL_SIZE_MAX = 63, LABELS_MAX = 12, PLACE_LABELS_MAX = 8, PLACE_LABELS_MIN_NODE = 3 };
@@ -170,6 +171,41 @@ static bool ia5_text(const ASN1_IA5STRING *string, char *out, size_t capacity)
 	return true;
 }
 
+bool certificate_is_place_name(const char *dns)
+{
+	const char *label = strrchr(dns, '.');
+	if (!label)
+		return false;
+	while (label > dns && label[-1] != '.')
+		label--;
+	return strncasecmp(label, "place.", 6) == 0 || strncasecmp(label, "admin.", 6) == 0;
+}
+
+/* Copies the one place name to `dns`. Returns NULL, or what is wrong with the names. */
+static const char *find_place_name(const GENERAL_NAMES *names, char *dns, size_t capacity)
+{
+	char text[DNS_SIZE_MAX + 1];
+	bool found = false;
+	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+		const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+		if (name->type == GEN_IPADD)
+			continue;
+		if (name->type != GEN_DNS)
+			return "a subject alternative name is not a DNS name or IP address; remove it";
+		if (!ia5_text(name->d.dNSName, text, sizeof(text)))
+			return "the certificate's name is too long or contains a NUL";
+		if (!certificate_is_place_name(text))
+			continue;
+		if (found)
+			return "the certificate has more than one place name (*.place.CLUSTER or *.admin.CLUSTER); "
+			       "keep one";
+		found = true;
+		snprintf(dns, capacity, "%s", text);
+	}
+	return found ? NULL
+		     : "the certificate has no place name; add a DNS name such as NODE.ZONE.REGION.place.CLUSTER";
+}
+
 static enum status only_dns_name(X509 *certificate, char *dns, size_t capacity, const char **why)
 {
 	enum status status = STATUS_DENIED;
@@ -180,13 +216,9 @@ static enum status only_dns_name(X509 *certificate, char *dns, size_t capacity, 
 				      : "the certificate has no subject alternative name";
 		return status;
 	}
-	const GENERAL_NAME *first = sk_GENERAL_NAME_num(names) > 0 ? sk_GENERAL_NAME_value(names, 0) : NULL;
-	if (sk_GENERAL_NAME_num(names) != 1)
-		*why = "the certificate has more than one subject alternative name, or none";
-	else if (first->type != GEN_DNS)
-		*why = "the certificate's subject alternative name is not a DNS name";
-	else if (!ia5_text(first->d.dNSName, dns, capacity))
-		*why = "the certificate's name is too long or contains a NUL";
+	const char *problem = find_place_name(names, dns, capacity);
+	if (problem)
+		*why = problem;
 	else
 		status = STATUS_OK;
 	GENERAL_NAMES_free(names);
@@ -260,18 +292,27 @@ int64_t certificate_ends_s(X509 *certificate)
 
 /* --- a region's authority --------------------------------------------------------------------------- */
 
-/* Exactly one permitted subtree, a DNS name equal to `subtree`, which may be written with a leading dot. */
-static bool constraint_is(const NAME_CONSTRAINTS *constraints, const char *subtree)
+/* Permits `subtree`, which may be written with a leading dot, and otherwise only host names and IP addresses. */
+static bool constraint_is(const NAME_CONSTRAINTS *constraints, const char *subtree, const char *cluster)
 {
 	char text[DNS_SIZE_MAX + 2];
-	if (constraints->excludedSubtrees && sk_GENERAL_SUBTREE_num(constraints->excludedSubtrees) > 0)
-		return false;
-	if (!constraints->permittedSubtrees || sk_GENERAL_SUBTREE_num(constraints->permittedSubtrees) != 1)
-		return false;
-	const GENERAL_SUBTREE *tree = sk_GENERAL_SUBTREE_value(constraints->permittedSubtrees, 0);
-	if (tree->base->type != GEN_DNS || !ia5_text(tree->base->d.dNSName, text, sizeof(text)))
-		return false;
-	return strcmp(text[0] == '.' ? text + 1 : text, subtree) == 0;
+	bool found = false;
+	for (int i = 0; i < sk_GENERAL_SUBTREE_num(constraints->excludedSubtrees); i++)
+		if (sk_GENERAL_SUBTREE_value(constraints->excludedSubtrees, i)->base->type != GEN_IPADD)
+			return false;
+	for (int i = 0; i < sk_GENERAL_SUBTREE_num(constraints->permittedSubtrees); i++) {
+		const GENERAL_NAME *base = sk_GENERAL_SUBTREE_value(constraints->permittedSubtrees, i)->base;
+		if (base->type == GEN_IPADD)
+			continue;
+		if (base->type != GEN_DNS || !ia5_text(base->d.dNSName, text, sizeof(text)))
+			return false;
+		const char *domain = text[0] == '.' ? text + 1 : text;
+		if (strcmp(domain, subtree) == 0)
+			found = true;
+		else if (domain[0] == '\0' || strcasecmp(domain, cluster) == 0 || certificate_is_place_name(domain))
+			return false;
+	}
+	return found;
 }
 
 enum status certificate_check_region_ca(X509 *ca, const char *place, const char *cluster, const char **why)
@@ -287,11 +328,9 @@ enum status certificate_check_region_ca(X509 *ca, const char *place, const char 
 		*why = "the place is too long for a certificate name";
 	else if (X509_check_ca(ca) != 1 || !(X509_get_key_usage(ca) & KU_KEY_CERT_SIGN))
 		*why = "not a CA certificate: basicConstraints CA:TRUE and keyCertSign are required";
-	else if (X509_verify(ca, X509_get0_pubkey(ca)) != 1)
-		*why = "the CA certificate is not self-signed";
 	else if (!constraints || critical != 1)
 		*why = "the CA has no critical name constraint";
-	else if (!constraint_is(constraints, subtree))
+	else if (!constraint_is(constraints, subtree, cluster))
 		*why = place[0] ? "the CA's name constraint is not exactly its region's place"
 				: "the CA's name constraint is not exactly admin.CLUSTER";
 	else

@@ -4,10 +4,11 @@
  *   client  app1.client.eu-west-1.ie.eu.place.<cluster> place eu/ie/eu-west-1, name app1 (`client` cannot be a zone)
  *   admin   ops.admin.<cluster>                         signed by the admin CA
  *
- * Exactly one SAN, a DNS name, lower case; any URI, IP, e-mail or second name is refused (OpenSSL's name constraint on
- * DNS names does not bind the others). Leaf: CA:FALSE, keyUsage critical with digitalSignature and without
- * keyCertSign/cRLSign, extended usage both serverAuth and clientAuth. A region's CA is self-signed with a critical
- * name constraint for exactly its region's subtree. */
+ * Exactly one SAN is a place name: a DNS name whose last label but one is `place` or `admin`. It must be lower case.
+ * Host names and IP addresses may stand beside it and mean nothing here; other kinds of name are refused. Leaf:
+ * CA:FALSE, keyUsage critical with digitalSignature and without keyCertSign/cRLSign, extended usage both serverAuth and
+ * clientAuth. A region's CA, root or intermediate, has a critical name constraint that permits its region's subtree
+ * and no other place name. */
 #ifndef DOMICILE_WIRE_CERTIFICATE_H
 #define DOMICILE_WIRE_CERTIFICATE_H
 
@@ -30,8 +31,10 @@ bool certificate_dns_of(const struct certificate_name *name, char *dns, size_t c
 bool certificate_subtree_of(const char *place, const char *cluster, char *dns, size_t capacity);
 enum status certificate_spki_sha256(struct x509_st *certificate, uint8_t digest[32]) MUST;
 int64_t certificate_ends_s(struct x509_st *certificate); /* since 1970; 0: not to be read */
-/* A region's CA: is a CA, self-signed, and its critical name constraint permits exactly this place's subtree. Place "":
- * the administrators' CA, and the subtree in which their names are. */
+/* True for a DNS name or subtree below place.CLUSTER or admin.CLUSTER of any cluster, well-formed or not. */
+bool certificate_is_place_name(const char *dns);
+/* A region's CA: is a CA, and of all place names its critical name constraint permits exactly this place's subtree.
+ * Place "": the administrators' CA, and the subtree in which their names are. */
 enum status certificate_check_region_ca(
 	struct x509_st *ca, const char *place, const char *cluster, const char **why) MUST;
 /* Which of the two has signed something is seen without trying: they differ in name, or say which key they have. Else

@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "wire/certificate.h"
 #include "wire/revocations.h"
+#include "wire/trust.h"
 
 enum { ARRAY_SIZE_FIRST = 4096, ARRAY_KEEP_MAX = 128 << 10, RECORD_SIZE_MAX = 16 << 10, VERIFY_DEPTH = 3 };
 
@@ -201,13 +202,20 @@ static int on_verified(int passed, X509_STORE_CTX *check)
 	}
 }
 
+static int verify_peer(X509_STORE_CTX *check, void *arg)
+{
+	(void)arg;
+	return trust_verify(check);
+}
+
 static bool set_profile(SSL_CTX *ssl, bool guests)
 {
 	static const unsigned char session_context[] = "domicile";
 	SSL_CTX_set_options(ssl, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 	SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
 	SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-	if (guests) { /* many, and mostly silent */
+	SSL_CTX_set_cert_verify_callback(ssl, verify_peer, NULL); /* Also for certificates that guests present. */
+	if (guests) {						  /* many, and mostly silent */
 		SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
 	} else {
 		SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, on_verified);
@@ -366,6 +374,11 @@ EVP_PKEY *tls_context_key(const struct tls_context *context)
 	return SSL_CTX_get0_privatekey(context->ssl);
 }
 
+X509_STORE *tls_context_store(const struct tls_context *context)
+{
+	return SSL_CTX_get_cert_store(context->ssl);
+}
+
 enum status tls_context_check(const struct tls_context *context, X509 **issuer, const char **why)
 {
 	static _Thread_local char text[160];
@@ -386,8 +399,8 @@ enum status tls_context_check(const struct tls_context *context, X509 **issuer, 
 	}
 	X509_STORE_CTX_set_depth(check, VERIFY_DEPTH);
 	X509_STORE_CTX_set_verify_cb(check, on_verified);
-	if (X509_verify_cert(check) != 1) {
-		snprintf(text, sizeof(text), "%s", X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
+	if (!trust_verify(check)) {
+		snprintf(text, sizeof(text), "%s", trust_error_text(X509_STORE_CTX_get_error(check)));
 		*why = text;
 		goto done;
 	}
@@ -519,7 +532,7 @@ static enum status judge(struct tls *tls, int result)
 	if (kind == SSL_ERROR_SSL && is_alert(error))
 		fail(tls, STATUS_DENIED, "the peer refused: ", reason);
 	else if (kind == SSL_ERROR_SSL && !tls->established && verified != X509_V_OK)
-		fail(tls, STATUS_DENIED, "certificate refused: ", X509_verify_cert_error_string(verified));
+		fail(tls, STATUS_DENIED, "certificate refused: ", trust_error_text(verified));
 	else if (ERR_GET_REASON(error) == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
 		fail(tls, STATUS_DENIED, "", "the peer presented no certificate");
 	else if (ERR_GET_REASON(error) == SSL_R_NO_APPLICATION_PROTOCOL)

@@ -3,9 +3,19 @@
 
 #include <openssl/x509.h>
 
+#include "policy/ledger_record.h"
 #include "wire/certificate.h"
 
 enum { DER_MAX = 16 << 10 };
+
+bool ledger_accepts(const struct tls_context *context, const char **why)
+{
+	*why = "the certificate is larger than 16 KiB; give it fewer names";
+	if (i2d_X509(tls_context_certificate(context), NULL) > DER_MAX)
+		return false;
+	*why = "the key's signatures do not fit the ledger; use an EC key, or RSA with at most 4096 bits";
+	return EVP_PKEY_get_size(tls_context_key(context)) <= LEDGER_SIGNATURE_MAX;
+}
 
 struct bytes ledger_certificate(const struct tls_context *context)
 {

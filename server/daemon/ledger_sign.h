@@ -9,5 +9,7 @@
 struct bytes ledger_certificate(const struct tls_context *context); /* DER; until the next call; empty: none */
 bool ledger_sign(
 	const struct tls_context *context, struct bytes text, uint8_t *signature, size_t capacity, size_t *size);
+/* False if the certificate or its signatures are too large for the ledger. */
+bool ledger_accepts(const struct tls_context *context, const char **why) MUST;
 
 #endif

@@ -54,6 +54,21 @@ static void hide_subjects(struct cluster_map *map)
 	}
 }
 
+static void drop_large_signature(struct ledger_head *head)
+{
+	if (head->signature_size > LEDGER_SIGNATURE_MAX_LEVEL_1)
+		head->signature_size = 0;
+}
+
+/* An old client would reject the whole map. It does not use the map's ledger heads. */
+static void drop_large_signatures(struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->node_count; i++)
+		drop_large_signature(&map->nodes[i].ledger);
+	for (uint32_t i = 0; i < map->former_count; i++)
+		drop_large_signature(&map->formers[i].ledger);
+}
+
 static enum status send_reencoded(
 	struct connection *connection, uint8_t level, const struct message *message, struct cluster_map *map)
 {
@@ -67,6 +82,8 @@ static enum status send_reencoded(
 	}
 	if (level < FEATURE_SUBJECTS)
 		hide_subjects(map);
+	if (level < FEATURE_EXTERNAL_PKI)
+		drop_large_signatures(map);
 	cap_levels(map, level);
 	pack_init(&packer, NULL, 0);
 	cluster_map_encode(map, &packer);

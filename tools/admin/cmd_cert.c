@@ -27,6 +27,7 @@ static struct cert_args arguments_of(const struct invocation *invocation)
 		.key = flag_text(invocation, "key-file"),
 		.cas = flag_text(invocation, "cas"),
 		.serial = flag_text(invocation, "serial"),
+		.csr = flag_text(invocation, "csr"),
 		.days = (uint32_t)flag_number(invocation, "days", 0),
 		.admin = flag_given(invocation, "admin"),
 	};
@@ -87,6 +88,23 @@ int run_cert_create_client(const struct invocation *invocation)
 int run_cert_create_admin(const struct invocation *invocation)
 {
 	return create(invocation, cert_create_admin, false, "cannot issue the admin certificate");
+}
+
+int run_cert_request(const struct invocation *invocation)
+{
+	static char text_data[TEXT_SIZE];
+	const char *out = arguments_of(invocation).out, *name = invocation->arguments[0];
+	struct text text;
+	enum status status;
+
+	if (out == NULL)
+		return fail(invocation, "DOM-U003", "cannot create the request", "pass --out DIR", "--out is missing");
+	text_init(&text, text_data, sizeof(text_data));
+	status = pki_create_request(out, name, &text);
+	if (status != STATUS_OK)
+		return fail(invocation, code_of(status), "cannot create the request", NULL, "%s", text_data);
+	printf("created %s/%s.key and %s/%s.csr; send only the .csr file to the CA\n", out, name, out, name);
+	return EXIT_OK;
 }
 
 int run_cert_revoke(const struct invocation *invocation)

@@ -28,8 +28,14 @@ int authority_load(
 
 	if (file != NULL)
 		fclose(file);
-	if (pem_size == 0 || pem_size == sizeof(pem) ||
-		certificate_pem_to_der(bytes_of(pem, pem_size), der, CERTIFICATE_SIZE_MAX, &der_size) != STATUS_OK)
+	enum status status = pem_size == sizeof(pem) ? STATUS_INVALID
+						     : certificate_pem_to_der(bytes_of(pem, pem_size), der,
+							       CERTIFICATE_SIZE_MAX, &der_size);
+	if (status == STATUS_TOO_LARGE)
+		return fail(invocation, "DOM-D003", "the CA certificate is too large",
+			"reissue it with an EC key or fewer extensions",
+			"%s: the cluster map holds at most %d bytes of DER", path, CERTIFICATE_SIZE_MAX);
+	if (status != STATUS_OK)
 		return fail(invocation, "DOM-D003", "cannot read the CA certificate",
 			"pass --ca FILE, a PEM certificate from `domctl cert create-ca`", "%s", path);
 	*size = (uint32_t)der_size;

@@ -141,7 +141,7 @@ bool audit_head_read(const json_t *item, struct kept_head *kept)
 	       signature.size <= LEDGER_SIGNATURE_MAX;
 	if (good && signature.size > 0)
 		memcpy(kept->head.signature, signature.data, signature.size);
-	kept->head.signature_size = (uint8_t)signature.size;
+	kept->head.signature_size = (uint16_t)signature.size;
 	free(signature.data);
 	return good;
 }

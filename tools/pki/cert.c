@@ -70,12 +70,13 @@ static enum status issue(
 		!copy_name(name.name, sizeof(name.name), args->name ? args->name : fallback, out) ||
 		!copy_name(name.place, sizeof(name.place), role == CERTIFICATE_ADMIN ? "" : args->place, out))
 		return STATUS_INVALID;
-	enum status status = pki_issue(args->ca_dir, to, &name, args->days, out);
+	enum status status = args->csr ? pki_sign_request(args->ca_dir, to, &name, args->days, args->csr, out)
+				       : pki_issue(args->ca_dir, to, &name, args->days, out);
 	if (status != STATUS_OK)
 		return status;
 	text_add(out, "created the ");
 	text_add(out, role == CERTIFICATE_NODE ? "node" : role == CERTIFICATE_CLIENT ? "client" : "admin");
-	text_add(out, " certificate, its key and cas.pem in ");
+	text_add(out, args->csr ? " certificate and cas.pem in " : " certificate, its key and cas.pem in ");
 	text_add(out, to);
 	return STATUS_OK;
 }

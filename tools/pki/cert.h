@@ -16,6 +16,7 @@ struct cert_args {
 	const char *cas;    /* verify; NULL: cas.pem beside the file */
 	uint32_t days;	    /* 0: the default */
 	const char *serial; /* revoke; NULL: the file's */
+	const char *csr;    /* Issue for this request's key; NULL: generate a key. */
 	bool admin;	    /* create_ca, revoke: the administrators' */
 };
 

@@ -20,6 +20,7 @@
 
 #include "base/secret.h"
 #include "policy/place.h"
+#include "wire/trust.h"
 
 enum { SERIAL_SIZE = 16, CONSTRAINT_SIZE = 320, AUTHORITIES_MAX = 128 };
 static const char admin_subtree_prefix[] = "admin.";
@@ -111,6 +112,16 @@ enum status pki_put(const char *fresh, const char *path, enum status status, str
 	return status;
 }
 
+enum status pki_write_key(const char *path, EVP_PKEY *key, struct text *why)
+{
+	enum status status;
+	FILE *file = pki_create_file(path, 0600, &status, why);
+	if (!file)
+		return status;
+	return pki_finish(file, path, PEM_write_PKCS8PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1, why);
+}
+
+/* Without pair->key, writes only the certificate. */
 static enum status write_pair(const char *dir, const char *name, const struct pki_key_pair *pair, struct text *why)
 {
 	enum status status;
@@ -122,17 +133,13 @@ static enum status write_pair(const char *dir, const char *name, const struct pk
 			"move it away first, or use another directory");
 		return STATUS_CONFLICT;
 	}
-	FILE *file = pki_create_file(key_path, 0600, &status, why);
-	if (!file)
-		return status;
-	status = pki_finish(
-		file, key_path, PEM_write_PKCS8PrivateKey(file, pair->key, NULL, NULL, 0, NULL, NULL) == 1, why);
+	status = pair->key ? pki_write_key(key_path, pair->key, why) : STATUS_OK;
 	if (status != STATUS_OK)
 		return status;
-	file = pki_create_file(path, 0644, &status, why);
+	FILE *file = pki_create_file(path, 0644, &status, why);
 	if (file)
 		status = pki_finish(file, path, PEM_write_X509(file, pair->certificate) == 1, why);
-	if (status != STATUS_OK)
+	if (status != STATUS_OK && pair->key)
 		unlink(key_path);
 	return status;
 }
@@ -190,20 +197,22 @@ static bool set_subject(X509 *certificate, const char *common_name)
 	return X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)common_name, -1, -1, 0) == 1;
 }
 
-/* A new key and a certificate for it without extensions. issuer NULL: its own. Begins an hour ago: clocks differ. */
-static bool begin(struct pki_key_pair *pair, const char *common_name, X509 *issuer, uint32_t days)
+/* A new key and a certificate for it without extensions. issuer NULL: its own. Begins an hour ago: clocks differ.
+ * If `key` is given, the certificate is for that key and pair->key stays NULL. */
+static bool begin(struct pki_key_pair *pair, EVP_PKEY *key, const char *common_name, X509 *issuer, uint32_t days)
 {
 	assert(days > 0);
 	assert(days <= PKI_DAYS_MAX);
-	pair->key = EVP_EC_gen("P-256");
+	if (!key)
+		key = pair->key = EVP_EC_gen("P-256");
 	pair->certificate = X509_new();
 	X509 *certificate = pair->certificate;
-	if (!pair->key || !certificate)
+	if (!key || !certificate)
 		return false;
 	return X509_set_version(certificate, X509_VERSION_3) == 1 && set_serial(certificate) &&
 	       X509_gmtime_adj(X509_getm_notBefore(certificate), -PKI_BACKDATE_S) &&
 	       X509_gmtime_adj(X509_getm_notAfter(certificate), (long)days * 86400) &&
-	       X509_set_pubkey(certificate, pair->key) == 1 && set_subject(certificate, common_name) &&
+	       X509_set_pubkey(certificate, key) == 1 && set_subject(certificate, common_name) &&
 	       X509_set_issuer_name(certificate, X509_get_subject_name(issuer ? issuer : certificate)) == 1;
 }
 
@@ -243,7 +252,7 @@ static enum status create_ca(const char *dir, const char *file, const char *comm
 		return status;
 	snprintf(constraint, sizeof(constraint), "critical,permitted;DNS:%s", subtree);
 	ERR_clear_error();
-	bool made = begin(&pair, common_name, NULL, days) &&
+	bool made = begin(&pair, NULL, common_name, NULL, days) &&
 		    extend(pair.certificate, pair.certificate, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
 		    extend(pair.certificate, pair.certificate, NID_key_usage, "critical,keyCertSign,cRLSign") &&
 		    extend(pair.certificate, pair.certificate, NID_subject_key_identifier, "hash") &&
@@ -347,13 +356,13 @@ enum status pki_load_authority(const char *dir, const char *file, const char *su
 }
 
 static enum status make_leaf(const struct pki_key_pair *ca, const struct certificate_name *name, const char *dns,
-	uint32_t days, struct pki_key_pair *leaf)
+	uint32_t days, EVP_PKEY *key, struct pki_key_pair *leaf)
 {
 	char names[CONSTRAINT_SIZE];
 	snprintf(names, sizeof(names), "DNS:%s", dns);
 	X509 *certificate;
 	ERR_clear_error();
-	bool made = begin(leaf, name->name, ca->certificate, days);
+	bool made = begin(leaf, key, name->name, ca->certificate, days);
 	certificate = leaf->certificate;
 	made = made && extend(certificate, ca->certificate, NID_basic_constraints, "critical,CA:FALSE") &&
 	       extend(certificate, ca->certificate, NID_key_usage, "critical,digitalSignature") &&
@@ -368,6 +377,12 @@ static enum status make_leaf(const struct pki_key_pair *ca, const struct certifi
 
 enum status pki_issue(
 	const char *dir, const char *out, const struct certificate_name *name, uint32_t days, struct text *why)
+{
+	return pki_issue_for_key(dir, out, name, days, NULL, why);
+}
+
+enum status pki_issue_for_key(const char *dir, const char *out, const struct certificate_name *name, uint32_t days,
+	EVP_PKEY *key, struct text *why)
 {
 	struct pki_key_pair ca = { 0 }, leaf = { 0 };
 	struct place region = { .text = "" };
@@ -403,7 +418,7 @@ enum status pki_issue(
 	if (status == STATUS_OK)
 		status = pki_make_directory(out, why);
 	if (status == STATUS_OK) {
-		status = make_leaf(&ca, &full, dns, days, &leaf);
+		status = make_leaf(&ca, &full, dns, days, key, &leaf);
 		if (status != STATUS_OK)
 			pki_explain(why, "OpenSSL could not create the certificate", "", "");
 	}
@@ -484,6 +499,23 @@ static int64_t seconds_of(const ASN1_TIME *time)
 	return ASN1_TIME_to_tm(time, &parts) == 1 ? (int64_t)timegm(&parts) : 0;
 }
 
+/* The first permitted subtree of place names, without a leading dot. */
+static bool place_subtree(const NAME_CONSTRAINTS *constraints, char *dns, size_t capacity)
+{
+	for (int i = 0; i < sk_GENERAL_SUBTREE_num(constraints->permittedSubtrees); i++) {
+		const GENERAL_NAME *base = sk_GENERAL_SUBTREE_value(constraints->permittedSubtrees, i)->base;
+		int size = base->type == GEN_DNS ? ASN1_STRING_length(base->d.dNSName) : 0;
+		if (size <= 0 || (size_t)size >= capacity)
+			continue;
+		const char *text = (const char *)ASN1_STRING_get0_data(base->d.dNSName);
+		int dot = text[0] == '.';
+		snprintf(dns, capacity, "%.*s", size - dot, text + dot);
+		if (certificate_is_place_name(dns))
+			return true;
+	}
+	return false;
+}
+
 /* The subtree that an authority may name, as cluster and place. */
 static bool authority_name(X509 *ca, struct pki_info *info)
 {
@@ -491,22 +523,16 @@ static bool authority_name(X509 *ca, struct pki_info *info)
 	const char *why;
 	bool known = false;
 	NAME_CONSTRAINTS *constraints = X509_get_ext_d2i(ca, NID_name_constraints, NULL, NULL);
-	if (!constraints || sk_GENERAL_SUBTREE_num(constraints->permittedSubtrees) != 1)
+	if (!constraints || !place_subtree(constraints, dns, sizeof(dns)))
 		goto done;
-	const GENERAL_NAME *base = sk_GENERAL_SUBTREE_value(constraints->permittedSubtrees, 0)->base;
-	int size = base->type == GEN_DNS ? ASN1_STRING_length(base->d.dNSName) : 0;
-	if (size <= 0 || (size_t)size >= sizeof(dns))
-		goto done;
-	memcpy(dns, ASN1_STRING_get0_data(base->d.dNSName), (size_t)size);
-	dns[size] = '\0';
 	/* What could stand below it says which it is. */
 	bool admin =
 		strncmp(dns, admin_subtree_prefix, sizeof(admin_subtree_prefix) - 1) == 0 && !strstr(dns, ".place.");
-	snprintf(node_dns, sizeof(node_dns), admin ? "x.%s" : "x.client.%s", dns[0] == '.' ? dns + 1 : dns);
+	snprintf(node_dns, sizeof(node_dns), admin ? "x.%s" : "x.client.%s", dns);
 	known = certificate_name_parse(node_dns, &info->name, &why) == STATUS_OK;
 	info->kind = admin ? PKI_ADMIN_CA : PKI_REGION_CA;
 	info->name.name[0] = '\0';
-	if (known && info->kind == PKI_REGION_CA)
+	if (known)
 		known = certificate_check_region_ca(ca, info->name.place, info->name.cluster, &why) == STATUS_OK;
 done:
 	NAME_CONSTRAINTS_free(constraints);
@@ -524,7 +550,7 @@ enum status pki_read(const char *file, struct pki_info *info, struct text *why)
 		return access(file, R_OK) == 0 ? STATUS_INVALID : STATUS_NOT_FOUND;
 	}
 	const char *reason =
-		"not a Domicile CA: it needs exactly one name constraint, for a region or for administrators";
+		"not a Domicile CA: it needs a critical name constraint for exactly one region, or for administrators";
 	bool known;
 	if (X509_check_ca(certificate) == 1) {
 		known = authority_name(certificate, info);
@@ -573,6 +599,23 @@ enum status pki_list(const char *dir, struct pki_info *infos, size_t max, size_t
 	return STATUS_OK;
 }
 
+static enum status verify_admin_issuer(X509_STORE_CTX *check, struct text *why)
+{
+	X509 *issuer = sk_X509_value(X509_STORE_CTX_get0_chain(check), 1);
+	struct certificate_name name;
+	uint8_t key[32];
+	const char *reason;
+	if (certificate_name_of(X509_STORE_CTX_get0_cert(check), &name, &reason) != STATUS_OK ||
+		name.role != CERTIFICATE_ADMIN)
+		return STATUS_OK;
+	reason = "cannot determine the certificate's issuer";
+	if (issuer && certificate_spki_sha256(issuer, key) == STATUS_OK &&
+		trust_admin_issuer(X509_STORE_CTX_get0_store(check), key, &name, &reason))
+		return STATUS_OK;
+	text_add(why, reason);
+	return STATUS_DENIED;
+}
+
 static enum status verify_chain(X509 *certificate, const char *cas, struct text *why)
 {
 	enum status status = STATUS_DENIED;
@@ -583,11 +626,10 @@ static enum status verify_chain(X509 *certificate, const char *cas, struct text 
 		status = STATUS_NOT_FOUND;
 	} else if (X509_STORE_CTX_init(check, store, certificate, NULL) != 1) {
 		status = STATUS_NO_MEMORY;
-	} else if (X509_verify_cert(check) == 1) {
-		status = STATUS_OK;
+	} else if (trust_verify(check)) {
+		status = verify_admin_issuer(check, why);
 	} else {
-		pki_explain(
-			why, X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)), " (trusted CAs: ", cas);
+		pki_explain(why, trust_error_text(X509_STORE_CTX_get_error(check)), " (trusted CAs: ", cas);
 		text_add(why, ")");
 	}
 	X509_STORE_CTX_free(check);

@@ -35,6 +35,11 @@ enum status pki_create_admin_ca(const char *dir, const char *cluster, uint32_t d
  */
 enum status pki_issue(
 	const char *dir, const char *out, const struct certificate_name *name, uint32_t days, struct text *why) MUST;
+/* Writes OUT/NAME.key and OUT/NAME.csr. NAME is node, admin or client-REGION. */
+enum status pki_create_request(const char *out, const char *name, struct text *why) MUST;
+/* pki_issue for the public key of a request. The request's subject and extensions are ignored. */
+enum status pki_sign_request(const char *dir, const char *out, const struct certificate_name *name, uint32_t days,
+	const char *request_file, struct text *why) MUST;
 /* OUT/cas.pem anew from every DIR/ca-*.crt. NOT_FOUND: there is none. */
 enum status pki_write_cas(const char *dir, const char *out, struct text *why) MUST;
 

@@ -29,6 +29,7 @@ FILE *pki_create_file(const char *path, mode_t mode, enum status *status, struct
 enum status pki_finish(FILE *file, const char *path, bool written, struct text *why) MUST;
 /* The file `fresh` takes the place of `path` when status is OK, else it is removed. */
 enum status pki_put(const char *fresh, const char *path, enum status status, struct text *why) MUST;
+enum status pki_write_key(const char *path, EVP_PKEY *key, struct text *why) MUST;
 X509 *pki_load_certificate(const char *path);
 void pki_free_names(struct dirent **names, int count);
 
@@ -38,5 +39,8 @@ bool pki_region_of(const struct certificate_name *name, struct place *region) MU
 /* DIR/FILE.crt and .key; subtree_place NULL: the administrators', else it must be bound to that place. */
 enum status pki_load_authority(const char *dir, const char *file, const char *subtree_place, const char *cluster,
 	struct pki_key_pair *ca, struct text *why) MUST;
+/* pki_issue for an existing public key; writes no key file. NULL: generate a key. */
+enum status pki_issue_for_key(const char *dir, const char *out, const struct certificate_name *name, uint32_t days,
+	EVP_PKEY *key, struct text *why) MUST;
 
 #endif

@@ -19,7 +19,7 @@
 enum {
 	HEAD_PERIOD_MS = 10000,
 	PART_SIZE = 64 << 10,
-	HEADS_SIZE = (MAP_NODES_MAX + MAP_FORMERS_MAX) * (PLACE_TEXT_MAX + 256)
+	HEADS_SIZE = (MAP_NODES_MAX + MAP_FORMERS_MAX) * (PLACE_TEXT_MAX + 128 + LEDGER_SIGNATURE_MAX)
 };
 
 struct recorded_replica {
@@ -894,15 +894,18 @@ static void head_tell(struct node *node)
 	if (head->at.sequence > node->ledger->head_max)
 		node->ledger->head_max = head->at.sequence;
 	head->time_us = node->time.wall_us;
+	const bool large = map_feature(node->map, FEATURE_EXTERNAL_PKI);
 	if (!node->io.sign(node->io.arg,
 		    ledger_head_text(
 			    node->identity.cluster, node->identity.node, node->identity.incarnation, head, bytes),
-		    head->signature, sizeof(head->signature), &size)) {
-		log_error("cannot sign the ledger head");
+		    head->signature, large ? LEDGER_SIGNATURE_MAX : LEDGER_SIGNATURE_MAX_LEVEL_1, &size)) {
+		log_error("cannot sign the ledger head",
+			LOG_S("cure",
+				large ? "check node.key" : "an RSA or P-521 key needs `domctl upgrade finalize`"));
 		return;
 	}
 	assert(size <= sizeof(head->signature));
-	head->signature_size = (uint8_t)size;
+	head->signature_size = (uint16_t)size;
 	mover_send_change(node, &change);
 }
 

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
-/* The certificate (DER) is a self-signed CA whose critical name constraint is exactly this place, or (place "") where
+/* The certificate (DER) is a CA whose critical name constraint is exactly this place, or (place "") where
  * administrators have their names; its key's SHA-256. */
 enum status attest_ca(
 	struct bytes der, const char *place, const char *cluster, uint8_t spki_sha256[32], const char **why) MUST;

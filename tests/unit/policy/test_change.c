@@ -130,7 +130,7 @@ static void random_head(struct prng *prng, struct ledger_head *head)
 	head->at.sequence = 1 + prng_below(prng, 1000);
 	random_bytes(prng, head->at.hash, sizeof(head->at.hash));
 	head->time_us = prng_next(prng);
-	head->signature_size = (uint8_t)prng_below(prng, LEDGER_SIGNATURE_MAX + 1);
+	head->signature_size = (uint16_t)prng_below(prng, LEDGER_SIGNATURE_MAX + 1);
 	random_bytes(prng, head->signature, head->signature_size);
 }
 

@@ -152,7 +152,7 @@ static void what_is_wrong_changes_nothing(void **state)
 	renew("eu-n2", &(struct leaf_form){ .names = "DNS:n2.a.eu-west-1.ie.eu.place.acme" });
 	check_kept("the configuration says eu/ie/eu-west-1/a/n1, the certificate says eu/ie/eu-west-1/a/n2");
 	renew("two", &(struct leaf_form){ .names = OWN "," OWN });
-	check_kept("more than one subject alternative name");
+	check_kept("more than one place name");
 	renew("past", &(struct leaf_form){ .names = OWN, .from_s = -7200, .to_s = -3600 });
 	check_kept("expired");
 	place_files("certs", "app");
@@ -218,7 +218,7 @@ static void an_authority_in_the_map_is_trusted_besides(void **state)
 	for (unsigned i = 0; i < 4; i++) {
 		char name[16];
 		snprintf(name, sizeof(name), "ca-new-%u", i);
-		struct authority made = authority_new(name, NULL);
+		struct authority made = authority_new(name, "critical,permitted;DNS:eu-west-1.ie.eu.place.acme");
 		unsigned char *der = now.ca_der;
 		now.ca_size = (uint32_t)i2d_X509(made.certificate, &der);
 		leaf_write(&made, "guest", &(struct leaf_form){ .names = "DNS:x.client.eu-west-1.ie.eu.place.acme" });

@@ -9,6 +9,7 @@
 
 #include "tools/pki/cert.c"
 #include "tools/pki/pki.c"
+#include "tools/pki/pki_request.c"
 #include "tools/pki/pki_revoke.c"
 #include "wire/revocations.h"
 #include "wire/tls.h"
@@ -173,7 +174,7 @@ static void an_authority_cannot_reach_beyond_its_place(void **state)
 		.role = CERTIFICATE_NODE, .place = "eu/ie/eu-west-1/a/n1", .name = "n1", .cluster = "acme"
 	};
 	assert_int_equal(pki_load_authority(under("cas"), "ca-us-east-1", NULL, "acme", &ca, fresh()), STATUS_OK);
-	assert_int_equal(make_leaf(&ca, &name, "n1.a.eu-west-1.ie.eu.place.acme", 1, &leaf), STATUS_OK);
+	assert_int_equal(make_leaf(&ca, &name, "n1.a.eu-west-1.ie.eu.place.acme", 1, NULL, &leaf), STATUS_OK);
 	assert_int_equal(pki_make_directory(under("forged"), fresh()), STATUS_OK);
 	assert_int_equal(write_pair(under("forged"), "node", &leaf, fresh()), STATUS_OK);
 	check(pki_verify(under("forged/node.crt"), NULL, under("n1/cas.pem"), fresh()), STATUS_DENIED,

@@ -109,16 +109,20 @@ static void leaves_are_judged_by_their_form(void **state)
 	check_leaf(&(struct leaf_form){ .names = RIGHT ",DNS:n1.a.us-east-1.us.place.acme" }, "more than one");
 	check_leaf(
 		&(struct leaf_form){ .names = RIGHT ",DNS:app1.client.eu-west-1.ie.eu.place.acme" }, "more than one");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",DNS:www.example.net" }, "more than one");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",otherName:1.2.3.4;UTF8:n2" }, "more than one");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",RID:1.2.3.4" }, "more than one");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",DNS:www.example.net" }, NULL);
+	check_leaf(&(struct leaf_form){ .names = "DNS:localhost,DNS:*.Example.net,IP:::1," RIGHT }, NULL);
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",DNS:ops.ADMIN.acme" }, "more than one place name");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",DNS:*.place.other" }, "more than one place name");
+	check_leaf(&(struct leaf_form){ .names = "DNS:www.example.net" }, "no place name");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",otherName:1.2.3.4;UTF8:n2" }, "not a DNS name");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",RID:1.2.3.4" }, "not a DNS name");
 	check_leaf(&(struct leaf_form){ .names = "otherName:1.2.3.4;UTF8:n1.a.eu-west-1.ie.eu.place.acme" },
 		"not a DNS name");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",URI:spiffe://acme/n1" }, "more than one");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",IP:127.0.0.1" }, "more than one");
-	check_leaf(&(struct leaf_form){ .names = RIGHT ",email:a@b.example" }, "more than one");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",URI:spiffe://acme/n1" }, "not a DNS name");
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",IP:127.0.0.1" }, NULL);
+	check_leaf(&(struct leaf_form){ .names = RIGHT ",email:a@b.example" }, "not a DNS name");
 	check_leaf(&(struct leaf_form){ .names = "URI:spiffe://acme/n1" }, "not a DNS name");
-	check_leaf(&(struct leaf_form){ .names = "IP:127.0.0.1" }, "not a DNS name");
+	check_leaf(&(struct leaf_form){ .names = "IP:127.0.0.1" }, "no place name");
 	check_leaf(&(struct leaf_form){ .names = "" }, "no subject alternative name");
 	check_leaf(&(struct leaf_form){ .names = "DNS:N1.a.eu-west-1.ie.eu.place.acme" }, "lower-case");
 	check_leaf(&(struct leaf_form){ .names = RIGHT, .extended = "serverAuth" }, "extended key usage");

@@ -577,8 +577,9 @@ static void an_authority_may_be_added_later(void **state)
 	(void)state;
 	unsigned char *der = NULL;
 	const char *why;
-	int size = i2d_X509(cast.foreign.certificate, &der);
-	leaf_write(&cast.foreign, "foreign", &(struct leaf_form){ .names = "DNS:n9.a.eu-west-1.ie.eu.place.acme" });
+	struct authority later = authority_new("ca-later", "critical,permitted;DNS:eu-west-1.ie.eu.place.acme");
+	int size = i2d_X509(later.certificate, &der);
+	leaf_write(&later, "foreign", &(struct leaf_form){ .names = "DNS:n9.a.eu-west-1.ie.eu.place.acme" });
 	struct pair pair = pair_of("foreign", "eu-n1", TLS_ALPN_CLIENT, TLS_ALPN_ANY);
 	assert_int_equal(tls_context_trust(pair.server_context, bytes_of(der, (size_t)size)), STATUS_OK);
 	assert_int_equal(tls_context_trust(pair.server_context, bytes_of(der, (size_t)size)), STATUS_OK);
@@ -588,6 +589,7 @@ static void an_authority_may_be_added_later(void **state)
 	assert_int_equal(tls_status(pair.server, &why), STATUS_OK);
 	assert_true(tls_established(pair.server));
 	OPENSSL_free(der);
+	authority_free(&later);
 	pair_free(&pair);
 }
 
