@@ -99,6 +99,7 @@ FLAG(cas, "cas", 0, FLAG_TEXT, "FILE", "trusted CA certificates (default cas.pem
 FLAG(key_file, "key-file", 0, FLAG_TEXT, "FILE", "also check that this key matches and only its owner can read it");
 FLAG(ca_admin, "admin", 0, FLAG_SWITCH, NULL, "use the admin CA instead of a region's CA");
 FLAG(serial, "serial", 0, FLAG_TEXT, "HEX", "serial number to revoke instead of FILE; needs --place or --admin");
+FLAG(csr, "csr", 0, FLAG_TEXT, "FILE", "certify the public key of this signing request instead of creating a key");
 FLAG(days, "days", 0, FLAG_NUMBER, "N", "validity in days (default 90; 1826 for a CA)");
 FLAG(heads, "heads", 0, FLAG_TEXT, "FILE", "output of `domctl audit heads -o json`, to check ledger files against");
 FLAG(file, "file", 0, FLAG_TEXT, "FILE", "write to this file instead of standard output");
@@ -1334,7 +1335,7 @@ const struct command commands[] = {
 		.verb = "create-node",
 		.summary = "issue a node certificate: node.crt, node.key, cas.pem",
 		.example = "domctl cert create-node --ca-dir ca --out n1 --cluster acme --place eu/ie/eu-west-1/a/n1",
-		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_days),
+		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_days, &flag_csr),
 		.only_does = true,
 		.run = run_cert_create_node },
 	{ .noun = "cert",
@@ -1342,16 +1343,30 @@ const struct command commands[] = {
 		.summary = "issue a client certificate: client-REGION.crt",
 		.example = "domctl cert create-client --ca-dir ca --out app --cluster acme --place eu/ie/eu-west-1 "
 			   "--name app1",
-		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_holder, &flag_days),
+		.flags =
+			FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_holder, &flag_days, &flag_csr),
 		.only_does = true,
 		.run = run_cert_create_client },
 	{ .noun = "cert",
 		.verb = "create-admin",
 		.summary = "issue an admin certificate: admin.crt",
 		.example = "domctl cert create-admin --ca-dir ca --out ops --cluster acme --name ops",
-		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_holder, &flag_days),
+		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_holder, &flag_days, &flag_csr),
 		.only_does = true,
 		.run = run_cert_create_admin },
+	{ .noun = "cert",
+		.verb = "request",
+		.arguments = "node|admin|client-REGION",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = "node|admin",
+		.summary = "create a private key and a certificate signing request (CSR)",
+		.detail = "Run it where the key will be used. Sign the request with --csr of create-node,\n"
+			  "create-client or create-admin, or with your own CA.",
+		.example = "domctl cert request node --out /etc/domicile/certs",
+		.flags = FLAGS(&flag_out),
+		.only_does = true,
+		.run = run_cert_request },
 	{ .noun = "cert",
 		.verb = "revoke",
 		.arguments = "[FILE]",

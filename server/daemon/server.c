@@ -43,6 +43,7 @@
 #include "server/daemon/web.h"
 #include "wire/frame.h"
 #include "wire/revocations.h"
+#include "wire/trust.h"
 
 enum {
 	BLOCK_THREADS = 6, /* Long jobs may occupy four: two compactions, a search and a certificate reload. */
@@ -311,6 +312,9 @@ enum status server_admits(struct server *server, const struct certificate_name *
 		*why = "the peer protocol requires a node certificate";
 		return STATUS_DENIED;
 	}
+	if (who->role == CERTIFICATE_ADMIN && node_directory(server->node)->epoch == 0 &&
+		!trust_admin_issuer(tls_context_store(server->tls), identity->issuer_spki_sha256, who, why))
+		return STATUS_DENIED;
 	return node_admits_counted(server->node, identity, why);
 }
 

@@ -10,7 +10,7 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/receipt_view.h"
-#include "wire/certificate.h"
+#include "wire/trust.h"
 
 static const char altered[] = "get an unmodified copy of the receipt";
 
@@ -24,32 +24,13 @@ bool receipt_wanted(const struct invocation *invocation, const json_t *file)
 	return is_receipt(file) || flag_given(invocation, "key");
 }
 
-/* A region's CA vouches only for places in its region, and the admin CA only for administrators. */
-static bool ca_vouches(X509 *ca, const struct certificate_name *name)
-{
-	struct place place;
-	const char *why;
-
-	if (name->role == CERTIFICATE_ADMIN)
-		return certificate_check_region_ca(ca, "", name->cluster, &why) == STATUS_OK;
-	if (!place_parse(name->place, &place, &why))
-		return false;
-	for (unsigned depth = place_depth(&place); depth > 0; depth--) {
-		const struct place region = place_prefix(&place, depth);
-
-		if (certificate_check_region_ca(ca, region.text, name->cluster, &why) == STATUS_OK)
-			return true;
-	}
-	return false;
-}
-
 static bool is_trusted(const struct trusted *trusted, X509 *certificate, const struct certificate_name *name)
 {
 	for (unsigned i = 0; i < trusted->count; i++) {
 		X509 *ca = trusted->at[i].certificate;
 		EVP_PKEY *key = X509_get0_pubkey(ca);
 
-		if (key != NULL && X509_verify(certificate, key) == 1 && ca_vouches(ca, name))
+		if (key != NULL && X509_verify(certificate, key) == 1 && trust_ca_covers(ca, name))
 			return true;
 	}
 	return false;
