@@ -323,6 +323,14 @@ static unsigned effect_of(const struct command *command, const struct driver_out
 	return done && (command->kind == COMMAND_IMPORT || command->kind == COMMAND_ADOPT) ? ARCHIVE_ROWS : 0;
 }
 
+void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index)
+{
+	if (driver->archive.marks == NULL)
+		return;
+	driver->archive.marks->forgotten = index;
+	store(driver->archive.marks, batch);
+}
+
 enum status archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, const struct driver_outcome *outcome, bool removed)
 {

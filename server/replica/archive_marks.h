@@ -63,6 +63,9 @@ enum status archive_apply(struct driver *driver, struct engine_batch *batch, con
 /* Called for every command that was applied with this outcome. `removed`: it deleted or replaced a row. */
 enum status archive_note(struct driver *driver, struct engine_batch *batch, const struct entry *entry,
 	const struct command *command, const struct driver_outcome *outcome, bool removed) MUST;
+/* Gives every stream a gap, because the targets may hold changes that this replica never had. For a forced recovery,
+ * after which the log continues from `index`. */
+void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index);
 enum status archive_load(struct driver *driver) MUST;
 void archive_forget(struct driver *driver);
 

@@ -39,6 +39,7 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 	state_put_mark(driver, batch);
 	/* Q7: a survivor with a conflicting log would take the old terms for a divergence. */
 	divergence_delete_terms(batch);
+	archive_break(driver, batch, rebuild->base.index);
 	if (driver_is_meta(driver))
 		engine_batch_put(batch, ENGINE_SPACE_KEYS, bytes_text("map"), rebuild->map);
 }

@@ -6,6 +6,7 @@
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
 #include "tests/sim/accidents.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/found.h"
 #include "tests/sim/ledgers.h"
 #include "tests/sim/operator.h"
@@ -49,6 +50,14 @@ static void witnessed(struct world_knobs *knobs)
 {
 	unwatched(knobs);
 	knobs->witness = true;
+}
+
+static void backed_up(struct world_knobs *knobs)
+{
+	unwatched(knobs);
+	knobs->backups = true;
+	knobs->keys = 15;
+	knobs->value_size_max = 0;
 }
 
 static void rebinding(struct world_knobs *knobs)
@@ -456,6 +465,32 @@ static void play_partitioned(struct world *world)
 		epilogue(world, &cast);
 }
 
+/* The archive has writes that the survivor lacks, so no later backup may build on it. */
+static void play_archived(struct world *world)
+{
+	struct cast cast;
+	story_wait_ms(world, 5000);
+	silence_clients(world);
+	const struct backup_result first = backups_complete(world, true);
+	if (!cast_of(world, probe_shard(world)->id, &cast))
+		return;
+	isolate(world, cast.survivor);
+	story_wait_ms(world, 4000);
+	(void)write_probe(world, cast.leader, OPERATION_PUT);
+	story_wait_ms(world, 8000);
+	lose(world, &cast);
+	if (!recover_everything(world, &cast, 0))
+		return;
+	story_wait_ms(world, 10000);
+	(void)backups_complete(world, false);
+	uint32_t count;
+	const struct backup_stream *stream =
+		backup_streams_of(&world_newest_map(world)->backup, probe_shard(world)->policy, &count);
+	if (count == 0 || stream->base == first.id)
+		world_fail(world, "no full backup followed the recovery");
+	epilogue(world, &cast);
+}
+
 static const struct scenario scenarios[] = {
 	{ "quorum-shard", "a shard loses two replicas; its recovery is interrupted by power cuts", erasing,
 		play_shard },
@@ -463,6 +498,7 @@ static const struct scenario scenarios[] = {
 		play_unannounced },
 	{ "quorum-lagging", "the survivor lacks acknowledged writes", unwatched, play_lagging },
 	{ "quorum-witness", "the same, and the witness has the longer log", witnessed, play_lagging },
+	{ "quorum-archived", "the survivor lacks writes that were archived", backed_up, play_archived },
 	{ "quorum-moving", "a shard loses its quorum while its keys are being moved", rebinding, play_moving },
 	{ "quorum-meta", "meta loses two voters; its recovery is interrupted by power cuts", three_voters, play_meta },
 	{ "quorum-stale-meta", "meta's surviving voter has an older map than other nodes", voters_only,
