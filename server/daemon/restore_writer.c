@@ -19,7 +19,7 @@
 enum {
 	BATCH_BYTES = 128 << 10,
 	OPEN_BYTES_MAX = 16 << 20, /* In batches that are still filling. */
-	WINDOW_MIN = 2 * BATCH_BYTES,
+	WINDOW_MIN = 8 * BATCH_BYTES,
 	WINDOW_MAX = 16 << 20,
 	ROWS_IN_FLIGHT_MAX = 8192,
 	BATCHES_IN_FLIGHT_MAX = 512,

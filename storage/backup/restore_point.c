@@ -7,21 +7,40 @@
 #include "storage/backup/listing.h"
 #include "storage/backup/rules.h"
 
+static enum status epoch_of(const struct buffer *rules, uint64_t *epoch, struct backup_error *error)
+{
+	struct cluster_map *map;
+	const enum status status = backup_rules_decode(buffer_bytes(rules), &map, error);
+
+	if (status == STATUS_OK) {
+		*epoch = map->epoch;
+		backup_rules_free(map);
+	}
+	return status;
+}
+
 enum status backup_load_source(struct backup_store *store, const struct backup_key *catalog,
 	const struct restore_source *source, struct backup_manifest *manifest, struct backup_error *error)
 {
 	struct buffer *rules = NULL;
+	uint64_t archived_epoch = 0, cut_epoch = 0;
 	enum status status = backup_manifest_get(store, catalog, source->cluster, source->backup, manifest, error);
 
 	if (status != STATUS_OK || source->version == manifest->cut)
 		return status;
 	if (source->version < manifest->cut)
 		return backup_fail(error, STATUS_INVALID, "that time is before the backup; choose an earlier backup");
-	status = backup_rules_find(store, catalog, source->cluster, manifest->cut, source->version, &rules, error);
-	if (status == STATUS_OK) {
+	status = backup_rules_find(store, catalog, source->cluster, 0, source->version, &rules, error);
+	/* The epochs decide, because meta's clock may stamp a change after the cut with an earlier version. */
+	if (status == STATUS_OK)
+		status = epoch_of(rules, &archived_epoch, error);
+	if (status == STATUS_OK)
+		status = epoch_of(manifest->rules, &cut_epoch, error);
+	if (status == STATUS_OK && archived_epoch > cut_epoch) {
 		buffer_unref(manifest->rules);
-		manifest->rules = rules;
+		manifest->rules = buffer_ref(rules);
 	}
+	buffer_unref(rules);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 

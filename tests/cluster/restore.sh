@@ -1,5 +1,5 @@
 # Shared by the restore tests; sourced after lib.sh. Targets are directories under $KEPT, unless BACKUP_URL is set to a
-# URL in which NAME stands for the target's name. BACKUP_CREDENTIALS may then name a credentials file.
+# URL in which NAME stands for the target's name.
 
 # Makes $KEPT, a directory that outlives the test's clusters.
 keep_directory() {
@@ -10,9 +10,12 @@ target_url() { local url=${BACKUP_URL:-file://$KEPT/NAME}; echo "${url//NAME/$1}
 add_target() { # NAME PLACE [KEY FILE]
 	[ -n "${BACKUP_URL:-}" ] || mkdir -p "$KEPT/$1"
 	[ -e "$KEPT/$1.key" ] || domctl backup keygen "$KEPT/$1.key" >/dev/null 2>&1
-	domctl backup target add "$1" "$(target_url "$1")" --place "$2" --key-file "${3:-$KEPT/$1.key}" \
-		${BACKUP_CREDENTIALS:+--credentials-file "$BACKUP_CREDENTIALS"}
+	domctl backup target add "$1" "$(target_url "$1")" --place "$2" --key-file "${3:-$KEPT/$1.key}"
 }
+
+# A killed process shows as a zombie while its other threads still hold its port and its files.
+threads_ended() { [ "$(find "/proc/$1/task" -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
+crash_node() { kill_node "$1" && wait_until 30 threads_ended "$(node_pid "$1")" || fail "$1 did not end"; }
 
 # Restores and waits. The report stays in $output, and standard error in $SCRATCH/stderr.
 restore() {

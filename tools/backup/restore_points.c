@@ -25,6 +25,7 @@ struct choice {
 	const char *backup, *target, *to; /* As given; NULL if not. */
 	struct restore_point *points;	  /* Of one cluster, once that is chosen. */
 	size_t count;
+	bool windows;	  /* They are listed with their windows even without --to. */
 	uint64_t version; /* Of --to; 0 without it, and UINT64_MAX until `latest` is resolved. */
 };
 
@@ -109,7 +110,7 @@ static int ask_target(struct choice *choice, const char *verb, const struct rest
 	pack_init(&packer, body, sizeof(body));
 	restore_source_encode(source, &packer);
 	if (strcmp(verb, RESTORE_VERB_POINTS) == 0)
-		pack_u8(&packer, choice->to != NULL);
+		pack_u8(&packer, choice->to != NULL || choice->windows);
 	*call = NULL;
 	for (uint32_t i = 0; target != NULL && *call == NULL && asked < 2 && i < 2 * map->node_count; i++) {
 		const uint32_t at = i % map->node_count;
@@ -391,14 +392,30 @@ static int fail_policy(const struct choice *choice, const char *policy)
 		"`domctl backup show` lists a backup's policies", "%s", policy);
 }
 
+/* Replaces *rules, which is at the start of its own allocation. */
+static int fetch_rules(struct choice *choice, const struct restore_source *source, struct cluster_map **rules)
+{
+	dom_call *call;
+	int code = ask_target(choice, RESTORE_VERB_RULES, source, &call);
+
+	if (code != EXIT_OK)
+		return code;
+	free(*rules);
+	*rules = cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
+	if (cluster_map_decode(content_of(call), *rules) != STATUS_OK)
+		code = fail(choice->invocation, "DOM-X001", "cannot decode the backup's rules",
+			"use a domctl at least as new as the cluster that made it", NULL);
+	dom_call_free(call);
+	return code;
+}
+
 static int load_rules(struct choice *choice)
 {
-	struct restore_plan *plan = choice->plan;
 	const struct restore_point *point = newest(choice, NULL, false);
 	const char *policy = flag_text(choice->invocation, "policy");
-	int code = choice->to == NULL || point == NULL ? check_damage(choice, point != NULL ? point->source.backup : 0)
-						       : EXIT_OK;
-	dom_call *call;
+	const int code = choice->to == NULL || point == NULL
+				 ? check_damage(choice, point != NULL ? point->source.backup : 0)
+				 : EXIT_OK;
 
 	if (code != EXIT_OK)
 		return code;
@@ -407,18 +424,7 @@ static int load_rules(struct choice *choice)
 	struct restore_source source = point->source;
 	if (choice->to != NULL)
 		source.version = choice->version != UINT64_MAX ? choice->version : point->through;
-	code = ask_target(choice, RESTORE_VERB_RULES, &source, &call);
-	if (code != EXIT_OK)
-		return code;
-	free(plan->rules);
-	plan->rules = restore_must(calloc(1, cluster_map_size(&map_limits_default)));
-	const struct cluster_map *rules = cluster_map_init(plan->rules, &map_limits_default);
-	assert(rules == plan->rules);
-	if (cluster_map_decode(content_of(call), plan->rules) != STATUS_OK)
-		code = fail(choice->invocation, "DOM-X001", "cannot decode the backup's rules",
-			"use a domctl at least as new as the cluster that made it", NULL);
-	dom_call_free(call);
-	return code;
+	return fetch_rules(choice, &source, &choice->plan->rules);
 }
 
 static int select_keys(const struct choice *choice)
@@ -528,6 +534,72 @@ static int choose_parts(const struct choice *choice)
 	return code;
 }
 
+/* Whether `b` has each of the active bindings of `a`, with the same policy. */
+static bool has_bindings_of(const struct cluster_map *a, const struct cluster_map *b)
+{
+	for (uint32_t i = 0; i < a->binding_count; i++) {
+		const struct map_binding *one = &a->bindings[i];
+		const struct map_binding *other =
+			one->exact ? map_binding_by_hash(b, one->hash)
+				   : map_binding_by_prefix(b, bytes_of(one->prefix, one->prefix_size));
+
+		if (map_binding_in_force(a, one) &&
+			(other == NULL || !map_binding_in_force(b, other) || other->policy != one->policy))
+			return false;
+	}
+	return true;
+}
+
+/* A part that stays behind the others is safe only if no key has changed its policy since. */
+static int check_older_part(struct choice *choice, const struct restore_source *source)
+{
+	const struct cluster_map *rules = choice->plan->rules;
+	struct cluster_map *older = NULL;
+	char label[RESTORE_LABEL_MAX], time[TIMESTAMP_TEXT_MAX];
+	int code = fetch_rules(choice, source, &older);
+
+	restore_label(source, label);
+	if (code == EXIT_OK && !(has_bindings_of(older, rules) && has_bindings_of(rules, older)))
+		code = fail(choice->invocation, "DOM-B021", "the newest backups of these policies do not fit together",
+			"name a backup that has all of them, or restore them one by one with --policy",
+			"bindings changed after backup %s, the newest with policy %s", label, source->policy);
+	else if (code == EXIT_OK)
+		fprintf(stderr, "warning: policy %s is restored as of %s, before the other policies%s\n",
+			source->policy, time_of(source->version, false, time),
+			map_stores_subjects_in(rules, map_policy_by_name(rules, source->policy)->id)
+				? "; subjects that moved into it since are missing"
+				: "");
+	free(older);
+	return code;
+}
+
+/* Policies whose newest backups are older than the newest of all are brought up to its cut from their archives. */
+static int align_parts(struct choice *choice)
+{
+	struct restore_plan *plan = choice->plan;
+	const uint64_t cut = newest(choice, NULL, false)->source.version;
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
+		struct restore_source *source = &plan->parts[i].source;
+
+		if (source->version != cut && !choice->windows) {
+			choice->windows = true;
+			code = list_points(choice);
+		}
+		for (size_t j = 0; code == EXIT_OK && j < choice->count; j++) {
+			const struct restore_point *point = &choice->points[j];
+
+			if (is_here(point, source->policy) && point->source.backup == source->backup &&
+				point->through >= cut)
+				source->version = cut;
+		}
+		if (code == EXIT_OK && source->version != cut)
+			code = check_older_part(choice, source);
+	}
+	return code;
+}
+
 int restore_choose_points(struct restore_plan *plan)
 {
 	const struct invocation *invocation = plan->session.invocation;
@@ -554,6 +626,8 @@ int restore_choose_points(struct restore_plan *plan)
 	}
 	if (code == EXIT_OK)
 		code = choose_parts(&choice);
+	if (code == EXIT_OK && choice.to == NULL)
+		code = align_parts(&choice);
 	free(choice.points);
 	return code;
 }
