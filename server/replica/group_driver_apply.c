@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "replication/group/hlc.h"
+#include "server/replica/absent_run.h"
 #include "wire/txn.h"
 
 enum { STORED_HEAD = 8 + 8 };
@@ -31,6 +32,7 @@ struct apply {
 	bool ended;	/* the entry at hand found a value that had reached its end, and took it away */
 	bool deletes;	/* The batch deletes a key. */
 	bool obsoletes; /* The current entry deletes or overwrites a value. */
+	bool creates;	/* The engine has none of the current entry's keys; see absent_run.h. */
 	struct engine_batch *batch;
 	struct overlay overlay;
 	struct markers *markers;
@@ -60,6 +62,8 @@ static enum status state_of(struct driver *driver, struct apply *apply, struct b
 	if (overlay_find(&apply->overlay, key, state))
 		return STATUS_OK;
 	*state = (struct key_state){ 0 };
+	if (apply->creates)
+		return STATUS_OK;
 	struct buffer *row = NULL;
 	enum status status = engine_get(driver->engine, ENGINE_SPACE_KEYS, key, &row);
 	if (status == STATUS_NOT_FOUND)
@@ -80,8 +84,8 @@ static void write_value(
 	uint8_t head[STORED_HEAD];
 	struct packer packer;
 	struct key_state earlier;
-	apply->obsoletes =
-		apply->obsoletes || overlay_find(&apply->overlay, key, &earlier) || obsolete_put_replaces(driver, key);
+	apply->obsoletes = apply->obsoletes || overlay_find(&apply->overlay, key, &earlier) ||
+			   (!apply->creates && obsolete_put_replaces(driver, key));
 	pack_init(&packer, head, sizeof(head));
 	pack_u64(&packer, state.version);
 	pack_u64(&packer, state.expires_us);
@@ -224,8 +228,12 @@ static enum status write_apply(struct driver *driver, struct apply *apply, struc
 {
 	const struct command *command = &at->command;
 	struct key_state current = { 0 };
-	if (command->kind == COMMAND_TXN)
-		return txn_apply(driver, apply, at);
+	if (command->kind == COMMAND_TXN) {
+		apply->creates = absent_run_check(driver->engine, command->value, false) == STATUS_OK;
+		const enum status status = txn_apply(driver, apply, at);
+		apply->creates = false;
+		return status;
+	}
 	if (command->kind != COMMAND_PUT) {
 		enum status status = state_at(driver, apply, command->key, at->entry.version, &current);
 		if (status != STATUS_OK)

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "server/replica/absent_run.h"
 #include "server/replica/group_driver_internal.h"
 #include "wire/txn.h"
 
@@ -13,6 +14,7 @@ enum {
 
 struct cold_key {
 	struct cold_key *next;
+	bool is_run; /* The data is the parts of a transaction; see absent_run.h. */
 	size_t size;
 	uint8_t data[];
 };
@@ -34,6 +36,7 @@ static void add_key(struct prefetch *prefetch, struct bytes key)
 	if (cold == NULL)
 		return;
 	cold->next = prefetch->job->keys;
+	cold->is_run = false;
 	cold->size = key.size;
 	if (key.size > 0)
 		memcpy(cold->data, key.data, key.size);
@@ -70,6 +73,21 @@ static void note_import(struct driver *driver, const struct command *command)
 		note_put(driver, row.key);
 }
 
+/* True if the transaction's keys need no lookups on the event loop. */
+static bool note_run(struct driver *driver, struct bytes parts)
+{
+	const enum status status = absent_run_check(driver->engine, parts, false);
+	const uint32_t count = driver->prefetch.job != NULL ? driver->prefetch.job->count : 0;
+
+	if (status == STATUS_BUSY)
+		add_key(&driver->prefetch, parts);
+	if (driver->prefetch.job == NULL || driver->prefetch.job->count == count)
+		return status == STATUS_OK;
+	driver->prefetch.job->keys->is_run = true;
+	driver->prefetch.job->count = count + txn_write_count(parts);
+	return true;
+}
+
 bool prefetch_is_full(const struct prefetch *prefetch)
 {
 	return prefetch->job != NULL && prefetch->job->count >= KEYS_MAX;
@@ -104,6 +122,8 @@ void prefetch_note(struct driver *driver, struct bytes body)
 		note_key(driver, command.key);
 		break;
 	case COMMAND_TXN:
+		if (note_run(driver, command.value))
+			break;
 		while (txn_part_next(&items, &part)) {
 			if (part.kind == TXN_EXPECT)
 				note_key(driver, part.key);
@@ -133,11 +153,24 @@ void prefetch_row(struct engine *engine, struct bytes key)
 	buffer_unref(row);
 }
 
+static void prefetch_run(struct engine *engine, struct bytes packed)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (absent_run_check(engine, packed, true) == STATUS_OK && absent_run_check(engine, packed, false) == STATUS_OK)
+		return;
+	unpack_init(&parts, packed);
+	while (txn_part_next(&parts, &part))
+		if (part.kind == TXN_EXPECT)
+			prefetch_row(engine, part.key);
+}
+
 static void job_run(void *arg)
 {
 	const struct prefetch_job *job = arg;
 	for (const struct cold_key *cold = job->keys; cold != NULL; cold = cold->next)
-		prefetch_row(job->engine, bytes_of(cold->data, cold->size));
+		(cold->is_run ? prefetch_run : prefetch_row)(job->engine, bytes_of(cold->data, cold->size));
 }
 
 static void job_done(void *arg)
