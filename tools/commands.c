@@ -145,6 +145,8 @@ FLAG(restore_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the restore has fin
 FLAG(restore_detach, "detach", 0, FLAG_SWITCH, NULL, "return once the backup is verified and writing has begun");
 FLAG(follow_restore, "wait", 0, FLAG_SWITCH, NULL, "wait for the restore, by default the newest; exit 15 if it fails");
 FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "name of the client or administrator");
+FLAG(fence_nodes, "fence", 0, FLAG_TEXT, "NODE,...", "the nodes that may be fenced; refuse if the plan has another");
+FLAG(abandon_shards, "abandon-shards", 0, FLAG_SWITCH, NULL, "fence a node even if it may hold a shard's last copy");
 
 #define FLAGS(...)                                                                                                     \
 	(const struct flag *const[])                                                                                   \
@@ -325,7 +327,8 @@ const struct command commands[] = {
 		.detail = "Shows the plan, and carries it out only with --confirm CLUSTER. Recent changes to the\n"
 			  "cluster map may be lost, and every unreachable node is fenced for good. See\n"
 			  "docs/operations/lost-quorum.md.",
-		.example = "domctl cluster recover --confirm prod",
+		.example = "domctl cluster recover --confirm prod --fence fra/a/n1,ams/a/n1",
+		.flags = FLAGS(&flag_fence_nodes, &flag_abandon_shards),
 		.kind = "RecoveryPlan",
 		.mutates = true,
 		.run = run_cluster_recover },
@@ -768,8 +771,8 @@ const struct command commands[] = {
 		.detail = "Shows the plan, and carries it out only with --confirm SHARD, or --confirm CLUSTER for\n"
 			  "--all. Acknowledged writes may be lost, and the shards' unreachable nodes are fenced\n"
 			  "for good. Exits 15 if other shards have no copy left. See docs/operations/lost-quorum.md.",
-		.example = "domctl shard recover --all --confirm prod",
-		.flags = FLAGS(&flag_all_lost),
+		.example = "domctl shard recover --all --confirm prod --fence fra/a/n1,ams/a/n1",
+		.flags = FLAGS(&flag_all_lost, &flag_fence_nodes, &flag_abandon_shards),
 		.kind = "RecoveryPlan",
 		.mutates = true,
 		.run = run_shard_recover },
@@ -1143,9 +1146,10 @@ const struct command commands[] = {
 		.arguments = "[ID]",
 		.argument_max = 1,
 		.summary = "delete old backups, or one by its ID, and the leftovers of failed ones",
-		.detail = "Age never deletes a policy's newest backup, one that a kept backup builds on, or another\n"
-			  "cluster's. Without --keep or a scheduled retention, only leftovers go. Deleting by ID needs\n"
-			  "--confirm ID or -y.",
+		.detail =
+			"Age never deletes a policy's newest backup, one that a kept backup builds on, or another\n"
+			"cluster's. Without --keep or a scheduled retention, only leftovers go. Deleting by ID needs\n"
+			"--confirm ID or -y.",
 		.example = "domctl backup prune --keep 30d --dry-run",
 		.flags = FLAGS(&flag_stored_target, &flag_prune_keep),
 		.kind = "BackupPrune",

@@ -72,6 +72,12 @@ static void voters_only(struct world_knobs *knobs)
 	knobs->outside = true;
 }
 
+static void many_outside(struct world_knobs *knobs)
+{
+	voters_only(knobs);
+	knobs->nodes_per_region = 3;
+}
+
 /* --- the cast --- */
 
 struct cast {
@@ -491,6 +497,47 @@ static void play_archived(struct world *world)
 	epilogue(world, &cast);
 }
 
+/* Beside meta's lost voters, the operator cannot reach a node whose only link is to a survivor that shares no group
+ * with it. */
+static void play_outsider(struct world *world)
+{
+	struct cast cast;
+	story_wait_ms(world, 5000);
+	silence_clients(world);
+	if (!cast_of(world, META_GROUP, &cast))
+		return;
+	const struct liveness *liveness = world->nodes[cast.survivor].node->liveness;
+	unsigned outsider = 0;
+	while (outsider < world->node_count && (outsider == cast.survivor || world->nodes[outsider].node == NULL ||
+						       liveness_watches(liveness, world->nodes[outsider].id)))
+		outsider++;
+	if (outsider == world->node_count) {
+		world_fail(world, "every node shares a group with the survivor");
+		return;
+	}
+	lose(world, &cast);
+	isolate(world, outsider);
+	world->cut[outsider][cast.survivor] = world->cut[cast.survivor][outsider] = false;
+	story_wait_ms(world, 3000);
+	const struct operator_orders orders = { .scope = META_GROUP, .lost = cast.lost | UINT64_C(1) << outsider };
+	if (operator_plan(world, &orders) != STATUS_CONFLICT)
+		world_fail(world, "a node that probes a survivor would be fenced");
+	isolate(world, outsider);
+	story_wait_ms(world, 3000);
+	cast.lost = orders.lost;
+	if (!operator_recover(world, &orders))
+		return;
+	if (world->nodes[outsider].node != NULL) { /* Only the notice can tell it. */
+		world->cut[outsider][cast.survivor] = world->cut[cast.survivor][outsider] = false;
+		story_wait_ms(world, 2000);
+	}
+	if (world->nodes[outsider].node != NULL)
+		world_fail(world, "a fenced node outside meta ignores a voter's notice");
+	story_whole_again(world);
+	if (recover_shards(world, &cast, 0))
+		epilogue(world, &cast);
+}
+
 static const struct scenario scenarios[] = {
 	{ "quorum-shard", "a shard loses two replicas; its recovery is interrupted by power cuts", erasing,
 		play_shard },
@@ -503,6 +550,8 @@ static const struct scenario scenarios[] = {
 	{ "quorum-meta", "meta loses two voters; its recovery is interrupted by power cuts", three_voters, play_meta },
 	{ "quorum-stale-meta", "meta's surviving voter has an older map than other nodes", voters_only,
 		play_stale_meta },
+	{ "quorum-outsider", "a running node outside meta is unreachable for the operator", many_outside,
+		play_outsider },
 	{ "quorum-partitioned", "meta is recovered while its old quorum is still running", three_voters,
 		play_partitioned },
 };

@@ -1,5 +1,6 @@
 /* domctl shard recover and domctl cluster recover: connects procedure.h to a cluster and asks for confirmation. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -7,6 +8,8 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "tools/recover/call_status.h"
+#include "tools/recover/consent.h"
 #include "tools/recover/plan_view.h"
 
 enum {
@@ -20,22 +23,6 @@ struct cluster {
 	struct session session;
 	uint64_t deadline_ns;
 };
-
-static enum status status_of(enum dom_status status)
-{
-	switch (status) {
-	case DOM_OK:
-		return STATUS_OK;
-	case DOM_INVALID:
-		return STATUS_INVALID;
-	case DOM_CONFLICT:
-		return STATUS_CONFLICT;
-	case DOM_BUSY:
-		return STATUS_BUSY;
-	default:
-		return STATUS_TIMED_OUT;
-	}
-}
 
 static void ask_nodes(void *arg, const struct node_set *nodes, const char *verb, struct bytes body,
 	recovery_answer_fn *answered, void *answered_arg)
@@ -51,7 +38,7 @@ static void ask_nodes(void *arg, const struct node_set *nodes, const char *verb,
 	for (unsigned i = 0; i < nodes->count; i++) {
 		const enum dom_status status = dom_call_wait(calls[i]);
 		const dom_bytes value = status == DOM_OK ? dom_call_value(calls[i], 0) : (dom_bytes){ 0 };
-		answered(answered_arg, nodes->ids[i], status_of(status),
+		answered(answered_arg, nodes->ids[i], status_of_answer(status, dom_call_served_by(calls[i])),
 			status == DOM_OK ? bytes_of(value.data, value.size) : bytes_text(dom_call_message(calls[i])));
 		dom_call_free(calls[i]);
 	}
@@ -93,14 +80,17 @@ static int report_failure(const struct invocation *invocation, const struct reco
 	return fail(invocation, code, what, recovery->fix, "%s", recovery->why);
 }
 
-static int check_confirmation(const struct invocation *invocation, const char *name)
+static int check_confirmation(const struct invocation *invocation, const struct recovery *recovery, const char *name)
 {
-	char fix[128 + CLUSTER_NAME_MAX];
-	if (invocation->confirm != NULL && strcmp(invocation->confirm, name) == 0)
+	const struct consent given = { .name = invocation->confirm,
+		.fence = flag_text(invocation, "fence"),
+		.abandons_shards = flag_given(invocation, "abandon-shards") };
+	char why[RECOVERY_TEXT_MAX];
+	if (consent_covers(&given, recovery, name, why))
 		return EXIT_OK;
-	snprintf(fix, sizeof(fix), "make sure that the nodes to fence are stopped, then pass --confirm %s", name);
-	return fail(invocation, "DOM-A001", "recovery can lose acknowledged writes and cannot be undone", fix,
-		"nothing was changed");
+	return fail(invocation, "DOM-A001", "recovery can lose acknowledged writes and cannot be undone",
+		"make sure that the nodes to fence are lost and stopped, then run the command that ends the plan",
+		"nothing was changed: %s", why);
 }
 
 /* Machine-readable output is one document, so it waits for the result. */
@@ -110,10 +100,15 @@ static int show_and_run(const struct invocation *invocation, struct recovery *re
 		!invocation->quiet && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE);
 	json_t *view = plan_view_new(recovery), *items = json_array();
 	json_array_append_new(items, view);
-	if (text)
+	char *command = consent_command(recovery, name, flag_given(invocation, "all"));
+	set(view, "command", json_string(command));
+	if (text) {
 		plan_view_print(view);
+		printf("Command for this plan: %s\n", command);
+	}
+	free(command);
 	fflush(stdout);
-	int code = invocation->dry_run ? EXIT_OK : check_confirmation(invocation, name);
+	int code = invocation->dry_run ? EXIT_OK : check_confirmation(invocation, recovery, name);
 	const bool runs = code == EXIT_OK && !invocation->dry_run;
 	if (runs && !recovery_run(recovery))
 		code = report_failure(invocation, recovery, "the recovery did not finish");

@@ -233,6 +233,22 @@ const struct survivor *plan_newest_map(const struct group_plan *plan)
 	return newest;
 }
 
+/* Q10: the best log has every map that a member has committed. It need not have the map of a node outside meta: its end
+ * may be a deposed leader's, with other changes under the same epochs. */
+bool plan_may_replay(const struct group_plan *plan)
+{
+	uint64_t inside = 0, outside = 0;
+	for (unsigned i = 0; i < plan->survivor_count; i++) {
+		const struct survey_replica *replica = plan->survivors[i].replica;
+		const bool member =
+			replica->last.index != 0 && membership_find(&replica->membership, replica->replica) >= 0;
+		uint64_t *newest = member ? &inside : &outside;
+		if (replica->condition == REPLICA_USABLE)
+			*newest = larger(*newest, plan->survivors[i].node->facts.map_epoch);
+	}
+	return outside <= inside;
+}
+
 /* --- the new start --- */
 
 /* If the node of an earlier recovery is lost in turn, the survivors may not know how far that one jumped. They have

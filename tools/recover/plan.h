@@ -53,6 +53,8 @@ struct group_plan {
 void plan_group(const struct survey *survey, const struct cluster_map *map, uint64_t group, struct group_plan *plan);
 /* The usable meta replica whose node has the newest map. Of use once the chosen one has replayed its log. */
 const struct survivor *plan_newest_map(const struct group_plan *plan);
+/* Whether the best log of meta may be replayed without displacing a committed map. */
+bool plan_may_replay(const struct group_plan *plan);
 /* The order that rebuilds the group from this survivor. `lost` is every node that this recovery fences. */
 void plan_order(const struct survey *survey, const struct group_plan *plan, const struct survivor *from,
 	const struct node_set *lost, struct rebuild_order *order);

@@ -64,8 +64,7 @@ static void take_survey(void *arg, uint64_t node, enum status status, struct byt
 /* A node that refuses the request is running, and must not be taken for lost. */
 static void take_survey_or_silence(void *arg, uint64_t node, enum status status, struct bytes answer)
 {
-	if (status == STATUS_OK || status == STATUS_DENIED || status == STATUS_UNSUPPORTED ||
-		status == STATUS_INVALID || status == STATUS_NO_MEMORY)
+	if (status != STATUS_TIMED_OUT)
 		take_survey(arg, node, status, answer);
 }
 
@@ -328,6 +327,8 @@ static bool replay_meta(struct recovery *recovery)
 	struct rebuild_order order;
 	if (!plan_again(recovery, META_GROUP, &plan))
 		return false;
+	if (!plan_may_replay(&plan))
+		return true;
 	plan_order(&recovery->survey, &plan, plan.chosen, &recovery->lost, &order);
 	while (!send_order(recovery, plan.chosen->node->id, REBUILD_VERB_REPLAY, &order)) {
 		if (!wait_for(recovery, "meta's log to be applied"))

@@ -10,7 +10,8 @@
 enum { RECOVERY_TEXT_MAX = 1024 };
 #define RECOVER_ALL_SHARDS UINT64_MAX
 
-/* With a status other than OK, `answer` is the reason as text. It is borrowed for the call. */
+/* With a status other than OK, `answer` is the reason as text. It is borrowed for the call.
+ * TIMED_OUT means that the node did not answer. */
 typedef void recovery_answer_fn(void *arg, uint64_t node, enum status status, struct bytes answer);
 
 struct recovery_io {

@@ -9,8 +9,9 @@ enum { PERIOD_MAX_US = 500000 };
 
 struct probed_peer {
 	uint64_t node;
-	uint64_t probed_ns; /* When the last probe was sent. */
-	bool answered;	    /* It has answered a probe of this process. */
+	uint64_t probed_ns;	 /* When the last probe was sent. */
+	uint64_t heard_until_ns; /* Its latest probe shows until then that it is running. */
+	bool answered;		 /* It has answered a probe of this process. */
 	struct peer_clock clock;
 	struct message_health last_probe; /* The latest probe received from it; `boot` is 0 before the first. */
 };
@@ -86,6 +87,21 @@ static bool is_probed(const struct node *node, const struct map_node *other)
 		       liveness_watches(node->liveness, other->id));
 }
 
+bool probes_sent_to(const struct node *node, uint64_t peer)
+{
+	const struct map_node *other = map_node_find(node_directory(node), peer);
+	return other != NULL && is_probed(node, other);
+}
+
+bool probes_heard_from(const struct node *node, uint64_t peer)
+{
+	for (uint32_t i = 0; i < node->probes->count; i++) {
+		if (node->probes->peers[i].node == peer)
+			return node->time.now_ns < node->probes->peers[i].heard_until_ns;
+	}
+	return false;
+}
+
 /* Returns whether this node's clock rate differs from that of at least half of the nodes. */
 static bool compare_clocks(struct node *node)
 {
@@ -148,6 +164,7 @@ static void answer(struct node *node, uint64_t peer, const struct message_health
 	if (!disk_loss_enabled(node))
 		(void)disk_loss_enable(node);
 	disk_loss_compare(node, probe->held);
+	peer_entry(node->probes, peer)->heard_until_ns = node->time.now_ns + (uint64_t)node->options.support_us * 1000;
 	send_reply(node, peer, probe);
 	peer_entry(node->probes, peer)->last_probe = *probe;
 	probe_again(node, peer_entry(node->probes, peer));

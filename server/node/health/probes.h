@@ -16,6 +16,8 @@ void probes_received(struct node *node, uint64_t peer, const struct message *mes
 /* Whether Raft messages from the peer may be handled. After a restart they are dropped until the peer has answered a
  * probe, since it may know that this node's disk or clock is wrong. */
 bool probes_admit(struct node *node, uint64_t peer);
+bool probes_sent_to(const struct node *node, uint64_t peer);
+bool probes_heard_from(const struct node *node, uint64_t peer); /* Within the support time. */
 /* Answers every peer's latest probe again, now as impaired, so that none transfers leadership back to a stopping node.
  * To the peer this is a late duplicate with a wide, but still correct, bound on the clock. */
 void probes_announce_stop(struct node *node);

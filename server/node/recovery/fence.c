@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
 #include "storage/small_file.h"
 
@@ -116,10 +117,10 @@ void fence_map_noticed(struct node *node)
 		(void)store(node); /* Tried again with the next map. */
 }
 
-/* Only a peer that could already disrupt one of this node's groups is believed. */
+/* Only a peer that could already disrupt one of this node's groups, or its map, is believed. */
 static void notice_received(struct node *node, uint64_t from)
 {
-	if (!disk_loss_enabled(node) || !liveness_watches(node->liveness, from) ||
+	if (!disk_loss_enabled(node) || !(liveness_watches(node->liveness, from) || probes_sent_to(node, from)) ||
 		map_node_fenced(node_directory(node), from)) {
 		node->dropped++;
 		return;

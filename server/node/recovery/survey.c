@@ -1,6 +1,7 @@
 /* See survey.h. */
 #include "server/node/recovery/survey.h"
 
+#include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
 #include "server/replica/rebuild.h"
 
@@ -46,8 +47,9 @@ static void describe_node(const struct node *node, struct survey_node *survey)
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const uint64_t id = map->nodes[i].id;
 		(void)node_set_add(&survey->known, id);
-		if (id != node->identity.node && liveness_watches(node->liveness, id) &&
-			liveness_alive(node->liveness, id, node->time.now_ns))
+		const bool beats =
+			liveness_watches(node->liveness, id) && liveness_alive(node->liveness, id, node->time.now_ns);
+		if (id != node->identity.node && (beats || probes_heard_from(node, id)))
 			(void)node_set_add(&survey->heard, id);
 	}
 }
