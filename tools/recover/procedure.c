@@ -1,6 +1,7 @@
 /* See procedure.h. */
 #include "tools/recover/procedure.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -329,6 +330,7 @@ static bool replay_meta(struct recovery *recovery)
 		return false;
 	if (!plan_may_replay(&plan))
 		return true;
+	assert(plan.chosen != NULL);
 	plan_order(&recovery->survey, &plan, plan.chosen, &recovery->lost, &order);
 	while (!send_order(recovery, plan.chosen->node->id, REBUILD_VERB_REPLAY, &order)) {
 		if (!wait_for(recovery, "meta's log to be applied"))
