@@ -89,7 +89,7 @@ static bool judge(const struct server_config *config, struct loaded *loaded, str
 	if (!judge_own_name(config, &loaded->name, failure))
 		return false;
 	if (!ledger_accepts(loaded->tls, &why))
-		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N002", loaded->paths[0], ": ", why);
+		log_warn("this node cannot sign its ledger or receipts", LOG_S("cure", why));
 	if (tls_context_check(loaded->tls, &issuer, &why) != STATUS_OK || !issuer)
 		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N004", loaded->paths[0],
 			": other nodes would reject this certificate: ", why[0] ? why : "it is self-signed");

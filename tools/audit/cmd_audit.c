@@ -52,13 +52,13 @@ static dom_call *heads_ask(struct session *session)
 		if (!map->nodes[i].meta_voting)
 			continue;
 		dom_call_free(call);
-		call = client_admin(session->client, map->nodes[i].id, "ledger.heads", bytes_of(NULL, 0),
+		call = client_admin(session->client, map->nodes[i].id, "ledger.heads", bytes_text("\2"),
 			session->invocation->timeout_ms / voters);
 		if (call == NULL || dom_call_wait(call) == DOM_OK)
 			break;
 	}
 	if (call == NULL) /* nobody has said yet who votes */
-		call = client_admin(session->client, ADMIN_ANY_NODE, "ledger.heads", bytes_of(NULL, 0),
+		call = client_admin(session->client, ADMIN_ANY_NODE, "ledger.heads", bytes_text("\2"),
 			session->invocation->timeout_ms);
 	return call;
 }

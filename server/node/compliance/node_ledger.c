@@ -948,29 +948,33 @@ static enum status read_part(struct node *node, struct bytes body, struct packer
 
 /* gone_us 0: of a node that is in the cluster. */
 static void pack_head(struct packer *packer, uint64_t node, uint64_t incarnation, const struct place *place,
-	uint64_t gone_us, const struct ledger_head *head)
+	uint64_t gone_us, const struct ledger_head *head, size_t signature_max)
 {
+	static const struct ledger_head none;
+
 	pack_u64(packer, node);
 	pack_u64(packer, incarnation);
 	pack_text(packer, place->text);
 	pack_u64(packer, gone_us);
-	ledger_head_encode(head, packer);
+	ledger_head_encode(head->signature_size <= signature_max ? head : &none, packer);
 }
 
-static void pack_heads(const struct node *node, struct packer *packer)
+/* Clients of level 1 send an empty body, and cannot decode large signatures. */
+static void pack_heads(const struct node *node, struct bytes body, struct packer *packer)
 {
 	const struct cluster_map *map = node_map_in_force(node); /* outside of meta its heads are of when it was made */
+	const size_t signature_max = body.size > 0 ? LEDGER_SIGNATURE_MAX : LEDGER_SIGNATURE_MAX_LEVEL_1;
 
 	pack_u32(packer, map->node_count + map->former_count);
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		const struct map_node *one = &map->nodes[i];
 
-		pack_head(packer, one->id, one->incarnation, &one->place, 0, &one->ledger);
+		pack_head(packer, one->id, one->incarnation, &one->place, 0, &one->ledger, signature_max);
 	}
 	for (uint32_t i = 0; i < map->former_count; i++) {
 		const struct map_former *one = &map->formers[i];
 
-		pack_head(packer, one->id, one->incarnation, &one->place, one->gone_us, &one->ledger);
+		pack_head(packer, one->id, one->incarnation, &one->place, one->gone_us, &one->ledger, signature_max);
 	}
 }
 
@@ -990,7 +994,7 @@ void node_ledger_requested(struct node *node, uint64_t connection, const struct 
 	}
 	pack_init(&packer, buffer->data, buffer->size);
 	if (bytes_equal(message->admin.verb, bytes_text("ledger.heads")))
-		pack_heads(node, &packer);
+		pack_heads(node, message->admin.body, &packer);
 	else
 		status = read_part(node, message->admin.body, &packer);
 	assert(!packer.overflow);
