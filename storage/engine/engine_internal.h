@@ -103,6 +103,8 @@ enum status engine_drop_obsolete(struct engine *engine) MUST;
 void engine_deletions_add(struct engine *engine, uint64_t bytes);
 void engine_deletions_compacted(struct engine *engine);
 bool engine_room_to_compact(struct engine *engine);
+/* Every iterator must be created with these options. */
+rocksdb_readoptions_t *engine_iter_options(void);
 /* RocksDB's counters for the calling thread, from zero. */
 rocksdb_perfcontext_t *engine_counters_start(void);
 void engine_counters_stop(rocksdb_perfcontext_t *counters);

@@ -17,6 +17,15 @@ struct engine_iter {
 	uint8_t keys[]; /* Storage for `first` and `end`. */
 };
 
+rocksdb_readoptions_t *engine_iter_options(void)
+{
+	rocksdb_readoptions_t *read = rocksdb_readoptions_create();
+	/* Engines have no range deletions. While looking for them, RocksDB 7.8 drops a failure to read the first block
+	 * of a level's next table, be it corruption or a cache miss, and silently skips the rest of that level. */
+	rocksdb_readoptions_set_ignore_range_deletions(read, 1);
+	return read;
+}
+
 rocksdb_perfcontext_t *engine_counters_start(void)
 {
 	rocksdb_perfcontext_t *counters = rocksdb_perfcontext_create();
@@ -82,7 +91,7 @@ static enum status iter_open(struct engine *engine, enum engine_space space, str
 		return status;
 	}
 	engine->users++;
-	iter->read = rocksdb_readoptions_create();
+	iter->read = engine_iter_options();
 	rocksdb_readoptions_set_verify_checksums(iter->read, 1);
 	rocksdb_readoptions_set_iterate_upper_bound(iter->read, iter->end.data, iter->end.size);
 	rocksdb_readoptions_set_fill_cache(iter->read, mode != ITER_BULK);
@@ -242,7 +251,7 @@ enum status engine_verify(struct engine *engine)
 	enum status status = engine_usable(engine);
 	rocksdb_options_t *options = rocksdb_options_create_copy(engine->shared->options);
 	rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
-	rocksdb_readoptions_t *read = rocksdb_readoptions_create();
+	rocksdb_readoptions_t *read = engine_iter_options();
 	rocksdb_block_based_options_set_no_block_cache(table, 1);
 	rocksdb_options_set_block_based_table_factory(options, table);
 	rocksdb_options_set_max_open_files(options, -1);

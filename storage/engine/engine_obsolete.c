@@ -62,7 +62,7 @@ static enum status inspect_segment(const struct pass *pass, struct bound *at, co
 	*clean = false;
 	if (pass->engine->compaction_cancelled)
 		return STATUS_BUSY;
-	rocksdb_readoptions_t *read = rocksdb_readoptions_create();
+	rocksdb_readoptions_t *read = engine_iter_options();
 	rocksdb_readoptions_set_snapshot(read, pass->snapshot);
 	rocksdb_readoptions_set_fill_cache(read, 0);
 	rocksdb_readoptions_set_iterate_upper_bound(read, end->key, end->size);

@@ -60,7 +60,7 @@ enum status engine_snapshot_open(struct engine *engine, struct engine_snapshot *
 	engine->users++;
 	snapshot->engine = engine;
 	snapshot->rocks = rocksdb_create_snapshot(engine->db);
-	snapshot->read = rocksdb_readoptions_create();
+	snapshot->read = engine_iter_options();
 	rocksdb_readoptions_set_verify_checksums(snapshot->read, 1);
 	rocksdb_readoptions_set_fill_cache(snapshot->read, 0);
 	rocksdb_readoptions_set_snapshot(snapshot->read, snapshot->rocks);

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -311,11 +312,86 @@ static void removal_returns_its_descriptors(void **state)
 	assert_int_equal(engine_open(shared, 1, true, &engine), STATUS_OK);
 }
 
+enum { SORTED_ROWS = 1000 };
+
+/* Several tables in one level, and none of their blocks in memory. */
+static void write_sorted_tables(void)
+{
+	write_rows("a/", 0, SORTED_ROWS, 1, VALUE_SIZE);
+	flush();
+	write_rows("a/", 0, SORTED_ROWS, 1, VALUE_SIZE);
+	flush();
+	rocksdb_compact_range(engine->db, NULL, 0, NULL, 0);
+	restart();
+}
+
+static void a_cached_scan_does_not_end_at_a_cold_table(void **state)
+{
+	(void)state;
+	write_sorted_tables();
+	for (unsigned i = 0; i < SORTED_ROWS - 100; i++) {
+		char after[64], key[64];
+		struct buffer *row;
+		snprintf(after, sizeof(after), "a/%08u", i);
+		snprintf(key, sizeof(key), "a/%08u", i + 1);
+		assert_int_equal(engine_get(engine, ENGINE_SPACE_KEYS, bytes_text(key), &row), STATUS_OK);
+		buffer_unref(row);
+		assert_int_not_equal(scan("a/", after, true, STATUS_BUSY), 0);
+	}
+}
+
+static void damage_start_of_a_middle_table(void)
+{
+	const rocksdb_livefiles_t *tables = rocksdb_livefiles(engine->db);
+	char path[ENGINE_PATH_MAX];
+	assert_true(rocksdb_livefiles_count(tables) > 4);
+	engine_path(shared, 1, rocksdb_livefiles_name(tables, 2), path);
+	rocksdb_livefiles_destroy(tables);
+	const int fd = open(path, O_WRONLY);
+	assert_int_equal(pwrite(fd, "damage", 6, 100), 6);
+	close(fd);
+}
+
+static void a_scan_reports_a_damaged_first_block(void **state)
+{
+	(void)state;
+	write_sorted_tables();
+	damage_start_of_a_middle_table();
+	(void)scan("a/", "", false, STATUS_CORRUPT);
+}
+
+static void a_snapshot_reports_a_damaged_first_block(void **state)
+{
+	(void)state;
+	struct engine_snapshot *snapshot;
+	struct buffer *chunk;
+	enum status status;
+	write_sorted_tables();
+	damage_start_of_a_middle_table();
+	assert_int_equal(engine_snapshot_open(engine, &snapshot), STATUS_OK);
+	while ((status = engine_snapshot_next(snapshot, 64 << 10, &chunk)) == STATUS_OK)
+		buffer_unref(chunk);
+	engine_snapshot_close(snapshot);
+	assert_int_equal(status, STATUS_CORRUPT);
+}
+
+static void verification_reports_a_damaged_first_block(void **state)
+{
+	(void)state;
+	write_sorted_tables();
+	damage_start_of_a_middle_table();
+	assert_int_equal(engine_verify(engine), STATUS_CORRUPT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_scan_stays_within_its_prefix, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_cached_scan_gives_up, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_cached_scan_does_not_end_at_a_cold_table, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_scan_reports_a_damaged_first_block, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_snapshot_reports_a_damaged_first_block, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(verification_reports_a_damaged_first_block, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(erasure_does_not_rewrite_inserts, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(erasure_rewrites_only_around_an_obsolete_value, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(erasure_frees_separate_ranges, set_up, tear_down),
