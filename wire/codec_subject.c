@@ -43,7 +43,7 @@ void subject_step_decode(struct unpacker *unpacker, struct message_subject_step 
 	step->version = unpack_u64(unpacker);
 	step->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
 	step->data = unpack_bytes(unpacker, data_size_max(step->kind));
-	if (step->kind < SUBJECT_STEP_PIN || step->kind > SUBJECT_STEP_DISCARD)
+	if (step->kind < SUBJECT_STEP_PIN || step->kind > SUBJECT_STEP_LOCATE)
 		unpacker->bad = true;
 }
 

@@ -301,10 +301,12 @@ enum subject_step_kind {
 	SUBJECT_STEP_COPY,
 	SUBJECT_STEP_OPEN,
 	SUBJECT_STEP_DISCARD, /* Removes every copy with a lower generation. */
+	SUBJECT_STEP_REVOKE,  /* Ensures that a copy never opens. Answered END if it has. */
+	SUBJECT_STEP_LOCATE,  /* To the directory. Answered END unless the entry names the sender. */
 };
 static inline bool subject_step_is_for_directory(uint8_t kind)
 {
-	return kind <= SUBJECT_STEP_REMOVE;
+	return kind <= SUBJECT_STEP_REMOVE || kind == SUBJECT_STEP_LOCATE;
 }
 struct message_subject_step {
 	uint8_t kind;		/* enum subject_step_kind */
@@ -312,7 +314,7 @@ struct message_subject_step {
 	uint64_t number;	/* Echoed. */
 	uint64_t id;
 	uint32_t generation;
-	uint32_t round;	   /* COPY: from 1. The batches of one round have no key in common. */
+	uint32_t round;	   /* COPY: from 1. A round's batches have no key in common. OPEN: 1 if END is allowed. */
 	uint64_t home;	   /* SET_HOME: policy ID. */
 	uint64_t until_us; /* COPY creates no marker after this Unix time, and a tombstone must outlive it. */
 	uint64_t version;  /* COPY, OPEN: no version in the source is higher. */
@@ -322,7 +324,7 @@ struct message_subject_step {
 struct message_subject_reply {
 	uint64_t source, number;
 	uint64_t leader_node; /* With NOT_LEADER; 0 if unknown. */
-	uint64_t version;     /* With OK: of the log entry that took the step. */
+	uint64_t version;     /* With OK or END: of the log entry that took the step. */
 	uint32_t status;
 };
 

@@ -13,6 +13,9 @@
 #define REBUILD_VERB_REPLAY  "recover.replay"  /* Body: a struct rebuild_order for meta. */
 #define REBUILD_VERB_REBUILD "recover.rebuild" /* Body: a struct rebuild_order. */
 
+/* A rebuild adds a multiple of this to the term, so term / REBUILD_TERM_JUMP changes with every recovery. */
+#define REBUILD_TERM_JUMP (UINT64_C(1) << 24)
+
 enum rebuild_progress { REBUILD_PENDING = 0, REBUILD_DONE = 1 };
 
 enum { NODE_SET_MAX = 512 };

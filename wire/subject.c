@@ -44,6 +44,11 @@ enum status subject_entry_decode(struct bytes value, uint64_t row_version, struc
 												  : STATUS_INVALID;
 }
 
+static bool may_have_recoveries(uint8_t state)
+{
+	return state == SUBJECT_OPEN || state == SUBJECT_FROZEN || state == SUBJECT_INCOMING;
+}
+
 struct bytes subject_marker_encode(const struct subject_marker *marker, uint8_t out[SUBJECT_MARKER_SIZE])
 {
 	struct packer packer;
@@ -59,6 +64,8 @@ struct bytes subject_marker_encode(const struct subject_marker *marker, uint8_t 
 		pack_u32(&packer, marker->round);
 	if (marker->state == SUBJECT_LEFT && marker->intact)
 		pack_u8(&packer, 1);
+	if (may_have_recoveries(marker->state) && marker->recoveries != 0)
+		pack_u32(&packer, marker->recoveries);
 	return pack_result(&packer);
 }
 
@@ -80,6 +87,11 @@ enum status subject_marker_decode(struct bytes value, struct subject_marker *mar
 	marker->intact = marker->state == SUBJECT_LEFT && unpacker.at < unpacker.size;
 	if (marker->intact && unpack_u8(&unpacker) != 1)
 		return STATUS_INVALID;
+	if (may_have_recoveries(marker->state) && unpacker.at < unpacker.size) {
+		marker->recoveries = unpack_u32(&unpacker);
+		if (marker->recoveries == 0)
+			return STATUS_INVALID;
+	}
 	const bool known = marker->state >= SUBJECT_OPEN && marker->state <= SUBJECT_TOMBSTONE;
 	return unpack_end(&unpacker) && known && marker->id != 0 && marker->generation != 0 ? STATUS_OK
 											    : STATUS_INVALID;

@@ -8,7 +8,7 @@
 /* A claim is valid for this long after the version of the entry that it is based on. */
 #define SUBJECT_CLAIM_US (UINT64_C(10) * 60 * 1000 * 1000)
 
-enum { SUBJECT_ENTRY_SIZE = 22, SUBJECT_MARKER_SIZE = 34 /* at most */, SUBJECT_JOB_HEAD_SIZE = 14 };
+enum { SUBJECT_ENTRY_SIZE = 22, SUBJECT_MARKER_SIZE = 38 /* at most */, SUBJECT_JOB_HEAD_SIZE = 14 };
 
 struct subject_entry {
 	uint64_t id;	     /* 0 in a new entry, whose id is its row version; decoding fills it in. */
@@ -34,7 +34,10 @@ struct subject_marker {
 	uint64_t keep_until_us; /* The latest known deadline of a claim or copy; a tombstone must outlive it. */
 	uint32_t round;		/* INCOMING only: the latest round of the copy that has arrived. */
 	bool intact;		/* LEFT only: all keys are still here, and `peer` may not have opened yet. */
+	uint32_t recoveries;	/* OPEN, FROZEN, INCOMING: the shard's count when the running attempt began. */
 };
+/* A value of `recoveries` that no shard has: the attempt is known to be in doubt. */
+#define SUBJECT_IN_DOUBT UINT32_MAX
 
 enum subject_job_kind { SUBJECT_JOB_MOVE = 1, SUBJECT_JOB_ERASE };
 

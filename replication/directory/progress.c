@@ -31,9 +31,12 @@ static enum job_phase discard_if_needed(const struct job_progress *progress)
 	return progress->marker.peer != 0 ? JOB_DISCARD : after_discard(progress);
 }
 
-struct job_progress job_resume(const struct subject_marker *marker, bool erases, uint64_t destination)
+struct job_progress job_resume(
+	const struct subject_marker *marker, bool erases, uint64_t destination, uint32_t recoveries)
 {
-	struct job_progress progress = { .phase = JOB_CANCEL, .erases = erases, .destination = destination };
+	struct job_progress progress = {
+		.phase = JOB_CANCEL, .erases = erases, .recoveries = recoveries, .destination = destination
+	};
 
 	if (marker == NULL)
 		return progress;
@@ -43,6 +46,8 @@ struct job_progress job_resume(const struct subject_marker *marker, bool erases,
 		progress.phase = progress.erases ? JOB_DELETE_KEYS : JOB_OPEN;
 	} else if (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_FROZEN) {
 		progress.phase = attempt_is_running(marker) ? JOB_ABANDON : discard_if_needed(&progress);
+		if (attempt_is_running(marker) && marker->recoveries != recoveries) /* J13 */
+			progress.phase = marker->recoveries == SUBJECT_IN_DOUBT ? JOB_REVOKE : JOB_SUSPEND;
 		if (erases)
 			progress.phase = JOB_BEGIN_ERASE;
 	}
@@ -63,8 +68,11 @@ bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struc
 	case JOB_BEGIN_ERASE:
 		marker->state = progress->phase == JOB_ABANDON ? SUBJECT_OPEN : SUBJECT_ERASING;
 		marker->generation = reopened_generation(marker);
+		marker->intact = false;
+		marker->recoveries = 0;
 		return true;
 	case JOB_BEGIN:
+		marker->recoveries = progress->recoveries;
 		marker->generation = (marker->generation | 1) + 1;
 		marker->peer = progress->destination;
 		keep_until(marker, now_us + SUBJECT_CLAIM_US);
@@ -76,7 +84,18 @@ bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struc
 	case JOB_LEAVE:
 		marker->state = SUBJECT_LEFT;
 		marker->generation++;
-		marker->intact = progress->backed_up;
+		marker->intact = true;
+		marker->recoveries = 0;
+		return true;
+	case JOB_SUSPEND:
+		marker->state = SUBJECT_FROZEN;
+		marker->recoveries = SUBJECT_IN_DOUBT;
+		return true;
+	case JOB_CONCEDE:
+		marker->state = SUBJECT_LEFT;
+		marker->generation |= 1;
+		marker->intact = false;
+		marker->recoveries = 0;
 		return true;
 	case JOB_RELEASE:
 		marker->intact = false;
@@ -108,6 +127,8 @@ static enum job_phase next_phase(const struct job_progress *progress)
 		[JOB_COPY_FROZEN] = JOB_LEAVE,
 		[JOB_LEAVE] = JOB_OPEN,
 		[JOB_RELEASE] = JOB_DELETE_KEYS,
+		[JOB_SUSPEND] = JOB_REVOKE,
+		[JOB_CONCEDE] = JOB_OPEN,
 		[JOB_SET_HOME] = JOB_BURY,
 		[JOB_BEGIN_ERASE] = JOB_DELETE_KEYS,
 		[JOB_REMOVE_ENTRY] = JOB_BURY,
@@ -120,7 +141,13 @@ static enum job_phase next_phase(const struct job_progress *progress)
 		return discard_if_needed(progress);
 	case JOB_DISCARD:
 		return after_discard(progress);
+	case JOB_REVOKE: /* In this order: a subject leaves its new home only after the entry has named that. */
+		return progress->declined ? JOB_CONCEDE : JOB_LOCATE;
+	case JOB_LOCATE:
+		return progress->declined ? JOB_CONCEDE : JOB_ABANDON;
 	case JOB_OPEN:
+		if (progress->declined) /* J14. The destination's tombstone may also just have expired. */
+			return JOB_LOCATE;
 		return progress->marker.intact ? JOB_RELEASE : JOB_DELETE_KEYS;
 	case JOB_DELETE_KEYS:
 		return progress->erases ? discard_if_needed(progress) : JOB_SET_HOME;
@@ -140,6 +167,7 @@ void job_advance(struct job_progress *progress, const struct subject_marker *wri
 	if (phase == JOB_PIN || phase == JOB_SET_HOME || phase == JOB_REMOVE_ENTRY)
 		progress->claims_until_us = hlc_wall_us(version) + SUBJECT_CLAIM_US;
 	progress->phase = next_phase(progress);
+	progress->declined = false;
 }
 
 uint64_t job_step(const struct job_progress *progress, struct message_subject_step *step)
@@ -151,6 +179,8 @@ uint64_t job_step(const struct job_progress *progress, struct message_subject_st
 		[JOB_OPEN] = SUBJECT_STEP_OPEN,
 		[JOB_SET_HOME] = SUBJECT_STEP_SET_HOME,
 		[JOB_REMOVE_ENTRY] = SUBJECT_STEP_REMOVE,
+		[JOB_REVOKE] = SUBJECT_STEP_REVOKE,
+		[JOB_LOCATE] = SUBJECT_STEP_LOCATE,
 		[JOB_COPY] = SUBJECT_STEP_COPY,
 		[JOB_COPY_FROZEN] = SUBJECT_STEP_COPY,
 	};
@@ -159,7 +189,8 @@ uint64_t job_step(const struct job_progress *progress, struct message_subject_st
 	assert(progress->phase >= JOB_PIN && progress->phase <= JOB_COPY_FROZEN);
 	*step = (struct message_subject_step){ .kind = kinds[progress->phase],
 		.id = marker->id,
-		.generation = marker->generation + (kinds[progress->phase] == SUBJECT_STEP_COPY),
+		.generation = marker->generation + (progress->phase >= JOB_COPY || progress->phase == JOB_REVOKE),
+		.round = progress->phase == JOB_OPEN && marker->intact,
 		.home = progress->phase == JOB_SET_HOME ? marker->peer : 0,
 		.until_us = marker->keep_until_us };
 	if (subject_step_is_for_directory(step->kind))

@@ -18,6 +18,8 @@ enum job_phase {
 	JOB_FREEZE,
 	JOB_LEAVE,   /* The commit point of a move. */
 	JOB_RELEASE, /* Clears `intact`, at a version above the one at which the destination opened. */
+	JOB_SUSPEND, /* Freezes a subject that may have left before this shard was rebuilt. */
+	JOB_CONCEDE, /* It had left. */
 	JOB_BEGIN_ERASE,
 	JOB_BURY,   /* Replaces the marker with a tombstone and deletes the job row. */
 	JOB_CANCEL, /* Deletes the job row of a subject that stays. */
@@ -28,6 +30,8 @@ enum job_phase {
 	JOB_OPEN,
 	JOB_SET_HOME,
 	JOB_REMOVE_ENTRY,
+	JOB_REVOKE,
+	JOB_LOCATE,
 	/* Any number of batches. */
 	JOB_COPY,
 	JOB_COPY_FROZEN,
@@ -38,13 +42,15 @@ struct job_progress {
 	enum job_phase phase;
 	struct subject_marker marker; /* As last read or written; its state is 0 if there is none. */
 	bool erases;
-	bool backed_up;		  /* The cluster has a backup target. */
+	bool declined;		  /* The phase's step was answered END. */
+	uint32_t recoveries;	  /* Changes whenever this shard is rebuilt after a lost quorum. */
 	uint64_t destination;	  /* Policy ID; 0 if the subject stays or is erased. */
 	uint64_t claims_until_us; /* No claim has a later deadline. Known once the directory has answered. */
 };
 
 /* Where a leader takes up a job. `destination` is 0 for a move that has nowhere to go. */
-struct job_progress job_resume(const struct subject_marker *marker, bool erases, uint64_t destination);
+struct job_progress job_resume(
+	const struct subject_marker *marker, bool erases, uint64_t destination, uint32_t recoveries);
 /* The marker that the current phase writes; false if it writes none. */
 bool job_next_marker(const struct job_progress *progress, uint64_t now_us, struct subject_marker *marker);
 /* The phase has succeeded. `written` is the marker that it wrote, or NULL; `version` that of its last command. */

@@ -21,6 +21,11 @@ struct step_verdict step_at_directory(
 	struct step_verdict verdict = verdict_of(STEP_KEEP, STATUS_OK);
 
 	assert(subject_step_is_for_directory(step->kind));
+	if (step->kind == SUBJECT_STEP_LOCATE) {
+		const bool at_sender = entry != NULL && entry->id == step->id && entry->home == sender;
+
+		return verdict_of(STEP_KEEP, at_sender ? STATUS_OK : STATUS_END);
+	}
 	if (entry == NULL || entry->id != step->id)
 		return verdict;
 	verdict.entry = *entry;
@@ -106,11 +111,68 @@ static struct step_verdict decide_discard(
 	return verdict_of(STEP_REFUSE, STATUS_BUSY);
 }
 
-struct step_verdict step_at_destination(
+/* No later COPY is taken, and no OPEN that may be refused. */
+static struct step_verdict spoil_copy(const struct subject_marker *marker, enum status answer)
+{
+	struct step_verdict verdict = { .action = STEP_WRITE, .answer = answer, .marker = *marker };
+
+	verdict.marker.recoveries = SUBJECT_IN_DOUBT;
+	return verdict;
+}
+
+/* J13: the source was rebuilt. A subject that has left again, or was erased, is for the directory to report. */
+static struct step_verdict decide_revoke(const struct message_subject_step *step, const struct subject_marker *marker)
+{
+	if (compare_age(marker, step) < 0 || marker->state == SUBJECT_LEFT || marker->state == SUBJECT_TOMBSTONE)
+		return verdict_of(STEP_KEEP, STATUS_OK);
+	if (marker->state == SUBJECT_INCOMING)
+		return marker->id == step->id ? spoil_copy(marker, STATUS_OK) : verdict_of(STEP_KEEP, STATUS_OK);
+	return verdict_of(STEP_KEEP, STATUS_END);
+}
+
+/* J14: the source has acknowledgements for rows that this shard may have forgotten. */
+static bool copy_is_lost(
+	const struct message_subject_step *step, const struct subject_marker *marker, uint32_t recoveries)
+{
+	const int age = compare_age(marker, step);
+
+	if (age != 0)
+		return age < 0;
+	return marker->state == SUBJECT_INCOMING ? marker->recoveries != recoveries : holds_no_keys(marker);
+}
+
+/* The source will reopen, so the refusal must hold for a delayed OPEN too. */
+static struct step_verdict refuse_open(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_marker *marker)
 {
+	if (!holds_no_keys(marker))
+		return compare_age(marker, step) == 0 ? spoil_copy(marker, STATUS_END)
+						      : verdict_of(STEP_KEEP, STATUS_END);
+	struct step_verdict verdict = write_marker(step, marker, SUBJECT_TOMBSTONE, sender);
+	verdict.answer = STATUS_END;
+	return verdict;
+}
+
+static struct step_verdict decide_stamped_copy(const struct message_subject_step *step, uint64_t sender,
+	const struct subject_marker *marker, uint32_t recoveries)
+{
+	struct step_verdict verdict = decide_copy(step, sender, marker);
+
+	if (compare_age(marker, step) == 0 && copy_is_lost(step, marker, recoveries))
+		return verdict_of(STEP_REFUSE, STATUS_CONFLICT);
+	verdict.marker.recoveries = recoveries;
+	return verdict;
+}
+
+struct step_verdict step_at_destination(const struct message_subject_step *step, uint64_t sender,
+	const struct subject_marker *marker, uint32_t recoveries)
+{
 	if (step->kind == SUBJECT_STEP_COPY)
-		return decide_copy(step, sender, marker);
+		return decide_stamped_copy(step, sender, marker, recoveries);
+	if (step->kind == SUBJECT_STEP_REVOKE)
+		return decide_revoke(step, marker);
+	if (step->kind == SUBJECT_STEP_OPEN && step->round != 0 && copy_is_lost(step, marker, recoveries))
+		return refuse_open(step, sender, marker);
 	if (step->kind == SUBJECT_STEP_DISCARD)
 		return decide_discard(step, sender, marker);
 	assert(step->kind == SUBJECT_STEP_OPEN);

@@ -18,17 +18,18 @@ enum step_action {
 
 struct step_verdict {
 	enum step_action action;
-	enum status answer;	      /* OK, BUSY (ask again) or CONFLICT (the attempt cannot succeed). */
+	enum status answer;	      /* OK, END (a final no), BUSY (ask again) or CONFLICT (a batch is refused). */
 	struct subject_entry entry;   /* The value of a STEP_WRITE at the directory. */
 	struct subject_marker marker; /* The value of a STEP_WRITE at a destination. LEFT needs a job row too. */
 	uint64_t deadline_us;	      /* The command's version must precede this Unix time; 0 if any will do. */
 };
 
-/* `sender` is the policy of the shard that runs the job. `entry` and `marker` are NULL if there is no such row. */
+/* `sender` is the policy of the shard that runs the job. `entry` and `marker` are NULL if there is no such row.
+ * `recoveries` changes whenever the destination is rebuilt after a lost quorum. */
 struct step_verdict step_at_directory(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_entry *entry);
-struct step_verdict step_at_destination(
-	const struct message_subject_step *step, uint64_t sender, const struct subject_marker *marker);
+struct step_verdict step_at_destination(const struct message_subject_step *step, uint64_t sender,
+	const struct subject_marker *marker, uint32_t recoveries);
 
 /* When the marker's row expires; 0 for all but tombstones. */
 uint64_t step_marker_expiry_us(const struct subject_marker *marker, uint64_t now_us);

@@ -12,6 +12,7 @@
 #include "wire/codec.h"
 #include "wire/command.h"
 #include "wire/frame.h"
+#include "wire/subject.h"
 #include "wire/txn.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -102,6 +103,14 @@ static void check_search(struct bytes bytes)
 	free(again);
 }
 
+static void check_marker(struct bytes bytes)
+{
+	struct subject_marker marker;
+	uint8_t again[SUBJECT_MARKER_SIZE];
+	if (subject_marker_decode(bytes, &marker) == STATUS_OK)
+		assert(bytes_equal(subject_marker_encode(&marker, again), bytes));
+}
+
 static void check_frame(const uint8_t *data, size_t size)
 {
 	struct frame_header header;
@@ -162,6 +171,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		break;
 	case 3:
 		check_search(bytes_of(block, size - 1));
+		check_marker(bytes_of(block, size - 1));
 		break;
 	default:
 		check_command(bytes_of(block, size - 1));

@@ -13,7 +13,21 @@ static const char *const prefixes[] = {
 	[SUBJECT_BY_SEGMENT] = "seg/", [SUBJECT_BY_TAG] = "tag/", [SUBJECT_BY_KEY] = "one/"
 };
 
-bool rig_init(struct rig *rig, struct world *world)
+static void place_apart(struct policy *policy, unsigned number)
+{
+	static const char *const places[RIG_POLICIES][4] = { { "eu/ie", "eu/de" }, { "us", "eu/se" },
+		{ "ap", "eu/ie", "us" } };
+	struct selectors *in = &policy->store_in;
+	const char *why;
+
+	for (in->count = 0; places[number][in->count] != NULL; in->count++)
+		if (!selector_parse(places[number][in->count], &in->at[in->count], &why))
+			abort();
+	if (number != RIG_DIRECTORY)
+		policy->spread = SPREAD_NODE;
+}
+
+static bool init(struct rig *rig, struct world *world, bool apart)
 {
 	static const enum subject_kind kinds[] = { SUBJECT_BY_SEGMENT, SUBJECT_BY_TAG, SUBJECT_BY_KEY };
 	static struct policy policies[RIG_POLICIES];
@@ -24,6 +38,8 @@ bool rig_init(struct rig *rig, struct world *world)
 	for (unsigned i = 0; i < RIG_POLICIES; i++) {
 		found_policy_other(&policies[i], world->knobs.local_reads);
 		policies[i].shards = 1;
+		if (apart)
+			place_apart(&policies[i], i);
 		snprintf(policies[i].name, sizeof(policies[i].name), "%s", policy_names[i]);
 	}
 	for (unsigned i = 0; i < 3; i++) {
@@ -47,6 +63,16 @@ bool rig_init(struct rig *rig, struct world *world)
 	for (unsigned i = 0; i < RIG_POLICIES; i++)
 		rig->policies[i] = map_policy_by_name(world_newest_map(world), policy_names[i])->id;
 	return world->failure[0] == '\0';
+}
+
+bool rig_init(struct rig *rig, struct world *world)
+{
+	return init(rig, world, false);
+}
+
+bool rig_init_apart(struct rig *rig, struct world *world)
+{
+	return init(rig, world, true);
 }
 
 struct bytes rig_key(const struct rig_subject *subject, unsigned index)

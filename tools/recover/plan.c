@@ -8,7 +8,7 @@
 /* Q6: how far a recovery skips ahead for each fenced node. The lost nodes are assumed to be less far ahead of the
  * survivors. Log entries name their origin by the low 16 bits of its ID, which these jumps leave in sequence. */
 static const uint64_t INDEX_JUMP = UINT64_C(1) << 32;
-static const uint64_t COUNTER_JUMP = UINT64_C(1) << 24; /* Terms, map epochs and IDs. */
+static const uint64_t COUNTER_JUMP = UINT64_C(1) << 24; /* Map epochs and IDs. */
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -276,7 +276,7 @@ void plan_order(const struct survey *survey, const struct group_plan *plan, cons
 		order->id_next = larger(order->id_next, survivor->node->facts.id_next);
 	}
 	order->base.index += jumps * INDEX_JUMP;
-	order->base.term += jumps * COUNTER_JUMP;
+	order->base.term += jumps * REBUILD_TERM_JUMP;
 	order->id_next += jumps * COUNTER_JUMP;
 	order->map_epoch = survey_epoch_seen(survey) + jumps * COUNTER_JUMP;
 }

@@ -133,7 +133,6 @@ static void begin_command(struct job *job, const struct subject *subject)
 	struct packer parts;
 
 	pack_init(&parts, packed, sizeof(packed));
-	job->progress.backed_up = node_map_in_force(node)->backup.target_count > 0;
 	job->writes_marker = job_next_marker(&job->progress, node->time.wall_us, &job->written);
 	if (job->writes_marker)
 		subject_marker_pack(node, subject_row_key(subject, SUBJECT_ROW_MARKER, key), &job->written, &parts);

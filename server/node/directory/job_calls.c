@@ -50,6 +50,13 @@ static uint64_t new_number(const struct job *job)
 	return serial * RUNNER_BUCKETS + job->hash.low % RUNNER_BUCKETS;
 }
 
+static uint8_t guard_kind(const struct job_progress *progress)
+{
+	if (progress->phase == JOB_LEAVE || progress->phase == JOB_CONCEDE || progress->phase == JOB_BEGIN_ERASE)
+		return GUARD_LEAVES;
+	return progress->phase == JOB_ABANDON && progress->marker.state == SUBJECT_LEFT ? GUARD_ARRIVES : GUARD_SILENT;
+}
+
 /* J3: the command is applied only if neither the marker nor the job row has changed. */
 static void propose(struct job *job, struct job_call *call, const struct subject *subject)
 {
@@ -73,11 +80,10 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 	call->in_flight = true;
 	call->resend_ns = UINT64_MAX; /* The driver always reports an outcome. */
 	const struct step_origin origin = { call->node, job->runner->hosted->group, call->number, STATUS_OK };
-	const bool leaves = job->progress.phase == JOB_LEAVE || job->progress.phase == JOB_BEGIN_ERASE;
 	const struct command command = { .kind = COMMAND_TXN,
 		.map_epoch = job->map_epoch,
 		.value = pack_result(&parts),
-		.guard = { .kind = leaves ? GUARD_LEAVES : GUARD_SILENT,
+		.guard = { .kind = guard_kind(&job->progress),
 			.marker = subject_row_key(subject, SUBJECT_ROW_MARKER, key),
 			.version = job->marker_version,
 			.version_floor = job->progress.phase == JOB_RELEASE ? job->answer_version : 0 } };
@@ -146,6 +152,8 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 		return;
 	if (step->kind == SUBJECT_STEP_COPY)
 		step->data = buffer_bytes(call->data);
+	if (call != job->calls) /* J14: a later batch must not recreate a marker that was forgotten. */
+		step->until_us = 0;
 	if (step->data.size > 0 && !rebind_in_ledger(node, job->runner->hosted, 0, shard, to, true)) {
 		*hint = to; /* Another node would need another ledger record. */
 		call->resend_ns = node->time.now_ns + RETRY_MS * MS_NS;
@@ -210,8 +218,12 @@ bool job_calls_run(struct job *job, const struct subject *subject)
 static void answered(struct job *job, struct job_call *call, uint64_t from, const struct message_subject_reply *reply)
 {
 	struct node *node = job->runner->node;
+	const enum job_phase phase = job->progress.phase;
+	const bool may_decline =
+		phase == JOB_REVOKE || phase == JOB_LOCATE || (phase == JOB_OPEN && job->progress.marker.intact);
 
-	if (reply->status == STATUS_OK) {
+	if (reply->status == STATUS_OK || (reply->status == STATUS_END && may_decline)) {
+		job->progress.declined = reply->status == STATUS_END;
 		call->acknowledged = true;
 		job->progress_ns = node->time.now_ns;
 		job->answer_version = reply->version;

@@ -59,7 +59,7 @@ static void load_job(struct subject_runner *runner, const struct subject *subjec
 	job->marker_version = rows->stored_marker.version;
 	job->map_epoch = node_map_in_force(runner->node)->epoch;
 	job->progress = job_resume(found->marker != NULL ? &rows->marker : NULL, rows->job.kind == SUBJECT_JOB_ERASE,
-		can_move ? destination : 0);
+		can_move ? destination : 0, subject_shard_recoveries(runner->node, runner->hosted));
 }
 
 /* Erasures and cancellations pass queued moves, but leave room for blocked subjects. */

@@ -175,8 +175,8 @@ static enum status check_step(
 	return checked->awaits_ledger ? STATUS_BUSY : STATUS_OK;
 }
 
-static struct step_verdict decide(
-	const struct message_subject_step *step, const struct checked_step *checked, const struct stored_value *row)
+static struct step_verdict decide(const struct node *node, const struct message_subject_step *step,
+	const struct checked_step *checked, const struct stored_value *row)
 {
 	const struct step_verdict unreadable = { .action = STEP_REFUSE, .answer = STATUS_CORRUPT };
 	const bool exists = row->version != 0;
@@ -190,7 +190,8 @@ static struct step_verdict decide(
 	}
 	if (exists && subject_marker_decode(row->value, &marker) != STATUS_OK)
 		return unreadable;
-	return step_at_destination(step, checked->sender, exists ? &marker : NULL);
+	return step_at_destination(
+		step, checked->sender, exists ? &marker : NULL, subject_shard_recoveries(node, checked->hosted));
 }
 
 /* The job row makes this shard delete the discarded keys as it would after a move. */
@@ -251,7 +252,7 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 		refuse(node, from, step, STATUS_CORRUPT);
 		return;
 	}
-	const struct step_verdict verdict = decide(step, checked, &stored);
+	const struct step_verdict verdict = decide(node, step, checked, &stored);
 	if (verdict.action == STEP_REFUSE) {
 		refuse(node, from, step, verdict.answer);
 		return;

@@ -29,7 +29,7 @@ static struct step_verdict at_destination(
 {
 	const struct message_subject_step step = step_of(kind, generation, round);
 
-	return step_at_destination(&step, SOURCE, marker);
+	return step_at_destination(&step, SOURCE, marker, 0);
 }
 
 static void assert_verdict(struct step_verdict verdict, enum step_action action, enum status answer)
@@ -166,7 +166,7 @@ static void expect_phases(struct job_progress *progress, const enum job_phase *p
 static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
 {
 	const struct subject_marker open = marker_of(SUBJECT_OPEN, 1, 0);
-	struct job_progress progress = job_resume(&open, false, DESTINATION);
+	struct job_progress progress = job_resume(&open, false, DESTINATION, 0);
 	struct message_subject_step copy, step;
 
 	(void)state;
@@ -176,11 +176,11 @@ static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
 	assert_int_equal(copy.until_us, progress.marker.keep_until_us);
 	expect_phases(
 		&progress, (enum job_phase[]){ JOB_COPY, JOB_FREEZE, JOB_COPY_FROZEN, JOB_LEAVE, JOB_DONE }, NOW_US);
-	progress = job_resume(&progress.marker, true, 0); /* Too late for an erasure here. */
+	progress = job_resume(&progress.marker, true, 0, 0); /* Too late for an erasure here. */
 	assert_int_equal(job_step(&progress, &step), DESTINATION);
 	assert_int_equal(step.generation, copy.generation);
-	expect_phases(
-		&progress, (enum job_phase[]){ JOB_OPEN, JOB_DELETE_KEYS, JOB_SET_HOME, JOB_BURY, JOB_DONE }, NOW_US);
+	expect_phases(&progress,
+		(enum job_phase[]){ JOB_OPEN, JOB_RELEASE, JOB_DELETE_KEYS, JOB_SET_HOME, JOB_BURY, JOB_DONE }, NOW_US);
 	assert_int_equal(progress.phase, JOB_DONE);
 	assert_int_equal(progress.marker.state, SUBJECT_TOMBSTONE);
 	assert_int_equal(progress.marker.peer, DESTINATION);
@@ -191,12 +191,12 @@ static void test_a_new_leader_reopens_above_the_abandoned_copy(void **state)
 	(void)state;
 	for (int running = SUBJECT_OPEN; running <= SUBJECT_FROZEN; running++) {
 		const struct subject_marker marker = marker_of(running, 2, DESTINATION);
-		struct job_progress progress = job_resume(&marker, false, DESTINATION);
+		struct job_progress progress = job_resume(&marker, false, DESTINATION, 0);
 
 		expect_phases(&progress, (enum job_phase[]){ JOB_ABANDON, JOB_DONE }, NOW_US);
 		assert_int_equal(progress.marker.state, SUBJECT_OPEN);
 		assert_true(progress.marker.generation > 3);
-		progress = job_resume(&progress.marker, false, DESTINATION);
+		progress = job_resume(&progress.marker, false, DESTINATION, 0);
 		expect_phases(
 			&progress, (enum job_phase[]){ JOB_DISCARD, JOB_PIN, JOB_PROBE, JOB_BEGIN, JOB_DONE }, NOW_US);
 	}
@@ -206,7 +206,7 @@ static void test_an_erasure_discards_the_copy_and_outlives_all_claims(void **sta
 {
 	const struct subject_marker frozen = marker_of(SUBJECT_FROZEN, 2, DESTINATION);
 	const uint64_t directory_us = 100 * SUBJECT_CLAIM_US;
-	struct job_progress progress = job_resume(&frozen, true, 0);
+	struct job_progress progress = job_resume(&frozen, true, 0, 0);
 
 	(void)state;
 	expect_phases(&progress,
@@ -221,13 +221,13 @@ static void test_an_erasure_discards_the_copy_and_outlives_all_claims(void **sta
 static void test_a_job_with_nothing_to_do_is_cancelled(void **state)
 {
 	const struct subject_marker open = marker_of(SUBJECT_OPEN, 1, 0);
-	struct job_progress progress = job_resume(&open, false, 0);
+	struct job_progress progress = job_resume(&open, false, 0, 0);
 	struct subject_marker written;
 
 	(void)state;
 	assert_int_equal(progress.phase, JOB_CANCEL);
 	assert_false(job_next_marker(&progress, NOW_US, &written));
-	progress = job_resume(NULL, true, 0);
+	progress = job_resume(NULL, true, 0, 0);
 	assert_int_equal(progress.phase, JOB_CANCEL);
 	assert_false(job_next_marker(&progress, NOW_US, &written));
 }
@@ -242,6 +242,77 @@ static void test_a_subject_is_frozen_only_for_a_small_backlog(void **state)
 	assert_false(job_may_freeze(&(struct copy_backlog){ 100000, 1000000, 10, 100 }));
 	assert_false(job_may_freeze(&(struct copy_backlog){ 200, 200 << 20, 1 << 20, 100 }));
 	assert_true(job_may_freeze(&(struct copy_backlog){ 1, 200 << 20, 1 << 20, 100 })); /* One hot key. */
+}
+
+static struct step_verdict after_recovery(uint8_t kind, uint32_t round, const struct subject_marker *marker)
+{
+	const struct message_subject_step step = step_of(kind, 3, round);
+
+	return step_at_destination(&step, SOURCE, marker, 1);
+}
+
+static void test_a_rebuilt_destination_refuses_an_earlier_copy_for_good(void **state)
+{
+	const struct subject_marker earlier = at_destination(SUBJECT_STEP_COPY, 3, 1, NULL).marker;
+	const struct subject_marker later = after_recovery(SUBJECT_STEP_COPY, 1, NULL).marker;
+	const struct step_verdict spoiled = after_recovery(SUBJECT_STEP_OPEN, 1, &earlier);
+	const struct step_verdict buried = after_recovery(SUBJECT_STEP_OPEN, 1, NULL);
+
+	(void)state;
+	assert_verdict(after_recovery(SUBJECT_STEP_COPY, 2, &earlier), STEP_REFUSE, STATUS_CONFLICT);
+	assert_verdict(spoiled, STEP_WRITE, STATUS_END);
+	assert_int_equal(at_destination(SUBJECT_STEP_OPEN, 3, 1, &spoiled.marker).answer, STATUS_END);
+	assert_verdict(buried, STEP_WRITE, STATUS_END);
+	assert_verdict(after_recovery(SUBJECT_STEP_COPY, 1, &buried.marker), STEP_REFUSE, STATUS_CONFLICT);
+	assert_int_equal(after_recovery(SUBJECT_STEP_OPEN, 1, &buried.marker).answer, STATUS_END);
+	assert_int_equal(after_recovery(SUBJECT_STEP_OPEN, 1, &later).marker.state, SUBJECT_OPEN);
+	assert_verdict(after_recovery(SUBJECT_STEP_OPEN, 0, NULL), STEP_KEEP, STATUS_OK);
+}
+
+static void test_a_revoked_copy_never_opens(void **state)
+{
+	const struct subject_marker incoming = marker_of(SUBJECT_INCOMING, 3, SOURCE);
+	const struct subject_marker open = marker_of(SUBJECT_OPEN, 3, 0), erasing = marker_of(SUBJECT_ERASING, 5, 0);
+	const struct step_verdict revoked = at_destination(SUBJECT_STEP_REVOKE, 3, 0, &incoming);
+
+	(void)state;
+	assert_verdict(revoked, STEP_WRITE, STATUS_OK);
+	assert_int_equal(at_destination(SUBJECT_STEP_OPEN, 3, 1, &revoked.marker).answer, STATUS_END);
+	assert_verdict(at_destination(SUBJECT_STEP_REVOKE, 3, 0, &open), STEP_KEEP, STATUS_END);
+	assert_verdict(at_destination(SUBJECT_STEP_REVOKE, 3, 0, &erasing), STEP_KEEP, STATUS_END);
+	assert_verdict(at_destination(SUBJECT_STEP_REVOKE, 3, 0, NULL), STEP_KEEP, STATUS_OK);
+}
+
+/* A rebuilt source repeats its OPEN after the subject has left the destination and the tombstone has expired. */
+static void test_a_refused_source_does_not_reopen_a_subject_that_went_on(void **state)
+{
+	struct subject_marker left = marker_of(SUBJECT_LEFT, 3, DESTINATION);
+	struct message_subject_step step;
+
+	(void)state;
+	left.intact = true;
+	struct job_progress progress = job_resume(&left, false, DESTINATION, 1);
+	progress.declined = true;
+	expect_phases(&progress, (enum job_phase[]){ JOB_OPEN, JOB_DONE }, NOW_US);
+	progress.declined = true;
+	expect_phases(&progress, (enum job_phase[]){ JOB_LOCATE, JOB_CONCEDE, JOB_DONE }, NOW_US);
+	assert_int_equal(job_step(&progress, &step), DESTINATION);
+	assert_int_equal(step.generation, 3);
+	assert_verdict(step_at_destination(&step, SOURCE, NULL, 0), STEP_KEEP, STATUS_OK);
+	expect_phases(&progress, (enum job_phase[]){ JOB_OPEN, JOB_DELETE_KEYS, JOB_DONE }, NOW_US);
+}
+
+static void test_a_marker_keeps_its_count_of_recoveries(void **state)
+{
+	struct subject_marker marker = marker_of(SUBJECT_INCOMING, 3, SOURCE), decoded;
+	uint8_t value[SUBJECT_MARKER_SIZE];
+
+	(void)state;
+	marker.recoveries = 2;
+	const struct bytes encoded = subject_marker_encode(&marker, value);
+	assert_int_equal(subject_marker_decode(encoded, &decoded), STATUS_OK);
+	assert_int_equal(decoded.recoveries, 2);
+	assert_int_equal(subject_marker_decode(bytes_of(value, encoded.size - 1), &decoded), STATUS_INVALID);
 }
 
 int main(void)
@@ -259,6 +330,10 @@ int main(void)
 		cmocka_unit_test(test_an_erasure_discards_the_copy_and_outlives_all_claims),
 		cmocka_unit_test(test_a_job_with_nothing_to_do_is_cancelled),
 		cmocka_unit_test(test_a_subject_is_frozen_only_for_a_small_backlog),
+		cmocka_unit_test(test_a_rebuilt_destination_refuses_an_earlier_copy_for_good),
+		cmocka_unit_test(test_a_revoked_copy_never_opens),
+		cmocka_unit_test(test_a_refused_source_does_not_reopen_a_subject_that_went_on),
+		cmocka_unit_test(test_a_marker_keeps_its_count_of_recoveries),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,254 @@
+/* Scenarios: one end of a subject's move loses its quorum, and is recovered from a survivor that lacks steps. The
+ * subject must end up whole, in one home. */
+#include <string.h>
+
+#include "tests/sim/operator.h"
+#include "tests/sim/story.h"
+#include "tests/sim/subject_rig.h"
+#include "tools/recover/procedure.h"
+
+enum { SOURCE, DESTINATION, KEYS = 600 /* Three batches. */, WAIT_MS_MAX = 90000 };
+
+static struct {
+	struct world *world;
+	struct rig rig;
+	struct rig_subject subject;
+	uint64_t digest;
+	uint64_t group;			   /* That loses its quorum. */
+	unsigned leader, second, survivor; /* Its slots. */
+	bool drops_open, only_first_batch;
+	uint64_t first_batch; /* Its number. */
+	bool must_not_reopen;
+} play;
+
+static bool filter_step(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	(void)world;
+	(void)from;
+	if (step->kind == SUBJECT_STEP_COPY && play.first_batch == 0)
+		play.first_batch = step->number;
+	if (step->kind == SUBJECT_STEP_COPY)
+		return !play.only_first_batch || step->number == play.first_batch;
+	return step->kind != SUBJECT_STEP_OPEN || !play.drops_open || play.first_batch == 0;
+}
+
+static struct rig_leader leader_of(unsigned home)
+{
+	return rig_leader(&play.rig, &play.subject, home);
+}
+
+static struct subject_marker marker_at(struct rig_leader replica)
+{
+	return rig_marker(&play.rig, &play.subject, replica);
+}
+
+static struct rig_leader survivor(void)
+{
+	struct world_node *at = &play.world->nodes[play.survivor];
+
+	return (struct rig_leader){ at, node_hosted(at->node, play.group) };
+}
+
+/* Runs until the home's leader has applied a marker in this state. */
+static void await_state(unsigned home, enum subject_state state)
+{
+	const uint64_t limit_ns = play.world->now_ns + WAIT_MS_MAX * MS_NS;
+
+	while (marker_at(leader_of(home)).state != state && world_step(play.world)) {
+		const struct subject_marker source = marker_at(leader_of(SOURCE));
+
+		if (play.must_not_reopen && source.state == SUBJECT_OPEN && source.generation > 2)
+			world_fail(play.world, "the recovered source serves a subject that has left");
+		if (play.world->now_ns > limit_ns)
+			world_fail(play.world, "the marker in home %u never reaches state %u", home, state);
+	}
+}
+
+static void create_subject(void)
+{
+	rig_propose_creation(&play.rig, &play.subject);
+	await_state(SOURCE, SUBJECT_OPEN);
+	for (unsigned tries = 0, missing = KEYS; missing > 0 && play.world->failure[0] == '\0'; tries++) {
+		missing = 0;
+		for (unsigned i = 0; i < KEYS; i++) {
+			if (rig_row(leader_of(SOURCE), rig_key(&play.subject, i)).version != 0)
+				continue;
+			rig_propose_write(&play.rig, &play.subject, i, 20);
+			missing++;
+		}
+		if (tries == 60)
+			world_fail(play.world, "the subject cannot be created");
+		story_wait_ms(play.world, 1000);
+	}
+	play.digest = rig_digest(&play.subject, leader_of(SOURCE));
+}
+
+/* Queues the move. `home` is the end that will lose its quorum. */
+static bool begin(struct world *world, unsigned home)
+{
+	memset(&play, 0, sizeof(play));
+	play.world = world;
+	play.subject = (struct rig_subject){ SUBJECT_BY_SEGMENT, 1, KEYS, .id = 1 };
+	if (!rig_init_apart(&play.rig, world))
+		return false;
+	world->silent = ~0U;
+	world->step_filter = filter_step;
+	story_wait_ms(world, 5000);
+	create_subject();
+	const struct rig_leader leader = rig_await_leader(&play.rig, &play.subject, home);
+	if (world->failure[0] != '\0')
+		return false;
+	const struct map_shard *shard = rig_shard(&play.rig, &play.subject, home);
+	play.group = shard->id;
+	play.leader = leader.at->slot;
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const unsigned slot = story_slot_of(world, shard->replicas[i].node);
+
+		if (slot != play.leader) {
+			play.second = play.survivor;
+			play.survivor = slot;
+		}
+	}
+	rig_propose_job(&play.rig, &play.subject, false);
+	return true;
+}
+
+/* Until lag(), the leader commits only what the survivor has. */
+static void keep_in_step(void)
+{
+	story_cut(play.world, play.second, play.leader);
+}
+
+static void lag(void)
+{
+	story_whole_again(play.world);
+	story_cut(play.world, play.leader, play.survivor);
+	story_cut(play.world, play.second, play.survivor);
+}
+
+static bool lose_and_recover(void)
+{
+	const struct operator_orders orders = { .scope = RECOVER_ALL_SHARDS,
+		.lost = UINT64_C(1) << play.leader | UINT64_C(1) << play.second };
+
+	story_kill(play.world, play.leader, true);
+	story_kill(play.world, play.second, true);
+	story_wait_ms(play.world, 4000);
+	story_whole_again(play.world);
+	play.drops_open = play.only_first_batch = false;
+	return operator_recover(play.world, &orders);
+}
+
+static void expect_end(bool erased)
+{
+	await_state(SOURCE, SUBJECT_TOMBSTONE);
+	const struct rig_leader home = rig_await_leader(&play.rig, &play.subject, DESTINATION);
+	if (marker_at(home).state != (erased ? SUBJECT_TOMBSTONE : SUBJECT_OPEN) ||
+		rig_digest(&play.subject, home) != (erased ? 0 : play.digest))
+		world_fail(play.world, "the subject is not whole at its destination");
+	if (rig_digest(&play.subject, rig_await_leader(&play.rig, &play.subject, SOURCE)) != 0)
+		world_fail(play.world, "the subject has left keys at its source");
+	play.world->step_filter = NULL;
+	play.world->silent = 0;
+	operator_replace_fenced(play.world);
+}
+
+/* The survivor lacks LEFT. With an odd seed it lacks FROZEN too. */
+static bool begin_at_source(struct world *world)
+{
+	if (!begin(world, SOURCE))
+		return false;
+	keep_in_step();
+	if (world->seed % 2 == 0)
+		await_state(SOURCE, SUBJECT_FROZEN);
+	else
+		await_state(DESTINATION, SUBJECT_INCOMING);
+	lag();
+	return true;
+}
+
+static void play_left(struct world *world)
+{
+	if (!begin_at_source(world))
+		return;
+	await_state(DESTINATION, SUBJECT_OPEN);
+	play.must_not_reopen = true;
+	if (lose_and_recover())
+		expect_end(false);
+}
+
+static void play_erased(struct world *world)
+{
+	if (!begin_at_source(world))
+		return;
+	await_state(SOURCE, SUBJECT_TOMBSTONE);
+	play.subject.home = DESTINATION;
+	rig_propose_job(&play.rig, &play.subject, true);
+	await_state(DESTINATION, SUBJECT_TOMBSTONE);
+	play.must_not_reopen = true;
+	if (lose_and_recover())
+		expect_end(true);
+}
+
+static void play_unopened(struct world *world)
+{
+	if (!begin_at_source(world))
+		return;
+	play.drops_open = true;
+	await_state(SOURCE, SUBJECT_LEFT);
+	if (lose_and_recover())
+		expect_end(false);
+}
+
+/* The survivor has the first batch only, or with an odd seed none. */
+static void play_partial(struct world *world)
+{
+	if (!begin(world, DESTINATION))
+		return;
+	play.drops_open = true;
+	if (world->seed % 2 == 0) {
+		keep_in_step();
+		await_state(DESTINATION, SUBJECT_INCOMING);
+	}
+	lag();
+	await_state(SOURCE, SUBJECT_LEFT);
+	if (rig_digest(&play.subject, survivor()) == play.digest)
+		world_fail(world, "the survivor was to lack rows");
+	if (lose_and_recover())
+		expect_end(false);
+}
+
+static void play_mid_round(struct world *world)
+{
+	if (!begin(world, DESTINATION))
+		return;
+	play.only_first_batch = true;
+	lag();
+	await_state(DESTINATION, SUBJECT_INCOMING);
+	story_wait_ms(world, 500);
+	if (lose_and_recover())
+		expect_end(false);
+}
+
+static void ten_nodes(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->nodes_per_region = 2;
+	knobs->follow = knobs->outside = knobs->clock_jumps = knobs->clock_steps = false;
+	knobs->watched = knobs->local_reads = false;
+	knobs->disk_full = knobs->bit_flips = knobs->damages = false;
+	knobs->clients_per_region = 1;
+	knobs->support_us = 1000000;
+	knobs->heartbeat_us = 100000;
+}
+
+static const struct scenario scenarios[] = {
+	{ "quorum-subject-left", "a recovered source has forgotten that its subject left", ten_nodes, play_left },
+	{ "quorum-subject-erased", "the same, and the new home has erased the subject", ten_nodes, play_erased },
+	{ "quorum-subject-unopened", "the same, but the destination has not opened", ten_nodes, play_unopened },
+	{ "quorum-subject-partial", "a recovered destination lacks batches, and the source has left", ten_nodes,
+		play_partial },
+	{ "quorum-subject-mid-round", "a recovered destination lacks the first batch of a running round", ten_nodes,
+		play_mid_round },
+};
+const struct stories stories_lost_subjects = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
