@@ -69,9 +69,11 @@ static void create_subject(void)
 	rig_propose_creation(&play.rig, &play.subject);
 	await_state(SOURCE, SUBJECT_OPEN);
 	for (unsigned tries = 0, missing = KEYS; missing > 0 && play.world->failure[0] == '\0'; tries++) {
+		const struct rig_leader source = leader_of(SOURCE);
+
 		missing = 0;
 		for (unsigned i = 0; i < KEYS; i++) {
-			if (rig_row(leader_of(SOURCE), rig_key(&play.subject, i)).version != 0)
+			if (rig_row(source, rig_key(&play.subject, i)).version != 0)
 				continue;
 			rig_propose_write(&play.rig, &play.subject, i, 20);
 			missing++;
@@ -108,6 +110,12 @@ static bool begin(struct world *world, unsigned home)
 			play.second = play.survivor;
 			play.survivor = slot;
 		}
+	}
+	if (world->nodes[play.second].region == leader.at->region) { /* Other policies need a node in each region. */
+		const unsigned neighbour = play.second;
+
+		play.second = play.survivor;
+		play.survivor = neighbour;
 	}
 	rig_propose_job(&play.rig, &play.subject, false);
 	return true;
@@ -150,7 +158,9 @@ static void expect_end(bool erased)
 		world_fail(play.world, "the subject has left keys at its source");
 	play.world->step_filter = NULL;
 	play.world->silent = 0;
-	operator_replace_fenced(play.world);
+	/* The recovered home needs other places before its lost nodes can go. */
+	if (play.world->failure[0] == '\0' && rig_init(&play.rig, play.world))
+		operator_replace_fenced(play.world);
 }
 
 /* The survivor lacks LEFT. With an odd seed it lacks FROZEN too. */

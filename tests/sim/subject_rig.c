@@ -23,8 +23,10 @@ static void place_apart(struct policy *policy, unsigned number)
 	for (in->count = 0; places[number][in->count] != NULL; in->count++)
 		if (!selector_parse(places[number][in->count], &in->at[in->count], &why))
 			abort();
-	if (number != RIG_DIRECTORY)
-		policy->spread = SPREAD_NODE;
+	if (number == RIG_DIRECTORY)
+		return;
+	policy->spread = SPREAD_NODE;
+	policy->survive = SURVIVE_NODE;
 }
 
 static bool init(struct rig *rig, struct world *world, bool apart)
