@@ -107,8 +107,10 @@ static void check_marker(struct bytes bytes)
 {
 	struct subject_marker marker;
 	uint8_t again[SUBJECT_MARKER_SIZE];
-	if (subject_marker_decode(bytes, &marker) == STATUS_OK)
-		assert(bytes_equal(subject_marker_encode(&marker, again), bytes));
+	if (subject_marker_decode(bytes, &marker) != STATUS_OK)
+		return;
+	const struct bytes encoded = subject_marker_encode(&marker, again);
+	assert(bytes_equal(encoded, bytes));
 }
 
 static void check_frame(const uint8_t *data, size_t size)
