@@ -11,17 +11,18 @@
 enum { WATERMARK_VERSION = 1 };
 
 enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node,
+	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node, uint64_t epoch,
 	const struct backup_rect *idle, size_t count, struct backup_error *error)
 {
 	struct backup_name name = backup_name_watermark(stream, node);
-	struct buffer *content = buffer_new(4 + count * BACKUP_RECT_SIZE);
+	struct buffer *content = buffer_new(sizeof(uint32_t) + sizeof(epoch) + count * BACKUP_RECT_SIZE);
 	struct packer packer;
 
 	if (!content)
 		return backup_no_memory(error);
 	pack_init(&packer, content->data, content->size);
 	pack_u32(&packer, WATERMARK_VERSION);
+	pack_u64(&packer, epoch);
 	for (size_t i = 0; i < count; i++) {
 		assert(backup_rect_valid(&idle[i]));
 		backup_rect_encode(&idle[i], &packer);
@@ -40,6 +41,10 @@ static enum status decode_watermark(
 	unpack_init(&unpacker, content);
 	if (unpack_u32(&unpacker) != WATERMARK_VERSION)
 		unpacker.bad = true;
+	const uint64_t epoch = unpack_u64(&unpacker);
+
+	if (!unpacker.bad && !BACKUP_APPEND(archive->idle_epochs, archive->idle_epoch_count, epoch))
+		return backup_no_memory(error);
 	while (!unpacker.bad && !unpack_end(&unpacker)) {
 		struct backup_rect rect = backup_rect_decode(&unpacker);
 
@@ -81,7 +86,7 @@ static enum status add_entry(void *arg, const struct backup_entry *entry, struct
 	bool added = true;
 
 	backup_name_parse(entry->name, &name);
-	struct backup_segment segment = { name.segment, entry->size };
+	struct backup_segment segment = { name.segment, entry->size, name.epoch };
 
 	if (name.kind == BACKUP_OBJECT_SEGMENT)
 		added = BACKUP_APPEND(archive->segments, archive->segment_count, segment);
@@ -128,6 +133,7 @@ void backup_archive_clear(struct backup_archive *archive)
 {
 	free(archive->segments);
 	free(archive->idle);
+	free(archive->idle_epochs);
 	*archive = (struct backup_archive){ 0 };
 }
 

@@ -6,7 +6,8 @@
 
 struct backup_segment {
 	struct backup_rect rect;
-	uint64_t size; /* Stored bytes. */
+	uint64_t size;	/* Stored bytes. */
+	uint64_t epoch; /* See backup_name_segment(). */
 };
 
 struct backup_archive {
@@ -15,13 +16,15 @@ struct backup_archive {
 	size_t segment_count;
 	struct backup_rect *idle; /* From all watermarks. */
 	size_t idle_count;
+	uint64_t *idle_epochs; /* Of the rules that each watermark names. */
+	size_t idle_epoch_count;
 	struct backup_error damage; /* Why a watermark was ignored; empty if none was. */
 };
 
 /* Replaces a node's watermark: rectangles in which nothing changed. What the old one said is forgotten, so a shard's
- * next segment must begin where its last segment ended. Blocks. */
+ * next segment must begin where its last segment ended. `epoch` is as in a segment's name. Blocks. */
 enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node,
+	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node, uint64_t epoch,
 	const struct backup_rect *idle, size_t count, struct backup_error *error) MUST;
 
 /* Blocks. Leaves the archive empty on failure. */

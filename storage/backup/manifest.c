@@ -53,6 +53,7 @@ void backup_manifest_encode(const struct backup_manifest *manifest, struct packe
 	pack_u64(packer, manifest->cut);
 	pack_u64(packer, manifest->started_us);
 	pack_u64(packer, manifest->ended_us);
+	pack_u64(packer, manifest->epoch);
 	pack_u32(packer, manifest->policy_count);
 	for (uint32_t i = 0; i < manifest->policy_count; i++)
 		encode_policy(&manifest->policies[i], packer);
@@ -160,6 +161,7 @@ enum status backup_manifest_decode(struct bytes bytes, struct backup_manifest *m
 	manifest->cut = unpack_u64(in);
 	manifest->started_us = unpack_u64(in);
 	manifest->ended_us = unpack_u64(in);
+	manifest->epoch = unpack_u64(in);
 	manifest->policies =
 		decode_array(&decoder, &manifest->policy_count, sizeof(*manifest->policies), POLICY_SIZE_MIN);
 	for (uint32_t i = 0; i < manifest->policy_count; i++) {

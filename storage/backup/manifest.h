@@ -43,6 +43,7 @@ struct backup_manifest {
 	uint64_t id;
 	uint64_t cut;		       /* The version whose state it holds. */
 	uint64_t started_us, ended_us; /* Unix time. */
+	uint64_t epoch;		       /* Of the map in `rules`. */
 	struct backup_manifest_policy *policies;
 	uint32_t policy_count;
 	struct backup_elsewhere *elsewhere;

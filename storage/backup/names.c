@@ -89,12 +89,13 @@ struct backup_name backup_name_chunk(const struct backup_stream_id *stream, cons
 	return extend(backup_prefix_base(stream, chunk->base), "#-#-#-#-#-#-#", numbers);
 }
 
-struct backup_name backup_name_segment(const struct backup_stream_id *stream, const struct backup_rect *rect)
+struct backup_name backup_name_segment(
+	const struct backup_stream_id *stream, const struct backup_rect *rect, uint64_t epoch)
 {
-	const uint64_t numbers[] = { rect->after, rect->through, rect->first, rect->last };
+	const uint64_t numbers[] = { rect->after, rect->through, rect->first, rect->last, epoch };
 
 	assert(backup_rect_valid(rect));
-	return extend(backup_prefix_changes(stream), "#-#-#-#", numbers);
+	return extend(backup_prefix_changes(stream), "#-#-#-#-#", numbers);
 }
 
 struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node)
@@ -107,9 +108,10 @@ struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZ
 	return extend(of_cluster(BACKUP_MANIFESTS_PREFIX, cluster), "-#", &backup);
 }
 
-struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch)
+struct backup_name backup_name_rules(
+	const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch, uint64_t previous)
 {
-	return extend(backup_prefix_rules(cluster), "#-#", (const uint64_t[]){ stamp, epoch });
+	return extend(backup_prefix_rules(cluster), "#-#-#", (const uint64_t[]){ stamp, epoch, previous });
 }
 
 int backup_stream_id_compare(const struct backup_stream_id *a, const struct backup_stream_id *b)
@@ -182,7 +184,8 @@ static enum backup_object_kind parse_data(const char *text, struct backup_parsed
 		return BACKUP_OBJECT_OTHER;
 	memcpy(parsed->stream.policy, text + 1, length);
 	text = take(text + 1 + length, "/#/", &parsed->stream.number);
-	if (matches(text, "changes/#-#-#-#", n)) {
+	if (matches(text, "changes/#-#-#-#-#", n)) {
+		parsed->epoch = n[4];
 		parsed->segment = (struct backup_rect){ n[2], n[3], n[0], n[1] };
 		return backup_rect_valid(&parsed->segment) ? BACKUP_OBJECT_SEGMENT : BACKUP_OBJECT_OTHER;
 	}
@@ -195,15 +198,16 @@ static enum backup_object_kind parse_data(const char *text, struct backup_parsed
 
 void backup_name_parse(const char *name, struct backup_parsed_name *parsed)
 {
-	uint64_t n[2];
+	uint64_t n[3];
 
 	*parsed = (struct backup_parsed_name){ 0 };
 	if (matches(take_cluster(name, BACKUP_MANIFESTS_PREFIX, parsed), "-#", &parsed->backup)) {
 		parsed->kind = BACKUP_OBJECT_MANIFEST;
-	} else if (matches(take_cluster(name, RULES_PREFIX, parsed), "/#-#", n)) {
+	} else if (matches(take_cluster(name, RULES_PREFIX, parsed), "/#-#-#", n)) {
 		parsed->kind = BACKUP_OBJECT_RULES;
 		parsed->stamp = n[0];
 		parsed->epoch = n[1];
+		parsed->previous = n[2];
 	} else {
 		parsed->kind = parse_data(take_cluster(name, BACKUP_DATA_PREFIX, parsed), parsed);
 	}

@@ -38,11 +38,15 @@ struct backup_chunk {
 #define BACKUP_CURSOR_END   UINT64_MAX
 
 struct backup_name backup_name_chunk(const struct backup_stream_id *stream, const struct backup_chunk *chunk);
-struct backup_name backup_name_segment(const struct backup_stream_id *stream, const struct backup_rect *rect);
+/* `epoch` is that of the rules which its writer had archived; 0 if the target archives none. */
+struct backup_name backup_name_segment(
+	const struct backup_stream_id *stream, const struct backup_rect *rect, uint64_t epoch);
 struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node);
 struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t backup);
-/* The rules of map epoch `epoch`, which apply from version `stamp` on. */
-struct backup_name backup_name_rules(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch);
+/* The rules of map epoch `epoch`, which apply from version `stamp` on. `previous` is the epoch that its writer archived
+ * before, or 0. */
+struct backup_name backup_name_rules(
+	const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t stamp, uint64_t epoch, uint64_t previous);
 
 /* Prefixes for listings. */
 struct backup_name backup_prefix_data(const uint8_t cluster[BACKUP_CLUSTER_SIZE]); /* All of a cluster's streams. */
@@ -66,7 +70,7 @@ struct backup_parsed_name {
 	struct backup_stream_id stream; /* Manifests and rules have only its `cluster`. */
 	struct backup_chunk chunk;
 	struct backup_rect segment;
-	uint64_t node, backup, stamp, epoch;
+	uint64_t node, backup, stamp, epoch, previous;
 };
 /* The kind is OTHER unless one of the functions above produces exactly this name. */
 void backup_name_parse(const char *name, struct backup_parsed_name *parsed);

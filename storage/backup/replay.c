@@ -119,7 +119,8 @@ static bool is_needed(const struct backup_replay *replay, const struct backup_se
 static enum status open_segment(
 	struct backup_replay *replay, const struct backup_segment *segment, struct backup_error *error)
 {
-	const struct backup_name name = backup_name_segment(&replay->options.policy->stream, &segment->rect);
+	const struct backup_name name =
+		backup_name_segment(&replay->options.policy->stream, &segment->rect, segment->epoch);
 
 	return open_object(replay, &name, segment->size, error);
 }

@@ -7,41 +7,29 @@
 #include "storage/backup/listing.h"
 #include "storage/backup/rules.h"
 
-static enum status epoch_of(const struct buffer *rules, uint64_t *epoch, struct backup_error *error)
-{
-	struct cluster_map *map;
-	const enum status status = backup_rules_decode(buffer_bytes(rules), &map, error);
-
-	if (status == STATUS_OK) {
-		*epoch = map->epoch;
-		backup_rules_free(map);
-	}
-	return status;
-}
-
 enum status backup_load_source(struct backup_store *store, const struct backup_key *catalog,
 	const struct restore_source *source, struct backup_manifest *manifest, struct backup_error *error)
 {
 	struct buffer *rules = NULL;
-	uint64_t archived_epoch = 0, cut_epoch = 0;
+	struct backup_archive archive = { 0 };
 	enum status status = backup_manifest_get(store, catalog, source->cluster, source->backup, manifest, error);
 
 	if (status != STATUS_OK || source->version == manifest->cut)
 		return status;
 	if (source->version < manifest->cut)
 		return backup_fail(error, STATUS_INVALID, "that time is before the backup; choose an earlier backup");
-	status = backup_rules_find(store, catalog, source->cluster, 0, source->version, &rules, error);
-	/* The epochs decide, because meta's clock may stamp a change after the cut with an earlier version. */
+	const struct backup_manifest_policy *policy = backup_manifest_find(manifest, source->policy);
+
+	if (policy != NULL)
+		status = backup_archive_load(store, catalog, &policy->stream, &archive, error);
 	if (status == STATUS_OK)
-		status = epoch_of(rules, &archived_epoch, error);
-	if (status == STATUS_OK)
-		status = epoch_of(manifest->rules, &cut_epoch, error);
-	if (status == STATUS_OK && archived_epoch > cut_epoch) {
+		status = backup_rules_find(store, catalog, manifest, &archive, source->version, &rules, error);
+	if (rules != NULL) {
 		buffer_unref(manifest->rules);
-		manifest->rules = buffer_ref(rules);
+		manifest->rules = rules;
 	}
-	buffer_unref(rules);
-	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	backup_archive_clear(&archive);
+	return status;
 }
 
 struct found {

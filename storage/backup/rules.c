@@ -1,6 +1,10 @@
 /* See storage/backup/rules.h. */
 #include "storage/backup/rules.h"
 
+#include <inttypes.h>
+
+#include "storage/backup/array.h"
+#include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 
 struct buffer *backup_rules_encode(const struct cluster_map *map)
@@ -44,39 +48,107 @@ void backup_rules_free(struct cluster_map *map)
 	free(map);
 }
 
-struct search {
-	uint64_t after, through;
-	uint64_t stamp, epoch; /* The best so far; stamp 0: none. */
+struct rules_object {
+	uint64_t stamp, epoch, previous;
 };
 
-static enum status consider(void *arg, const struct backup_entry *entry, struct backup_error *error)
+struct history {
+	const struct backup_manifest *manifest;
+	struct rules_object *objects; /* Sorted by epoch. Several may hold the same one. */
+	size_t count;
+};
+
+static int compare_epochs(const void *a, const void *b)
 {
-	struct search *search = arg;
+	return BACKUP_ORDER(((const struct rules_object *)a)->epoch, ((const struct rules_object *)b)->epoch);
+}
+
+static enum status add_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	struct history *history = arg;
 	struct backup_parsed_name name;
 
-	(void)error;
 	backup_name_parse(entry->name, &name);
-	if (name.kind == BACKUP_OBJECT_RULES && name.stamp > search->after && name.stamp <= search->through &&
-		(name.stamp != search->stamp ? name.stamp > search->stamp : name.epoch > search->epoch)) {
-		search->stamp = name.stamp;
-		search->epoch = name.epoch;
-	}
-	return STATUS_OK;
+	const struct rules_object object = { name.stamp, name.epoch, name.previous };
+
+	if (name.kind != BACKUP_OBJECT_RULES || name.epoch <= history->manifest->epoch)
+		return STATUS_OK;
+	return BACKUP_APPEND(history->objects, history->count, object) ? STATUS_OK : backup_no_memory(error);
+}
+
+/* Rules are stored before whatever names them, so the archive must have been loaded first. */
+static enum status load_history(struct backup_store *store, struct history *history, struct backup_error *error)
+{
+	const struct backup_name prefix = backup_prefix_rules(history->manifest->cluster);
+	const enum status status = backup_store_list(store, prefix.text, add_object, history, error);
+
+	backup_sort(history->objects, history->count, sizeof(*history->objects), compare_epochs);
+	return status;
+}
+
+/* Lowers *below to `epoch` if that is between the bounds and has no object. */
+static void note_missing(const struct history *history, uint64_t epoch, uint64_t above, uint64_t *below)
+{
+	if (epoch > above && epoch < *below &&
+		(history->count == 0 || bsearch(&(struct rules_object){ .epoch = epoch }, history->objects,
+						history->count, sizeof(*history->objects), compare_epochs) == NULL))
+		*below = epoch;
+}
+
+/* Fails if an epoch between the bounds is named and has no object. */
+static enum status check_between(const struct history *history, const struct backup_archive *archive, uint64_t above,
+	uint64_t below, struct backup_error *error)
+{
+	uint64_t missing = below;
+
+	for (size_t i = 0; i < archive->segment_count; i++)
+		note_missing(history, archive->segments[i].epoch, above, &missing);
+	for (size_t i = 0; i < archive->idle_epoch_count; i++)
+		note_missing(history, archive->idle_epochs[i], above, &missing);
+	for (size_t i = 0; i < history->count; i++)
+		note_missing(history, history->objects[i].previous, above, &missing);
+	if (missing == below)
+		return STATUS_OK;
+	return backup_fail(error, STATUS_CORRUPT,
+		"the policies and bindings changed after backup %s, and their object %s*-%016" PRIx64
+		"-* is missing; put it back, or restore a backup without --to",
+		backup_label_of(history->manifest->cluster, history->manifest->id).text,
+		backup_prefix_rules(history->manifest->cluster).text, missing);
 }
 
 enum status backup_rules_find(struct backup_store *store, const struct backup_key *catalog,
-	const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t after, uint64_t through, struct buffer **rules,
-	struct backup_error *error)
+	const struct backup_manifest *manifest, const struct backup_archive *archive, uint64_t version,
+	struct buffer **rules, struct backup_error *error)
 {
-	struct search search = { .after = after, .through = through };
-	struct backup_name name = backup_prefix_rules(cluster);
-	enum status status = backup_store_list(store, name.text, consider, &search, error);
+	struct history history = { .manifest = manifest };
+	struct rules_object active = { .epoch = manifest->epoch };
+	enum status status = load_history(store, &history, error);
+	size_t next = 0;
 
 	*rules = NULL;
-	if (status != STATUS_OK)
+	while (next < history.count && history.objects[next].stamp <= version)
+		active = history.objects[next++];
+	/* The stamp of a missing object is unknown, so any between these two could be the active one. */
+	if (status == STATUS_OK)
+		status = check_between(&history, archive, active.epoch,
+			next < history.count ? history.objects[next].epoch : UINT64_MAX, error);
+	free(history.objects);
+	if (status != STATUS_OK || next == 0)
 		return status;
-	if (search.stamp == 0)
-		return backup_fail(error, STATUS_NOT_FOUND, "no rules were archived in that interval");
-	name = backup_name_rules(cluster, search.stamp, search.epoch);
+	const struct backup_name name =
+		backup_name_rules(manifest->cluster, active.stamp, active.epoch, active.previous);
+
 	return backup_blob_get(store, name.text, catalog, rules, error);
+}
+
+enum status backup_rules_check(struct backup_store *store, const struct backup_manifest *manifest,
+	const struct backup_archive *archive, struct backup_error *error)
+{
+	struct history history = { .manifest = manifest };
+	enum status status = load_history(store, &history, error);
+
+	if (status == STATUS_OK)
+		status = check_between(&history, archive, manifest->epoch, UINT64_MAX, error);
+	free(history.objects);
+	return status;
 }

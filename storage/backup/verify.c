@@ -5,6 +5,7 @@
 #include "storage/backup/array.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
+#include "storage/backup/rules.h"
 
 /* A backup of the policy. */
 struct checked_backup {
@@ -72,7 +73,7 @@ static enum status read_base(const struct verifier *verifier, const struct backu
 			struct backup_name name = backup_name_chunk(&policy->stream, chunk);
 
 			status = read_object(
-				verifier, name.text, &(struct backup_segment){ chunk->rect, chunk->size }, false);
+				verifier, name.text, &(struct backup_segment){ chunk->rect, chunk->size, 0 }, false);
 		}
 	}
 	return status;
@@ -109,6 +110,9 @@ static enum status verify_stream(const struct verifier *verifier, const struct c
 
 	if (status == STATUS_OK && request->archive && archive.damage.text[0] != '\0')
 		status = note(verifier, backup_fail(verifier->error, STATUS_CORRUPT, "%s", archive.damage.text));
+	if (status == STATUS_OK && request->archive)
+		status = note(
+			verifier, backup_rules_check(request->store, members->manifest, &archive, verifier->error));
 	for (size_t i = 0; i < count && status == STATUS_OK; i++) {
 		if (i == 0 || members[i].policy->base != members[i - 1].policy->base)
 			status = read_base(verifier, members[i].policy);
@@ -117,7 +121,7 @@ static enum status verify_stream(const struct verifier *verifier, const struct c
 	}
 	for (size_t i = 0; i < archive.segment_count && status == STATUS_OK; i++) {
 		const struct backup_segment *segment = &archive.segments[i];
-		struct backup_name name = backup_name_segment(&archive.id, &segment->rect);
+		struct backup_name name = backup_name_segment(&archive.id, &segment->rect, segment->epoch);
 
 		if (is_needed(verifier, members, count, &segment->rect))
 			status = read_object(verifier, name.text, segment, true);

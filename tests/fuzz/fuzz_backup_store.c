@@ -103,13 +103,13 @@ static struct backup_name name_of(const struct backup_parsed_name *parsed)
 	case BACKUP_OBJECT_CHUNK:
 		return backup_name_chunk(&parsed->stream, &parsed->chunk);
 	case BACKUP_OBJECT_SEGMENT:
-		return backup_name_segment(&parsed->stream, &parsed->segment);
+		return backup_name_segment(&parsed->stream, &parsed->segment, parsed->epoch);
 	case BACKUP_OBJECT_WATERMARK:
 		return backup_name_watermark(&parsed->stream, parsed->node);
 	case BACKUP_OBJECT_MANIFEST:
 		return backup_name_manifest(parsed->stream.cluster, parsed->backup);
 	default:
-		return backup_name_rules(parsed->stream.cluster, parsed->stamp, parsed->epoch);
+		return backup_name_rules(parsed->stream.cluster, parsed->stamp, parsed->epoch, parsed->previous);
 	}
 }
 

@@ -13,7 +13,8 @@ struct sim_target {
 	struct backup_key master, catalog;
 	struct backup_memory memory;
 	uint64_t down_until_ns; /* Every call fails until then. */
-	uint32_t fault_ppm;	/* Of calls that fail at other times. */
+	bool refuses_rules;
+	uint32_t fault_ppm; /* Of calls that fail at other times. */
 };
 
 struct sim_backups {

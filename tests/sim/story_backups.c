@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "server/node/node_internal.h"
+#include "storage/backup/rules.h"
+#include "tests/sim/backup_read.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
@@ -177,6 +179,55 @@ static void play_bindings(struct world *world)
 	}
 }
 
+struct rules_named {
+	uint64_t epoch;
+	unsigned segments, watermarks;
+};
+
+static void count_named(void *arg, const struct stored_backup *backup)
+{
+	struct rules_named *named = arg;
+	struct backup_archive archive;
+	struct backup_error error;
+
+	for (uint32_t i = 0; i < backup->manifest.policy_count; i++) {
+		if (backup_archive_load(backup->store, &backup->target->catalog, &backup->manifest.policies[i].stream,
+			    &archive, &error) != STATUS_OK ||
+			backup_rules_check(backup->store, &backup->manifest, &archive, &error) != STATUS_OK)
+			world_fail(backup->world, "%s", error.text);
+		for (size_t j = 0; j < archive.segment_count; j++)
+			named->segments += archive.segments[j].epoch == named->epoch;
+		for (size_t j = 0; j < archive.idle_epoch_count; j++)
+			named->watermarks += archive.idle_epochs[j] == named->epoch;
+		backup_archive_clear(&archive);
+	}
+}
+
+static void play_rules(struct world *world)
+{
+	story_apply_world(world, false, 3);
+	story_wait_ms(world, 5000);
+	const struct backup_result first = backups_complete(world, true);
+
+	world->backups->targets[TARGET_EU].refuses_rules = true;
+	world->stats.faults++;
+	story_apply_world(world, true, 3);
+	story_wait_ms(world, 8000);
+	struct rules_named named = { .epoch = world_newest_map(world)->backup.rules_epoch };
+
+	stored_backups_each(world, count_named, &named);
+	if (named.segments + named.watermarks != 0)
+		world_fail(world, "the rules did not change: the run does not count");
+	world->backups->targets[TARGET_EU].refuses_rules = false;
+	world->silent = ~0U;
+	story_wait_ms(world, 15000);
+	world->silent = 0;
+	stored_backups_each(world, count_named, &named);
+	if (named.segments == 0 || named.watermarks == 0)
+		world_fail(world, "%u segments and %u watermarks name the new rules", named.segments, named.watermarks);
+	expect_no_gap(world, first);
+}
+
 static void play_erasure(struct world *world)
 {
 	const struct backup_result first = backups_complete(world, true);
@@ -213,6 +264,7 @@ static const struct scenario scenarios[] = {
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },
 	{ "backup-bindings", "keys change their policy during full and incremental backups", with_bindings,
 		play_bindings },
+	{ "backup-rules", "segments and watermarks wait for the rules that they name", backed_up, play_rules },
 	{ "backup-erasure", "erasure leaves no gap while the target works, and meets its deadline when it does not",
 		erasing, play_erasure },
 	{ "backup-skew", "cuts respect real-time order although clocks differ by up to 0.8 s", lan, play_skew },

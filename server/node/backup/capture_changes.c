@@ -64,7 +64,7 @@ static void send_segment(struct capture_upload *upload, struct hash_range range,
 {
 	const struct backup_rect rect = { range.first, range.last, after, through };
 
-	capture_upload_start(upload, backup_name_segment(&upload->stream, &rect));
+	capture_upload_start(upload, backup_name_segment(&upload->stream, &rect, upload->rules_epoch));
 }
 
 /* After a merge, an empty segment connects the source's last segment with this shard's next one. */

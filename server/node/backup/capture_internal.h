@@ -41,6 +41,7 @@ struct capture_upload {
 	struct backup_stream_id stream;
 	struct backup_name name;
 	uint64_t policy, target;
+	uint64_t rules_epoch;
 	uint32_t *slots; /* Counts it until it is freed. */
 	bool running, abandoned;
 	bool done; /* The next two fields are set. */

@@ -77,6 +77,7 @@ struct capture_upload *capture_upload_new(
 		capture_fail(context, fault, status, &error);
 		return NULL;
 	}
+	upload->rules_epoch = backup_rules_epoch(context->node, upload->target);
 	const struct backup_salt salt = backup_access_salt(context->node);
 	backup_writer_begin(upload->writer, &upload->access->policy, &salt);
 	return upload;

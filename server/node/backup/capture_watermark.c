@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
+#include "server/node/backup/rules_archive.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 
@@ -13,7 +14,7 @@ enum { WATERMARK_PERIOD_MS = 5000, MARGIN_US = 2 * CLOCK_TOLERANCE_US };
 
 struct watermark {
 	uint32_t *uploads;
-	uint64_t node_id;
+	uint64_t node_id, rules_epoch;
 	struct backup_access *access;
 	struct backup_stream_id stream;
 	struct backup_salt salt;
@@ -34,7 +35,8 @@ static void put(void *arg)
 	const struct watermark *watermark = arg;
 	struct backup_error error;
 	const enum status status = backup_watermark_put(watermark->access->store, &watermark->access->catalog,
-		&watermark->salt, &watermark->stream, watermark->node_id, watermark->idle, watermark->count, &error);
+		&watermark->salt, &watermark->stream, watermark->node_id, watermark->rules_epoch, watermark->idle,
+		watermark->count, &error);
 
 	if (status != STATUS_OK)
 		log_debug("cannot store a backup watermark", LOG_S("cause", error.text));
@@ -115,6 +117,7 @@ void capture_watermarks_run(struct node *node)
 		}
 		watermark->uploads = &all->watermarks[slot];
 		watermark->node_id = node->identity.node;
+		watermark->rules_epoch = backup_rules_epoch(node, stream->target);
 		watermark->salt = backup_access_salt(node);
 		++*watermark->uploads;
 		backup_access_run(watermark->access, put, put_done, watermark);

@@ -99,6 +99,7 @@ static bool begin_manifest(const struct node *node, uint64_t target, struct back
 		.cut = state->run.cut,
 		.started_us = state->run.started_us,
 		.ended_us = node->time.wall_us,
+		.epoch = map->epoch,
 		.policies = calloc(map->policy_count, sizeof(*manifest->policies)),
 		.elsewhere = calloc(map->policy_count, sizeof(*manifest->elsewhere)),
 		.rules = backup_rules_encode(map) };

@@ -86,8 +86,8 @@ static void enqueue(struct node *node, struct backup_rules_queue *queue)
 	}
 	job->node = node;
 	job->queue = queue;
-	job->name =
-		backup_name_rules(map->cluster, map->backup.rules_us << BACKUP_VERSION_SHIFT, map->backup.rules_epoch);
+	job->name = backup_name_rules(
+		map->cluster, map->backup.rules_us << BACKUP_VERSION_SHIFT, map->backup.rules_epoch, queue->epoch);
 	*end = job;
 	queue->epoch = map->backup.rules_epoch;
 	backup_wake(node, BACKUP_PART_CONTROL, 0);
@@ -186,4 +186,11 @@ enum status backup_rules_stored(struct node *node, const struct backup_target *t
 		return backup_fail(error, STATUS_BUSY, "the rules are not stored yet");
 	*error = queue->error;
 	return queue->status;
+}
+
+uint64_t backup_rules_epoch(const struct node *node, uint64_t target)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	return backup_target_find(state, target)->archive ? state->rules_epoch : 0;
 }

@@ -1,6 +1,6 @@
-/* Archives each version of the rules, for restores to a point in time. A restore takes a missing version for no change,
- * so every node that leads an archiving shard stores the rules before any further object of that target. Names come
- * from the map, so the nodes write the same object. Runs on the event loop. */
+/* Archives each version of the rules, for restores to a point in time. Segments and watermarks name the epoch of the
+ * rules, so every node that leads an archiving shard stores the rules before any further object of that target. Runs on
+ * the event loop. */
 #ifndef DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
 #define DOMICILE_SERVER_BACKUP_RULES_ARCHIVE_H
 
@@ -20,6 +20,9 @@ struct backup_rules_queue {
 
 /* OK once this node has stored the map's rules in the target. BUSY until then, or the reason why it cannot. */
 enum status backup_rules_stored(struct node *node, const struct backup_target *target, struct backup_error *error) MUST;
+
+/* The epoch for an object that is begun now, once backup_rules_stored() is OK. */
+uint64_t backup_rules_epoch(const struct node *node, uint64_t target);
 
 void backup_rules_archive_run(struct node *node);
 void backup_rules_archive_close(struct backup_rules_queue queues[BACKUP_TARGETS_MAX]);

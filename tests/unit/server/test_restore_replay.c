@@ -62,7 +62,7 @@ static void end_piece(uint64_t first, uint64_t last, uint64_t after)
 
 static void end_segment(uint64_t after, uint64_t through)
 {
-	end_object(backup_name_segment(&f.policy.stream, &(struct backup_rect){ 0, UINT64_MAX, after, through }));
+	end_object(backup_name_segment(&f.policy.stream, &(struct backup_rect){ 0, UINT64_MAX, after, through }, 0));
 }
 
 static void add(uint64_t stamp, struct bytes key, struct bytes value, uint64_t expires_us)

@@ -34,6 +34,7 @@ static struct backup_error error;
 static struct backup_verification verified;
 static struct backup_pruned pruned;
 static uint64_t live_stream;
+static uint64_t epoch; /* Of the latest rules. */
 
 static int set_up(void **state)
 {
@@ -42,6 +43,7 @@ static int set_up(void **state)
 	store = backup_memory_open(&memory);
 	stream = (struct backup_stream_id){ { 0xaa }, "eu", 5 };
 	live_stream = stream.number;
+	epoch = 0;
 	return 0;
 }
 
@@ -84,20 +86,21 @@ static struct backup_name segment(uint64_t first, uint64_t last, unsigned after,
 {
 	const struct backup_rect rect = { first, last, VERSION(after), VERSION(through) };
 
-	return put_object(backup_name_segment(&stream, &rect), rect.through);
+	return put_object(backup_name_segment(&stream, &rect, epoch), rect.through);
 }
 
 static void watermark(uint64_t first, uint64_t last, unsigned after, unsigned through)
 {
 	const struct backup_rect rect = { first, last, VERSION(after), VERSION(through) };
 
-	assert_int_equal(backup_watermark_put(store, &catalog, &salt, &stream, 1, &rect, 1, &error), STATUS_OK);
+	assert_int_equal(backup_watermark_put(store, &catalog, &salt, &stream, 1, epoch, &rect, 1, &error), STATUS_OK);
 }
 
 static struct backup_name rules(unsigned at)
 {
-	struct backup_name name = backup_name_rules(stream.cluster, VERSION(at), at);
+	struct backup_name name = backup_name_rules(stream.cluster, VERSION(at), at, epoch);
 
+	epoch = at;
 	assert_int_equal(
 		backup_blob_put(store, name.text, &catalog, &salt, bytes_of(&at, sizeof(at)), &error), STATUS_OK);
 	return name;
@@ -105,7 +108,7 @@ static struct backup_name rules(unsigned at)
 
 static enum status commit(uint64_t id, uint64_t parent, unsigned cut)
 {
-	struct backup_manifest manifest = { .id = id, .cut = VERSION(cut), .policy_count = 1 };
+	struct backup_manifest manifest = { .id = id, .cut = VERSION(cut), .epoch = epoch, .policy_count = 1 };
 
 	memcpy(manifest.cluster, stream.cluster, sizeof(manifest.cluster));
 	manifest.policies = calloc(1, sizeof(*manifest.policies));
@@ -316,7 +319,6 @@ static void test_windows_end_at_the_first_hole(void **state)
 {
 	struct backup_listing listing;
 	struct backup_window *windows;
-	struct buffer *found;
 	size_t count;
 	(void)state;
 	back_up(10, 0);
@@ -329,13 +331,66 @@ static void test_windows_end_at_the_first_hole(void **state)
 	assert_true(count == 2 && windows[0].through == VERSION(13) && windows[1].through == VERSION(35));
 	free(windows);
 	backup_listing_clear(&listing);
-	rules(11);
+}
+
+/* The epoch of the rules at a time after backup 10: 0 for the backup's own, and -1 if they cannot be found. */
+static int rules_at(unsigned at)
+{
+	struct backup_manifest manifest;
+	struct backup_archive archive;
+	struct buffer *found;
+	int result = 0;
+
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, 10, &manifest, &error), STATUS_OK);
+	assert_int_equal(backup_archive_load(store, &catalog, &stream, &archive, &error), STATUS_OK);
+	if (backup_rules_find(store, &catalog, &manifest, &archive, VERSION(at), &found, &error) != STATUS_OK)
+		result = -1;
+	else if (found != NULL)
+		memcpy(&result, found->data, sizeof(result));
+	buffer_unref(found);
+	backup_archive_clear(&archive);
+	backup_manifest_clear(&manifest);
+	return result;
+}
+
+static void test_rules_are_chosen_by_epoch(void **state)
+{
+	(void)state;
+	const struct backup_name own = rules(3);
+
+	back_up(10, 0);
+	assert_int_equal(rules_at(11), 0);
+	erase(own); /* The manifest has them. */
+	rules(8);   /* A change after the cut, stamped by a clock that lags. */
 	rules(12);
 	rules(14);
-	assert_int_equal(backup_rules_find(store, &catalog, stream.cluster, VERSION(10), VERSION(13), &found, &error),
-		STATUS_OK);
-	assert_memory_equal(found->data, &(unsigned){ 12 }, sizeof(unsigned));
-	buffer_unref(found);
+	assert_int_equal(rules_at(11), 8);
+	assert_int_equal(rules_at(13), 12);
+	assert_int_equal(rules_at(14), 14);
+	assert_int_equal(verify(), 0);
+}
+
+static void test_missing_rules_are_named(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	const struct backup_name first = rules(12), second = rules(14);
+
+	erase(first); /* Only the next rules name it. */
+	assert_int_equal(rules_at(13), -1);
+	assert_non_null(strstr(error.text, "rules/aa000000000000000000000000000000/*-000000000000000c-* is missing"));
+	assert_int_equal(rules_at(15), 14);
+	assert_int_equal(verify(), 1);
+	assert_non_null(strstr(verified.problems[0].text, "000000000000000c-* is missing"));
+
+	const struct backup_name changes = segment(ALL, 10, 20);
+
+	erase(second);
+	assert_int_equal(rules_at(15), -1);
+	erase(changes);
+	watermark(ALL, 10, 20);
+	assert_int_equal(rules_at(15), -1);
+	assert_non_null(strstr(error.text, "000000000000000e-* is missing"));
 }
 
 static void test_verify_names_any_damaged_object(void **state)
@@ -512,6 +567,8 @@ int main(void)
 		TEST(test_incremental_needs_its_base),
 		TEST(test_commit_notices_a_concurrent_prune),
 		TEST(test_windows_end_at_the_first_hole),
+		TEST(test_rules_are_chosen_by_epoch),
+		TEST(test_missing_rules_are_named),
 		TEST(test_verify_names_any_damaged_object),
 		TEST(test_prune_keeps_what_the_period_needs),
 		TEST(test_prune_collects_only_ended_backups),
