@@ -125,6 +125,24 @@ bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint
 	return rules != NULL && found != NULL && backup_place_complies(map, rules, &found->place);
 }
 
+bool backup_target_may_hold(const struct cluster_map *map, uint64_t policy, uint64_t target)
+{
+	const struct backup_target *found = backup_target_find(&map->backup, target);
+
+	return found != NULL &&
+	       (backup_history_has(found, policy) || backup_stream_find(&map->backup, policy, target) != NULL ||
+		       backup_target_complies(map, policy, target));
+}
+
+bool backup_target_may_hold_subjects(const struct cluster_map *map, const struct map_binding *binding, uint64_t target)
+{
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		if (backup_target_may_hold(map, binding->among[i], target))
+			return true;
+	}
+	return backup_target_may_hold(map, binding->directory, target);
+}
+
 void backup_state_clear(struct backup_state *state)
 {
 	state->target_count = state->stream_count = state->result_count = 0;

@@ -18,6 +18,7 @@ enum {
 	BACKUP_TARGET_URL_MAX = 512,
 	BACKUP_TARGET_FINGERPRINT_SIZE = 16,
 	BACKUP_CAUSE_MAX = 320,
+	BACKUP_POLICY_SLOTS = 256, /* A policy's slot is its ID modulo this. */
 };
 
 struct backup_schedule {
@@ -37,6 +38,9 @@ struct backup_target {
 	uint64_t revision; /* 1 when added; +1 each time it is added again, perhaps with other credentials. */
 	struct backup_schedule schedule;
 	uint64_t scheduled_us; /* Wall clock when its last scheduled backup started; 0: never. */
+	/* Bit per slot: the target may hold keys that belong to such a policy today, even without a stream of it. All
+	 * are set if the target was in use before it was added. */
+	uint8_t history[BACKUP_POLICY_SLOTS / 8];
 };
 
 enum backup_role { BACKUP_ROLE_NONE, BACKUP_ROLE_INCREMENTAL, BACKUP_ROLE_FULL };
@@ -106,6 +110,7 @@ struct backup_state {
 };
 
 struct cluster_map;
+struct map_binding;
 
 /* Lookups return NULL if there is no match. */
 const struct backup_target *backup_target_find(const struct backup_state *state, uint64_t id);
@@ -136,6 +141,19 @@ bool backup_place_complies(const struct cluster_map *map, const struct policy *p
 bool backup_site_complies(const struct policy *policy, const struct site *site, bool tags_known);
 /* The same by IDs; false if either is not in the map. Writers call it before each object. */
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target);
+
+static inline bool backup_history_has(const struct backup_target *target, uint64_t policy)
+{
+	return (target->history[policy % BACKUP_POLICY_SLOTS / 8] >> policy % 8 & 1) != 0;
+}
+static inline void backup_history_add(struct backup_target *target, uint64_t policy)
+{
+	target->history[policy % BACKUP_POLICY_SLOTS / 8] |= (uint8_t)(1U << policy % 8);
+}
+/* Whether the target may have, or may get, keys that belong to the policy today. Only then does it get exclusions. */
+bool backup_target_may_hold(const struct cluster_map *map, uint64_t policy, uint64_t target);
+/* The same for any home or the directory of a subject binding. */
+bool backup_target_may_hold_subjects(const struct cluster_map *map, const struct map_binding *binding, uint64_t target);
 
 void backup_state_clear(struct backup_state *state); /* Keeps `streams` and `stream_max`. */
 /* The decoders report malformed input in unpacker->bad. */

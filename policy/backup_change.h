@@ -7,7 +7,7 @@
 /* Each comment names the fields that the action uses. */
 enum backup_action {
 	/* An administrator's, in CHANGE_BACKUP. They name a target by `target.name`. */
-	BACKUP_ADD_TARGET = 1,	  /* target: url, place, fingerprint, archive. */
+	BACKUP_ADD_TARGET = 1,	  /* target: url, place, fingerprint, archive, history. */
 	BACKUP_REMOVE_TARGET = 2, /* target. */
 	BACKUP_SET_SCHEDULE = 3,  /* target.schedule. */
 	BACKUP_CREATE = 4,	  /* target, which may be empty; policies; full; rate. */

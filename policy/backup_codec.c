@@ -27,6 +27,7 @@ void backup_target_encode(const struct backup_target *target, struct packer *pac
 	pack_u32(packer, target->schedule.keep_s);
 	pack_u64(packer, target->schedule.rate);
 	pack_u64(packer, target->scheduled_us);
+	pack_raw(packer, target->history, sizeof(target->history));
 }
 
 void backup_target_decode(struct unpacker *unpacker, struct backup_target *target)
@@ -44,6 +45,7 @@ void backup_target_decode(struct unpacker *unpacker, struct backup_target *targe
 	target->schedule.keep_s = unpack_u32(unpacker);
 	target->schedule.rate = unpack_u64(unpacker);
 	target->scheduled_us = unpack_u64(unpacker);
+	unpack_little(unpacker, target->history, sizeof(target->history));
 }
 
 static void stream_encode(const struct backup_stream *stream, struct packer *packer)

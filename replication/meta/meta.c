@@ -553,14 +553,18 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	uint64_t id_next = map->id_next;
 	bool changed = true;
 	memset(result, 0, sizeof(*result));
+	struct backup_ownership ownership;
+	meta_backup_history_before(map, change, &ownership);
 	mark_away(map, change, true);
 	bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
 		     meta_check_dead_nodes(map, change, result) && dispatch(map, change, result, &changed);
 	mark_away(map, change, false);
 	if (taken && changed && !change->dry_run)
 		meta_autopilot_observe(map, change);
-	if (taken && changed && !change->dry_run)
+	if (taken && changed && !change->dry_run) {
+		meta_backup_history_after(map, &ownership);
 		meta_backup_observe(map, change);
+	}
 	assert(taken == (result->status == STATUS_OK));
 	if (!taken)
 		result->id = 0;

@@ -25,6 +25,17 @@ struct backup_target *meta_backup_target(struct cluster_map *map, const char *na
 void meta_backup_stop_stream(struct backup_stream *stream);
 void meta_backup_remove_stream(struct backup_state *state, uint32_t position);
 
+/* meta_backup_history.c */
+/* A digest, for each policy slot, of which keys its policies own. The last one is for keys with an unknown owner. */
+struct backup_ownership {
+	bool taken;
+	uint64_t digests[BACKUP_POLICY_SLOTS + 1];
+};
+void meta_backup_history_before(
+	const struct cluster_map *map, const struct change *change, struct backup_ownership *before);
+/* After a change that took effect: adds the policies that gained keys to the targets that may hold those keys. */
+void meta_backup_history_after(struct cluster_map *map, const struct backup_ownership *before);
+
 /* meta_backup_plan.c */
 struct backup_plan {
 	uint64_t targets[MAP_POLICIES_MAX]; /* By position of the policy; 0: it joins no backup now. */

@@ -25,6 +25,9 @@ void meta_backup_stop_stream(struct backup_stream *stream)
 void meta_backup_remove_stream(struct backup_state *state, uint32_t position)
 {
 	assert(position < state->stream_count);
+	const struct backup_stream *stream = &state->streams[position];
+
+	backup_history_add(&state->targets[backup_target_find(state, stream->target) - state->targets], stream->policy);
 	state->stream_count--;
 	memmove(state->streams + position, state->streams + position + 1,
 		(state->stream_count - position) * sizeof(*state->streams));

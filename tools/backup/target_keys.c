@@ -209,6 +209,8 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 		return fail(invocation, "DOM-B010", FAILURE,
 			"mount it; or, if it was wiped, remove the target and add it again",
 			"target %s exists, but node %s finds it empty", target->name, call.node->place.text);
+	if (found)
+		memset(target->history, UINT8_MAX, sizeof(target->history));
 	if (!found && random_bytes(distribution->salt, sizeof(distribution->salt)) != STATUS_OK)
 		abort();
 	distribution->master = backup_key_master(buffer_bytes(distribution->key_file), distribution->salt);

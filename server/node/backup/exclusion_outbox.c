@@ -1,6 +1,6 @@
 /* The command that erases a subject, or opens it in a new home, also writes an outbox row, whose version is that of
- * the event. A pass reads a shard's rows a slice at a time and stores them in every target. Only then does a leader
- * delete them (E4). Any replica can make a pass, since the rows are committed. */
+ * the event. A pass reads a shard's rows a slice at a time and stores them in every target that may hold their
+ * subjects. Only then does a leader delete them (E4). Any replica can make a pass, since the rows are committed. */
 #include <stdio.h>
 
 #include "server/node/backup/exclusions.h"
@@ -149,6 +149,7 @@ static bool read_row(
 
 static void queue_slice(struct node *node, struct outbox *outbox, const struct hosted *hosted)
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	const struct subject_read *read = outbox->scan.read;
 	struct exclusion_target *target;
 	struct exclusion item;
@@ -157,13 +158,16 @@ static void queue_slice(struct node *node, struct outbox *outbox, const struct h
 	for (uint32_t i = 0; i < read->count; i++) {
 		if (!read_row(node, hosted, &read->rows[i], &item))
 			continue;
+		const struct map_binding *binding = map_binding_of(map, buffer_bytes(read->rows[i].key));
+
 		outbox->found = true;
 		if (item.version > outbox->seen_version)
 			outbox->seen_version = item.version;
 		for (uint32_t j = 0; (target = target_at(node, j)) != NULL; j++) {
 			struct delivery *delivery = delivery_of(node, outbox, target);
 
-			if (delivery->failed || item.version <= delivery->stored_version)
+			if (delivery->failed || item.version <= delivery->stored_version ||
+				!backup_target_may_hold_subjects(map, binding, target->id))
 				continue;
 			delivery->failed = !exclusion_enqueue(node, target, &item);
 			delivery->dropped = target->dropped;

@@ -1,15 +1,39 @@
 /* See exclusions.h. */
 #include <stdio.h>
 
+#include "policy/subject_binding.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/holders.h"
+
+static bool names_a_home(const struct erase_request *request, const struct map_binding *binding)
+{
+	for (uint32_t i = 0; binding->subject != SUBJECT_NONE && i < request->policy_count; i++)
+		if (subject_may_live_in(binding, request->policies[i].id))
+			return true;
+	return false;
+}
+
+bool exclusion_request_concerns(const struct cluster_map *map, const struct erase_request *request, uint64_t target)
+{
+	const bool of_subject = request->kind == ERASE_SUBJECT || request->kind == ERASE_OLD_HOME;
+
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (backup_target_may_hold(map, request->policies[i].id, target))
+			return true;
+	for (uint32_t i = 0; of_subject && i < map->binding_count; i++)
+		if (names_a_home(request, &map->bindings[i]) &&
+			backup_target_may_hold_subjects(map, &map->bindings[i], target))
+			return true;
+	return false;
+}
 
 /* A node cannot check a hash, so a client's exclusion counts only for the policies that it may write (E3). */
 bool exclusion_request_queue(
 	struct node *node, const struct erase_request *request, const bool *writable, uint64_t version)
 {
-	const struct backup_state *state = &node_map_in_force(node)->backup;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct backup_state *state = &map->backup;
 	const bool admin = writable == NULL;
 	struct exclusion item = { .kind = request->kind == ERASE_PREFIX ? EXCLUSION_PREFIX : EXCLUSION_KEY,
 		.prefix_size = request->prefix_size,
@@ -24,7 +48,8 @@ bool exclusion_request_queue(
 		if (!admin)
 			snprintf(item.policy, sizeof(item.policy), "%.*s", (int)name.size, (const char *)name.data);
 		for (uint32_t j = 0; j < state->target_count; j++)
-			if (!exclusion_enqueue(node, exclusion_target_of(node, state->targets[j].id), &item))
+			if (exclusion_request_concerns(map, request, state->targets[j].id) &&
+				!exclusion_enqueue(node, exclusion_target_of(node, state->targets[j].id), &item))
 				return false;
 	}
 	return true;

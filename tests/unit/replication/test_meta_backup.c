@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "policy/backup_summary.h"
+#include "replication/meta/meta_backup.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 static bool complies(const struct cluster_map *map, const char *store_in, const char *never_in, const char *text)
@@ -276,6 +277,69 @@ static void test_a_binding_switch_discards_the_cut(void **state)
 	free(map);
 }
 
+static bool may_hold(const struct cluster_map *map, const char *target, const char *policy)
+{
+	return backup_target_may_hold(map, map_policy_by_name(map, policy)->id, target_id(map, target));
+}
+
+static void bind_prefix(struct cluster_map *map, const char *prefix, const char *policy)
+{
+	struct change_binding binding = binding_of(prefix, policy);
+	const uint64_t id = apply_rules(map, NULL, 0, &binding, 1).id;
+
+	for (unsigned round = 0; map_operation_find(map, id)->state == OPERATION_RUNNING; round++) {
+		const struct map_operation *operation = map_operation_find(map, id);
+		const struct change report = { .kind = operation->phase == PHASE_FENCE ? CHANGE_FENCE_REPORT
+										       : CHANGE_MOVE_REPORT,
+			.operation = id,
+			.shard = operation->shards_done[operation->steps_done],
+			.phase = operation->phase,
+			.generation = operation->phase_epoch,
+			.state = COPY_STEP_DONE };
+
+		assert_true(round < 200);
+		assert_int_equal(apply(map, &report).status, STATUS_OK);
+	}
+}
+
+static void test_a_target_may_hold_keys_under_an_earlier_policy(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct policy policies[] = { policy_of("inner", "eu", 3, SPREAD_NODE),
+		policy_of("last", "eu", 3, SPREAD_NODE) };
+
+	assert_int_equal(apply_rules(map, policies, 2, NULL, 0).status, STATUS_OK);
+	create(map, "");
+	complete(map);
+	assert_true(may_hold(map, "us", "default") && may_hold(map, "eu", "default") && may_hold(map, "eu", "eu"));
+	assert_false(may_hold(map, "us", "eu"));
+	bind_prefix(map, "eu/inner/", "inner");
+	assert_false(may_hold(map, "us", "eu") || may_hold(map, "us", "inner"));
+	bind_prefix(map, "moved/", "inner");
+	assert_true(may_hold(map, "us", "inner"));
+	assert_false(may_hold(map, "us", "eu") || may_hold(map, "us", "last"));
+	bind_prefix(map, "moved/", "last");
+	map = reopened(map);
+	assert_true(may_hold(map, "us", "last"));
+	assert_false(may_hold(map, "us", "eu"));
+	free(map);
+}
+
+static void test_a_target_may_hold_a_tightened_policy(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+
+	create(map, "");
+	complete(map);
+	forbid(map, "eu/de");
+	assert_true(may_hold(map, "eu", "eu"));
+	meta_backup_remove_stream(&map->backup, (uint32_t)(stream_of(map, "eu", "eu") - map->backup.streams));
+	assert_true(may_hold(map, "eu", "eu"));
+	free(map);
+}
+
 static void test_a_home_brings_its_directory(void **state)
 {
 	(void)state;
@@ -329,6 +393,8 @@ int main(void)
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
+		cmocka_unit_test(test_a_target_may_hold_keys_under_an_earlier_policy),
+		cmocka_unit_test(test_a_target_may_hold_a_tightened_policy),
 		cmocka_unit_test(test_a_home_brings_its_directory),
 		cmocka_unit_test(test_a_policy_has_a_limited_number_of_streams),
 	};
