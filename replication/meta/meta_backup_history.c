@@ -1,8 +1,6 @@
 /* Follows keys from policy to policy, so that an erasure reaches a target that has them under an earlier one. The
  * policies whose keys a change alters are taken to have exchanged keys with each other, which errs towards more
  * exclusions. Keys without a binding count as those of policy 0. See meta_backup.h. */
-#include <endian.h>
-
 #include "base/hash.h"
 #include "replication/meta/meta_backup.h"
 
@@ -32,9 +30,12 @@ static const struct map_binding *outer_binding(const struct cluster_map *map, co
 
 static uint64_t fold(uint64_t digest, uint64_t value)
 {
-	const uint64_t little = htole64(value);
+	uint8_t bytes[sizeof(value)];
+	struct packer packer;
 
-	return hash64_seeded(bytes_of(&little, sizeof(little)), digest);
+	pack_init(&packer, bytes, sizeof(bytes));
+	pack_u64(&packer, value);
+	return hash64_seeded(pack_result(&packer), digest);
 }
 
 static void add_binding(

@@ -353,6 +353,7 @@ static bool load_file(void *arg, const char *name)
 			LOG_S("status", status_text(status)));
 	if (entry != NULL && entry->active) {
 		entry->job.progress.state = RESTORE_QUEUED;
+		entry->job.resumed = true;
 		entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
 		log_info("resuming a restore", LOG_H("restore", request.id), LOG_S("policy", request.source.policy),
 			LOG_U("rows", progress.position));

@@ -2,6 +2,7 @@
  * resumes by skipping that many, and finds those that it wrote after the checkpoint unchanged. */
 #include "server/daemon/restore_run.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -29,7 +30,8 @@ struct run {
 	struct cluster_map *rules, *map;
 	struct backup_replay_options replay;
 	struct backup_exclusions *exclusions;
-	uint64_t refresh_ns; /* When to look for new exclusions. */
+	uint64_t refresh_ns;	 /* When to look for new exclusions. */
+	uint64_t known_erasures; /* Those that the job knew before its first write. */
 	struct restore_writer *writer;
 	uint64_t wall_us, checkpoint_ns;
 	uint64_t paced_ns;    /* When the bytes so far are paid for, at the request's rate. */
@@ -210,6 +212,42 @@ static enum status pace(struct run *run, uint64_t position)
 	return now_ns - run->checkpoint_ns < UINT64_C(1000000) * CHECKPOINT_MS ? STATUS_OK : checkpoint(run, position);
 }
 
+static enum status remove_row(struct run *run, const struct backup_row *row)
+{
+	struct backup_verdict verdict;
+
+	if (row->kind != BACKUP_ROW_KEY ||
+		!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
+		return STATUS_OK;
+	const enum status status = backup_exclusions_judge(run->exclusions, row, &verdict, &run->error);
+
+	return status == STATUS_OK && verdict.fate == BACKUP_FATE_ERASED ? restore_writer_add(run->writer, row, "")
+									 : status;
+}
+
+/* An erasure deletes its keys before its exclusion is stored, so the job may have written some of them again. */
+static enum status remove_erased(struct run *run)
+{
+	struct backup_replay *replay = NULL;
+	struct backup_row row;
+	enum status status = backup_exclusions_refresh(run->exclusions, &run->error);
+
+	if (status != STATUS_OK || backup_exclusions_erasures(run->exclusions) == run->known_erasures)
+		return status;
+	restore_writer_begin_removal(run->writer, run->job->resumed);
+	status = backup_replay_open(&run->replay, &replay, &run->error);
+	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, &run->error)) == STATUS_OK)
+		status = remove_row(run, &row);
+	backup_replay_close(replay);
+	if (status == STATUS_END)
+		status = restore_writer_flush(run->writer);
+	if (status != STATUS_OK || restore_writer_doubtful(run->writer) == 0)
+		return status;
+	return backup_fail(&run->error, STATUS_CONFLICT,
+		"it may have brought back %" PRIu64 " erased keys; repeat the erasures made since it started",
+		restore_writer_doubtful(run->writer));
+}
+
 static enum status write_rows(struct run *run)
 {
 	struct restore_job *job = run->job;
@@ -220,6 +258,8 @@ static enum status write_rows(struct run *run)
 
 	if (status == STATUS_OK)
 		status = open_exclusions(run);
+	if (status == STATUS_OK && !job->resumed)
+		run->known_erasures = backup_exclusions_erasures(run->exclusions);
 	if (status == STATUS_OK)
 		status = restore_writer_open(
 			&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
@@ -238,8 +278,10 @@ static enum status write_rows(struct run *run)
 	}
 	if (status == STATUS_END)
 		status = restore_writer_flush(run->writer);
-	restore_writer_close(run->writer);
 	backup_replay_close(replay);
+	if (status == STATUS_OK && job->request.mode == RESTORE_WRITE)
+		status = remove_erased(run);
+	restore_writer_close(run->writer);
 	return status;
 }
 

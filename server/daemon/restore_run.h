@@ -11,6 +11,7 @@ struct restore_job {
 	struct restore_request request;
 	struct backup_access *access;
 	struct place place;	 /* Of this node. */
+	bool resumed;		 /* After a restart. */
 	char dir[DISK_PATH_MAX]; /* Of the job's file. */
 	char scratch[DISK_PATH_MAX];
 	char exclusion_scratch[DISK_PATH_MAX];

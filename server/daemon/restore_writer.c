@@ -12,6 +12,7 @@
 #include "client/restore.h"
 #include "client/routing/router.h"
 #include "policy/subject_binding.h"
+#include "storage/backup/array.h"
 #include "storage/backup/rules.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
@@ -61,6 +62,15 @@ struct batch {
 
 enum verdict { VERDICT_UNKNOWN, VERDICT_ALLOWED, VERDICT_FOREIGN };
 
+/* For taking back the keys that were erased during the restore. */
+struct removal {
+	bool begun;
+	uint64_t *versions; /* Of the acknowledged writes; sorted once it has begun. */
+	size_t count;
+	bool incomplete; /* Other writes of the job may have taken effect. */
+	uint64_t doubtful;
+};
+
 struct restore_writer {
 	struct restore_gate *gate;
 	const struct restore_request *request;
@@ -80,6 +90,7 @@ struct restore_writer {
 	uint64_t success_ns; /* When a batch last succeeded, or the writer was idle. */
 	uint64_t map_ns;     /* When the map was fetched. */
 	bool read_first;
+	struct removal removal;
 };
 
 /* --- calls -------------------------------------------------------------------------------------------------- */
@@ -118,7 +129,7 @@ static dom_call *start_call(struct restore_writer *writer, const struct route *r
 		request.directory = route->policy;
 	else if (route->shard != 0)
 		request.policy = name;
-	else if (request.operation != OPERATION_GET)
+	else if (request.operation != OPERATION_GET && !writer->removal.begun)
 		request.home = name;
 	pthread_mutex_lock(&writer->gate->lock);
 	dom_call *call = writer->gate->client != NULL ? client_restore_call(writer->gate->client, &request) : NULL;
@@ -241,6 +252,28 @@ static void send_write(struct restore_writer *writer, struct batch *batch)
 }
 
 /* Without memory it starts no call, which fails the batch. */
+static void send_deletes(struct restore_writer *writer, struct batch *batch)
+{
+	const size_t capacity = batch->parts.size + 2 * (size_t)TXN_PART_HEAD_MAX * batch->count;
+	struct packer deletes;
+	struct unpacker parts;
+	struct row row;
+
+	pack_init(&deletes, malloc(capacity), capacity);
+	unpack_init(&parts, pack_result(&batch->parts));
+	while (deletes.data != NULL && next_row(&parts, &row)) {
+		txn_part_pack(
+			&(struct txn_part){ .kind = TXN_EXPECT, .key = row.key, .version = row.expected }, &deletes);
+		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = row.key }, &deletes);
+	}
+	if (deletes.data != NULL)
+		batch->write = start_call(writer, &batch->route,
+			(struct restore_call){ .operation = OPERATION_TXN, .value = pack_result(&deletes) });
+	free(deletes.data);
+	enqueue(writer, batch);
+}
+
+/* Without memory it starts no call, which fails the batch. */
 static void send_reads(struct restore_writer *writer, struct batch *batch)
 {
 	struct unpacker parts;
@@ -263,7 +296,7 @@ static void send_open(struct restore_writer *writer, size_t slot)
 		return;
 	writer->open[slot] = NULL;
 	writer->open_bytes -= batch->parts.size;
-	if (writer->read_first || writer->request->mode != RESTORE_WRITE)
+	if (writer->read_first || writer->removal.begun || writer->request->mode != RESTORE_WRITE)
 		send_reads(writer, batch);
 	else
 		send_write(writer, batch);
@@ -308,6 +341,8 @@ static void refuse(struct restore_writer *writer, uint32_t count, const char *wh
 {
 	struct restore_progress *progress = writer->progress;
 
+	if (writer->removal.begun) /* The row was counted in the first pass. */
+		return;
 	if (progress->counts[RESTORE_REFUSED] == 0)
 		snprintf(progress->cause, sizeof(progress->cause), "%s%s", what, why);
 	progress->counts[RESTORE_REFUSED] += count;
@@ -450,7 +485,9 @@ static enum status retry(struct restore_writer *writer, struct batch *batch, enu
 		return cancelled(writer->error);
 	if (why == DOM_NO_MEMORY)
 		return backup_no_memory(writer->error);
+	writer->removal.incomplete |= why == DOM_UNKNOWN_OUTCOME && !writer->removal.begun;
 	if (refused && batch->refusals + 1 >= REFUSALS_MAX) {
+		writer->removal.doubtful += writer->removal.begun ? batch->count : 0;
 		refuse(writer, batch->count, "", dom_call_message(call));
 		return STATUS_OK;
 	}
@@ -521,6 +558,32 @@ static bool compare(struct restore_writer *writer, const struct batch *batch, st
 	return true;
 }
 
+static int compare_versions(const void *a, const void *b)
+{
+	return BACKUP_ORDER(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
+/* All reads have succeeded. Adds the rows that this writer wrote to `rest`. An application may write an erased key
+ * again, even with its old value, so the version decides. */
+static bool find_own(struct removal *removal, const struct batch *batch, struct batch *rest)
+{
+	struct unpacker parts;
+	struct row row;
+
+	unpack_init(&parts, pack_result(&batch->parts));
+	for (uint32_t i = 0; next_row(&parts, &row); i++) {
+		if (dom_call_status(batch->reads[i]) != DOM_OK || !is_unchanged(batch->reads[i], &row))
+			continue;
+		row.expected = dom_call_version(batch->reads[i], 0);
+		if (removal->count == 0 || bsearch(&row.expected, removal->versions, removal->count,
+						   sizeof(row.expected), compare_versions) == NULL)
+			removal->doubtful += removal->incomplete;
+		else if (!batch_append(rest, &row))
+			return false;
+	}
+	return true;
+}
+
 /* Without reads, only a write of each key by itself shows which ones exist. */
 static enum status write_blindly(struct restore_writer *writer, const struct batch *batch)
 {
@@ -557,28 +620,36 @@ static enum status finish_reads(struct restore_writer *writer, struct batch *bat
 	}
 	writer->success_ns = clock_boot_ns();
 	struct batch *rest = batch_new(&batch->route);
-	const bool compared = rest != NULL && compare(writer, batch, rest);
+	const bool compared = rest != NULL && (writer->removal.begun ? find_own(&writer->removal, batch, rest)
+								     : compare(writer, batch, rest));
 	if (!compared || rest->count == 0) {
 		batch_free(rest);
 		return compared ? STATUS_OK : backup_no_memory(writer->error);
 	}
 	rest->refusals = batch->refusals;
-	send_write(writer, rest);
+	(writer->removal.begun ? send_deletes : send_write)(writer, rest);
 	return STATUS_OK;
 }
 
-static void finish_write(struct restore_writer *writer, const struct batch *batch)
+static enum status finish_write(struct restore_writer *writer, const struct batch *batch)
 {
+	struct removal *removal = &writer->removal;
+	const uint64_t version = dom_call_version(batch->write, 0);
 	struct unpacker parts;
 	struct row row;
 
 	writer->success_ns = clock_boot_ns();
+	if (removal->begun) {
+		writer->progress->counts[RESTORE_EXCLUDED] += batch->count;
+		return STATUS_OK;
+	}
 	adjust_window(writer, batch, writer->success_ns - batch->sent_ns);
 	unpack_init(&parts, pack_result(&batch->parts));
 	while (next_row(&parts, &row)) {
 		row.expected = batch->replaces ? UINT64_MAX : row.expected;
 		count_written(writer, batch->route.entries, &row);
 	}
+	return BACKUP_APPEND(removal->versions, removal->count, version) ? STATUS_OK : backup_no_memory(writer->error);
 }
 
 static enum status finish_oldest(struct restore_writer *writer)
@@ -592,7 +663,7 @@ static enum status finish_oldest(struct restore_writer *writer)
 	if (batch->reads != NULL) {
 		status = finish_reads(writer, batch);
 	} else if (await(batch->write) == DOM_OK) {
-		finish_write(writer, batch);
+		status = finish_write(writer, batch);
 	} else if (await(batch->write) == DOM_CONFLICT && batch->blind && !writer->request->overwrite) {
 		writer->progress->counts[RESTORE_DIFFERING]++;
 	} else if (await(batch->write) == DOM_CONFLICT) {
@@ -674,6 +745,21 @@ enum status restore_writer_flush(struct restore_writer *writer)
 	return status;
 }
 
+void restore_writer_begin_removal(struct restore_writer *writer, bool resumed)
+{
+	struct removal *removal = &writer->removal;
+
+	assert(writer->sent_count == 0 && writer->open_bytes == 0);
+	removal->begun = true;
+	removal->incomplete |= resumed;
+	backup_sort(removal->versions, removal->count, sizeof(*removal->versions), compare_versions);
+}
+
+uint64_t restore_writer_doubtful(const struct restore_writer *writer)
+{
+	return writer->removal.doubtful;
+}
+
 void restore_writer_close(struct restore_writer *writer)
 {
 	if (writer == NULL)
@@ -687,5 +773,6 @@ void restore_writer_close(struct restore_writer *writer)
 	free(writer->open);
 	if (writer->map != NULL)
 		backup_rules_free(writer->map);
+	free(writer->removal.versions);
 	free(writer);
 }

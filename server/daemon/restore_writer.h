@@ -27,6 +27,11 @@ enum status restore_writer_open(struct restore_gate *gate, const struct restore_
 enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to) MUST;
 /* Returns when all rows are durable and counted. Both calls explain a failure in the error given to open. */
 enum status restore_writer_flush(struct restore_writer *writer) MUST;
+/* Call it after a flush. From now on, a row that is added is deleted if its key is still as this writer left it.
+ * `resumed` says that an earlier writer of the job may have written keys too. */
+void restore_writer_begin_removal(struct restore_writer *writer, bool resumed);
+/* How many of those rows exist, or may exist, although it cannot tell who wrote them. They are kept. */
+uint64_t restore_writer_doubtful(const struct restore_writer *writer);
 void restore_writer_close(struct restore_writer *writer); /* Waits for open calls. Accepts NULL. */
 
 /* The cluster's current map; release it with backup_rules_free(). */

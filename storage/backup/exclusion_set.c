@@ -26,6 +26,7 @@ struct backup_exclusions {
 	size_t loaded_count;
 	struct shape *shapes; /* Distinct. */
 	size_t shape_count;
+	uint64_t erasures;
 };
 
 static enum status scratch_failed(enum status status, struct backup_error *error)
@@ -76,6 +77,7 @@ static enum status add_item(struct backup_exclusions *set, const uint8_t *secret
 
 	if (of_keys && !later) /* Whatever has that name now was written after the erasure. */
 		return STATUS_OK;
+	set->erasures += item->kind != EXCLUSION_MOVE;
 	if (!add_shape(set, secret, item))
 		return STATUS_NO_MEMORY;
 	const bool foreign = of_keys && strcmp(item->policy, set->replay->policy->stream.policy) != 0;
@@ -141,6 +143,11 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 		*set = NULL;
 	}
 	return status;
+}
+
+uint64_t backup_exclusions_erasures(const struct backup_exclusions *set)
+{
+	return set->erasures;
 }
 
 void backup_exclusions_close(struct backup_exclusions *set)

@@ -12,7 +12,8 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 	struct backup_exclusions **set, struct backup_error *error) MUST;
 /* Adds those that were stored since. */
 enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error) MUST;
-void backup_exclusions_close(struct backup_exclusions *set); /* Accepts NULL. */
+uint64_t backup_exclusions_erasures(const struct backup_exclusions *set); /* How many it has loaded. */
+void backup_exclusions_close(struct backup_exclusions *set);		  /* Accepts NULL. */
 
 enum backup_fate {
 	BACKUP_FATE_KEPT,

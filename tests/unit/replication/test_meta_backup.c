@@ -333,7 +333,8 @@ static void test_a_target_may_hold_a_tightened_policy(void **state)
 
 	create(map, "");
 	complete(map);
-	forbid(map, "eu/de");
+	forbid(map, "eu/de/berlin");
+	assert_false(backup_target_complies(map, map_policy_by_name(map, "eu")->id, target_id(map, "eu")));
 	assert_true(may_hold(map, "eu", "eu"));
 	meta_backup_remove_stream(&map->backup, (uint32_t)(stream_of(map, "eu", "eu") - map->backup.streams));
 	assert_true(may_hold(map, "eu", "eu"));

@@ -409,6 +409,7 @@ static void test_verify_names_any_damaged_object(void **state)
 		assert_true(strstr(object->name, "manifests/") || strstr(verified.problems[0].text, object->name));
 		object->content->data[object->content->size - 1] ^= 1;
 	}
+	epoch = 0; /* As when the segment was stored. */
 	erase(segment(ALL, 10, 20));
 	erase(chunk(10, ALL, 5, START, END));
 	assert_int_equal(verify(), 2);

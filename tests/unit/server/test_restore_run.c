@@ -1,0 +1,281 @@
+/* A restore job that races with an erasure. The client's functions are replaced by a table of three keys. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "client/admin.h"
+#include "client/restore.h"
+#include "server/daemon/restore_run.h"
+#include "storage/backup/commit.h"
+#include "storage/backup/exclusion.h"
+#include "storage/backup/object.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/store_memory.h"
+#include "tests/unit/replication/meta_apply.h"
+#include "wire/txn.h"
+
+enum { KEYS = 3, CUT = 200, APPLICATION_VERSION = 9000 };
+static const char *const names[KEYS] = { "a", "b", "c" };
+
+static struct fixture {
+	struct backup_memory memory;
+	struct backup_access access;
+	struct cluster_map *map;
+	struct buffer *rules;
+	struct restore_job job;
+	uint64_t versions[KEYS], clock; /* Version 0: the key is absent. Every value is "old". */
+	void (*after_write)(void);	/* Runs once, after the first transaction. */
+	bool loses_answer;		/* Of the first transaction. */
+	unsigned reads;
+} f;
+
+struct dom_call {
+	enum dom_status status;
+	uint64_t version;
+	dom_bytes value;
+};
+
+static dom_call *answer(enum dom_status status, uint64_t version, struct bytes value)
+{
+	dom_call *call = malloc(sizeof(*call));
+
+	assert_non_null(call);
+	*call = (dom_call){ status, version, { value.data, value.size } };
+	return call;
+}
+
+static uint64_t *version_of(struct bytes key)
+{
+	return &f.versions[*(const char *)key.data - 'a'];
+}
+
+static dom_call *transact(struct bytes packed)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
+		if (part.kind == TXN_EXPECT && part.version != *version_of(part.key))
+			return answer(DOM_CONFLICT, 0, bytes_text(""));
+	const bool first = f.clock++ == CUT;
+
+	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
+		if (part.kind != TXN_EXPECT)
+			*version_of(part.key) = part.kind == TXN_PUT ? f.clock : 0;
+	if (first && f.after_write != NULL)
+		f.after_write();
+	return answer(first && f.loses_answer ? DOM_UNKNOWN_OUTCOME : DOM_OK, f.clock, bytes_text(""));
+}
+
+dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
+{
+	(void)client;
+	if (request->operation == OPERATION_TXN)
+		return transact(request->value);
+	const uint64_t version = *version_of(request->key);
+
+	f.reads++;
+	return answer(version != 0 ? DOM_OK : DOM_NOT_FOUND, version, bytes_text("old"));
+}
+
+dom_call *client_map(dom_client *client, uint32_t timeout_ms)
+{
+	(void)client, (void)timeout_ms;
+	return answer(DOM_OK, 0, buffer_bytes(f.rules));
+}
+
+enum dom_status dom_call_wait(dom_call *call)
+{
+	return call->status;
+}
+
+enum dom_status dom_call_status(const dom_call *call)
+{
+	return call->status;
+}
+
+const char *dom_call_message(const dom_call *call)
+{
+	(void)call;
+	return "";
+}
+
+dom_bytes dom_call_value(const dom_call *call, size_t row)
+{
+	(void)row;
+	return call->value;
+}
+
+uint64_t dom_call_version(const dom_call *call, size_t row)
+{
+	(void)row;
+	return call->version;
+}
+
+int64_t dom_call_expires_ms(const dom_call *call, size_t row)
+{
+	(void)call, (void)row;
+	return 0;
+}
+
+void dom_call_free(dom_call *call)
+{
+	free(call);
+}
+
+static void back_up(void)
+{
+	const struct backup_chunk chunk = { .base = 1, .rect = { 0, UINT64_MAX, CUT, CUT }, .to = BACKUP_CURSOR_END };
+	struct backup_manifest manifest = { .id = 1, .cut = CUT, .policy_count = 1, .rules = buffer_ref(f.rules) };
+	struct backup_writer *writer = backup_writer_new();
+	const struct backup_salt salt = { { 1 } };
+	struct backup_error error;
+	struct bytes object;
+
+	manifest.policies = calloc(1, sizeof(*manifest.policies));
+	manifest.policies->stream = (struct backup_stream_id){ .policy = "default", .number = 1 };
+	const struct backup_name name = backup_name_chunk(&manifest.policies->stream, &chunk);
+
+	backup_writer_begin(writer, &f.access.policy, &salt);
+	for (unsigned i = 0; i < KEYS; i++)
+		backup_writer_add(writer, &(struct backup_record){ .kind = BACKUP_RECORD_PUT,
+						  .hash = hash_key(bytes_text(names[i])),
+						  .version = 1,
+						  .key = bytes_text(names[i]),
+						  .value = bytes_text("old") });
+	assert_int_equal(backup_writer_finish(writer, name.text, &object, &error), STATUS_OK);
+	assert_int_equal(backup_store_put(f.access.store, name.text, object, &error), STATUS_OK);
+	assert_int_equal(backup_commit(f.access.store, &f.access.catalog, &salt, &manifest, &error), STATUS_OK);
+	backup_writer_free(writer);
+	backup_manifest_clear(&manifest);
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	f = (struct fixture){ .map = ruled(), .clock = CUT };
+	f.rules = backup_rules_encode(f.map);
+	f.access.store = backup_memory_open(&f.memory);
+	back_up();
+	f.job = (struct restore_job){ .access = &f.access,
+		.place = f.map->nodes[0].place,
+		.dir = "/tmp/test_restore_run.XXXXXX",
+		.gate = { PTHREAD_MUTEX_INITIALIZER, (dom_client *)&f },
+		.request = { .mode = RESTORE_WRITE, .source = { .policy = "default", .backup = 1, .version = CUT } } };
+	assert_non_null(mkdtemp(f.job.dir));
+	snprintf(f.job.scratch, sizeof(f.job.scratch), "%.40s/changes", f.job.dir);
+	snprintf(f.job.exclusion_scratch, sizeof(f.job.exclusion_scratch), "%.40s/exclusions", f.job.dir);
+	return disk_make_dir(f.job.scratch) != STATUS_OK || disk_make_dir(f.job.exclusion_scratch) != STATUS_OK;
+}
+
+static int remove_scratch(const char *dir)
+{
+	char shards[80];
+
+	snprintf(shards, sizeof(shards), "%.60s/shards", dir);
+	(void)remove(shards);
+	return remove(dir);
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	backup_store_close(f.access.store);
+	backup_memory_clear(&f.memory);
+	buffer_unref(f.rules);
+	free(f.map);
+	return restore_file_remove(&f.job) != STATUS_OK || remove_scratch(f.job.scratch) != 0 ||
+	       remove_scratch(f.job.exclusion_scratch) != 0 || remove(f.job.dir) != 0;
+}
+
+/* The keys were deleted before the job wrote them, and their exclusions arrive only now. */
+static void exclude_a_and_b(void)
+{
+	const struct backup_salt salts[EXCLUSION_COPIES] = { { { 2 } }, { { 3 } } };
+	struct exclusion items[2];
+	struct exclusion_batch batch = { .items = items, .count = 2 };
+	struct backup_error error;
+
+	memcpy(batch.hash_secret, f.map->hash_secret, sizeof(batch.hash_secret));
+	for (unsigned i = 0; i < batch.count; i++)
+		items[i] = (struct exclusion){ .kind = EXCLUSION_KEY,
+			.hash = hash_keyed(bytes_text(names[i]), batch.hash_secret),
+			.version = CUT + 1 };
+	assert_int_equal(exclusion_batch_put(f.access.store, &f.access.catalog, salts, &batch, &error), STATUS_OK);
+}
+
+static void run_to(enum restore_state expected)
+{
+	(void)restore_run(&f.job);
+	if (f.job.progress.state != expected)
+		fail_msg("the job ended in state %u: %s", f.job.progress.state, f.job.progress.cause);
+}
+
+static void test_a_late_exclusion_removes_its_keys(void **state)
+{
+	(void)state;
+	f.after_write = exclude_a_and_b;
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
+	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 2);
+}
+
+static void test_a_key_that_an_application_wrote_stays(void **state)
+{
+	(void)state;
+	f.versions[1] = APPLICATION_VERSION;
+	f.after_write = exclude_a_and_b;
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.versions[0] == 0 && f.versions[1] == APPLICATION_VERSION);
+}
+
+static void test_known_exclusions_need_no_second_pass(void **state)
+{
+	(void)state;
+	exclude_a_and_b();
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.versions[0] == 0 && f.versions[2] != 0 && f.reads == 0);
+}
+
+static void test_a_resumed_job_reports_keys_that_it_may_have_written(void **state)
+{
+	(void)state;
+	f.versions[0] = CUT;
+	f.job.resumed = true;
+	exclude_a_and_b();
+	run_to(RESTORE_FAILED);
+	assert_non_null(strstr(f.job.progress.cause, "brought back 1 erased"));
+	assert_int_equal(f.versions[0], CUT);
+}
+
+static void test_a_lost_answer_is_reported_too(void **state)
+{
+	(void)state;
+	const struct map_shard *first = map_shard_of(f.map, map_policy_by_name(f.map, "default")->id, bytes_text("a"));
+
+	for (unsigned i = 1; i < KEYS; i++) /* So that the first transaction has key a. */
+		if (!map_shard_has(first, hash_key(bytes_text(names[i]))))
+			f.versions[i] = APPLICATION_VERSION;
+	f.after_write = exclude_a_and_b;
+	f.loses_answer = true;
+	run_to(RESTORE_FAILED);
+	assert_non_null(strstr(f.job.progress.cause, "repeat the erasures"));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_a_late_exclusion_removes_its_keys),
+		TEST(test_a_key_that_an_application_wrote_stays),
+		TEST(test_known_exclusions_need_no_second_pass),
+		TEST(test_a_resumed_job_reports_keys_that_it_may_have_written),
+		TEST(test_a_lost_answer_is_reported_too),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
