@@ -318,6 +318,7 @@ static enum status refresh_map(struct restore_writer *writer)
 
 	if (status != STATUS_OK)
 		return status;
+	assert(map != NULL);
 	const size_t count = 2 * (size_t)map->shard_count + 1;
 	struct batch **open = calloc(count, sizeof(*open));
 	if (open == NULL) {
@@ -764,7 +765,8 @@ void restore_writer_close(struct restore_writer *writer)
 {
 	if (writer == NULL)
 		return;
-	for (struct list *link; (link = list_pop_front(&writer->sent)) != NULL;) {
+	LIST_EACH_SAFE(link, &writer->sent)
+	{
 		batch_free(LIST_ENTRY(link, struct batch, link));
 	}
 	for (size_t slot = 0; slot < writer->open_count; slot++) {
