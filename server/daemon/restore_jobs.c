@@ -48,12 +48,14 @@ struct restore_jobs {
 
 static struct job_entry *entry_at(const struct restore_jobs *jobs, struct list *link)
 {
+	assert(link != NULL);
 	return link == &jobs->all ? NULL : LIST_ENTRY(link, struct job_entry, link);
 }
 
-#define FOR_EACH_ENTRY(entry, jobs)                                                                                    \
-	for (struct job_entry *entry = entry_at(jobs, (jobs)->all.next); entry != NULL;                                \
-		entry = entry_at(jobs, entry->link.next))
+static struct job_entry *next_entry(const struct restore_jobs *jobs, const struct job_entry *entry)
+{
+	return entry_at(jobs, entry != NULL ? entry->link.next : jobs->all.next);
+}
 
 static void wake(struct restore_jobs *jobs, unsigned delay_ms)
 {
@@ -184,8 +186,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	for (int i = 0; i < RUNNING_MAX; i++) {
 		reap(jobs, jobs->running[i]);
 	}
-	FOR_EACH_ENTRY(entry, jobs)
-	{
+	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
 		while (slot < RUNNING_MAX && jobs->running[slot] != NULL) {
 			slot++;
 		}
@@ -226,8 +227,7 @@ static enum status start(struct restore_jobs *jobs, struct bytes body, const cha
 	*why = "the request is malformed; check that domctl and the node have the same version";
 	if (!unpack_end(&unpacker))
 		return STATUS_INVALID;
-	FOR_EACH_ENTRY(entry, jobs)
-	{
+	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
 		const struct restore_request *known = &entry->job.request;
 
 		if (known->id == request.id && known->mode == request.mode &&
@@ -254,8 +254,7 @@ static bool matches(const struct job_entry *entry, uint64_t id)
 
 static void cancel(struct restore_jobs *jobs, uint64_t id)
 {
-	FOR_EACH_ENTRY(entry, jobs)
-	{
+	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
 		if (!entry->active || !matches(entry, id))
 			continue;
 		entry->job.cancelled = true;
@@ -267,8 +266,7 @@ static void cancel(struct restore_jobs *jobs, uint64_t id)
 
 static void encode_jobs(struct restore_jobs *jobs, uint64_t id, struct packer *packer)
 {
-	FOR_EACH_ENTRY(entry, jobs)
-	{
+	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
 		if (!matches(entry, id))
 			continue;
 		restore_request_encode(&entry->job.request, packer);
@@ -414,7 +412,10 @@ void restore_jobs_free(struct restore_jobs *jobs)
 		return;
 	clock_gettime(CLOCK_REALTIME, &deadline);
 	deadline.tv_sec += STOP_WAIT_S;
-	for (struct job_entry *entry; (entry = entry_at(jobs, jobs->all.next)) != NULL;) {
+	LIST_EACH_SAFE(at, &jobs->all)
+	{
+		struct job_entry *entry = LIST_ENTRY(at, struct job_entry, link);
+
 		if (entry->slot < 0 || pthread_timedjoin_np(entry->thread, NULL, &deadline) == 0)
 			drop(jobs, entry);
 		else /* It hangs in its target, and keeps its memory until the process ends. */

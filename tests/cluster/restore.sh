@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Shared by the restore tests; sourced after lib.sh. Targets are directories under $KEPT, unless BACKUP_URL is set to a
 # URL in which NAME stands for the target's name.
 
@@ -15,7 +16,7 @@ add_target() { # NAME PLACE [KEY FILE]
 
 # A killed process shows as a zombie while its other threads still hold its port and its files.
 threads_ended() { [ "$(find "/proc/$1/task" -mindepth 1 -maxdepth 1 | wc -l)" -le 1 ]; }
-crash_node() { kill_node "$1" && wait_until 30 threads_ended "$(node_pid "$1")" || fail "$1 did not end"; }
+crash_node() { { kill_node "$1" && wait_until 30 threads_ended "$(node_pid "$1")"; } || fail "$1 did not end"; }
 
 # Restores and waits. The report stays in $output, and standard error in $SCRATCH/stderr.
 restore() {

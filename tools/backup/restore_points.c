@@ -259,7 +259,9 @@ static bool archive_lags(const struct choice *choice, uint64_t version)
 {
 	const struct cluster_map *map = choice->plan->session.map;
 
-	for (uint32_t i = 0; is_of(choice->points, map->cluster) && i < map->backup.stream_count; i++) {
+	if (choice->points == NULL || !is_of(choice->points, map->cluster))
+		return false;
+	for (uint32_t i = 0; i < map->backup.stream_count; i++) {
 		const struct backup_stream *stream = &map->backup.streams[i];
 		const struct policy *policy = map_policy_find(map, stream->policy);
 		const uint64_t through = policy != NULL ? archived_through(choice, policy->name) : 0;
