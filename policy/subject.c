@@ -160,19 +160,25 @@ uint64_t map_key_hash(const struct cluster_map *map, struct bytes key)
 							   : hash_key(key);
 }
 
+bool subject_may_be_at(const struct cluster_map *map, const struct map_binding *binding, const struct site *site)
+{
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		const struct policy *home = map_policy_find(map, binding->among[i]);
+
+		if (home != NULL && policy_may_store(home, site))
+			return true;
+	}
+	return false;
+}
+
 bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site)
 {
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
 
-		if (binding->subject == SUBJECT_NONE || !subject_may_live_in(binding, policy))
-			continue;
-		for (unsigned j = 0; j < binding->among_count; j++) {
-			const struct policy *home = map_policy_find(map, binding->among[j]);
-
-			if (home != NULL && policy_may_store(home, site))
-				return true;
-		}
+		if (binding->subject != SUBJECT_NONE && subject_may_live_in(binding, policy) &&
+			subject_may_be_at(map, binding, site))
+			return true;
 	}
 	return false;
 }

@@ -54,6 +54,8 @@ enum subject_row subject_row_of(const struct map_binding *binding, struct bytes 
 /* Whether the policy is in the binding's `among`. */
 bool subject_may_live_in(const struct map_binding *binding, uint64_t policy);
 
+/* Whether the site may store one of the binding's homes. */
+bool subject_may_be_at(const struct cluster_map *map, const struct map_binding *binding, const struct site *site);
 /* Whether the site may store a policy from which subjects can move to this one. */
 bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site);
 

@@ -96,13 +96,14 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 }
 
 /* A former home may send a subject's keys to its present one, as in a move, but it may not read them there. */
-static bool restores_moved_subject(const struct cluster_map *map, const struct policy *policy,
+static bool restores_moved_subject(const struct cluster_map *map, const struct subject_route *route,
 	const struct peer_identity *who, const struct message_request *ask)
 {
 	struct site site;
 
 	return !reads(ask) && ask->operation != OPERATION_SUBJECT_JOB && ask->subject.id != 0 &&
-	       map_site(map, &who->place, &site) && subject_may_come_from(map, policy->id, &site);
+	       route->kind == ROUTE_SUBJECT && map_site(map, &who->place, &site) &&
+	       subject_may_be_at(map, route->subject.binding, &site);
 }
 
 /* The keys, judged by our own map. NULL: answered. */
@@ -147,7 +148,7 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 	}
 	if (ask->restore_version != 0 && residency_restorer(node, policy, &who->place))
 		return policy;
-	if (ask->restore_version != 0 && restores_moved_subject(map, policy, who, ask))
+	if (ask->restore_version != 0 && restores_moved_subject(map, route, who, ask))
 		return policy;
 	/* A move could take the keys to a home that lets this client read them. */
 	const bool moves = ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0;
