@@ -22,7 +22,9 @@ struct step_verdict step_at_directory(
 
 	assert(subject_step_is_for_directory(step->kind));
 	if (step->kind == SUBJECT_STEP_LOCATE) {
-		const bool at_sender = entry != NULL && entry->id == step->id && entry->home == sender;
+		/* A recovered directory may still name the home before the sender. */
+		const bool at_sender = entry != NULL && entry->id == step->id &&
+				       (entry->home == sender || entry->generation < step->generation);
 
 		return verdict_of(STEP_KEEP, at_sender ? STATUS_OK : STATUS_END);
 	}

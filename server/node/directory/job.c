@@ -152,6 +152,10 @@ static void end_phase(struct job *job)
 		job->marker_version = job->answer_version;
 	job_advance(&job->progress, job->writes_marker ? &job->written : NULL, job->answer_version);
 	job->writes_marker = false;
+	if (phase == JOB_ABANDON) { /* After a refused OPEN, this job also runs the next attempt. */
+		job->round = 0;
+		job->backlog = (struct copy_backlog){ 0 };
+	}
 	if (phase == JOB_FREEZE)
 		job->frozen_ns = job->runner->node->time.now_ns;
 	if (phase == JOB_COPY_FROZEN || phase == JOB_DELETE_KEYS)

@@ -137,6 +137,17 @@ static void test_the_directory_ignores_late_steps(void **state)
 	}
 }
 
+static void test_an_entry_that_lags_does_not_locate_the_subject_elsewhere(void **state)
+{
+	struct subject_entry entry = { ID, 1, DESTINATION, true };
+	const struct message_subject_step locate = step_of(SUBJECT_STEP_LOCATE, 4, 0);
+
+	(void)state;
+	assert_verdict(step_at_directory(&locate, SOURCE, &entry), STEP_KEEP, STATUS_OK);
+	entry.generation = 5;
+	assert_verdict(step_at_directory(&locate, SOURCE, &entry), STEP_KEEP, STATUS_END);
+}
+
 static void test_a_job_waits_for_the_previous_home(void **state)
 {
 	const struct subject_entry entry = { ID, 1, SOURCE, false };
@@ -324,6 +335,7 @@ int main(void)
 		cmocka_unit_test(test_only_the_committed_attempt_opens),
 		cmocka_unit_test(test_a_discard_ends_with_a_tombstone),
 		cmocka_unit_test(test_the_directory_ignores_late_steps),
+		cmocka_unit_test(test_an_entry_that_lags_does_not_locate_the_subject_elsewhere),
 		cmocka_unit_test(test_a_job_waits_for_the_previous_home),
 		cmocka_unit_test(test_a_move_leaves_with_the_generation_of_its_copy),
 		cmocka_unit_test(test_a_new_leader_reopens_above_the_abandoned_copy),
