@@ -52,8 +52,9 @@ struct command {
 	bool hidden;
 	int (*run)(const struct invocation *invocation); /* the exit code */
 };
-extern const struct command commands[]; /* a noun's verbs stand together */
-extern const size_t command_count;
+size_t command_total(void);
+/* `position` must be below command_total(). The commands of one noun are adjacent. */
+const struct command *command_at(size_t position);
 extern const struct flag *const global_flags[]; /* ended with a NULL */
 
 /* A command line that was understood. Texts are the caller's argv and environment. */

@@ -97,14 +97,14 @@ static void offer_from_cluster(const struct invocation *asked, const struct type
 
 static bool is_first_of_noun(size_t at)
 {
-	return !commands[at].hidden && (at == 0 || strcmp(commands[at].noun, commands[at - 1].noun) != 0);
+	return !command_at(at)->hidden && (at == 0 || strcmp(command_at(at)->noun, command_at(at - 1)->noun) != 0);
 }
 
 static void offer_nouns(const struct typed *typed)
 {
-	for (size_t i = 0; i < command_count; i++) {
+	for (size_t i = 0; i < command_total(); i++) {
 		if (is_first_of_noun(i))
-			offer(typed, commands[i].noun, noun_summary(commands[i].noun));
+			offer(typed, command_at(i)->noun, noun_summary(command_at(i)->noun));
 	}
 }
 
@@ -245,9 +245,9 @@ int run_complete(const struct invocation *invocation)
 	} else if (command != NULL) {
 		offer_arguments(&line.asked, &typed, command, line.count - (command->verb == NULL ? 1 : 2));
 	} else if (line.count == 1) {
-		for (size_t i = 0; i < command_count; i++) {
-			if (strcmp(commands[i].noun, line.words[0]) == 0)
-				offer(&typed, commands[i].verb, commands[i].summary);
+		for (size_t i = 0; i < command_total(); i++) {
+			if (strcmp(command_at(i)->noun, line.words[0]) == 0)
+				offer(&typed, command_at(i)->verb, command_at(i)->summary);
 		}
 	}
 	return EXIT_OK;

@@ -80,9 +80,9 @@ int help_print(FILE *out, const struct command *command, const char *noun)
 		fprintf(out, "%s\n\n", help_usage);
 	else
 		fprintf(out, "%s\n\n", noun_summary(noun));
-	for (size_t i = 0; i < command_count; i++) {
-		if (!commands[i].hidden && (noun == NULL || strcmp(commands[i].noun, noun) == 0))
-			summary_line(out, &commands[i], true);
+	for (size_t i = 0; i < command_total(); i++) {
+		if (!command_at(i)->hidden && (noun == NULL || strcmp(command_at(i)->noun, noun) == 0))
+			summary_line(out, command_at(i), true);
 	}
 	if (noun == NULL) {
 		fprintf(out,
@@ -233,13 +233,13 @@ int run_docs(const struct invocation *invocation)
 		help_usage, help_grammar);
 	docs_flags(global_flags);
 	printf("## Exit codes\n\n```\n%s```\n\n## Output\n\n```\n%s```\n\n", topics[0].text, topics[1].text);
-	for (size_t i = 0; i < command_count; i++) {
-		const struct command *command = &commands[i];
+	for (size_t i = 0; i < command_total(); i++) {
+		const struct command *command = command_at(i);
 		char usage[USAGE_SIZE];
 
 		if (command->hidden)
 			continue;
-		if (i == 0 || strcmp(commands[i - 1].noun, command->noun) != 0) {
+		if (i == 0 || strcmp(command_at(i - 1)->noun, command->noun) != 0) {
 			printf("## %s\n\n", command->noun);
 			if (command->verb != NULL) {
 				docs_sentence(noun_summary(command->noun));

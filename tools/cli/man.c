@@ -28,17 +28,17 @@ static void page_of_noun(const char *noun)
 	man_begin(stdout, page, noun_summary(noun));
 	man_section(stdout, "SYNOPSIS");
 	text_init(&lines, synopsis, sizeof(synopsis));
-	for (size_t i = 0; i < command_count; i++) {
-		if (strcmp(commands[i].noun, noun) == 0) {
-			command_usage(&commands[i], usage, sizeof(usage));
+	for (size_t i = 0; i < command_total(); i++) {
+		if (strcmp(command_at(i)->noun, noun) == 0) {
+			command_usage(command_at(i), usage, sizeof(usage));
 			text_add(&lines, usage);
 			text_add(&lines, "\n");
 		}
 	}
 	man_literal(stdout, synopsis);
 	man_section(stdout, "DESCRIPTION");
-	for (size_t i = 0; i < command_count; i++) {
-		const struct command *command = &commands[i];
+	for (size_t i = 0; i < command_total(); i++) {
+		const struct command *command = command_at(i);
 
 		if (strcmp(command->noun, noun) != 0)
 			continue;
@@ -64,11 +64,11 @@ static void page_of_all(void)
 	man_literal(stdout, help_usage);
 	man_section(stdout, "DESCRIPTION");
 	man_text(stdout, help_grammar);
-	for (size_t i = 0; i < command_count; i++) {
-		if (commands[i].hidden || (i > 0 && strcmp(commands[i].noun, commands[i - 1].noun) == 0))
+	for (size_t i = 0; i < command_total(); i++) {
+		if (command_at(i)->hidden || (i > 0 && strcmp(command_at(i)->noun, command_at(i - 1)->noun) == 0))
 			continue;
-		snprintf(term, sizeof(term), "domctl-%s(1)", commands[i].noun);
-		man_item(stdout, term, noun_summary(commands[i].noun));
+		snprintf(term, sizeof(term), "domctl-%s(1)", command_at(i)->noun);
+		man_item(stdout, term, noun_summary(command_at(i)->noun));
 	}
 	man_section(stdout, "GLOBAL FLAGS");
 	list_flags(global_flags);
@@ -89,14 +89,14 @@ int run_man(const struct invocation *invocation)
 		puts("domctl.1");
 	else if (strcmp(page, "domctl.1") == 0)
 		page_of_all();
-	for (size_t i = 0; i < command_count; i++) {
-		if (commands[i].hidden || (i > 0 && strcmp(commands[i].noun, commands[i - 1].noun) == 0))
+	for (size_t i = 0; i < command_total(); i++) {
+		if (command_at(i)->hidden || (i > 0 && strcmp(command_at(i)->noun, command_at(i - 1)->noun) == 0))
 			continue;
-		snprintf(name, sizeof(name), "domctl-%s.1", commands[i].noun);
+		snprintf(name, sizeof(name), "domctl-%s.1", command_at(i)->noun);
 		if (page == NULL)
 			puts(name);
 		else if (strcmp(page, name) == 0)
-			page_of_noun(commands[i].noun);
+			page_of_noun(command_at(i)->noun);
 	}
 	return EXIT_OK;
 }

@@ -16,19 +16,19 @@ enum { TIMEOUT_MS_DEFAULT = 10000, TIMEOUT_MS_MAX = 3600000, CANDIDATES_MAX = 25
 
 const struct command *command_find(const char *noun, const char *verb)
 {
-	for (size_t i = 0; i < command_count; i++) {
-		if (strcmp(commands[i].noun, noun) != 0)
+	for (size_t i = 0; i < command_total(); i++) {
+		if (strcmp(command_at(i)->noun, noun) != 0)
 			continue;
-		if (commands[i].verb == NULL || (verb != NULL && strcmp(commands[i].verb, verb) == 0))
-			return &commands[i];
+		if (command_at(i)->verb == NULL || (verb != NULL && strcmp(command_at(i)->verb, verb) == 0))
+			return command_at(i);
 	}
 	return NULL;
 }
 
 bool command_noun_known(const char *noun)
 {
-	for (size_t i = 0; i < command_count; i++) {
-		if (strcmp(commands[i].noun, noun) == 0)
+	for (size_t i = 0; i < command_total(); i++) {
+		if (strcmp(command_at(i)->noun, noun) == 0)
 			return true;
 	}
 	return false;
@@ -90,8 +90,8 @@ const struct flag *flag_anywhere(const char *name, size_t size)
 {
 	const struct flag *flag = flag_among(global_flags, name, size);
 
-	for (size_t i = 0; i < command_count && flag == NULL; i++)
-		flag = flag_among(commands[i].flags, name, size);
+	for (size_t i = 0; i < command_total() && flag == NULL; i++)
+		flag = flag_among(command_at(i)->flags, name, size);
 	return flag;
 }
 
@@ -184,10 +184,10 @@ static bool unknown_flag(struct complaint *complaint, const struct command *comm
 	snprintf(word, sizeof(word), "%.*s", (int)(size > TEXT_WORD_MAX ? TEXT_WORD_MAX : size), name);
 	for (size_t i = 0; global_flags[i] != NULL; i++)
 		candidates[count++] = global_flags[i]->name;
-	for (size_t c = 0; c < command_count; c++) {
-		for (size_t i = 0; commands[c].flags != NULL && commands[c].flags[i] != NULL; i++) {
-			if ((command == NULL || command == &commands[c]) && count < CANDIDATES_MAX)
-				candidates[count++] = commands[c].flags[i]->name;
+	for (size_t c = 0; c < command_total(); c++) {
+		for (size_t i = 0; command_at(c)->flags != NULL && command_at(c)->flags[i] != NULL; i++) {
+			if ((command == NULL || command == command_at(c)) && count < CANDIDATES_MAX)
+				candidates[count++] = command_at(c)->flags[i]->name;
 		}
 	}
 	nearest = text_nearest(word, candidates, count);
@@ -264,9 +264,9 @@ static bool unknown_word(struct complaint *complaint, const char *noun, const ch
 	char what[256], cure[256];
 	size_t count = 0;
 
-	for (size_t i = 0; i < command_count; i++) {
-		if (!commands[i].hidden && (noun == NULL || strcmp(commands[i].noun, noun) == 0))
-			candidates[count++] = noun == NULL ? commands[i].noun : commands[i].verb;
+	for (size_t i = 0; i < command_total(); i++) {
+		if (!command_at(i)->hidden && (noun == NULL || strcmp(command_at(i)->noun, noun) == 0))
+			candidates[count++] = noun == NULL ? command_at(i)->noun : command_at(i)->verb;
 	}
 	assert(count <= CANDIDATES_MAX);
 	nearest = strlen(word) > TEXT_WORD_MAX ? NULL : text_nearest(word, candidates, count);

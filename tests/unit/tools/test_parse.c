@@ -10,6 +10,14 @@
 
 #include "tools/commands.c"
 #include "tools/cli/parse.c"
+#include "tools/table/cluster.c"
+#include "tools/table/compliance.c"
+#include "tools/table/flags.c"
+#include "tools/table/keys.c"
+#include "tools/table/maintenance.c"
+#include "tools/table/overview.c"
+#include "tools/table/placement.c"
+#include "tools/table/utility.c"
 
 #define VERB(name)                                                                                                     \
 	int run_##name(const struct invocation *invocation)                                                            \
@@ -221,8 +229,8 @@ static void check_same_arity(const struct flag *flag)
 static void the_table_keeps_its_rules(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < command_count; i++) {
-		const struct command *command = &commands[i];
+	for (size_t i = 0; i < command_total(); i++) {
+		const struct command *command = command_at(i);
 
 		assert_non_null(command->run);
 		assert_non_null(command->summary);
@@ -243,14 +251,14 @@ static void the_table_keeps_its_rules(void **state)
 static void every_example_parses(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < command_count; i++) {
-		const char *example = commands[i].example;
+	for (size_t i = 0; i < command_total(); i++) {
+		const char *example = command_at(i)->example;
 
 		if (strpbrk(example, "<>'") != NULL)
 			continue; /* a shell's work */
 		if (!parse(example + strlen("domctl ")))
 			fail_msg("'%s': %s: %s", example, complaint.what, complaint.why);
-		assert_ptr_equal(invocation.command, &commands[i]);
+		assert_ptr_equal(invocation.command, command_at(i));
 	}
 }
 

@@ -1,0 +1,222 @@
+/* The `audit`, `report`, `residency` and `cert` commands. */
+#include "tools/table/table.h"
+
+FLAG(erased_name, "key", 0, FLAG_TEXT, "KEY", "also check that a receipt is for this key, prefix or subject");
+FLAG(cluster, "cluster", 0, FLAG_TEXT, "NAME", "name of the cluster");
+FLAG(place, "place", 0, FLAG_TEXT, "PLACE", "the region's place; for a node, followed by /ZONE/NODE");
+FLAG(ca_dir, "ca-dir", 0, FLAG_TEXT, "DIR", "directory of the certificate authorities (default --certs)");
+FLAG(out, "out", 0, FLAG_TEXT, "DIR", "output directory (default --certs)");
+FLAG(cas, "cas", 0, FLAG_TEXT, "FILE", "trusted CA certificates (default cas.pem next to the certificate)");
+FLAG(key_file, "key-file", 0, FLAG_TEXT, "FILE", "also check that this key matches and only its owner can read it");
+FLAG(ca_admin, "admin", 0, FLAG_SWITCH, NULL, "use the admin CA instead of a region's CA");
+FLAG(serial, "serial", 0, FLAG_TEXT, "HEX", "serial number to revoke instead of FILE; needs --place or --admin");
+FLAG(csr, "csr", 0, FLAG_TEXT, "FILE", "certify the public key of this signing request instead of creating a key");
+FLAG(days, "days", 0, FLAG_NUMBER, "N", "validity in days (default 90; 1826 for a CA)");
+FLAG(heads, "heads", 0, FLAG_TEXT, "FILE", "output of `domctl audit heads -o json`, to check ledger files against");
+FLAG(keys, "keys", 0, FLAG_NUMBER, "N", "canary keys per policy, 1 to 64 (default 8)");
+FLAG(keep_canaries, "keep", 0, FLAG_TEXT, "FILE", "keep the canaries and record them in this file");
+FLAG(canaries, "canaries", 0, FLAG_TEXT, "FILE",
+	"search for the canaries recorded by --keep instead of writing new ones");
+FLAG(scanned_policy, "policy", 0, FLAG_TEXT, "POLICY",
+	"policy to scan; repeatable (default: all with a prefix binding)");
+FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "name of the client or administrator");
+
+static const struct command compliance_commands[] = {
+	{ .noun = "audit",
+		.verb = "heads",
+		.summary = "show each node's signed ledger head, as stored in the meta group",
+		.example = "domctl audit heads -o json >heads.json",
+		.kind = "LedgerHeadList",
+		.run = run_audit_heads },
+	{ .noun = "audit",
+		.verb = "show",
+		.arguments = "[FILE...]",
+		.argument_max = ARGUMENTS_MAX,
+		.complete = COMPLETE_FILE,
+		.summary = "show ledger records of replicas, snapshots and policies",
+		.detail = "Reads from every node, or offline from the given files (DATA/ledger/*.led).",
+		.example = "domctl audit show --policy eu-health --region eu-west-1",
+		.flags = FLAGS(&flag_policy, &flag_region, &flag_cas, &flag_heads),
+		.kind = "LedgerRecordList",
+		.run = run_audit_show },
+	{ .noun = "audit",
+		.verb = "verify",
+		.arguments = "[FILE...]",
+		.argument_max = ARGUMENTS_MAX,
+		.complete = COMPLETE_FILE,
+		.summary = "verify ledger integrity and past policy compliance",
+		.detail = "Checks the hash chain, certificates and signed heads, and checks each event against\n"
+			  "the policy active at the time. Reads from every node, or offline from the given\n"
+			  "files (DATA/ledger/*.led of one or more nodes) with the regions' CA certificates.\n"
+			  "Use files for decommissioned nodes. Exit 0: verified; 14: there are findings; 15: a\n"
+			  "node did not respond.",
+		.example = "domctl audit verify /var/lib/domicile/ledger/*.led --cas cas.pem --heads heads.json",
+		.flags = FLAGS(&flag_cas, &flag_heads),
+		.kind = "Audit",
+		.run = run_audit_verify },
+
+	{ .noun = "audit",
+		.verb = "proof",
+		.arguments = "KEY [FILE...]",
+		.argument_min = 1,
+		.argument_max = ARGUMENTS_MAX,
+		.complete = COMPLETE_NOTHING " " COMPLETE_FILE,
+		.summary = "export a proof of where a key's shard has been stored",
+		.detail = "The proof has each node's ledger records for the shard and digests of all other\n"
+			  "records, up to the signed head. It does not contain the key. It proves that these\n"
+			  "records exist; proving that none was omitted needs the full ledgers. Pass the\n"
+			  "ledgers of decommissioned nodes (DATA/ledger/*.led) as FILE, or the proof lists\n"
+			  "those nodes as omitted.",
+		.example = "domctl audit proof pat/eu/4711 --file proof.json",
+		.flags = FLAGS(&flag_file, &flag_key_format, &flag_assumed_home),
+		.run = run_audit_proof },
+	{ .noun = "audit",
+		.verb = "check",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "verify a proof or an erasure receipt against the CA certificates (offline)",
+		.detail = "Prints where replicas were stored, and when. Exit 0: valid; 14: invalid, or valid with\n"
+			  "findings; 15: valid, but omits decommissioned nodes.\n"
+			  "For a receipt, prints each node's confirmation (JSON\n"
+			  "kind ErasureReceipt), and exits 15 if one is missing.",
+		.example = "domctl audit check proof.json --cas cas.pem",
+		.flags = FLAGS(&flag_cas, &flag_erased_name, &flag_key_format),
+		.kind = "ProofCheck",
+		.run = run_audit_check },
+
+	{ .noun = "report",
+		.verb = "residency",
+		.arguments = "[FILE...]",
+		.argument_max = ARGUMENTS_MAX,
+		.complete = COMPLETE_FILE,
+		.summary = "report past and current replica locations for each policy",
+		.detail = "Reads the ledgers from every node, or from the given files (DATA/ledger/*.led).\n"
+			  "--file writes an HTML page.",
+		.example = "domctl report residency --file report.html",
+		.flags = FLAGS(&flag_file, &flag_cas, &flag_heads),
+		.kind = "ResidencyReport",
+		.run = run_report_residency },
+
+	{ .noun = "residency",
+		.verb = "scan",
+		.summary = "write canary keys and search every node's disk for them",
+		.detail = "Writes random keys and values under a prefix of each policy, as a client in an\n"
+			  "allowed region. Every node then searches all its files, using a query that does not\n"
+			  "reveal the canaries. They are deleted afterwards unless you pass --keep. Exit 0:\n"
+			  "found on their replicas only; 14: found elsewhere, or missing from a replica; 15: a\n"
+			  "node could not be searched.",
+		.example = "domctl residency scan --policy eu-health",
+		.flags = FLAGS(&flag_scanned_policy, &flag_keys, &flag_keep_canaries, &flag_canaries),
+		.kind = "ResidencyScan",
+		.mutates = true,
+		.run = run_residency_scan },
+
+	{ .noun = "cert",
+		.verb = "create-ca",
+		.summary = "create a region's certificate authority (CA), or the admin CA",
+		.detail = "A region's CA can sign only for places in that region. Keep its private key in the\n"
+			  "region.",
+		.example = "domctl cert create-ca --ca-dir ca --cluster acme --place eu/ie/eu-west-1",
+		.flags = FLAGS(&flag_ca_dir, &flag_cluster, &flag_place, &flag_ca_admin, &flag_days),
+		.only_does = true,
+		.run = run_cert_create_ca },
+	{ .noun = "cert",
+		.verb = "create-node",
+		.summary = "issue a node certificate: node.crt, node.key, cas.pem",
+		.example = "domctl cert create-node --ca-dir ca --out n1 --cluster acme --place eu/ie/eu-west-1/a/n1",
+		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_days, &flag_csr),
+		.only_does = true,
+		.run = run_cert_create_node },
+	{ .noun = "cert",
+		.verb = "create-client",
+		.summary = "issue a client certificate: client-REGION.crt",
+		.example = "domctl cert create-client --ca-dir ca --out app --cluster acme --place eu/ie/eu-west-1 "
+			   "--name app1",
+		.flags =
+			FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_holder, &flag_days, &flag_csr),
+		.only_does = true,
+		.run = run_cert_create_client },
+	{ .noun = "cert",
+		.verb = "create-admin",
+		.summary = "issue an admin certificate: admin.crt",
+		.example = "domctl cert create-admin --ca-dir ca --out ops --cluster acme --name ops",
+		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_holder, &flag_days, &flag_csr),
+		.only_does = true,
+		.run = run_cert_create_admin },
+	{ .noun = "cert",
+		.verb = "request",
+		.arguments = "node|admin|client-REGION",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = "node|admin",
+		.summary = "create a private key and a certificate signing request (CSR)",
+		.detail = "Run it where the key will be used. Sign the request with --csr of create-node,\n"
+			  "create-client or create-admin, or with your own CA.",
+		.example = "domctl cert request node --out /etc/domicile/certs",
+		.flags = FLAGS(&flag_out),
+		.only_does = true,
+		.run = run_cert_request },
+	{ .noun = "cert",
+		.verb = "revoke",
+		.arguments = "[FILE]",
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "add a certificate to its CA's revocation list (CRL)",
+		.detail = "Updates ca-REGION.crl in --ca-dir and writes the combined lists to crls.pem in\n"
+			  "--out. Copy crls.pem to the path in each node's `crl` setting; it takes effect\n"
+			  "within ten seconds. Without FILE or --serial, renews the list for another --days.",
+		.example = "domctl cert revoke app1/client-eu-west-1.crt --ca-dir ca --out ca",
+		.flags = FLAGS(&flag_ca_dir, &flag_out, &flag_serial, &flag_place, &flag_ca_admin, &flag_days),
+		.only_does = true,
+		.run = run_cert_revoke },
+	{ .noun = "cert",
+		.verb = "rotate-ca",
+		.arguments = "start|status|finish|cancel",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = "start|status|finish|cancel",
+		.summary = "replace a CA without downtime",
+		.detail = "start trusts the new CA (--ca) as well as the old one. status lists who still uses\n"
+			  "the old CA and exits 14 if anyone does. finish trusts only the new CA, immediately.\n"
+			  "cancel trusts only the old CA. finish and cancel are refused (exit 16) if they would\n"
+			  "lock out a node; override this with --confirm REGION if a key was stolen. Except for\n"
+			  "status, the JSON kind is ChangeResult.",
+		.example = "domctl cert rotate-ca --region eu-west-1 start --ca ca/ca-eu-west-1.crt",
+		.flags = FLAGS(&flag_region, &flag_ca_admin, &flag_ca),
+		.kind = "AuthorityRotation",
+		.mutates = true,
+		.run = run_cert_rotate_ca },
+	{ .noun = "cert",
+		.verb = "list",
+		.summary = "list the certificates in a directory and when they expire",
+		.detail = "Exit 14 if one expires in less than 21 days.",
+		.example = "domctl cert list --certs /etc/domicile/certs",
+		.flags = FLAGS(&flag_ca_dir),
+		.kind = "CertificateList",
+		.run = run_cert_list },
+	{ .noun = "cert",
+		.verb = "show",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "show a certificate's role, place and validity",
+		.example = "domctl cert show node.crt",
+		.kind = "CertificateList",
+		.run = run_cert_show },
+	{ .noun = "cert",
+		.verb = "verify",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "check that a node trusting these CAs would accept a certificate",
+		.detail = "Exit 14 if it would be rejected.",
+		.example = "domctl cert verify node.crt --cas cas.pem --key-file node.key",
+		.flags = FLAGS(&flag_cas, &flag_key_file),
+		.run = run_cert_verify },
+
+};
+const struct command_group compliance_group = COMMAND_GROUP(compliance_commands);

@@ -1,0 +1,279 @@
+/* The `key` and `subject` commands. */
+#include "tools/table/table.h"
+
+FLAG(read, "read", 0, FLAG_WORD, "strong|session|bounded=MS|nearest",
+	"read consistency (default strong, or session with --session)");
+FLAG(session, "session", 0, FLAG_TEXT, "FILE", "session token file, for read-your-writes across commands");
+FLAG(limit, "limit", 0, FLAG_NUMBER, "N", "maximum number of rows (default 1000)");
+FLAG(changes, "limit", 0, FLAG_NUMBER, "N", "stop after N changes; with --from, at the end of that batch");
+FLAG(from_file, "from", 0, FLAG_TEXT, "FILE", "resume from the cursor in this file, and keep it updated");
+FLAG(table_format, "format", 0, FLAG_WORD, "jsonl|csv", "file format (default: by extension or content, else jsonl)");
+FLAG(existing, "existing", 0, FLAG_WORD, "fail|skip|overwrite",
+	"what to do with a row whose key exists with other data (default fail)");
+FLAG(add_prefix, "add-prefix", 0, FLAG_TEXT, "PREFIX", "put this in front of every key");
+FLAG(from_redis, "from", 0, FLAG_TEXT, "URL", "copy from redis[s]://[USER:PASSWORD@]HOST[:PORT][/DB] instead of FILE");
+FLAG(match, "match", 0, FLAG_TEXT, "PATTERN", "copy only the Redis keys that match this glob pattern");
+FLAG(redis_ca, "redis-ca", 0, FLAG_TEXT, "FILE", "CA certificates for rediss:// (default: the system's)");
+FLAG(redis_cert, "redis-cert", 0, FLAG_TEXT, "FILE", "PEM file with a client certificate and its key, for rediss://");
+FLAG(one_node, "one-node", 0, FLAG_SWITCH, NULL, "accept a Redis Cluster primary, and copy only that node's keys");
+FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
+FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
+FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
+FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the key (0: must not exist); repeatable");
+FLAG(put, "put", 0, FLAG_TEXT, "KEY=VALUE", "write the key; VALUE may be - or @FILE; repeatable");
+FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key if it exists; repeatable");
+FLAG(erase_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "erase every key with this prefix instead of KEY");
+FLAG(home, "home", 0, FLAG_TEXT, "POLICY", "home for the key's subject, if it has none yet");
+FLAG(move_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the move has finished, up to --timeout (60s)");
+FLAG(erase_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until every node has confirmed, up to --timeout (60s)");
+FLAG(receipt, "receipt", 0, FLAG_TEXT, "FILE", "write the signed receipt to this file; implies --wait");
+
+static const struct command keys_commands[] = {
+	{ .noun = "key",
+		.verb = "get",
+		.arguments = "KEY",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "read a key",
+		.detail = "--read strong is linearizable; session includes everything the session has seen;\n"
+			  "bounded=MS is at most MS milliseconds stale; nearest returns whatever the nearest\n"
+			  "replica has. -o wide and -o json also show the expiry time, the staleness bound and\n"
+			  "the responding node.",
+		.example = "domctl key get pat/eu/4711",
+		.flags = FLAGS(KEY_FORMS, &flag_read, &flag_session, &flag_must_be),
+		.kind = "Key",
+		.run = run_key_get },
+	{ .noun = "key",
+		.verb = "put",
+		.arguments = "KEY VALUE",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_FILE,
+		.summary = "write a key; VALUE may be - or @FILE",
+		.example = "domctl key put pat/eu/4711 @record.json",
+		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be, &flag_home),
+		.kind = "Key",
+		.mutates = true,
+		.run = run_key_put },
+	{ .noun = "key",
+		.verb = "delete",
+		.arguments = "KEY",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "delete a key; exit 1 if it does not exist",
+		.example = "domctl key delete pat/eu/4711",
+		.flags = FLAGS(&flag_key_format, &flag_session, &flag_must_be),
+		.kind = "Key",
+		.mutates = true,
+		.run = run_key_delete },
+	{ .noun = "key",
+		.verb = "erase",
+		.arguments = "[KEY]",
+		.argument_max = 1,
+		.summary = "delete a key or prefix and remove its bytes from every disk now",
+		.detail = "Every node that may hold or have held the keys rewrites its files and signs a\n"
+			  "confirmation; `audit check` verifies the receipt. Needs a client certificate with write\n"
+			  "access, and feature level 2. Exit 0 also if no key existed; 15: the keys are deleted,\n"
+			  "but a node has not confirmed. It is safe to repeat.",
+		.example = "domctl key erase --prefix pat/eu/4711/ --receipt receipt.json",
+		.flags = FLAGS(&flag_erase_prefix, &flag_erase_wait, &flag_receipt, &flag_key_format, &flag_must_be),
+		.kind = "ErasureReceipt",
+		.mutates = true,
+		.run = run_key_erase },
+	{ .noun = "key",
+		.verb = "cas",
+		.arguments = "KEY VERSION VALUE",
+		.argument_min = 3,
+		.argument_max = 3,
+		.complete = COMPLETE_NOTHING " " COMPLETE_NOTHING " " COMPLETE_FILE,
+		.summary = "compare-and-set: write a key only if it has the given version",
+		.detail = "VERSION 0 requires that the key does not exist. On a mismatch, prints the current\n"
+			  "version and exits 16.",
+		.example = "domctl key cas pat/eu/4711 7214889871200256 @record.json",
+		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be, &flag_home),
+		.kind = "Key",
+		.mutates = true,
+		.run = run_key_cas },
+	{ .noun = "key",
+		.verb = "txn",
+		.summary = "atomically write several keys in one shard",
+		.detail = "Keys with the same {tag} share a shard. Write = in a key as \\x3d. If an expected\n"
+			  "version differs, prints the key and its current version and exits 16.",
+		.example = "domctl key txn --expect 'cart{7}=0' --put 'cart{7}=new' --delete 'wish{7}'",
+		.flags = FLAGS(&flag_expect, &flag_put, &flag_delete_key, &flag_ttl, KEY_FORMS, &flag_session,
+			&flag_must_be, &flag_home),
+		.kind = "Key",
+		.mutates = true,
+		.run = run_key_txn },
+	{ .noun = "key",
+		.verb = "rebind",
+		.arguments = "KEY POLICY",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
+		.summary = "move one key to another policy",
+		.detail = "Same as `binding set --exact`; the key need not exist. Undo it with `binding unset\n"
+			  "--exact`.",
+		.example = "domctl key rebind pat/eu/4711 eu-strict",
+		.flags = FLAGS(&flag_key_format, &flag_wait, &flag_detach),
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_key_rebind },
+	{ .noun = "key",
+		.verb = "scan",
+		.arguments = "PREFIX",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "list keys with a prefix, in order",
+		.detail = "--read applies to each shard separately. Exits 0 even if no key matches.",
+		.example = "domctl key scan pat/eu/ --limit 20",
+		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_after, &flag_read, &flag_session, &flag_must_be),
+		.kind = "KeyList",
+		.run = run_key_scan },
+	{ .noun = "key",
+		.verb = "export",
+		.arguments = "PREFIX",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "write keys with a prefix as JSON Lines or CSV",
+		.detail = "Exports keys, values, expiry times and subjects' homes for `key import`. Keys are read\n"
+			  "page by page, so this is not a snapshot. It fails if this client may not read the whole\n"
+			  "prefix. --file appears only when complete; without it the summary goes to stderr.",
+		.example = "domctl key export pat/eu/ --file patients.csv",
+		.flags = FLAGS(&flag_file, &flag_table_format, &flag_key_format),
+		.kind = "KeyExport",
+		.only_does = true,
+		.run = run_key_export },
+	{ .noun = "key",
+		.verb = "import",
+		.arguments = "[FILE]",
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "load keys from JSON Lines, CSV or a Redis server; FILE may be -",
+		.detail = "A row has a `key` and a `value`, and optionally `ttl` or `expires_at`, and `home`. Bad\n"
+			  "rows are reported by line and the others are imported (exit 15). Existing keys are kept\n"
+			  "unless you pass --existing overwrite, so it is safe to repeat. Expired rows are skipped.\n"
+			  "--from copies Redis strings with their TTLs, and reports keys of other types as bad rows.\n"
+			  "The Redis password may be in REDISCLI_AUTH.",
+		.example = "domctl key import patients.csv",
+		.flags = FLAGS(&flag_table_format, &flag_existing, &flag_add_prefix, &flag_home, &flag_from_redis,
+			&flag_match, &flag_redis_ca, &flag_redis_cert, &flag_one_node),
+		.kind = "KeyImport",
+		.mutates = true,
+		.run = run_key_import },
+	{ .noun = "key",
+		.verb = "watch",
+		.arguments = "PREFIX",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "stream changes to keys with a prefix",
+		.detail = "Prints each change once, in order per key, from a nearby replica, until interrupted\n"
+			  "or --limit is reached. --from FILE resumes an earlier watch; use one file per\n"
+			  "prefix. A gap event means changes may have been missed, because the watcher fell too\n"
+			  "far behind or keys were moved.",
+		.example = "domctl key watch stock/berlin/ -o jsonl",
+		.flags = FLAGS(KEY_FORMS, &flag_changes, &flag_from_file, &flag_must_be),
+		.run = run_key_watch },
+	{ .noun = "key",
+		.verb = "where",
+		.arguments = "KEY...",
+		.argument_min = 1,
+		.argument_max = ARGUMENTS_MAX,
+		.summary = "show where a key's replicas are",
+		.detail = "Describes the key's shard, so the key need not exist.",
+		.example = "domctl key where pat/eu/4711",
+		.flags = FLAGS(&flag_key_format, &flag_assumed_home),
+		.kind = "KeyPlaces",
+		.run = run_key_where },
+	{ .noun = "key",
+		.verb = "explain",
+		.arguments = "KEY",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "explain whether a request is allowed and how it is routed",
+		.detail = "Also shows expected read and write latency from each region, next to the\n"
+			  "speed-of-light minimum. The key is not sent to the cluster. Exit 3 if the request\n"
+			  "would be refused. Under a subject binding, it looks up the subject's home by its hash,\n"
+			  "which needs a client certificate.",
+		.example = "domctl key explain pat/eu/4711 --op put --from us-east-1",
+		.flags = FLAGS(&flag_op, &flag_from, &flag_key_format, &flag_assumed_home),
+		.kind = "Explanation",
+		.run = run_key_explain },
+
+	{ .noun = "subject",
+		.verb = "set",
+		.arguments = "SUBJECT POLICY",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
+		.summary = "give a subject its first home",
+		.detail = "POLICY must be in the binding's `among`. Exit 0 also if the subject already has that\n"
+			  "home; 16: it has another. All `subject` commands use a client certificate.",
+		.example = "domctl subject set cust/42 de",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_set },
+	{ .noun = "subject",
+		.verb = "show",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "show a subject's home, and whether it is being moved or erased",
+		.detail = "SUBJECT may also be one of its keys. The state is `unknown` if this client may not\n"
+			  "read the home. Exit 1 if the subject has no home.",
+		.example = "domctl subject show cust/42",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "Subject",
+		.run = run_subject_show },
+	{ .noun = "subject",
+		.verb = "move",
+		.arguments = "SUBJECT POLICY",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_NOTHING " " COMPLETE_POLICY,
+		.summary = "move all of a subject's keys to another home, online",
+		.detail = "Queues the move, and the cluster finishes it. With --receipt, the former home then\n"
+			  "removes the bytes from its disks, and the output is an ErasureReceipt. It is safe to\n"
+			  "repeat. A move to the present home cancels a queued move. Exit 16: another move or an\n"
+			  "erasure is in progress.",
+		.example = "domctl subject move cust/42 us --wait",
+		.flags = FLAGS(&flag_move_wait, &flag_receipt, &flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_move },
+	{ .noun = "subject",
+		.verb = "erase",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "delete all of a subject's keys and its directory entry",
+		.detail = "Queues the deletion; the bytes leave the disks within erase_within. With --wait, they\n"
+			  "are removed now from every policy in `among`, and the output is an ErasureReceipt.\n"
+			  "Exit 0 also if the subject has no home; 15: a node has not confirmed.",
+		.example = "domctl subject erase cust/42 --wait --receipt receipt.json",
+		.flags = FLAGS(&flag_erase_wait, &flag_receipt, &flag_key_format),
+		.kind = "Subject",
+		.mutates = true,
+		.run = run_subject_erase },
+	{ .noun = "subject",
+		.verb = "import",
+		.arguments = "FILE",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_FILE,
+		.summary = "give many subjects their first homes from CSV or JSON Lines; FILE may be -",
+		.detail = "Each row has a subject and a policy: `cust/42,de`, or an object with the strings\n"
+			  "`subject` and `policy`. CSV may use commas, semicolons or tabs, in UTF-8 or in UTF-16\n"
+			  "with a byte order mark. A header that names `subject` and `policy` allows any order\n"
+			  "and further columns. Bad rows are reported by line and the others are imported\n"
+			  "(exit 15). No subject is moved, so it is safe to repeat. --dry-run checks the rows\n"
+			  "against the bindings, but not against existing homes.",
+		.example = "domctl subject import customers.csv",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "SubjectImport",
+		.mutates = true,
+		.run = run_subject_import },
+
+};
+const struct command_group keys_group = COMMAND_GROUP(keys_commands);
