@@ -20,9 +20,9 @@ WARNINGS  += $(if $(filter 1,$(WERROR)),-Werror)
 HARDENING := -fstack-protector-strong -fPIC -fno-semantic-interposition
 CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
-CFLAGS_asan    := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
+CFLAGS_asan    := -Og -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 CFLAGS_ubsan   := -O1 -g1 -fsanitize=undefined -fno-sanitize-recover=all
-CFLAGS_tsan    := -O1 -g1 -fsanitize=thread
+CFLAGS_tsan    := -Og -g1 -fsanitize=thread
 CFLAGS_nofsync := -O2 -g -DDOMICILE_TEST_NO_FDATASYNC
 ifeq ($(CFLAGS_$(VARIANT)),)
 $(error unknown VARIANT '$(VARIANT)': release, debug, asan, ubsan, tsan)
