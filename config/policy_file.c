@@ -201,6 +201,25 @@ static bool read_witness_in(struct schema_reader *reader, const struct yaml_node
 	return read_selectors(reader, node, &policy->witness_in);
 }
 
+static bool read_owners(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	if (!read_selectors(reader, node, &policy->owners))
+		return false;
+	for (unsigned i = 0; i < policy->owners.count; i++) {
+		const struct selector *owner = &policy->owners.at[i];
+		bool repeated = false;
+
+		for (unsigned j = 0; j < i; j++)
+			repeated |= strcmp(policy->owners.at[j].text, owner->text) == 0;
+		if (owner->kind == SELECTOR_PLACE && !repeated)
+			continue;
+		yaml_fault(reader->errors, reader->source, node, "name each region once, such as owners: [eu-west-1]",
+			"owner ", owner->text, repeated ? " is listed twice" : " is not a region", NULL);
+		return false;
+	}
+	return true;
+}
+
 static bool read_isolated(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	policy->isolated_stale_ms = 0;
@@ -285,6 +304,7 @@ static const struct field fields[] = {
 	{ "erase_within", FIELD_ERASE_WITHIN, read_erase_within },
 	{ "ttl", 0, read_ttl },
 	{ "shards", 0, read_shards },
+	{ "owners", 0, read_owners },
 };
 
 static bool read_field(

@@ -55,6 +55,8 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 		digest = mix_policy(digest, &change->policies[i]);
 		if (policy_shards(&change->policies[i]) != SHARDS_PER_POLICY)
 			digest = mix_u64(digest, change->policies[i].shards);
+		for (unsigned j = 0; j < change->policies[i].owners.count; j++)
+			digest = mix_text(digest, change->policies[i].owners.at[j].text);
 	}
 	digest = mix_u64(digest, change->binding_count);
 	for (uint32_t i = 0; i < change->binding_count; i++) {

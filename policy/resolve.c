@@ -13,7 +13,8 @@ const struct selector *policy_selector_at(const struct policy *policy, unsigned 
 		const struct selectors *list;
 	} fields[] = { { "store_in", &policy->store_in }, { "never_in", &policy->never_in },
 		{ "witness_in", &policy->witness_in }, { "ack", &policy->ack_areas }, { "lead_in", &policy->lead_in },
-		{ "read_from", &policy->read_from }, { "write_from", &policy->write_from } };
+		{ "read_from", &policy->read_from }, { "write_from", &policy->write_from },
+		{ "owners", &policy->owners } };
 
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		*field = fields[i].name;

@@ -278,6 +278,8 @@ const char *policy_malformed(const struct policy *policy)
 		return "never_in";
 	if (!selectors_valid(&policy->witness_in))
 		return "witness_in";
+	if (!selectors_valid(&policy->owners))
+		return "owners";
 	if (!selectors_valid(&policy->lead_in))
 		return "lead_in";
 	if (!selectors_valid(&policy->read_from))

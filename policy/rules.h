@@ -45,6 +45,7 @@ struct policy {
 	uint32_t line;	     /* in the file it came from; 0: none. Not stored */
 	struct selectors store_in, never_in, lead_in, read_from, write_from;
 	struct selectors witness_in; /* empty: no witness */
+	struct selectors owners;     /* Places of the regions that must approve a widening. Level 2. */
 	struct copy_rule copy_in[COPY_RULES_MAX];
 	uint8_t copy_in_count;
 	uint8_t copies;
@@ -132,13 +133,13 @@ struct quorum_rule policy_quorum_rule(const struct policy *policy);
 uint8_t policy_areas(const struct policy *policy, const struct site *site);
 
 void policy_encode(const struct policy *policy, struct packer *packer);
-/* Omits `shards`, which feature level 1 cannot decode. For anything that released clients read or recompute. */
+/* Omits the fields that feature level 1 cannot decode. For anything that released clients read or recompute. */
 void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
-/* Buffer sizes for the longest selector list and policy description. A policy has six selector lists, plus
+/* Buffer sizes for the longest selector list and policy description. A policy has seven selector lists, plus
  * copy_in and ack.all_of, which are half as long and leave room for the other fields. */
-enum { SELECTORS_TEXT_MAX = SELECTORS_MAX * (SELECTOR_TEXT_MAX + 2), POLICY_TEXT_MAX = 8 * SELECTORS_TEXT_MAX };
+enum { SELECTORS_TEXT_MAX = SELECTORS_MAX * (SELECTOR_TEXT_MAX + 2), POLICY_TEXT_MAX = 9 * SELECTORS_TEXT_MAX };
 
 #endif

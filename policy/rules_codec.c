@@ -11,6 +11,9 @@
  * version of its own that is refused now, so no other one is met. */
 enum { POLICY_VERSION = 5 };
 enum { POLICY_VERSION_SHARDS = 6 }; /* Appends `shards`. Written only if that differs from the default. */
+/* Version 6, then a byte of `enum policy_extension` and the fields that it names. Written only if one is set. */
+enum { POLICY_VERSION_EXTENDED = 7 };
+enum policy_extension { EXTENSION_OWNERS = 1 << 0 };
 
 static void selectors_encode(const struct selectors *selectors, struct packer *packer)
 {
@@ -68,20 +71,46 @@ static void rules_encode(const struct policy *policy, struct packer *packer)
 	pack_u64(packer, policy->ttl_ms);
 }
 
+static uint8_t extensions_of(const struct policy *policy)
+{
+	return policy->owners.count > 0 ? EXTENSION_OWNERS : 0;
+}
+
+static void extensions_encode(const struct policy *policy, struct packer *packer)
+{
+	pack_u8(packer, extensions_of(policy));
+	if (policy->owners.count > 0)
+		selectors_encode(&policy->owners, packer);
+}
+
+static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
+{
+	const uint8_t extensions = unpack_u8(unpacker);
+
+	if (extensions & EXTENSION_OWNERS)
+		selectors_decode(unpacker, &policy->owners);
+	unpacker->bad |= extensions == 0 || extensions != extensions_of(policy);
+}
+
 static void encode_version(const struct policy *policy, uint8_t version, struct packer *packer)
 {
 	pack_u8(packer, version);
 	pack_u64(packer, policy->id);
 	pack_u64(packer, policy->epoch);
 	rules_encode(policy, packer);
-	if (version == POLICY_VERSION_SHARDS)
-		pack_u16(packer, policy->shards);
+	if (version >= POLICY_VERSION_SHARDS)
+		pack_u16(packer, policy_shards(policy) == SHARDS_PER_POLICY ? 0 : policy->shards);
+	if (version == POLICY_VERSION_EXTENDED)
+		extensions_encode(policy, packer);
 }
 
 void policy_encode(const struct policy *policy, struct packer *packer)
 {
-	encode_version(
-		policy, policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS, packer);
+	uint8_t version = policy_shards(policy) == SHARDS_PER_POLICY ? POLICY_VERSION : POLICY_VERSION_SHARDS;
+
+	if (extensions_of(policy) != 0)
+		version = POLICY_VERSION_EXTENDED;
+	encode_version(policy, version, packer);
 }
 
 void policy_encode_level1(const struct policy *policy, struct packer *packer)
@@ -127,7 +156,7 @@ enum status policy_decode(struct unpacker *unpacker, struct policy *policy)
 {
 	*policy = (struct policy){ 0 };
 	uint8_t version = unpack_u8(unpacker);
-	if (!unpacker->bad && version != POLICY_VERSION && version != POLICY_VERSION_SHARDS) {
+	if (!unpacker->bad && (version < POLICY_VERSION || version > POLICY_VERSION_EXTENDED)) {
 		unpacker->bad = true;
 		return STATUS_UNSUPPORTED;
 	}
@@ -137,6 +166,10 @@ enum status policy_decode(struct unpacker *unpacker, struct policy *policy)
 	if (version == POLICY_VERSION_SHARDS) {
 		policy->shards = unpack_u16(unpacker);
 		unpacker->bad |= policy_shards(policy) == SHARDS_PER_POLICY;
+	} else if (version == POLICY_VERSION_EXTENDED) {
+		policy->shards = unpack_u16(unpacker);
+		unpacker->bad |= policy->shards == SHARDS_PER_POLICY;
+		extensions_decode(unpacker, policy);
 	}
 	if (!unpacker->bad && !policy_malformed(policy))
 		return STATUS_OK;
@@ -187,7 +220,7 @@ bool policy_equal(const struct policy *a, const struct policy *b)
 		return false;
 	if (a->erase_within_s != b->erase_within_s || a->ttl_ms != b->ttl_ms)
 		return false;
-	if (policy_shards(a) != policy_shards(b))
+	if (policy_shards(a) != policy_shards(b) || !selectors_equal(&a->owners, &b->owners))
 		return false;
 	return ack_equal(a, b) && a->reads == b->reads && a->transit == b->transit;
 }
@@ -270,4 +303,5 @@ void policy_describe(const struct policy *policy, struct text *text)
 		text_add_u64(text, policy->shards);
 		text_add(text, policy->shards == 1 ? " shard" : " shards");
 	}
+	describe_selectors("; owners ", &policy->owners, text);
 }

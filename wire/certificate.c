@@ -12,6 +12,8 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/operator_name.h"
+
 enum { DNS_SIZE_MAX = 253, LABEL_SIZE_MAX = 63, LABELS_MAX = 12, PLACE_LABELS_MAX = 8, PLACE_LABELS_MIN_NODE = 3 };
 
 struct labels { /* of a DNS name, left to right */
@@ -95,6 +97,12 @@ enum status certificate_name_parse(const char *dns, struct certificate_name *nam
 			return STATUS_INVALID;
 		read.role = CERTIFICATE_CLIENT;
 		place_of(&labels, 2, end, read.place, sizeof(read.place));
+	} else if (label_is(&labels, 1, "operator") && label_is(&labels, 2, "client")) {
+		if (end < 4 || labels.at[0].size + sizeof(OPERATOR_SUFFIX) > sizeof(read.name))
+			return STATUS_INVALID;
+		read.role = CERTIFICATE_CLIENT;
+		memcpy(read.name + labels.at[0].size, OPERATOR_SUFFIX, sizeof(OPERATOR_SUFFIX));
+		place_of(&labels, 3, end, read.place, sizeof(read.place));
 	} else {
 		if (end < PLACE_LABELS_MIN_NODE || end > PLACE_LABELS_MAX)
 			return STATUS_INVALID;

@@ -49,6 +49,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	set(item, "store_in", selectors_json(&policy->store_in));
 	set(item, "never_in", selectors_json(&policy->never_in));
 	set(item, "witness_in", selectors_json(&policy->witness_in));
+	set(item, "owners", selectors_json(&policy->owners));
 	set(item, "copy_in", copy_in);
 	set(item, "lead_in", selectors_json(&policy->lead_in));
 	set(item, "read_from", selectors_json(&policy->read_from));

@@ -140,6 +140,11 @@ static void write_shards(const struct policy *policy, struct text *text)
 	text_add_u64(text, policy_shards(policy));
 }
 
+static void write_owners(const struct policy *policy, struct text *text)
+{
+	write_selectors(&policy->owners, text);
+}
+
 const struct policy_field_entry policy_fields[] = {
 	{ "store_in", "selectors, at least one", "required",
 		"The only places where data may be stored, including logs and snapshots. A selector is a place (eu, "
@@ -192,6 +197,10 @@ const struct policy_field_entry policy_fields[] = {
 		"The number of shards that the policy is created with. Changing it later does not split or merge "
 		"shards.",
 		"shards: 1", write_shards },
+	{ "owners", "up to 16 regions", "none",
+		"Regions whose operators must approve any change that lets the data be stored or read somewhere new. "
+		"Needs signed rules.",
+		"owners: [eu-west-1]", write_owners },
 };
 const size_t policy_field_count = sizeof(policy_fields) / sizeof(policy_fields[0]);
 

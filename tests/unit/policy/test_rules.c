@@ -370,7 +370,7 @@ static void test_damaged_bytes(void **state)
 	for (unsigned version = 0; version < 256; version++) { /* another version is named as such */
 		bytes[0] = (uint8_t)version;
 		unpack_init(&unpacker, bytes_of(bytes, 100));
-		assert_int_equal(policy_decode(&unpacker, &after) == STATUS_UNSUPPORTED, version != 5 && version != 6);
+		assert_int_equal(policy_decode(&unpacker, &after) == STATUS_UNSUPPORTED, version < 5 || version > 7);
 	}
 }
 
