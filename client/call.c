@@ -55,6 +55,7 @@ struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct
 	call->message[0] = '\0';
 	call->served_by[0] = '\0';
 	call->home[0] = '\0';
+	actor_clear(&call->actor);
 	call->rows = NULL;
 	call->row_count = 0;
 	call->owned = NULL;

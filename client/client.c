@@ -508,6 +508,8 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		return;
 	}
 	call_guard(call, options->policy);
+	if (options->actor)
+		actor_copy(&call->actor, options->actor);
 	if (options->home)
 		call_home(call, options->home);
 	if (options->written_for)
@@ -616,6 +618,7 @@ bool dom_status_maybe_applied(enum dom_status status)
 SAME(OK);
 SAME(NOT_FOUND);
 SAME(RESIDENCY_REFUSED);
+SAME(ACCESS_DENIED);
 SAME(POLICY_MISMATCH);
 SAME(QUORUM_UNAVAILABLE);
 SAME(UNKNOWN_OUTCOME);

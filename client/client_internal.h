@@ -180,6 +180,7 @@ struct dom_call {
 	uint8_t kind, operation, level;
 	uint8_t task; /* enum subject_task */
 	bool counted, has_ticket, more, degraded, gap, separable;
+	bool erases;		     /* A scan for the keys that dom_erase() is to delete. */
 	bool refused_by_node;	     /* A node answered RESIDENCY_REFUSED. */
 	enum client_refusal refusal; /* See client_embed_refusal(). */
 	uint32_t limit, staleness_max_ms, staleness_ms, copies;
@@ -193,6 +194,7 @@ struct dom_call {
 	char message[MESSAGE_SIZE];
 	char served_by[PLACE_TEXT_MAX];
 	char home[POLICY_NAME_MAX]; /* For a subject without a home, or a move's destination; "": none. */
+	struct dom_actor actor;
 	struct call_row *rows, row;
 	size_t row_count;
 	void *owned; /* bytes of rows, when area is too small */

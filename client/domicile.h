@@ -41,7 +41,8 @@ enum dom_status {
 	DOM_CONFLICT = 16,	 /* a version is not the expected one; dom_call_version gives the current one, and
 				    after a transaction dom_call_key whose it is */
 	DOM_NO_MEMORY = 17,
-	DOM_CANCELLED = 18
+	DOM_CANCELLED = 18,
+	DOM_ACCESS_DENIED = 19 /* Access control is on, and this client lacks the right; the message names it. */
 };
 
 /* How fresh a read must be. All are answered by the nearest replica that the policy allows, if it can. */
@@ -61,6 +62,7 @@ typedef struct dom_session dom_session;
 typedef struct dom_call dom_call;
 typedef struct dom_txn dom_txn;
 typedef struct dom_watch dom_watch;
+struct dom_actor;
 struct event_base; /* libevent's, for callers that bring their own loop */
 
 typedef struct {
@@ -90,7 +92,8 @@ typedef struct {
 	const char *written_for;
 	/* put, cas, txn: the policy that becomes the home of the key's subject if it has none yet. */
 	const char *home;
-	const char *read_for; /* get, dom_subject_get, dom_subject_wait: like written_for, with read_from. */
+	const char *read_for;	       /* get, dom_subject_get, dom_subject_wait: like written_for, with read_from. */
+	const struct dom_actor *actor; /* Reserved for the Redis and HTTP front ends; leave it NULL. */
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 
@@ -99,7 +102,7 @@ typedef struct {
 /* clang-format off */
 #if defined(__cplusplus) && __cplusplus >= 201103L
 #define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {} }
-#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #else
 #define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
 #define DOM_OPTIONS { .size = sizeof(dom_options) }

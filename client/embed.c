@@ -79,15 +79,16 @@ enum client_subject client_embed_subject(const dom_client *client, struct bytes 
 	return subject_name(subject.binding, key, name).size == key.size ? CLIENT_SUBJECT_NAME : CLIENT_SUBJECT_KEY;
 }
 
-static bool read_now(dom_client *client, struct bytes key, struct row_read *read)
+static bool read_now(dom_client *client, const struct dom_actor *actor, struct bytes key, struct row_read *read)
 {
 	const struct client_embed_options *embed = &client->embed;
-	return embed->read && embed->read(embed->arg, key, router_epoch(client->router), read);
+	return embed->read && embed->read(embed->arg, actor, key, router_epoch(client->router), read);
 }
 
-bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read)
+bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
+	struct row_read *read)
 {
-	if (client->closing || !read_now(client, key, read))
+	if (client->closing || !read_now(client, actor, key, read))
 		return false;
 	session_advance(session, read->shard, read->index);
 	session_saw_map(session, router_epoch(client->router), router_map(client->router));
@@ -99,7 +100,7 @@ bool embed_read(struct dom_call *call)
 	struct row_read read;
 	if (call->kind != CALL_OPERATION || call->operation != OPERATION_GET || call->level != READ_STRONG ||
 		call->subject || call->written_for || call->directory != 0 || call->policy[0] != '\0' ||
-		trace_is_recorded(&call->trace) || !read_now(call->client, call->key, &read))
+		trace_is_recorded(&call->trace) || !read_now(call->client, &call->actor, call->key, &read))
 		return false;
 	call_saw(call, call->client->own->node, read.shard, read.index, router_epoch(call->client->router));
 	bool kept = read.status != STATUS_OK || call_set_value(call, read.row.value, read.row.version);

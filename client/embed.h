@@ -11,6 +11,7 @@
 #ifndef DOMICILE_CLIENT_EMBED_H
 #define DOMICILE_CLIENT_EMBED_H
 
+#include "base/actor.h"
 #include "client/domicile.h"
 #include "wire/certificate.h"
 #include "wire/message.h"
@@ -25,7 +26,8 @@ typedef enum status client_embed_ask_fn(void *arg, const struct message *message
 
 /* What a strong read of the key finds, if its node can tell at once and by the map of that epoch. False: it is asked.
  */
-typedef bool client_embed_read_fn(void *arg, struct bytes key, uint64_t map_epoch, struct row_read *read);
+typedef bool client_embed_read_fn(
+	void *arg, const struct dom_actor *actor, struct bytes key, uint64_t map_epoch, struct row_read *read);
 
 /* The kind of residency rule that refused a request before it reached any node. */
 enum client_refusal { CLIENT_REFUSAL_NONE, CLIENT_REFUSAL_READ, CLIENT_REFUSAL_WRITE, CLIENT_REFUSAL_TRANSIT };
@@ -48,8 +50,10 @@ void client_embed_map(dom_client *client, uint64_t node, uint64_t epoch);
 const struct cluster_map *client_embed_known(const dom_client *client);
 void client_embed_answer(dom_client *client, const struct message *message);
 /* What dom_get without options but the session would answer, where its own node can tell at once: OK or NOT_FOUND.
- * Spares whoever reads much a call each. read->owner: the caller's reference. False: ask with dom_get. */
-bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read);
+ * Spares whoever reads much a call each. read->owner: the caller's reference. False: ask with dom_get. `actor` may be
+ * NULL. */
+bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
+	struct row_read *read);
 /* The shard to which a write of the key would go now. 0: it would be refused, no map is known, or the key has a
  * subject, whose writes cannot share a transaction with others. */
 uint64_t client_embed_shard(const dom_client *client, struct bytes key);

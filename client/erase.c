@@ -36,6 +36,7 @@ static dom_options child_options(const struct dom_call *call, bool write)
 
 	options.timeout_ms = composite_left_ms(call);
 	options.session = call->session;
+	options.actor = &call->actor;
 	options.policy = call->policy[0] != '\0' ? call->policy : NULL;
 	options.written_for = write && call->written_for != NULL ? call->written_for->text : NULL;
 	return options;
@@ -114,6 +115,7 @@ static void await_move(struct dom_call *call, struct erase *erase)
 		return;
 	}
 	options.timeout_ms = composite_left_ms(call);
+	options.actor = &call->actor;
 	composite_drop(call, SLOT_MAIN);
 	if (composite_adopt(call, SLOT_MAIN, client_wait_former_homes(call->client, public_key(call), NULL, &options)))
 		erase->phase = ERASE_AWAITING_MOVE;
@@ -159,8 +161,14 @@ static void start_scan(struct dom_call *call, struct erase *erase)
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 	const dom_options options = child_options(call, false);
 	const dom_bytes after = page == NULL ? (dom_bytes){ NULL, 0 } : dom_call_key(page, dom_call_rows(page) - 1);
-	dom_call *scan = dom_scan(call->client, public_key(call), after, PAGE_KEYS, &options);
+	dom_call *scan = client_call(
+		call->client, OPERATION_SCAN, call->key, bytes_of(NULL, 0), bytes_of(after.data, after.size), &options);
 
+	if (scan != NULL) {
+		scan->limit = PAGE_KEYS;
+		scan->erases = true;
+		call_submit(scan);
+	}
 	composite_drop(call, SLOT_MAIN);
 	if (composite_adopt(call, SLOT_MAIN, scan))
 		erase->phase = ERASE_SCANNING;

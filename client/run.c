@@ -78,6 +78,16 @@ static void end_call(
 	call_end(call, status, run->operation.text);
 }
 
+/* A node of level 1 could not decode these fields. */
+static void add_access_fields(const struct dom_call *call, struct message_request *ask)
+{
+	if (!map_feature(router_map(call->client->router), FEATURE_ACCESS))
+		return;
+	ask->principal = bytes_text(call->actor.principal);
+	ask->origin = bytes_text(ask->principal.size > 0 ? call->actor.origin : NULL);
+	ask->erases = call->erases && ask->operation == OPERATION_SCAN && ask->key.size == call->key.size;
+}
+
 /* False: it did not go out; *action is what to do now. */
 static bool send_attempt(struct run *run, struct operation_action *action, uint64_t now_ns)
 {
@@ -91,6 +101,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 		return false;
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
+	add_access_fields(run->call, &message.ask);
 	const bool own_request = run->operation.step == 0 || message.ask.subject.id != 0;
 	if (run->call->session && own_request && !operation_is_write(message.ask.operation))
 		message.ask.session_index = session_index(run->call->session, message.ask.shard);

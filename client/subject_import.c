@@ -216,6 +216,7 @@ static void start_request(struct import_batch *batch, struct import_row *row, st
 		fail_batch(batch, DOM_NO_MEMORY, NULL);
 		return;
 	}
+	actor_copy(&request->actor, &call->actor);
 	request->directory = batch->rows[0].directory;
 	request->timeout_ns = import->deadline_ns - now_ns;
 	request->life_us = row ? 0 : LIFE_FOR_EVER;

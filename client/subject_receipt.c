@@ -95,6 +95,7 @@ static void step(struct dom_call *call)
 		dom_options options = DOM_OPTIONS;
 
 		options.timeout_ms = composite_left_ms(call);
+		options.actor = &call->actor;
 		receipt->waiting = true;
 		if (!composite_adopt(call, SLOT_WAIT,
 			    client_wait_former_homes(

@@ -281,7 +281,8 @@ void watch_next_start(struct dom_call *call)
 			"this watch already has a pending call; use one dom_watch_next at a time");
 		return;
 	}
-	if (watch->feed && strcmp(watch->feed->policy, call->policy) != 0)
+	if (watch->feed && (strcmp(watch->feed->policy, call->policy) != 0 ||
+				   strcmp(watch->feed->actor.principal, call->actor.principal) != 0))
 		call_end(watch->feed, STATUS_CANCELLED, "");
 	watch->next = call;
 	run_timer(&call->run, client_now() + call->timeout_ns);
@@ -295,6 +296,7 @@ void watch_next_start(struct dom_call *call)
 		return;
 	}
 	memcpy(feed->policy, call->policy, sizeof(feed->policy));
+	actor_copy(&feed->actor, &call->actor);
 	feed->session = watch->seen;
 	watch->feed = feed;
 	call_start(feed);
@@ -351,6 +353,8 @@ dom_call *dom_watch_next(dom_watch *watch, const dom_options *given)
 	if (!call)
 		return NULL;
 	call_guard(call, options.policy);
+	if (options.actor)
+		actor_copy(&call->actor, options.actor);
 	if (watch->prefix_size > KEY_SIZE_MAX)
 		call_refuse(call, DOM_TOO_LARGE, "the prefix exceeds 4 KiB");
 	return call_submit(call);

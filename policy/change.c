@@ -416,6 +416,9 @@ void change_encode(const struct change *change, struct packer *packer)
 	case CHANGE_BACKUP_STEP:
 		pack_bytes(packer, change->backup);
 		return;
+	case CHANGE_ACCESS:
+		access_change_encode(&change->access, packer);
+		return;
 	case CHANGE_HASH_SECRET:
 		pack_raw(packer, change->hash_secret, sizeof(change->hash_secret));
 		return;
@@ -503,6 +506,9 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_BACKUP:
 	case CHANGE_BACKUP_STEP:
 		change->backup = unpack_bytes(unpacker, unpacker->size);
+		return STATUS_OK;
+	case CHANGE_ACCESS:
+		access_change_decode(unpacker, &change->access);
 		return STATUS_OK;
 	case CHANGE_HASH_SECRET:
 		unpack_exactly(unpacker, change->hash_secret, sizeof(change->hash_secret));

@@ -42,8 +42,9 @@ enum change_kind {
 	CHANGE_BACKUP_STEP = 31,   /* meta's leader: a decision of the backup coordinator */
 	CHANGE_SHARD_RECOVER = 32, /* admin: `shard` has lost the nodes in `away`; needs FEATURE_REBUILD */
 	CHANGE_HASH_SECRET = 33,   /* admin: a cluster without policies adopts a backup's `hash_secret`; level 2 */
+	CHANGE_ACCESS = 34,	   /* admin: edits the access table; needs FEATURE_ACCESS */
 };
-enum { CHANGE_KIND_LAST = CHANGE_HASH_SECRET };
+enum { CHANGE_KIND_LAST = CHANGE_ACCESS };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
@@ -117,8 +118,9 @@ struct change {
 	 * Nothing comes to them that has another place, and no level rises past them. */
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
-	struct decision decision; /* AUTOPILOT_DECISION */
-	struct bytes backup;	  /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
+	struct decision decision;    /* AUTOPILOT_DECISION */
+	struct bytes backup;	     /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
+	struct access_change access; /* ACCESS */
 };
 
 struct change_scratch { /* for decoding; sized by the caller */

@@ -19,6 +19,7 @@ const struct map_limits map_limits_default = {
 	.operations = MAP_OPERATIONS_MAX,
 	.versions = MAP_VERSIONS_MAX,
 	.formers = MAP_FORMERS_MAX,
+	.access_size = ACCESS_TABLE_SIZE_MAX,
 };
 
 /* --- memory ---------------------------------------------------------------------------------------- */
@@ -52,6 +53,9 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->index.slots = carve(block, &at, sizeof(*map->index.slots), map_index_slots(limits->shards));
 	map->backup.stream_max = limits->policies * BACKUP_STREAMS_PER_POLICY;
 	map->backup.streams = carve(block, &at, sizeof(*map->backup.streams), map->backup.stream_max);
+	void *access = carve(block, &at, access_table_memory(limits->access_size), 1);
+	if (access)
+		access_table_init(&map->access, access, limits->access_size);
 	return at;
 }
 
@@ -112,7 +116,12 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.loads = NULL;
 	head.backup.streams = to->backup.streams;
 	head.backup.stream_max = to->backup.stream_max;
+	head.access = to->access;
 	*to = head;
+	if (fits)
+		access_table_copy(&map->access, &to->access);
+	else
+		access_table_clear(&to->access);
 	memcpy(to->backup.streams, map->backup.streams, to->backup.stream_count * sizeof(*to->backup.streams));
 	memcpy(to->regions, map->regions, to->region_count * sizeof(*to->regions));
 	memcpy(to->nodes, map->nodes, to->node_count * sizeof(*to->nodes));

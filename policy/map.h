@@ -9,6 +9,7 @@
 #include "base/feature.h"
 #include "base/hash.h"
 #include "base/pack.h"
+#include "policy/access/table.h"
 #include "policy/backup.h"
 #include "policy/controller/state.h"
 #include "policy/ledger_record.h"
@@ -294,6 +295,7 @@ struct cluster_map {
 	struct map_successor admin_successor;
 	struct controller_state controller;
 	struct backup_state backup;
+	struct access_table access;
 	uint64_t id_next; /* nodes, replicas, policies, shards, operations: one counter, never reused */
 	uint32_t region_count, node_count, policy_count, binding_count, shard_count, operation_count, version_count,
 		former_count, retired_count;
@@ -313,6 +315,7 @@ struct cluster_map {
 
 struct map_limits {
 	uint32_t regions, nodes, policies, bindings, shards, operations, versions, formers;
+	uint32_t access_size; /* Bytes of access records. A table that does not fit is withheld, which is no error. */
 };
 extern const struct map_limits map_limits_default;
 size_t cluster_map_size(const struct map_limits *limits);

@@ -614,6 +614,23 @@ static void begin_section(struct map_cutter *cutter, struct packer *packer, uint
 		end_piece(cutter, packer);                                                                             \
 	} while (0)
 
+/* A record can be far larger than a piece may be. */
+static void access_encode(const struct access_table *table, struct packer *packer, struct map_cutter *cutter)
+{
+	enum { PIECE_SIZE = 2048 };
+	const bool withhold = cutter && cutter->withholds_access;
+
+	access_table_encode_head(table, withhold, packer);
+	for (uint32_t i = 0; !withhold && i < table->principal_count; i++) {
+		const struct bytes record = access_table_slice(table, i, 1);
+		for (size_t at = 0; at < record.size; at += PIECE_SIZE) {
+			end_piece(cutter, packer);
+			pack_raw(packer, (const uint8_t *)record.data + at,
+				record.size - at < PIECE_SIZE ? record.size - at : PIECE_SIZE);
+		}
+	}
+}
+
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
 {
 	const bool compact = map_feature(map, FEATURE_SCALE);
@@ -644,6 +661,8 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 		controller_state_encode(&map->controller, packer);
 	if (map_feature(map, FEATURE_BACKUP))
 		backup_state_encode(&map->backup, packer);
+	if (map_feature(map, FEATURE_ACCESS))
+		access_encode(&map->access, packer, cutter);
 	end_piece(cutter, packer);
 }
 
@@ -763,6 +782,7 @@ static void map_empty(struct cluster_map *map)
 	map->admin = (struct map_authority){ 0 };
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
+	access_table_clear(&map->access);
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
 	map->binding_count = map->shard_count = map->operation_count = map->version_count = 0;
@@ -795,6 +815,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 		controller_state_decode(&unpacker, &map->controller);
 	if (map_feature(map, FEATURE_BACKUP))
 		backup_state_decode(&unpacker, &map->backup);
+	if (map_feature(map, FEATURE_ACCESS))
+		access_table_decode(&unpacker, &map->access);
 	if (status == STATUS_OK && unpack_end(&unpacker)) {
 		map_index_shards(map);
 		return STATUS_OK;

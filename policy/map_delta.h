@@ -20,8 +20,9 @@ enum { MAP_ENCODED_MAX = 16 << 20 }; /* Bytes. Meta stores the map in one engine
 struct map_cutter {
 	/* The bytes written since the previous call, if any, are a piece. May discard them by lowering packer->size. */
 	void (*end_piece)(struct map_cutter *cutter, struct packer *packer);
-	uint32_t section; /* Number of the current section. */
-	bool unversioned; /* Its elements can change within an epoch, as ledger heads do. */
+	uint32_t section;      /* Number of the current section. */
+	bool unversioned;      /* Its elements can change within an epoch, as ledger heads do. */
+	bool withholds_access; /* Set by the caller to leave out the access records. */
 };
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter);
 uint64_t map_piece_hash(const struct map_cutter *cutter, struct bytes piece);

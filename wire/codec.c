@@ -181,7 +181,16 @@ static size_t value_size_max(const struct message_request *ask)
 	return ask->operation == OPERATION_TXN ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
 }
 
-enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2 };
+enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8 };
+enum { REQUEST_FLAGS = REQUEST_RETRY | REQUEST_RESTORE | REQUEST_ACTOR | REQUEST_ERASES };
+
+static struct bytes actor_text_decode(struct unpacker *unpacker, size_t capacity)
+{
+	const struct bytes text = unpack_bytes(unpacker, capacity - 1);
+	if (text.size > 0 && memchr(text.data, 0, text.size))
+		unpacker->bad = true;
+	return text;
+}
 
 static void request_encode(const struct message_request *ask, struct packer *packer)
 {
@@ -190,9 +199,14 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 	assert(ask->level <= READ_NEAREST);
 	pack_u8(packer, ask->operation);
 	pack_u8(packer, ask->level);
-	pack_u8(packer, (ask->retry ? REQUEST_RETRY : 0) | (ask->restore_version != 0 ? REQUEST_RESTORE : 0));
+	pack_u8(packer, (ask->retry ? REQUEST_RETRY : 0) | (ask->restore_version != 0 ? REQUEST_RESTORE : 0) |
+				(ask->principal.size > 0 ? REQUEST_ACTOR : 0) | (ask->erases ? REQUEST_ERASES : 0));
 	if (ask->restore_version != 0)
 		pack_u64(packer, ask->restore_version);
+	if (ask->principal.size > 0) {
+		limited_encode(packer, ask->principal, PRINCIPAL_TEXT_MAX - 1);
+		limited_encode(packer, ask->origin, ORIGIN_TEXT_MAX - 1);
+	}
 	pack_u64(packer, ask->map_epoch);
 	pack_u64(packer, ask->policy);
 	pack_u64(packer, ask->policy_epoch);
@@ -230,7 +244,13 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 	const uint8_t flags = unpack_u8(unpacker);
 	ask->retry = flags & REQUEST_RETRY;
 	ask->restore_version = flags & REQUEST_RESTORE ? unpack_u64(unpacker) : 0;
-	if (flags > (REQUEST_RETRY | REQUEST_RESTORE) || (flags & REQUEST_RESTORE && ask->restore_version == 0))
+	ask->erases = flags & REQUEST_ERASES;
+	if (flags & REQUEST_ACTOR) {
+		ask->principal = actor_text_decode(unpacker, PRINCIPAL_TEXT_MAX);
+		ask->origin = actor_text_decode(unpacker, ORIGIN_TEXT_MAX);
+		unpacker->bad |= ask->principal.size == 0;
+	}
+	if (flags & ~REQUEST_FLAGS || (flags & REQUEST_RESTORE && ask->restore_version == 0))
 		unpacker->bad = true;
 	ask->map_epoch = unpack_u64(unpacker);
 	ask->policy = unpack_u64(unpacker);

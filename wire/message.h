@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/actor.h"
 #include "base/bytes.h"
 #include "base/disk_mark.h"
 #include "base/feature.h"
@@ -380,6 +381,10 @@ struct message_request {
 	struct request_subject subject;
 	/* Level 2. If not 0, a node asks for a restore of this version, and a write gets a higher one. */
 	uint64_t restore_version;
+	/* Level 2. The struct dom_actor for which a node asks; refused from other certificates. No origin without a
+	 * principal. */
+	struct bytes principal, origin;
+	bool erases; /* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. */
 };
 #define ROW_GONE UINT64_MAX
 struct reply_row {

@@ -446,6 +446,7 @@ static bool certainly_nothing(uint32_t status)
 	case STATUS_BUSY:
 	case STATUS_QUORUM_UNAVAILABLE:
 	case STATUS_RESIDENCY_REFUSED:
+	case STATUS_ACCESS_DENIED:
 	case STATUS_POLICY_MISMATCH:
 	case STATUS_TOO_LARGE:
 	case STATUS_INVALID:
@@ -540,6 +541,7 @@ static struct operation_action refusal(
 		remember(operation, STATUS_QUORUM_UNAVAILABLE, reply->detail);
 		return go_on(operation, now_ns);
 	case STATUS_RESIDENCY_REFUSED:
+	case STATUS_ACCESS_DENIED:
 	case STATUS_POLICY_MISMATCH:
 	case STATUS_TOO_LARGE:
 	case STATUS_INVALID:
@@ -565,7 +567,8 @@ static struct operation_action refusal(
 /* By a rule, which holds at every replica: a read that one of them refuses so is refused. */
 static bool refuses_reads(const struct operation_machine *operation, uint32_t status)
 {
-	return !is_write(operation) && (status == STATUS_RESIDENCY_REFUSED || status == STATUS_POLICY_MISMATCH);
+	return !is_write(operation) && (status == STATUS_RESIDENCY_REFUSED || status == STATUS_POLICY_MISMATCH ||
+					       status == STATUS_ACCESS_DENIED);
 }
 
 /* The origin lost track, or the leader's table cannot tell. */

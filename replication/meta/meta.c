@@ -10,6 +10,7 @@
 
 #include "base/text.h"
 #include "policy/plan.h"
+#include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_lost.h"
@@ -489,6 +490,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_AUTOPILOT_DECISION:
 		return meta_apply_autopilot(map, change, result, changed);
+	case CHANGE_ACCESS:
+		return meta_apply_access(map, change, result, changed);
 	case CHANGE_HASH_SECRET:
 		return meta_apply_hash_secret(map, change, result, changed);
 	case CHANGE_POLICY_DELETE:

@@ -4,6 +4,7 @@
 
 #include "policy/plan.h"
 #include "policy/resolve.h"
+#include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_lost.h"
@@ -58,6 +59,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return meta_policy_delete_supported(map, result);
 	case CHANGE_AUTOPILOT_PAUSE:
 		return meta_autopilot_supported(map, result);
+	case CHANGE_ACCESS:
+		return meta_access_supported(map, result);
 	case CHANGE_BACKUP:
 		return meta_backup_supported(map, result);
 	case CHANGE_SHARD_RECOVER:

@@ -48,11 +48,12 @@ static enum status ask(void *arg, const struct message *message)
 	return STATUS_OK;
 }
 
-static bool read_now(void *arg, struct bytes key, uint64_t map_epoch, struct row_read *read)
+static bool read_now(
+	void *arg, const struct dom_actor *actor, struct bytes key, uint64_t map_epoch, struct row_read *read)
 {
 	struct own_client *own = arg;
 	memcpy(own->who.issuer_spki_sha256, own->server->own.issuer_spki_sha256, 32);
-	return own->server->node && node_read(own->server->node, &own->who, key, map_epoch, read);
+	return own->server->node && node_read(own->server->node, &own->who, actor, key, map_epoch, read);
 }
 
 static void count_refusal(void *arg, enum client_refusal refusal)

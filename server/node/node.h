@@ -118,9 +118,9 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 bool node_has_gathered(const struct node *node);
 void node_gathered(struct node *node, struct node_time time);
 /* A strong GET that can be answered from memory in this very moment, for who must know the map of that epoch. False:
- * node_requested, which also says what is wrong. May be called whenever node_requested may. */
-bool node_read(struct node *node, const struct peer_identity *who, struct bytes key, uint64_t map_epoch,
-	struct row_read *read) MUST;
+ * node_requested, which also says what is wrong. May be called whenever node_requested may. `actor` may be NULL. */
+bool node_read(struct node *node, const struct peer_identity *who, const struct dom_actor *actor, struct bytes key,
+	uint64_t map_epoch, struct row_read *read) MUST;
 void node_connection_closed(struct node *node, uint64_t connection);
 void node_peer_connected(struct node *node, uint64_t peer, struct node_time time); /* retransmits what was lost */
 void node_expired(struct node *node, struct node_time time);

@@ -8,6 +8,7 @@
 
 #include "base/heap.h"
 #include "base/list.h"
+#include "policy/access/evaluate.h"
 #include "policy/leading.h"
 #include "replication/cluster_clock.h"
 #include "server/node/backup/backup.h"
@@ -150,6 +151,7 @@ struct pending {
 	uint64_t restore_version; /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
+	struct dom_actor actor; /* Of a client's request. Like `place`, it is not zeroed on release. */
 };
 
 /* Whom residency_reader said yes to: what the same asks again by the same map needs no second judgement. */

@@ -56,6 +56,7 @@ void pending_release(struct node *node, struct pending *pending)
 		buffer_unref(pending->after);
 	memset(pending, 0, offsetof(struct pending, place));
 	pending->place.text[0] = '\0';
+	actor_clear(&pending->actor);
 	pending->generation = generation;
 	pending->next_free = node->pending_free;
 	node->pending_free = (uint32_t)(pending - node->pending) + 1;

@@ -205,7 +205,8 @@ static void check_fast_read(struct run *run)
 		return;
 	const struct world_node *leader = &run->world->nodes[slot];
 	if (!driver_fence_of(node_hosted(leader->node, run->source)->driver, run->operation.id) ||
-		!node_read(leader->node, &leader->who, key_named(run->names[0]), node_map(leader->node)->epoch, &read))
+		!node_read(leader->node, &leader->who, NULL, key_named(run->names[0]), node_map(leader->node)->epoch,
+			&read))
 		return;
 	buffer_unref(read.owner);
 	if (read.shard == run->source)

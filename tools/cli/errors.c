@@ -157,6 +157,10 @@ const struct error_code error_codes[] = {
 	{ "DOM-N014", EXIT_CONFLICT, "a node's version is incompatible with its cluster",
 		"domiciled cannot start because it does not support the cluster's feature level. Install the\n"
 		"version that the other nodes run (`domctl cluster version`). See docs/operations/upgrade.md." },
+	{ "DOM-G001", EXIT_DENIED, "access denied",
+		"Access control is enabled, and this principal lacks the right or role that the message\n"
+		"names. An administrator can see its rights with `domctl access list PRINCIPAL`, and add to\n"
+		"them with `domctl access grant` or `domctl access role`." },
 	{ "DOM-H001", EXIT_NOT_FOUND, "no such HTTP path",
 		"docs/guides/http.md lists the paths. The console is available only in builds that include\n"
 		"it." },
@@ -326,6 +330,8 @@ const char *error_code_of(enum dom_status status, bool change)
 		return change ? "DOM-M001" : "DOM-K001";
 	case DOM_RESIDENCY_REFUSED:
 		return change ? "DOM-R006" : "DOM-R005";
+	case DOM_ACCESS_DENIED:
+		return "DOM-G001";
 	case DOM_POLICY_MISMATCH:
 		return "DOM-P003";
 	case DOM_QUORUM_UNAVAILABLE:

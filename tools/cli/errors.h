@@ -28,6 +28,7 @@ enum exit_code {
 	EXIT_CHECK = 14,
 	EXIT_PARTIAL = 15,
 	EXIT_CONFLICT = 16,
+	EXIT_DENIED = 19,
 	EXIT_BUG = 125,
 };
 

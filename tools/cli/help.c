@@ -106,7 +106,8 @@ static const struct topic {
 			" 5  quorum unavailable            14  check failed\n"
 			" 6  unknown outcome               15  partial\n"
 			" 7  timed out                     16  conflict\n"
-			" 8  busy                         125  internal error\n" },
+			" 8  busy                          19  access denied\n"
+			"                                 125  internal error\n" },
 	{ "formats", "-o table    human-readable; no colour in a pipe\n"
 		     "-o wide     with more columns\n"
 		     "-o json     {\"kind\":...,\"v\":1,\"cluster\":...,\"as_of\":...,\"items\":[...]}; fields are "

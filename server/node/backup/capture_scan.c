@@ -51,7 +51,7 @@ static void release_map(struct backup_capture *all, struct map_copy *copy)
 static struct map_copy *share_map(struct backup_capture *all, const struct cluster_map *map)
 {
 	const struct map_limits limits = { map->region_count, map->node_count, map->policy_count, map->binding_count,
-		map->shard_count, map->operation_count, map->version_count, map->former_count };
+		map->shard_count, map->operation_count, map->version_count, map->former_count, 0 };
 
 	if (all->map == NULL || all->map->map->epoch != map->epoch) {
 		struct map_copy *copy = calloc(1, sizeof(*copy));

@@ -641,8 +641,8 @@ static bool answer_at_once(struct node *node, struct hosted *hosted, uint64_t co
 	return true;
 }
 
-bool node_read(
-	struct node *node, const struct peer_identity *who, struct bytes key, uint64_t map_epoch, struct row_read *out)
+bool node_read(struct node *node, const struct peer_identity *who, const struct dom_actor *actor, struct bytes key,
+	uint64_t map_epoch, struct row_read *out)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_binding *binding;
@@ -652,6 +652,9 @@ bool node_read(
 	struct at_once read;
 
 	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX)
+		return false;
+	if (map->access.settings.enabled &&
+		(actor == NULL || !access_allows(&map->access, bytes_text(actor->principal), ACCESS_READ, key)))
 		return false;
 	binding = map_binding_of(map, key);
 	if (binding != NULL && binding->subject != SUBJECT_NONE) {

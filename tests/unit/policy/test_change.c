@@ -181,6 +181,13 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 			change->away[change->away_count++] = prng_next(prng);
 	if (kind == CHANGE_HASH_SECRET)
 		random_bytes(prng, change->hash_secret, sizeof(change->hash_secret));
+	if (kind == CHANGE_ACCESS) {
+		random_bytes(prng, change->access.base_digest, sizeof(change->access.base_digest));
+		random_text(prng, change->access.changed_by, sizeof(change->access.changed_by));
+		change->access.settings.enabled = prng_chance(prng, 500000);
+		change->access.first = (uint32_t)prng_next(prng);
+		change->access.removed = (uint32_t)prng_next(prng);
+	}
 	if (kind == CHANGE_POLICY_DELETE)
 		strcpy(change->name, "eu-health");
 	if (kind == CHANGE_AUTOPILOT_PAUSE)

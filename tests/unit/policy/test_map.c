@@ -638,7 +638,7 @@ static void test_what_the_map_still_tells(void **state)
 static void test_memory_is_laid_out_apart(void **state)
 {
 	(void)state;
-	struct map_limits limits = { 1, 3, 1, 5, 7, 2, 3, 2 };
+	struct map_limits limits = { 1, 3, 1, 5, 7, 2, 3, 2, 0 };
 	size_t size = cluster_map_size(&limits);
 	uint8_t *memory = calloc(1, size);
 	assert_non_null(memory);

@@ -344,8 +344,10 @@ dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
 	return call;
 }
 
-bool client_embed_read(dom_client *client, dom_session *session, struct bytes key, struct row_read *read)
+bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
+	struct row_read *read)
 {
+	(void)actor;
 	(void)client, (void)session;
 	bool refused = store.refused_key && bytes_equal(key, bytes_text(store.refused_key));
 	if (refused || !prng_chance(&store.prng, store.at_once))

@@ -8,7 +8,8 @@
 #include "policy/change.h"
 #include "replication/meta/meta.h"
 
-static const struct map_limits test_limits = { .regions = 6,
+static const struct map_limits test_limits = { .access_size = 4096,
+	.regions = 6,
 	.nodes = 24,
 	.policies = 16,
 	.bindings = 40,

@@ -1,0 +1,100 @@
+/* See policy/access/evaluate.h. */
+#include "policy/access/evaluate.h"
+
+struct access_caller access_caller_of(const struct access_table *table, struct bytes principal)
+{
+	struct access_caller caller = { .table = table, .entries = { access_table_find(table, principal) } };
+	const struct bytes region = principal_region(principal);
+
+	if (region.size > 0)
+		caller.entries[1] =
+			access_table_find(table, bytes_of(principal.data, principal.size - region.size - 1));
+	return caller;
+}
+
+uint8_t access_roles(const struct access_caller *caller)
+{
+	uint8_t roles = 0;
+
+	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
+		if (caller->entries[i] != NULL)
+			roles |= access_table_principal(caller->table, caller->entries[i]).roles;
+	}
+	return roles;
+}
+
+static struct bytes prefix_at(const struct access_table *table, uint32_t position)
+{
+	return bytes_of(table->records + table->nodes[position].offset, table->nodes[position].size);
+}
+
+/* The position of the entry's first grant that sorts after `key`. */
+static uint32_t first_after(const struct access_table *table, const struct access_entry *entry, struct bytes key)
+{
+	uint32_t low = entry->first_grant, high = low + entry->grant_count;
+
+	while (low < high) {
+		const uint32_t middle = low + (high - low) / 2;
+
+		if (bytes_compare(prefix_at(table, middle), key) <= 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Every grant that matches the key is the last one at or before it, or an ancestor of that one. */
+static uint8_t rights_in(const struct access_table *table, const struct access_entry *entry, struct bytes key)
+{
+	uint32_t link = first_after(table, entry, key); /* A position plus 1. */
+
+	if (link == entry->first_grant)
+		return 0;
+	while (link != 0 && !bytes_starts_with(key, prefix_at(table, link - 1)))
+		link = table->nodes[link - 1].parent;
+	return link != 0 ? table->nodes[link - 1].rights : 0;
+}
+
+uint8_t access_rights(const struct access_caller *caller, struct bytes key)
+{
+	uint8_t rights = 0;
+
+	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
+		if (caller->entries[i] != NULL)
+			rights |= rights_in(caller->table, caller->entries[i], key);
+	}
+	return rights;
+}
+
+static bool has_grant_below(
+	const struct access_table *table, const struct access_entry *entry, uint8_t rights, struct bytes prefix)
+{
+	const uint32_t end = entry->first_grant + entry->grant_count;
+
+	for (uint32_t at = first_after(table, entry, prefix);
+		at < end && bytes_starts_with(prefix_at(table, at), prefix); at++) {
+		if ((table->nodes[at].rights & rights) != 0)
+			return true;
+	}
+	return false;
+}
+
+bool access_any_under(const struct access_caller *caller, uint8_t rights, struct bytes prefix)
+{
+	if ((access_rights(caller, prefix) & rights) != 0)
+		return true;
+	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
+		if (caller->entries[i] != NULL && has_grant_below(caller->table, caller->entries[i], rights, prefix))
+			return true;
+	}
+	return false;
+}
+
+bool access_allows(const struct access_table *table, struct bytes principal, uint8_t rights, struct bytes key)
+{
+	if (!table->settings.enabled)
+		return true;
+	const struct access_caller caller = access_caller_of(table, principal);
+	return (access_rights(&caller, key) & rights) == rights;
+}

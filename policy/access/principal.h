@@ -1,0 +1,46 @@
+/* The names of principals, rights and roles. Pure.
+ *
+ *	client:NAME@REGION	a client certificate issued by that region's CA
+ *	client:NAME		a client certificate of any region
+ *	admin:NAME		an admin certificate
+ *	redis:NAME		a user of the Redis port
+ *	token:NAME		a bearer token of the HTTP port
+ *	node			a node certificate that acts for nobody else */
+#ifndef DOMICILE_POLICY_ACCESS_PRINCIPAL_H
+#define DOMICILE_POLICY_ACCESS_PRINCIPAL_H
+
+#include "base/actor.h"
+#include "base/text.h"
+
+#define PRINCIPAL_NODE_NAME "node"
+
+enum principal_kind {
+	PRINCIPAL_INVALID,
+	PRINCIPAL_CLIENT,
+	PRINCIPAL_ADMIN,
+	PRINCIPAL_REDIS,
+	PRINCIPAL_TOKEN,
+	PRINCIPAL_NODE
+};
+
+enum access_right { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_HOME = 4, ACCESS_RIGHTS_ALL = 7 };
+enum access_role { ACCESS_ROLE_ADMIN = 1, ACCESS_ROLE_OPERATOR = 2, ACCESS_ROLE_AUDITOR = 4, ACCESS_ROLES_ALL = 7 };
+enum { ACCESS_FLAG_COUNT = 3 };
+extern const char *const access_right_names[ACCESS_FLAG_COUNT]; /* By bit position. */
+extern const char *const access_role_names[ACCESS_FLAG_COUNT];
+
+/* If the name is malformed, *why says how to write it. `why` may be NULL. */
+enum principal_kind principal_kind_of(struct bytes name, const char **why);
+/* The REGION of client:NAME@REGION; empty for every other principal. */
+struct bytes principal_region(struct bytes name);
+/* Completes a name typed by a user: without a kind it becomes `kind`, a client or an admin. False if it is malformed.
+ */
+bool principal_parse(const char *text, enum principal_kind kind, char name[PRINCIPAL_TEXT_MAX], const char **why);
+/* Why this principal cannot have these roles, or (with `has_grants`) rights on keys; NULL if it can. */
+const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants);
+
+/* The bit of the right or role called `word`; 0 if there is none. */
+uint8_t access_flag_of(const char *const names[ACCESS_FLAG_COUNT], struct bytes word);
+void access_flags_describe(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags, struct text *text); /* "a,b" */
+
+#endif
