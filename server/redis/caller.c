@@ -192,7 +192,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 		return false;
 	memcpy(key, prefix.data, prefix.size);
 	memcpy(key + prefix.size, name.data, name.size);
-	if (!client_embed_read(redis->client, redis->session, bytes_of(key, prefix.size + name.size), &read))
+	if (!client_embed_read(redis->client, redis->session, NULL, bytes_of(key, prefix.size + name.size), &read))
 		return false;
 	struct value value = { .bytes = read.row.value,
 		.expires_ms = (int64_t)(read.row.expires_us / 1000),
