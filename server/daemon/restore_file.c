@@ -1,8 +1,10 @@
-/* See restore_run.h. A job's file has its request and its progress at the last checkpoint, and no user data. */
+/* See restore_run.h. A job's file has its request and its progress at the last checkpoint, and no user data.
+ * If the job ended unsettled, what it wrote follows. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "server/daemon/restore_run.h"
+#include "storage/backup/array.h"
 #include "storage/small_file.h"
 
 #define SUFFIX ".job"
@@ -18,7 +20,6 @@ static void name_file(const struct restore_request *request, const char *suffix,
 enum status restore_file_store(const struct restore_job *job, const struct restore_progress *progress)
 {
 	char name[NAME_SIZE], temporary_name[NAME_SIZE];
-	uint8_t content[CONTENT_MAX];
 	struct small_file format = job_format;
 	struct packer packer;
 
@@ -28,15 +29,37 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 	name_file(&job->request, ".new", temporary_name);
 	format.name = name;
 	format.temporary_name = temporary_name;
-	pack_init(&packer, content, sizeof(content));
+	const size_t capacity = CONTENT_MAX + job->written.count * sizeof(*job->written.versions);
+	pack_init(&packer, malloc(capacity), capacity);
+	if (packer.data == NULL)
+		return STATUS_NO_MEMORY;
 	restore_request_encode(&job->request, &packer);
 	restore_progress_encode(progress, &packer);
+	if (job->unsettled && restore_has_ended(progress)) {
+		pack_u64(&packer, job->reached);
+		pack_u8(&packer, job->written.incomplete);
+		for (size_t i = 0; i < job->written.count; i++)
+			pack_u64(&packer, job->written.versions[i]);
+	}
 	assert(!packer.overflow);
-	return small_file_store(&format, job->dir, pack_result(&packer));
+	const enum status status = small_file_store(&format, job->dir, pack_result(&packer));
+	free(packer.data);
+	return status;
 }
 
-enum status restore_file_load(
-	const char *dir, const char *name, struct restore_request *request, struct restore_progress *progress)
+static void decode_written(struct unpacker *unpacker, struct restore_job *job)
+{
+	job->unsettled = true;
+	job->reached = unpack_u64(unpacker);
+	job->written.incomplete = unpack_u8(unpacker) != 0;
+	while (!unpacker->bad && !unpack_end(unpacker)) {
+		const uint64_t version = unpack_u64(unpacker);
+
+		job->written.incomplete |= !BACKUP_APPEND(job->written.versions, job->written.count, version);
+	}
+}
+
+enum status restore_file_load(const char *dir, const char *name, struct restore_job *job)
 {
 	const char *suffix = strrchr(name, '.');
 	struct small_file format = job_format;
@@ -50,8 +73,10 @@ enum status restore_file_load(
 	if (status != STATUS_OK)
 		return status;
 	unpack_init(&unpacker, buffer_bytes(content));
-	restore_request_decode(&unpacker, request);
-	restore_progress_decode(&unpacker, progress);
+	restore_request_decode(&unpacker, &job->request);
+	restore_progress_decode(&unpacker, &job->progress);
+	if (!unpack_end(&unpacker))
+		decode_written(&unpacker, job);
 	buffer_unref(content);
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_CORRUPT;
 }

@@ -1,5 +1,5 @@
 /* See restore_jobs.h. The directory restore/ exists only on a node that has run a job. A timer runs only while a job
- * is queued or running. */
+ * is queued, running or unsettled. */
 #define _GNU_SOURCE /* pthread_timedjoin_np */
 #include "server/daemon/restore_jobs.h"
 
@@ -20,6 +20,9 @@ enum {
 	RUNNING_MAX = 3,
 	JOBS_MAX = 2 * MAP_POLICIES_MAX + 48,
 	TICK_MS = 20,
+	IDLE_TICK_MS = 500, /* While jobs only wait for their next attempt to settle. */
+	SETTLE_PAUSE_MIN_S = 2,
+	SETTLE_PAUSE_MAX_S = 600,
 	KEY_WAIT_S =
 		60, /* How long a resumed job waits for the map and the keys, since its peers may be starting too. */
 	STOP_WAIT_S = 3,
@@ -30,10 +33,12 @@ enum {
 struct job_entry {
 	struct list link;
 	struct restore_job job;
-	bool active; /* Queued, or its thread has not been joined. */
+	bool active; /* Queued or unsettled, or its thread has not been joined. */
+	bool ended;  /* Only settling may be left. */
 	int slot;    /* Its position in `running`; -1 if it has no thread. */
 	pthread_t thread;
-	uint64_t patient_until_ns; /* Until then, a failure to open its target is retried. */
+	uint64_t patient_until_ns;   /* Until then, a failure to open its target is retried. */
+	uint64_t settle_ns, pause_s; /* The next attempt to settle, and the pause before it. */
 };
 
 struct restore_jobs {
@@ -76,7 +81,8 @@ static struct job_entry *add(
 	entry->job.place = jobs->server->config.place;
 	snprintf(entry->job.dir, sizeof(entry->job.dir), "%s", jobs->dir);
 	pthread_mutex_init(&entry->job.gate.lock, NULL);
-	entry->active = !restore_has_ended(progress);
+	entry->ended = restore_has_ended(progress);
+	entry->active = !entry->ended;
 	entry->slot = -1;
 	list_init(&entry->link);
 	list_push_back(&jobs->all, &entry->link);
@@ -91,6 +97,7 @@ static void drop(struct restore_jobs *jobs, struct job_entry *entry)
 	jobs->count--;
 	backup_access_close(entry->job.access);
 	buffer_unref(entry->job.rehashes);
+	free(entry->job.written.versions);
 	pthread_mutex_destroy(&entry->job.gate.lock);
 	free(entry);
 }
@@ -112,17 +119,39 @@ static void log_end(const struct restore_job *job)
 
 /* --- the queue ---------------------------------------------------------------------------------------------- */
 
+/* E9: an unsettled job stays active for as long as its record is kept. */
+static void after_attempt(struct job_entry *entry)
+{
+	const struct node_time time = server_time();
+
+	backup_access_close(entry->job.access);
+	entry->job.access = NULL;
+	entry->ended = true;
+	entry->active =
+		entry->job.unsettled && time.wall_us < entry->job.progress.ended_us + UINT64_C(1000000) * WRITE_KEPT_S;
+	entry->pause_s = entry->pause_s == 0 ? SETTLE_PAUSE_MIN_S : entry->pause_s * 3 / 2;
+	entry->pause_s = entry->pause_s < SETTLE_PAUSE_MAX_S ? entry->pause_s : SETTLE_PAUSE_MAX_S;
+	entry->settle_ns = time.now_ns + UINT64_C(1000000000) * entry->pause_s;
+	if (!entry->active) {
+		free(entry->job.written.versions);
+		entry->job.written = (struct restore_written){ 0 };
+	}
+}
+
 static void end_queued(struct job_entry *entry, enum status status, const char *cause)
 {
 	struct restore_progress *progress = &entry->job.progress;
 
-	backup_access_close(entry->job.access);
-	entry->job.access = NULL;
-	entry->active = false;
+	if (entry->ended) {
+		after_attempt(entry);
+		return;
+	}
 	progress->state = status == STATUS_CANCELLED ? RESTORE_CANCELLED : RESTORE_FAILED;
 	progress->status = (uint8_t)status;
 	progress->ended_us = server_time().wall_us;
 	snprintf(progress->cause, sizeof(progress->cause), "%s", cause);
+	restore_job_warn(&entry->job, progress);
+	after_attempt(entry);
 	if (restore_file_store(&entry->job, progress) != STATUS_OK)
 		log_warn("cannot record the end of a queued restore", LOG_H("restore", entry->job.request.id));
 	log_end(&entry->job);
@@ -150,7 +179,10 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	}
 	name_scratch(jobs, slot, job->scratch);
 	job->gate.client = own_client_restorer(server, job->request.source.version);
-	job->progress.state = RESTORE_RUNNING;
+	job->gate.stop = false;
+	job->target = backup_target_by_name(&node_map(server->node)->backup, job->request.source.target)->id;
+	if (!entry->ended)
+		job->progress.state = RESTORE_RUNNING;
 	name_scratch(jobs, RUNNING_MAX + slot, job->exclusion_scratch);
 	if (disk_make_dir(job->scratch) != STATUS_OK || disk_make_dir(job->exclusion_scratch) != STATUS_OK) {
 		end_queued(entry, STATUS_IO, "cannot create scratch space in the node's data directory");
@@ -168,9 +200,7 @@ static void reap(struct restore_jobs *jobs, struct job_entry *entry)
 		return;
 	jobs->running[entry->slot] = NULL;
 	entry->slot = -1;
-	entry->active = false;
-	backup_access_close(entry->job.access);
-	entry->job.access = NULL;
+	after_attempt(entry);
 	log_end(&entry->job);
 }
 
@@ -178,7 +208,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
 	struct restore_jobs *jobs = arg;
 	const bool ready = !jobs->stopping && node_map(jobs->server->node)->epoch != 0;
-	bool active = false;
+	const uint64_t now_ns = server_time().now_ns;
+	bool active = false, waiting = false;
 	int slot = 0;
 
 	(void)fd;
@@ -190,12 +221,16 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		while (slot < RUNNING_MAX && jobs->running[slot] != NULL) {
 			slot++;
 		}
+		if (entry->active && now_ns < entry->settle_ns) {
+			waiting = true;
+			continue;
+		}
 		if (ready && entry->active && entry->slot < 0 && slot < RUNNING_MAX)
 			launch(jobs, entry, slot);
 		active = active || entry->active;
 	}
-	if (active)
-		wake(jobs, TICK_MS);
+	if (active || waiting)
+		wake(jobs, active ? TICK_MS : IDLE_TICK_MS);
 }
 
 /* Drops ended jobs that are old, or that keep a new one out. */
@@ -255,12 +290,12 @@ static bool matches(const struct job_entry *entry, uint64_t id)
 static void cancel(struct restore_jobs *jobs, uint64_t id)
 {
 	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
-		if (!entry->active || !matches(entry, id))
+		if (entry->ended || !matches(entry, id))
 			continue;
 		entry->job.cancelled = true;
 		entry->job.gate.stop = true;
 		if (entry->slot < 0)
-			end_queued(entry, STATUS_CANCELLED, "");
+			end_queued(entry, STATUS_CANCELLED, "it was cancelled");
 	}
 }
 
@@ -341,21 +376,29 @@ bool restore_jobs_requested(
 static bool load_file(void *arg, const char *name)
 {
 	struct restore_jobs *jobs = arg;
-	struct restore_request request;
-	struct restore_progress progress;
-	const enum status status = restore_file_load(jobs->dir, name, &request, &progress);
-	struct job_entry *entry = status == STATUS_OK ? add(jobs, &request, &progress) : NULL;
+	struct restore_job stored = { 0 };
+	const enum status status = restore_file_load(jobs->dir, name, &stored);
+	struct job_entry *entry = status == STATUS_OK ? add(jobs, &stored.request, &stored.progress) : NULL;
 
-	if (entry == NULL && status != STATUS_NOT_FOUND)
-		log_warn("cannot load a restore job; run the restore again", LOG_S("file", name),
-			LOG_S("status", status_text(status)));
-	if (entry != NULL && entry->active) {
-		entry->job.progress.state = RESTORE_QUEUED;
-		entry->job.resumed = true;
-		entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
-		log_info("resuming a restore", LOG_H("restore", request.id), LOG_S("policy", request.source.policy),
-			LOG_U("rows", progress.position));
+	if (entry == NULL) {
+		if (status != STATUS_NOT_FOUND)
+			log_warn("cannot load a restore job; run the restore again", LOG_S("file", name),
+				LOG_S("status", status_text(status)));
+		free(stored.written.versions);
+		return true;
 	}
+	entry->job.unsettled = stored.unsettled;
+	entry->job.written = stored.written;
+	entry->job.reached = stored.reached;
+	if (entry->ended) {
+		after_attempt(entry);
+		return true;
+	}
+	entry->job.progress.state = RESTORE_QUEUED;
+	restore_job_interrupted(&entry->job);
+	entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
+	log_info("resuming a restore", LOG_H("restore", stored.request.id),
+		LOG_S("policy", stored.request.source.policy), LOG_U("rows", stored.progress.position));
 	return true;
 }
 
@@ -394,8 +437,8 @@ void restore_jobs_stop(struct restore_jobs *jobs)
 
 		if (job == NULL)
 			continue;
-		job->gate.stop = true;
 		pthread_mutex_lock(&job->gate.lock);
+		job->gate.stop = true;
 		job->gate.client = NULL;
 		pthread_mutex_unlock(&job->gate.lock);
 		backup_store_cancel(job->access->store);

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "server/daemon/restore_flush.h"
 #include "server/node/backup/restore_formats.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
@@ -22,6 +23,9 @@ enum {
 	REFRESH_MS = 100
 };
 
+static const char UNSETTLED[] = "; it may have brought back keys that were erased while it ran, and its node will "
+				"keep trying to delete them";
+
 struct run {
 	struct restore_job *job;
 	struct restore_progress progress; /* Ahead of the job's. */
@@ -32,6 +36,7 @@ struct run {
 	struct backup_exclusions *exclusions;
 	uint64_t refresh_ns;	 /* When to look for new exclusions. */
 	uint64_t known_erasures; /* Those that the job knew before its first write. */
+	uint64_t doubtful;	 /* Erased keys that the job may have written, and had to keep. */
 	struct restore_writer *writer;
 	uint64_t wall_us, checkpoint_ns;
 	uint64_t paced_ns;    /* When the bytes so far are paid for, at the request's rate. */
@@ -225,27 +230,56 @@ static enum status remove_row(struct run *run, const struct backup_row *row)
 									 : status;
 }
 
-/* An erasure deletes its keys before its exclusion is stored, so the job may have written some of them again. */
 static enum status remove_erased(struct run *run)
 {
+	struct restore_job *job = run->job;
 	struct backup_replay *replay = NULL;
 	struct backup_row row;
-	enum status status = backup_exclusions_refresh(run->exclusions, &run->error);
+	enum status status =
+		restore_writer_open(&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
 
-	if (status != STATUS_OK || backup_exclusions_erasures(run->exclusions) == run->known_erasures)
-		return status;
-	restore_writer_begin_removal(run->writer, run->job->resumed);
-	status = backup_replay_open(&run->replay, &replay, &run->error);
-	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, &run->error)) == STATUS_OK)
-		status = remove_row(run, &row);
+	if (status == STATUS_OK) {
+		restore_writer_begin_removal(run->writer, &job->written);
+		status = backup_replay_open(&run->replay, &replay, &run->error);
+	}
+	for (uint64_t position = 1; status == STATUS_OK && position <= job->reached; position++) {
+		status = backup_replay_next(replay, &row, &run->error);
+		if (status == STATUS_OK)
+			status = remove_row(run, &row);
+	}
 	backup_replay_close(replay);
-	if (status == STATUS_END)
+	if (status == STATUS_OK || status == STATUS_END)
 		status = restore_writer_flush(run->writer);
-	if (status != STATUS_OK || restore_writer_doubtful(run->writer) == 0)
-		return status;
-	return backup_fail(&run->error, STATUS_CONFLICT,
-		"it may have brought back %" PRIu64 " erased keys; repeat the erasures made since it started",
-		restore_writer_doubtful(run->writer));
+	if (status == STATUS_OK)
+		run->doubtful = restore_writer_doubtful(run->writer);
+	restore_writer_close(run->writer);
+	return status;
+}
+
+/* E8, E9: an erasure deletes its keys before its exclusion is stored, so the job may have written some of them again.
+ * This runs however the writes have ended. */
+static enum status settle(struct run *run)
+{
+	struct restore_job *job = run->job;
+	const uint64_t done = run->progress.done;
+	struct backup_error flush_error;
+
+	pthread_mutex_lock(&job->gate.lock);
+	job->gate.stop = job->gate.client == NULL; /* A cancellation stops only the writes. */
+	pthread_mutex_unlock(&job->gate.lock);
+	const enum status flushed = restore_flush_exclusions(&job->gate, job->target, &flush_error);
+	if (job->gate.stop)
+		return backup_fail(&run->error, STATUS_CANCELLED, "the restore was cancelled");
+	enum status status = run->exclusions != NULL ? backup_exclusions_refresh(run->exclusions, &run->error)
+						     : open_exclusions(run);
+
+	if (status == STATUS_OK && backup_exclusions_erasures(run->exclusions) != run->known_erasures)
+		status = remove_erased(run);
+	run->progress.done = done;
+	if (status == STATUS_OK && flushed != STATUS_OK)
+		status = backup_fail(&run->error, flushed, "%s", flush_error.text);
+	job->unsettled = status != STATUS_OK;
+	return status;
 }
 
 static enum status write_rows(struct run *run)
@@ -258,7 +292,7 @@ static enum status write_rows(struct run *run)
 
 	if (status == STATUS_OK)
 		status = open_exclusions(run);
-	if (status == STATUS_OK && !job->resumed)
+	if (status == STATUS_OK && !job->unsettled)
 		run->known_erasures = backup_exclusions_erasures(run->exclusions);
 	if (status == STATUS_OK)
 		status = restore_writer_open(
@@ -269,6 +303,8 @@ static enum status write_rows(struct run *run)
 		status = backup_replay_next(replay, &row, &run->error);
 		if (status != STATUS_OK || position <= skipped || !screen_row(run, &row))
 			continue;
+		job->unsettled = job->request.mode == RESTORE_WRITE;
+		job->reached = position > job->reached ? position : job->reached;
 		status = write_row(run, &row);
 		run->unpaced += row.key.size + row.value.size;
 		if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
@@ -279,13 +315,32 @@ static enum status write_rows(struct run *run)
 	if (status == STATUS_END)
 		status = restore_writer_flush(run->writer);
 	backup_replay_close(replay);
-	if (status == STATUS_OK && job->request.mode == RESTORE_WRITE)
-		status = remove_erased(run);
+	if (run->writer != NULL)
+		restore_writer_end_writes(run->writer, &job->written);
 	restore_writer_close(run->writer);
 	return status;
 }
 
-static void finish(struct run *run, enum status status)
+void restore_job_interrupted(struct restore_job *job)
+{
+	job->unsettled = true;
+	job->written.incomplete = true;
+	job->reached = UINT64_MAX;
+}
+
+void restore_job_warn(const struct restore_job *job, struct restore_progress *progress)
+{
+	const char *warning = strstr(progress->cause, UNSETTLED);
+	const size_t size = warning != NULL ? (size_t)(warning - progress->cause)
+					    : strnlen(progress->cause, sizeof(progress->cause) - sizeof(UNSETTLED));
+
+	if (job->unsettled)
+		memcpy(progress->cause + size, UNSETTLED, sizeof(UNSETTLED));
+	else if (warning != NULL)
+		progress->cause[size] = '\0';
+}
+
+static void record_outcome(struct run *run, enum status status)
 {
 	struct restore_progress *progress = &run->progress;
 
@@ -295,35 +350,73 @@ static void finish(struct run *run, enum status status)
 		progress->done = progress->total;
 	} else if (run->job->cancelled) {
 		progress->state = RESTORE_CANCELLED;
+		snprintf(progress->cause, sizeof(progress->cause), "it was cancelled");
 	} else {
 		progress->state = RESTORE_FAILED;
 		progress->status = (uint8_t)status;
 		snprintf(progress->cause, sizeof(progress->cause), "%s", run->error.text);
 	}
-	status = restore_file_store(run->job, progress);
+}
+
+static void finish(struct run *run)
+{
+	struct restore_progress *progress = &run->progress;
+
+	if (run->doubtful > 0) {
+		progress->state = RESTORE_FAILED;
+		progress->status = STATUS_CONFLICT;
+		snprintf(progress->cause, sizeof(progress->cause),
+			"it may have brought back %" PRIu64 " erased keys; repeat the erasures made since it started",
+			run->doubtful);
+	}
+	restore_job_warn(run->job, progress);
+	const enum status status = restore_file_store(run->job, progress);
 	if (status != STATUS_OK)
 		log_warn("cannot record the end of a restore; it will run again after a restart",
 			LOG_H("restore", run->job->request.id), LOG_S("status", status_text(status)));
 	publish(run);
 }
 
+static enum status work(struct run *run)
+{
+	if (run->job->request.mode != RESTORE_CHECK)
+		return write_rows(run);
+	const enum status status = open_exclusions(run);
+	return status == STATUS_OK ? check(run) : status;
+}
+
+/* The first failure is the one that is reported. */
+static enum status settle_after(struct run *run, enum status status)
+{
+	const struct backup_error error = run->error;
+	const enum status settled = settle(run);
+
+	if (status == STATUS_OK)
+		return settled;
+	run->error = error;
+	return status;
+}
+
 void *restore_run(void *arg)
 {
 	struct restore_job *job = arg;
 	struct run run = { .job = job, .progress = job->progress };
-	enum status status = prepare(&run);
+	const bool had_ended = restore_has_ended(&run.progress);
+	const enum status prepared = prepare(&run);
+	enum status status = prepared == STATUS_OK && !had_ended ? work(&run) : prepared;
 
-	if (status == STATUS_OK && job->request.mode == RESTORE_CHECK)
-		status = open_exclusions(&run);
-	if (status == STATUS_OK)
-		status = job->request.mode == RESTORE_CHECK ? check(&run) : write_rows(&run);
+	if (prepared == STATUS_OK && job->unsettled)
+		status = settle_after(&run, status);
 	backup_exclusions_close(run.exclusions);
 	free(run.rehashed);
 	free(run.rehash.data);
 	backup_rules_free(run.map);
 	backup_rules_free(run.rules);
 	backup_manifest_clear(&run.manifest);
-	if (status == STATUS_OK || !job->gate.stop || job->cancelled)
-		finish(&run, status);
+	if (status != STATUS_OK && job->gate.stop && !job->cancelled)
+		return NULL; /* The node is stopping. */
+	if (!had_ended)
+		record_outcome(&run, status);
+	finish(&run);
 	return NULL;
 }

@@ -482,11 +482,11 @@ static enum status retry(struct restore_writer *writer, struct batch *batch, enu
 	struct unpacker parts;
 	struct row row;
 
+	writer->removal.incomplete |= (why == DOM_UNKNOWN_OUTCOME || why == DOM_CLOSED) && !writer->removal.begun;
 	if (writer->gate->stop)
 		return cancelled(writer->error);
 	if (why == DOM_NO_MEMORY)
 		return backup_no_memory(writer->error);
-	writer->removal.incomplete |= why == DOM_UNKNOWN_OUTCOME && !writer->removal.begun;
 	if (refused && batch->refusals + 1 >= REFUSALS_MAX) {
 		writer->removal.doubtful += writer->removal.begun ? batch->count : 0;
 		refuse(writer, batch->count, "", dom_call_message(call));
@@ -746,14 +746,29 @@ enum status restore_writer_flush(struct restore_writer *writer)
 	return status;
 }
 
-void restore_writer_begin_removal(struct restore_writer *writer, bool resumed)
+void restore_writer_end_writes(struct restore_writer *writer, struct restore_written *written)
 {
 	struct removal *removal = &writer->removal;
 
-	assert(writer->sent_count == 0 && writer->open_bytes == 0);
-	removal->begun = true;
-	removal->incomplete |= resumed;
+	LIST_EACH_SAFE(link, &writer->sent)
+	{
+		const struct batch *batch = LIST_ENTRY(link, struct batch, link);
+
+		if (batch->write != NULL && await(batch->write) == DOM_OK)
+			removal->incomplete |= finish_write(writer, batch) != STATUS_OK;
+		else if (batch->write != NULL)
+			removal->incomplete |= await(batch->write) != DOM_CONFLICT;
+	}
 	backup_sort(removal->versions, removal->count, sizeof(*removal->versions), compare_versions);
+	*written = (struct restore_written){ removal->versions, removal->count,
+		removal->incomplete || written->incomplete };
+	removal->versions = NULL;
+}
+
+void restore_writer_begin_removal(struct restore_writer *writer, const struct restore_written *written)
+{
+	assert(writer->sent_count == 0 && writer->removal.count == 0);
+	writer->removal = (struct removal){ true, written->versions, written->count, written->incomplete, 0 };
 }
 
 uint64_t restore_writer_doubtful(const struct restore_writer *writer)
@@ -775,6 +790,7 @@ void restore_writer_close(struct restore_writer *writer)
 	free(writer->open);
 	if (writer->map != NULL)
 		backup_rules_free(writer->map);
-	free(writer->removal.versions);
+	if (!writer->removal.begun)
+		free(writer->removal.versions);
 	free(writer);
 }

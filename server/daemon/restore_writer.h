@@ -17,6 +17,13 @@ struct restore_gate {
 	atomic_bool stop; /* The job is cancelled, or the node is stopping. */
 };
 
+/* Identifies the keys that a job wrote. */
+struct restore_written {
+	uint64_t *versions; /* Of the acknowledged writes, sorted. Owned. */
+	size_t count;
+	bool incomplete; /* Other writes of the job may have taken effect. */
+};
+
 struct restore_writer;
 
 /* Borrows its arguments. It adds to progress->counts, and puts the first refusal in progress->cause. */
@@ -27,9 +34,11 @@ enum status restore_writer_open(struct restore_gate *gate, const struct restore_
 enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to) MUST;
 /* Returns when all rows are durable and counted. Both calls explain a failure in the error given to open. */
 enum status restore_writer_flush(struct restore_writer *writer) MUST;
-/* Call it after a flush. From now on, a row that is added is deleted if its key is still as this writer left it.
- * `resumed` says that an earlier writer of the job may have written keys too. */
-void restore_writer_begin_removal(struct restore_writer *writer, bool resumed);
+/* Drops the rows that were not sent, waits for the others, and fills in `written`, which has no versions yet. The
+ * writer can then only be closed. */
+void restore_writer_end_writes(struct restore_writer *writer, struct restore_written *written);
+/* For a new writer. A row that is added is deleted if its key is still as `written`, which is borrowed, left it. */
+void restore_writer_begin_removal(struct restore_writer *writer, const struct restore_written *written);
 /* How many of those rows exist, or may exist, although it cannot tell who wrote them. They are kept. */
 uint64_t restore_writer_doubtful(const struct restore_writer *writer);
 void restore_writer_close(struct restore_writer *writer); /* Waits for open calls. Accepts NULL. */

@@ -360,7 +360,7 @@ static int fail_job(const struct session *session, const struct restore_report *
 			progress->counts[RESTORE_REFUSED], progress->cause);
 	return fail(session->invocation, "DOM-B024", "the restore did not finish",
 		"the keys that were written stay; run the restore again to add the rest", "policy %s: %s", policy,
-		progress->state == RESTORE_CANCELLED ? "it was cancelled" : progress->cause);
+		progress->cause);
 }
 
 int restore_verdict(const struct session *session, const struct restore_reports *reports)

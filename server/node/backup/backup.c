@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/erase_request.h"
 #include "server/node/node_internal.h"
 
 static const struct backup_hooks *const parts[BACKUP_PARTS] = {
@@ -124,7 +125,9 @@ bool node_backup_requested(
 {
 	if (!is_backup_verb(node, message->admin.verb))
 		return false;
-	if (who->role != PEER_ADMIN) {
+	const bool restore_job =
+		who->role == PEER_NODE && bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH));
+	if (who->role != PEER_ADMIN && !restore_job) {
 		gateway_reply(node, connection, message->request, STATUS_DENIED,
 			"only an administrator can work with backups; use an admin certificate");
 		return true;

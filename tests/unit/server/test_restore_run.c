@@ -30,6 +30,8 @@ static struct fixture {
 	uint64_t versions[KEYS], clock; /* Version 0: the key is absent. Every value is "old". */
 	void (*after_write)(void);	/* Runs once, after the first transaction. */
 	bool loses_answer;		/* Of the first transaction. */
+	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
+	bool flush_fails;
 	unsigned reads;
 } f;
 
@@ -86,6 +88,15 @@ dom_call *client_map(dom_client *client, uint32_t timeout_ms)
 {
 	(void)client, (void)timeout_ms;
 	return answer(DOM_OK, 0, buffer_bytes(f.rules));
+}
+
+dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, struct bytes body, uint32_t timeout_ms)
+{
+	(void)client, (void)node, (void)verb, (void)body, (void)timeout_ms;
+	if (f.on_flush != NULL)
+		f.on_flush();
+	f.on_flush = NULL;
+	return answer(f.flush_fails ? DOM_INVALID : DOM_OK, 0, bytes_text(""));
 }
 
 enum dom_status dom_call_wait(dom_call *call)
@@ -165,7 +176,9 @@ static int set_up(void **state)
 		.place = f.map->nodes[0].place,
 		.dir = "/tmp/test_restore_run.XXXXXX",
 		.gate = { PTHREAD_MUTEX_INITIALIZER, (dom_client *)&f },
-		.request = { .mode = RESTORE_WRITE, .source = { .policy = "default", .backup = 1, .version = CUT } } };
+		.request = { .id = 1,
+			.mode = RESTORE_WRITE,
+			.source = { .target = "main", .policy = "default", .backup = 1, .version = CUT } } };
 	assert_non_null(mkdtemp(f.job.dir));
 	snprintf(f.job.scratch, sizeof(f.job.scratch), "%.40s/changes", f.job.dir);
 	snprintf(f.job.exclusion_scratch, sizeof(f.job.exclusion_scratch), "%.40s/exclusions", f.job.dir);
@@ -188,6 +201,7 @@ static int tear_down(void **state)
 	backup_memory_clear(&f.memory);
 	buffer_unref(f.rules);
 	free(f.map);
+	free(f.job.written.versions);
 	return restore_file_remove(&f.job) != STATUS_OK || remove_scratch(f.job.scratch) != 0 ||
 	       remove_scratch(f.job.exclusion_scratch) != 0 || remove(f.job.dir) != 0;
 }
@@ -245,7 +259,7 @@ static void test_a_resumed_job_reports_keys_that_it_may_have_written(void **stat
 {
 	(void)state;
 	f.versions[0] = CUT;
-	f.job.resumed = true;
+	restore_job_interrupted(&f.job);
 	exclude_a_and_b();
 	run_to(RESTORE_FAILED);
 	assert_non_null(strstr(f.job.progress.cause, "brought back 1 erased"));
@@ -266,6 +280,66 @@ static void test_a_lost_answer_is_reported_too(void **state)
 	assert_non_null(strstr(f.job.progress.cause, "repeat the erasures"));
 }
 
+static void cancel(void)
+{
+	f.job.cancelled = true;
+	f.job.gate.stop = true;
+}
+
+static void exclude_and_cancel(void)
+{
+	exclude_a_and_b();
+	cancel();
+}
+
+static void test_a_cancelled_job_removes_erased_keys(void **state)
+{
+	(void)state;
+	f.after_write = exclude_and_cancel;
+	run_to(RESTORE_CANCELLED);
+	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
+	assert_false(f.job.unsettled);
+}
+
+static void test_an_exclusion_that_a_node_still_holds_counts(void **state)
+{
+	(void)state;
+	f.on_flush = exclude_a_and_b;
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
+}
+
+static bool reload(void *arg, const char *name)
+{
+	(void)arg;
+	const enum status status = restore_file_load(f.job.dir, name, &f.job);
+
+	assert_true(status == STATUS_OK || status == STATUS_NOT_FOUND);
+	return true;
+}
+
+static void test_a_failed_job_settles_later_even_after_a_restart(void **state)
+{
+	(void)state;
+	f.flush_fails = true;
+	run_to(RESTORE_FAILED);
+	assert_non_null(strstr(f.job.progress.cause, "keep trying"));
+	assert_true(f.versions[0] != 0);
+
+	free(f.job.written.versions);
+	f.job.written = (struct restore_written){ 0 };
+	f.job.reached = 0;
+	f.job.unsettled = false;
+	assert_int_equal(disk_list(f.job.dir, reload, NULL), STATUS_OK);
+	f.flush_fails = false;
+	f.versions[1] = APPLICATION_VERSION;
+	exclude_a_and_b();
+	run_to(RESTORE_FAILED);
+	assert_true(f.versions[0] == 0 && f.versions[1] == APPLICATION_VERSION && f.versions[2] != 0);
+	assert_false(f.job.unsettled);
+	assert_null(strstr(f.job.progress.cause, "keep trying"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -276,6 +350,9 @@ int main(void)
 		TEST(test_known_exclusions_need_no_second_pass),
 		TEST(test_a_resumed_job_reports_keys_that_it_may_have_written),
 		TEST(test_a_lost_answer_is_reported_too),
+		TEST(test_a_cancelled_job_removes_erased_keys),
+		TEST(test_an_exclusion_that_a_node_still_holds_counts),
+		TEST(test_a_failed_job_settles_later_even_after_a_restart),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
