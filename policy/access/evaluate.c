@@ -91,6 +91,30 @@ bool access_any_under(const struct access_caller *caller, uint8_t rights, struct
 	return false;
 }
 
+/* Merges the sorted grants of the caller's two records. */
+void access_encode_readable(const struct access_caller *caller, struct bytes prefix, struct packer *packer)
+{
+	const struct access_table *table = caller->table;
+	uint32_t at[CALLER_ENTRIES] = { 0 }, end[CALLER_ENTRIES] = { 0 };
+
+	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
+		if (caller->entries[i] != NULL) {
+			at[i] = first_after(table, caller->entries[i], prefix);
+			end[i] = caller->entries[i]->first_grant + caller->entries[i]->grant_count;
+		}
+	}
+	while (at[0] < end[0] || at[1] < end[1]) {
+		const unsigned next = at[0] == end[0] || (at[1] < end[1] && bytes_compare(prefix_at(table, at[1]),
+										    prefix_at(table, at[0])) < 0);
+		const uint32_t position = at[next]++;
+
+		if (!bytes_starts_with(prefix_at(table, position), prefix))
+			return;
+		if ((table->nodes[position].rights & ACCESS_READ) != 0)
+			access_grant_encode((struct access_grant){ prefix_at(table, position), ACCESS_READ }, packer);
+	}
+}
+
 bool access_allows(const struct access_table *table, struct bytes principal, uint8_t rights, struct bytes key)
 {
 	if (!table->settings.enabled)

@@ -17,12 +17,14 @@ struct access_caller {
 
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal);
 
-/* These three ignore whether access control is enabled, so that enabling it can be previewed. */
+/* These four ignore whether access control is enabled, so that enabling it can be previewed. */
 uint8_t access_roles(const struct access_caller *caller);
 /* The rights on this key. They also hold for every key that starts with it. */
 uint8_t access_rights(const struct access_caller *caller, struct bytes key);
 /* Whether some key with this prefix has one of the rights. */
 bool access_any_under(const struct access_caller *caller, uint8_t rights, struct bytes prefix);
+/* Encodes the grants below `prefix` that allow reading, in ascending order, for policy/access/key_filter.h. */
+void access_encode_readable(const struct access_caller *caller, struct bytes prefix, struct packer *packer);
 
 /* True if access control is off, or the principal has all these rights on the key. */
 bool access_allows(const struct access_table *table, struct bytes principal, uint8_t rights, struct bytes key);

@@ -310,6 +310,34 @@ void access_table_encode_head(const struct access_table *table, bool withhold, s
 	pack_u32(packer, table->size);
 }
 
+static void encode_redacted_records(const struct access_table *table, struct packer *packer)
+{
+	static const uint8_t zero;
+
+	for (uint32_t i = 0; i < table->principal_count; i++) {
+		struct access_principal principal = access_table_principal(table, &table->entries[i]);
+
+		principal.credential = bytes_of(&zero, principal.credential.size > 0);
+		access_principal_encode(&principal, packer);
+	}
+}
+
+void access_table_encode_redacted(const struct access_table *table, struct packer *packer)
+{
+	struct access_table head = *table;
+	struct packer head_packer = *packer;
+
+	access_table_encode_head(table, false, packer);
+	const size_t start = packer->size;
+	encode_redacted_records(table, packer);
+	if (packer->data == NULL || packer->overflow || table->withheld)
+		return;
+	const struct bytes records = bytes_of(packer->data + start, packer->size - start);
+	head.size = (uint32_t)records.size;
+	digest_of(&head.settings, &records, 1, head.digest);
+	access_table_encode_head(&head, false, &head_packer); /* Overwrites the first one, which has the same size. */
+}
+
 static void unpack_digest(struct unpacker *unpacker, uint8_t digest[SHA256_SIZE])
 {
 	unpack_little(unpacker, digest, SHA256_SIZE);

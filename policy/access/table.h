@@ -85,6 +85,8 @@ static inline struct bytes access_table_records(const struct access_table *table
 
 /* The encoding in a map is the head followed, unless `withhold` is set or the table is withheld, by the records. */
 void access_table_encode_head(const struct access_table *table, bool withhold, struct packer *packer);
+/* A whole encoding in which each credential is one zero byte, and the digest matches that. */
+void access_table_encode_redacted(const struct access_table *table, struct packer *packer);
 /* Marks the unpacker bad unless the records are canonical and match the digest. */
 void access_table_decode(struct unpacker *unpacker, struct access_table *table);
 

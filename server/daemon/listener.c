@@ -475,7 +475,9 @@ static enum status request(struct incoming *incoming, const struct message *mess
 		incoming->paused = true;
 		connection_pause_reading(incoming->connection, true);
 	}
-	if (!restore_jobs_requested(server->restores, incoming->number, &incoming->who, message))
+	const bool denied =
+		message->kind == MESSAGE_ADMIN && !node_allows_verb(server->node, &incoming->who, message->admin.verb);
+	if (denied || !restore_jobs_requested(server->restores, incoming->number, &incoming->who, message))
 		node_requested(server->node, incoming->number, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;

@@ -108,6 +108,12 @@ static bool carries_newer_map(const struct message *message, uint8_t level)
 
 enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message)
 {
+	if (level != 0 && level < FEATURE_ACCESS && message->kind == MESSAGE_REPLY &&
+		message->reply.status == STATUS_ACCESS_DENIED) {
+		struct message refusal = *message; /* The client would take an unknown status for a protocol error. */
+		refusal.reply.status = STATUS_RESIDENCY_REFUSED;
+		return connection_send(connection, &refusal);
+	}
 	if (level == 0 || !carries_newer_map(message, level))
 		return connection_send(connection, message);
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));

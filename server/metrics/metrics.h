@@ -136,6 +136,14 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(SUBJECT_JOBS_RETRIED, "subject_jobs_retried", COUNTER, "", "",                                               \
 		"Times that a subject job failed or was restarted on this node")                                       \
 	X(SUBJECT_JOBS_RUNNING, "subject_jobs_running", GAUGE, "", "", "Subject jobs that this node is working on")    \
+	X(ACCESS_ENABLED, "access_enabled", GAUGE, "", "", "1 while this node enforces access control")                \
+	X(ACCESS_EPOCH, "access_epoch", GAUGE, "", "",                                                                 \
+		"Map epoch of the latest change of rights that this node has; 0 if there was none")                    \
+	X(ACCESS_GRANTS, "access_grants", GAUGE, "", "", "Grants in the access table")                                 \
+	X(ACCESS_WOULD_DENY, "access_would_deny", COUNTER, "", "missing",                                              \
+		"Requests that were served only because access control is off. Counted from the first grant")          \
+	X(ACCESS_DENIED, "access_denied", COUNTER, "", "missing",                                                      \
+		"Requests refused by access control. missing: read, write, home, role")                                \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
 		"Expiry time of this node's certificate, or of its CA if that is earlier")                             \
 	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \

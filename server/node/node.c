@@ -54,6 +54,7 @@ void node_map_noticed(struct node *node)
 	node->stranger_ns = 0; /* who is still none knocks again */
 	node->mover_wanted = true;
 	node_ledger_map(node);
+	node_access_map_changed(node);
 	fence_map_noticed(node);
 	node->erasure.next_ns = node->time.now_ns; /* it may be promised sooner now */
 	/* Who was away for long may have missed a switch that the map does not tell any more. */
@@ -440,7 +441,7 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 
 		reply.map_reply.epoch = node_map_in_force(node)->epoch;
 		if (reply.map_reply.epoch != message->map_request.epoch)
-			reply.map_reply.map = map_feed_reply(&node->map_feed, node_map_in_force(node),
+			reply.map_reply.map = map_feed_reply(node_access_feed(node, who), node_map_in_force(node),
 				message->map_request.delta ? message->map_request.epoch : 0);
 		node->io.reply(node->io.arg, connection, &reply);
 		break;

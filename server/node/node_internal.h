@@ -8,9 +8,9 @@
 
 #include "base/heap.h"
 #include "base/list.h"
-#include "policy/access/evaluate.h"
 #include "policy/leading.h"
 #include "replication/cluster_clock.h"
+#include "server/node/access/gate.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/capture.h"
 #include "server/node/health/disk_loss.h"
@@ -263,6 +263,7 @@ struct node {
 	struct fitness fitness;
 	struct node_fence fence;
 	struct autopilot autopilot;
+	struct node_access access;
 	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
 	struct probes *probes;	     /* NULL until the node is admitted. */
 	struct node_conditions conditions;

@@ -457,6 +457,7 @@ void node_close(struct node *node)
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
 	map_feed_free(&node->map_feed);
+	map_feed_free(&node->access.public_feed);
 	free(node->table);
 	free(node->timer_nodes);
 	free(node->map);

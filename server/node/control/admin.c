@@ -46,38 +46,6 @@ void admin_not_leader(struct node *node, uint64_t connection, uint64_t request)
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
-/* Only an administrator changes rules. */
-static bool may_change(const struct peer_identity *who, uint8_t kind)
-{
-	switch (kind) {
-	case CHANGE_REGION_ADD:
-	case CHANGE_APPLY:
-	case CHANGE_HASH_SECRET:
-	case CHANGE_POLICY_DELETE:
-	case CHANGE_AUTOPILOT_PAUSE:
-	case CHANGE_BACKUP:
-	case CHANGE_BINDING_SET:
-	case CHANGE_BINDING_UNSET:
-	case CHANGE_SHARD_PLACE:
-	case CHANGE_SHARD_LEAD:
-	case CHANGE_SHARD_SPLIT:
-	case CHANGE_SHARD_MERGE:
-	case CHANGE_SHARD_RECOVER:
-	case CHANGE_REBALANCE:
-	case CHANGE_NODE_STATE:
-	case CHANGE_REGION_STATE:
-	case CHANGE_REGION_REMOVE:
-	case CHANGE_NODE_REMOVE:
-	case CHANGE_CANCEL:
-	case CHANGE_AUTHORITY:
-	case CHANGE_FEATURE_LEVEL:
-	case CHANGE_NODE_ADDRESSES: /* when nodes have moved and cannot reach each other to say so */
-		return who->role == PEER_ADMIN;
-	default:
-		return false; /* reports are nodes', over their own protocol; INIT and NODE_ADMIT are made here */
-	}
-}
-
 /* A decoded change needs room for its policies and bindings: big, rare, and freed at once. */
 enum status admin_change_decode(struct bytes body, struct change *change, void **memory)
 {
@@ -192,7 +160,8 @@ static void admin_change(
 	void *memory;
 	enum status status;
 
-	if (who->role != PEER_ADMIN) { /* before a byte of it is decoded; nodes report over their own protocol */
+	if (node_access_roles(node, who) ==
+		0) { /* before a byte of it is decoded; nodes report over their own protocol */
 		refuse(node, connection, message->request, STATUS_DENIED,
 			"this certificate may not make that change; use an admin certificate");
 		return;
@@ -207,7 +176,8 @@ static void admin_change(
 			"cannot decode the change; check that domctl and the node have the same version");
 		return;
 	}
-	if (!may_change(who, change.kind)) {
+	node_access_principal(node, who, change.access.changed_by);
+	if (!node_access_may_change(node, who, &change)) {
 		refuse(node, connection, message->request, STATUS_DENIED,
 			"this certificate may not make that change; use an admin certificate");
 	} else if (change.kind == CHANGE_REGION_ADD &&
@@ -469,25 +439,29 @@ void admin_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	struct bytes verb = message->admin.verb;
+	const bool inspects = node_access_may_inspect(node, who);
 
+	if (node_access_refuses_verb(node, connection, who, message) ||
+		node_access_requested(node, connection, who, message))
+		return;
 	if (bytes_equal(verb, bytes_text("node.status"))) {
 		if (who->role != PEER_ADMIN && who->role != PEER_CLIENT)
 			refuse(node, connection, message->request, STATUS_DENIED,
 				"a node certificate cannot be used for this request");
 		else
-			node_status_requested(node, connection, message->request, who->role == PEER_ADMIN);
+			node_status_requested(node, connection, message->request, inspects);
 	} else if (bytes_equal(verb, bytes_text("change"))) {
 		admin_change(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("plan"))) {
 		plan_request(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("slow.read"))) {
-		if (who->role != PEER_ADMIN)
+		if (!inspects)
 			refuse(node, connection, message->request, STATUS_DENIED,
 				"only an administrator can read the slow log; use an admin certificate");
 		else
 			slow_requested(node, connection, message->request);
 	} else if (bytes_equal(verb, bytes_text("metrics.read"))) {
-		if (who->role != PEER_ADMIN)
+		if (!inspects)
 			refuse(node, connection, message->request, STATUS_DENIED,
 				"only an administrator can read metrics on this port; use an admin certificate, or "
 				"/metrics over HTTP");
@@ -502,7 +476,7 @@ void admin_request(
 	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
 		cluster_init(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {
-		if (who->role != PEER_ADMIN)
+		if (!inspects)
 			refuse(node, connection, message->request, STATUS_DENIED,
 				"only an administrator can read the ledger; use an admin certificate");
 		else

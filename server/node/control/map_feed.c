@@ -84,7 +84,8 @@ static void inherit_epochs(const struct map_feed *feed, struct map_piece *pieces
 
 static bool refresh(struct map_feed *feed, const struct cluster_map *map)
 {
-	struct collector counter = { .cutter.end_piece = collect_piece };
+	struct collector counter = { .cutter = {
+					     .end_piece = collect_piece, .withholds_access = feed->withholds_access } };
 	struct packer packer;
 
 	if (feed->full && feed->epoch == map->epoch)
@@ -99,7 +100,10 @@ static bool refresh(struct map_feed *feed, const struct cluster_map *map)
 		free(pieces);
 		return false;
 	}
-	struct collector collector = { .cutter.end_piece = collect_piece, .pieces = pieces, .epoch = map->epoch };
+	struct collector collector = { .cutter = { .end_piece = collect_piece,
+					       .withholds_access = feed->withholds_access },
+		.pieces = pieces,
+		.epoch = map->epoch };
 	pack_init(&packer, full->data, full->size);
 	cluster_map_encode_pieces(map, &packer, &collector.cutter);
 	assert(!packer.overflow);

@@ -21,6 +21,7 @@ struct map_feed {
 	uint32_t piece_count;
 	struct buffer *delta;		/* The latest delta, kept for the caller. */
 	uint64_t sent_bytes[MAP_FORMS]; /* Totals returned by map_feed_reply(). */
+	bool withholds_access;		/* Set before the first request to leave out the access records. */
 };
 
 /* Results are valid until the next call, and empty if memory runs out. */

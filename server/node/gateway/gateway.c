@@ -282,6 +282,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->restore_version = ask->restore_version;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
+	actor_copy(&pending->actor, &node->access.actor);
 	command_live(&command, ask, policy);
 	if (route->kind != ROUTE_PLAIN)
 		subject_write(node, hosted, token, ask, route, &command);
@@ -329,7 +330,7 @@ void gateway_request(
 		return;
 	}
 	policy = judge_keys(node, connection, who, message, &route);
-	if (policy == NULL)
+	if (policy == NULL || node_access_refuses(node, connection, who, message))
 		return;
 	hosted = node_hosted(node, ask->shard);
 	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {

@@ -74,6 +74,8 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 
 		if (!bytes_starts_with(change->key, buffer_bytes(pending->key)))
 			continue;
+		if (!node_access_shows(node, pending, change->key))
+			continue;
 		const enum watch_verdict verdict = subject_watch_judge(node, hosted, changes, change->key);
 		told->gap = verdict == WATCH_GAP;
 		told->full = verdict == WATCH_WAIT;

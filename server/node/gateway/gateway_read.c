@@ -16,6 +16,7 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
+#include "policy/access/key_filter.h"
 #include "server/node/gateway/scan_page.h"
 
 enum {
@@ -96,6 +97,10 @@ static bool still_allowed(struct node *node, struct pending *pending)
 
 	if (pending->allowed_epoch == node_map_in_force(node)->epoch)
 		return true;
+	if (!node_access_still_allows(node, pending, why, sizeof(why))) {
+		answer_refuse(node, pending, STATUS_ACCESS_DENIED, why);
+		return false;
+	}
 	policy = map_policy_find(node_map_in_force(node), pending->policy);
 	if (policy != NULL && pending->restore_version != 0 && residency_restorer(node, policy, &pending->place))
 		return true;
@@ -362,8 +367,12 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 			.version_max = driver_version_max(hosted->driver),
 			.may_block = !cached };
 	}
-	return (cached ? engine_iter_open_cached : engine_iter_open)(
-		driver_engine(hosted->driver), ENGINE_SPACE_KEYS, prefix, buffer_bytes(pending->after), &query->iter);
+	if (!node_access_scan_filter(node, pending, &query->readable))
+		return STATUS_NO_MEMORY;
+	return (cached ? engine_iter_open_cached : engine_iter_open)(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
+		query->readable != NULL && query->readable->size > 0 ? key_filter_prefix(buffer_bytes(query->readable))
+								     : prefix,
+		buffer_bytes(pending->after), &query->iter);
 }
 
 /* A scan that needs the disk or steps over many entries. Its iterator and map are taken on the event loop, so the page
@@ -375,6 +384,7 @@ struct scan_job {
 	struct scan_query query;
 	struct scan_page page;
 	uint64_t token, index;
+	uint64_t access_epoch; /* Of the access table by which the rows are filtered. */
 	enum status status;
 };
 
@@ -383,6 +393,7 @@ static void scan_job_free(struct scan_job *job)
 	if (job->query.iter != NULL)
 		engine_iter_close(job->query.iter);
 	scan_page_clear(&job->page);
+	buffer_unref(job->query.readable);
 	free(job->map);
 	free(job);
 }
@@ -405,6 +416,10 @@ static void scan_job_done(void *arg)
 	job->hosted->reading--;
 	node_touch(node, job->hosted);
 	node->io.flush_wanted(node->io.arg);
+	if (job->access_epoch != node_map_in_force(node)->access.changed_epoch) {
+		scan_page_clear(&job->page);
+		job->status = STATUS_BUSY;
+	}
 	if (pending != NULL && lease_stood(node, job->hosted, pending, job->token)) {
 		if (!gateway_refused(node, job->hosted, pending))
 			reply_page(node, job->hosted, pending, job->status, &job->page, job->index);
@@ -423,6 +438,7 @@ static bool scan_job_start(
 	*job = (struct scan_job){
 		.node = node, .hosted = hosted, .token = token, .index = index, .status = STATUS_BUSY
 	};
+	job->access_epoch = node_map_in_force(node)->access.changed_epoch;
 	bool ready = scan_open(node, hosted, pending, false, &job->query) == STATUS_OK;
 	if (ready && job->query.map != NULL) {
 		job->query.map = job->map = scan_map_copy(job->query.map);
@@ -454,6 +470,7 @@ static bool answer_scan(
 		status = scan_page_fill(&page, &query);
 		engine_iter_close(query.iter);
 	}
+	buffer_unref(query.readable);
 	if (status == STATUS_BUSY && may_defer) {
 		if (hosted->reading < REPLICA_JOBS_MAX && scan_job_start(node, hosted, pending, token, index))
 			return false;
@@ -653,8 +670,7 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 
 	if (node->failed || map->epoch == 0 || map->epoch != map_epoch || key.size == 0 || key.size > KEY_SIZE_MAX)
 		return false;
-	if (map->access.settings.enabled &&
-		(actor == NULL || !access_allows(&map->access, bytes_text(actor->principal), ACCESS_READ, key)))
+	if (!node_access_reads_at_once(node, actor, key))
 		return false;
 	binding = map_binding_of(map, key);
 	if (binding != NULL && binding->subject != SUBJECT_NONE) {
@@ -710,6 +726,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
 	place_copy(&pending->place, &who->place);
+	actor_copy(&pending->actor, &node->access.actor);
 	pending->gateway = who->role == PEER_NODE;
 	pending->restore_version = ask->restore_version;
 	pending->limit = ask->limit;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/access/key_filter.h"
 #include "server/replica/group_driver.h"
 
 static enum status add_row(struct scan_page *page, struct bytes key, struct bytes row)
@@ -33,9 +34,18 @@ enum status scan_page_fill(struct scan_page *page, const struct scan_query *quer
 	const struct map_shard *shard = query->map != NULL ? map_shard_find(query->map, query->shard) : NULL;
 	struct subject_scan subjects = query->subjects;
 	struct bytes key, value;
+	struct unpacker readable;
 	enum status status;
 
+	unpack_init(&readable, buffer_bytes(query->readable));
 	while ((status = engine_iter_next(query->iter, &key, &value)) == STATUS_OK) {
+		const enum key_filter_verdict access =
+			query->readable != NULL ? key_filter_judge(&readable, key) : KEY_FILTER_PASS;
+
+		if (access == KEY_FILTER_END)
+			return STATUS_OK;
+		if (access == KEY_FILTER_SKIP)
+			continue;
 		/* A row that is being moved exists in two shards, and only its owner returns it. */
 		if (shard != NULL && !map_lives_in(query->map, shard, key))
 			continue;

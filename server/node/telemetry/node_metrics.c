@@ -316,8 +316,13 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	metrics_family(metrics, METRIC_MAP_EPOCH);
 	metrics_add(metrics, (double)node_map_in_force(node)->epoch, NULL);
 	metrics_family(metrics, METRIC_MAP_SENT);
-	metrics_add(metrics, (double)node->map_feed.sent_bytes[MAP_FORM_FULL], "form", "full", NULL);
-	metrics_add(metrics, (double)node->map_feed.sent_bytes[MAP_FORM_DELTA], "form", "delta", NULL);
+	metrics_add(metrics,
+		(double)(node->map_feed.sent_bytes[MAP_FORM_FULL] + node->access.public_feed.sent_bytes[MAP_FORM_FULL]),
+		"form", "full", NULL);
+	metrics_add(metrics,
+		(double)(node->map_feed.sent_bytes[MAP_FORM_DELTA] +
+			 node->access.public_feed.sent_bytes[MAP_FORM_DELTA]),
+		"form", "delta", NULL);
 	node_conditions_metrics(node, metrics);
 	operations(node, metrics);
 	residency(node, metrics);
@@ -332,6 +337,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	ledger(node, metrics);
 	autopilot_metrics(node, metrics);
 	node_backup_metrics(node, metrics);
+	node_access_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
 }
 

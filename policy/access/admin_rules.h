@@ -1,0 +1,30 @@
+/* Who may use each admin verb and submit each kind of map change. Whatever has no rule is denied. Pure.
+ *
+ * The rules for operations on keys are in server/node/access/request_rules.c, because they need the wire format. */
+#ifndef DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
+#define DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
+
+#include "policy/access/principal.h"
+
+#define ACCESS_VERB_READ     "access.read"     /* The table as in a map, with each credential replaced by one byte. */
+#define ACCESS_VERB_REFUSALS "access.refusals" /* See policy/access/refusals.h. */
+
+/* A rule is a set of callers: the bits of enum access_role and these. The verb's handler may restrict it further. */
+enum {
+	ACCESS_BY_ANYBODY = 8,	/* Any client or admin certificate. */
+	ACCESS_BY_GATEWAY = 16, /* A node certificate on the client protocol. */
+	ACCESS_BY_CLUSTER = 32, /* Only between nodes, or made by meta's leader. No caller has this bit. */
+};
+
+struct access_verb_rule {
+	const char *verb;
+	uint8_t callers;
+};
+extern const struct access_verb_rule access_verb_rules[];
+extern const size_t access_verb_rule_count;
+
+/* Both return 0 if there is no rule. */
+uint8_t access_verb_callers(struct bytes verb);
+uint8_t access_change_callers(uint8_t kind);
+
+#endif

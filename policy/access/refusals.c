@@ -1,0 +1,65 @@
+/* See policy/access/refusals.h. */
+#include "policy/access/refusals.h"
+
+#include "policy/access/evaluate.h"
+
+static struct access_refusal *slot_for(struct access_refusals *refusals, const char *principal)
+{
+	struct access_refusal *slot = refusals->at;
+
+	for (uint32_t i = 0; i < refusals->count; i++) {
+		if (strcmp(refusals->at[i].principal, principal) == 0)
+			return &refusals->at[i];
+		if (refusals->at[i].last_us < slot->last_us)
+			slot = &refusals->at[i];
+	}
+	if (refusals->count < ACCESS_REFUSALS_MAX)
+		slot = &refusals->at[refusals->count++];
+	assert(strlen(principal) < sizeof(slot->principal));
+	*slot = (struct access_refusal){ 0 };
+	memcpy(slot->principal, principal, strlen(principal) + 1);
+	return slot;
+}
+
+void access_refusals_add(struct access_refusals *refusals, const char *principal, uint8_t missing, uint64_t now_us)
+{
+	struct access_refusal *refusal = slot_for(refusals, principal);
+
+	refusal->missing |= missing;
+	refusal->count++;
+	refusal->last_us = now_us;
+}
+
+void access_refusals_forget(struct access_refusals *refusals, const struct access_table *table)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < refusals->count; i++) {
+		const struct access_caller caller = access_caller_of(table, bytes_text(refusals->at[i].principal));
+
+		if (caller.entries[0] == NULL && caller.entries[1] == NULL)
+			refusals->at[kept++] = refusals->at[i];
+	}
+	refusals->count = kept;
+}
+
+void access_refusals_encode(const struct access_refusals *refusals, struct packer *packer)
+{
+	for (const struct access_refusal *at = refusals->at; at < refusals->at + refusals->count; at++) {
+		pack_text(packer, at->principal);
+		pack_u8(packer, at->missing);
+		pack_u64(packer, at->count);
+		pack_u64(packer, at->last_us);
+	}
+}
+
+bool access_refusal_next(struct unpacker *unpacker, struct access_refusal *refusal)
+{
+	if (unpacker->at == unpacker->size)
+		return false;
+	unpack_text(unpacker, refusal->principal, sizeof(refusal->principal));
+	refusal->missing = unpack_u8(unpacker);
+	refusal->count = unpack_u64(unpacker);
+	refusal->last_us = unpack_u64(unpacker);
+	return !unpacker->bad;
+}

@@ -1,0 +1,186 @@
+/* Access checks for requests on keys. See server/node/access/gate.h. */
+#include "server/node/access/gate.h"
+
+#include "base/buffer.h"
+#include "server/node/access/request_rules.h"
+#include "server/node/node_internal.h"
+
+#define PRINCIPAL_RESTORE "system:restore" /* Not a valid name, so it never has a record. */
+
+static char *append(char *to, const char *text)
+{
+	const size_t size = strlen(text);
+
+	memcpy(to, text, size + 1);
+	return to + size;
+}
+
+void node_access_principal(const struct node *node, const struct peer_identity *who, char name[PRINCIPAL_TEXT_MAX])
+{
+	static_assert(
+		sizeof("client:@") + sizeof(who->name) - 1 + REGION_NAME_MAX - 1 <= PRINCIPAL_TEXT_MAX, "it fits");
+	if (who->role == PEER_NODE) {
+		append(name, PRINCIPAL_NODE_NAME);
+	} else if (who->role == PEER_ADMIN) {
+		append(append(name, "admin:"), who->name);
+	} else {
+		const struct map_region *region = map_region_of(node_map_in_force(node), &who->place);
+
+		/* Without a region the name ends with @ and matches no record. */
+		append(append(append(append(name, "client:"), who->name), "@"), region != NULL ? region->name : "");
+	}
+}
+
+static void copy_text(char *to, size_t capacity, struct bytes text)
+{
+	assert(text.size < capacity);
+	if (text.size > 0)
+		memcpy(to, text.data, text.size);
+	to[text.size] = '\0';
+}
+
+static void identify(struct node *node, const struct peer_identity *who, const struct message_request *ask)
+{
+	struct dom_actor *actor = &node->access.actor;
+
+	actor_clear(actor);
+	if (ask->restore_version != 0) {
+		append(actor->principal, PRINCIPAL_RESTORE);
+	} else if (who->role == PEER_NODE && ask->principal.size > 0) {
+		copy_text(actor->principal, sizeof(actor->principal), ask->principal);
+		copy_text(actor->origin, sizeof(actor->origin), ask->origin);
+	} else {
+		node_access_principal(node, who, actor->principal);
+	}
+}
+
+void node_access_record(struct node *node, const char *principal, uint8_t missing)
+{
+	const bool enabled = node_map_in_force(node)->access.settings.enabled;
+	unsigned counter = 0;
+
+	assert(missing != 0 && missing <= ACCESS_NEEDS_ROLE);
+	while ((missing & (1U << counter)) == 0)
+		counter++;
+	node->access.refused[enabled][counter]++;
+	access_refusals_add(&node->access.refusals, principal, missing, node->time.wall_us);
+}
+
+void node_access_map_changed(struct node *node)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	if (table->changed_epoch != node->access.refusals_epoch)
+		access_refusals_forget(&node->access.refusals, table);
+	node->access.refusals_epoch = table->changed_epoch;
+}
+
+static struct request_verdict judge(const struct node *node, const char *principal, const struct message_request *ask)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
+
+	return request_judge(map, &caller, ask);
+}
+
+static void explain(const char *principal, struct request_verdict verdict, char *why, size_t size)
+{
+	struct text text;
+
+	text_init(&text, why, size);
+	text_add(&text, principal);
+	text_add(&text, " has no ");
+	access_flags_describe(access_right_names, verdict.missing, &text);
+	text_add(&text, " right on ");
+	text_add(&text, verdict.scope);
+	text_add(&text, "; ask an administrator to run `domctl access grant`");
+}
+
+bool node_access_refuses(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct message_request *ask = &message->ask;
+	const struct cluster_map *map = node_map_in_force(node);
+	const char *principal = node->access.actor.principal;
+	char why[320];
+
+	assert(ask->restore_version == 0 || who->role == PEER_NODE);
+	identify(node, who, ask);
+	if (ask->principal.size > 0 && who->role != PEER_NODE) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"only a node can act for another principal; leave options.actor NULL");
+		return true;
+	}
+	if (map->access.changed_epoch == 0 || ask->restore_version != 0)
+		return false;
+	const struct request_verdict verdict = judge(node, principal, ask);
+	if (verdict.missing == 0)
+		return false;
+	const bool behind = map->epoch < ask->map_epoch; /* The client's map may have the grant. */
+	if (!behind)
+		node_access_record(node, principal, verdict.missing);
+	if (!map->access.settings.enabled)
+		return false;
+	if (behind) {
+		gateway_busy(node, connection, message->request, BUSY_BEHIND,
+			"this node has not received the client's cluster map yet; retry shortly");
+	} else {
+		explain(principal, verdict, why, sizeof(why));
+		gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED, why);
+	}
+	return true;
+}
+
+bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size)
+{
+	const struct message_request ask = { .operation =
+						     pending->kind == PENDING_READ ? OPERATION_GET : OPERATION_SCAN,
+		.key = buffer_bytes(pending->key) };
+
+	if (!node_map_in_force(node)->access.settings.enabled || pending->restore_version != 0)
+		return true;
+	const struct request_verdict verdict = judge(node, pending->actor.principal, &ask);
+	if (verdict.missing == 0)
+		return true;
+	node_access_record(node, pending->actor.principal, verdict.missing);
+	explain(pending->actor.principal, verdict, why, size);
+	return false;
+}
+
+bool node_access_shows(const struct node *node, const struct pending *pending, struct bytes key)
+{
+	return pending->restore_version != 0 ||
+	       access_allows(&node_map_in_force(node)->access, bytes_text(pending->actor.principal), ACCESS_READ, key);
+}
+
+bool node_access_scan_filter(const struct node *node, const struct pending *pending, struct buffer **readable)
+{
+	const struct bytes prefix = buffer_bytes(pending->key);
+	struct packer packer;
+
+	*readable = NULL;
+	if (node_access_shows(node, pending, prefix))
+		return true;
+	const struct access_caller caller =
+		access_caller_of(&node_map_in_force(node)->access, bytes_text(pending->actor.principal));
+	pack_init(&packer, NULL, 0);
+	access_encode_readable(&caller, prefix, &packer);
+	*readable = buffer_new(packer.size);
+	if (*readable == NULL)
+		return false;
+	pack_init(&packer, (*readable)->data, (*readable)->size);
+	access_encode_readable(&caller, prefix, &packer);
+	return true;
+}
+
+bool node_access_reads_at_once(const struct node *node, const struct dom_actor *actor, struct bytes key)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	if (table->changed_epoch == 0)
+		return true;
+	const bool named = actor != NULL && actor->principal[0] != '\0';
+	const struct access_caller caller =
+		access_caller_of(table, bytes_text(named ? actor->principal : PRINCIPAL_NODE_NAME));
+	return (access_rights(&caller, key) & ACCESS_READ) != 0;
+}

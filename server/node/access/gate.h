@@ -1,0 +1,65 @@
+/* Enforces the access table on this node. While access control is off, the same checks only record who would be
+ * refused. Runs on the event loop.
+ *
+ *   gate.c     requests on keys
+ *   roles.c    admin verbs, map changes, and who gets the table
+ *   report.c   the verbs access.*, and metrics */
+#ifndef DOMICILE_SERVER_NODE_ACCESS_GATE_H
+#define DOMICILE_SERVER_NODE_ACCESS_GATE_H
+
+#include "policy/access/evaluate.h"
+#include "policy/access/refusals.h"
+#include "policy/change.h"
+#include "server/node/control/map_feed.h"
+#include "server/node/node.h"
+
+struct metrics;
+struct pending;
+
+enum { ACCESS_COUNTERS = ACCESS_FLAG_COUNT + 1 }; /* One for each right, then admin commands. */
+
+struct node_access {
+	struct dom_actor actor;	     /* Of the REQUEST that is being handled. */
+	struct map_feed public_feed; /* Of maps without access records; unused until the table first changes. */
+	struct access_refusals refusals;
+	uint64_t refusals_epoch;	      /* The table's changed_epoch when `refusals` was last pruned. */
+	uint64_t refused[2][ACCESS_COUNTERS]; /* By whether access control was enabled. */
+};
+
+/* gate.c */
+/* The principal of a certificate. */
+void node_access_principal(const struct node *node, const struct peer_identity *who, char name[PRINCIPAL_TEXT_MAX]);
+/* Sets node->access.actor and checks a REQUEST that has passed the residency checks. True: it has been answered. */
+bool node_access_refuses(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* Checks a waiting read, scan or watch against the current table. If it fails, `why` is set. */
+bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size);
+/* *readable is a new buffer for policy/access/key_filter.h, or NULL if the scan sees every row. False: out of memory.
+ */
+bool node_access_scan_filter(const struct node *node, const struct pending *pending, struct buffer **readable) MUST;
+/* Whether a watch may report this key. */
+bool node_access_shows(const struct node *node, const struct pending *pending, struct bytes key);
+/* For node_read(), which has no way to refuse: false unless the read would pass without being recorded. */
+bool node_access_reads_at_once(const struct node *node, const struct dom_actor *actor, struct bytes key);
+/* Counts a refusal. `missing` is as in struct access_refusal. */
+void node_access_record(struct node *node, const char *principal, uint8_t missing);
+void node_access_map_changed(struct node *node);
+
+/* roles.c */
+/* enum access_role. While access control is off, every admin certificate has the admin role. */
+uint8_t node_access_roles(const struct node *node, const struct peer_identity *who);
+/* Whether the caller may see this node's ledger, metrics and slow log. */
+bool node_access_may_inspect(const struct node *node, const struct peer_identity *who);
+/* True: the ADMIN message has been answered. */
+bool node_access_refuses_verb(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+bool node_access_may_change(const struct node *node, const struct peer_identity *who, const struct change *change);
+struct map_feed *node_access_feed(struct node *node, const struct peer_identity *who);
+
+/* report.c */
+/* False: the verb is not one of access.*. */
+bool node_access_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+void node_access_metrics(const struct node *node, struct metrics *metrics);
+
+#endif

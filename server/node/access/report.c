@@ -1,0 +1,73 @@
+/* What a node reports about access control. See server/node/access/gate.h. */
+#include "base/buffer.h"
+#include "policy/access/admin_rules.h"
+#include "server/metrics/metrics.h"
+#include "server/node/access/gate.h"
+#include "server/node/node_internal.h"
+
+static void encode_table(const struct node *node, struct packer *packer)
+{
+	access_table_encode_redacted(&node_map_in_force(node)->access, packer);
+}
+
+static void encode_refusals(const struct node *node, struct packer *packer)
+{
+	access_refusals_encode(&node->access.refusals, packer);
+}
+
+static void answer(
+	struct node *node, uint64_t connection, uint64_t request, void (*encode)(const struct node *, struct packer *))
+{
+	struct message reply;
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	encode(node, &packer);
+	struct buffer *body = buffer_new(packer.size);
+	if (body == NULL) {
+		gateway_busy(node, connection, request, BUSY_MEMORY, "this node is out of memory");
+		return;
+	}
+	pack_init(&packer, body->data, body->size);
+	encode(node, &packer);
+	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	reply.reply.detail = buffer_bytes(body);
+	reply.reply.version = node_map_in_force(node)->access.changed_epoch;
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+	buffer_unref(body);
+}
+
+bool node_access_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const bool reads_table = bytes_equal(message->admin.verb, bytes_text(ACCESS_VERB_READ));
+
+	if (!reads_table && !bytes_equal(message->admin.verb, bytes_text(ACCESS_VERB_REFUSALS)))
+		return false;
+	if (who->role != PEER_ADMIN)
+		gateway_reply(node, connection, message->request, STATUS_DENIED,
+			"only an administrator or auditor can read access rights; use an admin certificate");
+	else
+		answer(node, connection, message->request, reads_table ? encode_table : encode_refusals);
+	return true;
+}
+
+void node_access_metrics(const struct node *node, struct metrics *metrics)
+{
+	static const enum metric families[] = { METRIC_ACCESS_WOULD_DENY, METRIC_ACCESS_DENIED };
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	metrics_family(metrics, METRIC_ACCESS_ENABLED);
+	metrics_add(metrics, table->settings.enabled, NULL);
+	metrics_family(metrics, METRIC_ACCESS_EPOCH);
+	metrics_add(metrics, (double)table->changed_epoch, NULL);
+	metrics_family(metrics, METRIC_ACCESS_GRANTS);
+	metrics_add(metrics, table->grant_count, NULL);
+	for (unsigned enabled = 0; enabled < 2; enabled++) {
+		metrics_family(metrics, families[enabled]);
+		for (unsigned i = 0; i < ACCESS_COUNTERS; i++)
+			metrics_add(metrics, (double)node->access.refused[enabled][i], "missing",
+				i < ACCESS_FLAG_COUNT ? access_right_names[i] : "role", NULL);
+	}
+}

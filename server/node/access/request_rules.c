@@ -1,0 +1,143 @@
+/* See server/node/access/request_rules.h. */
+#include "server/node/access/request_rules.h"
+
+#include "policy/subject.h"
+#include "wire/subject.h"
+#include "wire/txn.h"
+
+struct judged_request {
+	const struct cluster_map *map;
+	const struct access_caller *caller;
+	const struct message_request *ask;
+};
+
+static struct request_verdict verdict(bool allowed, uint8_t rights, const char *scope)
+{
+	return (struct request_verdict){ .missing = allowed ? 0 : rights, .scope = scope };
+}
+
+static struct request_verdict needs(
+	const struct judged_request *request, uint8_t rights, struct bytes key, const char *scope)
+{
+	return verdict(false, rights & ~access_rights(request->caller, key), scope);
+}
+
+/* The subject binding whose directory entry, marker or job this key is, or NULL. */
+static const struct map_binding *reserved_by(const struct cluster_map *map, struct bytes key)
+{
+	struct subject subject;
+
+	if (key.size == 0 || memchr(key.data, SUBJECT_RESERVED_BYTE, key.size) == NULL)
+		return NULL;
+	return subject_of_key(map, key, &subject) == SUBJECT_KEY_RESERVED ? subject.binding : NULL;
+}
+
+/* Reserved keys name their subject by a hash, so only rights under the whole binding can be considered. Any of them
+ * allows finding a home. A writer may also renew an entry, and create one with the default home. */
+static struct request_verdict judge_reserved(
+	const struct judged_request *request, const struct map_binding *binding, const struct txn_part *part)
+{
+	const struct bytes prefix = bytes_of(binding->prefix, binding->prefix_size);
+	struct subject_entry entry;
+
+	if (part->kind == TXN_EXPECT)
+		return verdict(access_any_under(request->caller, ACCESS_RIGHTS_ALL, prefix),
+			request->ask->operation == OPERATION_GET ? ACCESS_READ : ACCESS_HOME, "this subject");
+	if (subject_entry_decode(part->value, 0, &entry) == STATUS_OK &&
+		(entry.id != 0 || entry.home == binding->default_home))
+		return verdict(access_any_under(request->caller, ACCESS_WRITE | ACCESS_HOME, prefix), ACCESS_WRITE,
+			"this subject");
+	return needs(request, ACCESS_HOME, prefix, "the whole subject binding, which choosing a first home needs");
+}
+
+static struct request_verdict judge_part(const struct judged_request *request, const struct txn_part *part)
+{
+	const struct map_binding *binding = reserved_by(request->map, part->key);
+
+	if (binding != NULL)
+		return judge_reserved(request, binding, part);
+	if (request->ask->operation != OPERATION_TXN)
+		return needs(request, part->kind == TXN_EXPECT ? ACCESS_READ : ACCESS_WRITE, part->key, "this key");
+	if (part->kind != TXN_EXPECT)
+		return needs(request, ACCESS_WRITE, part->key, "a key of this transaction");
+	/* A writer could learn the version from a CAS as well. */
+	return verdict((access_rights(request->caller, part->key) & (ACCESS_READ | ACCESS_WRITE)) != 0, ACCESS_READ,
+		"a key that this transaction expects");
+}
+
+static struct request_verdict judge_get(const struct judged_request *request)
+{
+	return judge_part(request, &(struct txn_part){ .kind = TXN_EXPECT, .key = request->ask->key });
+}
+
+static struct request_verdict judge_write(const struct judged_request *request)
+{
+	return judge_part(
+		request, &(struct txn_part){ .kind = TXN_PUT, .key = request->ask->key, .value = request->ask->value });
+}
+
+static struct request_verdict judge_transaction(const struct judged_request *request)
+{
+	struct request_verdict result = { 0 };
+	struct unpacker parts;
+	struct txn_part part;
+
+	unpack_init(&parts, request->ask->value);
+	while (result.missing == 0 && txn_part_next(&parts, &part))
+		result = judge_part(request, &part);
+	return result;
+}
+
+/* The rows are filtered when they are read. An erasure would then skip keys and still get a receipt. */
+static struct request_verdict judge_range(const struct judged_request *request)
+{
+	if (request->ask->erases)
+		return needs(request, ACCESS_READ | ACCESS_WRITE, request->ask->key, "the whole prefix");
+	return verdict(access_any_under(request->caller, ACCESS_READ, request->ask->key), ACCESS_READ,
+		"any key with this prefix");
+}
+
+/* The request may name the subject by any of its keys. A grant on "cust/42/" counts for the subject "cust/42". */
+static struct request_verdict judge_subject_job(const struct judged_request *request)
+{
+	uint8_t name[KEY_SIZE_MAX + 1];
+	struct subject subject;
+
+	if (subject_of_key(request->map, request->ask->key, &subject) != SUBJECT_KEY_USER)
+		return verdict(false, ACCESS_HOME, "this key");
+	size_t size = subject_name(subject.binding, request->ask->key, name).size;
+	if (subject.binding->subject == SUBJECT_BY_SEGMENT)
+		name[size++] = '/';
+	return needs(request, ACCESS_HOME, bytes_of(name, size), "this subject");
+}
+
+static struct request_verdict judge_ping(const struct judged_request *request)
+{
+	(void)request;
+	return verdict(true, 0, NULL);
+}
+
+static struct request_verdict (*const rules[UINT8_MAX + 1])(const struct judged_request *request) = {
+	[OPERATION_GET] = judge_get,
+	[OPERATION_PUT] = judge_write,
+	[OPERATION_DELETE] = judge_write,
+	[OPERATION_CAS] = judge_write,
+	[OPERATION_TXN] = judge_transaction,
+	[OPERATION_SCAN] = judge_range,
+	[OPERATION_PING] = judge_ping,
+	[OPERATION_CHANGES] = judge_range,
+	[OPERATION_SUBJECT_JOB] = judge_subject_job,
+};
+
+bool request_has_rule(uint8_t operation)
+{
+	return rules[operation] != NULL;
+}
+
+struct request_verdict request_judge(
+	const struct cluster_map *map, const struct access_caller *caller, const struct message_request *ask)
+{
+	if (!request_has_rule(ask->operation))
+		return verdict(false, ACCESS_RIGHTS_ALL, "an operation that has no rule");
+	return rules[ask->operation](&(struct judged_request){ .map = map, .caller = caller, .ask = ask });
+}

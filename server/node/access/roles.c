@@ -1,0 +1,99 @@
+/* Access checks for admin verbs and map changes. See server/node/access/gate.h. */
+#include "policy/access/admin_rules.h"
+#include "policy/consent/operator.h"
+#include "server/node/access/gate.h"
+#include "server/node/node_internal.h"
+
+/* The roles that the caller has once access control is enabled. */
+static uint8_t assigned_roles(const struct node *node, const struct peer_identity *who)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	char principal[PRINCIPAL_TEXT_MAX];
+
+	if (who->role == PEER_CLIENT && operator_name_is(who->name) && operator_region(map, &who->place) != NULL)
+		return ACCESS_ROLE_OPERATOR;
+	if (who->role != PEER_ADMIN)
+		return 0;
+	node_access_principal(node, who, principal);
+	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
+	return access_roles(&caller);
+}
+
+uint8_t node_access_roles(const struct node *node, const struct peer_identity *who)
+{
+	if (who->role == PEER_ADMIN && !node_map_in_force(node)->access.settings.enabled)
+		return ACCESS_ROLE_ADMIN;
+	return assigned_roles(node, who);
+}
+
+bool node_access_may_inspect(const struct node *node, const struct peer_identity *who)
+{
+	const uint8_t roles = node_access_roles(node, who);
+
+	return roles == ACCESS_ROLE_OPERATOR ? place_within(&node->options.place, who->place.text) : roles != 0;
+}
+
+static bool rule_admits(const struct node *node, const struct peer_identity *who, struct bytes verb)
+{
+	const uint8_t callers =
+		who->role == PEER_NODE ? ACCESS_BY_GATEWAY : ACCESS_BY_ANYBODY | assigned_roles(node, who);
+
+	return (access_verb_callers(verb) & callers) != 0;
+}
+
+bool node_allows_verb(const struct node *node, const struct peer_identity *who, struct bytes verb)
+{
+	return !node_map_in_force(node)->access.settings.enabled || rule_admits(node, who, verb);
+}
+
+static void explain(const char *principal, uint8_t callers, char *why, size_t size)
+{
+	struct text text;
+
+	text_init(&text, why, size);
+	text_add(&text, principal);
+	text_add(&text,
+		(callers & ACCESS_ROLE_AUDITOR) != 0 ? " needs the admin or auditor role" : " needs the admin role");
+	text_add(&text, " for this command; an administrator assigns roles with `domctl access role`");
+}
+
+bool node_access_refuses_verb(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+	const uint8_t callers = access_verb_callers(message->admin.verb);
+	char principal[PRINCIPAL_TEXT_MAX], why[320];
+
+	if (table->changed_epoch == 0 || rule_admits(node, who, message->admin.verb))
+		return false;
+	node_access_principal(node, who, principal);
+	if ((callers & ACCESS_ROLES_ALL) != 0 && (table->settings.enabled || who->role == PEER_ADMIN))
+		node_access_record(node, principal, ACCESS_NEEDS_ROLE);
+	if (!table->settings.enabled)
+		return false;
+	if ((callers & ACCESS_ROLES_ALL) == 0) {
+		gateway_reply(node, connection, message->request, STATUS_INVALID,
+			"unknown admin command; check whether domctl is newer than the node");
+		return true;
+	}
+	explain(principal, callers, why, sizeof(why));
+	gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED, why);
+	return true;
+}
+
+bool node_access_may_change(const struct node *node, const struct peer_identity *who, const struct change *change)
+{
+	const uint8_t roles = node_access_roles(node, who) & access_change_callers(change->kind);
+
+	return roles == ACCESS_ROLE_OPERATOR ? operator_may_change(node_map_in_force(node), &who->place, change)
+					     : roles != 0;
+}
+
+struct map_feed *node_access_feed(struct node *node, const struct peer_identity *who)
+{
+	if (node_map_in_force(node)->access.changed_epoch == 0 || who->role == PEER_NODE ||
+		(node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0)
+		return &node->map_feed;
+	node->access.public_feed.withholds_access = true;
+	return &node->access.public_feed;
+}
