@@ -61,6 +61,7 @@ void restore_request_encode(const struct restore_request *request, struct packer
 	pack_u8(packer, request->mode);
 	pack_u8(packer, request->overwrite);
 	pack_u8(packer, request->relocate);
+	pack_u8(packer, request->skips_lost_exclusions);
 	pack_u64(packer, request->rate);
 	pack_u64(packer, request->map_epoch);
 	restore_source_encode(&request->source, packer);
@@ -75,6 +76,7 @@ void restore_request_decode(struct unpacker *unpacker, struct restore_request *r
 	request->mode = unpack_between(unpacker, RESTORE_CHECK, RESTORE_WRITE);
 	request->overwrite = unpack_between(unpacker, 0, 1);
 	request->relocate = unpack_between(unpacker, 0, 1);
+	request->skips_lost_exclusions = unpack_between(unpacker, 0, 1);
 	request->rate = unpack_u64(unpacker);
 	request->map_epoch = unpack_u64(unpacker);
 	restore_source_decode(unpacker, &request->source);

@@ -49,11 +49,12 @@ enum restore_mode {
 /* One job. The jobs of a restore have the same ID, and differ in their mode or policy. */
 struct restore_request {
 	uint64_t id;
-	uint8_t mode;	    /* enum restore_mode */
-	bool overwrite;	    /* Keys that differ are replaced. */
-	bool relocate;	    /* Keys may go to places that their policy did not allow in the backup. */
-	uint64_t rate;	    /* Bytes of keys and values per second; 0: unlimited. */
-	uint64_t map_epoch; /* The job waits for this map, which has the rules that domctl created. */
+	uint8_t mode;		    /* enum restore_mode */
+	bool overwrite;		    /* Keys that differ are replaced. */
+	bool relocate;		    /* Keys may go to places that their policy did not allow in the backup. */
+	bool skips_lost_exclusions; /* The target may lack some of them. */
+	uint64_t rate;		    /* Bytes of keys and values per second; 0: unlimited. */
+	uint64_t map_epoch;	    /* The job waits for this map, which has the rules that domctl created. */
 	struct restore_source source;
 	struct restore_selection selection;
 };

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "server/daemon/restore_flush.h"
 #include "server/node/backup/restore_formats.h"
+#include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
@@ -100,6 +101,16 @@ static enum status prepare(struct run *run)
 
 static enum status open_exclusions(struct run *run)
 {
+	const struct backup_replay_options *replay = &run->replay;
+	const enum status status =
+		run->job->request.skips_lost_exclusions
+			? STATUS_OK
+			: exclusion_index_check(replay->store, replay->catalog, replay->policy->base_cut, &run->error);
+
+	if (status == STATUS_CORRUPT)
+		return backup_fail(&run->error, status, "%s; --ignore-lost-erasures restores anyway", run->error.text);
+	if (status != STATUS_OK)
+		return status;
 	return backup_exclusions_open(&run->replay, run->job->exclusion_scratch, &run->exclusions, &run->error);
 }
 

@@ -5,6 +5,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/exclusion_index.h"
 #include "storage/backup/object.h"
 #include "storage/backup/pieces.h"
 
@@ -138,6 +139,16 @@ static enum status add_target_salt(const struct commit *commit, struct backup_sa
 	return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
 }
 
+/* The index comes before the manifest, so that a restore may demand it. Exclusions may keep arriving, and their writers
+ * then update it again. */
+static enum status update_index(const struct commit *commit, const struct backup_salt *salt)
+{
+	const enum status status =
+		exclusion_index_update(commit->store, commit->catalog, salt, commit->manifest->cut, commit->error);
+
+	return status == STATUS_BUSY ? STATUS_OK : status;
+}
+
 static enum status put_manifest(const struct commit *commit, const struct backup_salt *salt)
 {
 	struct backup_name name = backup_name_manifest(commit->manifest->cluster, commit->manifest->id);
@@ -196,6 +207,8 @@ enum status backup_commit(struct backup_store *store, const struct backup_key *c
 	for (uint32_t i = 0; i < manifest->policy_count && status == STATUS_OK; i++)
 		status = complete_policy(&commit, &manifest->policies[i]);
 	backup_manifest_clear(&commit.parent);
+	if (status == STATUS_OK)
+		status = update_index(&commit, salt);
 	if (status == STATUS_OK)
 		status = add_target_salt(&commit, &manifest_salt);
 	if (status == STATUS_OK)

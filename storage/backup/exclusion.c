@@ -15,14 +15,6 @@ enum { NUMBER_DIGITS = 16 };
 
 static const char *const prefixes[EXCLUSION_COPIES] = { "exclusions/", "exclusions-copy/" };
 
-int exclusion_object_compare(const void *a, const void *b)
-{
-	const struct exclusion_object *left = a, *right = b;
-
-	return left->version != right->version ? BACKUP_ORDER(left->version, right->version)
-					       : BACKUP_ORDER(left->nonce, right->nonce);
-}
-
 struct backup_name exclusion_object_name(struct exclusion_object object, unsigned copy)
 {
 	struct backup_name name;

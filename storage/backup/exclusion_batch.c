@@ -1,8 +1,9 @@
-/* The encoding of a batch of exclusions; see storage/backup/exclusion.h. Pure. */
+/* The encoding of a batch of exclusions, and of their index; see exclusion.h and exclusion_index.h. Pure. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/backup/exclusion.h"
+#include "storage/backup/array.h"
+#include "storage/backup/exclusion_index.h"
 
 enum { FORMAT = 1 };
 
@@ -73,4 +74,34 @@ enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *b
 	free(batch->items);
 	batch->items = NULL;
 	return STATUS_CORRUPT;
+}
+
+int exclusion_object_compare(const void *a, const void *b)
+{
+	const struct exclusion_object *left = a, *right = b;
+
+	return left->version != right->version ? BACKUP_ORDER(left->version, right->version)
+					       : BACKUP_ORDER(left->nonce, right->nonce);
+}
+
+enum status exclusion_index_decode(struct bytes bytes, struct exclusion_index *index)
+{
+	struct unpacker unpacker;
+
+	*index = (struct exclusion_index){ 0 };
+	unpack_init(&unpacker, bytes);
+	if (unpack_u8(&unpacker) != EXCLUSION_INDEX_FORMAT)
+		return STATUS_CORRUPT;
+	while (!unpack_end(&unpacker)) {
+		struct exclusion_object object;
+
+		object.version = unpack_u64(&unpacker);
+		object.nonce = unpack_u64(&unpacker);
+		if (unpacker.bad ||
+			(index->count > 0 && exclusion_object_compare(&index->objects[index->count - 1], &object) >= 0))
+			return STATUS_CORRUPT;
+		if (!BACKUP_APPEND(index->objects, index->count, object))
+			return STATUS_NO_MEMORY;
+	}
+	return STATUS_OK;
 }

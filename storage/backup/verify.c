@@ -3,6 +3,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/exclusion_index.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
@@ -146,6 +147,24 @@ static enum status read_rules(void *arg, const struct backup_entry *entry, struc
 	return status == STATUS_NOT_FOUND ? STATUS_OK : note(verifier, status);
 }
 
+/* A restore needs only one copy of the index, but the loss of the other is a problem too. */
+static enum status check_exclusions(const struct verifier *verifier, uint64_t after)
+{
+	const struct backup_verify *request = verifier->request;
+	enum status status = STATUS_OK;
+
+	for (unsigned copy = 0; status == STATUS_OK && copy < EXCLUSION_COPIES; copy++) {
+		struct buffer *content = NULL;
+
+		status = note(verifier, backup_blob_get(request->store, exclusion_index_names[copy], request->catalog,
+						&content, verifier->error));
+		buffer_unref(content);
+	}
+	if (status != STATUS_OK)
+		return status;
+	return note(verifier, exclusion_index_check(request->store, request->catalog, after, verifier->error));
+}
+
 static int compare_members(const void *a, const void *b)
 {
 	const struct checked_backup *x = a, *y = b;
@@ -171,6 +190,8 @@ enum status backup_verify(
 		count += members[count].policy != NULL;
 	}
 	result->backups = count;
+	if (count > 0)
+		status = check_exclusions(&verifier, members->policy->base_cut);
 	backup_sort(members, count, sizeof(*members), compare_members);
 	for (size_t start = 0, end = 0; start < count && status == STATUS_OK; start = end) {
 		const struct backup_stream_id *stream = &members[start].policy->stream;

@@ -21,6 +21,7 @@ static int parse_flags(const struct invocation *invocation, struct restore_plan 
 	request->id = clock_wall_us();
 	request->overwrite = flag_given(invocation, "overwrite");
 	request->relocate = flag_given(invocation, "relocate");
+	request->skips_lost_exclusions = flag_given(invocation, "ignore-lost-erasures");
 	request->selection.scope = prefix != NULL ? RESTORE_PREFIX : subject != NULL ? RESTORE_SUBJECT : RESTORE_ALL;
 	if (prefix != NULL && subject != NULL)
 		return fail(
@@ -38,20 +39,27 @@ static int parse_flags(const struct invocation *invocation, struct restore_plan 
 	return code;
 }
 
+/* NULL if the restore needs no confirmation. */
+static const char *danger_of(const struct restore_request *request)
+{
+	if (request->skips_lost_exclusions)
+		return "--ignore-lost-erasures can bring back erased keys";
+	if (request->overwrite)
+		return "--overwrite replaces values that were written after the backup";
+	return request->relocate ? "--relocate stores keys in places that their policy did not allow" : NULL;
+}
+
 static int confirm(const struct restore_plan *plan)
 {
 	const struct invocation *invocation = plan->session.invocation;
-	const char *cluster = session_cluster(&plan->session);
+	const char *cluster = session_cluster(&plan->session), *danger = danger_of(&plan->request);
 	char cure[160];
 
-	if (invocation->dry_run || !(plan->request.overwrite || plan->request.relocate) ||
+	if (invocation->dry_run || danger == NULL ||
 		(invocation->confirm != NULL && strcmp(invocation->confirm, cluster) == 0))
 		return EXIT_OK;
 	snprintf(cure, sizeof(cure), "pass --confirm %s; --dry-run shows what would change", cluster);
-	return fail(invocation, "DOM-A001",
-		plan->request.overwrite ? "--overwrite replaces values that were written after the backup"
-					: "--relocate stores keys in places that their policy did not allow",
-		cure, NULL);
+	return fail(invocation, "DOM-A001", danger, cure, NULL);
 }
 
 static int run_jobs(struct restore_plan *plan, enum restore_mode mode, bool waits, struct restore_reports *reports)

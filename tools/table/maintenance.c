@@ -28,6 +28,8 @@ FLAG(restore_to, "to", 0, FLAG_TEXT, "TIME", "restore the state at an RFC 3339 t
 FLAG(overwrite, "overwrite", 0, FLAG_SWITCH, NULL, "replace keys that differ; needs --confirm CLUSTER");
 FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,
 	"allow places that the backup's policies did not; needs --confirm CLUSTER");
+FLAG(ignore_lost_erasures, "ignore-lost-erasures", 0, FLAG_SWITCH, NULL,
+	"go on if the target has lost records of erasures; needs --confirm CLUSTER");
 FLAG(restore_rate, "rate", 0, FLAG_TEXT, "SIZE", "bytes per second for each policy (default: no limit)");
 FLAG(restore_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the restore has finished (default on a terminal)");
 FLAG(restore_detach, "detach", 0, FLAG_SWITCH, NULL, "return once the backup is verified and writing has begun");
@@ -177,8 +179,8 @@ static const struct command maintenance_commands[] = {
 			  "and it is safe to repeat. See docs/operations/restore.md.",
 		.example = "domctl backup restore --prefix orders/ --to '10m ago' --wait",
 		.flags = FLAGS(&flag_restore_target, &flag_restore_policy, &flag_restore_prefix, &flag_restore_subject,
-			&flag_restore_to, &flag_overwrite, &flag_relocate, &flag_restore_rate, &flag_restore_wait,
-			&flag_restore_detach, &flag_key_format),
+			&flag_restore_to, &flag_overwrite, &flag_relocate, &flag_ignore_lost_erasures,
+			&flag_restore_rate, &flag_restore_wait, &flag_restore_detach, &flag_key_format),
 		.kind = "RestoreList",
 		.mutates = true,
 		.run = run_backup_restore },

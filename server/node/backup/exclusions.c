@@ -1,12 +1,14 @@
-/* See exclusions.h. Each target has one job at a time, which stores the queue, loads the listing, or both. */
+/* See exclusions.h. Each target has one job at a time, which stores the queue, loads the listing and updates
+ * the index, as needed. */
 #include "server/node/backup/exclusions.h"
 
 #include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/array.h"
+#include "storage/backup/exclusion_index.h"
 
-enum { QUEUE_MAX = 1 << 16, KEY_WAIT_MS = 100, RETRY_MS = 2000 };
+enum { QUEUE_MAX = 1 << 16, KEY_WAIT_MS = 100, RETRY_MS = 2000, INDEX_PAUSE_MS = 1000, INDEX_PAUSES = 20 };
 
 struct exclusion_job {
 	struct node *node;
@@ -16,9 +18,11 @@ struct exclusion_job {
 	struct backup_salt salts[EXCLUSION_COPIES];
 	struct exclusion_batch batch; /* Its count may be 0. */
 	bool drains;		      /* The batch is all that was queued. */
-	bool lists;
+	bool lists, indexes;
+	struct backup_salt index_salt;
+	uint64_t version; /* Of the time at which it began. */
 	struct backup_listing listing;
-	enum status stored, listed;
+	enum status stored, listed, indexed;
 	struct backup_error error;
 };
 
@@ -51,6 +55,8 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
 {
 	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	if (exclusion_is_of_keys(item))
+		exclusion_file_touch(node);
 	return target->queued < QUEUE_MAX && BACKUP_APPEND(target->queue, target->queued, *item);
 }
 
@@ -72,16 +78,18 @@ static bool is_wanted(const struct exclusion_rounds *rounds)
 	return rounds->wanted_ns != 0 && rounds->wanted_ns >= rounds->done_ns && rounds->wanted_ns >= rounds->failed_ns;
 }
 
-/* The exclusions of subjects are still in their shards. Those of keys exist only here, so they stay queued. */
+/* The exclusions of subjects are still in their shards. Those of keys exist only here, so they stay queued, and are
+ * saved before anyone hears of the failure. */
 static void fail_store(struct node *node, struct exclusion_target *target, uint64_t began_ns)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < target->queued; i++)
-		if (target->queue[i].kind == EXCLUSION_KEY || target->queue[i].kind == EXCLUSION_PREFIX)
+		if (exclusion_is_of_keys(&target->queue[i]))
 			target->queue[kept++] = target->queue[i];
 	target->queued = kept;
 	target->dropped++;
+	exclusion_file_save(node);
 	if (target->stores.failed_ns <= target->stores.done_ns)
 		log_warn("cannot store exclusions in a backup target; retrying", LOG_H("target", target->id),
 			LOG_S("cause", target->error.text));
@@ -99,11 +107,28 @@ static void work(void *arg)
 					   : STATUS_OK;
 	if (job->lists && job->stored == STATUS_OK)
 		job->listed = backup_listing_load(store, catalog, &job->listing, &job->error);
+	if (job->indexes && job->stored == STATUS_OK)
+		job->indexed = exclusion_index_update(
+			store, catalog, &job->index_salt, job->version, &(struct backup_error){ 0 });
+}
+
+/* An update lists every batch, so it gets a small fraction of the time. */
+static void note_index(const struct exclusion_job *job, struct exclusion_target *target)
+{
+	const uint64_t now_ns = job->node->time.now_ns;
+
+	if (job->indexes) {
+		target->unindexed = job->indexed != STATUS_OK;
+		target->index_ns = now_ns + INDEX_PAUSE_MS * EXCLUSION_MS_NS + INDEX_PAUSES * (now_ns - job->began_ns);
+	} else if (job->stored == STATUS_OK && job->batch.count > 0) {
+		target->unindexed = true;
+	}
 }
 
 static void take_result(struct exclusion_job *job, struct exclusion_target *target)
 {
 	target->job = NULL;
+	note_index(job, target);
 	if (job->stored != STATUS_OK || (job->lists && job->listed != STATUS_OK))
 		target->error = job->error;
 	if (job->stored != STATUS_OK) {
@@ -111,6 +136,7 @@ static void take_result(struct exclusion_job *job, struct exclusion_target *targ
 	} else if (job->batch.count > 0) {
 		target->queued -= job->batch.count;
 		memmove(target->queue, target->queue + job->batch.count, target->queued * sizeof(*target->queue));
+		exclusion_file_touch(job->node);
 	}
 	if (job->stored == STATUS_OK && job->drains)
 		target->stores.done_ns = job->began_ns;
@@ -156,6 +182,10 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 		.batch = { .items = items, .count = (uint32_t)count },
 		.drains = count == target->queued,
 		.lists = is_wanted(&target->listings),
+		.indexes = target->unindexed && node->time.now_ns >= target->index_ns,
+		.index_salt = backup_access_salt(node),
+		.version = node->time.wall_us << BACKUP_VERSION_SHIFT,
+		.indexed = STATUS_CANCELLED,
 		.stored = STATUS_CANCELLED,
 		.listed = STATUS_CANCELLED };
 	if (count > 0)
@@ -171,8 +201,12 @@ static void run_target(struct node *node, struct exclusion_target *target, const
 	const bool asked = is_wanted(&target->stores) || is_wanted(&target->listings);
 	const uint64_t now_ns = node->time.now_ns;
 
-	if (target->job != NULL || (!asked && target->queued == 0))
+	if (target->job != NULL || (!asked && target->queued == 0 && !target->unindexed))
 		return;
+	if (!asked && target->queued == 0 && now_ns < target->index_ns) {
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, target->index_ns);
+		return;
+	}
 	/* A round must begin in a later event than the requests that it serves. */
 	if (now_ns <= target->stores.wanted_ns || now_ns <= target->listings.wanted_ns) {
 		backup_wake(node, BACKUP_PART_EXCLUSIONS, now_ns + 1);
@@ -204,14 +238,23 @@ static void run(struct node *node)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 
+	exclusion_file_run(node);
 	exclusion_outboxes_run(node);
 	for (uint32_t i = 0; i < state->target_count; i++)
 		run_target(node, exclusion_target_of(node, state->targets[i].id), state->targets[i].name);
 }
 
+static void map_changed(struct node *node)
+{
+	if (node->backup->exclusions->file.loaded != NULL)
+		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+}
+
 /* Asks for everything that this node holds to be stored in the target, as of `since_ns`. */
 static enum exclusion_outcome flush(struct node *node, struct exclusion_target *target, uint64_t since_ns)
 {
+	if (node->backup->exclusions->file.loaded != NULL)
+		return EXCLUSION_PENDING;
 	enum exclusion_outcome worst = exclusion_rounds_ask(node, &target->stores, since_ns);
 
 	for (size_t i = 0; i < node->table_size; i++) {
@@ -275,7 +318,8 @@ static enum status open_part(struct node *node, const char **why)
 		return STATUS_NO_MEMORY;
 	}
 	list_init(&node->backup->exclusions->outboxes);
-	return STATUS_OK;
+	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
+	return exclusion_file_load(node, why);
 }
 
 static void close_part(struct node *node)
@@ -287,6 +331,7 @@ static void close_part(struct node *node)
 	exclusion_outboxes_close(node);
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
 		clear_target(&state->targets[i]);
+	buffer_unref(state->file.loaded);
 	free(state);
 	node->backup->exclusions = NULL;
 }
@@ -295,5 +340,6 @@ const struct backup_hooks backup_exclusion_hooks = {
 	.open = open_part,
 	.close = close_part,
 	.run = run,
+	.map_changed = map_changed,
 	.requested = requested,
 };

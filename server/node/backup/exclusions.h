@@ -2,6 +2,7 @@
  * clock. Runs on the event loop.
  *
  *   exclusions.c          queues and uploads for each target, and the hooks
+ *   exclusion_file.c      the queues' copy in the data directory
  *   exclusion_outbox.c    the rows that subjects' jobs leave in a shard
  *   exclusion_receipt.c   the part of an erasure's confirmation that concerns backups */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_EXCLUSIONS_H
@@ -31,14 +32,28 @@ struct exclusion_target {
 	struct backup_listing listing; /* Of the last round that was done. */
 	struct exclusion_job *job;
 	uint64_t retry_ns;
-	uint64_t dropped; /* Counts the failures that emptied the queue of subjects' exclusions. */
+	bool unindexed;	   /* The index may lack a batch that this node stored. */
+	uint64_t index_ns; /* The earliest time of its next update. */
+	uint64_t dropped;  /* Counts the failures that emptied the queue of subjects' exclusions. */
 	struct backup_error error;
 };
 
+struct exclusion_file {
+	struct buffer *loaded; /* Its content at startup, until that is queued. */
+	uint64_t due_ns;       /* When to save the queues; 0 if they have not changed. */
+	bool has_items, failing;
+};
+
 struct backup_exclusions_state {
+	struct exclusion_file file;
 	struct exclusion_target targets[BACKUP_TARGETS_MAX];
 	struct list outboxes;
 };
+
+static inline bool exclusion_is_of_keys(const struct exclusion *item)
+{
+	return item->kind == EXCLUSION_KEY || item->kind == EXCLUSION_PREFIX;
+}
 
 /* exclusions.c */
 /* The state of a target that is in the map. */
@@ -47,6 +62,12 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id);
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item) MUST;
 /* Asks for a round that begins after `since_ns`, unless there was one. */
 enum exclusion_outcome exclusion_rounds_ask(struct node *node, struct exclusion_rounds *rounds, uint64_t since_ns);
+
+/* exclusion_file.c */
+enum status exclusion_file_load(struct node *node, const char **why) MUST;
+void exclusion_file_touch(struct node *node); /* A queue has changed. It is saved soon, unless it is empty by then. */
+void exclusion_file_save(struct node *node);  /* Saves such a change now. */
+void exclusion_file_run(struct node *node);
 
 /* exclusion_outbox.c */
 void exclusion_outbox_notice(struct node *node, const struct hosted *hosted); /* A leader's shard may have rows. */

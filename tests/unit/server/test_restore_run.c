@@ -11,7 +11,7 @@
 #include "client/restore.h"
 #include "server/daemon/restore_run.h"
 #include "storage/backup/commit.h"
-#include "storage/backup/exclusion.h"
+#include "storage/backup/exclusion_index.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/store_memory.h"
@@ -340,6 +340,66 @@ static void test_a_failed_job_settles_later_even_after_a_restart(void **state)
 	assert_null(strstr(f.job.progress.cause, "keep trying"));
 }
 
+static void update_index(uint64_t now)
+{
+	struct backup_error error;
+
+	assert_int_equal(
+		exclusion_index_update(f.access.store, &f.access.catalog, &(struct backup_salt){ { 4 } }, now, &error),
+		STATUS_OK);
+}
+
+static void remove_object(const char *name)
+{
+	struct backup_error error;
+
+	assert_int_equal(backup_store_remove(f.access.store, name, &error), STATUS_OK);
+}
+
+static void expect_refusal(const char *cause)
+{
+	f.job.progress = (struct restore_progress){ 0 };
+	run_to(RESTORE_FAILED);
+	assert_non_null(strstr(f.job.progress.cause, cause));
+	assert_int_equal(f.clock, CUT);
+}
+
+static void test_a_deleted_exclusion_stops_the_job(void **state)
+{
+	struct exclusion_object *objects;
+	struct backup_error error;
+	size_t count;
+
+	(void)state;
+	exclude_a_and_b();
+	update_index(CUT + 2);
+	assert_int_equal(exclusion_objects_list(f.access.store, &objects, &count, &error), STATUS_OK);
+	for (unsigned copy = 0; copy < EXCLUSION_COPIES; copy++)
+		remove_object(exclusion_object_name(objects[0], copy).text);
+	free(objects);
+	update_index(CUT + 3);
+	expect_refusal("is missing, and so is its copy");
+	assert_int_equal(exclusion_index_check(f.access.store, &f.access.catalog, CUT + 1, &error), STATUS_OK);
+
+	f.job.progress = (struct restore_progress){ 0 };
+	f.job.request.skips_lost_exclusions = true;
+	run_to(RESTORE_COMPLETE);
+}
+
+static void test_a_new_index_does_not_hide_a_lost_one(void **state)
+{
+	struct backup_error error;
+
+	(void)state;
+	remove_object("exclusion-index");
+	assert_int_equal(exclusion_index_check(f.access.store, &f.access.catalog, CUT, &error), STATUS_OK);
+	remove_object("exclusion-index-copy");
+	expect_refusal("missing or damaged");
+	update_index(CUT + 1);
+	expect_refusal("was lost before");
+	assert_int_equal(exclusion_index_check(f.access.store, &f.access.catalog, CUT + 1, &error), STATUS_OK);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -353,6 +413,8 @@ int main(void)
 		TEST(test_a_cancelled_job_removes_erased_keys),
 		TEST(test_an_exclusion_that_a_node_still_holds_counts),
 		TEST(test_a_failed_job_settles_later_even_after_a_restart),
+		TEST(test_a_deleted_exclusion_stops_the_job),
+		TEST(test_a_new_index_does_not_hide_a_lost_one),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

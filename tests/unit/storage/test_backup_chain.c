@@ -299,8 +299,7 @@ static void test_incremental_needs_its_base(void **state)
 static enum status delete_parent_at_put(void *arg, enum backup_call call, const char *name)
 {
 	(void)arg;
-	(void)name;
-	if (call == BACKUP_CALL_PUT)
+	if (call == BACKUP_CALL_PUT && strstr(name, "manifests/"))
 		assert_int_equal(prune((struct backup_prune){ .label = "10" }), STATUS_OK);
 	return STATUS_OK;
 }
@@ -440,7 +439,7 @@ static void test_prune_keeps_what_the_period_needs(void **state)
 	assert_int_equal(verify(), 0);
 	assert_int_equal(prune_before(999), STATUS_OK);
 	assert_true(has_backup(40) && has_backup(50) && exists(active_rules));
-	assert_int_equal(memory.count, 6);
+	assert_int_equal(memory.count, 8);
 	assert_int_equal(verify(), 0);
 }
 
@@ -474,7 +473,7 @@ static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
 	stream = (struct backup_stream_id){ { 0xaa }, "deleted-later", 6 };
 	back_up(30, 0);
 	assert_int_equal(prune_before(999), STATUS_OK);
-	assert_true(!has_backup(10) && has_backup(20) && has_backup(30) && memory.count == 6);
+	assert_true(!has_backup(10) && has_backup(20) && has_backup(30) && memory.count == 8);
 }
 
 static void test_prune_by_id(void **state)
