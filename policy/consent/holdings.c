@@ -1,0 +1,198 @@
+/* See holdings.h. Every item starts with a tag and every text with its length, so the hashed stream is
+ * unambiguous. */
+#include "policy/consent/holdings.h"
+
+#include <string.h>
+
+#include "policy/consent/binding_options.h"
+#include "policy/consent/reach.h"
+
+enum tag {
+	TAG_END,
+	TAG_POLICY,
+	TAG_REGION,
+	TAG_AUTHORITY,
+	TAG_TARGET,
+	TAG_PREFIX,
+	TAG_EXACT,
+	TAG_ABSENT,
+	TAG_FOREIGN,
+	TAG_HOMES
+};
+
+struct hasher {
+	struct sha256 sha256;
+	const struct cluster_map *map;
+	const char *owner;
+	bool settled;
+};
+
+static void add_number(struct hasher *hasher, uint64_t number)
+{
+	uint8_t bytes[sizeof(number)];
+	struct packer packer;
+
+	pack_init(&packer, bytes, sizeof(bytes));
+	pack_u64(&packer, number);
+	sha256_add(&hasher->sha256, pack_result(&packer));
+}
+
+static void add_bytes(struct hasher *hasher, struct bytes bytes)
+{
+	add_number(hasher, bytes.size);
+	sha256_add(&hasher->sha256, bytes);
+}
+
+static void add_selectors(struct hasher *hasher, const struct selectors *selectors)
+{
+	add_number(hasher, selectors->count);
+	for (unsigned i = 0; i < selectors->count; i++)
+		add_bytes(hasher, bytes_text(selectors->at[i].text));
+}
+
+static void add_authority(struct hasher *hasher, const uint8_t spki_sha256[32], struct bytes der)
+{
+	add_number(hasher, TAG_AUTHORITY);
+	add_bytes(hasher, bytes_of(spki_sha256, 32));
+	add_bytes(hasher, der);
+}
+
+static void add_region(struct hasher *hasher, const struct map_region *region)
+{
+	const struct map_authority *successor = &region->successor.authority;
+
+	add_number(hasher, TAG_REGION);
+	add_bytes(hasher, bytes_text(region->site.place.text));
+	add_number(hasher, region->site.tag_count);
+	for (unsigned i = 0; i < region->site.tag_count; i++)
+		add_bytes(hasher, bytes_text(region->site.tags[i]));
+	if (!hasher->settled || successor->ca_size == 0)
+		add_authority(hasher, region->spki_sha256, bytes_of(region->ca_der, region->ca_size));
+	if (successor->ca_size != 0)
+		add_authority(hasher, successor->spki_sha256, bytes_of(successor->ca_der, successor->ca_size));
+}
+
+static void add_target(struct hasher *hasher, const struct backup_target *target)
+{
+	add_number(hasher, TAG_TARGET);
+	add_bytes(hasher, bytes_text(target->url));
+	add_bytes(hasher, bytes_text(target->place.text));
+	add_bytes(hasher, bytes_of(target->fingerprint, sizeof(target->fingerprint)));
+}
+
+static void add_policy(struct hasher *hasher, const struct policy *policy)
+{
+	const struct cluster_map *map = hasher->map;
+
+	add_number(hasher, TAG_POLICY);
+	add_bytes(hasher, bytes_text(policy->name));
+	add_selectors(hasher, &policy->owners);
+	add_selectors(hasher, &policy->store_in);
+	add_selectors(hasher, &policy->never_in);
+	add_selectors(hasher, &policy->read_from);
+	add_number(hasher, policy->transit);
+	if (policy->transit == TRANSIT_ANY)
+		add_selectors(hasher, &policy->write_from);
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		const struct map_region *region = &map->regions[i];
+
+		if (reach_enters(policy, region) || policy_is_owned_by(policy, region->site.place.text))
+			add_region(hasher, region);
+	}
+	for (uint32_t i = 0; i < map->backup.target_count; i++) {
+		if (backup_place_complies(map, policy, &map->backup.targets[i].place))
+			add_target(hasher, &map->backup.targets[i]);
+	}
+	add_number(hasher, TAG_END);
+}
+
+static bool owns_any(const struct hasher *hasher, const struct homes *homes)
+{
+	for (unsigned i = 0; i < homes->count; i++) {
+		const struct policy *policy = map_policy_find(hasher->map, homes->ids[i]);
+
+		if (policy != NULL && policy_is_owned_by(policy, hasher->owner))
+			return true;
+	}
+	return false;
+}
+
+static void add_homes(struct hasher *hasher, const struct homes *homes)
+{
+	if (!owns_any(hasher, homes)) {
+		add_number(hasher, homes->count == 0 ? TAG_ABSENT : TAG_FOREIGN);
+		add_number(hasher, homes->subjects);
+		return;
+	}
+	add_number(hasher, TAG_HOMES);
+	add_number(hasher, homes->subjects);
+	for (unsigned i = 0; i < homes->count; i++) {
+		const struct policy *policy = map_policy_find(hasher->map, homes->ids[i]);
+
+		if (policy != NULL && policy_is_owned_by(policy, hasher->owner))
+			add_bytes(hasher, bytes_text(policy->name));
+		else if (policy != NULL) /* The owner's subjects can move there. */
+			add_policy(hasher, policy);
+	}
+	add_number(hasher, TAG_END);
+}
+
+static struct binding_options options_of(const struct hasher *hasher, const struct map_binding *binding)
+{
+	struct binding_options options = binding_options_of(hasher->map, binding);
+
+	if (hasher->settled)
+		options.before = options.after;
+	return options;
+}
+
+/* The binding, or one around it, has an owned policy. */
+static bool lies_in_holdings(const struct hasher *hasher, const struct map_binding *binding)
+{
+	for (; binding != NULL; binding = binding_parent(hasher->map, binding)) {
+		const struct binding_options options = options_of(hasher, binding);
+
+		if (owns_any(hasher, &options.before) || owns_any(hasher, &options.after))
+			return true;
+	}
+	return false;
+}
+
+/* An exact key may lie under any prefix, and any prefix decides whether a subject binding overrides it. */
+static void add_binding(struct hasher *hasher, const struct map_binding *binding, bool owns_exact)
+{
+	const struct binding_options options = options_of(hasher, binding);
+
+	if (options.before.count == 0 && options.after.count == 0)
+		return;
+	if (binding->exact) {
+		add_number(hasher, TAG_EXACT);
+		add_number(hasher, binding->hash.high);
+		add_number(hasher, binding->hash.low);
+	} else if (lies_in_holdings(hasher, binding) || owns_exact) {
+		add_number(hasher, TAG_PREFIX);
+		add_bytes(hasher, bytes_of(binding->prefix, binding->prefix_size));
+	} else {
+		return;
+	}
+	add_homes(hasher, &options.before);
+	add_homes(hasher, &options.after);
+}
+
+void holdings_digest(
+	const struct cluster_map *map, const char *owner, enum holdings_time time, uint8_t digest[SHA256_SIZE])
+{
+	struct hasher hasher = { .map = map, .owner = owner, .settled = time == HOLDINGS_SETTLED };
+	bool owns_exact = false;
+
+	sha256_init(&hasher.sha256);
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (policy_is_owned_by(&map->policies[i], owner))
+			add_policy(&hasher, &map->policies[i]);
+	}
+	for (uint32_t i = 0; i < map->binding_count; i++) { /* Exact bindings come first. */
+		owns_exact |= map->bindings[i].exact && lies_in_holdings(&hasher, &map->bindings[i]);
+		add_binding(&hasher, &map->bindings[i], owns_exact);
+	}
+	sha256_end(&hasher.sha256, digest);
+}

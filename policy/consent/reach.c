@@ -1,0 +1,73 @@
+/* See reach.h. */
+#include "policy/consent/reach.h"
+
+#include <string.h>
+
+unsigned reach_at(const struct policy *policy, const struct site *site)
+{
+	const bool reads = policy_may_read(policy, site);
+	unsigned reach = reads ? REACH_READ : 0;
+
+	if (policy_may_store(policy, site))
+		return reach | REACH_STORE | REACH_RELAY;
+	if (policy_may_relay(policy, site) && (reads || policy_may_write(policy, site)))
+		reach |= REACH_RELAY;
+	return reach;
+}
+
+bool reach_next_named_place(
+	const struct policy *policy, const struct map_region *region, unsigned *cursor, struct place *place)
+{
+	const struct selectors *lists[] = { &policy->store_in, &policy->never_in, &policy->read_from,
+		&policy->write_from };
+
+	while (*cursor < sizeof(lists) / sizeof(lists[0]) * SELECTORS_MAX) {
+		const struct selectors *list = lists[*cursor / SELECTORS_MAX];
+		const unsigned index = (*cursor)++ % SELECTORS_MAX;
+
+		if (index < list->count && list->at[index].kind == SELECTOR_PLACE &&
+			place_parse(list->at[index].text, place, NULL) &&
+			place_within(place, region->site.place.text) && !place_equal(place, &region->site.place))
+			return true;
+	}
+	return false;
+}
+
+bool reach_enters(const struct policy *policy, const struct map_region *region)
+{
+	struct site site = region->site;
+	unsigned cursor = 0;
+
+	do {
+		if (reach_at(policy, &site) != 0)
+			return true;
+	} while (reach_next_named_place(policy, region, &cursor, &site.place));
+	return false;
+}
+
+bool policy_is_owned_by(const struct policy *policy, const char *region_place)
+{
+	for (unsigned i = 0; i < policy->owners.count; i++) {
+		if (strcmp(policy->owners.at[i].text, region_place) == 0)
+			return true;
+	}
+	return false;
+}
+
+bool map_has_owned_policy(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (map->policies[i].owners.count > 0)
+			return true;
+	}
+	return false;
+}
+
+const struct map_region *map_region_at(const struct cluster_map *map, const char *place)
+{
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		if (strcmp(map->regions[i].site.place.text, place) == 0)
+			return &map->regions[i];
+	}
+	return NULL;
+}

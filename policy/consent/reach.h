@@ -1,0 +1,29 @@
+/* Where a policy lets its data go, and who owns it. Pure. */
+#ifndef DOMICILE_POLICY_CONSENT_REACH_H
+#define DOMICILE_POLICY_CONSENT_REACH_H
+
+#include "policy/map.h"
+
+enum reach {
+	REACH_STORE = 1 << 0,
+	REACH_READ = 1 << 1,
+	REACH_RELAY = 1 << 2, /* A gateway may see values in transit. Implied by REACH_STORE. */
+};
+
+/* A set of `enum reach`. */
+unsigned reach_at(const struct policy *policy, const struct site *site);
+
+/* Yields the zones and nodes inside `region` that the policy names, and for which reach_at() may therefore differ from
+ * the place around them. Start with *cursor = 0. Returns false at the end. */
+bool reach_next_named_place(
+	const struct policy *policy, const struct map_region *region, unsigned *cursor, struct place *place);
+
+/* Whether the policy reaches any place in the region. */
+bool reach_enters(const struct policy *policy, const struct map_region *region);
+
+bool policy_is_owned_by(const struct policy *policy, const char *region_place);
+bool map_has_owned_policy(const struct cluster_map *map);
+/* The region with exactly this place, or NULL. */
+const struct map_region *map_region_at(const struct cluster_map *map, const char *place);
+
+#endif

@@ -1,0 +1,391 @@
+/* See widening.h. Data can go somewhere new with its policy, or by coming under another policy. The first case compares
+ * each owned policy with its next version. The second compares, for each class of keys that the bindings of both maps
+ * distinguish, the policies that hold them. */
+#include "policy/consent/widening.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "policy/consent/binding_options.h"
+#include "policy/consent/reach.h"
+#include "policy/subject_binding.h"
+
+static_assert(MAP_REGIONS_MAX <= 64, "a region_set has a bit per region");
+
+struct search {
+	const struct cluster_map *old, *new;
+	widening_visitor *visit;
+	void *arg;
+	const struct map_binding *binding; /* Of the keys being compared, or NULL. */
+	region_set concerned;		   /* Other owners are ignored. */
+	region_set owners;		   /* The result so far. */
+};
+#define EVERY_REGION UINT64_MAX
+
+struct policy_list {
+	const struct policy *at[SUBJECT_HOMES_MAX];
+	unsigned count;
+};
+
+/* Data of `owned` could so far reach what `allowed` reaches, and now comes under `holders`. */
+struct flow {
+	struct search *search;
+	const struct policy *owned;
+	struct policy_list allowed, holders;
+};
+
+static void report(const struct flow *flow, enum widening_kind kind, const struct policy *via, const char *where)
+{
+	struct search *search = flow->search;
+	region_set owners = 0;
+
+	for (unsigned i = 0; i < flow->owned->owners.count; i++) {
+		const struct map_region *owner = map_region_at(search->old, flow->owned->owners.at[i].text);
+
+		if (owner != NULL)
+			owners |= ((region_set)1 << (owner - search->old->regions)) & search->concerned;
+	}
+	search->owners |= owners;
+	if (owners != 0 && search->visit != NULL)
+		search->visit(search->arg, &(struct widening){ kind, flow->owned, via, search->binding, where });
+}
+
+/* --- one flow --- */
+
+/* Reports what is new at the place, except for `known`, and returns all that is new there. */
+static unsigned check_place(const struct flow *flow, const struct site *site, unsigned known)
+{
+	struct site old_site;
+	unsigned had = 0, gained = 0;
+
+	if (map_site(flow->search->old, &site->place, &old_site)) {
+		for (unsigned i = 0; i < flow->allowed.count; i++)
+			had |= reach_at(flow->allowed.at[i], &old_site);
+	}
+	for (unsigned i = 0; i < flow->holders.count; i++) {
+		const struct policy *holder = flow->holders.at[i];
+		const unsigned reach = reach_at(holder, site), fresh = reach & ~(had | known | gained);
+
+		if (fresh & REACH_STORE)
+			report(flow, WIDENS_STORE, holder, site->place.text);
+		if (fresh & REACH_READ)
+			report(flow, WIDENS_READ, holder, site->place.text);
+		if ((fresh & REACH_RELAY) && !(fresh & REACH_STORE))
+			report(flow, WIDENS_RELAY, holder, site->place.text);
+		gained |= reach & ~had;
+	}
+	return gained;
+}
+
+static void check_named_places(
+	const struct flow *flow, const struct policy_list *policies, const struct map_region *region, unsigned known)
+{
+	struct site site = region->site;
+
+	for (unsigned i = 0; i < policies->count; i++) {
+		for (unsigned cursor = 0; reach_next_named_place(policies->at[i], region, &cursor, &site.place);)
+			check_place(flow, &site, known);
+	}
+}
+
+static bool had_authority(const struct map_region *old, const uint8_t spki_sha256[32], struct bytes der)
+{
+	const struct map_authority *successor = &old->successor.authority;
+
+	if (memcmp(old->spki_sha256, spki_sha256, 32) == 0 && bytes_equal(bytes_of(old->ca_der, old->ca_size), der))
+		return true;
+	return successor->ca_size != 0 && memcmp(successor->spki_sha256, spki_sha256, 32) == 0 &&
+	       bytes_equal(bytes_of(successor->ca_der, successor->ca_size), der);
+}
+
+/* Whoever holds a region's CA decides what is in that region. A new region is reported for its places instead. */
+static bool gains_authority(const struct cluster_map *old_map, const struct map_region *region)
+{
+	const struct map_region *old = map_region_of(old_map, &region->site.place);
+	const struct map_authority *successor = &region->successor.authority;
+
+	if (old == NULL)
+		return false;
+	return !had_authority(old, region->spki_sha256, bytes_of(region->ca_der, region->ca_size)) ||
+	       (successor->ca_size != 0 &&
+		       !had_authority(old, successor->spki_sha256, bytes_of(successor->ca_der, successor->ca_size)));
+}
+
+static void check_region(const struct flow *flow, const struct map_region *region)
+{
+	const unsigned everywhere = check_place(flow, &region->site, 0);
+
+	check_named_places(flow, &flow->allowed, region, everywhere);
+	check_named_places(flow, &flow->holders, region, everywhere);
+	if (!gains_authority(flow->search->old, region))
+		return;
+	bool matters = policy_is_owned_by(flow->owned, region->site.place.text);
+
+	for (unsigned i = 0; i < flow->holders.count; i++)
+		matters |= reach_enters(flow->holders.at[i], region);
+	if (matters)
+		report(flow, WIDENS_AUTHORITY, NULL, region->site.place.text);
+}
+
+static const struct policy *first_compliant(
+	const struct cluster_map *map, const struct policy_list *policies, const struct backup_target *target)
+{
+	for (unsigned i = 0; i < policies->count; i++) {
+		if (backup_place_complies(map, policies->at[i], &target->place))
+			return policies->at[i];
+	}
+	return NULL;
+}
+
+/* A target's place is only declared, and its key belongs to whoever added it, so every new target is a new place. */
+static void check_backup_target(const struct flow *flow, const struct backup_target *target)
+{
+	const struct cluster_map *old = flow->search->old;
+	const struct policy *via = first_compliant(flow->search->new, &flow->holders, target);
+
+	if (via == NULL)
+		return;
+	for (uint32_t i = 0; i < old->backup.target_count; i++) {
+		const struct backup_target *known = &old->backup.targets[i];
+
+		if (strcmp(known->url, target->url) == 0 && place_equal(&known->place, &target->place) &&
+			memcmp(known->fingerprint, target->fingerprint, sizeof(known->fingerprint)) == 0 &&
+			first_compliant(old, &flow->allowed, known) != NULL)
+			return;
+	}
+	report(flow, WIDENS_BACKUP, via, target->name);
+}
+
+static void check_owner(const struct flow *flow, const char *owner)
+{
+	bool kept = false;
+
+	for (unsigned i = 0; i < flow->holders.count; i++)
+		kept |= policy_is_owned_by(flow->holders.at[i], owner);
+	if (!kept || map_region_at(flow->search->new, owner) == NULL)
+		report(flow, WIDENS_OWNER, flow->holders.count == 1 ? flow->holders.at[0] : NULL, owner);
+}
+
+static void check_flow(const struct flow *flow)
+{
+	const struct cluster_map *new = flow->search->new;
+
+	if (flow->holders.count == 0) {
+		report(flow, WIDENS_UNBOUND, NULL, "");
+		return;
+	}
+	for (uint32_t i = 0; i < new->region_count; i++)
+		check_region(flow, &new->regions[i]);
+	for (uint32_t i = 0; i < new->backup.target_count; i++)
+		check_backup_target(flow, &new->backup.targets[i]);
+	for (unsigned i = 0; i < flow->owned->owners.count; i++)
+		check_owner(flow, flow->owned->owners.at[i].text);
+}
+
+/* --- keys that change policy --- */
+
+static struct policy_list list_of(const struct cluster_map *map, const struct homes *homes)
+{
+	struct policy_list list = { .count = 0 };
+
+	for (unsigned i = 0; i < homes->count; i++) {
+		list.at[list.count] = map_policy_find(map, homes->ids[i]);
+		list.count += list.at[list.count] != NULL;
+	}
+	return list;
+}
+
+/* A subject can already move to any of its binding's homes, so together they are what an owner has accepted. */
+static void check_homes(struct search *search, const struct homes *from, const struct homes *to)
+{
+	if (from->count == 1 && homes_equal(from, to) && map_policy_find(search->new, to->ids[0]) != NULL)
+		return; /* The policy itself has been compared. */
+	const struct policy_list before = list_of(search->old, from);
+
+	for (unsigned i = 0; i < before.count; i++) {
+		const struct policy *owned = before.at[i];
+		bool stays = false;
+
+		if (owned->owners.count == 0)
+			continue;
+		struct flow flow = { search, owned, { { owned }, 1 }, list_of(search->new, to) };
+
+		for (unsigned j = 0; j < flow.holders.count; j++)
+			stays |= flow.holders.at[j]->id == owned->id;
+		if (stays)
+			flow.allowed = before;
+		check_flow(&flow);
+	}
+}
+
+/* The keys whose longest prefix in either map is `prefix`; with `exact`, the one among them that has its hash. */
+struct key_class {
+	struct bytes prefix;
+	const struct map_binding *exact;
+};
+
+/* Enumerates the homes that a class of keys may have, given that each pending operation can succeed or fail. */
+struct outcomes {
+	const struct cluster_map *map;
+	const struct map_binding *prefix; /* The next prefix binding to look at. */
+	struct homes queue[2];
+	unsigned queued;
+	bool falls_through; /* The keys may be left to `prefix`. */
+	bool overridden;    /* Only a subject binding can still take them: it overrides an exact binding. */
+};
+
+static void queue_options(struct outcomes *outcomes, const struct map_binding *binding)
+{
+	const struct binding_options options = binding_options_of(outcomes->map, binding);
+
+	outcomes->falls_through = options.before.count == 0 || options.after.count == 0;
+	if (options.before.count > 0)
+		outcomes->queue[outcomes->queued++] = options.before;
+	if (options.pending && options.after.count > 0)
+		outcomes->queue[outcomes->queued++] = options.after;
+}
+
+static bool outcomes_next(struct outcomes *outcomes, struct homes *homes)
+{
+	while (outcomes->queued == 0 && outcomes->falls_through && outcomes->prefix != NULL) {
+		queue_options(outcomes, outcomes->prefix);
+		if (outcomes->overridden && outcomes->prefix->subject == SUBJECT_NONE)
+			outcomes->queued = 0;
+		outcomes->prefix = binding_parent(outcomes->map, outcomes->prefix);
+	}
+	if (outcomes->queued > 0) {
+		*homes = outcomes->queue[--outcomes->queued];
+		return true;
+	}
+	const bool unbound = outcomes->falls_through && !outcomes->overridden;
+
+	*homes = (struct homes){ 0 };
+	outcomes->falls_through = false;
+	return unbound;
+}
+
+static struct outcomes outcomes_of(const struct cluster_map *map, const struct key_class *keys)
+{
+	struct outcomes outcomes = { map, map_binding_enclosing(map, keys->prefix), .falls_through = true };
+	struct outcomes by_prefix = outcomes;
+	bool exact_applies = false;
+
+	for (struct homes homes; keys->exact != NULL && outcomes_next(&by_prefix, &homes);)
+		exact_applies |= !homes.subjects;
+	if (!exact_applies)
+		return outcomes;
+	queue_options(&outcomes, map_binding_by_hash(map, keys->exact->hash));
+	outcomes.overridden = !outcomes.falls_through;
+	outcomes.falls_through = true;
+	return outcomes;
+}
+
+/* While an operation is pending, an owner has accepted each way in which it can end. So it must approve an outcome only
+ * if that is wider than all of them. */
+static region_set objectors_to(const struct search *search, const struct key_class *keys, const struct homes *to)
+{
+	struct outcomes old = outcomes_of(search->old, keys);
+	region_set objectors = EVERY_REGION;
+
+	for (struct homes from; objectors != 0 && outcomes_next(&old, &from);) {
+		struct search trial = { .old = search->old, .new = search->new, .concerned = EVERY_REGION };
+
+		check_homes(&trial, &from, to);
+		objectors &= trial.owners;
+	}
+	return objectors;
+}
+
+static void check_keys(struct search *search, const struct key_class *keys)
+{
+	struct outcomes new = outcomes_of(search->new, keys);
+
+	for (struct homes from, to; outcomes_next(&new, &to);) {
+		struct outcomes old = outcomes_of(search->old, keys);
+
+		search->concerned = objectors_to(search, keys, &to);
+		while (search->concerned != 0 && outcomes_next(&old, &from))
+			check_homes(search, &from, &to);
+	}
+}
+
+/* Meta knows only the hash of an exact key, so the key may lie under any prefix. `exact` may be NULL. */
+static void check_prefixes(struct search *search, const struct map_binding *exact)
+{
+	const struct cluster_map *maps[] = { search->old, search->new };
+
+	search->binding = exact;
+	if (exact != NULL)
+		check_keys(search, &(struct key_class){ bytes_of(NULL, 0), exact });
+	for (unsigned side = 0; side < 2; side++) {
+		for (uint32_t i = 0; i < maps[side]->binding_count; i++) {
+			const struct map_binding *binding = &maps[side]->bindings[i];
+			const struct key_class keys = { bytes_of(binding->prefix, binding->prefix_size), exact };
+
+			if (binding->exact || (side == 1 && map_binding_by_prefix(search->old, keys.prefix) != NULL))
+				continue;
+			search->binding = exact != NULL ? exact : binding;
+			check_keys(search, &keys);
+		}
+	}
+}
+
+static bool is_unchanged(const struct search *search, const struct map_binding *binding)
+{
+	const struct bytes prefix = bytes_of(binding->prefix, binding->prefix_size);
+	const struct cluster_map *maps[] = { search->old, search->new };
+	struct binding_options options[2];
+
+	for (unsigned side = 0; side < 2; side++)
+		options[side] =
+			binding_options_of(maps[side], binding->exact ? map_binding_by_hash(maps[side], binding->hash)
+								      : map_binding_by_prefix(maps[side], prefix));
+	return !options[0].pending && !options[1].pending && options[0].before.subjects == options[1].before.subjects &&
+	       homes_equal(&options[0].before, &options[1].before);
+}
+
+static bool has_changed_prefix(const struct search *search, const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		if (!map->bindings[i].exact && !is_unchanged(search, &map->bindings[i]))
+			return true;
+	}
+	return false;
+}
+
+static void check_exact_keys(struct search *search)
+{
+	const struct cluster_map *maps[] = { search->old, search->new };
+	/* Only a subject binding can take a key from an exact binding that stays. */
+	const bool all = (map_stores_subjects_in(search->old, 0) || map_stores_subjects_in(search->new, 0)) &&
+			 (has_changed_prefix(search, search->old) || has_changed_prefix(search, search->new));
+
+	for (unsigned side = 0; side < 2; side++) {
+		for (uint32_t i = 0; i < maps[side]->binding_count && maps[side]->bindings[i].exact; i++) {
+			const struct map_binding *binding = &maps[side]->bindings[i];
+
+			if (side == 1 && map_binding_by_hash(search->old, binding->hash) != NULL)
+				continue;
+			if (all || !is_unchanged(search, binding))
+				check_prefixes(search, binding);
+		}
+	}
+}
+
+region_set widenings_find(
+	const struct cluster_map *old, const struct cluster_map *new, widening_visitor *visit, void *arg)
+{
+	struct search search = { .old = old, .new = new, .visit = visit, .arg = arg, .concerned = EVERY_REGION };
+
+	if (!map_has_owned_policy(old))
+		return 0;
+	for (uint32_t i = 0; i < old->policy_count; i++) {
+		const struct policy *owned = &old->policies[i], *next = map_policy_find(new, owned->id);
+
+		if (owned->owners.count > 0 && next != NULL)
+			check_flow(&(struct flow){ &search, owned, { { owned }, 1 }, { { next }, 1 } });
+	}
+	check_prefixes(&search, NULL);
+	check_exact_keys(&search);
+	return search.owners;
+}
