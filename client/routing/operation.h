@@ -122,6 +122,7 @@ struct subject_flow {
 	/* The newest place with a copy of the write that may be applied; no home if there is none. Until it is refused
 	 * for good, the write goes to no other home. */
 	struct subject_place bound;
+	struct subject_place candidate;	       /* Where the request will go, unless an owned home holds the subject. */
 	uint64_t wanted;		       /* The policy named by `home`, or the binding's default, or 0. */
 	uint64_t erasing_id;		       /* A marker said that the subject with this id is being erased. */
 	uint64_t job_id;		       /* With `task_sent`, the id of the subject that the job was sent for. */
@@ -131,16 +132,18 @@ struct subject_flow {
 	uint64_t stall_ns;     /* If the step has not succeeded by then, the home is searched for in another way. */
 	uint32_t unvisited;    /* Bit i: among[i] is still to be asked. */
 	uint32_t waited;       /* Bit i: a wait has asked among[i] for its job row. */
+	uint32_t owned_asked;  /* Bit i: among[i] has been asked on behalf of `candidate`. */
 	uint32_t polls, steps; /* Steps with a delay, and those without one since. */
 	uint32_t entry_writes, renewals, searches;
-	uint8_t resume;	     /* The step that the probes interrupted. */
-	bool confirmed;	     /* A strong read has shown `place` to be current. */
-	bool unmarked;	     /* The last request found no marker at `place`. */
-	bool superseded;     /* The subject is known to have left `bound`, or to be erased. */
-	bool strong;	     /* A replica was behind, so reads are strong from now on. */
-	bool task_sent;	     /* The task's write may have been applied. */
-	bool lost_directory; /* The directory's policy refuses this client. */
-	bool jobs_hidden;    /* A policy refused to show its job row. */
+	uint8_t resume;		  /* The step that the probes interrupted. */
+	bool confirmed;		  /* A strong read has shown `place` to be current. */
+	bool candidate_confirmed; /* The same for `candidate`. */
+	bool unmarked;		  /* The last request found no marker at `place`. */
+	bool superseded;	  /* The subject is known to have left `bound`, or to be erased. */
+	bool strong;		  /* A replica was behind, so reads are strong from now on. */
+	bool task_sent;		  /* The task's write may have been applied. */
+	bool lost_directory;	  /* The directory's policy refuses this client. */
+	bool jobs_hidden;	  /* A policy refused to show its job row. */
 	/* The rest is not zeroed. */
 	struct operation_spec asked; /* The caller's. */
 	uint8_t entry[SUBJECT_ENTRY_SIZE];

@@ -10,8 +10,9 @@
 #include "wire/txn.h"
 
 enum {
-	FOLLOW_MS = 4,	       /* How often an operation looks whether another has written the entry. */
-	RENEWALS_MAX = 3,      /* A fresh claim is refused only if clocks are minutes apart. */
+	FOLLOW_MS = 4,	  /* How often an operation looks whether another has written the entry. */
+	RENEWALS_MAX = 3, /* A fresh claim is refused only if clocks are minutes apart. */
+	REFUSED_ASKS_MAX = 3,
 	POLLS_PER_LOOKUP = 16, /* A marker that does not change may be left over from an aborted move. */
 };
 
@@ -69,12 +70,11 @@ static struct subject_next request(struct operation_machine *operation, uint64_t
 }
 
 /* Sends the request to `place`, unless a copy of the write may still be applied at another home. */
-static struct subject_next go_to(
+static struct subject_next adopt(
 	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
 
-	remember(operation, &place);
 	if (flow->bound.home != 0 && flow->bound.home != place.home) {
 		flow->superseded |= subject_place_compare(&place, &flow->bound) > 0;
 		return subject_step(operation, STEP_REQUEST, 0, now_ns);
@@ -85,6 +85,57 @@ static struct subject_next go_to(
 	flow->place = place;
 	flow->confirmed = confirmed;
 	return request(operation, now_ns);
+}
+
+static struct subject_next ask_owned_homes(struct operation_machine *operation, uint64_t now_ns)
+{
+	struct subject_flow *flow = &operation->subject;
+	const uint64_t owned = subject_next_owned_home(operation, flow->candidate.home);
+
+	/* These tasks send no key, and a wait must see the source of a move. They only leave the cache alone. */
+	if (owned != 0 && subject_task_inspects(operation))
+		return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
+	if (owned != 0) {
+		flow->visited = owned;
+		return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
+	}
+	remember(operation, &flow->candidate);
+	return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
+}
+
+/* O3: a home is cached or sent a key only after the other owned homes have disclaimed the subject. */
+static struct subject_next go_to(
+	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
+{
+	struct subject_flow *flow = &operation->subject;
+	const struct subject_slot *slot = subject_cached(operation, false);
+	const bool checked =
+		(slot && slot->place.home == place.home && slot->place.id == place.id) ||
+		(!subject_task_inspects(operation) && flow->place.home == place.home && flow->place.id == place.id);
+
+	flow->candidate = place;
+	flow->candidate_confirmed = confirmed;
+	flow->owned_asked = checked ? UINT32_MAX : 0;
+	return ask_owned_homes(operation, now_ns);
+}
+
+static struct subject_next owned_home_answered(
+	struct operation_machine *operation, const struct message_reply *reply, uint64_t now_ns)
+{
+	struct subject_flow *flow = &operation->subject;
+	struct subject_marker marker = { 0 };
+
+	if (reply->status == STATUS_OK && subject_marker_decode(reply->rows[0].value, &marker) != STATUS_OK)
+		return end(operation, STATUS_INVALID, "cannot decode the subject's marker; upgrade the client");
+	if (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN) {
+		/* Another owned home may contradict this one, so all are asked again. */
+		flow->candidate = (struct subject_place){
+			.home = flow->visited, .id = marker.id, .generation = marker.generation
+		};
+		flow->candidate_confirmed = true;
+		flow->owned_asked = 0;
+	}
+	return ask_owned_homes(operation, now_ns);
 }
 
 /* Creates or renews the entry. Of the client's concurrent operations on one subject, only the first does. */
@@ -339,6 +390,8 @@ struct subject_next subject_answered(
 		return end(operation, STATUS_INVALID, "the node's reply has no value");
 	if (operation->step == STEP_PROBE)
 		return probed(operation, reply, now_ns);
+	if (operation->step == STEP_ASK_OWNED)
+		return owned_home_answered(operation, reply, now_ns);
 	if (operation->step == STEP_JOB)
 		return subject_task_job(operation, reply, now_ns);
 	if (operation->spec.operation == OPERATION_GET)
@@ -475,6 +528,10 @@ struct subject_next subject_failed(struct operation_machine *operation, enum sta
 
 	if (operation->step == STEP_PROBE)
 		return probe_next(operation, now_ns);
+	if (operation->step == STEP_ASK_OWNED) /* A node rechecks only read access if its map changes meanwhile. */
+		return status == STATUS_RESIDENCY_REFUSED && flow->polls < REFUSED_ASKS_MAX
+			       ? subject_poll(operation, STEP_ASK_OWNED, moving, now_ns)
+			       : end_as_told(status);
 	if (operation->step == STEP_JOB && is_refusal(status))
 		return subject_task_job(operation, NULL, now_ns);
 	if (status == STATUS_UNKNOWN_OUTCOME)
@@ -551,7 +608,7 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 && is_write(flow) &&
 		distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
 		return true;
-	if (now_ns < flow->stall_ns)
+	if (now_ns < flow->stall_ns || operation->step == STEP_ASK_OWNED) /* Nobody else can answer for that home. */
 		return false;
 	if (operation->step == STEP_JOB)
 		return !subject_task_waits(flow);

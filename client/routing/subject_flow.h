@@ -4,6 +4,7 @@
  *
  *   subject_step.c  builds and addresses each step
  *   subject_flow.c  finds the home, and sends the caller's request there
+ *   subject_owned.c which owned homes to ask first
  *   subject_task.c  set, get and wait */
 #ifndef DOMICILE_CLIENT_SUBJECT_FLOW_H
 #define DOMICILE_CLIENT_SUBJECT_FLOW_H
@@ -11,15 +12,16 @@
 #include "client/routing/operation.h"
 
 enum subject_step {
-	STEP_NONE,    /* The key has no subject. */
-	STEP_REQUEST, /* The caller's request, at the home. */
-	STEP_LOOKUP,  /* Nearest read of the directory entry. */
-	STEP_CONFIRM, /* Strong read of the entry. */
-	STEP_CREATE,  /* Compare-and-set of an absent entry. */
-	STEP_RENEW,   /* Compare-and-set of an unpinned entry, for a new claim deadline. */
-	STEP_FOLLOW,  /* Sends nothing: another operation of this client is writing the entry. */
-	STEP_PROBE,   /* Read of the marker in one policy, because the directory or the home does not answer. */
-	STEP_JOB,     /* Strong read of the job row in one policy. */
+	STEP_NONE,	/* The key has no subject. */
+	STEP_REQUEST,	/* The caller's request, at the home. */
+	STEP_LOOKUP,	/* Nearest read of the directory entry. */
+	STEP_CONFIRM,	/* Strong read of the entry. */
+	STEP_CREATE,	/* Compare-and-set of an absent entry. */
+	STEP_RENEW,	/* Compare-and-set of an unpinned entry, for a new claim deadline. */
+	STEP_FOLLOW,	/* Sends nothing: another operation of this client is writing the entry. */
+	STEP_PROBE,	/* Read of the marker in one policy, because the directory or the home does not answer. */
+	STEP_JOB,	/* Strong read of the job row in one policy. */
+	STEP_ASK_OWNED, /* Strong read of the marker in an owned home, before the request goes to another. */
 };
 
 /* Either the operation ends with `status`, or the step now in `spec` starts after the delay. */
@@ -66,6 +68,12 @@ void subject_note_task(struct operation_machine *operation);
 void subject_finish(struct operation_machine *operation, enum status status, bool answered);
 struct subject_slot *subject_cached(struct operation_machine *operation, bool create);
 const char *subject_policy_name(const struct operation_machine *operation, uint64_t policy);
+
+/* Owned homes, in subject_owned.c. */
+/* Takes the next one to ask before the request goes to `candidate`, or returns 0 if none is left. */
+uint64_t subject_next_owned_home(struct operation_machine *operation, uint64_t candidate);
+/* Whether this client may read the marker in an owned home. Write access is enough. */
+enum status subject_may_ask(const struct operation_machine *operation, uint64_t home, char why[ROUTER_WHY_MAX]) MUST;
 
 /* Tasks that send no request to the home, in subject_task.c. */
 bool subject_task_inspects(const struct operation_machine *operation);

@@ -231,6 +231,8 @@ struct subject_next subject_step(
 		spec_entry_write(operation, step == STEP_CREATE, now_ns);
 	else if (step == STEP_PROBE)
 		spec_row(operation, SUBJECT_ROW_MARKER, reads_nearest(&flow->asked) ? READ_NEAREST : READ_STRONG);
+	else if (step == STEP_ASK_OWNED)
+		spec_row(operation, SUBJECT_ROW_MARKER, READ_STRONG);
 	else if (step == STEP_JOB)
 		spec_row(operation, SUBJECT_ROW_JOB, READ_STRONG);
 	else
@@ -293,6 +295,9 @@ enum status subject_resolve(struct operation_machine *operation, struct router_t
 	if (operation->step == STEP_REQUEST) {
 		policy = flow->place.home;
 		status = subject_check_home(operation, policy);
+	} else if (operation->step == STEP_ASK_OWNED) {
+		flow->checked_policy = policy = flow->visited;
+		status = subject_may_ask(operation, policy, operation->text);
 	} else {
 		if (operation->step == STEP_PROBE || operation->step == STEP_JOB)
 			policy = flow->visited;
@@ -341,7 +346,7 @@ static void report_job(struct subject_flow *flow, enum status status)
 	}
 }
 
-/* Names the directory if it is what the operation was waiting for. */
+/* Names the directory, or an owned home, if it is what the operation was waiting for. */
 static void blame_directory(struct operation_machine *operation, enum status status)
 {
 	const struct subject_flow *flow = &operation->subject;
@@ -351,6 +356,14 @@ static void blame_directory(struct operation_machine *operation, enum status sta
 	if (!unanswered || operation->step == STEP_REQUEST || operation->step == STEP_JOB ||
 		flow->resume == STEP_REQUEST || flow->map_epoch != router_epoch(operation->router))
 		return;
+	if (operation->step == STEP_ASK_OWNED) {
+		subject_end(operation, status,
+			(const char *[]){ "policy ", subject_policy_name(operation, flow->visited),
+				" has owners and must confirm that it is not the subject's home, but did not answer in "
+				"time; check its shards with domctl status",
+				NULL });
+		return;
+	}
 	subject_end(operation, status,
 		(const char *[]){ "the subject's directory, policy ",
 			subject_policy_name(operation, flow->subject.binding->directory),

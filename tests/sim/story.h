@@ -36,6 +36,7 @@ extern const struct stories stories_pause;
 extern const struct stories stories_backups;
 extern const struct stories stories_subjects;
 extern const struct stories stories_subject_requests;
+extern const struct stories stories_subject_outsiders;
 
 void story_wait_ms(struct world *world, uint64_t ms);
 void story_cut(struct world *world, unsigned from, unsigned to);

@@ -246,6 +246,18 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 	subject_jobs_wake(node, 0);
 }
 
+/* O2: call numbers can be guessed. A late reply may come from another node than the one asked last. */
+static bool may_answer(const struct job *job, const struct job_call *call, uint64_t from)
+{
+	const struct node *node = job->runner->node;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, call->shard);
+
+	if (from == call->node)
+		return true;
+	return !is_local(job) && shard != NULL && subject_shard_has_copy(shard, from);
+}
+
 void subject_reply_received(struct node *node, uint64_t from, const struct message_subject_reply *reply)
 {
 	const struct hosted *hosted = node_hosted(node, reply->source);
@@ -255,6 +267,7 @@ void subject_reply_received(struct node *node, uint64_t from, const struct messa
 		return;
 	for (struct job *job = runner->buckets[reply->number % RUNNER_BUCKETS]; job != NULL; job = job->next)
 		for (uint32_t i = 0; i < job->call_count; i++)
-			if (job->calls[i].number == reply->number && !job->calls[i].acknowledged)
+			if (job->calls[i].number == reply->number && !job->calls[i].acknowledged &&
+				may_answer(job, &job->calls[i], from))
 				answered(job, &job->calls[i], from, reply);
 }

@@ -115,6 +115,8 @@ bool job_may_supersede(const struct subject_runner *runner, const struct subject
 const struct map_binding *subject_jobs_binding(struct node *node, uint32_t position);
 /* The shard is led here and its rows can be read. */
 bool subject_shard_is_usable(const struct hosted *hosted);
+/* The node has, or is about to get, a replica with data. */
+bool subject_shard_has_copy(const struct map_shard *shard, uint64_t node);
 /* Changes whenever the shard is rebuilt after a lost quorum. A split or merge can change it too. */
 uint32_t subject_shard_recoveries(const struct node *node, const struct hosted *hosted);
 void key_scan_reset(struct key_scan *scan);

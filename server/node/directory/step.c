@@ -121,7 +121,7 @@ static enum status check_data(
 	return step->data.size == 0 ? STATUS_OK : txn_check_copy(step->data);
 }
 
-static bool has_copy(const struct map_shard *shard, uint64_t node)
+bool subject_shard_has_copy(const struct map_shard *shard, uint64_t node)
 {
 	const struct map_replica *replica = map_replica_on(shard->replicas, shard->replica_count, node);
 
@@ -138,7 +138,7 @@ static enum status check_route(
 	const struct map_shard *source = map_shard_find(map, step->source), *shard = map_shard_find(map, step->shard);
 	const bool for_directory = subject_step_is_for_directory(step->kind);
 
-	if (source == NULL || shard == NULL || !has_copy(source, from) ||
+	if (source == NULL || shard == NULL || !subject_shard_has_copy(source, from) ||
 		subject_of_key(map, step->key, &checked->subject) != SUBJECT_KEY_RESERVED ||
 		!map_shard_has(shard, checked->subject.hash.low))
 		return STATUS_STALE_MAP;

@@ -774,6 +774,100 @@ static void test_retried_erasure_spares_the_successor(void **state)
 	expect_end(&script, STATUS_OK);
 }
 
+/* --- owned homes -------------------------------------------------------------------------------------------- */
+
+static void own(unsigned policies_from_first)
+{
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ CLOSED, FIRST, SECOND }, 3);
+
+	map->epoch++;
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		if (map->policies[i].id >= FIRST && map->policies[i].id < FIRST + policies_from_first)
+			map->policies[i].owners = selectors("eu/ie/eu-west-1");
+	}
+	assert_int_equal(world_learn(world.router, map), STATUS_OK);
+	free(map);
+}
+
+/* A state of 0 answers that there is no marker. */
+static void answer_as_owned(struct script *script, uint64_t home, enum subject_state state)
+{
+	assert_int_equal(expect_row(script, OPERATION_GET, SUBJECT_ROW_MARKER, home).level, READ_STRONG);
+	if (state == 0)
+		reply(script, STATUS_NOT_FOUND, 0);
+	else
+		reply_marker_to(script, script->machine.attempt_current, STATUS_OK,
+			(struct subject_marker){ .state = (uint8_t)state, .id = ID, .generation = 1 });
+}
+
+static void start_misdirected_put(struct script *script)
+{
+	start_put(script, NULL);
+	expect_lookup(script, READ_NEAREST);
+	reply_entry(script, SECOND, LATER_ID, 1);
+}
+
+static void test_owned_home_overrules_the_directory(void **state)
+{
+	struct script script, other;
+
+	(void)state;
+	own(1);
+	start_task(&script, SUBJECT_TASK_GET, NULL); /* What it is told must not reach the cache. */
+	reply_entry(&script, SECOND, LATER_ID, 1);
+	start_misdirected_put(&script);
+	start_misdirected_put(&other); /* Nor may a home that is still being checked. */
+	answer_as_owned(&script, FIRST, SUBJECT_OPEN);
+	expect_request(&script, FIRST, ID, 1);
+	answer_as_owned(&other, FIRST, SUBJECT_FROZEN);
+	expect_request(&other, FIRST, ID, 1);
+}
+
+static void test_owned_home_is_asked_once(void **state)
+{
+	struct script script;
+
+	(void)state;
+	own(1);
+	start_misdirected_put(&script);
+	answer_as_owned(&script, FIRST, 0);
+	expect_request(&script, SECOND, LATER_ID, 1);
+	start_get(&script);
+	expect_request(&script, SECOND, LATER_ID, 1);
+}
+
+static void test_silent_owned_home_is_not_skipped(void **state)
+{
+	struct script script;
+	struct message message;
+
+	(void)state;
+	own(1);
+	start_misdirected_put(&script);
+	for (; script.action.kind != OPERATION_FINISHED; expire(&script)) {
+		if (script.action.kind != OPERATION_SEND)
+			continue;
+		operation_message(&script.machine, script.action.node, world.now_ns, &message);
+		assert_int_equal(message.ask.policy, FIRST);
+		assert_int_equal(message.ask.subject.id, 0);
+	}
+	expect_end(&script, STATUS_TIMED_OUT);
+	assert_non_null(strstr(script.machine.text, "policy eu-open has owners"));
+}
+
+static void test_owned_homes_must_agree(void **state)
+{
+	struct script script;
+
+	(void)state;
+	own(2);
+	start_misdirected_put(&script);
+	answer_as_owned(&script, FIRST, SUBJECT_OPEN);
+	answer_as_owned(&script, SECOND, SUBJECT_OPEN);
+	answer_as_owned(&script, FIRST, SUBJECT_LEFT);
+	expect_request(&script, SECOND, ID, 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -804,6 +898,10 @@ int main(void)
 		TEST(test_wait_asks_no_unrelated_home),
 		TEST(test_retried_move_asks_the_destination),
 		TEST(test_retried_erasure_spares_the_successor),
+		TEST(test_owned_home_overrules_the_directory),
+		TEST(test_owned_home_is_asked_once),
+		TEST(test_silent_owned_home_is_not_skipped),
+		TEST(test_owned_homes_must_agree),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,41 @@
+/* See subject_places.h. */
+#include "server/node/gateway/subject_places.h"
+
+static bool may_store(const struct node *node, const struct policy *policy, const struct place *place)
+{
+	struct site site;
+
+	return map_site(node_map_in_force(node), place, &site) && policy_may_store(policy, &site);
+}
+
+bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
+	const struct message_request *ask, char *why, size_t why_size)
+{
+	const bool moves = ask->version != 0, gateway = who->role == PEER_NODE;
+	struct text text;
+
+	/* A move could take the keys to a home that lets this client read them. */
+	if (moves && !residency_reader(node, home, &who->place, gateway, false, why, why_size))
+		return false;
+	/* O1. An erased subject can be created again in another home, so an owned home guards erasures too. */
+	if (!gateway || !(moves || home->owners.count > 0) || may_store(node, home, &who->place))
+		return true;
+	node->residency.refused[RESIDENCY_TRANSIT]++;
+	text_init(&text, why, why_size);
+	text_add(&text, "policy ");
+	text_add(&text, home->name);
+	text_add(&text, " does not allow a gateway at ");
+	text_add(&text, who->place.text);
+	text_add(&text, moves ? " to move" : " to erase");
+	text_add(&text, " its subjects; connect to a node in a place listed in store_in");
+	return false;
+}
+
+bool subject_marker_read_by_writer(struct node *node, const struct policy *home, const struct peer_identity *who,
+	const struct message_request *ask, const struct subject_route *route)
+{
+	return home->owners.count > 0 && ask->operation == OPERATION_GET && route->kind == ROUTE_PLAIN &&
+	       route->subject.binding != NULL &&
+	       subject_row_of(route->subject.binding, ask->key) == SUBJECT_ROW_MARKER &&
+	       residency_reader(node, home, &who->place, who->role == PEER_NODE, true, NULL, 0);
+}

@@ -1,0 +1,281 @@
+/* Scenario: nodes outside an owned home's places try to draw a subject out of it, as a gateway, as a host of the
+ * directory and of another home, and by answering a job's steps. */
+#include <stdio.h>
+#include <string.h>
+
+#include "client/routing/operation.h"
+#include "tests/sim/found.h"
+#include "tests/sim/story.h"
+#include "tests/sim/subject_rig.h"
+
+enum { HOME, ABROAD };				   /* The rig's policies. */
+enum { IRELAND, GERMANY, USA, SWEDEN, SINGAPORE }; /* HOME is in the first two; Singapore hosts only the directory. */
+enum { CONNECTION = 900, WAIT_MS = 10000, ATTEMPTS_MAX = 256 };
+
+static struct {
+	struct world *world;
+	struct rig rig;
+	struct rig_subject subject;
+	void (*reply)(void *arg, uint64_t connection, const struct message *message); /* The simulator's own. */
+	struct operation_machine machine;
+	struct operation_action action;
+	bool acted;	      /* `action` has not been carried out yet. */
+	uint64_t requests;    /* Operations started, times ATTEMPTS_MAX. */
+	uint64_t lost_number; /* Of the last step that was dropped. */
+} play;
+
+static struct world_node *node_in(unsigned region)
+{
+	struct world_node *node = play.world->nodes;
+
+	while (node->region != region)
+		node++;
+	return node;
+}
+
+static void select_places(struct selectors *selectors, const char *const places[])
+{
+	for (selectors->count = 0; places[selectors->count] != NULL; selectors->count++) {
+		if (!selector_parse(places[selectors->count], &selectors->at[selectors->count], NULL))
+			abort();
+	}
+}
+
+/* Gateways in Singapore may relay the home's keys, and Sweden may write them but not read them. */
+static bool own_home(void)
+{
+	static struct policy policies[2];
+	static struct change change;
+	struct policy *home = &policies[0], *enclosing = &policies[1];
+
+	*home = *map_policy_find(world_newest_map(play.world), play.rig.policies[HOME]);
+	*enclosing = *map_policy_by_name(world_newest_map(play.world), "world");
+	home->transit = enclosing->transit = TRANSIT_ANY;
+	select_places(&home->owners, (const char *[]){ world_places[GERMANY], NULL });
+	select_places(&home->read_from, (const char *[]){ "eu/ie", "eu/de", "ap", NULL });
+	select_places(&home->write_from, (const char *[]){ "*", NULL });
+	change = (struct change){ .kind = CHANGE_APPLY, .policies = policies, .policy_count = 2 };
+	if (found_change(play.world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(play.world, "the home cannot be given an owner: %s", found_detail());
+	story_wait_ms(play.world, 3000);
+	return play.world->failure[0] == '\0';
+}
+
+static struct rig_leader leader_of(unsigned policy)
+{
+	return rig_await_leader(&play.rig, &play.subject, policy);
+}
+
+static void create_subject(unsigned number)
+{
+	play.subject = (struct rig_subject){ SUBJECT_BY_SEGMENT, number, .key_count = 3, .home = HOME, .id = 1 };
+	leader_of(RIG_DIRECTORY);
+	leader_of(HOME);
+	rig_propose_creation(&play.rig, &play.subject);
+	story_wait_ms(play.world, 1000);
+	rig_propose_write(&play.rig, &play.subject, 1, 20);
+	story_wait_ms(play.world, 1000);
+	if (rig_digest(&play.subject, leader_of(HOME)) == 0)
+		world_fail(play.world, "subject %u cannot be created", number);
+}
+
+/* --- a gateway --- */
+
+/* A destination of 0 asks for an erasure. */
+static void expect_job(unsigned gateway_region, uint64_t destination, enum status expected)
+{
+	const struct rig_leader home = leader_of(HOME);
+	const struct message request = { .kind = MESSAGE_REQUEST,
+		.ask = { .operation = OPERATION_SUBJECT_JOB,
+			.map_epoch = world_newest_map(play.world)->epoch,
+			.policy = play.rig.policies[HOME],
+			.shard = home.hosted->group,
+			.key = rig_key(&play.subject, 0),
+			.version = destination,
+			.subject = { .id = 1, .generation = 1 } } };
+	const struct message_reply *reply =
+		found_request(play.world, home.at->slot, &node_in(gateway_region)->who, &request, WAIT_MS * MS_NS);
+
+	if (reply == NULL || reply->status != expected)
+		world_fail(play.world, "%s by a gateway in %s got %s", destination != 0 ? "a move" : "an erasure",
+			world_places[gateway_region], reply != NULL ? status_name(reply->status) : "no answer");
+}
+
+/* --- a client that is lied to --- */
+
+static void catch_reply(void *arg, uint64_t connection, const struct message *message)
+{
+	if (connection != CONNECTION) {
+		play.reply(arg, connection, message);
+	} else if (message->request >= play.requests && play.action.kind != OPERATION_FINISHED) {
+		play.action = operation_replied(&play.machine, (uint32_t)(message->request - play.requests),
+			&message->reply, play.world->now_ns);
+		play.acted = true;
+	}
+}
+
+static void send_attempt(const struct peer_identity *who)
+{
+	struct world_node *to = world_node_by_id(play.world, play.action.node);
+	struct message message;
+
+	operation_message(&play.machine, play.action.node, play.world->now_ns, &message);
+	message.request = play.requests + play.action.attempt;
+	if (message.ask.subject.id != 0 && message.ask.policy != play.rig.policies[HOME])
+		world_fail(play.world, "a client in %s sends a key out of its owned home", who->place.text);
+	to->node->io.reply = catch_reply;
+	node_requested(to->node, CONNECTION, who, &message, node_now(to));
+	node_kick(to);
+}
+
+static struct router *new_router(const char *place)
+{
+	static const struct map_limits limits = {
+		.regions = 8, .nodes = 64, .policies = 8, .bindings = 8, .shards = 256, .operations = 256
+	};
+	void *memory = calloc(1, router_size(&limits));
+	struct router *router = memory != NULL ? router_init(memory, &limits, place) : NULL;
+
+	if (router == NULL || router_learn_map(router, node_map_bytes(leader_of(HOME).at->node)) != STATUS_OK)
+		abort();
+	return router;
+}
+
+/* A new client, with nothing in its cache, writes one key of the subject. */
+static void write_from(unsigned region, unsigned key)
+{
+	struct peer_identity who = node_in(region)->who;
+	struct router *router = new_router(world_places[region]);
+	struct lane lane;
+	struct lanes lanes;
+	char name[48];
+
+	who.role = PEER_CLIENT;
+	snprintf(who.place.text, sizeof(who.place.text), "%s", world_places[region]);
+	snprintf(name, sizeof(name), "%s", (const char *)rig_key(&play.subject, key).data);
+	struct operation_spec spec = { .operation = OPERATION_PUT,
+		.key = bytes_text(name),
+		.value = bytes_text("private"),
+		.lanes = &lanes,
+		.deadline_ns = play.world->now_ns + WAIT_MS * MS_NS };
+
+	lanes_init(&lanes, &lane, 1, 1000 + key);
+	if (!lanes_take(&lanes, &spec.ticket))
+		abort();
+	play.requests += ATTEMPTS_MAX;
+	play.action = operation_start(&play.machine, &spec, router, 1, play.world->now_ns);
+	for (play.acted = true; play.action.kind != OPERATION_FINISHED && play.world->failure[0] == '\0';) {
+		const bool sends = play.acted && play.action.kind == OPERATION_SEND;
+
+		play.acted = false;
+		if (sends) {
+			send_attempt(&who);
+		} else if (play.world->now_ns >= play.action.until_ns) {
+			play.action = operation_expired(&play.machine, play.world->now_ns);
+			play.acted = true;
+		} else {
+			story_wait_ms(play.world, 1);
+		}
+	}
+	if (play.action.status != STATUS_OK || rig_row(leader_of(HOME), bytes_text(name)).version == 0)
+		world_fail(play.world, "a write from %s did not reach the home: %s", world_places[region],
+			play.machine.text);
+	play.action.kind = OPERATION_FINISHED;
+	free(router);
+}
+
+/* The directory names another home for the subject, and that home has a marker to match. */
+static void forge_entry(void)
+{
+	struct rig_subject forged = play.subject;
+
+	forged.home = ABROAD;
+	forged.id = 99;
+	leader_of(RIG_DIRECTORY);
+	leader_of(ABROAD);
+	rig_propose_creation(&play.rig, &forged);
+	story_wait_ms(play.world, 1000);
+	if (rig_marker(&play.rig, &forged, leader_of(ABROAD)).state != SUBJECT_OPEN)
+		world_fail(play.world, "the forged marker is missing");
+}
+
+/* --- answers to steps --- */
+
+static bool lose_copy_step(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	const bool lost = step->kind == SUBJECT_STEP_COPY || (step->kind == SUBJECT_STEP_OPEN && step->round != 0);
+
+	(void)world;
+	(void)from;
+	if (lost)
+		play.lost_number = step->number;
+	return !lost;
+}
+
+/* If the source believed these, it would give the subject up to a destination that has none of it. */
+static void acknowledge_lost_copies(void)
+{
+	const uint64_t digest = rig_digest(&play.subject, leader_of(HOME));
+	unsigned forged = 0;
+
+	play.world->step_filter = lose_copy_step;
+	expect_job(IRELAND, play.rig.policies[ABROAD], STATUS_OK);
+	for (unsigned ms = 0; ms < 4000; ms += 10) {
+		const struct rig_leader home = leader_of(HOME);
+		const struct message reply = { .kind = MESSAGE_SUBJECT_REPLY,
+			.subject_reply = { .source = home.hosted->group, .number = play.lost_number } };
+
+		node_received(
+			home.at->node, node_in(SINGAPORE)->id, &node_in(SINGAPORE)->who, &reply, node_now(home.at));
+		node_kick(home.at);
+		forged += play.lost_number != 0;
+		story_wait_ms(play.world, 10);
+	}
+	play.world->step_filter = NULL;
+	if (forged == 0 || rig_marker(&play.rig, &play.subject, leader_of(HOME)).state != SUBJECT_OPEN)
+		world_fail(play.world, "the source believed a host of the directory that the copy had arrived");
+	story_wait_ms(play.world, 15000);
+	if (rig_digest(&play.subject, leader_of(ABROAD)) != digest)
+		world_fail(play.world, "a move that a node of the home asked for did not complete");
+}
+
+static void play_outsiders(struct world *world)
+{
+	memset(&play, 0, sizeof(play));
+	play.world = world;
+	play.reply = world->nodes[0].node->io.reply;
+	if (!rig_init_apart(&play.rig, world) || !own_home())
+		return;
+	create_subject(1);
+	expect_job(SINGAPORE, play.rig.policies[ABROAD], STATUS_RESIDENCY_REFUSED);
+	expect_job(SINGAPORE, 0, STATUS_RESIDENCY_REFUSED);
+	forge_entry();
+	write_from(GERMANY, 0);
+	write_from(SWEDEN, 2);
+	if (rig_digest(&play.subject, leader_of(ABROAD)) != 0)
+		world_fail(world, "a key of the subject is stored abroad");
+	if (world->failure[0] != '\0')
+		return;
+	create_subject(2);
+	acknowledge_lost_copies();
+	world->stats.faults++;
+}
+
+static void five_calm_regions(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	story_five_regions(knobs);
+	knobs->wide = knobs->follow = knobs->compactions = false;
+	knobs->nodes_per_region = 2;
+	knobs->clients_per_region = 1;
+	knobs->support_us = 1200000;
+	knobs->heartbeat_us = 120000;
+	knobs->loss_ppm = knobs->cold = 0;
+}
+
+static const struct scenario scenarios[] = {
+	{ "subject-outsiders",
+		"nodes outside an owned home ask for a move, forge its directory entry and answer its steps",
+		five_calm_regions, play_outsiders },
+};
+const struct stories stories_subject_outsiders = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
