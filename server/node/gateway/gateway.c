@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
+#include "server/node/gateway/subject_places.h"
 #include "wire/txn.h"
 
 void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
@@ -150,11 +151,11 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 		return policy;
 	if (ask->restore_version != 0 && restores_moved_subject(map, route, who, ask))
 		return policy;
-	/* A move could take the keys to a home that lets this client read them. */
-	const bool moves = ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0;
+	if (subject_marker_read_by_writer(node, policy, who, ask, route))
+		return policy;
 	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why)) ||
-		(moves && !residency_reader(
-				  node, policy, &who->place, who->role == PEER_NODE, false, why, sizeof(why)))) {
+		(ask->operation == OPERATION_SUBJECT_JOB &&
+			!subject_job_is_allowed(node, policy, who, ask, why, sizeof(why)))) {
 		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
 		return NULL;
 	}
