@@ -129,6 +129,8 @@ void rebuild_order_encode(const struct rebuild_order *order, struct packer *pack
 	pack_u64(packer, order->map_epoch);
 	pack_u64(packer, order->id_next);
 	node_set_encode(&order->lost, packer);
+	pack_u8(packer, order->empty);
+	pack_u64(packer, order->version);
 }
 
 void rebuild_order_decode(struct unpacker *unpacker, struct rebuild_order *order)
@@ -140,4 +142,8 @@ void rebuild_order_decode(struct unpacker *unpacker, struct rebuild_order *order
 	order->map_epoch = unpack_counter(unpacker);
 	order->id_next = unpack_counter(unpacker);
 	node_set_decode(unpacker, &order->lost);
+	const uint8_t empty = unpack_u8(unpacker);
+	order->empty = empty != 0;
+	order->version = unpack_u64(unpacker);
+	unpacker->bad |= empty > 1;
 }

@@ -62,6 +62,8 @@ struct rebuild_order {
 	struct log_position base;    /* The new log starts after this position. */
 	uint64_t map_epoch, id_next; /* Meta only: the least values for the new map. */
 	struct node_set lost;	     /* The node must have fenced all of these. */
+	bool empty;		     /* No copy has survived, and the shard starts again from this empty replica. */
+	uint64_t version;	     /* New versions are above this one. */
 };
 
 void survey_node_encode(const struct survey_node *node, struct packer *packer);

@@ -36,6 +36,8 @@ static void put_state(struct driver *driver, const struct driver_rebuild *rebuil
 		.at = { { .replica = driver->options.replica, .node = driver->options.node, .role_new = ROLE_VOTER } }
 	};
 	state_put_membership(batch, &alone);
+	if (driver->version_max < rebuild->version)
+		driver->version_max = rebuild->version;
 	state_put_mark(driver, batch);
 	/* Q7: a survivor with a conflicting log would take the old terms for a divergence. */
 	divergence_delete_terms(batch);

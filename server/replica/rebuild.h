@@ -15,6 +15,7 @@ bool driver_can_rebuild(const struct driver *driver);
 struct driver_rebuild {
 	struct log_position base; /* Above the replica's term and last index. */
 	uint64_t map_epoch;	  /* Of the map that the new membership is based on. */
+	uint64_t version;	  /* New versions are above this one. */
 	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
 };
 /* Discards the log, keeps the applied state, and restarts the log after `base`. Atomic across crashes. NO_SPACE and

@@ -121,6 +121,7 @@ static enum status run_attempt(struct attempt *attempt, bool confirmed, bool *pl
 		abort();
 	attempt->map = cluster_map_init(memory, &map_limits_default);
 	recovery->io = (struct recovery_io){ attempt, ask, newest_map, change_map, pause_briefly };
+	recovery->starts_empty = attempt->orders->starts_empty;
 	*planned = recovery_plan(recovery, attempt->orders->scope);
 	if (*planned && confirmed) {
 		announce(attempt->world, recovery);

@@ -9,6 +9,7 @@ struct operator_orders {
 	uint64_t scope;	  /* As for recovery_plan(). */
 	uint64_t lost;	  /* Bits of the slots that the operator cannot reach. */
 	unsigned crashes; /* This many attempts are interrupted at a random step, with a power cut of a survivor. */
+	bool starts_empty;
 	/* Called between the plan and its first step. May be NULL. */
 	void (*confirmed)(struct world *world, const struct operator_orders *orders);
 };

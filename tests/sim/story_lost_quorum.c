@@ -255,6 +255,40 @@ static void play_shard(struct world *world)
 		epilogue(world, &cast);
 }
 
+/* All three copies are lost. The clients are silent until then, since their keys would be lost too. */
+static void play_emptied(struct world *world)
+{
+	struct cast cast;
+	world->silent = ~0U;
+	story_wait_ms(world, 8000);
+	if (!cast_of(world, probe_shard(world)->id, &cast))
+		return;
+	const struct message_reply lost = write_probe(world, cast.leader, OPERATION_PUT);
+	cast.lost |= UINT64_C(1) << cast.survivor;
+	lose(world, &cast);
+	const struct operator_orders meta = { .scope = META_GROUP, .lost = cast.lost };
+	const struct operator_orders shards = {
+		.scope = RECOVER_ALL_SHARDS, .lost = cast.lost, .crashes = 4, .starts_empty = true
+	};
+	if ((operator_plan(world, &meta) == STATUS_OK && !operator_recover(world, &meta)) ||
+		!operator_recover(world, &shards))
+		return;
+	story_wait_ms(world, 10000);
+	const int leader = story_leader_slot_of(world, cast.group);
+	const struct message_request get = {
+		.operation = OPERATION_GET, .level = READ_SESSION, .session_index = lost.index
+	};
+	if (leader < 0 || probe(world, (unsigned)leader, get).status != STATUS_NOT_FOUND) {
+		world_fail(world, "the emptied shard does not answer an old session");
+		return;
+	}
+	const struct message_reply written = write_probe(world, (unsigned)leader, OPERATION_PUT);
+	if (written.version <= lost.version || written.index <= lost.index)
+		world_fail(world, "the emptied shard reuses versions or indexes");
+	write_probe(world, (unsigned)leader, OPERATION_DELETE);
+	epilogue(world, &cast);
+}
+
 static struct cast doomed;
 static uint64_t doomed_index;
 
@@ -545,6 +579,7 @@ static const struct scenario scenarios[] = {
 		play_unannounced },
 	{ "quorum-lagging", "the survivor lacks acknowledged writes", unwatched, play_lagging },
 	{ "quorum-witness", "the same, and the witness has the longer log", witnessed, play_lagging },
+	{ "quorum-emptied", "a shard loses every copy and starts empty, between power cuts", unwatched, play_emptied },
 	{ "quorum-archived", "the survivor lacks writes that were archived", backed_up, play_archived },
 	{ "quorum-moving", "a shard loses its quorum while its keys are being moved", rebinding, play_moving },
 	{ "quorum-meta", "meta loses two voters; its recovery is interrupted by power cuts", three_voters, play_meta },

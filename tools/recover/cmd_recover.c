@@ -129,7 +129,8 @@ static int recover(const struct invocation *invocation, uint64_t scope, const ch
 {
 	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : RUN_TIMEOUT_MS;
 	struct cluster cluster;
-	struct recovery recovery = { .io = { &cluster, ask_nodes, fetch_map, change_map, pause_briefly } };
+	struct recovery recovery = { .io = { &cluster, ask_nodes, fetch_map, change_map, pause_briefly },
+		.starts_empty = scope != META_GROUP && flag_given(invocation, "start-empty") };
 	int code = session_open_with_map(&cluster.session, invocation, AS_ADMIN);
 	if (code != EXIT_OK)
 		return code;

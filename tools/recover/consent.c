@@ -84,6 +84,8 @@ char *consent_command(const struct recovery *recovery, const char *name, bool al
 		fprintf(out, "%s%s", separator, label);
 		separator = ",";
 	}
+	if (recovery->starts_empty)
+		fputs(" --start-empty", out);
 	if (abandoned_shard(recovery) != 0)
 		fputs(" --abandon-shards", out);
 	if (fclose(out) != 0)

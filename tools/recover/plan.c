@@ -10,6 +10,8 @@
 static const uint64_t INDEX_JUMP = UINT64_C(1) << 32;
 static const uint64_t COUNTER_JUMP = UINT64_C(1) << 24; /* Map epochs and IDs. */
 
+static const uint64_t EMPTY_INDEX_JUMP = UINT64_C(1) << 40;
+
 static uint64_t larger(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
@@ -200,6 +202,19 @@ static enum group_verdict verdict_of(const struct group_plan *plan)
 	return plan->chosen != NULL ? GROUP_RECOVERABLE : GROUP_HAS_NO_COPY;
 }
 
+static const struct survivor *find_blank(const struct map_shard *shard, const struct group_plan *plan)
+{
+	for (unsigned i = 0; i < plan->survivor_count; i++) {
+		const struct survivor *survivor = &plan->survivors[i];
+		const struct map_replica *wanted =
+			map_replica_on(shard->wanted, shard->wanted_count, survivor->node->id);
+		if (survivor->replica->condition == REPLICA_IS_EMPTY && survivor->replica->last.index == 0 &&
+			wanted != NULL && wanted->role == ROLE_VOTER)
+			return survivor;
+	}
+	return NULL;
+}
+
 void plan_group(const struct survey *survey, const struct cluster_map *map, uint64_t group, struct group_plan *plan)
 {
 	plan->group = group;
@@ -216,6 +231,7 @@ void plan_group(const struct survey *survey, const struct cluster_map *map, uint
 		if (plan->chosen == NULL || log_position_before(plan->chosen->replica->last, survivor->replica->last))
 			plan->chosen = survivor;
 	}
+	plan->blank = group == META_GROUP ? NULL : find_blank(map_shard_find(map, group), plan);
 	plan->verdict = verdict_of(plan);
 }
 
@@ -264,6 +280,20 @@ static uint64_t jump_count(const struct survey *survey, const struct node_set *l
 	return fenced.count;
 }
 
+/* Q12: the survivors know nothing of the shard, so it jumps over all earlier recoveries together. Its versions were
+ * raised by clocks, restores and moves that other shards have seen too. */
+static void start_empty(const struct survey *survey, uint64_t jumps, struct rebuild_order *order)
+{
+	const uint64_t all_jumps = jumps * (jumps + 1) / 2;
+	order->empty = true;
+	order->base.index += all_jumps * EMPTY_INDEX_JUMP;
+	order->base.term += all_jumps * REBUILD_TERM_JUMP;
+	for (unsigned i = 0; i < survey->count; i++) {
+		for (size_t j = 0; j < survey->nodes[i]->replica_count; j++)
+			order->version = larger(order->version, survey->nodes[i]->replicas[j].version);
+	}
+}
+
 void plan_order(const struct survey *survey, const struct group_plan *plan, const struct survivor *from,
 	const struct node_set *lost, struct rebuild_order *order)
 {
@@ -279,4 +309,6 @@ void plan_order(const struct survey *survey, const struct group_plan *plan, cons
 	order->base.term += jumps * REBUILD_TERM_JUMP;
 	order->id_next += jumps * COUNTER_JUMP;
 	order->map_epoch = survey_epoch_seen(survey) + jumps * COUNTER_JUMP;
+	if (from == plan->blank)
+		start_empty(survey, jumps, order);
 }

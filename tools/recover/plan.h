@@ -47,6 +47,7 @@ struct group_plan {
 	unsigned survivor_count;
 	struct survivor survivors[MAP_NODES_MAX];
 	const struct survivor *chosen; /* The usable survivor with the best log; NULL if there is none. */
+	const struct survivor *blank;  /* An empty replica that the map wants as a voter; NULL if there is none. */
 	struct node_set lost;	       /* The unreachable nodes that have, or may have, a replica. */
 };
 /* `group` is META_GROUP or a shard of the map. */
@@ -55,7 +56,8 @@ void plan_group(const struct survey *survey, const struct cluster_map *map, uint
 const struct survivor *plan_newest_map(const struct group_plan *plan);
 /* Whether the best log of meta may be replayed without displacing a committed map. */
 bool plan_may_replay(const struct group_plan *plan);
-/* The order that rebuilds the group from this survivor. `lost` is every node that this recovery fences. */
+/* The order that rebuilds the group from this survivor, which may be the blank one. `lost` is every node that this
+ * recovery fences. */
 void plan_order(const struct survey *survey, const struct group_plan *plan, const struct survivor *from,
 	const struct node_set *lost, struct rebuild_order *order);
 

@@ -34,7 +34,8 @@ static json_t *group_view(const struct cluster_map *map, const struct group_plan
 		json_array_append_new(survivors, survivor_view(map, &plan->survivors[i]));
 	set(view, "shard", shard == NULL ? json_null() : json_id(shard->id));
 	set(view, "policy", shard == NULL ? json_null() : json_string(policy_name_of(map, shard->policy)));
-	set(view, "chosen", json_node(map, plan->chosen->node->id));
+	set(view, "chosen", plan->chosen == NULL ? json_null() : json_node(map, plan->chosen->node->id));
+	set(view, "empty", json_boolean(plan->chosen == NULL));
 	set(view, "survivors", survivors);
 	return view;
 }
@@ -125,6 +126,25 @@ static void print_list(const char *title, const json_t *texts)
 	printf("\n");
 }
 
+/* The caller releases the IDs. */
+static json_t *emptied_shards(const json_t *view)
+{
+	const json_t *groups = json_object_get(view, "groups");
+	json_t *ids = json_array();
+	for (size_t i = 0; i < json_array_size(groups); i++) {
+		if (json_is_true(json_object_get(json_array_get(groups, i), "empty")))
+			json_array_append(ids, json_object_get(json_array_get(groups, i), "shard"));
+	}
+	return ids;
+}
+
+static void print_emptied(const char *title, const json_t *view)
+{
+	json_t *ids = emptied_shards(view);
+	print_list(title, ids);
+	json_decref(ids);
+}
+
 void plan_view_print(const json_t *view)
 {
 	const unsigned long long epoch = field_u64(view, "map_epoch"), seen = field_u64(view, "epoch_seen");
@@ -140,6 +160,7 @@ void plan_view_print(const json_t *view)
 		printf("Epoch %llu existed, but no survivor has that map now. Unless the chosen log has it, those "
 		       "changes are lost.\n",
 			seen);
+	print_emptied("ALL KEYS ARE LOST in these shards, which start empty:", view);
 	print_list("Fenced for good, with all their replicas:", json_object_get(view, "fenced"));
 	print_list("Other shards without a quorum, for `domctl shard recover --all`:",
 		json_object_get(view, "other_shards_without_quorum"));
@@ -157,4 +178,5 @@ void plan_view_print_result(const json_t *view)
 		printf("\nRecovered %zu shard%s.", count, count == 1 ? "" : "s");
 	printf(" One copy acknowledges writes alone until others are added.\nNext, replace the fenced nodes: see "
 	       "docs/operations/lost-quorum.md.\n");
+	print_emptied("Then restore a backup from BEFORE the loss, since later ones lack the keys of shards", view);
 }

@@ -6,6 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "policy/subject.h"
+
+static const char NO_COPY_FIX[] = "start a node that has a copy; or pass --start-empty, and then restore a backup";
 static const char RUN_AGAIN[] = "run the command again; it continues an interrupted recovery";
 
 __attribute__((format(printf, 4, 5))) static bool fail_with(
@@ -131,11 +134,43 @@ static bool survey_again(struct recovery *recovery)
 
 /* --- the plan --- */
 
+/* Its markers and directory entries would contradict those of other policies. */
+static bool stores_subjects(const struct cluster_map *map, uint64_t group)
+{
+	const uint64_t policy = map_shard_find(map, group)->policy;
+	for (uint32_t i = 0; i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+		if (binding->subject != SUBJECT_NONE &&
+			(binding->directory == policy || subject_may_live_in(binding, policy)))
+			return true;
+	}
+	return false;
+}
+
+/* Q12 */
+static bool may_start_empty(const struct recovery *recovery, const struct group_plan *plan)
+{
+	return recovery->starts_empty && plan->verdict == GROUP_HAS_NO_COPY && plan->group != META_GROUP &&
+	       !stores_subjects(recovery->map, plan->group);
+}
+
+static const char *no_copy_fix(const struct recovery *recovery, uint64_t group)
+{
+	if (group == META_GROUP)
+		return "start a node that has a copy, or restore a backup";
+	return recovery->starts_empty ? "a shard with subjects or their directory cannot start empty; start a node "
+					"that has a copy, or restore a backup into a new cluster"
+				      : NO_COPY_FIX;
+}
+
 static void add_target(struct recovery *recovery, const struct group_plan *plan)
 {
-	recovery->targets[recovery->target_count++] = (struct recovery_target){
-		.group = plan->group, .node = plan->chosen->node->id, .last = plan->chosen->replica->last
-	};
+	struct recovery_target *target = &recovery->targets[recovery->target_count++];
+	*target = (struct recovery_target){ .group = plan->group, .empty = plan->chosen == NULL };
+	if (plan->chosen != NULL) {
+		target->node = plan->chosen->node->id;
+		target->last = plan->chosen->replica->last;
+	}
 	for (unsigned i = 0; i < plan->lost.count; i++)
 		(void)node_set_add(&recovery->lost, plan->lost.ids[i]);
 }
@@ -157,8 +192,9 @@ static bool check_recoverable(struct recovery *recovery, const struct group_plan
 	case GROUP_HAS_NO_COPY:
 		break;
 	}
-	return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, "start a node that has a copy, or restore a backup",
-		"no running node has a usable copy of %s", name.text);
+	return may_start_empty(recovery, plan) ||
+	       fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, no_copy_fix(recovery, plan->group),
+		       "no running node has a usable copy of %s", name.text);
 }
 
 static bool plan_all_shards(struct recovery *recovery)
@@ -168,13 +204,13 @@ static bool plan_all_shards(struct recovery *recovery)
 		if (map_shard_empty(&recovery->map->shards[i]))
 			continue; /* The child of a split goes when its parent's recovery aborts that. */
 		plan_group(&recovery->survey, recovery->map, recovery->map->shards[i].id, &plan);
-		if (plan.verdict == GROUP_RECOVERABLE)
+		if (plan.verdict == GROUP_RECOVERABLE || may_start_empty(recovery, &plan))
 			add_target(recovery, &plan);
-		recovery->hopeless_count += plan.verdict == GROUP_HAS_NO_COPY;
+		else
+			recovery->hopeless_count += plan.verdict == GROUP_HAS_NO_COPY;
 	}
 	if (recovery->target_count == 0 && recovery->hopeless_count > 0)
-		return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE,
-			"start a node that has a copy, or restore a backup",
+		return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, no_copy_fix(recovery, RECOVER_ALL_SHARDS),
 			"no running node has a usable copy of the %zu shards without a quorum",
 			recovery->hopeless_count);
 	return recovery->target_count > 0 ||
@@ -339,12 +375,46 @@ static bool replay_meta(struct recovery *recovery)
 	return survey_again(recovery);
 }
 
+static bool has_running_voter(const struct recovery *recovery, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->wanted_count; i++) {
+		if (shard->wanted[i].role == ROLE_VOTER &&
+			survey_node_of(&recovery->survey, shard->wanted[i].node) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* Meta has placed the replicas of the lost nodes elsewhere, and their new nodes create them empty. */
+static bool await_blank(struct recovery *recovery, uint64_t group)
+{
+	struct group_plan plan;
+	do {
+		if (!fetch_map(recovery, survey_map_epoch(&recovery->survey)))
+			return false;
+		const struct map_shard *shard = map_shard_find(recovery->map, group);
+		if (shard == NULL || !has_running_voter(recovery, shard))
+			return fail_with(recovery, STATUS_CONFLICT,
+				"add enough nodes for its policy, run `domctl node drain` for each lost node, and run "
+				"the command again",
+				"%s cannot be placed on the running nodes", group_name(group).text);
+		plan_group(&recovery->survey, recovery->map, group, &plan);
+		if (plan.blank != NULL || plan.verdict != GROUP_HAS_NO_COPY)
+			return true;
+	} while (wait_for(recovery, "an empty replica") && survey_again(recovery));
+	return false;
+}
+
 static bool prepare_order(struct recovery *recovery, struct recovery_target *target)
 {
 	struct group_plan plan;
-	if (!plan_again(recovery, target->group, &plan))
+	if ((target->empty && !await_blank(recovery, target->group)) || !plan_again(recovery, target->group, &plan))
 		return false;
+	if (target->empty != (plan.chosen == NULL))
+		return fail_with(recovery, STATUS_CONFLICT, RUN_AGAIN, "the copies of %s have changed since the plan",
+			group_name(target->group).text);
 	const struct survivor *from = target->group == META_GROUP ? plan_newest_map(&plan) : plan.chosen;
+	from = target->empty ? plan.blank : from;
 	target->node = from->node->id;
 	target->last = from->replica->last;
 	target->order = malloc(sizeof(*target->order));

@@ -27,13 +27,15 @@ struct recovery_io {
 
 struct recovery_target {
 	uint64_t group;
-	uint64_t node;		     /* The survivor that it is rebuilt from. */
+	bool empty;		     /* It has no usable copy, and starts without keys. */
+	uint64_t node;		     /* The survivor that it is rebuilt from; 0 until an empty one has a replica. */
 	struct log_position last;    /* Of that survivor's log. */
 	struct rebuild_order *order; /* NULL unless the rebuild is under way. */
 };
 
 struct recovery {
 	struct recovery_io io;
+	bool starts_empty; /* Shards without a usable copy are targets too. */
 	const struct cluster_map *map;
 	struct survey survey;
 	struct node_set lost; /* The nodes to fence. */
@@ -47,7 +49,7 @@ struct recovery {
 };
 
 /* Surveys the cluster and plans the recovery of `scope`: META_GROUP, a shard, or RECOVER_ALL_SHARDS. Changes nothing.
- * `recovery` must be zeroed except for `io`. On success there is at least one target. */
+ * `recovery` must be zeroed except for `io` and `starts_empty`. On success there is at least one target. */
 bool recovery_plan(struct recovery *recovery, uint64_t scope);
 /* Carries the plan out, and returns true once every target has a leader. */
 bool recovery_run(struct recovery *recovery);

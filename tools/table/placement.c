@@ -1,6 +1,7 @@
 /* The `policy`, `binding` and `shard` commands. */
 #include "tools/table/table.h"
 
+FLAG(start_empty, "start-empty", 0, FLAG_SWITCH, NULL, "start shards that have no usable copy again, without keys");
 FLAG(all_lost, "all", 0, FLAG_SWITCH, NULL, "every shard that has lost its quorum");
 FLAG(plan, "plan", 0, FLAG_TEXT, "ID", "apply only if the result still matches this plan");
 FLAG(as_of, "as-of", 0, FLAG_TEXT, "EPOCH", "show the version that was active at this cluster map epoch");
@@ -302,7 +303,7 @@ static const struct command placement_commands[] = {
 			  "--all. Acknowledged writes may be lost, and the shards' unreachable nodes are fenced\n"
 			  "for good. Exits 15 if other shards have no copy left. See docs/operations/lost-quorum.md.",
 		.example = "domctl shard recover --all --confirm prod --fence fra/a/n1,ams/a/n1",
-		.flags = FLAGS(&flag_all_lost, &flag_fence_nodes, &flag_abandon_shards),
+		.flags = FLAGS(&flag_all_lost, &flag_fence_nodes, &flag_abandon_shards, &flag_start_empty),
 		.kind = "RecoveryPlan",
 		.mutates = true,
 		.run = run_shard_recover },

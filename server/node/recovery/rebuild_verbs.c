@@ -64,7 +64,9 @@ static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order 
 static struct outcome record_and_rebuild(struct node *node, struct hosted *hosted, const struct rebuild_order *order)
 {
 	const uint64_t last = group_last_position(driver_group(hosted->driver)).index;
-	struct driver_rebuild rebuild = { .base = order->base, .map_epoch = node_map_in_force(node)->epoch };
+	struct driver_rebuild rebuild = {
+		.base = order->base, .map_epoch = node_map_in_force(node)->epoch, .version = order->version
+	};
 	if (!driver_can_rebuild(hosted->driver))
 		return PENDING;
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);
@@ -105,10 +107,19 @@ static struct outcome rebuild_meta(struct node *node, const struct rebuild_order
 	return record_and_rebuild(node, node->meta, order);
 }
 
+static bool is_blank(struct node *node, const struct hosted *hosted)
+{
+	return hosted != node->meta && survey_condition(node, hosted) == REPLICA_IS_EMPTY &&
+	       group_last_position(driver_group(hosted->driver)).index == 0 &&
+	       residency_hold(node, hosted->policy, false);
+}
+
 /* DONE if the order may be carried out now. */
 static struct outcome check_order(struct node *node, const struct hosted *hosted, const struct rebuild_order *order)
 {
-	if (survey_condition(node, hosted) != REPLICA_USABLE)
+	if (order->empty && !is_blank(node, hosted))
+		return refusal(STATUS_CONFLICT, "this replica is not empty, or not permitted; run the command again");
+	if (!order->empty && survey_condition(node, hosted) != REPLICA_USABLE)
 		return refusal(STATUS_CONFLICT, "this replica is not a usable copy; run the command again");
 	if (order->lost.count == 0 || driver_may_read(hosted->driver, node->time.now_ns))
 		return refusal(STATUS_CONFLICT, "the group has a leader or has lost no member, and needs no recovery");

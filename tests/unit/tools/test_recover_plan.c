@@ -160,6 +160,26 @@ static void test_a_second_recovery_starts_above_the_first(void **state)
 	assert_true(second.id_next > first.id_next + 1000000);
 }
 
+static void test_an_empty_start_is_above_all_earlier_recoveries(void **state)
+{
+	const uint64_t earlier_jumps = 1 + 2 + 3; /* With one, two and three fenced nodes. */
+	struct rebuild_order order;
+	(void)state;
+	begin(1);
+	shard.wanted[shard.wanted_count++] = (struct map_replica){ 12, 2, ROLE_VOTER };
+	facts.fenced = (struct node_set){ 3, { 7, 8, 9 } };
+	members.count = 0;
+	survives(2, log_to(0, 0, REPLICA_IS_EMPTY));
+	survives(3, (struct survey_replica){ .version = 4711 }); /* Not a member. */
+	assert_int_equal(verdict(), GROUP_HAS_NO_COPY);
+	assert_non_null(plan.blank);
+	plan_order(&survey, &plan, plan.blank, &plan.lost, &order);
+	assert_true(order.empty && order.replica == 12);
+	assert_true(order.base.term / REBUILD_TERM_JUMP > earlier_jumps);
+	assert_true(order.base.index / EMPTY_INDEX_JUMP > earlier_jumps);
+	assert_int_equal(order.version, 4711);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -170,6 +190,7 @@ int main(void)
 		cmocka_unit_test(test_a_witness_helps_only_a_copy_that_is_up_to_date),
 		cmocka_unit_test(test_a_fenced_node_is_lost_even_if_it_answers),
 		cmocka_unit_test(test_a_second_recovery_starts_above_the_first),
+		cmocka_unit_test(test_an_empty_start_is_above_all_earlier_recoveries),
 	};
 	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	survey_clear(&survey);

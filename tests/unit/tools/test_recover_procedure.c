@@ -122,6 +122,26 @@ static void test_a_log_does_not_displace_a_newer_map_from_outside_meta(void **st
 	assert_int_equal(replays_with(6, 8), 1);
 }
 
+static void test_a_shard_starts_empty_only_on_request(void **state)
+{
+	struct map_binding binding = { .subject = SUBJECT_BY_KEY, .directory = 5 };
+	struct cluster_map bound = map;
+	(void)state;
+	for (unsigned attempt = 0; attempt < 3; attempt++) {
+		begin();
+		answers(1, 5, 9, 0);
+		bound.bindings = &binding;
+		bound.binding_count = 1;
+		shard.policy = attempt == 1 ? binding.directory : 6;
+		subject.map = &bound;
+		subject.target_count = 0;
+		subject.starts_empty = attempt > 0;
+		assert_int_equal(plan_one_group(&subject, shard.id), attempt == 2);
+	}
+	assert_true(target.empty);
+	target = (struct recovery_target){ .group = META_GROUP };
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -129,6 +149,7 @@ int main(void)
 		cmocka_unit_test(test_a_last_copy_needs_its_own_flag),
 		cmocka_unit_test(test_a_node_that_refuses_is_not_lost),
 		cmocka_unit_test(test_a_log_does_not_displace_a_newer_map_from_outside_meta),
+		cmocka_unit_test(test_a_shard_starts_empty_only_on_request),
 	};
 	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	survey_clear(&subject.survey);
