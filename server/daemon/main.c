@@ -18,6 +18,7 @@
 #include "server/metrics/metrics.h"
 #include "server/redis/compat.h"
 #include "server/daemon/server.h"
+#include "storage/engine/engine_threads.h"
 
 extern char **environ;
 
@@ -177,6 +178,7 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	}
 	crash_handlers_install();
+	engine_threads_start();
 	int exit_code = run_node(&config, command.listening);
 	log_queue_flush();
 	return exit_code;

@@ -17,7 +17,7 @@
 #include "server/replica/absent_run.h"
 #include "wire/txn.h"
 
-enum { STORED_HEAD = 8 + 8 };
+enum { STORED_HEAD = 8 + 8, BULK_BYTES = 8 << 10 };
 
 struct applying {
 	struct entry entry;
@@ -230,6 +230,8 @@ static enum status write_apply(struct driver *driver, struct apply *apply, struc
 	struct key_state current = { 0 };
 	if (command->kind == COMMAND_TXN) {
 		apply->creates = absent_run_check(driver->engine, command->value, false) == STATUS_OK;
+		if (apply->creates && command->value.size >= BULK_BYTES)
+			engine_batch_bulk(apply->batch);
 		const enum status status = txn_apply(driver, apply, at);
 		apply->creates = false;
 		return status;
@@ -304,6 +306,8 @@ static enum status import_apply(struct driver *driver, struct apply *apply, stru
 		move_marks_admit(&driver->move_marks, apply->batch, &at->command, &import, &at->outcome.status);
 	if (status != STATUS_OK || at->outcome.status != STATUS_OK)
 		return status;
+	if (import.rows.size >= BULK_BYTES)
+		engine_batch_bulk(apply->batch);
 	inherit(driver, apply, at, import.records);
 	unpack_init(&rows, import.rows);
 	while (command_row_next(COMMAND_ADOPT, &rows, &row)) {

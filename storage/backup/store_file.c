@@ -18,8 +18,8 @@
 
 enum {
 	PATH_SIZE = BACKUP_LOCATION_MAX + BACKUP_NAME_MAX + 1,
-	/* Writeback starts after each slice, so the final sync is short and does not hold up the journal's. */
-	WRITE_SLICE = 1 << 20,
+	/* At most two slices are queued for the disk, since the journal's syncs may wait behind them. */
+	WRITE_SLICE = 256 << 10,
 	RENAME_ATTEMPTS = 4,
 };
 
@@ -108,9 +108,24 @@ static int make_parents(const struct path *path)
 	return number == 0 || number == EEXIST ? sync_parent(&parent) : number;
 }
 
+/* Waits for the range and evicts it, because backups must not push the database out of the page cache. A write error
+ * is reported only once, so the final sync would not repeat it. */
+static int retire(int fd, size_t from, size_t to)
+{
+	const unsigned flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+
+	if (to == from)
+		return 0;
+	if (sync_file_range(fd, (off_t)from, (off_t)(to - from), flags) != 0 && errno != ENOSYS && errno != EINVAL &&
+		errno != EOPNOTSUPP)
+		return errno;
+	(void)posix_fadvise(fd, (off_t)from, (off_t)(to - from), POSIX_FADV_DONTNEED);
+	return 0;
+}
+
 static int write_all(const struct backup_store *store, int fd, struct bytes data)
 {
-	for (size_t done = 0; done < data.size;) {
+	for (size_t done = 0, retired = 0; done < data.size;) {
 		size_t size = data.size - done < WRITE_SLICE ? data.size - done : WRITE_SLICE;
 
 		if (store->cancelled)
@@ -122,11 +137,15 @@ static int write_all(const struct backup_store *store, int fd, struct bytes data
 		if (written <= 0)
 			return written < 0 ? errno : EIO;
 		(void)sync_file_range(fd, (off_t)done, written, SYNC_FILE_RANGE_WRITE);
+		const int number = retire(fd, retired, done);
+
+		if (number != 0)
+			return number;
+		retired = done;
 		done += (size_t)written;
 	}
 	if (fdatasync(fd) != 0)
 		return errno;
-	/* Backups must not push the database out of the page cache. */
 	if (data.size >= WRITE_SLICE)
 		(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	return 0;

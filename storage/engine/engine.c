@@ -42,6 +42,9 @@ void engine_batch_clear(struct engine_batch *batch)
 {
 	for (struct list *link; (link = list_pop_front(&batch->rows));)
 		row_free(LIST_ENTRY(link, struct row, link));
+	if (batch->bulk)
+		rocksdb_writebatch_destroy(batch->bulk);
+	batch->bulk = NULL;
 	batch->size = 0;
 	batch->deleted = 0;
 	batch->lacks = false;
@@ -82,6 +85,10 @@ void engine_batch_put(struct engine_batch *batch, enum engine_space space, struc
 void engine_batch_put_two(
 	struct engine_batch *batch, enum engine_space space, struct bytes key, struct bytes head, struct bytes tail)
 {
+	if (batch->bulk) {
+		engine_bulk_add(batch, space, key, (struct bytes[]){ head, tail });
+		return;
+	}
 	struct buffer *value = buffer_new(head.size + tail.size);
 	if (!value) {
 		batch->lacks = true;
@@ -96,7 +103,10 @@ void engine_batch_put_two(
 
 void engine_batch_delete(struct engine_batch *batch, enum engine_space space, struct bytes key)
 {
-	add_row(batch, space, key, NULL);
+	if (batch->bulk)
+		engine_bulk_add(batch, space, key, NULL);
+	else
+		add_row(batch, space, key, NULL);
 	if (space == ENGINE_SPACE_KEYS)
 		engine_batch_frees(batch, TOMBSTONE_WEIGHT);
 }
@@ -185,20 +195,29 @@ enum status engine_db_open(
 	struct engine_shared *shared, struct engine *owner, const char *path, enum engine_use use, rocksdb_t **db)
 {
 	char *message = NULL;
-	bool create = use != ENGINE_EXISTS;
+	bool create = use == ENGINE_NEW || use == ENGINE_INSTALLS;
 	rocksdb_options_t *options = rocksdb_options_create_copy(shared->options);
 	rocksdb_options_set_max_open_files(options, TABLE_FILES_BASE + (owner ? (int)borrow_files(owner, path) : 0));
 	if (use == ENGINE_INSTALLS)
 		rocksdb_options_set_write_buffer_size(options, (size_t)shared->write_buffer_size);
+	if (use == ENGINE_EDITS)
+		rocksdb_options_set_disable_auto_compactions(options, 1);
 	rocksdb_options_set_create_if_missing(options, create);
 	rocksdb_options_set_error_if_exists(options, create);
 	*db = rocksdb_open(options, path, &message);
 	rocksdb_options_destroy(options);
 	if (!message)
 		return STATUS_OK;
-	bool lost = use == ENGINE_EXISTS && !environment_failed(message);
+	bool lost = !create && !environment_failed(message);
 	enum status status = engine_failed(NULL, message);
 	return status == STATUS_IO && lost ? STATUS_CORRUPT : status;
+}
+
+/* Waiting in the cancellation would also wait for a queued job to get a thread, behind other engines' compactions. */
+void engine_db_close(rocksdb_t *db)
+{
+	rocksdb_cancel_all_background_work(db, 0);
+	rocksdb_close(db);
 }
 
 static bool dir_exists(const char *path)
@@ -293,10 +312,8 @@ void engine_close(struct engine *engine)
 	if (engine->flush_wanted)
 		engine->shared->wanted -= engine->memtable_wanted;
 	pthread_mutex_unlock(&engine->shared->lock);
-	if (engine->db) {
-		rocksdb_cancel_all_background_work(engine->db, 1);
-		rocksdb_close(engine->db);
-	}
+	if (engine->db)
+		engine_db_close(engine->db);
 	engine_rows_forget(engine);
 	return_files(engine);
 	pthread_rwlock_destroy(&engine->swap);
@@ -317,8 +334,7 @@ static enum status reopen(struct engine *engine)
 	engine->db = NULL; /* for ever if the other does not open */
 	pthread_mutex_unlock(&shared->lock);
 	engine_rows_forget(engine);
-	rocksdb_cancel_all_background_work(old, 1);
-	rocksdb_close(old);
+	engine_db_close(old);
 	enum status status = engine_db_open(shared, engine, path, ENGINE_EXISTS, &db);
 	if (status == STATUS_CORRUPT)
 		engine->failure = STATUS_CORRUPT;
@@ -458,8 +474,10 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	assert(index >= engine->applied_index);
 	assert(term >= engine->applied_term);
 	pthread_mutex_lock(&rows->lock);
-	if (engine->ahead.count >= AHEAD_ROWS || engine->ahead.size >= AHEAD_SIZE)
+	if (batch->bulk || engine->ahead.count >= AHEAD_ROWS || engine->ahead.size >= AHEAD_SIZE)
 		status = hand_over(engine);
+	if (status == STATUS_OK && batch->bulk)
+		status = engine_bulk_write(engine, batch, index, term);
 	if (status == STATUS_OK) {
 		rows_put(rows, &engine->ahead, &batch->rows);
 		engine->applied_index = index;

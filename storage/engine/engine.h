@@ -93,6 +93,9 @@ void engine_batch_put_two(struct engine_batch *batch, enum engine_space space, s
 	struct bytes tail); /* the value is one after the other */
 void engine_batch_delete(struct engine_batch *batch, enum engine_space space, struct bytes key);
 void engine_batch_frees(struct engine_batch *batch, size_t size); /* Bytes of a deleted value, if known. */
+/* Until it is cleared, the batch bypasses the row cache, which is faster for many rows in key order. It must then be
+ * given to engine_apply only. */
+void engine_batch_bulk(struct engine_batch *batch);
 
 /* One atomic write of the rows and of the applied position, which never falls. The batch is left cleared if OK. */
 enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint64_t index, uint64_t term) MUST;

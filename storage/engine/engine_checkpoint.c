@@ -100,14 +100,13 @@ enum status engine_checkpoint_edit(
 	if (engine_disk_short(shared, batch->size))
 		return STATUS_NO_SPACE;
 	engine_path(shared, id, SUFFIX, path);
-	enum status status = engine_db_open(shared, NULL, path, ENGINE_EXISTS, &db);
+	enum status status = engine_db_open(shared, NULL, path, ENGINE_EDITS, &db);
 	if (status != STATUS_OK)
 		return status;
 	status = engine_position_read(NULL, db, shared->read, &found_index, &found_term);
 	if (status == STATUS_OK)
 		status = found_index == index ? write_durably(shared, db, batch, index, term) : STATUS_CONFLICT;
-	rocksdb_cancel_all_background_work(db, 1);
-	rocksdb_close(db);
+	engine_db_close(db);
 	return status == STATUS_OK ? disk_sync_dir(path) : status;
 }
 

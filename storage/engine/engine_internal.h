@@ -3,12 +3,14 @@
  *   engine_shared.c    the cache, Env and budget of all engines; their directories: list, remove, leftovers
  *   engine.c           one engine: open, apply, get, health
  *   rows.c             rows in memory, in front of RocksDB
+ *   engine_bulk.c      batches that bypass those rows
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
  *   engine_compact.c   what was deleted leaves the disk, and what is left of an engine that was removed
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
  *   engine_deletions.c decides when deletions are worth a compaction
  *   engine_iter.c      iterators, scan, digest, verify
  *   engine_release.c   frees a removed engine's disk space in the background
+ *   engine_threads.c   RocksDB's background threads
  *   engine_label.c     what an engine is, outside of it
  *   engine_snapshot.c  the state as a stream of chunks, out and in
  *
@@ -87,17 +89,23 @@ struct engine_batch {
 	size_t size;
 	uint64_t deleted; /* Estimated bytes that it frees. */
 	bool lacks;	  /* one found no memory */
+
+	rocksdb_writebatch_t *bulk; /* Holds all rows, in place of `rows`, after engine_batch_bulk; otherwise NULL. */
 };
 
-enum { ENGINE_PATH_MAX = DISK_PATH_MAX };
+enum { ENGINE_PATH_MAX = DISK_PATH_MAX, ENGINE_THREADS_DEFAULT = 2 };
+int engine_compaction_threads(int threads); /* For engine_options.threads. */
 /* "<dir>/<id as 16 hex digits><suffix>" */
 void engine_path(const struct engine_shared *shared, uint64_t id, const char *suffix, char path[ENGINE_PATH_MAX]);
 /* Frees the message. With an engine, it sticks. */
 enum status engine_failed(struct engine *engine, char *message) MUST;
-enum engine_use { ENGINE_NEW, ENGINE_EXISTS, ENGINE_INSTALLS }; /* the last flushes by itself: it is not in service */
+/* ENGINE_INSTALLS flushes by itself: it is not in service. ENGINE_EDITS exists, and starts no compaction. */
+enum engine_use { ENGINE_NEW, ENGINE_EXISTS, ENGINE_INSTALLS, ENGINE_EDITS };
 /* `owner` borrows descriptors for the instance; NULL for an install. */
 enum status engine_db_open(
 	struct engine_shared *shared, struct engine *owner, const char *path, enum engine_use use, rocksdb_t **db) MUST;
+/* Aborts its running compactions and drops the queued ones. */
+void engine_db_close(rocksdb_t *db);
 /* OK: the live tables hold nothing that was deleted or overwritten before the call. Replaced files may remain. */
 enum status engine_drop_obsolete(struct engine *engine) MUST;
 void engine_deletions_add(struct engine *engine, uint64_t bytes);
@@ -119,6 +127,10 @@ enum status engine_position_read(
 	struct engine *engine, rocksdb_t *db, const rocksdb_readoptions_t *read, uint64_t *index, uint64_t *term) MUST;
 void engine_position_put(rocksdb_writebatch_t *batch, uint64_t index, uint64_t term);
 void engine_row_put(rocksdb_writebatch_t *batch, const struct row *row);
+/* `value` is a head and a tail, or NULL for a deletion. */
+void engine_bulk_add(struct engine_batch *batch, enum engine_space space, struct bytes key, const struct bytes *value);
+/* The caller holds the row cache's lock, and has passed all earlier rows to RocksDB. */
+enum status engine_bulk_write(struct engine *engine, struct engine_batch *batch, uint64_t index, uint64_t term) MUST;
 /* RocksDB gets what was applied. For whoever needs its order or its files; the swap lock is held, or the caller is the
  * writer. */
 enum status engine_hand_over(struct engine *engine) MUST;

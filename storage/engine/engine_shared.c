@@ -27,6 +27,8 @@ enum {
 	MEMTABLE_BUDGET_DIVISOR = 4,
 	TABLE_BLOCK_SIZE = 16 << 10, /* Compactions and scans pay per block for a read, a cache lookup and LZ4. */
 	COMPACTION_READAHEAD = 256 << 10,
+	/* Tables reach the disk in steps, so that the journal's syncs do not queue behind a whole file. */
+	WRITEBACK_SLICE = 256 << 10,
 };
 static const uint64_t MEMTABLE_NEVER_FULL = UINT64_C(32) << 30; /* RocksDB flushes when it is asked to, and only then */
 
@@ -121,6 +123,8 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_options_set_level0_stop_writes_trigger(options, 6 * LEVEL0_FILES);
 	rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
 	rocksdb_options_compaction_readahead_size(options, COMPACTION_READAHEAD);
+	rocksdb_options_set_bytes_per_sync(options, WRITEBACK_SLICE);
+	rocksdb_options_set_writable_file_max_buffer_size(options, WRITEBACK_SLICE);
 
 	rocksdb_block_based_options_set_block_size(shared->table, TABLE_BLOCK_SIZE);
 	rocksdb_block_based_options_set_block_cache(shared->table, shared->cache);
@@ -331,8 +335,8 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->read_cached = rocksdb_readoptions_create();
 	shared->write = rocksdb_writeoptions_create();
 	shared->flush = rocksdb_flushoptions_create();
-	int threads = (int)(options->threads ? options->threads : 2);
-	rocksdb_env_set_background_threads(shared->env, threads);
+	int threads = (int)(options->threads ? options->threads : ENGINE_THREADS_DEFAULT);
+	rocksdb_env_set_background_threads(shared->env, engine_compaction_threads(threads));
 	rocksdb_env_set_high_priority_background_threads(shared->env, threads);
 	rocksdb_options_set_max_background_jobs(shared->options, 2 * threads);
 	struct rlimit files;

@@ -379,8 +379,7 @@ static void close_instance(struct engine_install *install)
 {
 	if (!install->db)
 		return;
-	rocksdb_cancel_all_background_work(install->db, 1);
-	rocksdb_close(install->db);
+	engine_db_close(install->db);
 	install->db = NULL;
 }
 

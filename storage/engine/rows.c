@@ -4,6 +4,7 @@
  */
 #include "storage/engine/rows.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -195,6 +196,22 @@ void rows_keep(struct rows *rows, const struct rows_ahead *ahead, struct row *ro
 	*at = row;
 	may_go(rows, row);
 	make_room(rows);
+}
+
+void rows_invalidate(struct rows *rows, struct rows_ahead *ahead, const struct bytes *keys, unsigned count)
+{
+	uint64_t hashes[ROWS_INVALIDATE_MAX];
+	assert(count <= ROWS_INVALIDATE_MAX);
+	ahead->written += count;
+	for (unsigned i = 0; i < count; i++) {
+		hashes[i] = hash_of(rows, ahead->owner, keys[i]);
+		prefetch(&rows->buckets[hashes[i] & rows->bucket_mask], sizeof(struct row *));
+	}
+	for (unsigned i = 0; i < count; i++) {
+		struct row **at = place_of(rows, ahead->owner, hashes[i], keys[i]);
+		if (*at)
+			forget(rows, at);
+	}
 }
 
 bool rows_find(struct rows *rows, const struct rows_ahead *ahead, struct bytes tagged, struct buffer **value)

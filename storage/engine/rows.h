@@ -58,6 +58,9 @@ void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead);
 /* Takes over what was read of RocksDB when so many were `written`: what came since may have changed it. */
 void rows_keep(struct rows *rows, const struct rows_ahead *ahead, struct row *row, uint64_t written);
+/* The tagged keys are being written directly to RocksDB, so neither cached rows nor reads in progress may be kept. */
+enum { ROWS_INVALIDATE_MAX = 32 };
+void rows_invalidate(struct rows *rows, struct rows_ahead *ahead, const struct bytes *keys, unsigned count);
 /* False: not known. *value is the caller's reference; NULL: there is no such row. */
 bool rows_find(struct rows *rows, const struct rows_ahead *ahead, struct bytes tagged, struct buffer **value);
 

@@ -677,6 +677,11 @@ void engine_batch_free(struct engine_batch *batch)
 	free(batch);
 }
 
+void engine_batch_bulk(struct engine_batch *batch)
+{
+	(void)batch; /* The model has no row cache. */
+}
+
 size_t engine_batch_size(const struct engine_batch *batch)
 {
 	return batch->size;

@@ -145,6 +145,51 @@ static void test_an_old_map_does_not_lift_a_newer_fence(void **state)
 	assert_int_equal(commit(&cluster, &write).status, STATUS_OK);
 }
 
+static bool has_row(uint64_t node, const char *key)
+{
+	struct buffer *row = NULL;
+	const enum status status = engine_get(
+		driver_engine(cluster.nodes[node].drivers[SLOT_SHARD]), ENGINE_SPACE_KEYS, bytes_text(key), &row);
+
+	buffer_unref(row);
+	return status == STATUS_OK;
+}
+
+/* A batch of this size bypasses the row cache. */
+static void test_a_large_batch_deletes_expires_and_survives_a_crash(void **state)
+{
+	(void)state;
+	static uint8_t value[16 << 10], rows[sizeof(value) + 128], payload[sizeof(rows) + 128];
+	const struct command_row expiring = { 100, bytes_text("ttl"), bytes_of(value, sizeof(value)),
+		cluster.time.wall_us + 20000000 };
+	struct packer packer;
+
+	assert_int_equal(import((struct import_batch){ .position = 1 }, 100), STATUS_OK);
+	struct command command = batch_of((struct import_batch){ .position = 2 }, 100);
+	pack_init(&packer, rows, sizeof(rows));
+	assert_true(command_row_add(COMMAND_ADOPT, &packer, &(struct command_row){ .key = bytes_text("k") }));
+	assert_true(command_row_add(COMMAND_ADOPT, &packer, &expiring));
+	const struct import_batch batch = {
+		.source = SOURCE, .position = 2, .stage_epoch = EPOCH, .rows = pack_result(&packer)
+	};
+	pack_init(&packer, payload, sizeof(payload));
+	import_batch_encode(&batch, &packer);
+	command.value = pack_result(&packer);
+	assert_int_equal(commit(&cluster, &command).status, STATUS_OK);
+	assert_converged(&cluster, SLOT_SHARD);
+	node_stop(&cluster.nodes[1], true);
+	node_start(&cluster.nodes[1]);
+	cluster_run(&cluster, 5000);
+	for (uint64_t node = 1; node <= 3; node++) {
+		assert_false(has_row(node, "k"));
+		assert_true(has_row(node, "ttl"));
+	}
+	cluster_run(&cluster, 20000);
+	for (uint64_t node = 1; node <= 3; node++) {
+		assert_false(has_row(node, "ttl"));
+	}
+}
+
 static void test_a_malformed_payload_is_not_a_command(void **state)
 {
 	(void)state;
@@ -171,6 +216,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_marks_are_kept_until_the_operation_ends, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_checkpoint_survives_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_old_map_does_not_lift_a_newer_fence, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_a_large_batch_deletes_expires_and_survives_a_crash, setup, teardown),
 		cmocka_unit_test(test_a_malformed_payload_is_not_a_command),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,40 @@
+/* See engine_threads.h. RocksDB's own call for this chooses nice 19, at which a busy node would hardly compact. Threads
+ * inherit their creator's priority, so a short-lived thread creates them instead. */
+#include "storage/engine/engine_threads.h"
+
+#include <signal.h>
+#include <sys/resource.h>
+
+#include "storage/engine/engine_internal.h"
+
+enum { COMPACTION_NICE = 10 }; /* About a tenth of the CPU time of a competing thread. */
+
+static void *create_pool(void *arg)
+{
+	rocksdb_env_t *env = rocksdb_create_default_env();
+	sigset_t all;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, NULL);
+	/* On Linux this affects only the calling thread. */
+	(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + COMPACTION_NICE);
+	rocksdb_env_set_background_threads(env, engine_compaction_threads(ENGINE_THREADS_DEFAULT));
+	rocksdb_env_destroy(env);
+	return arg;
+}
+
+void engine_threads_start(void)
+{
+	pthread_t creator;
+
+	if (pthread_create(&creator, NULL, create_pool, NULL) == 0)
+		pthread_join(creator, NULL);
+}
+
+/* RocksDB gives a quarter of an instance's jobs to flushes, and grows a pool that is too small for the rest. */
+int engine_compaction_threads(int threads)
+{
+	const int jobs = 2 * threads;
+
+	return jobs - (jobs < 4 ? 1 : jobs / 4);
+}

@@ -1,0 +1,9 @@
+/* RocksDB's background threads, which all engines of a process share. */
+#ifndef DOMICILE_STORAGE_ENGINE_THREADS_H
+#define DOMICILE_STORAGE_ENGINE_THREADS_H
+
+/* Starts the compaction threads at a low CPU priority, so that requests and flushes go first. It has an effect only
+ * before the first engine_shared_open. */
+void engine_threads_start(void);
+
+#endif

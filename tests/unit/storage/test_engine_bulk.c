@@ -1,0 +1,192 @@
+/* Batches that bypass the row cache, and closing an engine whose compaction is queued. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "base/prng.h"
+#include "storage/engine/engine_internal.h"
+
+enum { KEYS = 100, ID = 1, TEXT_SIZE = 32 };
+
+static char dir[64];
+static struct engine_shared *shared;
+static struct engine *engine;
+static struct engine_batch *batch;
+
+static int setup(void **state)
+{
+	(void)state;
+	snprintf(dir, sizeof(dir), "/tmp/domicile-bulk-XXXXXX");
+	assert_non_null(mkdtemp(dir));
+	assert_int_equal(engine_shared_open(&(struct engine_options){ .dir = dir }, &shared), STATUS_OK);
+	assert_int_equal(engine_open(shared, ID, true, &engine), STATUS_OK);
+	batch = engine_batch_new();
+	return batch == NULL;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	engine_batch_free(batch);
+	engine_close(engine);
+	assert_int_equal(engine_remove(shared, ID), STATUS_OK);
+	assert_int_equal(rmdir(shared->dir), 0);
+	engine_shared_close(shared);
+	return rmdir(dir);
+}
+
+static struct bytes text_of(char text[TEXT_SIZE], uint64_t number)
+{
+	snprintf(text, TEXT_SIZE, "%08llu", (unsigned long long)number);
+	return bytes_text(text);
+}
+
+/* A value of 0 deletes the key. */
+static void write_key(uint64_t key, uint64_t value)
+{
+	char name[TEXT_SIZE], text[TEXT_SIZE];
+
+	text_of(text, value);
+	if (value == 0)
+		engine_batch_delete(batch, ENGINE_SPACE_KEYS, text_of(name, key));
+	else
+		engine_batch_put_two(
+			batch, ENGINE_SPACE_KEYS, text_of(name, key), bytes_of(text, 3), bytes_text(text + 3));
+}
+
+static void check_keys(const uint64_t values[KEYS])
+{
+	char name[TEXT_SIZE], text[TEXT_SIZE];
+
+	for (uint64_t key = 0; key < KEYS; key++) {
+		struct buffer *row = NULL;
+
+		assert_int_equal(engine_get(engine, ENGINE_SPACE_KEYS, text_of(name, key), &row),
+			values[key] == 0 ? STATUS_NOT_FOUND : STATUS_OK);
+		assert_true(row == NULL || bytes_equal(buffer_bytes(row), text_of(text, values[key])));
+		buffer_unref(row);
+	}
+}
+
+/* Every check caches every key, present or absent. */
+static void test_mixed_batches_match_a_model(void **state)
+{
+	uint64_t values[KEYS] = { 0 }, index, term, flushed;
+	struct prng prng;
+
+	(void)state;
+	prng_seed(&prng, 1);
+	for (index = 1; index <= 200; index++) {
+		const uint64_t count = prng_next(&prng) % KEYS + 1, bulk_from = prng_next(&prng) % (2 * count);
+
+		for (uint64_t i = 0; i < count; i++) {
+			const uint64_t key = prng_next(&prng) % KEYS;
+
+			if (i >= bulk_from)
+				engine_batch_bulk(batch);
+			values[key] = prng_next(&prng) % 4 == 0 ? 0 : index * KEYS + i;
+			write_key(key, values[key]);
+		}
+		assert_int_equal(engine_apply(engine, batch, index, 1), STATUS_OK);
+		check_keys(values);
+	}
+	assert_int_equal(engine_flush(engine, &flushed), STATUS_OK);
+	engine_close(engine);
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_OK);
+	engine_applied(engine, &index, &term);
+	assert_int_equal(index, 200);
+	check_keys(values);
+}
+
+/* A flush on a pool thread takes whatever the memtable has by then, which may be more than at its start. */
+static void test_rows_are_durable_only_with_their_position(void **state)
+{
+	const uint64_t values[KEYS] = { 1, 2 };
+	uint64_t index, term, flushed;
+
+	(void)state;
+	assert_int_equal(engine_flush_begin(engine), STATUS_OK);
+	write_key(0, 1);
+	assert_int_equal(engine_apply(engine, batch, 1, 1), STATUS_OK);
+	engine_batch_bulk(batch);
+	write_key(1, 2);
+	assert_int_equal(engine_apply(engine, batch, 2, 3), STATUS_OK);
+	assert_int_equal(engine_flush_end(engine, engine_flush_run(engine), &flushed), STATUS_OK);
+	engine_batch_bulk(batch);
+	write_key(2, 3);
+	assert_int_equal(engine_apply(engine, batch, 3, 3), STATUS_OK);
+	engine_close(engine);
+
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_OK);
+	engine_applied(engine, &index, &term);
+	assert_int_equal(index, 2);
+	assert_int_equal(term, 3);
+	check_keys(values);
+}
+
+static void test_a_read_from_before_the_batch_is_not_cached(void **state)
+{
+	const uint64_t values[KEYS] = { 1 }, written = engine->ahead.written;
+	char name[TEXT_SIZE];
+
+	(void)state;
+	engine_batch_bulk(batch);
+	write_key(0, 1);
+	assert_int_equal(engine_apply(engine, batch, 1, 1), STATUS_OK);
+	rows_keep(&shared->rows, &engine->ahead, row_new(ENGINE_SPACE_KEYS, text_of(name, 0), NULL), written);
+	check_keys(values);
+}
+
+static void test_bulk_rows_stay_out_of_the_cache(void **state)
+{
+	(void)state;
+	engine_batch_bulk(batch);
+	for (uint64_t key = 0; key < KEYS; key++) {
+		write_key(key, 1);
+	}
+	assert_int_equal(engine_batch_size(batch), KEYS * (1 + 8 + 8));
+	assert_int_equal(engine_apply(engine, batch, 1, 1), STATUS_OK);
+	assert_int_equal(engine_hand_over(engine), STATUS_OK);
+	assert_int_equal(shared->rows.size, 0);
+	assert_int_equal(engine_size(engine), KEYS * (1 + 8 + 8));
+}
+
+/* A pool without threads stands for one that is busy with other engines. The alarm ends a close that hangs. */
+static void test_close_does_not_wait_for_a_queued_compaction(void **state)
+{
+	uint64_t flushed, pending = 0;
+
+	(void)state;
+	rocksdb_env_set_background_threads(shared->env, 0);
+	for (uint64_t index = 1; index <= 8; index++) {
+		write_key(0, index);
+		assert_int_equal(engine_apply(engine, batch, index, 1), STATUS_OK);
+		assert_int_equal(engine_flush(engine, &flushed), STATUS_OK);
+	}
+	assert_int_equal(rocksdb_property_int(engine->db, "rocksdb.compaction-pending", &pending), 0);
+	assert_int_equal(pending, 1);
+	alarm(20);
+	engine_close(engine);
+	alarm(0);
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_OK);
+	check_keys((const uint64_t[KEYS]){ 8 });
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_mixed_batches_match_a_model, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_rows_are_durable_only_with_their_position, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_read_from_before_the_batch_is_not_cached, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_bulk_rows_stay_out_of_the_cache, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_close_does_not_wait_for_a_queued_compaction, setup, teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
