@@ -71,6 +71,11 @@ enum status split_point_admit(const struct driver *driver, const struct command 
 	return fence->map_epoch < driver->write_epoch ? STATUS_STALE_MAP : STATUS_OK;
 }
 
+void driver_split_expect(struct driver *parent)
+{
+	parent->flush_due = true;
+}
+
 void split_point_reached(struct driver *driver, const struct command *fence)
 {
 	if (job_runs(&driver->split))

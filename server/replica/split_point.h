@@ -30,6 +30,8 @@ enum split_stage driver_split_stage(const struct driver *parent, uint64_t operat
 void driver_split_prepare(struct driver *parent, struct driver *child, const struct membership *members);
 /* The stage must be READY, the child must be empty, and no job may use the child's engine. */
 void driver_split_seed(struct driver *parent, struct driver *child, struct node_time time);
+/* Flushes ahead of the fence, so that little is left to flush while keys are blocked. */
+void driver_split_expect(struct driver *parent);
 void driver_split_discard(struct driver *parent); /* Does nothing while a job runs. */
 /* The replica has no state, no log and no incoming snapshot, and could hold data. */
 bool driver_is_empty(const struct driver *driver);

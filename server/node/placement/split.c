@@ -188,6 +188,10 @@ static void step_parent(struct node *node, const struct map_operation *operation
 	const bool fenced = driver_fence_of(parent->driver, operation->id);
 	const uint64_t leases_ns = node->options.support_us * 1000 * TIMEOUT_LEASES;
 
+	if (progress->operation != operation->id && !fenced) {
+		driver_split_expect(parent->driver);
+		node_touch(node, parent);
+	}
 	if (progress->operation != operation->id || progress->fenced != fenced) {
 		progress->operation = operation->id;
 		progress->fenced = fenced;

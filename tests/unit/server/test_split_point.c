@@ -116,6 +116,19 @@ static void test_children_get_the_state_at_the_fence(void **state)
 	}
 }
 
+static void test_a_parent_flushes_ahead_of_the_fence(void **state)
+{
+	(void)state;
+	const struct command write = put("k", "v");
+	const uint64_t index = commit(&cluster, &write).index;
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(engine_flushed(driver_engine(parent_at(1))) < index);
+	driver_split_expect(parent_at(1));
+	assert_int_equal(commit(&cluster, &write).status, STATUS_OK);
+	cluster_run(&cluster, 100);
+	assert_true(engine_flushed(driver_engine(parent_at(1))) >= index);
+}
+
 static void test_each_shard_fences_the_other_half(void **state)
 {
 	(void)state;
@@ -189,6 +202,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_children_get_the_state_at_the_fence, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_parent_flushes_ahead_of_the_fence, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_each_shard_fences_the_other_half, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_child_starts_its_own_history, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_operation_has_one_split_point, setup, teardown),
