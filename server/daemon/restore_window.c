@@ -1,0 +1,38 @@
+/* See restore_window.h. */
+#include "server/daemon/restore_window.h"
+
+enum {
+	BATCH_MIN = 32 << 10,
+	BATCH_MAX = 128 << 10,
+	BATCHES_PER_SECOND = 256, /* Under a rate limit. Each batch occupies every replica's event loop. */
+	WINDOW_MIN_BATCHES = 4,	  /* Enough to keep the event loops and journals busy at the same time. */
+	WINDOW_MAX = 16 << 20,
+	QUEUE_DELAY_NS = 5000000, /* The window shrinks when a write takes this much longer than the fastest. */
+};
+
+static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
+{
+	if (value < low)
+		return low;
+	return value > high ? high : value;
+}
+
+struct restore_window restore_window_new(uint64_t rate)
+{
+	const size_t batch_bytes = rate == 0 ? BATCH_MAX : clamp(rate / BATCHES_PER_SECOND, BATCH_MIN, BATCH_MAX);
+
+	return (struct restore_window){ batch_bytes, WINDOW_MIN_BATCHES * batch_bytes, UINT32_MAX };
+}
+
+void restore_window_sample(struct restore_window *window, size_t batch_bytes, uint64_t took_ns)
+{
+	const size_t step = batch_bytes / 2;
+
+	if (took_ns < window->fastest_ns)
+		window->fastest_ns = took_ns;
+	if (took_ns < window->fastest_ns + window->fastest_ns / 2 + QUEUE_DELAY_NS)
+		window->bytes += step;
+	else
+		window->bytes -= step < window->bytes ? step : window->bytes;
+	window->bytes = clamp(window->bytes, WINDOW_MIN_BATCHES * window->batch_bytes, WINDOW_MAX);
+}
