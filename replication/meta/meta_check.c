@@ -483,6 +483,8 @@ static void mix_node(struct digest *digest, const struct map_node *node)
 	mix_u64(digest, node->meta_voting);
 	mix_u64(digest, node->ledger.at.sequence);
 	mix(digest, node->ledger.at.hash, sizeof(node->ledger.at.hash));
+	if (node->access_log.at.sequence != 0)
+		mix(digest, node->access_log.at.hash, sizeof(node->access_log.at.hash));
 	mix_u64(digest, node->state);
 	if (node->lost)
 		mix_u64(digest, node->id);

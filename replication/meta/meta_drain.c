@@ -433,6 +433,7 @@ static void keep_former(struct cluster_map *map, const struct map_node *node, ui
 		.incarnation = node->incarnation,
 		.place = node->place,
 		.ledger = node->ledger,
+		.access_log = node->access_log,
 		.gone_us = now_us };
 }
 

@@ -40,7 +40,7 @@ bool audit_unhex(const char *text, uint8_t *bytes, size_t size)
 
 /* Of a voter of meta, one after the other: nodes outside of it have those of their last map, and an audit by old ones
  * misses what was cut off since. */
-static dom_call *heads_ask(struct session *session)
+dom_call *audit_ask_voter(struct session *session, const char *verb, struct bytes body)
 {
 	const struct cluster_map *map = session->map;
 	dom_call *call = NULL;
@@ -52,20 +52,19 @@ static dom_call *heads_ask(struct session *session)
 		if (!map->nodes[i].meta_voting)
 			continue;
 		dom_call_free(call);
-		call = client_admin(session->client, map->nodes[i].id, "ledger.heads", bytes_text("\2"),
-			session->invocation->timeout_ms / voters);
+		call = client_admin(
+			session->client, map->nodes[i].id, verb, body, session->invocation->timeout_ms / voters);
 		if (call == NULL || dom_call_wait(call) == DOM_OK)
 			break;
 	}
 	if (call == NULL) /* nobody has said yet who votes */
-		call = client_admin(session->client, ADMIN_ANY_NODE, "ledger.heads", bytes_text("\2"),
-			session->invocation->timeout_ms);
+		call = client_admin(session->client, ADMIN_ANY_NODE, verb, body, session->invocation->timeout_ms);
 	return call;
 }
 
 int heads_fetch(struct session *session, struct heads *heads)
 {
-	dom_call *call = heads_ask(session);
+	dom_call *call = audit_ask_voter(session, "ledger.heads", bytes_text("\2"));
 	struct unpacker unpacker;
 	dom_bytes answer;
 	int code = EXIT_OK;

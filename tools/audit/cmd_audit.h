@@ -36,6 +36,7 @@ void auditing_end(struct auditing *auditing); /* also after a failure */
 int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing);
 /* Whom to trust without a cluster: --cas, or cas.pem of --certs. */
 int audit_trust(const struct invocation *invocation, struct trusted *trusted);
+dom_call *audit_ask_voter(struct session *session, const char *verb, struct bytes body); /* Any voter of meta. */
 int heads_fetch(struct session *session, struct heads *heads);
 /* A head as JSON and back. False: it does not read. */
 json_t *audit_head_item(const struct kept_head *kept);

@@ -1,0 +1,144 @@
+/* Moves access records from a node outside a policy's places to one inside: refusals, requests that a leaving replica
+ * still serves, and the log that the node wrote while it was inside. A message is repeated until its records are
+ * durable, so a record may be stored twice. The receiver notes the sender in each. */
+#include <stdlib.h>
+
+#include "server/node/access_log/internal.h"
+
+enum { RESEND_NS = 2 * SECOND_NS };
+
+static bool may_take(const struct node *node, const struct policy *policy, const struct map_node *peer)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct site site;
+
+	return !map_node_fenced(map, peer->id) && map_site(map, &peer->place, &site) && policy_may_store(policy, &site);
+}
+
+/* Returns 0 if no node may store the policy. */
+static uint64_t choose_target(const struct node *node, struct policy_log *log)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct policy *policy = map_policy_find(map, log->policy);
+
+	for (uint32_t i = 0; i < map->node_count && policy != NULL; i++, log->forwarding.target++) {
+		const struct map_node *peer = &map->nodes[log->forwarding.target % map->node_count];
+
+		if (peer->id != node->identity.node && may_take(node, policy, peer))
+			return peer->id;
+	}
+	return 0;
+}
+
+void forward_tick(struct node *node, struct policy_log *log)
+{
+	static uint8_t body[2 * sizeof(uint64_t) + CHUNK_SIZE];
+	struct log_forwarding *forwarding = &log->forwarding;
+	struct packer packer;
+
+	if (log->chunk_count == 0 || (forwarding->number != 0 && node->time.now_ns - forwarding->sent_ns < RESEND_NS))
+		return;
+	if (forwarding->number != 0)
+		forwarding->target++;
+	else
+		forwarding->number = ++node->access_logs->message_number;
+	forwarding->sent_ns = node->time.now_ns;
+	const uint64_t target = choose_target(node, log);
+	if (target == 0)
+		return;
+	struct log_chunk *chunk = LIST_ENTRY(list_first(&log->chunks), struct log_chunk, link);
+	chunk->sealed = true;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, log->policy);
+	pack_u64(&packer, forwarding->number);
+	pack_raw(&packer, chunk->data, chunk->encoder.body.size);
+	verbs_send(node, target, VERB_FORWARD, pack_result(&packer));
+}
+
+static void copy_records(struct node *node, struct policy_log *log, struct bytes body, uint64_t forwarder)
+{
+	struct log_decoder decoder;
+	struct log_record record;
+
+	log_decoder_init(&decoder, body);
+	while (log_decoder_next(&decoder, &record)) {
+		record.actor.forwarder = forwarder;
+		policy_log_append(node, log, &record);
+	}
+}
+
+/* What was trimmed or is unreadable goes along as a gap, because this log is about to be deleted. */
+void forward_copy(struct node *node, struct policy_log *log, const struct log_segment *segment)
+{
+	const struct bytes bytes = buffer_bytes(segment->bytes);
+	struct log_forwarding *forwarding = &log->forwarding;
+	struct log_block block;
+	size_t offset = 0;
+
+	while (log_block_next(bytes, &offset, &block)) {
+		if (block.header.before.sequence != forwarding->copied_to.sequence)
+			policy_log_append_gap(
+				node, log, GAP_TRIMMED, forwarding->copied_to.time_us, block.header.previous_us);
+		forwarding->copied_to.sequence = block.after.sequence;
+		forwarding->copied_to.time_us = block.header.time_us;
+		copy_records(node, log, block.body, 0);
+	}
+	forwarding->copy_from = segment->next;
+	forwarding->copied = segment->next == 0;
+	if (forwarding->copied && forwarding->copied_to.time_us < log->stored.time_us)
+		policy_log_append_gap(node, log, GAP_TRIMMED, forwarding->copied_to.time_us, log->stored.time_us);
+	logs_wake(node, node->time.now_ns);
+}
+
+void forward_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	const uint64_t policy = unpack_u64(&unpacker);
+	const uint64_t number = unpack_u64(&unpacker);
+	const struct bytes records = unpack_raw(&unpacker, unpacker.size - unpacker.at);
+	if (unpacker.bad || records.size > CHUNK_SIZE || !map_feature(node_map_in_force(node), FEATURE_ACCESS_LOG))
+		return;
+	struct policy_log *log = logs_for_forwarded(node, policy);
+	/* Half of the buffer stays free for the requests that this node serves. */
+	if (log == NULL || log->chunk_count >= LOG_BUFFER_MAX / CHUNK_SIZE / 2)
+		return;
+	copy_records(node, log, records, from);
+	if (log->chunk_count == 0)
+		return;
+	struct log_chunk *last = LIST_ENTRY(log->chunks.prev, struct log_chunk, link);
+	if (last->sealed)
+		return; /* The message had no valid record. */
+	last->sealed = true;
+	last->sender = from;
+	last->number = number;
+	logs_wake(node, node->time.now_ns);
+}
+
+void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk)
+{
+	uint8_t body[2 * sizeof(uint64_t)];
+	struct packer packer;
+
+	if (chunk->sender == 0)
+		return;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, log->policy);
+	pack_u64(&packer, chunk->number);
+	verbs_send(node, chunk->sender, VERB_ACKNOWLEDGE, pack_result(&packer));
+}
+
+void forward_acknowledged(struct node *node, struct bytes body)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	struct policy_log *log = logs_find(node->access_logs, unpack_u64(&unpacker));
+	const uint64_t number = unpack_u64(&unpacker);
+	if (!unpack_end(&unpacker) || log == NULL || number == 0 || number != log->forwarding.number)
+		return;
+	log->forwarding.number = 0;
+	policy_log_release_chunk(log);
+	logs_wake(node, node->time.now_ns);
+}

@@ -1,0 +1,153 @@
+/* State shared by the files of the access log. At most one job runs on the block pool. While it does, it owns all
+ * stores, and the event loop touches only the buffers. */
+#ifndef DOMICILE_SERVER_NODE_ACCESS_LOG_INTERNAL_H
+#define DOMICILE_SERVER_NODE_ACCESS_LOG_INTERNAL_H
+
+#include "policy/access_log/record.h"
+#include "server/node/node_internal.h"
+#include "storage/log_store.h"
+
+enum {
+	CHUNK_SIZE = 64 << 10,
+	LOG_BUFFER_MAX = 8 << 20, /* Bytes per log. Requests that were already admitted may exceed it. */
+	FLUSH_NS = 200 * 1000 * 1000,
+	SECOND_NS = 1000 * 1000 * 1000,
+};
+
+/* Buffered records, which become one block or one message. */
+struct log_chunk {
+	struct list link;
+	struct log_encoder encoder;
+	bool sealed;		 /* It is being written or sent, or belongs to another node's message. */
+	uint64_t sender, number; /* The message to acknowledge once the chunk is durable; 0 if none. */
+	uint8_t data[CHUNK_SIZE];
+};
+
+/* Sends a log's chunks to another node, one at a time, until each is acknowledged. */
+struct log_forwarding {
+	uint64_t number; /* Of the message with the first chunk; 0 if none is outstanding. */
+	uint64_t sent_ns;
+	uint32_t target;    /* Position in the map's nodes. */
+	uint64_t copy_from; /* Sequence of the next stored segment to hand over. */
+	struct {
+		uint64_t sequence, time_us;
+	} copied_to;	      /* The last block that has been queued. */
+	bool copied;	      /* All stored segments have been queued. */
+	uint64_t evict_at_us; /* When they are deleted, whether handed over or not. */
+};
+
+struct policy_log {
+	uint64_t policy;
+	struct log_store *store;
+	struct log_header stored; /* The store's last header, readable while a job runs. Zero if it is empty. */
+	uint64_t stored_size;
+	uint8_t state; /* enum log_state, as the map demands. */
+	bool enabled;
+	bool has_subjects; /* A subject binding uses the policy. */
+	bool ready;	   /* A block of this process says LOG_OPEN, so a crash will be noticed. */
+	bool failing;
+	uint32_t keep_s, size_mib;
+	struct list chunks; /* Oldest first. */
+	uint32_t chunk_count;
+	uint64_t dropped_from_ms, dropped_ms; /* Records were dropped in this period; 0 if none were. */
+	struct log_forwarding forwarding;
+};
+
+/* What is known of a request until its outcome is. */
+struct logged_key {
+	uint64_t key, subject;
+	uint8_t action;
+};
+struct logged_request {
+	struct policy_log *log;
+	struct log_actor actor;
+	struct logged_key *keys; /* For a scan or watch, its prefix. */
+	uint32_t count;
+	bool writes, lists;
+};
+
+enum anchor_stage { ANCHOR_ASK, ANCHOR_CHECK, ANCHOR_CHECKED };
+struct log_anchoring {
+	struct log_store *store; /* Of checkpoints. */
+	enum anchor_stage stage;
+	struct log_anchor kept;		/* Meta's head, as its leader last told it. */
+	struct log_anchor wanted;	/* The last checkpoint of this process; sequence 0 if there is none. */
+	uint64_t altered_us;		/* As in a checkpoint. */
+	bool stale;			/* A log has grown since the last checkpoint. */
+	uint64_t checkpoint_ns, ask_ns; /* Earliest time of the next checkpoint, and of the next question to meta. */
+};
+
+/* An auditor's request for one segment. */
+struct log_fetch {
+	struct list link;
+	uint64_t connection, request;
+	const struct log_store *store;
+	uint64_t sequence, since_us;
+	struct log_segment segment;
+	enum status status;
+};
+
+struct access_logs {
+	struct policy_log **logs; /* Sorted by policy. None is freed before the node closes. */
+	uint32_t count;
+	uint64_t map_epoch; /* Of the map that the logs follow. */
+	uint64_t wake_ns;
+	bool busy;
+	struct list fetches;
+	uint32_t fetch_count;
+	struct log_anchoring anchoring;
+	struct request_scratch *current;
+	uint64_t message_number;
+	uint64_t records, dropped, deferred; /* Totals for the metrics. */
+};
+
+/* logs.c */
+struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy);
+bool logs_follow_map(struct node *node) MUST; /* False if out of memory. */
+/* The log that takes forwarded records of the policy, or NULL if they may not be stored here. */
+struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy);
+void logs_wake(struct node *node, uint64_t at_ns);
+bool policy_log_is_full(const struct policy_log *log);
+void policy_log_append(struct node *node, struct policy_log *log, const struct log_record *record);
+void policy_log_append_gap(
+	struct node *node, struct policy_log *log, uint8_t reason, uint64_t from_us, uint64_t until_us);
+void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms);
+void policy_log_release_chunk(struct policy_log *log); /* The first one. */
+
+/* request.c */
+struct request_scratch *request_scratch_new(void);
+
+/* writer.c */
+void writer_start(struct node *node); /* Starts a job if there is work. */
+void writer_close(struct node *node);
+
+/* anchor.c */
+struct anchor_work {
+	bool check, checkpoint;
+	struct log_header header;
+	struct log_anchoring state; /* A copy, which the job updates. */
+	enum status status;
+};
+void anchor_tick(struct node *node);
+bool anchor_plan(const struct node *node, struct anchor_work *work);
+void anchor_run(struct anchor_work *work, const struct log_store *const *stores, uint32_t count);
+void anchor_finish(struct node *node, const struct anchor_work *work);
+void anchor_asked(struct node *node, uint64_t from);
+void anchor_told(struct node *node, uint64_t from, struct bytes body);
+
+/* forward.c */
+void forward_tick(struct node *node, struct policy_log *log);
+void forward_copy(struct node *node, struct policy_log *log, const struct log_segment *segment);
+void forward_received(struct node *node, uint64_t from, struct bytes body);
+void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk);
+void forward_acknowledged(struct node *node, struct bytes body);
+
+/* verbs.c */
+#define VERB_ASK_HEAD	 "accesslog.ask"
+#define VERB_TELL_HEAD	 "accesslog.tell"
+#define VERB_FORWARD	 "accesslog.forward"
+#define VERB_ACKNOWLEDGE "accesslog.stored"
+void verbs_send(struct node *node, uint64_t peer, const char *verb, struct bytes body);
+void verbs_answer_fetch(struct node *node, struct log_fetch *fetch); /* Frees it. */
+
+#endif

@@ -1,0 +1,322 @@
+/* The set of a node's access logs, their states according to the map, and their buffers. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/metrics/metrics.h"
+#include "server/node/access_log/internal.h"
+
+static uint32_t position_of(const struct access_logs *logs, uint64_t policy)
+{
+	uint32_t low = 0;
+
+	for (uint32_t high = logs->count; low < high;) {
+		const uint32_t middle = low + (high - low) / 2;
+
+		if (logs->logs[middle]->policy < policy)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct policy_log *logs_find(const struct access_logs *logs, uint64_t policy)
+{
+	const uint32_t position = position_of(logs, policy);
+
+	return position < logs->count && logs->logs[position]->policy == policy ? logs->logs[position] : NULL;
+}
+
+static struct policy_log *add_log(struct node *node, uint64_t policy)
+{
+	struct access_logs *logs = node->access_logs;
+	struct policy_log **grown = realloc(logs->logs, (logs->count + 1) * sizeof(struct policy_log *));
+	struct policy_log *log = calloc(1, sizeof(*log));
+
+	if (grown != NULL)
+		logs->logs = grown;
+	if (grown == NULL || log == NULL || (log->store = log_store_new(node->data, policy)) == NULL) {
+		free(log);
+		return NULL;
+	}
+	log->policy = policy;
+	log->keep_s = ACCESS_LOG_KEEP_S_DEFAULT;
+	log->size_mib = ACCESS_LOG_MIB_DEFAULT;
+	log->state = LOG_OFF;
+	list_init(&log->chunks);
+	const uint32_t position = position_of(logs, policy);
+	memmove(grown + position + 1, grown + position, (logs->count++ - position) * sizeof(struct policy_log *));
+	grown[position] = log;
+	return log;
+}
+
+void logs_wake(struct node *node, uint64_t at_ns)
+{
+	if (at_ns >= node->access_logs->wake_ns)
+		return;
+	node->access_logs->wake_ns = at_ns;
+	node->io.flush_wanted(node->io.arg); /* Makes the event loop read the deadline again. */
+}
+
+/* Half of erase_within after the policy changed. A node that learns of the change later still gets a short time. */
+static uint64_t eviction_us(const struct node *node, const struct policy *policy)
+{
+	enum { GRACE_US_MAX = 60 * 1000 * 1000 };
+	const uint64_t half_us = (uint64_t)policy->erase_within_s * 1000000 / 2;
+	const uint64_t earliest_us = node->time.wall_us + (half_us < GRACE_US_MAX ? half_us : GRACE_US_MAX);
+
+	return policy->changed_us + half_us > earliest_us ? policy->changed_us + half_us : earliest_us;
+}
+
+/* `policy` is NULL if it was deleted. A log that is switched off keeps its last limits. */
+static void follow_policy(
+	struct node *node, struct policy_log *log, const struct policy *policy, const struct site *site)
+{
+	const uint8_t before = log->state;
+
+	log->enabled = policy != NULL && policy->access_log_keep_s > 0;
+	if (log->enabled) {
+		log->keep_s = policy->access_log_keep_s;
+		log->size_mib = policy->access_log_mib;
+	}
+	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
+	if (policy != NULL && !policy_may_store(policy, site))
+		log->state = LOG_AWAY;
+	if (log->state != before) {
+		log->forwarding = (struct log_forwarding){ .evict_at_us = UINT64_MAX };
+		log->ready = false;
+		logs_wake(node, node->time.now_ns);
+	}
+	if (log->state == LOG_AWAY && eviction_us(node, policy) < log->forwarding.evict_at_us)
+		log->forwarding.evict_at_us = eviction_us(node, policy);
+	if (log->state == LOG_OPEN && before == LOG_OFF && log->stored.state != 0)
+		policy_log_append_gap(node, log, GAP_OFF, log->stored.time_us, node->time.wall_us);
+}
+
+static void mark_subjects(const struct access_logs *logs, const struct map_binding *binding)
+{
+	for (unsigned i = 0; i <= binding->among_count; i++) {
+		struct policy_log *log =
+			logs_find(logs, i < binding->among_count ? binding->among[i] : binding->directory);
+
+		if (log != NULL)
+			log->has_subjects = true;
+	}
+}
+
+bool logs_follow_map(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct access_logs *logs = node->access_logs;
+
+	if (map->epoch == logs->map_epoch)
+		return true;
+	struct site site; /* node->site follows the map only at the end of the iteration. */
+	if (!map_site(map, &node->options.place, &site))
+		site = (struct site){ .place = node->options.place };
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		const struct policy *policy = &map->policies[i];
+
+		if (policy->access_log_keep_s > 0 && logs_find(logs, policy->id) == NULL &&
+			add_log(node, policy->id) == NULL)
+			return false;
+	}
+	for (uint32_t i = 0; i < logs->count; i++) {
+		struct policy_log *log = logs->logs[i];
+
+		if (map->epoch >= log->stored.map_epoch) /* After a restart, older maps are replayed first. */
+			follow_policy(node, log, map_policy_find(map, log->policy), &site);
+	}
+	for (uint32_t i = 0; i < map->binding_count && logs->count > 0; i++)
+		if (map->bindings[i].subject != SUBJECT_NONE)
+			mark_subjects(logs, &map->bindings[i]);
+	logs->map_epoch = map->epoch;
+	return true;
+}
+
+struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy)
+{
+	if (!logs_follow_map(node) || !residency_hold(node, policy, false))
+		return NULL;
+	struct policy_log *log = logs_find(node->access_logs, policy);
+	if (log == NULL)
+		log = add_log(node, policy);
+	return log != NULL && log->state != LOG_AWAY ? log : NULL;
+}
+
+bool policy_log_is_full(const struct policy_log *log)
+{
+	return log->chunk_count >= LOG_BUFFER_MAX / CHUNK_SIZE;
+}
+
+void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms)
+{
+	if (log->dropped_from_ms == 0 || time_ms < log->dropped_from_ms)
+		log->dropped_from_ms = time_ms;
+	if (time_ms > log->dropped_ms)
+		log->dropped_ms = time_ms;
+	node->access_logs->dropped++;
+}
+
+void policy_log_append(struct node *node, struct policy_log *log, const struct log_record *record)
+{
+	enum { FLUSH_CHUNKS = 16 };
+
+	if (log->chunk_count > 0) {
+		struct log_chunk *last = LIST_ENTRY(log->chunks.prev, struct log_chunk, link);
+
+		if (!last->sealed && log_encoder_add(&last->encoder, record))
+			return;
+	}
+	struct log_chunk *chunk = malloc(sizeof(*chunk));
+	if (chunk == NULL) {
+		policy_log_drop(node, log, record->time_ms);
+		return;
+	}
+	chunk->sealed = false;
+	chunk->sender = chunk->number = 0;
+	log_encoder_init(&chunk->encoder, chunk->data, sizeof(chunk->data));
+	const bool added = log_encoder_add(&chunk->encoder, record);
+	assert(added);
+	list_push_back(&log->chunks, &chunk->link);
+	log->chunk_count++;
+	logs_wake(node, node->time.now_ns + (log->chunk_count == FLUSH_CHUNKS ? 0 : FLUSH_NS));
+}
+
+void policy_log_append_gap(
+	struct node *node, struct policy_log *log, uint8_t reason, uint64_t from_us, uint64_t until_us)
+{
+	const struct log_record gap = { .gap = reason, .gap_from_ms = from_us / 1000, .time_ms = until_us / 1000 };
+
+	policy_log_append(node, log, &gap);
+}
+
+void policy_log_release_chunk(struct policy_log *log)
+{
+	free(LIST_ENTRY(list_pop_front(&log->chunks), struct log_chunk, link));
+	log->chunk_count--;
+}
+
+struct opening {
+	struct node *node;
+	enum status status;
+};
+
+static bool open_log(void *arg, uint64_t policy)
+{
+	struct opening *opening = arg;
+	struct node *node = opening->node;
+
+	if (policy == CHECKPOINT_LOG) {
+		opening->status = log_store_open(node->access_logs->anchoring.store);
+		return opening->status == STATUS_OK;
+	}
+	struct policy_log *log = add_log(node, policy);
+	opening->status = log == NULL ? STATUS_NO_MEMORY : log_store_open(log->store);
+	if (opening->status != STATUS_OK)
+		return false;
+	log->stored = log_store_last(log->store)->header;
+	log->stored_size = log_store_size(log->store);
+	if (log->stored.state == 0)
+		return true;
+	log->keep_s = log->stored.keep_s;
+	log->size_mib = log->stored.size_mib;
+	log->state = log->stored.state == LOG_CLOSED ? LOG_OPEN : log->stored.state;
+	log->enabled = log->state != LOG_OFF;
+	log->forwarding.evict_at_us = UINT64_MAX;
+	/* A buffer spans at most a flush, but the time of the crash is not known. */
+	if (log->stored.state == LOG_OPEN)
+		policy_log_append_gap(node, log, GAP_CRASH, log->stored.time_us, node->time.wall_us);
+	return true;
+}
+
+enum status access_log_open(struct node *node, const char **why)
+{
+	struct opening opening = { node, STATUS_OK };
+	struct access_logs *logs = calloc(1, sizeof(*logs));
+
+	*why = "out of memory";
+	node->access_logs = logs;
+	if (logs == NULL)
+		return STATUS_NO_MEMORY;
+	list_init(&logs->fetches);
+	logs->message_number = node->boot >> 1;
+	logs->anchoring.stale = true;
+	logs->anchoring.store = log_store_new(node->data, CHECKPOINT_LOG);
+	logs->current = request_scratch_new();
+	if (logs->anchoring.store == NULL || logs->current == NULL)
+		return STATUS_NO_MEMORY;
+	*why = "the access logs could not be opened; check the permissions of access/ in the data directory";
+	const enum status status = log_store_list(node->data, open_log, &opening);
+	logs->wake_ns = logs->count > 0 ? node->time.now_ns : UINT64_MAX;
+	return status == STATUS_OK ? opening.status : status;
+}
+
+void access_log_close(struct node *node)
+{
+	struct access_logs *logs = node->access_logs;
+
+	if (logs == NULL)
+		return;
+	writer_close(node);
+	for (uint32_t i = 0; i < logs->count; i++) {
+		while (logs->logs[i]->chunk_count > 0)
+			policy_log_release_chunk(logs->logs[i]);
+		log_store_free(logs->logs[i]->store);
+		free(logs->logs[i]);
+	}
+	LIST_EACH_SAFE(link, &logs->fetches)
+	free(LIST_ENTRY(link, struct log_fetch, link));
+	log_store_free(logs->anchoring.store);
+	free(logs->current);
+	free(logs->logs);
+	free(logs);
+	node->access_logs = NULL;
+}
+
+void access_log_run(struct node *node)
+{
+	struct access_logs *logs = node->access_logs;
+
+	if (!logs_follow_map(node) || logs->busy || logs->wake_ns > node->time.now_ns)
+		return;
+	logs->wake_ns = logs->count > 0 ? node->time.now_ns + SECOND_NS : UINT64_MAX;
+	for (uint32_t i = 0; i < logs->count; i++) {
+		struct policy_log *log = logs->logs[i];
+
+		if (log->dropped_ms != 0 && !policy_log_is_full(log)) {
+			const uint64_t from_us = log->dropped_from_ms * 1000;
+			const uint64_t until_us = log->dropped_ms * 1000;
+
+			log->dropped_from_ms = log->dropped_ms = 0;
+			policy_log_append_gap(node, log, GAP_OVERFLOW, from_us, until_us);
+		}
+		if (log->state == LOG_AWAY)
+			forward_tick(node, log);
+	}
+	anchor_tick(node);
+	writer_start(node);
+}
+
+uint64_t access_log_deadline(const struct node *node)
+{
+	return node->access_logs->busy ? UINT64_MAX : node->access_logs->wake_ns;
+}
+
+void access_log_metrics(const struct node *node, struct metrics *metrics)
+{
+	static const struct access_logs none;
+	const struct access_logs *logs = node->access_logs != NULL ? node->access_logs : &none;
+	uint64_t size = 0;
+
+	for (uint32_t i = 0; i < logs->count; i++)
+		size += logs->logs[i]->stored_size;
+	metrics_family(metrics, METRIC_ACCESS_LOG_RECORDS);
+	metrics_add(metrics, (double)logs->records, NULL);
+	metrics_family(metrics, METRIC_ACCESS_LOG_BUSY);
+	metrics_add(metrics, (double)logs->deferred, NULL);
+	metrics_family(metrics, METRIC_ACCESS_LOG_DROPPED);
+	metrics_add(metrics, (double)logs->dropped, NULL);
+	metrics_family(metrics, METRIC_ACCESS_LOG_SIZE);
+	metrics_add(metrics, (double)size, NULL);
+}

@@ -1,0 +1,341 @@
+/* Turns requests into access records. The keys are hashed when a request arrives, and recorded with its outcome.
+ * Answers that only redirect the client are not recorded, because they reveal and change nothing. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/node/access_log/internal.h"
+#include "wire/txn.h"
+
+enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
+
+/* The request between access_log_begin() and access_log_end(). */
+struct request_scratch {
+	struct logged_request request; /* `log` is NULL if there is none, or once it is deferred. */
+	uint64_t number;
+	enum status status;
+	struct logged_key keys[REQUEST_KEYS_MAX];
+};
+
+const char access_log_busy[] = "the policy's access log cannot take records now; retry, and check the node's disk";
+
+struct request_scratch *request_scratch_new(void)
+{
+	return calloc(1, sizeof(struct request_scratch));
+}
+
+/* The log that must record accesses to this policy, or NULL. Returns false if that cannot be told. */
+static bool find_log(struct node *node, uint64_t policy, struct policy_log **log)
+{
+	*log = NULL;
+	if (node->access_logs == NULL)
+		return true;
+	if (!logs_follow_map(node))
+		return false;
+	struct policy_log *found = logs_find(node->access_logs, policy);
+	if (found != NULL && found->enabled)
+		*log = found;
+	return true;
+}
+
+static bool takes_records(const struct policy_log *log)
+{
+	return !policy_log_is_full(log) && (log->ready || log->state != LOG_OPEN);
+}
+
+static struct logged_key describe_key(
+	const struct cluster_map *map, const struct policy_log *log, struct bytes key, uint8_t action)
+{
+	struct logged_key described = { .key = hash_keyed(key, map->hash_secret).low, .action = action };
+	struct subject subject;
+
+	if (!log->has_subjects)
+		return described;
+	const enum subject_match match = subject_of_key(map, key, &subject);
+	if (match == SUBJECT_KEY_USER || match == SUBJECT_KEY_RESERVED)
+		described.subject = subject.hash.low;
+	if (match == SUBJECT_KEY_RESERVED && action != ACTION_RESTORE)
+		described.action = action <= ACTION_CHECK ? ACTION_LOOKUP : ACTION_SET_HOME;
+	return described;
+}
+
+static struct logged_key describe_prefix(const struct cluster_map *map, struct bytes prefix, uint8_t action)
+{
+	struct logged_key described = { .key = hash_keyed(prefix, map->hash_secret).low, .action = action };
+	struct subject subject;
+
+	if (subject_of_prefix(map, prefix, &subject))
+		described.subject = subject.hash.low;
+	return described;
+}
+
+static uint8_t action_of(const struct message_request *ask)
+{
+	switch (ask->operation) {
+	case OPERATION_GET:
+		return ACTION_GET;
+	case OPERATION_SCAN:
+		return ACTION_SCAN;
+	case OPERATION_CHANGES:
+		return ACTION_WATCH;
+	case OPERATION_SUBJECT_JOB:
+		return ask->version != 0 ? ACTION_MOVE : ACTION_ERASE;
+	default:
+		if (ask->restore_version != 0)
+			return ACTION_RESTORE;
+		return ask->operation == OPERATION_DELETE ? ACTION_DELETE : ACTION_PUT;
+	}
+}
+
+static bool has_parts(const struct message_request *ask)
+{
+	return ask->operation == OPERATION_TXN;
+}
+
+static void describe_request(
+	const struct cluster_map *map, const struct message_request *ask, struct logged_request *request)
+{
+	const uint8_t action = action_of(ask);
+	struct unpacker parts;
+	struct txn_part part;
+
+	request->lists = action == ACTION_SCAN || action == ACTION_WATCH;
+	request->writes = action > ACTION_CHECK;
+	if (!has_parts(ask)) {
+		request->keys[request->count++] = request->lists ? describe_prefix(map, ask->key, action)
+								 : describe_key(map, request->log, ask->key, action);
+		return;
+	}
+	unpack_init(&parts, ask->value);
+	while (request->count < REQUEST_KEYS_MAX && txn_part_next(&parts, &part)) { /* A longer one is refused. */
+		uint8_t part_action = part.kind == TXN_EXPECT ? ACTION_CHECK : action;
+
+		if (part.kind == TXN_DELETE && action == ACTION_PUT)
+			part_action = ACTION_DELETE;
+		request->keys[request->count++] = describe_key(map, request->log, part.key, part_action);
+	}
+}
+
+static struct log_actor describe_actor(const struct peer_identity *who, const struct dom_actor *actor)
+{
+	return (struct log_actor){ .principal = bytes_text(actor->principal),
+		.place = bytes_text(who->place.text),
+		.address = bytes_text(actor->origin[0] != '\0' ? actor->origin : who->address) };
+}
+
+/* Returns 0 if the request is not recorded. */
+static uint8_t outcome_of(const struct logged_request *request, enum status status)
+{
+	switch (status) {
+	case STATUS_OK:
+		return request->lists ? 0 : OUTCOME_OK;
+	case STATUS_NOT_FOUND:
+		return OUTCOME_NOT_FOUND;
+	case STATUS_CONFLICT:
+		return OUTCOME_CONFLICT;
+	case STATUS_ACCESS_DENIED:
+	case STATUS_DENIED:
+		return OUTCOME_DENIED;
+	case STATUS_RESIDENCY_REFUSED:
+		return OUTCOME_RESIDENCY;
+	default:
+		return request->writes && status_maybe_applied(status) ? OUTCOME_UNKNOWN : 0;
+	}
+}
+
+static void record_key(struct node *node, const struct logged_request *request, struct logged_key key, uint8_t outcome,
+	uint64_t time_us)
+{
+	const struct log_record record = { .time_ms = time_us / 1000,
+		.actor = request->actor,
+		.action = key.action,
+		.outcome = outcome,
+		.key = key.key,
+		.subject = key.subject };
+
+	/* Refusals are the only records that back pressure does not bound. */
+	if (outcome >= OUTCOME_DENIED && policy_log_is_full(request->log)) {
+		policy_log_drop(node, request->log, record.time_ms);
+		return;
+	}
+	node->access_logs->records++;
+	policy_log_append(node, request->log, &record);
+}
+
+static void record_request(struct node *node, const struct logged_request *request, enum status status)
+{
+	const uint8_t outcome = outcome_of(request, status);
+
+	for (uint32_t i = 0; i < request->count && outcome != 0; i++)
+		record_key(node, request, request->keys[i], outcome, node->time.wall_us);
+}
+
+bool access_log_begin(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct message_request *ask = &message->ask;
+	struct policy_log *log;
+
+	if (ask->operation == OPERATION_PING)
+		return true;
+	if (!find_log(node, ask->policy, &log) ||
+		(log != NULL && !takes_records(log) && node_hosted(node, ask->shard) != NULL)) {
+		node->access_logs->deferred++;
+		gateway_reply(node, connection, message->request, STATUS_BUSY, access_log_busy);
+		return false;
+	}
+	if (log == NULL)
+		return true;
+	struct request_scratch *current = node->access_logs->current;
+	node_access_identify(node, who, ask);
+	current->request = (struct logged_request){
+		.log = log, .actor = describe_actor(who, &node->access.actor), .keys = current->keys
+	};
+	current->number = message->request;
+	current->status = STATUS_BUSY;
+	describe_request(node_map_in_force(node), ask, &current->request);
+	return true;
+}
+
+void access_log_replied(const struct node *node, uint64_t request, enum status status)
+{
+	struct request_scratch *current = node->access_logs != NULL ? node->access_logs->current : NULL;
+
+	if (current != NULL && current->number == request)
+		current->status = status;
+}
+
+void access_log_end(struct node *node)
+{
+	struct request_scratch *current = node->access_logs != NULL ? node->access_logs->current : NULL;
+
+	if (current == NULL || current->request.log == NULL)
+		return;
+	record_request(node, &current->request, current->status);
+	current->request.log = NULL;
+}
+
+static struct bytes copy_text(uint8_t **to, struct bytes text)
+{
+	const struct bytes copy = bytes_of(memcpy(*to, text.data, text.size), text.size);
+
+	*to += text.size;
+	return copy;
+}
+
+void access_log_deferred(struct node *node, struct pending *pending)
+{
+	struct logged_request *request = node->access_logs != NULL ? &node->access_logs->current->request : NULL;
+
+	if (request == NULL || request->log == NULL || pending->kind > PENDING_CHANGES)
+		return;
+	const struct log_actor *actor = &request->actor;
+	const size_t keys_size = request->count * sizeof(*request->keys);
+	struct logged_request *copy =
+		malloc(sizeof(*copy) + keys_size + actor->principal.size + actor->place.size + actor->address.size);
+	if (copy != NULL) {
+		uint8_t *text = (uint8_t *)(copy + 1) + keys_size;
+
+		*copy = *request;
+		copy->keys = memcpy(copy + 1, request->keys, keys_size);
+		copy->actor.principal = copy_text(&text, actor->principal);
+		copy->actor.place = copy_text(&text, actor->place);
+		copy->actor.address = copy_text(&text, actor->address);
+	} else {
+		policy_log_drop(node, request->log, node->time.wall_us / 1000);
+	}
+	pending->logged = copy;
+	request->log = NULL;
+}
+
+void access_log_released(struct node *node, struct pending *pending)
+{
+	if (pending->logged == NULL)
+		return;
+	record_request(
+		node, pending->logged, pending->answered ? (enum status)pending->status : STATUS_UNKNOWN_OUTCOME);
+	free(pending->logged);
+}
+
+bool access_log_rows(struct node *node, const struct pending *pending, const struct reply_row *rows, uint32_t count)
+{
+	const struct logged_request *request = pending->logged;
+	struct policy_log *log;
+
+	if (count == 0)
+		return true;
+	/* Without `request`, it arrived before the log was switched on. */
+	if (!find_log(node, pending->policy, &log) || (log != NULL && (request == NULL || !takes_records(log)))) {
+		node->access_logs->deferred++;
+		return false;
+	}
+	for (uint32_t i = 0; i < count && log != NULL; i++)
+		record_key(node, request,
+			describe_key(node_map_in_force(node), log, rows[i].key, request->keys[0].action), OUTCOME_OK,
+			node->time.wall_us);
+	return true;
+}
+
+/* The node's own time is that of its last event, which a front end's calls do not advance. */
+static uint64_t wall_us_at(const struct node *node, uint64_t now_ns)
+{
+	return node->time.wall_us + (now_ns - node->time.now_ns) / 1000;
+}
+
+bool access_log_direct(struct node *node, const struct direct_read *read)
+{
+	struct logged_request request = { 0 };
+
+	if (!find_log(node, read->policy, &request.log))
+		return false;
+	if (request.log == NULL)
+		return true;
+	if (!takes_records(request.log) || read->actor == NULL || read->actor->principal[0] == '\0')
+		return false;
+	request.actor = describe_actor(read->who, read->actor);
+	record_key(node, &request, describe_key(node_map_in_force(node), request.log, read->key, ACTION_GET),
+		outcome_of(&request, read->status), wall_us_at(node, read->now_ns));
+	return true;
+}
+
+/* The subject's home is not known here, so this prefers a home whose log is stored on this node. */
+static struct policy_log *log_of_key(struct node *node, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_of(node_map_in_force(node), key);
+	struct policy_log *best = NULL;
+	struct policy_log *log;
+
+	if (binding == NULL)
+		return NULL;
+	if (binding->subject == SUBJECT_NONE)
+		return find_log(node, binding->policy, &log) ? log : NULL;
+	for (unsigned i = 0; i < binding->among_count; i++)
+		if (find_log(node, binding->among[i], &log) && log != NULL && (best == NULL || log->state == LOG_OPEN))
+			best = log;
+	return best;
+}
+
+void node_log_refusal(
+	struct node *node, const struct dom_actor *actor, struct bytes key, bool prefix, bool write, enum status status)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct logged_request request = { .actor = { .principal = bytes_text(actor->principal),
+						  .place = bytes_text(node->options.place.text),
+						  .address = bytes_text(actor->origin) } };
+	const uint8_t outcome = status == STATUS_RESIDENCY_REFUSED ? OUTCOME_RESIDENCY : OUTCOME_DENIED;
+	uint64_t policies[PREFIX_POLICIES_MAX];
+
+	if (node->access_logs == NULL || node->access_logs->count == 0)
+		return;
+	const uint64_t time_us = wall_us_at(node, node->io.now(node->io.arg));
+	if (!prefix) {
+		request.log = log_of_key(node, key);
+		if (request.log != NULL)
+			record_key(node, &request, describe_key(map, request.log, key, write ? ACTION_PUT : ACTION_GET),
+				outcome, time_us);
+		return;
+	}
+	const unsigned count = map_policies_under(map, key, policies, PREFIX_POLICIES_MAX);
+	for (unsigned i = 0; i < count && i < PREFIX_POLICIES_MAX; i++)
+		if (find_log(node, policies[i], &request.log) && request.log != NULL)
+			record_key(node, &request, describe_prefix(map, key, ACTION_SCAN), outcome, time_us);
+}

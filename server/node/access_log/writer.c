@@ -1,0 +1,234 @@
+/* The access log's job on the block pool: it writes buffered chunks, trims, writes a checkpoint and loads segments for
+ * auditors, in that order, so that an auditor sees every record that was buffered when it asked. */
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/node/access_log/internal.h"
+
+enum {
+	EMPTY_LOG_MAX = 2 * LOG_BLOCK_OVERHEAD, /* Bytes. A log of this size holds no records. */
+};
+
+struct log_work {
+	struct policy_log *log;
+	struct log_append append; /* Nothing is written if its count is 0. */
+	struct bytes *bodies;
+	size_t chunks, written;
+	bool copies; /* Loads the segment that holds copy_from. */
+	uint64_t copy_from;
+	struct log_segment segment;
+	enum status status;
+};
+
+struct writer_job {
+	struct node *node;
+	struct anchor_work anchor;
+	struct list fetches;
+	const struct log_store **stores;
+	uint32_t count;
+	struct log_work work[];
+};
+
+/* A node outside the policy's places writes no records. It hands over those that it has, then deletes them. */
+static bool plan_departure(const struct node *node, struct log_work *work)
+{
+	const struct policy_log *log = work->log;
+	const struct log_forwarding *forwarding = &log->forwarding;
+
+	if (log->stored.state == 0)
+		return false;
+	if (log->stored.state != LOG_AWAY)
+		return true;
+	if (log->stored_size <= EMPTY_LOG_MAX)
+		return false;
+	work->append.header.handed_over = forwarding->copied && log->chunk_count == 0;
+	work->append.trim_all = work->append.header.handed_over || node->time.wall_us >= forwarding->evict_at_us;
+	work->copies = !work->append.trim_all && !forwarding->copied && log->chunk_count == 0;
+	work->copy_from = forwarding->copy_from;
+	return work->append.trim_all;
+}
+
+static bool needs_block(const struct node *node, const struct policy_log *log, uint8_t state)
+{
+	if (log->chunk_count > 0 || (state == LOG_OPEN && !log->ready))
+		return true;
+	return log->stored.state != 0 && (log->stored.state != state || log->stored.keep_s != log->keep_s ||
+						 log->stored.size_mib != log->size_mib ||
+						 log_store_expiry_us(log->store, log->keep_s) <= node->time.wall_us);
+}
+
+/* Returns whether there is anything to do. */
+static bool plan_log(const struct node *node, struct policy_log *log, uint8_t state, struct log_work *work)
+{
+	static const struct bytes empty_body;
+	const uint64_t epoch = node->access_logs->map_epoch;
+
+	*work = (struct log_work){ .log = log };
+	work->append.header = (struct log_header){ /* The node's time is stale after direct reads. */
+		.time_us = node->time.wall_us + (node->io.now(node->io.arg) - node->time.now_ns) / 1000,
+		.map_epoch = epoch > log->stored.map_epoch ? epoch : log->stored.map_epoch,
+		.keep_s = log->keep_s,
+		.size_mib = log->size_mib,
+		.state = state,
+		.handed_over = log->stored.handed_over && log->stored_size <= EMPTY_LOG_MAX && state == LOG_AWAY
+	};
+	if (!(state == LOG_AWAY ? plan_departure(node, work) : needs_block(node, log, state)))
+		return work->copies;
+	work->append.bodies = &empty_body;
+	work->append.count = 1;
+	if (state == LOG_AWAY || log->chunk_count == 0)
+		return true;
+	work->bodies = calloc(log->chunk_count, sizeof(*work->bodies));
+	if (work->bodies == NULL) {
+		work->append.count = 0;
+		return false;
+	}
+	LIST_EACH_SAFE(link, &log->chunks)
+	{
+		struct log_chunk *chunk = LIST_ENTRY(link, struct log_chunk, link);
+
+		chunk->sealed = true;
+		work->bodies[work->chunks++] = pack_result(&chunk->encoder.body);
+	}
+	work->append.bodies = work->bodies;
+	work->append.count = work->chunks;
+	return true;
+}
+
+static void run_log(struct log_work *work)
+{
+	if (work->append.count > 0)
+		work->status = log_store_append(work->log->store, &work->append, &work->written);
+	else if (work->copies)
+		work->status = log_store_load(work->log->store, work->copy_from, 0, &work->segment);
+}
+
+static void report_status(struct policy_log *log, enum status status)
+{
+	if (status != STATUS_OK && !log->failing)
+		log_error("cannot write an access log", LOG_U("policy", log->policy),
+			LOG_S("status", status_name(status)),
+			LOG_S("effect", "the policy's requests are refused once its buffer is full"));
+	if (status == STATUS_OK && log->failing)
+		log_info("an access log can be written again", LOG_U("policy", log->policy));
+	log->failing = status != STATUS_OK;
+}
+
+static void finish_log(struct node *node, struct log_work *work)
+{
+	struct policy_log *log = work->log;
+
+	if (work->append.count > 0 || work->copies)
+		report_status(log, work->status);
+	for (size_t i = 0; i < work->chunks && i < work->written; i++) {
+		forward_acknowledge(node, log, LIST_ENTRY(list_first(&log->chunks), struct log_chunk, link));
+		policy_log_release_chunk(log);
+	}
+	free(work->bodies);
+	if (work->copies && work->status == STATUS_OK && log->state == LOG_AWAY)
+		forward_copy(node, log, &work->segment);
+	buffer_unref(work->segment.bytes);
+	if (work->written == 0)
+		return;
+	log->stored = log_store_last(log->store)->header;
+	log->stored_size = log_store_size(log->store);
+	log->ready = log->state == LOG_OPEN && log->stored.state == LOG_OPEN;
+	node->access_logs->anchoring.stale = true;
+	if (work->append.trim_all && !log->stored.handed_over)
+		log_warn("deleted an access log that no permitted node took within half of erase_within",
+			LOG_U("policy", log->policy));
+	if (log->state == LOG_AWAY)
+		logs_wake(node, node->time.now_ns);
+}
+
+static void job_run(void *arg)
+{
+	struct writer_job *job = arg;
+
+	for (uint32_t i = 0; i < job->count; i++)
+		run_log(&job->work[i]);
+	anchor_run(&job->anchor, job->stores, job->count);
+	LIST_EACH_SAFE(link, &job->fetches)
+	{
+		struct log_fetch *fetch = LIST_ENTRY(link, struct log_fetch, link);
+
+		fetch->status = log_store_load(fetch->store, fetch->sequence, fetch->since_us, &fetch->segment);
+	}
+}
+
+static void job_done(void *arg)
+{
+	struct writer_job *job = arg;
+	struct node *node = job->node;
+
+	for (uint32_t i = 0; i < job->count; i++)
+		finish_log(node, &job->work[i]);
+	anchor_finish(node, &job->anchor);
+	LIST_EACH_SAFE(link, &job->fetches)
+	verbs_answer_fetch(node, LIST_ENTRY(link, struct log_fetch, link));
+	free(job->stores);
+	free(job);
+	node->access_logs->busy = false;
+	node->io.flush_wanted(node->io.arg);
+}
+
+void writer_start(struct node *node)
+{
+	struct access_logs *logs = node->access_logs;
+	struct writer_job *job = calloc(1, sizeof(*job) + logs->count * sizeof(job->work[0]));
+	const struct log_store **stores = calloc(logs->count + 1, sizeof(const struct log_store *));
+	bool needed = job != NULL && stores != NULL;
+
+	if (needed) {
+		job->node = node;
+		job->stores = stores;
+		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches);
+		for (; job->count < logs->count; job->count++) {
+			struct policy_log *log = logs->logs[job->count];
+
+			stores[job->count] = log->store;
+			needed |= plan_log(node, log, log->state, &job->work[job->count]);
+		}
+	}
+	if (!needed) {
+		free(stores);
+		free(job);
+		return;
+	}
+	list_init(&job->fetches);
+	while (!list_empty(&logs->fetches))
+		list_push_back(&job->fetches, list_pop_front(&logs->fetches));
+	logs->busy = true;
+	if (node->io.block != NULL) {
+		node->io.block(node->io.arg, job_run, job_done, job);
+	} else {
+		job_run(job);
+		job_done(job);
+	}
+}
+
+/* Only the last block may say LOG_CLOSED, so it follows the records in a write of its own. */
+void writer_close(struct node *node)
+{
+	const struct access_logs *logs = node->access_logs;
+	struct log_work work;
+
+	for (uint32_t i = 0; i < logs->count && !logs->busy && !node->failed; i++) {
+		struct policy_log *log = logs->logs[i];
+
+		if (log->state == LOG_AWAY && log->chunk_count > 0)
+			log_warn("access records that no permitted node has taken are lost",
+				LOG_U("policy", log->policy));
+		if (log->state == LOG_AWAY || !plan_log(node, log, log->state, &work))
+			work = (struct log_work){ .log = log };
+		run_log(&work);
+		free(work.bodies);
+		if (work.status != STATUS_OK || work.chunks < log->chunk_count || log->state != LOG_OPEN ||
+			log->dropped_ms != 0)
+			continue;
+		while (log->chunk_count > 0)
+			policy_log_release_chunk(log);
+		if (plan_log(node, log, LOG_CLOSED, &work))
+			run_log(&work);
+	}
+}

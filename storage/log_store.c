@@ -1,0 +1,446 @@
+/* See storage/log_store.h. After a failed write or sync, the next append writes the same range of the file again, so it
+ * does not rely on pages that the kernel may have dropped. */
+#include "storage/log_store.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/disk.h"
+
+enum {
+	HEX_DIGITS = 16,
+	SEGMENTS_PER_LIMIT = 8, /* A segment spans at most this fraction of the size and age limits. */
+	BATCH_MAX = 64,		/* Blocks per sync. */
+};
+
+struct segment_file {
+	uint64_t first;		       /* Sequence of its first block. */
+	uint64_t previous_us, time_us; /* From that block's header; 0 if it is unreadable. */
+	uint64_t size;
+};
+
+struct log_store {
+	const char *data;
+	uint64_t policy;
+	struct segment_file *files; /* Oldest first. */
+	size_t count, capacity;
+	uint64_t size; /* Of all files. */
+	struct log_block last;
+	bool appendable; /* The newest file ends with `last`. */
+	bool failed;	 /* A write to it failed, and must be overwritten before another file begins. */
+};
+
+static void directory_path(const struct log_store *store, char path[DISK_PATH_MAX])
+{
+	snprintf(path, DISK_PATH_MAX, "%s/access/%016" PRIx64, store->data, store->policy);
+}
+
+static void segment_path(const struct log_store *store, uint64_t first, char path[DISK_PATH_MAX])
+{
+	snprintf(
+		path, DISK_PATH_MAX, "%s/access/%016" PRIx64 "/%016" PRIx64 ".alog", store->data, store->policy, first);
+}
+
+static bool parse_name(const char *name, const char *suffix, uint64_t *number)
+{
+	if (strspn(name, "0123456789abcdef") != HEX_DIGITS || strcmp(name + HEX_DIGITS, suffix) != 0)
+		return false;
+	*number = strtoull(name, NULL, 16);
+	return true;
+}
+
+struct policy_listing {
+	bool (*fn)(void *arg, uint64_t policy);
+	void *arg;
+};
+
+static bool on_directory(void *arg, const char *name)
+{
+	const struct policy_listing *listing = arg;
+	uint64_t policy;
+
+	return !parse_name(name, "", &policy) || listing->fn(listing->arg, policy);
+}
+
+enum status log_store_list(const char *data, bool (*fn)(void *arg, uint64_t policy), void *arg)
+{
+	struct policy_listing listing = { fn, arg };
+	char path[DISK_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/access", data);
+	const enum status status = disk_list(path, on_directory, &listing);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+struct log_store *log_store_new(const char *data, uint64_t policy)
+{
+	struct log_store *store = calloc(1, sizeof(*store));
+
+	if (store != NULL)
+		*store = (struct log_store){ .data = data, .policy = policy };
+	return store;
+}
+
+void log_store_free(struct log_store *store)
+{
+	if (store != NULL)
+		free(store->files);
+	free(store);
+}
+
+static bool reserve_file(struct log_store *store)
+{
+	if (store->count < store->capacity)
+		return true;
+	const size_t capacity = 2 * store->capacity + SEGMENTS_PER_LIMIT;
+	struct segment_file *files = realloc(store->files, capacity * sizeof(*files));
+	if (files == NULL)
+		return false;
+	store->files = files;
+	store->capacity = capacity;
+	return true;
+}
+
+/* Reads at most `max` bytes from the start of a segment. */
+static enum status read_segment(
+	const struct log_store *store, uint64_t first, uint64_t max, struct buffer **bytes, uint64_t *file_size)
+{
+	char path[DISK_PATH_MAX];
+	struct disk_file *file;
+
+	*bytes = NULL;
+	segment_path(store, first, path);
+	enum status status = disk_open(path, DISK_READ_ONLY, &file);
+	if (status != STATUS_OK)
+		return status;
+	status = disk_size(file, file_size);
+	if (status == STATUS_OK && (*bytes = buffer_new(*file_size < max ? *file_size : max)) == NULL)
+		status = STATUS_NO_MEMORY;
+	if (status == STATUS_OK)
+		status = disk_read(file, 0, (*bytes)->data, (*bytes)->size, &(*bytes)->size);
+	disk_close(file);
+	if (status != STATUS_OK) {
+		buffer_unref(*bytes);
+		*bytes = NULL;
+	}
+	return status;
+}
+
+struct file_listing {
+	struct log_store *store;
+	enum status status;
+};
+
+static bool on_file(void *arg, const char *name)
+{
+	struct file_listing *listing = arg;
+	struct log_store *store = listing->store;
+	struct segment_file file = { 0 };
+	struct log_header header;
+	struct buffer *bytes;
+	uint32_t body_size;
+
+	if (!parse_name(name, ".alog", &file.first))
+		return true;
+	listing->status = reserve_file(store) ? read_segment(store, file.first, LOG_HEADER_SIZE, &bytes, &file.size)
+					      : STATUS_NO_MEMORY;
+	if (listing->status != STATUS_OK)
+		return false;
+	if (log_header_decode(buffer_bytes(bytes), &header, &body_size)) {
+		file.previous_us = header.previous_us;
+		file.time_us = header.time_us;
+	}
+	buffer_unref(bytes);
+	store->files[store->count++] = file;
+	store->size += file.size;
+	return true;
+}
+
+static int compare_files(const void *a, const void *b)
+{
+	const struct segment_file *left = a;
+	const struct segment_file *right = b;
+
+	return (left->first > right->first) - (left->first < right->first);
+}
+
+/* The process may have died before it synced what can be read now. */
+static enum status sync_segment(const char *path)
+{
+	struct disk_file *file;
+	enum status status = disk_open(path, 0, &file);
+
+	if (status != STATUS_OK)
+		return status;
+	status = disk_sync(file);
+	disk_close(file);
+	return status;
+}
+
+/* Finds the last block in the newest segment. A segment without one is deleted, because its name is needed again. */
+static enum status recover_newest(struct log_store *store)
+{
+	const struct segment_file *newest = &store->files[store->count - 1];
+	char path[DISK_PATH_MAX];
+	struct buffer *bytes;
+	uint64_t size;
+	size_t end = 0;
+
+	const enum status status = read_segment(store, newest->first, LOG_FILE_MAX, &bytes, &size);
+	if (status != STATUS_OK)
+		return status;
+	while (log_block_next(buffer_bytes(bytes), &end, &store->last))
+		store->last.body = bytes_of(NULL, 0);
+	buffer_unref(bytes);
+	segment_path(store, newest->first, path);
+	if (end > 0) {
+		store->appendable = end == size;
+		return sync_segment(path);
+	}
+	store->size -= newest->size;
+	store->count--;
+	return disk_remove(path);
+}
+
+enum status log_store_open(struct log_store *store)
+{
+	struct file_listing listing = { store, STATUS_OK };
+	char path[DISK_PATH_MAX];
+
+	directory_path(store, path);
+	enum status status = disk_list(path, on_file, &listing);
+	if (status == STATUS_OK)
+		status = listing.status;
+	if (store->count > 1)
+		qsort(store->files, store->count, sizeof(*store->files), compare_files);
+	while (status == STATUS_OK && store->count > 0 && store->last.after.sequence == 0)
+		status = recover_newest(store);
+	return status == STATUS_OK ? disk_sync_dir(path) : status;
+}
+
+const struct log_block *log_store_last(const struct log_store *store)
+{
+	return &store->last;
+}
+
+uint64_t log_store_size(const struct log_store *store)
+{
+	return store->size;
+}
+
+static uint64_t file_end_us(const struct log_store *store, size_t index)
+{
+	return index + 1 < store->count ? store->files[index + 1].previous_us : store->last.header.time_us;
+}
+
+uint64_t log_store_expiry_us(const struct log_store *store, uint32_t keep_s)
+{
+	return store->count == 0 ? UINT64_MAX : file_end_us(store, 0) + (uint64_t)keep_s * 1000000;
+}
+
+static uint64_t segment_limit(const struct log_header *header)
+{
+	const uint64_t share = ((uint64_t)header->size_mib << 20) / SEGMENTS_PER_LIMIT;
+
+	return share < LOG_SEGMENT_SIZE ? share : LOG_SEGMENT_SIZE;
+}
+
+static bool needs_new_file(const struct log_store *store, const struct log_header *header)
+{
+	if (!store->appendable)
+		return true;
+	const struct segment_file *newest = &store->files[store->count - 1];
+	return newest->size >= segment_limit(header) ||
+	       newest->time_us + (uint64_t)header->keep_s * 1000000 / SEGMENTS_PER_LIMIT < header->time_us;
+}
+
+/* The blocks that go into one file with one sync. */
+struct batch {
+	bool new_file;
+	uint64_t offset, size; /* In the file, in bytes. */
+	size_t count;
+	size_t trimmed; /* Old files that go once it is durable. */
+	struct log_block blocks[BATCH_MAX];
+	uint8_t headers[BATCH_MAX][LOG_HEADER_SIZE];
+	struct bytes slices[3 * BATCH_MAX];
+};
+
+static size_t files_to_trim(const struct log_store *store, const struct log_append *append, const struct batch *batch)
+{
+	const struct log_header *header = &append->header;
+	const size_t closed = batch->new_file ? store->count : store->count - 1;
+	uint64_t size = store->size + batch->size;
+	size_t trimmed = 0;
+
+	while (trimmed < closed &&
+		(append->trim_all || size > (uint64_t)header->size_mib << 20 ||
+			file_end_us(store, trimmed) + (uint64_t)header->keep_s * 1000000 <= header->time_us))
+		size -= store->files[trimmed++].size;
+	return trimmed;
+}
+
+static void plan_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
+{
+	batch->new_file =
+		!(store->failed && store->appendable) && (append->trim_all || needs_new_file(store, &append->header));
+	batch->offset = batch->new_file ? 0 : store->files[store->count - 1].size;
+	batch->size = 0;
+	batch->count = 0;
+	do
+		batch->size += LOG_BLOCK_OVERHEAD + append->bodies[batch->count++].size;
+	while (batch->count < append->count && batch->count < BATCH_MAX &&
+		batch->offset + batch->size < segment_limit(&append->header));
+	batch->trimmed = files_to_trim(store, append, batch);
+}
+
+/* The base follows from what is trimmed here, never from which files exist: those may have been deleted by hand. */
+static void seal_batch(const struct log_store *store, const struct log_append *append, struct batch *batch)
+{
+	const struct log_block *previous = &store->last;
+	uint64_t base = previous->header.base > 0 ? previous->header.base : 1;
+
+	if (batch->trimmed == store->count && batch->trimmed > 0)
+		base = previous->after.sequence + 1;
+	else if (batch->trimmed > 0 && store->files[batch->trimmed].first > base)
+		base = store->files[batch->trimmed].first;
+	for (size_t i = 0; i < batch->count; i++) {
+		struct log_block *block = &batch->blocks[i];
+
+		*block = (struct log_block){ .header = append->header, .body = append->bodies[i] };
+		block->header.policy = store->policy;
+		block->header.before = previous->after;
+		block->header.previous_us = previous->header.time_us;
+		if (block->header.time_us <= previous->header.time_us)
+			block->header.time_us = previous->header.time_us + 1;
+		block->header.base = base;
+		log_block_seal(block, batch->headers[i]);
+		batch->slices[3 * i] = bytes_of(batch->headers[i], LOG_HEADER_SIZE);
+		batch->slices[3 * i + 1] = block->body;
+		batch->slices[3 * i + 2] = bytes_of(block->after.hash, SHA256_SIZE);
+		previous = block;
+	}
+}
+
+static enum status make_directories(const struct log_store *store)
+{
+	char parent[DISK_PATH_MAX];
+	char path[DISK_PATH_MAX];
+
+	snprintf(parent, sizeof(parent), "%s/access", store->data);
+	directory_path(store, path);
+	enum status status = disk_make_dir(parent);
+	if (status == STATUS_OK)
+		status = disk_make_dir(path);
+	if (status == STATUS_OK)
+		status = disk_sync_dir(store->data);
+	return status == STATUS_OK ? disk_sync_dir(parent) : status;
+}
+
+static enum status write_batch(const struct log_store *store, const struct batch *batch)
+{
+	char path[DISK_PATH_MAX];
+	struct disk_file *file = NULL;
+	enum status status =
+		batch->new_file && (store->count == 0 || !store->appendable) ? make_directories(store) : STATUS_OK;
+
+	segment_path(
+		store, batch->new_file ? store->last.after.sequence + 1 : store->files[store->count - 1].first, path);
+	if (status == STATUS_OK)
+		status = disk_open(path, batch->new_file ? DISK_CREATE : 0, &file);
+	if (status == STATUS_OK)
+		status = disk_write(file, batch->offset, batch->slices, 3 * batch->count);
+	if (status == STATUS_OK)
+		status = disk_sync(file);
+	disk_close(file);
+	directory_path(store, path);
+	return status == STATUS_OK && batch->new_file ? disk_sync_dir(path) : status;
+}
+
+static void commit_batch(struct log_store *store, const struct batch *batch)
+{
+	const struct log_block *first = &batch->blocks[0];
+
+	if (batch->new_file)
+		store->files[store->count++] = (struct segment_file){ .first = first->after.sequence,
+			.previous_us = first->header.previous_us,
+			.time_us = first->header.time_us };
+	store->files[store->count - 1].size += batch->size;
+	store->size += batch->size;
+	store->last = batch->blocks[batch->count - 1];
+	store->last.body = bytes_of(NULL, 0);
+	store->appendable = true;
+}
+
+static enum status trim(struct log_store *store)
+{
+	char path[DISK_PATH_MAX];
+	enum status status = STATUS_OK;
+	size_t removed = 0;
+
+	while (removed + 1 < store->count && store->files[removed + 1].first <= store->last.header.base) {
+		segment_path(store, store->files[removed].first, path);
+		status = disk_remove(path);
+		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+			break;
+		status = STATUS_OK;
+		store->size -= store->files[removed++].size;
+	}
+	store->count -= removed;
+	memmove(store->files, store->files + removed, store->count * sizeof(*store->files));
+	directory_path(store, path);
+	return status == STATUS_OK && removed > 0 ? disk_sync_dir(path) : status;
+}
+
+enum status log_store_append(struct log_store *store, const struct log_append *append, size_t *written)
+{
+	struct log_append rest = *append;
+	struct batch batch;
+
+	assert(append->count > 0);
+	*written = 0;
+	while (rest.count > 0) {
+		if (!reserve_file(store))
+			return STATUS_NO_MEMORY;
+		plan_batch(store, &rest, &batch);
+		seal_batch(store, &rest, &batch);
+		enum status status = write_batch(store, &batch);
+		store->failed = status != STATUS_OK;
+		if (store->failed && (batch.new_file || status == STATUS_NOT_FOUND))
+			store->appendable = false; /* NOT_FOUND: the file was deleted, which verification reports. */
+		if (status != STATUS_OK)
+			return status;
+		commit_batch(store, &batch);
+		*written += batch.count;
+		rest.bodies += batch.count;
+		rest.count -= batch.count;
+		rest.trim_all = false;
+		status = trim(store);
+		if (status != STATUS_OK)
+			return status;
+	}
+	return STATUS_OK;
+}
+
+enum status log_store_load(
+	const struct log_store *store, uint64_t sequence, uint64_t since_us, struct log_segment *segment)
+{
+	size_t index = 0;
+	uint64_t size;
+
+	*segment = (struct log_segment){ 0 };
+	if (store->count == 0)
+		return STATUS_NOT_FOUND;
+	for (; index + 1 < store->count; index++) {
+		const struct segment_file *next = &store->files[index + 1];
+
+		if (next->first > sequence && (next->time_us == 0 || next->previous_us >= since_us))
+			break;
+	}
+	const struct segment_file *file = &store->files[index];
+	segment->next = index + 1 < store->count ? file[1].first : 0;
+	const enum status status = read_segment(
+		store, file->first, file->size < LOG_FILE_MAX ? file->size : LOG_FILE_MAX, &segment->bytes, &size);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}

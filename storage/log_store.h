@@ -1,0 +1,45 @@
+/* One access log on disk: segments named access/POLICY/FIRST_SEQUENCE.alog in the data directory, both numbers in hex.
+ * A block that declares a new base is durable before the segments below that base are deleted.
+ * Calls block. One thread at a time. */
+#ifndef DOMICILE_STORAGE_LOG_STORE_H
+#define DOMICILE_STORAGE_LOG_STORE_H
+
+#include "base/buffer.h"
+#include "policy/access_log/block.h"
+
+struct log_store;
+
+/* Calls `fn` with the policy of each log in the data directory, until it returns false. */
+enum status log_store_list(const char *data, bool (*fn)(void *arg, uint64_t policy), void *arg) MUST;
+/* An empty log, without I/O. NULL if out of memory. `data` must outlive it. */
+struct log_store *log_store_new(const char *data, uint64_t policy);
+/* Loads an existing log. Damage is not an error: appends continue after the last valid block, in a new segment. */
+enum status log_store_open(struct log_store *store) MUST;
+void log_store_free(struct log_store *store);
+
+/* The last durable block, without its body. after.sequence is 0 if there is none. */
+const struct log_block *log_store_last(const struct log_store *store);
+uint64_t log_store_size(const struct log_store *store); /* Bytes. */
+/* When the oldest segment will be more than keep_s old, in microseconds since 1970; UINT64_MAX for an empty log. */
+uint64_t log_store_expiry_us(const struct log_store *store, uint32_t keep_s);
+
+struct log_append {
+	/* Gives time_us, map_epoch, keep_s, size_mib, state and handed_over. The store sets the other fields. */
+	struct log_header header;
+	bool trim_all; /* Deletes all earlier blocks. */
+	const struct bytes *bodies;
+	size_t count; /* At least 1. */
+};
+/* Appends one block per body, syncs and trims. *written says how many are durable, also after a failure. */
+enum status log_store_append(struct log_store *store, const struct log_append *append, size_t *written) MUST;
+
+struct log_segment {
+	struct buffer *bytes; /* The caller's reference. Empty if the file has disappeared. */
+	uint64_t next;	      /* First sequence of the following segment; 0 if this is the last. */
+};
+/* Loads the segment that holds block `sequence`, or the first one. Skips segments that end before `since_us`.
+ * NOT_FOUND: the log is empty. */
+enum status log_store_load(
+	const struct log_store *store, uint64_t sequence, uint64_t since_us, struct log_segment *segment) MUST;
+
+#endif

@@ -1,0 +1,84 @@
+/* Fuzzes the readers of the access log. The input is read as records, as a checkpoint, and as a segment whose block
+ * hashes are corrected first, so that the fuzzer gets past them. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "policy/access_log/record.h"
+#include "policy/access_log/verify.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_round_trip(const struct log_record *record)
+{
+	uint8_t body[LOG_RECORD_MAX];
+	struct log_encoder encoder;
+	struct log_decoder decoder;
+	struct log_record again;
+
+	log_encoder_init(&encoder, body, sizeof(body));
+	if (!log_encoder_add(&encoder, record) || encoder.body.overflow)
+		abort();
+	log_decoder_init(&decoder, pack_result(&encoder.body));
+	if (!log_decoder_next(&decoder, &again))
+		abort();
+	assert(again.time_ms == record->time_ms && again.key == record->key && again.subject == record->subject);
+	assert(bytes_equal(again.actor.principal, record->actor.principal));
+	assert(record->gap != GAP_NONE || (log_action_name(again.action) && log_outcome_name(again.outcome)));
+}
+
+static void read_body(struct bytes body)
+{
+	struct log_decoder decoder;
+	struct log_record record;
+	struct unpacker anchors;
+	struct log_anchor anchor;
+
+	log_decoder_init(&decoder, body);
+	while (log_decoder_next(&decoder, &record))
+		check_round_trip(&record);
+	(void)log_checkpoint_open(body, &anchors);
+	while (log_checkpoint_next(&anchors, &anchor))
+		assert(anchors.at <= body.size);
+}
+
+static void on_block(void *arg, const struct log_block *block)
+{
+	(void)arg;
+	assert(block->after.sequence == block->header.before.sequence + 1);
+	read_body(block->body);
+}
+
+static void correct_hashes(uint8_t *segment, size_t size)
+{
+	struct log_block block;
+	uint32_t body_size;
+
+	while (log_header_decode(bytes_of(segment, size), &block.header, &body_size) &&
+		size >= LOG_BLOCK_OVERHEAD + (size_t)body_size) {
+		block.body = bytes_of(segment + LOG_HEADER_SIZE, body_size);
+		log_block_seal(&block, segment);
+		memcpy(segment + LOG_HEADER_SIZE + body_size, block.after.hash, SHA256_SIZE);
+		segment += LOG_BLOCK_OVERHEAD + body_size;
+		size -= LOG_BLOCK_OVERHEAD + body_size;
+	}
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	const struct log_anchor anchor = { .policy = 1, .at.sequence = 2, .time_us = 1 };
+	struct log_verifier verifier;
+	uint8_t *segment = malloc(size + 1);
+
+	if (segment == NULL)
+		abort();
+	read_body(bytes_of(data, size));
+	memcpy(segment, data, size);
+	correct_hashes(segment, size);
+	log_verifier_init(&verifier, &anchor, 0);
+	log_verifier_add(&verifier, bytes_of(segment, size), on_block, NULL);
+	/* No input has the anchor's hash, so an intact log must have trimmed that block. */
+	assert(log_verifier_verdict(&verifier) != LOG_INTACT || verifier.last.header.base > anchor.at.sequence);
+	free(segment);
+	return 0;
+}

@@ -1,0 +1,65 @@
+/* A search of the nodes' access logs: its filter, the records found, and every reason to doubt the answer. */
+#ifndef DOMICILE_TOOLS_AUDIT_ACCESS_QUERY_H
+#define DOMICILE_TOOLS_AUDIT_ACCESS_QUERY_H
+
+#include "policy/access_log/record.h"
+#include "tools/audit/chain.h"
+
+enum access_class { CLASS_ALL, CLASS_READS, CLASS_WRITES, CLASS_REFUSALS };
+
+struct access_filter {
+	bool by_key, by_subject;
+	uint64_t key, subject; /* Keyed hashes. */
+	const char *principal; /* NULL: any. */
+	enum access_class only;
+	uint64_t policy;	     /* 0: all logs are searched. */
+	uint64_t since_us, until_us; /* Inclusive; 0 and UINT64_MAX if not given. */
+	/* The policies whose gaps matter. None: all. */
+	uint64_t scope[SUBJECT_HOMES_MAX];
+	uint32_t scope_count;
+};
+
+/* A node, or a former one, whose logs are read over the network or from a copy of its data directory. */
+struct log_source {
+	uint64_t node, incarnation;
+	const struct place *place;
+	uint64_t gone_us;	 /* When it was decommissioned; 0 if it is in the cluster. */
+	struct ledger_head head; /* As meta keeps it. */
+	const char *directory;	 /* NULL: ask the node. */
+	char why[192];		 /* Why the last read failed. */
+};
+
+struct access_query {
+	struct session *session;
+	struct trusted trusted;
+	struct access_filter filter;
+	uint64_t now_us;
+	size_t limit;	  /* The newest so many records are kept. */
+	uint64_t matched; /* Including those over the limit. */
+	struct found_record {
+		uint64_t time_ms, order;
+		json_t *item;
+	} * found;
+	size_t found_count, found_capacity;
+	json_t *logs, *gaps, *findings; /* Arrays. */
+};
+
+/* access_source.c. All return false, with source->why, if the source cannot be read. */
+struct listed_log {
+	uint64_t policy;
+	bool backlog; /* The node has records that it could neither write nor forward yet. */
+};
+bool source_list(struct session *session, struct log_source *source, struct listed_log **logs, size_t *count) MUST;
+typedef void source_segment_fn(void *arg, struct bytes segment);
+bool source_read(struct session *session, struct log_source *source, uint64_t policy, uint64_t since_us,
+	source_segment_fn *fn, void *arg) MUST;
+bool source_ledger(struct session *session, struct log_source *source, struct chain *chain) MUST;
+/* Sets *incarnation to that of the node whose data directory this is a copy of. Returns an exit code. */
+int source_identify(const struct invocation *invocation, const char *directory, uint64_t *incarnation);
+
+/* access_query.c */
+void access_query_search(struct access_query *query, struct log_source *source);
+void access_query_note_unlogged(struct access_query *query);   /* Adds the periods in which the scope had no log. */
+json_t *access_query_take_records(struct access_query *query); /* Oldest first. */
+
+#endif

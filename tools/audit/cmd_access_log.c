@@ -1,0 +1,334 @@
+/* domctl audit access: who read, wrote or was refused a key, according to the verified access logs of all nodes. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/units.h"
+#include "policy/access/principal.h"
+#include "policy/subject.h"
+#include "tools/audit/access_query.h"
+#include "tools/audit/cmd_audit.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/output.h"
+#include "tools/transfer/timestamp.h"
+
+enum { LIMIT_DEFAULT = 1000 };
+
+struct sources {
+	uint32_t count;
+	struct log_source at[AUDITED_MAX];
+};
+
+static int parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us)
+{
+	const char *text = flag_text(invocation, flag);
+	uint64_t ago_us;
+	int64_t ms;
+
+	if (text == NULL)
+		return EXIT_OK;
+	if (timestamp_parse(text, &ms))
+		*time_us = ms > 0 ? (uint64_t)ms * 1000 : 1;
+	else if (parse_duration_us(text, &ago_us))
+		*time_us = ago_us < now_us ? now_us - ago_us : 1;
+	else
+		return fail(invocation, "DOM-U003", "invalid time",
+			"give an RFC 3339 time such as 2027-01-31T08:00:00Z, or an age such as 24h", "--%s %s", flag,
+			text);
+	return EXIT_OK;
+}
+
+static int parse_filter(const struct invocation *invocation, struct access_query *query)
+{
+	static char principal[PRINCIPAL_TEXT_MAX];
+	struct access_filter *filter = &query->filter;
+	const char *name = flag_text(invocation, "principal");
+	const char *only = flag_text(invocation, "only");
+	const char *why;
+
+	if (name != NULL && !principal_parse(name, PRINCIPAL_CLIENT, principal, &why))
+		return fail(invocation, "DOM-U003", "invalid principal", why, "--principal %s", name);
+	filter->principal = name != NULL ? principal : NULL;
+	if (only != NULL)
+		filter->only = strcmp(only, "reads") == 0    ? CLASS_READS
+			       : strcmp(only, "writes") == 0 ? CLASS_WRITES
+							     : CLASS_REFUSALS;
+	query->limit = flag_number(invocation, "limit", LIMIT_DEFAULT);
+	filter->until_us = UINT64_MAX;
+	int code = parse_time(invocation, "since", query->now_us, &filter->since_us);
+	if (code == EXIT_OK)
+		code = parse_time(invocation, "until", query->now_us, &filter->until_us);
+	if (code == EXIT_OK && filter->since_us > filter->until_us)
+		return fail(invocation, "DOM-U003", "the time range is empty", "give a --since that is before --until",
+			"--since %s is after --until %s", flag_text(invocation, "since"),
+			flag_text(invocation, "until"));
+	return code;
+}
+
+static void scope_to_binding(struct access_filter *filter, const struct map_binding *binding)
+{
+	if (binding == NULL)
+		return;
+	filter->scope[0] = binding->policy;
+	filter->scope_count = 1;
+	if (binding->subject != SUBJECT_NONE) {
+		memcpy(filter->scope, binding->among, sizeof(filter->scope));
+		filter->scope_count = binding->among_count;
+	}
+}
+
+static int resolve_key(const struct session *session, const char *text, bool is_subject, struct access_filter *filter)
+{
+	const struct cluster_map *map = session->map;
+	struct owned_bytes key = { 0 };
+	struct subject subject;
+	int code = argument_key(session->invocation, text, &key);
+
+	if (code != EXIT_OK)
+		return code;
+	scope_to_binding(filter, map_binding_of(map, owned(&key)));
+	if (!is_subject) {
+		filter->by_key = true;
+		filter->key = hash_keyed(owned(&key), map->hash_secret).low;
+	} else if (subject_of_key(map, owned(&key), &subject) == SUBJECT_KEY_USER) {
+		filter->by_subject = true;
+		filter->subject = subject.hash.low;
+	} else {
+		code = fail(session->invocation, "DOM-U003", "--subject does not name a subject",
+			"give a name under a subject binding (`domctl binding list`), or pass the key as an argument",
+			"--subject %s", text);
+	}
+	free(key.data);
+	return code;
+}
+
+static int resolve_filter(const struct session *session, struct access_filter *filter)
+{
+	const struct invocation *invocation = session->invocation;
+	const char *subject = flag_text(invocation, "subject");
+	const char *name = flag_text(invocation, "policy");
+	int code = EXIT_OK;
+
+	if (!map_feature(session->map, FEATURE_ACCESS_LOG))
+		return fail(invocation, "DOM-A042", "the cluster has no access logs",
+			"run `domctl cluster upgrade finalize`, then set access_log in a policy",
+			"they need feature level 2");
+	if (subject != NULL)
+		code = resolve_key(session, subject, true, filter);
+	if (code == EXIT_OK && invocation->argument_count > 0)
+		code = resolve_key(session, invocation->arguments[0], false, filter);
+	if (code != EXIT_OK || name == NULL)
+		return code;
+	const struct policy *policy = session_policy(session, name);
+	if (policy == NULL)
+		return EXIT_NOT_FOUND;
+	filter->policy = filter->scope[0] = policy->id;
+	filter->scope_count = 1;
+	return EXIT_OK;
+}
+
+static void list_sources(const struct cluster_map *map, struct sources *sources)
+{
+	sources->count = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+
+		sources->at[sources->count++] = (struct log_source){
+			.node = node->id, .incarnation = node->incarnation, .place = &node->place
+		};
+	}
+	for (uint32_t i = 0; i < map->former_count; i++) {
+		const struct map_former *former = &map->formers[i];
+
+		sources->at[sources->count++] = (struct log_source){ .node = former->id,
+			.incarnation = former->incarnation,
+			.place = &former->place,
+			.gone_us = former->gone_us };
+	}
+}
+
+static int assign_copies(const struct invocation *invocation, struct sources *sources)
+{
+	for (int at = flag_next(invocation, "copy", -1); at >= 0; at = flag_next(invocation, "copy", at)) {
+		const char *directory = invocation->given[at].value;
+		uint64_t incarnation;
+		uint32_t i = 0;
+		const int code = source_identify(invocation, directory, &incarnation);
+
+		if (code != EXIT_OK)
+			return code;
+		while (i < sources->count && sources->at[i].incarnation != incarnation)
+			i++;
+		if (i == sources->count)
+			return fail(invocation, "DOM-D003", "--copy is not from a node of this cluster",
+				"pass the data directory of a node that `domctl audit heads` lists", "%s", directory);
+		sources->at[i].directory = directory;
+	}
+	return EXIT_OK;
+}
+
+/* The heads are fetched before the logs, so each log reaches at least as far as its head. */
+static int fetch_heads(struct session *session, struct sources *sources)
+{
+	dom_call *call = audit_ask_voter(session, "accesslog.heads", bytes_of(NULL, 0));
+	struct unpacker unpacker;
+	struct ledger_head head;
+	int code = EXIT_OK;
+
+	if (call == NULL)
+		abort();
+	if (dom_call_wait(call) != DOM_OK) {
+		code = fail_call(session->invocation, dom_call_status(call), dom_call_message(call),
+			"cannot fetch the heads of the access logs");
+		dom_call_free(call);
+		return code;
+	}
+	const dom_bytes answer = dom_call_value(call, 0);
+	unpack_init(&unpacker, bytes_of(answer.data, answer.size));
+	while (!unpacker.bad && unpacker.at < unpacker.size) {
+		const uint64_t node = unpack_u64(&unpacker);
+
+		ledger_head_decode(&unpacker, &head);
+		for (uint32_t i = 0; i < sources->count; i++)
+			if (sources->at[i].node == node)
+				sources->at[i].head = head;
+	}
+	if (unpacker.bad)
+		code = fail(session->invocation, "DOM-X001", "cannot decode the heads of the access logs",
+			"use a domctl version that matches the cluster", NULL);
+	dom_call_free(call);
+	return code;
+}
+
+static void print_section(const char *title, const json_t *items, const struct column *columns)
+{
+	if (json_array_size(items) == 0)
+		return;
+	fprintf(stderr, "\n%s\n", title);
+	output_table(stderr, items, columns, false);
+}
+
+static void print_tables(const struct invocation *invocation, const struct access_query *query, const json_t *records)
+{
+	static const struct column record_columns[] = { { .title = "TIME", .field = "time" },
+		{ .title = "PRINCIPAL", .field = "principal" }, { .title = "ACTION", .field = "action" },
+		{ .title = "OUTCOME", .field = "outcome" }, { .title = "PLACE", .field = "place" },
+		{ .title = "ADDRESS", .field = "address" }, { .title = "KEY HASH", .field = "key_hash" },
+		{ .title = "POLICY", .field = "policy", .wide = true },
+		{ .title = "NODE", .field = "node", .wide = true },
+		{ .title = "SIGNED", .field = "signed", .wide = true }, { 0 } };
+	static const struct column gap_columns[] = { { .title = "NODE", .field = "node" },
+		{ .title = "POLICY", .field = "policy" }, { .title = "REASON", .field = "reason" },
+		{ .title = "FROM", .field = "from" }, { .title = "UNTIL", .field = "until" },
+		{ .title = "WHAT", .field = "what" }, { 0 } };
+	static const struct column finding_columns[] = { { .title = "NODE", .field = "node" },
+		{ .title = "POLICY", .field = "policy" }, { .title = "FINDING", .field = "finding" },
+		{ .title = "WHAT", .field = "what" }, { 0 } };
+
+	output_table(stdout, records, record_columns, invocation->output == OUTPUT_WIDE);
+	fflush(stdout);
+	print_section("Records may be missing:", query->gaps, gap_columns);
+	print_section("Verification failed:", query->findings, finding_columns);
+}
+
+static int verdict(const struct invocation *invocation, const struct access_query *query)
+{
+	const size_t findings = json_array_size(query->findings);
+	const size_t gaps = json_array_size(query->gaps);
+
+	if (findings > 0)
+		return fail(invocation, "DOM-A040", "an access log failed verification",
+			"keep the node's data directory; `domctl help DOM-A040` explains each finding", "%zu finding%s",
+			findings, findings == 1 ? "" : "s");
+	if (gaps > 0)
+		return fail(invocation, "DOM-A041", "the answer may be incomplete",
+			"`domctl help DOM-A041` explains each reason", "the logs have %zu gap%s in this time range",
+			gaps, gaps == 1 ? "" : "s");
+	if (query->matched > query->limit)
+		return fail(invocation, "DOM-A041", "the answer is incomplete", "raise --limit or narrow the search",
+			"%" PRIu64 " records match, and the newest %zu are shown", query->matched, query->limit);
+	return EXIT_OK;
+}
+
+static int report(const struct invocation *invocation, struct access_query *query)
+{
+	json_t *records = access_query_take_records(query);
+	json_t *items = json_array();
+	json_t *item = json_object();
+	const bool verified = json_array_size(query->findings) == 0;
+
+	set(item, "verified", json_boolean(verified));
+	set(item, "complete",
+		json_boolean(verified && json_array_size(query->gaps) == 0 && query->matched <= query->limit));
+	set(item, "matched", json_integer((json_int_t)query->matched));
+	set(item, "records", records);
+	set(item, "gaps", json_incref(query->gaps));
+	set(item, "findings", json_incref(query->findings));
+	set(item, "logs", json_incref(query->logs));
+	json_array_append_new(items, item);
+	if (invocation->output == OUTPUT_NAME || invocation->quiet)
+		(void)output_machine(invocation, "AccessLog", session_cluster(query->session), records, "principal");
+	else if (!output_machine(invocation, "AccessLog", session_cluster(query->session), items, "matched"))
+		print_tables(invocation, query, records);
+	json_decref(items);
+	return verdict(invocation, query);
+}
+
+static bool any_policy_logs(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		if (map->policies[i].access_log_keep_s > 0)
+			return true;
+	return false;
+}
+
+static int search(const struct invocation *invocation, struct access_query *query)
+{
+	static struct sources sources;
+	struct session *session = query->session;
+	const char *cas = flag_text(invocation, "cas");
+	int code = cas != NULL ? trusted_load(invocation, cas, &query->trusted) : EXIT_OK;
+
+	list_sources(session->map, &sources);
+	trusted_add_map(session->map, &query->trusted);
+	if (code == EXIT_OK)
+		code = assign_copies(invocation, &sources);
+	if (code == EXIT_OK)
+		code = fetch_heads(session, &sources);
+	if (code != EXIT_OK)
+		return code;
+	for (uint32_t i = 0; i < sources.count; i++)
+		access_query_search(query, &sources.at[i]);
+	if (!any_policy_logs(session->map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
+		return fail(invocation, "DOM-A042", "the cluster has no access logs",
+			"add `access_log: true` to a policy and run `domctl policy apply`",
+			"no policy sets access_log");
+	access_query_note_unlogged(query);
+	return report(invocation, query);
+}
+
+int run_audit_access(const struct invocation *invocation)
+{
+	struct session session;
+	struct access_query query = { .session = &session, .now_us = clock_wall_us() };
+	int code = parse_filter(invocation, &query);
+
+	if (code != EXIT_OK)
+		return code;
+	query.logs = json_array();
+	query.gaps = json_array();
+	query.findings = json_array();
+	code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = resolve_filter(&session, &query.filter);
+	if (code == EXIT_OK)
+		code = search(invocation, &query);
+	trusted_free(&query.trusted);
+	json_decref(query.logs);
+	json_decref(query.gaps);
+	json_decref(query.findings);
+	session_close(&session);
+	return code;
+}
