@@ -274,6 +274,44 @@ static bool read_shards(struct schema_reader *reader, const struct yaml_node *no
 	return true;
 }
 
+static bool read_access_log_limit(struct schema_reader *reader, const struct yaml_node *entry, struct policy *policy)
+{
+	static const char *const known[] = { "keep", "size" };
+	uint64_t value;
+	if (schema_is(entry->key, "keep")) {
+		if (entry->kind != YAML_SCALAR || !parse_duration_us(entry->text, &value) || value % 1000000 != 0 ||
+			value / 1000000 < ACCESS_LOG_KEEP_S_MIN || value / 1000000 > ACCESS_LOG_KEEP_S_MAX)
+			return schema_mistake(reader, entry, "a whole number of seconds from 10s to 3660d",
+				"set how long access records are kept, such as 90d");
+		policy->access_log_keep_s = (uint32_t)(value / 1000000);
+		return true;
+	}
+	if (!schema_is(entry->key, "size"))
+		return schema_unknown(reader, entry->key, "access_log", known, COUNT(known));
+	if (entry->kind != YAML_SCALAR || !parse_size(entry->text, &value) || value >> 20 == 0 ||
+		value > (uint64_t)ACCESS_LOG_MIB_MAX << 20)
+		return schema_mistake(reader, entry, "a size from 1MiB to 64GiB",
+			"set the limit of the access log on each node, such as 1GiB");
+	policy->access_log_mib = (uint32_t)(value >> 20);
+	return true;
+}
+
+static bool read_access_log(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	if (schema_is_false(node))
+		return true;
+	if (node->kind != YAML_MAP && !schema_is_true(node))
+		return schema_mistake(reader, node, "true, false or { keep: 90d, size: 1GiB }", NULL);
+	policy->access_log_keep_s = ACCESS_LOG_KEEP_S_DEFAULT;
+	policy->access_log_mib = ACCESS_LOG_MIB_DEFAULT;
+	if (node->kind != YAML_MAP)
+		return true;
+	bool good = schema_no_duplicates(reader, node);
+	for (const struct yaml_node *entry = node->first; entry; entry = entry->next)
+		good = read_access_log_limit(reader, entry, policy) && good;
+	return good;
+}
+
 static bool read_follow(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	policy->follow = schema_is_true(node);
@@ -304,6 +342,7 @@ static const struct field fields[] = {
 	{ "erase_within", FIELD_ERASE_WITHIN, read_erase_within },
 	{ "ttl", 0, read_ttl },
 	{ "shards", 0, read_shards },
+	{ "access_log", 0, read_access_log },
 	{ "owners", 0, read_owners },
 };
 

@@ -357,6 +357,8 @@ void change_encode(const struct change *change, struct packer *packer)
 	case CHANGE_LEDGER_HEAD:
 		pack_u64(packer, change->node.id);
 		ledger_head_encode(&change->node.ledger, packer);
+		if (change->state == HEAD_OF_ACCESS_LOG)
+			pack_u8(packer, HEAD_OF_ACCESS_LOG);
 		return;
 	case CHANGE_APPLY:
 	case CHANGE_BINDING_SET:
@@ -449,6 +451,8 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_LEDGER_HEAD:
 		change->node.id = unpack_u64(unpacker);
 		ledger_head_decode(unpacker, &change->node.ledger);
+		if (unpacker->at < unpacker->size && (change->state = unpack_u8(unpacker)) != HEAD_OF_ACCESS_LOG)
+			unpacker->bad = true;
 		return STATUS_OK;
 	case CHANGE_APPLY:
 	case CHANGE_BINDING_SET:

@@ -114,13 +114,14 @@ struct map_node {
 	uint8_t issuer_spki_sha256[32]; /* whose key signed its certificate, as it last said */
 	struct feature_range features;	/* that its version speaks, as it last said */
 	struct address_list addresses;
-	uint64_t meta_replica;	   /* its replica of meta's group */
-	bool meta_voter;	   /* wanted */
-	bool meta_voting;	   /* in fact, as meta's leader last reported */
-	uint8_t state;		   /* enum node_state; its region's counts too */
-	bool lost;		   /* Level 2: fenced for good by a recovery from a lost quorum. */
-	bool away;		   /* only while a change is applied that says so; of no map that anybody sees */
-	struct ledger_head ledger; /* the newest that it told; not a rule, so the epoch does not move with it */
+	uint64_t meta_replica;	       /* its replica of meta's group */
+	bool meta_voter;	       /* wanted */
+	bool meta_voting;	       /* in fact, as meta's leader last reported */
+	uint8_t state;		       /* enum node_state; its region's counts too */
+	bool lost;		       /* Level 2: fenced for good by a recovery from a lost quorum. */
+	bool away;		       /* only while a change is applied that says so; of no map that anybody sees */
+	struct ledger_head ledger;     /* the newest that it told; not a rule, so the epoch does not move with it */
+	struct ledger_head access_log; /* Level 2: the same for its access logs. */
 };
 enum subject_kind { SUBJECT_NONE, SUBJECT_BY_SEGMENT, SUBJECT_BY_TAG, SUBJECT_BY_KEY };
 enum { SUBJECT_HOMES_MAX = 32 };
@@ -264,7 +265,7 @@ struct map_operation {
 struct map_former {
 	uint64_t id, incarnation;
 	struct place place;
-	struct ledger_head ledger;
+	struct ledger_head ledger, access_log;
 	uint64_t gone_us; /* the proposer's wall clock then, as all times in the map */
 };
 

@@ -164,6 +164,8 @@ static void node_encode(const struct cluster_map *map, const struct map_node *no
 	pack_u8(packer, node->meta_voter);
 	pack_u8(packer, node->meta_voting);
 	ledger_head_encode(&node->ledger, packer);
+	if (map_feature(map, FEATURE_ACCESS_LOG))
+		ledger_head_encode(&node->access_log, packer);
 	pack_u8(packer, node_state_byte(map, node));
 }
 
@@ -182,6 +184,8 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 	node->meta_voter = unpack_flag(unpacker);
 	node->meta_voting = unpack_flag(unpacker);
 	ledger_head_decode(unpacker, &node->ledger);
+	if (map_feature(map, FEATURE_ACCESS_LOG))
+		ledger_head_decode(unpacker, &node->access_log);
 	const uint8_t state = unpack_u8(unpacker);
 	node->lost = map_feature(map, FEATURE_REBUILD) && (state & NODE_LOST_BIT) != 0;
 	node->state = node->lost ? state ^ NODE_LOST_BIT : state;
@@ -551,22 +555,26 @@ static enum status version_decode(struct unpacker *unpacker, struct policy_versi
 	return status;
 }
 
-static void former_encode(const struct map_former *former, struct packer *packer)
+static void former_encode(const struct cluster_map *map, const struct map_former *former, struct packer *packer)
 {
 	pack_u64(packer, former->id);
 	pack_u64(packer, former->incarnation);
 	pack_text(packer, former->place.text);
 	ledger_head_encode(&former->ledger, packer);
 	pack_u64(packer, former->gone_us);
+	if (map_feature(map, FEATURE_ACCESS_LOG))
+		ledger_head_encode(&former->access_log, packer);
 }
 
-static void former_decode(struct unpacker *unpacker, struct map_former *former)
+static void former_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_former *former)
 {
 	*former = (struct map_former){ .id = unpack_u64(unpacker) };
 	former->incarnation = unpack_u64(unpacker);
 	unpack_place(unpacker, &former->place);
 	ledger_head_decode(unpacker, &former->ledger);
 	former->gone_us = unpack_u64(unpacker);
+	if (map_feature(map, FEATURE_ACCESS_LOG))
+		ledger_head_decode(unpacker, &former->access_log);
 }
 
 static void retired_encode(const struct map_retired *retired, struct packer *packer)
@@ -647,7 +655,7 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	pack_u64(packer, map->id_next);
 	ENCODE_SECTION(map->region_count, false, region_encode(&map->regions[i], packer));
 	ENCODE_SECTION(map->node_count, true, node_encode(map, &map->nodes[i], packer));
-	ENCODE_SECTION(map->former_count, false, former_encode(&map->formers[i], packer));
+	ENCODE_SECTION(map->former_count, false, former_encode(map, &map->formers[i], packer));
 	ENCODE_SECTION(map->retired_count, false, retired_encode(&map->retired[i], packer));
 	ENCODE_SECTION(map->policy_count, false, rules_encode(map, &map->policies[i], packer));
 	for (uint32_t i = 0; i < map->policy_count; i++)
@@ -700,7 +708,7 @@ static void formers_decode(struct unpacker *unpacker, struct cluster_map *map)
 		unpacker->bad = true;
 	for (uint32_t i = 0; !unpacker->bad && i < count; i++) {
 		bool kept = count - i <= map->former_max;
-		former_decode(unpacker, kept ? &map->formers[map->former_count] : &surplus);
+		former_decode(unpacker, map, kept ? &map->formers[map->former_count] : &surplus);
 		map->former_count += kept && !unpacker->bad;
 	}
 }

@@ -55,6 +55,9 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 		digest = mix_policy(digest, &change->policies[i]);
 		if (policy_shards(&change->policies[i]) != SHARDS_PER_POLICY)
 			digest = mix_u64(digest, change->policies[i].shards);
+		if (change->policies[i].access_log_keep_s > 0)
+			digest = mix_u64(mix_u64(digest, change->policies[i].access_log_keep_s),
+				change->policies[i].access_log_mib);
 		for (unsigned j = 0; j < change->policies[i].owners.count; j++)
 			digest = mix_text(digest, change->policies[i].owners.at[j].text);
 	}

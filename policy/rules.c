@@ -312,6 +312,10 @@ const char *policy_malformed(const struct policy *policy)
 		return "ttl";
 	if (policy->shards > SHARDS_PER_POLICY_MAX)
 		return "shards";
+	if (policy->access_log_keep_s > ACCESS_LOG_KEEP_S_MAX || policy->access_log_mib > ACCESS_LOG_MIB_MAX ||
+		(policy->access_log_mib > 0 ? policy->access_log_keep_s < ACCESS_LOG_KEEP_S_MIN
+					    : policy->access_log_keep_s > 0))
+		return "access_log";
 	return policy->transit > TRANSIT_ANY ? "transit" : NULL;
 }
 

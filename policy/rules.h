@@ -21,6 +21,10 @@ enum { ISOLATED_STALE_MS_MAX = 24 * 3600 * 1000 };
 enum { ERASE_WITHIN_S_MIN = 10, ERASE_WITHIN_S_DEFAULT = 24 * 3600, ERASE_WITHIN_S_MAX = 366 * 24 * 3600 };
 enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 4096 }; /* Default of `shards`; limit, also for splits. */
 
+enum { ACCESS_LOG_KEEP_S_MIN = 10, ACCESS_LOG_KEEP_S_DEFAULT = 90 * 86400, ACCESS_LOG_KEEP_S_MAX = 3660 * 86400 };
+enum { ACCESS_LOG_MIB_DEFAULT = 1024, ACCESS_LOG_MIB_MAX = 64 << 10 };
+#define FEATURE_ACCESS_LOG FEATURE_RECOVERY /* Level 2. */
+
 /* Level 2: the `shards` key, higher shard limits, the compact map encoding and map deltas. */
 #define FEATURE_SCALE FEATURE_RECOVERY
 
@@ -61,6 +65,8 @@ struct policy {
 	uint32_t erase_within_s;    /* bytes that are no copy any more are gone from disk; ERASE_WITHIN_S_MIN..MAX */
 	uint64_t ttl_ms; /* how long a value lives unless its writer says otherwise; 0: for ever; up to TTL_MS_MAX */
 	uint16_t shards; /* Initial shard count, up to SHARDS_PER_POLICY_MAX; 0 if not set. Use policy_shards(). */
+	uint32_t access_log_keep_s; /* How long access records are kept; 0 if the policy has no access log. */
+	uint32_t access_log_mib;    /* The size limit of that log on each node; 0 if there is none. */
 };
 
 /* The number of shards that the policy is created with. Splits and merges do not change it. */

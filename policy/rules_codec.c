@@ -13,7 +13,7 @@ enum { POLICY_VERSION = 5 };
 enum { POLICY_VERSION_SHARDS = 6 }; /* Appends `shards`. Written only if that differs from the default. */
 /* Version 6, then a byte of `enum policy_extension` and the fields that it names. Written only if one is set. */
 enum { POLICY_VERSION_EXTENDED = 7 };
-enum policy_extension { EXTENSION_OWNERS = 1 << 0 };
+enum policy_extension { EXTENSION_OWNERS = 1 << 0, EXTENSION_ACCESS_LOG = 1 << 1 };
 
 static void selectors_encode(const struct selectors *selectors, struct packer *packer)
 {
@@ -73,7 +73,8 @@ static void rules_encode(const struct policy *policy, struct packer *packer)
 
 static uint8_t extensions_of(const struct policy *policy)
 {
-	return policy->owners.count > 0 ? EXTENSION_OWNERS : 0;
+	return (policy->owners.count > 0 ? EXTENSION_OWNERS : 0) |
+	       (policy->access_log_keep_s > 0 ? EXTENSION_ACCESS_LOG : 0);
 }
 
 static void extensions_encode(const struct policy *policy, struct packer *packer)
@@ -81,6 +82,10 @@ static void extensions_encode(const struct policy *policy, struct packer *packer
 	pack_u8(packer, extensions_of(policy));
 	if (policy->owners.count > 0)
 		selectors_encode(&policy->owners, packer);
+	if (policy->access_log_keep_s > 0) {
+		pack_u32(packer, policy->access_log_keep_s);
+		pack_u32(packer, policy->access_log_mib);
+	}
 }
 
 static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
@@ -89,6 +94,10 @@ static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
 
 	if (extensions & EXTENSION_OWNERS)
 		selectors_decode(unpacker, &policy->owners);
+	if (extensions & EXTENSION_ACCESS_LOG) {
+		policy->access_log_keep_s = unpack_u32(unpacker);
+		policy->access_log_mib = unpack_u32(unpacker);
+	}
 	unpacker->bad |= extensions == 0 || extensions != extensions_of(policy);
 }
 
@@ -222,6 +231,8 @@ bool policy_equal(const struct policy *a, const struct policy *b)
 		return false;
 	if (policy_shards(a) != policy_shards(b) || !selectors_equal(&a->owners, &b->owners))
 		return false;
+	if (a->access_log_keep_s != b->access_log_keep_s || a->access_log_mib != b->access_log_mib)
+		return false;
 	return ack_equal(a, b) && a->reads == b->reads && a->transit == b->transit;
 }
 
@@ -304,4 +315,11 @@ void policy_describe(const struct policy *policy, struct text *text)
 		text_add(text, policy->shards == 1 ? " shard" : " shards");
 	}
 	describe_selectors("; owners ", &policy->owners, text);
+	if (policy->access_log_keep_s > 0) {
+		char limit[UNITS_TEXT_MAX];
+		text_add(text, "; access log kept for ");
+		text_add(text, format_duration(limit, sizeof(limit), (uint64_t)policy->access_log_keep_s * 1000000));
+		text_add(text, ", up to ");
+		text_add(text, format_size(limit, sizeof(limit), (uint64_t)policy->access_log_mib << 20));
+	}
 }

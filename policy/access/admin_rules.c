@@ -15,6 +15,13 @@ enum {
 const struct access_verb_rule access_verb_rules[] = {
 	{ "access.read", ADMIN | AUDITOR },
 	{ "access.refusals", ADMIN | AUDITOR },
+	{ "accesslog.ask", CLUSTER },
+	{ "accesslog.forward", CLUSTER },
+	{ "accesslog.heads", ADMIN | AUDITOR },
+	{ "accesslog.list", ADMIN | AUDITOR },
+	{ "accesslog.read", ADMIN | AUDITOR },
+	{ "accesslog.stored", CLUSTER },
+	{ "accesslog.tell", CLUSTER },
 	{ "backup.commit", CLUSTER },
 	{ "backup.committed", CLUSTER },
 	{ "backup.exclusions", ADMIN | GATEWAY },

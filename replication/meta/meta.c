@@ -356,6 +356,19 @@ static bool apply_node_addresses(
 	return true;
 }
 
+/* A head replaces an earlier one by time, because a node that lost its logs starts their chains again. */
+static bool apply_access_log_head(
+	const struct cluster_map *map, const struct change *change, struct map_node *node, struct meta_result *result)
+{
+	const struct ledger_head *head = &change->node.ledger;
+	if (!map_feature(map, FEATURE_ACCESS_LOG))
+		return meta_refuse(result, STATUS_UNSUPPORTED, 0, TEXTS("access logs need feature level 2"),
+			TEXTS("run `domctl cluster upgrade finalize`"));
+	if (!change->dry_run && head->time_us > node->access_log.time_us)
+		node->access_log = *head;
+	return true;
+}
+
 /* The epoch stays: nobody needs a new map because a ledger has grown. */
 static bool apply_ledger_head(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
@@ -365,6 +378,8 @@ static bool apply_ledger_head(
 	*changed = false;
 	if (!node)
 		return meta_refuse_node(result, change->node.id);
+	if (change->state == HEAD_OF_ACCESS_LOG)
+		return apply_access_log_head(map, change, node, result);
 	const struct ledger_position *kept = &node->ledger.at;
 	if (head->at.sequence < kept->sequence ||
 		(head->at.sequence == kept->sequence && memcmp(head->at.hash, kept->hash, SHA256_SIZE) != 0))

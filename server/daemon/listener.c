@@ -281,6 +281,7 @@ static enum status admit(
 	*why = "the certificate's place is malformed";
 	if (!server_identity(who, issuer, &incoming->who))
 		return STATUS_DENIED;
+	snprintf(incoming->who.address, sizeof(incoming->who.address), "%s", connection_address(incoming->connection));
 	enum status status =
 		server_admits(listener->server, who, &incoming->who, connection_alpn(incoming->connection), why);
 	if (status != STATUS_OK)

@@ -112,6 +112,12 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(LEDGER_RECORDS, "ledger_records", GAUGE, "", "", "Durable records in this node's ledger")                    \
 	X(LEDGER_HEAD, "ledger_head_age_seconds", GAUGE, "seconds", "",                                                \
 		"Age of the signed ledger head stored in meta if newer records exist, otherwise 0")                    \
+	X(ACCESS_LOG_RECORDS, "access_log_records", COUNTER, "", "", "Accesses that this node has recorded")           \
+	X(ACCESS_LOG_BUSY, "access_log_busy", COUNTER, "", "",                                                         \
+		"Requests answered BUSY because an access log could not take records")                                 \
+	X(ACCESS_LOG_DROPPED, "access_log_dropped", COUNTER, "", "",                                                   \
+		"Access records that were dropped; the log shows each such period as a gap")                           \
+	X(ACCESS_LOG_SIZE, "access_log_bytes", GAUGE, "bytes", "", "Size of the access logs on this node")             \
 	X(AUTOPILOT_PAUSED, "autopilot_paused", GAUGE, "", "", "1 while an operator has paused the autopilot")         \
 	X(AUTOPILOT_HOLDING, "autopilot_holding", GAUGE, "", "",                                                       \
 		"1 while the autopilot holds back because many nodes are unreachable")                                 \

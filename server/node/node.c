@@ -202,6 +202,7 @@ void node_turn(struct node *node)
 	if (node->subject_jobs.wake_ns <= node->time.now_ns && !node->failed)
 		subject_jobs_run(node);
 	node_backup_run(node);
+	access_log_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
 		erasure_run(node);
 	admin_init_continue(node);
@@ -410,7 +411,8 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		subject_reply_received(node, from, &message->subject_reply);
 		break;
 	case MESSAGE_ADMIN:
-		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message))
+		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message) &&
+			!access_log_from_peer(node, from, message))
 			admin_from_peer(node, from, message);
 		break;
 	default:
@@ -431,7 +433,9 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 		return;
 	switch (message->kind) {
 	case MESSAGE_REQUEST:
-		gateway_request(node, connection, who, message);
+		if (access_log_begin(node, connection, who, message))
+			gateway_request(node, connection, who, message);
+		access_log_end(node);
 		node->gathered += message->ask.key.size + message->ask.value.size;
 		if (node->gathered < GATHERED_MAX)
 			return;
@@ -559,6 +563,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = autopilot_deadline(node);
 	if (node_backup_deadline(node) < deadline)
 		deadline = node_backup_deadline(node);
+	if (access_log_deadline(node) < deadline)
+		deadline = access_log_deadline(node);
 	if (probes_deadline(node) < deadline)
 		deadline = probes_deadline(node);
 	if (node->tick_ns < deadline)

@@ -35,6 +35,7 @@ struct peer_identity {
 	struct place place;		/* a node's full place; a client's; none for an admin */
 	char name[64];			/* of the client or admin */
 	uint8_t issuer_spki_sha256[32]; /* the key that signed it; compared with meta's pins */
+	char address[ORIGIN_TEXT_MAX];	/* Of the connection; may be empty. */
 };
 
 struct node_io {
@@ -123,6 +124,9 @@ void node_gathered(struct node *node, struct node_time time);
  * node_requested, which also says what is wrong. May be called whenever node_requested may. `actor` may be NULL. */
 bool node_read(struct node *node, const struct peer_identity *who, const struct dom_actor *actor, struct bytes key,
 	uint64_t map_epoch, struct row_read *read) MUST;
+/* Records in the access log that a front end refused the key, or a scan or watch of the prefix. */
+void node_log_refusal(struct node *node, const struct dom_actor *actor, struct bytes key, bool prefix, bool write,
+	enum status status);
 void node_connection_closed(struct node *node, uint64_t connection);
 void node_peer_connected(struct node *node, uint64_t peer, struct node_time time); /* retransmits what was lost */
 void node_expired(struct node *node, struct node_time time);

@@ -11,6 +11,7 @@
 #include "policy/leading.h"
 #include "replication/cluster_clock.h"
 #include "server/node/access/gate.h"
+#include "server/node/access_log/access_log.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/capture.h"
 #include "server/node/health/disk_loss.h"
@@ -148,7 +149,8 @@ struct pending {
 	uint8_t status;		 /* once it is answered */
 	struct phases phases;
 	struct pending_subject subject;
-	uint64_t restore_version; /* As in the request. */
+	struct logged_request *logged; /* NULL unless the policy has an access log. */
+	uint64_t restore_version;      /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
 	struct dom_actor actor; /* Of a client's request. Like `place`, it is not zeroed on release. */
@@ -269,7 +271,8 @@ struct node {
 	struct node_conditions conditions;
 	struct moves moves;
 	struct subject_jobs subject_jobs;
-	struct node_backup *backup; /* NULL until the node is admitted. */
+	struct access_logs *access_logs; /* NULL until the node is admitted. */
+	struct node_backup *backup;	 /* NULL until the node is admitted. */
 };
 
 /* node.c */

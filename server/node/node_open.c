@@ -225,6 +225,8 @@ enum status node_begin(struct node *node, const char **why)
 	if (status != STATUS_OK)
 		return status;
 	status = node_backup_open(node, why);
+	if (status == STATUS_OK)
+		status = access_log_open(node, why);
 	if (status != STATUS_OK)
 		return status;
 	node->probes = probes_new(disk_loss_enabled(node));
@@ -360,6 +362,7 @@ static void unbegin(struct node *node)
 	node_ledger_end(node);
 	erasure_end(node);
 	node_backup_close(node);
+	access_log_close(node);
 	disk_loss_close(node);
 	free(node->probes);
 	journal_close(node->journal);
@@ -444,6 +447,7 @@ void node_close(struct node *node)
 			hosted_free(node->table[i]);
 	}
 	node_backup_close(node);
+	access_log_close(node);
 	subject_jobs_close(node);
 	node_ledger_end(node);
 	erasure_end(node);

@@ -24,6 +24,7 @@ struct pending *pending_take(struct node *node, enum pending_kind kind, uint64_t
 	pending->kind = kind;
 	list_init(&pending->awaiting);
 	node->pending_count++;
+	access_log_deferred(node, pending);
 	*token = (uint64_t)pending->generation << 32 | at;
 	return pending;
 }
@@ -44,6 +45,7 @@ void pending_release(struct node *node, struct pending *pending)
 	uint32_t generation = pending->generation + 1;
 
 	assert(pending->kind != PENDING_FREE);
+	access_log_released(node, pending);
 	if (pending->answered && pending->operation != 0)
 		counts_answered(node, pending);
 	if (pending->kind == PENDING_CHANGES && list_linked(&pending->awaiting)) {

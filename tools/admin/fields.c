@@ -145,6 +145,21 @@ static void write_owners(const struct policy *policy, struct text *text)
 	write_selectors(&policy->owners, text);
 }
 
+static void write_access_log(const struct policy *policy, struct text *text)
+{
+	char limit[UNITS_TEXT_MAX];
+
+	if (policy->access_log_keep_s == 0) {
+		text_add(text, "false");
+		return;
+	}
+	text_add(text, "{ keep: ");
+	text_add(text, format_duration(limit, sizeof(limit), (uint64_t)policy->access_log_keep_s * 1000000));
+	text_add(text, ", size: ");
+	text_add(text, format_size(limit, sizeof(limit), (uint64_t)policy->access_log_mib << 20));
+	text_add(text, " }");
+}
+
 const struct policy_field_entry policy_fields[] = {
 	{ "store_in", "selectors, at least one", "required",
 		"The only places where data may be stored, including logs and snapshots. A selector is a place (eu, "
@@ -197,6 +212,10 @@ const struct policy_field_entry policy_fields[] = {
 		"The number of shards that the policy is created with. Changing it later does not split or merge "
 		"shards.",
 		"shards: 1", write_shards },
+	{ "access_log", "false, true, { keep: 90d, size: 1GiB }", "false",
+		"Record who reads and writes each key, for `domctl audit access`. Records are kept for 10s to 3660d, "
+		"and up to 1MiB to 64GiB on each node.",
+		"access_log: { keep: 365d }", write_access_log },
 	{ "owners", "up to 16 regions", "none",
 		"Regions whose operators must approve any change that lets the data be stored or read somewhere new. "
 		"Needs signed rules.",

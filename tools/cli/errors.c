@@ -180,6 +180,20 @@ const struct error_code error_codes[] = {
 	{ "DOM-E003", EXIT_CHECK, "the receipt is for another name",
 		"A receipt holds a salted hash of the erased key, prefix or subject. --key must be that exact\n"
 		"name: for a prefix, the prefix and not a key under it." },
+	{ "DOM-A040", EXIT_CHECK, "an access log failed verification",
+		"Keep the node's data directory, and find out who had access to it. truncated, rewritten: the\n"
+		"log does not contain its signed head. missing, damaged: files were deleted or corrupted; a\n"
+		"copy made after a crash can end in a damaged block. signature: the head is not signed by a\n"
+		"trusted certificate of the node; pass older CAs with --cas. altered: after a restart, the\n"
+		"node found its logs changed. Use --since to examine only later records." },
+	{ "DOM-A041", EXIT_PARTIAL, "the access log may be incomplete",
+		"The records shown are authentic, but others may exist. unreachable, decommissioned: pass a\n"
+		"copy of the node's data directory with --copy. trimmed: raise keep or size in access_log.\n"
+		"crash: a node loses about the last 200 ms of records. overflow, backlog: a node could not\n"
+		"write or forward its records; see its log. off: the policy had no access_log. copy: the node\n"
+		"may have written more. Use --since and --until to ask about a period without gaps." },
+	{ "DOM-A042", EXIT_CONFLICT, "the cluster has no access logs",
+		"Access is recorded only for policies that set access_log, which needs feature level 2." },
 	{ "DOM-L001", EXIT_CHECK, "the audit has findings",
 		"Keep the ledger files, and stop the node until you know the cause. damaged, chain, torn: the\n"
 		"ledger was altered or a file is missing; a crash can cause torn until the node restarts.\n"

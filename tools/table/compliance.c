@@ -20,8 +20,28 @@ FLAG(canaries, "canaries", 0, FLAG_TEXT, "FILE",
 FLAG(scanned_policy, "policy", 0, FLAG_TEXT, "POLICY",
 	"policy to scan; repeatable (default: all with a prefix binding)");
 FLAG(holder, "name", 0, FLAG_TEXT, "NAME", "name of the client or administrator");
+FLAG(accessed_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "only the keys of this subject");
+FLAG(accessor, "principal", 0, FLAG_TEXT, "PRINCIPAL", "only this principal, such as client:app1 or redis:alice");
+FLAG(access_class, "only", 0, FLAG_WORD, "reads|writes|refusals", "only records of this kind");
+FLAG(since, "since", 0, FLAG_TEXT, "TIME", "only records from this RFC 3339 time, or from this long ago (24h)");
+FLAG(until_time, "until", 0, FLAG_TEXT, "TIME", "only records up to this time, written like --since");
+FLAG(record_limit, "limit", 0, FLAG_NUMBER, "N", "show the newest N records (default 1000)");
+FLAG(copy, "copy", 0, FLAG_TEXT, "DIR", "read a node's logs from this copy of its data directory; repeatable");
 
 static const struct command compliance_commands[] = {
+	{ .noun = "audit",
+		.verb = "access",
+		.arguments = "[KEY]",
+		.argument_max = 1,
+		.summary = "show who read, wrote or was refused a key",
+		.detail = "Reads and verifies the access logs of all nodes. Only policies with access_log have\n"
+			  "one. Exit 0: verified and complete; 14: a log was altered; 15: records may be missing,\n"
+			  "for example because a node did not respond.",
+		.example = "domctl audit access pat/eu/4711 --only reads --since 30d",
+		.flags = FLAGS(&flag_accessed_subject, &flag_accessor, &flag_access_class, &flag_since,
+			&flag_until_time, &flag_policy, &flag_record_limit, &flag_copy, &flag_cas, &flag_key_format),
+		.kind = "AccessLog",
+		.run = run_audit_access },
 	{ .noun = "audit",
 		.verb = "heads",
 		.summary = "show each node's signed ledger head, as stored in the meta group",

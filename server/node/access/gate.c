@@ -39,7 +39,7 @@ static void copy_text(char *to, size_t capacity, struct bytes text)
 	to[text.size] = '\0';
 }
 
-static void identify(struct node *node, const struct peer_identity *who, const struct message_request *ask)
+void node_access_identify(struct node *node, const struct peer_identity *who, const struct message_request *ask)
 {
 	struct dom_actor *actor = &node->access.actor;
 
@@ -105,7 +105,7 @@ bool node_access_refuses(
 	char why[320];
 
 	assert(ask->restore_version == 0 || who->role == PEER_NODE);
-	identify(node, who, ask);
+	node_access_identify(node, who, ask);
 	if (ask->principal.size > 0 && who->role != PEER_NODE) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"only a node can act for another principal; leave options.actor NULL");

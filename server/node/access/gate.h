@@ -29,6 +29,8 @@ struct node_access {
 /* gate.c */
 /* The principal of a certificate. */
 void node_access_principal(const struct node *node, const struct peer_identity *who, char name[PRINCIPAL_TEXT_MAX]);
+/* Sets node->access.actor. */
+void node_access_identify(struct node *node, const struct peer_identity *who, const struct message_request *ask);
 /* Sets node->access.actor and checks a REQUEST that has passed the residency checks. True: it has been answered. */
 bool node_access_refuses(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);

@@ -481,7 +481,8 @@ void admin_request(
 				"only an administrator can read the ledger; use an admin certificate");
 		else
 			node_ledger_requested(node, connection, message);
-	} else if (!node_backup_requested(node, connection, who, message)) {
+	} else if (!node_backup_requested(node, connection, who, message) &&
+		   !access_log_requested(node, connection, who, message)) {
 		refuse(node, connection, message->request, STATUS_INVALID,
 			"unknown admin command; check whether domctl is newer than the node");
 	}

@@ -14,6 +14,7 @@
 
 void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
 {
+	access_log_replied(node, request, status);
 	memset(reply, 0, sizeof(*reply));
 	reply->kind = MESSAGE_REPLY;
 	reply->request = request;

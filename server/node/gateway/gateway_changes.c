@@ -136,6 +136,10 @@ static void answer(struct node *node, const struct hosted *hosted, const struct 
 {
 	struct message reply;
 
+	if (!access_log_rows(node, pending, told->rows, told->count)) {
+		gateway_reply(node, pending->connection, pending->request, STATUS_BUSY, access_log_busy);
+		return;
+	}
 	if (told->unclaimed && status == STATUS_OK && told->count == 0)
 		status = STATUS_NOT_HOME;
 	gateway_reply_begin(node, &reply, pending->request, status);

@@ -339,6 +339,10 @@ static void reply_page(struct node *node, struct hosted *hosted, struct pending 
 
 	if (status == STATUS_CORRUPT || status == STATUS_NO_SPACE || status == STATUS_NO_MEMORY)
 		status = STATUS_BUSY; /* Another copy can answer. */
+	if (!access_log_rows(node, pending, page->rows, page->count)) {
+		answer_refuse(node, pending, STATUS_BUSY, access_log_busy);
+		return;
+	}
 	gateway_reply_begin(node, &reply, pending->request, status);
 	reply.reply.leader_node = driver_leader_node(hosted->driver);
 	reply.reply.index = index;
@@ -684,6 +688,10 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, NULL, 0) ||
 		!read_at_once(node, hosted, key, UINT64_MAX / 2, &read))
 		return false;
+	if (!access_log_direct(node, &(struct direct_read){ who, actor, policy->id, key, read.status, read.read_ns })) {
+		buffer_unref(read.row);
+		return false;
+	}
 	node->requests++;
 	node->replies++;
 	hosted->load.reads++;
