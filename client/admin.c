@@ -358,6 +358,11 @@ dom_call *client_plan(dom_client *client, const struct change *change, uint32_t 
 	return change_new(client, change, "plan", true, timeout_ms);
 }
 
+const char *client_certificate_name(const dom_client *client)
+{
+	return client->who.name;
+}
+
 dom_call *client_ping(dom_client *client, uint64_t node, uint32_t timeout_ms)
 {
 	static const struct bytes none;

@@ -44,6 +44,14 @@ static const struct pattern *find_pattern(struct bytes prefix)
 	return NULL;
 }
 
+const char *prefix_doubt(struct bytes prefix, const char **fix)
+{
+	const struct pattern *pattern = find_pattern(prefix);
+
+	*fix = pattern ? pattern->fix : NULL;
+	return pattern ? pattern->reason : NULL;
+}
+
 bool prefix_is_suspicious(struct bytes prefix, bool exact, struct flaw *flaw)
 {
 	const struct pattern *pattern = find_pattern(prefix);

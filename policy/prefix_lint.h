@@ -7,5 +7,7 @@
 
 /* True if the prefix or exact key deserves a warning, which `flaw` then holds. An exact key is not quoted in it. */
 bool prefix_is_suspicious(struct bytes prefix, bool exact, struct flaw *flaw);
+/* Why the prefix deserves a warning, or NULL. */
+const char *prefix_doubt(struct bytes prefix, const char **fix);
 
 #endif

@@ -91,6 +91,14 @@ struct bytes principal_region(struct bytes name)
 	return at != NULL ? bytes_after(name, (size_t)(at - (const char *)name.data) + 1) : bytes_of(NULL, 0);
 }
 
+bool principal_matches(struct bytes record, struct bytes caller)
+{
+	const struct bytes region = principal_region(caller);
+
+	return bytes_equal(record, caller) ||
+	       (region.size > 0 && bytes_equal(record, bytes_of(caller.data, caller.size - region.size - 1)));
+}
+
 bool principal_parse(const char *text, enum principal_kind kind, char name[PRINCIPAL_TEXT_MAX], const char **why)
 {
 	const bool bare = memchr(text, ':', strlen(text)) == NULL && strcmp(text, PRINCIPAL_NODE_NAME) != 0;
@@ -113,8 +121,10 @@ const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants)
 		return why;
 	if (kind == PRINCIPAL_ADMIN && has_grants)
 		return "an admin certificate has no place and cannot access keys; grant rights to a client certificate";
-	if ((roles & (ACCESS_ROLE_ADMIN | ACCESS_ROLE_AUDITOR)) != 0 && kind != PRINCIPAL_ADMIN)
-		return "the admin and auditor roles are for admin certificates, written admin:NAME";
+	if ((roles & ACCESS_ROLE_ADMIN) != 0 && kind != PRINCIPAL_ADMIN)
+		return "the admin role is for admin certificates, written admin:NAME";
+	if ((roles & ACCESS_ROLE_AUDITOR) != 0 && kind != PRINCIPAL_ADMIN && kind != PRINCIPAL_TOKEN)
+		return "the auditor role is for admin certificates and tokens, written admin:NAME or token:NAME";
 	if ((roles & ACCESS_ROLE_OPERATOR) != 0)
 		return "the operator role cannot be assigned; it comes with an operator certificate from the region's "
 		       "CA";
@@ -128,6 +138,25 @@ uint8_t access_flag_of(const char *const names[ACCESS_FLAG_COUNT], struct bytes 
 			return (uint8_t)(1U << bit);
 	}
 	return 0;
+}
+
+uint8_t access_flags_parse(const char *const names[ACCESS_FLAG_COUNT], const char *list)
+{
+	for (uint8_t flags = 0;; list++) {
+		size_t size = 0;
+
+		while (*list == ' ')
+			list++;
+		while (list[size] != '\0' && list[size] != ',')
+			size++;
+		const uint8_t flag = access_flag_of(names, bytes_of(list, size));
+		if (flag == 0)
+			return 0;
+		flags |= flag;
+		list += size;
+		if (*list == '\0')
+			return flags;
+	}
 }
 
 void access_flags_describe(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags, struct text *text)

@@ -33,6 +33,8 @@ extern const char *const access_role_names[ACCESS_FLAG_COUNT];
 enum principal_kind principal_kind_of(struct bytes name, const char **why);
 /* The REGION of client:NAME@REGION; empty for every other principal. */
 struct bytes principal_region(struct bytes name);
+/* Whether the grants of `record` apply to `caller`: it is the same, or the same without a region. */
+bool principal_matches(struct bytes record, struct bytes caller);
 /* Completes a name typed by a user: without a kind it becomes `kind`, a client or an admin. False if it is malformed.
  */
 bool principal_parse(const char *text, enum principal_kind kind, char name[PRINCIPAL_TEXT_MAX], const char **why);
@@ -41,6 +43,8 @@ const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants);
 
 /* The bit of the right or role called `word`; 0 if there is none. */
 uint8_t access_flag_of(const char *const names[ACCESS_FLAG_COUNT], struct bytes word);
+/* The bits of words separated by commas; 0 if one is unknown. */
+uint8_t access_flags_parse(const char *const names[ACCESS_FLAG_COUNT], const char *list);
 void access_flags_describe(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags, struct text *text); /* "a,b" */
 
 #endif

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "client/view/access.h"
 #include "client/view/diagnosis.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -49,6 +50,7 @@ int run_doctor(const struct invocation *invocation)
 	health_of(session.map, &statuses, &health);
 	items = diagnosis_items(
 		session.map, &statuses, &health, clock_wall_us(), (uint32_t)((clock_boot_ns() - begin_ns) / 1000000));
+	access_view_advise(session.map, items);
 	if (!output_machine(invocation, "AdviceList", session_cluster(&session), items, "what")) {
 		print_opening(&session, &health, json_array_size(items));
 		print_advice(items);

@@ -161,6 +161,18 @@ const struct error_code error_codes[] = {
 		"Access control is enabled, and this principal lacks the right or role that the message\n"
 		"names. An administrator can see its rights with `domctl access list PRINCIPAL`, and add to\n"
 		"them with `domctl access grant` or `domctl access role`." },
+	{ "DOM-G002", EXIT_USAGE, "invalid principal",
+		"Rights on keys go to client:NAME@REGION, client:NAME (any region), redis:USER or token:NAME.\n"
+		"Roles go to admin:NAME. `domctl cert list` shows the names of certificates." },
+	{ "DOM-G003", EXIT_CONFIRM, "the change of access control needs confirmation",
+		"It would take the admin role from your own certificate, or switch access control off. Pass\n"
+		"--yes if that is intended. Access control is never enabled without the role for the caller." },
+	{ "DOM-G004", EXIT_INVALID, "invalid access rules",
+		"The access file or the resulting table is invalid. While access control is on, at least one\n"
+		"principal must have the admin role. docs/guides/access.md describes the file." },
+	{ "DOM-G005", EXIT_NOT_FOUND, "no such grant or principal",
+		"A grant is revoked by its exact principal and prefix. A part of a wider grant cannot be\n"
+		"revoked: replace that grant with narrower ones." },
 	{ "DOM-H001", EXIT_NOT_FOUND, "no such HTTP path",
 		"docs/guides/http.md lists the paths. The console is available only in builds that include\n"
 		"it." },
