@@ -89,6 +89,17 @@ uint64_t flag_number(const struct invocation *invocation, const char *name, uint
 /* The verbs, by file. */
 int run_status(const struct invocation *invocation);
 int run_doctor(const struct invocation *invocation);
+int run_access_grant(const struct invocation *invocation);
+int run_access_revoke(const struct invocation *invocation);
+int run_access_role(const struct invocation *invocation);
+int run_access_list(const struct invocation *invocation);
+int run_access_check(const struct invocation *invocation);
+int run_access_status(const struct invocation *invocation);
+int run_access_enable(const struct invocation *invocation);
+int run_access_disable(const struct invocation *invocation);
+int run_access_export(const struct invocation *invocation);
+int run_access_plan(const struct invocation *invocation);
+int run_access_apply(const struct invocation *invocation);
 int run_autopilot_status(const struct invocation *invocation);
 int run_autopilot_pause(const struct invocation *invocation);
 int run_autopilot_resume(const struct invocation *invocation);
