@@ -12,6 +12,12 @@ static bool attempt_is_running(const struct subject_marker *marker)
 	return marker->state == SUBJECT_FROZEN || (marker->peer != 0 && marker->generation % 2 == 0);
 }
 
+bool job_is_in_doubt(const struct subject_marker *marker, uint32_t recoveries)
+{
+	return (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_FROZEN) && attempt_is_running(marker) &&
+	       marker->recoveries != recoveries;
+}
+
 /* J2: odd, and above that of a running attempt's copy. */
 static uint32_t reopened_generation(const struct subject_marker *marker)
 {
@@ -46,10 +52,10 @@ struct job_progress job_resume(
 		progress.phase = progress.erases ? JOB_DELETE_KEYS : JOB_OPEN;
 	} else if (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_FROZEN) {
 		progress.phase = attempt_is_running(marker) ? JOB_ABANDON : discard_if_needed(&progress);
-		if (attempt_is_running(marker) && marker->recoveries != recoveries) /* J13 */
-			progress.phase = marker->recoveries == SUBJECT_IN_DOUBT ? JOB_REVOKE : JOB_SUSPEND;
 		if (erases)
 			progress.phase = JOB_BEGIN_ERASE;
+		if (job_is_in_doubt(marker, recoveries)) /* J13 */
+			progress.phase = marker->recoveries == SUBJECT_IN_DOUBT ? JOB_REVOKE : JOB_SUSPEND;
 	}
 	return progress;
 }
@@ -138,7 +144,7 @@ static enum job_phase next_phase(const struct job_progress *progress)
 
 	switch (progress->phase) {
 	case JOB_ABANDON:
-		return discard_if_needed(progress);
+		return progress->erases ? JOB_BEGIN_ERASE : discard_if_needed(progress);
 	case JOB_DISCARD:
 		return after_discard(progress);
 	case JOB_REVOKE: /* In this order: a subject leaves its new home only after the entry has named that. */
@@ -166,6 +172,8 @@ void job_advance(struct job_progress *progress, const struct subject_marker *wri
 	/* J8: at this version of the directory's log, the entry was pinned or gone. */
 	if (phase == JOB_PIN || phase == JOB_SET_HOME || phase == JOB_REMOVE_ENTRY)
 		progress->claims_until_us = hlc_wall_us(version) + SUBJECT_CLAIM_US;
+	if (phase == JOB_CONCEDE) /* The move was committed, so an erasure that replaced it never was. */
+		progress->erases = false;
 	progress->phase = next_phase(progress);
 	progress->declined = false;
 }

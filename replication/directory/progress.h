@@ -48,6 +48,8 @@ struct job_progress {
 	uint64_t claims_until_us; /* No claim has a later deadline. Known once the directory has answered. */
 };
 
+/* Whether the marker has a running attempt that this shard, with these `recoveries`, may have forgotten the end of. */
+bool job_is_in_doubt(const struct subject_marker *marker, uint32_t recoveries);
 /* Where a leader takes up a job. `destination` is 0 for a move that has nowhere to go. */
 struct job_progress job_resume(
 	const struct subject_marker *marker, bool erases, uint64_t destination, uint32_t recoveries);

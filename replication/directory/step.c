@@ -46,6 +46,20 @@ struct step_verdict step_at_directory(
 	return verdict;
 }
 
+bool step_misses_entry(const struct message_subject_step *step, const struct subject_entry *entry)
+{
+	return step->kind == SUBJECT_STEP_LOCATE && (entry == NULL || entry->id < step->id);
+}
+
+/* J15. It is not pinned, so if a delayed step writes it after an erasure, the name can still be used again. */
+struct step_verdict step_recreate_entry(const struct message_subject_step *step, uint64_t sender)
+{
+	struct step_verdict verdict = verdict_of(STEP_WRITE, STATUS_OK);
+
+	verdict.entry = (struct subject_entry){ .id = step->id, .generation = 1, .home = sender };
+	return verdict;
+}
+
 /* Negative if the marker is absent or older than the step, positive if it is newer. */
 static int compare_age(const struct subject_marker *marker, const struct message_subject_step *step)
 {

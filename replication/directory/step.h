@@ -28,6 +28,10 @@ struct step_verdict {
  * `recoveries` changes whenever the destination is rebuilt after a lost quorum. */
 struct step_verdict step_at_directory(
 	const struct message_subject_step *step, uint64_t sender, const struct subject_entry *entry);
+/* Whether the step would take the lack of the subject's entry for an erasure. A rebuilt directory may have lost the
+ * entry instead, and then gives the second verdict. */
+bool step_misses_entry(const struct message_subject_step *step, const struct subject_entry *entry);
+struct step_verdict step_recreate_entry(const struct message_subject_step *step, uint64_t sender);
 struct step_verdict step_at_destination(const struct message_subject_step *step, uint64_t sender,
 	const struct subject_marker *marker, uint32_t recoveries);
 

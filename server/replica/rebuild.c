@@ -4,7 +4,13 @@
 
 #include <assert.h>
 
+#include "base/hash.h"
+#include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
+#include "wire/rebuild.h"
+
+/* Two versions: the last one that survived the latest rebuild, and one above all that were lost. */
+static const char LOST_ROW[] = "lost";
 
 bool driver_is_damaged(const struct driver *driver)
 {
@@ -25,6 +31,16 @@ bool driver_can_rebuild(const struct driver *driver)
 	return !driver->failed && !driver->leads && !driver_blocked(driver) && !driver->flush.running &&
 	       !driver->erase.running && driver_rows_whole(driver) && !driver_replacing_engine(driver) &&
 	       driver_split_stage(driver, 0) == SPLIT_NONE;
+}
+
+static void put_lost_versions(const struct driver *driver, struct node_time time, struct engine_batch *batch)
+{
+	uint8_t row[2 * sizeof(uint64_t)];
+	struct packer packer;
+	pack_init(&packer, row, sizeof(row));
+	pack_u64(&packer, driver->version_max);
+	pack_u64(&packer, hlc_next(driver->version_max, time.wall_us));
+	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(LOST_ROW), pack_result(&packer));
 }
 
 static void put_state(struct driver *driver, const struct driver_rebuild *rebuild, struct engine_batch *batch)
@@ -76,6 +92,7 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	struct engine_batch *batch = engine_batch_new();
 	if (batch == NULL)
 		return STATUS_NO_MEMORY;
+	put_lost_versions(driver, time, batch);
 	put_state(driver, rebuild, batch);
 	status = engine_apply(driver->engine, batch, rebuild->base.index, rebuild->base.term);
 	engine_batch_free(batch);
@@ -89,4 +106,26 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	}
 	restart_log(driver, rebuild->base, time);
 	return driver->failed ? STATUS_IO : STATUS_OK;
+}
+
+uint32_t driver_recovery_stamp(const struct driver *driver)
+{
+	uint8_t fields[2 * sizeof(uint64_t)];
+	struct packer packer;
+	pack_init(&packer, fields, sizeof(fields));
+	pack_u64(&packer, driver->options.group);
+	pack_u64(&packer, group_status(driver->group, 0).term / REBUILD_TERM_JUMP);
+	return (uint32_t)(hash64(pack_result(&packer)) % UINT32_MAX);
+}
+
+bool driver_may_have_lost(const struct driver *driver, uint64_t version)
+{
+	struct buffer *row = NULL;
+	struct unpacker unpacker;
+	if (engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(LOST_ROW), &row) != STATUS_OK)
+		return false;
+	unpack_init(&unpacker, buffer_bytes(row));
+	const uint64_t survived = unpack_u64(&unpacker), resumed = unpack_u64(&unpacker);
+	buffer_unref(row);
+	return version > survived && version < resumed;
 }

@@ -22,4 +22,10 @@ struct driver_rebuild {
  * NO_MEMORY leave the replica unchanged; other errors are fatal to it. */
 enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time) MUST;
 
+/* Changes with every rebuild, and differs between shards, so that rows which a split or merge has moved cannot match
+ * it by accident. Never UINT32_MAX. */
+uint32_t driver_recovery_stamp(const struct driver *driver);
+/* Whether the latest rebuild may have discarded a write with this version. Reads one row, and may block. */
+bool driver_may_have_lost(const struct driver *driver, uint64_t version);
+
 #endif

@@ -5,6 +5,7 @@
 
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/rebuild.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/found.h"
@@ -369,6 +370,16 @@ static void play_lagging(struct world *world)
 	if (rebuilt->divergence.terms.at[0].first <= lost.index)
 		world_fail(world, "other survivors would compare their logs with a term that was given up");
 	epilogue(world, &cast);
+	for (unsigned i = 0; i < world->node_count && world->failure[0] == '\0'; i++) {
+		const struct hosted *hosted =
+			world->nodes[i].node != NULL ? node_hosted(world->nodes[i].node, cast.group) : NULL;
+		if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver))
+			continue;
+		if (!driver_may_have_lost(hosted->driver, lost.version) ||
+			driver_may_have_lost(hosted->driver, kept.version) ||
+			driver_may_have_lost(hosted->driver, next.version))
+			world_fail(world, "node %u does not know which versions were lost", i);
+	}
 }
 
 /* The batches of a binding change are lost, so it is still copying when its source loses the quorum. */

@@ -2,6 +2,7 @@
  * subject must end up whole, in one home. */
 #include <string.h>
 
+#include "tests/sim/found.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/story.h"
 #include "tests/sim/subject_rig.h"
@@ -18,7 +19,9 @@ static struct {
 	unsigned leader, second, survivor; /* Its slots. */
 	bool drops_open, only_first_batch;
 	uint64_t first_batch; /* Its number. */
+	uint32_t copied_generation, refused_generation;
 	bool must_not_reopen;
+	bool holds_open; /* OPEN is dropped after the recovery too. */
 } play;
 
 static bool filter_step(struct world *world, uint64_t from, const struct message_subject_step *step)
@@ -143,7 +146,8 @@ static bool lose_and_recover(void)
 	story_kill(play.world, play.second, true);
 	story_wait_ms(play.world, 4000);
 	story_whole_again(play.world);
-	play.drops_open = play.only_first_batch = false;
+	play.drops_open = play.holds_open;
+	play.only_first_batch = false;
 	return operator_recover(play.world, &orders);
 }
 
@@ -177,11 +181,29 @@ static bool begin_at_source(struct world *world)
 	return true;
 }
 
+/* From the rebuild on, also before the job is resumed, no request may find the old copy open. */
+static void watch_survivor(struct world *world, void *arg, uint64_t looks, struct buffer *bytes)
+{
+	const struct hosted *hosted = survivor().hosted;
+	struct marker_row row;
+
+	(void)bytes;
+	if (group_status(driver_group(hosted->driver), 0).term >= REBUILD_TERM_JUMP) {
+		if (marker_in_effect(hosted, rig_row_key(&play.rig, &play.subject, SUBJECT_ROW_MARKER), true, &row) ==
+				STATUS_OK &&
+			row.marker.state == SUBJECT_OPEN)
+			world_fail(world, "the recovered source would serve a subject that has left");
+	} else if (looks < WAIT_MS_MAX) {
+		world_at(world, world->now_ns + MS_NS, watch_survivor, arg, looks + 1, NULL);
+	}
+}
+
 static void play_left(struct world *world)
 {
 	if (!begin_at_source(world))
 		return;
 	await_state(DESTINATION, SUBJECT_OPEN);
+	world_at(world, world->now_ns, watch_survivor, NULL, 0, NULL);
 	play.must_not_reopen = true;
 	if (lose_and_recover())
 		expect_end(false);
@@ -228,6 +250,34 @@ static void play_partial(struct world *world)
 		expect_end(false);
 }
 
+/* The same, and the subject is in a new shard before the source asks it to open. */
+static void play_split(struct world *world)
+{
+	static struct change change;
+
+	if (!begin(world, DESTINATION))
+		return;
+	play.drops_open = play.holds_open = true;
+	keep_in_step();
+	await_state(DESTINATION, SUBJECT_INCOMING);
+	lag();
+	await_state(SOURCE, SUBJECT_LEFT);
+	if (!lose_and_recover() || !rig_init(&play.rig, world))
+		return;
+	operator_replace_fenced(world);
+	for (unsigned tries = 0; rig_shard(&play.rig, &play.subject, DESTINATION)->id == play.group; tries++) {
+		change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = play.group };
+		(void)found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
+		story_wait_ms(world, 10000);
+		if (tries == 20 || world->failure[0] != '\0') {
+			world_fail(world, "the subject stays in its shard: %s", found_detail());
+			return;
+		}
+	}
+	play.drops_open = false;
+	expect_end(false);
+}
+
 static void play_mid_round(struct world *world)
 {
 	if (!begin(world, DESTINATION))
@@ -238,6 +288,39 @@ static void play_mid_round(struct world *world)
 	story_wait_ms(world, 500);
 	if (lose_and_recover())
 		expect_end(false);
+}
+
+/* Answers the first OPEN as a recovered destination would, while the job that made the copy is still loaded. */
+static bool refuse_first_open(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	if (step->kind == SUBJECT_STEP_COPY && step->generation > play.copied_generation) {
+		if (step->round != 1)
+			world_fail(world, "an attempt begins with round %u", step->round);
+		play.copied_generation = step->generation;
+	}
+	if (step->kind != SUBJECT_STEP_OPEN || step->round == 0)
+		return true;
+	if (step->generation != play.copied_generation)
+		world_fail(world, "an attempt has copied nothing");
+	if (play.refused_generation == 0) {
+		play.refused_generation = step->generation;
+		subject_reply_received(world_node_by_id(world, from)->node, leader_of(DESTINATION).at->id,
+			&(struct message_subject_reply){
+				.source = step->source, .number = step->number, .status = STATUS_END });
+	}
+	return step->generation != play.refused_generation;
+}
+
+static void play_refused(struct world *world)
+{
+	if (!begin(world, DESTINATION))
+		return;
+	world->step_filter = refuse_first_open;
+	expect_end(false);
+	if (play.copied_generation <= play.refused_generation)
+		world_fail(world, "there was no second attempt");
+	story_kill(world, play.leader, true); /* A run counts only if it has a fault. */
+	story_start(world, play.leader);
 }
 
 static void ten_nodes(struct world_knobs *knobs)
@@ -258,6 +341,9 @@ static const struct scenario scenarios[] = {
 	{ "quorum-subject-unopened", "the same, but the destination has not opened", ten_nodes, play_unopened },
 	{ "quorum-subject-partial", "a recovered destination lacks batches, and the source has left", ten_nodes,
 		play_partial },
+	{ "quorum-subject-split", "the same, and its shard splits before the copy is opened", ten_nodes, play_split },
+	{ "quorum-subject-refused", "the job whose copy is refused makes the next attempt itself", ten_nodes,
+		play_refused },
 	{ "quorum-subject-mid-round", "a recovered destination lacks the first batch of a running round", ten_nodes,
 		play_mid_round },
 };

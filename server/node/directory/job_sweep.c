@@ -2,6 +2,7 @@
  * pauses while the runner is full, so a job that keeps failing is tried again only after all the others. */
 #include "base/log.h"
 #include "server/node/directory/runner.h"
+#include "server/replica/rebuild.h"
 
 enum {
 	NODE_JOBS_MAX = 4096,
@@ -59,7 +60,7 @@ static void load_job(struct subject_runner *runner, const struct subject *subjec
 	job->marker_version = rows->stored_marker.version;
 	job->map_epoch = node_map_in_force(runner->node)->epoch;
 	job->progress = job_resume(found->marker != NULL ? &rows->marker : NULL, rows->job.kind == SUBJECT_JOB_ERASE,
-		can_move ? destination : 0, subject_shard_recoveries(runner->node, runner->hosted));
+		can_move ? destination : 0, driver_recovery_stamp(runner->hosted->driver));
 }
 
 /* Erasures and cancellations pass queued moves, but leave room for blocked subjects. */
@@ -68,7 +69,8 @@ static bool is_urgent(const struct subject_runner *runner, const struct job_rows
 	if (job_may_supersede(runner, &rows->job) && runner->job_count < RUNNER_JOBS_MAX + RUNNER_JOBS_MAX / 4 &&
 		runner->node->subject_jobs.job_count < NODE_JOBS_MAX + RUNNER_JOBS_MAX)
 		return true;
-	return rows->marker.state == SUBJECT_FROZEN || rows->marker.state == SUBJECT_LEFT;
+	return rows->marker.state == SUBJECT_FROZEN || rows->marker.state == SUBJECT_LEFT ||
+	       job_is_in_doubt(&rows->marker, driver_recovery_stamp(runner->hosted->driver));
 }
 
 /* Returns false if there is no room for the job. */

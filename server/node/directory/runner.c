@@ -3,7 +3,6 @@
 
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
-#include "wire/rebuild.h"
 #include "wire/txn.h"
 
 enum { UNREADY_POLL_MS = 20 };
@@ -79,11 +78,6 @@ bool key_scan_advance(struct key_scan *scan)
 static struct group_status status_of(const struct node *node, const struct hosted *hosted)
 {
 	return group_status(driver_group(hosted->driver), node->time.now_ns);
-}
-
-uint32_t subject_shard_recoveries(const struct node *node, const struct hosted *hosted)
-{
-	return (uint32_t)(status_of(node, hosted).term / REBUILD_TERM_JUMP);
 }
 
 static void drop_work(struct subject_runner *runner)

@@ -117,8 +117,6 @@ const struct map_binding *subject_jobs_binding(struct node *node, uint32_t posit
 bool subject_shard_is_usable(const struct hosted *hosted);
 /* The node has, or is about to get, a replica with data. */
 bool subject_shard_has_copy(const struct map_shard *shard, uint64_t node);
-/* Changes whenever the shard is rebuilt after a lost quorum. A split or merge can change it too. */
-uint32_t subject_shard_recoveries(const struct node *node, const struct hosted *hosted);
 void key_scan_reset(struct key_scan *scan);
 /* Moves the cursor past the finished read and frees that. Returns true at the end of the scan. */
 bool key_scan_advance(struct key_scan *scan);

@@ -5,6 +5,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/directory/runner.h"
 #include "server/node/placement/rebind.h"
+#include "server/replica/rebuild.h"
 #include "wire/txn.h"
 
 enum { WAITING_BYTES_MAX = 32 << 20, WAITING_OVERHEAD = 16 << 10, LEDGER_POLL_MS = 4, LEDGER_WAIT_MS = 200 };
@@ -175,8 +176,8 @@ static enum status check_step(
 	return checked->awaits_ledger ? STATUS_BUSY : STATUS_OK;
 }
 
-static struct step_verdict decide(const struct node *node, const struct message_subject_step *step,
-	const struct checked_step *checked, const struct stored_value *row)
+static struct step_verdict decide(
+	const struct message_subject_step *step, const struct checked_step *checked, const struct stored_value *row)
 {
 	const struct step_verdict unreadable = { .action = STEP_REFUSE, .answer = STATUS_CORRUPT };
 	const bool exists = row->version != 0;
@@ -186,12 +187,15 @@ static struct step_verdict decide(const struct node *node, const struct message_
 	if (subject_step_is_for_directory(step->kind)) {
 		if (exists && subject_entry_decode(row->value, row->version, &entry) != STATUS_OK)
 			return unreadable;
+		if (step_misses_entry(step, exists ? &entry : NULL) &&
+			driver_may_have_lost(checked->hosted->driver, step->id))
+			return step_recreate_entry(step, checked->sender);
 		return step_at_directory(step, checked->sender, exists ? &entry : NULL);
 	}
 	if (exists && subject_marker_decode(row->value, &marker) != STATUS_OK)
 		return unreadable;
 	return step_at_destination(
-		step, checked->sender, exists ? &marker : NULL, subject_shard_recoveries(node, checked->hosted));
+		step, checked->sender, exists ? &marker : NULL, driver_recovery_stamp(checked->hosted->driver));
 }
 
 /* The job row makes this shard delete the discarded keys as it would after a move. */
@@ -252,7 +256,7 @@ static void take_step(struct node *node, uint64_t from, const struct message_sub
 		refuse(node, from, step, STATUS_CORRUPT);
 		return;
 	}
-	const struct step_verdict verdict = decide(node, step, checked, &stored);
+	const struct step_verdict verdict = decide(step, checked, &stored);
 	if (verdict.action == STEP_REFUSE) {
 		refuse(node, from, step, verdict.answer);
 		return;

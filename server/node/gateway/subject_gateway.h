@@ -33,6 +33,9 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 /* Like driver_marker(), but blocks if the node has no block pool. */
 enum status marker_get(
 	const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row) MUST;
+/* Like driver_marker(), but a subject that may have left before a recovery counts as frozen (J13). */
+enum status marker_in_effect(
+	const struct hosted *hosted, struct bytes key, bool may_block, struct marker_row *row) MUST;
 typedef void marker_loaded_fn(struct node *node, struct hosted *hosted, uint64_t token);
 /* Brings a marker or entry into memory, then calls `loaded`. False: it cannot be loaded now. */
 bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token);

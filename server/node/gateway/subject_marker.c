@@ -2,7 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/directory/progress.h"
 #include "server/node/node_internal.h"
+#include "server/replica/rebuild.h"
 
 enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */
 
@@ -45,9 +47,19 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 	node->io.reply(node->io.arg, pending->connection, &reply);
 }
 
+enum status marker_in_effect(const struct hosted *hosted, struct bytes key, bool may_block, struct marker_row *row)
+{
+	const enum status status = driver_marker(hosted->driver, key, may_block, row);
+
+	if (status == STATUS_OK && row->marker.peer != 0 &&
+		job_is_in_doubt(&row->marker, driver_recovery_stamp(hosted->driver)))
+		row->marker.state = SUBJECT_FROZEN;
+	return status;
+}
+
 enum status marker_get(const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row)
 {
-	return driver_marker(hosted->driver, key, node->io.block == NULL, row);
+	return marker_in_effect(hosted, key, node->io.block == NULL, row);
 }
 
 struct marker_job {

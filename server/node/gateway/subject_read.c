@@ -37,7 +37,7 @@ static bool settled_marker(struct hosted *hosted, const struct subject *subject,
 	const struct bytes key = subject_row_key(subject, SUBJECT_ROW_MARKER, bytes);
 
 	return driver_key_settled(hosted->driver, hash64(key)) &&
-	       driver_marker(hosted->driver, key, false, row) == STATUS_OK;
+	       marker_in_effect(hosted, key, false, row) == STATUS_OK;
 }
 
 bool subject_open_at_once(struct hosted *hosted, const struct subject *subject, const struct request_subject *expected)

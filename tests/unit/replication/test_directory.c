@@ -137,6 +137,44 @@ static void test_the_directory_ignores_late_steps(void **state)
 	}
 }
 
+static void test_a_lost_entry_is_written_again(void **state)
+{
+	struct subject_entry entry = { ID - 1, 1, DESTINATION, true };
+	const struct message_subject_step locate = step_of(SUBJECT_STEP_LOCATE, 4, 0);
+	const struct message_subject_step remove = step_of(SUBJECT_STEP_REMOVE, 4, 0);
+
+	(void)state;
+	assert_true(step_misses_entry(&locate, NULL) && step_misses_entry(&locate, &entry));
+	assert_false(step_misses_entry(&remove, NULL));
+	const struct step_verdict verdict = step_recreate_entry(&locate, SOURCE);
+	assert_verdict(verdict, STEP_WRITE, STATUS_OK);
+	assert_false(step_misses_entry(&locate, &verdict.entry));
+	assert_verdict(step_at_directory(&locate, SOURCE, &verdict.entry), STEP_KEEP, STATUS_OK);
+}
+
+/* Runs the job until it deletes keys. */
+static struct job_progress erase_in_doubt(bool has_left)
+{
+	const struct subject_marker running = marker_of(SUBJECT_OPEN, 2, DESTINATION);
+	struct job_progress progress = job_resume(&running, true, 0, 1);
+	struct subject_marker written;
+
+	while (progress.phase != JOB_DELETE_KEYS) {
+		progress.declined = progress.phase == JOB_REVOKE && has_left;
+		job_advance(&progress, job_next_marker(&progress, NOW_US, &written) ? &written : NULL, 0);
+	}
+	return progress;
+}
+
+static void test_an_erasure_first_learns_whether_the_subject_has_left(void **state)
+{
+	const struct job_progress stayed = erase_in_doubt(false), left = erase_in_doubt(true);
+
+	(void)state;
+	assert_true(stayed.erases && stayed.marker.state == SUBJECT_ERASING && stayed.marker.peer == DESTINATION);
+	assert_true(!left.erases && left.marker.state == SUBJECT_LEFT);
+}
+
 static void test_an_entry_that_lags_does_not_locate_the_subject_elsewhere(void **state)
 {
 	struct subject_entry entry = { ID, 1, DESTINATION, true };
@@ -335,6 +373,8 @@ int main(void)
 		cmocka_unit_test(test_only_the_committed_attempt_opens),
 		cmocka_unit_test(test_a_discard_ends_with_a_tombstone),
 		cmocka_unit_test(test_the_directory_ignores_late_steps),
+		cmocka_unit_test(test_a_lost_entry_is_written_again),
+		cmocka_unit_test(test_an_erasure_first_learns_whether_the_subject_has_left),
 		cmocka_unit_test(test_an_entry_that_lags_does_not_locate_the_subject_elsewhere),
 		cmocka_unit_test(test_a_job_waits_for_the_previous_home),
 		cmocka_unit_test(test_a_move_leaves_with_the_generation_of_its_copy),

@@ -84,11 +84,80 @@ static void test_a_client_cannot_restore(void **state)
 	assert_int_equal(answered, STATUS_INVALID);
 }
 
+static void define(struct policy *policy, const char *name, const char *store_in)
+{
+	*policy = (struct policy){ .copies = 1 };
+	snprintf(policy->name, sizeof(policy->name), "%s", name);
+	assert_true(selector_parse(store_in, &policy->store_in.at[policy->store_in.count++], NULL));
+	assert_true(selector_parse("office", &policy->write_from.at[policy->write_from.count++], NULL));
+	policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES | FIELD_WRITE_FROM);
+}
+
+/* A write to the subject's home "here", from a node in another zone. */
+static uint32_t restore_from_afar(const char *key)
+{
+	struct node *node = server->node;
+	const struct node_io io = node->io;
+	const struct cluster_map *map = node_map(node);
+	const uint64_t home = map_policy_by_name(map, "here")->id;
+	struct peer_identity peer = { .role = PEER_NODE };
+	struct message message = { .kind = MESSAGE_REQUEST };
+	char place[2 * PLACE_TEXT_MAX];
+
+	snprintf(place, sizeof(place), "%s/far/n9", node->region.text);
+	assert_true(place_parse(place, &peer.place, NULL));
+	message.ask = (struct message_request){ .operation = OPERATION_PUT,
+		.map_epoch = map->epoch,
+		.policy = home,
+		.shard = map_shard_of(map, home, bytes_text(key))->id,
+		.key = bytes_text(key),
+		.subject = { .id = 1, .generation = 1 },
+		.restore_version = 1 };
+	answered = STATUS_OK;
+	node->io.reply = note_reply;
+	gateway_request(node, 1, &peer, &message);
+	node->io = io;
+	return answered;
+}
+
+static void test_a_node_restores_only_subjects_of_its_own_bindings(void **state)
+{
+	static struct policy policies[3];
+	struct change_binding bindings[] = {
+		{ .prefix = "a/",
+			.prefix_size = 2,
+			.policy = "sealed",
+			.subject = SUBJECT_BY_KEY,
+			.among = bytes_text("here,anywhere") },
+		{ .prefix = "b/",
+			.prefix_size = 2,
+			.policy = "sealed",
+			.subject = SUBJECT_BY_KEY,
+			.among = bytes_text("here,also-here") },
+	};
+	const struct change change = {
+		.kind = CHANGE_APPLY, .policies = policies, .policy_count = 3, .bindings = bindings, .binding_count = 2
+	};
+	const struct place *own = &server->node->options.place;
+	const struct place zone = place_prefix(own, place_depth(own) - 1);
+
+	(void)state;
+	define(&policies[0], "here", zone.text);
+	define(&policies[1], "also-here", zone.text);
+	define(&policies[2], "anywhere", "*");
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	UNTIL(map_binding_of(node_map(server->node), bytes_text("a/1"))->subject != SUBJECT_NONE &&
+		map_binding_of(node_map(server->node), bytes_text("b/1"))->subject != SUBJECT_NONE);
+	assert_int_equal(restore_from_afar("b/1"), STATUS_RESIDENCY_REFUSED);
+	assert_int_not_equal(restore_from_afar("a/1"), STATUS_RESIDENCY_REFUSED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_restore_ignores_write_from_and_raises_versions),
 		cmocka_unit_test(test_a_client_cannot_restore),
+		cmocka_unit_test(test_a_node_restores_only_subjects_of_its_own_bindings),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
 }
