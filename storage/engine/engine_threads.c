@@ -7,7 +7,9 @@
 
 #include "storage/engine/engine_internal.h"
 
-enum { COMPACTION_NICE = 10 }; /* About a tenth of the CPU time of a competing thread. */
+enum {
+	COMPACTION_NICE = 5
+}; /* A third of a normal share. With less, level 0 could grow until RocksDB delays writes. */
 
 static void *create_pool(void *arg)
 {
