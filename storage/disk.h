@@ -24,6 +24,9 @@ enum {
 
 enum status disk_open(const char *path, unsigned flags, struct disk_file **file) MUST;
 void disk_close(struct disk_file *file); /* NULL is fine; says nothing about durability */
+/* For a large unlinked file, whose close is slow. Returns a ticket, which also covers the files of earlier calls. */
+uint64_t disk_close_later(struct disk_file *file) MUST;
+bool disk_closed(uint64_t ticket); /* True for 0. */
 enum status disk_size(struct disk_file *file, uint64_t *size) MUST;
 enum disk_kind { DISK_FILE = 1, DISK_DIRECTORY, DISK_OTHER }; /* OTHER: opening it may block or do things */
 enum status disk_kind(const char *path, enum disk_kind *kind) MUST;

@@ -52,7 +52,7 @@ bool journal_erased(const struct journal *journal, uint64_t mark)
 	for (size_t i = 0; i < journal->tombstone_count; i++)
 		if (journal->tombstones[i].group == 0 && journal->tombstones[i].ticket <= mark)
 			return false;
-	return true;
+	return disk_closed(journal->erase_close_ticket); /* An unlinked file is not gone while it is open. */
 }
 
 uint64_t journal_erased_segment(const struct journal *journal)

@@ -21,6 +21,7 @@
 #include "storage/journal/journal_internal.h"
 
 enum { ALLOCATE_STEP_MAX = 1 << 20, ALLOCATE_STEP_MIN = 256 << 10 };
+enum { CLOSE_INLINE_MAX = 8 << 20 }; /* Closing a larger unlinked segment would stall the caller's event loop. */
 
 struct flush_record {
 	struct record record;
@@ -614,7 +615,9 @@ static void drop_segment(struct journal *journal, uint64_t sequence, bool keep_f
 {
 	struct segment *segment = journal_segment(journal, sequence);
 	assert(segment);
-	if (!keep_file)
+	if (!keep_file && segment->allocated > CLOSE_INLINE_MAX)
+		journal->close_ticket = disk_close_later(segment->file);
+	else if (!keep_file)
 		disk_close(segment->file);
 	size_t i = (size_t)(segment - journal->segments);
 	journal->segment_count--;
@@ -730,6 +733,8 @@ static void forget_free(struct journal *journal, const struct journal_flush *flu
 		else if (tombstone->segment > journal->erased)
 			journal->erased = tombstone->segment;
 	}
+	if (kept < journal->tombstone_count)
+		journal->erase_close_ticket = journal->close_ticket;
 	journal->tombstone_count = kept;
 }
 

@@ -74,6 +74,9 @@ struct journal {
 	size_t tombstone_count, tombstone_capacity;
 	uint64_t erased; /* see journal_erased_segment */
 
+	uint64_t close_ticket;	     /* From disk_close_later, for the last unlinked segment; 0: none. */
+	uint64_t erase_close_ticket; /* Its value when a tombstone's last segment was unlinked. */
+
 	struct journal_flush *flush; /* under way; NULL: none */
 	uint8_t *encode;	     /* lent to the flush */
 	size_t encode_capacity;

@@ -504,6 +504,17 @@ void disk_close(struct disk_file *file)
 	free(file);
 }
 
+uint64_t disk_close_later(struct disk_file *file)
+{
+	disk_close(file);
+	return 0;
+}
+
+bool disk_closed(uint64_t ticket)
+{
+	return ticket == 0;
+}
+
 enum status disk_size(struct disk_file *file, uint64_t *size)
 {
 	*size = file->inode->size;
