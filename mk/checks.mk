@@ -35,6 +35,7 @@ help:
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS=' \
+	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \
 	  'make bench-geo          cross-region latency and failover, compared with etcd; QUICK=1, MAPS=wan3; root' \
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
 	  'make bench-deps         install the benchmark dependencies' \
