@@ -194,6 +194,16 @@ static bool set_redis_mset(struct setter *setter, const struct yaml_node *node)
 	return true;
 }
 
+static bool set_redis_auth(struct setter *setter, const struct yaml_node *node)
+{
+	static const char *const words[] = { "auto", "required" };
+	size_t at;
+	if (!schema_word(&setter->reader, node, words, COUNT(words), &at))
+		return false;
+	setter->config->redis_auth_required = at == 1;
+	return true;
+}
+
 static bool set_redis_tls(struct setter *setter, const struct yaml_node *node)
 {
 	return set_tls(setter, node, setter->config->redis_tls);
@@ -441,6 +451,8 @@ static const struct server_config_key keys[] = {
 	{ "redis.tls", "file", "off",
 		"off, node (use the node's certificate), or a PEM file with a certificate and key" },
 	{ "redis.users", "file", "", "file with the Redis users and their passwords" },
+	{ "redis.auth", "word", "auto",
+		"auto, or required to admit only authenticated users even without redis.users" },
 	{ "log.format", "word", "logfmt", "logfmt or json" },
 	{ "log.level", "word", "info", "error, warn, info or debug" },
 	{ "data", "directory", "/var/lib/domicile", "data directory for the journal and shards" },
@@ -483,6 +495,7 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_redis_mset,
 	set_redis_tls,
 	set_redis_users,
+	set_redis_auth,
 	set_log_format,
 	set_log_level,
 	set_data,
@@ -826,9 +839,10 @@ static bool check_together(struct loader *loader)
 			"set http.tls or http.token, or listen on 127.0.0.1");
 		ok = false;
 	}
-	if (config->redis_listen[0] && !config_listens_here_only(config->redis_listen) && !config->redis_users[0]) {
+	if (config->redis_listen[0] && !config_listens_here_only(config->redis_listen) && !config->redis_users[0] &&
+		!config->redis_auth_required) {
 		key_fault(loader, KEY_REDIS_LISTEN, " accepts remote connections without authentication",
-			"set redis.users, or listen on 127.0.0.1");
+			"set redis.users, or listen on 127.0.0.1; for cluster users only, set redis.auth to required");
 		ok = false;
 	}
 	if (config->heartbeat_us * 2 > config->lease_us) {

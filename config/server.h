@@ -29,7 +29,7 @@ struct server_config {
 	char redis_listen[ADDRESS_TEXT_MAX]; /* "": off */
 	uint32_t redis_database_count;
 	struct config_database redis_databases[CONFIG_DATABASES_MAX];
-	bool redis_mset_split, redis_says_cluster;
+	bool redis_mset_split, redis_says_cluster, redis_auth_required;
 	char redis_tls[CONFIG_PATH_MAX];   /* a file with certificate and key; "node": the node's own; "": no TLS */
 	char redis_users[CONFIG_PATH_MAX]; /* a file: config/users_file.h; "": none */
 	enum log_format log_format;

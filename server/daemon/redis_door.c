@@ -12,6 +12,7 @@
 #include "policy/paths.h"
 #include "policy/resolve.h"
 #include "server/daemon/certificates.h"
+#include "server/daemon/front_services.h"
 #include "server/daemon/own_client.h"
 #include "server/redis/redis.h"
 #include "server/node/placement/rtt.h"
@@ -179,6 +180,8 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		.says_cluster = config->redis_says_cluster,
 		.users = users,
 		.user_count = user_count,
+		.auth_required = config->redis_auth_required,
+		.access = front_services(server),
 		.tls = tls,
 		.place_of = place_of,
 		.judge = judge,

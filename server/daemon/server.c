@@ -32,6 +32,7 @@
 #include "server/daemon/loop_probe.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/own_client.h"
+#include "server/daemon/password_checker.h"
 #include "server/daemon/peers.h"
 #include "server/redis/redis.h"
 #include "server/daemon/redis_door.h"
@@ -111,6 +112,7 @@ static void apply_map(struct server *server)
 	peers_map_changed(server->peers, node_directory(server->node));
 	listener_judge_anew(server->listener);
 	web_judge_anew(server->web);
+	redis_access_changed(server->redis);
 	own_client_map_changed(server->own_client);
 	if (server->resources)
 		resources_update(server->resources);
@@ -699,6 +701,7 @@ void server_free(struct server *server)
 	resources_free(server->resources);
 	loop_probe_free(server->loop_probe);
 	redis_close(server->redis);
+	password_checker_free(server->passwords);
 	own_client_free(server->own_client);
 	server->own_client = NULL;
 	restore_jobs_free(server->restores);

@@ -57,8 +57,9 @@ struct server {
 	struct node *node;
 	struct listener *listener;
 	struct peers *peers;
-	struct own_client *own_client; /* NULL: there is no door that needs one */
-	struct redis *redis;	       /* NULL: off */
+	struct own_client *own_client;	    /* NULL: there is no door that needs one */
+	struct redis *redis;		    /* NULL: off */
+	struct password_checker *passwords; /* NULL until a cluster user or token is checked. */
 	struct restore_jobs *restores;
 	struct join *join;
 	struct resources *resources;

@@ -11,7 +11,9 @@
 #include "base/secret.h"
 #include "base/text.h"
 #include "server/daemon/certificates.h"
+#include "server/daemon/front_services.h"
 #include "server/daemon/journal_thread.h"
+#include "server/node/access/front.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/daemon/observer.h"
 #include "server/daemon/own_client.h"
@@ -167,6 +169,7 @@ static bool identify(void *arg, struct tls *tls, struct visitor *visitor, const 
 	*why = server_revoked;
 	if (tls_peer_revoked(tls, server->own.revocations))
 		return false;
+	node_front_principal(server->node, &who, visitor->actor.principal);
 	visitor->certified = true;
 	visitor->role = name.role;
 	visitor->place = who.place;
@@ -179,6 +182,12 @@ void web_set_tls(struct web *web, struct tls_context *tls)
 {
 	tls_context_free(web->tls); /* connections keep it alive for as long as they last */
 	web->tls = tls;
+}
+
+void web_resume_logins(struct web *web)
+{
+	if (web)
+		http_resume_logins(web->http);
 }
 
 void web_judge_anew(struct web *web)
@@ -268,6 +277,7 @@ bool web_open(struct server *server, struct server_failure *failure)
 		.host = host,
 		.place = config->place,
 		.client = own_client_handle(server->own_client),
+		.access = front_services(server),
 		.sources = { .arg = web,
 			.map = show_map,
 			.statuses = show_statuses,

@@ -22,5 +22,6 @@ void web_judge_anew(struct web *web); /* the map, or who is revoked, has changed
 uint32_t web_connections(const struct web *web);
 uint32_t web_connections_by(const struct web *web, const uint8_t issuer_spki_sha256[32]);
 struct http_answers web_answers(const struct web *web);
+void web_resume_logins(struct web *web); /* After a password hash has finished. Accepts NULL. */
 
 #endif

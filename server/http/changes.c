@@ -183,8 +183,10 @@ static void on_look(evutil_socket_t fd, short what, void *arg)
 static void ask(struct follower *follower)
 {
 	struct timeval later = { 1, 0 };
+	dom_options options = DOM_OPTIONS;
 
-	follower->call = dom_watch_next(follower->watch, NULL);
+	options.actor = &visit_visitor(follower->visit)->actor;
+	follower->call = dom_watch_next(follower->watch, &options);
 	if (follower->call == NULL)
 		event_add(follower->look, &later);
 	else
@@ -233,6 +235,8 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 			"send the id of the last event received, or omit the field to start from now");
 		return;
 	}
+	if (!auth_allows_prefix(http, visit, bytes_of(prefix, prefix_size)))
+		return;
 	barred = kv_prefix_barred(http, visit, bytes_of(prefix, prefix_size));
 	if (barred != NULL) {
 		kv_count_refusal(http, NULL);

@@ -1,20 +1,16 @@
-/* server/http/http.c: see server/http/http.h. Who may, and what goes where. */
+/* server/http/http.c: see server/http/http.h. Responses and routing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/text.h"
 #include "server/http/http_internal.h"
 #include "client/view/json.h"
 #include "wire/message.h"
-#include "wire/tls.h"
 
-enum access { ACCESS_OPEN = 1, ACCESS_RULES /* as LOOK, and for clients too */, ACCESS_LOOK, ACCESS_KEYS };
 struct route {
 	const char *path; /* what ends with a slash is a beginning */
-	enum access access;
+	enum route_rule rule;
 	uint8_t methods; /* GET includes HEAD */
 	void (*show)(struct http *http, struct visit *visit, const struct http_request *request);
 };
@@ -65,156 +61,6 @@ void http_refuse(struct http *http, struct visit *visit, unsigned status, const 
 	http_answer_json(http, visit, status, error);
 }
 
-/* --- who may --------------------------------------------------------------------------------------------- */
-
-/* Takes as long for a wrong token as for the right one. */
-static bool token_equal(const struct http *http, struct bytes given)
-{
-	size_t size = strlen(http->token);
-	const uint8_t *at = given.data;
-	uint8_t different = given.size != size;
-
-	for (size_t i = 0; i < size; i++)
-		different |= (uint8_t)(http->token[i] ^ (i < given.size ? at[i] : 0));
-	return size > 0 && different == 0;
-}
-
-/* "Bearer TOKEN", or what a browser makes of any user's name with the token as its password. */
-static bool shows_token(const struct http *http, const struct http_request *request)
-{
-	struct bytes given = http_field(request, "Authorization");
-	const char *text = given.data;
-	char pair[HTTP_TOKEN_MAX + 256];
-	const char *colon;
-	size_t size;
-
-	if (http_has_prefix(given, "Bearer "))
-		return token_equal(http, bytes_of(text + 7, given.size - 7));
-	if (!http_has_prefix(given, "Basic ") ||
-		!base64_decode(pair, sizeof(pair), bytes_of(text + 6, given.size - 6), &size))
-		return false;
-	colon = memchr(pair, ':', size);
-	return colon != NULL && token_equal(http, bytes_of(colon + 1, size - (size_t)(colon + 1 - pair)));
-}
-
-/* The name without its port. */
-static bool host_is(struct bytes host, const char *name)
-{
-	size_t size = strlen(name);
-	const char *text = host.data;
-
-	return size > 0 && bytes_starts_with(host, bytes_text(name)) && (host.size == size || text[size] == ':');
-}
-
-/* A browser sends the name that its page was got from. Who made that name point here, to read what only this machine
- * may see, is known by it: an address is nobody's to point, nor is localhost. */
-static bool host_ours(const struct http *http, struct bytes host)
-{
-	const char *text = host.data;
-	size_t digits = 0;
-
-	while (digits < host.size && (text[digits] == '.' || (text[digits] >= '0' && text[digits] <= '9')))
-		digits++;
-	if (digits > 0 && (digits == host.size || text[digits] == ':'))
-		return true;
-	return bytes_starts_with(host, bytes_text("[")) || host_is(host, "localhost") || host_is(host, http->host);
-}
-
-/* A browser shows a certificate or a password by itself, whichever page makes it ask. It also says whose page that is,
- * in fields that no page can set; other programs send neither. */
-static bool from_elsewhere(const struct http_request *request)
-{
-	struct bytes site = http_field(request, "Sec-Fetch-Site"), origin = http_field(request, "Origin");
-	size_t scheme = strlen(bytes_starts_with(origin, bytes_text("https://")) ? "https://" : "http://");
-
-	if (site.data != NULL)
-		return !bytes_equal(site, bytes_text("same-origin")) && !bytes_equal(site, bytes_text("none"));
-	if (origin.size <= scheme) /* as "null" is */
-		return origin.data != NULL;
-	return !bytes_equal(
-		bytes_of((const char *)origin.data + scheme, origin.size - scheme), http_field(request, "Host"));
-}
-
-/* NULL: the role has that access. */
-static const char *role_lacks(enum certificate_role role, enum access access)
-{
-	if (role == CERTIFICATE_ADMIN)
-		return access == ACCESS_KEYS ? "an admin certificate has no place and cannot access keys" : NULL;
-	if (role == CERTIFICATE_CLIENT)
-		return access == ACCESS_LOOK ? "only an administrator can view the cluster" : NULL;
-	return "a node certificate cannot be used for this request";
-}
-
-static bool let_in_by_certificate(struct http *http, struct visit *visit, enum access access)
-{
-	struct visitor visitor;
-	const char *why;
-
-	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why)) {
-		*visit_visitor(visit) = visitor;
-		why = role_lacks(visitor.role, access);
-		if (why == NULL)
-			return true;
-	}
-	http_refuse(http, visit, 403, "DOM-H003", "the certificate is not authorized for this request", why,
-		"use a client certificate of this cluster for keys, and an admin certificate for other routes");
-	return false;
-}
-
-static bool still_counts(void *arg, struct visit *visit)
-{
-	struct http *http = arg;
-	struct visitor visitor;
-	const char *why;
-
-	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why))
-		return true;
-	log_warn("closing HTTP connection: certificate no longer accepted",
-		LOG_S("place", visit_visitor(visit)->place.text), LOG_S("why", why));
-	return false;
-}
-
-void http_judge_anew(struct http *http)
-{
-	visits_sift(http->visits, still_counts, http);
-}
-
-/* False: refused. */
-static bool let_in(struct http *http, struct visit *visit, const struct http_request *request, enum access access)
-{
-	if (access == ACCESS_OPEN)
-		return true;
-	if (from_elsewhere(request)) {
-		http_refuse(http, visit, 403, "DOM-H003", "cross-site request refused",
-			"Sec-Fetch-Site or Origin names another site",
-			"use this node's console, or enter the URL directly");
-		return false;
-	}
-	if (visit_tls(visit) != NULL && tls_peer_certificate(visit_tls(visit)) != NULL)
-		return let_in_by_certificate(http, visit, access);
-	if (shows_token(http, request))
-		return true;
-	if (http->token[0] == '\0' && (access == ACCESS_KEYS || !http->local)) {
-		http_refuse(http, visit, 403, "DOM-H003", "a certificate or token is required",
-			"no certificate was presented, and this node has no http.token",
-			"present a certificate of the cluster (requires http.tls), or configure http.token");
-		return false;
-	}
-	if (!http->local || access == ACCESS_KEYS) {
-		visit_field(visit, "WWW-Authenticate", "Basic realm=\"domicile\", charset=\"UTF-8\"");
-		http_refuse(http, visit, 401, "DOM-H003", "the token is missing or wrong",
-			"this route requires authentication",
-			"send `Authorization: Bearer TOKEN` with the contents of the node's http.token file");
-		return false;
-	}
-	if (host_ours(http, http_field(request, "Host")))
-		return true;
-	http_refuse(http, visit, 421, "DOM-H003", "unknown host name",
-		"the Host field does not name this node, which may indicate DNS rebinding",
-		"use an IP address or localhost, or send the token");
-	return false;
-}
-
 /* --- what goes where ------------------------------------------------------------------------------------- */
 
 static void show_metrics(struct http *http, struct visit *visit, const struct http_request *request)
@@ -229,18 +75,23 @@ static void show_metrics(struct http *http, struct visit *visit, const struct ht
 }
 
 static const struct route routes[] = {
-	{ "/metrics", ACCESS_OPEN, HTTP_GET, show_metrics },
-	{ "/livez", ACCESS_OPEN, HTTP_GET, health_live },
-	{ "/readyz", ACCESS_OPEN, HTTP_GET, health_ready },
-	{ "/healthz", ACCESS_OPEN, HTTP_GET, health_live },
-	{ "/v1/explain", ACCESS_RULES, HTTP_GET, pages_explain },
-	{ "/v1/watch", ACCESS_LOOK, HTTP_GET, watch_begin },
-	{ HTTP_CHANGES_PATH, ACCESS_KEYS, HTTP_GET, changes_begin },
-	{ HTTP_KV_PATH, ACCESS_KEYS, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
-	{ HTTP_SUBJECTS_PATH, ACCESS_KEYS, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve },
-	{ "/v1/", ACCESS_LOOK, HTTP_GET, pages_show },
-	{ "/", ACCESS_OPEN, HTTP_GET, files_show },
+	{ "/metrics", ROUTE_PUBLIC, HTTP_GET, show_metrics },
+	{ "/livez", ROUTE_PUBLIC, HTTP_GET, health_live },
+	{ "/readyz", ROUTE_PUBLIC, HTTP_GET, health_ready },
+	{ "/healthz", ROUTE_PUBLIC, HTTP_GET, health_live },
+	{ "/v1/explain", ROUTE_EXPLAIN, HTTP_GET, pages_explain },
+	{ "/v1/watch", ROUTE_VIEWER, HTTP_GET, watch_begin },
+	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin },
+	{ HTTP_KV_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
+	{ HTTP_SUBJECTS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve },
+	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show },
+	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show },
 };
+
+const char *http_route_path(size_t index)
+{
+	return index < sizeof(routes) / sizeof(routes[0]) ? routes[index].path : NULL;
+}
 
 static const struct route *route_of(struct bytes path)
 {
@@ -267,7 +118,7 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 			"the Allow field lists the methods for this path", "docs/guides/http.md");
 		return;
 	}
-	if (!let_in(http, visit, request, route->access) || request->method != HTTP_PUT)
+	if (!auth_admit(http, visit, request, route->rule) || request->method != HTTP_PUT)
 		return;
 	*body_max = VALUE_SIZE_MAX;
 	if (http_field(request, "Content-Range").data != NULL) /* RFC 9110, section 14.5 */
@@ -315,6 +166,7 @@ struct http *http_open(const struct http_options *options)
 	http->base = options->base;
 	http->client = options->client;
 	http->sources = options->sources;
+	http->access = options->access;
 	http->place = options->place;
 	http->local = options->local;
 	snprintf(http->token, sizeof(http->token), "%s", options->token);
@@ -336,6 +188,11 @@ void http_close(struct http *http)
 	watch_free(http->watch);
 	pages_free(http->pages);
 	free(http);
+}
+
+void http_resume_logins(struct http *http)
+{
+	visits_resume(http->visits);
 }
 
 void http_told(struct http *http)

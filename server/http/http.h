@@ -21,6 +21,7 @@
 #include "base/buffer.h"
 #include "client/domicile.h"
 #include "client/view/statuses.h"
+#include "server/front_access.h"
 #include "server/http/visitor.h"
 #include "wire/listening.h"
 
@@ -65,11 +66,14 @@ struct http_options {
 	struct place place;
 	dom_client *client; /* of this node's place; outlives this */
 	struct http_sources sources;
+	struct front_access access;
 };
 struct http *http_open(const struct http_options *options); /* NULL: no memory */
 void http_close(struct http *http);			    /* NULL is fine */
 void http_told(struct http *http);
-void http_judge_anew(struct http *http); /* whose certificate counts no more is closed */
+void http_judge_anew(struct http *http);    /* Closes connections whose certificate, token or role has been revoked. */
+void http_resume_logins(struct http *http); /* After a password hash has finished. */
+const char *http_route_path(size_t index);  /* NULL past the last route. */
 /* Sets the connection limit and closes the idlest connections above it. */
 struct port_usage http_limit_connections(struct http *http, uint32_t limit);
 uint32_t http_connections(const struct http *http);

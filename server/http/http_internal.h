@@ -1,11 +1,15 @@
-/* server/http/http_internal.h: what the files of this folder share: http.c (who may, what goes where), pages.c (the
+/* server/http/http_internal.h: what the files of this folder share: auth.c (who may), http.c (routing), pages.c (the
  * cluster as JSON), watch.c (the same as it changes), kv.c (keys), changes.c (who follows them), health.c, files.c (the
  * console), visit.c (connections). */
 #ifndef DOMICILE_SERVER_HTTP_HTTP_INTERNAL_H
 #define DOMICILE_SERVER_HTTP_HTTP_INTERNAL_H
 
+#include "server/http/auth.h"
 #include "server/http/http.h"
 #include "server/http/visit.h"
+
+#define HTTP_DENIED_CODE "DOM-G001"
+#define HTTP_DENIED_FIX	 "ask a cluster administrator to run `domctl access grant`"
 
 struct pages;
 struct watch;
@@ -20,6 +24,7 @@ struct http {
 	dom_client *client;
 	uint32_t followers; /* of keys */
 	struct http_sources sources;
+	struct front_access access;
 	struct http_answers answers;
 };
 

@@ -74,6 +74,16 @@ static bool has_subject(const struct http *http, struct bytes key)
 	return client_embed_subject(http->client, key, NULL) != CLIENT_SUBJECT_NONE;
 }
 
+/* Reports a residency refusal to the access log, unless the serving node made it and has logged it. */
+static void log_refusal(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
+{
+	const struct front_refusal refusal = { .actor = &visit_visitor(visit)->actor, .key = key, .write = write };
+
+	if (call == NULL || dom_call_status(call) != DOM_RESIDENCY_REFUSED ||
+		client_embed_refusal(call) != CLIENT_REFUSAL_NONE)
+		front_refused(&http->access, &refusal);
+}
+
 /* False: refused. */
 static bool place_may(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
@@ -85,6 +95,7 @@ static bool place_may(struct http *http, struct visit *visit, const dom_call *ca
 	judge(newest_map(http), key, &visitor->place, write, &judgement);
 	if (judgement.code != NULL) {
 		kv_count_refusal(http, call);
+		log_refusal(http, visit, call, key, write);
 		kv_refuse_by_rule(http, visit, &judgement);
 	}
 	return judgement.code == NULL;
@@ -111,6 +122,7 @@ static const struct outcome {
 	{ DOM_NOT_FOUND, 404, "DOM-K001", "no such key", "" },
 	{ DOM_RESIDENCY_REFUSED, 403, "DOM-R005", "refused by a residency rule",
 		"see /v1/explain?key=KEY for the rule" },
+	{ DOM_ACCESS_DENIED, 403, HTTP_DENIED_CODE, "access denied", HTTP_DENIED_FIX },
 	{ DOM_QUORUM_UNAVAILABLE, 503, "DOM-Q001", "no quorum; nothing was changed", "try again" },
 	{ DOM_UNKNOWN_OUTCOME, 504, "DOM-Q002",
 		"the outcome is unknown: the write may have been applied, or may be later",
@@ -143,6 +155,7 @@ void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, str
 
 	if (status == DOM_RESIDENCY_REFUSED) {
 		kv_count_refusal(http, call);
+		log_refusal(http, visit, call, key, write);
 		judge(map, key, &http->place, write, &judgement);
 		if (judgement.code != NULL && !has_subject(http, key)) {
 			kv_refuse_by_rule(http, visit, &judgement);
@@ -331,6 +344,7 @@ static void submit(struct asked *asked, const struct http_request *request)
 	char parent[64], home_name[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
 	const struct bytes home = http_field(request, "Dom-Home");
 
+	options.actor = &visit_visitor(visit)->actor;
 	/* One that makes no sense is as none: so the standard has it. */
 	snprintf(parent, sizeof(parent), "%.*s", (int)traceparent.size,
 		traceparent.data == NULL ? "" : (const char *)traceparent.data);
@@ -383,6 +397,8 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 			"append it to " HTTP_KV_PATH ", percent-encoded (%NN)");
 		return;
 	}
+	if (!auth_allows_key(http, visit, write ? ACCESS_WRITE : ACCESS_READ, bytes_of(key, size)))
+		return;
 	if (!write && !place_may(http, visit, NULL, bytes_of(key, size), false))
 		return;
 	asked = calloc(1, sizeof(*asked));

@@ -187,6 +187,7 @@ static void explain_at_home(struct waiting *waiting)
 	const struct visitor *visitor = visit_visitor(waiting->visit);
 	dom_options options = DOM_OPTIONS;
 
+	options.actor = &visitor->actor;
 	if (visitor->certified && visitor->place.text[0] != '\0')
 		options.read_for = visitor->place.text;
 	if (subject_of_key(http->sources.map(http->sources.arg), key, &subject) == SUBJECT_KEY_USER)
@@ -221,6 +222,9 @@ void pages_explain(struct http *http, struct visit *visit, const struct http_req
 			http, visit, 400, "DOM-H002", "invalid operation", "the parameter `op` must be get or put", "");
 		return;
 	}
+	if (!auth_is_viewer(http, visit_visitor(visit)) &&
+		!auth_allows_describing(http, visit, bytes_of(key, key_size)))
+		return;
 	waiting = waiting_new(http, visit);
 	if (waiting == NULL)
 		return;

@@ -49,6 +49,7 @@ static void start(struct subject_request *asked, bool queued)
 	dom_options options = DOM_OPTIONS;
 	dom_call *call;
 
+	options.actor = &visit_visitor(asked->visit)->actor;
 	options.timeout_ms = queued ? JOB_TIMEOUT_MS : 0;
 	const char *place = asked->place.text[0] != '\0' ? asked->place.text : NULL;
 	if (queued ? asked->receipt : asked->action != ACTION_SHOW)
@@ -171,18 +172,26 @@ static const char *read_action(const struct http_request *request, struct subjec
 	return NULL;
 }
 
-static const char *read_name(struct http *http, const struct http_request *request, struct subject_request *asked)
+/* False: the request was refused. */
+static bool read_name(
+	struct http *http, struct visit *visit, const struct http_request *request, struct subject_request *asked)
 {
 	const size_t begin = strlen(HTTP_SUBJECTS_PATH);
 	const struct bytes path = bytes_of((const char *)request->path.data + begin, request->path.size - begin);
+	const bool decoded = http_decode(path, false, asked->name, sizeof(asked->name), &asked->name_size);
+	const struct bytes name = bytes_of(asked->name, asked->name_size);
+	const char *why = "it is a key of a subject, not the subject's name";
 
-	if (!http_decode(path, false, asked->name, sizeof(asked->name), &asked->name_size) || asked->name_size == 0)
-		return kv_key_error(path, asked->name_size);
-	/* Otherwise a DELETE that was meant for one key would erase them all. */
-	if (asked->action != ACTION_SHOW &&
-		client_embed_subject(http->client, bytes_of(asked->name, asked->name_size), NULL) == CLIENT_SUBJECT_KEY)
-		return "it is a key of a subject, not the subject's name";
-	return NULL;
+	if (!decoded || name.size == 0)
+		why = kv_key_error(path, name.size);
+	else if (asked->action == ACTION_SHOW)
+		return auth_allows_describing(http, visit, name);
+	else if (!auth_allows_key(http, visit, ACCESS_HOME, name))
+		return false;
+	else if (client_embed_subject(http->client, name, NULL) != CLIENT_SUBJECT_KEY)
+		return true; /* Otherwise a DELETE that was meant for one key would erase them all. */
+	http_refuse(http, visit, 400, "DOM-K004", "invalid subject", why, "see docs/guides/subjects.md");
+	return false;
 }
 
 void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request)
@@ -194,12 +203,9 @@ void subjects_serve(struct http *http, struct visit *visit, const struct http_re
 		return;
 	}
 	const char *why = read_action(request, asked);
-	const bool valid = why == NULL;
-	if (valid)
-		why = read_name(http, request, asked);
-	if (why != NULL) {
-		http_refuse(http, visit, 400, valid ? "DOM-K004" : "DOM-H002",
-			valid ? "invalid subject" : "invalid request", why, "see docs/guides/subjects.md");
+	if (why != NULL)
+		http_refuse(http, visit, 400, "DOM-H002", "invalid request", why, "see docs/guides/subjects.md");
+	if (why != NULL || !read_name(http, visit, request, asked)) {
 		free(asked);
 		return;
 	}

@@ -8,6 +8,7 @@
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/util.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -59,6 +60,7 @@ struct visit {
 	size_t head_size; /* 0: not whole yet */
 	size_t body_size, body_held, sending;
 	bool begun, keep_alive;
+	bool deferred; /* The head waits for visits_resume(). */
 	enum http_method method;
 	bool chunks_unread; /* The request has a chunked body whose end has not been read. */
 	struct chunked decoder;
@@ -192,6 +194,15 @@ struct tls *visit_tls(struct visit *visit)
 	return visit->tls;
 }
 
+void visit_peer_host(const struct visit *visit, char *host, size_t capacity)
+{
+	struct sockaddr_storage peer;
+	socklen_t size = sizeof(peer);
+	if (getpeername(bufferevent_getfd(visit->stream), (struct sockaddr *)&peer, &size) != 0 ||
+		getnameinfo((struct sockaddr *)&peer, size, host, (socklen_t)capacity, NULL, 0, NI_NUMERICHOST) != 0)
+		host[0] = '\0';
+}
+
 struct visitor *visit_visitor(struct visit *visit)
 {
 	return &visit->visitor;
@@ -208,9 +219,9 @@ static const char *reason_of(unsigned status)
 		{ 400, "Bad Request" }, { 401, "Unauthorized" }, { 403, "Forbidden" }, { 404, "Not Found" },
 		{ 405, "Method Not Allowed" }, { 409, "Conflict" }, { 412, "Precondition Failed" },
 		{ 413, "Content Too Large" }, { 417, "Expectation Failed" }, { 421, "Misdirected Request" },
-		{ 431, "Request Header Fields Too Large" }, { 500, "Internal Server Error" },
-		{ 501, "Not Implemented" }, { 502, "Bad Gateway" }, { 503, "Service Unavailable" },
-		{ 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
+		{ 429, "Too Many Requests" }, { 431, "Request Header Fields Too Large" },
+		{ 500, "Internal Server Error" }, { 501, "Not Implemented" }, { 502, "Bad Gateway" },
+		{ 503, "Service Unavailable" }, { 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
 	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
 		if (reasons[i].status == status)
 			return reasons[i].reason;
@@ -447,7 +458,7 @@ static bool read_head(struct visit *visit, struct http_request *request)
 	visit->chunks_unread = request->chunked;
 	visit->body_size = request->body_size;
 	events->begun(events->arg, visit, request, &body_max);
-	if (visit->state != VISIT_READING)
+	if (visit->state != VISIT_READING || visit->deferred)
 		return false;
 	return (request->body_size == 0 && !request->chunked) || begin_body(visit, request, body_max);
 }
@@ -511,6 +522,8 @@ static void read_on(struct visit *visit)
 {
 	const struct visit_events *events = &visit->visits->events;
 	struct http_request request;
+	if (visit->deferred)
+		return;
 	if (visit->state != VISIT_READING || (!visit->begun && !read_head(visit, &request)) || !read_chunks(visit))
 		return;
 	if (evbuffer_get_length(request_buffer(visit)) < visit->head_size + visit->body_size)
@@ -540,6 +553,26 @@ static void on_read(struct bufferevent *stream, void *arg)
 	read_if_room(visit);
 	if (status != STATUS_END)
 		tls_failed(visit, status);
+}
+
+void visit_defer(struct visit *visit)
+{
+	assert(visit->state == VISIT_READING);
+	visit->deferred = true;
+	due_in(visit, visit->visits->times.answer);
+}
+
+void visits_resume(struct visits *visits)
+{
+	LIST_EACH_SAFE(link, &visits->list)
+	{
+		struct visit *visit = LIST_ENTRY(link, struct visit, link);
+		if (!visit->deferred)
+			continue;
+		visit->deferred = visit->begun = false;
+		visit->scanned = 0;
+		on_read(visit->stream, visit);
+	}
 }
 
 /* All that was to be sent is. */
@@ -733,7 +766,7 @@ void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *v
 	LIST_EACH_SAFE(link, &visits->list)
 	{
 		struct visit *visit = LIST_ENTRY(link, struct visit, link);
-		if (visit->visitor.certified && !stays(arg, visit))
+		if ((visit->visitor.certified || visit->visitor.proof != PROOF_NONE) && !stays(arg, visit))
 			visit_end(visit);
 	}
 }

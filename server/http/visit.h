@@ -52,16 +52,22 @@ void visits_close(struct visits *visits); /* and all connections; NULL is fine *
 /* Sets the connection limit and closes the idlest connections above it. */
 struct port_usage visits_limit(struct visits *visits, uint32_t limit);
 uint32_t visits_count(const struct visits *visits);
-/* Asks about each connection with a certified visitor, and closes those that do not stay. Not from within an event. */
+/* Asks about each connection with an identified visitor, and closes those that do not stay. Not from within an event.
+ */
 void visits_sift(struct visits *visits, bool (*stays)(void *arg, struct visit *visit), void *arg);
 uint32_t visits_count_by(const struct visits *visits, const uint8_t issuer_spki_sha256[32]);
+
+/* From the `begun` event: leaves the request undecided and its body unread. visits_resume() repeats the event. */
+void visit_defer(struct visit *visit);
+void visits_resume(struct visits *visits); /* Not from within an event. */
 
 /* The complete request again, between the `come` event and the answer. Valid until control returns to the event loop.
  * False: out of memory. */
 bool visit_request(struct visit *visit, struct http_request *request) MUST;
 enum http_method visit_method(const struct visit *visit); /* 0 until the request line is parsed. */
 
-struct tls *visit_tls(struct visit *visit); /* NULL: none */
+struct tls *visit_tls(struct visit *visit);				      /* NULL: none */
+void visit_peer_host(const struct visit *visit, char *host, size_t capacity); /* Numeric; empty if unknown. */
 /* For the owner to fill in. The connection is closed when a certified visitor's time ends. */
 struct visitor *visit_visitor(struct visit *visit);
 

@@ -1,12 +1,20 @@
-/* server/http/visitor.h: who is at the other end of a connection, as far as a certificate of the cluster attests it. */
+/* server/http/visitor.h: who is at the other end of a connection. */
 #ifndef DOMICILE_SERVER_HTTP_VISITOR_H
 #define DOMICILE_SERVER_HTTP_VISITOR_H
 
+#include "base/actor.h"
+#include "base/password.h"
 #include "policy/place.h"
 #include "wire/certificate.h"
 
+enum visitor_proof { PROOF_NONE, PROOF_LOOPBACK, PROOF_NODE_TOKEN, PROOF_CLUSTER_TOKEN, PROOF_CERTIFICATE };
+
 struct visitor {
-	bool certified; /* else the rest is 0 */
+	enum visitor_proof proof;   /* Of the connection's latest authenticated request. */
+	struct dom_actor actor;	    /* The principal is empty with PROOF_LOOPBACK. */
+	struct password_hash token; /* That was matched, with PROOF_CLUSTER_TOKEN. */
+	bool viewing;		    /* That request needed the admin or auditor role. */
+	bool certified;		    /* else the rest is 0 */
 	enum certificate_role role;
 	struct place place; /* empty for an administrator */
 	uint8_t issuer_spki_sha256[32];

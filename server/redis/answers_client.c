@@ -151,7 +151,8 @@ static void describe(const struct caller *caller, struct writer *out)
 /* Who has keys of its own has connections of its own too. */
 static bool sees(const struct caller *caller, const struct caller *other)
 {
-	return caller->user->own.prefix[0] == '\0' || caller->user == other->user;
+	const bool confined = caller->user->own.prefix[0] != '\0' || front_enforces(&caller->redis->access);
+	return !confined || (other->user && strcmp(caller->user->name, other->user->name) == 0);
 }
 
 static void list(struct caller *caller, bool all, struct writer *reply)

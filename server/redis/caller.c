@@ -63,6 +63,8 @@ void caller_free(struct caller *caller)
 	multi_unwatch(caller);
 	list_remove(&caller->of_redis);
 	list_remove(&caller->dirty);
+	list_remove(&caller->waiting);
+	login_assign(&caller->user, NULL);
 	redis->caller_count--;
 	redis->buffers -= caller->buffered;
 	if (caller->readable)
@@ -186,13 +188,16 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 	if (command->kind != COMMAND_ONE || (command->flags & COMMAND_WRITES) || caller->request_count > 0 ||
 		caller->read.read > DOM_STRONG || caller->user->place[0] != '\0' || caller->traceparent)
 		return false;
+	if (redis->rules[command - commands] != RULE_READ) /* The node checks that right, and no other. */
+		return false;
 	struct bytes prefix = bytes_text(redis_database_find(redis, caller->user, caller->database)->prefix);
 	struct bytes name = reader->arguments[command->key_first];
 	if (name.size > KEY_LIMIT)
 		return false;
 	memcpy(key, prefix.data, prefix.size);
 	memcpy(key + prefix.size, name.data, name.size);
-	if (!client_embed_read(redis->client, redis->session, NULL, bytes_of(key, prefix.size + name.size), &read))
+	if (!client_embed_read(redis->client, redis->session, actor_of(caller->user),
+		    bytes_of(key, prefix.size + name.size), &read))
 		return false;
 	struct value value = { .bytes = read.row.value,
 		.expires_ms = (int64_t)(read.row.expires_us / 1000),
@@ -232,6 +237,17 @@ static void begin(struct caller *caller, const struct command *command, bool sil
 		whole_begin(request, NULL);
 }
 
+/* Charges one token per key. EXEC pays for its queued commands. False: the error is written. */
+static bool is_within_rate(struct caller *caller, const struct command *command, struct writer *error)
+{
+	char text[REDIS_ERROR_MAX];
+	if (command->kind == COMMAND_CONNECTION || command->task == task_exec ||
+		rate_admit(caller, command_key_count(command, caller->reader.count), text))
+		return true;
+	write_error(error, text);
+	return false;
+}
+
 /* False: it waits for those before it. */
 static bool take_request(struct caller *caller)
 {
@@ -243,6 +259,10 @@ static bool take_request(struct caller *caller)
 	bool queue = fine && caller->multi && !(command->flags & COMMAND_UNQUEUED);
 	if (fine && !queue && (command->flags & COMMAND_ALONE) && caller->request_count > 0)
 		return false;
+	if (fine && (command->flags & COMMAND_GREETS) &&
+		login_must_wait(caller, command, reader->arguments, reader->count))
+		return false;
+	fine = fine && (queue || is_within_rate(caller, command, &flaw));
 	bool silent = caller->silence == SILENCE_NEXT;
 	if (silent)
 		caller->silence = SILENCE_NONE;
@@ -262,7 +282,7 @@ static bool take_request(struct caller *caller)
 static bool may_take(const struct caller *caller)
 {
 	return !caller->ending && !caller->busy && !caller->barred && caller->request_count < PIPELINE_MAX &&
-	       !caller_is_held(caller) && !caller->output.failed;
+	       !caller_is_held(caller) && !caller->output.failed && !list_linked(&caller->waiting);
 }
 
 /* Takes what has come, as far as it may. True: it wants more bytes. */
@@ -553,6 +573,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 	text_init(&text, caller->address, sizeof(caller->address));
 	text_add(&text, address);
 	list_init(&caller->dirty);
+	list_init(&caller->waiting);
 	list_init(&caller->requests);
 	list_push_back(&redis->callers, &caller->of_redis);
 	redis->caller_count++;
@@ -572,7 +593,7 @@ void caller_reset(struct caller *caller)
 	multi_close(caller);
 	multi_unwatch(caller);
 	caller->protocol = caller->output.protocol = RESP2;
-	caller->user = users_first(caller->redis);
+	login_reset(caller);
 	caller->database = 0;
 	caller->silence = SILENCE_NONE;
 	caller->name[0] = '\0';

@@ -20,10 +20,11 @@ enum {
 };
 
 struct combined {
-	struct list of_redis;	 /* gathering, or sent */
-	struct list lines;	 /* COMBINED ones */
-	dom_call *call;		 /* once it is sent */
-	const char *written_for; /* of each line */
+	struct list of_redis;	       /* gathering, or sent */
+	struct list lines;	       /* COMBINED ones */
+	dom_call *call;		       /* once it is sent */
+	const char *written_for;       /* of each line */
+	const struct redis_user *user; /* Of the first line; it may share calls with the others. */
 	uint64_t shard;
 	size_t size; /* bytes of keys and values */
 	uint32_t count;
@@ -67,6 +68,7 @@ static void send_combined(struct redis *redis, struct combined *combined)
 	dom_txn *txn = combined->count > 1 ? dom_txn_new(redis->client) : NULL;
 	if (txn) {
 		dom_options options = redis->strong;
+		options.actor = actor_of(combined->user);
 		options.written_for = combined->written_for;
 		for (struct list *link = combined->lines.next; link != &combined->lines; link = link->next)
 			line_add_to(LIST_ENTRY(link, struct line, of_redis), txn);
@@ -82,18 +84,20 @@ static void send_combined(struct redis *redis, struct combined *combined)
 }
 
 /* No more are gathering than a turn has writes. NULL: no memory. */
-static struct combined *gathering_for(struct redis *redis, uint64_t shard, const char *written_for)
+static struct combined *gathering_for(struct redis *redis, uint64_t shard, const struct line *line)
 {
+	const char *written_for = line->written_for;
 	struct combined *combined;
 	for (struct list *link = redis->gathering.next; link != &redis->gathering; link = link->next) {
 		combined = LIST_ENTRY(link, struct combined, of_redis);
-		if (combined->shard == shard && same_place(combined->written_for, written_for))
+		if (combined->shard == shard && same_place(combined->written_for, written_for) &&
+			logins_share_calls(redis, combined->user, line->user, line_key(line)))
 			return combined;
 	}
 	combined = malloc(sizeof(*combined));
 	if (!combined)
 		return NULL;
-	*combined = (struct combined){ .shard = shard, .written_for = written_for };
+	*combined = (struct combined){ .shard = shard, .written_for = written_for, .user = line->user };
 	list_init(&combined->lines);
 	list_push_back(&redis->gathering, &combined->of_redis);
 	redis->writes++;
@@ -107,7 +111,7 @@ bool combine_add(struct line *line)
 	if (line->stored || !line->value.exists || size > PUT_SIZE_MAX)
 		return false;
 	const uint64_t shard = client_embed_shard(redis->client, line_key(line));
-	struct combined *combined = shard != 0 ? gathering_for(redis, shard, line->written_for) : NULL;
+	struct combined *combined = shard != 0 ? gathering_for(redis, shard, line) : NULL;
 	if (!combined)
 		return false;
 	line->state = LINE_COMBINED;

@@ -68,7 +68,7 @@ static const char named_note[] = "only in a database listed in `redis.databases`
 /* In the order of their names: command_find searches by halves. */
 const struct command commands[] = {
 	SERVER("acl", -2, 0, answer_acl, "6.0.0", "WHOAMI", "Returns the connection's user name.",
-		"users are defined in the `redis.users` file"),
+		"users are managed with `domctl access`, or in the `redis.users` file"),
 	STRING("append", 3, W | F, run_append, "2.0.0", "key value", "Appends to a value, creating the key if needed.",
 		NULL),
 	CONNECTION("auth", -2, F | A | G, answer_auth, "1.0.0", "[username] password", "Authenticates the connection.",

@@ -17,7 +17,7 @@ enum {
 };
 #define IDLE_MAX_NS ((uint64_t)600 * 1000000000)
 
-struct place {
+struct position {
 	uint64_t cursor; /* 0: free; its low bits are its index */
 	uint64_t before; /* the cursor that led to it */
 	uint64_t used_ns;
@@ -26,7 +26,7 @@ struct place {
 };
 struct cursors {
 	uint64_t next;
-	struct place places[PLACES];
+	struct position places[PLACES];
 };
 
 struct cursors *cursors_new(void)
@@ -47,15 +47,15 @@ void cursors_free(struct cursors *cursors)
 	free(cursors);
 }
 
-static struct place *find(struct cursors *cursors, uint64_t cursor)
+static struct position *find(struct cursors *cursors, uint64_t cursor)
 {
-	struct place *place = &cursors->places[cursor % PLACES];
+	struct position *place = &cursors->places[cursor % PLACES];
 	return cursor != 0 && place->cursor == cursor ? place : NULL;
 }
 
-static struct place *oldest(struct cursors *cursors)
+static struct position *oldest(struct cursors *cursors)
 {
-	struct place *place = cursors->places;
+	struct position *place = cursors->places;
 	for (size_t i = 1; i < PLACES; i++)
 		if (cursors->places[i].used_ns < place->used_ns)
 			place = &cursors->places[i];
@@ -64,7 +64,7 @@ static struct place *oldest(struct cursors *cursors)
 
 bool cursors_get(struct cursors *cursors, uint64_t cursor, uint64_t now_ns, struct bytes *after)
 {
-	struct place *place = find(cursors, cursor);
+	struct position *place = find(cursors, cursor);
 	if (!place || now_ns - place->used_ns > IDLE_MAX_NS)
 		return false;
 	place->used_ns = now_ns;
@@ -74,7 +74,7 @@ bool cursors_get(struct cursors *cursors, uint64_t cursor, uint64_t now_ns, stru
 
 uint64_t cursors_put(struct cursors *cursors, uint64_t from, struct bytes after, uint64_t now_ns)
 {
-	struct place *last = find(cursors, from), *place = last ? find(cursors, last->before) : NULL;
+	struct position *last = find(cursors, from), *place = last ? find(cursors, last->before) : NULL;
 	uint8_t *copy = malloc(after.size + 1);
 	if (!copy)
 		return 0;
@@ -83,7 +83,7 @@ uint64_t cursors_put(struct cursors *cursors, uint64_t from, struct bytes after,
 	if (!place)
 		place = oldest(cursors);
 	free(place->after);
-	*place = (struct place){ .cursor = cursors->next++ * PLACES + (uint64_t)(place - cursors->places),
+	*place = (struct position){ .cursor = cursors->next++ * PLACES + (uint64_t)(place - cursors->places),
 		.before = from,
 		.used_ns = now_ns,
 		.after = copy,

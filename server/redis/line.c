@@ -67,6 +67,7 @@ static void line_free(struct line *line)
 	list_remove(&line->of_redis);
 	line_forget(line);
 	value_free(&line->value);
+	login_assign(&line->user, NULL);
 	free(line);
 }
 
@@ -190,6 +191,11 @@ static bool may_see(const struct line *line, const struct request *request)
 	return !place || same_place(place, line->read_for);
 }
 
+static bool shares_call(const struct line *line, const struct request *request)
+{
+	return logins_share_calls(line->redis, line->user, request->user, line_key(line));
+}
+
 /* Runs waiting steps, behind those that ran, until `limit` have: as long as the value is known, or need not be. */
 static void run_steps(struct line *line, uint32_t limit)
 {
@@ -211,7 +217,7 @@ static void run_steps(struct line *line, uint32_t limit)
 			return;
 		if (line->running > 0 && (share > OUTPUT_HELD_MAX || (is_held(step) && !held)))
 			return; /* it takes some of its answers first */
-		if (!may_see(line, request) || !take_place(line, request))
+		if (!shares_call(line, request) || !may_see(line, request) || !take_place(line, request))
 			return;
 		now = now != 0 ? now : now_ms(line->redis);
 		step_run(step, &line->value, now);
@@ -248,7 +254,7 @@ static void fail_steps(struct line *line, uint32_t count, const char *error)
 bool is_of_one(enum dom_status status)
 {
 	return status == DOM_RESIDENCY_REFUSED || status == DOM_POLICY_MISMATCH || status == DOM_TOO_LARGE ||
-	       status == DOM_INVALID;
+	       status == DOM_INVALID || status == DOM_ACCESS_DENIED;
 }
 
 /* The store refused what the first `count` steps need. */
@@ -319,7 +325,8 @@ static void read_value(struct line *line)
 	line->asked = 0;
 	for (struct list *link = line->steps.next; link != &line->steps; link = link->next) {
 		const struct step *step = LIST_ENTRY(link, struct step, of_line);
-		if (!same_place(read_for, request_read_for(step->request, line_key(line))))
+		if (!shares_call(line, step->request) ||
+			!same_place(read_for, request_read_for(step->request, line_key(line))))
 			break;
 		if (step->request->whole || (level != &line->redis->strong && level_of(step) != level) ||
 			(line->alone > 0 && line->asked > 0))
@@ -329,6 +336,7 @@ static void read_value(struct line *line)
 	line_forget(line);
 	dom_options options = *level;
 	options.traceparent = trace_of(line, line->asked);
+	options.actor = actor_of(line->user);
 	options.read_for = line->read_for = read_for;
 	wait_for(line, LINE_READING, dom_get(line->redis->client, public_bytes(line_key(line)), &options), on_read);
 }
@@ -341,6 +349,7 @@ static void write_value(struct line *line)
 	dom_options options = line->redis->strong;
 	dom_call *call = NULL;
 	options.traceparent = trace_of(line, line->running);
+	options.actor = actor_of(line->user);
 	options.written_for = line->written_for;
 	if (value->expires_ms > 0)
 		options.expires_at_ms = value->expires_ms;
@@ -519,6 +528,34 @@ static bool let_pass(struct line *line)
 	return !others;
 }
 
+/* Makes the first step's user the one for whom the store is asked. Steps that can share its calls move to the front,
+ * so that users who alternate on a hot key still get one call each per round. Only steps of different connections
+ * change places, and none passes a request on several keys. */
+static void begin_batch(struct line *line)
+{
+	const struct request *first = first_step(line)->request;
+	struct list *end = line->steps.next->next; /* The first step that is not in the batch. */
+	if (line->user != first->user) {
+		if (line->user && (line->read_for || !shares_call(line, first)))
+			line_forget(line);
+		login_assign(&line->user, first->user);
+	}
+	for (struct list *at = end, *next; at != &line->steps && line->alone == 0; at = next) {
+		const struct request *request = LIST_ENTRY(at, struct step, of_line)->request;
+		next = at->next;
+		if (request->whole)
+			break;
+		if (!shares_call(line, request))
+			continue;
+		if (at == end) {
+			end = next;
+		} else {
+			list_remove(at);
+			list_push_back(end, at); /* Inserts it before `end`. */
+		}
+	}
+}
+
 void line_start(struct line *line)
 {
 	assert(line->state == LINE_READY);
@@ -541,7 +578,9 @@ void line_start(struct line *line)
 			list_push_back(&request->redis->holding, &request->of_holding);
 		return;
 	}
-	if (request->command->run == run_delete && first->of_line.next == &line->steps) {
+	begin_batch(line);
+	if (request->command->run == run_delete &&
+		(first->of_line.next == &line->steps || !rights_held(request, ACCESS_READ, line_key(line)))) {
 		line_forget(line);
 		line->running = 1;
 		const dom_options options = write_options(request);

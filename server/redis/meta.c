@@ -72,7 +72,7 @@ static bool find_place(struct request *request, struct redis_placement *placemen
 	if (request->call) {
 		snprintf(placement->policy, sizeof(placement->policy), "%s", dom_call_home(request->call, 0));
 	} else if (client_embed_subject(redis->client, request->arguments[1], NULL) != CLIENT_SUBJECT_NONE) {
-		dom_options options = redis->strong;
+		dom_options options = traced(redis->strong, request);
 		options.read_for = request_place(request);
 		request->call = dom_subject_get(redis->client, public_bytes(request->arguments[1]), &options);
 		if (request->call)
@@ -164,6 +164,8 @@ void task_dom_explain(struct request *request)
 		return;
 	placement.may_read = placement.may_read && user_may(request, request->arguments[1], false, why);
 	placement.may_write = placement.may_write && user_may(request, request->arguments[1], true, why);
+	placement.may_read = placement.may_read && rights_held(request, ACCESS_READ, request->arguments[1]);
+	placement.may_write = placement.may_write && rights_held(request, ACCESS_WRITE, request->arguments[1]);
 	write_map(reply, operation ? 9 : 7);
 	write_policy(reply, &placement);
 	write_text(reply, "from");

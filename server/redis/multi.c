@@ -182,6 +182,16 @@ static bool all_allowed(const struct multi *multi, char error[STORE_ERROR_MAX])
 	return true;
 }
 
+static uint32_t key_count(const struct multi *multi)
+{
+	uint32_t count = 0;
+	for (const struct list *link = multi->queue.next; link != &multi->queue; link = link->next) {
+		const struct request *queued = LIST_ENTRY(link, struct request, of_caller);
+		count += command_key_count(queued->command, queued->argument_count);
+	}
+	return count;
+}
+
 void task_exec(struct request *request)
 {
 	struct caller *caller = request->caller;
@@ -193,7 +203,7 @@ void task_exec(struct request *request)
 		unqueue(caller);
 		if (multi->refused)
 			request_fail(request, "EXECABORT Transaction discarded because of previous errors.");
-		else if (!all_allowed(multi, error))
+		else if (!rate_admit(caller, key_count(multi), error) || !all_allowed(multi, error))
 			request_fail(request, error);
 		else
 			whole_begin(request, multi);

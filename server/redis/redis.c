@@ -44,6 +44,8 @@ static const char *code_of(enum dom_status status)
 	case DOM_RESIDENCY_REFUSED:
 	case DOM_POLICY_MISMATCH:
 		return "RESIDENCY ";
+	case DOM_ACCESS_DENIED:
+		return "NOPERM ";
 	case DOM_QUORUM_UNAVAILABLE:
 	case DOM_CANNOT_CONNECT:
 	case DOM_TIMED_OUT:
@@ -61,10 +63,25 @@ static const char *code_of(enum dom_status status)
 	}
 }
 
+/* The library refused the call before any node saw it, so no node has logged it. */
+static void log_refusal(const struct request *request)
+{
+	const struct command *command = request->command;
+	struct front_refusal refusal = { .actor = actor_of(request->user),
+		.write = (command->flags & COMMAND_WRITES) != 0 };
+	for (uint32_t i = 0; i < command_key_count(command, request->argument_count); i++) {
+		refusal.key = request->arguments[command_key_position(command, i)];
+		front_refused(&request->redis->access, &refusal);
+	}
+}
+
 const char *store_error(struct request *request, const dom_call *call, char out[STORE_ERROR_MAX])
 {
 	struct text text;
 	enum dom_status status = dom_call_status(call);
+	if (status == DOM_RESIDENCY_REFUSED && !request->refusal_counted &&
+		client_embed_refusal(call) != CLIENT_REFUSAL_NONE)
+		log_refusal(request);
 	if (status == DOM_RESIDENCY_REFUSED)
 		request_count_refusal(request, client_embed_refusal(call));
 	text_init(&text, out, STORE_ERROR_MAX);
@@ -236,6 +253,14 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 		redis_tick_soon(redis);
 }
 
+static void on_throttle_end(evutil_socket_t fd, short what, void *arg)
+{
+	struct redis *redis = arg;
+	(void)fd, (void)what;
+	for (struct list *link; (link = list_pop_front(&redis->throttled));)
+		redis_dirty(LIST_ENTRY(link, struct caller, waiting));
+}
+
 void redis_tick_soon(struct redis *redis)
 {
 	static const struct timeval second = { TICK_MS / 1000, 0 };
@@ -320,6 +345,19 @@ static void copy_text(char *out, size_t capacity, const char *from)
 	text_add(&text, from ? from : "");
 }
 
+static void init_access(struct redis *redis, const struct redis_options *options)
+{
+	assert(command_count <= COMMANDS_MAX);
+	for (uint32_t i = 0; i < command_count; i++)
+		redis->rules[i] = (uint8_t)rights_rule_of(&commands[i]);
+	redis->access = options->access;
+	redis->auth_required = options->auth_required;
+	list_init(&redis->logins);
+	list_init(&redis->authenticating);
+	list_init(&redis->throttled);
+	redis->throttle_end = event_new(redis->base, -1, 0, on_throttle_end, redis);
+}
+
 enum status redis_open(const struct redis_options *options, struct redis **out, const char **why)
 {
 	struct redis *redis = calloc(1, sizeof(*redis));
@@ -347,6 +385,7 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 	copy_text(redis->place, sizeof(redis->place), options->place);
 	copy_text(redis->version, sizeof(redis->version), options->version);
 	take_databases(redis, options);
+	init_access(redis, options);
 	list_init(&redis->callers);
 	list_init(&redis->dirty);
 	list_init(&redis->paused);
@@ -366,9 +405,10 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 	redis->strong.session = redis->session;
 	redis->turn = event_new(redis->base, -1, 0, on_turn, redis);
 	redis->tick = event_new(redis->base, -1, 0, on_tick, redis);
-	enum status status = redis->users && redis->cursors && redis->session && redis->turn && redis->tick
-				     ? random_bytes(&redis->seed, sizeof(redis->seed))
-				     : STATUS_NO_MEMORY;
+	enum status status =
+		redis->users && redis->cursors && redis->session && redis->turn && redis->tick && redis->throttle_end
+			? random_bytes(&redis->seed, sizeof(redis->seed))
+			: STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
 		status = listen_at(redis, options->listen, why);
 	if (status != STATUS_OK) {
@@ -431,5 +471,7 @@ void redis_close(struct redis *redis)
 		event_free(redis->turn);
 	if (redis->tick)
 		event_free(redis->tick);
+	if (redis->throttle_end)
+		event_free(redis->throttle_end);
 	free(redis);
 }

@@ -11,6 +11,7 @@
 
 #include "base/status.h"
 #include "client/domicile.h"
+#include "server/front_access.h"
 
 struct event_base;
 struct redis;
@@ -64,6 +65,8 @@ struct redis_options {
 	uint32_t connections_max;	/* 0: 10000 */
 	const struct redis_user *users; /* copied */
 	uint32_t user_count;		/* 0: nobody is asked who he is */
+	bool auth_required;		/* Connections must authenticate even if `user_count` is 0. */
+	struct front_access access;
 	struct tls_context *tls;	/* for guests; taken over, also on failure. NULL: none */
 	redis_place_fn *place_of;	/* called with `arg`, as is the next */
 	redis_judge_fn *judge;		/* NULL: no user has a place */
@@ -78,6 +81,10 @@ uint16_t redis_port(const struct redis *redis);
 uint64_t redis_commands(const struct redis *redis); /* taken since it was opened; of NULL: 0 */
 /* Of connections from now on; taken over. Only where there was one. */
 void redis_set_tls(struct redis *redis, struct tls_context *tls);
+/* Closes the connections of users whose credential in the access table has changed. Not from within a callback of the
+ * client library. This and the next function accept NULL. */
+void redis_access_changed(struct redis *redis);
+void redis_resume_logins(struct redis *redis); /* After a password hash has finished. */
 /* No more is accepted; connections end when what they have asked is answered. NULL is fine, as below. */
 void redis_stop(struct redis *redis);
 /* Connections are cut; what was sent to the store is not awaited. */

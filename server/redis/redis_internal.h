@@ -20,8 +20,10 @@
 #include "base/list.h"
 #include "client/embed.h"
 #include "server/redis/commands.h"
+#include "server/redis/login.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
+#include "server/redis/rights.h"
 #include "server/redis/types/value.h"
 
 #define REDIS_VERSION "7.2.4" /* whose answers clients may expect */
@@ -66,6 +68,7 @@ struct line {
 	dom_call *answer;	 /* that `value` borrows from */
 	const char *written_for; /* request_place of the steps that have changed `value` */
 	const char *read_for;	 /* request_read_for of the read that `value` comes from; NULL if there was none. */
+	const struct redis_user *user; /* For whom the store is asked, and `value` was read. Holds a reference. */
 	struct value value;
 	uint64_t hash;
 	uint32_t running, asked;
@@ -180,6 +183,7 @@ enum silence { SILENCE_NONE, SILENCE_NEXT, SILENCE_ALL }; /* CLIENT REPLY SKIP, 
 
 struct caller {
 	struct list of_redis, dirty; /* dirty: of the gateway's dirty or paused ones */
+	struct list waiting;	     /* In redis->authenticating or redis->throttled, while it takes no commands. */
 	struct redis *redis;
 	struct event *readable, *writable;
 	int fd;
@@ -220,7 +224,6 @@ void caller_turn(struct caller *caller);	  /* at the end of a turn, if dirty */
 
 /* --- users: users.c ------------------------------------------------------------------------------------------ */
 
-const struct redis_user *users_first(const struct redis *redis); /* that a client is when it comes */
 /* False: the error is written, and the caller barred. */
 bool caller_authenticate(struct caller *caller, struct bytes name, struct bytes password, struct writer *error) MUST;
 void users_tick(struct redis *redis); /* who is barred is so no longer */
@@ -305,7 +308,13 @@ struct redis {
 	char place[REDIS_PLACE_MAX], version[32];
 	struct redis_user *users;
 	uint32_t user_count;
-	struct tls_context *tls; /* NULL: connections are plain */
+	bool auth_required;
+	struct front_access access;
+	struct list logins;
+	struct list authenticating, throttled; /* Callers that wait for a password hash; for `throttle_end`. */
+	struct event *throttle_end;
+	uint8_t rules[COMMANDS_MAX]; /* enum command_rule, by position in commands[]. */
+	struct tls_context *tls;     /* NULL: connections are plain */
 	redis_place_fn *place_of;
 	redis_judge_fn *judge;
 	uint64_t (*wall_us)(void *arg); /* See struct redis_options. */
@@ -334,9 +343,11 @@ static inline const char *request_trace(const struct request *request)
 {
 	return (request->parent ? request->parent : request)->traceparent;
 }
+/* Adds the request's trace context and principal. Every call to the store needs both. */
 static inline dom_options traced(dom_options options, const struct request *request)
 {
 	options.traceparent = request_trace(request);
+	options.actor = actor_of(request->user);
 	return options;
 }
 

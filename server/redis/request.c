@@ -49,7 +49,7 @@ struct request *request_new(struct caller *caller, const struct command *command
 	list_init(&request->of_holding);
 	request->caller = caller;
 	request->redis = redis;
-	request->user = caller->user;
+	login_assign(&request->user, caller->user);
 	request->command = command;
 	request->steps = (struct step *)(request + 1);
 	request->parts = part_count > 0 ? (struct writer *)(request->steps + step_count) : NULL;
@@ -97,6 +97,7 @@ void request_free(struct request *request)
 		writer_free(&request->parts[i]);
 	writer_free(&request->reply);
 	free(request->traceparent);
+	login_assign(&request->user, NULL);
 	free(request);
 }
 

@@ -88,12 +88,16 @@ static struct walk *begin(struct request *request, void (*page)(struct request *
 	return walk;
 }
 
+static void scan_page(struct request *request, dom_call *call);
+
 static void on_page(dom_call *call, void *arg)
 {
 	struct request *request = arg;
 	char text[STORE_ERROR_MAX];
 	request->call = NULL;
 	if (dom_call_status(call) == DOM_OK) {
+		if (dom_call_more(call) && request->walk->page != scan_page)
+			rate_charge(request, 1); /* For the next page. */
 		request->walk->page(request, call);
 		return;
 	}
@@ -126,7 +130,7 @@ static bool take_key(const struct request *request, const dom_call *call, size_t
 	*key = bytes_of((const uint8_t *)whole.data + prefix, whole.size - prefix);
 	return !request->walk->nothing &&
 	       (request->walk->pattern.size == 0 || glob_matches(request->walk->pattern, *key, false)) &&
-	       user_may(request, own_bytes(whole), false, why);
+	       user_may(request, own_bytes(whole), false, why) && rights_held(request, ACCESS_READ, own_bytes(whole));
 }
 
 /* True: there is more behind this page, and the next one begins there. */
@@ -144,6 +148,34 @@ static bool go_behind(struct walk *walk, const dom_call *call)
 
 /* --- SCAN ---------------------------------------------------------------------------------------------------- */
 
+static uint64_t owner_of(const struct request *request)
+{
+	return hash64_seeded(bytes_text(request->user->name), request->redis->seed);
+}
+
+/* A cursor's position is stored behind its owner. Returns 0 without memory. */
+static uint64_t save_cursor(const struct request *request)
+{
+	const struct walk *walk = request->walk;
+	const uint64_t owner = owner_of(request);
+	uint8_t saved[sizeof(owner) + KEY_LIMIT];
+	memcpy(saved, &owner, sizeof(owner));
+	memcpy(saved + sizeof(owner), walk->after, walk->after_size);
+	return cursors_put(request->redis->cursors, walk->cursor, bytes_of(saved, sizeof(owner) + walk->after_size),
+		clock_boot_ns());
+}
+
+/* Under access control a cursor is private, because it shows where its owner's last key sorts among other keys. */
+static bool load_cursor(const struct request *request, struct bytes *after)
+{
+	const uint64_t owner = owner_of(request);
+	struct bytes saved;
+	if (!cursors_get(request->redis->cursors, request->walk->cursor, clock_boot_ns(), &saved))
+		return false;
+	*after = bytes_of((const uint8_t *)saved.data + sizeof(owner), saved.size - sizeof(owner));
+	return memcmp(saved.data, &owner, sizeof(owner)) == 0 || !front_enforces(&request->redis->access);
+}
+
 static void scan_page(struct request *request, dom_call *call)
 {
 	struct walk *walk = request->walk;
@@ -159,8 +191,7 @@ static void scan_page(struct request *request, dom_call *call)
 		count++;
 	}
 	if (go_behind(walk, call)) {
-		cursor = cursors_put(request->redis->cursors, walk->cursor, bytes_of(walk->after, walk->after_size),
-			clock_boot_ns());
+		cursor = save_cursor(request);
 		reply->failed = cursor == 0;
 	}
 	write_array(reply, 2);
@@ -232,7 +263,7 @@ void task_scan(struct request *request)
 		request_finish(request);
 		return;
 	}
-	if (walk->cursor != 0 && !cursors_get(request->redis->cursors, walk->cursor, clock_boot_ns(), &after)) {
+	if (walk->cursor != 0 && !load_cursor(request, &after)) {
 		request_fail(request, "ERR cursor expired, start again");
 		return;
 	}
@@ -369,6 +400,7 @@ static void flush_page(struct request *request, dom_call *call)
 	struct walk *walk = request->walk;
 	const dom_options options = write_options(request);
 	size_t rows = dom_call_rows(call);
+	rate_charge(request, (uint32_t)rows);
 	walk->open = 1; /* this function's own */
 	for (size_t row = 0; row < rows; row++) {
 		struct deletion *deletion = &walk->deletions[row];

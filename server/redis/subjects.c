@@ -132,7 +132,8 @@ static void on_queued(dom_call *call, void *arg)
 	struct request *request = arg;
 	const enum dom_status status = dom_call_status(call);
 	const enum job_reply reply = job_reply_of(request);
-	dom_options options = reply == REPLY_WITH_RECEIPT ? write_options(request) : request->redis->strong;
+	dom_options options =
+		reply == REPLY_WITH_RECEIPT ? write_options(request) : traced(request->redis->strong, request);
 	char policy[POLICY_NAME_SIZE];
 
 	if (reply == REPLY_WHEN_QUEUED || (status != DOM_OK && (status != DOM_NOT_FOUND || is_move(request)))) {
@@ -164,7 +165,7 @@ static bool check_job(struct request *request)
 
 void task_dom_home(struct request *request)
 {
-	dom_options options = request->redis->strong;
+	dom_options options = traced(request->redis->strong, request);
 
 	options.read_for = request_place(request);
 	start(request, dom_subject_get(request->redis->client, name_of(request), &options), on_result);

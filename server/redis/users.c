@@ -7,50 +7,26 @@
  * Passwords are long (the configuration sees to that), so a plain hash of them tells nothing and costs little. Who
  * gives a wrong one is answered at the next tick: on one connection a guess takes up to a second. */
 #include "base/log.h"
-#include "base/sha256.h"
 #include "server/redis/answers.h"
 #include "server/redis/redis_internal.h"
-
-static const struct redis_user anybody = { .name = "default" };
-
-const struct redis_user *users_first(const struct redis *redis)
-{
-	return redis->user_count == 0 ? &anybody : NULL;
-}
-
-/* Takes as long whoever it is, and however near the password comes. */
-static const struct redis_user *find_user(const struct redis *redis, struct bytes name, struct bytes password)
-{
-	const struct redis_user *found = NULL;
-	uint8_t digest[SHA256_SIZE];
-	sha256_of(password, digest);
-	for (uint32_t i = 0; i < redis->user_count; i++) {
-		const struct redis_user *user = &redis->users[i];
-		uint8_t different = 0;
-		for (size_t at = 0; at < sizeof(digest); at++)
-			different |= (uint8_t)(digest[at] ^ user->password_sha256[at]);
-		if (bytes_equal(name, bytes_text(user->name)) && different == 0)
-			found = user;
-	}
-	return found;
-}
 
 bool caller_authenticate(struct caller *caller, struct bytes name, struct bytes password, struct writer *error)
 {
 	struct redis *redis = caller->redis;
 	/* One guess a tick, also where many come in one EXEC. */
-	const struct redis_user *user = caller->barred ? NULL : find_user(redis, name, password);
-	if (redis->user_count == 0 && !caller->barred && bytes_equal(name, bytes_text(anybody.name)))
-		user = &anybody; /* as Redis does for a user without a password */
-	if (!user) {
+	const enum status status = caller->barred ? STATUS_DENIED : login_attempt(caller, name, password);
+	if (status == STATUS_DENIED) {
 		write_error(error, "WRONGPASS invalid username-password pair or user is disabled.");
-		caller->barred = redis->user_count > 0;
+		caller->barred = !login_is_optional(redis) || front_table(&redis->access)->principal_count > 0;
 		if (caller->barred)
 			redis_tick_soon(redis);
 		return false;
 	}
-	caller->user = user;
-	if (!redis_database_find(redis, user, caller->database))
+	if (status != STATUS_OK) {
+		write_error(error, "BUSY the password could not be checked; retry");
+		return false;
+	}
+	if (!redis_database_find(redis, caller->user, caller->database))
 		caller->database = 0;
 	return true;
 }
@@ -74,10 +50,10 @@ void users_tick(struct redis *redis)
 
 void answer_auth(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)
 {
-	struct bytes name = count == 3 ? arguments[1] : bytes_text(anybody.name);
+	struct bytes name = count == 3 ? arguments[1] : bytes_text("default");
 	if (count > 3)
 		write_syntax_error(reply);
-	else if (count == 2 && caller->redis->user_count == 0)
+	else if (count == 2 && login_is_optional(caller->redis))
 		write_error(reply, "ERR AUTH <password> called without any password configured for the default user. "
 				   "Are you sure your configuration is correct?");
 	else if (caller_authenticate(caller, name, arguments[count - 1], reply))
@@ -107,6 +83,8 @@ bool user_authorize(struct request *request, struct bytes key, bool write, char 
 {
 	if (user_may(request, key, write, error))
 		return true;
+	const struct front_refusal refusal = { .actor = actor_of(request->user), .key = key, .write = write };
+	front_refused(&request->redis->access, &refusal);
 	request_count_refusal(request, write ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ);
 	return false;
 }
@@ -115,6 +93,8 @@ bool request_is_allowed(struct request *request, char error[STORE_ERROR_MAX])
 {
 	const struct command *command = request->command;
 	bool writes = command->flags & COMMAND_WRITES, reads;
+	if (!rights_check(request, error))
+		return false;
 	if (request->user->place[0] == '\0' || !command_is_whole(command, request->argument_count))
 		return true;
 	reads = !writes || !(request->blind || command->run == run_delete); /* INCR tells what was there */

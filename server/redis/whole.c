@@ -297,7 +297,8 @@ static struct request *next_rider(const struct request *request)
 		return NULL;
 	struct request *next = LIST_ENTRY(line->aboard->next, struct step, of_line)->request;
 	if (!next->whole || next->whole->exec || (next->command->flags & COMMAND_SNAPSHOT) ||
-		!same_place(request_place(next), request_place(request)))
+		!same_place(request_place(next), request_place(request)) ||
+		!logins_share_calls(request->redis, request->user, next->user, line_key(line)))
 		return NULL;
 	for (uint32_t i = 0; i < next->step_count; i++) {
 		const struct step *step = &next->steps[i];
@@ -464,6 +465,24 @@ static bool needs_value(const struct request *request, struct bytes key)
 	return true;
 }
 
+/* After a conflict every key is read again. That must leave out keys that the user may only overwrite. */
+static bool is_write_only(const struct request *request, struct bytes key)
+{
+	const struct whole *whole = request->whole;
+	if (!whole->read_all || rights_held(request, ACCESS_READ, key))
+		return false;
+	for (uint32_t i = 0; i < whole->watched_count; i++)
+		if (bytes_equal(whole->watched[i].key, key))
+			return false;
+	for (struct list *link = whole->queue.next; link != &whole->queue; link = link->next) {
+		const struct request *queued = LIST_ENTRY(link, struct request, of_caller);
+		for (uint32_t i = 0; !queued->blind && i < key_count_of(queued); i++)
+			if (bytes_equal(key_of(queued, i), key))
+				return false;
+	}
+	return whole->exec || request->blind;
+}
+
 static void read_over(struct request *request)
 {
 	if (--request->whole->open == 0)
@@ -493,7 +512,7 @@ static void read_keys(struct request *request)
 	for (uint32_t i = 0; i < request->step_count; i++) {
 		struct step *step = &request->steps[i];
 		line_forget(step->line);
-		if (!needs_value(request, whole->keys[i].key))
+		if (!needs_value(request, whole->keys[i].key) || is_write_only(request, whole->keys[i].key))
 			continue;
 		options.read_for = request_read_for(request, whole->keys[i].key);
 		step->line->call = dom_get(request->redis->client, public_bytes(whole->keys[i].key), &options);

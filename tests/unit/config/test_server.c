@@ -228,7 +228,7 @@ static void test_every_key_has_flag_and_variable(void **state)
 	(void)state;
 	uint32_t count;
 	const struct server_config_key *keys = server_config_keys(&count);
-	assert_int_equal(count, 40);
+	assert_int_equal(count, 41);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
 		assert_true(keys[i].what[0] != 0);
@@ -293,7 +293,7 @@ static void test_mistakes(void **state)
 			":5:11: '7479' is not an address; write host:port, like n1.example.net:7470" },
 		{ "redis: { listen: 0.0.0.0:7479, tls: node }\n",
 			":4:18: redis.listen accepts remote connections without authentication; set redis.users, or "
-			"listen on 127.0.0.1" },
+			"listen on 127.0.0.1; for cluster users only, set redis.auth to required" },
 		{ "redis: { databases: { eu: \"eu:\" } }\n", ":4:23: 'eu' is not a database number; write 0 to 9999" },
 		{ "listen: 7470\n", ":4:9: '7470' is not an address; write host:port, like n1.example.net:7470" },
 		{ "listen: a:70000\n", ":4:9: 'a:70000' is not an address; write host:port, like n1.example.net:7470" },

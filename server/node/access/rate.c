@@ -1,0 +1,110 @@
+/* See server/node/access/rate.h. */
+#include "server/node/access/rate.h"
+
+#include <stdlib.h>
+
+#include "server/metrics/metrics.h"
+#include "server/node/node_internal.h"
+#include "wire/txn.h"
+
+/* Spares each request a lookup in a table that sets no limit. */
+static bool has_limits(struct node_rate *rate, const struct access_table *table)
+{
+	if (rate->scanned_epoch != table->changed_epoch) {
+		rate->scanned_epoch = table->changed_epoch;
+		rate->has_limits = table->settings.rate != 0;
+		for (uint32_t i = 0; i < table->principal_count && !rate->has_limits; i++)
+			rate->has_limits = access_table_principal(table, &table->entries[i]).rate != 0;
+	}
+	return rate->has_limits;
+}
+
+struct rate_limit node_rate_limit(struct node *node, const char *principal)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	if (!has_limits(&node->rate, table))
+		return (struct rate_limit){ 0 };
+	const struct access_caller caller = access_caller_of(table, bytes_text(principal));
+	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
+		if (caller.entries[i] == NULL)
+			continue;
+		const struct access_principal record = access_table_principal(table, caller.entries[i]);
+		if (record.rate != 0)
+			return (struct rate_limit){ record.rate, record.burst };
+	}
+	return (struct rate_limit){ table->settings.rate, table->settings.burst };
+}
+
+static uint64_t take_tokens(
+	struct node_rate *rate, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns)
+{
+	static const uint8_t key[HASH_SECRET_SIZE]; /* The names are authenticated, so the hash needs no secret. */
+	const struct hash128 principal = hash_keyed(bytes_text(request->principal), key);
+
+	if (rate->limiter == NULL) {
+		rate->limiter = malloc(sizeof(*rate->limiter));
+		if (rate->limiter == NULL)
+			return UINT64_C(1000000000);
+		rate_limiter_init(rate->limiter);
+	}
+	if (!request->admitted)
+		return rate_limiter_admit(rate->limiter, principal, limit, request->cost, now_ns);
+	rate_limiter_charge(rate->limiter, principal, limit, request->cost, now_ns);
+	return 0;
+}
+
+uint64_t node_rate_admit(
+	struct node *node, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns)
+{
+	const uint64_t wait_ns = take_tokens(&node->rate, request, limit, now_ns);
+
+	node->rate.refused[request->port] += wait_ns != 0;
+	return wait_ns;
+}
+
+/* One token, or one for each key that a transaction writes. */
+static uint32_t cost_of(const struct message_request *ask)
+{
+	struct unpacker parts;
+	struct txn_part part;
+	uint32_t writes = 0;
+
+	unpack_init(&parts, ask->value);
+	while (ask->operation == OPERATION_TXN && txn_part_next(&parts, &part))
+		writes += part.kind != TXN_EXPECT;
+	return writes > 0 ? writes : 1;
+}
+
+bool node_rate_refuses(struct node *node, uint64_t connection, const char *principal, const struct message *message)
+{
+	const struct rate_limit limit = node_rate_limit(node, principal);
+	char why[PRINCIPAL_TEXT_MAX + 96];
+	struct text text;
+
+	if (limit.rate == 0)
+		return false;
+	const struct rate_request request = { principal, RATE_PORT_NATIVE, cost_of(&message->ask), false };
+	const uint64_t wait_ns = node_rate_admit(node, &request, limit, node->time.now_ns);
+	if (wait_ns == 0)
+		return false;
+	text_init(&text, why, sizeof(why));
+	rate_describe_refusal(principal, wait_ns, &text);
+	gateway_reply(node, connection, message->request, STATUS_BUSY, why);
+	return true;
+}
+
+void node_rate_metrics(const struct node *node, struct metrics *metrics)
+{
+	static const char *const ports[RATE_PORTS] = { "native", "redis", "http" };
+
+	metrics_family(metrics, METRIC_RATE_LIMITED);
+	for (unsigned i = 0; i < RATE_PORTS; i++)
+		metrics_add(metrics, (double)node->rate.refused[i], "port", ports[i], NULL);
+}
+
+void node_rate_free(struct node *node)
+{
+	free(node->rate.limiter);
+	node->rate.limiter = NULL;
+}

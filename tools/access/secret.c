@@ -1,0 +1,95 @@
+/* See tools/access/secret.h. */
+#include "tools/access/secret.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/random.h"
+#include "base/text.h"
+#include "tools/cli/errors.h"
+
+enum { RANDOM_SIZE = 32, LINE_MAX_SIZE = PASSWORD_LENGTH_MAX + 3 /* With CR, LF and a byte that shows excess. */ };
+
+static const char generate_fix[] = "correct the file, or leave out --secret-file to have a secret generated";
+
+static int read_line(const struct invocation *invocation, const char *path, char line[LINE_MAX_SIZE], size_t *size)
+{
+	const bool standard = strcmp(path, "-") == 0;
+
+	if (standard && isatty(STDIN_FILENO))
+		return fail(invocation, "DOM-G011", "cannot read the secret", "pipe it in, or name a file",
+			"standard input is a terminal, which would show it");
+	FILE *file = standard ? stdin : fopen(path, "re");
+	*size = file != NULL ? fread(line, 1, LINE_MAX_SIZE, file) : 0;
+	const int error = file == NULL || ferror(file) ? errno : 0;
+	if (file != NULL && !standard)
+		fclose(file);
+	/* The path is not shown, because it may be the secret itself, given by mistake. */
+	if (error != 0)
+		return fail(invocation, "DOM-G011", "cannot read the secret",
+			"give --secret-file a readable file, or - for standard input", "%s", strerror(error));
+	if (*size > 0 && line[*size - 1] == '\n')
+		--*size;
+	if (*size > 0 && line[*size - 1] == '\r')
+		--*size;
+	return EXIT_OK;
+}
+
+static const char *secret_flaw(struct bytes secret, bool is_token)
+{
+	const uint8_t *text = secret.data;
+
+	if (secret.size < PASSWORD_LENGTH_MIN)
+		return "it is shorter than 16 bytes";
+	if (secret.size > PASSWORD_LENGTH_MAX)
+		return "it is longer than 256 bytes";
+	for (size_t i = 0; i < secret.size; i++) {
+		if (text[i] < ' ')
+			return "it has more than one line, or a control character";
+		if (is_token && (text[i] == ' ' || text[i] > '~'))
+			return "a token travels in an HTTP header, so it must be printable ASCII without spaces";
+	}
+	return NULL;
+}
+
+static int hash(const struct invocation *invocation, struct bytes text, uint32_t iterations, struct new_secret *secret)
+{
+	const enum status status = password_hash_new(text, iterations, &secret->hash);
+
+	if (status == STATUS_OK)
+		return EXIT_OK;
+	return fail(invocation, "DOM-X001", "cannot hash the secret", NULL, "%s", status_text(status));
+}
+
+static int generate(const struct invocation *invocation, struct new_secret *secret)
+{
+	uint8_t bytes[RANDOM_SIZE];
+
+	if (random_bytes(bytes, sizeof(bytes)) != STATUS_OK)
+		return fail(
+			invocation, "DOM-X001", "cannot generate a secret", NULL, "the kernel gave no random bytes");
+	hex_encode(secret->generated, sizeof(secret->generated), bytes_of(bytes, sizeof(bytes)));
+	password_wipe(bytes, sizeof(bytes));
+	return hash(invocation, bytes_text(secret->generated), PASSWORD_ITERATIONS_RANDOM, secret);
+}
+
+int secret_obtain(const struct invocation *invocation, bool is_token, struct new_secret *secret)
+{
+	const char *path = flag_text(invocation, "secret-file");
+	char line[LINE_MAX_SIZE];
+	size_t size = 0;
+
+	*secret = (struct new_secret){ 0 };
+	if (path == NULL)
+		return generate(invocation, secret);
+	int code = read_line(invocation, path, line, &size);
+	const char *flaw = secret_flaw(bytes_of(line, size), is_token);
+	if (code == EXIT_OK && flaw != NULL)
+		code = fail(invocation, "DOM-G011", "invalid secret", generate_fix, "%s", flaw);
+	if (code == EXIT_OK)
+		code = hash(invocation, bytes_of(line, size), PASSWORD_ITERATIONS_CHOSEN, secret);
+	password_wipe(line, sizeof(line));
+	return code;
+}
