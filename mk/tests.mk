@@ -53,6 +53,8 @@ FUZZ_LIBS_access_log    := $(FUZZ_LIBS_ledger)
 FUZZERS += exclusions
 FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c $(FUZZ_BASE)
 FUZZ_LIBS_exclusions    := $(LIBS_base)
+FUZZERS += credential
+FUZZ_SOURCES_credential := tests/fuzz/fuzz_credential.c policy/access/credential.c base/pack.c
 FUZZERS += restore
 FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)
@@ -171,6 +173,10 @@ bench-throughput: all
 .PHONY: bench-redis
 bench-redis: all
 	$(Q)BUILD=$(BUILD) bench/bench-redis $(if $(ROUNDS),--rounds $(ROUNDS))
+# The cost of access control and of the access log.
+.PHONY: bench-access
+bench-access: all
+	$(Q)BUILD=$(BUILD) bench/bench-access $(if $(ROUNDS),--rounds $(ROUNDS))
 # Clients between regions beside what physics allows and beside etcd, in the WAN lab; root; QUICK=1: ten minutes, else up to
 # an hour. Packages of its own, also gnuplot-nox for the pictures: tests/checks/deps says which are missing.
 .PHONY: bench-geo bench-deps

@@ -13,6 +13,7 @@ static const struct command_group *const groups[] = {
 	&placement_group,
 	&keys_group,
 	&access_group,
+	&credentials_group,
 	&maintenance_group,
 	&compliance_group,
 	&utility_group,

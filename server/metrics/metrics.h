@@ -150,6 +150,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Requests that were served only because access control is off. Counted from the first grant")          \
 	X(ACCESS_DENIED, "access_denied", COUNTER, "", "missing",                                                      \
 		"Requests refused by access control. missing: read, write, home, role")                                \
+	X(RATE_LIMITED, "rate_limited", COUNTER, "", "port",                                                           \
+		"Requests refused because their principal exceeded its rate limit. port: native, redis, http")         \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \
 		"Expiry time of this node's certificate, or of its CA if that is earlier")                             \
 	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \

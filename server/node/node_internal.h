@@ -12,6 +12,7 @@
 #include "replication/cluster_clock.h"
 #include "server/node/access/gate.h"
 #include "server/node/access_log/access_log.h"
+#include "server/node/access/rate.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/capture.h"
 #include "server/node/health/disk_loss.h"
@@ -265,6 +266,7 @@ struct node {
 	struct fitness fitness;
 	struct node_fence fence;
 	struct autopilot autopilot;
+	struct node_rate rate;
 	struct node_access access;
 	struct disk_loss *disk_loss; /* NULL until the node is admitted. */
 	struct probes *probes;	     /* NULL until the node is admitted. */

@@ -462,6 +462,7 @@ void node_close(struct node *node)
 		identity_unlock(node->lock);
 	map_feed_free(&node->map_feed);
 	map_feed_free(&node->access.public_feed);
+	node_rate_free(node);
 	free(node->table);
 	free(node->timer_nodes);
 	free(node->map);

@@ -173,6 +173,14 @@ const struct error_code error_codes[] = {
 	{ "DOM-G005", EXIT_NOT_FOUND, "no such grant or principal",
 		"A grant is revoked by its exact principal and prefix. A part of a wider grant cannot be\n"
 		"revoked: replace that grant with narrower ones." },
+	{ "DOM-G010", EXIT_BUSY, "rate limit exceeded",
+		"The principal sent more requests to this node than its limit allows. Nothing was changed.\n"
+		"Retry after the time in the message. An administrator sets limits with `domctl access limit`." },
+	{ "DOM-G011", EXIT_INVALID, "unusable password or token",
+		"--secret-file must name a file with one line of 16 to 256 bytes, or be - for standard input.\n"
+		"Without it, domctl generates a secret." },
+	{ "DOM-G012", EXIT_CONFLICT, "the user or token already exists",
+		"Use `change` to replace its secret, which closes its connections, or choose another name." },
 	{ "DOM-H001", EXIT_NOT_FOUND, "no such HTTP path",
 		"docs/guides/http.md lists the paths. The console is available only in builds that include\n"
 		"it." },

@@ -113,6 +113,8 @@ bool node_access_refuses(
 	}
 	if (map->access.changed_epoch == 0 || ask->restore_version != 0)
 		return false;
+	if (who->role != PEER_NODE && node_rate_refuses(node, connection, principal, message))
+		return true;
 	const struct request_verdict verdict = judge(node, principal, ask);
 	if (verdict.missing == 0)
 		return false;

@@ -63,6 +63,8 @@ static struct store {
 	const char *refused_key;	   /* ends as refused by residency */
 	const char *refused_place;	   /* likewise, what is written for it */
 	size_t txn_size_max;		   /* of values; above it: too large. 0: none is */
+	void (*check_call)(const dom_txn *txn, const dom_options *options);	 /* May be NULL. A scan has no `txn`. */
+	bool (*allows_at_once)(const struct dom_actor *actor, struct bytes key); /* May be NULL. */
 	struct prng prng;
 } store;
 
@@ -262,10 +264,12 @@ static void store_part(
 	part->size = value.size;
 }
 
-static dom_call *store_call(dom_txn *txn)
+static dom_call *store_call(dom_txn *txn, const dom_options *options)
 {
 	dom_call *call = calloc(1, sizeof(*call));
 	assert(call);
+	if (store.check_call)
+		store.check_call(txn, options);
 	call->txn = txn;
 	list_push_back(&store.open, &call->open);
 	store.open_count++;
@@ -303,7 +307,7 @@ void dom_txn_delete(dom_txn *txn, dom_bytes key)
 
 dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
 {
-	dom_call *call = store_call(txn);
+	dom_call *call = store_call(txn, options);
 	call->for_refused_place = store.refused_place && options && options->written_for &&
 				  strcmp(options->written_for, store.refused_place) == 0;
 	store.writes++;
@@ -332,10 +336,9 @@ bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b)
 dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
 {
 	dom_txn *txn = dom_txn_new(client);
-	(void)options;
 	store.gets++;
 	store_part(txn, STORE_GET, key, (dom_bytes){ NULL, 0 }, 0, 0);
-	dom_call *call = store_call(txn);
+	dom_call *call = store_call(txn, options);
 	if (store_refusal(call) == DOM_OK && prng_chance(&store.prng, store.at_once)) {
 		store_apply(call);
 		list_remove(&call->open);
@@ -347,8 +350,9 @@ dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
 bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
 	struct row_read *read)
 {
-	(void)actor;
 	(void)client, (void)session;
+	if (store.allows_at_once && !store.allows_at_once(actor, key))
+		return false;
 	bool refused = store.refused_key && bytes_equal(key, bytes_text(store.refused_key));
 	if (refused || !prng_chance(&store.prng, store.at_once))
 		return false;
@@ -385,8 +389,8 @@ dom_call *dom_cas(dom_client *client, dom_bytes key, uint64_t version, dom_bytes
 
 dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options)
 {
-	dom_call *call = store_call(NULL);
-	(void)client, (void)options;
+	dom_call *call = store_call(NULL, options);
+	(void)client;
 	assert(prefix.size < STORE_KEY_MAX);
 	assert(after.size < STORE_KEY_MAX);
 	memcpy(call->prefix, prefix.data, prefix.size);

@@ -13,6 +13,7 @@
 #include "tools/table/access.c"
 #include "tools/table/cluster.c"
 #include "tools/table/compliance.c"
+#include "tools/table/credentials.c"
 #include "tools/table/flags.c"
 #include "tools/table/keys.c"
 #include "tools/table/maintenance.c"
@@ -30,6 +31,7 @@
 VERB(status) VERB(doctor) VERB(slow) VERB(top) VERB(demo) VERB(cluster_init) VERB(cluster_show) VERB(cluster_wait) VERB(cluster_version) VERB(cluster_upgrade) VERB(region_add)
 VERB(access_grant) VERB(access_revoke) VERB(access_role) VERB(access_list) VERB(access_check) VERB(access_status)
 VERB(access_enable) VERB(access_disable) VERB(access_export) VERB(access_plan) VERB(access_apply)
+VERB(access_user) VERB(access_token) VERB(access_limit)
 VERB(autopilot_status) VERB(autopilot_pause) VERB(autopilot_resume)
 VERB(backup_keygen) VERB(backup_target) VERB(backup_create) VERB(backup_status) VERB(backup_cancel) VERB(backup_schedule)
 VERB(backup_list) VERB(backup_show) VERB(backup_verify) VERB(backup_prune) VERB(backup_restore)
