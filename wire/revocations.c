@@ -1,6 +1,7 @@
 /* wire/revocations.c: see wire/revocations.h. */
 #include "wire/revocations.h"
 
+#include <assert.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -15,7 +16,7 @@ enum { LISTS_MAX = 256, FILE_SIZE_MAX = 16 * 1024 * 1024 };
 struct revocations {
 	_Atomic unsigned refs;
 	unsigned count;
-	X509_CRL *lists[LISTS_MAX];
+	X509_CRL *lists[2 * LISTS_MAX]; /* The second half is for revocations_extend(). */
 };
 
 static void say(const char **why, const X509_CRL *list, const char *what)
@@ -41,6 +42,31 @@ void revocations_unref(struct revocations *revocations)
 	for (unsigned i = 0; i < revocations->count; i++)
 		X509_CRL_free(revocations->lists[i]);
 	free(revocations);
+}
+
+enum status revocations_extend(
+	struct revocations *base, X509_CRL *const *lists, unsigned count, struct revocations **out)
+{
+	const unsigned first = base ? base->count : 0;
+	assert(first + count <= 2 * LISTS_MAX);
+	if (count == 0) {
+		*out = revocations_ref(base);
+		return STATUS_OK;
+	}
+	struct revocations *made = *out = calloc(1, sizeof(*made));
+	if (!made)
+		return STATUS_NO_MEMORY;
+	made->refs = 1;
+	for (; made->count < first + count; made->count++) {
+		made->lists[made->count] = made->count < first ? base->lists[made->count] : lists[made->count - first];
+		X509_CRL_up_ref(made->lists[made->count]);
+	}
+	return STATUS_OK;
+}
+
+X509_CRL *revocations_at(const struct revocations *revocations, unsigned index)
+{
+	return revocations && index < revocations->count ? revocations->lists[index] : NULL;
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -140,6 +166,11 @@ static enum signature signature_by(X509_CRL *list, X509 *authority)
 	if (X509_CRL_verify(list, X509_get0_pubkey(authority)) != 1)
 		return SIGNATURE_WRONG;
 	return X509_get_key_usage(authority) & KU_CRL_SIGN ? SIGNATURE_RIGHT : SIGNATURE_FORBIDDEN;
+}
+
+bool revocations_signed_by(X509_CRL *list, X509 *authority)
+{
+	return signature_by(list, authority) == SIGNATURE_RIGHT;
 }
 
 static enum signature signature_of(X509_CRL *list, X509_STORE *store)

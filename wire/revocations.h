@@ -6,6 +6,7 @@
 
 #include "base/status.h"
 
+struct X509_crl_st;
 struct x509_st;
 struct x509_store_st;
 struct X509_name_st;
@@ -18,6 +19,12 @@ struct revocations;
 enum status revocations_read(const char *file, struct revocations **out, const char **why) MUST;
 struct revocations *revocations_ref(struct revocations *revocations); /* NULL is none, here and below */
 void revocations_unref(struct revocations *revocations);
+/* The lists of `base`, followed by these. A certificate is revoked if any of them names it. */
+enum status revocations_extend(
+	struct revocations *base, struct X509_crl_st *const *lists, unsigned count, struct revocations **out) MUST;
+struct X509_crl_st *revocations_at(const struct revocations *revocations, unsigned index); /* NULL after the last. */
+/* Whether this CA has signed the list, and has the cRLSign key usage. */
+bool revocations_signed_by(struct X509_crl_st *list, struct x509_st *authority);
 
 /* INVALID: a list that an authority in the store cannot have signed, or may not. *strangers: lists of authorities that
  * are not in the store; they are judged when one of their certificates comes. */

@@ -15,6 +15,7 @@
 #include "base/secret.h"
 #include "base/units.h"
 #include "server/daemon/block_pool.h"
+#include "server/daemon/crl_exchange.h"
 #include "server/daemon/ledger_sign.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/own_client.h"
@@ -195,9 +196,44 @@ static bool load_revocations(struct server *server, struct server_failure *failu
 	if (!path[0])
 		return true;
 	server->own.crl_mark = mark_of(path);
-	if (revocations_read(path, &server->own.revocations, &why) == STATUS_OK)
+	if (revocations_read(path, &server->own.file_revocations, &why) == STATUS_OK)
 		return true;
 	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", path, ": ", why);
+}
+
+static bool load_published(struct server *server, struct server_failure *failure)
+{
+	struct own_certificate *own = &server->own;
+	enum status status = crl_exchange_open(server, &own->crls);
+	if (status == STATUS_OK)
+		status = crl_exchange_join(own->crls, own->file_revocations, &own->revocations);
+	if (status == STATUS_OK)
+		return true;
+	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", server->config.data,
+		"/CRLS cannot be read; delete it, and the node fetches the published CRLs from its peers: ",
+		status_text(status));
+}
+
+enum status certificates_enforce(struct server *server, struct revocations *file, const char **why)
+{
+	struct revocations *all;
+	unsigned strangers;
+	*why = "out of memory";
+	enum status status = crl_exchange_join(server->own.crls, file, &all);
+	if (status == STATUS_OK)
+		status = tls_context_revoke(server->tls, all, &strangers, why);
+	revocations_unref(status == STATUS_OK ? server->own.revocations : all);
+	if (status == STATUS_OK)
+		server->own.revocations = all;
+	return status;
+}
+
+void certificates_close_revoked(struct server *server)
+{
+	listener_judge_anew(server->listener);
+	web_judge_anew(server->web);
+	peers_judge_anew(server->peers);
+	own_client_judge_anew(server->own_client);
 }
 
 /* Past its time a list holds on to what it names, but whoever is revoked since is let in. */
@@ -213,9 +249,9 @@ static void tell_due(struct server *server)
 
 static void tell_revocations(const struct server *server)
 {
-	if (server->own.revocations)
+	if (server->own.file_revocations)
 		log_info("CRL file loaded", LOG_S("file", server->config.crl),
-			LOG_U("count", revocations_count(server->own.revocations)));
+			LOG_U("count", revocations_count(server->own.file_revocations)));
 }
 
 static void read_revocations(struct reload *reload)
@@ -236,24 +272,23 @@ static void apply_revocations(struct server *server, const struct reload *reload
 	struct revocations *fresh = reload->crl;
 	unsigned strangers = 0;
 	server->own.crl_mark = reload->crl_mark;
-	enum status status = fresh ? revocations_follow(server->own.revocations, fresh, &why) : STATUS_INVALID;
+	enum status status = fresh ? revocations_follow(server->own.file_revocations, fresh, &why) : STATUS_INVALID;
 	if (status == STATUS_OK)
-		status = tls_context_revoke(server->tls, fresh, &strangers, &why);
+		status = revocations_judge(fresh, tls_context_store(server->tls), &strangers, &why);
+	if (status == STATUS_OK)
+		status = certificates_enforce(server, fresh, &why);
 	if (status != STATUS_OK) {
 		log_error("cannot reload the CRL file; keeping the previous CRLs", LOG_S("code", "DOM-N011"),
 			LOG_S("file", path), LOG_S("why", why));
 		return;
 	}
-	revocations_unref(server->own.revocations);
-	server->own.revocations = revocations_ref(fresh);
+	revocations_unref(server->own.file_revocations);
+	server->own.file_revocations = revocations_ref(fresh);
 	if (strangers > 0)
 		log_warn("the CRL file contains CRLs from unknown CAs", LOG_U("count", strangers));
 	tell_revocations(server);
 	tell_due(server);
-	listener_judge_anew(server->listener);
-	web_judge_anew(server->web);
-	peers_judge_anew(server->peers);
-	own_client_judge_anew(server->own_client);
+	certificates_close_revoked(server);
 }
 
 /* --- in use ---------------------------------------------------------------------------------------- */
@@ -270,8 +305,8 @@ static void adopt(struct server *server, struct loaded *loaded)
 bool certificates_load(struct server *server, struct server_failure *failure)
 {
 	struct loaded loaded;
-	if (!load_revocations(server, failure) || !read_node_files(&server->config, &loaded, failure) ||
-		!validate_node_files(server, &loaded, failure))
+	if (!load_revocations(server, failure) || !load_published(server, failure) ||
+		!read_node_files(&server->config, &loaded, failure) || !validate_node_files(server, &loaded, failure))
 		return false;
 	adopt(server, &loaded);
 	return true;
@@ -339,7 +374,7 @@ bool certificates_begin(struct server *server)
 	tell_revocations(server);
 	remind(server);
 	server->own.watch = event_new(server->base, -1, EV_PERSIST, on_watch, server);
-	return server->own.watch && event_add(server->own.watch, &period) == 0;
+	return server->own.watch && event_add(server->own.watch, &period) == 0 && crl_exchange_begin(server->own.crls);
 }
 
 /* --- reload -------------------------------------------------------------------------------------- */

@@ -16,6 +16,10 @@ enum { CERTIFICATE_DAYS_SOON = 30 }; /* days left below which the log warns */
 bool certificates_load(struct server *server, struct server_failure *failure) MUST; /* at start; sets server->tls */
 bool certificates_begin(struct server *server) MUST; /* once the node is open: from now on time is watched */
 void certificates_reload(struct server *server);     /* Returns at once; the files are read on the block pool. */
+/* Makes new connections subject to `file`, which may be NULL, and to the published CRLs. */
+struct revocations;
+enum status certificates_enforce(struct server *server, struct revocations *file, const char **why) MUST;
+void certificates_close_revoked(struct server *server); /* Applies them to open connections. */
 void certificates_map_changed(struct server *server, const struct cluster_map *map);
 /* What a door for another protocol shows, by its setting of this name: "node", a file, or "": then *tls is NULL. */
 struct tls_context;

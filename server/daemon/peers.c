@@ -16,6 +16,7 @@
 
 #include "base/log.h"
 #include "server/daemon/bulk_link.h"
+#include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
 #include "wire/frame.h"
 
@@ -213,6 +214,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	peer->down_logged = false;
 	peer->backoff_ms = BACKOFF_FIRST_MS;
 	log_info("peer connected", LOG_U("node", peer->id), LOG_S("place", peer->place.text));
+	crl_exchange_peer_connected(server->own.crls, peer->id);
 	node_peer_connected(server->node, peer->id, server_time());
 	server_after(server);
 	return STATUS_OK;

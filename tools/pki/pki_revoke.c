@@ -250,7 +250,8 @@ static void say_revoked(const struct revoking *revoking, const char *out, struct
 	text_add_u64(said, entries ? (uint64_t)sk_X509_REVOKED_num(entries) : 0);
 	text_add(said, " revoked and must be renewed within ");
 	text_add_u64(said, revoking->days);
-	pki_explain(said, " days; copy ", out, "/crls.pem to the path in each node's `crl` setting");
+	pki_explain(said, " days; run `domctl cert publish-crl`, or copy ", out,
+		"/crls.pem to the path in each node's `crl` setting");
 	OPENSSL_free(hex);
 	BN_free(number);
 }

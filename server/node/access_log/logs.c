@@ -260,8 +260,8 @@ void access_log_close(struct node *node)
 		return;
 	writer_close(node);
 	for (uint32_t i = 0; i < logs->count; i++) {
-		while (logs->logs[i]->chunk_count > 0)
-			policy_log_release_chunk(logs->logs[i]);
+		LIST_EACH_SAFE(link, &logs->logs[i]->chunks)
+		free(LIST_ENTRY(link, struct log_chunk, link));
 		log_store_free(logs->logs[i]->store);
 		free(logs->logs[i]);
 	}

@@ -1,0 +1,100 @@
+/* Which CRLs a node accepts from a peer or a region operator. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "server/daemon/crl_exchange.h"
+#include "tests/unit/server/impostor.h"
+#include "wire/crl.h"
+#include "wire/revocations.h"
+
+enum { PEER = 99 };
+
+static dom_client *admin;
+
+static int set_up_cluster(void **state)
+{
+	const int result = set_up(state);
+
+	admin = administrator();
+	begin_cluster(admin);
+	return result;
+}
+
+static int tear_down_cluster(void **state)
+{
+	dom_close(admin);
+	return tear_down(state);
+}
+
+/* Returns how many certificates the node then takes for revoked. `publisher` is NULL for a peer. */
+static unsigned deliver(const struct authority *issuer, struct list_form form, const struct peer_identity *publisher)
+{
+	struct message message = { .kind = MESSAGE_ADMIN };
+	struct revocations *file;
+	const char *why;
+	struct crl crl;
+
+	list_write(issuer, "given", "w", &form);
+	assert_int_equal(revocations_read(authority_path("given", ".pem"), &file, &why), STATUS_OK);
+	assert_int_equal(crl_from_list(revocations_at(file, 0), &crl, &why), STATUS_OK);
+	message.admin.verb = bytes_text(publisher != NULL ? CRL_VERB_PUBLISH : "crl.give");
+	message.admin.body = buffer_bytes(crl.der);
+	assert_true(publisher != NULL ? crl_exchange_requested(server->own.crls, UINT32_MAX, publisher, &message)
+				      : crl_exchange_from_peer(server->own.crls, PEER, &message));
+	crl_free(&crl);
+	revocations_unref(file);
+	return revocations_count(server->own.revocations);
+}
+
+static void only_a_pinned_ca_counts(void **state)
+{
+	const unsigned before = revocations_count(server->own.revocations);
+
+	(void)state;
+	assert_int_equal(deliver(&cast.us, (struct list_form){ .number = 5, .revoked = { "us-n1" } }, NULL), before);
+	assert_int_equal(
+		deliver(&cast.eu, (struct list_form){ .number = 5, .revoked = { "us-n1" }, .key = cast.us.key }, NULL),
+		before);
+}
+
+static void an_older_crl_changes_nothing(void **state)
+{
+	const unsigned before = revocations_count(server->own.revocations);
+
+	(void)state;
+	assert_int_equal(
+		deliver(&cast.eu, (struct list_form){ .number = 10, .revoked = { "us-n1" } }, NULL), before + 1);
+	assert_int_equal(deliver(&cast.eu, (struct list_form){ .number = 9 }, NULL), before + 1);
+	assert_int_equal(deliver(&cast.eu, (struct list_form){ .number = 11 }, NULL), before);
+}
+
+static void an_operator_is_confined_to_its_region(void **state)
+{
+	struct peer_identity who = { .role = PEER_CLIENT, .name = "app" };
+	const struct list_form form = { .number = 20, .revoked = { "us-n1" } };
+	const unsigned before = revocations_count(server->own.revocations);
+
+	(void)state;
+	add_region(admin);
+	assert_true(place_parse("eu/ie/eu-west-1", &who.place, NULL));
+	assert_int_equal(deliver(&cast.eu, form, &who), before);
+	snprintf(who.name, sizeof(who.name), "anna.operator");
+	assert_int_equal(deliver(&cast.us, form, &who), before);
+	assert_int_equal(deliver(&cast.admin, form, &who), before);
+	assert_int_equal(deliver(&cast.eu, form, &who), before + 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(only_a_pinned_ca_counts),
+		cmocka_unit_test(an_older_crl_changes_nothing),
+		cmocka_unit_test(an_operator_is_confined_to_its_region),
+	};
+	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
+}

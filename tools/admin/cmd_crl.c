@@ -1,0 +1,185 @@
+/* domctl cert publish-crl and list-crls: the certificate revocation lists (CRLs) that the nodes share. */
+#include <openssl/x509.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+#include "tools/cli/session.h"
+#include "wire/crl.h"
+#include "wire/revocations.h"
+
+static json_t *crl_item(const char *node, const char *ca, const struct crl_summary *summary)
+{
+	json_t *item = json_object();
+
+	set(item, "node", json_string(node));
+	set(item, "ca", json_string(ca));
+	set(item, "number", json_string(summary->number));
+	set(item, "revoked", json_integer(summary->revoked));
+	set(item, "issued_at", json_time_us(summary->issued_s * 1000000));
+	set(item, "expires_at", json_time_us(summary->expires_s * 1000000));
+	return item;
+}
+
+struct publication {
+	struct session *session;
+	json_t *items;
+	unsigned unconfirmed; /* Pairs of a node and a CRL. */
+	int refusal;	      /* Exit code of the first CRL that no node took. */
+};
+
+/* Every node is asked directly, so that the answer says where the CRL is enforced. */
+static void publish(struct publication *publication, const char *issuer, const struct crl *crl)
+{
+	const struct session *session = publication->session;
+	const struct cluster_map *map = session->map;
+	dom_call *calls[MAP_NODES_MAX];
+	const dom_call *refusal = NULL;
+	unsigned accepted = 0;
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		calls[i] = client_admin(session->client, map->nodes[i].id, CRL_VERB_PUBLISH, buffer_bytes(crl->der),
+			session->invocation->timeout_ms);
+		if (calls[i] == NULL)
+			abort();
+	}
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const enum status status = (enum status)dom_call_wait(calls[i]);
+
+		accepted += status == STATUS_OK;
+		if (status != STATUS_OK && !status_retryable(status) && !status_maybe_applied(status))
+			refusal = calls[i];
+	}
+	if (accepted == 0 && refusal != NULL) {
+		const int code = fail(session->invocation, error_code_of(dom_call_status(refusal), true),
+			"the CRL was refused", NULL, "%s: %s", issuer, dom_call_message(refusal));
+
+		publication->refusal = publication->refusal != EXIT_OK ? publication->refusal : code;
+	}
+	for (uint32_t i = 0; i < map->node_count && (accepted > 0 || refusal == NULL); i++) {
+		const bool enforced = dom_call_status(calls[i]) == DOM_OK;
+		json_t *item = crl_item(map->nodes[i].place.text, issuer, &crl->summary);
+
+		set(item, "enforced", json_boolean(enforced));
+		set(item, "why", enforced ? json_null() : json_string(dom_call_message(calls[i])));
+		json_array_append_new(publication->items, item);
+		publication->unconfirmed += !enforced;
+	}
+	for (uint32_t i = 0; i < map->node_count; i++)
+		dom_call_free(calls[i]);
+}
+
+static int publish_all(struct session *session, const struct revocations *file)
+{
+	static const struct column columns[] = { { .title = "CA", .field = "ca" },
+		{ .title = "NUMBER", .field = "number", .right = true },
+		{ .title = "REVOKED", .field = "revoked", .right = true }, { .title = "NODE", .field = "node" },
+		{ .title = "ENFORCED", .field = "enforced" }, { .title = "WHY", .field = "why" }, { 0 } };
+	const struct invocation *invocation = session->invocation;
+	struct publication publication = { .session = session, .items = json_array() };
+	X509_CRL *list;
+
+	for (unsigned i = 0; (list = revocations_at(file, i)) != NULL; i++) {
+		char issuer[128] = "a CA without a common name";
+		const char *why;
+		struct crl crl;
+
+		X509_NAME_get_text_by_NID(X509_CRL_get_issuer(list), NID_commonName, issuer, sizeof(issuer));
+		if (crl_from_list(list, &crl, &why) == STATUS_OK)
+			publish(&publication, issuer, &crl);
+		else
+			publication.refusal =
+				fail(invocation, "DOM-D003", "cannot publish the CRL", NULL, "%s: %s", issuer, why);
+		crl_free(&crl);
+	}
+	if (json_array_size(publication.items) > 0)
+		output_items(
+			invocation, "CrlPublication", session_cluster(session), publication.items, columns, "node");
+	else
+		json_decref(publication.items);
+	if (publication.refusal != EXIT_OK || publication.unconfirmed == 0)
+		return publication.refusal;
+	return fail(invocation, "DOM-A043", "not every node has confirmed the CRL",
+		"check later with `domctl cert list-crls`", "%u confirmation%s missing", publication.unconfirmed,
+		publication.unconfirmed == 1 ? " is" : "s are");
+}
+
+int run_cert_publish_crl(const struct invocation *invocation)
+{
+	const char *path = invocation->arguments[0];
+	struct revocations *file;
+	struct session session;
+	const char *why;
+
+	if (revocations_read(path, &file, &why) != STATUS_OK)
+		return fail(invocation, "DOM-D003", "cannot read the CRL file",
+			"pass CRLs in PEM form, as `domctl cert revoke` writes them; convert DER with `openssl crl "
+			"-inform DER`",
+			"%s: %s", path, why);
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = publish_all(&session, file);
+	session_close(&session);
+	revocations_unref(file);
+	return code;
+}
+
+static const char *ca_name(const struct cluster_map *map, const uint8_t ca[SHA256_SIZE])
+{
+	for (uint32_t i = 0; i < map->region_count; i++)
+		if (map_authority_counts(map, &map->regions[i], ca))
+			return map->regions[i].name;
+	return map_authority_counts(map, NULL, ca) ? "admin" : "(replaced)";
+}
+
+struct listing {
+	const struct cluster_map *map;
+	json_t *items;
+	unsigned silent;
+	char why[256]; /* Of the last node that did not answer. */
+};
+
+static void on_listed(void *arg, uint32_t position, struct bytes answer, const char *why)
+{
+	struct listing *listing = arg;
+	const char *node = listing->map->nodes[position].place.text;
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, answer);
+	while (!unpacker.bad && unpacker.at < unpacker.size) {
+		const struct bytes ca = unpack_raw(&unpacker, SHA256_SIZE);
+		struct crl_summary summary;
+
+		crl_summary_decode(&unpacker, &summary);
+		if (!unpacker.bad)
+			json_array_append_new(listing->items, crl_item(node, ca_name(listing->map, ca.data), &summary));
+	}
+	if (why == NULL && !unpacker.bad)
+		return;
+	listing->silent++;
+	snprintf(listing->why, sizeof(listing->why), "%.100s: %.150s", node, why != NULL ? why : "malformed reply");
+}
+
+int run_cert_list_crls(const struct invocation *invocation)
+{
+	static const struct column columns[] = { { .title = "NODE", .field = "node" }, { .title = "CA", .field = "ca" },
+		{ .title = "NUMBER", .field = "number", .right = true },
+		{ .title = "REVOKED", .field = "revoked", .right = true }, { .title = "ISSUED", .field = "issued_at" },
+		{ .title = "EXPIRES", .field = "expires_at" }, { 0 } };
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+
+	if (code == EXIT_OK) {
+		struct listing listing = { .map = session.map, .items = json_array() };
+
+		session_ask_each(&session, CRL_VERB_LIST, invocation->timeout_ms, on_listed, &listing);
+		code = output_items(invocation, "CrlList", session_cluster(&session), listing.items, columns, "node");
+		if (listing.silent > 0)
+			code = fail(invocation, "DOM-A043", "not every node has listed its CRLs", NULL,
+				"%u did not, such as %s", listing.silent, listing.why);
+	}
+	session_close(&session);
+	return code;
+}
