@@ -36,6 +36,11 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.task", ADMIN },
 	{ "change", ADMIN | OPERATOR },
 	{ "cluster.init", ADMIN },
+	{ "crl.give", CLUSTER },
+	{ "crl.list", ADMIN | AUDITOR | OPERATOR },
+	{ "crl.offer", CLUSTER },
+	{ "crl.publish", ADMIN | OPERATOR },
+	{ "crl.want", CLUSTER },
 	{ "erase.purge", ANYBODY | GATEWAY }, /* The handler checks the caller's rights on the keys. */
 	{ "fenced", CLUSTER },
 	{ "ledger.heads", ADMIN | AUDITOR | OPERATOR },

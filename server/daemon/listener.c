@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "policy/erase_request.h"
 #include "server/daemon/bulk_link.h"
+#include "server/daemon/crl_exchange.h"
 #include "server/daemon/long_polls.h"
 #include "server/daemon/old_client.h"
 #include "server/daemon/peers.h"
@@ -478,7 +479,8 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	}
 	const bool denied =
 		message->kind == MESSAGE_ADMIN && !node_allows_verb(server->node, &incoming->who, message->admin.verb);
-	if (denied || !restore_jobs_requested(server->restores, incoming->number, &incoming->who, message))
+	if (denied || !(restore_jobs_requested(server->restores, incoming->number, &incoming->who, message) ||
+			      crl_exchange_requested(server->own.crls, incoming->number, &incoming->who, message)))
 		node_requested(server->node, incoming->number, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
@@ -495,7 +497,8 @@ static enum status on_received(struct connection *connection, void *arg, const s
 		return request(incoming, message);
 	if (incoming->node == 0) /* not in our map, or not any more: it may be yet */
 		return STATUS_OK;
-	node_received(server->node, incoming->node, &incoming->who, message, server_time());
+	if (!crl_exchange_from_peer(server->own.crls, incoming->node, message))
+		node_received(server->node, incoming->node, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }

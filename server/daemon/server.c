@@ -25,6 +25,7 @@
 #include "server/daemon/block_pool.h"
 #include "storage/backup/store_open.h"
 #include "server/daemon/certificates.h"
+#include "server/daemon/crl_exchange.h"
 #include "server/daemon/join.h"
 #include "server/daemon/journal_thread.h"
 #include "server/daemon/ledger_sign.h"
@@ -721,6 +722,8 @@ void server_free(struct server *server)
 		close(server->timer_fd);
 	notify_free(server->notify);
 	tls_context_free(server->tls);
+	crl_exchange_free(server->own.crls);
+	revocations_unref(server->own.file_revocations);
 	revocations_unref(server->own.revocations);
 	if (server->base)
 		event_base_free(server->base);

@@ -38,12 +38,14 @@ struct file_mark { /* tells a file from what stood there before; all 0: nothing 
 
 struct own_certificate { /* what server->tls shows; certificates.c */
 	uint8_t issuer_spki_sha256[32];
-	int64_t ends_s;			 /* its own end or its authority's, whichever is first; since 1970 */
-	struct revocations *revocations; /* NULL: none are configured */
-	struct file_mark crl_mark;	 /* of the file that was last looked at, taken or not */
-	bool due_told;			 /* that a newer list of revoked certificates was promised */
-	bool reloading;			 /* The files are being read on the block pool. */
-	bool full_reload_wanted;	 /* A SIGHUP waits for the next read. */
+	int64_t ends_s;			      /* its own end or its authority's, whichever is first; since 1970 */
+	struct revocations *revocations;      /* Those of the file and the published ones; NULL if there are none. */
+	struct revocations *file_revocations; /* NULL: `crl` is not set. */
+	struct crl_exchange *crls;
+	struct file_mark crl_mark; /* of the file that was last looked at, taken or not */
+	bool due_told;		   /* that a newer list of revoked certificates was promised */
+	bool reloading;		   /* The files are being read on the block pool. */
+	bool full_reload_wanted;   /* A SIGHUP waits for the next read. */
 	struct event *watch;
 	uint64_t reminder_ns; /* when the log is told again what will end */
 };

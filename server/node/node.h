@@ -147,6 +147,8 @@ void node_hello(const struct node *node, struct message *message);
 enum status node_admits(const struct node *node, const struct peer_identity *who, const char **why) MUST;
 /* The same, and counted. */
 enum status node_admits_counted(struct node *node, const struct peer_identity *who, const char **why) MUST;
+/* enum access_role. While access control is off, every admin certificate has the admin role. */
+uint8_t node_access_roles(const struct node *node, const struct peer_identity *who);
 /* If `peer` was fenced by a recovery, fills in the message that makes it stop. A decommissioned node is dialled by
  * nobody, so it gets the notice on its own connection. */
 bool node_fence_notice(const struct node *node, uint64_t peer, struct message *notice);

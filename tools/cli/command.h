@@ -205,6 +205,8 @@ int run_cert_create_client(const struct invocation *invocation);
 int run_cert_create_admin(const struct invocation *invocation);
 int run_cert_request(const struct invocation *invocation);
 int run_cert_revoke(const struct invocation *invocation);
+int run_cert_publish_crl(const struct invocation *invocation);
+int run_cert_list_crls(const struct invocation *invocation);
 int run_cert_rotate_ca(const struct invocation *invocation);
 int run_cert_list(const struct invocation *invocation);
 int run_cert_show(const struct invocation *invocation);

@@ -214,6 +214,9 @@ const struct error_code error_codes[] = {
 		"may have written more. Use --since and --until to ask about a period without gaps." },
 	{ "DOM-A042", EXIT_CONFLICT, "the cluster has no access logs",
 		"Access is recorded only for policies that set access_log, which needs feature level 2." },
+	{ "DOM-A043", EXIT_PARTIAL, "a node did not answer about its revocation lists",
+		"A node that is down or cut off gets a published CRL from the first peer that it reaches. If no\n"
+		"node confirmed the CRL, publish it again." },
 	{ "DOM-L001", EXIT_CHECK, "the audit has findings",
 		"Keep the ledger files, and stop the node until you know the cause. damaged, chain, torn: the\n"
 		"ledger was altered or a file is missing; a crash can cause torn until the node restarts.\n"

@@ -48,8 +48,6 @@ void node_access_record(struct node *node, const char *principal, uint8_t missin
 void node_access_map_changed(struct node *node);
 
 /* roles.c */
-/* enum access_role. While access control is off, every admin certificate has the admin role. */
-uint8_t node_access_roles(const struct node *node, const struct peer_identity *who);
 /* Whether the caller may see this node's ledger, metrics and slow log. */
 bool node_access_may_inspect(const struct node *node, const struct peer_identity *who);
 /* True: the ADMIN message has been answered. */
