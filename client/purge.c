@@ -164,10 +164,10 @@ static bool take_polls(struct dom_call *call, struct purge *purge)
 
 		if (poll == NULL || !poll->done)
 			continue;
-		if (poll->status == DOM_RESIDENCY_REFUSED) {
+		if (poll->status == DOM_RESIDENCY_REFUSED || poll->status == DOM_ACCESS_DENIED) {
 			snprintf(message, sizeof(message), "%s", poll->message);
 			call->refused_by_node = true;
-			call_end(call, STATUS_RESIDENCY_REFUSED, message);
+			call_end(call, (enum status)poll->status, message);
 			return false;
 		}
 		take_poll(purge, i, poll);
@@ -176,17 +176,28 @@ static bool take_polls(struct dom_call *call, struct purge *purge)
 	return true;
 }
 
+/* The key or prefix, if the node needs it for access control and may have it. */
+static struct bytes name_for(const struct router *router, const struct erase_target *target, uint64_t node)
+{
+	const bool wanted = router_map(router)->access.settings.enabled &&
+			    (target->kind == ERASE_KEY || target->kind == ERASE_PREFIX);
+
+	return wanted && router_sendable(router, target->name, node).size == target->name.size ? target->name
+											       : bytes_of(NULL, 0);
+}
+
 static dom_call *new_poll(struct dom_call *call, const struct purge *purge, uint32_t at)
 {
+	const struct bytes name = name_for(call->client->router, &purge->target, purge->receipt.request.nodes[at].id);
 	struct packer packer;
 
 	pack_init(&packer, NULL, 0);
-	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, &packer);
+	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, name, &packer);
 	struct buffer *body = buffer_new(packer.size);
 	if (body == NULL)
 		return NULL;
 	pack_init(&packer, body->data, body->size);
-	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, &packer);
+	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, name, &packer);
 	dom_call *poll = client_admin(
 		call->client, purge->receipt.request.nodes[at].id, ERASE_VERB, buffer_bytes(body), POLL_TIMEOUT_MS);
 	buffer_unref(body);

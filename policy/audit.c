@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/access/ledger_access.h"
 #include "policy/ledger_backup.h"
 
 enum { AUDIT_REGIONS_MAX = 4 * MAP_REGIONS_MAX }; /* with those that have gone */
@@ -387,7 +388,8 @@ void audit_record(struct audit *audit, const struct ledger_record *record)
 		take_started(audit, record);
 		return;
 	case LEDGER_REGION:
-		take_region(audit, record);
+		if (!ledger_access_decode(record, NULL))
+			take_region(audit, record);
 		return;
 	case LEDGER_POLICY:
 		take_policy(audit, record);

@@ -114,14 +114,15 @@ enum status erase_request_decode(struct bytes bytes, struct erase_request *reque
 	return unpack_end(&unpacker) && erase_kind_name(request->kind) != NULL ? STATUS_OK : STATUS_INVALID;
 }
 
-void erase_poll_encode(struct bytes request, struct erase_start start, struct packer *packer)
+void erase_poll_encode(struct bytes request, struct erase_start start, struct bytes name, struct packer *packer)
 {
 	pack_bytes(packer, request);
 	pack_u64(packer, start.boot);
 	pack_u64(packer, start.ns);
+	pack_raw(packer, name.data, name.size);
 }
 
-enum status erase_poll_decode(struct bytes body, struct bytes *request, struct erase_start *start)
+enum status erase_poll_decode(struct bytes body, struct bytes *request, struct erase_start *start, struct bytes *name)
 {
 	struct unpacker unpacker;
 
@@ -129,6 +130,7 @@ enum status erase_poll_decode(struct bytes body, struct bytes *request, struct e
 	*request = unpack_bytes(&unpacker, REQUEST_SIZE_MAX);
 	start->boot = unpack_u64(&unpacker);
 	start->ns = unpack_u64(&unpacker);
+	*name = unpack_raw(&unpacker, unpacker.size - unpacker.at);
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }
 

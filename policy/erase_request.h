@@ -1,5 +1,6 @@
-/* The messages of erasure on demand: what a client asks of every node, and what a node answers and signs. None holds a
- * key or a prefix, only hashes, so they may go to any place. Pure; decoded values borrow from the encoded bytes. */
+/* The messages of erasure on demand: what a client asks of every node, and what a node answers and signs. Except
+ * for a poll's `name` they hold only hashes of keys and prefixes, so they may go to any place. Pure; decoded values
+ * borrow from the encoded bytes. */
 #ifndef DOMICILE_POLICY_ERASE_REQUEST_H
 #define DOMICILE_POLICY_ERASE_REQUEST_H
 
@@ -64,9 +65,11 @@ struct erase_start {
 	uint64_t ns;   /* On that process's monotonic clock; 0 if it has not started. */
 };
 
-/* The body of ERASE_VERB. */
-void erase_poll_encode(struct bytes request, struct erase_start start, struct packer *packer);
-enum status erase_poll_decode(struct bytes body, struct bytes *request, struct erase_start *start) MUST;
+/* The body of ERASE_VERB. With access control on, a node that may store the erased key or prefix also gets it in
+ * `name`, to check the client's rights. */
+void erase_poll_encode(struct bytes request, struct erase_start start, struct bytes name, struct packer *packer);
+enum status erase_poll_decode(
+	struct bytes body, struct bytes *request, struct erase_start *start, struct bytes *name) MUST;
 
 /* States that nothing deleted in the request's shards before `started_us` was in the node's files at `erased_us`. */
 struct erase_confirmation {

@@ -57,9 +57,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		erase_answer_encode(&answer, &packer);
 		assert(bytes_equal(pack_result(&packer), input));
 	}
-	if (erase_poll_decode(input, &inner, &start) == STATUS_OK) {
+	struct bytes name;
+	if (erase_poll_decode(input, &inner, &start, &name) == STATUS_OK) {
 		pack_init(&packer, encoded, sizeof(encoded));
-		erase_poll_encode(inner, start, &packer);
+		erase_poll_encode(inner, start, name, &packer);
 		assert(bytes_equal(pack_result(&packer), input));
 	}
 	try_receipt(input);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "policy/access/ledger_access.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"
@@ -59,7 +60,7 @@ static void prove_record(void *arg, const struct chain *chain, const struct ledg
 {
 	struct proving *proving = arg;
 	bool shown = record->kind == LEDGER_STARTED || record->kind == LEDGER_CERTIFICATE ||
-		     record->kind == LEDGER_REGION ||
+		     (record->kind == LEDGER_REGION && !ledger_access_decode(record, NULL)) ||
 		     (record->kind == LEDGER_POLICY && proves_policy(proving, record->policy)) ||
 		     proof_scope_shows(&proving->scope, chain, record);
 	uint8_t digest[SHA256_SIZE];

@@ -7,11 +7,13 @@
 #include "base/text.h"
 #include "policy/erase_backups.h"
 #include "policy/erase_scope.h"
+#include "server/node/access/erase_rights.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/node_internal.h"
 
 struct erase_poll {
 	struct bytes encoded; /* The request as the client sent it. */
+	struct bytes name;    /* See erase_poll_encode(). */
 	struct erase_request request;
 	struct erase_shards shards;
 	struct erase_answer answer;
@@ -72,6 +74,29 @@ static bool is_allowed(
 		if (policy != NULL && !writable[i] && !allowed[i] &&
 			!is_linked_to_writable(map, request, writable, policy->id))
 			return residency_reader(node, policy, &who->place, gateway, true, why, size);
+	}
+	return true;
+}
+
+/* A node has checked its own clients. Narrows the policies whose backups get an exclusion. */
+static bool has_rights(struct node *node, const struct peer_identity *who, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	char principal[PRINCIPAL_TEXT_MAX];
+
+	if (!map->access.settings.enabled || who->role == PEER_NODE ||
+		(node_access_roles(node, who) & ACCESS_ROLE_ADMIN) != 0)
+		return true;
+	node_access_principal(node, who, principal);
+	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
+	if (!erase_rights_admit(&caller, poll->name)) {
+		node_access_record(node, principal, ACCESS_WRITE);
+		return false;
+	}
+	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
+		if (!erase_rights_cover(map, &caller, &poll->request, poll->name, poll->request.policies[i].id) &&
+			poll->writable[i])
+			poll->writable[i] = poll->shared[i] = false;
 	}
 	return true;
 }
@@ -182,9 +207,8 @@ static const char *find_problem(
 	for (uint32_t i = 0; !poll->admin && is_about_keys(&poll->request) && i < poll->request.policy_count; i++)
 		if (!poll->writable[i] && !poll->shared[i] &&
 			backup_stream_find(state, poll->request.policies[i].id, target) != NULL)
-			return "it has backups of a former policy of the keys that this client may not write; repeat "
-			       "the "
-			       "erasure with an admin certificate";
+			return "it has backups of a policy of the keys that this client may not write in full; repeat "
+			       "the erasure with an admin certificate";
 	return NULL;
 }
 
@@ -290,7 +314,7 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 	struct erase_start start;
 	char why[256];
 
-	if (erase_poll_decode(message->admin.body, &poll->encoded, &start) != STATUS_OK ||
+	if (erase_poll_decode(message->admin.body, &poll->encoded, &start, &poll->name) != STATUS_OK ||
 		erase_request_decode(poll->encoded, &poll->request) != STATUS_OK ||
 		!names_requester(&poll->request, who)) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
@@ -304,6 +328,10 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 		return;
 	} else if (!is_allowed(node, who, poll, why, sizeof(why))) {
 		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
+		return;
+	} else if (!has_rights(node, who, poll)) {
+		gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED,
+			"this certificate has no write right on the erased keys");
 		return;
 	} else {
 		work(node, poll, start);

@@ -14,6 +14,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/node/node_internal.h"
+#include "policy/access/ledger_access.h"
 #include "storage/ledger.h"
 
 enum {
@@ -50,6 +51,7 @@ struct node_ledger {
 	uint32_t region_count;
 	uint8_t certificate[SHA256_SIZE]; /* digest of the one last recorded */
 	uint64_t map_epoch;		  /* recorded */
+	uint64_t access_epoch;		  /* Of the latest recorded change of the access table. */
 	bool map_due;			  /* the map in force was not recorded as a whole: too much waits */
 	uint64_t head_ns;		  /* when a head was last told */
 	uint64_t head_max;		  /* No head of this chain with a higher sequence was ever reported to meta. */
@@ -144,8 +146,13 @@ static struct recorded_region *region_find(struct node_ledger *ledger, const str
 static bool region_note(struct node_ledger *ledger, const struct ledger_record *record)
 {
 	struct recorded_region *region = region_find(ledger, &record->place);
+	struct ledger_access access;
 	struct site site;
 
+	if (ledger_access_decode(record, &access)) {
+		ledger->access_epoch = access.changed_epoch;
+		return true;
+	}
 	if (region == NULL) {
 		if (ledger->region_count == MAP_REGIONS_MAX) /* some have gone; what is missed is recorded again */
 			memmove(&ledger->regions[0], &ledger->regions[1],
@@ -762,6 +769,17 @@ static bool record_region(struct node *node, const struct map_region *region)
 	return append(node, &record) == STATUS_OK;
 }
 
+static bool record_access(struct node *node, const struct access_table *table)
+{
+	struct packer packer;
+
+	if (table->changed_epoch <= node->ledger->access_epoch)
+		return true;
+	pack_init(&packer, node->ledger->body, sizeof(node->ledger->body));
+	struct ledger_record record = ledger_access_record(table, &packer);
+	return append(node, &record) == STATUS_OK;
+}
+
 static bool record_policy(struct node *node, const struct policy *policy, uint32_t hint)
 {
 	struct ledger_record record = { .kind = LEDGER_POLICY, .policy = policy->id, .policy_epoch = policy->epoch };
@@ -818,6 +836,7 @@ void node_ledger_map(struct node *node)
 		whole = record_region(node, &map->regions[i]);
 	for (uint32_t i = 0; i < map->policy_count && whole; i++)
 		whole = record_policy(node, &map->policies[i], i);
+	whole = whole && record_access(node, &map->access);
 	if (whole && map->epoch > 0)
 		regions_forget(node->ledger, map);
 	(void)certificate_record(node); /* it may have waited for its region's */
