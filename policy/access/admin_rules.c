@@ -45,6 +45,8 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "fenced", CLUSTER },
 	{ "ledger.heads", ADMIN | AUDITOR | OPERATOR },
 	{ "ledger.read", ADMIN | AUDITOR | OPERATOR },
+	{ "load.poll", CLUSTER },
+	{ "load.report", CLUSTER },
 	{ "metrics.read", ADMIN | AUDITOR | OPERATOR },
 	{ "node.status", ANYBODY },
 	{ "node.told", CLUSTER },

@@ -71,7 +71,7 @@ bool node_access_refuses_verb(
 		node_access_record(node, principal, ACCESS_NEEDS_ROLE);
 	if (!table->settings.enabled)
 		return false;
-	if ((callers & ACCESS_ROLES_ALL) == 0) {
+	if ((callers & ~ACCESS_BY_CLUSTER) == 0) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"unknown admin command; check whether domctl is newer than the node");
 		return true;

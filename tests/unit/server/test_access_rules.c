@@ -1,5 +1,6 @@
 /* Every operation, admin verb and change kind of the native port, for every kind of caller, on a running node. The
  * operations and change kinds are found by asking the decoders, so a new one fails here until it has a rule. */
+#define _GNU_SOURCE
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -52,9 +53,9 @@ static const struct caller {
 	{ 'f', { .role = PEER_CLIENT, .place = { REGION }, .name = "foreign" }, NULL },
 	{ 'a', { .role = PEER_CLIENT, .place = { REGION }, .name = "ops" }, NULL },
 	{ 'i', { .role = PEER_CLIENT, .place = { REGION }, .name = "impostor" }, "redis:shop" },
-	{ 'g', { .role = PEER_NODE, .place = { REGION "/a/n9" } }, "redis:shop" },
-	{ 'e', { .role = PEER_NODE, .place = { REGION "/a/n9" } }, "redis:other" },
-	{ 'n', { .role = PEER_NODE, .place = { REGION "/a/n9" } }, NULL },
+	{ 'g', { .role = PEER_NODE, .place = { REGION "/a/n1" } }, "redis:shop" },
+	{ 'e', { .role = PEER_NODE, .place = { REGION "/a/n1" } }, "redis:other" },
+	{ 'n', { .role = PEER_NODE, .place = { REGION "/a/n1" } }, NULL },
 };
 #define CERTIFICATES "AUXOrwhofai"
 #define EVERYBODY    CERTIFICATES "gen"
@@ -99,6 +100,9 @@ static const struct {
 } wider_verbs[] = {
 	{ "access.read", "AU" },
 	{ "access.refusals", "AU" },
+	{ "accesslog.heads", "AU" },
+	{ "accesslog.list", "AU" },
+	{ "accesslog.read", "AU" },
 	{ "backup.exclusions", "Agen" },
 	{ "backup.progress", "AU" },
 	{ "backup.restore.points", "AU" },
@@ -192,7 +196,7 @@ static int set_up_cluster(void **state)
 		return -1;
 	for (size_t i = 0; i < COUNT(policies); i++) {
 		assert_true(selector_parse("*", &policies[i].store_in.at[policies[i].store_in.count++], NULL));
-		policy_complete(&policies[i], FIELD_STORE_IN | FIELD_COPIES | FIELD_SHARDS);
+		policy_complete(&policies[i], FIELD_STORE_IN | FIELD_COPIES);
 	}
 	admin = administrator();
 	begin_cluster(admin);
@@ -275,7 +279,8 @@ static void test_operations(void **state)
 			const uint32_t status = send_as(caller, &message);
 			check(row->key, row->operation, row->allowed, caller, status != refusal_for(caller));
 			assert_true(status == refusal_for(caller) ||
-				    (status != STATUS_INVALID && status != STATUS_STALE_MAP));
+				    (status != STATUS_INVALID && status != STATUS_STALE_MAP &&
+					    status != STATUS_RESIDENCY_REFUSED));
 		}
 	}
 }
