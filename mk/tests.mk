@@ -50,6 +50,11 @@ FUZZ_LIBS_table      := $(LIBS_tools)
 FUZZERS += access_log
 FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/access_log) policy/ledger_record.c policy/place.c $(FUZZ_BASE)
 FUZZ_LIBS_access_log    := $(FUZZ_LIBS_ledger)
+FUZZERS += access
+FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE) \
+	$(addprefix policy/access/,evaluate.c principal.c refusals.c table.c) \
+	$(addprefix config/,access_draft.c access_file.c errors.c schema.c yaml.c)
+FUZZ_LIBS_access    := $(FUZZ_LIBS_policy)
 FUZZERS += exclusions
 FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c $(FUZZ_BASE)
 FUZZ_LIBS_exclusions    := $(LIBS_base)

@@ -110,7 +110,7 @@ static enum access_class class_of(const struct log_record *record)
 }
 
 /* client:NAME stands for that name in every region. */
-static bool principal_matches(struct bytes recorded, struct bytes wanted)
+static bool principal_is_wanted(struct bytes recorded, struct bytes wanted)
 {
 	return bytes_starts_with(recorded, wanted) &&
 	       (recorded.size == wanted.size || ((const char *)recorded.data)[wanted.size] == '@');
@@ -122,7 +122,7 @@ static bool matches(const struct access_filter *filter, const struct log_record 
 	       (!filter->by_subject || record->subject == filter->subject) &&
 	       record->time_ms >= filter->since_us / 1000 && record->time_ms <= filter->until_us / 1000 &&
 	       (filter->only == CLASS_ALL || class_of(record) == filter->only) &&
-	       (filter->principal == NULL || principal_matches(record->actor.principal, bytes_text(filter->principal)));
+	       (filter->principal == NULL || principal_is_wanted(record->actor.principal, bytes_text(filter->principal)));
 }
 
 /* The text comes from a file that may have been altered, and goes to a terminal. */

@@ -1,4 +1,5 @@
 /* tools/cmd_audit.c: domctl audit heads, show, verify. */
+#include "policy/access/ledger_access.h"
 #include "policy/ledger_backup.h"
 #include "tools/audit/cmd_audit.h"
 
@@ -517,6 +518,20 @@ static void show_backup_record(json_t *item, const struct ledger_record *record)
 		set(item, unused[i], json_null());
 }
 
+static void show_access_record(json_t *item, const struct ledger_record *record)
+{
+	struct ledger_access access;
+
+	if (!ledger_access_decode(record, &access))
+		return;
+	json_t *details = json_pack("{sbsIsIsI}", "enabled", access.enabled, "epoch", (json_int_t)access.changed_epoch,
+		"principals", (json_int_t)access.principals, "grants", (json_int_t)access.grants);
+	set(details, "digest", audit_hex(record->digest, SHA256_SIZE));
+	set(item, "event", json_string("access"));
+	set(item, "other", json_sprintf("admin:%s", access.changed_by));
+	set(item, "access", details);
+}
+
 static void show_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
 	const struct ledger_position *behind)
 {
@@ -552,6 +567,7 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	set(item, "last_index", record->last == 0 || keys ? json_null() : json_integer((json_int_t)record->last));
 	if (ledger_record_is_backup(record))
 		show_backup_record(item, record);
+	show_access_record(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));
 	json_array_append_new(showing->items, item);
 }
