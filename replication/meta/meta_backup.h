@@ -31,6 +31,10 @@ struct backup_ownership {
 	bool taken;
 	uint64_t digests[BACKUP_POLICY_SLOTS + 1];
 };
+void meta_backup_ownership(const struct cluster_map *map, struct backup_ownership *ownership);
+uint64_t meta_backup_ownership_digest(const struct backup_ownership *ownership); /* Below 2^63, and never 0. */
+void meta_backup_changed_slots(
+	const struct backup_ownership *before, const struct backup_ownership *after, bool changed[BACKUP_POLICY_SLOTS]);
 void meta_backup_history_before(
 	const struct cluster_map *map, const struct change *change, struct backup_ownership *before);
 /* After a change that took effect: adds the policies that gained keys to the targets that may hold those keys. */

@@ -58,7 +58,7 @@ static void add_binding(
 		ownership->digests[UNKNOWN_OWNER] += keys;
 }
 
-static void take_ownership(const struct cluster_map *map, struct backup_ownership *ownership)
+void meta_backup_ownership(const struct cluster_map *map, struct backup_ownership *ownership)
 {
 	*ownership = (struct backup_ownership){ .taken = true };
 	for (uint32_t i = 0; i < map->binding_count; i++) {
@@ -67,12 +67,29 @@ static void take_ownership(const struct cluster_map *map, struct backup_ownershi
 	}
 }
 
+uint64_t meta_backup_ownership_digest(const struct backup_ownership *ownership)
+{
+	uint64_t digest = 0;
+
+	for (unsigned slot = 0; slot <= UNKNOWN_OWNER; slot++)
+		digest = fold(digest, ownership->digests[slot]);
+	return digest >> 1 | 1;
+}
+
+void meta_backup_changed_slots(
+	const struct backup_ownership *before, const struct backup_ownership *after, bool changed[BACKUP_POLICY_SLOTS])
+{
+	for (unsigned slot = 0; slot < BACKUP_POLICY_SLOTS; slot++)
+		changed[slot] = after->digests[slot] != before->digests[slot] ||
+				after->digests[UNKNOWN_OWNER] != before->digests[UNKNOWN_OWNER];
+}
+
 void meta_backup_history_before(
 	const struct cluster_map *map, const struct change *change, struct backup_ownership *before)
 {
 	before->taken = false;
 	if (map->backup.target_count > 0 && change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_BACKUP_STEP)
-		take_ownership(map, before);
+		meta_backup_ownership(map, before);
 }
 
 static bool holds_any(const struct backup_state *state, const struct backup_target *target, const bool *changed)
@@ -96,10 +113,8 @@ void meta_backup_history_after(struct cluster_map *map, const struct backup_owne
 
 	if (!before->taken)
 		return;
-	take_ownership(map, &after);
-	for (unsigned slot = 0; slot < BACKUP_POLICY_SLOTS; slot++)
-		changed[slot] = after.digests[slot] != before->digests[slot] ||
-				after.digests[UNKNOWN_OWNER] != before->digests[UNKNOWN_OWNER];
+	meta_backup_ownership(map, &after);
+	meta_backup_changed_slots(before, &after, changed);
 	for (struct backup_target *target = state->targets; target < state->targets + state->target_count; target++) {
 		if (!holds_any(state, target, changed))
 			continue;

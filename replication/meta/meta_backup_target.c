@@ -92,6 +92,15 @@ static void update_target(struct backup_state *state, struct backup_target *targ
 	}
 }
 
+/* In a change, `revision` is the digest of the ownership that the history was worked out for, or 0. */
+static bool history_is_stale(const struct cluster_map *map, const struct backup_target *wanted)
+{
+	struct backup_ownership ownership;
+
+	meta_backup_ownership(map, &ownership);
+	return wanted->revision != 0 && wanted->revision != meta_backup_ownership_digest(&ownership);
+}
+
 bool meta_backup_add_target(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
 {
@@ -113,6 +122,8 @@ bool meta_backup_add_target(
 	struct backup_target *target = &state->targets[state->target_count++];
 
 	*target = *wanted;
+	if (history_is_stale(map, wanted))
+		memset(target->history, UINT8_MAX, sizeof(target->history));
 	target->id = map->id_next++;
 	target->revision = 1;
 	target->schedule = (struct backup_schedule){ 0 };

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "policy/access/ledger_access.h"
+#include "policy/ledger_backup.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/audit/proof_scope.h"
 #include "tools/audit/receipt_check.h"
@@ -62,6 +63,7 @@ static void prove_record(void *arg, const struct chain *chain, const struct ledg
 	bool shown = record->kind == LEDGER_STARTED || record->kind == LEDGER_CERTIFICATE ||
 		     (record->kind == LEDGER_REGION && !ledger_access_decode(record, NULL)) ||
 		     (record->kind == LEDGER_POLICY && proves_policy(proving, record->policy)) ||
+		     (ledger_record_is_backup(record) && proves_policy(proving, record->first)) ||
 		     proof_scope_shows(&proving->scope, chain, record);
 	uint8_t digest[SHA256_SIZE];
 	json_t *item;
@@ -277,11 +279,31 @@ int run_audit_proof(const struct invocation *invocation)
 struct checking {
 	const struct trusted *trusted;
 	uint8_t cluster[16];
-	uint64_t shard;
+	uint64_t shard, policy;
 	json_t *items;
+	json_t *backups; /* One item for each place to which the policy was backed up. */
 	size_t findings;
 	bool broken; /* Some node's records are not authentic. */
 };
+
+static void note_backup(const struct checking *checking, const struct ledger_record *record)
+{
+	json_t *item, *from = json_time_us(record->time_us);
+	size_t at;
+
+	json_array_foreach(checking->backups, at, item)
+	{
+		if (strcmp(field_text(item, "place"), record->place.text) != 0)
+			continue;
+		if (json_is_string(from) && strcmp(json_string_value(from), field_text(item, "from")) < 0)
+			json_object_set(item, "from", from);
+		json_decref(from);
+		return;
+	}
+	json_array_append_new(checking->backups,
+		json_pack("{ss sn so sn sn sn s[] si sb}", "place", record->place.text, "replica", "from", from,
+			"until", "purged", "left_out", "findings", "finding_count", 0, "backup", true));
+}
 
 /* One record, shown or by its digest. False: the proof is not one. */
 static bool check_record(const struct checking *checking, const json_t *item, struct chain *chain, struct stays *stays)
@@ -308,6 +330,9 @@ static bool check_record(const struct checking *checking, const json_t *item, st
 		chain_take(chain, checking->trusted, &record, &behind);
 		if (record.shard == checking->shard)
 			stays_take(stays, &record);
+		if (ledger_record_is_backup(&record) && record.kind == LEDGER_KEYS_SENT &&
+			record.first == checking->policy)
+			note_backup(checking, &record);
 	}
 	free(encoded.data);
 	return good;
@@ -431,6 +456,7 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 			"check it with the domctl version that created it, or a newer one", "v %llu",
 			(unsigned long long)field_u64(proof, "v"));
 	checking->shard = field_u64(proof, "shard");
+	checking->policy = field_u64(proof, "policy");
 	json_array_foreach(nodes, at, node) good = good && check_node(checking, node);
 	good = good && json_is_array(absent);
 	json_array_foreach(absent, at, node) good = good && add_absent(checking, node);
@@ -444,9 +470,16 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 		if (json_array_size(findings) > 0 && first[0] == '\0')
 			first = field_text(json_array_get(findings, 0), "what");
 	}
+	const bool table = invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE;
+	if (!table)
+		json_array_extend(checking->items, checking->backups);
 	output_items(
 		invocation, "ProofCheck", field_text(proof, "cluster"), json_incref(checking->items), columns, "place");
-	if (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE)
+	for (at = 0; table && at < json_array_size(checking->backups); at++)
+		printf("The policy has been backed up to %s since %s.\n",
+			field_text(json_array_get(checking->backups, at), "place"),
+			field_text(json_array_get(checking->backups, at), "from"));
+	if (table)
 		print_findings(checking->items);
 	if (checking->broken)
 		return fail(invocation, "DOM-L001", "the proof failed verification", NULL, "%s", first);
@@ -480,8 +513,10 @@ int run_audit_check(const struct invocation *invocation)
 	code = audit_trust(invocation, &trusted);
 	if (code == EXIT_OK) {
 		checking.items = json_array();
+		checking.backups = json_array();
 		code = judge_proof(invocation, proof, &checking);
 		json_decref(checking.items);
+		json_decref(checking.backups);
 		trusted_free(&trusted);
 	}
 	json_decref(proof);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "policy/subject_binding.h"
+#include "policy/backup_users.h"
 #include "tools/backup/restore_plan.h"
 #include "tools/cli/errors.h"
 #include "tools/transfer/timestamp.h"
@@ -115,7 +116,8 @@ static int ask_target(struct choice *choice, const char *verb, const struct rest
 	for (uint32_t i = 0; target != NULL && *call == NULL && asked < 2 && i < 2 * map->node_count; i++) {
 		const uint32_t at = i % map->node_count;
 
-		if (!choice->plan->silent[at] && place_within(&map->nodes[at].place, target->place.text) == (i == at)) {
+		if (!choice->plan->silent[at] && backup_target_used_by(map, target, &map->nodes[at]) &&
+			place_within(&map->nodes[at].place, target->place.text) == (i == at)) {
 			*call = ask_node(choice, map->nodes[at].id, verb, pack_result(&packer), why);
 			asked++;
 		}

@@ -9,6 +9,7 @@
 #include "base/secret.h"
 #include "client/view/json.h"
 #include "policy/backup_url.h"
+#include "policy/backup_users.h"
 #include "tools/backup/credentials.h"
 #include "tools/backup/task_call.h"
 #include "tools/cli/errors.h"
@@ -30,6 +31,7 @@ struct distribution {
 	uint32_t first_rank;   /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
+	bool was_used; /* The target is not empty. */
 };
 
 static void release(struct buffer *secret)
@@ -209,8 +211,7 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 		return fail(invocation, "DOM-B010", FAILURE,
 			"mount it; or, if it was wiped, remove the target and add it again",
 			"target %s exists, but node %s finds it empty", target->name, call.node->place.text);
-	if (found)
-		memset(target->history, UINT8_MAX, sizeof(target->history));
+	distribution->was_used = found;
 	if (!found && random_bytes(distribution->salt, sizeof(distribution->salt)) != STATUS_OK)
 		abort();
 	distribution->master = backup_key_master(buffer_bytes(distribution->key_file), distribution->salt);
@@ -223,6 +224,16 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 	return EXIT_OK;
 }
 
+static void take_history(struct backup_target *target, const json_t *result)
+{
+	size_t size = 0;
+
+	target->revision = field_u64(result, "ownership");
+	if (!hex_decode(target->history, sizeof(target->history), bytes_text(field_text(result, "history")), &size) ||
+		size != sizeof(target->history))
+		memset(target->history, UINT8_MAX, sizeof(target->history));
+}
+
 /* Creates the identity, or reads it. */
 static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
 {
@@ -231,6 +242,8 @@ static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDEN
 	start_probe(distribution, distribution->first_rank, BACKUP_TASK_CLAIM, &call);
 	finish_probe(&call, identity);
 	take_absent_policies(distribution, json_object_get(call.result, "policies"));
+	if (distribution->was_used)
+		take_history(distribution->target, call.result);
 	json_decref(call.result);
 	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
 }
@@ -321,6 +334,18 @@ static dom_call *send_keys(const struct distribution *distribution, const struct
 	return call;
 }
 
+/* A node that may store a policy which only the backups have may be chosen to restore it. */
+static bool gets_keys(const struct distribution *distribution, const struct map_node *node)
+{
+	const struct cluster_map *map = distribution->session->map;
+	const struct backup_target *old = backup_target_by_name(&map->backup, distribution->target->name);
+
+	for (uint32_t i = 0; i < distribution->absent_count; i++)
+		if (backup_may_hold_key(map, &node->place, &distribution->absent[i]))
+			return true;
+	return backup_target_used_by(map, old != NULL ? old : distribution->target, node);
+}
+
 static int install_all(const struct distribution *distribution)
 {
 	const struct invocation *invocation = distribution->session->invocation;
@@ -328,8 +353,12 @@ static int install_all(const struct distribution *distribution)
 	dom_call *calls[MAP_NODES_MAX];
 
 	for (uint32_t rank = 0; rank < count; rank++)
-		calls[rank] = send_keys(distribution, node_at(distribution, rank));
+		calls[rank] = gets_keys(distribution, node_at(distribution, rank))
+				      ? send_keys(distribution, node_at(distribution, rank))
+				      : NULL;
 	for (uint32_t rank = 0; rank < count; rank++) {
+		if (!calls[rank])
+			continue;
 		if (dom_call_wait(calls[rank]) == DOM_OK)
 			nearest_installed += rank < distribution->nearest_count;
 		else

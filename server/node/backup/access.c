@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/io_error.h"
+#include "policy/backup_users.h"
 #include "server/node/backup/link.h"
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
@@ -63,6 +64,14 @@ static enum status make_handle(struct backup_link *link, const struct backup_key
 	return STATUS_OK;
 }
 
+bool backup_access_needed(const struct node *node, const struct backup_target *target)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_node *own = map_node_find(map, node->identity.node);
+
+	return own != NULL && backup_target_used_by(map, target, own);
+}
+
 enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
 	struct backup_error *error)
 {
@@ -75,6 +84,10 @@ enum status backup_access_open(struct node *node, const char *target, const char
 			"there is no backup target %s; see `domctl backup target list`", target);
 	struct keyring_entry *entry = keyring_find(&node->backup->targets->keyring, listed);
 
+	if (!entry && !backup_access_needed(node, listed))
+		return backup_fail(error, STATUS_RESIDENCY_REFUSED,
+			"node %s has no credentials for target %s, which holds none of its policies",
+			node->options.place.text, target);
 	if (!entry || (policy && !keyring_policy_key(&entry->secrets, policy, &key)))
 		return await_key(node, listed, entry ? policy : NULL, error);
 	if (!entry->link)

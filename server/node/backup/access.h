@@ -23,6 +23,8 @@ struct backup_access {
 enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
 	struct backup_error *error) MUST;
 /* Accepts NULL. Not while a job uses it; that job's `done` may call it. */
+/* Whether this node is meant to have the target's credentials (policy/backup_users.h). */
+bool backup_access_needed(const struct node *node, const struct backup_target *target);
 void backup_access_close(struct backup_access *access);
 
 /* Runs job(arg) on a thread that is reserved for targets, and later done(arg) on the event loop. Every call on a store

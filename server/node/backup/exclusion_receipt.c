@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "policy/subject_binding.h"
+#include "server/node/backup/access.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/holders.h"
@@ -14,10 +15,13 @@ static bool names_a_home(const struct erase_request *request, const struct map_b
 	return false;
 }
 
-bool exclusion_request_concerns(const struct cluster_map *map, const struct erase_request *request, uint64_t target)
+bool exclusion_request_concerns(const struct node *node, const struct erase_request *request, uint64_t target)
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	const bool of_subject = request->kind == ERASE_SUBJECT || request->kind == ERASE_OLD_HOME;
 
+	if (!backup_access_needed(node, backup_target_find(&map->backup, target)))
+		return false; /* The nodes of the request's other policies see to it. */
 	for (uint32_t i = 0; i < request->policy_count; i++)
 		if (backup_target_may_hold(map, request->policies[i].id, target))
 			return true;
@@ -48,7 +52,7 @@ bool exclusion_request_queue(
 		if (!admin)
 			snprintf(item.policy, sizeof(item.policy), "%.*s", (int)name.size, (const char *)name.data);
 		for (uint32_t j = 0; j < state->target_count; j++)
-			if (exclusion_request_concerns(map, request, state->targets[j].id) &&
+			if (exclusion_request_concerns(node, request, state->targets[j].id) &&
 				!exclusion_enqueue(node, exclusion_target_of(node, state->targets[j].id), &item))
 				return false;
 	}

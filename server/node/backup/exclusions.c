@@ -255,6 +255,9 @@ static enum exclusion_outcome flush(struct node *node, struct exclusion_target *
 {
 	if (node->backup->exclusions->file.loaded != NULL)
 		return EXCLUSION_PENDING;
+	if (target->queued == 0 &&
+		!backup_access_needed(node, backup_target_find(&node_map_in_force(node)->backup, target->id)))
+		return EXCLUSION_DONE;
 	enum exclusion_outcome worst = exclusion_rounds_ask(node, &target->stores, since_ns);
 
 	for (size_t i = 0; i < node->table_size; i++) {

@@ -79,7 +79,7 @@ void exclusion_outboxes_close(struct node *node);
 
 /* exclusion_receipt.c */
 /* Whether the target may hold what the request erases. If not, it gets no exclusion, and the receipt omits it. */
-bool exclusion_request_concerns(const struct cluster_map *map, const struct erase_request *request, uint64_t target);
+bool exclusion_request_concerns(const struct node *node, const struct erase_request *request, uint64_t target);
 /* Queues the exclusion of an erased key or prefix, as of `version`, for the request's policies that are marked in
  * `writable`; NULL means every policy. False if a queue is full. */
 bool exclusion_request_queue(

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "policy/backup_users.h"
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
 
@@ -166,7 +167,7 @@ void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body)
 	const struct backup_target *target = backup_target_find(&map->backup, unpack_u64(&unpacker));
 	const struct keyring_entry *entry = target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
 
-	if (!peer || peer->state == NODE_GONE || !entry ||
+	if (!peer || peer->state == NODE_GONE || !entry || !backup_target_used_by(map, target, peer) ||
 		!draft_begin(&draft, &entry->secrets, (size_t)map->policy_count * BACKUP_POLICY_KEY_SIZE_MAX))
 		return;
 	draft.secrets.has_master = entry->secrets.has_master && backup_may_hold_master(&peer->place, &target->place);
@@ -217,13 +218,15 @@ static bool is_complete(const struct node *node, const struct backup_target *tar
 	return complete;
 }
 
-/* Changes whenever a target or a policy does. Never 0. */
-static uint64_t rules_digest(const struct cluster_map *map)
+/* Changes whenever a target, a policy or this node's need of a target does. Never 0. */
+static uint64_t rules_digest(const struct node *node)
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	uint64_t digest = 0;
 
 	for (uint32_t i = 0; i < map->backup.target_count; i++) {
-		const uint64_t fields[] = { map->backup.targets[i].id, map->backup.targets[i].revision };
+		const uint64_t fields[] = { map->backup.targets[i].id, map->backup.targets[i].revision,
+			backup_access_needed(node, &map->backup.targets[i]) };
 
 		digest = hash64_seeded(bytes_of(fields, sizeof(fields)), digest);
 	}
@@ -254,7 +257,7 @@ static bool check_targets(struct node *node, bool may_ask)
 		/* An older map must not take away what newer rules allow. */
 		if (entry && target->revision >= entry->secrets.revision && map->epoch >= entry->secrets.epoch)
 			update(node, target, entry, &entry->secrets);
-		if (is_complete(node, target, keyring_find(keyring, target)))
+		if (!backup_access_needed(node, target) || is_complete(node, target, keyring_find(keyring, target)))
 			continue;
 		missing = true;
 		if (may_ask)
@@ -267,7 +270,7 @@ void key_exchange_run(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct backup_targets *targets = node->backup->targets;
-	uint64_t now_ns = node->time.now_ns, digest = rules_digest(map);
+	uint64_t now_ns = node->time.now_ns, digest = rules_digest(node);
 	bool due = now_ns >= targets->asked_ns + targets->ask_pause_ns;
 
 	backup_wake(node, BACKUP_PART_STORE, keyring_forget_removed(&targets->keyring, map, now_ns));

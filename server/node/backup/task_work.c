@@ -113,6 +113,17 @@ static enum status peek(struct task_work *work, FILE *out)
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
+static void put_history(struct task_work *work, FILE *out)
+{
+	const struct backup_target *target = &work->history.target;
+	char hex[2 * sizeof(target->history) + 1];
+
+	target_history_find(work->access, &work->history);
+	hex_encode(hex, sizeof(hex), bytes_of(target->history, sizeof(target->history)));
+	fprintf(out, ",\"history\":\"%s\",\"ownership\":\"%" PRIu64 "\"", hex,
+		meta_backup_ownership_digest(&work->history.today));
+}
+
 static enum status probe(struct task_work *work, FILE *out)
 {
 	const struct backup_access *access = work->access;
@@ -130,7 +141,10 @@ static enum status probe(struct task_work *work, FILE *out)
 	fprintf(out, "{\"identity\":\"%s\",\"policies\":[", hex);
 	if (status == STATUS_OK && claim)
 		status = put_stored_policies(work, out);
-	fputs("]}", out);
+	fputs("]", out);
+	if (status == STATUS_OK && claim)
+		put_history(work, out);
+	fputs("}", out);
 	return status;
 }
 

@@ -4,6 +4,7 @@
 
 #include "policy/backup_task.h"
 #include "server/node/backup/access.h"
+#include "server/node/backup/target_history.h"
 #include "storage/backup/prune.h"
 #include "storage/backup/verify.h"
 
@@ -11,6 +12,7 @@ struct task_work {
 	struct backup_task request; /* Without its `secrets`. */
 	struct backup_access *access;
 	struct backup_salt salt, nonce; /* CLAIM: for the identity object, and its content. */
+	struct target_history history;	/* CLAIM. */
 	struct site site;		/* VERIFY: this node's. */
 	struct backup_verification verification;
 	struct backup_prune prune;

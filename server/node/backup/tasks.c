@@ -164,6 +164,7 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 	if (kind <= BACKUP_TASK_CLAIM) {
 		work->salt = backup_access_salt(task->node);
 		work->nonce = backup_access_salt(task->node);
+		target_history_begin(node_map_in_force(task->node), &work->history);
 		status = backup_secrets_decode(encoded_secrets, &secrets)
 				 ? backup_access_probe(task->node, &secrets, &work->access, &work->error)
 				 : backup_fail(&work->error, STATUS_INVALID, "cannot decode the target's credentials");

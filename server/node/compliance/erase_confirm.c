@@ -223,7 +223,7 @@ static void report_backups(struct node *node, struct erase_poll *poll)
 		return;
 	pack_init(&packer, poll->backups, sizeof(poll->backups));
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
-		if (!exclusion_request_concerns(node_map_in_force(node), &poll->request, at->id))
+		if (!exclusion_request_concerns(node, &poll->request, at->id))
 			continue;
 		const enum exclusion_outcome stored = store_exclusion(node, poll, at->id);
 

@@ -302,6 +302,26 @@ static void bind_prefix(struct cluster_map *map, const char *prefix, const char 
 	}
 }
 
+static void test_a_history_for_other_bindings_is_not_believed(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_target wanted = { .name = "current", .url = "file:///current", .place.text = "ap" };
+	struct backup_ownership ownership;
+	struct meta_result result = { 0 };
+
+	meta_backup_ownership(map, &ownership);
+	wanted.revision = meta_backup_ownership_digest(&ownership);
+	assert_true(meta_backup_add_target(map, &wanted, false, &result));
+	assert_false(may_hold(map, "current", "eu"));
+	wanted = (struct backup_target){
+		.name = "stale", .url = "file:///stale", .place.text = "ap", .revision = wanted.revision
+	};
+	wanted.revision ^= 2;
+	assert_true(meta_backup_add_target(map, &wanted, false, &result));
+	assert_true(may_hold(map, "stale", "eu"));
+}
+
 static void test_a_target_may_hold_keys_under_an_earlier_policy(void **state)
 {
 	(void)state;
@@ -394,6 +414,7 @@ int main(void)
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
+		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),
 		cmocka_unit_test(test_a_target_may_hold_keys_under_an_earlier_policy),
 		cmocka_unit_test(test_a_target_may_hold_a_tightened_policy),
 		cmocka_unit_test(test_a_home_brings_its_directory),

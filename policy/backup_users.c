@@ -1,0 +1,66 @@
+/* See backup_users.h. */
+#include "policy/backup_users.h"
+
+#include "policy/backup_secrets.h"
+#include "policy/subject.h"
+
+/* These list and prune it. */
+static bool is_nearest(const struct cluster_map *map, const struct backup_target *target, const struct map_node *node)
+{
+	const unsigned nearness = backup_nearness(&node->place, &target->place);
+
+	for (const struct map_node *other = map->nodes; other < map->nodes + map->node_count; other++)
+		if (other->state != NODE_GONE && !other->lost &&
+			backup_nearness(&other->place, &target->place) > nearness)
+			return false;
+	return true;
+}
+
+static bool may_hold(const struct cluster_map *map, const struct backup_target *target, uint64_t id)
+{
+	const struct policy *policy = map_policy_find(map, id);
+
+	return backup_history_has(target, id) || backup_stream_find(&map->backup, id, target->id) != NULL ||
+	       (policy != NULL && backup_place_complies(map, policy, &target->place));
+}
+
+/* A home stores the exclusions of its subjects wherever another home or the directory may be backed up. */
+static bool gets_exclusions(const struct cluster_map *map, const struct backup_target *target, uint64_t policy)
+{
+	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++) {
+		if (at->subject == SUBJECT_NONE || (at->directory != policy && !subject_may_live_in(at, policy)))
+			continue;
+		for (unsigned i = 0; i < at->among_count; i++)
+			if (may_hold(map, target, at->among[i]))
+				return true;
+		if (may_hold(map, target, at->directory))
+			return true;
+	}
+	return may_hold(map, target, policy);
+}
+
+static bool has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct map_replica *replica = map_replica_on(shards[i].replicas, shards[i].replica_count, node);
+
+		if (replica != NULL && replica->role != ROLE_WITNESS)
+			return true;
+	}
+	return false;
+}
+
+bool backup_target_used_by(
+	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node)
+{
+	if (is_nearest(map, target, node))
+		return true;
+	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++)
+		if ((backup_may_hold_key(map, &node->place, policy) || has_copy(map, policy->id, node->id)) &&
+			gets_exclusions(map, target, policy->id))
+			return true;
+	return false;
+}

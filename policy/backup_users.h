@@ -1,0 +1,12 @@
+/* Which nodes need a backup target, and therefore get its credentials and catalog key. Pure. */
+#ifndef DOMICILE_POLICY_BACKUP_USERS_H
+#define DOMICILE_POLICY_BACKUP_USERS_H
+
+#include "policy/map.h"
+
+/* True for the nodes nearest to the target, and for those that may store, or still have, a policy whose keys or
+ * subjects the target may hold. The target need not be in the map yet. */
+bool backup_target_used_by(
+	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node);
+
+#endif

@@ -1,0 +1,21 @@
+/* Works out the history of a target that is added again (docs/internals/backup-erasure.md): which of today's policies
+ * own keys that its backups may hold. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H
+#define DOMICILE_SERVER_NODE_BACKUP_TARGET_HISTORY_H
+
+#include "replication/meta/meta_backup.h"
+#include "server/node/backup/access.h"
+
+struct target_history {
+	/* Of the map. */
+	uint8_t cluster[16];
+	struct backup_ownership today;
+	/* The result is its `history`. */
+	struct backup_target target;
+};
+
+void target_history_begin(const struct cluster_map *map, struct target_history *history);
+/* Blocks. Whatever it cannot read or judge, such as another cluster's backup, gives every policy. */
+void target_history_find(const struct backup_access *access, struct target_history *history);
+
+#endif
