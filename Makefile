@@ -72,7 +72,7 @@ USES_server      := server http redis client replication storage config view wir
 USES_client      := client wire policy base
 USES_http        := http client view wire policy base
 USES_redis       := redis client wire policy base
-USES_tools       := client config view wire policy base
+USES_tools       := client replication config view wire policy base
 USES_bench       := client config wire policy base
 
 # Files below directory $(1) whose names match $(2), at any depth.

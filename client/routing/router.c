@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "client/routing/router_internal.h"
+#include "policy/signed/verify.h"
 #include "policy/resolve.h"
 #include "policy/subject.h"
 #include "wire/txn.h"
@@ -172,6 +173,11 @@ static void compute_nodes(const struct router *router, const struct half *old, s
 	}
 }
 
+void router_verify_maps(struct router *router, signature_check_fn *check)
+{
+	router->check_signature = check;
+}
+
 enum status router_learn_map(struct router *router, struct bytes encoded)
 {
 	struct half *spare = &router->spare;
@@ -181,6 +187,10 @@ enum status router_learn_map(struct router *router, struct bytes encoded)
 	if (spare->map->epoch <= router_epoch(router))
 		return STATUS_OK;
 	if (router_epoch(router) != 0 && memcmp(spare->map->cluster, router->in_use.map->cluster, 16) != 0)
+		return STATUS_DENIED;
+	const struct rules_verifier verifier = { .check = router->check_signature, .client = true };
+	struct rules_verdict verdict;
+	if (verifier.check && !rules_verify(router->in_use.map, spare->map, &verifier, &verdict))
 		return STATUS_DENIED;
 	compute_access(router, spare);
 	compute_routes(&router->in_use, spare);

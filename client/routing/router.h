@@ -36,8 +36,11 @@ void router_set_gateway(struct router *router);
 void router_set_restore(struct router *router, uint64_t version);
 uint64_t router_restore_version(const struct router *router); /* 0 unless it restores. */
 
+/* Once it has seen signed rules, it takes only maps that pass rules_verify(). Before the first map. */
+void router_verify_maps(struct router *router, signature_check_fn *check);
+
 /* A map as it came from a node. An older or equal epoch changes nothing and is OK. INVALID: malformed. UNSUPPORTED: of
- * a newer format. DENIED: of another cluster. On failure the map in use stays. */
+ * a newer format. DENIED: of another cluster, or forged. On failure the map in use stays. */
 enum status router_learn_map(struct router *router, struct bytes encoded) MUST;
 const struct cluster_map *router_map(const struct router *router); /* epoch 0: none yet; valid until the next learn */
 uint64_t router_epoch(const struct router *router);

@@ -44,7 +44,8 @@ struct router {
 	bool gateway;
 	uint64_t restore_version; /* See router_set_restore(). */
 	struct half in_use, spare;
-	uint32_t retries, hedges; /* budgets, thousandths */
+	signature_check_fn *check_signature; /* NULL: maps are not verified. */
+	uint32_t retries, hedges;	     /* budgets, thousandths */
 	struct subject_cache subjects;
 	uint64_t subject_slots[SUBJECT_CACHE_SIZE(SUBJECT_SLOTS_BUILT_IN) / sizeof(uint64_t)];
 };

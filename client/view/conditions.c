@@ -31,6 +31,9 @@ static const struct condition_info known[] = {
 		"check the trace collector and the trace settings in the node's configuration" },
 	{ "backup_target", false, "cannot write to a backup target", "its shards' changes are not being archived",
 		"check the target's free space, credentials and network path; see `domctl backup status`" },
+	{ "map_rejected", true, "rejects the cluster map",
+		"it keeps serving under the last rules that it verified; another node may be compromised",
+		"run `domctl rules status`, and see docs/operations/signed-rules.md" },
 };
 
 const struct condition_info *condition_lookup(const char *name)

@@ -119,7 +119,7 @@ static void on_send(void *arg, struct driver *driver, uint64_t to, const struct 
 		!residency_send(node, hosted, to, message))
 		return;
 	node_ledger_snapshot(node, hosted, to, message, true);
-	node->io.send(node->io.arg, to, message);
+	map_gate_send(node, to, message);
 }
 
 static void on_proposed(void *arg, struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
@@ -330,6 +330,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->journal = node->journal;
 	options->engines = node->engines;
 	options->map = group == META_GROUP ? node->map : NULL;
+	options->check_signature = node->io.check_signature;
 	options->owner = &node->owner;
 	options->election_us = support_us / 4;
 	options->retransmit_us = support_us / 3;

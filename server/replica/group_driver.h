@@ -70,7 +70,8 @@ struct driver_options {
 	struct liveness *liveness;
 	struct journal *journal;
 	struct engine_shared *engines;
-	struct cluster_map *map; /* meta's replica: the map it changes; else NULL */
+	struct cluster_map *map;	     /* meta's replica: the map it changes; else NULL */
+	signature_check_fn *check_signature; /* For changes of signed rules. NULL: all are refused. */
 	const struct driver_owner *owner;
 	uint64_t election_us, retransmit_us;
 	uint32_t drift_ppm, inflight_max;

@@ -8,6 +8,7 @@
 #include "server/node/control/attest.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
+#include "tests/sim/signing.h"
 
 static struct {
 	uint64_t request_last, answered;
@@ -138,7 +139,8 @@ enum status found_change(struct world *world, struct change *change, uint64_t fo
 	unsigned slot = leader_slot(world, 0), next = 0;
 
 	while (world->now_ns < end_ns && world->failure[0] == '\0') {
-		if (world->nodes[slot].node == NULL || !ask(world, slot, "change", encode(change), WORLD_SECOND)) {
+		if (world->nodes[slot].node == NULL ||
+			!ask(world, slot, "change", encode(signing_sign(world, change)), WORLD_SECOND)) {
 			slot = next++ % world->node_count;
 			world_run_until(world, world->now_ns + WORLD_SECOND / 20);
 			continue;
@@ -146,7 +148,7 @@ enum status found_change(struct world *world, struct change *change, uint64_t fo
 		if (admin.status == STATUS_NOT_LEADER) {
 			slot = leader_slot(world, next++ % world->node_count);
 		} else if (admin.status == STATUS_QUORUM_UNAVAILABLE || admin.status == STATUS_BUSY ||
-			   admin.status == STATUS_UNKNOWN_OUTCOME) {
+			   admin.status == STATUS_UNKNOWN_OUTCOME || signing_was_stale(admin.detail)) {
 			slot = next++ % world->node_count;
 			world_run_until(world, world->now_ns + WORLD_SECOND / 20);
 		} else {
@@ -163,6 +165,7 @@ const char *found_detail(void)
 
 void found_change_async(struct world *world, const struct change *change)
 {
+	change = signing_sign(world, change);
 	/* To every node: only meta's leader takes it. */
 	for (unsigned i = 0; i < world->node_count; i++) {
 		struct message message = { .kind = MESSAGE_ADMIN, .request = ++admin.request_last };
@@ -338,7 +341,7 @@ bool found_nodes(struct world *world)
 			return false;
 		}
 	}
-	return true;
+	return signing_begin(world);
 }
 
 bool found_cluster(struct world *world)

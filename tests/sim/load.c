@@ -11,6 +11,7 @@
 #include "tests/sim/found.h"
 #include "tests/sim/story_receipts.h"
 #include "tests/sim/watchers.h"
+#include "tests/lib/toy_signature.h"
 #include "wire/txn.h"
 
 enum { OPEN_PER_CLIENT = 2, LANES_MAX = 4, PATIENCE_SECONDS = 8, VALUE_MAX = 8192, SCAN_LIMIT = 200 };
@@ -692,6 +693,7 @@ struct load *load_new(struct world *world)
 			abort();
 		memset(client->who.issuer_spki_sha256, (int)client->region + 1, 32);
 		client->router = router_init(memory, &limits, client->who.place.text);
+		router_verify_maps(client->router, toy_check);
 		lanes_init(&client->lanes, client->lane_memory, LANES_MAX, prng_next(&world->load) ^ i);
 	}
 	world->load_state = load;

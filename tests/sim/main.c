@@ -23,6 +23,7 @@
 #include "tests/sim/history.h"
 #include "tests/sim/load.h"
 #include "tests/sim/scenarios.h"
+#include "tests/sim/signing.h"
 #include "tests/sim/subjects.h"
 #include "tests/sim/together.h"
 #include "tests/sim/watchers.h"
@@ -220,8 +221,8 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 		struct totals again = { 0 };
 
 		if (!run(seed, scenario, verbose, totals, failure, sizeof(failure))) {
-			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
-				backups ? "BACKUPS=1 " : "",
+			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
+				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
 				subjects	   ? "SUBJECTS=1 "
 				: scenario == NULL ? ""
 						   : "SCENARIO=",
@@ -266,6 +267,7 @@ int main(int argc, char **argv)
 		{ "fail-fast", 0, NULL, 'f' },
 		{ "level1", 0, NULL, '1' },
 		{ "subjects", 0, NULL, 'u' },
+		{ "signed", 0, NULL, 'g' },
 		{ "backups", 0, NULL, 'b' },
 		{ "scenario", 1, NULL, 'c' },
 		{ 0 },
@@ -307,6 +309,9 @@ int main(int argc, char **argv)
 		case '1':
 			feature_levels_limit_to_first();
 			break;
+		case 'g':
+			signing_everywhere = true;
+			break;
 		case 'b':
 			backups = true;
 			break;
@@ -318,7 +323,7 @@ int main(int argc, char **argv)
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--subjects] [--backups] [--level1] [--verbose] [--trace GROUP]\n",
+			      "[--subjects] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP]\n",
 				stderr);
 			return 2;
 		}

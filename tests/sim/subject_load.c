@@ -11,6 +11,7 @@
 #include "client/routing/operation.h"
 #include "tests/sim/found.h"
 #include "tests/sim/subjects_internal.h"
+#include "tests/lib/toy_signature.h"
 #include "wire/txn.h"
 
 enum {
@@ -599,6 +600,7 @@ void subject_load_new(struct subjects *subjects)
 		snprintf(client->who.name, sizeof(client->who.name), "app%u", i);
 		memset(client->who.issuer_spki_sha256, (int)i + 1, sizeof(client->who.issuer_spki_sha256));
 		client->router = router_init(memory, &limits, client->who.place.text);
+		router_verify_maps(client->router, toy_check);
 		lanes_init(&client->lanes, client->lane_memory, LANES, prng_next(&run->world->load) ^ i);
 		for (unsigned j = 0; j < CALLS; j++)
 			client->calls[j].client = client;

@@ -11,6 +11,7 @@
 #include "client/routing/router.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/load.h"
+#include "tests/lib/toy_signature.h"
 
 enum { PARTS_MAX = 512, TOLD_MAX = 1 << 16, KEYS_MAX = 256, RETRY_MS = 100, SETTLE_SECONDS = 15 };
 
@@ -408,6 +409,7 @@ struct watchers *watchers_new(struct world *world)
 			abort();
 		memset(watcher->who.issuer_spki_sha256, (int)i + 1, 32);
 		watcher->router = router_init(memory, &limits, watcher->who.place.text);
+		router_verify_maps(watcher->router, toy_check);
 		watcher->prefix = place_within(&watcher->who.place, "eu") ? "" : "w/";
 	}
 	world->watchers = watchers;

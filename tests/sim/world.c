@@ -16,6 +16,7 @@
 #include "tests/sim/checkers.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
+#include "tests/sim/signing.h"
 
 const char *const world_places[WORLD_REGIONS_MAX] = { "eu/ie/eu-west-1", "eu/de/eu-central-1", "us/us-east-1",
 	"eu/se/eu-north-1", "ap/sg/ap-southeast-1" };
@@ -354,6 +355,7 @@ static void kick(struct world_node *node, bool looked_at)
 	}
 	if (looked_at)
 		checkers_observe(world, node);
+	signing_observe(world, node);
 	if (node->id == 0 && node_id(node->node) != 0)
 		node->id = node_id(node->node);
 	if (!node->flush_queued && node->flush == NULL) {
@@ -743,6 +745,7 @@ void node_start(struct world *world, unsigned slot)
 	assert(node->node == NULL);
 	if (node->lost)
 		return;
+	signing_set_io(&io);
 	memcpy(options.issuer_spki_sha256, node->who.issuer_spki_sha256, 32);
 	options.certificate = bytes_of(node->who.issuer_spki_sha256, 32); /* what it is worth is who signed it */
 	options.addresses.count = 1;

@@ -73,6 +73,7 @@ struct world_knobs {
 	bool outside;	     /* meta has no members but its voters: the other nodes follow the map from outside */
 	bool follow;	     /* the world's policy: leaders follow the writers, who shift */
 	bool backups;	     /* It has backup targets (backups.h). */
+	bool signed_rules;   /* Signatures are required (signing.h). */
 	bool disk_accidents; /* Files are deleted and disks rolled back (accidents.h). */
 	bool clock_steps;    /* One node's wall clock is wrong; with clock_jumps, any number are. */
 };
@@ -151,6 +152,7 @@ struct world {
 	unsigned removed;	       /* bits of those that are, or were, perhaps not in the map */
 	unsigned congested;	       /* messages take so many times longer; 0: as ever */
 	bool verbose, healing, ruined; /* ruined: a region is lost for good; no more faults */
+	bool forging;		       /* A node is compromised, so the others may reject maps. */
 	struct checkers *checkers;
 	struct load *load_state;
 	struct sim_backups *backups; /* NULL without knobs.backups. */

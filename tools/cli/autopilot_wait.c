@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "tools/cli/errors.h"
+#include "tools/cli/signing.h"
 
 enum { POLL_MS = 100, WAIT_DEFAULT_MS = 300000 };
 
@@ -61,12 +62,10 @@ dom_call *autopilot_wait_and_change(struct session *session, const struct change
 
 	*code = EXIT_OK;
 	for (uint64_t awaited = 0;;) {
-		dom_call *call = client_change(session->client, change, invocation->timeout_ms);
+		dom_call *call = signing_send_change(session, change, code);
 
-		if (call == NULL) {
-			*code = fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+		if (call == NULL)
 			return NULL;
-		}
 		const uint64_t id = dom_call_wait(call) == DOM_OK ? 0 : blocking_operation(change, call);
 		if ((id == 0 || id == awaited || !await_operation(session, id, end_ns, code)) && *code == EXIT_OK)
 			return call;

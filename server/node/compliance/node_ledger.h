@@ -49,7 +49,10 @@ uint64_t node_ledger_durable(const struct node *node); /* sequence of the last r
 /* Of the head that meta keeps, as far as it is known here; 0: it keeps none. *time_us: when that was signed. */
 uint64_t node_ledger_kept(const struct node *node, uint64_t *time_us);
 bool node_ledger_behind_head(const struct node *node); /* That head covers records that are not in this ledger. */
-void node_ledger_rolled_back(struct node *node);       /* Records that the ledger may have a gap; feature level 2. */
+void node_ledger_rolled_back(struct node *node);
+/* Records that a map failed verification. False if the ledger has no room now. */
+bool node_ledger_rejected(struct node *node, uint64_t map_epoch,
+	const char *reason); /* Records that the ledger may have a gap; feature level 2. */
 
 /* BUSY: its record is on its way to the disk, ask again. Meta's is waited for: that is once, when the node begins. */
 enum status node_ledger_host(struct node *node, uint64_t group, uint64_t replica, bool witness, uint64_t policy) MUST;

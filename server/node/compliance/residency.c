@@ -153,7 +153,8 @@ bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, con
 	}
 	if (node_may_hold(node, hosted->policy, peer, witness))
 		return true;
-	if (message->kind == MESSAGE_APPEND && residency_evacuates(node, hosted))
+	if (message->kind == MESSAGE_APPEND && residency_evacuates(node, hosted) &&
+		(witness || map_gate_may_evacuate(node, hosted, peer)))
 		return true;
 	/* A tightened policy evacuates its places through this very group: until the move is done the old member is
 	 * still in the membership, and gets nothing more. */

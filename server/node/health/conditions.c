@@ -19,6 +19,7 @@ static const char *const names[CONDITION_COUNT] = {
 	[CONDITION_CONNECTION_LIMIT] = "connection_limit",
 	[CONDITION_TRACE_EXPORT] = "trace_export",
 	[CONDITION_BACKUP_TARGET] = "backup_target",
+	[CONDITION_MAP_REJECTED] = "map_rejected",
 };
 
 void node_condition_set(struct node *node, enum node_condition condition, const char *detail)

@@ -19,6 +19,7 @@ enum node_condition {
 	CONDITION_CONNECTION_LIMIT, /* The node has reached its connection limit. */
 	CONDITION_TRACE_EXPORT,	    /* Spans do not reach the trace collector. */
 	CONDITION_BACKUP_TARGET,    /* A shard led here cannot write to a backup target. */
+	CONDITION_MAP_REJECTED,	    /* The newest map that it received failed verification. */
 	CONDITION_COUNT,
 };
 

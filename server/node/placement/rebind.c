@@ -279,7 +279,7 @@ static void count(
 void rebind_send(struct node *node, uint64_t to, const struct message *message)
 {
 	if (to != node->identity.node)
-		node->io.send(node->io.arg, to, message);
+		map_gate_send(node, to, message);
 	else if (message->kind == MESSAGE_ADOPT)
 		rebind_adopt(node, to, message);
 	else

@@ -1,0 +1,47 @@
+/* The one place where a received map becomes the map that this node acts on, once the rules are signed.
+ *
+ * Maps arrive through meta's log, snapshots, polling and joins. While signatures are required, none of them is active
+ * itself: the node acts on a copy that is made after rules_verify(), and keeps that copy when a later map fails. The
+ * file RULES holds it across restarts. Event loop only. See docs/internals/signed-rules.md. */
+#ifndef DOMICILE_SERVER_NODE_CONTROL_MAP_GATE_H
+#define DOMICILE_SERVER_NODE_CONTROL_MAP_GATE_H
+
+#include "policy/signed/verify.h"
+#include "wire/message.h"
+
+struct hosted;
+struct metrics;
+struct node;
+struct peer_identity;
+
+struct map_gate {
+	bool active;			/* Signatures are required, and `verified` is the node's map. */
+	struct cluster_map *verified;	/* Empty while the gate is inactive, and until the first map has passed. */
+	bool unsaved;			/* RULES is out of date, because writing it failed. */
+	uint64_t heads_index;		/* Index in meta's log up to which ledger heads were copied. */
+	uint64_t rejected_epoch;	/* This map is not verified again before the next tick; 0: none. */
+	struct rules_verdict rejection; /* RULES_OK once a later map has passed. */
+	uint64_t recorded_ns;		/* When the ledger last got a rejection; 0: never. */
+	uint64_t rejections[RULES_FAULTS];
+};
+
+enum status map_gate_open(struct node *node, const char **why) MUST; /* After the identity is loaded. */
+void map_gate_close(struct node *node);
+/* Verifies the newest received map, if there is a new one. Returns false if it was rejected. */
+bool map_gate_update(struct node *node);
+void map_gate_tick(struct node *node);
+/* For a map that only tells which peers to talk to. */
+bool map_gate_accepts_directory(struct node *node, const struct cluster_map *map) MUST;
+
+/* V10. Sends the message, with a stamp if it carries data of a shard. */
+void map_gate_send(struct node *node, uint64_t to, const struct message *message);
+/* V10. False if the sender knows the shard by another policy, or knows a later version of the policy's places. */
+bool map_gate_accepts_stamp(const struct node *node, const struct message *message) MUST;
+/* V11. Whether the log of a shard that is leaving forbidden places may still go to this peer. */
+bool map_gate_may_evacuate(const struct node *node, const struct hosted *hosted, uint64_t peer) MUST;
+
+void map_gate_status_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, uint64_t request);
+void map_gate_metrics(const struct node *node, struct metrics *metrics);
+
+#endif

@@ -1,0 +1,206 @@
+/* `domctl rules enable`, `disable`, `sign` and `status`. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+#include "tools/cli/signing.h"
+#include "wire/signature.h"
+
+enum { POLL_MS = 100 };
+/* A node's claim to be further ahead is ignored, so that a false one cannot use up the sequence numbers. */
+enum { SEQUENCE_LEAD_MAX = 1000000 };
+
+static const struct rules_statement *statement_of(const struct session *session)
+{
+	return &session->map->signed_rules.seal->statement;
+}
+
+/* --- status --------------------------------------------------------------------------------------------------- */
+
+static const char *state_name(const struct node_rules *node)
+{
+	static const char *const names[] = { [RULES_AGREE] = "current",
+		[RULES_NODE_BEHIND] = "behind",
+		[RULES_NODE_AHEAD] = "ahead",
+		[RULES_NODE_DIFFERS] = "differs",
+		[RULES_NODE_REJECTS] = "rejecting" };
+	return node->answered ? names[node->agreement] : "unreachable";
+}
+
+static json_t *node_items(const struct cluster_map *map, const struct node_rules *nodes, int *code)
+{
+	json_t *items = json_array();
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct node_rules *node = &nodes[i];
+		json_t *item = json_object();
+		set(item, "node", json_id(map->nodes[i].id));
+		set(item, "place", json_string(map->nodes[i].place.text));
+		set(item, "sequence", node->answered ? json_integer((json_int_t)node->sequence) : json_null());
+		set(item, "state", json_string(state_name(node)));
+		set(item, "detail", node->detail[0] != '\0' ? json_string(node->detail) : json_null());
+		json_array_append_new(items, item);
+		if (signing_node_counts(map, i) && (!node->answered || node->agreement != RULES_AGREE))
+			*code = EXIT_CHECK;
+	}
+	return items;
+}
+
+static int show_status(struct session *session)
+{
+	static const struct column columns[] = { { .title = "NODE", .field = "place" },
+		{ .title = "SEQUENCE", .field = "sequence", .right = true }, { .title = "STATE", .field = "state" },
+		{ .title = "DETAIL", .field = "detail" }, { 0 } };
+	const struct rules_statement *statement = statement_of(session);
+	struct rules_verdict verdict;
+	struct signer_identity signer;
+	int code = EXIT_OK;
+	if (!signing_verify_map(session, &verdict))
+		return fail(session->invocation, "DOM-S001", "the cluster map cannot be verified",
+			"check that cas.pem has the admin CA that signed last, or pass a node that you trust to "
+			"--endpoint",
+			"%s", verdict.reason);
+	const bool known = rules_signer(session->map, signature_check, &signer);
+	struct node_rules *nodes = signing_ask_nodes(session);
+	json_t *item = json_object(), *items = json_array();
+	set(item, "required", json_boolean(statement->required));
+	set(item, "sequence", json_integer((json_int_t)statement->sequence));
+	set(item, "signer", known ? json_string(signer.name) : json_null());
+	set(item, "nodes", node_items(session->map, nodes, &code));
+	json_array_append_new(items, item);
+	if (!output_machine(session->invocation, "SignedRules", session_cluster(session), items, "sequence")) {
+		if (statement->required && known)
+			printf("signatures are required; sequence %llu was signed by %s\n\n",
+				(unsigned long long)statement->sequence, signer.name);
+		else
+			printf("signatures are off; `domctl rules enable` turns them on\n\n");
+		output_table(stdout, json_object_get(item, "nodes"), columns, false);
+	}
+	json_decref(items);
+	free(nodes);
+	return code;
+}
+
+int run_rules_status(const struct invocation *invocation)
+{
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = show_status(&session);
+	session_close(&session);
+	return code;
+}
+
+/* --- changes -------------------------------------------------------------------------------------------------- */
+
+/* A node that cannot verify the first statement would get no more data from those that can. */
+static int check_nodes_ready(struct session *session)
+{
+	const struct cluster_map *map = session->map;
+	struct node_rules *nodes = signing_ask_nodes(session);
+	int code = EXIT_OK;
+	for (uint32_t i = 0; code == EXIT_OK && i < map->node_count; i++) {
+		if (!signing_node_counts(map, i))
+			continue;
+		if (!nodes[i].answered)
+			code = fail(session->invocation, "DOM-S004", "signatures were not enabled",
+				"start or decommission the node first", "node %s did not answer: %s",
+				map->nodes[i].place.text, nodes[i].detail);
+		else if (!nodes[i].trusts_us)
+			code = fail(session->invocation, "DOM-S004", "signatures were not enabled",
+				"add your admin CA, which must be constrained to admin.CLUSTER, to the node's cas.pem",
+				"node %s does not have the CA of your certificate in its cas.pem",
+				map->nodes[i].place.text);
+	}
+	free(nodes);
+	return code;
+}
+
+/* Leaves a gap after the highest sequence that any node has, which starts a new history. */
+static uint64_t forced_sequence(struct session *session)
+{
+	const uint64_t own = statement_of(session)->sequence;
+	struct node_rules *nodes = signing_ask_nodes(session);
+	uint64_t highest = own;
+	for (uint32_t i = 0; i < session->map->node_count; i++)
+		if (nodes[i].sequence > highest && nodes[i].sequence - own <= SEQUENCE_LEAD_MAX)
+			highest = nodes[i].sequence;
+	free(nodes);
+	return highest + 2;
+}
+
+/* Only a node that has verified the statement is protected by it. */
+static int await_nodes(struct session *session)
+{
+	const struct cluster_map *map = session->map;
+	const uint64_t end_ns = clock_boot_ns() + (uint64_t)session->invocation->timeout_ms * 1000000;
+	for (;; usleep(POLL_MS * 1000)) {
+		struct node_rules *nodes = signing_ask_nodes(session);
+		uint32_t i = 0;
+		while (i < map->node_count &&
+			(!signing_node_counts(map, i) || nodes[i].sequence >= statement_of(session)->sequence))
+			i++;
+		int code = EXIT_OK;
+		if (i < map->node_count && clock_boot_ns() >= end_ns)
+			code = fail(session->invocation, "DOM-S005",
+				"the rules are signed, but a node has not verified them", "see `domctl rules status`",
+				"node %s is %s%s%s", map->nodes[i].place.text, state_name(&nodes[i]),
+				nodes[i].detail[0] != '\0' ? ": " : "", nodes[i].detail);
+		free(nodes);
+		if (i == map->node_count || code != EXIT_OK)
+			return code;
+	}
+}
+
+static int submit(struct session *session, struct change *change, const char *what)
+{
+	struct change_answer answer;
+	int code = session_change(session, change, "the rules were not signed", &answer);
+	if (code == EXIT_OK)
+		code = session_refresh_upto(session, answer.epoch);
+	if (code == EXIT_OK && change->state != 0 && !session->invocation->dry_run)
+		code = await_nodes(session);
+	return code == EXIT_OK ? session_report_change(session, what, &answer) : code;
+}
+
+int run_rules_enable(const struct invocation *invocation)
+{
+	struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+	/* Below level 2, meta has the better error message. */
+	if (code == EXIT_OK && !statement_of(&session)->required && map_feature(session.map, FEATURE_SIGNED_RULES))
+		code = check_nodes_ready(&session);
+	if (code == EXIT_OK)
+		code = submit(&session, &change, "rules enable");
+	session_close(&session);
+	return code;
+}
+
+int run_rules_sign(const struct invocation *invocation)
+{
+	struct change change = { .kind = CHANGE_SIGNING, .state = 1 };
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK && !statement_of(&session)->required && !flag_given(invocation, "force"))
+		code = fail(invocation, "DOM-P005", "signatures are off", "run `domctl rules enable`", NULL);
+	if (code == EXIT_OK && flag_given(invocation, "force"))
+		change.generation = forced_sequence(&session);
+	if (code == EXIT_OK)
+		code = submit(&session, &change, "rules sign");
+	session_close(&session);
+	return code;
+}
+
+int run_rules_disable(const struct invocation *invocation)
+{
+	struct change change = { .kind = CHANGE_SIGNING };
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_ADMIN);
+	if (code == EXIT_OK)
+		code = submit(&session, &change, "rules disable");
+	session_close(&session);
+	return code;
+}

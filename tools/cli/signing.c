@@ -1,0 +1,248 @@
+/* See signing.h. */
+#include "tools/cli/signing.h"
+
+#include <openssl/x509.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "replication/meta/meta_signed.h"
+#include "tools/cli/errors.h"
+#include "tools/pki/pki.h"
+#include "wire/certificate.h"
+#include "wire/signature.h"
+#include "wire/tls.h"
+
+enum { ASK_TIMEOUT_MS = 2000, RETRY_MS = 100 };
+
+static void *must(void *memory)
+{
+	if (memory == NULL)
+		abort();
+	return memory;
+}
+
+/* --- the map that is built on -------------------------------------------------------------------------------- */
+
+static bool trusts_ca(void *arg, const uint8_t key[SIGNER_KEY_SIZE])
+{
+	const struct session *session = arg;
+	char path[PKI_PATH_MAX];
+	(void)snprintf(path, sizeof(path), "%s/cas.pem", session->invocation->certs);
+	return signature_ca_is_admins(path, session->map->name, key);
+}
+
+bool signing_verify_map(const struct session *session, struct rules_verdict *verdict)
+{
+	static const struct map_limits no_room = { 0 };
+	const struct rules_verifier verifier = { .check = signature_check,
+		.arg = (void *)session,
+		.trusts_ca = trusts_ca,
+		.client = session->map->access.withheld };
+	struct cluster_map *nothing = cluster_map_init(must(calloc(1, cluster_map_size(&no_room))), &no_room);
+	const bool valid = rules_verify(nothing, session->map, &verifier, verdict);
+	free(nothing);
+	return valid;
+}
+
+struct survey {
+	const struct cluster_map *map;
+	struct node_rules *nodes;
+};
+
+static void take_report(void *arg, uint32_t at, struct bytes answer, const char *why)
+{
+	const struct survey *survey = arg;
+	struct node_rules *node = &survey->nodes[at];
+	struct rules_report report;
+	node->answered = why == NULL && rules_report_decode(answer, &report);
+	if (!node->answered) {
+		(void)snprintf(node->detail, sizeof(node->detail), "%s", why != NULL ? why : "its answer is malformed");
+		return;
+	}
+	node->trusts_us = report.trusts_asker;
+	node->sequence = report.sequence;
+	node->agreement = rules_report_compare(&report, survey->map);
+	memcpy(node->detail, report.rejection.reason, sizeof(node->detail));
+}
+
+struct node_rules *signing_ask_nodes(struct session *session)
+{
+	struct survey survey = { session->map, must(calloc(MAP_NODES_MAX, sizeof(struct node_rules))) };
+	session_ask_each(session, RULES_STATUS_VERB, ASK_TIMEOUT_MS, take_report, &survey);
+	return survey.nodes;
+}
+
+bool signing_node_counts(const struct cluster_map *map, uint32_t position)
+{
+	return map->nodes[position].state != NODE_GONE && !map_node_fenced(map, map->nodes[position].id);
+}
+
+/* One try to sign and send a change. */
+struct attempt {
+	struct session *session;
+	const struct change *change;
+	const char *code, *fix; /* Of the failure to print if no later attempt succeeds. */
+	char reason[PLACE_TEXT_MAX + 512];
+	uint32_t unconfirmed; /* Nodes that did not answer or do not count. */
+};
+
+static bool give_up(struct attempt *attempt, const char *code, const char *fix, const char *reason)
+{
+	attempt->code = code;
+	attempt->fix = fix;
+	(void)snprintf(attempt->reason, sizeof(attempt->reason), "%s", reason);
+	return false;
+}
+
+/* A valid signature does not show that a map is current, nor how its moves ended. The nodes know. */
+static bool nodes_agree(struct attempt *attempt)
+{
+	const struct cluster_map *map = attempt->session->map;
+	struct node_rules *nodes = signing_ask_nodes(attempt->session);
+	bool agree = true;
+	attempt->unconfirmed = 0;
+	for (uint32_t i = 0; agree && i < map->node_count; i++) {
+		const struct node_rules *node = &nodes[i];
+		char reason[sizeof(attempt->reason)];
+		if (!node->answered || !signing_node_counts(map, i)) {
+			attempt->unconfirmed++;
+			continue;
+		}
+		if (node->agreement == RULES_AGREE || node->agreement == RULES_NODE_BEHIND)
+			continue;
+		(void)snprintf(reason, sizeof(reason), "node %s %s%s", map->nodes[i].place.text,
+			node->agreement == RULES_NODE_REJECTS ? "rejects the map: "
+			: node->agreement == RULES_NODE_AHEAD ? "has newer rules than the map that domctl received"
+							      : "has other rules than the map that domctl received",
+			node->agreement == RULES_NODE_REJECTS ? node->detail : "");
+		agree = give_up(attempt, "DOM-S002",
+			"see `domctl rules status`; stop a node that you distrust, or review the rules and run `domctl "
+			"rules sign --force`",
+			reason);
+	}
+	free(nodes);
+	return agree;
+}
+
+/* --- signing ------------------------------------------------------------------------------------------------- */
+
+static void pin(const uint8_t *der, uint32_t size, uint8_t key[SIGNER_KEY_SIZE])
+{
+	const unsigned char *at = der;
+	X509 *ca = size == 0 ? NULL : d2i_X509(NULL, &at, size);
+	if (ca == NULL || certificate_spki_sha256(ca, key) != STATUS_OK)
+		memset(key, 0, SIGNER_KEY_SIZE); /* The leader has already refused such a CA. */
+	X509_free(ca);
+}
+
+/* Does to a copy of the change what the leader and meta will do. *needed is false if it leaves the rules as they are.
+ */
+static bool compute_digest(struct attempt *attempt, uint8_t digest[SHA256_SIZE], bool *needed)
+{
+	const struct cluster_map *map = attempt->session->map;
+	struct change *local = must(malloc(sizeof(*local)));
+	struct policy *policies = must(calloc(attempt->change->policy_count + 1, sizeof(*policies)));
+	struct cluster_map *draft =
+		cluster_map_init(must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
+	struct meta_result result;
+	*local = *attempt->change;
+	if (local->policy_count > 0)
+		local->policies = memcpy(policies, local->policies, local->policy_count * sizeof(*policies));
+	local->epoch = local->plan = 0; /* Meta checks these against its own map. */
+	if (local->kind == CHANGE_REGION_ADD)
+		pin(local->region.ca_der, local->region.ca_size, local->region.spki_sha256);
+	if (local->kind == CHANGE_AUTHORITY && local->state == AUTHORITY_START)
+		pin(local->authority.ca_der, local->authority.ca_size, local->authority.spki_sha256);
+	*needed = meta_prepare(map, local, &result) && meta_draft_signed(map, local, draft, &result);
+	rules_statement_digest(&draft->signed_rules.seal->statement, digest);
+	free(draft);
+	free(policies);
+	free(local);
+	return result.status == STATUS_OK || give_up(attempt, "DOM-P005", "run the command again", result.flaw.reason);
+}
+
+static bool sign(struct attempt *attempt, struct change *change, struct signature_storage *storage)
+{
+	const char *certs = attempt->session->invocation->certs, *why = "";
+	char certificate[PKI_PATH_MAX], key[PKI_PATH_MAX], cas[PKI_PATH_MAX];
+	struct tls_context *context = NULL;
+	struct rules_text text;
+	(void)snprintf(certificate, sizeof(certificate), "%s/admin.crt", certs);
+	(void)snprintf(key, sizeof(key), "%s/admin.key", certs);
+	(void)snprintf(cas, sizeof(cas), "%s/cas.pem", certs);
+	enum status status = tls_context_new(certificate, key, cas, &context, &why);
+	if (status == STATUS_OK)
+		status = signature_make(context,
+			rules_signed_text(attempt->session->map->cluster, change->signed_digest, &text), storage,
+			&change->signature, &why);
+	tls_context_free(context);
+	return status == STATUS_OK ||
+	       give_up(attempt, "DOM-S003", "use a cluster admin's admin.crt and admin.key, with their CA in cas.pem",
+		       why);
+}
+
+/* NULL if nothing was sent; attempt->code then says why. */
+static dom_call *send_signed(struct attempt *attempt)
+{
+	struct session *session = attempt->session;
+	const bool forced = attempt->change->kind == CHANGE_SIGNING && attempt->change->generation != 0;
+	struct signature_storage storage;
+	struct rules_verdict verdict;
+	bool needed = false;
+	if (!signing_verify_map(session, &verdict)) {
+		give_up(attempt, "DOM-S001",
+			"check that cas.pem has the admin CA that signed last, or pass a node that you trust to "
+			"--endpoint",
+			verdict.reason);
+		return NULL;
+	}
+	struct change *change = must(malloc(sizeof(*change)));
+	dom_call *call = NULL;
+	*change = *attempt->change;
+	if ((forced || nodes_agree(attempt)) && compute_digest(attempt, change->signed_digest, &needed) &&
+		(!needed || sign(attempt, change, &storage)))
+		call = must(client_change(session->client, change, session->invocation->timeout_ms));
+	free(change);
+	return call;
+}
+
+static bool has_text(dom_call *call, const char *text)
+{
+	return dom_call_wait(call) != DOM_OK && strstr(dom_call_message(call), text) != NULL;
+}
+
+dom_call *signing_send_change(struct session *session, const struct change *change, int *code)
+{
+	const struct invocation *invocation = session->invocation;
+	struct attempt attempt = { .session = session, .change = change };
+	dom_call *call = must(client_change(session->client, change, invocation->timeout_ms));
+	const uint64_t end_ns = clock_boot_ns() + (uint64_t)invocation->timeout_ms * 1000000;
+	*code = EXIT_OK;
+	/* The map may lag behind meta's, and another administrator may get there first. */
+	for (bool first = true; call == NULL || has_text(call, META_UNSIGNED) || has_text(call, META_SIGNED_TOO_EARLY);
+		first = false) {
+		if (!first && clock_boot_ns() >= end_ns)
+			break;
+		if (!first)
+			usleep(RETRY_MS * 1000);
+		*code = session_refresh(session);
+		if (*code == EXIT_OK && !meta_may_need_signature(session->map, change))
+			continue;
+		if (call != NULL)
+			dom_call_free(call);
+		if (*code != EXIT_OK)
+			return NULL;
+		call = send_signed(&attempt);
+		if (call == NULL && strcmp(attempt.code, "DOM-S003") == 0)
+			break;
+	}
+	if (call == NULL)
+		*code = fail(invocation, attempt.code, "the change was not signed", attempt.fix, "%s", attempt.reason);
+	else if (attempt.unconfirmed > 0 && !invocation->quiet)
+		(void)fprintf(stderr, "warning: %u unreachable or fenced node(s) did not confirm the previous rules\n",
+			attempt.unconfirmed);
+	return call;
+}
