@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "wire/signature.h"
 #include "base/text.h"
 #include "client/client_internal.h"
 #include "client/scan_subjects.h"
@@ -282,6 +283,7 @@ enum status client_open_router(struct dom_client *client)
 	if (!client->router || !client->subject_slots)
 		return STATUS_NO_MEMORY;
 	router_init(client->router, &map_limits_default, client->who.place);
+	router_verify_maps(client->router, signature_check);
 	subject_cache_init(router_subjects(client->router), client->subject_slots, SUBJECTS_CACHED);
 	if (client->embed.ask)
 		router_set_gateway(client->router);

@@ -329,6 +329,14 @@ static bool set_move_rate(struct setter *setter, const struct yaml_node *node)
 		setter, node, 64 << 10, UINT64_C(1) << 40, "a size from 64KiB to 1TiB", &setter->config->move_rate);
 }
 
+static bool set_min_rules_sequence(struct setter *setter, const struct yaml_node *node)
+{
+	if (node->kind == YAML_SCALAR && parse_u64(node->text, &setter->config->min_rules_sequence))
+		return true;
+	return schema_mistake(
+		&setter->reader, node, "a whole number", "use the sequence that `domctl rules status` shows");
+}
+
 static bool set_dead_after(struct setter *setter, const struct yaml_node *node)
 {
 	return set_duration(setter, node, 2000000, UINT64_C(30) * 86400 * 1000000, "a duration from 2s to 30 days",
@@ -464,6 +472,8 @@ static const struct server_config_key keys[] = {
 	{ "memory", "size", "512MiB", "memory limit for in-flight requests, replies and log entries" },
 	{ "journal.segment", "size", "64MiB", "size of a journal segment file" },
 	{ "move_rate", "size", "32MiB", "bytes per second that this node may send to move keys" },
+	{ "min_rules_sequence", "number", "0",
+		"use only maps with signed rules of at least this sequence; 0: any map" },
 	{ "dead_after", "duration", "5m", "time after which an unreachable node's replicas are replaced" },
 	{ "autopilot.cooldown", "duration", "5m", "time for which a shard is left alone after a move, split or merge" },
 	{ "autopilot.split_size", "size", "512MiB", "size above which a shard is split" },
@@ -507,6 +517,7 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_memory,
 	set_journal_segment,
 	set_move_rate,
+	set_min_rules_sequence,
 	set_dead_after,
 	set_autopilot_cooldown,
 	set_autopilot_split_size,

@@ -44,6 +44,7 @@ struct server_config {
 	uint64_t cache_size, memory_size, journal_segment_size; /* bytes */
 	uint64_t lease_us, heartbeat_us;
 	uint64_t move_rate; /* Bytes per second. */
+	uint64_t min_rules_sequence;
 	struct controller_settings autopilot;
 	uint64_t slow_us; /* 0: off */
 	uint32_t slow_factor;

@@ -130,7 +130,7 @@ check:
 .PHONY: sim
 sim: $(OUT)/tests/sim/sim
 	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
-	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(BACKUPS),--backups)
+	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(BACKUPS),--backups) $(if $(SIGNED),--signed)
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

@@ -55,6 +55,9 @@ FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE
 	$(addprefix policy/access/,evaluate.c principal.c refusals.c table.c) \
 	$(addprefix config/,access_draft.c access_file.c errors.c schema.c yaml.c)
 FUZZ_LIBS_access    := $(FUZZ_LIBS_policy)
+FUZZERS += signed
+FUZZ_SOURCES_signed := tests/fuzz/fuzz_signed.c $(filter-out tests/%,$(FUZZ_SOURCES_map))
+FUZZ_LIBS_signed    := $(FUZZ_LIBS_map)
 FUZZERS += exclusions
 FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c $(FUZZ_BASE)
 FUZZ_LIBS_exclusions    := $(LIBS_base)

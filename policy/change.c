@@ -8,7 +8,7 @@
 
 #include "policy/subject_binding.h"
 
-enum { CHANGE_FORMAT = 8, FLAG_DRY_RUN = 1 };
+enum { CHANGE_FORMAT = 8, FLAG_DRY_RUN = 1, FLAG_SIGNED = 2 };
 static_assert(sizeof(double) == sizeof(uint64_t), "coordinates travel as the bits of a double");
 
 static void pack_double(struct packer *packer, double value)
@@ -339,11 +339,20 @@ void change_encode(const struct change *change, struct packer *packer)
 {
 	pack_u8(packer, CHANGE_FORMAT);
 	pack_u8(packer, change->kind);
-	pack_u8(packer, change->dry_run ? FLAG_DRY_RUN : 0);
+	const bool is_signed = change->signature.value.size > 0;
+	pack_u8(packer, (change->dry_run ? FLAG_DRY_RUN : 0) | (is_signed ? FLAG_SIGNED : 0));
 	pack_u64(packer, change->epoch);
 	pack_u64(packer, change->plan);
 	pack_u64(packer, change->now_us);
+	if (is_signed) {
+		pack_raw(packer, change->signed_digest, sizeof(change->signed_digest));
+		signature_encode(&change->signature, packer);
+	}
 	switch ((enum change_kind)change->kind) {
+	case CHANGE_SIGNING:
+		pack_u8(packer, change->state);
+		pack_u64(packer, change->generation);
+		return;
 	case CHANGE_INIT:
 		init_encode(change, packer);
 		return;
@@ -438,6 +447,10 @@ void change_encode(const struct change *change, struct packer *packer)
 static enum status body_decode(struct unpacker *unpacker, const struct change_scratch *scratch, struct change *change)
 {
 	switch ((enum change_kind)change->kind) {
+	case CHANGE_SIGNING:
+		change->state = unpack_u8(unpacker);
+		change->generation = unpack_u64(unpacker);
+		return change->state <= 1 ? STATUS_OK : STATUS_INVALID;
 	case CHANGE_INIT:
 		init_decode(unpacker, change);
 		return STATUS_OK;
@@ -544,7 +557,12 @@ enum status change_decode(struct bytes bytes, const struct change_scratch *scrat
 	change->epoch = unpack_u64(&unpacker);
 	change->plan = unpack_u64(&unpacker);
 	change->now_us = unpack_u64(&unpacker);
-	if (unpacker.bad || (flags & ~FLAG_DRY_RUN) != 0)
+	if ((flags & FLAG_SIGNED) != 0) {
+		unpack_exactly(&unpacker, change->signed_digest, sizeof(change->signed_digest));
+		signature_decode(&unpacker, &change->signature);
+		unpacker.bad |= change->signature.value.size == 0;
+	}
+	if (unpacker.bad || (flags & ~(FLAG_DRY_RUN | FLAG_SIGNED)) != 0)
 		return STATUS_INVALID;
 	enum status status = body_decode(&unpacker, scratch, change);
 	if (unpacker.bad)

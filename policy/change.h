@@ -43,8 +43,11 @@ enum change_kind {
 	CHANGE_SHARD_RECOVER = 32, /* admin: `shard` has lost the nodes in `away`; needs FEATURE_REBUILD */
 	CHANGE_HASH_SECRET = 33,   /* admin: a cluster without policies adopts a backup's `hash_secret`; level 2 */
 	CHANGE_ACCESS = 34,	   /* admin: edits the access table; needs FEATURE_ACCESS */
+	/* admin: signs the rules as they are. `state` 1 requires signatures from then on, and 0 ends that. A
+	 * `generation` above the next sequence starts a new history there. Needs FEATURE_SIGNED_RULES. */
+	CHANGE_SIGNING = 35,
 };
-enum { CHANGE_KIND_LAST = CHANGE_ACCESS };
+enum { CHANGE_KIND_LAST = CHANGE_SIGNING };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum { HEAD_OF_ACCESS_LOG = 1 };	       /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {
@@ -122,6 +125,10 @@ struct change {
 	struct decision decision;    /* AUTOPILOT_DECISION */
 	struct bytes backup;	     /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
 	struct access_change access; /* ACCESS */
+	/* Any kind, with FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed).
+	 */
+	uint8_t signed_digest[SHA256_SIZE];
+	struct signature signature;
 };
 
 struct change_scratch { /* for decoding; sized by the caller */

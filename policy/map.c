@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/signed/statement.h"
 #include "policy/subject.h"
 #include "policy/subject_binding.h"
 
@@ -51,6 +52,10 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->formers = carve(block, &at, sizeof(*map->formers), limits->formers);
 	map->retired = carve(block, &at, sizeof(*map->retired), MAP_RETIRED_MAX);
 	map->index.slots = carve(block, &at, sizeof(*map->index.slots), map_index_slots(limits->shards));
+	map->signed_rules.seal = carve(block, &at, sizeof(struct rules_seal), 1);
+	map->signed_rules.handovers = carve(block, &at, sizeof(struct rules_seal), RULES_HANDOVERS_MAX);
+	map->signed_rules.moves = carve(block, &at, sizeof(struct rules_move), limits->bindings);
+	map->signed_rules.revisions = carve(block, &at, sizeof(struct rules_revision), limits->policies);
 	map->backup.stream_max = limits->policies * BACKUP_STREAMS_PER_POLICY;
 	map->backup.streams = carve(block, &at, sizeof(*map->backup.streams), map->backup.stream_max);
 	void *access = carve(block, &at, access_table_memory(limits->access_size), 1);
@@ -82,6 +87,7 @@ struct cluster_map *cluster_map_init(void *memory, const struct map_limits *limi
 		.former_max = limits->formers,
 	};
 	lay_out(map, memory, limits);
+	signed_rules_clear(&map->signed_rules);
 	return map;
 }
 
@@ -92,6 +98,7 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 		    map->policy_count <= to->policy_max && map->binding_count <= to->binding_max &&
 		    map->shard_count <= to->shard_max && map->operation_count <= to->operation_max &&
 		    map->version_count <= to->version_max && map->former_count <= to->former_max &&
+		    map->signed_rules.move_count <= to->binding_max &&
 		    map->backup.stream_count <= to->backup.stream_max;
 	if (!fits)
 		head = (struct cluster_map){ 0 };
@@ -117,7 +124,11 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.backup.streams = to->backup.streams;
 	head.backup.stream_max = to->backup.stream_max;
 	head.access = to->access;
+	head.signed_rules = to->signed_rules;
 	*to = head;
+	signed_rules_clear(&to->signed_rules);
+	if (fits)
+		signed_rules_copy(&map->signed_rules, &to->signed_rules);
 	if (fits)
 		access_table_copy(&map->access, &to->access);
 	else

@@ -15,6 +15,7 @@
 #include "policy/ledger_record.h"
 #include "policy/prefix_filter.h"
 #include "policy/rules.h"
+#include "policy/signed/seal.h"
 
 enum {
 	MAP_REGIONS_MAX = 64,
@@ -296,6 +297,7 @@ struct cluster_map {
 	struct map_successor admin_successor;
 	struct controller_state controller;
 	struct backup_state backup;
+	struct signed_rules signed_rules;
 	struct access_table access;
 	uint64_t id_next; /* nodes, replicas, policies, shards, operations: one counter, never reused */
 	uint32_t region_count, node_count, policy_count, binding_count, shard_count, operation_count, version_count,
@@ -345,6 +347,8 @@ bool map_authority_counts(
 	const struct cluster_map *map, const struct map_region *region, const uint8_t spki_sha256[32]) MUST;
 void map_authority_encode(const struct map_authority *authority, struct packer *packer);
 void map_authority_decode(struct unpacker *unpacker, struct map_authority *authority);
+void map_binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer);
+void map_binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding);
 const struct map_node *map_node_find(const struct cluster_map *map, uint64_t id);
 /* May a new replica come to it; may it lead. By its own state and its region's; what a policy says comes on top. */
 bool map_node_takes_replicas(const struct cluster_map *map, const struct map_node *node);

@@ -193,7 +193,7 @@ static void node_decode(struct unpacker *unpacker, const struct cluster_map *map
 		unpacker->bad = true;
 }
 
-static void binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
+void map_binding_encode(const struct cluster_map *map, const struct map_binding *binding, struct packer *packer)
 {
 	const bool filtered = binding->filter.present && map_feature(map, FEATURE_PREFIX_FILTER);
 	const bool subject = binding->subject != SUBJECT_NONE && map_feature(map, FEATURE_SUBJECTS);
@@ -213,7 +213,7 @@ static void binding_encode(const struct cluster_map *map, const struct map_bindi
 		map_subject_encode(binding, packer);
 }
 
-static void binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding)
+void map_binding_decode(struct unpacker *unpacker, const struct cluster_map *map, struct map_binding *binding)
 {
 	binding->policy = unpack_u64(unpacker);
 	binding->pending_operation = unpack_u64(unpacker);
@@ -661,9 +661,11 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		pack_u64(packer, map->policies[i].changed_us);
 	ENCODE_SECTION(map->version_count, false, version_encode(map, &map->versions[i], packer));
-	ENCODE_SECTION(map->binding_count, false, binding_encode(map, &map->bindings[i], packer));
+	ENCODE_SECTION(map->binding_count, false, map_binding_encode(map, &map->bindings[i], packer));
 	ENCODE_SECTION(map->shard_count, false, shard_encode(&map->shards[i], compact, packer));
 	ENCODE_SECTION(map->operation_count, false, operation_encode(map, &map->operations[i], packer));
+	if (map_feature(map, FEATURE_SIGNED_RULES))
+		signed_rules_encode(map, packer, cutter);
 	/* Fields added here form the last piece. */
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_encode(&map->controller, packer);
@@ -756,7 +758,7 @@ static void rules_decode(struct unpacker *unpacker, struct cluster_map *map, boo
 	count = unpack_count(unpacker, map->binding_max, too_large);
 	for (uint32_t i = 0; !unpacker->bad && i < count; map->binding_count = ++i) {
 		map->bindings[i] = (struct map_binding){ 0 };
-		binding_decode(unpacker, map, &map->bindings[i]);
+		map_binding_decode(unpacker, map, &map->bindings[i]);
 		if (i > 0 && map_binding_compare(&map->bindings[i - 1], &map->bindings[i]) >= 0)
 			unpacker->bad = true;
 	}
@@ -790,6 +792,7 @@ static void map_empty(struct cluster_map *map)
 	map->admin = (struct map_authority){ 0 };
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
+	signed_rules_clear(&map->signed_rules);
 	access_table_clear(&map->access);
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
@@ -819,6 +822,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	regions_and_nodes_decode(&unpacker, map, &too_large);
 	rules_decode(&unpacker, map, &too_large, &status);
 	shards_decode(&unpacker, map, &too_large);
+	if (map_feature(map, FEATURE_SIGNED_RULES))
+		signed_rules_decode(&unpacker, map);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_decode(&unpacker, &map->controller);
 	if (map_feature(map, FEATURE_BACKUP))

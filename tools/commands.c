@@ -15,6 +15,7 @@ static const struct command_group *const groups[] = {
 	&access_group,
 	&credentials_group,
 	&maintenance_group,
+	&rules_group,
 	&compliance_group,
 	&utility_group,
 };
@@ -55,6 +56,7 @@ static const struct {
 	{ "backup", "back up and restore the cluster" },
 	{ "restore", "follow and cancel what `backup restore` has started" },
 	{ "operation", "track and cancel long-running operations" },
+	{ "rules", "require administrators' signatures on the rules" },
 	{ "audit", "inspect and verify the residency ledgers" },
 	{ "report", "generate compliance reports" },
 	{ "residency", "search disks for misplaced data" },

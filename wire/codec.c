@@ -16,11 +16,18 @@ bool message_is_group(uint8_t kind)
 	return kind >= MESSAGE_APPEND && kind <= MESSAGE_RECOVER_REPLY;
 }
 
+enum { KIND_STAMPED = 0x80 }; /* Added to the kind if a struct rules_stamp follows. */
+
 static bool message_is_known(uint8_t kind)
 {
 	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_SUBJECT_REPLY;
 	bool client = kind >= MESSAGE_REQUEST && kind <= MESSAGE_ADMIN;
 	return message_is_group(kind) || node || client;
+}
+
+static bool message_may_be_stamped(uint8_t kind)
+{
+	return message_is_group(kind) || kind == MESSAGE_ADOPT || kind == MESSAGE_SUBJECT_STEP;
 }
 
 static void limited_encode(struct packer *packer, struct bytes bytes, size_t size_max)
@@ -466,7 +473,11 @@ static void other_message_decode(struct unpacker *unpacker, struct codec_scratch
 
 void message_encode(const struct message *message, struct packer *packer)
 {
-	pack_u8(packer, message->kind);
+	pack_u8(packer, message->kind | (message->stamp.revision != 0 ? KIND_STAMPED : 0));
+	if (message->stamp.revision != 0) {
+		pack_u64(packer, message->stamp.policy);
+		pack_u64(packer, message->stamp.revision);
+	}
 	if (message_is_group(message->kind)) {
 		assert(message->request == 0);
 		pack_u64(packer, message->group);
@@ -490,6 +501,12 @@ enum status message_decode(struct bytes bytes, struct codec_scratch *scratch, st
 	uint8_t kind = unpack_u8(&unpacker);
 	if (unpacker.bad)
 		return STATUS_INVALID;
+	if (kind > KIND_STAMPED && message_may_be_stamped(kind ^ KIND_STAMPED)) {
+		kind ^= KIND_STAMPED;
+		message->stamp.policy = unpack_u64(&unpacker);
+		message->stamp.revision = unpack_u64(&unpacker);
+		unpacker.bad |= message->stamp.revision == 0;
+	}
 	if (!message_is_known(kind))
 		return STATUS_UNSUPPORTED;
 	message->kind = kind;

@@ -422,6 +422,11 @@ struct message_admin {
 	uint32_t timeout_ms;
 };
 
+/* With signed rules: how the sender of a shard's data knows the shard's policy. */
+struct rules_stamp {
+	uint64_t policy;   /* Hash of its name. */
+	uint64_t revision; /* Sequence of the statement that last changed its places. 0: there is no stamp. */
+};
 struct message {
 	uint8_t kind;	   /* enum message_kind */
 	bool bulk;	   /* Not encoded. The sender wants it on the bulk connection (server/daemon/bulk_link.h). */
@@ -429,6 +434,7 @@ struct message {
 	uint64_t from, to; /* replica ids, groups' messages only */
 	uint64_t term;	   /* groups' messages only */
 	uint64_t request;  /* request id chosen by the asking side of a connection; echoed in REPLY */
+	struct rules_stamp stamp;
 	union {
 		struct message_append append;
 		struct message_append_reply append_reply;

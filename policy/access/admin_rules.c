@@ -60,6 +60,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "restore.start", ADMIN },
 	{ "restore.status", ADMIN | AUDITOR },
 	{ "rtt", CLUSTER },
+	{ "rules.status", ADMIN | AUDITOR },
 	{ "slow.read", ADMIN | AUDITOR | OPERATOR },
 };
 const size_t access_verb_rule_count = sizeof(access_verb_rules) / sizeof(access_verb_rules[0]);
@@ -99,6 +100,7 @@ static const uint8_t change_rules[UINT8_MAX + 1] = {
 	[CHANGE_SHARD_RECOVER] = ADMIN,
 	[CHANGE_SHARD_REPORT] = CLUSTER,
 	[CHANGE_SHARD_SPLIT] = ADMIN,
+	[CHANGE_SIGNING] = ADMIN,
 };
 
 uint8_t access_verb_callers(struct bytes verb)

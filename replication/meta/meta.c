@@ -14,6 +14,7 @@
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_lost.h"
+#include "replication/meta/meta_signed.h"
 #include "policy/subject_binding.h"
 
 enum { META_GROUP_ID = 1, NODE_DEPTH = 2 };
@@ -507,6 +508,8 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_autopilot(map, change, result, changed);
 	case CHANGE_ACCESS:
 		return meta_apply_access(map, change, result, changed);
+	case CHANGE_SIGNING:
+		return meta_check_signing(map, change, result);
 	case CHANGE_HASH_SECRET:
 		return meta_apply_hash_secret(map, change, result, changed);
 	case CHANGE_POLICY_DELETE:

@@ -8,6 +8,7 @@
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_lost.h"
+#include "replication/meta/meta_signed.h"
 #include "replication/meta/meta_subjects.h"
 
 static void resolve_names(const struct cluster_map *map, struct change *change)
@@ -49,7 +50,11 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 	drop_unsupported_filters(map, change);
 	if (!meta_subjects_supported(map, change, result))
 		return false;
+	if (!map_feature(map, FEATURE_SIGNED_RULES)) /* A level 1 replica could not decode it. */
+		change->signature = (struct signature){ 0 };
 	switch (change->kind) {
+	case CHANGE_SIGNING:
+		return meta_check_signing(map, change, result);
 	case CHANGE_APPLY:
 		resolve_names(map, change);
 		return meta_policies_supported(map, change, result);

@@ -323,12 +323,16 @@ static void peer_update(struct peer *peer, const struct map_node *node)
 {
 	struct server *server = peer->peers->server;
 	const char *address = address_for(&node->addresses, &server->config.place), *why;
+	const bool moved = !place_equal(&peer->place, &node->place);
 	peer->kept = true;
 	peer->place = node->place;
 	snprintf(peer->address, sizeof(peer->address), "%s", address ? address : "");
 	if (!address)
 		log_warn("a peer advertises no address for this node's place", LOG_U("node", peer->id),
 			LOG_S("place", peer->place.text));
+	/* The ID was first known from a directory, which gave it another place. */
+	if (peer->connection && moved)
+		connection_close(peer->connection, "the map gives this node another place");
 	if (peer->up && node_admits(server->node, &peer->who, &why) != STATUS_OK)
 		connection_close(peer->connection, why);
 	if (peer->bulk.up && node_admits(server->node, &peer->bulk_who, &why) != STATUS_OK)

@@ -43,6 +43,7 @@
 #include "server/daemon/shell_metrics.h"
 #include "server/daemon/trace_sender.h"
 #include "server/daemon/web.h"
+#include "wire/signature.h"
 #include "wire/frame.h"
 #include "wire/revocations.h"
 #include "wire/trust.h"
@@ -473,6 +474,21 @@ static uint32_t io_old_clients(void *arg)
 	return listener_old_clients(server->listener);
 }
 
+/* Reads the file, because the TLS context also trusts CAs that came with a map. */
+static bool io_trusts_admin_ca(void *arg, const uint8_t key[SIGNER_KEY_SIZE])
+{
+	const struct server *server = arg;
+	char path[CONFIG_PATH_MAX + 16];
+	snprintf(path, sizeof(path), "%s/cas.pem", server->config.certs);
+	return signature_ca_is_admins(path, server->config.cluster, key);
+}
+
+static bool io_signer_revoked(void *arg, const struct signature *signature)
+{
+	const struct server *server = arg;
+	return signature_is_revoked(signature, server->own.revocations);
+}
+
 static bool io_sign(void *arg, struct bytes text, uint8_t *signature, size_t capacity, size_t *size)
 {
 	const struct server *server = arg;
@@ -507,6 +523,9 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.open_store = io_open_store,
 		.random = io_random,
 		.sign = io_sign,
+		.check_signature = signature_check,
+		.trusts_admin_ca = io_trusts_admin_ca,
+		.signer_revoked = io_signer_revoked,
 		.now = io_now,
 		.connections_by = io_connections_by,
 		.old_clients = io_old_clients,
@@ -527,6 +546,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.heartbeat_us = config->heartbeat_us,
 		.drift_ppm = DRIFT_PPM,
 		.move_rate = config->move_rate,
+		.min_rules_sequence = config->min_rules_sequence,
 		.autopilot = config->autopilot,
 		.slow_us = config->slow_us,
 		.slow_factor = config->slow_factor,

@@ -26,11 +26,16 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Longest event-loop delay since the process started")                                                  \
 	X(MAP_EPOCH, "map_epoch", GAUGE, "", "",                                                                       \
 		"Epoch of this node's cluster map; 0 until the node belongs to a cluster")                             \
+	X(RULES_SEQUENCE, "rules_sequence", GAUGE, "", "",                                                             \
+		"Sequence of the signed rules that this node has verified; 0 if signatures are off")                   \
+	X(MAPS_REJECTED, "maps_rejected", COUNTER, "", "reason",                                                       \
+		"Verifications of a cluster map that failed. reason: unsigned, forged, signer, rollback, placement, "  \
+		"consent")                                                                                             \
 	X(MAP_SENT, "map_sent_bytes", COUNTER, "bytes", "form",                                                        \
 		"Bytes of cluster map sent to clients and peers, before compression. form: full, delta")               \
 	X(CONDITION, "node_condition", GAUGE, "", "condition",                                                         \
 		"1 while the condition is active. condition: recovering, diverged, clock_skew, disk_full, "            \
-		"disk_slow, log_blocked, connection_limit, trace_export, backup_target")                               \
+		"disk_slow, log_blocked, connection_limit, trace_export, backup_target, map_rejected")                 \
 	X(OP, "op_duration_seconds", HISTOGRAM, "seconds", "op, read, path, result",                                   \
 		"Request latency at this node. path: local (leader or lease holder), held (local, after waiting for "  \
 		"a write to the key), origin (forwarded to the leader), readindex (confirmed with the leader)")        \

@@ -14,6 +14,8 @@
 
 const struct cluster_map *node_map_in_force(const struct node *node)
 {
+	if (node->gate.active)
+		return node->gate.verified;
 	return node->bootstrap ? node->bootstrap_map : node->map;
 }
 
@@ -44,6 +46,7 @@ void node_map_noticed(struct node *node)
 
 	if (node->bootstrap && node->map->epoch >= node->bootstrap_map->epoch)
 		node->bootstrap = false;
+	(void)map_gate_update(node); /* It reports a rejection itself. */
 	map = node_map_in_force(node);
 	if (node->directory && map->epoch >= node->directory_map->epoch)
 		node->directory = false;
@@ -358,6 +361,10 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		node->dropped++;
 		return;
 	}
+	if (!map_gate_accepts_stamp(node, message)) {
+		node->dropped++;
+		return;
+	}
 	switch (message->kind) {
 	case MESSAGE_APPEND:
 	case MESSAGE_APPEND_REPLY:
@@ -520,6 +527,7 @@ void node_expired(struct node *node, struct node_time time)
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
 		rtt_tick(node);
 		lag_tick(node);
+		map_gate_tick(node);
 		node_ledger_tick(node);
 		gateway_changes_tick(node);
 		node->mover_wanted = node->mover_wanted || node->leads_move;

@@ -64,6 +64,10 @@ struct node_io {
 	uint64_t (*random)(void *arg);
 	/* Signs with the key of our certificate. False: it cannot. NULL: nobody signs here, no head is told. */
 	bool (*sign)(void *arg, struct bytes text, uint8_t *signature, size_t capacity, size_t *size);
+	/* For signed rules. Without the first two, a node rejects every signed map. */
+	signature_check_fn *check_signature;
+	bool (*trusts_admin_ca)(void *arg, const uint8_t key[SIGNER_KEY_SIZE]); /* It is in cas.pem. */
+	bool (*signer_revoked)(void *arg, const struct signature *signature);
 	/* What another node says of itself, which node_ask_status asked for; borrowed for the call. NULL: nobody asks.
 	 */
 	void (*told)(void *arg, uint64_t node, struct bytes status);
@@ -90,7 +94,8 @@ struct node_options {
 	uint64_t cache_size, journal_segment_size, memory_size; /* bytes */
 	uint64_t support_us, heartbeat_us;
 	uint32_t drift_ppm;
-	uint64_t move_rate; /* Bytes per second that this node may send to move keys; 0: the default. */
+	uint64_t move_rate;	     /* Bytes per second that this node may send to move keys; 0: the default. */
+	uint64_t min_rules_sequence; /* If not 0, only maps with signed rules of at least this sequence are used. */
 	struct controller_settings autopilot;
 	uint64_t slow_us;     /* what takes longer may be slow; 0: nothing is (server/slow.h) */
 	uint32_t slow_factor; /* if it also takes so many times what was to be expected */

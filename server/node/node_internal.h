@@ -22,6 +22,7 @@
 #include "server/node/compliance/erasure.h"
 #include "server/replica/group_driver.h"
 #include "server/node/control/map_feed.h"
+#include "server/node/control/map_gate.h"
 #include "server/node/gateway/subject_gateway.h"
 #include "server/node/directory/subject_jobs.h"
 #include "server/node/node.h"
@@ -250,6 +251,7 @@ struct node {
 	uint64_t operation_seen;	/* the newest of the map; 0: none yet */
 	uint64_t adopt_number;		/* of the last batch of keys sent */
 	struct map_feed map_feed;
+	struct map_gate gate;
 	uint64_t probe_ns; /* whether the journal's disk is still full is asked then; UINT64_MAX: it was not */
 	bool disk_full;	   /* said in the log */
 	struct residency_counters residency;

@@ -416,6 +416,8 @@ enum status node_open(const struct node_options *options, const struct node_io *
 		return STATUS_NO_MEMORY;
 	}
 	status = take_identity(node, why);
+	if (status == STATUS_OK)
+		status = map_gate_open(node, why);
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
 	if (status == STATUS_OK && node->running && node->hosted_count == 0)
@@ -460,6 +462,7 @@ void node_close(struct node *node)
 		engine_shared_close(node->engines);
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
+	map_gate_close(node);
 	map_feed_free(&node->map_feed);
 	map_feed_free(&node->access.public_feed);
 	node_rate_free(node);
@@ -518,7 +521,11 @@ static enum status bootstrap_take(struct node *node, struct bytes map, uint64_t 
 		return STATUS_NOT_FOUND;
 	}
 	node->bootstrap = true;
-	return STATUS_OK;
+	if (map_gate_update(node))
+		return STATUS_OK;
+	node->bootstrap = false;
+	*why = node->gate.rejection.reason;
+	return STATUS_DENIED;
 }
 
 enum status node_joined(struct node *node, const struct message *message, struct node_time time, const char **why)
@@ -575,6 +582,10 @@ static enum status directory_take(struct node *node, struct bytes bytes, const c
 		map->epoch <= node_map_in_force(node)->epoch) {
 		*why = "the received cluster map is stale or does not list this node";
 		return STATUS_NOT_FOUND;
+	}
+	if (!map_gate_accepts_directory(node, map)) {
+		*why = node->gate.rejection.reason;
+		return STATUS_DENIED;
 	}
 	node->directory = true;
 	node->io.map_changed(node->io.arg, map);

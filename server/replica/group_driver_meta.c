@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "replication/meta/meta_signed.h"
+
 struct meta_memory {
 	struct change_scratch scratch;
 	struct change change;
@@ -105,6 +107,23 @@ static bool outgrown(struct meta_memory *meta, struct cluster_map *map)
 	return meta->result.status == STATUS_OK;
 }
 
+static enum status apply_decoded(struct driver *driver)
+{
+	struct meta_memory *meta = driver->meta;
+	struct cluster_map *map = driver->options.map;
+	if (!meta_may_need_signature(map, &meta->change)) {
+		meta_apply(map, &meta->change, &meta->result);
+		return STATUS_OK;
+	}
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+	if (!memory)
+		return STATUS_NO_MEMORY;
+	meta_apply_signed(map, &meta->change, driver->options.check_signature,
+		cluster_map_init(memory, &map_limits_default), &meta->result);
+	free(memory);
+	return STATUS_OK;
+}
+
 static enum status change_apply(struct driver *driver, const struct entry *entry, struct bytes body)
 {
 	struct meta_memory *meta = driver->meta;
@@ -116,10 +135,10 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	if (status == STATUS_OK && outgrown(meta, map))
 		return STATUS_UNSUPPORTED;
 	uint64_t epoch = map->epoch;
-	if (status == STATUS_OK)
-		meta_apply(map, &meta->change, &meta->result);
-	else
+	if (status != STATUS_OK)
 		meta->result = (struct meta_result){ .status = STATUS_INVALID, .epoch = epoch };
+	else if (apply_decoded(driver) != STATUS_OK)
+		return STATUS_NO_MEMORY;
 	outcome.status = meta->result.status;
 	assert(map->epoch >= epoch);
 	driver->applied = entry->index; /* what the owner sees from within the callbacks */

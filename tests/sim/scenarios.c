@@ -10,7 +10,7 @@ static const struct stories *const themes[] = { &stories_faults, &stories_witnes
 	&stories_txns, &stories_authorities, &stories_watches, &stories_outside, &stories_gone, &stories_autopilot,
 	&stories_accidents, &stories_lost_quorum, &stories_snapshots, &stories_split, &stories_online, &stories_pause,
 	&stories_receipts, &stories_backups, &stories_subjects, &stories_subject_requests, &stories_subject_outsiders,
-	&stories_lost_subjects };
+	&stories_lost_subjects, &stories_signed };
 
 const struct scenario *scenario_at(unsigned index)
 {

@@ -18,6 +18,7 @@ extern const struct stories stories_drains;
 extern const struct stories stories_bindings;
 extern const struct stories stories_batches;
 extern const struct stories stories_ranges;
+extern const struct stories stories_signed;
 extern const struct stories stories_split;
 extern const struct stories stories_erasure;
 extern const struct stories stories_receipts;

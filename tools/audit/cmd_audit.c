@@ -1,5 +1,6 @@
 /* tools/cmd_audit.c: domctl audit heads, show, verify. */
 #include "policy/access/ledger_access.h"
+#include "policy/signed/ledger_rejection.h"
 #include "policy/ledger_backup.h"
 #include "tools/audit/cmd_audit.h"
 
@@ -532,6 +533,16 @@ static void show_access_record(json_t *item, const struct ledger_record *record)
 	set(item, "access", details);
 }
 
+static void show_rejection(json_t *item, const struct ledger_record *record)
+{
+	char reason[TAG_TEXT_MAX];
+
+	if (!ledger_rejection_decode(record, reason))
+		return;
+	set(item, "event", json_string("map-rejected"));
+	set(item, "other", json_string(reason));
+}
+
 static void show_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
 	const struct ledger_position *behind)
 {
@@ -568,6 +579,7 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	if (ledger_record_is_backup(record))
 		show_backup_record(item, record);
 	show_access_record(item, record);
+	show_rejection(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));
 	json_array_append_new(showing->items, item);
 }

@@ -48,6 +48,7 @@ extern const struct command_group keys_group;
 extern const struct command_group access_group;
 extern const struct command_group credentials_group;
 extern const struct command_group maintenance_group;
+extern const struct command_group rules_group;
 extern const struct command_group compliance_group;
 extern const struct command_group utility_group;
 

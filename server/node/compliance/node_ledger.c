@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "server/node/node_internal.h"
 #include "policy/access/ledger_access.h"
+#include "policy/signed/ledger_rejection.h"
 #include "storage/ledger.h"
 
 enum {
@@ -869,6 +870,18 @@ bool node_ledger_behind_head(const struct node *node)
 	return own != NULL && own->ledger.at.sequence == end.sequence &&
 	       end.sequence == ledger_appended(node->ledger->ledger) &&
 	       memcmp(own->ledger.at.hash, end.hash, SHA256_SIZE) != 0;
+}
+
+bool node_ledger_rejected(struct node *node, uint64_t map_epoch, const char *reason)
+{
+	struct packer packer;
+
+	pack_init(&packer, node->ledger->body, sizeof(node->ledger->body));
+	struct ledger_record record = ledger_rejection_record(reason, map_epoch, &packer);
+	const enum status status = append(node, &record);
+
+	write_begin(node);
+	return status == STATUS_OK;
 }
 
 /* Meta accepts only heads that go beyond the one it has, so gap records fill the chain up to there. */

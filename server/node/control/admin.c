@@ -21,6 +21,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "policy/signed/report.h"
 #include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
 #include "server/node/recovery/rebuild_verbs.h"
@@ -213,6 +214,12 @@ static void cluster_init(
 	if (who->role != PEER_ADMIN) {
 		refuse(node, connection, message->request, STATUS_DENIED,
 			"only an admin certificate can initialise a cluster");
+		return;
+	}
+	if (!node->running && node->options.min_rules_sequence != 0) {
+		refuse(node, connection, message->request, STATUS_CONFLICT,
+			"a new cluster has no signed rules yet; remove min_rules_sequence from this node's "
+			"configuration");
 		return;
 	}
 	if (node->running || node->options.join) {
@@ -452,6 +459,8 @@ void admin_request(
 			node_status_requested(node, connection, message->request, inspects);
 	} else if (bytes_equal(verb, bytes_text("change"))) {
 		admin_change(node, connection, who, message);
+	} else if (bytes_equal(verb, bytes_text(RULES_STATUS_VERB))) {
+		map_gate_status_requested(node, connection, who, message->request);
 	} else if (bytes_equal(verb, bytes_text("plan"))) {
 		plan_request(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("slow.read"))) {

@@ -170,7 +170,7 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 	if (to == node->identity.node)
 		subject_step_received(node, to, step);
 	else
-		node->io.send(node->io.arg, to, &message);
+		map_gate_send(node, to, &message);
 }
 
 static uint64_t deadline_ns(const struct job *job)

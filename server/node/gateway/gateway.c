@@ -438,7 +438,10 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		reply.reply.version = outcome->meta->id;
 		reply.reply.index = outcome->meta->epoch;
 		reply.reply.detail = bytes_text(text);
-		if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK)
+		if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK && !map_gate_update(node))
+			reply.reply.status = STATUS_DENIED,
+			reply.reply.detail = bytes_text(node->gate.rejection.reason);
+		else if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK)
 			reply.reply.detail = node_map_bytes(node);
 	} else if (outcome->status == STATUS_QUORUM_UNAVAILABLE) {
 		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");

@@ -315,6 +315,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_enter(node, time);
 	metrics_family(metrics, METRIC_MAP_EPOCH);
 	metrics_add(metrics, (double)node_map_in_force(node)->epoch, NULL);
+	map_gate_metrics(node, metrics);
 	metrics_family(metrics, METRIC_MAP_SENT);
 	metrics_add(metrics,
 		(double)(node->map_feed.sent_bytes[MAP_FORM_FULL] + node->access.public_feed.sent_bytes[MAP_FORM_FULL]),

@@ -391,6 +391,9 @@ static void random_change(
 		change->kind = CHANGE_ACCESS;
 		change->access.settings.rate = (uint32_t)prng_below(prng, 3);
 		memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
+	} else if (dice < 46 && prng_chance(prng, 200000)) {
+		change->kind = CHANGE_SIGNING;
+		change->state = (uint8_t)prng_below(prng, 2);
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
 	} else if (dice < 47) {
