@@ -109,20 +109,13 @@ static enum access_class class_of(const struct log_record *record)
 	return record->action <= ACTION_CHECK || record->action == ACTION_LOOKUP ? CLASS_READS : CLASS_WRITES;
 }
 
-/* client:NAME stands for that name in every region. */
-static bool principal_is_wanted(struct bytes recorded, struct bytes wanted)
-{
-	return bytes_starts_with(recorded, wanted) &&
-	       (recorded.size == wanted.size || ((const char *)recorded.data)[wanted.size] == '@');
-}
-
 static bool matches(const struct access_filter *filter, const struct log_record *record)
 {
 	return (!filter->by_key || record->key == filter->key) &&
 	       (!filter->by_subject || record->subject == filter->subject) &&
 	       record->time_ms >= filter->since_us / 1000 && record->time_ms <= filter->until_us / 1000 &&
 	       (filter->only == CLASS_ALL || class_of(record) == filter->only) &&
-	       (filter->principal == NULL || principal_is_wanted(record->actor.principal, bytes_text(filter->principal)));
+	       (filter->principal == NULL || principal_matches(bytes_text(filter->principal), record->actor.principal));
 }
 
 /* The text comes from a file that may have been altered, and goes to a terminal. */
