@@ -107,6 +107,8 @@ static const struct {
 	{ "backup.progress", "AU" },
 	{ "backup.restore.points", "AU" },
 	{ "change", "AO" },
+	{ "crl.list", "AUO" },
+	{ "crl.publish", "AO" },
 	{ "erase.purge", EVERYBODY },
 	{ "ledger.heads", "AUO" },
 	{ "ledger.read", "AUO" },
@@ -114,6 +116,7 @@ static const struct {
 	{ "node.status", CERTIFICATES },
 	{ "recover.survey", "AU" },
 	{ "restore.status", "AU" },
+	{ "rules.status", "AU" },
 	{ "slow.read", "AUO" },
 };
 
