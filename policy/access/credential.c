@@ -24,8 +24,8 @@ bool credential_decode(struct bytes bytes, struct credential *credential)
 	const struct bytes digest = unpack_raw(&unpacker, PASSWORD_DIGEST_SIZE);
 	unpack_text(&unpacker, credential->prefix, sizeof(credential->prefix));
 	unpack_text(&unpacker, credential->place, sizeof(credential->place));
-	if (!unpack_end(&unpacker) || format != CREDENTIAL_FORMAT || iterations == 0 ||
-		iterations > PASSWORD_ITERATIONS_MAX)
+	if (!unpack_end(&unpacker) || salt.data == NULL || digest.data == NULL || format != CREDENTIAL_FORMAT ||
+		iterations == 0 || iterations > PASSWORD_ITERATIONS_MAX)
 		return false;
 	credential->hash.iterations = iterations;
 	memcpy(credential->hash.salt, salt.data, PASSWORD_SALT_SIZE);
