@@ -1,6 +1,8 @@
 /* See policy/access/evaluate.h. */
 #include "policy/access/evaluate.h"
 
+#include "policy/access/sort_keys.h"
+
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal)
 {
 	struct access_caller caller = { .table = table, .entries = { access_table_find(table, principal) } };
@@ -31,7 +33,8 @@ static struct bytes prefix_at(const struct access_table *table, uint32_t positio
 /* The position of the entry's first grant that sorts after `key`. */
 static uint32_t first_after(const struct access_table *table, const struct access_entry *entry, struct bytes key)
 {
-	uint32_t low = entry->first_grant, high = low + entry->grant_count;
+	const struct grant_range range = sort_keys_narrow(table, entry, key);
+	uint32_t low = range.low, high = range.high;
 
 	while (low < high) {
 		const uint32_t middle = low + (high - low) / 2;

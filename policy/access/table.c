@@ -2,6 +2,7 @@
 #include "policy/access/table.h"
 
 #include "base/hash.h"
+#include "policy/access/sort_keys.h"
 
 enum {
 	RECORD_SIZE_MIN = 20, /* The fixed fields and the shortest name. */
@@ -160,7 +161,8 @@ size_t access_table_memory(uint32_t capacity)
 	const uint32_t principals = capacity / RECORD_SIZE_MIN;
 	const size_t size = principals * sizeof(struct access_entry) +
 			    capacity / GRANT_SIZE_MIN * sizeof(struct access_node) +
-			    slots_for(principals) * sizeof(uint32_t) + capacity;
+			    slots_for(principals) * sizeof(uint32_t) + capacity +
+			    sort_keys_memory(principals, capacity / GRANT_SIZE_MIN);
 
 	return (size + 7) & ~(size_t)7;
 }
@@ -233,6 +235,7 @@ static void index_records(struct access_table *table)
 		entry->grant_count = table->grant_count - entry->first_grant;
 	}
 	assert(unpack_end(&records));
+	sort_keys_build(table);
 	table->slot_count = slots_for(table->principal_count);
 	memset(table->slots, 0, table->slot_count * sizeof(*table->slots));
 	for (uint32_t i = 0; i < table->principal_count; i++)
