@@ -97,7 +97,7 @@ enum status certificate_name_parse(const char *dns, struct certificate_name *nam
 			return STATUS_INVALID;
 		read.role = CERTIFICATE_CLIENT;
 		place_of(&labels, 2, end, read.place, sizeof(read.place));
-	} else if (label_is(&labels, 1, "operator") && label_is(&labels, 2, "client")) {
+	} else if (label_is(&labels, 1, "operator") && label_is(&labels, 2, "admin")) {
 		if (end < 4 || labels.at[0].size + sizeof(OPERATOR_SUFFIX) > sizeof(read.name))
 			return STATUS_INVALID;
 		read.role = CERTIFICATE_CLIENT;
@@ -145,6 +145,8 @@ bool certificate_dns_of(const struct certificate_name *name, char *dns, size_t c
 		size = snprintf(dns, capacity, "%s.admin.%s", name->name, name->cluster);
 	else if (!reverse_place(name->place, reversed, sizeof(reversed)))
 		return false;
+	else if (name->role == CERTIFICATE_CLIENT && operator_name_is(name->name))
+		size = snprintf(dns, capacity, "%s.admin.%s.place.%s", name->name, reversed, name->cluster);
 	else if (name->role == CERTIFICATE_CLIENT)
 		size = snprintf(dns, capacity, "%s.client.%s.place.%s", name->name, reversed, name->cluster);
 	else if (name->role == CERTIFICATE_NODE)

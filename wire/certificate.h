@@ -2,7 +2,7 @@
  *
  *   node    n1.a.eu-west-1.ie.eu.place.<cluster>       place eu/ie/eu-west-1/a/n1
  *   client  app1.client.eu-west-1.ie.eu.place.<cluster> place eu/ie/eu-west-1, name app1 (`client` cannot be a zone)
- *   region operator  anna.operator.client.eu-west-1.ie.eu.place.<cluster>: a client named anna.operator
+ *   region operator  anna.operator.admin.eu-west-1.ie.eu.place.<cluster>: a client named anna.operator
  *   admin   ops.admin.<cluster>                         signed by the admin CA
  *
  * Exactly one SAN is a place name: a DNS name whose last label but one is `place` or `admin`. It must be lower case.

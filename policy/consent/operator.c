@@ -30,6 +30,8 @@ bool operator_may_change(const struct cluster_map *map, const struct place *plac
 	case CHANGE_REGION_STATE:
 	case CHANGE_AUTHORITY: /* Without a name, it is the administrators' CA. */
 		return change->name[0] != '\0' && map_region_find(map, change->name) == region;
+	case CHANGE_CONSENT:
+		return change->state == CONSENT_APPROVE && place_equal(&change->consent.region, place);
 	default:
 		return false;
 	}

@@ -9,7 +9,7 @@
 const struct map_region *operator_region(const struct cluster_map *map, const struct place *place);
 
 /* Whether the change concerns only the operator's own region: the state, addresses or removal of one of its nodes, its
- * own state, or the rotation of its CA. */
+ * own state, the rotation of its CA, or its approval of a proposal. */
 bool operator_may_change(const struct cluster_map *map, const struct place *place, const struct change *change) MUST;
 
 #endif

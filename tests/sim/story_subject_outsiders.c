@@ -1,5 +1,5 @@
-/* Scenario: nodes outside an owned home's places try to draw a subject out of it, as a gateway, as a host of the
- * directory and of another home, and by answering a job's steps. */
+/* Scenarios: nodes outside an owned home's places try to draw a subject out of it, as a gateway, as a host of the
+ * directory and of another home, by answering a job's steps, and as a witness. */
 #include <stdio.h>
 #include <string.h>
 
@@ -261,10 +261,56 @@ static void play_outsiders(struct world *world)
 	world->stats.faults++;
 }
 
+/* The witness in the US sends each copy of a shard an entry, as the leader of a later term. */
+static void play_posing_witness(struct world *world)
+{
+	const struct entry entry = { .kind = ENTRY_COMMAND, .size = 3 };
+	const struct bytes body = bytes_text("job");
+	const struct cluster_map *map = world_newest_map(world);
+	uint32_t count;
+	const struct map_shard shard = *map_shards_of(map, map_policy_by_name(map, "eu-only")->id, &count);
+	const struct map_replica *witness = shard.replicas;
+
+	while (witness->role != ROLE_WITNESS)
+		witness++;
+	story_wait_ms(world, 3000);
+	for (const struct map_replica *copy = shard.replicas; copy < shard.replicas + shard.replica_count; copy++) {
+		struct world_node *to = world_node_by_id(world, copy->node);
+		const struct group *group = driver_group(node_hosted(to->node, shard.id)->driver);
+		const struct message append = { .kind = MESSAGE_APPEND,
+			.group = shard.id,
+			.from = witness->replica,
+			.to = copy->replica,
+			.term = group_status(group, to->last_local_ns).term + 100,
+			.append = { .prev_index = 1 << 20,
+				.prev_term = 1,
+				.first = (1 << 20) + 1,
+				.last = (1 << 20) + 1,
+				.entries = &entry,
+				.bodies = &body } };
+
+		if (copy == witness)
+			continue;
+		node_received(
+			to->node, witness->node, &world_node_by_id(world, witness->node)->who, &append, node_now(to));
+		node_kick(to);
+		if (group_status(group, to->last_local_ns).term >= append.term)
+			world_fail(world, "node %u follows a witness", to->slot);
+	}
+	world->stats.faults++;
+}
+
+static void calm_with_witness(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->witness = true;
+}
+
 static void five_calm_regions(struct world_knobs *knobs)
 {
 	story_calm(knobs);
 	story_five_regions(knobs);
+	knobs->signed_rules = true;
 	knobs->wide = knobs->follow = knobs->compactions = false;
 	knobs->nodes_per_region = 2;
 	knobs->clients_per_region = 1;
@@ -277,5 +323,6 @@ static const struct scenario scenarios[] = {
 	{ "subject-outsiders",
 		"nodes outside an owned home ask for a move, forge its directory entry and answer its steps",
 		five_calm_regions, play_outsiders },
+	{ "witness-poses", "a witness abroad sends entries as if it led", calm_with_witness, play_posing_witness },
 };
 const struct stories stories_subject_outsiders = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -85,6 +85,11 @@ int run_cert_create_client(const struct invocation *invocation)
 	return create(invocation, cert_create_client, true, "cannot issue the client certificate");
 }
 
+int run_cert_create_operator(const struct invocation *invocation)
+{
+	return create(invocation, cert_create_operator, true, "cannot issue the operator certificate");
+}
+
 int run_cert_create_admin(const struct invocation *invocation)
 {
 	return create(invocation, cert_create_admin, false, "cannot issue the admin certificate");

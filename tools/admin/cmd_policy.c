@@ -19,6 +19,7 @@
 #include "client/view/judge.h"
 #include "policy/subject_binding.h"
 #include "tools/admin/subject_rules.h"
+#include "tools/admin/widenings.h"
 
 enum { WAIT_DEFAULT_MS = 60000 };
 
@@ -388,8 +389,11 @@ static int show_plan(struct session *session, struct change *change)
 	json_array_append_new(items, plan_item(session, change, &plan, invocation->arguments[0]));
 	json_t *impact = plan.after != NULL ? backup_impact_of(session, change) : json_array();
 	set(json_array_get(items, 0), "noncompliant_backups", impact);
-	if (!output_machine(invocation, "PolicyPlan", session_cluster(session), items, "id"))
+	widenings_set(json_array_get(items, 0), session->map, plan.after);
+	if (!output_machine(invocation, "PolicyPlan", session_cluster(session), items, "id")) {
 		plan_print(json_array_get(items, 0));
+		widenings_print_plan(json_array_get(items, 0));
+	}
 	fflush(stdout);
 	backup_impact_warn(impact);
 	json_decref(items);

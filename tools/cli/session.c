@@ -11,9 +11,11 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "client/view/states.h"
+#include "replication/meta/meta_consent.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
+#include "tools/cli/owners.h"
 #include "tools/pki/pki.h"
 
 enum { BAR_WIDTH = 24, REFRESHES_MAX = 50, WAIT_STEP_MS = 100, CHANGE_BYTES_MAX = 4 << 20 };
@@ -72,6 +74,15 @@ static int choose_certificate(const struct invocation *invocation, enum session_
 {
 	char first[NAME_MAX + 1], all[512], name[NAME_MAX + 16];
 
+	if (as == AS_OPERATOR || (as != AS_CLIENT && !have_file(invocation->certs, "admin.crt") &&
+					 have_file(invocation->certs, "operator.crt"))) {
+		snprintf(stem, NAME_MAX + 1, "operator");
+		if (have_file(invocation->certs, "operator.crt"))
+			return EXIT_OK;
+		return fail(invocation, "DOM-U007", "this command needs a region operator's certificate",
+			"`domctl cert create-operator` issues one from the region's CA",
+			"%s/operator.crt cannot be read", invocation->certs);
+	}
 	if (as == AS_ADMIN || (as == AS_READER && have_file(invocation->certs, "admin.crt"))) {
 		snprintf(stem, NAME_MAX + 1, "admin");
 		if (have_file(invocation->certs, "admin.crt"))
@@ -142,6 +153,7 @@ static int connect_session(
 	code = choose_certificate(invocation, as, stem);
 	if (code != EXIT_OK)
 		return code;
+	session->is_operator = strcmp(stem, "operator") == 0;
 	snprintf(ca, sizeof(ca), "%s/cas.pem", invocation->certs);
 	snprintf(cert, sizeof(cert), "%s/%s.crt", invocation->certs, stem);
 	snprintf(key, sizeof(key), "%s/%s.key", invocation->certs, stem);
@@ -259,14 +271,18 @@ int session_change(struct session *session, struct change *change, const char *w
 		return code;
 	*answer = (struct change_answer){ 0 };
 	if (dom_call_wait(call) != DOM_OK) {
-		enum dom_status status = dom_call_status(call);
+		const char *error = strstr(dom_call_message(call), META_AWAITS_OWNERS) != NULL
+					    ? "DOM-O001"
+					    : error_code_of(dom_call_status(call), true);
 
-		code = fail(session->invocation, error_code_of(status, true), what, NULL, "%s", dom_call_message(call));
+		code = fail(session->invocation, error, what, NULL, "%s", dom_call_message(call));
 	} else {
 		answer->id = dom_call_rows(call) > 0 ? dom_call_version(call, 0) : 0;
 		bytes = dom_call_rows(call) > 0 ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 		unpack_init(&unpacker, bytes_of(bytes.data, bytes.size));
 		answer->epoch = bytes.size >= 8 ? unpack_u64(&unpacker) : 0;
+		if (change->dry_run)
+			owners_warn_of_dry_run(session, change);
 	}
 	dom_call_free(call);
 	return code;

@@ -12,9 +12,10 @@
 #include "client/view/health.h"
 
 enum session_as {
-	AS_ADMIN = 1, /* admin.crt */
+	AS_ADMIN = 1, /* admin.crt, or else operator.crt: the node decides what an operator may do */
 	AS_CLIENT,    /* client-REGION.crt */
-	AS_READER,    /* admin.crt where there is one, else a client's: for what both may see */
+	AS_READER,    /* as AS_ADMIN where there is one, else a client's: for what both may see */
+	AS_OPERATOR,  /* operator.crt */
 };
 struct session {
 	const struct invocation *invocation;
@@ -22,6 +23,7 @@ struct session {
 	struct cluster_map *map; /* NULL: not fetched */
 	void *map_memory;
 	struct place place;	   /* of the client; "" for an administrator */
+	bool is_operator;	   /* It uses operator.crt. */
 	bool expects_cancellation; /* A cancelled operation counts as success when waiting. */
 };
 int session_open(struct session *session, const struct invocation *invocation, enum session_as as);

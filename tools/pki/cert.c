@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/operator_name.h"
 #include "base/units.h"
 
 enum { LIST_MAX = 1024 };
@@ -56,6 +57,13 @@ static bool copy_name(char *to, size_t capacity, const char *from, struct text *
 	return false;
 }
 
+static const char *role_name(const struct certificate_name *name)
+{
+	if (name->role == CERTIFICATE_CLIENT)
+		return operator_name_is(name->name) ? "operator" : "client";
+	return name->role == CERTIFICATE_NODE ? "node" : "admin";
+}
+
 static enum status issue(
 	const struct cert_args *args, enum certificate_role role, const char *fallback, struct text *out)
 {
@@ -75,7 +83,7 @@ static enum status issue(
 	if (status != STATUS_OK)
 		return status;
 	text_add(out, "created the ");
-	text_add(out, role == CERTIFICATE_NODE ? "node" : role == CERTIFICATE_CLIENT ? "client" : "admin");
+	text_add(out, role_name(&name));
 	text_add(out, args->csr ? " certificate and cas.pem in " : " certificate, its key and cas.pem in ");
 	text_add(out, to);
 	return STATUS_OK;
@@ -88,7 +96,21 @@ enum status cert_create_node(const struct cert_args *args, struct text *out)
 
 enum status cert_create_client(const struct cert_args *args, struct text *out)
 {
+	if (args->name && operator_name_is(args->name)) {
+		text_add(out, args->name);
+		text_add(out, " is an operator's name; use `domctl cert create-operator`");
+		return STATUS_INVALID;
+	}
 	return issue(args, CERTIFICATE_CLIENT, "app", out);
+}
+
+enum status cert_create_operator(const struct cert_args *args, struct text *out)
+{
+	struct cert_args named = *args;
+	char name[256];
+	snprintf(name, sizeof(name), "%.200s" OPERATOR_SUFFIX, args->name ? args->name : "ops");
+	named.name = name;
+	return issue(&named, CERTIFICATE_CLIENT, name, out);
 }
 
 enum status cert_create_admin(const struct cert_args *args, struct text *out)
@@ -121,9 +143,7 @@ const char *cert_kind_name(const struct pki_info *info)
 		break;
 	}
 	assert(info->kind == PKI_LEAF);
-	return info->name.role == CERTIFICATE_NODE     ? "node"
-	       : info->name.role == CERTIFICATE_CLIENT ? "client"
-						       : "admin";
+	return role_name(&info->name);
 }
 
 int64_t cert_days_left(const struct pki_info *info, int64_t now_s)

@@ -24,6 +24,7 @@ struct cert_args {
 enum status cert_create_ca(const struct cert_args *args, struct text *out) MUST;
 enum status cert_create_node(const struct cert_args *args, struct text *out) MUST;
 enum status cert_create_client(const struct cert_args *args, struct text *out) MUST;
+enum status cert_create_operator(const struct cert_args *args, struct text *out) MUST;
 enum status cert_create_admin(const struct cert_args *args, struct text *out) MUST;
 /* The certificate `file`, or the serial number of the region `place` or of the administrators; or nobody: a list anew.
  */

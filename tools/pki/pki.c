@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/operator_name.h"
 #include "base/secret.h"
 #include "policy/place.h"
 #include "wire/trust.h"
@@ -411,6 +412,8 @@ enum status pki_issue_for_key(const char *dir, const char *out, const struct cer
 		snprintf(ca_file, sizeof(ca_file), "ca-%s", place_last(&region));
 		if (name->role == CERTIFICATE_NODE)
 			snprintf(file, sizeof(file), "node");
+		else if (operator_name_is(name->name))
+			snprintf(file, sizeof(file), "operator");
 		else
 			snprintf(file, sizeof(file), "client-%s", place_last(&region));
 	}

@@ -12,7 +12,7 @@ enum { SECURITY_BITS_MIN = 112 }; /* RSA 2048. */
 static bool file_name_valid(const char *name)
 {
 	static const char client[] = "client-";
-	if (strcmp(name, "node") == 0 || strcmp(name, "admin") == 0)
+	if (strcmp(name, "node") == 0 || strcmp(name, "admin") == 0 || strcmp(name, "operator") == 0)
 		return true;
 	if (strncmp(name, client, sizeof(client) - 1) != 0)
 		return false;
@@ -37,7 +37,7 @@ enum status pki_create_request(const char *out, const char *name, struct text *w
 {
 	char key_path[PKI_PATH_MAX], path[PKI_PATH_MAX];
 	if (!file_name_valid(name)) {
-		pki_explain(why, "invalid name '", name, "'; use node, admin or client-REGION");
+		pki_explain(why, "invalid name '", name, "'; use node, admin, operator or client-REGION");
 		return STATUS_INVALID;
 	}
 	if (!pki_path_of(key_path, out, name, ".key", why) || !pki_path_of(path, out, name, ".csr", why))

@@ -159,6 +159,17 @@ static const struct command compliance_commands[] = {
 		.only_does = true,
 		.run = run_cert_create_client },
 	{ .noun = "cert",
+		.verb = "create-operator",
+		.summary = "issue a region operator's certificate: operator.crt",
+		.detail = "An operator manages that region's nodes and CA, and approves changes to policies that the\n"
+			  "region owns. Only the region's own CA can issue it.",
+		.example = "domctl cert create-operator --ca-dir ca --out anna --cluster acme --place eu/ie/eu-west-1 "
+			   "--name anna",
+		.flags =
+			FLAGS(&flag_ca_dir, &flag_out, &flag_cluster, &flag_place, &flag_holder, &flag_days, &flag_csr),
+		.only_does = true,
+		.run = run_cert_create_operator },
+	{ .noun = "cert",
 		.verb = "create-admin",
 		.summary = "issue an admin certificate: admin.crt",
 		.example = "domctl cert create-admin --ca-dir ca --out ops --cluster acme --name ops",
@@ -167,10 +178,10 @@ static const struct command compliance_commands[] = {
 		.run = run_cert_create_admin },
 	{ .noun = "cert",
 		.verb = "request",
-		.arguments = "node|admin|client-REGION",
+		.arguments = "node|admin|operator|client-REGION",
 		.argument_min = 1,
 		.argument_max = 1,
-		.complete = "node|admin",
+		.complete = "node|admin|operator",
 		.summary = "create a private key and a certificate signing request (CSR)",
 		.detail = "Run it where the key will be used. Sign the request with --csr of create-node,\n"
 			  "create-client or create-admin, or with your own CA.",

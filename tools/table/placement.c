@@ -1,6 +1,9 @@
 /* The `policy`, `binding` and `shard` commands. */
 #include "tools/table/table.h"
 
+FLAG(current_rules, "current", 0, FLAG_SWITCH, NULL, "approve the active rules instead of a proposal");
+FLAG(unconfirmed, "force", 0, FLAG_SWITCH, NULL,
+	"continue even if no node of the operator's region confirms the rules");
 FLAG(start_empty, "start-empty", 0, FLAG_SWITCH, NULL, "start shards that have no usable copy again, without keys");
 FLAG(all_lost, "all", 0, FLAG_SWITCH, NULL, "every shard that has lost its quorum");
 FLAG(plan, "plan", 0, FLAG_TEXT, "ID", "apply only if the result still matches this plan");
@@ -70,6 +73,37 @@ static const struct command placement_commands[] = {
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_policy_apply },
+	{ .noun = "policy",
+		.verb = "proposals",
+		.summary = "list the changes that wait for owners, and what each widens",
+		.example = "domctl policy proposals",
+		.flags = FLAGS(&flag_unconfirmed),
+		.kind = "ProposalList",
+		.run = run_policy_proposals },
+	{ .noun = "policy",
+		.verb = "approve",
+		.arguments = "[ID]",
+		.argument_max = 1,
+		.complete = COMPLETE_NOTHING,
+		.summary = "approve a proposal as the operator of an owner region",
+		.detail = "Signs it with operator.key. The last owner's approval applies it. With --current, approves\n"
+			  "the active rules instead, for a node that missed the proposals which led to them.",
+		.example = "domctl policy approve 5f0c1d2e3a4b5c6d7e8f90a1b2c3d4e5",
+		.flags = FLAGS(&flag_current_rules, &flag_unconfirmed, &flag_wait, &flag_detach),
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_policy_approve },
+	{ .noun = "policy",
+		.verb = "withdraw",
+		.arguments = "ID",
+		.argument_min = 1,
+		.argument_max = 1,
+		.complete = COMPLETE_NOTHING,
+		.summary = "remove a proposal and its approvals",
+		.example = "domctl policy withdraw 5f0c1d2e3a4b5c6d7e8f90a1b2c3d4e5",
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_policy_withdraw },
 	{ .noun = "policy",
 		.verb = "delete",
 		.arguments = "NAME",

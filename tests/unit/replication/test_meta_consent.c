@@ -1,0 +1,391 @@
+/* Proposals and approvals in meta, and what a node accepts from an administrator who bypasses meta. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "policy/consent/operator.h"
+#include "replication/meta/meta_consent.h"
+#include "tests/lib/toy_approval.h"
+#include "tests/unit/replication/meta_binding.h"
+
+#define DE "eu/de/eu-central-1"
+#define IE "eu/ie/eu-west-1"
+
+/* The CA of every region in the EU is 'e' here, so only the certificate's place tells their operators apart. */
+static struct toy_signer admin = { .certificate = "ops.admin.acme" };
+static struct toy_signer anna = { .ca = 'e', .certificate = "anna.operator@" DE ".acme" };
+static struct toy_signer ivan = { .ca = 'e', .certificate = "ivan.operator@" IE ".acme" };
+
+static struct cluster_map *map, *draft, *seen; /* `seen` is the last map that some node has verified. */
+
+static void copy(const struct cluster_map *from, struct cluster_map *to)
+{
+	assert_true(cluster_map_copy(from, to));
+}
+
+/* Every map of an honest meta passes at a node, also after a trip through the encoding. */
+static struct meta_result checked(struct meta_result result, uint64_t epoch_before)
+{
+	struct rules_verdict verdict;
+
+	assert_in_range(map->epoch, epoch_before, epoch_before + 1);
+	assert_int_equal(result.epoch, map->epoch);
+	meta_check(map);
+	map = reopened(map);
+	if (!rules_verify(seen, map, &(struct rules_verifier){ .check = toy_check }, &verdict))
+		fail_msg("%s", verdict.reason);
+	copy(map, seen);
+	return result;
+}
+
+static struct meta_result submit(struct change change)
+{
+	const uint64_t epoch = map->epoch;
+	struct meta_result result;
+
+	if (!meta_prepare(map, &change, &result))
+		return result;
+	if (meta_draft_signed(map, &change, draft, &result))
+		toy_sign_change(&admin, draft, &change);
+	meta_apply_signed(map, &change, toy_check, draft, &result);
+	return checked(result, epoch);
+}
+
+static struct policy health(const char *read_from, unsigned owners)
+{
+	struct policy policy = policy_of("health", "eu/de", 2, SPREAD_NODE);
+
+	policy.read_from.count = 0;
+	selectors_add(&policy.read_from, read_from);
+	for (unsigned i = 0; i < owners; i++)
+		selectors_add(&policy.owners, i == 0 ? DE : IE);
+	return policy;
+}
+
+static struct meta_result submit_policy(struct policy policy)
+{
+	return submit((struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 });
+}
+
+static struct meta_result send_consent(enum consent_action action, struct consent_record record)
+{
+	static struct policy policies[4];
+	static struct change_binding bindings[4];
+	static uint8_t bytes[APPROVAL_SIZE_MAX];
+	const struct consent_scratch scratch = { draft, { policies, 4, bindings, 4 } };
+	struct change change = { .kind = CHANGE_CONSENT, .state = action, .consent = record };
+	const uint64_t epoch = map->epoch;
+	struct meta_result result;
+	struct packer packer;
+
+	pack_init(&packer, bytes, sizeof(bytes));
+	change_encode(&change, &packer);
+	assert_int_equal(change_decode(pack_result(&packer), &scratch.decoding, &change), STATUS_OK);
+	meta_apply_consent(map, &change, toy_check, &scratch, &result);
+	return checked(result, epoch);
+}
+
+/* Straight after a change was refused as waiting, `draft` holds its outcome. */
+static struct consent_record approval_by(struct toy_signer *signer, const char *owner)
+{
+	struct consent_record approval = toy_approve(signer, map, draft, owner);
+
+	approval.proposal = newest_proposal(map);
+	return approval;
+}
+
+static void widen(const char *read_from)
+{
+	assert_refused(submit_policy(health(read_from, 1)), STATUS_CONFLICT, META_AWAITS_OWNERS "eu-central-1 as");
+	assert_int_equal(send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).status, STATUS_OK);
+}
+
+static const char *readers(void)
+{
+	return map_policy_by_name(map, "health")->read_from.at[0].text;
+}
+
+static unsigned records(enum consent_kind kind)
+{
+	struct consent_record record;
+	unsigned count = 0;
+
+	for (struct consent_cursor cursor = { 0 }; consent_next(&map->consent, &cursor, &record);)
+		count += record.kind == kind;
+	return count;
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	map = ruled();
+	draft = map_new();
+	seen = map_new();
+	assert_refused(submit_policy(health("eu/de", 1)), STATUS_CONFLICT, "needs signed rules");
+	assert_int_equal(submit((struct change){ .kind = CHANGE_SIGNING, .state = 1 }).status, STATUS_OK);
+	assert_int_equal(submit_policy(health("eu/de", 1)).status, STATUS_OK);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	free(map);
+	free(draft);
+	free(seen);
+	return 0;
+}
+
+/* --- an honest meta --- */
+
+static void test_all_owners_must_approve(void **state)
+{
+	(void)state;
+	assert_int_equal(submit_policy(health("eu/de", 2)).status, STATUS_OK);
+	assert_refused(submit_policy(health("eu", 2)), STATUS_CONFLICT, "eu-west-1, eu-central-1 as proposal");
+	const struct consent_record first = approval_by(&anna, DE), second = approval_by(&ivan, IE);
+
+	assert_int_equal(send_consent(CONSENT_APPROVE, first).status, STATUS_OK);
+	assert_int_equal(send_consent(CONSENT_APPROVE, first).status, STATUS_OK);
+	assert_refused(submit_policy(health("eu", 2)), STATUS_CONFLICT, META_AWAITS_OWNERS "eu-west-1 as");
+	assert_string_equal(readers(), "eu/de");
+	assert_int_equal(records(CONSENT_PROPOSAL) + records(CONSENT_APPROVAL), 2);
+	assert_int_equal(send_consent(CONSENT_APPROVE, second).status, STATUS_OK);
+	assert_string_equal(readers(), "eu");
+	assert_int_equal(records(CONSENT_PROPOSAL), 0);
+	assert_refused(send_consent(CONSENT_APPROVE, second), STATUS_NOT_FOUND, "no proposal");
+	assert_int_equal(submit_policy(health("eu/de", 2)).status, STATUS_OK);
+}
+
+static void test_only_an_owners_operator_approves(void **state)
+{
+	struct toy_signer client = { .ca = 'e', .certificate = "app@" DE ".acme" };
+	struct toy_signer foreign_ca = { .ca = 'u', .certificate = anna.certificate };
+	struct toy_signer foreign_cluster = { .ca = 'e', .certificate = "anna.operator@" DE ".other" };
+	struct toy_signer *const signers[] = { &admin, &client, &ivan, &foreign_ca, &foreign_cluster };
+
+	(void)state;
+	assert_refused(submit_policy(health("eu", 1)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	for (size_t i = 0; i < sizeof(signers) / sizeof(signers[0]); i++)
+		assert_refused(send_consent(CONSENT_APPROVE, approval_by(signers[i], DE)), STATUS_DENIED, "not valid");
+	assert_refused(send_consent(CONSENT_APPROVE, approval_by(&ivan, IE)), STATUS_DENIED, "owns nothing");
+	assert_string_equal(readers(), "eu/de");
+	assert_int_equal(records(CONSENT_APPROVAL), 0);
+}
+
+static void test_withdrawn_and_outdated_proposals(void **state)
+{
+	static const char *const places[CONSENT_PROPOSALS_MAX] = { "eu", "*", "us", "eu/ie" };
+
+	(void)state;
+	for (unsigned i = 0; i < CONSENT_PROPOSALS_MAX; i++)
+		assert_refused(submit_policy(health(places[i], 1)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	struct consent_record approval = approval_by(&anna, DE);
+
+	assert_refused(submit_policy(health("eu/se", 1)), STATUS_CONFLICT, "which is the limit");
+	assert_int_equal(send_consent(CONSENT_WITHDRAW, approval).status, STATUS_OK);
+	assert_refused(send_consent(CONSENT_APPROVE, approval), STATUS_NOT_FOUND, "no proposal");
+	assert_refused(submit_policy(health("eu/se", 1)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	approval = approval_by(&anna, DE);
+	assert_int_equal(submit_policy(policy_of("unrelated", "us", 2, SPREAD_NODE)).status, STATUS_OK);
+	assert_refused(send_consent(CONSENT_APPROVE, approval), STATUS_CONFLICT, "rules have changed");
+	widen("eu");
+	widen("*");
+	assert_int_equal(records(CONSENT_PROPOSAL), 0);
+	assert_int_equal(records(CONSENT_APPROVAL), 1);
+}
+
+static void test_signatures_stay_on(void **state)
+{
+	(void)state;
+	assert_refused(submit((struct change){ .kind = CHANGE_SIGNING }), STATUS_CONFLICT, "must stay signed");
+	assert_refused(submit_policy(health("eu/de", 0)), STATUS_CONFLICT, META_AWAITS_OWNERS);
+	assert_int_equal(send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).status, STATUS_OK);
+	assert_int_equal(submit((struct change){ .kind = CHANGE_SIGNING }).status, STATUS_OK);
+}
+
+static enum rules_fault fault_from(const struct cluster_map *before, const struct cluster_map *after)
+{
+	struct rules_verdict verdict;
+
+	return rules_verify(before, after, &(struct rules_verifier){ .check = toy_check }, &verdict) ? RULES_OK
+												     : verdict.fault;
+}
+
+static void test_node_that_missed_changes(void **state)
+{
+	struct cluster_map *asleep = map_new();
+	struct change_binding binding = binding_of("h/", "health");
+
+	(void)state;
+	finish_fence(map,
+		submit((struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }).id);
+	copy(map, asleep);
+	widen("eu");
+	widen("*");
+	assert_int_equal(submit_policy(policy_of("unrelated", "us", 2, SPREAD_NODE)).status, STATUS_OK);
+	assert_int_equal(fault_from(asleep, map), RULES_OK);
+
+	assert_int_equal(submit_policy(health("eu", 1)).status, STATUS_OK);
+	assert_int_equal(fault_from(asleep, map), RULES_CONSENT);
+	assert_int_equal(send_consent(CONSENT_APPROVE, toy_approve(&anna, map, map, DE)).status, STATUS_OK);
+	assert_int_equal(fault_from(asleep, map), RULES_OK);
+
+	copy(map, asleep); /* It also misses the end of an approved move. */
+	binding = binding_of("h/", "eu");
+	assert_refused(submit((struct change){ .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 }),
+		STATUS_CONFLICT, META_AWAITS_OWNERS);
+	finish_fence(map, send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).id);
+	assert_int_equal(binding_at(map, "h/")->policy, map_policy_by_name(map, "eu")->id);
+	assert_int_equal(fault_from(asleep, map), RULES_OK);
+	free(asleep);
+}
+
+/* --- an administrator and a dishonest meta --- */
+
+static struct policy *forged_health(const char *read_from)
+{
+	copy(map, draft);
+	struct policy *policy = &draft->policies[map_policy_by_name(draft, "health") - draft->policies];
+
+	policy->read_from = health(read_from, 1).read_from;
+	return policy;
+}
+
+/* `approval` may be NULL. */
+static enum rules_fault fault_of_forgery(const struct consent_record *approval)
+{
+	assert_true(approval == NULL || consent_append(&draft->consent, approval));
+	assert_true(toy_seal(&admin, map, draft));
+	return fault_from(map, draft);
+}
+
+static void test_forgery_needs_an_approval(void **state)
+{
+	(void)state;
+	forged_health("*");
+	assert_int_equal(fault_of_forgery(NULL), RULES_CONSENT);
+	forged_health("*");
+	const struct consent_record approval = toy_approve(&anna, map, draft, DE);
+
+	assert_int_equal(fault_of_forgery(&approval), RULES_OK);
+}
+
+static void test_approval_fits_one_outcome(void **state)
+{
+	(void)state;
+	forged_health("eu");
+	const struct consent_record approval = toy_approve(&anna, map, draft, DE);
+
+	forged_health("*");
+	assert_int_equal(fault_of_forgery(&approval), RULES_CONSENT);
+}
+
+static void test_approval_is_used_once(void **state)
+{
+	(void)state;
+	widen("*");
+	assert_int_equal(submit_policy(health("eu/de", 1)).status, STATUS_OK);
+	forged_health("*");
+	assert_int_equal(records(CONSENT_APPROVAL), 1);
+	assert_int_equal(fault_of_forgery(NULL), RULES_CONSENT);
+}
+
+static void test_new_ca_cannot_approve_itself(void **state)
+{
+	struct toy_signer impostor = { .ca = 'x', .certificate = anna.certificate };
+
+	(void)state;
+	forged_health("eu/de");
+	struct map_successor *successor = &draft->regions[map_region_find(draft, DE) - draft->regions].successor;
+
+	*successor = (struct map_successor){ .authority.ca_size = 1, .since_epoch = map->epoch };
+	memset(successor->authority.spki_sha256, 'x', sizeof(successor->authority.spki_sha256));
+	const struct consent_record approval = toy_approve(&impostor, map, draft, DE);
+
+	assert_int_equal(fault_of_forgery(&approval), RULES_CONSENT);
+}
+
+static void test_hash_secret_stays(void **state)
+{
+	(void)state;
+	forged_health("eu/de");
+	draft->hash_secret[0] ^= 1;
+	assert_int_equal(fault_of_forgery(NULL), RULES_CONSENT);
+}
+
+static void test_abandoned_move_stays_abandoned(void **state)
+{
+	struct change_binding binding = binding_of("h/", "health");
+	struct change change = { .kind = CHANGE_BINDING_SET, .bindings = &binding, .binding_count = 1 };
+	struct meta_result result;
+
+	(void)state;
+	finish_fence(map, submit(change).id);
+	binding = binding_of("h/", "default");
+	assert_true(meta_draft_signed(map, &change, draft, &result));
+	draft->signed_rules.moves[0].since = UINT64_MAX; /* So no node takes the move for one that it has seen end. */
+	assert_true(rules_section_digest(
+		draft, RULES_BINDINGS, draft->signed_rules.seal->statement.sections[RULES_BINDINGS]));
+	toy_sign_change(&admin, draft, &change);
+	assert_true(rules_attach(map, draft, &change.signature));
+	struct map_binding *moved = &draft->bindings[binding_at(draft, "h/") - draft->bindings];
+
+	moved->pending_operation = 0;
+	assert_int_equal(fault_from(map, draft), RULES_OK);
+	copy(draft, seen);
+	moved->policy = map_policy_by_name(map, "default")->id;
+	assert_int_not_equal(fault_from(seen, draft), RULES_OK);
+}
+
+/* --- operators --- */
+
+static bool ivan_may(struct change change)
+{
+	return operator_may_change(map, &(struct place){ IE }, &change);
+}
+
+static void test_operator_stays_in_its_region(void **state)
+{
+	const uint64_t own = map_node_by_place(map, IE "/a/n1")->id, foreign = map_node_by_place(map, DE "/a/n3")->id;
+
+	(void)state;
+	for (unsigned kind = 0; kind <= CHANGE_KIND_LAST; kind++) {
+		const bool regional = kind == CHANGE_NODE_STATE || kind == CHANGE_NODE_REMOVE ||
+				      kind == CHANGE_NODE_ADDRESSES || kind == CHANGE_REGION_STATE ||
+				      kind == CHANGE_AUTHORITY || kind == CHANGE_CONSENT;
+
+		assert_int_equal(ivan_may((struct change){ (uint8_t)kind, .name = "eu-west-1", .node.id = own,
+					 .target_node = own, .state = CONSENT_APPROVE, .consent.region = { IE } }),
+			regional);
+		assert_false(ivan_may((struct change){ (uint8_t)kind, .name = "eu-central-1", .node.id = foreign,
+			.target_node = foreign, .state = CONSENT_APPROVE, .consent.region = { DE } }));
+	}
+	assert_false(ivan_may((struct change){ .kind = CHANGE_AUTHORITY })); /* The administrators' CA. */
+	assert_false(ivan_may((struct change){ CHANGE_CONSENT, .state = CONSENT_WITHDRAW, .consent.region = { IE } }));
+	assert_null(operator_region(map, &(struct place){ IE "/a" }));
+	assert_null(operator_region(map, &(struct place){ "eu" }));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+	const struct CMUnitTest tests[] = {
+		TEST(test_all_owners_must_approve),
+		TEST(test_only_an_owners_operator_approves),
+		TEST(test_withdrawn_and_outdated_proposals),
+		TEST(test_signatures_stay_on),
+		TEST(test_node_that_missed_changes),
+		TEST(test_forgery_needs_an_approval),
+		TEST(test_approval_fits_one_outcome),
+		TEST(test_approval_is_used_once),
+		TEST(test_new_ca_cannot_approve_itself),
+		TEST(test_hash_secret_stays),
+		TEST(test_abandoned_move_stays_abandoned),
+		TEST(test_operator_stays_in_its_region),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

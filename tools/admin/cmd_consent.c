@@ -1,0 +1,311 @@
+/* domctl policy proposals, approve and withdraw. An operator signs only what domctl has computed itself, by applying
+ * the proposal to rules that a node of the operator's own region has confirmed. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "policy/consent/approval.h"
+#include "policy/consent/operator.h"
+#include "replication/meta/meta.h"
+#include "tools/admin/widenings.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/output.h"
+#include "tools/cli/signing.h"
+#include "tools/pki/pki.h"
+#include "wire/signature.h"
+#include "wire/tls.h"
+
+/* A proposal applied to a copy of the session's map. */
+struct draft {
+	struct change change;
+	struct meta_result result;
+	bool outdated;
+	struct cluster_map *map; /* Meaningful only if the draft applies. */
+	struct policy policies[MAP_POLICIES_MAX];
+	struct change_binding bindings[MAP_BINDINGS_MAX];
+};
+
+static struct draft *draft_new(const struct cluster_map *map, const struct consent_record *proposal)
+{
+	struct draft *draft = calloc(1, sizeof(*draft));
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+
+	if (draft == NULL || memory == NULL)
+		abort();
+	const struct change_scratch scratch = { draft->policies, MAP_POLICIES_MAX, draft->bindings, MAP_BINDINGS_MAX };
+
+	draft->map = cluster_map_init(memory, &map_limits_default);
+	draft->outdated = change_decode(proposal->change, &scratch, &draft->change) != STATUS_OK ||
+			  proposal->sequence != map->signed_rules.seal->statement.sequence ||
+			  !cluster_map_copy(map, draft->map);
+	if (!draft->outdated)
+		meta_apply(draft->map, &draft->change, &draft->result);
+	return draft;
+}
+
+static bool draft_applies(const struct draft *draft)
+{
+	return !draft->outdated && draft->result.status == STATUS_OK;
+}
+
+static void draft_free(struct draft *draft)
+{
+	free(draft->map);
+	free(draft);
+}
+
+/* --- listing --- */
+
+static json_t *proposer_of(const struct cluster_map *map, const struct change *change)
+{
+	struct rules_text text;
+	struct signer_identity signer;
+
+	if (!signature_check(
+		    &change->signature, rules_signed_text(map->cluster, change->signed_digest, &text), &signer) ||
+		!signer.admin || !map_authority_counts(map, NULL, signer.issuer_key))
+		return json_null();
+	return json_string(signer.name);
+}
+
+static json_t *proposal_item(
+	const struct cluster_map *map, const struct consent_record *proposal, const struct draft *draft)
+{
+	const struct rules_verifier verifier = { .check = signature_check };
+	char id[PROPOSAL_ID_TEXT_SIZE];
+	json_t *item = json_object();
+	const region_set owners = widenings_set(item, map, draft_applies(draft) ? draft->map : NULL);
+
+	set(item, "id", json_string(proposal_id_text(&proposal->proposal, id)));
+	set(item, "state", json_string(draft->outdated ? "outdated" : draft_applies(draft) ? "waiting" : "blocked"));
+	set(item, "detail",
+		draft_applies(draft) ? json_null()
+		: draft->outdated ? json_string("the rules have changed since; its proposer must run the command again")
+				  : json_string(draft->result.flaw.reason));
+	set(item, "proposer", proposer_of(map, &draft->change));
+	set(item, "proposed_at", json_time_us(proposal->proposed_us));
+	set(item, "waiting_for", region_names(map, approvals_missing(map, draft->map, owners, &verifier)));
+	return item;
+}
+
+static void print_proposal(const json_t *item)
+{
+	const char *proposer = json_string_value(json_object_get(item, "proposer"));
+	const char *detail = json_string_value(json_object_get(item, "detail"));
+
+	printf("proposal %s by %s at %s: %s", field_text(item, "id"), proposer != NULL ? proposer : "an unknown signer",
+		field_text(item, "proposed_at"), field_text(item, "state"));
+	if (detail != NULL) {
+		printf("\n  %s\n", detail);
+		return;
+	}
+	printf(" for ");
+	print_names(json_object_get(item, "waiting_for"));
+	printf("\n");
+	widenings_print(item);
+}
+
+/* A map with false rules could hide what a proposal widens, even if an administrator has signed it. */
+static int check_with_own_nodes(struct session *session, const char *failure)
+{
+	const struct map_region *region = operator_region(session->map, &session->place);
+	bool confirmed = false, contradicted = false;
+
+	if (region == NULL)
+		return fail(session->invocation, "DOM-O002", failure, "issue it with --place set to a region's place",
+			"the certificate's place, '%s', is not a region of this cluster", session->place.text);
+	struct node_rules *nodes = signing_ask_nodes(session);
+
+	for (uint32_t i = 0; i < session->map->node_count; i++) {
+		if (!nodes[i].answered || !place_within(&session->map->nodes[i].place, session->place.text))
+			continue;
+		confirmed |= nodes[i].agreement == RULES_AGREE;
+		contradicted |= nodes[i].agreement == RULES_NODE_AHEAD || nodes[i].agreement == RULES_NODE_DIFFERS;
+	}
+	free(nodes);
+	if ((confirmed && !contradicted) || flag_given(session->invocation, "force"))
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-O003", failure,
+		"pass a node of your region to --endpoint and retry; if none can, review `domctl policy list` and pass "
+		"--force",
+		"%s node in %s %s the rules that domctl received", contradicted ? "a" : "no", region->name,
+		contradicted ? "contradicts" : "confirms");
+}
+
+int run_policy_proposals(const struct invocation *invocation)
+{
+	struct consent_record record;
+	struct session session;
+	int code = session_open_with_map(&session, invocation, AS_READER);
+
+	if (code != EXIT_OK)
+		return code;
+	json_t *items = json_array();
+
+	for (struct consent_cursor cursor = { 0 }; consent_next(&session.map->consent, &cursor, &record);) {
+		if (record.kind != CONSENT_PROPOSAL)
+			continue;
+		struct draft *draft = draft_new(session.map, &record);
+
+		json_array_append_new(items, proposal_item(session.map, &record, draft));
+		draft_free(draft);
+	}
+	if (session.is_operator && json_array_size(items) > 0)
+		code = check_with_own_nodes(&session, "the proposals cannot be reviewed");
+	if (code == EXIT_OK && !output_machine(invocation, "ProposalList", session_cluster(&session), items, "id")) {
+		for (size_t i = 0; i < json_array_size(items); i++)
+			print_proposal(json_array_get(items, i));
+		if (json_array_size(items) == 0)
+			printf("no proposals\n");
+	}
+	json_decref(items);
+	session_close(&session);
+	return code;
+}
+
+/* --- approving and withdrawing --- */
+
+static int parse_id(const struct invocation *invocation, struct proposal_id *id)
+{
+	size_t size = 0;
+
+	if (hex_decode(id->bytes, sizeof(id->bytes), bytes_text(invocation->arguments[0]), &size) &&
+		size == sizeof(id->bytes) && !proposal_id_equal(id, &(struct proposal_id){ 0 }))
+		return EXIT_OK;
+	return fail(invocation, "DOM-U003", "the proposal ID is not valid",
+		"pass all 32 hexadecimal digits from `domctl policy proposals`", "got '%s'", invocation->arguments[0]);
+}
+
+static int sign(const struct session *session, struct consent_record *approval, struct signature_storage *storage)
+{
+	const char *certs = session->invocation->certs, *why = "";
+	char certificate[PKI_PATH_MAX], key[PKI_PATH_MAX], cas[PKI_PATH_MAX];
+	struct tls_context *context = NULL;
+	struct approval_text text;
+
+	(void)snprintf(certificate, sizeof(certificate), "%s/operator.crt", certs);
+	(void)snprintf(key, sizeof(key), "%s/operator.key", certs);
+	(void)snprintf(cas, sizeof(cas), "%s/cas.pem", certs);
+	enum status status = tls_context_new(certificate, key, cas, &context, &why);
+
+	if (status == STATUS_OK)
+		status = signature_make(context, approval_signed_text(session->map->cluster, approval, &text), storage,
+			&approval->signature, &why);
+	tls_context_free(context);
+	if (status == STATUS_OK)
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-O002", "the approval cannot be signed",
+		"check operator.crt and operator.key with `domctl cert verify`", "%s", why);
+}
+
+/* `id` is all zero for the rules as they are. */
+static int send_approval(struct session *session, const struct cluster_map *approved, const struct proposal_id *id,
+	struct change_answer *answer)
+{
+	static struct change change = { .kind = CHANGE_CONSENT, .state = CONSENT_APPROVE };
+	static struct signature_storage storage;
+
+	change.consent = approval_of(session->map, approved, session->place.text);
+	change.consent.proposal = *id;
+	const int code = sign(session, &change.consent, &storage);
+
+	return code == EXIT_OK ? session_change(session, &change, "nothing was approved", answer) : code;
+}
+
+static int check_approvable(const struct session *session, const json_t *item, const struct draft *draft)
+{
+	const struct map_region *region = operator_region(session->map, &session->place);
+
+	if (!draft_applies(draft))
+		return fail(session->invocation, "DOM-P005", "nothing was approved",
+			draft->outdated ? NULL : "approve it again once that has changed", "the proposal is %s: %s",
+			field_text(item, "state"), field_text(item, "detail"));
+	if (widenings_find(session->map, draft->map, NULL, NULL) >> (region - session->map->regions) & 1)
+		return EXIT_OK;
+	return fail(session->invocation, "DOM-O002", "nothing was approved",
+		"see `domctl policy proposals` for who must approve",
+		"region %s owns nothing that this proposal widens", region->name);
+}
+
+static int report_approval(struct session *session, const json_t *item, const struct change_answer *answer)
+{
+	const json_t *missing = json_object_get(item, "waiting_for");
+	const char *own = operator_region(session->map, &session->place)->name;
+	char what[1024];
+	struct text text;
+	unsigned others = 0;
+
+	text_init(&text, what, sizeof(what));
+	for (size_t i = 0; i < json_array_size(missing); i++) {
+		const char *name = json_string_value(json_array_get(missing, i));
+
+		if (strcmp(name, own) == 0)
+			continue;
+		text_add(&text, others++ == 0 ? "approved; still waiting for " : ", ");
+		text_add(&text, name);
+	}
+	if (session->invocation->output == OUTPUT_TABLE && !session->invocation->quiet)
+		widenings_print(item);
+	return session_report_change(session, others > 0 ? what : "approved and applied", answer);
+}
+
+static int approve_proposal(struct session *session, const struct proposal_id *id)
+{
+	struct consent_record proposal;
+	struct change_answer answer;
+
+	if (!consent_find_proposal(&session->map->consent, id, &proposal))
+		return fail(session->invocation, "DOM-M001", "no such proposal",
+			"it may have been applied or withdrawn; see `domctl policy proposals`", "got '%s'",
+			session->invocation->arguments[0]);
+	struct draft *draft = draft_new(session->map, &proposal);
+	json_t *item = proposal_item(session->map, &proposal, draft);
+	int code = check_approvable(session, item, draft);
+
+	if (code == EXIT_OK)
+		code = send_approval(session, draft->map, id, &answer);
+	if (code == EXIT_OK)
+		code = report_approval(session, item, &answer);
+	json_decref(item);
+	draft_free(draft);
+	return code;
+}
+
+int run_policy_approve(const struct invocation *invocation)
+{
+	const bool current = flag_given(invocation, "current");
+	struct proposal_id id = { 0 };
+	struct change_answer answer;
+	struct session session;
+
+	if (current == (invocation->argument_count == 1))
+		return fail(invocation, "DOM-U003", "specify what to approve",
+			"pass either an ID from `domctl policy proposals` or --current", NULL);
+	int code = current ? EXIT_OK : parse_id(invocation, &id);
+
+	if (code != EXIT_OK || (code = session_open_with_map(&session, invocation, AS_OPERATOR)) != EXIT_OK)
+		return code;
+	code = check_with_own_nodes(&session, "nothing was approved");
+	if (code == EXIT_OK && !current)
+		code = approve_proposal(&session, &id);
+	else if (code == EXIT_OK && (code = send_approval(&session, session.map, &id, &answer)) == EXIT_OK)
+		code = session_report_change(&session, "approved the current rules", &answer);
+	session_close(&session);
+	return code;
+}
+
+int run_policy_withdraw(const struct invocation *invocation)
+{
+	static struct change change = { .kind = CHANGE_CONSENT, .state = CONSENT_WITHDRAW };
+	struct change_answer answer;
+	struct session session;
+	int code = parse_id(invocation, &change.consent.proposal);
+
+	if (code != EXIT_OK || (code = session_open_with_map(&session, invocation, AS_ADMIN)) != EXIT_OK)
+		return code;
+	code = session_change(&session, &change, "the proposal was not withdrawn", &answer);
+	if (code == EXIT_OK)
+		code = session_report_change(&session, "policy withdraw", &answer);
+	session_close(&session);
+	return code;
+}
