@@ -349,6 +349,9 @@ void change_encode(const struct change *change, struct packer *packer)
 		signature_encode(&change->signature, packer);
 	}
 	switch ((enum change_kind)change->kind) {
+	case CHANGE_CONSENT:
+		consent_action_encode(change->state, &change->consent, packer);
+		return;
 	case CHANGE_SIGNING:
 		pack_u8(packer, change->state);
 		pack_u64(packer, change->generation);
@@ -447,6 +450,9 @@ void change_encode(const struct change *change, struct packer *packer)
 static enum status body_decode(struct unpacker *unpacker, const struct change_scratch *scratch, struct change *change)
 {
 	switch ((enum change_kind)change->kind) {
+	case CHANGE_CONSENT:
+		change->state = consent_action_decode(unpacker, &change->consent);
+		return STATUS_OK;
 	case CHANGE_SIGNING:
 		change->state = unpack_u8(unpacker);
 		change->generation = unpack_u64(unpacker);

@@ -46,8 +46,9 @@ enum change_kind {
 	/* admin: signs the rules as they are. `state` 1 requires signatures from then on, and 0 ends that. A
 	 * `generation` above the next sequence starts a new history there. Needs FEATURE_SIGNED_RULES. */
 	CHANGE_SIGNING = 35,
+	CHANGE_CONSENT = 36, /* operator or admin: `state` is an enum consent_action; needs FEATURE_CONSENT */
 };
-enum { CHANGE_KIND_LAST = CHANGE_SIGNING };
+enum { CHANGE_KIND_LAST = CHANGE_CONSENT };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum { HEAD_OF_ACCESS_LOG = 1 };	       /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {
@@ -122,9 +123,10 @@ struct change {
 	 * Nothing comes to them that has another place, and no level rises past them. */
 	uint16_t away_count;
 	uint64_t away[MAP_NODES_MAX];
-	struct decision decision;    /* AUTOPILOT_DECISION */
-	struct bytes backup;	     /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
-	struct access_change access; /* ACCESS */
+	struct decision decision;      /* AUTOPILOT_DECISION */
+	struct bytes backup;	       /* BACKUP, BACKUP_STEP: an encoded struct backup_change. Borrowed. */
+	struct access_change access;   /* ACCESS */
+	struct consent_record consent; /* CONSENT: an approval, or only the `proposal` to withdraw. */
 	/* Any kind, with FEATURE_SIGNED_RULES: the digest of the statement that results, and its signature (borrowed).
 	 */
 	uint8_t signed_digest[SHA256_SIZE];

@@ -56,6 +56,8 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->signed_rules.handovers = carve(block, &at, sizeof(struct rules_seal), RULES_HANDOVERS_MAX);
 	map->signed_rules.moves = carve(block, &at, sizeof(struct rules_move), limits->bindings);
 	map->signed_rules.revisions = carve(block, &at, sizeof(struct rules_revision), limits->policies);
+	map->consent.capacity = consent_capacity(limits->policies);
+	map->consent.data = carve(block, &at, 1, map->consent.capacity);
 	map->backup.stream_max = limits->policies * BACKUP_STREAMS_PER_POLICY;
 	map->backup.streams = carve(block, &at, sizeof(*map->backup.streams), map->backup.stream_max);
 	void *access = carve(block, &at, access_table_memory(limits->access_size), 1);
@@ -98,7 +100,7 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 		    map->policy_count <= to->policy_max && map->binding_count <= to->binding_max &&
 		    map->shard_count <= to->shard_max && map->operation_count <= to->operation_max &&
 		    map->version_count <= to->version_max && map->former_count <= to->former_max &&
-		    map->signed_rules.move_count <= to->binding_max &&
+		    map->signed_rules.move_count <= to->binding_max && map->consent.size <= to->consent.capacity &&
 		    map->backup.stream_count <= to->backup.stream_max;
 	if (!fits)
 		head = (struct cluster_map){ 0 };
@@ -125,7 +127,10 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.backup.stream_max = to->backup.stream_max;
 	head.access = to->access;
 	head.signed_rules = to->signed_rules;
+	head.consent.data = to->consent.data;
+	head.consent.capacity = to->consent.capacity;
 	*to = head;
+	memcpy(to->consent.data, map->consent.data, to->consent.size);
 	signed_rules_clear(&to->signed_rules);
 	if (fits)
 		signed_rules_copy(&map->signed_rules, &to->signed_rules);

@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "policy/access/table.h"
 #include "policy/backup.h"
+#include "policy/consent/records.h"
 #include "policy/controller/state.h"
 #include "policy/ledger_record.h"
 #include "policy/prefix_filter.h"
@@ -298,6 +299,7 @@ struct cluster_map {
 	struct controller_state controller;
 	struct backup_state backup;
 	struct signed_rules signed_rules;
+	struct consent_records consent;
 	struct access_table access;
 	uint64_t id_next; /* nodes, replicas, policies, shards, operations: one counter, never reused */
 	uint32_t region_count, node_count, policy_count, binding_count, shard_count, operation_count, version_count,

@@ -666,6 +666,10 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 	ENCODE_SECTION(map->operation_count, false, operation_encode(map, &map->operations[i], packer));
 	if (map_feature(map, FEATURE_SIGNED_RULES))
 		signed_rules_encode(map, packer, cutter);
+	if (map_feature(map, FEATURE_CONSENT)) {
+		consent_records_encode(&map->consent, packer);
+		end_piece(cutter, packer);
+	}
 	/* Fields added here form the last piece. */
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_encode(&map->controller, packer);
@@ -793,6 +797,7 @@ static void map_empty(struct cluster_map *map)
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
 	signed_rules_clear(&map->signed_rules);
+	map->consent.size = 0;
 	access_table_clear(&map->access);
 	map->admin_successor = (struct map_successor){ 0 };
 	map->region_count = map->node_count = map->policy_count = map->former_count = map->retired_count = 0;
@@ -824,6 +829,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	shards_decode(&unpacker, map, &too_large);
 	if (map_feature(map, FEATURE_SIGNED_RULES))
 		signed_rules_decode(&unpacker, map);
+	if (map_feature(map, FEATURE_CONSENT))
+		consent_records_decode(&unpacker, &map->consent);
 	if (map_feature(map, FEATURE_AUTOPILOT))
 		controller_state_decode(&unpacker, &map->controller);
 	if (map_feature(map, FEATURE_BACKUP))

@@ -60,7 +60,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "restore.start", ADMIN },
 	{ "restore.status", ADMIN | AUDITOR },
 	{ "rtt", CLUSTER },
-	{ "rules.status", ADMIN | AUDITOR },
+	{ "rules.status", ADMIN | AUDITOR | OPERATOR },
 	{ "slow.read", ADMIN | AUDITOR | OPERATOR },
 };
 const size_t access_verb_rule_count = sizeof(access_verb_rules) / sizeof(access_verb_rules[0]);
@@ -76,6 +76,7 @@ static const uint8_t change_rules[UINT8_MAX + 1] = {
 	[CHANGE_BINDING_SET] = ADMIN,
 	[CHANGE_BINDING_UNSET] = ADMIN,
 	[CHANGE_CANCEL] = ADMIN,
+	[CHANGE_CONSENT] = ADMIN | OPERATOR,
 	[CHANGE_FEATURE_LEVEL] = ADMIN,
 	[CHANGE_FENCE_REPORT] = CLUSTER,
 	[CHANGE_HASH_SECRET] = ADMIN,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/consent/approval.h"
 
 const char *rules_fault_name(enum rules_fault fault)
 {
@@ -195,8 +196,9 @@ bool rules_verify(const struct cluster_map *before, const struct cluster_map *af
 	if (!verify_order(known, statement, verifier, verdict) || !verify_signature(before, after, verifier, verdict))
 		return false;
 	if (!statement->required)
-		return true;
+		return consent_verify(before, after, verifier, verdict);
 	const struct cluster_map *verified = known->required ? before : NULL;
 	return verify_content(after, verifier->client, verdict) && rules_verify_layout(verified, after, verdict) &&
-	       (verified == NULL || verify_moves(verified, after, verdict));
+	       (verified == NULL || verify_moves(verified, after, verdict)) &&
+	       consent_verify(before, after, verifier, verdict);
 }

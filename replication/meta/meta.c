@@ -13,6 +13,7 @@
 #include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_signed.h"
 #include "policy/subject_binding.h"
@@ -508,6 +509,9 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 		return meta_apply_autopilot(map, change, result, changed);
 	case CHANGE_ACCESS:
 		return meta_apply_access(map, change, result, changed);
+	case CHANGE_CONSENT:
+		*changed = false; /* meta_apply_consent() applies it. */
+		return meta_check_consent(map, change, result);
 	case CHANGE_SIGNING:
 		return meta_check_signing(map, change, result);
 	case CHANGE_HASH_SECRET:

@@ -637,6 +637,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 		mix_u64(&digest, controller_state_digest(&map->controller));
 	if (map->backup.target_count + map->backup.result_count > 0)
 		mix_u64(&digest, backup_state_digest(&map->backup));
+	if (map->consent.size > 0)
+		mix(&digest, map->consent.data, map->consent.size);
 	mix_u64(&digest, map->region_count);
 	for (uint32_t i = 0; i < map->region_count; i++)
 		mix_region(&digest, &map->regions[i]);

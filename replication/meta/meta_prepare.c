@@ -7,6 +7,7 @@
 #include "replication/meta/meta_access.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_signed.h"
 #include "replication/meta/meta_subjects.h"
@@ -53,11 +54,13 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 	if (!map_feature(map, FEATURE_SIGNED_RULES)) /* A level 1 replica could not decode it. */
 		change->signature = (struct signature){ 0 };
 	switch (change->kind) {
+	case CHANGE_CONSENT:
+		return meta_check_consent(map, change, result);
 	case CHANGE_SIGNING:
 		return meta_check_signing(map, change, result);
 	case CHANGE_APPLY:
 		resolve_names(map, change);
-		return meta_policies_supported(map, change, result);
+		return meta_policies_supported(map, change, result) && meta_owners_supported(map, change, result);
 	case CHANGE_REGION_ADD:
 		return check_new_region(map, &change->region, result);
 	case CHANGE_POLICY_DELETE: /* An older replica stops at a log entry that it cannot decode. */

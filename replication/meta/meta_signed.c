@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_internal.h"
 
 /* Kinds that never alter what is signed. Listing them only saves a copy of the map. */
@@ -31,6 +32,7 @@ static bool leaves_rules_alone(uint8_t kind)
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_AUTOPILOT_DECISION:
 	case CHANGE_BACKUP_STEP:
+	case CHANGE_CONSENT: /* A proposal has its own signature. */
 		return true;
 	default:
 		return false;
@@ -91,7 +93,7 @@ bool meta_draft_signed(const struct cluster_map *map, const struct change *chang
 	return signing || memcmp(unchanged, changed, sizeof(changed)) != 0;
 }
 
-static bool check_signature(const struct cluster_map *map, const struct change *change, signature_check_fn *check,
+static bool check_signature(struct cluster_map *map, const struct change *change, signature_check_fn *check,
 	struct cluster_map *draft, struct meta_result *result)
 {
 	const struct rules_verifier verifier = { .check = check };
@@ -109,8 +111,11 @@ static bool check_signature(const struct cluster_map *map, const struct change *
 		!map_authority_counts(map, NULL, signer.issuer_key))
 		return meta_refuse(result, STATUS_DENIED, 0, TEXTS("the change has no valid administrator's signature"),
 			TEXTS("sign it with a certificate from the cluster's admin CA"));
-	return rules_verify(map, draft, &verifier, &verdict) ||
-	       meta_refuse(result, STATUS_DENIED, 0, TEXTS(verdict.reason), TEXTS("see `domctl rules status`"));
+	if (rules_verify(map, draft, &verifier, &verdict))
+		return true;
+	if (verdict.fault == RULES_CONSENT)
+		return meta_consent_defer(map, draft, change, check, result);
+	return meta_refuse(result, STATUS_DENIED, 0, TEXTS(verdict.reason), TEXTS("see `domctl rules status`"));
 }
 
 void meta_apply_signed(struct cluster_map *map, const struct change *change, signature_check_fn *check,

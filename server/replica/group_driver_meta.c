@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "replication/meta/meta_signed.h"
+#include "replication/meta/meta_consent.h"
 
 struct meta_memory {
 	struct change_scratch scratch;
@@ -111,15 +111,18 @@ static enum status apply_decoded(struct driver *driver)
 {
 	struct meta_memory *meta = driver->meta;
 	struct cluster_map *map = driver->options.map;
-	if (!meta_may_need_signature(map, &meta->change)) {
+	if (meta->change.kind != CHANGE_CONSENT && !meta_may_need_signature(map, &meta->change)) {
 		meta_apply(map, &meta->change, &meta->result);
 		return STATUS_OK;
 	}
 	void *memory = calloc(1, cluster_map_size(&map_limits_default));
 	if (!memory)
 		return STATUS_NO_MEMORY;
-	meta_apply_signed(map, &meta->change, driver->options.check_signature,
-		cluster_map_init(memory, &map_limits_default), &meta->result);
+	const struct consent_scratch scratch = { cluster_map_init(memory, &map_limits_default), meta->scratch };
+	if (meta->change.kind == CHANGE_CONSENT)
+		meta_apply_consent(map, &meta->change, driver->options.check_signature, &scratch, &meta->result);
+	else
+		meta_apply_signed(map, &meta->change, driver->options.check_signature, scratch.draft, &meta->result);
 	free(memory);
 	return STATUS_OK;
 }
@@ -144,9 +147,9 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	driver->applied = entry->index; /* what the owner sees from within the callbacks */
 	/* A node that comes back must not act on rules that it has seen replaced: the log above the checkpoint is its
 	 * own again only when meta's quorum says so. Nor on a feature level that the next version does not read. */
-	if (map->epoch != epoch &&
-		(meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_POLICY_DELETE ||
-			meta->change.kind == CHANGE_FEATURE_LEVEL || meta->change.kind == CHANGE_ACCESS))
+	if (map->epoch != epoch && (meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_POLICY_DELETE ||
+					   meta->change.kind == CHANGE_FEATURE_LEVEL ||
+					   meta->change.kind == CHANGE_ACCESS || meta->change.kind == CHANGE_CONSENT))
 		driver->flush_due = true;
 	if (map->epoch != epoch)
 		driver->owner->map_changed(driver->owner->arg, driver);

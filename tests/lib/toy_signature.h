@@ -10,7 +10,7 @@
 
 struct toy_signer {
 	uint8_t ca;
-	const char *certificate; /* "NAME.admin.CLUSTER", or "NAME.client.CLUSTER". */
+	const char *certificate; /* "NAME.admin.CLUSTER", "NAME.client.CLUSTER" or "NAME@PLACE.CLUSTER". */
 	uint8_t value[SHA256_SIZE];
 };
 
@@ -49,7 +49,10 @@ static inline bool toy_check(const struct signature *signature, struct bytes tex
 	const char *cluster = strrchr(name, '.');
 	if (cluster == NULL)
 		return false;
-	memcpy(signer->name, name, strcspn(name, "."));
+	const char *place = strchr(name, '@');
+	memcpy(signer->name, name, strcspn(name, place != NULL ? "@" : "."));
+	if (place != NULL && place < cluster)
+		memcpy(signer->place, place + 1, (size_t)(cluster - place - 1));
 	memcpy(signer->cluster, cluster + 1, strlen(cluster + 1));
 	memset(signer->issuer_key, *(const uint8_t *)signature->issuer.data, sizeof(signer->issuer_key));
 	signer->admin = strstr(name, ".admin.") != NULL;

@@ -5,7 +5,7 @@
 
 #include "client/routing/router.h"
 #include "server/node/node_internal.h"
-#include "tests/lib/toy_signature.h"
+#include "tests/lib/toy_approval.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/forgeries.h"
 #include "tests/sim/found.h"
@@ -148,8 +148,8 @@ static void attack(struct world_node *attacker, struct cluster_map *forged, cons
 	if (accepted)
 		exploit(attacker, forged, name);
 	/* Clients have neither revocation lists nor a use for previous versions. */
-	if (going(world) && strstr(name, "revoked") == NULL && strstr(name, "expired") == NULL &&
-		strstr(name, "version") == NULL)
+	if (going(world) && fault != RULES_CONSENT && strstr(name, "revoked") == NULL &&
+		strstr(name, "expired") == NULL && strstr(name, "version") == NULL)
 		check_client_refuses(world, name, buffer_bytes(bytes));
 	buffer_unref(bytes);
 }
@@ -303,6 +303,58 @@ static void play_rollback(struct world *world)
 	check_recovery(world);
 }
 
+/* The first `count` regions own eu-only. */
+static enum status set_owners(struct world *world, unsigned count, struct cluster_map *outcome)
+{
+	static struct policy policy;
+	static struct change change;
+	struct meta_result result;
+	policy = *map_policy_by_name(world_newest_map(world), "eu-only");
+	for (policy.owners.count = 0; policy.owners.count < count; policy.owners.count++)
+		if (!selector_parse(world_places[policy.owners.count], &policy.owners.at[policy.owners.count], NULL))
+			abort();
+	change = (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+	if (!cluster_map_copy(world_newest_map(world), outcome))
+		abort();
+	meta_apply(outcome, &change, &result);
+	const enum status status = found_change(world, &change, 30 * (uint64_t)WORLD_SECOND);
+	story_wait_ms(world, 3000);
+	return status;
+}
+
+/* Two owners really approve one change. Then an administrator signs whatever the attacker wants. */
+static void play_collusion(struct world *world)
+{
+	static struct change approval = { .kind = CHANGE_CONSENT, .state = CONSENT_APPROVE };
+	struct toy_signer admin = { .ca = SIGNING_ADMIN_CA, .certificate = "ops.admin.sim" };
+	struct toy_signer operators[] = { { .ca = 1, .certificate = "a.operator@eu/ie/eu-west-1.sim" },
+		{ .ca = 2, .certificate = "b.operator@eu/de/eu-central-1.sim" } };
+	struct toy_signer impostor = { .ca = US_REGION + 1, .certificate = operators[0].certificate };
+	struct cluster_map *map = signing_copy_map(world_newest_map(world));
+	if (set_owners(world, 2, map) != STATUS_OK || set_owners(world, 1, map) != STATUS_CONFLICT)
+		world_fail(world, "dropping an owner did not become a proposal: %s", found_detail());
+	for (unsigned i = 0; i < 2 && going(world); i++) {
+		approval.consent = toy_approve(&operators[i], world_newest_map(world), map, world_places[i]);
+		approval.consent.proposal = newest_proposal(world_newest_map(world));
+		if (found_change(world, &approval, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK ||
+			map_policy_by_name(world_newest_map(world), "eu-only")->owners.count != 2 - i)
+			world_fail(world, "approval %u of 2 had the wrong effect: %s", i + 1, found_detail());
+	}
+	struct world_node *attacker = going(world) ? take_over(world) : NULL;
+	for (unsigned forges_approval = 0; forges_approval < 2 && going(world); forges_approval++) {
+		const struct cluster_map *honest = world_newest_map(world);
+		if (!cluster_map_copy(honest, map))
+			abort();
+		forgery_loosen(honest, map, attacker->id);
+		const struct consent_record forged = toy_approve(&impostor, honest, map, world_places[0]);
+		if ((forges_approval && !consent_append(&map->consent, &forged)) || !toy_seal(&admin, honest, map))
+			abort();
+		attack(attacker, map, forges_approval ? "approval under another CA" : "no approval", RULES_CONSENT);
+	}
+	free(map);
+	check_recovery(world);
+}
+
 /* A replica of eu-only that does not lead, on a node that polls for the map. */
 static struct hosted *find_follower(struct world *world, struct world_node **node)
 {
@@ -413,6 +465,8 @@ static void signed_busy(struct world_knobs *knobs)
 }
 
 static const struct scenario scenarios[] = {
+	{ "consent-forged", "an administrator and a foreign meta leader widen an owned policy without its owner",
+		signed_outside, play_collusion },
 	{ "forged-maps", "meta's leader hands out maps with forged rules, shards, nodes and operations", signed_outside,
 		play_forged },
 	{ "forged-log", "meta's leader logs unsigned, badly signed and replayed changes", signed_outside,

@@ -64,6 +64,16 @@ const struct error_code error_codes[] = {
 		"No set of registered nodes satisfies a policy, a replica would be in a forbidden place, or a\n"
 		"nested binding would be less strict than the enclosing one. Nothing was changed. The message\n"
 		"names the rule and the fix." },
+	{ "DOM-O001", EXIT_CONFLICT, "the change is waiting for its owners",
+		"It lets an owned policy's data go somewhere new, so it was kept as a proposal and is not active.\n"
+		"It is applied once an operator of each owner has run `domctl policy approve`. See\n"
+		"docs/guides/consent.md." },
+	{ "DOM-O002", EXIT_DENIED, "this certificate cannot approve the proposal",
+		"An approval needs an operator's certificate from a region that owns a policy which the proposal\n"
+		"widens. `domctl policy proposals` lists those regions." },
+	{ "DOM-O003", EXIT_CONFLICT, "your region's nodes have not confirmed the rules",
+		"What a proposal widens depends on the current rules, so domctl asks the nodes of the operator's\n"
+		"own region whether it has the right ones. They may be down, or the map may be stale or false." },
 	{ "DOM-P001", EXIT_INVALID, "invalid file",
 		"Each error gives the file, line, column and fix. `domctl policy lint FILE` checks a policy\n"
 		"file offline." },

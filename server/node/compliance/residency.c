@@ -178,7 +178,13 @@ bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, 
 		node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
 		return false;
 	}
-	(void)peer;
+	/* A witness never leads. If it could pose as the leader, it could log a job that moves a subject abroad. */
+	if (is_witness(group_membership(driver_group(hosted->driver)), peer) &&
+		!(message->kind == MESSAGE_REPAIR_REPLY && bare(message)) &&
+		!node_may_hold(node, hosted->policy, peer, false)) {
+		node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
+		return false;
+	}
 	return true;
 }
 

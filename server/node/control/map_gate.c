@@ -233,7 +233,7 @@ void map_gate_status_requested(
 	uint8_t states[MAP_BINDINGS_MAX], bytes[MAP_BINDINGS_MAX + sizeof(struct rules_report)];
 	struct message reply;
 	struct packer packer;
-	if (who->role != PEER_ADMIN) {
+	if (who->role != PEER_ADMIN && !node_access_may_inspect(node, who)) {
 		gateway_reply(node, connection, request, STATUS_DENIED,
 			"only an administrator can read the state of signed rules; use an admin certificate");
 		return;

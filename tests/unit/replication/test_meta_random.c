@@ -392,7 +392,7 @@ static void random_change(
 		change->access.settings.rate = (uint32_t)prng_below(prng, 3);
 		memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
 	} else if (dice < 46 && prng_chance(prng, 200000)) {
-		change->kind = CHANGE_SIGNING;
+		change->kind = prng_below(prng, 2) == 0 ? CHANGE_SIGNING : CHANGE_CONSENT;
 		change->state = (uint8_t)prng_below(prng, 2);
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
