@@ -62,17 +62,27 @@ static const char *signer_flaw(
 	return NULL;
 }
 
-const char *approval_flaw(const struct cluster_map *before, const struct cluster_map *after,
-	const struct consent_record *approval, const struct rules_verifier *verifier)
+static bool has_approved_holdings(const struct cluster_map *map, const struct consent_record *approval)
 {
 	uint8_t holdings[SHA256_SIZE];
 
+	holdings_digest(map, approval->region.text, HOLDINGS_NOW, holdings);
+	if (memcmp(holdings, approval->holdings[HOLDINGS_NOW], sizeof(holdings)) == 0 ||
+		memcmp(holdings, approval->holdings[HOLDINGS_SETTLED], sizeof(holdings)) == 0)
+		return true;
+	if (!signed_rules_required(&map->signed_rules)) /* Then nobody has checked its moves. */
+		return false;
+	holdings_digest(map, approval->region.text, HOLDINGS_AS_SIGNED, holdings);
+	return memcmp(holdings, approval->holdings[HOLDINGS_NOW], sizeof(holdings)) == 0;
+}
+
+const char *approval_flaw(const struct cluster_map *before, const struct cluster_map *after,
+	const struct consent_record *approval, const struct rules_verifier *verifier)
+{
 	assert(approval->kind == CONSENT_APPROVAL);
 	if (approval->sequence < sequence_of(before) || approval->sequence > sequence_of(after)) /* A3 */
 		return "it was made against other rules";
-	holdings_digest(after, approval->region.text, HOLDINGS_NOW, holdings);
-	if (memcmp(holdings, approval->holdings[HOLDINGS_NOW], sizeof(holdings)) != 0 && /* A4 */
-		memcmp(holdings, approval->holdings[HOLDINGS_SETTLED], sizeof(holdings)) != 0)
+	if (!has_approved_holdings(after, approval)) /* A4 */
 		return "it approves another outcome";
 	return signer_flaw(before, approval, verifier);
 }
@@ -107,6 +117,19 @@ static bool check_owners(const struct cluster_map *map, const struct policy *pol
 	return true;
 }
 
+/* A8: a place must have one region, or it would get the tags and CA of whichever is listed first. */
+static bool check_regions(const struct cluster_map *map, struct rules_verdict *verdict)
+{
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		for (uint32_t j = 0; j < i; j++) {
+			if (regions_overlap(&map->regions[i], &map->regions[j]))
+				return rules_reject(verdict, RULES_CONSENT,
+					RULES_REASON("region ", map->regions[i].site.place.text, " overlaps another"));
+		}
+	}
+	return true;
+}
+
 bool consent_check_form(
 	const struct cluster_map *before, const struct cluster_map *after, struct rules_verdict *verdict)
 {
@@ -114,6 +137,8 @@ bool consent_check_form(
 		if (!check_owners(after, &after->policies[i], verdict))
 			return false;
 	}
+	if (!check_regions(after, verdict))
+		return false;
 	/* A6: another secret would give other keys to the exact bindings. */
 	return !map_has_owned_policy(before) ||
 	       memcmp(before->hash_secret, after->hash_secret, sizeof(after->hash_secret)) == 0 ||

@@ -6,6 +6,7 @@
 
 #include "policy/consent/binding_options.h"
 #include "policy/consent/reach.h"
+#include "policy/signed/statement.h"
 
 enum tag {
 	TAG_END,
@@ -25,6 +26,7 @@ struct hasher {
 	const struct cluster_map *map;
 	const char *owner;
 	bool settled;
+	uint32_t move_count; /* Of the signed moves that stand in for their bindings: all or none. */
 };
 
 static void add_number(struct hasher *hasher, uint64_t number)
@@ -137,8 +139,38 @@ static void add_homes(struct hasher *hasher, const struct homes *homes)
 	add_number(hasher, TAG_END);
 }
 
+static const struct rules_move *find_move(const struct hasher *hasher, const struct map_binding *binding)
+{
+	const struct rules_move *moves = hasher->map->signed_rules.moves;
+
+	for (uint32_t low = 0, high = hasher->move_count; low < high;) {
+		const uint32_t middle = low + (high - low) / 2;
+		const int order = map_binding_compare(&moves[middle].binding, binding);
+
+		if (order == 0)
+			return &moves[middle];
+		if (order < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return NULL;
+}
+
+/* `end` is the move's `from` or `to`. */
+static struct homes homes_at(const struct rules_move *move, const uint64_t *end)
+{
+	if (*end == BOUND_TO_SUBJECTS)
+		return (struct homes){ move->binding.among, move->binding.among_count, true };
+	return (struct homes){ .ids = end, .count = *end != BOUND_TO_NOTHING };
+}
+
 static struct binding_options options_of(const struct hasher *hasher, const struct map_binding *binding)
 {
+	const struct rules_move *move = find_move(hasher, binding);
+
+	if (move != NULL)
+		return (struct binding_options){ homes_at(move, &move->from), homes_at(move, &move->to), true };
 	struct binding_options options = binding_options_of(hasher->map, binding);
 
 	if (hasher->settled)
@@ -146,10 +178,28 @@ static struct binding_options options_of(const struct hasher *hasher, const stru
 	return options;
 }
 
+/* A move that has ended may have left no binding in the map. */
+static const struct map_binding *parent_of(const struct hasher *hasher, const struct map_binding *binding)
+{
+	const struct map_binding *parent = binding_parent(hasher->map, binding);
+	const uint16_t parent_size = parent != NULL ? parent->prefix_size : 0;
+
+	if (hasher->move_count == 0 || binding->exact)
+		return parent;
+	for (struct map_binding shorter = *binding; shorter.prefix_size > parent_size;) {
+		shorter.prefix_size--;
+		const struct rules_move *move = find_move(hasher, &shorter);
+
+		if (move != NULL)
+			return &move->binding;
+	}
+	return parent;
+}
+
 /* The binding, or one around it, has an owned policy. */
 static bool lies_in_holdings(const struct hasher *hasher, const struct map_binding *binding)
 {
-	for (; binding != NULL; binding = binding_parent(hasher->map, binding)) {
+	for (; binding != NULL; binding = parent_of(hasher, binding)) {
 		const struct binding_options options = options_of(hasher, binding);
 
 		if (owns_any(hasher, &options.before) || owns_any(hasher, &options.after))
@@ -179,20 +229,40 @@ static void add_binding(struct hasher *hasher, const struct map_binding *binding
 	add_homes(hasher, &options.after);
 }
 
+/* Merges the map's bindings with the moves. Both are sorted, exact ones first. */
+static void add_bindings(struct hasher *hasher)
+{
+	const struct cluster_map *map = hasher->map;
+	const struct rules_move *moves = map->signed_rules.moves;
+	bool owns_exact = false;
+
+	for (uint32_t i = 0, j = 0; i < map->binding_count || j < hasher->move_count;) {
+		int order = i == map->binding_count ? 1 : -1;
+
+		if (i < map->binding_count && j < hasher->move_count)
+			order = map_binding_compare(&map->bindings[i], &moves[j].binding);
+		const struct map_binding *binding = order < 0 ? &map->bindings[i] : &moves[j].binding;
+
+		i += order <= 0;
+		j += order >= 0;
+		owns_exact |= binding->exact && lies_in_holdings(hasher, binding);
+		add_binding(hasher, binding, owns_exact);
+	}
+}
+
 void holdings_digest(
 	const struct cluster_map *map, const char *owner, enum holdings_time time, uint8_t digest[SHA256_SIZE])
 {
-	struct hasher hasher = { .map = map, .owner = owner, .settled = time == HOLDINGS_SETTLED };
-	bool owns_exact = false;
+	struct hasher hasher = { .map = map,
+		.owner = owner,
+		.settled = time == HOLDINGS_SETTLED,
+		.move_count = time == HOLDINGS_AS_SIGNED ? map->signed_rules.move_count : 0 };
 
 	sha256_init(&hasher.sha256);
 	for (uint32_t i = 0; i < map->policy_count; i++) {
 		if (policy_is_owned_by(&map->policies[i], owner))
 			add_policy(&hasher, &map->policies[i]);
 	}
-	for (uint32_t i = 0; i < map->binding_count; i++) { /* Exact bindings come first. */
-		owns_exact |= map->bindings[i].exact && lies_in_holdings(&hasher, &map->bindings[i]);
-		add_binding(&hasher, &map->bindings[i], owns_exact);
-	}
+	add_bindings(&hasher);
 	sha256_end(&hasher.sha256, digest);
 }

@@ -11,7 +11,8 @@
 
 enum holdings_time {
 	HOLDINGS_NOW,
-	HOLDINGS_SETTLED, /* Once every pending binding has switched and every CA rotation has finished. */
+	HOLDINGS_SETTLED,   /* Once every pending binding has switched and every CA rotation has finished. */
+	HOLDINGS_AS_SIGNED, /* As if every move that the signed rules list were still pending. */
 };
 
 /* `owner` is the place of a region. */

@@ -45,6 +45,11 @@ bool reach_enters(const struct policy *policy, const struct map_region *region)
 	return false;
 }
 
+bool regions_overlap(const struct map_region *a, const struct map_region *b)
+{
+	return place_within(&a->site.place, b->site.place.text) || place_within(&b->site.place, a->site.place.text);
+}
+
 bool policy_is_owned_by(const struct policy *policy, const char *region_place)
 {
 	for (unsigned i = 0; i < policy->owners.count; i++) {

@@ -21,6 +21,8 @@ bool reach_next_named_place(
 /* Whether the policy reaches any place in the region. */
 bool reach_enters(const struct policy *policy, const struct map_region *region);
 
+bool regions_overlap(const struct map_region *a, const struct map_region *b);
+
 bool policy_is_owned_by(const struct policy *policy, const char *region_place);
 bool map_has_owned_policy(const struct cluster_map *map);
 /* The region with exactly this place, or NULL. */

@@ -98,17 +98,24 @@ static bool had_authority(const struct map_region *old, const uint8_t spki_sha25
 	       bytes_equal(bytes_of(successor->ca_der, successor->ca_size), der);
 }
 
-/* Whoever holds a region's CA decides what is in that region. A new region is reported for its places instead. */
-static bool gains_authority(const struct cluster_map *old_map, const struct map_region *region)
+static bool has_other_authority(const struct map_region *old, const struct map_region *region)
 {
-	const struct map_region *old = map_region_of(old_map, &region->site.place);
 	const struct map_authority *successor = &region->successor.authority;
 
-	if (old == NULL)
-		return false;
 	return !had_authority(old, region->spki_sha256, bytes_of(region->ca_der, region->ca_size)) ||
 	       (successor->ca_size != 0 &&
 		       !had_authority(old, successor->spki_sha256, bytes_of(successor->ca_der, successor->ca_size)));
+}
+
+/* Whoever holds a region's CA decides what is in that region, including the old regions that it now encloses. A region
+ * that overlaps no old one is reported for its places instead. */
+static bool gains_authority(const struct cluster_map *old_map, const struct map_region *region)
+{
+	for (uint32_t i = 0; i < old_map->region_count; i++) {
+		if (regions_overlap(&old_map->regions[i], region) && has_other_authority(&old_map->regions[i], region))
+			return true;
+	}
+	return false;
 }
 
 static void check_region(const struct flow *flow, const struct map_region *region)

@@ -501,6 +501,20 @@ static void test_descriptions(void **state)
 	expect_lines(&old, &new, "p0: trusts a new CA for region eu/de/fra\n");
 }
 
+static void test_enclosing_region_brings_its_ca(void **state)
+{
+	const struct rules rules = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
+		.policies = { { 9, COUNT(lists), 9, 9, 1, false } } };
+
+	(void)state;
+	build(old_map, &rules);
+	build(new_map, &rules);
+	new_map->regions[1].site = site("eu/fr", "");
+	assert_int_equal(widenings_find(old_map, new_map, NULL, NULL), 0);
+	new_map->regions[1].spki_sha256[0]++;
+	assert_int_equal(widenings_find(old_map, new_map, NULL, NULL), 1);
+}
+
 static int set_up(void **state)
 {
 	(void)state;
@@ -528,6 +542,7 @@ int main(void)
 		cmocka_unit_test(test_equal_holdings_widen_nothing),
 		cmocka_unit_test(test_settled_holdings_are_predicted),
 		cmocka_unit_test(test_descriptions),
+		cmocka_unit_test(test_enclosing_region_brings_its_ca),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

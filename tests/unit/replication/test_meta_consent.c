@@ -244,6 +244,37 @@ static void test_node_that_missed_changes(void **state)
 	free(asleep);
 }
 
+/* One approved change starts two moves, and a node sees it only once one of them has ended. */
+static void test_node_that_missed_the_start_of_moves(void **state)
+{
+	struct cluster_map *asleep = map_new();
+	struct policy policy = health("eu", 1);
+	struct change_binding bindings[] = { binding_of("h/", "health"), binding_of("eu/h/", "health") };
+
+	(void)state;
+	copy(map, asleep);
+	assert_refused(submit((struct change){ .kind = CHANGE_APPLY,
+			       .policies = &policy,
+			       .policy_count = 1,
+			       .bindings = bindings,
+			       .binding_count = 2 }),
+		STATUS_CONFLICT, META_AWAITS_OWNERS);
+	assert_int_equal(send_consent(CONSENT_APPROVE, approval_by(&anna, DE)).status, STATUS_OK);
+	const uint64_t first = binding_at(map, "eu/h/")->pending_operation;
+
+	assert_int_not_equal(first, binding_at(map, "h/")->pending_operation);
+	copy(map, seen);
+	finish_fence(map, first);
+	assert_int_not_equal(binding_at(map, "h/")->pending_operation, 0);
+	assert_int_equal(fault_from(asleep, map), RULES_OK);
+
+	copy(seen, map); /* The same if it has failed and left no binding. */
+	assert_int_equal(apply(map, &(struct change){ .kind = CHANGE_CANCEL, .operation = first }).status, STATUS_OK);
+	assert_null(binding_at(map, "eu/h/"));
+	assert_int_equal(fault_from(asleep, map), RULES_OK);
+	free(asleep);
+}
+
 /* --- an administrator and a dishonest meta --- */
 
 static struct policy *forged_health(const char *read_from)
@@ -307,6 +338,18 @@ static void test_new_ca_cannot_approve_itself(void **state)
 	const struct consent_record approval = toy_approve(&impostor, map, draft, DE);
 
 	assert_int_equal(fault_of_forgery(&approval), RULES_CONSENT);
+}
+
+static void test_regions_cannot_overlap(void **state)
+{
+	struct rules_verdict verdict;
+
+	(void)state;
+	forged_health("eu/de");
+	draft->regions[draft->region_count] = *map_region_find(map, IE);
+	draft->regions[draft->region_count++].site.place = (struct place){ "eu" };
+	assert_false(consent_check_form(map, draft, &verdict));
+	assert_non_null(strstr(verdict.reason, "overlaps"));
 }
 
 static void test_hash_secret_stays(void **state)
@@ -383,6 +426,8 @@ int main(void)
 		TEST(test_approval_fits_one_outcome),
 		TEST(test_approval_is_used_once),
 		TEST(test_new_ca_cannot_approve_itself),
+		TEST(test_node_that_missed_the_start_of_moves),
+		TEST(test_regions_cannot_overlap),
 		TEST(test_hash_secret_stays),
 		TEST(test_abandoned_move_stays_abandoned),
 		TEST(test_operator_stays_in_its_region),
