@@ -394,6 +394,8 @@ static void random_change(
 	} else if (dice < 46 && prng_chance(prng, 200000)) {
 		change->kind = prng_below(prng, 2) == 0 ? CHANGE_SIGNING : CHANGE_CONSENT;
 		change->state = (uint8_t)prng_below(prng, 2);
+		if (change->kind == CHANGE_CONSENT && change->state == CONSENT_APPROVE)
+			change->consent = (struct consent_record){ .kind = CONSENT_APPROVAL, .region = { "eu/ie" } };
 	} else if (dice < 46) {
 		random_feature(prng, map, change);
 	} else if (dice < 47) {
