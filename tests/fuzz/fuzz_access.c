@@ -9,7 +9,7 @@
 enum { CAPACITY = 32 << 10 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-const char *__lsan_default_suppressions(void);
+const char *__lsan_default_suppressions(void); /* NOLINT: the sanitizer defines this name. */
 
 /* libfyaml leaks for some quoted texts (config/README.md). */
 const char *__lsan_default_suppressions(void)

@@ -90,8 +90,9 @@ static void check_prefix(const struct access_caller *caller, const uint8_t right
 		assert_true(
 			!passes || bytes_starts_with(bytes_text(words[i]), key_filter_prefix(pack_result(&packer))));
 	}
-	for (uint8_t right = ACCESS_READ; right <= ACCESS_HOME; right *= 2)
-		assert_int_equal(access_any_under(caller, right, bytes_text(words[prefix])), (below & right) != 0);
+	for (unsigned right = ACCESS_READ; right <= ACCESS_HOME; right *= 2)
+		assert_int_equal(
+			access_any_under(caller, (uint8_t)right, bytes_text(words[prefix])), (below & right) != 0);
 }
 
 static void test_random_edits_match_the_model(void **state)
@@ -175,8 +176,8 @@ static void test_decoding_verifies_the_digest(void **state)
 	assert_int_equal(store_file(table, "principals: { a: { grants: { x: read } } }"), STATUS_OK);
 	pack_init(&packer, encoded, sizeof(encoded));
 	access_table_encode_redacted(table, &packer);
-	for (uint8_t rights = ACCESS_READ; rights <= ACCESS_WRITE; rights++) {
-		encoded[packer.size - 1] = rights;
+	for (unsigned rights = ACCESS_READ; rights <= ACCESS_WRITE; rights++) {
+		encoded[packer.size - 1] = (uint8_t)rights;
 		unpack_init(&unpacker, pack_result(&packer));
 		access_table_decode(&unpacker, copy);
 		assert_int_equal(unpack_end(&unpacker), rights == ACCESS_READ);
