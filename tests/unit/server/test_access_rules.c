@@ -116,7 +116,7 @@ static const struct {
 	{ "node.status", CERTIFICATES },
 	{ "recover.survey", "AU" },
 	{ "restore.status", "AU" },
-	{ "rules.status", "AU" },
+	{ "rules.status", "AUO" },
 	{ "slow.read", "AUO" },
 };
 
