@@ -37,6 +37,16 @@ static bool verify_policies(
 	return true;
 }
 
+/* A place belongs to the first region that contains it, so a signed region must not be able to capture another's. */
+static bool verify_regions(const struct cluster_map *map, struct rules_verdict *verdict)
+{
+	for (uint32_t i = 0; i < map->region_count; i++)
+		for (uint32_t j = 0; j < map->region_count; j++)
+			if (i != j && place_within(&map->regions[i].site.place, map->regions[j].site.place.text))
+				return reject(verdict, "region", map->regions[i].name, "lies inside another region");
+	return true;
+}
+
 static bool verify_nodes(
 	const struct cluster_map *before, const struct cluster_map *after, struct rules_verdict *verdict)
 {
@@ -180,7 +190,7 @@ bool rules_verify_layout(
 {
 	if (before != NULL && after->id_next < before->id_next)
 		return reject(verdict, "the", "map", "would assign IDs a second time");
-	return verify_policies(before, after, verdict) && verify_nodes(before, after, verdict) &&
-	       verify_targets(before, after, verdict) && verify_shards(before, after, verdict) &&
-	       verify_operations(after, verdict);
+	return verify_regions(after, verdict) && verify_policies(before, after, verdict) &&
+	       verify_nodes(before, after, verdict) && verify_targets(before, after, verdict) &&
+	       verify_shards(before, after, verdict) && verify_operations(after, verdict);
 }

@@ -72,8 +72,8 @@ static bool may_sign(const struct cluster_map *map, const struct rules_authority
 }
 
 /* Follows the changes of authority that the caller has missed, as far as each was signed under the one before. */
-static const struct rules_authority *current_authority(
-	const struct rules_statement *known, const struct cluster_map *map, const struct rules_verifier *verifier)
+static const struct rules_authority *current_authority(const struct rules_statement *known,
+	const struct cluster_map *map, const struct rules_verifier *verifier, bool ignore_expiry)
 {
 	const struct signed_rules *rules = &map->signed_rules;
 	/* While signatures are off, the admin CA can change without leaving a handover. */
@@ -88,6 +88,8 @@ static const struct rules_authority *current_authority(
 			!check_seal(map, handover, verifier->check, &signer) ||
 			!may_sign(map, authority, verifier, &signer))
 			continue;
+		if (ignore_expiry)
+			signer.expires_s = INT64_MAX;
 		if (verifier->refuses_signer != NULL &&
 			verifier->refuses_signer(verifier->arg, &signature, &signer) != NULL)
 			continue;
@@ -113,7 +115,10 @@ static bool verify_signature(const struct cluster_map *before, const struct clus
 		return true;
 	if (!check_seal(after, seal, verifier->check, &signer))
 		return rules_reject(verdict, RULES_FORGED, RULES_REASON("the signature of the rules is invalid"));
-	const struct rules_authority *authority = current_authority(&known->statement, after, verifier);
+	/* Old handovers have old signers. But an expired key must not be able to bring in an unknown CA. */
+	const bool ca_is_known = lists_ca(&known->statement.authority, signer.issuer_key) ||
+				 (verifier->trusts_ca != NULL && verifier->trusts_ca(verifier->arg, signer.issuer_key));
+	const struct rules_authority *authority = current_authority(&known->statement, after, verifier, ca_is_known);
 	if (!may_sign(after, authority, verifier, &signer))
 		return rules_reject(verdict, RULES_SIGNER,
 			RULES_REASON("the rules were signed by '", signer.name, "', who is not a cluster admin",
@@ -177,6 +182,46 @@ static bool verify_moves(
 	return true;
 }
 
+/* Whether the keys of a binding that was settled at `policy` start from there in the next statement. */
+static bool starts_from(const struct cluster_map *map, const struct map_binding *like, uint64_t policy)
+{
+	const struct signed_rules *rules = &map->signed_rules;
+	uint32_t first = 0;
+	for (uint32_t end = rules->move_count; first < end;) {
+		const uint32_t middle = first + (end - first) / 2;
+		const int order = map_binding_compare(&rules->moves[middle].binding, like);
+		if (order == 0)
+			return rules->moves[middle].from == policy;
+		if (order < 0)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	/* A prefix is unbound without a move if the one around it has the same policy. */
+	const struct map_binding *binding =
+		like->exact ? map_binding_by_hash(map, like->hash)
+			    : map_binding_enclosing(map, bytes_of(like->prefix, like->prefix_size));
+	return binding != NULL && binding->policy == policy;
+}
+
+/* V6: the next statement, which no longer lists a move, records the outcome that we saw. A binding that ended up absent
+ * needs no check, since a binding can only tighten the one around it. */
+static bool verify_outcomes(
+	const struct cluster_map *before, const struct cluster_map *after, struct rules_verdict *verdict)
+{
+	if (after->signed_rules.seal->statement.sequence != before->signed_rules.seal->statement.sequence + 1)
+		return true;
+	for (uint32_t i = 0; i < before->signed_rules.move_count; i++) {
+		const struct rules_move *move = &before->signed_rules.moves[i];
+		if (rules_move_state(before, move) == MOVE_AT_DESTINATION && move->to > BOUND_TO_SUBJECTS &&
+			!starts_from(after, &move->binding, move->to) &&
+			rules_move_state(after, move) != MOVE_AT_DESTINATION)
+			return rules_reject(verdict, RULES_ROLLBACK,
+				RULES_REASON("a finished change of a binding was signed as failed"));
+	}
+	return true;
+}
+
 bool rules_verify(const struct cluster_map *before, const struct cluster_map *after,
 	const struct rules_verifier *verifier, struct rules_verdict *verdict)
 {
@@ -188,9 +233,6 @@ bool rules_verify(const struct cluster_map *before, const struct cluster_map *af
 		return true;
 	if (statement->sequence == 0) /* V1 */
 		return rules_reject(verdict, RULES_UNSIGNED, RULES_REASON("the rules are not signed"));
-	if (!statement->required && verifier->sequence_min != 0)
-		return rules_reject(
-			verdict, RULES_UNSIGNED, RULES_REASON("signatures are off, but min_rules_sequence is set"));
 	if (before->epoch != 0 && memcmp(before->cluster, after->cluster, sizeof(after->cluster)) != 0)
 		return rules_reject(verdict, RULES_FORGED, RULES_REASON("the map is of another cluster"));
 	if (!verify_order(known, statement, verifier, verdict) || !verify_signature(before, after, verifier, verdict))
@@ -199,6 +241,7 @@ bool rules_verify(const struct cluster_map *before, const struct cluster_map *af
 		return consent_verify(before, after, verifier, verdict);
 	const struct cluster_map *verified = known->required ? before : NULL;
 	return verify_content(after, verifier->client, verdict) && rules_verify_layout(verified, after, verdict) &&
-	       (verified == NULL || verify_moves(verified, after, verdict)) &&
+	       (verified == NULL ||
+		       (verify_moves(verified, after, verdict) && verify_outcomes(verified, after, verdict))) &&
 	       consent_verify(before, after, verifier, verdict);
 }

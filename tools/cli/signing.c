@@ -80,6 +80,31 @@ bool signing_node_counts(const struct cluster_map *map, uint32_t position)
 	return map->nodes[position].state != NODE_GONE && !map_node_fenced(map, map->nodes[position].id);
 }
 
+/* The node that usually answers may be stuck on old rules. The new map is verified like any other. */
+static int refresh_from_newest(struct session *session)
+{
+	const struct cluster_map *map = session->map;
+	struct node_rules *nodes = signing_ask_nodes(session);
+	uint64_t newest = 0, sequence = map->signed_rules.seal->statement.sequence;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		if (signing_node_counts(map, i) && nodes[i].sequence > sequence) {
+			sequence = nodes[i].sequence;
+			newest = map->nodes[i].id;
+		}
+	}
+	free(nodes);
+	if (newest == 0)
+		return EXIT_OK;
+	dom_call *call = must(client_map_of(session->client, newest, ASK_TIMEOUT_MS));
+	bool decoded = true;
+	if (dom_call_wait(call) == DOM_OK) {
+		const dom_bytes bytes = dom_call_value(call, 0);
+		decoded = cluster_map_decode(bytes_of(bytes.data, bytes.size), session->map) == STATUS_OK;
+	}
+	dom_call_free(call);
+	return decoded ? EXIT_OK : session_refresh(session);
+}
+
 /* One try to sign and send a change. */
 struct attempt {
 	struct session *session;
@@ -229,6 +254,8 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 		if (!first)
 			usleep(RETRY_MS * 1000);
 		*code = session_refresh(session);
+		if (*code == EXIT_OK && !first)
+			*code = refresh_from_newest(session);
 		if (*code == EXIT_OK && !meta_may_need_signature(session->map, change))
 			continue;
 		if (call != NULL)

@@ -110,12 +110,16 @@ static int show_and_run(const struct invocation *invocation, struct recovery *re
 	fflush(stdout);
 	int code = invocation->dry_run ? EXIT_OK : check_confirmation(invocation, recovery, name);
 	const bool runs = code == EXIT_OK && !invocation->dry_run;
+	const bool recovers_signed_meta =
+		invocation->command->run == run_cluster_recover && signed_rules_required(&recovery->map->signed_rules);
 	if (runs && !recovery_run(recovery))
 		code = report_failure(invocation, recovery, "the recovery did not finish");
 	if (runs && code == EXIT_OK) {
 		plan_view_finish(view, recovery);
 		if (text)
 			plan_view_print_result(view);
+		if (recovers_signed_meta)
+			fputs("the rules are signed: restart all clients, and check `domctl rules status`\n", stderr);
 		code = recovery->hopeless_count > 0 ? EXIT_PARTIAL : EXIT_OK;
 	}
 	if (!text)

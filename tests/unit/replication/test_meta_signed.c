@@ -79,8 +79,8 @@ static struct cluster_map *signed_map(void)
 
 static bool trusts_first_ca(void *arg, const uint8_t key[SIGNER_KEY_SIZE])
 {
-	(void)arg;
-	return key[0] == FIRST_CA;
+	const uint8_t *another = arg;
+	return key[0] == FIRST_CA || (another != NULL && key[0] == *another);
 }
 
 static enum rules_fault verify_from(const struct cluster_map *before, const struct cluster_map *after, uint64_t min)
@@ -187,13 +187,65 @@ static void test_a_later_signature_does_not_reopen_a_move(void **state)
 	assert_int_equal(compare(map, pending), RULES_AGREE);
 	make(pending, &ops, sign_again);
 	assert_int_equal(verify(map, pending), RULES_ROLLBACK);
+	make(pending, &ops, sign_again);
+	assert_int_equal(verify(map, pending), RULES_ROLLBACK);
 	assert_int_equal(compare(pending, map), RULES_NODE_AHEAD);
 	assert_int_equal(
 		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .operation = operation }).status, STATUS_OK);
 	assert_int_equal(verify(NULL, failed), RULES_OK);
 	assert_int_equal(compare(map, failed), RULES_NODE_DIFFERS);
+	make(failed, &ops, sign_again); /* The attacker hid the honest nodes from domctl. */
+	assert_int_equal(verify(map, failed), RULES_ROLLBACK);
 	free(pending);
 	free(failed);
+	free(map);
+}
+
+static void test_a_finished_move_may_be_changed_again(void **state)
+{
+	struct cluster_map *map = signed_map();
+	struct change_binding there = binding_of("secret/", "eu"), back = binding_of("secret/", "default");
+	const struct change changes[] = { binding(&there), binding(&back),
+		{ .kind = CHANGE_BINDING_UNSET, .bindings = &back, .binding_count = 1 } };
+	(void)state;
+	for (unsigned i = 0; i < 3; i++) {
+		struct cluster_map *before = copy_of(map);
+		const uint64_t operation = make(map, &ops, changes[i]);
+		assert_int_equal(verify(before, map), RULES_OK);
+		if (operation != 0)
+			finish_fence(map, operation);
+		assert_int_equal(verify(before, map), RULES_OK);
+		free(before);
+	}
+	assert_null(binding_at(map, "secret/"));
+	free(map);
+}
+
+static const char *refuses_expired(void *arg, const struct signature *signature, const struct signer_identity *signer)
+{
+	(void)arg;
+	(void)signature;
+	return signer->expires_s == 1 ? "whose certificate has expired" : NULL;
+}
+
+static void test_a_handover_by_an_expired_signer(void **state)
+{
+	struct cluster_map *map = signed_map(), *before = copy_of(map);
+	struct toy_signer expired = { .ca = FIRST_CA, .certificate = "expired.admin.acme" };
+	struct toy_signer successor = { .ca = SECOND_CA, .certificate = "ops.admin.acme" };
+	struct change change = { .kind = CHANGE_AUTHORITY, .state = AUTHORITY_START, .authority.ca_size = 1 };
+	struct rules_verifier verifier = {
+		.check = toy_check, .trusts_ca = trusts_first_ca, .refuses_signer = refuses_expired
+	};
+	struct rules_verdict verdict;
+	(void)state;
+	memset(change.authority.spki_sha256, SECOND_CA, SIGNER_KEY_SIZE);
+	make(map, &expired, change);
+	make(map, &successor, sign_again);
+	assert_false(rules_verify(before, map, &verifier, &verdict));
+	verifier.arg = &successor.ca; /* The operator adds the new CA to cas.pem. */
+	assert_true(rules_verify(before, map, &verifier, &verdict));
+	free(before);
 	free(map);
 }
 
@@ -334,6 +386,17 @@ static void test_ids_keep_their_meaning(void **state)
 	free(map);
 }
 
+static void test_signed_regions_may_not_overlap(void **state)
+{
+	struct cluster_map *map = signed_map(), *forged = copy_of(map);
+	(void)state;
+	forged->regions[forged->region_count++] = (struct map_region){ .name = "eu", .site.place = { "eu" } };
+	assert_true(toy_seal(&ops, map, forged));
+	assert_int_equal(verify(map, forged), RULES_PLACEMENT);
+	free(forged);
+	free(map);
+}
+
 static void test_switching_off_and_the_minimum_sequence(void **state)
 {
 	struct cluster_map *never = ruled(), *map = signed_map(), *before = copy_of(map);
@@ -348,7 +411,8 @@ static void test_switching_off_and_the_minimum_sequence(void **state)
 	assert_false(meta_may_need_signature(map, &change));
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
 	assert_int_equal(verify(before, map), RULES_OK);
-	assert_int_equal(verify_from(before, map, 1), RULES_UNSIGNED);
+	assert_int_equal(verify_from(NULL, map, 2), RULES_OK);
+	assert_int_equal(verify_from(NULL, map, 3), RULES_ROLLBACK);
 	make(map, &ops, sign_again);
 	assert_int_equal(verify(before, map), RULES_OK);
 	free(never);
@@ -364,11 +428,14 @@ int main(void)
 		cmocka_unit_test(test_two_administrators_at_once),
 		cmocka_unit_test(test_a_cancelled_move_cannot_be_replayed),
 		cmocka_unit_test(test_a_later_signature_does_not_reopen_a_move),
+		cmocka_unit_test(test_a_finished_move_may_be_changed_again),
+		cmocka_unit_test(test_a_handover_by_an_expired_signer),
 		cmocka_unit_test(test_a_branch_is_noticed_unless_it_is_forced),
 		cmocka_unit_test(test_a_missed_rotation_of_the_admin_ca),
 		cmocka_unit_test(test_only_cluster_admins_sign),
 		cmocka_unit_test(test_replicas_may_outlast_a_tightening),
 		cmocka_unit_test(test_ids_keep_their_meaning),
+		cmocka_unit_test(test_signed_regions_may_not_overlap),
 		cmocka_unit_test(test_switching_off_and_the_minimum_sequence),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

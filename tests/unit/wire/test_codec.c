@@ -133,13 +133,35 @@ static void test_flipped_bytes(void **state)
 	assert_true(refused > 300);
 }
 
+static bool may_be_stamped(uint8_t kind)
+{
+	return kind < MESSAGE_HELLO || kind == MESSAGE_ADOPT || kind == MESSAGE_SUBJECT_STEP;
+}
+
+static void test_stamp(void **state)
+{
+	(void)state;
+	const struct message message = { .kind = MESSAGE_TIMEOUT_NOW, .group = 5, .stamp = { 7, 1 } };
+	struct message decoded;
+	size_t size;
+	uint8_t *data = encode_exact(&message, &size);
+	assert_int_equal(message_decode(bytes_of(data, size), &scratch, &decoded), STATUS_OK);
+	assert_int_equal(decoded.kind, MESSAGE_TIMEOUT_NOW);
+	assert_int_equal(decoded.group, 5);
+	assert_memory_equal(&decoded.stamp, &message.stamp, sizeof(message.stamp));
+	data[9] = 0; /* Revision 0 would be a second encoding of no stamp. */
+	assert_int_equal(message_decode(bytes_of(data, size), &scratch, &decoded), STATUS_INVALID);
+	free(data);
+}
+
 static void test_unknown_kinds(void **state)
 {
 	(void)state;
 	for (unsigned kind = 0; kind <= 255; kind++) {
 		bool known = false;
 		for (unsigned i = 0; i < MESSAGE_KIND_COUNT; i++)
-			known = known || message_kinds[i] == kind;
+			known = known || message_kinds[i] == kind ||
+				(message_kinds[i] + 128U == kind && may_be_stamped(message_kinds[i]));
 		uint8_t data[1] = { (uint8_t)kind };
 		struct message message;
 		enum status status = message_decode(bytes_of(data, 1), &scratch, &message);
@@ -284,6 +306,7 @@ int main(void)
 		cmocka_unit_test(test_round_trip),
 		cmocka_unit_test(test_truncation),
 		cmocka_unit_test(test_flipped_bytes),
+		cmocka_unit_test(test_stamp),
 		cmocka_unit_test(test_unknown_kinds),
 		cmocka_unit_test(test_append_claims),
 		cmocka_unit_test(test_append_full),
