@@ -313,6 +313,12 @@ dom_call *client_map(dom_client *client, uint32_t timeout_ms)
 	return ask_new(client, ASK_MAP, ADMIN_ANY_NODE, "", none, true, timeout_ms);
 }
 
+dom_call *client_map_of(dom_client *client, uint64_t node, uint32_t timeout_ms)
+{
+	static const struct bytes none;
+	return ask_new(client, ASK_MAP, node, "", none, true, timeout_ms);
+}
+
 /* "node.status", "residency.search" */
 static bool only_asks(const char *verb)
 {

@@ -10,6 +10,7 @@ enum { ADMIN_ANY_NODE = 0 };
 
 /* The newest map this client can get, encoded (cluster_map_decode). */
 DOM_MUST dom_call *client_map(dom_client *client, uint32_t timeout_ms);
+DOM_MUST dom_call *client_map_of(dom_client *client, uint64_t node, uint32_t timeout_ms); /* That node's map. */
 /* A verb at one node (by id; ADMIN_ANY_NODE: any). Its answer's detail is the value of row 0. */
 DOM_MUST dom_call *client_admin(
 	dom_client *client, uint64_t node, const char *verb, struct bytes body, uint32_t timeout_ms);

@@ -112,7 +112,8 @@ static bool seed_child(struct node *node, const struct map_operation *operation,
 	if (stage != SPLIT_LINKED && stage != SPLIT_READY)
 		return stage == SPLIT_NONE;
 	/* The map knows the first members only until the child reports others. */
-	if (shard == NULL || shard->membership_index != 0 || !placement_birth(map, shard, &members) ||
+	if (shard == NULL || shard->policy != parent->policy || shard->membership_index != 0 ||
+		!placement_birth(map, shard, &members) ||
 		map_replica_on(shard->replicas, shard->replica_count, node->identity.node) == NULL ||
 		(child != NULL && !driver_is_empty(child->driver))) {
 		driver_split_discard(parent->driver);
