@@ -104,6 +104,9 @@ int run_backup_restore(const struct invocation *invocation)
 
 	if (code == EXIT_OK)
 		code = session_open_with_map(&plan.session, invocation, AS_ADMIN);
+	if (code == EXIT_OK && plan.session.map->access.withheld) /* Only administrators get the table. */
+		code = fail(invocation, "DOM-G001", "the backup was not restored",
+			"use an admin certificate that has the admin role", "this certificate lacks the admin role");
 	if (code == EXIT_OK)
 		code = confirm(&plan);
 	if (code == EXIT_OK) {
@@ -112,6 +115,11 @@ int run_backup_restore(const struct invocation *invocation)
 	}
 	if (code == EXIT_OK)
 		code = restore_check_rules(&plan);
+	if (code == EXIT_OK && plan.rules->access.settings.enabled && !plan.session.map->access.settings.enabled)
+		fputs("warning: the backup was made with access control on, but this cluster has it off, so every\n"
+		      "client can use the restored keys; a restore does not bring back rights (`domctl access "
+		      "apply`)\n",
+			stderr);
 	if (code == EXIT_OK)
 		code = restore(&plan);
 	session_close(&plan.session);
