@@ -18,7 +18,9 @@ bool subject_job_is_allowed(struct node *node, const struct policy *home, const 
 	if (moves && !residency_reader(node, home, &who->place, gateway, false, why, why_size))
 		return false;
 	/* O1. An erased subject can be created again in another home, so an owned home guards erasures too. */
-	if (!gateway || !(moves || home->owners.count > 0) || may_store(node, home, &who->place))
+	const bool leaves = moves ? ask->version != home->id : home->owners.count > 0;
+
+	if (!gateway || !leaves || may_store(node, home, &who->place))
 		return true;
 	node->residency.refused[RESIDENCY_TRANSIT]++;
 	text_init(&text, why, why_size);

@@ -392,8 +392,9 @@ static void random_change(
 		change->access.settings.rate = (uint32_t)prng_below(prng, 3);
 		memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
 	} else if (dice < 46 && prng_chance(prng, 200000)) {
-		change->kind = prng_below(prng, 2) == 0 ? CHANGE_SIGNING : CHANGE_CONSENT;
-		change->state = (uint8_t)prng_below(prng, 2);
+		const uint64_t choice = prng_below(prng, 4);
+		change->kind = choice < 2 ? CHANGE_SIGNING : CHANGE_CONSENT;
+		change->state = choice % 2;
 		if (change->kind == CHANGE_CONSENT && change->state == CONSENT_APPROVE)
 			change->consent = (struct consent_record){ .kind = CONSENT_APPROVAL, .region = { "eu/ie" } };
 	} else if (dice < 46) {
