@@ -39,7 +39,7 @@ static void unpack_array(struct unpacker *unpacker, void *array, size_t size)
 {
 	const struct bytes bytes = unpack_raw(unpacker, size);
 
-	if (!unpacker->bad)
+	if (bytes.data != NULL)
 		memcpy(array, bytes.data, size);
 }
 

@@ -205,7 +205,7 @@ static struct policy_list list_of(const struct cluster_map *map, const struct ho
 /* A subject can already move to any of its binding's homes, so together they are what an owner has accepted. */
 static void check_homes(struct search *search, const struct homes *from, const struct homes *to)
 {
-	if (from->count == 1 && homes_equal(from, to) && map_policy_find(search->new, to->ids[0]) != NULL)
+	if (from->count == 1 && homes_equal(from, to) && map_policy_find(search->new, from->ids[0]) != NULL)
 		return; /* The policy itself has been compared. */
 	const struct policy_list before = list_of(search->old, from);
 

@@ -29,19 +29,19 @@ enum { REGIONS = 3, POLICIES = 3, TARGETS = 2, CAS = 3, BINDINGS = COUNT(prefixe
 enum { SUBJECTS = 1 << POLICIES };
 struct rules {
 	struct {
-		bool present, gold;
+		unsigned present, gold;
 		unsigned ca, successor; /* From 1; a successor of 0 is none. */
 	} regions[REGIONS];
 	struct {
 		unsigned store, never, read, write; /* Positions in `lists`; COUNT(lists) is the empty list. */
 		unsigned owners;
-		bool transit;
+		unsigned transit;
 	} policies[POLICIES];
 	struct {
 		unsigned before, after;
 	} bindings[BINDINGS];
 	struct {
-		bool present;
+		unsigned present;
 		unsigned place, key;
 	} targets[TARGETS];
 };
