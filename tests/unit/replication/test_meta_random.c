@@ -391,7 +391,7 @@ static void random_change(
 		change->kind = CHANGE_ACCESS;
 		change->access.settings.rate = (uint32_t)prng_below(prng, 3);
 		memcpy(change->access.base_digest, map->access.digest, sizeof(map->access.digest));
-	} else if (dice < 46 && prng_chance(prng, 200000)) {
+	} else if (dice < 46 && prng_chance(prng, 600000)) {
 		const uint64_t choice = prng_below(prng, 4);
 		change->kind = choice < 2 ? CHANGE_SIGNING : CHANGE_CONSENT;
 		change->state = choice % 2;
@@ -439,7 +439,7 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 	struct prng prng;
 	prng_seed(&prng, seed);
 	struct cluster_map *map = cluster(), *other = cluster();
-	map->feature_level = other->feature_level = 1;
+	map->feature_level = other->feature_level = seed % 3 == 0 ? 2 : 1; /* Few runs reach level 2 unaided. */
 	static struct random_change change, again;
 	static struct store store;
 	memset(&store, 0, sizeof(store));
