@@ -58,7 +58,7 @@ static int show_status(struct session *session)
 	struct signer_identity signer;
 	int code = EXIT_OK;
 	if (!signing_verify_map(session, &verdict))
-		return fail(session->invocation, "DOM-S001", "the cluster map cannot be verified",
+		return fail(session->invocation, "DOM-V001", "the cluster map cannot be verified",
 			"check that cas.pem has the admin CA that signed last, or pass a node that you trust to "
 			"--endpoint",
 			"%s", verdict.reason);
@@ -105,11 +105,11 @@ static int check_nodes_ready(struct session *session)
 		if (!signing_node_counts(map, i))
 			continue;
 		if (!nodes[i].answered)
-			code = fail(session->invocation, "DOM-S004", "signatures were not enabled",
+			code = fail(session->invocation, "DOM-V004", "signatures were not enabled",
 				"start or decommission the node first", "node %s did not answer: %s",
 				map->nodes[i].place.text, nodes[i].detail);
 		else if (!nodes[i].trusts_us)
-			code = fail(session->invocation, "DOM-S004", "signatures were not enabled",
+			code = fail(session->invocation, "DOM-V004", "signatures were not enabled",
 				"add your admin CA, which must be constrained to admin.CLUSTER, to the node's cas.pem",
 				"node %s does not have the CA of your certificate in its cas.pem",
 				map->nodes[i].place.text);
@@ -144,7 +144,7 @@ static int await_nodes(struct session *session)
 			i++;
 		int code = EXIT_OK;
 		if (i < map->node_count && clock_boot_ns() >= end_ns)
-			code = fail(session->invocation, "DOM-S005",
+			code = fail(session->invocation, "DOM-V005",
 				"the rules are signed, but a node has not verified them", "see `domctl rules status`",
 				"node %s is %s%s%s", map->nodes[i].place.text, state_name(&nodes[i]),
 				nodes[i].detail[0] != '\0' ? ": " : "", nodes[i].detail);

@@ -167,18 +167,18 @@ const struct error_code error_codes[] = {
 	{ "DOM-N014", EXIT_CONFLICT, "a node's version is incompatible with its cluster",
 		"domiciled cannot start because it does not support the cluster's feature level. Install the\n"
 		"version that the other nodes run (`domctl cluster version`). See docs/operations/upgrade.md." },
-	{ "DOM-S001", EXIT_DENIED, "the cluster map cannot be verified",
+	{ "DOM-V001", EXIT_DENIED, "the cluster map cannot be verified",
 		"Its rules lack a valid signature from an admin CA in your cas.pem, so domctl does not build on\n"
 		"them. After a CA rotation, cas.pem may lack the CA that signed last. Otherwise the node that\n"
 		"sent the map may be compromised." },
-	{ "DOM-S002", EXIT_CONFLICT, "the nodes disagree about the rules",
+	{ "DOM-V002", EXIT_CONFLICT, "the nodes disagree about the rules",
 		"domctl signs a change only if no reachable node contradicts the map that it builds on.\n"
 		"`domctl rules status` shows each node's view." },
-	{ "DOM-S003", EXIT_INVALID, "the change cannot be signed",
+	{ "DOM-V003", EXIT_INVALID, "the change cannot be signed",
 		"admin.crt, admin.key or cas.pem cannot be used for signing. The message gives the reason." },
-	{ "DOM-S004", EXIT_CONFLICT, "a node is not ready for signed rules",
+	{ "DOM-V004", EXIT_CONFLICT, "a node is not ready for signed rules",
 		"Every node must be running and have the admin CA in its cas.pem. Nothing was changed." },
-	{ "DOM-S005", EXIT_CHECK, "a node has not verified the signed rules",
+	{ "DOM-V005", EXIT_CHECK, "a node has not verified the signed rules",
 		"The change was made, but that node is not protected by it yet. See `domctl rules status`." },
 	{ "DOM-G001", EXIT_DENIED, "access denied",
 		"Access control is enabled, and this principal lacks the right or role that the message\n"

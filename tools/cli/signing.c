@@ -143,7 +143,7 @@ static bool nodes_agree(struct attempt *attempt)
 			: node->agreement == RULES_NODE_AHEAD ? "has newer rules than the map that domctl received"
 							      : "has other rules than the map that domctl received",
 			node->agreement == RULES_NODE_REJECTS ? node->detail : "");
-		agree = give_up(attempt, "DOM-S002",
+		agree = give_up(attempt, "DOM-V002",
 			"see `domctl rules status`; stop a node that you distrust, or review the rules and run `domctl "
 			"rules sign --force`",
 			reason);
@@ -205,7 +205,7 @@ static bool sign(struct attempt *attempt, struct change *change, struct signatur
 			&change->signature, &why);
 	tls_context_free(context);
 	return status == STATUS_OK ||
-	       give_up(attempt, "DOM-S003", "use a cluster admin's admin.crt and admin.key, with their CA in cas.pem",
+	       give_up(attempt, "DOM-V003", "use a cluster admin's admin.crt and admin.key, with their CA in cas.pem",
 		       why);
 }
 
@@ -218,7 +218,7 @@ static dom_call *send_signed(struct attempt *attempt)
 	struct rules_verdict verdict;
 	bool needed = false;
 	if (!signing_verify_map(session, &verdict)) {
-		give_up(attempt, "DOM-S001",
+		give_up(attempt, "DOM-V001",
 			"check that cas.pem has the admin CA that signed last, or pass a node that you trust to "
 			"--endpoint",
 			verdict.reason);
@@ -263,7 +263,7 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 		if (*code != EXIT_OK)
 			return NULL;
 		call = send_signed(&attempt);
-		if (call == NULL && strcmp(attempt.code, "DOM-S003") == 0)
+		if (call == NULL && strcmp(attempt.code, "DOM-V003") == 0)
 			break;
 	}
 	if (call == NULL)
