@@ -172,8 +172,10 @@ static int connect_session(
 		return EXIT_OK;
 	snprintf(what, sizeof(what), "cannot reach the cluster at %.100s", invocation->endpoint);
 	return fail(invocation, error_code_of(status, false), what,
-		"check the address, that the node is running, and that cas.pem has its region's CA", "%s",
-		dom_connect_message());
+		strstr(dom_connect_message(), "alert certificate revoked") != NULL
+			? "this certificate is revoked; ask for a new one"
+			: "check the address, that the node is running, and that cas.pem has its region's CA",
+		"%s", dom_connect_message());
 }
 
 int session_open(struct session *session, const struct invocation *invocation, enum session_as as)
