@@ -23,7 +23,7 @@ bool rules_report_decode(struct bytes bytes, struct rules_report *report)
 	const uint8_t trusts = unpack_u8(&unpacker), fault = unpack_u8(&unpacker);
 	unpack_text(&unpacker, report->rejection.reason, sizeof(report->rejection.reason));
 	report->moves = unpack_bytes(&unpacker, MAP_BINDINGS_MAX);
-	if (!unpack_end(&unpacker) || trusts > 1 || fault >= RULES_FAULTS)
+	if (digest.data == NULL || !unpack_end(&unpacker) || trusts > 1 || fault >= RULES_FAULTS)
 		return false;
 	for (const char *at = report->rejection.reason; *at != '\0'; at++) /* It is printed on terminals. */
 		if (*at < ' ' || *at > '~')

@@ -233,9 +233,10 @@ void map_gate_status_requested(
 	uint8_t states[MAP_BINDINGS_MAX], bytes[MAP_BINDINGS_MAX + sizeof(struct rules_report)];
 	struct message reply;
 	struct packer packer;
-	if (who->role != PEER_ADMIN && !node_access_may_inspect(node, who)) {
+	/* Operators may ask every node, since each one that holds their data must follow the rules. */
+	if (who->role != PEER_ADMIN && (node_access_roles(node, who) & ACCESS_ROLE_OPERATOR) == 0) {
 		gateway_reply(node, connection, request, STATUS_DENIED,
-			"only an administrator can read the state of signed rules; use an admin certificate");
+			"use an admin or operator certificate to read the state of signed rules");
 		return;
 	}
 	struct rules_report report = { .sequence = rules->seal->statement.sequence,
