@@ -264,7 +264,6 @@ static void play_outsiders(struct world *world)
 /* The witness in the US sends each copy of a shard an entry, as the leader of a later term. */
 static void play_posing_witness(struct world *world)
 {
-	const struct entry entry = { .kind = ENTRY_COMMAND, .size = 3 };
 	const struct bytes body = bytes_text("job");
 	const struct cluster_map *map = world_newest_map(world);
 	uint32_t count;
@@ -277,15 +276,19 @@ static void play_posing_witness(struct world *world)
 	for (const struct map_replica *copy = shard.replicas; copy < shard.replicas + shard.replica_count; copy++) {
 		struct world_node *to = world_node_by_id(world, copy->node);
 		const struct group *group = driver_group(node_hosted(to->node, shard.id)->driver);
+		const struct group_status status = group_status(group, to->last_local_ns);
+		const struct entry entry = {
+			.index = status.last + 1, .term = status.term + 100, .kind = ENTRY_COMMAND, .size = 3
+		};
 		const struct message append = { .kind = MESSAGE_APPEND,
 			.group = shard.id,
 			.from = witness->replica,
 			.to = copy->replica,
-			.term = group_status(group, to->last_local_ns).term + 100,
-			.append = { .prev_index = 1 << 20,
-				.prev_term = 1,
-				.first = (1 << 20) + 1,
-				.last = (1 << 20) + 1,
+			.term = entry.term,
+			.append = { .prev_index = status.last,
+				.prev_term = status.term,
+				.first = status.last + 1,
+				.last = status.last + 1,
 				.entries = &entry,
 				.bodies = &body } };
 
