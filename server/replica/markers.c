@@ -15,7 +15,7 @@ enum {
 };
 
 /* A struct marker_row without padding, so that a lookup misses the processor's cache at most once here. It has no room
- * for a round, so a marker that has one is not cached. */
+ * for a round or a recovery stamp, so the marker of a running move is not cached. */
 struct marker_slot {
 	struct hash_slot head;
 	uint64_t version, id, peer, keep_until_us;
@@ -68,7 +68,7 @@ static void remember(struct markers *markers, struct hash128 subject, const stru
 {
 	const struct subject_marker *marker = &row->marker;
 
-	if (marker->round != 0)
+	if (marker->round != 0 || marker->recoveries != 0)
 		return;
 	if (markers->cache.slots == NULL) {
 		void *memory = aligned_alloc(CACHE_LINE, HASH_SLOTS_SIZE(SLOTS_MAX, sizeof(struct marker_slot)));
