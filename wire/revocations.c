@@ -16,6 +16,7 @@ enum { LISTS_MAX = 256, FILE_SIZE_MAX = 16 * 1024 * 1024 };
 struct revocations {
 	_Atomic unsigned refs;
 	unsigned count;
+	unsigned published;		/* The last so many lists came from revocations_extend(). */
 	X509_CRL *lists[2 * LISTS_MAX]; /* The second half is for revocations_extend(). */
 };
 
@@ -57,11 +58,17 @@ enum status revocations_extend(
 	if (!made)
 		return STATUS_NO_MEMORY;
 	made->refs = 1;
+	made->published = (base ? base->published : 0) + count;
 	for (; made->count < first + count; made->count++) {
 		made->lists[made->count] = made->count < first ? base->lists[made->count] : lists[made->count - first];
 		X509_CRL_up_ref(made->lists[made->count]);
 	}
 	return STATUS_OK;
+}
+
+static bool is_published(const struct revocations *revocations, unsigned index)
+{
+	return index >= revocations->count - revocations->published;
 }
 
 X509_CRL *revocations_at(const struct revocations *revocations, unsigned index)
@@ -192,6 +199,8 @@ enum status revocations_judge(
 	*strangers = 0;
 	*why = "";
 	for (unsigned i = 0; revocations && status == STATUS_OK && i < revocations->count; i++) {
+		if (is_published(revocations, i))
+			continue;
 		enum signature signature = signature_of(revocations->lists[i], store);
 		*strangers += signature == SIGNATURE_STRANGE;
 		if (signature != SIGNATURE_WRONG && signature != SIGNATURE_FORBIDDEN)
@@ -254,13 +263,20 @@ bool revocations_hold(const struct revocations *revocations, X509 *certificate, 
 	return held;
 }
 
-STACK_OF(X509_CRL) * revocations_of(const struct revocations *revocations, const X509_NAME *name)
+STACK_OF(X509_CRL) * revocations_of(const struct revocations *revocations, const X509_NAME *name, X509 *issuer)
 {
 	STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
 	for (unsigned i = 0; lists && revocations && i < revocations->count; i++) {
 		X509_CRL *list = revocations->lists[i];
 		if (X509_NAME_cmp(X509_CRL_get_issuer(list), name) != 0)
 			continue;
+		if (is_published(revocations, i)) { /* Any CA can copy another's name and key identifier. */
+			ERR_set_mark();
+			const bool own = issuer && revocations_signed_by(list, issuer);
+			ERR_pop_to_mark();
+			if (!own)
+				continue;
+		}
 		X509_CRL_up_ref(list);
 		if (sk_X509_CRL_push(lists, list) == 0) {
 			X509_CRL_free(list);

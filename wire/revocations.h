@@ -19,7 +19,8 @@ struct revocations;
 enum status revocations_read(const char *file, struct revocations **out, const char **why) MUST;
 struct revocations *revocations_ref(struct revocations *revocations); /* NULL is none, here and below */
 void revocations_unref(struct revocations *revocations);
-/* The lists of `base`, followed by these. A certificate is revoked if any of them names it. */
+/* The lists of `base`, followed by these published ones. A certificate is revoked if any of them names it. A published
+ * list affects only the CA whose key signed it, and revocations_judge() skips it. */
 enum status revocations_extend(
 	struct revocations *base, struct X509_crl_st *const *lists, unsigned count, struct revocations **out) MUST;
 struct X509_crl_st *revocations_at(const struct revocations *revocations, unsigned index); /* NULL after the last. */
@@ -35,8 +36,10 @@ enum status revocations_follow(const struct revocations *old, const struct revoc
 
 /* Is the certificate in a list that its issuer has signed? */
 bool revocations_hold(const struct revocations *revocations, struct x509_st *certificate, struct x509_st *issuer);
-/* The lists under an authority's name, each with a reference of its own, for OpenSSL. NULL: no memory. */
-struct stack_st_X509_CRL *revocations_of(const struct revocations *revocations, const struct X509_name_st *name);
+/* The lists under an authority's name, each with a reference of its own, for OpenSSL; of the published ones, only
+ * those that `issuer` signed. NULL: no memory. */
+struct stack_st_X509_CRL *revocations_of(
+	const struct revocations *revocations, const struct X509_name_st *name, struct x509_st *issuer);
 int64_t revocations_due_s(
 	const struct revocations *revocations); /* the first time that a newer list was promised for */
 unsigned revocations_count(const struct revocations *revocations); /* certificates in all of them */

@@ -342,7 +342,8 @@ static void make_store_index(void)
 static STACK_OF(X509_CRL) * lists_of(const X509_STORE_CTX *check, const X509_NAME *name)
 {
 	const struct tls_context *context = X509_STORE_get_ex_data(X509_STORE_CTX_get0_store(check), store_index);
-	return revocations_of(context->revocations, name);
+	STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check); /* Only its leaf is checked for revocation. */
+	return revocations_of(context->revocations, name, sk_X509_value(chain, 1));
 }
 
 enum status tls_context_revoke(

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
+#include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@
 #include "server/daemon/self_test.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"
+#include "server/node/control/attest.h"
 #include "server/redis/redis.h"
 #include "wire/revocations.h"
 
@@ -318,6 +320,33 @@ static void trust(struct tls_context *tls, const uint8_t *der, uint32_t size, co
 		log_error("cannot load a CA certificate from the cluster map", LOG_S("of", whose));
 }
 
+/* The first admin CA is only in cas.pem, so meta cannot refuse a region's CA that could be mistaken for it. */
+static bool shadows_admin_ca(struct tls_context *tls, const struct cluster_map *map, const uint8_t *der, uint32_t size)
+{
+	X509 *ca = size > 0 ? d2i_X509(NULL, &der, size) : NULL;
+	STACK_OF(X509) *trusted = ca ? X509_STORE_get1_all_certs(tls_context_store(tls)) : NULL;
+	bool shadows = false;
+	for (int i = 0; i < sk_X509_num(trusted) && !shadows; i++) {
+		X509 *other = sk_X509_value(trusted, i);
+		uint8_t key[32];
+		shadows = attest_ambiguous(ca, other) && certificate_spki_sha256(other, key) == STATUS_OK &&
+			  memcmp(key, map->admin.spki_sha256, sizeof(key)) == 0;
+	}
+	sk_X509_pop_free(trusted, X509_free);
+	X509_free(ca);
+	return shadows;
+}
+
+static void trust_region(
+	struct tls_context *tls, const struct cluster_map *map, const uint8_t *der, uint32_t size, const char *region)
+{
+	if (shadows_admin_ca(tls, map, der, size))
+		log_error("ignoring a region's CA that could be mistaken for the admin CA", LOG_S("region", region),
+			LOG_S("cure", "use `domctl cert rotate-ca` to replace it with a CA of another name"));
+	else
+		trust(tls, der, size, region);
+}
+
 /* The authorities in the map are trusted from now on; which key may sign for which place, node_admits judges. So one
  * that is replaced needs no new cas.pem here. */
 static void trust_map(struct tls_context *tls, const struct cluster_map *map)
@@ -326,8 +355,8 @@ static void trust_map(struct tls_context *tls, const struct cluster_map *map)
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *region = &map->regions[i];
 		const struct map_authority *successor = &region->successor.authority;
-		trust(tls, region->ca_der, region->ca_size, region->name);
-		trust(tls, successor->ca_der, successor->ca_size, region->name);
+		trust_region(tls, map, region->ca_der, region->ca_size, region->name);
+		trust_region(tls, map, successor->ca_der, successor->ca_size, region->name);
 	}
 	trust(tls, map->admin.ca_der, map->admin.ca_size, "administrators");
 	trust(tls, next->ca_der, next->ca_size, "administrators");

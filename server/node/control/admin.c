@@ -71,6 +71,26 @@ enum status admin_change_decode(struct bytes body, struct change *change, void *
 	return status;
 }
 
+/* Nodes trust all pinned CAs at once, so a new one must not be mistakable for any of them. */
+static enum status attest_among_pinned(
+	const struct cluster_map *map, struct bytes der, const char *place, uint8_t spki_sha256[32], const char **why)
+{
+	enum status status = STATUS_OK;
+
+	for (uint32_t i = 0; i <= map->region_count && status == STATUS_OK; i++) {
+		const struct map_region *region = i < map->region_count ? &map->regions[i] : NULL;
+		const struct map_successor *next = region != NULL ? &region->successor : &map->admin_successor;
+		const struct bytes current = region != NULL ? bytes_of(region->ca_der, region->ca_size)
+							    : bytes_of(map->admin.ca_der, map->admin.ca_size);
+
+		status = attest_successor(der, current, place, map->name, spki_sha256, why);
+		if (status == STATUS_OK && next->authority.ca_size > 0)
+			status = attest_successor(der, bytes_of(next->authority.ca_der, next->authority.ca_size), place,
+				map->name, spki_sha256, why);
+	}
+	return status;
+}
+
 /* Judged here, before the log, because it needs more than pure code: a region's CA must be constrained to its region.
  */
 static enum status attest(struct map_region *region, const char *cluster, const char **why)
@@ -89,10 +109,8 @@ static enum status attest_authority(
 	memcpy(change->asker_spki_sha256, who->issuer_spki_sha256, sizeof(change->asker_spki_sha256));
 	if (change->state != AUTHORITY_START || (change->name[0] != '\0' && region == NULL))
 		return STATUS_OK; /* no certificate comes with it; meta names a region that is not there */
-	return attest_successor(bytes_of(authority->ca_der, authority->ca_size),
-		region == NULL ? bytes_of(map->admin.ca_der, map->admin.ca_size)
-			       : bytes_of(region->ca_der, region->ca_size),
-		region == NULL ? "" : region->site.place.text, map->name, authority->spki_sha256, why);
+	return attest_among_pinned(map, bytes_of(authority->ca_der, authority->ca_size),
+		region == NULL ? "" : region->site.place.text, authority->spki_sha256, why);
 }
 
 /* Of what moves replicas off nodes: who does not answer gets nothing, if there is another place; and no feature level
@@ -182,7 +200,8 @@ static void admin_change(
 		refuse(node, connection, message->request, STATUS_DENIED,
 			"this certificate may not make that change; use an admin certificate");
 	} else if (change.kind == CHANGE_REGION_ADD &&
-		   (status = attest(&change.region, node->map->name, &why)) != STATUS_OK) {
+		   (status = attest_among_pinned(node->map, bytes_of(change.region.ca_der, change.region.ca_size),
+			    change.region.site.place.text, change.region.spki_sha256, &why)) != STATUS_OK) {
 		refuse(node, connection, message->request, status, why);
 	} else if (change.kind == CHANGE_AUTHORITY &&
 		   (status = attest_authority(node->map, who, &change, &why)) != STATUS_OK) {

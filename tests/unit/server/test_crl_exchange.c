@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "server/daemon/certificates.h"
 #include "server/daemon/crl_exchange.h"
 #include "tests/unit/server/impostor.h"
 #include "wire/crl.h"
@@ -89,12 +90,52 @@ static void an_operator_is_confined_to_its_region(void **state)
 	assert_int_equal(deliver(&cast.eu, form, &who), before + 1);
 }
 
+/* Starts a rotation of eu-west-1 to a CA with the name and key identifier of `model`, and perhaps its public key. */
+static enum dom_status rotate_to_twin(const struct authority *model, bool same_key, struct authority *twin)
+{
+	static struct change change = { .kind = CHANGE_AUTHORITY, .state = AUTHORITY_START, .name = "eu-west-1" };
+
+	*twin = authority_new("twin", "critical,permitted;DNS:eu-west-1.ie.eu.place.acme");
+	X509_set_subject_name(twin->certificate, X509_get_subject_name(model->certificate));
+	X509_set_issuer_name(twin->certificate, X509_get_subject_name(model->certificate));
+	X509_add1_ext_i2d(twin->certificate, NID_subject_key_identifier,
+		(void *)X509_get0_subject_key_id(model->certificate), 0, X509V3_ADD_REPLACE);
+	if (same_key)
+		X509_set_pubkey(twin->certificate, model->key);
+	X509_sign(twin->certificate, twin->key, EVP_sha256());
+	pin(twin, change.authority.ca_der, &change.authority.ca_size);
+	return outcome(client_change(admin, &change, 5000));
+}
+
+static void a_ca_cannot_pose_as_another(void **state)
+{
+	const unsigned before = revocations_count(server->own.revocations);
+	struct authority twin;
+
+	(void)state;
+	for (unsigned same_key = 0; same_key < 2; same_key++) {
+		assert_int_equal(rotate_to_twin(&cast.us, same_key, &twin), DOM_INVALID);
+		authority_free(&twin);
+	}
+	/* Meta does not have the first admin CA's certificate, so here the node must protect it. */
+	assert_int_equal(rotate_to_twin(&cast.admin, false, &twin), DOM_OK);
+	certificates_map_changed(server, node_map(server->node));
+	assert_int_equal(deliver(&twin, (struct list_form){ .number = 1, .revoked = { "ops" } }, NULL), before);
+	authority_free(&twin);
+	struct guest guest = { 0 };
+	guest_begin(&guest, "ops", TLS_ALPN_CLIENT);
+	UNTIL(guest.hello || guest.closed);
+	assert_true(guest.hello);
+	guest_end(&guest);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_pinned_ca_counts),
 		cmocka_unit_test(an_older_crl_changes_nothing),
 		cmocka_unit_test(an_operator_is_confined_to_its_region),
+		cmocka_unit_test(a_ca_cannot_pose_as_another),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
 }

@@ -282,6 +282,25 @@ static void only_the_authority_itself_revokes(void **state)
 	revocations_unref(strange);
 }
 
+static void a_published_crl_affects_only_its_signer(void **state)
+{
+	(void)state;
+	struct authority twin = { .key = cast.foreign.key, .certificate = cast.admin.certificate };
+	struct revocations *files[2] = { list_of(&twin, &(struct list_form){ .number = 9, .key = twin.key }),
+		list_of(&cast.admin, &(struct list_form){ .number = 1, .revoked = { "ops" } }) };
+	X509_CRL *lists[2] = { revocations_at(files[0], 0), revocations_at(files[1], 0) };
+	for (unsigned count = 1; count <= 2; count++) {
+		struct revocations *published;
+		assert_int_equal(revocations_extend(NULL, lists, count, &published), STATUS_OK);
+		struct tls_context *door = context_of("us-n1", published); /* As at a restart. */
+		assert_int_equal(lets_in(door, "ops"), count == 1);
+		tls_context_free(door);
+		revocations_unref(published);
+	}
+	revocations_unref(files[0]);
+	revocations_unref(files[1]);
+}
+
 static void the_first_list_that_is_due_is_told(void **state)
 {
 	(void)state;
@@ -303,6 +322,7 @@ int main(void)
 		cmocka_unit_test(a_list_past_its_time_still_counts),
 		cmocka_unit_test(lists_change_under_a_context_and_its_connections),
 		cmocka_unit_test(only_the_authority_itself_revokes),
+		cmocka_unit_test(a_published_crl_affects_only_its_signer),
 		cmocka_unit_test(the_first_list_that_is_due_is_told),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
