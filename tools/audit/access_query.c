@@ -94,7 +94,7 @@ static void add_recorded_gap(const struct log_search *search, uint8_t reason, ui
 	static const struct gap gaps[GAP_COUNT] = {
 		[GAP_CRASH] = { "crash", "the node crashed and may have lost its last records" },
 		[GAP_OFF] = { "off", "the policy had no access log" },
-		[GAP_OVERFLOW] = { "overflow", "the node's buffer was full, and it dropped records" },
+		[GAP_OVERFLOW] = { "overflow", "the node dropped records, usually a flood of refusals" },
 		[GAP_TRIMMED] = { "trimmed", "the records were deleted to meet the policy's limits" },
 	};
 

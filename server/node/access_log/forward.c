@@ -55,16 +55,22 @@ void forward_tick(struct node *node, struct policy_log *log)
 	verbs_send(node, target, VERB_FORWARD, pack_result(&packer));
 }
 
-static void copy_records(struct node *node, struct policy_log *log, struct bytes body, uint64_t forwarder)
+/* Returns whether a refusal was dropped. The node's own log (`forwarder` 0) has passed the limits already. */
+static bool copy_records(struct node *node, struct policy_log *log, struct bytes body, uint64_t forwarder)
 {
 	struct log_decoder decoder;
 	struct log_record record;
+	bool dropped = false;
 
 	log_decoder_init(&decoder, body);
 	while (log_decoder_next(&decoder, &record)) {
 		record.actor.forwarder = forwarder;
-		policy_log_append(node, log, &record);
+		if (forwarder != 0 && record.gap == GAP_NONE && record.outcome >= OUTCOME_DENIED)
+			dropped |= !refusal_append(node, log, &record);
+		else
+			policy_log_append(node, log, &record);
 	}
+	return dropped;
 }
 
 /* What was trimmed or is unreadable goes along as a gap, because this log is about to be deleted. */
@@ -90,6 +96,17 @@ void forward_copy(struct node *node, struct policy_log *log, const struct log_se
 	logs_wake(node, node->time.now_ns);
 }
 
+static void acknowledge(struct node *node, const struct policy_log *log, uint64_t sender, uint64_t number)
+{
+	uint8_t body[2 * sizeof(uint64_t)];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, log->policy);
+	pack_u64(&packer, number);
+	verbs_send(node, sender, VERB_ACKNOWLEDGE, pack_result(&packer));
+}
+
 void forward_received(struct node *node, uint64_t from, struct bytes body)
 {
 	struct unpacker unpacker;
@@ -102,14 +119,15 @@ void forward_received(struct node *node, uint64_t from, struct bytes body)
 		return;
 	struct policy_log *log = logs_for_forwarded(node, policy);
 	/* Half of the buffer stays free for the requests that this node serves. */
-	if (log == NULL || log->chunk_count >= LOG_BUFFER_MAX / CHUNK_SIZE / 2)
+	if (log == NULL || policy_log_is_half_full(log))
 		return;
-	copy_records(node, log, records, from);
-	if (log->chunk_count == 0)
+	const bool dropped = copy_records(node, log, records, from);
+	struct log_chunk *last = log->chunk_count > 0 ? LIST_ENTRY(log->chunks.prev, struct log_chunk, link) : NULL;
+	if (last == NULL || last->sealed) { /* Nothing was appended. */
+		if (dropped)
+			acknowledge(node, log, from, number);
 		return;
-	struct log_chunk *last = LIST_ENTRY(log->chunks.prev, struct log_chunk, link);
-	if (last->sealed)
-		return; /* The message had no valid record. */
+	}
 	last->sealed = true;
 	last->sender = from;
 	last->number = number;
@@ -118,15 +136,8 @@ void forward_received(struct node *node, uint64_t from, struct bytes body)
 
 void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk)
 {
-	uint8_t body[2 * sizeof(uint64_t)];
-	struct packer packer;
-
-	if (chunk->sender == 0)
-		return;
-	pack_init(&packer, body, sizeof(body));
-	pack_u64(&packer, log->policy);
-	pack_u64(&packer, chunk->number);
-	verbs_send(node, chunk->sender, VERB_ACKNOWLEDGE, pack_result(&packer));
+	if (chunk->sender != 0)
+		acknowledge(node, log, chunk->sender, chunk->number);
 }
 
 void forward_acknowledged(struct node *node, struct bytes body)

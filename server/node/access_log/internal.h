@@ -36,6 +36,11 @@ struct log_forwarding {
 	uint64_t evict_at_us; /* When they are deleted, whether handed over or not. */
 };
 
+struct refusal_budget {
+	double spent; /* Bytes of log, less what has been refilled. */
+	uint64_t updated_ns;
+};
+
 struct policy_log {
 	uint64_t policy;
 	struct log_store *store;
@@ -50,6 +55,8 @@ struct policy_log {
 	struct list chunks; /* Oldest first. */
 	uint32_t chunk_count;
 	uint64_t dropped_from_ms, dropped_ms; /* Records were dropped in this period; 0 if none were. */
+	uint64_t overflow_gap_ns;	      /* Earliest time of the next overflow gap. */
+	struct refusal_budget refusals;
 	struct log_forwarding forwarding;
 };
 
@@ -108,11 +115,16 @@ bool logs_follow_map(struct node *node) MUST; /* False if out of memory. */
 struct policy_log *logs_for_forwarded(struct node *node, uint64_t policy);
 void logs_wake(struct node *node, uint64_t at_ns);
 bool policy_log_is_full(const struct policy_log *log);
+bool policy_log_is_half_full(const struct policy_log *log);
 void policy_log_append(struct node *node, struct policy_log *log, const struct log_record *record);
 void policy_log_append_gap(
 	struct node *node, struct policy_log *log, uint8_t reason, uint64_t from_us, uint64_t until_us);
 void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms);
 void policy_log_release_chunk(struct policy_log *log); /* The first one. */
+
+/* refusals.c */
+/* Returns false if the record was dropped. */
+bool refusal_append(struct node *node, struct policy_log *log, const struct log_record *record);
 
 /* request.c */
 struct request_scratch *request_scratch_new(void);

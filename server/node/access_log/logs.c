@@ -149,6 +149,11 @@ bool policy_log_is_full(const struct policy_log *log)
 	return log->chunk_count >= LOG_BUFFER_MAX / CHUNK_SIZE;
 }
 
+bool policy_log_is_half_full(const struct policy_log *log)
+{
+	return log->chunk_count >= LOG_BUFFER_MAX / CHUNK_SIZE / 2;
+}
+
 void policy_log_drop(struct node *node, struct policy_log *log, uint64_t time_ms)
 {
 	if (log->dropped_from_ms == 0 || time_ms < log->dropped_from_ms)
@@ -189,6 +194,20 @@ void policy_log_append_gap(
 	const struct log_record gap = { .gap = reason, .gap_from_ms = from_us / 1000, .time_ms = until_us / 1000 };
 
 	policy_log_append(node, log, &gap);
+}
+
+/* Gaps take space too, so a flood of refusals gets one per minute. Until then, auditors see a backlog. */
+static void append_overflow_gap(struct node *node, struct policy_log *log)
+{
+	enum { INTERVAL_S = 60 };
+	const uint64_t from_us = log->dropped_from_ms * 1000;
+	const uint64_t until_us = log->dropped_ms * 1000;
+
+	if (log->dropped_ms == 0 || policy_log_is_full(log))
+		return;
+	log->dropped_from_ms = log->dropped_ms = 0;
+	log->overflow_gap_ns = node->time.now_ns + (uint64_t)INTERVAL_S * SECOND_NS;
+	policy_log_append_gap(node, log, GAP_OVERFLOW, from_us, until_us);
 }
 
 void policy_log_release_chunk(struct policy_log *log)
@@ -258,6 +277,9 @@ void access_log_close(struct node *node)
 
 	if (logs == NULL)
 		return;
+	logs->wake_ns = 0; /* Keeps logs_wake() from calling the event loop, which has stopped. */
+	for (uint32_t i = 0; i < logs->count; i++)
+		append_overflow_gap(node, logs->logs[i]);
 	writer_close(node);
 	for (uint32_t i = 0; i < logs->count; i++) {
 		LIST_EACH_SAFE(link, &logs->logs[i]->chunks)
@@ -284,13 +306,8 @@ void access_log_run(struct node *node)
 	for (uint32_t i = 0; i < logs->count; i++) {
 		struct policy_log *log = logs->logs[i];
 
-		if (log->dropped_ms != 0 && !policy_log_is_full(log)) {
-			const uint64_t from_us = log->dropped_from_ms * 1000;
-			const uint64_t until_us = log->dropped_ms * 1000;
-
-			log->dropped_from_ms = log->dropped_ms = 0;
-			policy_log_append_gap(node, log, GAP_OVERFLOW, from_us, until_us);
-		}
+		if (node->time.now_ns >= log->overflow_gap_ns)
+			append_overflow_gap(node, log);
 		if (log->state == LOG_AWAY)
 			forward_tick(node, log);
 	}

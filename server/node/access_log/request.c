@@ -152,13 +152,11 @@ static void record_key(struct node *node, const struct logged_request *request, 
 		.key = key.key,
 		.subject = key.subject };
 
-	/* Refusals are the only records that back pressure does not bound. */
-	if (outcome >= OUTCOME_DENIED && policy_log_is_full(request->log)) {
-		policy_log_drop(node, request->log, record.time_ms);
+	if (outcome < OUTCOME_DENIED)
+		policy_log_append(node, request->log, &record);
+	else if (!refusal_append(node, request->log, &record))
 		return;
-	}
 	node->access_logs->records++;
-	policy_log_append(node, request->log, &record);
 }
 
 static void record_request(struct node *node, const struct logged_request *request, enum status status)

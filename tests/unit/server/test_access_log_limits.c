@@ -1,0 +1,181 @@
+/* What an access log may hold, and where. The node has only a map, a clock and a data directory. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/node/access_log/internal.h"
+
+enum { EU = 1, US, DIRECTORY, PEER = 9, MIB = 1 << 20 };
+
+static struct node node;
+static struct cluster_map map;
+static struct policy policies[3];
+static struct map_binding bindings[2];
+static char data[64];
+static unsigned sent;
+
+static void on_send(void *arg, uint64_t peer, const struct message *message)
+{
+	(void)arg, (void)peer, (void)message;
+	sent++;
+}
+
+static void on_flush_wanted(void *arg)
+{
+	(void)arg;
+}
+
+static uint64_t on_now(void *arg)
+{
+	(void)arg;
+	return node.time.now_ns;
+}
+
+static void run_seconds(unsigned seconds)
+{
+	for (unsigned i = 0; i < seconds; i++) {
+		node.time.now_ns += SECOND_NS;
+		node.time.wall_us += 1000000;
+		access_log_run(&node);
+	}
+}
+
+static void map_changed(void)
+{
+	map.epoch++;
+	run_seconds(1);
+}
+
+static struct policy_log *log_of(uint64_t policy)
+{
+	return logs_find(node.access_logs, policy);
+}
+
+static int set_up(void **state)
+{
+	const char *why;
+
+	(void)state;
+	snprintf(data, sizeof(data), "/tmp/test-access-log-XXXXXX");
+	assert_non_null(mkdtemp(data));
+	for (unsigned i = 0; i < 3; i++) {
+		policies[i] = (struct policy){ .id = i + 1, .erase_within_s = 3600, .store_in.count = 1 };
+		policies[i].access_log_keep_s = i + 1 == DIRECTORY ? 0 : ACCESS_LOG_KEEP_S_DEFAULT;
+		policies[i].access_log_mib = i + 1 == DIRECTORY ? 0 : 1;
+		assert_true(selector_parse(i + 1 == EU ? "eu" : "us", &policies[i].store_in.at[0], NULL));
+	}
+	bindings[0] = (struct map_binding){ .prefix = "doc/", .prefix_size = 4, .policy = US };
+	bindings[1] = (struct map_binding){ .prefix = "pat/",
+		.prefix_size = 4,
+		.subject = SUBJECT_BY_SEGMENT,
+		.among = { EU, US },
+		.among_count = 2,
+		.directory = DIRECTORY };
+	map = (struct cluster_map){
+		.feature_level = 2, .policies = policies, .policy_count = 3, .bindings = bindings, .binding_count = 2
+	};
+	memset(&node, 0, sizeof(node));
+	node.map = &map;
+	snprintf(node.data, sizeof(node.data), "%s", data);
+	node.io = (struct node_io){ .send = on_send, .flush_wanted = on_flush_wanted, .now = on_now };
+	node.time.wall_us = UINT64_C(1700000000) * 1000000;
+	assert_true(place_parse("us/us-east-1/a/n1", &node.options.place, NULL));
+	node.site.place = node.options.place;
+	assert_int_equal(access_log_open(&node, &why), STATUS_OK);
+	map_changed();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	char command[96];
+
+	(void)state;
+	access_log_close(&node);
+	snprintf(command, sizeof(command), "rm -r '%s'", data);
+	return system(command);
+}
+
+static void refuse(const char *key, bool prefix)
+{
+	static const struct dom_actor actor = { .principal = "redis:default" };
+
+	node_log_refusal(&node, &actor, bytes_text(key), prefix, false, STATUS_RESIDENCY_REFUSED);
+}
+
+/* Forwards a full chunk of refusals. */
+static void forward_refusals(void)
+{
+	static uint8_t body[2 * sizeof(uint64_t) + CHUNK_SIZE];
+	const struct log_record record = { .time_ms = node.time.wall_us / 1000,
+		.action = ACTION_GET,
+		.outcome = OUTCOME_DENIED,
+		.actor = { bytes_text("client:a"), bytes_text("eu"), bytes_text("a:1") } };
+	struct log_encoder encoder;
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, US);
+	pack_u64(&packer, 1);
+	log_encoder_init(&encoder, body + packer.size, CHUNK_SIZE);
+	while (log_encoder_add(&encoder, &record))
+		continue;
+	forward_received(&node, PEER, bytes_of(body, packer.size + encoder.body.size));
+}
+
+static void a_flood_of_refusals_trims_nothing(void **state)
+{
+	(void)state;
+	const uint64_t base = log_of(US)->stored.base;
+	for (unsigned second = 0; second < 30; second++) {
+		for (unsigned i = 0; i < 5000; i++)
+			refuse("doc/a", false);
+		run_seconds(1);
+	}
+	assert_int_equal(log_of(US)->stored.base, base);
+	assert_in_range(log_of(US)->stored_size, MIB / 8, MIB / 4);
+	assert_int_not_equal(log_of(US)->dropped_ms, 0);
+	run_seconds(60);
+	assert_int_equal(log_of(US)->dropped_ms, 0); /* The gap is written. */
+	node.time.now_ns += UINT64_C(86400) * SECOND_NS;
+	refuse("doc/a", false);
+	assert_int_equal(log_of(US)->chunk_count, 1);
+}
+
+static void forwarded_refusals_share_the_budget(void **state)
+{
+	(void)state;
+	sent = 0;
+	for (unsigned i = 0; i < 30; i++) {
+		forward_refusals();
+		run_seconds(1);
+	}
+	assert_in_range(log_of(US)->stored_size, MIB / 8, MIB / 4);
+	assert_int_equal(sent, 30); /* Dropped ones are acknowledged too. */
+}
+
+static void refusals_leave_room_in_the_buffer(void **state)
+{
+	(void)state;
+	policies[US - 1].access_log_mib = ACCESS_LOG_MIB_DEFAULT;
+	map_changed();
+	while (node.access_logs->dropped == 0)
+		refuse("doc/a", false);
+	assert_false(policy_log_is_full(log_of(US)));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(a_flood_of_refusals_trims_nothing, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(forwarded_refusals_share_the_budget, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(refusals_leave_room_in_the_buffer, set_up, tear_down),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
