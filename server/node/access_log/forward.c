@@ -3,6 +3,7 @@
  * durable, so a record may be stored twice. The receiver notes the sender in each. */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "server/node/access_log/internal.h"
 
 enum { RESEND_NS = 2 * SECOND_NS };
@@ -30,12 +31,26 @@ static uint64_t choose_target(const struct node *node, struct policy_log *log)
 	return 0;
 }
 
+/* Runs only between jobs, because a job may be writing the chunks. */
+static void discard(struct node *node, struct policy_log *log)
+{
+	if (log->chunk_count > 0)
+		log_warn("discarding access records of a deleted policy that no permitted node has taken",
+			LOG_U("policy", log->policy));
+	while (log->chunk_count > 0)
+		policy_log_release_chunk(log);
+	log->dropped_from_ms = log->dropped_ms = 0;
+	log->forwarding = (struct log_forwarding){ .abandoned = true, .evict_at_us = node->time.wall_us };
+}
+
 void forward_tick(struct node *node, struct policy_log *log)
 {
 	static uint8_t body[2 * sizeof(uint64_t) + CHUNK_SIZE];
 	struct log_forwarding *forwarding = &log->forwarding;
 	struct packer packer;
 
+	if (forwarding->abandoned)
+		discard(node, log);
 	if (log->chunk_count == 0 || (forwarding->number != 0 && node->time.now_ns - forwarding->sent_ns < RESEND_NS))
 		return;
 	if (forwarding->number != 0)

@@ -34,6 +34,7 @@ struct log_forwarding {
 	} copied_to;	      /* The last block that has been queued. */
 	bool copied;	      /* All stored segments have been queued. */
 	uint64_t evict_at_us; /* When they are deleted, whether handed over or not. */
+	bool abandoned;	      /* The policy is deleted, so no node is known to be inside its places. */
 };
 
 struct refusal_budget {

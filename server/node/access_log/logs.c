@@ -79,6 +79,11 @@ static void follow_policy(
 		log->keep_s = policy->access_log_keep_s;
 		log->size_mib = policy->access_log_mib;
 	}
+	if (policy == NULL && before == LOG_AWAY) {
+		log->forwarding.abandoned = true;
+		logs_wake(node, node->time.now_ns);
+		return;
+	}
 	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
 	if (policy != NULL && !policy_may_store(policy, site))
 		log->state = LOG_AWAY;

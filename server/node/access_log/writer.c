@@ -135,8 +135,7 @@ static void finish_log(struct node *node, struct log_work *work)
 	log->ready = log->state == LOG_OPEN && log->stored.state == LOG_OPEN;
 	node->access_logs->anchoring.stale = true;
 	if (work->append.trim_all && !log->stored.handed_over)
-		log_warn("deleted an access log that no permitted node took within half of erase_within",
-			LOG_U("policy", log->policy));
+		log_warn("deleted an access log that no permitted node took in time", LOG_U("policy", log->policy));
 	if (log->state == LOG_AWAY)
 		logs_wake(node, node->time.now_ns);
 }

@@ -170,12 +170,34 @@ static void refusals_leave_room_in_the_buffer(void **state)
 	assert_false(policy_log_is_full(log_of(US)));
 }
 
+static void a_deleted_policy_leaves_nothing_outside(void **state)
+{
+	(void)state;
+	for (unsigned i = 0; i < 100; i++)
+		refuse("doc/a", false);
+	run_seconds(1);
+	assert_true(selector_parse("eu", &policies[US - 1].store_in.at[0], NULL));
+	map_changed();
+	run_seconds(2); /* No node takes the log. */
+	assert_true(log_of(US)->stored_size > 1000);
+	assert_true(log_of(US)->chunk_count > 0);
+	map.policy_count = map.binding_count = 0;
+	policy_log_append_gap(&node, log_of(EU), GAP_OVERFLOW, 0, node.time.wall_us);
+	map_changed();
+	assert_int_equal(log_of(EU)->stored_size, 0);
+	assert_int_equal(log_of(EU)->chunk_count, 0);
+	assert_in_range(log_of(US)->stored_size, 0, 2 * LOG_BLOCK_OVERHEAD);
+	assert_int_equal(log_of(US)->chunk_count, 0);
+	assert_false(log_of(US)->stored.handed_over);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_flood_of_refusals_trims_nothing, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(forwarded_refusals_share_the_budget, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(refusals_leave_room_in_the_buffer, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_deleted_policy_leaves_nothing_outside, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
