@@ -295,17 +295,24 @@ bool access_log_direct(struct node *node, const struct direct_read *read)
 	return true;
 }
 
-/* The subject's home is not known here, so this prefers a home whose log is stored on this node. */
-static struct policy_log *log_of_key(struct node *node, struct bytes key)
+/* A subject's home is not known here. Its hashes may go to the directory's log, since the directory holds them anyway,
+ * or to the log of the only home. Any other log gets the record without them, which *anonymous says. */
+static struct policy_log *log_of_key(struct node *node, struct bytes key, bool *anonymous)
 {
 	const struct map_binding *binding = map_binding_of(node_map_in_force(node), key);
 	struct policy_log *best = NULL;
 	struct policy_log *log;
 
+	*anonymous = false;
 	if (binding == NULL)
 		return NULL;
 	if (binding->subject == SUBJECT_NONE)
 		return find_log(node, binding->policy, &log) ? log : NULL;
+	*anonymous = binding->among_count > 1;
+	if (*anonymous && find_log(node, binding->directory, &log) && log != NULL) {
+		*anonymous = false;
+		return log;
+	}
 	for (unsigned i = 0; i < binding->among_count; i++)
 		if (find_log(node, binding->among[i], &log) && log != NULL && (best == NULL || log->state == LOG_OPEN))
 			best = log;
@@ -321,15 +328,22 @@ void node_log_refusal(
 						  .address = bytes_text(actor->origin) } };
 	const uint8_t outcome = status == STATUS_RESIDENCY_REFUSED ? OUTCOME_RESIDENCY : OUTCOME_DENIED;
 	uint64_t policies[PREFIX_POLICIES_MAX];
+	struct subject subject;
+	bool anonymous;
 
 	if (node->access_logs == NULL || node->access_logs->count == 0)
 		return;
 	const uint64_t time_us = wall_us_at(node, node->io.now(node->io.arg));
-	if (!prefix) {
-		request.log = log_of_key(node, key);
-		if (request.log != NULL)
-			record_key(node, &request, describe_key(map, request.log, key, write ? ACTION_PUT : ACTION_GET),
-				outcome, time_us);
+	if (!prefix || subject_of_prefix(map, key, &subject)) {
+		request.log = log_of_key(node, key, &anonymous);
+		if (request.log == NULL)
+			return;
+		struct logged_key described =
+			prefix ? describe_prefix(map, key, ACTION_SCAN)
+			       : describe_key(map, request.log, key, write ? ACTION_PUT : ACTION_GET);
+		if (anonymous)
+			described.key = described.subject = 0;
+		record_key(node, &request, described, outcome, time_us);
 		return;
 	}
 	const unsigned count = map_policies_under(map, key, policies, PREFIX_POLICIES_MAX);

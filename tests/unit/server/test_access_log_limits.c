@@ -191,6 +191,38 @@ static void a_deleted_policy_leaves_nothing_outside(void **state)
 	assert_false(log_of(US)->stored.handed_over);
 }
 
+/* Returns how many of the buffered records have a key or subject hash. */
+static unsigned count_hashed(uint64_t policy, unsigned expected_records)
+{
+	struct log_chunk *chunk = LIST_ENTRY(list_first(&log_of(policy)->chunks), struct log_chunk, link);
+	struct log_decoder decoder;
+	struct log_record record;
+	unsigned records = 0;
+	unsigned hashed = 0;
+
+	assert_int_equal(log_of(policy)->chunk_count, 1);
+	log_decoder_init(&decoder, pack_result(&chunk->encoder.body));
+	for (; log_decoder_next(&decoder, &record); records++)
+		hashed += record.key != 0 || record.subject != 0;
+	assert_int_equal(records, expected_records);
+	return hashed;
+}
+
+static void a_refusal_puts_no_hash_into_another_home(void **state)
+{
+	(void)state;
+	refuse("pat/4711/allergies", false);
+	refuse("pat/4711/", true);
+	assert_int_equal(count_hashed(US, 2), 0);
+	policies[DIRECTORY - 1].access_log_keep_s = ACCESS_LOG_KEEP_S_DEFAULT;
+	policies[DIRECTORY - 1].access_log_mib = 1;
+	map_changed();
+	refuse("pat/4711/allergies", false);
+	refuse("pat/4711/", true);
+	assert_int_equal(count_hashed(DIRECTORY, 2), 2);
+	assert_int_equal(log_of(US)->chunk_count + log_of(EU)->chunk_count, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -198,6 +230,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(forwarded_refusals_share_the_budget, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(refusals_leave_room_in_the_buffer, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_deleted_policy_leaves_nothing_outside, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_refusal_puts_no_hash_into_another_home, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
