@@ -50,6 +50,9 @@ FUZZ_LIBS_table      := $(LIBS_tools)
 FUZZERS += access_log
 FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/access_log) policy/ledger_record.c policy/place.c $(FUZZ_BASE)
 FUZZ_LIBS_access_log    := $(FUZZ_LIBS_ledger)
+FUZZERS += crl
+FUZZ_SOURCES_crl := tests/fuzz/fuzz_crl.c wire/crl.c wire/revocations.c wire/certificate.c $(FUZZ_BASE)
+FUZZ_LIBS_crl    := $(FUZZ_LIBS_frame)
 FUZZERS += access
 FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE) \
 	$(addprefix policy/access/,evaluate.c principal.c refusals.c table.c) \
