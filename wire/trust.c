@@ -28,6 +28,31 @@ bool trust_ca_covers(X509 *ca, const struct certificate_name *name)
 	return true;
 }
 
+static const ASN1_OCTET_STRING *constraints_of(const X509 *ca)
+{
+	X509_EXTENSION *extension = X509_get_ext(ca, X509_get_ext_by_NID(ca, NID_name_constraints, -1));
+
+	return extension != NULL ? X509_EXTENSION_get_data(extension) : NULL;
+}
+
+/* Anyone can put another CA's public key into a certificate, so an equal key is not enough. */
+static bool is_renewal(const X509 *ca, const X509 *other)
+{
+	const ASN1_OCTET_STRING *left = constraints_of(ca);
+	const ASN1_OCTET_STRING *right = constraints_of(other);
+
+	return X509_PUBKEY_eq(X509_get_X509_PUBKEY(ca), X509_get_X509_PUBKEY(other)) == 1 && left != NULL &&
+	       right != NULL && ASN1_OCTET_STRING_cmp(left, right) == 0;
+}
+
+bool trust_cas_ambiguous(X509 *ca, X509 *other)
+{
+	if (X509_NAME_cmp(X509_get_subject_name(ca), X509_get_subject_name(other)) != 0 || is_renewal(ca, other))
+		return false;
+	return !certificate_distinct(ca, other) ||
+	       ASN1_OCTET_STRING_cmp(X509_get0_subject_key_id(ca), X509_get0_subject_key_id(other)) == 0;
+}
+
 bool trust_verify(X509_STORE_CTX *check)
 {
 	struct certificate_name name;

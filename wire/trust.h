@@ -23,5 +23,7 @@ bool trust_ca_covers(struct x509_st *ca, const struct certificate_name *name) MU
  * cluster, unless the store holds an intermediate, whose root it might be. */
 bool trust_admin_issuer(struct x509_store_st *store, const uint8_t issuer_spki_sha256[32],
 	const struct certificate_name *name, const char **why) MUST;
+/* Whether two CAs differ in key or name constraints, but OpenSSL could take one for the other as an issuer. */
+bool trust_cas_ambiguous(struct x509_st *ca, struct x509_st *other);
 
 #endif

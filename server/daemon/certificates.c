@@ -24,9 +24,9 @@
 #include "server/daemon/self_test.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/web.h"
-#include "server/node/control/attest.h"
 #include "server/redis/redis.h"
 #include "wire/revocations.h"
+#include "wire/trust.h"
 
 enum { EXIT_CERTIFICATE = 11, WATCH_S = 10, REMINDER_S = 86400 };
 
@@ -329,7 +329,7 @@ static bool shadows_admin_ca(struct tls_context *tls, const struct cluster_map *
 	for (int i = 0; i < sk_X509_num(trusted) && !shadows; i++) {
 		X509 *other = sk_X509_value(trusted, i);
 		uint8_t key[32];
-		shadows = attest_ambiguous(ca, other) && certificate_spki_sha256(other, key) == STATUS_OK &&
+		shadows = trust_cas_ambiguous(ca, other) && certificate_spki_sha256(other, key) == STATUS_OK &&
 			  memcmp(key, map->admin.spki_sha256, sizeof(key)) == 0;
 	}
 	sk_X509_pop_free(trusted, X509_free);

@@ -6,8 +6,6 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
-struct x509_st;
-
 /* The certificate (DER) is a CA whose critical name constraint is exactly this place, or (place "") where
  * administrators have their names; its key's SHA-256. */
 enum status attest_ca(
@@ -15,7 +13,5 @@ enum status attest_ca(
 /* The same of one that is to stand beside `old` (DER; empty: not known here), which may be any region's CA. */
 enum status attest_successor(struct bytes der, struct bytes old, const char *place, const char *cluster,
 	uint8_t spki_sha256[32], const char **why) MUST;
-/* Whether two CAs differ in key or name constraints, but OpenSSL could take one for the other as an issuer. */
-bool attest_ambiguous(struct x509_st *ca, struct x509_st *other);
 
 #endif
