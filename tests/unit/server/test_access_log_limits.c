@@ -1,4 +1,5 @@
 /* What an access log may hold, and where. The node has only a map, a clock and a data directory. */
+#define _GNU_SOURCE
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -6,6 +7,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -92,14 +94,17 @@ static int set_up(void **state)
 	return 0;
 }
 
+static int remove_entry(const char *path, const struct stat *about, int kind, struct FTW *position)
+{
+	(void)about, (void)kind, (void)position;
+	return remove(path);
+}
+
 static int tear_down(void **state)
 {
-	char command[96];
-
 	(void)state;
 	access_log_close(&node);
-	snprintf(command, sizeof(command), "rm -r '%s'", data);
-	return system(command);
+	return nftw(data, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
 }
 
 static void refuse(const char *key, bool prefix)
