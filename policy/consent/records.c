@@ -53,6 +53,7 @@ void consent_record_decode(struct unpacker *unpacker, struct consent_record *rec
 		record->proposed_us = unpack_u64(unpacker);
 		unpack_array(unpacker, record->statement, sizeof(record->statement));
 		record->change = unpack_bytes(unpacker, PROPOSAL_SIZE_MAX);
+		unpacker->bad |= record->change.size == 0;
 		record->proposal = proposal_id_of(record->change);
 		return;
 	}
