@@ -276,6 +276,7 @@ static void print_policy(const struct session *session, const struct policy *pol
 		free(text);
 	}
 	printf("\n");
+	approvals_print(session->map, policy);
 }
 
 int run_policy_show(const struct invocation *invocation)

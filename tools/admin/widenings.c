@@ -4,6 +4,9 @@
 #include <stdio.h>
 
 #include "client/view/json.h"
+#include "policy/consent/approval.h"
+#include "policy/consent/reach.h"
+#include "wire/signature.h"
 
 struct collector {
 	const struct cluster_map *after;
@@ -95,6 +98,21 @@ void widenings_print_plan(const json_t *item)
 	print_names(owners);
 	printf(":\n");
 	widenings_print(item);
+}
+
+void approvals_print(const struct cluster_map *map, const struct policy *policy)
+{
+	struct consent_record record, proposal;
+	struct signer_identity signer;
+	struct approval_text text;
+
+	for (struct consent_cursor cursor = { 0 }; consent_next(&map->consent, &cursor, &record);) {
+		if (record.kind == CONSENT_APPROVAL && policy_is_owned_by(policy, record.region.text) &&
+			!consent_find_proposal(&map->consent, &record.proposal, &proposal) &&
+			signature_check(&record.signature, approval_signed_text(map->cluster, &record, &text), &signer))
+			printf("latest approval for %s: by %s, at rules sequence %llu\n", record.region.text,
+				signer.name, (unsigned long long)record.sequence);
+	}
 }
 
 json_t *region_names(const struct cluster_map *map, region_set regions)

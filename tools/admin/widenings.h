@@ -12,6 +12,9 @@ void widenings_print(const json_t *item); /* One indented line each. */
 /* Prints who must approve a planned change, if anybody. */
 void widenings_print_plan(const json_t *item);
 
+/* Prints who last approved a change on behalf of each of the policy's owners. */
+void approvals_print(const struct cluster_map *map, const struct policy *policy);
+
 json_t *region_names(const struct cluster_map *map, region_set regions);
 void print_names(const json_t *names); /* Separated by commas, without a newline. */
 
