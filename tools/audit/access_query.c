@@ -100,6 +100,9 @@ static void add_recorded_gap(const struct log_search *search, uint8_t reason, ui
 
 	if (!is_expired(search->query, search->policy, search->verifier.last.header.keep_s, until_us))
 		add_gap(search, (struct gap){ gaps[reason].reason, gaps[reason].what, from_us, until_us });
+	else if (reason == GAP_TRIMMED && until_us > search->query->expired_until_us &&
+		 search->policy != CHECKPOINT_LOG && in_scope(&search->query->filter, search->policy))
+		search->query->expired_until_us = until_us;
 }
 
 static enum access_class class_of(const struct log_record *record)

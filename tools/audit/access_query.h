@@ -34,8 +34,9 @@ struct access_query {
 	struct trusted trusted;
 	struct access_filter filter;
 	uint64_t now_us;
-	size_t limit;	  /* The newest so many records are kept. */
-	uint64_t matched; /* Including those over the limit. */
+	uint64_t expired_until_us; /* The latest trim that is no gap because `keep` has passed; 0 if none. */
+	size_t limit;		   /* The newest so many records are kept. */
+	uint64_t matched;	   /* Including those over the limit. */
 	struct found_record {
 		uint64_t time_ms, order;
 		json_t *item;

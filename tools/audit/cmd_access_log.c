@@ -229,6 +229,13 @@ static void print_tables(const struct invocation *invocation, const struct acces
 
 	output_table(stdout, records, record_columns, invocation->output == OUTPUT_WIDE);
 	fflush(stdout);
+	if (query->expired_until_us != 0) {
+		json_t *until = json_time_us(query->expired_until_us);
+
+		fprintf(stderr, "\nThe kept records begin after %s; older ones have passed the policy's `keep`.\n",
+			json_string_value(until));
+		json_decref(until);
+	}
 	print_section("Records may be missing:", query->gaps, gap_columns);
 	print_section("Verification failed:", query->findings, finding_columns);
 }
