@@ -95,6 +95,8 @@ static void add_policy(struct hasher *hasher, const struct policy *policy)
 	add_number(hasher, policy->transit);
 	if (policy->transit == TRANSIT_ANY)
 		add_selectors(hasher, &policy->write_from);
+	add_number(hasher, policy->access_log_keep_s);
+	add_number(hasher, policy->access_log_mib);
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *region = &map->regions[i];
 

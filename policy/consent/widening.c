@@ -173,6 +173,17 @@ static void check_owner(const struct flow *flow, const char *owner)
 		report(flow, WIDENS_OWNER, flow->holders.count == 1 ? flow->holders.at[0] : NULL, owner);
 }
 
+/* Each holder must log at least as much as the least that the data could have so far. */
+static void check_access_log(const struct flow *flow, const struct policy *holder)
+{
+	for (unsigned i = 0; i < flow->allowed.count; i++) {
+		if (holder->access_log_keep_s >= flow->allowed.at[i]->access_log_keep_s &&
+			holder->access_log_mib >= flow->allowed.at[i]->access_log_mib)
+			return;
+	}
+	report(flow, WIDENS_ACCESS_LOG, holder, "");
+}
+
 static void check_flow(const struct flow *flow)
 {
 	const struct cluster_map *new = flow->search->new;
@@ -187,6 +198,8 @@ static void check_flow(const struct flow *flow)
 		check_backup_target(flow, &new->backup.targets[i]);
 	for (unsigned i = 0; i < flow->owned->owners.count; i++)
 		check_owner(flow, flow->owned->owners.at[i].text);
+	for (unsigned i = 0; i < flow->holders.count; i++)
+		check_access_log(flow, flow->holders.at[i]);
 }
 
 /* --- keys that change policy --- */

@@ -7,13 +7,14 @@
 
 /* Each comment says what widening.where is. */
 enum widening_kind {
-	WIDENS_STORE,	  /* A place. */
-	WIDENS_READ,	  /* A place. */
-	WIDENS_RELAY,	  /* A place whose gateways may relay values. */
-	WIDENS_AUTHORITY, /* A region that owns or is reached by the data, and that gets another CA. */
-	WIDENS_BACKUP,	  /* The name of a backup target. */
-	WIDENS_OWNER,	  /* A region that no longer owns the data. */
-	WIDENS_UNBOUND,	  /* Empty. The keys lose their binding, so any policy could take them next. */
+	WIDENS_STORE,	   /* A place. */
+	WIDENS_READ,	   /* A place. */
+	WIDENS_RELAY,	   /* A place whose gateways may relay values. */
+	WIDENS_AUTHORITY,  /* A region that owns or is reached by the data, and that gets another CA. */
+	WIDENS_BACKUP,	   /* The name of a backup target. */
+	WIDENS_OWNER,	   /* A region that no longer owns the data. */
+	WIDENS_UNBOUND,	   /* Empty. The keys lose their binding, so any policy could take them next. */
+	WIDENS_ACCESS_LOG, /* Empty. The access log is turned off, or gets a lower `keep` or `size`. */
 };
 
 /* Valid only during the callback. */

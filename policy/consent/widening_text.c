@@ -13,6 +13,7 @@ static const struct {
 	[WIDENS_BACKUP] = { "backup", "may be backed up to target ", "" },
 	[WIDENS_OWNER] = { "owner", "is no longer owned by ", "" },
 	[WIDENS_UNBOUND] = { "unbound", "is left without a binding", ", which any policy could then take" },
+	[WIDENS_ACCESS_LOG] = { "access-log", "has its access log turned off or shortened", "" },
 };
 
 const char *widening_kind_name(enum widening_kind kind)

@@ -515,6 +515,28 @@ static void test_enclosing_region_brings_its_ca(void **state)
 	assert_int_equal(widenings_find(old_map, new_map, NULL, NULL), 1);
 }
 
+static void test_shorter_access_log_needs_approval(void **state)
+{
+	static const uint32_t cases[][3] = { { 100, 8, 0 }, { 200, 9, 0 }, { 99, 8, 1 }, { 100, 7, 1 }, { 0, 0, 1 } };
+	const struct rules rules = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 } },
+		.policies = { { 9, COUNT(lists), 9, 9, 1, false } } };
+	uint8_t before[SHA256_SIZE], after[SHA256_SIZE];
+
+	(void)state;
+	build(old_map, &rules);
+	build(new_map, &rules);
+	old_map->policies[0].access_log_keep_s = 100;
+	old_map->policies[0].access_log_mib = 8;
+	holdings_digest(old_map, region_places[0], HOLDINGS_NOW, before);
+	for (unsigned i = 0; i < COUNT(cases); i++) {
+		new_map->policies[0].access_log_keep_s = cases[i][0];
+		new_map->policies[0].access_log_mib = cases[i][1];
+		assert_int_equal(widenings_find(old_map, new_map, NULL, NULL), cases[i][2]);
+		holdings_digest(new_map, region_places[0], HOLDINGS_NOW, after);
+		assert_int_equal(memcmp(before, after, SHA256_SIZE) == 0, i == 0);
+	}
+}
+
 static int set_up(void **state)
 {
 	(void)state;
@@ -543,6 +565,7 @@ int main(void)
 		cmocka_unit_test(test_settled_holdings_are_predicted),
 		cmocka_unit_test(test_descriptions),
 		cmocka_unit_test(test_enclosing_region_brings_its_ca),
+		cmocka_unit_test(test_shorter_access_log_needs_approval),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
