@@ -197,6 +197,7 @@ nightly:
 	$(Q)+ANALYZER_NODES=225000 $(MAKE) --no-print-directory lint
 	$(Q)+$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=900
 	$(Q)+CLUSTER_SECONDS=2400 ROUNDS=20 SECONDS_EACH=60 COMMANDS=1000000 REQUESTS=100000 POLICIES=120 $(MAKE) --no-print-directory cluster NIGHTLY=1
+	$(Q)+SIGNED=1 $(MAKE) --no-print-directory cluster FILTER=lost_quorum
 	$(Q)+$(MAKE) --no-print-directory upgrade-from
 	$(Q)+$(MAKE) --no-print-directory check-kubernetes fresh
 	$(Q)+$(MAKE) --no-print-directory rocksdb-versions
