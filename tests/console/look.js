@@ -193,6 +193,19 @@ async function look_at_faults(page) {
 }
 
 mkdirSync(out, { recursive: true });
+// The Backup page with a target and a finished backup.
+async function look_at_backup(page) {
+	const [key, target] = ['backup.key', 'backups'].map((name) => join(demo, name));
+	mkdirSync(target);
+	execFileSync('domctl', ['backup', 'keygen', key]);
+	execFileSync('domctl', ['backup', 'target', 'add', 'dublin', `file://${target}`, '--place', 'eu-west-1', '--key-file', key]);
+	execFileSync('domctl', ['backup', 'create', '--policy', 'eu-only', '--wait']);
+	await page.goto(`${base}/#/backup`);
+	for (const selector of ['td:text-is("dublin")', 'td:text-is("complete")'])
+		await page.waitForSelector(selector, { timeout: 10000 }).catch(() => fail(`backup does not show ${selector}`));
+	await page.screenshot({ path: join(out, 'backup-taken.png') });
+}
+
 await weigh();
 // The Latency page must show this write, although it precedes the browser and goes to another node than the console's.
 execFileSync('domctl', ['--as-region', 'eu-west-1', 'key', 'put', 'eu/early', 'x']);
@@ -212,6 +225,7 @@ try {
 	await look_at_pages(page, 'light');
 	await look_at_pages(page, 'dark');
 	await look_at_faults(await browser.newPage());
+	await look_at_backup(await browser.newPage());
 	await look_at_life(page);
 	await page.setViewportSize({ width: 390, height: 844 });
 	check(
