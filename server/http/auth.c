@@ -274,9 +274,9 @@ static bool refuse_rights(struct http *http, struct visit *visit, uint8_t missin
 
 	text_init(&text, why, sizeof(why));
 	text_add(&text, refusal.actor->principal);
-	text_add(&text, " needs --rights ");
+	text_add(&text, " has no ");
 	access_flags_describe(access_right_names, missing, &text);
-	text_add(&text, prefix ? " on some keys with this prefix" : " on this key");
+	text_add(&text, prefix ? " right on any key with this prefix" : " right on this key");
 	front_refused(&http->access, &refusal);
 	http_refuse(http, visit, 403, HTTP_DENIED_CODE, "access denied", why, HTTP_DENIED_FIX);
 	return false;

@@ -65,9 +65,9 @@ static bool refuse(const struct check *check, uint8_t missing, struct bytes key,
 	text_init(&text, check->error, REDIS_ERROR_MAX);
 	text_add(&text, "NOPERM ");
 	text_add(&text, refusal.actor->principal);
-	text_add(&text, " needs --rights ");
+	text_add(&text, " has no ");
 	access_flags_describe(access_right_names, missing, &text);
-	text_add(&text, " on ");
+	text_add(&text, " right on ");
 	text_add(&text, object);
 	text_add(&text, "; see `domctl access grant`");
 	front_refused(&request->redis->access, &refusal);
@@ -110,7 +110,7 @@ static bool check_flush(const struct check *check, const struct redis_database *
 	const struct bytes prefix = bytes_text(database->prefix);
 	const uint8_t missing = (ACCESS_READ | ACCESS_WRITE) & (uint8_t)~access_rights(&check->caller, prefix);
 
-	return missing == 0 || refuse(check, missing, prefix, true, "each database that this command empties");
+	return missing == 0 || refuse(check, missing, prefix, true, "a database that this command empties");
 }
 
 static bool check_databases(const struct check *check, enum command_rule rule)
@@ -121,7 +121,7 @@ static bool check_databases(const struct check *check, enum command_rule rule)
 
 	if (rule == RULE_LIST)
 		return access_any_under(&check->caller, ACCESS_READ, bytes_text(selected->prefix)) ||
-		       refuse(check, ACCESS_READ, bytes_text(selected->prefix), true, "some keys of this database");
+		       refuse(check, ACCESS_READ, bytes_text(selected->prefix), true, "any key of this database");
 	if (rule == RULE_FLUSH || selected == &request->user->own)
 		return check_flush(check, selected);
 	for (uint32_t i = 0; i < redis->database_count; i++) {

@@ -168,7 +168,7 @@ static void every_route_needs_exactly_its_rights(void **state)
 			assert_int_equal(fixture.refusals, refusals + !allowed);
 		}
 	}
-	assert_non_null(strstr(ask("GET /v1/kv/l", BEARER("a:" SECRET)), "token:a needs --rights read on this key"));
+	assert_non_null(strstr(ask("GET /v1/kv/l", BEARER("a:" SECRET)), "token:a has no read right on this key"));
 	for (size_t i = 0; i < PAGES; i++) {
 		snprintf(head, sizeof(head), "GET /v1/%s", pages_list[i].name);
 		assert_non_null(strstr(ask(head, BEARER(NODE_TOKEN)), "token:default needs the admin or auditor role"));
@@ -283,7 +283,7 @@ static void a_slow_hash_holds_up_only_its_request(void **state)
 	assert_int_equal(fixture.checks, 2);
 	fixture.hashing = false;
 	http_resume_logins(http);
-	assert_false(hear(fd, answer, "token:a needs --rights write on this key"));
+	assert_false(hear(fd, answer, "token:a has no write right on this key"));
 	close(fd);
 }
 

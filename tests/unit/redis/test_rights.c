@@ -14,7 +14,7 @@
 
 #define WRONGPASS "-WRONGPASS invalid username-password pair or user is disabled.|"
 #define DENIED(principal, rights, object)                                                                              \
-	"-NOPERM redis:" principal " needs --rights " rights " on " object "; see `domctl access grant`|"
+	"-NOPERM redis:" principal " has no " rights " right on " object "; see `domctl access grant`|"
 #define LIMITED "-BUSY redis:a has exceeded its rate limit on this node; retry in 1500 ms|"
 
 enum { R = ACCESS_READ, W = ACCESS_WRITE, H = ACCESS_HOME, ANY = 8, CALLS_MAX = 1024 };
@@ -222,12 +222,12 @@ static void each_key_of_a_command_is_checked(void **state)
 	expect(a, "COPY a1 a3 DB 1\r\n", DENIED("a", "read,write", "one of these keys"));
 	expect(a, "MULTI\r\nSET a1 9\r\nSELECT 1\r\nGET a1\r\nEXEC\r\n",
 		"+OK|+QUEUED|+QUEUED|+QUEUED|" DENIED("a", "read", "this key"));
-	expect(a, "FLUSHDB\r\n", DENIED("a", "read,write", "each database that this command empties"));
+	expect(a, "FLUSHDB\r\n", DENIED("a", "read,write", "a database that this command empties"));
 	expect(a, "KEYS *\r\nDBSIZE\r\nSCAN 0\r\nGET a1\r\n", "*2|$2|a1|$2|a2|:2|*2|$1|0|*2|$2|a1|$2|a2|$1|1|");
-	expect(a, "SELECT 1\r\nDBSIZE\r\n", "+OK|" DENIED("a", "read", "some keys of this database"));
+	expect(a, "SELECT 1\r\nDBSIZE\r\n", "+OK|" DENIED("a", "read", "any key of this database"));
 	FIXTURE_SET(true, { "redis:a", SECRET, "one:", R | W, 0, NULL });
 	expect(a, "FLUSHALL\r\nDBSIZE\r\nFLUSHDB\r\nDBSIZE\r\n",
-		DENIED("a", "read,write", "each database that this command empties") ":1|+OK|:0|");
+		DENIED("a", "read,write", "a database that this command empties") ":1|+OK|:0|");
 	close(a);
 	close(b);
 }
