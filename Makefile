@@ -20,9 +20,11 @@ WARNINGS  += $(if $(filter 1,$(WERROR)),-Werror)
 HARDENING := -fstack-protector-strong -fPIC -fno-semantic-interposition
 CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
-CFLAGS_asan    := -Og -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
+# Sanitizer builds compile a third faster at -Og than at -O1. xxHash cannot force inlining there.
+QUICK_BUILD    := -Og -DXXH_NO_INLINE_HINTS=1
+CFLAGS_asan    := $(QUICK_BUILD) -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 CFLAGS_ubsan   := -O1 -g1 -fsanitize=undefined -fno-sanitize-recover=all
-CFLAGS_tsan    := -Og -g1 -fsanitize=thread
+CFLAGS_tsan    := $(QUICK_BUILD) -g1 -fsanitize=thread
 CFLAGS_nofsync := -O2 -g -DDOMICILE_TEST_NO_FDATASYNC
 ifeq ($(CFLAGS_$(VARIANT)),)
 $(error unknown VARIANT '$(VARIANT)': release, debug, asan, ubsan, tsan)
