@@ -55,7 +55,7 @@ FUZZ_SOURCES_crl := tests/fuzz/fuzz_crl.c wire/crl.c wire/revocations.c wire/cer
 FUZZ_LIBS_crl    := $(FUZZ_LIBS_frame)
 FUZZERS += access
 FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE) \
-	$(addprefix policy/access/,evaluate.c principal.c refusals.c table.c) \
+	$(addprefix policy/access/,evaluate.c principal.c refusals.c sort_keys.c table.c) \
 	$(addprefix config/,access_draft.c access_file.c errors.c schema.c yaml.c)
 FUZZ_LIBS_access    := $(FUZZ_LIBS_policy)
 FUZZERS += signed
