@@ -20,8 +20,9 @@ WARNINGS  += $(if $(filter 1,$(WERROR)),-Werror)
 HARDENING := -fstack-protector-strong -fPIC -fno-semantic-interposition
 CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
-# Sanitizer builds compile a third faster at -Og than at -O1. xxHash cannot force inlining there.
-QUICK_BUILD    := -Og -DXXH_NO_INLINE_HINTS=1
+# Sanitizer builds compile a third faster at -Og than at -O1. xxHash cannot force inlining there, and gcc
+# reports uninitialised variables that are not; the release build keeps that warning.
+QUICK_BUILD    := -Og -DXXH_NO_INLINE_HINTS=1 -Wno-maybe-uninitialized
 CFLAGS_asan    := $(QUICK_BUILD) -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 CFLAGS_ubsan   := -O1 -g1 -fsanitize=undefined -fno-sanitize-recover=all
 CFLAGS_tsan    := $(QUICK_BUILD) -g1 -fsanitize=thread
