@@ -48,7 +48,7 @@ end_all() {
 	done
 	pids=()
 }
-ended() { ! kill -0 "$1" 2>/dev/null || [ "$(awk '/^State:/ { print $2 }' "/proc/$1/status")" = Z ]; }
+ended() { ! kill -0 "$1" 2>/dev/null || [ "$(awk '/^(State|Threads):/ { printf "%s", $2 }' "/proc/$1/status")" = Z1 ]; }
 all_run() {
 	local pid
 	for pid in "${pids[@]}"; do ! ended "$pid" || return 1; done

@@ -104,8 +104,8 @@ wait_until() {
 		sleep "0.$pause_us"
 	done
 }
-ended() { ! kill -0 "$1" 2>/dev/null || [ "$(state_of "$1")" = Z ]; }
-state_of() { awk '/^State:/ { print $2 }' "/proc/$1/status" 2>/dev/null; }
+# A process shows as a zombie once its first thread has exited, but keeps its ports and locks until the last one has.
+ended() { ! kill -0 "$1" 2>/dev/null || [ "$(awk '/^(State|Threads):/ { printf "%s", $2 }' "/proc/$1/status" 2>/dev/null)" = Z1 ]; }
 gone() { wait_until "${2:-15}" ended "$1"; }
 ends_with() { # exit code, command; for wait_until
 	"${@:2}"
