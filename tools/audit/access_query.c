@@ -91,7 +91,9 @@ static bool is_expired(const struct access_query *query, uint64_t policy_id, uin
 
 static void add_recorded_gap(const struct log_search *search, uint8_t reason, uint64_t from_us, uint64_t until_us)
 {
-	static const struct gap gaps[GAP_COUNT] = {
+	static const struct {
+		const char *reason, *what;
+	} gaps[GAP_COUNT] = {
 		[GAP_CRASH] = { "crash", "the node crashed and may have lost its last records" },
 		[GAP_OFF] = { "off", "the policy had no access log" },
 		[GAP_OVERFLOW] = { "overflow", "the node dropped records, usually a flood of refusals" },

@@ -88,7 +88,7 @@ static void agrees_with_a_linear_search(void **state)
 	prng_seed(&prng, 1);
 	access_table_init(&table, memory, CAPACITY);
 	for (unsigned round = 0; round < 1000; round++) {
-		const size_t count = 1 + prng_below(&prng, GRANTS_MAX), shared = prng_below(&prng, 4);
+		const size_t count = 1 + prng_next(&prng) % GRANTS_MAX, shared = prng_below(&prng, 4);
 
 		for (size_t i = 0; i < count; i++)
 			prefixes[i] = random_text(&prng, shared);
