@@ -7,9 +7,8 @@
 
 #include "storage/engine/engine_internal.h"
 
-enum {
-	COMPACTION_NICE = 5
-}; /* A third of a normal share. With less, level 0 could grow until RocksDB delays writes. */
+/* A third of a normal share. With less, level 0 could grow until RocksDB delays writes. */
+enum { COMPACTION_NICE = 5 };
 
 static void *create_pool(void *arg)
 {

@@ -320,6 +320,7 @@ static void test_a_history_for_other_bindings_is_not_believed(void **state)
 	wanted.revision ^= 2;
 	assert_true(meta_backup_add_target(map, &wanted, false, &result));
 	assert_true(may_hold(map, "stale", "eu"));
+	free(map);
 }
 
 static void test_a_target_may_hold_keys_under_an_earlier_policy(void **state)
