@@ -39,27 +39,13 @@ static bool gets_exclusions(const struct cluster_map *map, const struct backup_t
 	return may_hold(map, target, policy);
 }
 
-static bool has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node)
-{
-	uint32_t count;
-	const struct map_shard *shards = map_shards_of(map, policy, &count);
-
-	for (uint32_t i = 0; i < count; i++) {
-		const struct map_replica *replica = map_replica_on(shards[i].replicas, shards[i].replica_count, node);
-
-		if (replica != NULL && replica->role != ROLE_WITNESS)
-			return true;
-	}
-	return false;
-}
-
 bool backup_target_used_by(
 	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node)
 {
 	if (is_nearest(map, target, node))
 		return true;
 	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++)
-		if ((backup_may_hold_key(map, &node->place, policy) || has_copy(map, policy->id, node->id)) &&
+		if ((backup_may_hold_key(map, &node->place, policy) || map_node_has_copy(map, policy->id, node->id)) &&
 			gets_exclusions(map, target, policy->id))
 			return true;
 	return false;

@@ -154,20 +154,6 @@ static bool may_have_stored(const struct cluster_map *map, uint64_t policy_id, c
 	return versions >= POLICY_VERSIONS_MAX || map->version_count >= map->version_max;
 }
 
-static bool has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node)
-{
-	uint32_t count;
-	const struct map_shard *shards = map_shards_of(map, policy, &count);
-
-	for (uint32_t i = 0; i < count; i++) {
-		const struct map_replica *replica = map_replica_on(shards[i].replicas, shards[i].replica_count, node);
-
-		if (replica != NULL && replica->role != ROLE_WITNESS)
-			return true;
-	}
-	return false;
-}
-
 static bool must_confirm(
 	const struct cluster_map *map, const struct erase_request *request, const struct map_node *node)
 {
@@ -179,7 +165,7 @@ static bool must_confirm(
 		return true;
 	for (uint32_t i = 0; i < request->policy_count; i++)
 		if (may_have_stored(map, request->policies[i].id, &site) ||
-			has_copy(map, request->policies[i].id, node->id))
+			map_node_has_copy(map, request->policies[i].id, node->id))
 			return true;
 	return false;
 }

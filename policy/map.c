@@ -602,3 +602,17 @@ unsigned map_policies_under(const struct cluster_map *map, struct bytes prefix, 
 	assert(count <= max);
 	return count;
 }
+
+bool map_node_has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct map_replica *replica = map_replica_on(shards[i].replicas, shards[i].replica_count, node);
+
+		if (replica != NULL && replica->role != ROLE_WITNESS)
+			return true;
+	}
+	return false;
+}

@@ -375,6 +375,8 @@ bool map_index_lookup(const struct cluster_map *map, uint64_t id, const struct m
 uint32_t map_index_slots(uint32_t shards); /* Table size for a map with this many shards. */
 /* The first of the policy's shards, which are adjacent; NULL if *count is 0. */
 const struct map_shard *map_shards_of(const struct cluster_map *map, uint64_t policy, uint32_t *count);
+/* Whether the node has a replica of one of the policy's shards that is not a witness. */
+bool map_node_has_copy(const struct cluster_map *map, uint64_t policy, uint64_t node);
 /* The one of these replicas that is on this node; NULL: none. */
 const struct map_replica *map_replica_on(const struct map_replica replicas[], unsigned count, uint64_t node);
 /* The order of bindings[]: exact ones first, by hash; then prefixes, the longest first, equally long ones by bytes. */
