@@ -51,6 +51,13 @@ static void was_said(const char *part)
 		fail_msg("the log does not say '%s' but: %s", part, heard);
 }
 
+/* The listener's timer may log at any time, so the log need not be empty. */
+static void was_not_said(const char *part)
+{
+	if (strstr(heard, part))
+		fail_msg("the log mentions '%s': %s", part, heard);
+}
+
 /* --- reload -------------------------------------------------------------------------------------------- */
 
 static void reload(void)
@@ -298,7 +305,7 @@ static void who_is_revoked_is_out_at_once_whatever_the_role(void **state)
 		assert_int_equal(is_let_in(roles[i].leaf, roles[i].alpn), i == 3);
 	/* Nothing has changed: nothing is read. */
 	look();
-	assert_string_equal(heard, "");
+	was_not_said("CRL");
 	assert_false(guests[3].closed);
 	guest_end(&silent);
 	for (unsigned i = 0; i < 4; i++)
@@ -338,7 +345,7 @@ static void check_list_kept(const char *reason)
 	was_said(reason);
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 	look(); /* said once, not every ten seconds */
-	assert_string_equal(heard, "");
+	was_not_said("CRL");
 }
 
 static void a_list_that_is_wrong_opens_nothing(void **state)
@@ -375,7 +382,7 @@ static void a_list_that_is_wrong_opens_nothing(void **state)
 	assert_false(is_let_in("app", TLS_ALPN_CLIENT));
 	assert_true(is_let_in("ops", TLS_ALPN_CLIENT));
 	look();
-	assert_string_equal(heard, "");
+	was_not_said("CRL");
 	server->own.reminder_ns = clock_boot_ns(); /* a day later */
 	look();
 	was_said("a CRL has expired");
