@@ -149,6 +149,67 @@ static void play_in_place(struct world *world)
 	}
 }
 
+/* --- scans by the map from before a split ---------------------------------------------------------- */
+
+enum { SCAN_CONNECTION = 0x5ca9, SCAN_WAIT_MS = 10000 };
+
+static struct {
+	struct node_io io; /* The node's own, which catch_scan_reply() stands in for. */
+	enum status status;
+} scan;
+
+static void catch_scan_reply(void *arg, uint64_t connection, const struct message *message)
+{
+	if (connection == SCAN_CONNECTION)
+		scan.status = (enum status)message->reply.status;
+	else
+		scan.io.reply(arg, connection, message);
+}
+
+static void expect_scan(struct world *world, uint64_t shard, uint64_t map_epoch, enum status expected)
+{
+	const int slot = story_leader_slot_of(world, shard);
+	const struct message message = { .kind = MESSAGE_REQUEST,
+		.ask = { .operation = OPERATION_SCAN,
+			.level = READ_STRONG,
+			.map_epoch = map_epoch,
+			.policy = map_shard_find(world_newest_map(world), shard)->policy,
+			.shard = shard,
+			.limit = 100 } };
+
+	if (slot < 0) {
+		world_fail(world, "an undisturbed shard has no leader");
+		return;
+	}
+	struct world_node *at = &world->nodes[slot];
+	scan.io = at->node->io;
+	scan.status = STATUS_TIMED_OUT;
+	at->node->io.reply = catch_scan_reply;
+	node_requested(at->node, SCAN_CONNECTION, &at->who, &message, node_now(at));
+	node_kick(at);
+	for (unsigned ms = 0; scan.status == STATUS_TIMED_OUT && ms < SCAN_WAIT_MS; ms++)
+		story_wait_ms(world, 1);
+	at->node->io.reply = scan.io.reply;
+	if (scan.status != expected)
+		world_fail(world, "a scan got %s, not %s", status_name(scan.status), status_name(expected));
+}
+
+/* A client with the old map would not ask the new shard, and so miss its rows. */
+static void play_stale_scan(struct world *world)
+{
+	struct split split;
+
+	story_wait_ms(world, 3000);
+	const uint64_t old_epoch = world_newest_map(world)->epoch;
+	if (!begin_split(world, &split) || !await_end(world, &split)) {
+		world_fail(world, "an undisturbed split failed");
+		return;
+	}
+	story_wait_ms(world, 3000);
+	expect_scan(world, split.parent, world_newest_map(world)->epoch, STATUS_OK);
+	expect_scan(world, split.parent, old_epoch, STATUS_STALE_MAP);
+}
+
 /* --- crashes -------------------------------------------------------------------------------------- */
 
 static void slow_jobs(struct world_knobs *knobs)
@@ -322,6 +383,7 @@ static const struct scenario scenarios[] = {
 	{ "split-in-place", "a split over a WAN sends no data and blocks keys for about a second at most",
 		wide_and_calm, play_in_place },
 	{ "split-in-place-witness", "the same for shards with a witness", wide_with_witness, play_in_place },
+	{ "split-stale-scan", "a shard refuses a scan by the map from before its split", story_calm, play_stale_scan },
 	{ "split-crashes", "one node or all of them crash at each step of a split", slow_jobs, play_crashes },
 	{ "split-unlinked", "replicas cannot make a checkpoint for a split", story_calm, play_unlinked },
 	{ "split-accidents", "shards split while files are lost and disks rolled back", losing_state, faults_start },
