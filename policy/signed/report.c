@@ -57,3 +57,21 @@ enum rules_agreement rules_report_compare(const struct rules_report *report, con
 	}
 	return RULES_AGREE;
 }
+
+bool rules_move_failed(const struct cluster_map *map, uint32_t move)
+{
+	const struct rules_move *listed = &map->signed_rules.moves[move];
+	return listed->to > BOUND_TO_SUBJECTS && listed->to != listed->from &&
+	       rules_move_state(map, listed) == MOVE_AT_SOURCE;
+}
+
+bool rules_report_confirms_failure(
+	const struct rules_report *report, const struct cluster_map *map, const struct map_node *node, uint32_t move)
+{
+	const struct policy *destination = map_policy_find(map, map->signed_rules.moves[move].to);
+	const uint8_t *states = report->moves.data;
+	struct site site;
+	if (report->sequence == 0 || rules_report_compare(report, map) != RULES_AGREE || states[move] != MOVE_AT_SOURCE)
+		return false;
+	return destination != NULL && map_site(map, &node->place, &site) && policy_may_store(destination, &site);
+}

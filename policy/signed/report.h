@@ -27,4 +27,11 @@ enum rules_agreement {
 };
 enum rules_agreement rules_report_compare(const struct rules_report *report, const struct cluster_map *map);
 
+/* Whether the map shows that a move to a policy failed. The next statement would make that final. */
+bool rules_move_failed(const struct cluster_map *map, uint32_t move);
+/* Whether this node's report vouches for the failure of a move. Only a node inside the destination's places can: one
+ * outside them gains the keys if the failure is believed. */
+bool rules_report_confirms_failure(
+	const struct rules_report *report, const struct cluster_map *map, const struct map_node *node, uint32_t move);
+
 #endif

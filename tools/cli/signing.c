@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "replication/meta/meta_signed.h"
 #include "tools/cli/errors.h"
 #include "tools/pki/pki.h"
@@ -50,11 +51,13 @@ bool signing_verify_map(const struct session *session, struct rules_verdict *ver
 struct survey {
 	const struct cluster_map *map;
 	struct node_rules *nodes;
+	bool *confirmed; /* For each move of the statement, whether a node has confirmed its failure. May be NULL. */
 };
 
 static void take_report(void *arg, uint32_t at, struct bytes answer, const char *why)
 {
 	const struct survey *survey = arg;
+	const struct cluster_map *map = survey->map;
 	struct node_rules *node = &survey->nodes[at];
 	struct rules_report report;
 	node->answered = why == NULL && rules_report_decode(answer, &report);
@@ -64,15 +67,26 @@ static void take_report(void *arg, uint32_t at, struct bytes answer, const char 
 	}
 	node->trusts_us = report.trusts_asker;
 	node->sequence = report.sequence;
-	node->agreement = rules_report_compare(&report, survey->map);
+	node->agreement = rules_report_compare(&report, map);
 	memcpy(node->detail, report.rejection.reason, sizeof(node->detail));
+	if (survey->confirmed == NULL || !signing_node_counts(map, at))
+		return;
+	for (uint32_t move = 0; move < map->signed_rules.move_count; move++)
+		if (!survey->confirmed[move] && rules_move_failed(map, move))
+			survey->confirmed[move] = rules_report_confirms_failure(&report, map, &map->nodes[at], move);
+}
+
+static struct node_rules *ask_nodes(struct session *session, struct survey survey)
+{
+	survey.map = session->map;
+	survey.nodes = must(calloc(MAP_NODES_MAX, sizeof(struct node_rules)));
+	session_ask_each(session, RULES_STATUS_VERB, ASK_TIMEOUT_MS, take_report, &survey);
+	return survey.nodes;
 }
 
 struct node_rules *signing_ask_nodes(struct session *session)
 {
-	struct survey survey = { session->map, must(calloc(MAP_NODES_MAX, sizeof(struct node_rules))) };
-	session_ask_each(session, RULES_STATUS_VERB, ASK_TIMEOUT_MS, take_report, &survey);
-	return survey.nodes;
+	return ask_nodes(session, (struct survey){ 0 });
 }
 
 bool signing_node_counts(const struct cluster_map *map, uint32_t position)
@@ -112,6 +126,7 @@ struct attempt {
 	const char *code, *fix; /* Of the failure to print if no later attempt succeeds. */
 	char reason[PLACE_TEXT_MAX + 512];
 	uint32_t unconfirmed; /* Nodes that did not answer or do not count. */
+	bool warned;	      /* Failed moves have been reported. */
 };
 
 static bool give_up(struct attempt *attempt, const char *code, const char *fix, const char *reason)
@@ -122,11 +137,52 @@ static bool give_up(struct attempt *attempt, const char *code, const char *fix, 
 	return false;
 }
 
+static void describe_failure(const struct cluster_map *map, uint32_t move, char *text, size_t size)
+{
+	const struct rules_move *listed = &map->signed_rules.moves[move];
+	const struct policy *destination = map_policy_find(map, listed->to);
+	char prefix[128];
+	text_escape(prefix, sizeof(prefix), bytes_of(listed->binding.prefix, listed->binding.prefix_size));
+	(void)snprintf(text, size, "the move of %s%s%s to policy '%s'", listed->binding.exact ? "a key" : "'", prefix,
+		listed->binding.exact ? "" : "'", destination != NULL ? destination->name : "");
+}
+
+/* The node that served the map may have left out every node that saw a move succeed. */
+static bool failures_confirmed(struct attempt *attempt, const bool *confirmed)
+{
+	const struct cluster_map *map = attempt->session->map;
+	for (uint32_t move = 0; move < map->signed_rules.move_count; move++) {
+		char failure[256], reason[sizeof(attempt->reason)];
+		if (confirmed[move] || !rules_move_failed(map, move))
+			continue;
+		describe_failure(map, move, failure, sizeof(failure));
+		(void)snprintf(reason, sizeof(reason),
+			"%s is shown as failed, but no node in that policy's places confirms it", failure);
+		return give_up(attempt, "DOM-V002",
+			"pass a node in those places to --endpoint; if they are all lost, review the bindings and run "
+			"`domctl rules sign --force`",
+			reason);
+	}
+	return true;
+}
+
+static void warn_of_failures(const struct cluster_map *map)
+{
+	for (uint32_t move = 0; move < map->signed_rules.move_count; move++) {
+		char failure[256];
+		if (!rules_move_failed(map, move))
+			continue;
+		describe_failure(map, move, failure, sizeof(failure));
+		(void)fprintf(stderr, "warning: the signature records that %s did not complete\n", failure);
+	}
+}
+
 /* A valid signature does not show that a map is current, nor how its moves ended. The nodes know. */
 static bool nodes_agree(struct attempt *attempt)
 {
 	const struct cluster_map *map = attempt->session->map;
-	struct node_rules *nodes = signing_ask_nodes(attempt->session);
+	bool *confirmed = must(calloc(map->signed_rules.move_count + 1, sizeof(*confirmed)));
+	struct node_rules *nodes = ask_nodes(attempt->session, (struct survey){ .confirmed = confirmed });
 	bool agree = true;
 	attempt->unconfirmed = 0;
 	for (uint32_t i = 0; agree && i < map->node_count; i++) {
@@ -148,6 +204,8 @@ static bool nodes_agree(struct attempt *attempt)
 			"rules sign --force`",
 			reason);
 	}
+	agree = agree && failures_confirmed(attempt, confirmed);
+	free(confirmed);
 	free(nodes);
 	return agree;
 }
@@ -230,6 +288,10 @@ static dom_call *send_signed(struct attempt *attempt)
 	if ((forced || nodes_agree(attempt)) && compute_digest(attempt, change->signed_digest, &needed) &&
 		(!needed || sign(attempt, change, &storage)))
 		call = must(client_change(session->client, change, session->invocation->timeout_ms));
+	if (call != NULL && needed && !attempt->warned) {
+		attempt->warned = true;
+		warn_of_failures(session->map);
+	}
 	free(change);
 	return call;
 }

@@ -165,13 +165,56 @@ static void test_a_cancelled_move_cannot_be_replayed(void **state)
 	free(map);
 }
 
-static enum rules_agreement compare(const struct cluster_map *nodes, const struct cluster_map *domctls)
+/* The report of a node with this map. It lasts until the next call. */
+static struct rules_report rules_report_of(const struct cluster_map *nodes)
 {
-	const uint8_t move = (uint8_t)rules_move_state(nodes, &nodes->signed_rules.moves[0]);
+	static uint8_t move;
+	move = (uint8_t)rules_move_state(nodes, &nodes->signed_rules.moves[0]);
 	struct rules_report report = { .sequence = nodes->signed_rules.seal->statement.sequence,
 		.moves = bytes_of(&move, nodes->signed_rules.move_count) };
 	rules_statement_digest(&nodes->signed_rules.seal->statement, report.digest);
+	return report;
+}
+
+static enum rules_agreement compare(const struct cluster_map *nodes, const struct cluster_map *domctls)
+{
+	const struct rules_report report = rules_report_of(nodes);
 	return rules_report_compare(&report, domctls);
+}
+
+/* How many nodes inside or outside eu would confirm the failure that domctl is shown, if they had the map `nodes`. */
+static unsigned confirmations(const struct cluster_map *nodes, const struct cluster_map *domctls, bool in_eu)
+{
+	const struct rules_report report = rules_report_of(nodes);
+	unsigned count = 0;
+	for (uint32_t i = 0; i < domctls->node_count; i++)
+		if (place_within(&domctls->nodes[i].place, "eu") == in_eu)
+			count += rules_report_confirms_failure(&report, domctls, &domctls->nodes[i], 0);
+	return count;
+}
+
+static void test_only_the_destination_confirms_a_failed_move(void **state)
+{
+	struct cluster_map *map = signed_map(), *earlier = copy_of(map);
+	struct change_binding tighter = binding_of("secret/", "eu");
+	(void)state;
+	const uint64_t operation = make(map, &ops, binding(&tighter));
+	struct cluster_map *pending = copy_of(map), *failed = copy_of(map);
+	finish_fence(map, operation);
+	assert_int_equal(
+		apply(failed, &(struct change){ .kind = CHANGE_CANCEL, .operation = operation }).status, STATUS_OK);
+	assert_true(rules_move_failed(failed, 0));
+	assert_false(rules_move_failed(pending, 0));
+	assert_false(rules_move_failed(map, 0));
+	assert_true(confirmations(failed, failed, true) > 0);
+	assert_int_equal(confirmations(failed, failed, false), 0);
+	assert_int_equal(confirmations(map, failed, true), 0);
+	assert_int_equal(confirmations(pending, failed, true), 0);
+	assert_int_equal(confirmations(earlier, failed, true), 0);
+	free(earlier);
+	free(pending);
+	free(failed);
+	free(map);
 }
 
 /* The attacker shows domctl a finished move as pending, or as failed, to have that signed. */
@@ -427,6 +470,7 @@ int main(void)
 		cmocka_unit_test(test_level_1_cannot_be_signed),
 		cmocka_unit_test(test_two_administrators_at_once),
 		cmocka_unit_test(test_a_cancelled_move_cannot_be_replayed),
+		cmocka_unit_test(test_only_the_destination_confirms_a_failed_move),
 		cmocka_unit_test(test_a_later_signature_does_not_reopen_a_move),
 		cmocka_unit_test(test_a_finished_move_may_be_changed_again),
 		cmocka_unit_test(test_a_handover_by_an_expired_signer),
