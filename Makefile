@@ -153,7 +153,7 @@ $(OUT)/lib/domicile.pc: Makefile
 	  'Cflags: -I$${includedir}' > $@
 
 # --- unit tests: tests/unit/<folder>/test_<noun>.c, linked with only what the folder may use -----
-UNIT_SOURCES := $(sort $(wildcard tests/unit/*/test_*.c))
+UNIT_SOURCES := $(sort $(wildcard tests/unit/*/test_*.c tests/lib/test_*.c))
 ifneq ($(FILTER),)
 UNIT_SOURCES := $(foreach s,$(UNIT_SOURCES),$(if $(findstring $(FILTER),$(s)),$(s)))
 endif
