@@ -153,14 +153,24 @@ DOM_MUST dom_call *dom_scan(
 DOM_MUST dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, const dom_options *options);
 DOM_API dom_bytes dom_call_receipt(const dom_call *call); /* JSON for `domctl audit check`; empty if there is none. */
 
-/* Transactions: several keys of one shard, written together or not at all, in one round trip of its log. Keys are in
- * one shard when they have the same {tag}: then only what stands between the first { and the next } places them.
- * Nothing leaves the client before it is committed; keys of different shards or policies end it as DOM_INVALID.
+/* Limits of a transaction, and of dom_get_many. A transaction may expect this many keys and write as many. */
+#define DOM_TXN_KEYS_MAX  10000
+#define DOM_TXN_BYTES_MAX (16 << 20) /* Keys and values together. */
+
+/* Reads the keys as of one instant, whatever their shards and policies. Needs only read access, and feature level 2.
+ * DOM_OK: row i is keys[i], and its version is 0 if it is absent. The read is always strong. */
+DOM_MUST dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options);
+
+/* Transactions: any keys, written together or not at all, strictly serializable. Nothing leaves the client before the
+ * commit, and each node receives only the keys that it stores.
  *
- * What is expected is held against the state before the transaction, also of keys that it writes. Of two writes of one
- * key the later one counts. It may expect 256 keys and write 256, of 1 MiB with their values. DOM_OK: all keys that
- * were put have the version that dom_call_version gives. DOM_CONFLICT: nothing happened; row 0 names the first key that
- * differs, and its version. One thread at a time. */
+ * Keys of one policy with the same {tag} share a shard: only the text between the first { and the next } places them.
+ * Up to 256 expected keys, 256 written keys and 1 MiB in one shard take a single log entry. Anything more needs feature
+ * level 2, and locks the keys briefly. DOM_BUSY: other transactions held those locks until the timeout.
+ *
+ * Expectations are checked against the state before the transaction, also for keys that it writes. Of two writes of one
+ * key the later one counts. DOM_OK: all keys that were put have the version that dom_call_version gives. DOM_CONFLICT:
+ * nothing happened; row 0 names a key that differs, and its version. One thread at a time. */
 DOM_MUST dom_txn *dom_txn_new(dom_client *client);			    /* NULL: no memory */
 DOM_API void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version); /* 0: absent */
 DOM_API void dom_txn_put(dom_txn *txn, dom_bytes key, dom_bytes value); /* its life: as the options of the commit say */
@@ -170,7 +180,7 @@ DOM_API void dom_txn_delete(dom_txn *txn, dom_bytes key); /* absent or not */
 /* What went wrong while it was put together is told by the call. Frees the transaction. */
 DOM_MUST dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options);
 DOM_API void dom_txn_free(dom_txn *txn); /* instead of dom_txn_commit: nothing happens */
-/* One transaction may write both, by the newest map that the client has. Any thread. */
+/* Both keys are in one shard, or of one subject, by the newest map that the client has. Any thread. */
 DOM_API bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b);
 
 /* Subjects. Under a subject binding, each subject (such as "cust/42") has one home policy that stores all its keys.
