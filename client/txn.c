@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
-#include "wire/txn.h"
+#include "client/txn.h"
 
 enum { PARTS_SIZE_FIRST = 512 };
 
@@ -54,7 +54,7 @@ static bool room_for(struct packer *parts, size_t size)
 	return true;
 }
 
-static void add(struct dom_txn *txn, const struct txn_part *part)
+void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 {
 	const struct bytes key = part->key, value = part->value;
 	if (txn->status != DOM_OK)
@@ -75,14 +75,15 @@ static void add(struct dom_txn *txn, const struct txn_part *part)
 
 void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version)
 {
-	add(txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_of(key.data, key.size), .version = version });
+	client_txn_add(
+		txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_of(key.data, key.size), .version = version });
 }
 
 void dom_txn_put(dom_txn *txn, dom_bytes key, dom_bytes value)
 {
-	add(txn, &(struct txn_part){ .kind = TXN_PUT,
-			 .key = bytes_of(key.data, key.size),
-			 .value = bytes_of(value.data, value.size) });
+	client_txn_add(txn, &(struct txn_part){ .kind = TXN_PUT,
+				    .key = bytes_of(key.data, key.size),
+				    .value = bytes_of(value.data, value.size) });
 }
 
 void dom_txn_put_expiring(dom_txn *txn, dom_bytes key, dom_bytes value, int64_t expires_at_ms)
@@ -93,14 +94,14 @@ void dom_txn_put_expiring(dom_txn *txn, dom_bytes key, dom_bytes value, int64_t 
 		.ends = true,
 		.expires_us = (uint64_t)expires_at_ms * 1000 };
 	if (expires_at_ms >= 0 && (uint64_t)expires_at_ms <= LIFE_US_MAX / 1000)
-		add(txn, &part);
+		client_txn_add(txn, &part);
 	else if (txn->status == DOM_OK)
 		refuse(txn, DOM_INVALID, "expires_at_ms is out of range; give milliseconds since 1970");
 }
 
 void dom_txn_delete(dom_txn *txn, dom_bytes key)
 {
-	add(txn, &(struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(key.data, key.size) });
+	client_txn_add(txn, &(struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(key.data, key.size) });
 }
 
 static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable)

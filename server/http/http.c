@@ -47,8 +47,7 @@ void http_answer_json(struct http *http, struct visit *visit, unsigned status, j
 	http_answer(http, visit, body == NULL ? 503 : status, "application/json", body);
 }
 
-void http_refuse(struct http *http, struct visit *visit, unsigned status, const char *code, const char *what,
-	const char *why, const char *cure)
+json_t *http_error(const char *code, const char *what, const char *why, const char *cure)
 {
 	json_t *error = json_object();
 
@@ -58,7 +57,13 @@ void http_refuse(struct http *http, struct visit *visit, unsigned status, const 
 	set(error, "what", json_string(what));
 	set(error, "why", json_string(why));
 	set(error, "do", json_string(cure));
-	http_answer_json(http, visit, status, error);
+	return error;
+}
+
+void http_refuse(struct http *http, struct visit *visit, unsigned status, const char *code, const char *what,
+	const char *why, const char *cure)
+{
+	http_answer_json(http, visit, status, http_error(code, what, why, cure));
 }
 
 /* --- what goes where ------------------------------------------------------------------------------------- */
@@ -84,6 +89,8 @@ static const struct route routes[] = {
 	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin },
 	{ HTTP_KV_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
 	{ HTTP_SUBJECTS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve },
+	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve },
+	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve },
 	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show },
 	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show },
 };
@@ -105,6 +112,13 @@ static const struct route *route_of(struct bytes path)
 	return NULL; /* not reached: every path begins with a slash */
 }
 
+static const char *allowed_methods(const struct route *route)
+{
+	if (route->methods == HTTP_POST)
+		return "POST";
+	return (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD";
+}
+
 static void on_begun(void *arg, struct visit *visit, const struct http_request *request, size_t *body_max)
 {
 	struct http *http = arg;
@@ -113,12 +127,16 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 
 	*body_max = 0;
 	if ((route->methods & method) == 0) {
-		visit_field(visit, "Allow", (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD");
+		visit_field(visit, "Allow", allowed_methods(route));
 		http_refuse(http, visit, 405, "DOM-H002", "method not allowed",
 			"the Allow field lists the methods for this path", "docs/guides/http.md");
 		return;
 	}
-	if (!auth_admit(http, visit, request, route->rule) || request->method != HTTP_PUT)
+	if (!auth_admit(http, visit, request, route->rule))
+		return;
+	if (request->method == HTTP_POST)
+		*body_max = DOM_TXN_BYTES_MAX;
+	if (request->method != HTTP_PUT)
 		return;
 	*body_max = VALUE_SIZE_MAX;
 	if (http_field(request, "Content-Range").data != NULL) /* RFC 9110, section 14.5 */
@@ -138,6 +156,9 @@ static void on_malformed(void *arg, struct visit *visit, unsigned status, const 
 	if (status == 413 && visit_method(visit) == HTTP_PUT)
 		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the value exceeds 1 MiB",
 			"split it across several keys");
+	else if (status == 413 && visit_method(visit) == HTTP_POST)
+		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the body exceeds 16 MiB",
+			"use several smaller requests");
 	else
 		http_refuse(arg, visit, status, "DOM-H002", "the request was rejected", why,
 			"see docs/guides/http.md for the supported requests and limits");

@@ -27,6 +27,8 @@
 
 #define HTTP_SUBJECTS_PATH "/v1/subjects/"
 #define HTTP_KV_PATH	   "/v1/kv/"
+#define HTTP_TXN_PATH	   "/v1/txn"
+#define HTTP_READ_PATH	   "/v1/read"
 #define HTTP_CHANGES_PATH  "/v1/changes/"
 enum { HTTP_MEMORY = 64 << 20 /* at most, for bodies and answers */ };
 enum { HTTP_TLS_MEMORY = 64 << 20 /* besides, with TLS: 256 KiB a connection */ };

@@ -35,6 +35,7 @@ void http_answer_json(struct http *http, struct visit *visit, unsigned status, j
 /* As an item of Error: a stable code, what is wrong, why, what to do. */
 void http_refuse(struct http *http, struct visit *visit, unsigned status, const char *code, const char *what,
 	const char *why, const char *cure);
+json_t *http_error(const char *code, const char *what, const char *why, const char *cure); /* The same, not sent. */
 struct buffer *http_json(json_t *json); /* takes it over; NULL: no memory */
 
 /* health.c */
@@ -74,6 +75,9 @@ void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judg
 
 /* subjects.c */
 void subjects_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
+/* txn.c */
+void txn_serve(struct http *http, struct visit *visit, const struct http_request *request);
 
 /* files.c */
 void files_show(struct http *http, struct visit *visit, const struct http_request *request);

@@ -108,7 +108,8 @@ static unsigned first_line(struct bytes line, struct http_request *request, stru
 	static const struct {
 		const char *name;
 		enum http_method method;
-	} methods[] = { { "GET", HTTP_GET }, { "HEAD", HTTP_HEAD }, { "PUT", HTTP_PUT }, { "DELETE", HTTP_DELETE } };
+	} methods[] = { { "GET", HTTP_GET }, { "HEAD", HTTP_HEAD }, { "PUT", HTTP_PUT }, { "DELETE", HTTP_DELETE },
+		{ "POST", HTTP_POST } };
 	struct bytes method = word_of(&line, ' '), target = word_of(&line, ' ');
 
 	*why = "the request line must have the form METHOD /PATH HTTP/1.1";

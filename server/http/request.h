@@ -19,6 +19,7 @@ enum http_method { /* bits, so that a route can name several */
 	HTTP_PUT = 4,
 	HTTP_DELETE = 8,
 	HTTP_OTHER = 16,
+	HTTP_POST = 32,
 };
 struct http_request {
 	enum http_method method;

@@ -1,4 +1,5 @@
 /* tools/cmd_txn.c: domctl key txn: several keys at once, or none of it. The flags are its parts, in their order. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +10,12 @@
 #include "tools/keys/freshness.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "client/txn.h"
 #include "client/view/judge.h"
+#include "client/view/txn_document.h"
+#include "tools/cli/subject_home.h"
+
+enum { FILE_SIZE_MAX = 8 * DOM_TXN_BYTES_MAX }; /* JSON takes up to six bytes for one. */
 
 struct part {
 	const char *flag; /* "expect", "put", "delete" */
@@ -20,15 +26,14 @@ struct txn_call {
 	struct session session;
 	struct freshness freshness;
 	dom_options options;
-	struct part parts[GIVEN_MAX];
+	struct part given[GIVEN_MAX]; /* From flags. */
+	uint32_t given_count;
+	struct txn_part given_parts[GIVEN_MAX];
+	struct txn_document document; /* From --file. */
+	const struct txn_part *parts; /* One of those two. */
 	uint32_t count;
 	dom_call *call;
 };
-
-static dom_bytes view(const struct owned_bytes *bytes)
-{
-	return (dom_bytes){ bytes->data, bytes->size };
-}
 
 /* The sign between KEY and what belongs to it. What pads a key in base64 looks the same, and stands before it. */
 static const char *sign_of(const struct invocation *invocation, const char *text)
@@ -65,9 +70,39 @@ static int parse_part(const struct invocation *invocation, const char *text, str
 	return code;
 }
 
+static int read_document(struct txn_call *call, const struct invocation *invocation, const char *path)
+{
+	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "rb");
+	char *text = file != NULL ? malloc(FILE_SIZE_MAX + 1) : NULL; /* Only the pages that are used take memory. */
+	const size_t size = text != NULL ? fread(text, 1, FILE_SIZE_MAX + 1, file) : 0;
+	enum status status = STATUS_OK;
+	int code = EXIT_OK;
+
+	if (text == NULL || ferror(file))
+		code = fail(invocation, "DOM-D003", "the transaction cannot be read",
+			"check the path, or use - for standard input", "%s: %s", path, strerror(errno));
+	else if (size > FILE_SIZE_MAX)
+		code = fail(invocation, "DOM-K002", "the transaction is too large", "use several smaller transactions",
+			"%s exceeds 128 MiB", path);
+	else
+		status = txn_document_parse(bytes_of(text, size), &call->document);
+	if (status != STATUS_OK)
+		code = fail(invocation, error_code_of((enum dom_status)status, false), "the transaction cannot be read",
+			"see `domctl key txn --help` for the format", "%s: %s", path, call->document.why);
+	if (file != NULL && file != stdin)
+		fclose(file);
+	free(text);
+	call->parts = call->document.parts;
+	call->count = call->document.count;
+	call->options.ttl_ms = call->document.ttl_ms;
+	return code;
+}
+
 static int begin(struct txn_call *call, const struct invocation *invocation)
 {
 	static const char *const flags[] = { "expect", "put", "delete" };
+	static const uint8_t kinds[] = { TXN_EXPECT, TXN_PUT, TXN_DELETE };
+	const char *path = flag_text(invocation, "file");
 	int code = EXIT_OK;
 
 	call->options = (dom_options)DOM_OPTIONS;
@@ -78,10 +113,22 @@ static int begin(struct txn_call *call, const struct invocation *invocation)
 		for (unsigned f = 0; f < 3 && code == EXIT_OK; f++) {
 			if (strcmp(invocation->given[i].flag->name, flags[f]) != 0)
 				continue;
-			call->parts[call->count].flag = flags[f];
-			code = parse_part(invocation, invocation->given[i].value, &call->parts[call->count++]);
+			struct part *part = &call->given[call->given_count];
+			part->flag = flags[f];
+			code = parse_part(invocation, invocation->given[i].value, part);
+			call->given_parts[call->given_count++] = (struct txn_part){ .kind = kinds[f],
+				.version = part->version,
+				.key = owned(&part->key),
+				.value = owned(&part->value) };
 		}
 	}
+	call->parts = call->given_parts;
+	call->count = call->given_count;
+	if (code == EXIT_OK && path != NULL && call->count > 0)
+		code = fail(invocation, "DOM-U003", "--file cannot be combined with --expect, --put or --delete",
+			"put the whole transaction into the file", NULL);
+	if (code == EXIT_OK && path != NULL)
+		code = read_document(call, invocation, path);
 	if (code == EXIT_OK && call->count == 0)
 		code = fail(invocation, "DOM-U004", "the transaction is empty",
 			"give --put KEY=VALUE, --delete KEY or --expect KEY=VERSION, each as often as needed", NULL);
@@ -102,10 +149,11 @@ static int end(struct txn_call *call, const struct invocation *invocation, int c
 		dom_call_free(call->call);
 	session_close(&call->session);
 	kept = freshness_end(&call->freshness, invocation);
-	for (uint32_t i = 0; i < call->count; i++) {
-		free(call->parts[i].key.data);
-		free(call->parts[i].value.data);
+	for (uint32_t i = 0; i < call->given_count; i++) {
+		free(call->given[i].key.data);
+		free(call->given[i].value.data);
 	}
+	txn_document_free(&call->document);
 	free(call);
 	return code != EXIT_OK ? code : kept;
 }
@@ -114,8 +162,10 @@ static int end(struct txn_call *call, const struct invocation *invocation, int c
 static bool judged(struct txn_call *call, struct judgement *judgement)
 {
 	for (uint32_t i = 0; i < call->count; i++) {
-		judge(call->session.map, owned(&call->parts[i].key), &call->session.place, true, judgement);
-		if (judgement->code != NULL)
+		judge(call->session.map, call->parts[i].key, &call->session.place, true, judgement);
+		/* Only the client knows which home of a subject refused. */
+		if (judgement->code != NULL &&
+			(judgement->binding == NULL || judgement->binding->subject == SUBJECT_NONE))
 			return true;
 	}
 	return false;
@@ -125,23 +175,41 @@ static int dry(struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
 	const char *what = "the transaction would be rejected";
-	const struct map_shard *shard = NULL;
-	struct judgement judgement;
+	struct judgement judgement, first = { 0 };
+	bool across = false;
+	size_t bytes = 0;
 	int code = session_refresh(&call->session);
 
+	for (uint32_t i = 0; i < call->count && code == EXIT_OK; i++) {
+		const struct txn_part *part = &call->parts[i];
+		const struct policy *home = NULL;
+
+		code = subject_home_for_write(&call->session, part->key, &home);
+		if (code != EXIT_OK)
+			return code;
+		judge_at_home(call->session.map, part->key, home, &call->session.place, true, &judgement);
+		if (part->kind == TXN_PUT)
+			judge_without_home(&judgement, home);
+		if (judgement.code != NULL)
+			return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
+		if (first.shard == NULL)
+			first = judgement;
+		across |= judgement.shard != NULL && judgement.shard != first.shard;
+		bytes += part->key.size + part->value.size;
+	}
 	if (code != EXIT_OK)
 		return code;
-	if (judged(call, &judgement))
-		return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
-	for (uint32_t i = 0; i < call->count; i++) {
-		judge(call->session.map, owned(&call->parts[i].key), &call->session.place, true, &judgement);
-		if (i > 0 && judgement.shard != shard)
-			return fail(invocation, "DOM-K004", what, "give its keys the same {tag}",
-				"the keys are in different shards");
-		shard = judgement.shard;
-	}
-	printf("would be sent to shard %llu of policy %s; nothing was sent\n", (unsigned long long)judgement.shard->id,
-		judgement.policy->name);
+	if (bytes > DOM_TXN_BYTES_MAX)
+		return fail(invocation, "DOM-K002", what, "use several smaller transactions",
+			"its keys and values exceed 16 MiB");
+	if (across && !map_feature(call->session.map, FEATURE_RECOVERY))
+		return fail(invocation, "DOM-K004", what, "give its keys the same {tag}, or finalize the upgrade",
+			"the keys are in different shards, which needs feature level 2");
+	if (across || first.shard == NULL)
+		puts("would be sent to the shards of its keys; nothing was sent");
+	else
+		printf("would be sent to shard %llu of policy %s; nothing was sent\n",
+			(unsigned long long)first.shard->id, first.policy->name);
 	return EXIT_OK;
 }
 
@@ -178,10 +246,10 @@ static int print_written(const struct txn_call *call)
 	for (uint32_t i = 0; i < call->count; i++) {
 		json_t *item;
 
-		if (strcmp(call->parts[i].flag, "expect") == 0)
+		if (call->parts[i].kind == TXN_EXPECT)
 			continue;
 		item = json_object();
-		set_bytes(item, "key", form_of(invocation, "key-format"), owned(&call->parts[i].key));
+		set_bytes(item, "key", form_of(invocation, "key-format"), call->parts[i].key);
 		set(item, "version", json_incref(version));
 		set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call->call, 0)));
 		set(item, "served_by", json_string(dom_call_served_by(call->call)));
@@ -204,16 +272,8 @@ static int commit(struct txn_call *call)
 {
 	dom_txn *txn = dom_txn_new(call->session.client);
 
-	for (uint32_t i = 0; txn != NULL && i < call->count; i++) {
-		const struct part *part = &call->parts[i];
-
-		if (strcmp(part->flag, "expect") == 0)
-			dom_txn_expect(txn, view(&part->key), part->version);
-		else if (strcmp(part->flag, "put") == 0)
-			dom_txn_put(txn, view(&part->key), view(&part->value));
-		else
-			dom_txn_delete(txn, view(&part->key));
-	}
+	for (uint32_t i = 0; txn != NULL && i < call->count; i++)
+		client_txn_add(txn, &call->parts[i]);
 	call->call = txn == NULL ? NULL : dom_txn_commit(txn, &call->options);
 	if (call->call == NULL)
 		return fail(call->session.invocation, "DOM-X001", "out of memory", NULL, NULL);

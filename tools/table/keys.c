@@ -22,6 +22,7 @@ FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never 
 FLAG(expect, "expect", 0, FLAG_TEXT, "KEY=VERSION", "require this version of the key (0: must not exist); repeatable");
 FLAG(put, "put", 0, FLAG_TEXT, "KEY=VALUE", "write the key; VALUE may be - or @FILE; repeatable");
 FLAG(delete_key, "delete", 0, FLAG_TEXT, "KEY", "delete the key if it exists; repeatable");
+FLAG(txn_file, "file", 0, FLAG_TEXT, "FILE", "read the transaction from this JSON file; - is standard input");
 FLAG(erase_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "erase every key with this prefix instead of KEY");
 FLAG(home, "home", 0, FLAG_TEXT, "POLICY", "home for the key's subject, if it has none yet");
 FLAG(move_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the move has finished, up to --timeout (60s)");
@@ -43,6 +44,18 @@ static const struct command keys_commands[] = {
 		.flags = FLAGS(KEY_FORMS, &flag_read, &flag_session, &flag_must_be),
 		.kind = "Key",
 		.run = run_key_get },
+	{ .noun = "key",
+		.verb = "mget",
+		.arguments = "KEY...",
+		.argument_min = 1,
+		.argument_max = ARGUMENTS_MAX,
+		.summary = "read several keys as of one instant",
+		.detail = "The keys may be in any shards and policies. An absent key has version 0. Pass the\n"
+			  "versions to `key txn --expect` to write only if nothing has changed.",
+		.example = "domctl key mget acct/eu/1 acct/us/2",
+		.flags = FLAGS(KEY_FORMS, &flag_session, &flag_must_be),
+		.kind = "KeySet",
+		.run = run_key_mget },
 	{ .noun = "key",
 		.verb = "put",
 		.arguments = "KEY VALUE",
@@ -96,12 +109,14 @@ static const struct command keys_commands[] = {
 		.run = run_key_cas },
 	{ .noun = "key",
 		.verb = "txn",
-		.summary = "atomically write several keys in one shard",
-		.detail = "Keys with the same {tag} share a shard. Write = in a key as \\x3d. If an expected\n"
-			  "version differs, prints the key and its current version and exits 16.",
+		.summary = "atomically write several keys",
+		.detail = "The keys may be in any shards and policies. Write = in a key as \\x3d. If an expected\n"
+			  "version differs, prints the key and its current version and exits 16. --file takes up\n"
+			  "to 10,000 keys, as {\"expect\": [{\"key\": K, \"version\": V}], \"put\": [{\"key\": K,\n"
+			  "\"value\": V}], \"delete\": [K]}.",
 		.example = "domctl key txn --expect 'cart{7}=0' --put 'cart{7}=new' --delete 'wish{7}'",
-		.flags = FLAGS(&flag_expect, &flag_put, &flag_delete_key, &flag_ttl, KEY_FORMS, &flag_session,
-			&flag_must_be, &flag_home),
+		.flags = FLAGS(&flag_expect, &flag_put, &flag_delete_key, &flag_txn_file, &flag_ttl, KEY_FORMS,
+			&flag_session, &flag_must_be, &flag_home),
 		.kind = "Key",
 		.mutates = true,
 		.run = run_key_txn },

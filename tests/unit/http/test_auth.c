@@ -113,24 +113,27 @@ static const struct sample {
 	const char *route, *head;
 	uint8_t any_of; /* Each of these rights, or the role, is enough. 0: public. */
 	bool needs_store;
+	const char *body; /* May be NULL. */
 } samples[] = {
-	{ "/metrics", "GET /metrics", 0, false },
-	{ "/livez", "GET /livez", 0, false },
-	{ "/readyz", "GET /readyz", 0, false },
-	{ "/healthz", "GET /healthz", 0, false },
-	{ "/", "GET /", 0, false },
-	{ "/v1/explain", "GET /v1/explain?key=k", R | W | H | AUDITOR, false },
-	{ "/v1/watch", "HEAD /v1/watch", AUDITOR, false },
-	{ "/v1/", "GET /v1/policies", AUDITOR, false },
-	{ "/v1/changes/", "GET /v1/changes/k", R, true },
-	{ "/v1/kv/", "GET /v1/kv/k", R, true },
-	{ "/v1/kv/", "HEAD /v1/kv/k", R, true },
-	{ "/v1/kv/", "PUT /v1/kv/k", W, true },
-	{ "/v1/kv/", "DELETE /v1/kv/k", W, true },
-	{ "/v1/subjects/", "GET /v1/subjects/k", R | W | H, true },
-	{ "/v1/subjects/", "PUT /v1/subjects/k?home=p", H, true },
-	{ "/v1/subjects/", "PUT /v1/subjects/k?move=p", H, true },
-	{ "/v1/subjects/", "DELETE /v1/subjects/k", H, true },
+	{ "/metrics", "GET /metrics", 0, false, NULL },
+	{ "/livez", "GET /livez", 0, false, NULL },
+	{ "/readyz", "GET /readyz", 0, false, NULL },
+	{ "/healthz", "GET /healthz", 0, false, NULL },
+	{ "/", "GET /", 0, false, NULL },
+	{ "/v1/explain", "GET /v1/explain?key=k", R | W | H | AUDITOR, false, NULL },
+	{ "/v1/watch", "HEAD /v1/watch", AUDITOR, false, NULL },
+	{ "/v1/", "GET /v1/policies", AUDITOR, false, NULL },
+	{ "/v1/changes/", "GET /v1/changes/k", R, true, NULL },
+	{ "/v1/kv/", "GET /v1/kv/k", R, true, NULL },
+	{ "/v1/kv/", "HEAD /v1/kv/k", R, true, NULL },
+	{ "/v1/kv/", "PUT /v1/kv/k", W, true, NULL },
+	{ "/v1/kv/", "DELETE /v1/kv/k", W, true, NULL },
+	{ "/v1/read", "POST /v1/read", R, true, "{\"keys\":[\"k\"]}" },
+	{ "/v1/txn", "POST /v1/txn", W, true, "{\"expect\":[{\"key\":\"k\",\"version\":0}]}" },
+	{ "/v1/subjects/", "GET /v1/subjects/k", R | W | H, true, NULL },
+	{ "/v1/subjects/", "PUT /v1/subjects/k?home=p", H, true, NULL },
+	{ "/v1/subjects/", "PUT /v1/subjects/k?move=p", H, true, NULL },
+	{ "/v1/subjects/", "DELETE /v1/subjects/k", H, true, NULL },
 };
 
 static void every_route_has_a_sample(void **state)
@@ -144,6 +147,17 @@ static void every_route_has_a_sample(void **state)
 		if (!sampled)
 			fail_msg("%s has no sample in this test", http_route_path(i));
 	}
+}
+
+static const char *ask_sample(const struct sample *sample)
+{
+	char fields[256] = BEARER("a:" SECRET);
+
+	/* ask() adds a CRLF, which ends the body. */
+	if (sample->body != NULL)
+		snprintf(fields, sizeof(fields), BEARER("a:" SECRET) "Content-Length: %zu\r\n\r\n%s",
+			strlen(sample->body) + 2, sample->body);
+	return ask(sample->head, fields);
 }
 
 static void every_route_needs_exactly_its_rights(void **state)
@@ -162,13 +176,16 @@ static void every_route_needs_exactly_its_rights(void **state)
 			assert_int_equal(status_of(ask(sample->head, "")), sample->any_of == 0 ? 200 : 401);
 			if (allowed && sample->needs_store)
 				continue;
-			const unsigned status = status_of(ask(sample->head, BEARER("a:" SECRET)));
+			const unsigned status = status_of(ask_sample(sample));
 			if (status != (allowed ? 200 : 403))
 				fail_msg("%s with rights %u gives %u", sample->head, held, status);
 			assert_int_equal(fixture.refusals, refusals + !allowed);
 		}
 	}
 	assert_non_null(strstr(ask("GET /v1/kv/l", BEARER("a:" SECRET)), "token:a has no read right on this key"));
+	assert_int_equal(
+		status_of(ask_sample(&(struct sample){ .head = "POST /v1/txn", .body = "{\"delete\":[\"k\",\"l\"]}" })),
+		403);
 	for (size_t i = 0; i < PAGES; i++) {
 		snprintf(head, sizeof(head), "GET /v1/%s", pages_list[i].name);
 		assert_non_null(strstr(ask(head, BEARER(NODE_TOKEN)), "token:default needs the admin or auditor role"));

@@ -1,0 +1,321 @@
+/* See client/view/txn_document.h. Unknown fields are errors: a misspelled "expect" must not turn a conditional write
+ * into an unconditional one. */
+#include "client/view/txn_document.h"
+
+#include <assert.h>
+#include <jansson.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/units.h"
+
+enum {
+	ITEM_TOKENS_MAX = 4, /* An item's opening brace and the commas after its three fields. */
+	TOKENS_MAX = 2 * TXN_DOCUMENT_KEYS_MAX * ITEM_TOKENS_MAX + 16,
+};
+
+static const char *const list_names[] = { [TXN_EXPECT] = "expect", [TXN_PUT] = "put", [TXN_DELETE] = "delete" };
+
+struct parser {
+	struct txn_document *document;
+	size_t capacity; /* Of document->bytes. */
+	char where[32];	 /* Such as "put[3]: "; empty at the top level. */
+	enum status status;
+};
+
+__attribute__((format(printf, 3, 4))) static bool reject(
+	struct parser *parser, enum status status, const char *format, ...)
+{
+	char *why = parser->document->why;
+	const size_t at = (size_t)snprintf(why, TXN_DOCUMENT_WHY_MAX, "%s", parser->where);
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(why + at, TXN_DOCUMENT_WHY_MAX - at, format, arguments);
+	va_end(arguments);
+	parser->status = status;
+	return false;
+}
+
+/* jansson allocates about 100 bytes for each element, so their number is bounded before it sees the text. */
+static bool has_too_many_elements(struct bytes text)
+{
+	const char *data = text.data;
+	size_t tokens = 0;
+	bool quoted = false;
+
+	for (size_t i = 0; i < text.size && tokens <= TOKENS_MAX; i++) {
+		if (quoted && data[i] == '\\')
+			i++;
+		else if (data[i] == '"')
+			quoted = !quoted;
+		else if (!quoted)
+			tokens += data[i] == ',' || data[i] == '{' || data[i] == '[';
+	}
+	return tokens > TOKENS_MAX;
+}
+
+static const char *syntax_fault(const json_error_t *error)
+{
+	switch (json_error_code(error)) {
+	case json_error_invalid_utf8:
+		return "the text is not UTF-8; save it as UTF-8, or use key_b64 and value_b64";
+	case json_error_duplicate_key:
+		return "a field appears twice in one object";
+	case json_error_premature_end_of_input:
+		return "the JSON is incomplete";
+	case json_error_end_of_input_expected:
+		return "text follows the JSON object";
+	case json_error_numeric_overflow:
+		return "a number is out of range";
+	default:
+		return "invalid JSON; use double quotes, and no comments or trailing commas";
+	}
+}
+
+/* Returns the top-level object, or NULL. jansson's own messages are not used, because they quote the input. */
+static json_t *load(struct parser *parser, struct bytes text)
+{
+	static const char utf8_mark[] = "\xef\xbb\xbf";
+	json_error_t error;
+
+	*parser->document = (struct txn_document){ 0 };
+	if (bytes_starts_with(text, bytes_text(utf8_mark)))
+		text = bytes_of((const char *)text.data + strlen(utf8_mark), text.size - strlen(utf8_mark));
+	if (text.size > 0 && memchr(text.data, 0, text.size < 4 ? text.size : 4)) {
+		reject(parser, STATUS_INVALID, "the text looks like UTF-16; save it as UTF-8");
+		return NULL;
+	}
+	if (has_too_many_elements(text)) {
+		reject(parser, STATUS_TOO_LARGE, "the document has more than 10,000 keys");
+		return NULL;
+	}
+	json_t *root = json_loadb(text.size > 0 ? text.data : "", text.size,
+		JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL | JSON_DECODE_ANY, &error);
+	if (!root) {
+		reject(parser, STATUS_INVALID, "line %d, column %d: %s", error.line, error.column,
+			syntax_fault(&error));
+		return NULL;
+	}
+	parser->capacity = text.size;
+	parser->document->bytes = malloc(text.size);
+	if (!parser->document->bytes)
+		reject(parser, STATUS_NO_MEMORY, "out of memory");
+	else if (!json_is_object(root))
+		reject(parser, STATUS_INVALID, "the document must be a JSON object");
+	else
+		return root;
+	json_decref(root);
+	return NULL;
+}
+
+/* `allowed` is a list separated by ", ". */
+static bool has_only(struct parser *parser, json_t *object, const char *allowed)
+{
+	for (void *field = json_object_iter(object); field; field = json_object_iter_next(object, field)) {
+		const char *name = json_object_iter_key(field), *at = allowed;
+		char shown[40];
+
+		while (*at != '\0' && !bytes_equal(bytes_of(at, strcspn(at, ",")), bytes_text(name))) {
+			at += strcspn(at, ",");
+			at += strspn(at, ", ");
+		}
+		if (*at != '\0')
+			continue;
+		text_escape(shown, sizeof(shown), bytes_text(name));
+		return reject(parser, STATUS_INVALID, "unknown field \"%s\"; the fields are %s", shown, allowed);
+	}
+	return true;
+}
+
+static bool keep(struct parser *parser, const json_t *string, bool base64, const char *name, struct bytes *out)
+{
+	struct txn_document *document = parser->document;
+	const struct bytes text = bytes_of(json_string_value(string), json_string_length(string));
+	uint8_t *to = document->bytes + document->bytes_used;
+	size_t size = text.size;
+
+	if (!json_is_string(string))
+		return reject(parser, STATUS_INVALID, "\"%s\" must be a string", name);
+	assert(text.size <= parser->capacity - document->bytes_used);
+	if (!base64)
+		memcpy(to, text.data, text.size);
+	else if (!base64_decode(to, text.size, text, &size))
+		return reject(parser, STATUS_INVALID, "\"%s\" must be base64, padded with = and without spaces", name);
+	document->bytes_used += size;
+	*out = bytes_of(to, size);
+	return true;
+}
+
+static bool parse_bytes(
+	struct parser *parser, const json_t *item, const char *name, const char *name_b64, struct bytes *out)
+{
+	const json_t *text = json_object_get(item, name), *encoded = json_object_get(item, name_b64);
+
+	if ((text != NULL) == (encoded != NULL))
+		return reject(parser, STATUS_INVALID, "give exactly one of \"%s\" and \"%s\"", name, name_b64);
+	return text ? keep(parser, text, false, name, out) : keep(parser, encoded, true, name_b64, out);
+}
+
+/* Versions exceed 2^53, and many JSON libraries would round them as numbers. */
+static bool parse_version(struct parser *parser, const json_t *field, uint64_t *version)
+{
+	const char *digits = json_string_value(field);
+
+	if ((json_is_integer(field) && json_integer_value(field) == 0) ||
+		(digits && strlen(digits) == json_string_length(field) && parse_u64(digits, version)))
+		return true;
+	return reject(parser, STATUS_INVALID, "\"version\" must be a string of digits, or 0 for an absent key");
+}
+
+static bool parse_ms(struct parser *parser, const json_t *field, const char *name, uint64_t *ms)
+{
+	if (!json_is_integer(field) || (uint64_t)json_integer_value(field) > LIFE_US_MAX / 1000)
+		return reject(parser, STATUS_INVALID,
+			"\"%s\" must be a whole number of milliseconds, or 0 for no expiry", name);
+	*ms = (uint64_t)json_integer_value(field);
+	return true;
+}
+
+static bool parse_put(struct parser *parser, json_t *item, struct txn_part *part)
+{
+	const json_t *expiry = json_object_get(item, "expires_at_ms");
+	uint64_t expires_ms = 0;
+
+	if (!has_only(parser, item, "key, key_b64, value, value_b64, expires_at_ms") ||
+		!parse_bytes(parser, item, "value", "value_b64", &part->value) ||
+		(expiry && !parse_ms(parser, expiry, "expires_at_ms", &expires_ms)))
+		return false;
+	part->ends = expiry != NULL;
+	part->expires_us = expires_ms * 1000;
+	return part->value.size <= VALUE_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "the value exceeds 1 MiB");
+}
+
+/* `bare`: the item is only a key, so a string may stand for it. */
+static bool parse_item(struct parser *parser, json_t *item, bool bare, struct txn_part *part)
+{
+	bool good;
+
+	if (bare && json_is_string(item))
+		good = keep(parser, item, false, "key", &part->key);
+	else if (!json_is_object(item))
+		good = reject(parser, STATUS_INVALID, "must be %san object with \"key\"", bare ? "a string or " : "");
+	else if (bare)
+		good = has_only(parser, item, "key, key_b64");
+	else if (part->kind == TXN_PUT)
+		good = parse_put(parser, item, part);
+	else
+		good = has_only(parser, item, "key, key_b64, version") &&
+		       parse_version(parser, json_object_get(item, "version"), &part->version);
+	if (!good || (json_is_object(item) && !parse_bytes(parser, item, "key", "key_b64", &part->key)))
+		return false;
+	if (part->key.size == 0)
+		return reject(parser, STATUS_INVALID, "the key is empty");
+	return part->key.size <= KEY_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "the key exceeds 4 KiB");
+}
+
+static bool parse_list(struct parser *parser, const json_t *root, const char *name, enum txn_part_kind kind, bool bare)
+{
+	struct txn_document *document = parser->document;
+	const json_t *list = json_object_get(root, name);
+	const size_t count = json_array_size(list);
+
+	if (list && !json_is_array(list) && !json_is_null(list))
+		return reject(parser, STATUS_INVALID, "\"%s\" must be an array", name);
+	if (count > TXN_DOCUMENT_KEYS_MAX)
+		return reject(parser, STATUS_TOO_LARGE, "\"%s\" has more than 10,000 keys", name);
+	struct txn_part *parts = realloc(document->parts, (document->count + count + 1) * sizeof(*parts));
+	if (!parts)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
+	document->parts = parts;
+	for (size_t i = 0; i < count; i++) {
+		snprintf(parser->where, sizeof(parser->where), "%s[%u]: ", name, (unsigned)i);
+		parts[document->count] = (struct txn_part){ .kind = (uint8_t)kind };
+		if (!parse_item(parser, json_array_get(list, i), bare, &parts[document->count]))
+			return false;
+		document->count++;
+	}
+	parser->where[0] = '\0';
+	return true;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+	return bytes_compare(*(const struct bytes *)a, *(const struct bytes *)b);
+}
+
+/* The fields of a JSON object have no order, so neither write of such a key is the later one. */
+static bool check_put_and_deleted(struct parser *parser)
+{
+	const struct txn_document *document = parser->document;
+	struct bytes *put = malloc(document->count * sizeof(*put));
+	uint32_t put_count = 0, at = 0;
+
+	if (!put)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
+	for (; at < document->count && document->parts[at].kind != TXN_DELETE; at++)
+		if (document->parts[at].kind == TXN_PUT)
+			put[put_count++] = document->parts[at].key;
+	qsort(put, put_count, sizeof(*put), compare_keys);
+	const uint32_t first_delete = at;
+	while (at < document->count && !bsearch(&document->parts[at].key, put, put_count, sizeof(*put), compare_keys))
+		at++;
+	free(put);
+	return at == document->count ||
+	       reject(parser, STATUS_INVALID, "delete[%u]: the key is also in \"put\"; keep one of the two",
+		       at - first_delete);
+}
+
+static bool parse_transaction(struct parser *parser, json_t *root)
+{
+	struct txn_document *document = parser->document;
+	const json_t *ttl = json_object_get(root, "ttl_ms");
+
+	if (!has_only(parser, root, "expect, put, delete, ttl_ms") ||
+		(ttl && !parse_ms(parser, ttl, "ttl_ms", &document->ttl_ms)))
+		return false;
+	if (ttl && document->ttl_ms == 0)
+		document->ttl_ms = LIFE_FOR_EVER;
+	for (unsigned kind = TXN_EXPECT; kind <= TXN_DELETE; kind++)
+		if (!parse_list(parser, root, list_names[kind], kind, kind == TXN_DELETE))
+			return false;
+	if (document->count == 0)
+		return reject(
+			parser, STATUS_INVALID, "the transaction is empty; give \"expect\", \"put\" or \"delete\"");
+	return check_put_and_deleted(parser);
+}
+
+enum status txn_document_parse(struct bytes text, struct txn_document *document)
+{
+	struct parser parser = { .document = document };
+	json_t *root = load(&parser, text);
+
+	if (root)
+		parse_transaction(&parser, root);
+	json_decref(root);
+	return parser.status;
+}
+
+enum status txn_document_parse_read(struct bytes text, struct txn_document *document)
+{
+	struct parser parser = { .document = document };
+	json_t *root = load(&parser, text);
+
+	if (root && has_only(&parser, root, "keys") && parse_list(&parser, root, "keys", TXN_EXPECT, true) &&
+		!json_object_get(root, "keys"))
+		reject(&parser, STATUS_INVALID, "\"keys\" is missing");
+	json_decref(root);
+	return parser.status;
+}
+
+void txn_document_free(struct txn_document *document)
+{
+	free(document->parts);
+	free(document->bytes);
+	document->parts = NULL;
+	document->bytes = NULL;
+	document->count = 0;
+}

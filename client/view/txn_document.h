@@ -1,0 +1,24 @@
+/* The JSON documents that describe a transaction or a multi-key read, for HTTP and `domctl key txn --file`. See
+ * docs/guides/transactions.md. */
+#ifndef DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
+#define DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
+
+#include "wire/txn.h"
+
+enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_WHY_MAX = 320 };
+
+struct txn_document {
+	struct txn_part *parts; /* Expectations, puts, then deletes. The keys of a read are expectations of 0. */
+	uint32_t count;
+	uint64_t ttl_ms; /* As in dom_options. */
+	uint8_t *bytes;	 /* Holds the parts' keys and values. */
+	size_t bytes_used;
+	char why[TXN_DOCUMENT_WHY_MAX]; /* After a failure: where the fault is and how to correct it. */
+};
+
+/* INVALID, TOO_LARGE or NO_MEMORY on failure. Free the document in every case. */
+enum status txn_document_parse(struct bytes text, struct txn_document *document) MUST;
+enum status txn_document_parse_read(struct bytes text, struct txn_document *document) MUST;
+void txn_document_free(struct txn_document *document);
+
+#endif

@@ -1,0 +1,229 @@
+/* POST /v1/txn and POST /v1/read: transactions and multi-key reads through the embedded client. Rights are checked here
+ * for every key before anything is sent. The client checks residency, for this node's place and the caller's. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/embed.h"
+#include "client/txn.h"
+#include "client/view/json.h"
+#include "client/view/txn_document.h"
+#include "server/http/http_internal.h"
+
+struct txn_request {
+	struct http *http;
+	struct visit *visit; /* NULL once the client has disconnected. The transaction goes on regardless. */
+	struct txn_document document;
+	bool write;
+};
+
+static void request_free(struct txn_request *asked)
+{
+	txn_document_free(&asked->document);
+	free(asked);
+}
+
+static void on_disconnect(void *arg)
+{
+	((struct txn_request *)arg)->visit = NULL;
+}
+
+static void refuse_no_memory(struct http *http, struct visit *visit)
+{
+	http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");
+}
+
+static void refuse_too_large(struct http *http, struct visit *visit, const char *why)
+{
+	http_refuse(http, visit, 413, "DOM-K002", "too large", why,
+		"keep a request within 10,000 keys and 16 MiB, keys within 4 KiB and values within 1 MiB");
+}
+
+/* Text is returned as it is, and anything else as NAME_b64. JSON would take six bytes for a control character. */
+static void set_data(json_t *item, const char *name, const char *name_b64, struct bytes data)
+{
+	const uint8_t *at = data.size > 0 ? data.data : (const uint8_t *)"";
+	bool binary = false;
+
+	for (size_t i = 0; i < data.size && !binary; i++)
+		binary = at[i] < 0x20 && at[i] != '\t' && at[i] != '\n' && at[i] != '\r';
+	json_t *text = binary ? NULL : json_stringn((const char *)at, data.size);
+	set(item, text ? name : name_b64, text ? text : json_bytes_base64(at, data.size));
+}
+
+static json_t *new_item(struct bytes key, const dom_call *call, size_t row)
+{
+	json_t *item = json_object();
+
+	set_data(item, "key", "key_b64", key);
+	set(item, "version", json_id(dom_call_version(call, row)));
+	set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call, row)));
+	return item;
+}
+
+static void answer_items(const struct txn_request *asked, const dom_call *call)
+{
+	json_t *items = json_array();
+	char version[24];
+
+	for (uint32_t i = 0; i < asked->document.count; i++) {
+		const struct txn_part *part = &asked->document.parts[i];
+		if (asked->write && part->kind == TXN_EXPECT)
+			continue;
+		json_t *item = new_item(part->key, call, asked->write ? 0 : i);
+		if (!asked->write && dom_call_version(call, i) != 0) {
+			const dom_bytes value = dom_call_value(call, i);
+			set_data(item, "value", "value_b64", bytes_of(value.data, value.size));
+			set(item, "expires_at", json_time_us((uint64_t)dom_call_expires_ms(call, i) * 1000));
+		}
+		json_array_append_new(items, item);
+	}
+	if (asked->write) {
+		snprintf(version, sizeof(version), "%llu", (unsigned long long)dom_call_version(call, 0));
+		visit_field(asked->visit, "Dom-Version", version);
+	}
+	if (dom_call_degraded(call))
+		visit_field(asked->visit, "Dom-Degraded", "true");
+	http_answer_json(asked->http, asked->visit, 200,
+		json_envelope("KeySet", client_embed_known(asked->http->client)->name, items));
+}
+
+static void answer_conflict(const struct txn_request *asked, const dom_call *call, struct bytes key)
+{
+	json_t *error =
+		http_error("DOM-K003", "the transaction was not applied", "a key does not have the expected version",
+			"read the keys again and retry with their current versions");
+
+	set_data(error, "key", "key_b64", key);
+	set(error, "version", json_id(dom_call_version(call, 0)));
+	http_answer_json(asked->http, asked->visit, 409, error);
+}
+
+static void on_done(dom_call *call, void *arg)
+{
+	struct txn_request *asked = arg;
+	const enum dom_status status = dom_call_status(call);
+	const dom_bytes blamed = dom_call_key(call, 0);
+	const struct bytes key = blamed.size > 0 || asked->document.count == 0 ? bytes_of(blamed.data, blamed.size)
+									       : asked->document.parts[0].key;
+
+	if (asked->visit && status == DOM_OK)
+		answer_items(asked, call);
+	else if (asked->visit && status == DOM_CONFLICT)
+		answer_conflict(asked, call, key);
+	else if (asked->visit && status == DOM_TOO_LARGE)
+		refuse_too_large(asked->http, asked->visit, dom_call_message(call));
+	else if (asked->visit)
+		kv_refuse(asked->http, asked->visit, call, key, asked->write);
+	dom_call_free(call);
+	request_free(asked);
+}
+
+static dom_call *commit(const struct txn_request *asked, const dom_options *options)
+{
+	dom_txn *txn = dom_txn_new(asked->http->client);
+
+	for (uint32_t i = 0; txn && i < asked->document.count; i++)
+		client_txn_add(txn, &asked->document.parts[i]);
+	return txn ? dom_txn_commit(txn, options) : NULL;
+}
+
+static dom_call *read_keys(const struct txn_request *asked, const dom_options *options)
+{
+	const struct txn_document *document = &asked->document;
+	dom_bytes *keys = calloc(document->count + 1, sizeof(*keys));
+
+	for (uint32_t i = 0; keys && i < document->count; i++)
+		keys[i] = (dom_bytes){ document->parts[i].key.data, document->parts[i].key.size };
+	dom_call *call = keys ? dom_get_many(asked->http->client, keys, document->count, options) : NULL;
+	free(keys);
+	return call;
+}
+
+static const char *field_copy(const struct http_request *request, const char *name, char *out, size_t capacity)
+{
+	const struct bytes field = http_field(request, name);
+
+	if (!field.data)
+		return NULL;
+	snprintf(out, capacity, "%.*s", (int)field.size, (const char *)field.data);
+	return out;
+}
+
+static dom_call *start_call(const struct txn_request *asked, const struct http_request *request)
+{
+	const struct visitor *visitor = visit_visitor(asked->visit);
+	const char *place = visitor->certified ? visitor->place.text : NULL;
+	char parent[64], home[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
+	dom_options options = DOM_OPTIONS;
+	struct trace_context trace;
+
+	options.actor = &visitor->actor;
+	if (field_copy(request, "traceparent", parent, sizeof(parent)) && trace_parse(bytes_text(parent), &trace))
+		options.traceparent = parent;
+	if (!asked->write) {
+		options.read_for = place;
+		return read_keys(asked, &options);
+	}
+	options.written_for = place;
+	options.home = field_copy(request, "Dom-Home", home, sizeof(home));
+	options.ttl_ms = asked->document.ttl_ms;
+	return commit(asked, &options);
+}
+
+/* False: the request has been refused. */
+static bool admit(struct txn_request *asked, const struct http_request *request)
+{
+	struct txn_document *document = &asked->document;
+	const enum status status =
+		(asked->write ? txn_document_parse : txn_document_parse_read)(request->body, document);
+
+	if (status == STATUS_NO_MEMORY)
+		refuse_no_memory(asked->http, asked->visit);
+	else if (status == STATUS_TOO_LARGE)
+		refuse_too_large(asked->http, asked->visit, document->why);
+	else if (status != STATUS_OK)
+		http_refuse(asked->http, asked->visit, 400, "DOM-K004", "invalid request body", document->why,
+			"see docs/guides/transactions.md");
+	if (status != STATUS_OK)
+		return false;
+	uint32_t cost = 0;
+	for (uint32_t i = 0; i < document->count; i++) {
+		if (!auth_allows_key(asked->http, asked->visit, asked->write ? ACCESS_WRITE : ACCESS_READ,
+			    document->parts[i].key))
+			return false;
+		cost += !asked->write || document->parts[i].kind != TXN_EXPECT;
+	}
+	if (cost > 1) /* auth_admit() has charged for one key. */
+		front_admit(&asked->http->access,
+			&(struct rate_request){ .principal = visit_visitor(asked->visit)->actor.principal,
+				.port = RATE_PORT_HTTP,
+				.cost = cost - 1,
+				.admitted = true });
+	return true;
+}
+
+void txn_serve(struct http *http, struct visit *visit, const struct http_request *request)
+{
+	struct txn_request *asked = calloc(1, sizeof(*asked));
+
+	if (!asked) {
+		refuse_no_memory(http, visit);
+		return;
+	}
+	asked->http = http;
+	asked->visit = visit;
+	asked->write = bytes_equal(request->path, bytes_text(HTTP_TXN_PATH));
+	if (!admit(asked, request)) {
+		request_free(asked);
+		return;
+	}
+	dom_call *call = start_call(asked, request);
+	if (!call) {
+		refuse_no_memory(http, visit);
+		request_free(asked);
+		return;
+	}
+	visit_on_left(visit, on_disconnect, asked);
+	dom_call_on_done(call, on_done, asked);
+}

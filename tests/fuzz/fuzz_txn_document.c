@@ -1,0 +1,29 @@
+/* Transaction and read documents: whatever is accepted is within the limits, and a refusal says why. */
+#include <assert.h>
+
+#include "client/view/txn_document.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check(enum status status, struct txn_document *document, size_t size)
+{
+	assert((status == STATUS_OK) == (document->why[0] == '\0'));
+	assert(document->bytes_used <= size);
+	for (uint32_t i = 0; status == STATUS_OK && i < document->count; i++) {
+		const struct txn_part *part = &document->parts[i];
+		assert(part->key.size >= 1);
+		assert(part->key.size <= KEY_SIZE_MAX);
+		assert(part->expires_us <= LIFE_US_MAX);
+		assert(i == 0 || part->kind >= part[-1].kind);
+	}
+	txn_document_free(document);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct txn_document document;
+
+	check(txn_document_parse(bytes_of(data, size), &document), &document, size);
+	check(txn_document_parse_read(bytes_of(data, size), &document), &document, size);
+	return 0;
+}
