@@ -130,6 +130,32 @@ static bool may_relay_key(const struct router *router, struct bytes key)
 	return !binding || router_may_relay(router, binding->policy);
 }
 
+enum client_refusal client_embed_check(const dom_client *client, struct bytes key, bool write, char *why)
+{
+	struct router_target target;
+	static_assert((int)CLIENT_WHY_MAX >= (int)ROUTER_WHY_MAX, "the router's reason fits");
+	if (key.size > KEY_SIZE_MAX ||
+		router_resolve(client->router, key, write, NULL, &target, why) != STATUS_RESIDENCY_REFUSED)
+		return CLIENT_REFUSAL_NONE;
+	if (!may_relay_key(client->router, key))
+		return CLIENT_REFUSAL_TRANSIT;
+	return write ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ;
+}
+
+dom_call *client_embed_scan_readable(
+	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options)
+{
+	if (prefix.size > KEY_SIZE_MAX || after.size > KEY_SIZE_MAX) /* For its refusal. */
+		return dom_scan(client, (dom_bytes){ prefix.data, prefix.size }, (dom_bytes){ after.data, after.size },
+			limit, options);
+	struct dom_call *call = client_call(client, OPERATION_SCAN, prefix, bytes_of(NULL, 0), after, options);
+	if (!call)
+		return NULL;
+	call->limit = limit;
+	call->skips_unreadable = true;
+	return call_submit(call);
+}
+
 static bool may_relay_call(const struct dom_call *call)
 {
 	const struct router *router = call->client->router;

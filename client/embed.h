@@ -65,6 +65,13 @@ enum client_subject client_embed_subject(const dom_client *client, struct bytes 
 DOM_MUST dom_call *client_embed_commit_separable(dom_txn *txn, const dom_options *options);
 /* Of a write that is done: on so many copies it is durable at least. 0: not known. */
 uint32_t client_embed_copies(const dom_call *call);
+/* The residency rule by which this client would refuse to read or write the key, with the reason in `why`. NONE also
+ * if it cannot tell yet, as for a subject's key. */
+enum { CLIENT_WHY_MAX = 224 };
+enum client_refusal client_embed_check(const dom_client *client, struct bytes key, bool write, char *why);
+/* As dom_scan, but leaves out the policies that this node may not read, unless that is all of them. */
+DOM_MUST dom_call *client_embed_scan_readable(
+	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options);
 /* NONE unless this client refused the call itself. A node counts the calls that it refuses. */
 enum client_refusal client_embed_refusal(const dom_call *call);
 /* Adds to the node's residency counters; ignores NONE. Front ends call it once per refused request, because a request

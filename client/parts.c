@@ -200,18 +200,32 @@ static bool plan_subject(struct dom_call *call)
 	return true;
 }
 
+/* Removes the policies that we may not read. If that is all of them, the first stays, so that judge() refuses it. */
+static unsigned keep_readable(const struct router *router, uint64_t policies[], unsigned count)
+{
+	char why[ROUTER_WHY_MAX];
+	unsigned kept = 0;
+	for (unsigned i = 0; i < count; i++)
+		if (router_may_access(router, policies[i], false, why) == STATUS_OK)
+			policies[kept++] = policies[i];
+	return kept == 0 && count > 0 ? 1 : kept;
+}
+
 bool parts_plan(struct dom_call *call)
 {
 	struct parts *parts = call->parts;
 	const struct cluster_map *map = router_map(call->client->router);
-	uint64_t policies[POLICIES_MAX];
-	unsigned count = map_policies_under(map, call->key, policies, POLICIES_MAX);
+	const unsigned policies_max = call->skips_unreadable ? MAP_POLICIES_MAX : POLICIES_MAX;
+	uint64_t policies[MAP_POLICIES_MAX];
+	unsigned count = map_policies_under(map, call->key, policies, policies_max);
+	if (call->skips_unreadable && count <= policies_max)
+		count = keep_readable(call->client->router, policies, count);
 	assert(parts->count == 0);
 	parts->failed = STATUS_OK;
 	parts->map_epoch = map->epoch;
 	if (subject_of_prefix(map, call->key, &(struct subject){ 0 }))
 		return plan_subject(call);
-	if (count > POLICIES_MAX)
+	if (count > policies_max)
 		parts_fail(call, NULL, STATUS_INVALID, "the prefix spans more than 32 policies; use a longer prefix");
 	else if (count == 0)
 		parts_fail(call, NULL, STATUS_RESIDENCY_REFUSED, "no binding covers any key with this prefix");

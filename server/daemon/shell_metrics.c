@@ -77,6 +77,13 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	metrics_add(&metrics, (double)answers.failed, "class", "5xx", NULL);
 	metrics_family(&metrics, METRIC_REDIS);
 	metrics_add(&metrics, (double)redis_commands(server->redis), NULL);
+	const struct redis_error_counts *redis = redis_errors(server->redis);
+	metrics_family(&metrics, METRIC_REDIS_ERRORS);
+	for (size_t i = 0; i < REDIS_ERROR_CODES; i++)
+		metrics_add(&metrics, (double)redis->errors[i], "code", redis_error_codes[i], NULL);
+	metrics_family(&metrics, METRIC_REDIS_UNKNOWN);
+	for (size_t i = 0; i < REDIS_COMMAND_FAMILIES; i++)
+		metrics_add(&metrics, (double)redis->unknown[i], "family", redis_command_families[i], NULL);
 	node_metrics(server->node, server_time(), &metrics);
 	peers_metrics(server, &metrics);
 	resources_metrics(server->resources, &metrics);

@@ -162,6 +162,11 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(HTTP, "http_answers", COUNTER, "", "class", "HTTP responses. class: 2xx (includes 3xx), 4xx, 5xx")           \
 	X(REDIS, "redis_commands", COUNTER, "", "",                                                                    \
 		"Redis commands received; several may be combined into one store operation")                           \
+	X(REDIS_ERRORS, "redis_errors", COUNTER, "", "code",                                                           \
+		"Redis error replies. code: the first word, such as ERR, BUSY or RESIDENCY, or other")                 \
+	X(REDIS_UNKNOWN, "redis_unknown_commands", COUNTER, "", "family",                                              \
+		"Unsupported Redis commands. family: hash, list, set, sorted_set, stream, pubsub, geo, "               \
+		"hyperloglog, bitmap, other")                                                                          \
 	X(SPANS, "trace_spans", COUNTER, "", "state",                                                                  \
 		"Trace spans. state: kept, lost (rate limit exceeded or export failed)")
 

@@ -123,7 +123,7 @@ static void keys(const struct bytes *arguments, uint32_t count, struct writer *r
 	} else if (command->key_first == 0) {
 		write_error(reply, "ERR The command has no key arguments");
 	} else {
-		uint32_t key_count = command_key_count(command, count);
+		uint32_t key_count = command_keys_in(command, arguments, count);
 		write_array(reply, key_count);
 		for (uint32_t i = 0; i < key_count; i++)
 			write_bulk(reply, arguments[command_key_position(command, i)]);

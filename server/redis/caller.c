@@ -88,10 +88,12 @@ void caller_settle(struct caller *caller)
 		struct request *request = LIST_ENTRY(link, struct request, of_caller);
 		if (!request->done)
 			break;
+		if (request->command) /* answer_now() has counted the others. */
+			error_counts_add_reply(&caller->redis->error_counts, writer_bytes(&request->reply));
 		if (!request->silent)
 			write_raw(&caller->output, writer_bytes(&request->reply));
 		caller->output.failed = caller->output.failed || request->reply.failed;
-		if (request->command && (request->command->flags & COMMAND_ALONE))
+		if (request->alone)
 			caller->busy = false;
 		caller->request_count--;
 		request_free(request);
@@ -150,6 +152,13 @@ static struct request *add_request(
 	return request;
 }
 
+static void count_reply(const struct caller *caller, const struct writer *to, size_t start)
+{
+	const uint8_t *data = writer_bytes(to).data;
+	if (to->size > start)
+		error_counts_add_reply(&caller->redis->error_counts, bytes_of(data + start, to->size - start));
+}
+
 /* What needs no store: into the output at once, when nothing is before it. */
 static void answer_now(
 	struct caller *caller, const struct command *command, const struct writer *flaw, bool queue, bool silent)
@@ -170,6 +179,7 @@ static void answer_now(
 		multi_queue(caller, command, reader->arguments, reader->count, to);
 	else
 		command->answer(caller, reader->arguments, reader->count, to);
+	count_reply(caller, to, before);
 	if (silent || caller->silence == SILENCE_ALL) /* as it is now: CLIENT REPLY ON is answered */
 		to->size = before;
 	if (request)
@@ -192,7 +202,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 		return false;
 	struct bytes prefix = bytes_text(redis_database_find(redis, caller->user, caller->database)->prefix);
 	struct bytes name = reader->arguments[command->key_first];
-	if (name.size > KEY_LIMIT)
+	if (name.size == 0 || name.size > KEY_LIMIT)
 		return false;
 	memcpy(key, prefix.data, prefix.size);
 	memcpy(key + prefix.size, name.data, name.size);
@@ -208,7 +218,9 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 		.value_count = 1,
 		.now_ms = now_ms(caller->redis),
 		.reply = &caller->output };
+	const size_t before = caller->output.size;
 	command->run(&run);
+	count_reply(caller, &caller->output, before);
 	if (read.owner)
 		buffer_unref(read.owner);
 	redis->reads++;
@@ -216,7 +228,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 	return true;
 }
 
-static void begin(struct caller *caller, const struct command *command, bool silent)
+static void begin(struct caller *caller, const struct command *command, bool silent, bool alone)
 {
 	const struct reader *reader = &caller->reader;
 	char error[STORE_ERROR_MAX];
@@ -226,12 +238,13 @@ static void begin(struct caller *caller, const struct command *command, bool sil
 	request->traceparent = caller->traceparent;
 	caller->traceparent = NULL;
 	request->silent = silent || caller->silence == SILENCE_ALL;
-	caller->busy = (command->flags & COMMAND_ALONE) != 0;
-	if (!request_is_allowed(request, error))
+	caller->busy = request->alone = alone;
+	const bool writes_apart = request->step_count > 1 && (command->flags & COMMAND_WRITES);
+	if (!request_is_allowed(request, error) || (writes_apart && !request_may_write(request, error)))
 		request_fail(request, error);
 	else if (command->kind == COMMAND_TASK)
 		command->task(request);
-	else if (request->step_count > 0)
+	else if (request->step_count > 0 && !whole_is_preferred(request))
 		request_join(request);
 	else
 		whole_begin(request, NULL);
@@ -242,7 +255,7 @@ static bool is_within_rate(struct caller *caller, const struct command *command,
 {
 	char text[REDIS_ERROR_MAX];
 	if (command->kind == COMMAND_CONNECTION || command->task == task_exec ||
-		rate_admit(caller, command_key_count(command, caller->reader.count), text))
+		rate_admit(caller, command_keys_in(command, caller->reader.arguments, caller->reader.count), text))
 		return true;
 	write_error(error, text);
 	return false;
@@ -257,7 +270,10 @@ static bool take_request(struct caller *caller)
 	writer_init(&flaw, caller->protocol);
 	bool fine = is_fine(caller, command, reader->arguments, reader->count, &flaw);
 	bool queue = fine && caller->multi && !(command->flags & COMMAND_UNQUEUED);
-	if (fine && !queue && (command->flags & COMMAND_ALONE) && caller->request_count > 0)
+	const bool alone = fine && !queue &&
+			   ((command->flags & COMMAND_ALONE) ||
+				   (command->is_alone && command->is_alone(caller, reader->arguments, reader->count)));
+	if (alone && caller->request_count > 0)
 		return false;
 	if (fine && (command->flags & COMMAND_GREETS) &&
 		login_must_wait(caller, command, reader->arguments, reader->count))
@@ -269,12 +285,14 @@ static bool take_request(struct caller *caller)
 	caller->commands++;
 	caller->redis->commands++;
 	caller->last = command;
+	if (!command)
+		error_counts_add_unknown(&caller->redis->error_counts, reader->arguments[0]);
 	if (!fine && caller->multi)
 		multi_refuse(caller);
 	if (!fine || queue || command->kind == COMMAND_CONNECTION)
 		answer_now(caller, command, fine ? NULL : &flaw, queue, silent);
 	else if (silent || caller->silence == SILENCE_ALL || !look_at_once(caller, command))
-		begin(caller, command, silent);
+		begin(caller, command, silent, alone);
 	writer_free(&flaw);
 	return true;
 }
@@ -303,7 +321,9 @@ static bool take_requests(struct caller *caller)
 		}
 		if (result == READER_ERROR) {
 			if (caller->request_count == 0) {
+				const size_t before = caller->output.size;
 				write_error(&caller->output, caller->reader.error);
+				count_reply(caller, &caller->output, before);
 				caller->ending = true;
 			}
 			return false;
@@ -324,7 +344,7 @@ static bool take_requests(struct caller *caller)
 static void count_buffers(struct caller *caller)
 {
 	size_t in = caller->reader.capacity, out = caller->output.capacity;
-	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0);
+	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0) + caller->watched_size;
 	caller->redis->buffers += size - caller->buffered;
 	caller->buffered = size;
 }
@@ -341,6 +361,7 @@ static void send_away(struct caller *caller)
 		reader_free(&caller->reader);
 		caller->reader.error = "OOM this node is receiving too many large requests; retry shortly";
 	}
+	multi_unwatch(caller);
 	count_buffers(caller);
 	redis_dirty(caller);
 }

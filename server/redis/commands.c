@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "server/redis/answers.h"
+#include "server/redis/resp/number.h"
 
 #define W COMMAND_WRITES
 #define F COMMAND_FAST
@@ -269,6 +270,17 @@ uint32_t command_key_count(const struct command *command, uint32_t argument_coun
 		return 0;
 	uint32_t last = command->key_last > 0 ? (uint32_t)command->key_last : argument_count - 1;
 	return (last - command->key_first) / command->key_step + 1;
+}
+
+uint32_t command_keys_in(const struct command *command, const struct bytes *arguments, uint32_t count)
+{
+	int64_t number;
+	if (!(command->flags & COMMAND_NUMKEYS))
+		return command_is_whole(command, count) ? command_key_count(command, count) : 0;
+	if (!number_parse(arguments[command->key_first - 1], &number) || number < 0 ||
+		number > (int64_t)count - command->key_first)
+		return 0;
+	return (uint32_t)number;
 }
 
 bool command_is_blind(const struct command *command, const struct bytes *arguments, uint32_t count)

@@ -26,7 +26,17 @@ enum command_flag {
 	COMMAND_BLIND = 1 << 5,	   /* sets keys whatever was there: set_is_blind, or always */
 	COMMAND_SNAPSHOT = 1 << 6, /* reads only, of each key its own newest state: needs no point for all */
 	COMMAND_GREETS = 1 << 7,   /* also of a client that has not said who it is */
+	COMMAND_NUMKEYS = 1 << 8,  /* The argument before key_first is the number of keys. */
 };
+
+enum script_result {
+	SCRIPT_DONE,	/* The reply is written. The changes are committed, even if the reply is an error. */
+	SCRIPT_ABORTED, /* An error is written. Nothing is committed, and an enclosing EXEC fails with that error. */
+	SCRIPT_RESTART, /* whole_call() returned false. */
+	SCRIPT_RUNNING	/* whole_script_done() will give the result. */
+};
+/* Runs a script from its beginning, through whole_call(). It may be run several times for one request. */
+typedef enum script_result script_fn(struct request *holder, struct request *script, struct writer *reply);
 
 typedef void answer_fn(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply);
 typedef void task_fn(struct request *request);
@@ -41,6 +51,10 @@ struct command {
 	run_fn *run;
 	answer_fn *answer;
 	task_fn *task;
+	script_fn *script;    /* Instead of `run`, with COMMAND_WHOLE. */
+	task_fn *script_free; /* Releases request->script_state, even during a run. May be NULL. */
+	/* Decides COMMAND_ALONE for each request. May be NULL. */
+	bool (*is_alone)(const struct caller *caller, const struct bytes *arguments, uint32_t count);
 	const char *group, *since, *syntax, *summary;
 	const char *difference; /* from Redis, for the documentation; NULL: none */
 };
@@ -54,6 +68,8 @@ bool command_arity_fits(const struct command *command, uint32_t argument_count);
 bool command_is_whole(const struct command *command, uint32_t argument_count); /* no key lacks its value */
 /* How many keys these arguments hold. */
 uint32_t command_key_count(const struct command *command, uint32_t argument_count);
+/* The same, but 0 if the arguments are malformed, and honouring COMMAND_NUMKEYS. */
+uint32_t command_keys_in(const struct command *command, const struct bytes *arguments, uint32_t count);
 static inline uint32_t command_key_position(const struct command *command, uint32_t key)
 {
 	return command->key_first + key * command->key_step;

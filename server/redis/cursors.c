@@ -1,92 +1,77 @@
-/* server/redis/cursors.c: where each SCAN goes on. A cursor in this protocol is a number of 64 bits, a place among keys
- * is a key; so the keys stay here, under numbers that say nothing of them. They begin at random: a cursor that another
- * node gave, or this one before it started anew, is then over, not somebody else's place.
- *
- * A scan holds two places: that of its newest cursor and of the one before, in case an answer was lost and the same is
- * asked again. A new scan takes the place that was used longest ago; whoever was there is told that the cursor is over.
- */
+/* See server/redis/cursors.h. */
+#include "server/redis/cursors.h"
+
 #include <stdlib.h>
 
-#include "base/random.h"
-#include "server/redis/redis_internal.h"
+#include "base/hash.h"
 
 enum {
-	PLACES = 1 << 10,
-	NEXT_BITS = 42 /* of the first number: with a place's index, cursors stay below 2^53, as clients in JavaScript
-			  need */
+	POSITIONS = 4096,
+	HASH_BITS = 48,
+	MAGNITUDE_MAX = 31, /* The five bits above the hash hold the bit length of `passed`. */
+	SEARCH_SLACK = 1000 /* Keys that may have been inserted before a position near the start. */
 };
-#define IDLE_MAX_NS ((uint64_t)600 * 1000000000)
+#define HASH_MASK ((UINT64_C(1) << HASH_BITS) - 1)
 
-struct position {
-	uint64_t cursor; /* 0: free; its low bits are its index */
-	uint64_t before; /* the cursor that led to it */
-	uint64_t used_ns;
-	uint8_t *after;
-	size_t size;
-};
 struct cursors {
-	uint64_t next;
-	struct position places[PLACES];
+	uint32_t next;
+	struct scan_position ring[POSITIONS]; /* Each owns its key. Cursor 0 marks an unused one. */
 };
+
+uint64_t cursor_make(uint64_t scope, struct bytes key, uint64_t passed)
+{
+	uint64_t magnitude = 1;
+
+	while (magnitude < MAGNITUDE_MAX && passed >> magnitude != 0)
+		magnitude++;
+	return magnitude << HASH_BITS | (hash64_seeded(key, scope) & HASH_MASK);
+}
+
+bool cursor_names(uint64_t cursor, uint64_t scope, struct bytes key)
+{
+	return ((cursor ^ hash64_seeded(key, scope)) & HASH_MASK) == 0;
+}
+
+uint64_t cursor_search_max(uint64_t cursor)
+{
+	const uint64_t magnitude = cursor >> HASH_BITS;
+
+	return magnitude == 0 || magnitude > MAGNITUDE_MAX ? 0 : (UINT64_C(2) << magnitude) + SEARCH_SLACK;
+}
 
 struct cursors *cursors_new(void)
 {
-	struct cursors *cursors = calloc(1, sizeof(*cursors));
-	if (!cursors || random_bytes(&cursors->next, sizeof(cursors->next)) != STATUS_OK) {
-		free(cursors);
-		return NULL;
-	}
-	cursors->next = (cursors->next >> (64 - NEXT_BITS)) + 1; /* 0 is no cursor */
-	return cursors;
+	return calloc(1, sizeof(struct cursors));
 }
 
 void cursors_free(struct cursors *cursors)
 {
-	for (size_t i = 0; cursors && i < PLACES; i++)
-		free(cursors->places[i].after);
+	for (size_t i = 0; cursors != NULL && i < POSITIONS; i++)
+		free((void *)cursors->ring[i].after.data);
 	free(cursors);
 }
 
-static struct position *find(struct cursors *cursors, uint64_t cursor)
+void cursors_put(struct cursors *cursors, const struct scan_position *position)
 {
-	struct position *place = &cursors->places[cursor % PLACES];
-	return cursor != 0 && place->cursor == cursor ? place : NULL;
+	struct scan_position *oldest = &cursors->ring[cursors->next % POSITIONS];
+	void *key = malloc(position->after.size + 1);
+
+	if (key == NULL)
+		return;
+	memcpy(key, position->after.data, position->after.size);
+	free((void *)oldest->after.data);
+	*oldest = *position;
+	oldest->after.data = key;
+	cursors->next++;
 }
 
-static struct position *oldest(struct cursors *cursors)
+const struct scan_position *cursors_get(const struct cursors *cursors, uint64_t scope, uint64_t cursor)
 {
-	struct position *place = cursors->places;
-	for (size_t i = 1; i < PLACES; i++)
-		if (cursors->places[i].used_ns < place->used_ns)
-			place = &cursors->places[i];
-	return place;
-}
+	for (uint32_t age = 1; age <= POSITIONS; age++) {
+		const struct scan_position *position = &cursors->ring[(cursors->next - age) % POSITIONS];
 
-bool cursors_get(struct cursors *cursors, uint64_t cursor, uint64_t now_ns, struct bytes *after)
-{
-	struct position *place = find(cursors, cursor);
-	if (!place || now_ns - place->used_ns > IDLE_MAX_NS)
-		return false;
-	place->used_ns = now_ns;
-	*after = bytes_of(place->after, place->size);
-	return true;
-}
-
-uint64_t cursors_put(struct cursors *cursors, uint64_t from, struct bytes after, uint64_t now_ns)
-{
-	struct position *last = find(cursors, from), *place = last ? find(cursors, last->before) : NULL;
-	uint8_t *copy = malloc(after.size + 1);
-	if (!copy)
-		return 0;
-	if (after.size > 0)
-		memcpy(copy, after.data, after.size);
-	if (!place)
-		place = oldest(cursors);
-	free(place->after);
-	*place = (struct position){ .cursor = cursors->next++ * PLACES + (uint64_t)(place - cursors->places),
-		.before = from,
-		.used_ns = now_ns,
-		.after = copy,
-		.size = after.size };
-	return place->cursor;
+		if (position->cursor != 0 && position->scope == scope && (cursor == 0 || position->cursor == cursor))
+			return position;
+	}
+	return NULL;
 }

@@ -378,12 +378,9 @@ void line_write_apart(struct line *line)
 	write_value(line);
 }
 
-void line_add_to(const struct line *line, dom_txn *txn)
+void txn_add_change(dom_txn *txn, struct bytes name, const struct value *value)
 {
-	const struct value *value = &line->value;
-	dom_bytes key = public_bytes(line_key(line)), bytes = public_bytes(value->bytes);
-	if (line->stored)
-		dom_txn_expect(txn, key, value->version);
+	dom_bytes key = public_bytes(name), bytes = public_bytes(value->bytes);
 	if (!value->changed)
 		return;
 	if (!value->exists)
@@ -394,7 +391,15 @@ void line_add_to(const struct line *line, dom_txn *txn)
 		dom_txn_put_expiring(txn, key, bytes, value->expires_ms);
 }
 
-bool line_learn(struct line *line, dom_call *call)
+void line_add_to(const struct line *line, dom_txn *txn)
+{
+	if (line->stored)
+		dom_txn_expect(txn, public_bytes(line_key(line)), line->value.version);
+	txn_add_change(txn, line_key(line), &line->value);
+}
+
+/* What dom_get answered is what it knows. False: it was refused. Takes the call over if it is true. */
+static bool line_learn(struct line *line, dom_call *call)
 {
 	enum dom_status status = dom_call_status(call);
 	if (status != DOM_OK && status != DOM_NOT_FOUND)
@@ -606,12 +611,11 @@ void line_start(struct line *line)
 void line_release(struct step *step)
 {
 	struct line *line = step->line;
-	assert(line->state == LINE_HELD);
-	assert(line->steps.next == &step->of_line);
+	const bool holds = line->state == LINE_HELD && line->steps.next == &step->of_line;
 	list_remove(&step->of_line);
 	step->line = NULL;
-	line_forget(line);
-	go_on(line);
+	if (holds)
+		go_on(line);
 }
 
 void lines_tidy(struct redis *redis)

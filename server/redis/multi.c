@@ -62,6 +62,7 @@ void multi_unwatch(struct caller *caller)
 	free(caller->watched);
 	caller->watched = NULL;
 	caller->watched_count = 0;
+	caller->watched_size = 0;
 }
 
 void answer_multi(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)
@@ -140,10 +141,11 @@ void answer_unwatch(struct caller *caller, const struct bytes *arguments, uint32
 	write_state(reply, "OK");
 }
 
-/* A key that is watched already keeps its first version: what EXEC compares began then. */
+/* A key that is watched already keeps its first version: what EXEC compares began then. Past the first
+ * keys a duplicate is cheaper than the search, and as correct. */
 static bool watch(struct caller *caller, struct bytes key, uint64_t version)
 {
-	for (uint32_t i = 0; i < caller->watched_count; i++)
+	for (uint32_t i = 0; i < caller->watched_count && i < KEYS_TOGETHER_MAX; i++)
 		if (bytes_equal(caller->watched[i].key, key))
 			return true;
 	struct watched *watched = realloc(caller->watched, (caller->watched_count + 1) * sizeof(*caller->watched));
@@ -157,6 +159,7 @@ static bool watch(struct caller *caller, struct bytes key, uint64_t version)
 	if (key.size > 0)
 		memcpy(copy, key.data, key.size);
 	watched[caller->watched_count++] = (struct watched){ bytes_of(copy, key.size), version };
+	caller->watched_size += sizeof(*watched) + key.size;
 	return true;
 }
 
@@ -165,10 +168,12 @@ void multi_watch(struct request *request)
 	struct caller *caller = request->caller;
 	bool fine = true;
 	for (uint32_t i = 0; i < request->step_count && fine && caller; i++)
-		fine = caller->watched_count < KEYS_TOGETHER_MAX &&
+		fine = caller->watched_count < redis_txn_keys_max(request->redis) &&
 		       watch(caller, request->arguments[i + 1], (uint64_t)request->steps[i].sum);
 	if (fine)
 		write_state(&request->reply, "OK");
+	else if (redis_has_transactions(request->redis))
+		write_error(&request->reply, "ERR at most 10000 keys can be watched");
 	else
 		write_error(&request->reply, "ERR at most 256 keys can be watched");
 }
@@ -185,10 +190,8 @@ static bool all_allowed(const struct multi *multi, char error[STORE_ERROR_MAX])
 static uint32_t key_count(const struct multi *multi)
 {
 	uint32_t count = 0;
-	for (const struct list *link = multi->queue.next; link != &multi->queue; link = link->next) {
-		const struct request *queued = LIST_ENTRY(link, struct request, of_caller);
-		count += command_key_count(queued->command, queued->argument_count);
-	}
+	for (const struct list *link = multi->queue.next; link != &multi->queue; link = link->next)
+		count += LIST_ENTRY(link, struct request, of_caller)->key_count;
 	return count;
 }
 
@@ -218,10 +221,13 @@ static void begin_part(struct request *part, struct request *exec)
 {
 	part->parent = exec;
 	part->caller = NULL; /* it may leave before the part is done */
+	char error[STORE_ERROR_MAX];
 	if (part->command->kind == COMMAND_CONNECTION) {
 		if (exec->caller)
 			part->command->answer(exec->caller, part->arguments, part->argument_count, &part->reply);
 		request_finish(part);
+	} else if (part->step_count > 1 && (part->command->flags & COMMAND_WRITES) && !request_may_write(part, error)) {
+		request_fail(part, error);
 	} else if (part->step_count > 0) {
 		request_join(part);
 	} else {

@@ -63,14 +63,12 @@ static const char *code_of(enum dom_status status)
 	}
 }
 
-/* The library refused the call before any node saw it, so no node has logged it. */
-static void log_refusal(const struct request *request)
+void request_log_refusal(const struct request *request)
 {
-	const struct command *command = request->command;
 	struct front_refusal refusal = { .actor = actor_of(request->user),
-		.write = (command->flags & COMMAND_WRITES) != 0 };
-	for (uint32_t i = 0; i < command_key_count(command, request->argument_count); i++) {
-		refusal.key = request->arguments[command_key_position(command, i)];
+		.write = (request->command->flags & COMMAND_WRITES) != 0 };
+	for (uint32_t i = 0; i < request->key_count; i++) {
+		refusal.key = request_key(request, i);
 		front_refused(&request->redis->access, &refusal);
 	}
 }
@@ -81,7 +79,7 @@ const char *store_error(struct request *request, const dom_call *call, char out[
 	enum dom_status status = dom_call_status(call);
 	if (status == DOM_RESIDENCY_REFUSED && !request->refusal_counted &&
 		client_embed_refusal(call) != CLIENT_REFUSAL_NONE)
-		log_refusal(request);
+		request_log_refusal(request);
 	if (status == DOM_RESIDENCY_REFUSED)
 		request_count_refusal(request, client_embed_refusal(call));
 	text_init(&text, out, STORE_ERROR_MAX);
@@ -166,11 +164,15 @@ void redis_answered(struct redis *redis, size_t size)
 	redis->answer_size = size > older ? size : older;
 }
 
+bool redis_has_room(const struct redis *redis)
+{
+	return redis->calls < CALLS_MAX &&
+	       (redis->calls == 0 || redis->calls * redis->answer_size < redis->answers_max);
+}
+
 static bool may_ask(const struct redis *redis)
 {
-	bool more = !list_empty(&redis->ready) || !list_empty(&redis->holding);
-	return more && redis->calls < CALLS_MAX &&
-	       (redis->calls == 0 || redis->calls * redis->answer_size < redis->answers_max);
+	return (!list_empty(&redis->ready) || !list_empty(&redis->holding)) && redis_has_room(redis);
 }
 
 static bool had_its_share(const struct redis *redis)
@@ -380,6 +382,7 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 	redis->place_of = options->place_of;
 	redis->judge = options->judge;
 	redis->wall_us = options->wall_us;
+	redis->has_transactions = options->has_transactions;
 	redis->arg = options->arg;
 	redis->started_ns = clock_boot_ns();
 	copy_text(redis->place, sizeof(redis->place), options->place);
@@ -427,6 +430,12 @@ uint16_t redis_port(const struct redis *redis)
 uint64_t redis_commands(const struct redis *redis)
 {
 	return redis ? redis->commands : 0;
+}
+
+const struct redis_error_counts *redis_errors(const struct redis *redis)
+{
+	static const struct redis_error_counts none;
+	return redis ? &redis->error_counts : &none;
 }
 
 void redis_set_tls(struct redis *redis, struct tls_context *tls)

@@ -12,6 +12,7 @@
 #include "base/status.h"
 #include "client/domicile.h"
 #include "server/front_access.h"
+#include "server/redis/error_counts.h"
 
 struct event_base;
 struct redis;
@@ -67,10 +68,11 @@ struct redis_options {
 	uint32_t user_count;		/* 0: nobody is asked who he is */
 	bool auth_required;		/* Connections must authenticate even if `user_count` is 0. */
 	struct front_access access;
-	struct tls_context *tls;	/* for guests; taken over, also on failure. NULL: none */
-	redis_place_fn *place_of;	/* called with `arg`, as is the next */
-	redis_judge_fn *judge;		/* NULL: no user has a place */
-	uint64_t (*wall_us)(void *arg); /* The time that TTLs count from. NULL: the system clock. */
+	struct tls_context *tls;	     /* for guests; taken over, also on failure. NULL: none */
+	redis_place_fn *place_of;	     /* called with `arg`, as is the next */
+	redis_judge_fn *judge;		     /* NULL: no user has a place */
+	uint64_t (*wall_us)(void *arg);	     /* The time that TTLs count from. NULL: the system clock. */
+	bool (*has_transactions)(void *arg); /* Whether transactions may span shards now. NULL: never. */
 	void *arg;
 	uint64_t memory_max; /* 0: 256 MiB: requests and answers of all connections */
 };
@@ -78,7 +80,8 @@ struct redis_options {
 /* Borrows the options for the call, but for what they point to as `client` and `base`. *why is static. */
 enum status redis_open(const struct redis_options *options, struct redis **redis, const char **why) MUST;
 uint16_t redis_port(const struct redis *redis);
-uint64_t redis_commands(const struct redis *redis); /* taken since it was opened; of NULL: 0 */
+uint64_t redis_commands(const struct redis *redis);			  /* taken since it was opened; of NULL: 0 */
+const struct redis_error_counts *redis_errors(const struct redis *redis); /* All zero for NULL. */
 /* Of connections from now on; taken over. Only where there was one. */
 void redis_set_tls(struct redis *redis, struct tls_context *tls);
 /* Closes the connections of users whose credential in the access table has changed. Not from within a callback of the

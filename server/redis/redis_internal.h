@@ -6,6 +6,7 @@
  *   line.c         a key's line: commands that wait for it, carried out together
  *   combine.c      puts of several lines, written as one
  *   whole.c        commands on several keys at one point: RENAME, MSET, EXEC
+ *   view.c         the private copy of the keys on which they run
  *   multi.c        MULTI, WATCH, and what is queued between
  *   scan.c         SCAN, KEYS and others that go through all keys;  cursors.c  where SCAN goes on
  *   answers*.c     commands that need no store;  meta.c  DOM.META and its like
@@ -20,17 +21,20 @@
 #include "base/list.h"
 #include "client/embed.h"
 #include "server/redis/commands.h"
+#include "server/redis/cursors.h"
 #include "server/redis/login.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
 #include "server/redis/rights.h"
 #include "server/redis/types/value.h"
+#include "server/redis/whole.h"
 
 #define REDIS_VERSION "7.2.4" /* whose answers clients may expect */
 
 struct event;
 struct evconnlistener;
 struct multi;
+struct scripts;
 struct tls;
 struct walk;
 struct whole;
@@ -45,7 +49,7 @@ enum {
 	NAME_SIZE_MAX = 64,
 	LINE_BUCKETS = 1 << 14,
 	SPARES_MAX = 64,	 /* readers with a buffer that nobody has now */
-	KEYS_TOGETHER_MAX = 256, /* what a transaction of the store takes */
+	KEYS_TOGETHER_MAX = 256, /* In one Raft entry, and so in any transaction at feature level 1. */
 };
 
 /* --- lines: line.c ------------------------------------------------------------------------------------------- */
@@ -93,10 +97,9 @@ struct step { /* a request's interest in one key */
 bool step_join(struct redis *redis, struct step *step, struct bytes key) MUST; /* false: no memory */
 void line_start(struct line *line);					       /* a READY one */
 void line_wake(struct line *line);					       /* if it has stalled */
-void line_release(struct step *step); /* the request that held it is done; what the line knows is forgotten */
+void line_release(struct step *step); /* A multi-key request leaves the line, whether or not it holds it. */
 void line_forget(struct line *line);  /* what it knows of its key */
-/* What dom_get answered is what it knows. False: it was refused. Takes the call over if it is true. */
-bool line_learn(struct line *line, dom_call *call) MUST;
+void txn_add_change(dom_txn *txn, struct bytes key, const struct value *value); /* Nothing if it is unchanged. */
 void line_add_to(const struct line *line, dom_txn *txn);    /* what was read as expected, what was changed as written */
 void line_written(struct line *line, const dom_call *call); /* its write has ended, in whatever way */
 void line_write_apart(struct line *line);		    /* a COMBINED one, of which nothing was written */
@@ -134,11 +137,16 @@ struct request {
 	struct walk *walk;	/* of a task that goes through keys */
 	dom_call *call;		/* of a task */
 	char *traceparent;	/* its own; NULL: none */
+	void *script_state;	/* Owned by the command's script functions. */
 	size_t size;
 	size_t gathered;			   /* of it: in `parts` */
 	uint32_t argument_count, step_count, open; /* open: steps not done, or not held yet */
+	uint32_t key_count;			   /* command_keys_in() of its arguments. */
 	uint32_t database;
 	bool done, silent, blind, failed;
+	bool alone;	      /* The connection takes no other command until this one is answered. */
+	bool in_script;	      /* A script called it. */
+	bool has_effect;      /* One of its steps has changed a key, or may have. */
 	bool refusal_counted; /* It is already in the residency counters. */
 	struct writer reply;
 };
@@ -146,12 +154,27 @@ struct request {
 /* Copies the arguments. NULL: no memory. */
 struct request *request_new(struct caller *caller, const struct command *command, const struct bytes *arguments,
 	uint32_t count, uint32_t database) MUST;
+/* A command that `script` calls. It has no connection and joins no line. */
+struct request *request_new_inside(const struct request *script, const struct command *command,
+	const struct bytes *arguments, uint32_t count) MUST;
+static inline struct bytes request_key(const struct request *request, uint32_t key) /* As stored. */
+{
+	return request->arguments[command_key_position(request->command, key)];
+}
+struct bytes request_prefix(const struct request *request);			   /* Of its database. */
+struct bytes request_key_name(const struct request *request, struct bytes stored); /* As its client spells it. */
+#define KEY_TOO_LARGE "ERR the key exceeds 4 KiB"
+bool request_keys_fit(const struct request *request);
+/* Finds the refusals that are known before a write is sent, so that they do not follow a partial effect. */
+bool request_may_write(struct request *request, char error[REDIS_ERROR_MAX]) MUST;
 void request_free(struct request *request);
 void request_grow(struct request *request, size_t size); /* so many bytes more are kept for it */
-void request_join(struct request *request);		 /* its steps their lines */
-void request_wake(struct request *request);		 /* these lines, if they have stalled */
+bool request_join(struct request *request);   /* Its steps join their lines. False: it has failed, and may be freed. */
+void request_wake(struct request *request);   /* these lines, if they have stalled */
 void request_finish(struct request *request); /* its answer is written; frees it, now or when its turn has come */
 void request_fail(struct request *request, const char *error);
+/* For a command that works key by key and stopped midway: -UNCERTAIN, followed by the cause. */
+void request_fail_partly(struct request *request, const char *error);
 /* Counts a residency refusal, at most once per command however many keys it has. */
 void request_count_refusal(struct request *request, enum client_refusal refusal);
 void request_wrote(const struct request *request, const dom_call *call); /* however that has ended: for WAIT */
@@ -162,15 +185,6 @@ void step_run(struct step *step, struct value *value, int64_t now);
 void step_clear(struct step *step); /* what it answered does not hold: it will be run again */
 void step_done(struct step *step);
 void step_failed(struct step *step, const char *error); /* a request has one answer: the first error */
-
-/* --- several keys at one point: whole.c ---------------------------------------------------------------------- */
-
-/* Of its own keys; of an EXEC (queue: its MULTI) those of all that was queued, and what was watched. The answer is
- * written, now or later. */
-void whole_begin(struct request *request, struct multi *multi);
-void whole_free(struct whole *whole);
-struct bytes whole_key(const struct whole *whole, uint32_t step);
-void whole_start(struct request *request); /* it holds all its lines */
 
 /* --- callers: caller.c --------------------------------------------------------------------------------------- */
 
@@ -208,8 +222,9 @@ struct caller {
 	struct multi *multi; /* NULL: none is open */
 	struct watched *watched;
 	uint32_t watched_count;
-	dom_options read;  /* level of reads */
-	char *traceparent; /* its own, until the next request takes it; NULL: none */
+	size_t watched_size; /* Bytes that `watched` and its keys take. */
+	dom_options read;    /* level of reads */
+	char *traceparent;   /* its own, until the next request takes it; NULL: none */
 	const struct command *last;
 	char name[NAME_SIZE_MAX], library[NAME_SIZE_MAX], library_version[NAME_SIZE_MAX], address[64];
 };
@@ -256,15 +271,6 @@ void multi_unwatch(struct caller *caller);
 
 void walk_free(struct walk *walk);
 
-/* --- cursors: cursors.c -------------------------------------------------------------------------------------- */
-
-struct cursors;
-struct cursors *cursors_new(void) MUST; /* NULL: no memory, or nothing random */
-void cursors_free(struct cursors *cursors);
-/* `from`: the cursor with which the scan came, 0 for its first page. Gives 0 when there is no memory. */
-uint64_t cursors_put(struct cursors *cursors, uint64_t from, struct bytes after, uint64_t now_ns) MUST;
-bool cursors_get(struct cursors *cursors, uint64_t cursor, uint64_t now_ns, struct bytes *after) MUST;
-
 /* --- the gateway: redis.c ------------------------------------------------------------------------------------ */
 
 struct redis {
@@ -302,6 +308,8 @@ struct redis {
 	uint32_t idle_count;
 	struct line *buckets[LINE_BUCKETS];
 	struct cursors *cursors;
+	struct scripts *scripts; /* See server/redis/script/. */
+	struct redis_error_counts error_counts;
 	uint32_t database_count;
 	struct redis_database databases[REDIS_DATABASES_MAX + 1]; /* those of the configuration, and 0 */
 	bool zero_is_named;
@@ -318,9 +326,20 @@ struct redis {
 	redis_place_fn *place_of;
 	redis_judge_fn *judge;
 	uint64_t (*wall_us)(void *arg); /* See struct redis_options. */
+	bool (*has_transactions)(void *arg);
 	void *arg;
 };
 
+static inline bool redis_has_transactions(const struct redis *redis)
+{
+	return redis->has_transactions && redis->has_transactions(redis->arg);
+}
+static inline uint32_t redis_txn_keys_max(const struct redis *redis)
+{
+	return redis_has_transactions(redis) ? DOM_TXN_KEYS_MAX : KEYS_TOGETHER_MAX;
+}
+
+bool redis_has_room(const struct redis *redis); /* For another call to the store. */
 void redis_turn_soon(struct redis *redis);
 void redis_tick_soon(struct redis *redis); /* lines rest */
 void redis_dirty(struct caller *caller);
@@ -336,6 +355,7 @@ bool redis_is_named(const struct redis *redis, const struct redis_user *user, ui
 /* What the store said, as an error: residency, quorum, unknown outcome each have a code of their own. */
 enum { STORE_ERROR_MAX = REDIS_ERROR_MAX };
 const char *store_error(struct request *request, const dom_call *call, char text[STORE_ERROR_MAX]);
+void request_log_refusal(const struct request *request); /* Of a residency refusal that no node has seen. */
 uint64_t redis_wall_us(const struct redis *redis);
 int64_t now_ms(const struct redis *redis); /* rounded up: a life that begins now is not shorter than was asked for */
 

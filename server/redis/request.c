@@ -4,10 +4,14 @@
  * A step is the interest in one key, and waits in that key's line. Commands on one key have one; EXISTS, DEL, MGET have
  * one a key, each by itself, and the last that is done puts the answer together; commands on several keys at one point
  * (whole.c) have one a key too, and run when they hold all of these lines. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "client/embed.h"
 #include "server/redis/redis_internal.h"
+
+/* The store has no empty key, so this one stands for it in a database without a prefix. */
+static const char empty_key[] = "__redis_empty_key__";
 
 static bool works_apart(const struct redis *redis, const struct command *command)
 {
@@ -25,16 +29,31 @@ static uint32_t database_of_key(
 	return database;
 }
 
-static struct bytes prefix_of(const struct caller *caller, uint32_t database)
+struct bytes request_prefix(const struct request *request)
 {
-	return bytes_text(redis_database_find(caller->redis, caller->user, database)->prefix);
+	return bytes_text(redis_database_find(request->redis, request->user, request->database)->prefix);
 }
 
-struct request *request_new(struct caller *caller, const struct command *command, const struct bytes *arguments,
-	uint32_t count, uint32_t database)
+struct bytes request_key_name(const struct request *request, struct bytes stored)
 {
-	struct redis *redis = caller->redis;
-	uint32_t key_count = command ? command_key_count(command, count) : 0;
+	const size_t prefix = request_prefix(request).size;
+	if (prefix == 0 && bytes_equal(stored, bytes_text(empty_key)))
+		return bytes_of(stored.data, 0);
+	return bytes_of((const uint8_t *)stored.data + prefix, stored.size - prefix);
+}
+
+/* What is put before a key's name to get the stored key. */
+static struct bytes prefix_for(const struct request *request, uint32_t database, struct bytes name)
+{
+	const char *prefix = redis_database_find(request->redis, request->user, database)->prefix;
+	static_assert(sizeof(empty_key) <= REDIS_PREFIX_MAX, "requests reserve this much per key");
+	return bytes_text(prefix[0] == '\0' && name.size == 0 ? empty_key : prefix);
+}
+
+static struct request *create(struct redis *redis, const struct redis_user *user, uint8_t protocol,
+	const struct command *command, const struct bytes *arguments, uint32_t count, uint32_t database)
+{
+	uint32_t key_count = command ? command_keys_in(command, arguments, count) : 0;
 	uint32_t step_count = key_count > 0 && works_apart(redis, command) ? key_count : 0;
 	uint32_t part_count = step_count > 1 || (command && command->kind == COMMAND_EACH) ? step_count : 0;
 	size_t size = sizeof(struct request) + count * sizeof(struct bytes) + step_count * sizeof(struct step) +
@@ -47,25 +66,25 @@ struct request *request_new(struct caller *caller, const struct command *command
 	memset(request, 0, sizeof(*request));
 	list_init(&request->of_caller);
 	list_init(&request->of_holding);
-	request->caller = caller;
 	request->redis = redis;
-	login_assign(&request->user, caller->user);
+	login_assign(&request->user, user);
 	request->command = command;
 	request->steps = (struct step *)(request + 1);
 	request->parts = part_count > 0 ? (struct writer *)(request->steps + step_count) : NULL;
 	request->arguments = (struct bytes *)((struct writer *)(request->steps + step_count) + part_count);
 	request->argument_count = count;
 	request->step_count = request->open = step_count;
+	request->key_count = key_count;
 	request->database = database;
 	request->size = size;
 	request->blind = command && command_is_blind(command, arguments, count);
-	writer_init(&request->reply, caller->protocol);
+	writer_init(&request->reply, protocol);
 	uint8_t *to = (uint8_t *)(request->arguments + count);
 	for (uint32_t i = 0, key = 0; i < count; i++) {
 		uint8_t *begin = to;
 		if (key < key_count && i == command_key_position(command, key)) {
-			struct bytes prefix =
-				prefix_of(caller, database_of_key(command, arguments, count, key, database));
+			struct bytes prefix = prefix_for(
+				request, database_of_key(command, arguments, count, key, database), arguments[i]);
 			memcpy(to, prefix.data, prefix.size);
 			to += prefix.size;
 			key++;
@@ -80,13 +99,67 @@ struct request *request_new(struct caller *caller, const struct command *command
 		list_init(&request->steps[i].of_line);
 	}
 	for (uint32_t i = 0; i < part_count; i++)
-		writer_init(&request->parts[i], caller->protocol);
+		writer_init(&request->parts[i], protocol);
 	redis_memory(redis, (int64_t)size);
 	return request;
 }
 
+struct request *request_new(struct caller *caller, const struct command *command, const struct bytes *arguments,
+	uint32_t count, uint32_t database)
+{
+	struct request *request =
+		create(caller->redis, caller->user, caller->protocol, command, arguments, count, database);
+	if (request)
+		request->caller = caller;
+	return request;
+}
+
+struct request *request_new_inside(
+	const struct request *script, const struct command *command, const struct bytes *arguments, uint32_t count)
+{
+	struct request *request =
+		create(script->redis, script->user, RESP2, command, arguments, count, script->database);
+	if (request)
+		request->in_script = true;
+	return request;
+}
+
+bool request_keys_fit(const struct request *request)
+{
+	for (uint32_t i = 0; i < request->key_count; i++)
+		if (request_key(request, i).size > KEY_LIMIT)
+			return false;
+	return true;
+}
+
+bool request_may_write(struct request *request, char error[REDIS_ERROR_MAX])
+{
+	char why[CLIENT_WHY_MAX];
+	if (!request_keys_fit(request)) {
+		snprintf(error, REDIS_ERROR_MAX, KEY_TOO_LARGE);
+		return false;
+	}
+	for (uint32_t i = 0; i < request->key_count; i++) {
+		enum client_refusal refusal =
+			client_embed_check(request->redis->client, request_key(request, i), true, why);
+		if (refusal != CLIENT_REFUSAL_NONE) {
+			request_log_refusal(request);
+			request_count_refusal(request, refusal);
+			snprintf(error, REDIS_ERROR_MAX, "RESIDENCY %s", why);
+			return false;
+		}
+		if (request->command->run == run_mset && request->arguments[2 * i + 2].size > VALUE_LIMIT) {
+			snprintf(error, REDIS_ERROR_MAX, VALUE_TOO_LARGE);
+			return false;
+		}
+	}
+	return true;
+}
+
 void request_free(struct request *request)
 {
+	if (request->command && request->command->script_free)
+		request->command->script_free(request);
 	redis_memory(request->redis, -(int64_t)request->size);
 	list_remove(&request->of_caller);
 	list_remove(&request->of_holding);
@@ -127,6 +200,14 @@ void request_fail(struct request *request, const char *error)
 	request_finish(request);
 }
 
+void request_fail_partly(struct request *request, const char *error)
+{
+	static const char code[] = "UNCERTAIN ";
+	char text[2 * REDIS_ERROR_MAX];
+	snprintf(text, sizeof(text), "%ssome of the keys may have been changed: %s", code, error);
+	request_fail(request, strncmp(error, code, strlen(code)) == 0 ? error : text);
+}
+
 void request_count_refusal(struct request *request, enum client_refusal refusal)
 {
 	if (!request->refusal_counted)
@@ -152,21 +233,21 @@ static void step_leave(struct step *step)
 	step->line = NULL;
 }
 
-void request_join(struct request *request)
+bool request_join(struct request *request)
 {
 	uint32_t joined = 0;
 	while (joined < request->step_count) {
-		struct bytes key = request->whole ? whole_key(request->whole, joined)
-						  : request->arguments[command_key_position(request->command, joined)];
+		struct bytes key = request->whole ? whole_key(request->whole, joined) : request_key(request, joined);
 		if (!step_join(request->redis, &request->steps[joined], key))
 			break;
 		joined++;
 	}
 	if (joined == request->step_count)
-		return;
+		return true;
 	for (uint32_t i = 0; i < joined; i++)
 		step_leave(&request->steps[i]);
 	request_fail(request, "OOM out of memory");
+	return false;
 }
 
 void request_wake(struct request *request)
@@ -254,7 +335,16 @@ static void count_part(struct request *request, struct writer *part)
 		request_grow(request, part->size);
 }
 
-void step_done(struct step *step)
+/* Its reply is the first step's error, which may claim that nothing was applied. */
+static void fail_after_effect(struct request *request)
+{
+	const struct bytes line = writer_bytes(&request->reply);
+	char error[REDIS_ERROR_MAX];
+	snprintf(error, sizeof(error), "%.*s", (int)(line.size - strlen("-\r\n")), (const char *)line.data + 1);
+	request_fail_partly(request, error);
+}
+
+static void step_end(struct step *step)
 {
 	struct request *request = step->request;
 	if (request->parts)
@@ -264,12 +354,25 @@ void step_done(struct step *step)
 		return;
 	if (!request->failed)
 		put_together(request);
-	request_finish(request);
+	if (request->failed && request->has_effect && !request->reply.failed)
+		fail_after_effect(request);
+	else
+		request_finish(request);
+}
+
+void step_done(struct step *step)
+{
+	struct request *request = step->request;
+	if (request->command->run == run_mset || (request->command->run == run_delete && step->sum > 0))
+		request->has_effect = true;
+	step_end(step);
 }
 
 void step_failed(struct step *step, const char *error)
 {
 	if (!step->request->failed)
 		fail(step->request, error);
-	step_done(step);
+	if (step->request->step_count > 1 && strncmp(error, "UNCERTAIN ", strlen("UNCERTAIN ")) == 0)
+		step->request->has_effect = (step->request->command->flags & COMMAND_WRITES) != 0;
+	step_end(step);
 }

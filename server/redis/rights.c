@@ -76,7 +76,7 @@ static bool refuse(const struct check *check, uint8_t missing, struct bytes key,
 
 static uint8_t rights_for_key(const struct request *request, enum command_rule rule, uint32_t position)
 {
-	const bool queued = request->caller != NULL && request->caller->multi != NULL;
+	const bool queued = request->in_script || (request->caller != NULL && request->caller->multi != NULL);
 
 	if (rule == RULE_READ || rule == RULE_DESCRIBE || (rule == RULE_COPY && position == 0))
 		return ACCESS_READ;
@@ -90,7 +90,7 @@ static uint8_t rights_for_key(const struct request *request, enum command_rule r
 static bool check_keys(const struct check *check, enum command_rule rule)
 {
 	const struct request *request = check->request;
-	const uint32_t count = command_key_count(request->command, request->argument_count);
+	const uint32_t count = request->key_count;
 
 	for (uint32_t i = 0; i < count; i++) {
 		const struct bytes key = request->arguments[command_key_position(request->command, i)];

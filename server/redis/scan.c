@@ -2,6 +2,11 @@
  * is left, the time is up, or their client has gone. What they see is what dom_scan gives: each page is true of its
  * time, all of them together of no single one.
  *
+ * SCAN, KEYS, DBSIZE and RANDOMKEY leave out what this node or the user may not read.
+ *
+ * A node that does not know a SCAN cursor searches for the key that it names (cursors.h). If that key is gone, the scan
+ * starts over: SCAN may return a key twice, but must not miss one.
+ *
  * KEYS and FLUSH* work in databases that the configuration names. Without a name, database 0 is every key of the
  * cluster that this node may touch, and nobody has said that it is this port's to empty. */
 #include <stdlib.h>
@@ -18,12 +23,18 @@ enum {
 	FLUSH_PAGE = 256,
 	SCAN_COUNT = 10,
 	TIME_MAX_S = 60,
+	SEARCH_MS = 1000,	    /* After this long, SCAN returns an empty page and the client asks again. */
 	PATTERN_MAX = 2 * KEY_LIMIT /* the longest key with a \ before each byte */
 };
 
 struct walk {
 	void (*page)(struct request *request, dom_call *call); /* frees the call; asks for the next or ends it */
 	uint64_t cursor;				       /* that SCAN was given */
+	uint64_t passed;				       /* SCAN: keys up to `after`. */
+	uint64_t search_end_ns;
+	int64_t scan_count; /* SCAN's COUNT, while `count` is that of a search. */
+	bool from_hint;	    /* The search began at another cursor's position, not at the first key. */
+	bool deleted;	    /* FLUSH: a key is gone, or may be. */
 	uint64_t deadline_ns;
 	int64_t count;
 	bool nothing;	      /* of another type than there is */
@@ -41,16 +52,11 @@ struct walk {
 
 /* --- pages --------------------------------------------------------------------------------------------------- */
 
-static struct bytes database_prefix(const struct request *request)
-{
-	return bytes_text(redis_database_find(request->redis, request->user, request->database)->prefix);
-}
-
 /* What all matches begin with, so that no more is read than that. */
 static void set_prefix(struct request *request)
 {
 	struct walk *walk = request->walk;
-	struct bytes prefix = database_prefix(request);
+	struct bytes prefix = request_prefix(request);
 	size_t more = glob_prefix(walk->pattern);
 	more = more > KEY_LIMIT ? KEY_LIMIT : more;
 	memcpy(walk->prefix, prefix.data, prefix.size);
@@ -90,6 +96,14 @@ static struct walk *begin(struct request *request, void (*page)(struct request *
 
 static void scan_page(struct request *request, dom_call *call);
 
+static void fail(struct request *request, const char *error)
+{
+	if (request->walk->deleted)
+		request_fail_partly(request, error);
+	else
+		request_fail(request, error);
+}
+
 static void on_page(dom_call *call, void *arg)
 {
 	struct request *request = arg;
@@ -101,7 +115,7 @@ static void on_page(dom_call *call, void *arg)
 		request->walk->page(request, call);
 		return;
 	}
-	request_fail(request, store_error(request, call, text));
+	fail(request, store_error(request, call, text));
 	dom_call_free(call);
 }
 
@@ -109,28 +123,46 @@ static void next_page(struct request *request)
 {
 	const struct walk *walk = request->walk;
 	if (!request->caller || clock_boot_ns() > walk->deadline_ns) {
-		request_fail(request, "ERR the command timed out after 60 s because there are too many keys; use SCAN");
+		fail(request, "ERR the command timed out after 60 s because there are too many keys; use SCAN");
 		return;
 	}
 	const dom_options options = traced((dom_options)DOM_OPTIONS, request);
-	request->call = dom_scan(request->redis->client, (dom_bytes){ walk->prefix, walk->prefix_size },
-		(dom_bytes){ walk->after, walk->after_size }, (uint32_t)walk->count, &options);
+	const struct bytes prefix = bytes_of(walk->prefix, walk->prefix_size);
+	const struct bytes after = bytes_of(walk->after, walk->after_size);
+	dom_client *client = request->redis->client;
+	if (request->command->flags & COMMAND_WRITES) /* A flush must not pass over keys and report success. */
+		request->call =
+			dom_scan(client, public_bytes(prefix), public_bytes(after), (uint32_t)walk->count, &options);
+	else
+		request->call = client_embed_scan_readable(client, prefix, after, (uint32_t)walk->count, &options);
 	if (request->call)
 		dom_call_on_done(request->call, on_page, request);
 	else
-		request_fail(request, "OOM out of memory");
+		fail(request, "OOM out of memory");
+}
+
+static bool is_visible(const struct request *request, struct bytes key)
+{
+	char why[STORE_ERROR_MAX];
+	return user_may(request, key, false, why) && rights_held(request, ACCESS_READ, key);
+}
+
+static void set_after(struct walk *walk, struct bytes key)
+{
+	assert(key.size <= sizeof(walk->after));
+	if (key.size > 0)
+		memcpy(walk->after, key.data, key.size);
+	walk->after_size = key.size;
 }
 
 /* The key as its client knows it, when it matches and is for the client's eyes. */
 static bool take_key(const struct request *request, const dom_call *call, size_t row, struct bytes *key)
 {
-	size_t prefix = database_prefix(request).size;
-	dom_bytes whole = dom_call_key(call, row);
-	char why[STORE_ERROR_MAX];
-	*key = bytes_of((const uint8_t *)whole.data + prefix, whole.size - prefix);
+	const struct bytes stored = own_bytes(dom_call_key(call, row));
+	*key = request_key_name(request, stored);
 	return !request->walk->nothing &&
 	       (request->walk->pattern.size == 0 || glob_matches(request->walk->pattern, *key, false)) &&
-	       user_may(request, own_bytes(whole), false, why) && rights_held(request, ACCESS_READ, own_bytes(whole));
+	       is_visible(request, stored);
 }
 
 /* True: there is more behind this page, and the next one begins there. */
@@ -139,67 +171,138 @@ static bool go_behind(struct walk *walk, const dom_call *call)
 	size_t rows = dom_call_rows(call);
 	if (rows == 0 || !dom_call_more(call))
 		return false;
-	dom_bytes last = dom_call_key(call, rows - 1);
-	assert(last.size <= sizeof(walk->after));
-	memcpy(walk->after, last.data, last.size);
-	walk->after_size = last.size;
+	set_after(walk, own_bytes(dom_call_key(call, rows - 1)));
 	return true;
 }
 
 /* --- SCAN ---------------------------------------------------------------------------------------------------- */
 
-static uint64_t owner_of(const struct request *request)
+static uint64_t scope_of(const struct request *request)
 {
-	return hash64_seeded(bytes_text(request->user->name), request->redis->seed);
+	return hash64_seeded(request_prefix(request), hash64_seeded(bytes_text(request->user->name), 0));
 }
 
-/* A cursor's position is stored behind its owner. Returns 0 without memory. */
-static uint64_t save_cursor(const struct request *request)
+static void save_position(const struct request *request, uint64_t cursor, bool searching)
 {
 	const struct walk *walk = request->walk;
-	const uint64_t owner = owner_of(request);
-	uint8_t saved[sizeof(owner) + KEY_LIMIT];
-	memcpy(saved, &owner, sizeof(owner));
-	memcpy(saved + sizeof(owner), walk->after, walk->after_size);
-	return cursors_put(request->redis->cursors, walk->cursor, bytes_of(saved, sizeof(owner) + walk->after_size),
-		clock_boot_ns());
+	const struct scan_position position = { .cursor = cursor,
+		.scope = scope_of(request),
+		.passed = walk->passed,
+		.after = bytes_of(walk->after, walk->after_size),
+		.searching = searching };
+	cursors_put(request->redis->cursors, &position);
 }
 
-/* Under access control a cursor is private, because it shows where its owner's last key sorts among other keys. */
-static bool load_cursor(const struct request *request, struct bytes *after)
+static void reply_page(struct request *request, uint64_t cursor)
 {
-	const uint64_t owner = owner_of(request);
-	struct bytes saved;
-	if (!cursors_get(request->redis->cursors, request->walk->cursor, clock_boot_ns(), &saved))
-		return false;
-	*after = bytes_of((const uint8_t *)saved.data + sizeof(owner), saved.size - sizeof(owner));
-	return memcmp(saved.data, &owner, sizeof(owner)) == 0 || !front_enforces(&request->redis->access);
+	struct writer *reply = &request->reply;
+	char text[NUMBER_SIZE_MAX];
+	write_array(reply, 2);
+	write_bulk(reply, bytes_of(text, number_write(text, (int64_t)cursor)));
+	write_array(reply, request->walk->found);
+	write_raw(reply, writer_bytes(&request->walk->keys));
+	request_finish(request);
 }
 
+/* Anybody can compute a cursor's hash, so it names only a key that the user may read. After a long run of other keys
+ * it is hashed with this node's secret instead, and means nothing to other nodes. */
 static void scan_page(struct request *request, dom_call *call)
 {
 	struct walk *walk = request->walk;
-	struct writer *reply = &request->reply;
-	char text[NUMBER_SIZE_MAX];
+	const size_t rows = dom_call_rows(call);
+	size_t visible = rows;
 	struct bytes key;
-	uint64_t cursor = 0;
-	size_t count = 0;
-	for (size_t row = 0; row < dom_call_rows(call); row++) {
+	for (size_t row = 0; row < rows; row++) {
 		if (!take_key(request, call, row, &key))
 			continue;
 		write_bulk(&walk->keys, key);
-		count++;
+		walk->found++;
 	}
-	if (go_behind(walk, call)) {
-		cursor = save_cursor(request);
-		reply->failed = cursor == 0;
-	}
-	write_array(reply, 2);
-	write_bulk(reply, bytes_of(text, number_write(text, (int64_t)cursor)));
-	write_array(reply, count);
-	write_raw(reply, writer_bytes(&walk->keys));
-	request_finish(request);
+	while (visible > 0 && !is_visible(request, own_bytes(dom_call_key(call, visible - 1))))
+		visible--;
+	const bool more = go_behind(walk, call);
+	if (more && visible > 0)
+		set_after(walk, own_bytes(dom_call_key(call, visible - 1)));
+	walk->passed += visible > 0 ? visible : rows;
 	dom_call_free(call);
+	if (!more) {
+		reply_page(request, 0);
+	} else if (visible == 0 && clock_boot_ns() < walk->search_end_ns) {
+		rate_charge(request, 1);
+		walk->count = PAGE_MAX;
+		next_page(request);
+	} else {
+		const uint64_t cursor = cursor_make(visible > 0 ? scope_of(request) : request->redis->seed,
+			bytes_of(walk->after, walk->after_size), walk->passed);
+		save_position(request, cursor, false);
+		reply_page(request, cursor);
+	}
+}
+
+static void scan_from(struct request *request, struct bytes after, uint64_t passed)
+{
+	struct walk *walk = request->walk;
+	set_after(walk, after);
+	walk->passed = passed;
+	walk->page = scan_page;
+	walk->count = walk->scan_count;
+	next_page(request);
+}
+
+static void search_page(struct request *request, dom_call *call);
+
+static void search_from(struct request *request, const struct scan_position *position)
+{
+	struct walk *walk = request->walk;
+	set_after(walk, position ? position->after : bytes_of(NULL, 0));
+	walk->passed = position ? position->passed : 0;
+	walk->page = search_page;
+	walk->count = PAGE_MAX;
+	next_page(request);
+}
+
+static void search_page(struct request *request, dom_call *call)
+{
+	struct walk *walk = request->walk;
+	const uint64_t scope = scope_of(request);
+	for (size_t row = 0; row < dom_call_rows(call); row++) {
+		const struct bytes key = own_bytes(dom_call_key(call, row));
+		walk->passed++;
+		if (cursor_names(walk->cursor, scope, key) && is_visible(request, key)) {
+			scan_from(request, key, walk->passed);
+			dom_call_free(call);
+			return;
+		}
+	}
+	const bool more = go_behind(walk, call);
+	dom_call_free(call);
+	if (walk->from_hint) {
+		walk->from_hint = false;
+		search_from(request, NULL);
+	} else if (!more || walk->passed > cursor_search_max(walk->cursor)) {
+		scan_from(request, bytes_of(NULL, 0), 0);
+	} else if (clock_boot_ns() < walk->search_end_ns) {
+		next_page(request);
+	} else {
+		save_position(request, walk->cursor, true);
+		reply_page(request, walk->cursor);
+	}
+}
+
+static void resume(struct request *request)
+{
+	struct walk *walk = request->walk;
+	const struct cursors *cursors = request->redis->cursors;
+	const struct scan_position *position = cursors_get(cursors, scope_of(request), walk->cursor);
+	if (position && !position->searching) {
+		scan_from(request, position->after, position->passed);
+		return;
+	}
+	if (!position) { /* A client that rotates among nodes is a little past where this node last saw it. */
+		position = cursors_get(cursors, scope_of(request), 0);
+		walk->from_hint = position != NULL;
+	}
+	search_from(request, position);
 }
 
 /* False: the error is written. */
@@ -252,7 +355,6 @@ static bool parse_cursor(struct bytes text, uint64_t *cursor)
 void task_scan(struct request *request)
 {
 	struct walk *walk = begin(request, scan_page);
-	struct bytes after = { NULL, 0 };
 	if (!walk)
 		return;
 	if (!parse_cursor(request->arguments[1], &walk->cursor)) {
@@ -263,14 +365,12 @@ void task_scan(struct request *request)
 		request_finish(request);
 		return;
 	}
-	if (walk->cursor != 0 && !load_cursor(request, &after)) {
-		request_fail(request, "ERR cursor expired, start again");
-		return;
-	}
-	if (after.size > 0)
-		memcpy(walk->after, after.data, after.size);
-	walk->after_size = after.size;
-	next_page(request);
+	walk->scan_count = walk->count;
+	walk->search_end_ns = clock_boot_ns() + (uint64_t)SEARCH_MS * 1000000;
+	if (cursor_search_max(walk->cursor) == 0)
+		next_page(request);
+	else
+		resume(request);
 }
 
 /* --- KEYS, DBSIZE, RANDOMKEY --------------------------------------------------------------------------------- */
@@ -374,7 +474,7 @@ static void page_deleted(struct request *request)
 {
 	struct walk *walk = request->walk;
 	if (walk->error[0] != '\0')
-		request_fail(request, walk->error);
+		fail(request, walk->error);
 	else if (walk->more)
 		next_page(request);
 	else
@@ -388,6 +488,7 @@ static void on_deleted(dom_call *call, void *arg)
 	enum dom_status status = dom_call_status(call);
 	if (status != DOM_OK && status != DOM_NOT_FOUND)
 		store_error(request, call, request->walk->error);
+	request->walk->deleted |= status == DOM_OK || status == DOM_UNKNOWN_OUTCOME;
 	request_wrote(request, call);
 	deletion->call = NULL;
 	dom_call_free(call);

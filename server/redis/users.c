@@ -95,12 +95,12 @@ bool request_is_allowed(struct request *request, char error[STORE_ERROR_MAX])
 	bool writes = command->flags & COMMAND_WRITES, reads;
 	if (!rights_check(request, error))
 		return false;
-	if (request->user->place[0] == '\0' || !command_is_whole(command, request->argument_count))
+	if (request->user->place[0] == '\0' || command->script) /* whole_call() checks what a script does. */
 		return true;
-	reads = !writes || !(request->blind || command->run == run_delete); /* INCR tells what was there */
-	uint32_t count = command_key_count(command, request->argument_count);
-	for (uint32_t i = 0; i < count; i++) {
-		struct bytes key = request->arguments[command_key_position(command, i)];
+	const bool deletes = command->run == run_delete && !request->in_script;
+	reads = !writes || !(request->blind || deletes); /* INCR tells what was there */
+	for (uint32_t i = 0; i < request->key_count; i++) {
+		struct bytes key = request_key(request, i);
 		if (client_embed_subject(request->redis->client, key, NULL) != CLIENT_SUBJECT_NONE)
 			continue; /* The library checks the place at the subject's home: written_for and read_for. */
 		if ((writes && !user_authorize(request, key, true, error)) ||

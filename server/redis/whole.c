@@ -1,59 +1,90 @@
-/* server/redis/whole.c: commands that see and write several keys at one point: RENAME, COPY, MSET, MSETNX, EXEC.
+/* Atomic multi-key commands, with optimistic concurrency control. See server/redis/whole.h.
  *
- * Such a request stands in the lines of all its keys; since it joined them in one go, two requests stand in the same
- * order in every line that they share, and none waits in a circle. When it is first everywhere it holds these lines:
- * nobody else of this gateway touches the keys. It reads them, runs in memory what was asked, and commits one
- * transaction of the store that expects each key that was read to have its version still. If so, all of it took effect
- * there, at one point. If another gateway was faster it reads and runs again, unless a watched key has changed: then
- * EXEC answers nil.
+ * A request joins the queues (lines) of all its keys at once, so two requests have the same order in every queue they
+ * share and cannot deadlock. When it is first in all of them, it reads the keys into a view, runs its commands there,
+ * and commits one transaction that expects every version it read. After a conflict it reads and runs again, unless a
+ * watched key has changed. A key that is set before anything looks at it is neither read nor expected.
  *
- * Requests on the same keys that stand next in all of these lines ride along: fifty clients that set the same ten keys
- * cost one commit a turn. Where nothing changes there is none that would prove what was read, and only those ride that
- * had come before it was.
+ * The queues give pipelines their order and keep this node's clients from conflicting with each other. Atomicity rests
+ * on the commit alone, so a script may also use keys whose queues it has not joined.
  *
- * A key whose first command sets it whatever was there is not read and not expected.
+ * Requests that are next in all these queues *ride* along: they run on the same view and share the commit.
  *
- * What changes nothing needs a point too, and several reads are not one by themselves. So all is read once more, after
- * the last of the first reads: a key that has the same version both times had it all the while (a version names one
- * write), so between the two all of them had what was answered. Absent keys have no version that would tell; with one
- * of them a transaction that only expects goes through the log. */
+ * A run that changes nothing has no commit to validate it, so its reads must form a snapshot. They do if:
+ *  - this node answered all of them from memory without returning to the event loop. It applied nothing and renewed no
+ *    lease in between, so each would have returned the same at the time of the first;
+ *  - they came from dom_get_many(); or
+ *  - a second round returns the same versions. Absent keys have none, so they need a commit that only expects. */
+#include "server/redis/whole.h"
+
 #include <stdlib.h>
 
+#include "base/buffer.h"
+#include "base/clock.h"
 #include "server/redis/redis_internal.h"
+#include "server/redis/view.h"
 
-enum { CONFLICTS_MAX = 100 };
-static const char crossed[] = "CROSSSLOT Keys in request don't hash to the same slot";
-
-struct wanted {
-	struct bytes key;
-	uint64_t seen; /* the version that the read before gave; 0: none, or absent */
+enum {
+	CONFLICTS_MAX = 100,
+	STRICT_DELETES_MAX = 3,	      /* Conflicts before tolerate_overwrites(). */
+	READS_OPEN_MAX = 256,	      /* Per request. */
+	BOARDING_NS_MAX = 10000000,   /* After this much running time, further requests wait for the next commit. */
+	RIDERS_UNLIMITED = INT32_MAX, /* For `riders_max`. */
 };
+
+static const char cross_slot[] = "CROSSSLOT Keys in request don't hash to the same slot";
+static const char no_memory[] = "OOM out of memory";
+static const char too_large[] = "ERR the transaction exceeds 16 MiB";
+
 struct whole {
-	struct list queue;  /* requests of an EXEC, in order */
-	struct list riders; /* requests that are carried out with this one */
-	uint32_t queued;
+	struct view view;   /* Its first step_count keys are those of the request's steps. */
+	struct list queue;  /* The commands of an EXEC, in order. */
+	struct list riders; /* Requests that have run on this view and share its commit. */
 	struct watched *watched;
-	uint32_t watched_count;
-	uint32_t open; /* reads under way */
+	uint32_t queued, watched_count;
+	uint64_t begun; /* redis->commands when the request arrived. */
 	uint16_t conflicts;
-	bool exec, read_all;
-	uint64_t begun, read;	     /* commands that the gateway had taken then; read: when the last reads began */
-	bool alone;		     /* takes no riders: with some it was refused */
-	char error[STORE_ERROR_MAX]; /* of a read; "": none */
-	uint32_t key_max;	     /* so many there is room for */
-	struct wanted *keys;	     /* each once, in the order of the request's steps */
+	bool exec;
+	bool unqueued; /* It reads without waiting for its turn; see may_skip_queues(). */
+
+	uint64_t read_since; /* redis->commands when the oldest read in the view began. */
+	dom_call *snapshot;  /* A finished dom_get_many() that the view borrows from, or NULL. */
+	size_t read_size;    /* Bytes of values that the view holds from single reads. */
+	uint32_t next_read;  /* Position in the view of the next key to consider reading. */
+	uint32_t reads_open;
+	bool is_snapshot;   /* The reads in the view are known to be consistent. */
+	bool exceeds_batch; /* dom_get_many() refused the size of the values. */
+
+	struct request *running; /* The command that is running on the view. */
+	size_t reply_start;	 /* Where its reply begins in the holder's. */
+	int64_t now_ms;
+	uint64_t boarding_end_ns;
+	uint32_t rider_count, riders_max;
+
+	char error[STORE_ERROR_MAX]; /* Why the request must fail; "" if nothing has gone wrong. */
 	struct step steps[];
 };
 
+static void read_again(struct request *request, bool snapshot);
+static void read_missing(struct request *request);
+static void run(struct request *request);
+
 struct bytes whole_key(const struct whole *whole, uint32_t step)
 {
-	return whole->keys[step].key;
+	return whole->view.keys[step].name;
+}
+
+int64_t whole_now_ms(const struct request *holder)
+{
+	return holder->whole->now_ms;
 }
 
 void whole_free(struct whole *whole)
 {
 	if (!whole)
 		return;
+	view_free(&whole->view);
+	dom_call_free(whole->snapshot);
 	for (struct list *link; (link = list_first(&whole->queue));)
 		request_free(LIST_ENTRY(link, struct request, of_caller));
 	for (uint32_t i = 0; i < whole->watched_count; i++)
@@ -62,57 +93,91 @@ void whole_free(struct whole *whole)
 	free(whole);
 }
 
+static void set_error(struct whole *whole, const char *error)
+{
+	memcpy(whole->error, error, strlen(error) + 1);
+}
+
+/* Whether the request is MGET, EXISTS, LCS or another plain read. */
+static bool only_reads(const struct request *request)
+{
+	return request->command->run != NULL && !(request->command->flags & COMMAND_WRITES);
+}
+
 /* --- which keys ---------------------------------------------------------------------------------------------- */
 
-static struct bytes key_of(const struct request *request, uint32_t key)
+static bool may_read(const struct request *request, struct bytes key)
 {
-	return request->arguments[command_key_position(request->command, key)];
+	char why[STORE_ERROR_MAX];
+	return rights_held(request, ACCESS_READ, key) && user_may(request, key, false, why) &&
+	       client_embed_check(request->redis->client, key, false, why) == CLIENT_REFUSAL_NONE;
 }
 
-static uint32_t key_count_of(const struct request *request)
+bool whole_is_preferred(const struct request *request)
 {
-	bool complete = command_is_whole(request->command, request->argument_count); /* else it will say so */
-	return complete ? command_key_count(request->command, request->argument_count) : 0;
+	const struct command *command = request->command;
+	const struct redis *redis = request->redis;
+	if (request->key_count < 2 || request->key_count > DOM_TXN_KEYS_MAX || command->run == run_watch ||
+		(command->kind != COMMAND_COUNT && command->kind != COMMAND_EACH) || redis->mset_split ||
+		!redis_has_transactions(redis))
+		return false;
+	if (only_reads(request))
+		return request->caller->read.read <= DOM_STRONG;
+	/* DEL needs only the right to write, but counting keys inside a transaction means reading them. */
+	for (uint32_t i = 0; i < request->key_count; i++)
+		if (!may_read(request, request_key(request, i)))
+			return false;
+	return true;
 }
 
-/* Each key once. */
-static const char *add_key(struct request *request, struct bytes key)
+static const char *too_many_keys(const struct redis *redis)
 {
-	struct whole *whole = request->whole;
-	for (uint32_t i = 0; i < request->step_count; i++)
-		if (bytes_equal(whole->keys[i].key, key))
-			return NULL;
-	if (request->step_count == KEYS_TOGETHER_MAX)
-		return "ERR at most 256 keys can be changed atomically";
-	if (request->step_count > 0 && !(request->command->flags & COMMAND_SNAPSHOT) &&
-		!dom_keys_together(request->redis->client, public_bytes(whole->keys[0].key), public_bytes(key)))
-		return crossed;
-	assert(request->step_count < whole->key_max);
-	whole->keys[request->step_count] = (struct wanted){ .key = key };
-	whole->steps[request->step_count] = (struct step){ .request = request };
-	list_init(&whole->steps[request->step_count++].of_line);
+	return redis_has_transactions(redis) ? "ERR at most 10000 keys can be changed atomically"
+					     : "ERR at most 256 keys can be changed atomically";
+}
+
+/* Returns an error, or NULL. `needed` counts only for the key's first use. */
+static const char *add_key(struct request *holder, struct bytes name, bool needed, bool copy_name)
+{
+	struct view *view = &holder->whole->view;
+	const struct redis *redis = holder->redis;
+	if (view_find(view, name))
+		return NULL;
+	if (view->count >= redis_txn_keys_max(redis))
+		return too_many_keys(redis);
+	const bool one_shard = !redis_has_transactions(redis) && !(holder->command->flags & COMMAND_SNAPSHOT);
+	if (one_shard && view->count > 0 &&
+		!dom_keys_together(redis->client, public_bytes(view->keys[0].name), public_bytes(name)))
+		return cross_slot;
+	struct view_key *key = view_add(view, name, copy_name);
+	if (!key)
+		return no_memory;
+	key->needed = needed;
 	return NULL;
 }
 
-static const char *add_keys_of(struct request *request, const struct request *from)
+static const char *add_keys_of(struct request *holder, const struct request *from, bool copy_names)
 {
 	const char *error = NULL;
-	uint32_t count = key_count_of(from);
-	if (from->command->kind == COMMAND_WHOLE && count > KEYS_TOGETHER_MAX)
-		return "ERR at most 256 keys can be changed atomically";
-	for (uint32_t i = 0; i < count && !error; i++)
-		error = add_key(request, key_of(from, i));
+	if (from->command->kind == COMMAND_WHOLE && from->key_count > redis_txn_keys_max(holder->redis))
+		return too_many_keys(holder->redis);
+	for (uint32_t i = 0; i < from->key_count && !error; i++) {
+		const struct bytes key = request_key(from, i);
+		/* A script may declare keys that its user can only overwrite. */
+		const bool needed = from->command->script ? key.size <= KEY_LIMIT && may_read(from, key) : !from->blind;
+		error = add_key(holder, key, needed, copy_names);
+	}
 	return error;
 }
 
 static const char *add_keys(struct request *request)
 {
 	struct whole *whole = request->whole;
-	const char *error = whole->exec ? NULL : add_keys_of(request, request);
-	for (struct list *link = whole->queue.next; link != &whole->queue && !error; link = link->next)
-		error = add_keys_of(request, LIST_ENTRY(link, struct request, of_caller));
+	const char *error = add_keys_of(request, request, false);
 	for (uint32_t i = 0; i < whole->watched_count && !error; i++)
-		error = add_key(request, whole->watched[i].key);
+		error = add_key(request, whole->watched[i].key, true, false);
+	for (struct list *link = whole->queue.next; link != &whole->queue && !error; link = link->next)
+		error = add_keys_of(request, LIST_ENTRY(link, struct request, of_caller), false);
 	return error;
 }
 
@@ -128,65 +193,101 @@ static void take_over(struct whole *whole, struct caller *caller, struct multi *
 	caller->watched_count = 0;
 }
 
-/* At most so many keys: one that is named twice counts twice. */
+/* An upper bound: a key that is named twice counts twice. */
 static uint32_t count_keys(const struct request *request, const struct multi *multi)
 {
-	uint64_t count = multi ? request->caller->watched_count : key_count_of(request);
+	uint64_t count = multi ? request->caller->watched_count : request->key_count;
 	for (struct list *link = multi ? multi->queue.next : NULL; link && link != &multi->queue; link = link->next)
-		count += key_count_of(LIST_ENTRY(link, struct request, of_caller));
-	return count < KEYS_TOGETHER_MAX ? (uint32_t)count : KEYS_TOGETHER_MAX;
+		count += LIST_ENTRY(link, struct request, of_caller)->key_count;
+	return count < DOM_TXN_KEYS_MAX ? (uint32_t)count : DOM_TXN_KEYS_MAX;
 }
 
 static struct whole *whole_new(struct request *request, uint32_t key_max)
 {
-	size_t size = sizeof(struct whole) + key_max * (sizeof(struct step) + sizeof(struct wanted));
+	size_t size = sizeof(struct whole) + key_max * sizeof(struct step);
 	struct whole *whole = calloc(1, size);
 	if (!whole)
 		return NULL;
-	whole->key_max = key_max;
-	whole->keys = (struct wanted *)(whole->steps + key_max);
-	request_grow(request, size);
+	list_init(&whole->queue);
+	list_init(&whole->riders);
+	whole->view.seed = request->redis->seed;
+	whole->begun = request->redis->commands;
+	whole->riders_max = RIDERS_UNLIMITED;
+	request_grow(request, size + key_max * sizeof(struct view_key));
 	return whole;
+}
+
+/* `redis.mset: split` runs a MULTI without WATCH command by command, unless it fits one shard. */
+static bool must_split(const struct request *request, const char *error)
+{
+	const struct whole *whole = request->whole;
+	const struct view *view = &whole->view;
+	if (!whole->exec || !request->redis->mset_split || whole->watched_count > 0)
+		return false;
+	for (uint32_t i = 1; i < view->count; i++)
+		if (!dom_keys_together(
+			    request->redis->client, public_bytes(view->keys[0].name), public_bytes(view->keys[i].name)))
+			return true;
+	return error == cross_slot;
+}
+
+/* A read need not wait for other connections, or many MGETs that share one key would run one at a time. It waits only
+ * if its own pipeline has an earlier write to one of its keys. Either way, later commands on its keys wait for it. */
+static bool may_skip_queues(const struct request *request)
+{
+	if (!only_reads(request) || !request->caller)
+		return false;
+	for (uint32_t i = 0; i < request->step_count && request->caller->request_count > 1; i++) {
+		const struct step *step = &request->steps[i];
+		for (const struct list *link = step->of_line.prev; link != &step->line->steps; link = link->prev) {
+			const struct request *earlier = LIST_ENTRY(link, struct step, of_line)->request;
+			if (earlier->caller == request->caller && !only_reads(earlier))
+				return false;
+		}
+	}
+	return true;
 }
 
 void whole_begin(struct request *request, struct multi *multi)
 {
 	struct whole *whole = whole_new(request, count_keys(request, multi));
 	if (!whole) {
-		request_fail(request, "OOM out of memory");
+		request_fail(request, no_memory);
 		return;
 	}
-	list_init(&whole->queue);
-	list_init(&whole->riders);
-	whole->begun = request->redis->commands;
 	request->whole = whole;
 	request->steps = whole->steps;
+	request->step_count = 0;
+	request->parts = NULL;
 	if (multi)
 		take_over(whole, request->caller, multi);
 	const char *error = add_keys(request);
-	request->open = request->step_count;
-	if (error == crossed && multi && request->redis->mset_split && whole->watched_count == 0) {
-		request->step_count = 0;
+	if (must_split(request, error)) {
 		multi_apart(request, &whole->queue, whole->queued);
-	} else if (error) {
+		return;
+	}
+	if (error) {
 		request_fail(request, error);
-	} else if (request->step_count > 0) {
-		request_join(request);
-	} else {
+		return;
+	}
+	request->open = request->step_count = whole->view.count;
+	for (uint32_t i = 0; i < request->step_count; i++) {
+		whole->steps[i].request = request;
+		list_init(&whole->steps[i].of_line);
+	}
+	if (!request_join(request))
+		return;
+	whole->unqueued = may_skip_queues(request);
+	if (whole->unqueued || request->step_count == 0) {
+		request->open++; /* Never reaches 0, so the queues do not start it a second time. */
 		list_push_back(&request->redis->holding, &request->of_holding);
 		redis_turn_soon(request->redis);
 	}
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------- */
+/* --- finishing ----------------------------------------------------------------------------------------------- */
 
-static void release(struct request *request)
-{
-	for (uint32_t i = 0; i < request->step_count; i++)
-		line_release(&request->steps[i]);
-}
-
-/* Those that came after so many commands wait in their lines again, and may lead next. */
+/* Riders that arrived after command number `begun` go back to waiting in their queues. */
 static void unboard_since(struct request *request, uint64_t begun)
 {
 	LIST_EACH_SAFE(link, &request->whole->riders)
@@ -199,11 +300,6 @@ static void unboard_since(struct request *request, uint64_t begun)
 	}
 }
 
-static void unboard(struct request *request)
-{
-	unboard_since(request, 0);
-}
-
 static void end(struct request *request, const char *error)
 {
 	if (error)
@@ -212,132 +308,41 @@ static void end(struct request *request, const char *error)
 		request_finish(request);
 }
 
-/* Those who ride leave their lines behind it, then the lines go on. */
 static void finish(struct request *request, const char *error)
 {
-	struct list *riders = &request->whole->riders;
+	struct whole *whole = request->whole;
+	struct list *riders = &whole->riders;
 	for (struct list *link = riders->next; link != riders; link = link->next) {
 		struct request *rider = LIST_ENTRY(link, struct request, of_holding);
 		for (uint32_t i = 0; i < rider->step_count; i++)
 			list_remove(&rider->steps[i].of_line);
 	}
-	release(request);
+	for (uint32_t i = 0; i < request->step_count; i++)
+		line_release(&request->steps[i]);
+	view_forget(&whole->view); /* The reply may wait long for its turn; the values need not. */
+	view_rewind(&whole->view);
+	dom_call_free(whole->snapshot);
+	whole->snapshot = NULL;
 	for (struct list *link; (link = list_pop_front(riders));)
 		end(LIST_ENTRY(link, struct request, of_holding), error);
 	end(request, error);
 }
 
-/* --- running ------------------------------------------------------------------------------------------------- */
+/* --- committing ---------------------------------------------------------------------------------------------- */
 
-static struct line *line_in(const struct request *request, struct bytes key)
+/* DEL depends only on which keys exist. If one of them is overwritten so often that every commit conflicts, it is
+ * deleted whatever its version, and counted as it was last read. */
+static void tolerate_overwrites(const struct request *request)
 {
 	const struct whole *whole = request->whole;
-	uint32_t i = 0;
-	while (!bytes_equal(whole->keys[i].key, key))
-		i++;
-	assert(i < request->step_count);
-	return whole->steps[i].line;
-}
-
-/* On the values that `request` holds. False: it needs one that was not read. */
-static bool run_one(struct request *request, const struct request *what, int64_t now, struct writer *reply)
-{
-	struct value *values[KEYS_TOGETHER_MAX];
-	const struct command *command = what->command;
-	uint32_t count = key_count_of(what);
-	int64_t sum = 0, all = 0;
-	if (command->kind == COMMAND_CONNECTION) {
-		if (request->caller)
-			command->answer(request->caller, what->arguments, what->argument_count, reply);
-		return true;
-	}
-	bool apart = command->kind == COMMAND_COUNT || command->kind == COMMAND_EACH;
-	if (command->kind == COMMAND_EACH)
-		write_array(reply, count);
-	for (uint32_t i = 0; i < count && reply->size <= request->redis->answer_max; i++) {
-		struct line *line = line_in(request, key_of(what, i));
-		if (!line->known && !what->blind)
-			return false;
-		values[apart ? 0 : i] = &line->value;
-		if (apart)
-			request_run(what, values, i, 1, now, &sum, reply);
-		all += sum;
-	}
-	if (command->kind == COMMAND_COUNT)
-		write_number(reply, all);
-	if (!apart)
-		request_run(what, values, 0, count, now, &sum, reply);
-	for (uint32_t i = 0; i < count; i++) {
-		struct line *line = line_in(request, key_of(what, i));
-		line->known = line->known || line->value.changed;
-	}
-	return true;
-}
-
-static bool run_all(struct request *request)
-{
-	struct whole *whole = request->whole;
-	int64_t now = now_ms(request->redis);
-	writer_clear(&request->reply);
-	if (!whole->exec)
-		return run_one(request, request, now, &request->reply);
-	write_array(&request->reply, whole->queued);
-	for (struct list *link = whole->queue.next;
-		link != &whole->queue && request->reply.size <= request->redis->answer_max; link = link->next)
-		if (!run_one(request, LIST_ENTRY(link, struct request, of_caller), now, &request->reply))
-			return false;
-	return true;
-}
-
-/* Who stands next in all its lines, and all of these are held by `request`. */
-static struct request *next_rider(const struct request *request)
-{
-	const struct line *line = request->steps[0].line;
-	if (line->aboard->next == &line->steps)
-		return NULL;
-	struct request *next = LIST_ENTRY(line->aboard->next, struct step, of_line)->request;
-	if (!next->whole || next->whole->exec || (next->command->flags & COMMAND_SNAPSHOT) ||
-		!same_place(request_place(next), request_place(request)) ||
-		!logins_share_calls(request->redis, request->user, next->user, line_key(line)))
-		return NULL;
-	for (uint32_t i = 0; i < next->step_count; i++) {
-		const struct step *step = &next->steps[i];
-		if (step->line->state != LINE_HELD || step->of_line.prev != step->line->aboard ||
-			LIST_ENTRY(step->line->steps.next, struct step, of_line)->request != request)
-			return NULL;
-	}
-	return next;
-}
-
-/* What others want of the same keys next is done with it: one commit for all, as in a line of one key. */
-static void take_riders(struct request *request)
-{
-	int64_t now = now_ms(request->redis);
-	for (uint32_t i = 0; i < request->step_count; i++)
-		request->steps[i].line->aboard = &request->steps[i].of_line;
-	if (request->step_count == 0 || request->whole->alone || (request->command->flags & COMMAND_SNAPSHOT))
+	if (request->command->run != run_delete || whole->conflicts < STRICT_DELETES_MAX)
 		return;
-	for (struct request *rider; (rider = next_rider(request));) {
-		if (!run_one(request, rider, now, &rider->reply))
-			return;
-		for (uint32_t i = 0; i < rider->step_count; i++)
-			rider->steps[i].line->aboard = &rider->steps[i].of_line;
-		list_push_back(&request->whole->riders, &rider->of_holding);
+	for (uint32_t i = 0; i < whole->view.count; i++) {
+		struct view_key *key = &whole->view.keys[i];
+		key->overwritten = key->stored.exists && key->previous_version != 0 &&
+				   (key->overwritten || key->previous_version != key->stored.version);
 	}
 }
-
-static bool watched_stand(const struct request *request)
-{
-	const struct whole *whole = request->whole;
-	for (uint32_t i = 0; i < whole->watched_count; i++)
-		if (line_in(request, whole->watched[i].key)->value.version != whole->watched[i].version)
-			return false;
-	return true;
-}
-
-/* --- reading, committing ------------------------------------------------------------------------------------- */
-
-static void read_keys(struct request *request);
 
 static void on_committed(dom_call *call, void *arg)
 {
@@ -353,13 +358,10 @@ static void on_committed(dom_call *call, void *arg)
 	if (status == DOM_OK) {
 		finish(request, NULL);
 	} else if (status == DOM_CONFLICT && ++whole->conflicts <= CONFLICTS_MAX) {
-		unboard(request);
-		whole->read_all = true;
-		read_keys(request);
-	} else if (is_of_one(status) && !list_empty(&whole->riders)) { /* which may be any of them */
-		unboard(request);
-		whole->alone = true;
-		read_keys(request);
+		read_again(request, false);
+	} else if (is_of_one(status) && !list_empty(&whole->riders)) { /* Any of them may be the cause. */
+		whole->riders_max = 0;
+		read_again(request, false);
 	} else {
 		finish(request, store_error(request, call, text));
 	}
@@ -371,164 +373,486 @@ static void commit(struct request *request, bool writes)
 	const dom_options options = writes ? write_options(request) : traced(request->redis->strong, request);
 	dom_txn *txn = dom_txn_new(request->redis->client);
 	if (txn) {
-		for (uint32_t i = 0; i < request->step_count; i++)
-			line_add_to(request->steps[i].line, txn);
+		tolerate_overwrites(request);
+		view_add_to(&request->whole->view, txn);
 		request->call = dom_txn_commit(txn, &options);
 	}
 	if (!request->call) {
-		finish(request, "OOM out of memory");
+		finish(request, no_memory);
 		return;
 	}
 	request->redis->calls++;
 	dom_call_on_done(request->call, on_committed, request);
 }
 
-enum glance { GLANCE_ONE_POINT, GLANCE_AGAIN, GLANCE_BLIND };
-
-/* Were all keys that were looked at as they are now at one point? */
-static enum glance glance(const struct request *request)
+static bool can_read_snapshot(const struct request *request)
 {
-	struct whole *whole = request->whole;
-	enum glance result = GLANCE_ONE_POINT;
-	uint32_t known = 0;
-	bool absent = false;
-	for (uint32_t i = 0; i < request->step_count; i++) {
-		const struct line *line = request->steps[i].line;
-		if (!line->known)
-			continue;
-		known++;
-		absent = absent || line->value.version == 0;
-		if (line->value.version != whole->keys[i].seen)
-			result = GLANCE_AGAIN;
-		whole->keys[i].seen = line->value.version;
-	}
-	return known < 2 ? GLANCE_ONE_POINT : absent ? GLANCE_BLIND : result;
+	return !request->whole->exceeds_batch && redis_has_transactions(request->redis);
 }
 
-static void carry_out(struct request *request)
+/* All commands have run and nothing has changed. */
+static void validate_reads(struct request *request)
 {
 	struct whole *whole = request->whole;
-	bool changed = false;
-	if (whole->error[0] != '\0') {
-		finish(request, whole->error);
-		return;
+	uint32_t read = 0;
+	bool absent = false, repeated = true;
+	for (uint32_t i = 0; i < whole->view.count; i++) {
+		const struct view_key *key = &whole->view.keys[i];
+		read += key->is_read;
+		absent = absent || (key->is_read && !key->stored.exists);
+		repeated = repeated && key->stored.version == key->previous_version;
 	}
-	if (!watched_stand(request)) {
-		writer_clear(&request->reply);
-		write_null_array(&request->reply);
+	const bool exempt = (request->command->flags & COMMAND_SNAPSHOT) != 0;
+	if (read < 2 || whole->is_snapshot || exempt || (repeated && !absent)) {
+		unboard_since(request, whole->read_since); /* Later arrivals need later reads. */
 		finish(request, NULL);
-		return;
-	}
-	if (!run_all(request)) {
-		assert(!whole->read_all);
-		whole->read_all = true;
-		read_keys(request);
-		return;
-	}
-	if (request->reply.size > request->redis->answer_max) { /* nothing is written yet */
-		finish(request, ANSWER_TOO_LARGE);
-		return;
-	}
-	take_riders(request);
-	for (uint32_t i = 0; i < request->step_count; i++)
-		changed = changed || request->steps[i].line->value.changed;
-	enum glance seen = changed || (request->command->flags & COMMAND_SNAPSHOT) ? GLANCE_ONE_POINT : glance(request);
-	if (changed || seen == GLANCE_BLIND || whole->conflicts == CONFLICTS_MAX) {
-		commit(request, changed);
-	} else if (seen == GLANCE_AGAIN) {
-		unboard(request);
-		whole->read_all = true;
+	} else if (whole->conflicts < CONFLICTS_MAX && (can_read_snapshot(request) || !absent)) {
 		whole->conflicts++;
-		read_keys(request);
-	} else { /* true of the time of these reads: who came later needs reads of its own */
-		unboard_since(request, whole->read);
-		finish(request, NULL);
+		read_again(request, true);
+	} else {
+		commit(request, false);
 	}
 }
 
-/* Is the key set before anybody looks at it? */
-static bool needs_value(const struct request *request, struct bytes key)
+/* --- running ------------------------------------------------------------------------------------------------- */
+
+static enum script_result result_of(struct whole *whole, enum view_result result)
 {
-	const struct whole *whole = request->whole;
-	if (whole->read_all || !whole->exec)
-		return whole->read_all || !request->blind;
-	for (uint32_t i = 0; i < whole->watched_count; i++)
-		if (bytes_equal(whole->watched[i].key, key))
-			return true;
-	for (struct list *link = whole->queue.next; link != &whole->queue; link = link->next) {
-		const struct request *queued = LIST_ENTRY(link, struct request, of_caller);
-		uint32_t count = key_count_of(queued);
-		for (uint32_t i = 0; i < count; i++)
-			if (bytes_equal(key_of(queued, i), key))
-				return !queued->blind;
+	if (result == VIEW_TOO_LARGE)
+		set_error(whole, too_large);
+	return result == VIEW_DONE ? SCRIPT_DONE : SCRIPT_RESTART;
+}
+
+/* Returns an error for the script to see, or NULL. */
+static const char *check_call(const struct command *command, uint32_t count)
+{
+	if (!command)
+		return "ERR Unknown Redis command called from script";
+	if (!command_arity_fits(command, count))
+		return "ERR Wrong number of args calling Redis command from script";
+	if (!command->run || command->run == run_watch)
+		return "ERR This Redis command is not allowed from script";
+	return NULL;
+}
+
+bool whole_call(struct request *holder, const struct request *script, const struct bytes *arguments, uint32_t count,
+	struct writer *reply)
+{
+	struct whole *whole = holder->whole;
+	const struct command *command = command_find(arguments[0]);
+	const char *error = check_call(command, count);
+	char refusal[STORE_ERROR_MAX];
+	enum view_result result = VIEW_DONE;
+	int64_t database;
+	if (!error && command->run == run_copy && copy_has_database(arguments, count, &database) &&
+		!redis_database_find(script->redis, script->user, (uint64_t)database))
+		error = "ERR DB index is out of range";
+	struct request *call = error ? NULL : request_new_inside(script, command, arguments, count);
+	if (!error && !call)
+		error = no_memory;
+	if (!error && !request_is_allowed(call, refusal))
+		error = refusal;
+	if (!error && !request_keys_fit(call))
+		error = KEY_TOO_LARGE;
+	if (!error) {
+		const char *fatal = add_keys_of(holder, call, true);
+		if (fatal)
+			set_error(whole, fatal);
+		result = fatal ? VIEW_UNREAD : view_run(&whole->view, call, whole->now_ms, reply);
+		if (result == VIEW_DONE)
+			result = view_detach(&whole->view, call);
+	} else {
+		write_error(reply, error);
+	}
+	if (call)
+		request_free(call);
+	return result_of(whole, result) == SCRIPT_DONE;
+}
+
+static bool is_rider(const struct request *holder, const struct request *command)
+{
+	return command != holder && command->whole != NULL;
+}
+
+static enum script_result run_command(struct request *holder, struct request *command)
+{
+	struct whole *whole = holder->whole;
+	struct writer *reply = is_rider(holder, command) ? &command->reply : &holder->reply;
+	whole->running = command;
+	whole->reply_start = holder->reply.size;
+	if (command->command->script)
+		return command->command->script(holder, command, reply);
+	if (command->command->kind != COMMAND_CONNECTION)
+		return result_of(whole, view_run(&whole->view, command, whole->now_ms, reply));
+	if (holder->caller)
+		command->command->answer(holder->caller, command->arguments, command->argument_count, reply);
+	return SCRIPT_DONE;
+}
+
+static bool may_ride(const struct request *holder, const struct request *next)
+{
+	const struct view *view = &holder->whole->view;
+	if (!next->whole || next->whole->exec || next->whole->unqueued || (next->command->flags & COMMAND_SNAPSHOT) ||
+		!same_place(request_place(next), request_place(holder)))
+		return false;
+	/* A script's keys are not all known in advance, and each may be in the access log. */
+	if (next->command->script && next->user != holder->user)
+		return false;
+	for (uint32_t i = 0; i < next->step_count; i++) {
+		const struct step *step = &next->steps[i];
+		if (step->line->state != LINE_HELD || step->of_line.prev != step->line->aboard ||
+			LIST_ENTRY(step->line->steps.next, struct step, of_line)->request != holder ||
+			!logins_share_calls(holder->redis, holder->user, next->user, line_key(step->line)))
+			return false;
+		const struct view_key *key = view_find(view, line_key(step->line));
+		if (!next->blind && !key->is_read && !key->value.changed)
+			return false;
 	}
 	return true;
 }
 
-/* After a conflict every key is read again. That must leave out keys that the user may only overwrite. */
-static bool is_write_only(const struct request *request, struct bytes key)
+static struct request *next_rider(const struct request *holder)
 {
-	const struct whole *whole = request->whole;
-	if (!whole->read_all || rights_held(request, ACCESS_READ, key))
-		return false;
-	for (uint32_t i = 0; i < whole->watched_count; i++)
-		if (bytes_equal(whole->watched[i].key, key))
-			return false;
-	for (struct list *link = whole->queue.next; link != &whole->queue; link = link->next) {
-		const struct request *queued = LIST_ENTRY(link, struct request, of_caller);
-		for (uint32_t i = 0; !queued->blind && i < key_count_of(queued); i++)
-			if (bytes_equal(key_of(queued, i), key))
-				return false;
-	}
-	return whole->exec || request->blind;
+	const struct whole *whole = holder->whole;
+	if (holder->step_count == 0 || whole->unqueued || whole->rider_count >= whole->riders_max ||
+		(holder->command->flags & COMMAND_SNAPSHOT))
+		return NULL;
+	/* These keep only whether a key exists, and may delete it unconditionally. */
+	if (holder->command->kind == COMMAND_COUNT)
+		return NULL;
+	const struct line *line = holder->steps[0].line;
+	if (line->aboard->next == &line->steps)
+		return NULL;
+	struct request *next = LIST_ENTRY(line->aboard->next, struct step, of_line)->request;
+	return may_ride(holder, next) && clock_boot_ns() < whole->boarding_end_ns ? next : NULL;
 }
 
-static void read_over(struct request *request)
+static void board(struct request *holder, struct request *rider)
 {
-	if (--request->whole->open == 0)
-		carry_out(request);
+	for (uint32_t i = 0; i < rider->step_count; i++)
+		rider->steps[i].line->aboard = &rider->steps[i].of_line;
+	list_push_back(&holder->whole->riders, &rider->of_holding);
+	holder->whole->rider_count++;
 }
+
+/* The command after `previous`, or the first if that is NULL: the holder's own, then riders. NULL at the end. */
+static struct request *next_command(struct request *holder, const struct request *previous)
+{
+	struct whole *whole = holder->whole;
+	if (!whole->exec && !previous)
+		return holder;
+	if (whole->exec && (!previous || !is_rider(holder, previous))) {
+		struct list *link = previous ? previous->of_caller.next : whole->queue.next;
+		if (link != &whole->queue)
+			return LIST_ENTRY(link, struct request, of_caller);
+	}
+	return next_rider(holder);
+}
+
+/* Handles the result of the running command. False if this run of the commands has ended early. */
+static bool accept_result(struct request *holder, enum script_result result)
+{
+	struct whole *whole = holder->whole;
+	struct request *command = whole->running;
+	if (is_rider(holder, command) && result == SCRIPT_DONE && command->reply.size <= holder->redis->answer_max) {
+		board(holder, command);
+		return true;
+	}
+	if (is_rider(holder, command)) { /* Undo it by running the others again. It gets the next turn. */
+		writer_clear(&command->reply);
+		whole->riders_max = whole->rider_count;
+		whole->error[0] = '\0';
+		run(holder);
+	} else if (whole->error[0] != '\0') {
+		finish(holder, whole->error);
+	} else if (result == SCRIPT_RESTART) {
+		read_missing(holder);
+	} else if (result == SCRIPT_ABORTED) {
+		if (whole->reply_start > 0)
+			writer_skip(&holder->reply, whole->reply_start);
+		finish(holder, NULL);
+	} else if (holder->reply.size > holder->redis->answer_max) {
+		finish(holder, ANSWER_TOO_LARGE);
+	} else {
+		return true;
+	}
+	return false;
+}
+
+static void run_after(struct request *holder, const struct request *previous)
+{
+	for (struct request *command; (command = next_command(holder, previous)); previous = command) {
+		const enum script_result result = run_command(holder, command);
+		if (result == SCRIPT_RUNNING || !accept_result(holder, result))
+			return;
+	}
+	if (view_is_changed(&holder->whole->view))
+		commit(holder, true);
+	else
+		validate_reads(holder);
+}
+
+void whole_script_done(struct request *holder, enum script_result result)
+{
+	assert(result != SCRIPT_RUNNING);
+	if (accept_result(holder, result))
+		run_after(holder, holder->whole->running);
+}
+
+static bool watches_hold(const struct whole *whole)
+{
+	for (uint32_t i = 0; i < whole->watched_count; i++)
+		if (view_find(&whole->view, whole->watched[i].key)->stored.version != whole->watched[i].version)
+			return false;
+	return true;
+}
+
+/* Runs all commands from the start, on what has been read. */
+static void run(struct request *request)
+{
+	struct whole *whole = request->whole;
+	unboard_since(request, 0);
+	whole->rider_count = 0;
+	view_rewind(&whole->view);
+	writer_clear(&request->reply);
+	if (!watches_hold(whole)) {
+		write_null_array(&request->reply);
+		finish(request, NULL);
+		return;
+	}
+	for (uint32_t i = 0; i < request->step_count && !whole->unqueued; i++)
+		request->steps[i].line->aboard = &request->steps[i].of_line;
+	whole->now_ms = now_ms(request->redis);
+	whole->boarding_end_ns = clock_boot_ns() + BOARDING_NS_MAX;
+	if (whole->exec)
+		write_array(&request->reply, whole->queued);
+	run_after(request, NULL);
+}
+
+/* --- reading ------------------------------------------------------------------------------------------------- */
+
+static bool is_missing(const struct view_key *key)
+{
+	return key->needed && !key->is_read;
+}
+
+/* DEL and EXISTS do not hold on to values, however large these are. */
+static bool keeps_values(const struct request *request)
+{
+	return request->command->kind != COMMAND_COUNT;
+}
+
+static void count_read(struct request *request, size_t size)
+{
+	struct whole *whole = request->whole;
+	const size_t limit = request->redis->answer_max;
+	redis_answered(request->redis, size);
+	whole->read_size += keeps_values(request) ? size : 0;
+	if (whole->read_size > limit && only_reads(request) && request->command->kind == COMMAND_EACH)
+		set_error(whole, ANSWER_TOO_LARGE);
+	else if (whole->read_size > DOM_TXN_BYTES_MAX && whole->view.count > KEYS_TOGETHER_MAX && !only_reads(request))
+		set_error(whole, too_large);
+}
+
+static void learn(struct view_key *key)
+{
+	struct request *request = key->holder;
+	const dom_call *call = key->call;
+	const enum dom_status status = dom_call_status(call);
+	if (status == DOM_OK) {
+		const struct bytes value = own_bytes(dom_call_value(call, 0));
+		view_key_learn(key, keeps_values(request) ? value : bytes_of(NULL, 0), dom_call_version(call, 0),
+			dom_call_expires_ms(call, 0));
+		count_read(request, value.size);
+	} else if (status == DOM_TOO_LARGE && !keeps_values(request) && dom_call_version(call, 0) != 0) {
+		view_key_learn(key, bytes_of(NULL, 0), dom_call_version(call, 0), 0); /* A large value. */
+	} else if (status == DOM_NOT_FOUND) {
+		view_key_learn(key, bytes_of(NULL, 0), 0, 0);
+	} else {
+		store_error(request, call, request->whole->error);
+	}
+	if (!keeps_values(request)) {
+		dom_call_free(key->call);
+		key->call = NULL;
+	}
+}
+
+static void read_more(struct request *request);
 
 static void on_key_read(dom_call *call, void *arg)
 {
-	struct step *step = arg;
-	struct whole *whole = step->request->whole;
-	step->line->call = NULL;
-	redis_call_over(step->request->redis);
-	if (!line_learn(step->line, call)) {
-		store_error(step->request, call, whole->error);
-		dom_call_free(call);
-	}
-	read_over(step->request);
+	struct view_key *key = arg;
+	struct request *request = key->holder;
+	(void)call;
+	request->whole->reads_open--;
+	redis_call_over(request->redis);
+	learn(key);
+	read_more(request);
 }
 
-static void read_keys(struct request *request)
+static void read_key(struct request *request, struct view_key *key)
 {
 	struct whole *whole = request->whole;
 	dom_options options = traced(request->redis->strong, request);
-	whole->open = 1;
-	whole->read = request->redis->commands;
-	whole->error[0] = '\0';
-	for (uint32_t i = 0; i < request->step_count; i++) {
-		struct step *step = &request->steps[i];
-		line_forget(step->line);
-		if (!needs_value(request, whole->keys[i].key) || is_write_only(request, whole->keys[i].key))
-			continue;
-		options.read_for = request_read_for(request, whole->keys[i].key);
-		step->line->call = dom_get(request->redis->client, public_bytes(whole->keys[i].key), &options);
-		if (!step->line->call) {
-			memcpy(whole->error, "OOM out of memory", sizeof("OOM out of memory"));
-			continue;
-		}
-		whole->open++;
+	options.read_for = request_read_for(request, key->name);
+	key->holder = request;
+	key->call = dom_get(request->redis->client, public_bytes(key->name), &options);
+	if (!key->call) {
+		set_error(whole, no_memory);
+	} else if (dom_call_status(key->call) != DOM_INVALID) { /* It is finished already. */
+		request->redis->reads++;
+		learn(key);
+	} else {
+		whole->is_snapshot = false;
+		whole->reads_open++;
 		request->redis->calls++;
-		dom_call_on_done(step->line->call, on_key_read, step);
+		dom_call_on_done(key->call, on_key_read, key);
 	}
-	read_over(request);
+}
+
+/* Starts as many single reads as there is room for, and runs the commands after the last. */
+static void read_more(struct request *request)
+{
+	struct whole *whole = request->whole;
+	for (; whole->next_read < whole->view.count && whole->error[0] == '\0'; whole->next_read++) {
+		struct view_key *key = &whole->view.keys[whole->next_read];
+		if (!is_missing(key))
+			continue;
+		if (whole->reads_open >= READS_OPEN_MAX || (whole->reads_open > 0 && !redis_has_room(request->redis)))
+			return;
+		read_key(request, key);
+	}
+	if (whole->reads_open > 0)
+		return;
+	if (whole->error[0] != '\0')
+		finish(request, whole->error);
+	else
+		run(request);
+}
+
+static void read_missing(struct request *request)
+{
+	request->whole->is_snapshot = false;
+	request->whole->next_read = 0;
+	read_more(request);
+}
+
+static void on_snapshot(dom_call *call, void *arg)
+{
+	struct request *request = arg;
+	struct whole *whole = request->whole;
+	size_t row = 0, size = 0;
+	request->call = NULL;
+	whole->snapshot = call;
+	redis_call_over(request->redis);
+	if (dom_call_status(call) == DOM_TOO_LARGE) {
+		whole->exceeds_batch = true;
+		read_again(request, false);
+		return;
+	}
+	if (dom_call_status(call) != DOM_OK) {
+		finish(request, store_error(request, call, whole->error));
+		return;
+	}
+	for (uint32_t i = 0; i < whole->view.count; i++) {
+		struct view_key *key = &whole->view.keys[i];
+		if (!is_missing(key))
+			continue;
+		view_key_learn(key, own_bytes(dom_call_value(call, row)), dom_call_version(call, row),
+			dom_call_expires_ms(call, row));
+		size += key->stored.bytes.size;
+		row++;
+	}
+	redis_answered(request->redis, size);
+	run(request);
+}
+
+static void read_snapshot(struct request *request, uint32_t count)
+{
+	const struct view *view = &request->whole->view;
+	dom_options options = traced(request->redis->strong, request);
+	dom_bytes *names = malloc(count * sizeof(*names));
+	for (uint32_t i = 0, at = 0; names && i < view->count; i++) {
+		if (!is_missing(&view->keys[i]))
+			continue;
+		names[at++] = public_bytes(view->keys[i].name);
+		if (!options.read_for)
+			options.read_for = request_read_for(request, view->keys[i].name);
+	}
+	request->call = names ? dom_get_many(request->redis->client, names, count, &options) : NULL;
+	free(names);
+	if (!request->call) {
+		finish(request, no_memory);
+		return;
+	}
+	request->redis->calls++;
+	dom_call_on_done(request->call, on_snapshot, request);
+}
+
+/* Reads every needed key from this node's memory. False, with nothing read, if that fails for any of them. */
+static bool read_locally(struct request *request)
+{
+	struct redis *redis = request->redis;
+	struct view *view = &request->whole->view;
+	bool complete = !request_place(request) && !request_trace(request);
+	size_t size = 0;
+	for (uint32_t i = 0; i < view->count && complete; i++) {
+		struct view_key *key = &view->keys[i];
+		struct row_read read;
+		if (!is_missing(key))
+			continue;
+		complete = client_embed_read(redis->client, redis->session, actor_of(request->user), key->name, &read);
+		if (!complete)
+			break;
+		const bool found = read.status == STATUS_OK;
+		view_key_learn(
+			key, bytes_of(NULL, 0), found ? read.row.version : 0, (int64_t)(read.row.expires_us / 1000));
+		if (found && keeps_values(request)) {
+			size += read.row.value.size;
+			complete = size <= redis->answers_max && value_copy(&key->stored, read.row.value);
+			key->stored.changed = false;
+		}
+		if (read.owner)
+			buffer_unref(read.owner);
+		redis->reads++;
+	}
+	redis->answered += size;
+	if (!complete)
+		view_forget(view);
+	return complete;
+}
+
+/* Drops what was read and starts over. `snapshot`: the commands are expected to change nothing. */
+static void read_again(struct request *request, bool snapshot)
+{
+	struct whole *whole = request->whole;
+	uint32_t count = 0;
+	unboard_since(request, 0);
+	view_forget(&whole->view);
+	dom_call_free(whole->snapshot);
+	whole->snapshot = NULL;
+	whole->read_since = request->redis->commands;
+	whole->read_size = 0;
+	whole->next_read = 0;
+	whole->is_snapshot = true; /* Until a single read has to wait. */
+	for (uint32_t i = 0; i < whole->view.count; i++)
+		count += whole->view.keys[i].needed;
+	if (count < 2 || (!snapshot && count <= READS_OPEN_MAX) || !can_read_snapshot(request))
+		read_more(request);
+	else if (read_locally(request))
+		run(request);
+	else
+		read_snapshot(request, count);
 }
 
 void whole_start(struct request *request)
 {
+	const struct whole *whole = request->whole;
+	bool writes = request->command->script || (request->command->flags & COMMAND_WRITES);
+	for (const struct list *link = whole->queue.next; link != &whole->queue && !writes; link = link->next) {
+		const struct command *command = LIST_ENTRY(link, struct request, of_caller)->command;
+		writes = command->script || (command->flags & COMMAND_WRITES);
+	}
 	list_remove(&request->of_holding);
-	read_keys(request);
+	read_again(request, !writes);
 }

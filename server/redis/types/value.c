@@ -94,7 +94,7 @@ bool value_fits(uint64_t size, struct writer *reply)
 {
 	if (size <= VALUE_LIMIT)
 		return true;
-	write_error(reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+	write_error(reply, VALUE_TOO_LARGE);
 	return false;
 }
 

@@ -66,6 +66,7 @@ bool copy_has_database(const struct bytes *arguments, uint32_t count, int64_t *n
 void write_not_integer(struct writer *reply);
 void write_syntax_error(struct writer *reply);
 void write_no_memory(struct writer *reply);
+#define VALUE_TOO_LARGE "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 bool value_fits(uint64_t size, struct writer *reply) MUST; /* false: the error is written */
 bool word_is(struct bytes argument, const char *lower);	   /* in any case */
 

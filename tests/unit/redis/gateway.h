@@ -15,6 +15,12 @@
 static struct event_base *base;
 static struct redis *redis;
 
+static bool store_has_transactions(void *arg)
+{
+	(void)arg;
+	return store.transactions;
+}
+
 /* options: but for what is the same in every test. */
 static void gateway_open(struct redis_options options)
 {
@@ -23,6 +29,7 @@ static void gateway_open(struct redis_options options)
 	options.listen = "127.0.0.1:0";
 	options.place = "eu/ie/eu-west-1/a/n1";
 	options.version = "0";
+	options.has_transactions = store_has_transactions;
 	assert_int_equal(redis_open(&options, &redis, &why), STATUS_OK);
 }
 

@@ -17,7 +17,7 @@
 #include "client/domicile.h"
 #include "client/embed.h"
 
-enum { STORE_ROWS = 64, STORE_KEY_MAX = 32, STORE_PARTS = 600 };
+enum { STORE_ROWS = 512, STORE_KEY_MAX = 32, STORE_PARTS = 700 };
 
 struct store_row {
 	char key[STORE_KEY_MAX];
@@ -44,7 +44,7 @@ struct dom_call {
 	dom_txn *txn;
 	dom_done_fn *fn;
 	void *arg;
-	bool freed, applied, scan, more, for_refused_place;
+	bool freed, applied, scan, many, more, for_refused_place;
 	enum dom_status status;
 	uint64_t version;
 	size_t row_count;
@@ -60,6 +60,8 @@ static struct store {
 	unsigned gets, writes, open_count; /* calls since the test set them to 0; open now */
 	uint32_t copies;		   /* that a write has */
 	uint32_t lossy, busy, at_once;	   /* per million */
+	bool transactions;		   /* They may span shards, and dom_get_many() works. */
+	const char *forbidden_key;	   /* The map shows that it may not be used from here. */
 	const char *refused_key;	   /* ends as refused by residency */
 	const char *refused_place;	   /* likewise, what is written for it */
 	size_t txn_size_max;		   /* of values; above it: too large. 0: none is */
@@ -116,7 +118,8 @@ static void store_answer(dom_call *call, const struct store_row *row)
 	*copy = *row;
 	copy->value = malloc(row->size + 1);
 	assert(copy->value);
-	memcpy(copy->value, row->value, row->size);
+	if (row->size > 0)
+		memcpy(copy->value, row->value, row->size);
 }
 
 static int store_order(const void *a, const void *b)
@@ -170,7 +173,7 @@ static void store_apply(dom_call *call)
 		const struct store_part *part = &call->txn->parts[i];
 		struct store_row *row = store_row(part->key, part->key_size);
 		bool alone = call->txn->count == 1;
-		if (part->verb == STORE_GET && row->value)
+		if (part->verb == STORE_GET && (row->value || call->many))
 			store_answer(call, row);
 		else if (part->verb == STORE_PUT)
 			store_set(row, part->value, part->size, part->expires_ms);
@@ -253,7 +256,7 @@ static void store_part(
 	dom_txn *txn, enum store_verb verb, dom_bytes key, dom_bytes value, uint64_t version, int64_t expires_ms)
 {
 	assert(txn->count < STORE_PARTS);
-	assert(key.size < STORE_KEY_MAX);
+	assert(key.size > 0 && key.size < STORE_KEY_MAX);
 	struct store_part *part = &txn->parts[txn->count++];
 	*part = (struct store_part){ .verb = verb, .key_size = key.size, .version = version, .expires_ms = expires_ms };
 	memcpy(part->key, key.data, key.size);
@@ -347,6 +350,27 @@ dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
 	return call;
 }
 
+dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+{
+	dom_txn *txn = dom_txn_new(client);
+	assert(store.transactions);
+	store.gets++;
+	for (size_t i = 0; i < count; i++)
+		store_part(txn, STORE_GET, keys[i], (dom_bytes){ NULL, 0 }, 0, 0);
+	dom_call *call = store_call(txn, options);
+	call->many = true;
+	return call;
+}
+
+enum client_refusal client_embed_check(const dom_client *client, struct bytes key, bool write, char *why)
+{
+	(void)client;
+	if (!store.forbidden_key || !bytes_equal(key, bytes_text(store.forbidden_key)))
+		return CLIENT_REFUSAL_NONE;
+	memcpy(why, "forbidden", sizeof("forbidden"));
+	return write ? CLIENT_REFUSAL_WRITE : CLIENT_REFUSAL_READ;
+}
+
 bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
 	struct row_read *read)
 {
@@ -400,6 +424,13 @@ dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32
 	call->after_size = after.size;
 	call->limit = limit;
 	return call;
+}
+
+dom_call *client_embed_scan_readable(
+	dom_client *client, struct bytes prefix, struct bytes after, uint32_t limit, const dom_options *options)
+{
+	return dom_scan(
+		client, (dom_bytes){ prefix.data, prefix.size }, (dom_bytes){ after.data, after.size }, limit, options);
 }
 
 void dom_call_on_done(dom_call *call, dom_done_fn *fn, void *arg)

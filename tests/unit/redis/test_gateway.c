@@ -293,7 +293,97 @@ static void test_scan(void **state)
 	} while (strcmp(cursor, "0") != 0 && pages < 10);
 	assert_int_equal(found, 5);
 	assert_int_equal(pages, 3);
-	expect(fd, "SCAN 77777\r\n", "-ERR cursor expired, start again|");
+	expect(fd, "SCAN 77777 MATCH b*\r\n", "*2|$1|0|*2|$2|b1|$2|b2|");
+	close(fd);
+}
+
+/* Asks a node that has never seen the cursor. Returns the keys, and replaces the cursor. */
+static const char *scan_on_new_node(char cursor[32])
+{
+	static char heard[256];
+	char command[64];
+	int keys = 0;
+	redis_close(redis);
+	open_with(NULL, 0, false);
+	const int fd = dial();
+	snprintf(command, sizeof(command), "SCAN %s COUNT 2\r\n", cursor);
+	say(fd, command);
+	heard[0] = '\0';
+	for (uint64_t until_ns = 0; heard[0] == '\0' && in_time(&until_ns); hear(fd, heard, sizeof(heard)))
+		settle();
+	assert_int_equal(sscanf(heard, "*2|$%*u|%31[0-9]|%n", cursor, &keys), 1);
+	close(fd);
+	return heard + keys;
+}
+
+static void test_scan_across_nodes(void **state)
+{
+	(void)state;
+	char cursor[32] = "0";
+	const int fd = dial();
+	expect(fd, "MSET a 1 b 1 c 1 d 1 e 1 f 1\r\n", "+OK|");
+	close(fd);
+	assert_string_equal(scan_on_new_node(cursor), "*2|$1|a|$1|b|");
+	assert_string_equal(scan_on_new_node(cursor), "*2|$1|c|$1|d|");
+	store_unset(store_row("d", 1)); /* The cursor's key is gone: repeat keys rather than miss any. */
+	assert_string_equal(scan_on_new_node(cursor), "*2|$1|a|$1|b|");
+	store_unset(store_row("a", 1));
+	assert_string_equal(scan_on_new_node(cursor), "*2|$1|c|$1|e|");
+	assert_string_equal(scan_on_new_node(cursor), "*1|$1|f|");
+	assert_string_equal(cursor, "0");
+}
+
+static void test_empty_key(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	expect(fd, "SET x 1\r\nDEL x \"\"\r\nGET \"\"\r\n", "+OK|:1|$-1|");
+	store.at_once = 1000000;
+	expect(fd, "INCR \"\"\r\nKEYS *\r\nGET \"\"\r\n", ":1|*1|$0||$1|1|");
+	expect(fd, "RENAME \"\" x\r\nCOPY x \"\" DB 1\r\nSELECT 1\r\nKEYS *\r\n", "+OK|:1|+OK|*1|$0||");
+	close(fd);
+}
+
+/* An error other than UNCERTAIN means that nothing was changed, also for commands that work key by key. */
+static void test_no_error_hides_an_effect(void **state)
+{
+	(void)state;
+	static const char uncertain[] =
+		"-UNCERTAIN some of the keys may have been changed: RESIDENCY as the test wants it|";
+	static char long_key[4200];
+	redis_close(redis);
+	open_with(&(struct redis_database){ 0, "" }, 1, true);
+	const int fd = dial();
+	expect(fd, "MSET x 1 secret 2\r\n", "+OK|");
+	store.forbidden_key = "abroad";
+	snprintf(long_key, sizeof(long_key), "DEL x %04097d\r\n", 0);
+	expect(fd, long_key, "-ERR the key exceeds 4 KiB|");
+	expect(fd, "UNLINK x abroad\r\nMSET x 2 abroad 2\r\nGET x\r\n",
+		"-RESIDENCY forbidden|-RESIDENCY forbidden|$1|1|");
+	store.refused_key = "secret"; /* Only the shard knows. */
+	expect(fd, "DEL absent secret\r\n", "-RESIDENCY as the test wants it|");
+	expect(fd, "DEL x secret\r\n", uncertain);
+	expect(fd, "MSET x 1 secret 2\r\n", uncertain);
+	expect(fd, "FLUSHDB\r\n", uncertain);
+	close(fd);
+}
+
+static void test_errors_are_counted(void **state)
+{
+	(void)state;
+	const struct redis_error_counts *counts = redis_errors(redis);
+	const int fd = dial();
+	store.refused_key = "secret";
+	store.at_once = 1000000;
+	expect(fd, "GETBIT k x\r\n", "-ERR bit offset is not an integer or out of range|");
+	expect(fd, "GET secret\r\nHSET h f v\r\nnonsense\r\nGET k\r\n",
+		"-RESIDENCY as the test wants it|-ERR unknown command 'HSET', with args beginning with: |"
+		"-ERR unknown command 'nonsense', with args beginning with: |$-1|");
+	for (size_t i = 0; i < REDIS_ERROR_CODES; i++)
+		assert_int_equal(counts->errors[i],
+			strcmp(redis_error_codes[i], "ERR") == 0 ? 3 : strcmp(redis_error_codes[i], "RESIDENCY") == 0);
+	for (size_t i = 0; i < REDIS_COMMAND_FAMILIES; i++)
+		assert_int_equal(counts->unknown[i], strstr("hash other", redis_command_families[i]) != NULL);
 	close(fd);
 }
 
@@ -403,6 +493,118 @@ static void test_who_rides_along(void **state)
 	expect(one, "GET k\r\n", "$1|3|");
 	close(one);
 	close(other);
+}
+
+/* --- across shards ------------------------------------------------------------------------------------------- */
+
+static void test_across_shards(void **state)
+{
+	(void)state;
+	static const struct {
+		const char *commands, *answers;
+		unsigned gets, writes;
+	} cases[] = {
+		{ "MSET a.1 1 b.2 2\r\n", "+OK|", 0, 1 },
+		{ "MGET a.1 c.3 b.2 a.1\r\n", "*4|$1|1|$-1|$1|2|$1|1|", 1, 0 },
+		{ "EXISTS a.1 c.3 a.1\r\n", ":2|", 1, 0 },
+		{ "MSETNX c.3 3 a.1 9\r\n", ":0|", 3, 0 },
+		{ "RENAME a.1 c.3\r\n", "+OK|", 2, 1 },
+		{ "COPY c.3 d.4\r\n", ":1|", 2, 1 },
+		{ "WATCH b.2\r\nMULTI\r\nINCR c.3\r\nSET a.1 5\r\nEXEC\r\n", "+OK|+OK|+QUEUED|+QUEUED|*2|:2|+OK|", 3,
+			1 },
+		{ "DEL a.1 b.2 e.5 a.1\r\n", ":2|", 3, 1 },
+		{ "SET a.1 1\r\nMGET a.1 b.2\r\nSET b.2 2\r\n", "+OK|*2|$1|1|$-1|+OK|", 1, 2 },
+	};
+	const int fd = dial();
+	store.transactions = true;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		store.gets = store.writes = 0;
+		expect(fd, cases[i].commands, cases[i].answers);
+		if (store.gets != cases[i].gets || store.writes != cases[i].writes)
+			fail_msg("%s: %u reads and %u writes", cases[i].commands, store.gets, store.writes);
+	}
+	store.refused_key = "secret";
+	expect(fd, "DEL a.1 secret\r\nGET a.1\r\n", "-RESIDENCY as the test wants it|$1|1|");
+	close(fd);
+}
+
+/* Sends `head`, then `item` for each number below `count`, then `tail`. */
+static void say_many(int fd, const char *head, const char *item, unsigned count, const char *tail)
+{
+	char text[64];
+	say(fd, head);
+	for (unsigned i = 0; i < count; i++) {
+		snprintf(text, sizeof(text), "$7\r\n%s%05u\r\n", item, i);
+		say(fd, text);
+		if (i % 256 == 0)
+			turn();
+	}
+	say(fd, tail);
+}
+
+static void test_key_limits(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	say_many(fd, "*601\r\n$4\r\nMSET\r\n", "kk", 600, "");
+	expect(fd, "", "-ERR at most 256 keys can be changed atomically|");
+	store.transactions = true;
+	say_many(fd, "*601\r\n$6\r\nMSETNX\r\n", "kk", 600, "");
+	expect(fd, "DBSIZE\r\n", ":1|:300|");
+	assert_int_equal(store.writes, 1);
+	say_many(fd, "*20003\r\n$4\r\nMSET\r\n", "kk", 20002, "");
+	expect(fd, "", "-ERR at most 10000 keys can be changed atomically|");
+	say_many(fd, "MULTI\r\n*10002\r\n$3\r\nDEL\r\n", "kk", 10001, "EXEC\r\n");
+	expect(fd, "DBSIZE\r\n", "+OK|+QUEUED|-ERR at most 10000 keys can be changed atomically|:300|");
+	close(fd);
+}
+
+/* MGETs that share a key run side by side, and a pipelined write still waits for the read before it. */
+static void test_reads_do_not_queue(void **state)
+{
+	(void)state;
+	const int one = dial(), other = dial();
+	store.transactions = true;
+	say(one, "MGET hot a\r\n");
+	say(other, "MGET hot b\r\nSET b 1\r\n");
+	for (uint64_t until_ns = 0; store.gets < 2 && in_time(&until_ns);)
+		turn();
+	turn();
+	assert_int_equal(store.gets, 2);
+	assert_int_equal(store.writes, 0);
+	expect(other, "", "*2|$-1|$-1|+OK|");
+	expect(one, "", "*2|$-1|$-1|");
+	close(one);
+	close(other);
+}
+
+static void test_read_after_own_write(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	store.transactions = true;
+	store.at_once = 1000000;
+	expect(fd, "SET a 1\r\nMGET a b\r\nDEL a b\r\nEXISTS a b\r\n", "+OK|*2|$1|1|$-1|:1|:0|");
+	close(fd);
+}
+
+static void test_delete_of_a_hot_key(void **state)
+{
+	(void)state;
+	char heard[128] = "";
+	const int fd = dial();
+	store.transactions = true;
+	others_set("cold", "1");
+	others_set("hot", "1");
+	say(fd, "DEL cold hot\r\n");
+	for (uint64_t until_ns = 0; heard[0] == '\0' && in_time(&until_ns); hear(fd, heard, sizeof(heard))) {
+		turn();
+		if (store_row("hot", 3)->value)
+			others_set("hot", "2");
+		store_step();
+	}
+	assert_string_equal(heard, ":2|");
+	close(fd);
 }
 
 /* --- linearizable -------------------------------------------------------------------------------------------- */
@@ -568,9 +770,8 @@ static void others_pay(int amount)
 }
 
 /* Two accounts, between which everybody pays, and at which some only look: the sum is always 0. */
-static void test_sums(void **state)
+static void check_sums(const char *look, const char *reply_start)
 {
-	(void)state;
 	static struct person people[PEOPLE];
 	unsigned looked = 0;
 	memset(people, 0, sizeof(people));
@@ -581,9 +782,8 @@ static void test_sums(void **state)
 		struct person *person = &people[prng_below(&store.prng, PEOPLE)];
 		if (person->open_count == 0) {
 			bool pays = prng_chance(&store.prng, 300000);
-			say(person->fd, pays ? "MULTI\r\nINCRBY a 7\r\nDECRBY b 7\r\nMGET a b\r\nEXEC\r\n"
-					     : "MULTI\r\nGET a\r\nGET b\r\nMGET a b\r\nEXEC\r\n");
-			person->open_count = 1;
+			say(person->fd, pays ? "MULTI\r\nINCRBY a 7\r\nDECRBY b 7\r\nMGET a b\r\nEXEC\r\n" : look);
+			person->open_count = pays ? 2 : 1;
 		}
 		if (prng_chance(&store.prng, 100000))
 			others_pay((int)prng_below(&store.prng, 1000));
@@ -592,7 +792,8 @@ static void test_sums(void **state)
 		for (unsigned i = 0; i < PEOPLE; i++) {
 			int a, b, size = 0;
 			hear(people[i].fd, people[i].heard, sizeof(people[i].heard));
-			char *exec = strstr(people[i].heard, "*3|"), *both = exec ? strstr(exec, "*2|") : NULL;
+			char *exec = strstr(people[i].heard, people[i].open_count == 2 ? "*3|" : reply_start),
+			     *both = exec ? strstr(exec, "*2|") : NULL;
 			if (!both || sscanf(both, "*2|$%*d|%d|$%*d|%d|%n", &a, &b, &size) != 2 || size == 0)
 				continue;
 			assert_int_equal(a + b, 0);
@@ -606,16 +807,32 @@ static void test_sums(void **state)
 		close(people[i].fd);
 }
 
+static void test_sums(void **state)
+{
+	(void)state;
+	check_sums("MULTI\r\nGET a\r\nGET b\r\nMGET a b\r\nEXEC\r\n", "*3|");
+}
+
+static void test_sums_by_mget(void **state)
+{
+	(void)state;
+	store.transactions = true;
+	store.at_once = 500000;
+	check_sums("MGET a b\r\n", "");
+}
+
 /* It closes while everything is under way: nothing is touched afterwards, nothing leaks (asan). */
 static void test_closed_midway(void **state)
 {
 	(void)state;
 	for (unsigned run = 0; run < 30; run++) {
 		int fds[3];
+		store.transactions = run % 4 >= 2;
 		for (unsigned i = 0; i < 3; i++) {
 			fds[i] = dial();
 			say(fds[i],
 				"SET p 1\r\nSET q 1\r\n"
+				"MGET a p\r\nDEL p q\r\n"
 				"INCR a\r\nMSET a 1 b 2\r\nGET b\r\nWATCH a\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n"
 				"MULTI\r\nINCR x.1\r\nMSET x.1 1 y.1 2\r\nINCR z.2\r\nEXEC\r\n"
 				"FLUSHALL\r\nSCAN 0\r\nKEYS *\r\nMULTI\r\nSET a 1\r\n");
@@ -694,7 +911,17 @@ int main(void)
 		TEST(test_databases),
 		TEST(test_unnamed_database),
 		TEST(test_scan),
+		TEST(test_scan_across_nodes),
+		TEST(test_empty_key),
+		TEST(test_no_error_hides_an_effect),
+		TEST(test_errors_are_counted),
 		TEST(test_transactions),
+		TEST(test_across_shards),
+		TEST(test_key_limits),
+		TEST(test_reads_do_not_queue),
+		TEST(test_read_after_own_write),
+		TEST(test_delete_of_a_hot_key),
+		TEST(test_sums_by_mget),
 		TEST(test_mset_split),
 		TEST(test_what_others_write),
 		TEST(test_who_rides_along),

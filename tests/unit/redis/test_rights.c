@@ -244,7 +244,7 @@ static void cursors_and_connections_are_private(void **state)
 	for (uint64_t until_ns = 0; strstr(heard, "k1|") == NULL && in_time(&until_ns); hear(a, heard, sizeof(heard)))
 		settle();
 	snprintf(line, sizeof(line), "SCAN %llu\r\n", strtoull(strchr(heard + 3, '|') + 1, NULL, 10));
-	expect(b, line, "-ERR cursor expired, start again|");
+	expect(b, line, "*2|$1|0|*2|$2|k1|$2|k2|"); /* It starts over. */
 	expect(b, "CLIENT KILL TYPE normal\r\n", ":0|");
 	expect(a, line, "*2|$1|0|*1|$2|k2|");
 	close(a);
