@@ -22,6 +22,7 @@ enum feature {
 	FEATURE_ONLINE_MOVES = 2,   /* keys are copied while their source serves them */
 	FEATURE_EXTERNAL_PKI = 2,   /* ledger heads may carry RSA signatures */
 	FEATURE_REBUILD = 2,	    /* a group without a quorum is rebuilt from a survivor */
+	FEATURE_TRANSACTIONS = 2,   /* transactions across shards, and reads of several keys */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_RECOVERY,

@@ -36,7 +36,9 @@
 	X(DENIED, 45, "denied", false, false)                                                                          \
 	X(UNSUPPORTED, 46, "not supported", false, false)                                                              \
 	X(END, 47, "no more", false, false)                                                                            \
-	X(NOT_HOME, 48, "the subject is not served by this shard", true, false)
+	X(NOT_HOME, 48, "the subject is not served by this shard", true, false)                                        \
+	X(TXN_ABORTED, 49, "the transaction was aborted", true, false)                                                 \
+	X(LOCKED, 50, "a transaction has locked the key", true, false)
 
 enum status {
 #define X(name, number, text, retryable, maybe) STATUS_##name = number,

@@ -131,6 +131,8 @@ static enum dom_status public_status(enum status status)
 	case STATUS_NO_SPACE:
 	case STATUS_END:
 	case STATUS_NOT_HOME:
+	case STATUS_TXN_ABORTED:
+	case STATUS_LOCKED:
 		return DOM_BUSY;
 	default:
 		return (enum dom_status)status;

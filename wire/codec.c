@@ -9,6 +9,7 @@
 
 #include "wire/codec_internal.h"
 #include "wire/command.h"
+#include "wire/command_txn.h"
 #include "wire/txn.h"
 
 bool message_is_group(uint8_t kind)
@@ -20,7 +21,7 @@ enum { KIND_STAMPED = 0x80 }; /* Added to the kind if a struct rules_stamp follo
 
 static bool message_is_known(uint8_t kind)
 {
-	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_SUBJECT_REPLY;
+	bool node = kind >= MESSAGE_HELLO && kind <= MESSAGE_TXN_ANSWER;
 	bool client = kind >= MESSAGE_REQUEST && kind <= MESSAGE_ADMIN;
 	return message_is_group(kind) || node || client;
 }
@@ -185,11 +186,11 @@ static void adopt_reply_decode(struct unpacker *unpacker, struct message_adopt_r
 
 static size_t value_size_max(const struct message_request *ask)
 {
-	return ask->operation == OPERATION_TXN ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
+	return ask->operation == OPERATION_TXN || ask->operation == OPERATION_GET_MANY ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
 }
 
-enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8 };
-enum { REQUEST_FLAGS = REQUEST_RETRY | REQUEST_RESTORE | REQUEST_ACTOR | REQUEST_ERASES };
+enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8, REQUEST_TXN_STEP = 16 };
+enum { REQUEST_FLAGS = REQUEST_RETRY | REQUEST_RESTORE | REQUEST_ACTOR | REQUEST_ERASES | REQUEST_TXN_STEP };
 
 static struct bytes actor_text_decode(struct unpacker *unpacker, size_t capacity)
 {
@@ -202,18 +203,21 @@ static struct bytes actor_text_decode(struct unpacker *unpacker, size_t capacity
 static void request_encode(const struct message_request *ask, struct packer *packer)
 {
 	assert(ask->operation >= OPERATION_GET);
-	assert(ask->operation <= OPERATION_SUBJECT_JOB);
+	assert(ask->operation <= OPERATION_LAST);
 	assert(ask->level <= READ_NEAREST);
 	pack_u8(packer, ask->operation);
 	pack_u8(packer, ask->level);
 	pack_u8(packer, (ask->retry ? REQUEST_RETRY : 0) | (ask->restore_version != 0 ? REQUEST_RESTORE : 0) |
-				(ask->principal.size > 0 ? REQUEST_ACTOR : 0) | (ask->erases ? REQUEST_ERASES : 0));
+				(ask->principal.size > 0 ? REQUEST_ACTOR : 0) | (ask->erases ? REQUEST_ERASES : 0) |
+				(ask->txn_step.size > 0 ? REQUEST_TXN_STEP : 0));
 	if (ask->restore_version != 0)
 		pack_u64(packer, ask->restore_version);
 	if (ask->principal.size > 0) {
 		limited_encode(packer, ask->principal, PRINCIPAL_TEXT_MAX - 1);
 		limited_encode(packer, ask->origin, ORIGIN_TEXT_MAX - 1);
 	}
+	if (ask->txn_step.size > 0)
+		limited_encode(packer, ask->txn_step, TXN_STEP_SIZE_MAX);
 	pack_u64(packer, ask->map_epoch);
 	pack_u64(packer, ask->policy);
 	pack_u64(packer, ask->policy_epoch);
@@ -257,6 +261,10 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 		ask->origin = actor_text_decode(unpacker, ORIGIN_TEXT_MAX);
 		unpacker->bad |= ask->principal.size == 0;
 	}
+	if (flags & REQUEST_TXN_STEP) {
+		ask->txn_step = unpack_bytes(unpacker, TXN_STEP_SIZE_MAX);
+		unpacker->bad |= ask->txn_step.size == 0 || ask->operation != OPERATION_TXN;
+	}
 	if (flags & ~REQUEST_FLAGS || (flags & REQUEST_RESTORE && ask->restore_version == 0))
 		unpacker->bad = true;
 	ask->map_epoch = unpack_u64(unpacker);
@@ -289,7 +297,7 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 		ask->subject.claim_until_us = unpack_u64(unpacker);
 		unpacker->bad = unpacker->bad || ask->subject.id == 0;
 	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_SUBJECT_JOB || ask->level > READ_NEAREST)
+	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_LAST || ask->level > READ_NEAREST)
 		unpacker->bad = true;
 }
 
@@ -390,6 +398,10 @@ static void other_message_encode(const struct message *message, struct packer *p
 	case MESSAGE_SUBJECT_REPLY:
 		subject_reply_encode(&message->subject_reply, packer);
 		break;
+	case MESSAGE_TXN_QUERY:
+	case MESSAGE_TXN_ANSWER:
+		txn_query_encode(&message->txn_query, packer);
+		break;
 	case MESSAGE_REQUEST:
 		request_encode(&message->ask, packer);
 		break;
@@ -454,6 +466,10 @@ static void other_message_decode(struct unpacker *unpacker, struct codec_scratch
 		break;
 	case MESSAGE_SUBJECT_REPLY:
 		subject_reply_decode(unpacker, &message->subject_reply);
+		break;
+	case MESSAGE_TXN_QUERY:
+	case MESSAGE_TXN_ANSWER:
+		txn_query_decode(unpacker, &message->txn_query);
 		break;
 	case MESSAGE_REQUEST:
 		request_decode(unpacker, &message->ask);

@@ -35,4 +35,7 @@ void subject_step_decode(struct unpacker *unpacker, struct message_subject_step 
 void subject_reply_encode(const struct message_subject_reply *reply, struct packer *packer);
 void subject_reply_decode(struct unpacker *unpacker, struct message_subject_reply *reply);
 
+void txn_query_encode(const struct message_txn_query *query, struct packer *packer);
+void txn_query_decode(struct unpacker *unpacker, struct message_txn_query *query);
+
 #endif

@@ -14,7 +14,8 @@ enum { COMMAND_VERSION = 3 };
 enum { FLAG_RETRY = 1 << 0, FLAG_EXACT = 1 << 1, FLAG_RANGE = 1 << 2, FLAG_LIFE = 1 << 3, FLAG_EXPIRES = 1 << 4 };
 enum { FLAG_SPLIT = 1 << 7 }; /* FEATURE_SPLIT_IN_PLACE */
 enum { FLAG_ORDERED = 1 << 5 };
-enum { FLAG_GUARD = 1 << 6 }; /* Level 2. The guard follows the map epoch. */
+enum { FLAG_GUARD = 1 << 6 };	 /* Level 2. The guard follows the map epoch. */
+enum { FLAG_STEP = FLAG_EXACT }; /* FEATURE_TRANSACTIONS, in a TXN. The step precedes the parts. */
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -30,7 +31,7 @@ static size_t value_size_max(uint8_t kind)
 static uint8_t flags_of(uint8_t kind)
 {
 	if (command_has_value(kind))
-		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD;
+		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD | (kind == COMMAND_TXN ? FLAG_STEP : 0);
 	if (kind == COMMAND_DELETE)
 		return FLAG_RETRY | FLAG_GUARD;
 	if (kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT)
@@ -181,6 +182,8 @@ static void write_encode(const struct command *command, struct packer *packer)
 		pack_u64(packer, command->life_us | command->expires_us); /* one of them is 0 */
 	if (command->kind != COMMAND_TXN)
 		pack_bytes(packer, command->key);
+	else if (command->txn_step.size > 0)
+		pack_bytes(packer, command->txn_step);
 	if (command_has_value(command->kind)) {
 		assert(command->value.size <= value_size_max(command->kind));
 		pack_bytes(packer, command->value);
@@ -206,7 +209,10 @@ static void fence_encode(const struct command *command, struct packer *packer)
 
 static int flags_set(const struct command *command)
 {
-	return (command->retry ? FLAG_RETRY : 0) | (command->exact ? FLAG_EXACT : 0) |
+	const bool step = command->kind == COMMAND_TXN && command->txn_step.size > 0;
+	const bool exact = command->kind == COMMAND_FENCE && command->exact;
+
+	return (command->retry ? FLAG_RETRY : 0) | (step ? FLAG_STEP : 0) | (exact ? FLAG_EXACT : 0) |
 	       (command->range ? FLAG_RANGE : 0) | (command->life_us != 0 ? FLAG_LIFE : 0) |
 	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0) |
 	       (command->ordered ? FLAG_ORDERED : 0) | (command->guard.kind != GUARD_NONE ? FLAG_GUARD : 0);
@@ -244,6 +250,21 @@ static uint64_t life_decode(struct unpacker *unpacker)
 	return us;
 }
 
+static bool step_valid(const struct command *command)
+{
+	struct txn_step step;
+
+	if (!txn_step_decode(command->txn_step, &step) || guard_is_job_step(&command->guard))
+		return false;
+	if (step.kind >= TXN_STEP_ABORT || (step.kind == TXN_STEP_COMMIT && command->value.size == 0))
+		return command->value.size == 0 && command->guard.kind == GUARD_NONE;
+	if (txn_check(command->value) != STATUS_OK)
+		return false;
+	if (step.kind == TXN_STEP_COMMIT)
+		return command->guard.claim.size == 0;
+	return command->client != 0 && (step.kind == TXN_STEP_PREPARE || txn_write_count(command->value) == 0);
+}
+
 /* Parts and rows are looked at here, so that whoever applies them meets no malformed one half-way. */
 static void write_decode(struct unpacker *unpacker, uint8_t flags, struct command *command)
 {
@@ -260,9 +281,13 @@ static void write_decode(struct unpacker *unpacker, uint8_t flags, struct comman
 		command->expires_us = life_decode(unpacker);
 	if (command->kind != COMMAND_TXN)
 		command->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
+	else if (flags & FLAG_STEP)
+		command->txn_step = unpack_bytes(unpacker, TXN_STEP_SIZE_MAX);
 	if (command_has_value(command->kind))
 		command->value = unpack_bytes(unpacker, value_size_max(command->kind));
-	if (guard_is_job_step(&command->guard))
+	if (flags & FLAG_STEP)
+		unpacker->bad |= !step_valid(command);
+	else if (guard_is_job_step(&command->guard))
 		unpacker->bad |= command->kind != COMMAND_TXN || txn_check_copy(command->value) != STATUS_OK;
 	else if (command->kind == COMMAND_TXN && txn_check(command->value) != STATUS_OK)
 		unpacker->bad = true;
@@ -330,7 +355,7 @@ enum status command_decode(struct bytes body, struct command *command)
 		return STATUS_CORRUPT;
 	command->kind = kind;
 	command->retry = flags & FLAG_RETRY;
-	command->exact = flags & FLAG_EXACT;
+	command->exact = kind == COMMAND_FENCE && flags & FLAG_EXACT;
 	command->range = flags & FLAG_RANGE;
 	command->split = flags & FLAG_SPLIT;
 	command->ordered = flags & FLAG_ORDERED;

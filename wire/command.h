@@ -7,6 +7,7 @@
 #include "base/status.h"
 #include "base/pack.h"
 #include "wire/command_guard.h"
+#include "wire/command_txn.h"
 
 enum command_kind {
 	COMMAND_PUT = 1,
@@ -63,6 +64,7 @@ struct command {
 	uint64_t hash_first, hash_last;
 	struct bytes key, value;    /* TXN: value is the parts; ADOPT, PURGE: the rows; INHERIT: the records */
 	struct command_guard guard; /* Writes under a subject binding. */
+	struct bytes txn_step;	    /* Level 2, TXN: an encoded struct txn_step, or empty. */
 };
 
 /* What clients ask for: it has a client and a sequence, and may come through an origin. */

@@ -104,6 +104,9 @@ enum message_kind {
 	/* nodes, level 2: one step of a subject's job, sent to the leader of the shard that it concerns */
 	MESSAGE_SUBJECT_STEP = 30,
 	MESSAGE_SUBJECT_REPLY = 31,
+	/* nodes, level 2: a shard's leader asks another shard about transactions in which both take part */
+	MESSAGE_TXN_QUERY = 32,
+	MESSAGE_TXN_ANSWER = 33,
 	/* clients */
 	MESSAGE_REQUEST = 40, /* an operation on keys */
 	MESSAGE_REPLY = 41,   /* answers REQUEST, ADMIN and JOIN */
@@ -329,6 +332,14 @@ struct message_subject_reply {
 	uint32_t status;
 };
 
+/* The body of both MESSAGE_TXN_QUERY and MESSAGE_TXN_ANSWER. */
+struct message_txn_query {
+	uint8_t kind;		/* enum txn_query_kind (wire/command_txn.h) */
+	uint64_t source, shard; /* The shard that asks, and the one that answers. */
+	uint64_t leader_node;	/* In an answer: the leader of `shard`; 0 if unknown. */
+	struct bytes items;	/* Packed struct txn_item. */
+};
+
 enum operation {
 	OPERATION_GET = 1,
 	OPERATION_PUT = 2,
@@ -344,6 +355,13 @@ enum operation {
 	/* Level 2. Queues a job for the subject named by `key`: a move to the policy with ID `version`, or an erasure
 	 * if that is 0. It is a write without a session. CONFLICT: the subject has a different job. */
 	OPERATION_SUBJECT_JOB = 9,
+	/* Level 2. A strong read of up to 256 keys of one shard or subject, given as TXN_EXPECT parts in `value`. With
+	 * `limit` 1 the values are left out. The reply has one row per key, in order and without the key, all as of
+	 * `index`; with `more`, only the first keys fit. An absent key has version 0, and in `expires_us` a log index
+	 * after which it was not deleted. The reply's version is 1 if the rows are a consistent snapshot, and 0 if a
+	 * transaction overtook the read, so that each row is only as good as a GET. */
+	OPERATION_GET_MANY = 10,
+	OPERATION_LAST = OPERATION_GET_MANY,
 };
 enum read_level { READ_STRONG = 1, READ_SESSION = 2, READ_BOUNDED = 3, READ_NEAREST = 4 };
 /* Lives and ends of values. Versions have 52 bits of us, so a life after any of them does not overflow. */
@@ -384,7 +402,8 @@ struct message_request {
 	/* Level 2. The struct dom_actor for which a node asks; refused from other certificates. No origin without a
 	 * principal. */
 	struct bytes principal, origin;
-	bool erases; /* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. */
+	bool erases;	       /* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. */
+	struct bytes txn_step; /* Level 2, TXN: an encoded struct txn_step (wire/command_txn.h), or empty. */
 };
 #define ROW_GONE UINT64_MAX
 struct reply_row {
@@ -466,6 +485,7 @@ struct message {
 		struct message_adopt_reply adopt_reply;
 		struct message_subject_step subject_step;
 		struct message_subject_reply subject_reply;
+		struct message_txn_query txn_query;
 		struct message_request ask;
 		struct message_reply reply;
 		struct message_admin admin;

@@ -235,7 +235,7 @@ static void test_request_limits(void **state)
 	assert_int_equal(decode_patched(&message, value_at, sizeof(value) + 1, 4), STATUS_INVALID);
 	assert_int_equal(decode_patched(&message, key_at, UINT32_MAX, 4), STATUS_INVALID);
 	assert_int_equal(decode_patched(&message, 9, 0, 1), STATUS_INVALID); /* operation */
-	assert_int_equal(decode_patched(&message, 9, OPERATION_SUBJECT_JOB + 1, 1), STATUS_INVALID);
+	assert_int_equal(decode_patched(&message, 9, OPERATION_LAST + 1, 1), STATUS_INVALID);
 	assert_int_equal(decode_patched(&message, 10, READ_NEAREST + 1, 1), STATUS_INVALID); /* level */
 	assert_int_equal(decode_patched(&message, 11, 2, 1), STATUS_INVALID);		     /* retry */
 }
