@@ -30,11 +30,9 @@ static struct bytes prefix_at(const struct access_table *table, uint32_t positio
 	return bytes_of(table->records + table->nodes[position].offset, table->nodes[position].size);
 }
 
-/* The position of the entry's first grant that sorts after `key`. */
-static uint32_t first_after(const struct access_table *table, const struct access_entry *entry, struct bytes key)
+static uint32_t first_in_range(const struct access_table *table, const struct grant_range *range, struct bytes key)
 {
-	const struct grant_range range = sort_keys_narrow(table, entry, key);
-	uint32_t low = range.low, high = range.high;
+	uint32_t low = range->low, high = range->high;
 
 	while (low < high) {
 		const uint32_t middle = low + (high - low) / 2;
@@ -47,14 +45,23 @@ static uint32_t first_after(const struct access_table *table, const struct acces
 	return low;
 }
 
+/* The position of the entry's first grant that sorts after `key`. */
+static uint32_t first_after(const struct access_table *table, const struct access_entry *entry, struct bytes key)
+{
+	const struct grant_range range = sort_keys_narrow(table, entry, key);
+
+	return first_in_range(table, &range, key);
+}
+
 /* Every grant that matches the key is the last one at or before it, or an ancestor of that one. */
 static uint8_t rights_in(const struct access_table *table, const struct access_entry *entry, struct bytes key)
 {
-	uint32_t link = first_after(table, entry, key); /* A position plus 1. */
+	const struct grant_range range = sort_keys_narrow(table, entry, key);
+	uint32_t link = first_in_range(table, &range, key); /* A position plus 1. */
 
 	if (link == entry->first_grant)
 		return 0;
-	while (link != 0 && !bytes_starts_with(key, prefix_at(table, link - 1)))
+	while (link != 0 && !sort_keys_match(table, &range, link - 1, key))
 		link = table->nodes[link - 1].parent;
 	return link != 0 ? table->nodes[link - 1].rights : 0;
 }

@@ -39,20 +39,26 @@ static struct sample random_text(struct prng *prng, size_t shared)
 	return sample;
 }
 
-static void fill(struct access_table *table, const struct sample *prefixes, size_t count)
+/* redis:a has `before` grants, so that those of redis:b start anywhere in a block of the summary. */
+static void fill(struct access_table *table, const struct sample *prefixes, size_t count, uint8_t before)
 {
 	uint8_t encoded[CAPACITY], records[CAPACITY];
 	struct packer grants, packer;
 	const char *why = NULL;
 
 	pack_init(&grants, encoded, sizeof(encoded));
+	for (uint8_t letter = 0; letter < before; letter++)
+		access_grant_encode((struct access_grant){ bytes_of(&letter, 1), ACCESS_READ }, &grants);
+	pack_init(&packer, records, sizeof(records));
+	access_principal_encode(
+		&(struct access_principal){ .name = bytes_text("redis:a"), .rate = 1, .grants = pack_result(&grants) },
+		&packer);
+	pack_init(&grants, encoded, sizeof(encoded));
 	for (size_t i = 0; i < count; i++) {
 		if (i == 0 || by_bytes(&prefixes[i - 1], &prefixes[i]) != 0)
 			access_grant_encode(
 				(struct access_grant){ bytes_in(&prefixes[i]), 1U << prefixes[i].size % 3 }, &grants);
 	}
-	pack_init(&packer, records, sizeof(records));
-	access_principal_encode(&(struct access_principal){ .name = bytes_text("redis:a"), .rate = 1 }, &packer);
 	access_principal_encode(
 		&(struct access_principal){ .name = bytes_text("redis:b"), .grants = pack_result(&grants) }, &packer);
 	const struct access_change change = access_change_to(table, table->settings, pack_result(&packer));
@@ -69,7 +75,7 @@ static void check_key(const struct access_table *table, struct bytes key)
 	uint8_t rights = 0;
 
 	unpack_init(&grants, access_table_principal(table, caller.entries[0]).grants);
-	for (uint32_t at = 0; access_grant_next(&grants, &grant); at++) {
+	for (uint32_t at = caller.entries[0]->first_grant; access_grant_next(&grants, &grant); at++) {
 		assert_true(at >= range.low || bytes_compare(grant.prefix, key) < 0);
 		assert_true(at < range.high || bytes_compare(grant.prefix, key) > 0);
 		rights |= bytes_starts_with(key, grant.prefix) ? grant.rights : 0;
@@ -93,7 +99,7 @@ static void agrees_with_a_linear_search(void **state)
 		for (size_t i = 0; i < count; i++)
 			prefixes[i] = random_text(&prng, shared);
 		qsort(prefixes, count, sizeof(prefixes[0]), by_bytes);
-		fill(&table, prefixes, count);
+		fill(&table, prefixes, count, (uint8_t)(round % 11));
 		for (unsigned i = 0; i < 50; i++) {
 			const struct sample key = random_text(&prng, i % 5 == 0 ? 0 : shared);
 
