@@ -63,7 +63,8 @@
 	}
 
 static const char expiry_note[] = "expiry goes through the shard's Raft log, so it takes effect about one commit late";
-static const char whole_note[] = "keys must be in one shard (`{tag}`), otherwise `CROSSSLOT`";
+static const char whole_note[] = "at most 10,000 keys and 16 MiB";
+static const char apart_note[] = "above 10,000 keys, atomic only per key";
 static const char named_note[] = "only in a database listed in `redis.databases`";
 
 /* In the order of their names: command_find searches by halves. */
@@ -87,14 +88,14 @@ const struct command commands[] = {
 		"Exposes a few fixed settings for client compatibility.", "SET accepts only the current values"),
 	KEYS("copy", -3, COMMAND_WHOLE, W, 2, 1, run_copy, "generic", "6.2.0",
 		"source destination [DB destination-db] [REPLACE]", "Copies a value and its expiry to another key.",
-		whole_note),
+		NULL),
 	TASK("dbsize", 1, 0, "server", task_dbsize, "1.0.0", "", "Counts the keys of the database.",
 		"scans every key; avoid it on large databases"),
 	STRING("decr", 2, W | F, run_decr, "1.0.0", "key", "Decrements an integer by one.", NULL),
 	STRING("decrby", 3, W | F, run_decrby, "1.0.0", "key decrement", "Decrements an integer by the given amount.",
 		NULL),
 	KEYS("del", -2, COMMAND_COUNT, W, -1, 1, run_delete, "generic", "1.0.0", "key [key ...]", "Deletes keys.",
-		"atomic per key, not across keys"),
+		apart_note),
 	CONNECTION("discard", 1, F | U | A, answer_discard, "2.0.0", "", "Discards the commands queued since MULTI.",
 		NULL),
 	SUBJECT("dom.erase", -2, W, task_dom_erase, "subject [WAIT | RECEIPT]",
@@ -115,7 +116,7 @@ const struct command commands[] = {
 	CONNECTION("echo", 2, F, answer_echo, "1.0.0", "message", "Returns its argument.", NULL),
 	TASK("exec", 1, U, "transactions", task_exec, "1.2.0", "", "Runs the commands queued since MULTI.", whole_note),
 	KEYS("exists", -2, COMMAND_COUNT, F, -1, 1, run_exists, "generic", "1.0.0", "key [key ...]",
-		"Counts how many of the keys exist.", "atomic per key, not across keys"),
+		"Counts how many of the keys exist.", apart_note),
 	GENERIC("expire", -3, W | F, run_expire, "1.0.0", "key seconds [NX | XX | GT | LT]",
 		"Sets a key's time to live.", expiry_note),
 	GENERIC("expireat", -3, W | F, run_expireat, "1.2.0", "key unix-time-seconds [NX | XX | GT | LT]",
@@ -162,10 +163,9 @@ const struct command commands[] = {
 		.summary = "Size of a value, in bytes.",
 		.difference = "counts only the value, on one replica" },
 	KEYS("mget", -2, COMMAND_EACH, F, -1, 1, run_get, "string", "1.0.0", "key [key ...]", "Reads several values.",
-		"atomic per key, not across keys"),
+		apart_note),
 	KEYS("mset", -3, COMMAND_WHOLE, W | B, -1, 2, run_mset, "string", "1.0.1", "key value [key value ...]",
-		"Sets several values.",
-		"keys must be in one shard (`{tag}`), otherwise `CROSSSLOT`, unless `redis.mset: split`"),
+		"Sets several values.", whole_note),
 	KEYS("msetnx", -3, COMMAND_WHOLE, W, -1, 2, run_msetnx, "string", "1.0.1", "key value [key value ...]",
 		"Sets several values if none of the keys exists.", whole_note),
 	CONNECTION("multi", 1, F | U | A, answer_multi, "1.2.0", "",
@@ -187,14 +187,13 @@ const struct command commands[] = {
 		"Allows reads from the nearest replica, up to 1 s stale.", "same as `DOM.READ BOUNDED 1000`"),
 	CONNECTION("readwrite", 1, F | A, answer_readwrite, "3.0.0", "", "Makes reads linearizable.",
 		"same as `DOM.READ STRONG`"),
-	KEYS("rename", 3, COMMAND_WHOLE, W, 2, 1, run_rename, "generic", "1.0.0", "key newkey", "Renames a key.",
-		whole_note),
+	KEYS("rename", 3, COMMAND_WHOLE, W, 2, 1, run_rename, "generic", "1.0.0", "key newkey", "Renames a key.", NULL),
 	KEYS("renamenx", 3, COMMAND_WHOLE, W, 2, 1, run_renamenx, "generic", "1.0.0", "key newkey",
-		"Renames a key if the new name does not exist.", whole_note),
+		"Renames a key if the new name does not exist.", NULL),
 	CONNECTION("reset", 1, F | U | A | G, answer_reset, "6.2.0", "", "Resets the connection's state.", NULL),
 	TASK("scan", -2, 0, "generic", task_scan, "2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 		"Iterates over the keys of the database.",
-		"keys come in byte order; an idle cursor expires and returns an error"),
+		"keys come in byte order; leaves out keys that may not be read from here"),
 	SERVER("script", -2, 0, answer_script, "2.6.0", "FLUSH | EXISTS sha1 [sha1 ...]",
 		"Accepted for compatibility; scripts are not supported.", NULL),
 	CONNECTION("select", 2, F | A, answer_select, "1.0.0", "index", "Selects a database.",

@@ -26,10 +26,10 @@
 
 enum {
 	CONFLICTS_MAX = 100,
-	STRICT_DELETES_MAX = 3,	      /* Conflicts before tolerate_overwrites(). */
-	READS_OPEN_MAX = 256,	      /* Per request. */
-	BOARDING_NS_MAX = 10000000,   /* After this much running time, further requests wait for the next commit. */
-	RIDERS_UNLIMITED = INT32_MAX, /* For `riders_max`. */
+	STRICT_DELETES_MAX = 3, /* Conflicts before tolerate_overwrites(). */
+	READS_OPEN_MAX = 256,	/* Per request. */
+	RIDERS_MAX = 1024,
+	BOARDING_NS_MAX = 50000000, /* After this much running time, further scripts wait for the next commit. */
 };
 
 static const char cross_slot[] = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -212,7 +212,7 @@ static struct whole *whole_new(struct request *request, uint32_t key_max)
 	list_init(&whole->riders);
 	whole->view.seed = request->redis->seed;
 	whole->begun = request->redis->commands;
-	whole->riders_max = RIDERS_UNLIMITED;
+	whole->riders_max = RIDERS_MAX;
 	request_grow(request, size + key_max * sizeof(struct view_key));
 	return whole;
 }
@@ -524,7 +524,9 @@ static struct request *next_rider(const struct request *holder)
 	if (line->aboard->next == &line->steps)
 		return NULL;
 	struct request *next = LIST_ENTRY(line->aboard->next, struct step, of_line)->request;
-	return may_ride(holder, next) && clock_boot_ns() < whole->boarding_end_ns ? next : NULL;
+	if (next->command->script && clock_boot_ns() > whole->boarding_end_ns)
+		return NULL;
+	return may_ride(holder, next) ? next : NULL;
 }
 
 static void board(struct request *holder, struct request *rider)

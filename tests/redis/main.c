@@ -7,6 +7,7 @@
  *     --script N                              only this one of the seed's scripts
  *     --cases FILE                            scripts as in tests/redis/script.h, an empty line between them, first
  *     --lie COMMAND                           the judged server's answers are altered: is it found?
+ *     --untagged                              keys have no hash tag, so commands span shards
  *     --differences                           where answers may differ, and why
  *
  * Exit: 0 alike; 1 different; 2 usage, or a server is not to be reached. */
@@ -189,7 +190,8 @@ int main(int argc, char **argv)
 	static const struct option flags[] = { { "seed", required_argument, NULL, 's' },
 		{ "commands", required_argument, NULL, 'c' }, { "clients", required_argument, NULL, 'n' },
 		{ "script", required_argument, NULL, 'o' }, { "cases", required_argument, NULL, 'f' },
-		{ "lie", required_argument, NULL, 'l' }, { "differences", no_argument, NULL, 'd' }, { 0 } };
+		{ "lie", required_argument, NULL, 'l' }, { "differences", no_argument, NULL, 'd' },
+		{ "untagged", no_argument, NULL, 'u' }, { 0 } };
 	static struct contest contest = {
 		.seed = 1, .commands = 200000, .last_script = UINT32_MAX / 4, .lock = PTHREAD_MUTEX_INITIALIZER
 	};
@@ -215,6 +217,9 @@ int main(int argc, char **argv)
 			break;
 		case 'l':
 			contest.lie = optarg;
+			break;
+		case 'u':
+			script_use_untagged_keys();
 			break;
 		case 'd':
 			for (size_t i = 0; i < difference_count; i++)

@@ -154,6 +154,13 @@ void script_print(const struct script *script, FILE *out)
 		step_print(&script->steps[i], out);
 }
 
+static bool untagged;
+
+void script_use_untagged_keys(void)
+{
+	untagged = true;
+}
+
 /* Microseconds at first and then counted, slower than they go by: the next run's are others too. */
 uint64_t script_tag(void)
 {
@@ -175,7 +182,8 @@ size_t step_encode(const struct step *step, uint64_t tag, char *out)
 		char head[24];
 		size_t head_size = 0;
 		if (bytes_starts_with(word, bytes_text(tag_mark))) {
-			head_size = (size_t)snprintf(head, sizeof(head), "{%" PRIx64 "}", tag);
+			head_size =
+				(size_t)snprintf(head, sizeof(head), untagged ? "<%" PRIx64 ">" : "{%" PRIx64 "}", tag);
 			word = bytes_of((const char *)word.data + TAG_SIZE, word.size - TAG_SIZE);
 		}
 		if (step->in_line) {

@@ -44,7 +44,8 @@ void script_print(const struct script *script, FILE *out);
 /* All words are shared with `from`, which must outlive `to`. */
 void script_copy(struct script *to, const struct script *from, size_t first_left_out, size_t left_out);
 
-uint64_t script_tag(void); /* one that no server has seen */
+void script_use_untagged_keys(void); /* From now on, {t} stands for a plain prefix. Call it before any thread starts. */
+uint64_t script_tag(void);	     /* one that no server has seen */
 /* The command as it is sent; `tag` is what {t} stands for. All steps of a script together take SCRIPT_WIRE_MAX at most.
  */
 enum { SCRIPT_WIRE_MAX = 4 * SCRIPT_ROOM + 32 * WORDS_MAX * STEPS_MAX };
