@@ -19,7 +19,8 @@ static bool waits_there(const struct operation_machine *operation)
 /* A scan's pages differ too much to say anything of the node. */
 static bool teaches(const struct operation_machine *operation)
 {
-	return operation->spec.operation != OPERATION_SCAN && !waits_there(operation);
+	return operation->spec.operation != OPERATION_SCAN && operation->spec.operation != OPERATION_GET_MANY &&
+	       !waits_there(operation);
 }
 
 /* What is still unanswered took at least so long: the slow ones would else never count. */
@@ -119,7 +120,8 @@ static uint64_t plan_second(
 		next = next != 0 ? next : attempt_leader(operation, now_ns);
 		return next == 0 ? 0
 				 : now_ns + patience_read_ns(operation->router, operation->target.shard, node, next,
-						    spec->operation == OPERATION_SCAN);
+						    spec->operation == OPERATION_SCAN ||
+							    spec->operation == OPERATION_GET_MANY);
 	}
 	uint64_t leader = second ? 0 : attempt_leader(operation, now_ns);
 	return leader == 0 ? 0 : now_ns + patience_write_ns(operation->router, operation->target.shard, node, leader);

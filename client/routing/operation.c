@@ -201,8 +201,9 @@ static enum status resolve_entries(struct operation_machine *operation, struct r
 	const struct cluster_map *map = router_map(operation->router);
 	struct unpacker parts;
 	struct txn_part part;
-	enum status status = router_may_access(operation->router, spec->policy, is_write(operation), operation->text);
-	if (status == STATUS_OK && spec->operation != OPERATION_TXN)
+	enum status status =
+		router_may_access(operation->router, spec->policy, operation_needs_write_access(spec), operation->text);
+	if (status == STATUS_OK && !operation_has_parts(spec->operation))
 		return router_locate(
 			operation->router, spec->policy, map_key_hash(map, spec->key), target, operation->text);
 	unpack_init(&parts, spec->value);
@@ -234,17 +235,18 @@ static enum status settle(struct operation_machine *operation)
 		operation->target = (struct router_target){ spec->map_epoch, spec->policy, spec->shard };
 		return router_may_access(operation->router, spec->policy, false, operation->text);
 	}
+	const bool write = operation_needs_write_access(spec);
 	enum status status =
 		spec->policy != 0 ? resolve_entries(operation, &target)
-		: spec->operation == OPERATION_TXN
-			? router_resolve_txn(operation->router, spec->value, spec->guard, &target, operation->text)
-			: router_resolve(operation->router, spec->key, is_write(operation), spec->guard, &target,
-				  operation->text);
+		: operation_has_parts(spec->operation)
+			? router_resolve_parts(
+				  operation->router, spec->value, write, spec->guard, &target, operation->text)
+			: router_resolve(operation->router, spec->key, write, spec->guard, &target, operation->text);
 	bool parted = status != STATUS_OK && spec->separable && operation_may_have_been_proposed(operation);
 	if (parted && become_inquiry(operation, &target))
 		status = STATUS_OK;
 	if (status == STATUS_OK && spec->written_for)
-		status = (is_write(operation) ? router_may_write_for : router_may_read_for)(
+		status = (write ? router_may_write_for : router_may_read_for)(
 			operation->router, target.policy, spec->written_for, operation->text);
 	if (status != STATUS_OK)
 		return status;
@@ -301,6 +303,12 @@ static struct operation_action take_step(struct operation_machine *operation, st
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns / 2 + jitter(operation, wait_ns / 2));
 }
 
+/* A pinned request can be given up for a new plan only while none of its copies can be applied. */
+static bool may_unpin(const struct operation_machine *operation)
+{
+	return operation->spec.pinned && !operation_may_have_been_proposed(operation);
+}
+
 /* The request cannot succeed. For a subject, that may only be the end of one step. */
 static struct operation_action fail(struct operation_machine *operation, enum status status, uint64_t now_ns)
 {
@@ -331,6 +339,8 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 	}
 	if (status != STATUS_OK)
 		return fail(operation, status, now_ns);
+	if (may_unpin(operation) && operation->target.shard != operation->spec.shard)
+		return finished(operation, STATUS_STALE_MAP, false);
 	uint64_t next = 0,
 		 node = operation->open_count < OPERATION_OPEN_MAX ? attempt_choose(operation, now_ns, &next) : 0;
 	if (node != 0)
@@ -380,7 +390,7 @@ struct operation_action operation_start(struct operation_machine *operation, con
 	struct router *router, uint64_t seed, uint64_t now_ns)
 {
 	assert(spec->operation >= OPERATION_GET);
-	assert(spec->operation <= OPERATION_SUBJECT_JOB);
+	assert(spec->operation <= OPERATION_LAST);
 	assert(spec->operation != OPERATION_PING);
 	assert(operation_is_write(spec->operation) == (spec->lanes != NULL));
 	memset(operation, 0, offsetof(struct operation_machine, open));
@@ -425,6 +435,7 @@ void operation_message(
 		.after = planned && !spec->after_is_own ? router_sendable(operation->router, spec->after, node)
 							: spec->after,
 		.value = spec->value,
+		.txn_step = spec->txn_step,
 		.trace = spec->trace,
 		.restore_version = router_restore_version(operation->router),
 	};
@@ -467,6 +478,7 @@ static bool is_answer(const struct operation_machine *operation, uint32_t status
 	       (status == STATUS_NOT_FOUND && (kind == OPERATION_GET || kind == OPERATION_DELETE)) ||
 	       (status == STATUS_CONFLICT && (kind == OPERATION_CAS || kind == OPERATION_TXN)) ||
 	       (status == STATUS_CONFLICT && kind == OPERATION_SUBJECT_JOB) ||
+	       (status == STATUS_TXN_ABORTED && operation->spec.txn_step.size > 0) ||
 	       (status == STATUS_END && kind == OPERATION_CHANGES);
 }
 
@@ -532,6 +544,9 @@ static struct operation_action refusal(
 	case STATUS_STALE_MAP:
 		if (operation->spec.separable && !operation_may_have_been_proposed(operation))
 			return to_be_separated(operation);
+		/* The fence may be waiting for the locks that the transaction's other pieces hold. */
+		if (may_unpin(operation) && operation->map_wanted <= operation->target.map_epoch)
+			return finished(operation, STATUS_STALE_MAP, false);
 		if (is_switching(operation, reply))
 			return poll_switch(operation, now_ns);
 		/* Judged by the same map, yet different: nothing to fetch. Another node, or later. */

@@ -53,14 +53,19 @@ enum subject_task {
 };
 
 struct operation_spec {
-	uint8_t operation;	   /* enum operation; not PING */
-	uint8_t level;		   /* enum read_level, for reads */
-	bool separable;		   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
-	bool after_is_own;	   /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
+	uint8_t operation; /* enum operation; not PING */
+	uint8_t level;	   /* enum read_level, for reads */
+	bool separable;	   /* TXN that expects nothing: rather INVALID than wait for a key that moves */
+	bool after_is_own; /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
+	/* TXN: it finishes with STALE_MAP rather than go to another shard than `shard`, or wait at a fence, unless it
+	 * may have been proposed. `target` then says where the keys are. */
+	bool pinned;
+	bool only_locks;	   /* TXN: a step of a consistent read, so read access is enough. */
 	uint8_t task;		   /* enum subject_task */
 	uint32_t staleness_max_ms; /* READ_BOUNDED */
 	struct bytes key;	   /* or SCAN's and CHANGES' prefix; TXN: none, `value` is its parts (wire/txn.h) */
 	struct bytes value, after;
+	struct bytes txn_step;		 /* TXN: as in a request. */
 	uint64_t version;		 /* CAS: expected; 0: absent */
 	uint64_t life_us, expires_us;	 /* PUT, CAS: as in a request */
 	uint32_t limit;			 /* SCAN: rows */
@@ -90,7 +95,7 @@ struct operation_action {
 	uint64_t node;	    /* SEND */
 	uint64_t shard;	    /* FINISHED and answered: whose answer it is; the key may be bound to another by now */
 	uint64_t until_ns;  /* unless FINISHED: call operation_expired then, if nothing else came before */
-	enum status status; /* FINISHED; never NOT_LEADER; STALE_MAP only for SCAN and CHANGES: make a new plan */
+	enum status status; /* FINISHED; never NOT_LEADER; STALE_MAP only for SCAN, CHANGES or `pinned`: plan again */
 };
 
 struct operation_attempt {
@@ -199,6 +204,16 @@ struct operation_action operation_map_arrived(struct operation_machine *operatio
 struct operation_action operation_expired(struct operation_machine *operation, uint64_t now_ns);
 
 bool operation_is_write(uint8_t operation);
+/* Its keys are the parts in `value` (wire/txn.h). */
+static inline bool operation_has_parts(uint8_t operation)
+{
+	return operation == OPERATION_TXN || operation == OPERATION_GET_MANY;
+}
+/* Whether write_from applies to it, rather than read_from. */
+static inline bool operation_needs_write_access(const struct operation_spec *spec)
+{
+	return operation_is_write(spec->operation) && !spec->only_locks;
+}
 bool operation_may_have_been_proposed(const struct operation_machine *operation);
 void operation_check(const struct operation_machine *operation); /* asserts every invariant */
 

@@ -331,6 +331,12 @@ enum status router_locate(const struct router *router, uint64_t policy_id, uint6
 enum status router_resolve_txn(const struct router *router, struct bytes parts, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX])
 {
+	return router_resolve_parts(router, parts, true, guard, target, why);
+}
+
+enum status router_resolve_parts(const struct router *router, struct bytes parts, bool write, const char *guard,
+	struct router_target *target, char why[ROUTER_WHY_MAX])
+{
 	struct unpacker unpacker;
 	struct txn_part part;
 	enum status status = STATUS_OK;
@@ -338,7 +344,7 @@ enum status router_resolve_txn(const struct router *router, struct bytes parts, 
 	unpack_init(&unpacker, parts);
 	while (status == STATUS_OK && txn_part_next(&unpacker, &part)) {
 		struct router_target next = { 0 };
-		status = router_resolve(router, part.key, true, guard, &next, why);
+		status = router_resolve(router, part.key, write, guard, &next, why);
 		if (status != STATUS_OK || target->map_epoch == 0) {
 			*target = next;
 			continue;

@@ -52,6 +52,9 @@ bool router_may_relay(const struct router *router, uint64_t policy_id);
  * the map does not say where it lives. */
 enum status router_resolve(const struct router *router, struct bytes key, bool write, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX]) MUST;
+/* The same for the keys of several parts, as a read or a write. INVALID: they have different targets. */
+enum status router_resolve_parts(const struct router *router, struct bytes parts, bool write, const char *guard,
+	struct router_target *target, char why[ROUTER_WHY_MAX]) MUST;
 /* The same for a transaction's parts (wire/txn.h), as a write: all its keys have one target. INVALID: they have not. */
 enum status router_resolve_txn(const struct router *router, struct bytes parts, const char *guard,
 	struct router_target *target, char why[ROUTER_WHY_MAX]) MUST;

@@ -72,7 +72,7 @@ enum status subject_identify(struct operation_machine *operation, struct subject
 	struct unpacker parts;
 	struct txn_part part;
 
-	if (asked->operation != OPERATION_TXN)
+	if (!operation_has_parts(asked->operation))
 		return identify_key(operation, asked->key, subject);
 	unpack_init(&parts, asked->value);
 	for (bool first = true; txn_part_next(&parts, &part); first = false) {
@@ -275,13 +275,13 @@ enum status subject_check_home(struct operation_machine *operation, uint64_t hom
 				", not ", asked->guard, NULL })
 			.status;
 	const enum status status =
-		router_may_access(operation->router, home, operation_is_write(asked->operation), operation->text);
+		router_may_access(operation->router, home, operation_needs_write_access(asked), operation->text);
 	if (status != STATUS_OK || !asked->written_for)
 		return status;
 	if (asked->task == SUBJECT_TASK_MOVE && /* The destination may let that place read the keys. */
 		router_may_read_for(operation->router, home, asked->written_for, operation->text) != STATUS_OK)
 		return STATUS_RESIDENCY_REFUSED;
-	return (operation_is_write(asked->operation) ? router_may_write_for : router_may_read_for)(
+	return (operation_needs_write_access(asked) ? router_may_write_for : router_may_read_for)(
 		operation->router, home, asked->written_for, operation->text);
 }
 

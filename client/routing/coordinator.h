@@ -1,0 +1,91 @@
+/* Coordinates one transaction, or one consistent read of several keys, across shards. A state machine without sockets,
+ * clock or allocation: it asks its driver to run operations (client/routing/operation.h), and is told how they ended.
+ * See docs/internals/transactions.md.
+ *
+ *   coordinator.c         the driver's interface, attempts and back-off
+ *   coordinator_plan.c    splits the keys into pieces, and builds each request
+ *   coordinator_commit.c  locates subjects, prepares, and resolves
+ *   coordinator_read.c    reads twice, under shared locks if that keeps failing
+ *
+ * The driver calls coordinator_next() until it returns WAIT or DONE: at the start, after each coordinator_ended(), and
+ * at `until_ns`. The outcome comes before DONE, because the pieces are resolved after the caller has its answer.
+ * One thread, the router's. */
+#ifndef DOMICILE_CLIENT_ROUTING_COORDINATOR_H
+#define DOMICILE_CLIENT_ROUTING_COORDINATOR_H
+
+#include "client/routing/operation.h"
+
+enum {
+	COORDINATOR_KEYS_MAX = 10000, /* Expected, and as many written. */
+	COORDINATOR_BYTES_MAX = 16 << 20,
+	COORDINATOR_OPEN_MAX = 512, /* Operations at a time. */
+};
+
+/* Shared by all coordinators of one client. Set the first three fields and zero the rest. */
+struct coordinator_client {
+	struct router *router;
+	struct lanes *lanes;
+	uint8_t secret[16]; /* Random. Transaction IDs are derived from it. */
+	uint64_t attempts;  /* IDs derived so far. */
+	int64_t skew_us;    /* The shards' clocks minus ours, if that is large enough to abort transactions. */
+};
+
+struct coordinator_spec {
+	/* `operation` is TXN or GET_MANY, and `value` has the parts (wire/txn.h), without the limits of one log entry.
+	 * Also used: life_us, expires_us, guard, written_for, home, deadline_ns and trace. Borrowed until DONE. */
+	struct operation_spec request;
+	uint32_t part_count;
+	/* GET_MANY: stores the row of the part at `position`, whose version is 0 if the key is absent. The row is
+	 * borrowed, has no key, and replaces the one from an earlier attempt. False: out of memory. */
+	bool (*keep)(void *arg, uint32_t position, const struct reply_row *row);
+	void *arg;
+};
+
+struct coordinator_outcome {
+	enum status status; /* As of an operation. BUSY: every attempt met other transactions or moving keys. */
+	uint64_t version;   /* OK: the commit version. CONFLICT: the current version of `key`. */
+	struct bytes key;   /* The key that conflicted or was refused, within the spec's parts; may be empty. */
+	uint64_t policy;    /* RESIDENCY_REFUSED: the policy that refused; 0 if unknown. */
+	uint32_t copies;    /* A commit is durable on at least this many copies of each shard; 0 if unknown. */
+	bool degraded;
+	char text[ROUTER_WHY_MAX];
+};
+
+enum coordinator_action_kind {
+	/* Allocate `size` bytes, call coordinator_request(), and run the operation. Each piece has one at a time. */
+	COORDINATOR_START = 1,
+	COORDINATOR_WAIT,    /* For an operation to end, or until `until_ns`, which may be UINT64_MAX. */
+	COORDINATOR_OUTCOME, /* Exactly once: coordinator_outcome() is final. */
+	COORDINATOR_DONE,    /* No operation is running, and the memory may be freed. */
+};
+struct coordinator_action {
+	uint8_t kind; /* enum coordinator_action_kind */
+	uint32_t piece;
+	size_t size;
+	uint64_t until_ns;
+};
+
+struct coordinator;
+
+size_t coordinator_size(uint32_t part_count);
+/* `memory` has coordinator_size() bytes, aligned to 8. `wall_us` is the Unix time at `now_ns`. */
+struct coordinator *coordinator_init(void *memory, const struct coordinator_spec *spec,
+	struct coordinator_client *client, uint64_t now_ns, uint64_t wall_us);
+struct coordinator_action coordinator_next(struct coordinator *coordinator, uint64_t now_ns);
+/* Fills in the operation for a START. The spec points into `buffer`, and has its own ticket. */
+void coordinator_request(struct coordinator *coordinator, const struct coordinator_action *start, void *buffer,
+	struct operation_spec *spec);
+/* The piece's operation has FINISHED. `reply` is used only if the action is `answered`. */
+void coordinator_ended(struct coordinator *coordinator, uint32_t piece, const struct operation_machine *operation,
+	const struct operation_action *finished, const struct message_reply *reply, uint64_t now_ns);
+/* Instead of coordinator_request(): the driver has no memory for the operation. */
+void coordinator_not_started(struct coordinator *coordinator, uint32_t piece, uint64_t now_ns);
+/* The caller has left: no further attempt begins, and the running one is finished or aborted. */
+void coordinator_cancel(struct coordinator *coordinator);
+/* Returns the tickets of the running operations, which the driver has abandoned. Only freeing may follow. */
+void coordinator_abandon(struct coordinator *coordinator);
+
+const struct coordinator_outcome *coordinator_outcome(const struct coordinator *coordinator);
+uint32_t coordinator_attempts(const struct coordinator *coordinator); /* Begun so far. */
+
+#endif

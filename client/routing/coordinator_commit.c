@@ -1,0 +1,131 @@
+/* Commits a transaction in one round. It is committed exactly if every piece is prepared, so:
+ *
+ *   - success is reported, and COMMIT sent, only after every piece has answered OK;
+ *   - failure is reported, ABORT sent or another attempt begun only after some piece is certain never to be prepared;
+ *   - otherwise the outcome is unknown, and the shards decide it among themselves. */
+#include "client/routing/coordinator_internal.h"
+#include "client/routing/subject_flow.h"
+
+static const char locked[] = "other transactions kept the keys locked until the timeout; nothing was changed";
+static const char subject_changed[] =
+	"a subject was being created or erased until the request timed out; nothing was changed";
+
+void commit_begin(struct coordinator *coordinator)
+{
+	coordinator->version = 0;
+	coordinator->outcome.copies = UINT32_MAX;
+	coordinator->outcome.degraded = false;
+	if (coordinator->piece_count == 1) {
+		coordinator_queue_all(coordinator, PHASE_PREPARING, PIECE_WHOLE);
+		return;
+	}
+	coordinator->phase = PHASE_LOCATING;
+	for (uint32_t i = 0; i < coordinator->piece_count; i++)
+		if (coordinator->pieces[i].shard == 0)
+			coordinator_queue(coordinator, &coordinator->pieces[i], PIECE_LOCATE);
+}
+
+static void succeed(struct coordinator *coordinator)
+{
+	coordinator->outcome.version = coordinator->version;
+	coordinator_decide(coordinator, STATUS_OK, "");
+}
+
+void commit_advance(struct coordinator *coordinator)
+{
+	assert(!coordinator->failed);
+	if (coordinator->phase == PHASE_LOCATING) {
+		if (plan_participants(coordinator))
+			coordinator_queue_all(coordinator, PHASE_PREPARING, PIECE_PREPARE);
+	} else if (coordinator->in_doubt) {
+		coordinator_decide(coordinator, STATUS_UNKNOWN_OUTCOME,
+			"a shard did not answer: the transaction is applied either completely or not at all; read its "
+			"keys before you retry");
+	} else {
+		succeed(coordinator);
+		coordinator_queue_all(coordinator, PHASE_PREPARING, PIECE_COMMIT);
+	}
+}
+
+static void report_conflict(
+	struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result)
+{
+	const struct message_reply *reply = result->reply;
+	const struct piece_member *member = &coordinator->members[piece->first];
+	struct bytes key = reply && reply->row_count == 1 ? reply->rows[0].key : member->part.key;
+
+	if (!reply) /* The subject has no home. */
+		key = result->operation->subject.conflict_key;
+	for (uint32_t i = 1; i < piece->count && !bytes_equal(member->part.key, key); i++)
+		member++;
+	if (coordinator_decide(coordinator, STATUS_CONFLICT, "")) {
+		coordinator->outcome.key = member->part.key;
+		coordinator->outcome.version = reply && reply->row_count == 1 ? reply->rows[0].version : 0;
+	}
+	coordinator_fail_attempt(coordinator, "");
+}
+
+static void note_applied(struct coordinator *coordinator, const struct message_reply *reply)
+{
+	if (reply->version > coordinator->version)
+		coordinator->version = reply->version;
+	if (reply->copies < coordinator->outcome.copies)
+		coordinator->outcome.copies = reply->copies;
+	coordinator->outcome.degraded |= reply->degraded;
+}
+
+/* A subject without a home has no shard that could lock its keys. Its directory entry is locked instead. */
+static void locate_entry(struct coordinator *coordinator, struct piece *piece)
+{
+	const struct map_shard *shard = router_shard_at(router_map(coordinator->client->router), piece->directory,
+		coordinator->members[piece->first].subject.low);
+
+	piece->at_entry = true;
+	if (shard)
+		piece->shard = shard->id;
+	else
+		coordinator_fail_attempt(coordinator, "the subject's directory has no shards yet");
+}
+
+static void whole_ended(struct coordinator *coordinator, const struct piece_result *result)
+{
+	if (result->status == STATUS_UNKNOWN_OUTCOME) {
+		coordinator_decide(coordinator, STATUS_UNKNOWN_OUTCOME, result->text);
+		return;
+	}
+	if (result->reply)
+		note_applied(coordinator, result->reply);
+	else
+		coordinator->outcome.copies = 0;
+	succeed(coordinator);
+}
+
+void commit_ended(struct coordinator *coordinator, struct piece *piece, enum piece_step step,
+	const struct piece_result *result, uint64_t now_ns)
+{
+	const enum status status = result->status;
+
+	if (status == STATUS_TXN_ABORTED) {
+		coordinator_correct_clock(coordinator, result->reply, now_ns);
+		coordinator_fail_attempt(coordinator, locked);
+	} else if (status == STATUS_CONFLICT && piece->at_entry) {
+		coordinator_fail_attempt(coordinator, subject_changed);
+	} else if (status == STATUS_CONFLICT) {
+		report_conflict(coordinator, piece, result);
+	} else if (step == PIECE_LOCATE && status == STATUS_STALE_MAP && result->operation->step == STEP_REQUEST) {
+		piece->shard = result->operation->target.shard;
+	} else if (status != STATUS_OK && status != STATUS_UNKNOWN_OUTCOME) {
+		coordinator_refused(coordinator, piece, result);
+	} else if (step == PIECE_WHOLE) {
+		whole_ended(coordinator, result);
+	} else if (step == PIECE_LOCATE) {
+		assert(status == STATUS_OK);
+		locate_entry(coordinator, piece);
+	} else if (status == STATUS_UNKNOWN_OUTCOME) {
+		coordinator->in_doubt = true;
+	} else if (!result->reply) { /* The subject was erased after it was located, so nothing is prepared. */
+		coordinator_fail_attempt(coordinator, subject_changed);
+	} else {
+		note_applied(coordinator, result->reply);
+	}
+}
