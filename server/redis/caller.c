@@ -28,6 +28,7 @@
 
 enum {
 	TURN_REQUESTS_MAX = 128,
+	MGET_WINDOW_MAX = 4096,
 	OUTPUT_KEPT = 64 << 10,
 	WIRE_READ_MAX = 16 << 10, /* encrypted bytes at a time */
 	STRANGER_S = 10,	  /* in which a client has to say who it is */
@@ -82,6 +83,26 @@ void caller_free(struct caller *caller)
 
 /* --- answers ------------------------------------------------------------------------------------------------- */
 
+static bool is_mget(const struct command *command)
+{
+	return command && command->kind == COMMAND_EACH && command->run == run_get;
+}
+
+/* An atomic MGET cannot pause between keys for a client that is slow to read. Pipelined ones are therefore taken only
+ * as fast as their replies are expected to fit in memory. */
+static bool mget_must_wait(const struct caller *caller)
+{
+	return caller->mget_keys > 0 && caller->mget_keys + caller->reader.count - 1 > caller->mget_window &&
+	       redis_has_transactions(caller->redis);
+}
+
+static void mget_answered(struct caller *caller, const struct request *request)
+{
+	const size_t fitting = caller->redis->answers_max / (request->reply.size / request->key_count + 1);
+	caller->mget_keys -= request->key_count;
+	caller->mget_window = fitting < MGET_WINDOW_MAX ? (uint32_t)fitting : MGET_WINDOW_MAX;
+}
+
 void caller_settle(struct caller *caller)
 {
 	for (struct list *link; (link = list_first(&caller->requests));) {
@@ -93,6 +114,8 @@ void caller_settle(struct caller *caller)
 		if (!request->silent)
 			write_raw(&caller->output, writer_bytes(&request->reply));
 		caller->output.failed = caller->output.failed || request->reply.failed;
+		if (is_mget(request->command))
+			mget_answered(caller, request);
 		if (request->alone)
 			caller->busy = false;
 		caller->request_count--;
@@ -239,6 +262,7 @@ static void begin(struct caller *caller, const struct command *command, bool sil
 	caller->traceparent = NULL;
 	request->silent = silent || caller->silence == SILENCE_ALL;
 	caller->busy = request->alone = alone;
+	caller->mget_keys += is_mget(command) ? request->key_count : 0;
 	const bool writes_apart = request->step_count > 1 && (command->flags & COMMAND_WRITES);
 	if (!request_is_allowed(request, error) || (writes_apart && !request_may_write(request, error)))
 		request_fail(request, error);
@@ -273,7 +297,7 @@ static bool take_request(struct caller *caller)
 	const bool alone = fine && !queue &&
 			   ((command->flags & COMMAND_ALONE) ||
 				   (command->is_alone && command->is_alone(caller, reader->arguments, reader->count)));
-	if (alone && caller->request_count > 0)
+	if ((alone && caller->request_count > 0) || (fine && !queue && is_mget(command) && mget_must_wait(caller)))
 		return false;
 	if (fine && (command->flags & COMMAND_GREETS) &&
 		login_must_wait(caller, command, reader->arguments, reader->count))

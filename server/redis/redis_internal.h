@@ -209,6 +209,8 @@ struct caller {
 	size_t buffered;      /* of the gateway's buffers: reader and output, where they are large */
 	struct list requests; /* not answered yet, in order */
 	uint32_t request_count;
+	uint32_t mget_keys;   /* In its unanswered MGETs. */
+	uint32_t mget_window; /* How many there may be, judging by the size of the last reply. */
 	uint32_t database;
 	uint64_t id, commands, created_ns, active_ns;
 	bool reading;

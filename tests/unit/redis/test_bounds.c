@@ -433,6 +433,32 @@ static void test_stalled(void **state)
 	close(other);
 }
 
+/* A pipeline of large atomic MGETs waits for its client, and is not cut off. */
+static void test_unread_mgets(void **state)
+{
+	(void)state;
+	enum { MGETS = 50, REPLY_SIZE = 4 + 2 * (MIB / 2 + 11) };
+	static char heard[1 << 16];
+	size_t size = 0;
+	open_small(32 * MIB);
+	store.transactions = true;
+	const int fd = dial(), other = dial();
+	row_of("k", MIB / 2);
+	row_of("l", MIB / 2);
+	for (unsigned i = 0; i < MGETS; i++)
+		say(fd, "MGET k l\r\n");
+	settle();
+	assert_true(info(other, "memory", "used_memory") <= 8 * MIB);
+	for (uint64_t until_ns = 0; size < (size_t)MGETS * REPLY_SIZE && in_time(&until_ns);) {
+		settle();
+		for (ssize_t got; (got = recv(fd, heard, sizeof(heard), MSG_DONTWAIT)) > 0;)
+			size += (size_t)got;
+	}
+	assert_int_equal(size, MGETS * REPLY_SIZE);
+	close(fd);
+	close(other);
+}
+
 /* What is put together from many values. */
 static void test_too_many_values(void **state)
 {
@@ -465,6 +491,7 @@ int main(void)
 		TEST(test_large_buffer),
 		TEST(test_cut_off),
 		TEST(test_stalled),
+		TEST(test_unread_mgets),
 		TEST(test_too_many_values),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
