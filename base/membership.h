@@ -19,6 +19,7 @@ struct member {
 	uint8_t region;	  /* number of its region within this membership: equal means the same region */
 	uint8_t zone;	  /* likewise; distinct across regions */
 	uint8_t areas;	  /* bit i: its place lies in the rule's i-th area (ack all_of) */
+	bool no_lease;	  /* Not a responder, even with `local_reads`: it is outside the policy's local_in. Level 2. */
 };
 
 /* Where a witness stands in for a lost copy (docs/witness.md): whether the rule may fall back to a majority with one

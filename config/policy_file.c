@@ -176,10 +176,30 @@ static bool read_ack(struct schema_reader *reader, const struct yaml_node *node,
 	return true;
 }
 
+static bool read_local_in(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	static const char *const known[] = { "local_in" };
+	static const char cure[] = "write leader, local or { local_in: [us, eu] }";
+	if (node->kind != YAML_MAP)
+		return schema_mistake(reader, node, "a reads rule", cure);
+	if (node->count != 1)
+		return schema_fault(reader, node, cure, "reads takes exactly one rule");
+	const struct yaml_node *rule = node->first;
+	if (!schema_is(rule->key, "local_in"))
+		return schema_unknown(reader, rule->key, "in reads", known, COUNT(known));
+	policy->reads = READS_LOCAL;
+	if (!read_selectors(reader, rule, &policy->local_in))
+		return false;
+	return policy->local_in.count > 0 ||
+	       schema_fault(reader, rule, "list at least one place, or write reads: leader", "local_in is empty");
+}
+
 static bool read_reads(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
 {
 	static const char *const words[] = { "leader", "local" };
 	size_t at;
+	if (node->kind != YAML_SCALAR)
+		return read_local_in(reader, node, policy);
 	if (!schema_word(reader, node, words, COUNT(words), &at))
 		return false;
 	policy->reads = at == 0 ? READS_LEADER : READS_LOCAL;
@@ -357,6 +377,9 @@ static bool read_field(
 		*given |= fields[i].given;
 		return fields[i].read(reader, entry, policy);
 	}
+	if (schema_is(entry->key, "local_in"))
+		return schema_fault(
+			reader, entry->key, "write reads: { local_in: [us, eu] }", "local_in belongs under reads");
 	return schema_unknown(reader, entry->key, "in a policy", known, COUNT(known));
 }
 

@@ -58,7 +58,7 @@ void paths_group(const struct cluster_map *map, const struct rtt_matrix *matrix,
 			if (region[j] < MAP_REGIONS_MAX)
 				group->rtt_us[i][j] = group->rtt_us[j][i] =
 					rtt_matrix_between(matrix, region[i], region[j]);
-		if (reads_local && membership->at[i].role_new == ROLE_VOTER)
+		if (reads_local && membership->at[i].role_new == ROLE_VOTER && !membership->at[i].no_lease)
 			group->responders |= (member_set)1 << i;
 	}
 }

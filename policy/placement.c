@@ -481,7 +481,8 @@ bool placement_membership(const struct cluster_map *map, const struct policy *po
 			.role_new = replicas[i].role == ROLE_NONE ? ROLE_VOTER : replicas[i].role,
 			.region = i,
 			.zone = i,
-			.areas = policy_areas(policy, &site) };
+			.areas = policy_areas(policy, &site),
+			.no_lease = membership->local_reads && !policy_reads_locally(policy, &site) };
 		for (uint8_t j = i; j-- > 0;) {
 			if (nodes[j]->region == node->region)
 				member->region = membership->at[j].region;
@@ -500,8 +501,10 @@ bool placement_birth(const struct cluster_map *map, const struct map_shard *shar
 		return false;
 	membership->rule_new = shard->birth_rule;
 	membership->local_reads = false; /* until the leader has said so in the log: the policy may change meanwhile */
-	for (unsigned i = 0; i < membership->count; i++)
+	for (unsigned i = 0; i < membership->count; i++) {
 		membership->at[i].areas = shard->birth_areas[i];
+		membership->at[i].no_lease = false;
+	}
 	return true;
 }
 

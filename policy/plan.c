@@ -60,6 +60,8 @@ static uint64_t mix_change(uint64_t digest, const struct change *change)
 				change->policies[i].access_log_mib);
 		for (unsigned j = 0; j < change->policies[i].owners.count; j++)
 			digest = mix_text(digest, change->policies[i].owners.at[j].text);
+		for (unsigned j = 0; j < change->policies[i].local_in.count; j++)
+			digest = mix_text(mix_text(digest, "local_in"), change->policies[i].local_in.at[j].text);
 	}
 	digest = mix_u64(digest, change->binding_count);
 	for (uint32_t i = 0; i < change->binding_count; i++) {

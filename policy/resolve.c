@@ -14,7 +14,7 @@ const struct selector *policy_selector_at(const struct policy *policy, unsigned 
 	} fields[] = { { "store_in", &policy->store_in }, { "never_in", &policy->never_in },
 		{ "witness_in", &policy->witness_in }, { "ack", &policy->ack_areas }, { "lead_in", &policy->lead_in },
 		{ "read_from", &policy->read_from }, { "write_from", &policy->write_from },
-		{ "owners", &policy->owners } };
+		{ "owners", &policy->owners }, { "local_in", &policy->local_in } };
 
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		*field = fields[i].name;

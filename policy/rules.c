@@ -41,12 +41,17 @@ bool policy_may_relay(const struct policy *policy, const struct site *site)
 	return policy->transit == TRANSIT_ANY || policy_may_store(policy, site);
 }
 
+bool policy_reads_locally(const struct policy *policy, const struct site *site)
+{
+	return policy->reads == READS_LOCAL && (policy->local_in.count == 0 || selects(&policy->local_in, site));
+}
+
 unsigned policy_lead_rank(const struct policy *policy, const struct site *site)
 {
 	if (!policy_may_store(policy, site))
 		return UINT_MAX;
 	if (policy->lead_in.count == 0)
-		return 0;
+		return policy->local_in.count == 0 || selects(&policy->local_in, site) ? 0 : 1;
 	for (unsigned i = 0; i < policy->lead_in.count; i++)
 		if (selector_matches(&policy->lead_in.at[i], &site->place, site->tags, site->tag_count))
 			return i;
@@ -304,6 +309,8 @@ const char *policy_malformed(const struct policy *policy)
 		return "ack";
 	if (policy->reads > READS_LOCAL)
 		return "reads";
+	if (!selectors_valid(&policy->local_in) || (policy->local_in.count > 0 && policy->reads != READS_LOCAL))
+		return "reads";
 	if (policy->isolated_stale_ms > ISOLATED_STALE_MS_MAX)
 		return "isolated";
 	if (policy->erase_within_s < ERASE_WITHIN_S_MIN || policy->erase_within_s > ERASE_WITHIN_S_MAX)
@@ -378,6 +385,9 @@ static bool check_places(const struct policy *policy, struct flaw *flaw)
 			return false;
 	for (unsigned i = 0; i < policy->lead_in.count; i++)
 		if (!check_reachable(policy, "lead_in", &policy->lead_in.at[i], flaw))
+			return false;
+	for (unsigned i = 0; i < policy->local_in.count; i++)
+		if (!check_reachable(policy, "local_in", &policy->local_in.at[i], flaw))
 			return false;
 	for (unsigned i = 0; policy->ack == ACK_ALL_OF && i < policy->ack_areas.count; i++)
 		if (!check_reachable(policy, "ack", &policy->ack_areas.at[i], flaw))

@@ -25,6 +25,8 @@ enum { ACCESS_LOG_KEEP_S_MIN = 10, ACCESS_LOG_KEEP_S_DEFAULT = 90 * 86400, ACCES
 enum { ACCESS_LOG_MIB_DEFAULT = 1024, ACCESS_LOG_MIB_MAX = 64 << 10 };
 #define FEATURE_ACCESS_LOG FEATURE_RECOVERY /* Level 2. */
 
+#define FEATURE_LOCAL_IN FEATURE_RECOVERY /* Level 2: `reads: { local_in: [..] }` and member.no_lease. */
+
 /* Level 2: the `shards` key, higher shard limits, the compact map encoding and map deltas. */
 #define FEATURE_SCALE FEATURE_RECOVERY
 
@@ -50,6 +52,7 @@ struct policy {
 	struct selectors store_in, never_in, lead_in, read_from, write_from;
 	struct selectors witness_in; /* empty: no witness */
 	struct selectors owners;     /* Places of the regions that must approve a widening. Level 2. */
+	struct selectors local_in;   /* With READS_LOCAL, the copies that get read leases; empty: all. Level 2. */
 	struct copy_rule copy_in[COPY_RULES_MAX];
 	uint8_t copy_in_count;
 	uint8_t copies;
@@ -126,7 +129,10 @@ bool policy_may_read(const struct policy *policy, const struct site *site);
 bool policy_may_write(const struct policy *policy, const struct site *site);
 /* A gateway there may relay a value: where bytes may rest, or anywhere with transit any. */
 bool policy_may_relay(const struct policy *policy, const struct site *site);
-/* Rank of lead_in that the site meets: 0 is the best, UINT_MAX when it may not lead. */
+/* Whether a voter with data there gets a read lease. */
+bool policy_reads_locally(const struct policy *policy, const struct site *site);
+/* Rank of lead_in that the site meets: 0 is the best, UINT_MAX when it may not lead. Without lead_in, the places in
+ * local_in come first, so that writes from there take no detour. */
 unsigned policy_lead_rank(const struct policy *policy, const struct site *site);
 
 /* Inner may stand inside outer: over the registered sites and the selectors as text, inner allows nothing that outer
@@ -144,8 +150,8 @@ void policy_encode_level1(const struct policy *policy, struct packer *packer);
 enum status policy_decode(struct unpacker *unpacker, struct policy *policy) MUST;
 /* One line for people: "store_in eu; 3 copies, no two in one zone; ack majority; ..." */
 void policy_describe(const struct policy *policy, struct text *text);
-/* Buffer sizes for the longest selector list and policy description. A policy has seven selector lists, plus
+/* Buffer sizes for the longest selector list and policy description. A policy has eight selector lists, plus
  * copy_in and ack.all_of, which are half as long and leave room for the other fields. */
-enum { SELECTORS_TEXT_MAX = SELECTORS_MAX * (SELECTOR_TEXT_MAX + 2), POLICY_TEXT_MAX = 9 * SELECTORS_TEXT_MAX };
+enum { SELECTORS_TEXT_MAX = SELECTORS_MAX * (SELECTOR_TEXT_MAX + 2), POLICY_TEXT_MAX = 10 * SELECTORS_TEXT_MAX };
 
 #endif

@@ -13,7 +13,7 @@ enum { POLICY_VERSION = 5 };
 enum { POLICY_VERSION_SHARDS = 6 }; /* Appends `shards`. Written only if that differs from the default. */
 /* Version 6, then a byte of `enum policy_extension` and the fields that it names. Written only if one is set. */
 enum { POLICY_VERSION_EXTENDED = 7 };
-enum policy_extension { EXTENSION_OWNERS = 1 << 0, EXTENSION_ACCESS_LOG = 1 << 1 };
+enum policy_extension { EXTENSION_OWNERS = 1 << 0, EXTENSION_ACCESS_LOG = 1 << 1, EXTENSION_LOCAL_IN = 1 << 2 };
 
 static void selectors_encode(const struct selectors *selectors, struct packer *packer)
 {
@@ -74,7 +74,8 @@ static void rules_encode(const struct policy *policy, struct packer *packer)
 static uint8_t extensions_of(const struct policy *policy)
 {
 	return (policy->owners.count > 0 ? EXTENSION_OWNERS : 0) |
-	       (policy->access_log_keep_s > 0 ? EXTENSION_ACCESS_LOG : 0);
+	       (policy->access_log_keep_s > 0 ? EXTENSION_ACCESS_LOG : 0) |
+	       (policy->local_in.count > 0 ? EXTENSION_LOCAL_IN : 0);
 }
 
 static void extensions_encode(const struct policy *policy, struct packer *packer)
@@ -86,6 +87,8 @@ static void extensions_encode(const struct policy *policy, struct packer *packer
 		pack_u32(packer, policy->access_log_keep_s);
 		pack_u32(packer, policy->access_log_mib);
 	}
+	if (policy->local_in.count > 0)
+		selectors_encode(&policy->local_in, packer);
 }
 
 static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
@@ -98,6 +101,8 @@ static void extensions_decode(struct unpacker *unpacker, struct policy *policy)
 		policy->access_log_keep_s = unpack_u32(unpacker);
 		policy->access_log_mib = unpack_u32(unpacker);
 	}
+	if (extensions & EXTENSION_LOCAL_IN)
+		selectors_decode(unpacker, &policy->local_in);
 	unpacker->bad |= extensions == 0 || extensions != extensions_of(policy);
 }
 
@@ -233,6 +238,8 @@ bool policy_equal(const struct policy *a, const struct policy *b)
 		return false;
 	if (a->access_log_keep_s != b->access_log_keep_s || a->access_log_mib != b->access_log_mib)
 		return false;
+	if (!selectors_equal(&a->local_in, &b->local_in))
+		return false;
 	return ack_equal(a, b) && a->reads == b->reads && a->transit == b->transit;
 }
 
@@ -289,6 +296,7 @@ void policy_describe(const struct policy *policy, struct text *text)
 	text_add(text, policy->survive == SURVIVE_NONE ? "" : survive_name(policy->survive));
 	describe_ack(policy, text);
 	text_add(text, policy->reads == READS_LOCAL ? "; reads local" : "; reads leader");
+	describe_selectors(" in ", &policy->local_in, text);
 	describe_selectors("; lead_in ", &policy->lead_in, text);
 	text_add(text, policy->follow ? "; follow" : "");
 	describe_selectors("; read_from ", &policy->read_from, text);

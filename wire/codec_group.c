@@ -8,6 +8,7 @@
 #include "wire/codec_internal.h"
 
 enum { MEMBERSHIP_JOINT = 1, MEMBERSHIP_LOCAL_READS = 2 }; /* flags of a membership */
+enum { MEMBERSHIP_NO_LEASE = 4 }; /* Level 2. The members are followed by a nonzero u16: bit i is at[i].no_lease. */
 
 static void rule_encode(const struct quorum_rule *rule, struct packer *packer)
 {
@@ -34,10 +35,14 @@ static struct quorum_rule rule_decode(struct unpacker *unpacker)
 void membership_encode(const struct membership *membership, struct packer *packer)
 {
 	assert(membership->count <= REPLICAS_MAX);
+	uint16_t no_lease = 0;
+	for (unsigned i = 0; i < membership->count; i++)
+		no_lease |= (uint16_t)(membership->at[i].no_lease << i);
 	pack_u64(packer, membership->index);
 	pack_u8(packer, membership->count);
 	pack_u8(packer, (uint8_t)((membership->joint ? MEMBERSHIP_JOINT : 0) |
-				  (membership->local_reads ? MEMBERSHIP_LOCAL_READS : 0)));
+				  (membership->local_reads ? MEMBERSHIP_LOCAL_READS : 0) |
+				  (no_lease != 0 ? MEMBERSHIP_NO_LEASE : 0)));
 	rule_encode(&membership->rule_old, packer);
 	rule_encode(&membership->rule_new, packer);
 	pack_u64(packer, membership->map_epoch);
@@ -53,6 +58,8 @@ void membership_encode(const struct membership *membership, struct packer *packe
 		pack_u8(packer, member->zone);
 		pack_u8(packer, member->areas);
 	}
+	if (no_lease != 0)
+		pack_u16(packer, no_lease);
 }
 
 static void member_decode(struct unpacker *unpacker, struct member *member)
@@ -68,6 +75,14 @@ static void member_decode(struct unpacker *unpacker, struct member *member)
 		unpacker->bad = true;
 }
 
+static void no_lease_decode(struct unpacker *unpacker, unsigned count, struct membership *membership)
+{
+	const unsigned no_lease = unpack_u16(unpacker);
+	unpacker->bad |= no_lease == 0 || no_lease >> count != 0;
+	for (unsigned i = 0; i < count; i++)
+		membership->at[i].no_lease = no_lease >> i & 1;
+}
+
 enum status membership_decode(struct unpacker *unpacker, struct membership *membership)
 {
 	memset(membership, 0, sizeof(*membership));
@@ -79,10 +94,12 @@ enum status membership_decode(struct unpacker *unpacker, struct membership *memb
 	membership->rule_old = rule_decode(unpacker);
 	membership->rule_new = rule_decode(unpacker);
 	membership->map_epoch = unpack_u64(unpacker);
-	if (count > REPLICAS_MAX || (flags & ~(MEMBERSHIP_JOINT | MEMBERSHIP_LOCAL_READS)) != 0)
+	if (count > REPLICAS_MAX || (flags & ~(MEMBERSHIP_JOINT | MEMBERSHIP_LOCAL_READS | MEMBERSHIP_NO_LEASE)) != 0)
 		unpacker->bad = true;
 	for (unsigned i = 0; i < count && !unpacker->bad; i++)
 		member_decode(unpacker, &membership->at[i]);
+	if (!unpacker->bad && (flags & MEMBERSHIP_NO_LEASE))
+		no_lease_decode(unpacker, count, membership);
 	if (unpacker->bad) {
 		memset(membership, 0, sizeof(*membership));
 		return STATUS_INVALID;

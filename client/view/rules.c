@@ -55,6 +55,7 @@ json_t *policy_item(const struct cluster_map *map, const struct policy *policy)
 	set(item, "read_from", selectors_json(&policy->read_from));
 	set(item, "write_from", selectors_json(&policy->write_from));
 	set(item, "reads", json_string(policy->reads == READS_LOCAL ? "local" : "leader"));
+	set(item, "local_in", selectors_json(&policy->local_in));
 	set(item, "transit", json_string(policy->transit == TRANSIT_ANY ? "any" : "stay"));
 	set(item, "follow", json_boolean(policy->follow));
 	set(item, "isolated_stale_ms", json_integer((json_int_t)policy->isolated_stale_ms));

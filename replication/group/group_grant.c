@@ -17,7 +17,7 @@
 bool is_responder(const struct membership *membership, uint64_t replica)
 {
 	int at = membership->local_reads ? membership_find(membership, replica) : -1;
-	return at >= 0 && membership->at[at].role_new == ROLE_VOTER;
+	return at >= 0 && membership->at[at].role_new == ROLE_VOTER && !membership->at[at].no_lease;
 }
 
 /* L2: something was granted that its replica may still read by. */

@@ -49,7 +49,8 @@ static bool judge_policy(const struct cluster_map *map, const struct map_region 
 		const struct selectors *selectors;
 	} lists[] = { { "store_in", &policy->store_in }, { "lead_in", &policy->lead_in },
 		{ "read_from", &policy->read_from }, { "write_from", &policy->write_from },
-		{ "witness_in", &policy->witness_in }, { "ack", &policy->ack_areas }, { "owners", &policy->owners } };
+		{ "witness_in", &policy->witness_in }, { "ack", &policy->ack_areas }, { "owners", &policy->owners },
+		{ "local_in", &policy->local_in } };
 	for (unsigned i = 0; i < sizeof(lists) / sizeof(lists[0]); i++)
 		for (unsigned j = 0; j < lists[i].selectors->count; j++)
 			if (!judge_selector(map, region, policy, lists[i].field, &lists[i].selectors->at[j], result))

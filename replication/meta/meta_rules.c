@@ -198,6 +198,11 @@ bool meta_policies_supported(const struct cluster_map *map, const struct change 
 {
 	for (uint32_t i = 0; !map_feature(map, FEATURE_SCALE) && i < change->policy_count; i++) {
 		const struct policy *policy = &change->policies[i];
+		if (policy->local_in.count > 0 && !map_feature(map, FEATURE_LOCAL_IN))
+			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
+				TEXTS("policy ", policy->name, " sets local_in, which needs feature level 2"),
+				TEXTS("write reads: local, or upgrade all nodes and run `domctl cluster upgrade "
+				      "finalize`"));
 		if (policy->access_log_keep_s > 0)
 			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
 				TEXTS("policy ", policy->name, " sets access_log, which needs feature level 2"),

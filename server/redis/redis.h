@@ -39,7 +39,7 @@ typedef bool redis_judge_fn(void *arg, const char *place, dom_bytes key, bool wr
 enum { REDIS_COPIES_MAX = 16 };
 struct redis_placement {
 	char policy[64]; /* "": no binding covers the key */
-	char rules[19 * 1024];
+	char rules[21 * 1024];
 	bool may_read, may_write;	       /* from this node */
 	int64_t read_floor_us, write_floor_us; /* -1: not measured */
 	uint32_t copy_count;

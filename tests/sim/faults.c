@@ -168,6 +168,8 @@ static void move(struct world *world)
 	if (world->knobs.erase_within_s > 0 && prng_below(&world->faults, 2) == 0)
 		policy.erase_within_s = world->knobs.erase_within_s;
 	policy.follow = world->knobs.follow;
+	if (world_newest_map(world) != NULL)
+		found_policy_local_in(world, &policy);
 	change.kind = CHANGE_APPLY;
 	change.policies = &policy;
 	change.policy_count = 1;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "server/node/control/attest.h"
 #include "server/node/node_internal.h"
 #include "tests/sim/checkers.h"
@@ -245,6 +246,20 @@ void found_policy_other(struct policy *policy, bool local_reads)
 	strcpy(policy->name, "other");
 }
 
+void found_policy_local_in(const struct world *world, struct policy *policy)
+{
+	static const char *const places[] = { "eu/ie", "eu/de", "eu/se" };
+	const uint64_t chosen = hash64_seeded(bytes_text(policy->name), world->seed + world->now_ns);
+
+	if (!world->knobs.local_in || policy->reads != READS_LOCAL ||
+		!map_feature(world_newest_map(world), FEATURE_LOCAL_IN))
+		return;
+	for (unsigned i = 0; i < 3; i++)
+		if ((chosen >> i & 1) &&
+			!selector_parse(places[i], &policy->local_in.at[policy->local_in.count++], NULL))
+			abort();
+}
+
 void found_policy_witnessed(struct policy *policy, const char *witness_in)
 {
 	set_selectors(&policy->store_in, "eu");
@@ -365,6 +380,8 @@ bool found_cluster(struct world *world)
 		world->knobs.local_reads);
 	found_policy_other(&policies[2], world->knobs.local_reads);
 	policy_eu(&policies[3], "eu-other", world->knobs.local_reads, world->knobs.witness);
+	for (unsigned i = 0; i < 4; i++)
+		found_policy_local_in(world, &policies[i]);
 	policies[1].follow = policies[2].follow = world->knobs.follow;
 	for (unsigned i = 0; i < 3 && world->knobs.erase_within_s > 0; i++)
 		policies[i].erase_within_s = world->knobs.erase_within_s;

@@ -21,6 +21,8 @@ const char *found_detail(void); /* why the last one was refused */
 /* Submits it and does not wait: the answer, if any, is dropped. For changes in the midst of faults. */
 void found_change_async(struct world *world, const struct change *change);
 void found_policy_world(struct policy *policy, bool eu_only, unsigned copies, unsigned ack, bool local_reads);
+/* With knobs.local_in, limits the policy's local reads to places that differ from call to call. */
+void found_policy_local_in(const struct world *world, struct policy *policy);
 /* Made into one of two copies in the EU, and a witness that may stand outside. */
 void found_policy_witnessed(struct policy *policy, const char *witness_in);
 void found_policy_other(struct policy *policy, bool local_reads); /* where keys of `world` may be bound to instead */

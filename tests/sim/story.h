@@ -14,6 +14,7 @@ extern const struct stories stories_faults;
 extern const struct stories stories_witness;
 extern const struct stories stories_moves;
 extern const struct stories stories_leads;
+extern const struct stories stories_latency;
 extern const struct stories stories_drains;
 extern const struct stories stories_bindings;
 extern const struct stories stories_batches;

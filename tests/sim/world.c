@@ -457,6 +457,16 @@ static void on_peer_delivery(struct world *world, void *arg, uint64_t route, str
 			 message.kind != MESSAGE_HEALTH_REPLY);
 }
 
+static uint64_t peer_arrival_ns(struct world *world, const struct world_node *from, const struct world_node *to)
+{
+	const uint64_t at_ns = world->now_ns + network_delay_ns(world, from->region, to->region);
+	uint64_t *last_ns = &world->arrival_ns[from->slot][to->slot];
+
+	if (!world->knobs.ordered || at_ns > *last_ns)
+		*last_ns = at_ns;
+	return *last_ns;
+}
+
 static void io_send(void *arg, uint64_t to_id, const struct message *message)
 {
 	struct world_node *from = arg, *to;
@@ -493,7 +503,7 @@ static void io_send(void *arg, uint64_t to_id, const struct message *message)
 		copies = 2;
 	}
 	for (unsigned i = 0; i < copies; i++)
-		world_at(world, world->now_ns + network_delay_ns(world, from->region, to->region), on_peer_delivery, to,
+		world_at(world, peer_arrival_ns(world, from, to), on_peer_delivery, to,
 			from->slot | (uint64_t)message->kind << 8, buffer_ref(bytes));
 	buffer_unref(bytes);
 }
@@ -549,7 +559,8 @@ static void on_reply(struct world *world, void *arg, uint64_t client, struct buf
 	(void)arg;
 	if (message_decode(buffer_bytes(bytes), &world->scratch, &message) != STATUS_OK)
 		world_fail(world, "a reply does not decode");
-	else if (reply_fn != NULL)
+	else if (reply_fn != NULL &&
+		 (world->reply_filter == NULL || world->reply_filter(world, (unsigned)client, &message)))
 		reply_fn(world, (unsigned)client, &message);
 }
 
@@ -970,6 +981,8 @@ void world_knobs_from_seed(struct world *world)
 	knobs->outside = prng_below(&prng, 3) == 0;
 	knobs->disk_accidents = prng_below(&prng, 2) == 0 && !knobs->bit_flips && !knobs->damages;
 	knobs->clock_steps = prng_below(&prng, 2) == 0 && !knobs->clock_jumps;
+	/* A region that local_in names cannot be removed. */
+	knobs->local_in = prng_below(&prng, 2) == 0 && !knobs->drains;
 	if (!knobs->crashes && !knobs->power_cuts && !knobs->partitions && !knobs->pauses)
 		knobs->crashes = true;
 }
@@ -1008,6 +1021,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	if (adjust != NULL) {
 		world->knobs.txns = false; /* scenarios name their keys */
 		world->knobs.disk_accidents = world->knobs.clock_steps = false;
+		world->knobs.local_in = false;
 		adjust(&world->knobs);
 	}
 	if (world->knobs.clock_steps && adjust == NULL)

@@ -52,6 +52,8 @@ struct world_knobs {
 	uint32_t jitter_percent;
 	struct controller_settings autopilot;
 	bool local_reads;	/* of its policies */
+	bool local_in;		/* With local reads, only some places get leases. */
+	bool ordered;		/* Messages between two nodes arrive in order, as over TCP. */
 	bool wide;		/* WAN distances; else a few hundred microseconds */
 	bool lives;		/* some values end by themselves */
 	uint32_t wall_error_ms; /* of each node's clock at most; with clock_jumps it may be anything */
@@ -142,6 +144,9 @@ struct world {
 	uint64_t adopts_lost_until_ns;		    /* So are batches of moving keys. */
 	/* Sees every step of a subject's job that is sent, and drops it by returning false. May be NULL. */
 	bool (*step_filter)(struct world *world, uint64_t from, const struct message_subject_step *step);
+	/* Sees every reply to a client, and consumes it by returning false. May be NULL. */
+	bool (*reply_filter)(struct world *world, unsigned client, const struct message *reply);
+	uint64_t arrival_ns[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* Of the last message, with knobs.ordered. */
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */

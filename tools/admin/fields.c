@@ -80,7 +80,13 @@ static void write_ack(const struct policy *policy, struct text *text)
 
 static void write_reads(const struct policy *policy, struct text *text)
 {
-	text_add(text, policy->reads == READS_LOCAL ? "local" : "leader");
+	if (policy->local_in.count == 0) {
+		text_add(text, policy->reads == READS_LOCAL ? "local" : "leader");
+		return;
+	}
+	text_add(text, "{ local_in: ");
+	write_selectors(&policy->local_in, text);
+	text_add(text, " }");
 }
 
 static void write_lead_in(const struct policy *policy, struct text *text)
@@ -182,10 +188,10 @@ const struct policy_field_entry policy_fields[] = {
 		"The replicas that must persist a write before it is acknowledged. A smaller write quorum is faster "
 		"but needs a larger election quorum.",
 		"ack: { regions: 2 }", write_ack },
-	{ "reads", "leader, local", "leader",
-		"Which replicas serve strong reads without a round trip: only the leader, or every copy. With local, "
-		"each write waits for every copy.",
-		"reads: local", write_reads },
+	{ "reads", "leader, local, { local_in: [..] }", "leader",
+		"Which replicas serve strong reads without a round trip: only the leader, every copy, or the leader "
+		"and the copies in the listed places. Each write waits for all of them.",
+		"reads: { local_in: [us, eu] }", write_reads },
 	{ "lead_in", "selectors, in order of preference", "any copy",
 		"Where the leader should be. At least one copy is placed there.", "lead_in: [eu/de, eu/ie]",
 		write_lead_in },

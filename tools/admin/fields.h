@@ -7,7 +7,7 @@
 
 #include "policy/rules.h"
 
-enum { FIELD_TEXT_MAX = SELECTORS_TEXT_MAX };
+enum { FIELD_TEXT_MAX = SELECTORS_TEXT_MAX + 64 };
 struct policy_field_entry {
 	const char *name, *values, *standard, *meaning, *example;
 	void (*write)(const struct policy *policy, struct text *text);

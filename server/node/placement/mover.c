@@ -89,6 +89,8 @@ static bool same_configuration(const struct membership *a, const struct membersh
 
 		if (at < 0 || a->at[i].role_new != b->at[at].role_new || a->at[i].areas != b->at[at].areas)
 			return false;
+		if (a->at[i].no_lease != b->at[at].no_lease)
+			return false;
 	}
 	return true;
 }

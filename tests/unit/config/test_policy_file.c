@@ -247,6 +247,34 @@ static void test_witness_in(void **state)
 	policy_file_free(&file);
 }
 
+static void test_local_in(void **state)
+{
+	(void)state;
+	static const char *const mistakes[][2] = {
+		{ "reads: { local_in: [] }", "local_in is empty" },
+		{ "reads: { local_in: [ap] }", "local_in names ap, which is outside store_in" },
+		{ "reads: { local: [eu] }", "local_in" },
+		{ "reads: [eu]", "{ local_in: [us, eu] }" },
+		{ "reads: {}", "exactly one rule" },
+		{ "local_in: [eu]", "belongs under reads" },
+	};
+	assert_true(parse("policies:\n  a: { store_in: [eu, us], reads: { local_in: [us, eu/ie] } }\n"));
+	assert_int_equal(errors.count, 0);
+	assert_int_equal(file.policies[0].reads, READS_LOCAL);
+	assert_int_equal(file.policies[0].local_in.count, 2);
+	assert_string_equal(file.policies[0].local_in.at[1].text, "eu/ie");
+	policy_file_free(&file);
+	for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
+		char text[128], line[CONFIG_ERROR_TEXT_MAX];
+		snprintf(text, sizeof(text), "policies:\n  a: { store_in: [eu, us], %s }\n", mistakes[i][0]);
+		if (parse(text)) /* A name that may be a region's is only a warning until it is resolved. */
+			policy_file_free(&file);
+		assert_int_equal(errors.count, 1);
+		config_error_format(&errors.at[0], line, sizeof(line));
+		assert_non_null(strstr(line, mistakes[i][1]));
+	}
+}
+
 static void test_mistakes(void **state)
 {
 	(void)state;
@@ -432,6 +460,7 @@ int main(void)
 		cmocka_unit_test(test_scalars_are_text),
 		cmocka_unit_test(test_acks),
 		cmocka_unit_test(test_witness_in),
+		cmocka_unit_test(test_local_in),
 		cmocka_unit_test(test_mistakes),
 		cmocka_unit_test(test_rules),
 		cmocka_unit_test(test_several_errors_at_once),

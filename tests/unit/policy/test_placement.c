@@ -447,6 +447,29 @@ static void test_membership(void **state)
 	assert_false(placement_membership(map, &p, replicas, 3, &m));
 }
 
+static void test_local_in(void **state)
+{
+	(void)state;
+	struct membership m;
+	struct policy p = made("*", 3, SPREAD_NODE);
+	struct site us, eu;
+	p.reads = READS_LOCAL;
+	three_by_three();
+	struct map_replica replicas[] = { { 71, 2, ROLE_VOTER }, { 73, 5, ROLE_VOTER } };
+	assert_true(placement_membership(map, &p, replicas, 2, &m));
+	assert_false(m.at[0].no_lease || m.at[1].no_lease);
+	p.local_in = selectors("us");
+	assert_true(placement_membership(map, &p, replicas, 2, &m));
+	assert_true(m.local_reads && m.at[0].no_lease && !m.at[1].no_lease);
+
+	assert_true(map_site(map, &map_node_find(map, 2)->place, &eu));
+	assert_true(map_site(map, &map_node_find(map, 5)->place, &us));
+	assert_int_equal(policy_lead_rank(&p, &us), 0);
+	assert_int_equal(policy_lead_rank(&p, &eu), 1);
+	p.lead_in = selectors("eu");
+	assert_int_equal(policy_lead_rank(&p, &eu), 0);
+}
+
 static void add_policy(struct policy *p, const char *name, uint64_t id)
 {
 	memcpy(p->name, name, strlen(name) + 1);
@@ -584,6 +607,7 @@ int main(void)
 		cmocka_unit_test(test_two_two_one_survives_a_region),
 		cmocka_unit_test(test_what_is_lacking_is_named),
 		cmocka_unit_test(test_membership),
+		cmocka_unit_test(test_local_in),
 		cmocka_unit_test(test_bindings_only_tighten),
 		cmocka_unit_test(test_a_witness_is_put_apart),
 		cmocka_unit_test(test_the_largest_cluster),

@@ -299,6 +299,8 @@ static struct policy random_policy(struct prng *prng)
 	p.ack = (uint8_t)prng_below(prng, p.ack_areas.count ? 4 : 3);
 	p.ack_count = (uint8_t)(1 + prng_below(prng, 7));
 	p.reads = (uint8_t)prng_below(prng, 2);
+	if (p.reads == READS_LOCAL)
+		p.local_in = p.lead_in;
 	p.transit = (uint8_t)prng_below(prng, 2);
 	p.follow = prng_below(prng, 2);
 	p.isolated_stale_ms = (uint32_t)(prng_below(prng, 2) * prng_below(prng, ISOLATED_STALE_MS_MAX + 1));

@@ -63,6 +63,8 @@ static void change_something(struct cluster *cluster, unsigned leader)
 		return;
 	bool local_reads = wanted.local_reads;
 	wanted = membership_of(roles);
+	for (unsigned i = 0; i < wanted.count; i++) /* One in four, another with each change. */
+		wanted.at[i].no_lease = (cluster->version + i) % 4 == 0;
 	wanted.local_reads = local_reads != prng_chance(&cluster->prng, 200000);
 	change(cluster, leader, &wanted, ++cluster->version);
 }
@@ -195,7 +197,8 @@ static void all_agree(struct cluster *cluster)
 		run_ms(cluster, 10);
 		assert_true(read->done);
 		assert_false(read->refused);
-		bool responder = membership->local_reads && membership->at[i].role_new == ROLE_VOTER;
+		bool responder = membership->local_reads && membership->at[i].role_new == ROLE_VOTER &&
+				 !membership->at[i].no_lease;
 		assert_true(may_read(cluster, at) == (responder || at == leader));
 	}
 	/* Silent again, every counter back to nothing (C19). One that was removed and does not know may still ask. */

@@ -112,6 +112,33 @@ static void test_a_write_waits_for_every_responder(void **state)
 	cluster_free(cluster);
 }
 
+/* Its lease ends before the membership says so, because from then on origins do not wait for it. */
+static void test_a_voter_without_a_lease_delays_no_write(void **state)
+{
+	(void)state;
+	struct roles of;
+	struct cluster *cluster = settled(1, &of);
+	struct membership wanted = *group_membership(cluster->nodes[of.leader].group);
+	wanted.at[of.responder].no_lease = true;
+	wire.no_grants[of.responder] = true;
+	change(cluster, of.leader, &wanted, 1);
+	run_ms(cluster, 90);
+	assert_true(may_read(cluster, of.responder));
+	assert_int_equal(group_membership(cluster->nodes[of.leader].group)->index, 0);
+	wire.no_grants[of.responder] = false;
+	run_ms(cluster, 3000);
+	assert_int_equal(cluster->nodes[of.leader].changed, STATUS_OK);
+	assert_false(may_read(cluster, of.responder));
+	assert_true(may_read(cluster, of.origin));
+
+	uint64_t commit = status_of(cluster, of.leader).commit;
+	wire.hold_from[of.responder] = commit + 1;
+	propose(cluster, of.leader, 1);
+	run_ms(cluster, 20);
+	assert_int_equal(status_of(cluster, of.leader).commit, commit + 1);
+	cluster_free(cluster);
+}
+
 /* One far away is never level with a busy leader, and has its lease all the same. */
 static void test_a_far_responder_reads_under_load(void **state)
 {
@@ -637,6 +664,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_write_waits_for_every_responder),
+		cmocka_unit_test(test_a_voter_without_a_lease_delays_no_write),
 		cmocka_unit_test(test_a_far_responder_reads_under_load),
 		cmocka_unit_test(test_a_grant_is_of_no_use_below_its_floor),
 		cmocka_unit_test(test_a_revoked_grant_stays_revoked),

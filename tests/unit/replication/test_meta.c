@@ -643,6 +643,26 @@ static void test_a_plan_is_stale_when_the_world_has_moved(void **state)
 	free(map);
 }
 
+static void test_local_in_needs_level_2(void **state)
+{
+	struct cluster_map *map = cluster();
+	struct policy policy = policy_of("eu", "eu", 3, SPREAD_NODE);
+	struct change change = { .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+
+	(void)state;
+	policy.reads = READS_LOCAL;
+	policy.local_in = policy.store_in;
+	map->feature_level = 1;
+	assert_refused(apply(map, &change), STATUS_UNSUPPORTED, "local_in, which needs feature level 2");
+	map->feature_level = FEATURE_LOCAL_IN;
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	map = reopened(map);
+	assert_true(policy_equal(map_policy_by_name(map, "eu"), &policy));
+	policy.local_in.count = 0;
+	assert_false(policy_equal(map_policy_by_name(map, "eu"), &policy));
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -663,6 +683,7 @@ int main(void)
 		cmocka_unit_test(test_copy_in_by_hand),
 		cmocka_unit_test(test_shard_lead),
 		cmocka_unit_test(test_malformed_changes),
+		cmocka_unit_test(test_local_in_needs_level_2),
 		cmocka_unit_test(test_former_rules_are_kept),
 		cmocka_unit_test(test_what_was_planned_is_what_happens),
 		cmocka_unit_test(test_a_plan_is_stale_when_the_world_has_moved),

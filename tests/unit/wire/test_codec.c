@@ -281,6 +281,31 @@ static void test_membership(void **state)
 	assert_int_equal(membership_decode(&unpacker, &decoded), STATUS_INVALID);
 }
 
+static void test_membership_no_lease(void **state)
+{
+	(void)state;
+	struct membership membership = { .count = 3, .local_reads = true }, decoded;
+	uint8_t data[1024];
+	struct packer packer;
+	struct unpacker unpacker;
+	pack_init(&packer, data, sizeof(data));
+	membership_encode(&membership, &packer);
+	const size_t mask_at = packer.size;
+	membership.at[2].no_lease = true;
+	pack_init(&packer, data, sizeof(data));
+	membership_encode(&membership, &packer);
+	assert_int_equal(packer.size, mask_at + 2);
+	for (uint16_t mask = 0; mask < 16; mask++) {
+		pack_init(&packer, data + mask_at, 2);
+		pack_u16(&packer, mask);
+		unpack_init(&unpacker, bytes_of(data, mask_at + 2));
+		const bool valid = mask > 0 && mask < 8;
+		assert_int_equal(membership_decode(&unpacker, &decoded), valid ? STATUS_OK : STATUS_INVALID);
+		for (unsigned i = 0; valid && i < 3; i++)
+			assert_int_equal(decoded.at[i].no_lease, mask >> i & 1);
+	}
+}
+
 /* The layout is a promise to other versions: these bytes may not change. */
 static void test_golden(void **state)
 {
@@ -313,6 +338,7 @@ int main(void)
 		cmocka_unit_test(test_request_limits),
 		cmocka_unit_test(test_reply_claims),
 		cmocka_unit_test(test_membership),
+		cmocka_unit_test(test_membership_no_lease),
 		cmocka_unit_test(test_golden),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

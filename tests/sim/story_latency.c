@@ -1,0 +1,108 @@
+/* Scenarios that compare latency in virtual time with the round trips of the wan3 topology. CPUs take no time here, so
+ * any excess is queueing or an extra message in the protocol. `--verbose` prints the figures. */
+#include "tests/sim/story.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/found.h"
+#include "tests/sim/load.h"
+#include "tests/sim/paced_load.h"
+
+enum { EU = 0, US = 2, AP = 4 }; /* Regions, and the slots of their nodes. */
+enum { NEAR_US = 68000, FAR_US = 175000, LONGEST_US = 215000, LEASE_US = 1000000 };
+enum { ALL_REGIONS = (1 << WORLD_REGIONS_MAX) - 1 };
+
+static void wan3(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->wide = knobs->ordered = true;
+	knobs->follow = knobs->watched = knobs->outside = knobs->levels = knobs->local_reads = false;
+	knobs->jitter_percent = knobs->value_size_max = knobs->cold = 0;
+	knobs->clients_per_region = 1;
+	knobs->keys = 15;
+	knobs->support_us = LEASE_US;
+	knobs->heartbeat_us = 100000;
+	knobs->disk_us = 300;
+	knobs->memory_size = UINT64_C(64) << 20;
+}
+
+static void select_regions(struct selectors *selectors, unsigned regions)
+{
+	selectors->count = 0;
+	for (unsigned i = 0; i < WORLD_REGIONS_MAX; i++)
+		if ((regions >> i & 1) && !selector_parse(world_places[i], &selectors->at[selectors->count++], NULL))
+			abort();
+}
+
+/* Moves the policy `world` to the three regions of wan3, with the leaders in EU. Regions are given as bits. */
+static bool apply_wan3(struct world *world, unsigned lease_regions)
+{
+	static struct change change;
+	static struct policy policy;
+	const unsigned three = 1 << EU | 1 << US | 1 << AP;
+
+	found_policy_world(&policy, false, 3, 0, lease_regions != 0);
+	select_regions(&policy.local_in, three);
+	for (unsigned i = 0; i < 3; i++)
+		policy.copy_in[policy.copy_in_count++] = (struct copy_rule){ policy.local_in.at[i], 1 };
+	select_regions(&policy.lead_in, 1 << EU);
+	select_regions(&policy.local_in, lease_regions == three ? 0 : lease_regions);
+	change = (struct change){ .kind = CHANGE_APPLY, .policies = &policy, .policy_count = 1 };
+	if (found_change(world, &change, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the policy is refused: %s", found_detail());
+	world->stats.faults++;
+	story_wait_ms(world, 20000);
+	return world->failure[0] == '\0';
+}
+
+/* The limits are percentages of `floor_us`. */
+static void expect(
+	struct world *world, const struct paced_stream *stream, uint64_t floor_us, unsigned p50, unsigned p99)
+{
+	const char *what = stream->operation == OPERATION_PUT ? "writes" : "reads";
+
+	world_log(world, "latency: %u %s/s from %s: p50 %llu us, p99 %llu us, floor %llu us", stream->rate, what,
+		world_region_names[stream->region], (unsigned long long)stream->p50_us,
+		(unsigned long long)stream->p99_us, (unsigned long long)floor_us);
+	if (stream->p50_us * 100 > floor_us * p50 || stream->p99_us * 100 > floor_us * p99)
+		world_fail(world, "%s from %s take %llu us (p50) and %llu us (p99), against a floor of %llu us", what,
+			world_region_names[stream->region], (unsigned long long)stream->p50_us,
+			(unsigned long long)stream->p99_us, (unsigned long long)floor_us);
+}
+
+/* Runs the streams without the ordinary clients. */
+static void measure(struct world *world, struct paced_stream *streams, unsigned count, bool one_shard)
+{
+	world->silent = ALL_REGIONS;
+	paced_load_run(world, streams, count, one_shard, 2000);
+	world->silent = 0;
+}
+
+static void play_local_in(struct world *world)
+{
+	enum { SAME_REGION_US = 1000 };
+	struct paced_stream streams[] = { { .region = US, .operation = OPERATION_PUT, .rate = 50 },
+		{ .region = EU, .operation = OPERATION_PUT, .rate = 50 },
+		{ .region = US, .operation = OPERATION_GET, .rate = 100 },
+		{ .region = AP, .operation = OPERATION_GET, .rate = 20 } };
+
+	if (!map_feature(world_newest_map(world), FEATURE_LOCAL_IN)) {
+		(void)apply_wan3(world, 0);
+		return;
+	}
+	/* From leases everywhere, so that AP has one to give up. */
+	if (!apply_wan3(world, 1 << EU | 1 << US | 1 << AP) || !apply_wan3(world, 1 << EU | 1 << US))
+		return;
+	measure(world, streams, 4, false);
+	expect(world, &streams[0], NEAR_US, 105, 105);
+	expect(world, &streams[1], NEAR_US, 105, 105);
+	expect(world, &streams[2], SAME_REGION_US, 120, 120);
+	if (streams[3].p50_us < FAR_US)
+		world_fail(world, "%s reads without asking the leader", world_region_names[AP]);
+}
+
+static const struct scenario scenarios[] = {
+	{ "latency-local-in", "writes do not wait for a region without a read lease", wan3, play_local_in },
+};
+const struct stories stories_latency = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
