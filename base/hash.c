@@ -9,6 +9,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/large_key.h"
+
 uint64_t hash64(struct bytes bytes)
 {
 	assert(bytes.data || bytes.size == 0);
@@ -48,7 +50,7 @@ struct bytes hash_tag(struct bytes key)
 
 uint64_t hash_key(struct bytes key)
 {
-	return hash64(hash_tag(key));
+	return hash64(hash_tag(key_owner(key)));
 }
 
 static uint64_t rotate(uint64_t x, unsigned bits)

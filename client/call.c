@@ -470,7 +470,7 @@ dom_bytes dom_call_key(const dom_call *call, size_t row)
 dom_bytes dom_call_value(const dom_call *call, size_t row)
 {
 	const struct call_row *at = row_of(call, row);
-	return public_bytes(at ? &at->value : NULL);
+	return public_bytes(at && !at->large ? &at->value : NULL);
 }
 
 uint64_t dom_call_version(const dom_call *call, size_t row)

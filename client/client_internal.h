@@ -154,6 +154,7 @@ enum call_kind {
 struct call_row {
 	struct bytes key, value;
 	uint64_t version, expires_us;
+	bool large; /* `value` is a manifest, which callers never see. */
 };
 struct parts;
 struct ask;

@@ -54,6 +54,7 @@ bool part_keep(struct part *part, const struct reply_row *row)
 	struct call_row *at = &part->rows[part->row_count];
 	at->version = row->version;
 	at->expires_us = row->expires_us;
+	at->large = row->large;
 	if (!part_copy(part, row->key, &at->key) || !part_copy(part, row->value, &at->value))
 		return false;
 	part->row_count++;

@@ -63,6 +63,13 @@ static void end_call(
 				return;
 			}
 			call->row.expires_us = reply->rows[0].expires_us;
+			call->row.large = reply->rows[0].large;
+			if (call->row.large) {
+				call_end(call, STATUS_TOO_LARGE,
+					"the value is larger than 1 MiB; stream it with dom_download_read, domctl or "
+					"HTTP");
+				return;
+			}
 		}
 		if (status == STATUS_CONFLICT && reply->row_count == 1 &&
 			!call_set_key(call, reply->rows[0].key, reply->rows[0].version)) {

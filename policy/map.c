@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/large_key.h"
+
 #include "policy/signed/statement.h"
 #include "policy/subject.h"
 #include "policy/subject_binding.h"
@@ -520,6 +522,7 @@ enum binding_wanted { BINDING_IN_FORCE, BINDING_PENDING, BINDING_PREFIX_IN_FORCE
  * pending. */
 static const struct map_binding *closest(const struct cluster_map *map, struct bytes key, enum binding_wanted wanted)
 {
+	key = key_owner(key);
 	bool any = wanted == BINDING_PENDING;
 	bool exact_exist = map->binding_count > 0 && map->bindings[0].exact;
 	if (exact_exist && wanted != BINDING_PREFIX_IN_FORCE) {

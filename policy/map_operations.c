@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "base/large_key.h"
+
 #include "policy/subject.h"
 #include "policy/subject_binding.h"
 
@@ -49,6 +51,7 @@ bool map_key_would_be_stranded(const struct cluster_map *map, struct bytes key, 
 bool map_operation_has(const struct cluster_map *map, const struct map_operation *operation, struct bytes key)
 {
 	assert(operation_moves_keys(operation->kind));
+	key = key_owner(key);
 	if (map_splits_in_place(operation) && operation->phase == PHASE_PURGE)
 		return true; /* Each shard has the other's rows. */
 	if (operation_of_range(operation->kind))

@@ -1,4 +1,5 @@
 /* See policy/restore.h. */
+#include "base/large_key.h"
 #include "policy/restore.h"
 
 static uint8_t unpack_between(struct unpacker *unpacker, unsigned first, unsigned last)
@@ -134,6 +135,7 @@ void restore_rehash_decode(struct unpacker *unpacker, struct restore_rehash *reh
 bool restore_selects(const struct restore_selection *selection, const struct cluster_map *rules, struct bytes key,
 	const struct subject *subject)
 {
+	key = key_owner(key);
 	if (selection->scope == RESTORE_SUBJECT)
 		return subject->binding != NULL && hash128_equal(subject->hash, selection->hash);
 	return selection->scope == RESTORE_ALL ||

@@ -4,12 +4,14 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/large_key.h"
 #include "base/pack.h"
 
 enum { ROW_SUFFIX_SIZE = 2 + 16 };
 
 static struct bytes after_prefix(const struct map_binding *binding, struct bytes key)
 {
+	key = key_owner(key);
 	assert(key.size >= binding->prefix_size);
 	return bytes_of((const uint8_t *)key.data + binding->prefix_size, key.size - binding->prefix_size);
 }

@@ -232,8 +232,8 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 	pack_u32(packer, ask->staleness_max_ms);
 	pack_u32(packer, ask->limit);
 	pack_u32(packer, ask->timeout_ms);
-	limited_encode(packer, ask->key, KEY_SIZE_MAX);
-	limited_encode(packer, ask->after, KEY_SIZE_MAX);
+	limited_encode(packer, ask->key, ROW_KEY_MAX);
+	limited_encode(packer, ask->after, ROW_KEY_MAX);
 	limited_encode(packer, ask->value, value_size_max(ask));
 	if (trace_is_recorded(&ask->trace) ||
 		ask->subject.id != 0) { /* A subject follows a trace, which may be all zero. */
@@ -281,8 +281,8 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 	ask->staleness_max_ms = unpack_u32(unpacker);
 	ask->limit = unpack_u32(unpacker);
 	ask->timeout_ms = unpack_u32(unpacker);
-	ask->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
-	ask->after = unpack_bytes(unpacker, KEY_SIZE_MAX);
+	ask->key = unpack_row_key(unpacker);
+	ask->after = unpack_row_key(unpacker);
 	ask->value = unpack_bytes(unpacker, value_size_max(ask));
 	if (unpacker->at < unpacker->size) {
 		ask->trace.id[0] = unpack_u64(unpacker);
@@ -316,10 +316,10 @@ static void reply_encode(const struct message_reply *reply, struct packer *packe
 	pack_flag(packer, reply->degraded);
 	pack_u32(packer, reply->row_count);
 	for (uint32_t i = 0; i < reply->row_count; i++) {
-		limited_encode(packer, reply->rows[i].key, KEY_SIZE_MAX);
+		limited_encode(packer, reply->rows[i].key, ROW_KEY_MAX);
 		limited_encode(packer, reply->rows[i].value, VALUE_SIZE_MAX);
 		pack_u64(packer, reply->rows[i].version);
-		pack_u64(packer, reply->rows[i].expires_us);
+		pack_row_expiry(packer, reply->rows[i].expires_us, reply->rows[i].large);
 	}
 	limited_encode(packer, reply->detail, DETAIL_SIZE_MAX);
 }
@@ -340,10 +340,10 @@ static void reply_decode(struct unpacker *unpacker, struct codec_scratch *scratc
 		unpacker->bad = true;
 	for (uint32_t i = 0; i < count && !unpacker->bad; i++) {
 		struct reply_row *row = &scratch->rows[i];
-		row->key = unpack_bytes(unpacker, KEY_SIZE_MAX);
+		row->key = unpack_row_key(unpacker);
 		row->value = unpack_bytes(unpacker, VALUE_SIZE_MAX);
 		row->version = unpack_u64(unpacker);
-		row->expires_us = unpack_u64(unpacker);
+		row->expires_us = unpack_row_expiry(unpacker, &row->large);
 	}
 	reply->row_count = unpacker->bad ? 0 : count;
 	reply->rows = scratch->rows;

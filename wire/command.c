@@ -66,7 +66,7 @@ bool command_row_add(uint8_t kind, struct packer *packer, const struct command_r
 	if (kind != COMMAND_ADOPT)
 		return true;
 	assert(row->expires_us <= LIFE_US_MAX);
-	pack_u64(packer, row->expires_us);
+	pack_row_expiry(packer, row->expires_us, row->large);
 	pack_bytes(packer, row->value);
 	return true;
 }
@@ -76,8 +76,9 @@ bool command_row_next(uint8_t kind, struct unpacker *rows, struct command_row *r
 	if (rows->bad || rows->at == rows->size)
 		return false;
 	row->version = unpack_u64(rows);
-	row->key = unpack_bytes(rows, KEY_SIZE_MAX);
-	row->expires_us = kind == COMMAND_ADOPT ? unpack_u64(rows) : 0;
+	row->key = unpack_row_key(rows);
+	row->large = false;
+	row->expires_us = kind == COMMAND_ADOPT ? unpack_row_expiry(rows, &row->large) : 0;
 	row->value = kind == COMMAND_ADOPT ? unpack_bytes(rows, VALUE_SIZE_MAX) : bytes_of(NULL, 0);
 	if (row->expires_us > LIFE_US_MAX)
 		rows->bad = true;
@@ -289,7 +290,7 @@ static void write_decode(struct unpacker *unpacker, uint8_t flags, struct comman
 		unpacker->bad |= !step_valid(command);
 	else if (guard_is_job_step(&command->guard))
 		unpacker->bad |= command->kind != COMMAND_TXN || txn_check_copy(command->value) != STATUS_OK;
-	else if (command->kind == COMMAND_TXN && txn_check(command->value) != STATUS_OK)
+	else if (command->kind == COMMAND_TXN && txn_check_large(command->value) != STATUS_OK)
 		unpacker->bad = true;
 }
 
@@ -363,7 +364,7 @@ enum status command_decode(struct bytes body, struct command *command)
 	if (command_is_write(kind))
 		write_decode(&unpacker, flags, command);
 	else if (kind == COMMAND_EXPIRE)
-		command->key = unpack_bytes(&unpacker, KEY_SIZE_MAX);
+		command->key = unpack_row_key(&unpacker);
 	else if (command_moves(kind))
 		move_decode(&unpacker, command);
 	else if (kind == COMMAND_ARCHIVE)

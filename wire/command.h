@@ -37,6 +37,7 @@ struct command_row {
 	uint64_t version;
 	struct bytes key, value; /* value: ADOPT */
 	uint64_t expires_us;	 /* ADOPT: when the value ends; 0: never */
+	bool large;		 /* ADOPT, level 2: the value is a manifest (wire/large.h). */
 };
 enum {
 	COMMAND_ROWS_MAX = 256,				/* rows in one command */

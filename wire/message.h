@@ -410,6 +410,7 @@ struct reply_row {
 	struct bytes key, value;
 	uint64_t version;
 	uint64_t expires_us; /* when the value ends, us since 1970; 0: never. CHANGES, ROW_GONE: the key went */
+	bool large;	     /* Level 2. The value is a manifest (wire/large.h). */
 };
 /* What is read without a message, by who lives in the same process. */
 struct row_read {

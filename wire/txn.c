@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-enum { FLAG_ENDS = 1 << 0, FLAG_VERSION = 1 << 1 };
+enum { FLAG_ENDS = 1 << 0, FLAG_VERSION = 1 << 1, FLAG_LARGE = 1 << 2 };
 
 void txn_part_pack(const struct txn_part *part, struct packer *packer)
 {
@@ -13,7 +13,7 @@ void txn_part_pack(const struct txn_part *part, struct packer *packer)
 	assert(!part->ends || part->kind == TXN_PUT);
 	assert(part->expires_us <= LIFE_US_MAX);
 	const bool copied = part->kind == TXN_PUT && part->version != 0;
-	pack_u8(packer, (part->ends ? FLAG_ENDS : 0) | (copied ? FLAG_VERSION : 0));
+	pack_u8(packer, (part->ends ? FLAG_ENDS : 0) | (copied ? FLAG_VERSION : 0) | (part->large ? FLAG_LARGE : 0));
 	if (part->kind == TXN_EXPECT || copied)
 		pack_u64(packer, part->version);
 	if (part->ends)
@@ -31,18 +31,19 @@ bool txn_part_next(struct unpacker *parts, struct txn_part *part)
 	part->kind = unpack_u8(parts);
 	uint8_t flags = unpack_u8(parts);
 	if (part->kind < TXN_EXPECT || part->kind > TXN_DELETE ||
-		flags > (part->kind == TXN_PUT ? FLAG_ENDS | FLAG_VERSION : 0))
+		flags > (part->kind == TXN_PUT ? FLAG_ENDS | FLAG_VERSION | FLAG_LARGE : 0))
 		parts->bad = true;
 	if (part->kind == TXN_EXPECT || flags & FLAG_VERSION)
 		part->version = unpack_u64(parts);
 	if (flags & FLAG_VERSION && part->version == 0)
 		parts->bad = true;
 	part->ends = flags & FLAG_ENDS;
+	part->large = flags & FLAG_LARGE;
 	if (part->ends)
 		part->expires_us = unpack_u64(parts);
 	if (part->expires_us > LIFE_US_MAX)
 		parts->bad = true;
-	part->key = unpack_bytes(parts, KEY_SIZE_MAX);
+	part->key = unpack_row_key(parts);
 	if (part->kind == TXN_PUT)
 		part->value = unpack_bytes(parts, VALUE_SIZE_MAX);
 	if (part->key.size == 0)
@@ -93,7 +94,7 @@ bool txn_sum_add(struct txn_sum *sum, const struct txn_part *part)
 	return true;
 }
 
-static enum status check(struct bytes parts, bool copy)
+static enum status check(struct bytes parts, bool copy, bool large)
 {
 	struct unpacker unpacker;
 	struct txn_part part;
@@ -101,6 +102,8 @@ static enum status check(struct bytes parts, bool copy)
 	unpack_init(&unpacker, parts);
 	while (txn_part_next(&unpacker, &part)) {
 		if (!copy && part.kind == TXN_PUT && part.version != 0)
+			return STATUS_INVALID;
+		if (!large && (part.large || key_is_internal(part.key)))
 			return STATUS_INVALID;
 		if (!txn_sum_add(&sum, &part))
 			return STATUS_TOO_LARGE;
@@ -110,10 +113,15 @@ static enum status check(struct bytes parts, bool copy)
 
 enum status txn_check(struct bytes parts)
 {
-	return check(parts, false);
+	return check(parts, false, false);
 }
 
 enum status txn_check_copy(struct bytes parts)
 {
-	return check(parts, true);
+	return check(parts, true, true);
+}
+
+enum status txn_check_large(struct bytes parts)
+{
+	return check(parts, false, true);
 }

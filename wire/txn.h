@@ -10,6 +10,7 @@
 #include "base/pack.h"
 #include "base/status.h"
 #include "wire/message.h"
+#include "wire/row.h"
 
 enum txn_part_kind {
 	TXN_EXPECT = 1, /* the key has this version, or is absent */
@@ -29,6 +30,7 @@ struct txn_part {
 	bool ends; /* PUT: the value has an end of its own; else that which the transaction gives to all of its */
 	uint64_t expires_us; /* then: when, us since 1970; 0: never */
 	struct bytes key, value;
+	bool large; /* PUT, level 2: the value is a manifest (wire/large.h). */
 };
 /* What a list of parts adds up to. */
 struct txn_sum {
@@ -50,5 +52,7 @@ bool txn_sum_add(struct txn_sum *sum, const struct txn_part *part);
 enum status txn_check(struct bytes parts) MUST;
 /* Also accepts puts that keep their version, which only a subject's move may write (level 2). */
 enum status txn_check_copy(struct bytes parts) MUST;
+/* Like txn_check(), but also accepts manifests and internal rows (wire/large.h), as txn_check_copy() does. */
+enum status txn_check_large(struct bytes parts) MUST;
 
 #endif

@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "wire/txn.h"
+#include "wire/large.h"
 
 enum {
 	FOLLOW_MS = 4,	  /* How often an operation looks whether another has written the entry. */
@@ -183,7 +183,7 @@ static bool result_without_keys(struct subject_flow *flow, enum status *status)
 		return true;
 	*status = STATUS_CONFLICT;
 	for (unpack_init(&parts, asked->value); txn_part_next(&parts, &part);) {
-		puts |= part.kind == TXN_PUT;
+		puts |= part.kind == TXN_PUT && !large_is_erasure(part.key);
 		if (part.kind == TXN_EXPECT && part.version != 0) {
 			flow->conflict_key = part.key;
 			return true;

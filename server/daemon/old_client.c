@@ -7,6 +7,7 @@
 
 #include "base/pack.h"
 #include "policy/subject_binding.h"
+#include "wire/large.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
 {
@@ -106,8 +107,24 @@ static bool carries_newer_map(const struct message *message, uint8_t level)
 	       *(const uint8_t *)message->map_reply.map.data > level;
 }
 
+static bool carries_manifest(const struct message *message)
+{
+	for (uint32_t i = 0; message->kind == MESSAGE_REPLY && i < message->reply.row_count; i++)
+		if (message->reply.rows[i].large)
+			return true;
+	return false;
+}
+
 enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message)
 {
+	if (level != 0 && level < FEATURE_LARGE_VALUES && carries_manifest(message)) {
+		struct message refusal = *message;
+		refusal.reply.status = STATUS_TOO_LARGE;
+		refusal.reply.row_count = 0;
+		refusal.reply.detail = bytes_text("a value is larger than 1 MiB, which this client version cannot "
+						  "read; upgrade domctl or libdomicile");
+		return connection_send(connection, &refusal);
+	}
 	if (level != 0 && level < FEATURE_ACCESS && message->kind == MESSAGE_REPLY &&
 		message->reply.status == STATUS_ACCESS_DENIED) {
 		struct message refusal = *message; /* The client would take an unknown status for a protocol error. */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/large_key.h"
 #include "base/log.h"
 #include "server/daemon/restore_flush.h"
 #include "server/node/backup/restore_formats.h"
@@ -119,13 +120,14 @@ static enum status open_exclusions(struct run *run)
 static void rehash_binding(void *arg, const struct backup_record *record)
 {
 	struct run *run = arg;
-	const struct map_binding *binding = map_binding_of(run->rules, record->key);
+	const struct bytes key = key_owner(record->key);
+	const struct map_binding *binding = map_binding_of(run->rules, key);
 
 	if (binding == NULL || !binding->exact || run->rehashed[binding - run->rules->bindings])
 		return;
 	run->rehashed[binding - run->rules->bindings] = true;
-	restore_rehash_encode(&(struct restore_rehash){ binding->hash, hash_keyed(record->key, run->map->hash_secret),
-				      prefix_filter_of(record->key, run->map->hash_secret) },
+	restore_rehash_encode(&(struct restore_rehash){ binding->hash, hash_keyed(key, run->map->hash_secret),
+				      prefix_filter_of(key, run->map->hash_secret) },
 		&run->rehash);
 }
 

@@ -133,6 +133,7 @@ static uint64_t turn_take(struct node *node, struct list *turns)
 	list_remove(&hosted->turns);
 	hosted->queued = false;
 	driver_turn(hosted->driver, node->time);
+	collector_notice(node, hosted);
 	node_touch(node, hosted);
 	if (driver_applied(hosted->driver) != applied)
 		gateway_changes_look(node, hosted);
@@ -204,6 +205,8 @@ void node_turn(struct node *node)
 		moves_run(node);
 	if (node->subject_jobs.wake_ns <= node->time.now_ns && !node->failed)
 		subject_jobs_run(node);
+	if (node->collectors.wake_ns <= node->time.now_ns && !node->failed)
+		collectors_run(node);
 	node_backup_run(node);
 	access_log_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
@@ -491,7 +494,8 @@ void node_connection_closed(struct node *node, uint64_t connection)
 		if (pending->kind == PENDING_FREE)
 			continue;
 		if (pending->kind != PENDING_INTERNAL && pending->kind != PENDING_ADOPT &&
-			pending->kind != PENDING_SUBJECT_STEP && pending->connection == connection) {
+			pending->kind != PENDING_SUBJECT_STEP && pending->kind != PENDING_COLLECTION &&
+			pending->connection == connection) {
 			pending_release(node, pending); /* what it proposed goes on; nobody waits for the answer */
 			continue;
 		}
@@ -581,6 +585,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = node->outside.next_ns;
 	if (node->moves.wake_ns < deadline)
 		deadline = node->moves.wake_ns;
+	if (node->collectors.wake_ns < deadline)
+		deadline = node->collectors.wake_ns;
 	if (node->subject_jobs.wake_ns < deadline)
 		deadline = node->subject_jobs.wake_ns;
 	if (node->erasure.next_ns < deadline)

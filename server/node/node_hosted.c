@@ -376,6 +376,7 @@ void hosted_free(struct hosted *hosted)
 	moves_drop(hosted);
 	capture_drop(hosted);
 	subject_jobs_drop(hosted);
+	collector_drop(hosted);
 	free(hosted->keys.at);
 	free(hosted);
 }

@@ -29,6 +29,7 @@
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
+#include "server/node/large/collector.h"
 #include "server/node/placement/autopilot.h"
 #include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
@@ -92,6 +93,7 @@ struct hosted {
 	struct rebind rebind;
 	struct move_task *move_tasks;	       /* Linked by their `next`. */
 	struct shard_capture *capture;	       /* NULL unless it is led here and has backup streams. */
+	struct collector *collector;	       /* NULL unless the shard has had an upload of a large value. */
 	struct subject_runner *subject_runner; /* NULL unless it has led a home of subjects. */
 	uint64_t estimated_ns;		       /* when the next was; 0: never */
 	struct latency_estimate estimate;      /* for clients in our region */
@@ -116,6 +118,7 @@ enum pending_kind {
 	PENDING_JOIN,
 	PENDING_ADOPT,	      /* `connection` is a node, `group` the shard that it leads, `request` its number */
 	PENDING_SUBJECT_STEP, /* As PENDING_ADOPT. `status` is the answer if the command succeeds. */
+	PENDING_COLLECTION,   /* Deletes chunks of a large value. */
 	PENDING_INTERNAL
 };
 /* By what a read is known to be as fresh as it must be, when it is answered. */
@@ -152,6 +155,7 @@ struct pending {
 	struct phases phases;
 	struct pending_subject subject;
 	struct logged_request *logged; /* NULL unless the policy has an access log. */
+	bool erases;		       /* A scan for an erasure. */
 	uint64_t restore_version;      /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
@@ -275,6 +279,7 @@ struct node {
 	struct node_conditions conditions;
 	struct moves moves;
 	struct subject_jobs subject_jobs;
+	struct collectors collectors;
 	struct access_logs *access_logs; /* NULL until the node is admitted. */
 	struct node_backup *backup;	 /* NULL until the node is admitted. */
 };

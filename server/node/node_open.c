@@ -397,6 +397,7 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	list_init(&node->writing);
 	moves_init(&node->moves);
 	subject_jobs_init(&node->subject_jobs);
+	collectors_init(&node->collectors);
 	heap_init(&node->timers, NULL, 0);
 	size_t data_size = strlen(options->data) + 1, name_size = strlen(options->cluster) + 1;
 

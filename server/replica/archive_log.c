@@ -108,6 +108,7 @@ static void emit(const struct reading *reading, const struct command_row *row)
 		record.version = row->version;
 		record.expires_us = row->expires_us;
 		record.value = row->value;
+		record.large = row->large;
 	}
 	reading->visit(reading->arg, &record);
 }
@@ -121,7 +122,7 @@ static void emit_write(const struct reading *reading)
 
 	if (command->kind != COMMAND_TXN) {
 		emit(reading, &(struct command_row){ command->kind == COMMAND_DELETE ? 0 : reading->stamp, command->key,
-				      command->value, expires_us });
+				      command->value, expires_us, false });
 		return;
 	}
 	unpack_init(&parts, command->value);
@@ -130,7 +131,7 @@ static void emit_write(const struct reading *reading)
 
 		if (part.kind != TXN_EXPECT)
 			emit(reading, &(struct command_row){ part.kind == TXN_DELETE ? 0 : version, part.key,
-					      part.value, part.ends ? part.expires_us : expires_us });
+					      part.value, part.ends ? part.expires_us : expires_us, part.large });
 	}
 }
 
@@ -155,7 +156,8 @@ static void emit_command(const struct reading *reading, unsigned effect, struct 
 	const struct command *command = reading->command;
 
 	if ((effect & ARCHIVE_CLAIM) != 0)
-		emit(reading, &(struct command_row){ reading->stamp, command->guard.marker, command->guard.claim, 0 });
+		emit(reading,
+			&(struct command_row){ reading->stamp, command->guard.marker, command->guard.claim, 0, false });
 	if ((effect & ARCHIVE_ROWS) == 0)
 		return;
 	if (command_is_write(command->kind))

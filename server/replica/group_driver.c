@@ -479,6 +479,7 @@ static void driver_free(struct driver *driver)
 	meta_forget(driver);
 	free(driver->hold_slots);
 	markers_clear(&driver->markers);
+	upload_tracker_reset(&driver->uploads, false);
 	free(driver->effects.codes);
 	free(driver->missing);
 	free(driver->polling);

@@ -217,6 +217,7 @@ struct stored_value {
 	uint64_t version;
 	uint64_t expires_us; /* since 1970; 0: never */
 	struct bytes value;
+	bool large; /* `value` is a manifest (wire/large.h), and must not be returned as the key's value. */
 };
 enum status stored_value_decode(struct bytes row, struct stored_value *value) MUST;
 /* What an applied entry did to the shard's keys, as its log and its outcome say; equal on every replica. */
@@ -225,6 +226,7 @@ struct driver_change {
 	struct bytes key, value;
 	uint64_t expires_us; /* 0: never */
 	bool gone;	     /* deleted, or its end had come; no value */
+	bool large;	     /* The value is a manifest. */
 };
 struct driver_changes {
 	struct buffer *body; /* what they borrow from; the caller's to drop */

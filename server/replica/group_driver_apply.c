@@ -15,7 +15,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/absent_run.h"
-#include "wire/txn.h"
+#include "wire/large.h"
 
 enum { STORED_HEAD = 8 + 8, BULK_BYTES = 8 << 10 };
 
@@ -38,6 +38,7 @@ struct apply {
 	struct markers *markers;
 	size_t found_size; /* Bytes of the row that state_of last read from the engine; 0 if it read none. */
 	struct sweeps *sweeps;
+	struct upload_tracker *uploads;
 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
@@ -48,7 +49,7 @@ enum status stored_value_decode(struct bytes row, struct stored_value *value)
 	struct unpacker unpacker;
 	unpack_init(&unpacker, row);
 	value->version = unpack_u64(&unpacker);
-	value->expires_us = unpack_u64(&unpacker);
+	value->expires_us = unpack_row_expiry(&unpacker, &value->large);
 	value->value = unpack_raw(&unpacker, row.size - STORED_HEAD);
 	return STATUS_OK;
 }
@@ -78,8 +79,8 @@ static enum status state_of(struct driver *driver, struct apply *apply, struct b
 	return status;
 }
 
-static void write_value(
-	struct driver *driver, struct apply *apply, struct bytes key, struct bytes value, struct key_state state)
+static void write_row(struct driver *driver, struct apply *apply, struct bytes key, struct bytes value,
+	struct key_state state, bool large)
 {
 	uint8_t head[STORED_HEAD];
 	struct packer packer;
@@ -88,11 +89,18 @@ static void write_value(
 			   (!apply->creates && obsolete_put_replaces(driver, key));
 	pack_init(&packer, head, sizeof(head));
 	pack_u64(&packer, state.version);
-	pack_u64(&packer, state.expires_us);
+	pack_row_expiry(&packer, state.expires_us, large);
 	engine_batch_put_two(apply->batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), value);
 	expire_note(driver, apply->batch, key, state);
 	markers_key_written(apply->markers, key);
+	upload_tracker_written(apply->uploads, key, false);
 	overlay_set(&apply->overlay, key, state);
+}
+
+static void write_value(
+	struct driver *driver, struct apply *apply, struct bytes key, struct bytes value, struct key_state state)
+{
+	write_row(driver, apply, key, value, state, false);
 }
 
 /* `was`: what the key had. */
@@ -100,11 +108,14 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 {
 	if (was.version != 0)
 		engine_batch_frees(apply->batch, apply->found_size);
+	else if (large_row_of(key) == LARGE_ROW_CHUNK)
+		engine_batch_frees(apply->batch, LARGE_CHUNK_SIZE);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
 	apply->deletes = apply->obsoletes = true;
 	expire_forget(apply->batch, key, was);
 	markers_key_written(apply->markers, key);
 	sweeps_note_deletion(apply->sweeps, apply->batch, key);
+	upload_tracker_written(apply->uploads, key, true);
 	overlay_set(&apply->overlay, key, (struct key_state){ 0 });
 }
 
@@ -190,9 +201,10 @@ static enum status txn_apply(struct driver *driver, struct apply *apply, struct 
 	unpack_init(&parts, at->command.value);
 	while (txn_part_next(&parts, &part)) {
 		if (part.kind == TXN_PUT)
-			write_value(driver, apply, part.key, part.value,
+			write_row(driver, apply, part.key, part.value,
 				(struct key_state){ part.version != 0 ? part.version : at->entry.version,
-					part.ends ? part.expires_us : expires_us });
+					part.ends ? part.expires_us : expires_us },
+				part.large);
 		else if (part.kind == TXN_DELETE)
 			write_absence(apply, part.key, (struct key_state){ 0 });
 	}
@@ -314,8 +326,8 @@ static enum status import_apply(struct driver *driver, struct apply *apply, stru
 		if (row.version == 0)
 			write_absence(apply, row.key, (struct key_state){ 0 });
 		else
-			write_value(
-				driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us });
+			write_row(driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us },
+				row.large);
 	}
 	return STATUS_OK;
 }
@@ -362,8 +374,8 @@ static enum status move_apply(struct driver *driver, struct apply *apply, struct
 		struct key_state current;
 		status = state_of(driver, apply, row.key, &current);
 		if (status == STATUS_OK && command->kind == COMMAND_ADOPT && current.version < row.version)
-			write_value(
-				driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us });
+			write_row(driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us },
+				row.large);
 		else if (status == STATUS_OK && command->kind == COMMAND_PURGE && current.version == row.version)
 			write_absence(apply, row.key, current);
 	}
@@ -574,6 +586,7 @@ static enum status apply_write(struct driver *driver, struct apply *apply)
 	if (status != STATUS_OK)
 		return status;
 	apply->sweeps = &driver->sweeps;
+	apply->uploads = &driver->uploads;
 	apply->batch = engine_batch_new();
 	if (!apply->batch)
 		return STATUS_NO_MEMORY;

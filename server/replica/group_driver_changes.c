@@ -54,6 +54,8 @@ static bool effect_of(const struct effects *effects, uint64_t index, enum effect
 
 static void add(struct driver_changes *changes, struct bytes key, struct bytes value, uint64_t expires_us, bool gone)
 {
+	if (key_is_internal(key))
+		return;
 	assert(changes->count < DRIVER_CHANGES_MAX);
 	changes->at[changes->count++] =
 		(struct driver_change){ .key = key, .value = value, .expires_us = expires_us, .gone = gone };
@@ -66,9 +68,11 @@ static void of_txn(struct driver_changes *changes, const struct command *command
 	struct txn_part part;
 	unpack_init(&parts, command->value);
 	while (txn_part_next(&parts, &part))
-		if (part.kind != TXN_EXPECT)
+		if (part.kind != TXN_EXPECT && !key_is_internal(part.key)) {
 			add(changes, part.key, part.value, part.ends ? part.expires_us : expires_us,
 				part.kind == TXN_DELETE);
+			changes->at[changes->count - 1].large = part.large;
+		}
 }
 
 static void of_rows(struct driver_changes *changes, const struct command *command)

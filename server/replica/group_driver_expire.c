@@ -23,6 +23,8 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "server/replica/upload_tracker.h"
+#include "wire/row.h"
 
 enum {
 	EXPIRES_MAX = 256, /* proposed at a time, */
@@ -38,13 +40,13 @@ enum {
 /* --- rows of the ENDS --------------------------------------------------------------------------------- */
 
 struct ends_key {
-	uint8_t data[WHEN_SIZE + KEY_SIZE_MAX];
+	uint8_t data[WHEN_SIZE + ROW_KEY_MAX];
 	size_t size;
 };
 
 static void ends_key(struct ends_key *out, uint64_t when_us, struct bytes key)
 {
-	assert(key.size <= KEY_SIZE_MAX);
+	assert(key.size <= ROW_KEY_MAX);
 	for (unsigned i = 0; i < WHEN_SIZE; i++)
 		out->data[i] = (uint8_t)(when_us >> (8 * (WHEN_SIZE - 1 - i)));
 	if (key.size > 0)
@@ -63,8 +65,16 @@ bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
 	return true;
 }
 
+/* Upload rows never expire, but are listed here for the collector. */
+static bool is_upload(struct bytes key)
+{
+	return large_row_of(key) == LARGE_ROW_UPLOAD;
+}
+
 static uint64_t slot_us(struct bytes key, struct key_state state)
 {
+	if (is_upload(key))
+		return UPLOAD_INDEX_US;
 	uint64_t written_us = hlc_wall_us(state.version), width_us = SLOT_MIN_US;
 	uint64_t life_us = state.expires_us > written_us ? state.expires_us - written_us : 0;
 	if (life_us >> SLOT_SHIFT < width_us)
@@ -90,7 +100,7 @@ static void ends_delete(struct engine_batch *batch, uint64_t when_us, struct byt
 
 void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes key, struct key_state state)
 {
-	if (state.expires_us == 0)
+	if (state.expires_us == 0 && !is_upload(key))
 		return;
 	uint64_t when_us = slot_us(key, state);
 	ends_put(batch, when_us, key);
@@ -100,6 +110,8 @@ void expire_note(struct driver *driver, struct engine_batch *batch, struct bytes
 
 void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state)
 {
+	if (is_upload(key))
+		ends_delete(batch, UPLOAD_INDEX_US, key);
 	if (state.expires_us == 0)
 		return;
 	uint64_t when_us = slot_us(key, state);
@@ -111,7 +123,8 @@ void expire_forget(struct engine_batch *batch, struct bytes key, struct key_stat
 void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes row)
 {
 	struct stored_value stored;
-	if (stored_value_decode(row, &stored) != STATUS_OK || stored.expires_us == 0 || key.size > KEY_SIZE_MAX)
+	if (stored_value_decode(row, &stored) != STATUS_OK || (stored.expires_us == 0 && !is_upload(key)) ||
+		key.size > ROW_KEY_MAX)
 		return;
 	ends_put(batch, slot_us(key, (struct key_state){ stored.version, stored.expires_us }), key);
 }
@@ -159,6 +172,8 @@ static enum status value_state(struct driver *driver, struct bytes key, struct k
 /* The row is of the value that the key has. */
 static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
 {
+	if (is_upload(key))
+		return state.version != 0;
 	return state.expires_us != 0 && (when_us == state.expires_us || when_us == slot_us(key, state));
 }
 
@@ -327,6 +342,12 @@ enum status expire_load(struct driver *driver)
 	if (status == STATUS_OK && !ends_key_read(row, &when_us, &key))
 		status = STATUS_CORRUPT;
 	driver->expiring.next_us = status == STATUS_OK ? when_us : UINT64_MAX;
+	if (status == STATUS_OK) {
+		engine_iter_skip_to(iter, upload_index_prefix());
+		status = engine_iter_next(iter, &row, &value);
+	}
+	driver->uploads.needed = status == STATUS_OK;
+	upload_tracker_reset(&driver->uploads, false);
 	if (iter)
 		engine_iter_close(iter);
 	return status == STATUS_END ? STATUS_OK : status;

@@ -42,6 +42,7 @@
 #include "server/replica/snapshot_internal.h"
 #include "server/replica/split_point.h"
 #include "server/replica/sweep.h"
+#include "server/replica/upload_tracker.h"
 #include "wire/codec.h"
 
 enum {
@@ -274,6 +275,7 @@ struct driver {
 	struct split_point split;
 	struct markers markers;
 	struct archive archive;
+	struct upload_tracker uploads;
 };
 
 static inline bool driver_is_meta(const struct driver *driver)

@@ -22,6 +22,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/large_key.h"
 #include "base/hash.h"
 
 enum { ROW_VERSION = 3, ROW_SIZE_MAX = 64, FENCE_KEY_SIZE = 6 + 8, SESSION_KEY_SIZE = 8 + 4 };
@@ -194,6 +195,7 @@ bool driver_fence_of(const struct driver *driver, uint64_t operation)
 
 bool driver_fenced(const struct driver *driver, struct bytes key, const uint64_t exact_hash[2])
 {
+	key = key_owner(key);
 	const uint64_t hash = driver->fence_count > 0 ? hash_key(key) : 0;
 	for (uint32_t i = 0; i < driver->fence_count; i++) {
 		const struct fence *fence = &driver->fences[i];
@@ -215,7 +217,7 @@ bool state_key_fenced(const struct driver *driver, struct bytes key)
 		exact = exact || driver->fences[i].exact;
 	if (!exact)
 		return driver->fence_count > 0 && driver_fenced(driver, key, NULL);
-	struct hash128 hash = hash_keyed(key, driver->options.hash_secret);
+	struct hash128 hash = hash_keyed(key_owner(key), driver->options.hash_secret);
 	return driver_fenced(driver, key, (const uint64_t[2]){ hash.high, hash.low });
 }
 

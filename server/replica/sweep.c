@@ -8,10 +8,11 @@
 
 #include "policy/subject.h"
 #include "server/replica/group_driver_internal.h"
+#include "wire/row.h"
 #include "wire/command_sweep.h"
 
 #define MARK_PREFIX "sweep/"
-enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_MAX = PREFIX_SIZE + 8 + KEY_SIZE_MAX, MARK_VALUE_SIZE = 8 + 1 };
+enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_MAX = PREFIX_SIZE + 8 + ROW_KEY_MAX, MARK_VALUE_SIZE = 8 + 1 };
 static const uint64_t RECENT_NS = 5000000000;
 static_assert((int)SUBJECT_BY_KEY == (int)SWEEP_SUBJECT_KIND_MAX, "a step can name every kind of subject");
 
@@ -206,7 +207,7 @@ void sweeps_free(struct sweeps *sweeps)
 static enum status open_page(struct driver *driver, uint64_t operation, const struct sweep_step *step)
 {
 	const struct sweep *sweep = find_sweep(&driver->sweeps, operation, step->phase_epoch);
-	const size_t capacity = (size_t)step->budget + KEY_SIZE_MAX + SWEEP_ROW_COST; /* The last row may exceed it. */
+	const size_t capacity = (size_t)step->budget + ROW_KEY_MAX + SWEEP_ROW_COST; /* The last row may exceed it. */
 
 	drop_page(&driver->sweeps);
 	struct sweep_page *page = malloc(sizeof(*page) + capacity);
@@ -237,6 +238,7 @@ static uint64_t ring_hash(const struct sweep_step *step, struct bytes key, const
 
 bool sweep_selects(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16])
 {
+	key = key_owner(key);
 	if (!bytes_starts_with(key, step->prefix) || !sweep_step_overlaps(step, key) ||
 		!hash_within(ring_hash(step, key, hash_secret), step->hash_first, step->hash_last))
 		return false;
@@ -247,7 +249,7 @@ static enum status visit_row(struct sweep_page *page, struct bytes key, struct b
 {
 	struct stored_value stored;
 
-	if (key.size > KEY_SIZE_MAX || stored_value_decode(row, &stored) != STATUS_OK)
+	if (key.size > ROW_KEY_MAX || stored_value_decode(row, &stored) != STATUS_OK)
 		return STATUS_CORRUPT;
 	page->spent += key.size + row.size + SWEEP_ROW_COST;
 	if (!sweep_selects(&page->step, key, page->secret))
@@ -342,7 +344,7 @@ static void delete_rows(struct driver *driver, struct engine_batch *batch, const
 
 	unpack_init(&rows, pack_result(&page->rows));
 	while (rows.at < rows.size) {
-		const struct bytes key = unpack_bytes(&rows, KEY_SIZE_MAX);
+		const struct bytes key = unpack_bytes(&rows, ROW_KEY_MAX);
 		struct key_state state = { .version = unpack_u64(&rows) };
 
 		state.expires_us = unpack_u64(&rows);

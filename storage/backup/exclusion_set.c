@@ -1,5 +1,6 @@
 /* See exclusion_set.h. The scratch store has the latest exclusion of each kind and hash. The rule numbers are those of
  * docs/internals/backup-erasure.md. */
+#include "base/large_key.h"
 #include "storage/backup/exclusion_set.h"
 
 #include <stdio.h>
@@ -190,7 +191,7 @@ static void look_up(struct findings *found, uint8_t kind, struct hash128 hash, c
 /* Looks for the exclusions of keys and prefixes that count for `policy`; "" is the replay's. */
 static void find_key(struct findings *found, const char *policy)
 {
-	const struct bytes key = found->row->key;
+	const struct bytes key = key_owner(found->row->key);
 
 	for (size_t i = 0; found->row->kind == BACKUP_ROW_KEY && i < found->set->shape_count; i++) {
 		const struct shape *shape = &found->set->shapes[i];
@@ -234,7 +235,7 @@ static void find_subject(struct findings *found, struct hash128 subject)
 /* The key's subject is computed as the exclusion's cluster did, whatever the backup's secret and bindings were. */
 static void find_subjects_of_key(struct findings *found)
 {
-	const struct bytes key = found->row->key;
+	const struct bytes key = key_owner(found->row->key);
 	struct subject subject;
 
 	for (size_t i = 0; i < found->set->shape_count; i++) {

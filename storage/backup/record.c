@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 
-enum { KIND_MASK = 7, HAS_HASH = 8, HAS_STAMP = 16, HAS_VERSION = 32, HAS_EXPIRY = 64, RESERVED = 128 };
+enum { KIND_MASK = 7, HAS_HASH = 8, HAS_STAMP = 16, HAS_VERSION = 32, HAS_EXPIRY = 64, IS_LARGE = 128 };
 
 void backup_record_encode(const struct backup_record *record, struct packer *packer)
 {
@@ -13,7 +13,8 @@ void backup_record_encode(const struct backup_record *record, struct packer *pac
 	assert(record->kind >= BACKUP_RECORD_PUT && record->kind <= BACKUP_RECORD_CLEAR);
 	assert(record->key.size <= BACKUP_RECORD_KEY_MAX && record->value.size <= BACKUP_RECORD_VALUE_MAX);
 	pack_u8(packer, (uint8_t)(record->kind | (has_hash ? HAS_HASH : 0) | (record->stamp != 0 ? HAS_STAMP : 0) |
-				  (has_version ? HAS_VERSION : 0) | (record->expires_us != 0 ? HAS_EXPIRY : 0)));
+				  (has_version ? HAS_VERSION : 0) | (record->expires_us != 0 ? HAS_EXPIRY : 0) |
+				  (record->large ? IS_LARGE : 0)));
 	pack_u16(packer, (uint16_t)record->key.size);
 	pack_u32(packer, (uint32_t)record->value.size);
 	if (has_hash)
@@ -41,8 +42,10 @@ bool backup_record_decode(struct unpacker *unpacker, struct backup_record *recor
 	record->expires_us = flags & HAS_EXPIRY ? unpack_u64(unpacker) : 0;
 	record->key = unpack_raw(unpacker, key_size);
 	record->value = unpack_raw(unpacker, value_size);
-	if ((flags & RESERVED) || record->kind < BACKUP_RECORD_PUT || record->kind > BACKUP_RECORD_CLEAR ||
-		key_size > BACKUP_RECORD_KEY_MAX || value_size > BACKUP_RECORD_VALUE_MAX)
+	record->large = flags & IS_LARGE;
+	if ((record->large && record->kind != BACKUP_RECORD_PUT) || record->kind < BACKUP_RECORD_PUT ||
+		record->kind > BACKUP_RECORD_CLEAR || key_size > BACKUP_RECORD_KEY_MAX ||
+		value_size > BACKUP_RECORD_VALUE_MAX)
 		unpacker->bad = true;
 	if (!(flags & HAS_HASH))
 		record->hash = hash_key(record->key);

@@ -24,6 +24,7 @@ struct backup_record {
 	uint64_t version;    /* The row's version. */
 	uint64_t expires_us; /* Unix time; 0: never. */
 	struct bytes key, value;
+	bool large; /* The value is the manifest of a large value. */
 };
 
 void backup_record_encode(const struct backup_record *record, struct packer *packer);

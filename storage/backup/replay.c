@@ -401,6 +401,7 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 	*row = (struct backup_row){ .kind = BACKUP_ROW_KEY,
 		.key = record->key,
 		.value = record->value,
+		.large = record->large,
 		.version = record->version,
 		.expires_us = record->expires_us,
 		.home = replay->policy };

@@ -36,6 +36,7 @@ struct backup_row {
 	/* Not 0: the subject left `home` at this version, for policy `destination`. That may already have it too, which
 	 * only the exclusions tell (exclusion_set.h). */
 	uint64_t left, destination;
+	bool large; /* `value` is the manifest of a large value. */
 };
 
 struct backup_replay_options { /* Everything is borrowed until the replay is closed. */

@@ -14,7 +14,7 @@ enum {
 	WRITE_BUFFER_SIZE = 16 << 20,
 	BATCH_SIZE = 1 << 20,
 	FILTER_BITS = 1 << 24,
-	HEAD_SIZE = 1 + 4 * 8,
+	HEAD_SIZE = 2 + 4 * 8,
 };
 
 struct backup_scratch {
@@ -121,6 +121,7 @@ static enum status decode(struct bytes key, struct bytes row, struct backup_reco
 
 	unpack_init(&unpacker, row);
 	record->kind = unpack_u8(&unpacker);
+	record->large = unpack_u8(&unpacker) != 0;
 	record->hash = unpack_u64(&unpacker);
 	record->stamp = unpack_u64(&unpacker);
 	record->version = unpack_u64(&unpacker);
@@ -165,6 +166,7 @@ enum status backup_scratch_put(struct backup_scratch *scratch, const struct back
 		return status;
 	pack_init(&packer, head, sizeof(head));
 	pack_u8(&packer, record->kind);
+	pack_u8(&packer, record->large);
 	pack_u64(&packer, record->hash);
 	pack_u64(&packer, record->stamp);
 	pack_u64(&packer, record->version);

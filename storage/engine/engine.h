@@ -153,6 +153,9 @@ enum status engine_iter_open_cached(struct engine *engine, enum engine_space spa
 /* The first call seeks, and may come from another thread than the open. END: no more. Views last until the next call.
  */
 enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct bytes *value) MUST;
+/* The next row will be the first at or after `key`, which must have the iterator's prefix. Call it only after
+ * engine_iter_next(). */
+void engine_iter_skip_to(struct engine_iter *iter, struct bytes key);
 void engine_iter_close(struct engine_iter *iter);
 /* Rows one by one until `limit` rows or more than `size_max` bytes of keys and values were given (0: no such bound).
  * *more: there are others. A callback that says false ends it. */

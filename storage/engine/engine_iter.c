@@ -12,6 +12,7 @@ struct engine_iter {
 	rocksdb_iterator_t *rocks;
 	rocksdb_readoptions_t *read; /* Holds the upper bound, so it must outlive `rocks`. */
 	bool started, cached;
+	bool skipped;	/* `rocks` is at a row that has not been returned yet. */
 	uint64_t steps; /* Entries stepped over; counted only if `cached`. */
 	struct bytes first, end;
 	uint8_t keys[]; /* Storage for `first` and `end`. */
@@ -156,8 +157,9 @@ static void iter_advance(struct engine_iter *iter)
 	rocksdb_perfcontext_t *counters = iter->cached ? engine_counters_start() : NULL;
 	if (!iter->started)
 		rocksdb_iter_seek(iter->rocks, iter->first.data, iter->first.size);
-	else if (rocksdb_iter_valid(iter->rocks))
+	else if (!iter->skipped && rocksdb_iter_valid(iter->rocks))
 		rocksdb_iter_next(iter->rocks);
+	iter->skipped = false;
 	iter->started = true;
 	if (!counters)
 		return;
@@ -179,6 +181,14 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 	*key = bytes_of(key_data + 1, key_size - 1);
 	*value = bytes_of(value_data, value_size);
 	return STATUS_OK;
+}
+
+void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
+{
+	uint8_t tagged[1 + ENGINE_KEY_MAX];
+	assert(iter->started && key.size <= ENGINE_KEY_MAX);
+	rocksdb_iter_seek(iter->rocks, (const char *)tagged, tag_key(tagged, (enum engine_space)iter->keys[0], key));
+	iter->skipped = true;
 }
 
 void engine_iter_close(struct engine_iter *iter)

@@ -1137,6 +1137,14 @@ enum status engine_iter_next(struct engine_iter *iter, struct bytes *key, struct
 	return STATUS_OK;
 }
 
+void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
+{
+	uint8_t full[ENGINE_KEY_MAX + 1];
+	bool found;
+
+	iter->at = table_find(iter->table, bytes_of(full, tagged(full, iter->prefix[0], key)), &found);
+}
+
 void engine_iter_close(struct engine_iter *iter)
 {
 	table_unref(iter->table);

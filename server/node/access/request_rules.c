@@ -19,7 +19,7 @@ static struct request_verdict verdict(bool allowed, uint8_t rights, const char *
 static struct request_verdict needs(
 	const struct judged_request *request, uint8_t rights, struct bytes key, const char *scope)
 {
-	return verdict(false, rights & ~access_rights(request->caller, key), scope);
+	return verdict(false, rights & ~access_rights(request->caller, key_owner(key)), scope);
 }
 
 /* The subject binding whose directory entry, marker or job this key is, or NULL. */
@@ -61,8 +61,8 @@ static struct request_verdict judge_part(const struct judged_request *request, c
 	if (part->kind != TXN_EXPECT)
 		return needs(request, ACCESS_WRITE, part->key, "a key of this transaction");
 	/* A writer could learn the version from a CAS as well. */
-	return verdict((access_rights(request->caller, part->key) & (ACCESS_READ | ACCESS_WRITE)) != 0, ACCESS_READ,
-		"a key that this transaction expects");
+	return verdict((access_rights(request->caller, key_owner(part->key)) & (ACCESS_READ | ACCESS_WRITE)) != 0,
+		ACCESS_READ, "a key that this transaction expects");
 }
 
 static struct request_verdict judge_get(const struct judged_request *request)

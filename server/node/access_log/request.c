@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "server/node/access_log/internal.h"
-#include "wire/txn.h"
+#include "wire/large.h"
 
 enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
 
@@ -45,7 +45,7 @@ static bool takes_records(const struct policy_log *log)
 static struct logged_key describe_key(
 	const struct cluster_map *map, const struct policy_log *log, struct bytes key, uint8_t action)
 {
-	struct logged_key described = { .key = hash_keyed(key, map->hash_secret).low, .action = action };
+	struct logged_key described = { .key = hash_keyed(key_owner(key), map->hash_secret).low, .action = action };
 	struct subject subject;
 
 	if (!log->has_subjects)
@@ -91,6 +91,12 @@ static bool has_parts(const struct message_request *ask)
 	return ask->operation == OPERATION_TXN;
 }
 
+/* A step of an upload counts once, by its last part. The wait of an erasure for the key's uploads touches no data. */
+static bool part_is_logged(const struct txn_part *part, bool last)
+{
+	return !key_is_internal(part->key) || (last && !large_is_erasure(part->key));
+}
+
 static void describe_request(
 	const struct cluster_map *map, const struct message_request *ask, struct logged_request *request)
 {
@@ -109,7 +115,9 @@ static void describe_request(
 	while (request->count < REQUEST_KEYS_MAX && txn_part_next(&parts, &part)) { /* A longer one is refused. */
 		uint8_t part_action = part.kind == TXN_EXPECT ? ACTION_CHECK : action;
 
-		if (part.kind == TXN_DELETE && action == ACTION_PUT)
+		if (!part_is_logged(&part, parts.at == parts.size))
+			continue;
+		if (part.kind == TXN_DELETE && action == ACTION_PUT && !key_is_internal(part.key))
 			part_action = ACTION_DELETE;
 		request->keys[request->count++] = describe_key(map, request->log, part.key, part_action);
 	}

@@ -115,7 +115,8 @@ static enum status add_row(struct chunk_job *job, const struct map_shard *shard,
 						       .version = stored.version,
 						       .expires_us = stored.expires_us,
 						       .key = key,
-						       .value = stored.value });
+						       .value = stored.value,
+						       .large = stored.large });
 	job->bytes += key.size + stored.value.size;
 	return STATUS_OK;
 }

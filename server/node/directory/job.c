@@ -268,6 +268,7 @@ static bool part_of_row(const struct found_row *found, struct txn_part *part)
 	part->ends = stored.expires_us != 0;
 	part->expires_us = stored.expires_us;
 	part->value = stored.value;
+	part->large = stored.large;
 	return true;
 }
 

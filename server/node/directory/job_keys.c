@@ -176,6 +176,7 @@ static void start_own_read(struct job *job, const struct map_binding *binding)
 		fail(job);
 		return;
 	}
+	subject_read_internal_rows(job->scan.read, job->name);
 	if (has_prefix) {
 		memcpy(prefix, job->name->data, job->name->size);
 		prefix[job->name->size] = '/';

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/directory/runner.h"
 
@@ -31,6 +32,8 @@ struct reader {
 	struct hosted *hosted;
 	struct engine *engine;
 	struct engine_iter *iter; /* Open even without a scan: it keeps the engine from being replaced. */
+	struct buffer *owner;	  /* See subject_read_internal_rows(); may be NULL. */
+	struct engine_iter *owner_iter;
 	bool scans, running, orphaned;
 };
 
@@ -61,6 +64,7 @@ void subject_read_free(struct subject_read *read)
 	if (reader->filter != NULL)
 		free(reader->filter->hashes);
 	free(reader->filter);
+	buffer_unref(reader->owner);
 	buffer_unref(read->last);
 	free(read->rows);
 	free(reader);
@@ -83,6 +87,11 @@ bool subject_read_name(struct subject_read *read, struct bytes key)
 		return false;
 	read->count++;
 	return true;
+}
+
+void subject_read_internal_rows(struct subject_read *read, struct buffer *owner)
+{
+	((struct reader *)read)->owner = buffer_ref(owner);
 }
 
 static int compare_hashes(const void *a, const void *b)
@@ -139,7 +148,7 @@ static enum status complete_job_row(const struct reader *reader, struct found_ro
 	return status != STATUS_OK ? status : get_row(reader, buffer_bytes(found->key), &found->row);
 }
 
-static enum status scan(struct reader *reader)
+static enum status scan(struct reader *reader, struct engine_iter *iter)
 {
 	struct subject_read *read = &reader->read;
 	const uint32_t count_max = reader->kind == READ_JOBS	     ? JOB_ROWS_MAX
@@ -151,7 +160,7 @@ static enum status scan(struct reader *reader)
 	for (uint32_t stepped = 0; stepped < STEPPED_ROWS_MAX && stepped_bytes < STEPPED_BYTES_MAX &&
 				   key_bytes < KEY_BYTES_MAX && read->count < count_max;
 		stepped++) {
-		enum status status = engine_iter_next(reader->iter, &key, &value);
+		enum status status = engine_iter_next(iter, &key, &value);
 
 		if (status != STATUS_OK)
 			return status == STATUS_END ? STATUS_OK : status;
@@ -172,6 +181,13 @@ static enum status scan(struct reader *reader)
 	return read->last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
+static void close_iterators(struct reader *reader)
+{
+	engine_iter_close(reader->owner_iter);
+	engine_iter_close(reader->iter);
+	reader->iter = reader->owner_iter = NULL;
+}
+
 static void read_rows(void *arg)
 {
 	struct reader *reader = arg;
@@ -184,10 +200,11 @@ static void read_rows(void *arg)
 		read->status = get_row(reader, buffer_bytes(found->key), &found->row);
 		bytes += found->key->size + buffer_bytes(found->row).size;
 	}
-	if (read->status == STATUS_OK && reader->scans)
-		read->status = scan(reader);
-	engine_iter_close(reader->iter);
-	reader->iter = NULL;
+	if (read->status == STATUS_OK && reader->owner_iter != NULL)
+		read->status = scan(reader, reader->owner_iter);
+	if (read->status == STATUS_OK && reader->scans && read->last == NULL)
+		read->status = scan(reader, reader->iter);
+	close_iterators(reader);
 }
 
 static void read_ended(void *arg)
@@ -196,7 +213,7 @@ static void read_ended(void *arg)
 	struct node *node = reader->node;
 
 	if (reader->iter != NULL) { /* The process is stopping, and the read never ran. */
-		engine_iter_close(reader->iter);
+		close_iterators(reader);
 		reader->read.status = STATUS_CANCELLED;
 	}
 	reader->running = false;
@@ -210,6 +227,17 @@ static void read_ended(void *arg)
 	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
 	if (reader->orphaned)
 		subject_read_free(&reader->read);
+}
+
+static enum status open_internal_rows(struct reader *reader, struct bytes after)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	struct bytes prefix = large_key_encode(&(struct large_key){ .owner = buffer_bytes(reader->owner) }, key);
+
+	prefix.size = LARGE_PREFIX_SIZE;
+	if (after.size > 0 && !bytes_starts_with(after, prefix))
+		return STATUS_OK;
+	return engine_iter_open(reader->engine, ENGINE_SPACE_KEYS, prefix, after, &reader->owner_iter);
 }
 
 void subject_read_start(struct subject_read *read, struct node *node, struct hosted *hosted, const struct bytes *prefix,
@@ -226,6 +254,8 @@ void subject_read_start(struct subject_read *read, struct node *node, struct hos
 	node->subject_jobs.reads += reader->kind != READ_ROW;
 	read->status = engine_iter_open(
 		reader->engine, ENGINE_SPACE_KEYS, prefix != NULL ? *prefix : bytes_of(NULL, 0), after, &reader->iter);
+	if (read->status == STATUS_OK && reader->owner != NULL)
+		read->status = open_internal_rows(reader, after);
 	if (read->status == STATUS_OK && node->io.block != NULL) {
 		node->io.block(node->io.arg, read_rows, read_ended, reader);
 		return;

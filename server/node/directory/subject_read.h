@@ -35,6 +35,8 @@ struct subject_read {
 
 /* Functions that return NULL or false are out of memory. */
 struct subject_read *subject_read_new(enum subject_read_kind kind) MUST;
+/* The scan begins with the internal rows of this key's large values, which must sort before its prefix. */
+void subject_read_internal_rows(struct subject_read *read, struct buffer *owner);
 bool subject_read_name(struct subject_read *read, struct bytes key) MUST;
 /* Restricts a READ_KEYS scan to the subjects whose hashes have one of these low halves. Takes over `hashes`. */
 void subject_read_filter(struct subject_read *read, const struct cluster_map *map, const struct map_binding *binding,

@@ -10,7 +10,7 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "server/node/gateway/subject_places.h"
-#include "wire/txn.h"
+#include "wire/large.h"
 
 void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
 {
@@ -176,23 +176,38 @@ static enum status check_expiry(const struct message_request *ask, const char **
 	return STATUS_INVALID;
 }
 
-static enum status check_transaction(const struct message_request *ask, const char **why)
+/* A restore writes rows of large values in any order; judge_keys() admits it only from a node. */
+static enum status check_upload_step(const struct node *node, const struct message_request *ask, const char **why)
+{
+	if (!map_feature(node_map_in_force(node), FEATURE_LARGE_VALUES)) {
+		*why = "this node has not reached feature level 2, which large values need; retry shortly";
+		return STATUS_BUSY;
+	}
+	*why = ask->restore_version != 0 ? NULL : large_txn_refusal(ask->value, ask->life_us);
+	return *why == NULL ? STATUS_OK : STATUS_INVALID;
+}
+
+static enum status check_transaction(const struct node *node, const struct message_request *ask, const char **why)
 {
 	if (check_expiry(ask, why) != STATUS_OK)
 		return STATUS_INVALID;
 	enum status status = ask->key.size > 0 ? STATUS_INVALID : txn_check(ask->value);
+	if (status == STATUS_INVALID && ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK)
+		return check_upload_step(node, ask, why);
 	*why = status == STATUS_TOO_LARGE
 		       ? "the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total"
 		       : "the transaction is malformed";
 	return status;
 }
 
-static enum status check_limits(const struct message_request *ask, const char **why)
+static enum status check_limits(const struct node *node, const struct message_request *ask, const char **why)
 {
 	if (ask->operation == OPERATION_TXN)
-		return check_transaction(ask, why);
+		return check_transaction(node, ask, why);
 	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
-	if (ask->key.size > KEY_SIZE_MAX || ask->value.size > VALUE_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
+	const bool reads_chunk = ask->operation == OPERATION_GET && large_row_of(ask->key) == LARGE_ROW_CHUNK;
+	if ((ask->key.size > KEY_SIZE_MAX && !reads_chunk) || ask->value.size > VALUE_SIZE_MAX ||
+		key_owner(ask->after).size > KEY_SIZE_MAX)
 		return STATUS_TOO_LARGE;
 	if (ask->operation == OPERATION_CHANGES)
 		return STATUS_OK;
@@ -320,7 +335,7 @@ void gateway_request(
 			"this node belongs to no cluster yet");
 		return;
 	}
-	status = check_limits(ask, &why);
+	status = check_limits(node, ask, &why);
 	if (status != STATUS_OK) {
 		gateway_reply(node, connection, message->request, status, why);
 		return;
@@ -382,6 +397,11 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		return;
 	if (pending->kind == PENDING_INTERNAL) { /* our own; the mover judges by what came of it */
 		moves_proposed(node, hosted, pending->request, outcome->status);
+		pending_release(node, pending);
+		return;
+	}
+	if (pending->kind == PENDING_COLLECTION) {
+		collector_proposed(node, hosted, outcome->status);
 		pending_release(node, pending);
 		return;
 	}

@@ -92,7 +92,8 @@ static void take(struct node *node, struct hosted *hosted, const struct pending 
 		told->rows[count++] = (struct reply_row){ .key = change->key,
 			.value = change->value,
 			.version = changes->version,
-			.expires_us = change->gone ? ROW_GONE : change->expires_us };
+			.expires_us = change->gone ? ROW_GONE : change->expires_us,
+			.large = change->large };
 	}
 	if (told->gap || told->full)
 		return;

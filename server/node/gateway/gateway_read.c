@@ -16,6 +16,7 @@
 
 #include "base/buffer.h"
 #include "base/hash.h"
+#include "base/large_key.h"
 #include "policy/access/key_filter.h"
 #include "server/node/gateway/scan_page.h"
 
@@ -135,9 +136,10 @@ static void reply_value(struct node *node, const struct hosted *hosted, uint64_t
 
 	reply->reply.leader_node = driver_leader_node(hosted->driver);
 	if (reply->reply.status == STATUS_OK) {
-		answer = (struct reply_row){
-			.value = stored->value, .version = stored->version, .expires_us = stored->expires_us
-		};
+		answer = (struct reply_row){ .value = stored->value,
+			.version = stored->version,
+			.expires_us = stored->expires_us,
+			.large = stored->large };
 		reply->reply.version = stored->version;
 		reply->reply.row_count = 1;
 		reply->reply.rows = &answer;
@@ -178,6 +180,7 @@ static bool fenced_key_may_have_prefix(const struct cluster_map *map, const stru
 /* The key, or with `scan` anything under it. */
 static bool fence_covers(const struct node *node, const struct command *fence, struct bytes key, bool scan)
 {
+	key = key_owner(key);
 	if (fence->range)
 		return scan ||
 		       hash_within(map_key_hash(node_map_in_force(node), key), fence->hash_first, fence->hash_last);
@@ -363,10 +366,13 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 	struct bytes prefix = buffer_bytes(pending->key);
 	bool moves = map_moves_under(map, map_shard_find(map, hosted->group), prefix);
 
-	*query = (struct scan_query){ .map = moves ? map : NULL, .shard = hosted->group, .limit = pending->limit };
+	*query = (struct scan_query){ .map = moves ? map : NULL,
+		.shard = hosted->group,
+		.limit = pending->limit,
+		.prefix_size = prefix.size,
+		.lists_uploads = pending->erases };
 	if (pending->subject.expected.id == 0 && subject_rows_under(node, hosted, prefix)) {
 		query->map = map;
-		query->prefix_size = prefix.size;
 		query->subjects = (struct subject_scan){ .engine = driver_engine(hosted->driver),
 			.version_max = driver_version_max(hosted->driver),
 			.may_block = !cached };
@@ -688,7 +694,9 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 		!residency_reader(node, policy, &who->place, who->role == PEER_NODE, false, NULL, 0) ||
 		!read_at_once(node, hosted, key, UINT64_MAX / 2, &read))
 		return false;
-	if (!access_log_direct(node, &(struct direct_read){ who, actor, policy->id, key, read.status, read.read_ns })) {
+	const bool large = read.status == STATUS_OK && read.value.large; /* A message carries the flag. */
+	if (large || !access_log_direct(
+			     node, &(struct direct_read){ who, actor, policy->id, key, read.status, read.read_ns })) {
 		buffer_unref(read.row);
 		return false;
 	}
@@ -738,6 +746,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->gateway = who->role == PEER_NODE;
 	pending->restore_version = ask->restore_version;
 	pending->limit = ask->limit;
+	pending->erases = ask->erases;
 	pending->operation = changes ? 0 : ask->operation; /* how long it waits says nothing of us */
 	pending->level = ask->level;
 	pending->trace = ask->trace;

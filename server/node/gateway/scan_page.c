@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large_key.h"
 #include "policy/access/key_filter.h"
 #include "server/replica/group_driver.h"
 
@@ -23,10 +24,26 @@ static enum status add_row(struct scan_page *page, struct bytes key, struct byte
 	page->rows[page->count] = (struct reply_row){ .key = bytes_of(owner->data, key.size),
 		.value = bytes_of(owner->data + key.size, stored.value.size),
 		.version = stored.version,
-		.expires_us = stored.expires_us };
+		.expires_us = stored.expires_us,
+		.large = stored.large };
 	page->owners[page->count++] = owner;
 	page->size += owner->size;
 	return STATUS_OK;
+}
+
+/* True if the key is of an internal row that the scan leaves out. The iterator then passes the owner's chunks. */
+static bool skip_internal(const struct scan_query *query, struct bytes key)
+{
+	uint8_t end[LARGE_KEY_SIZE];
+
+	if (!key_is_internal(key))
+		return false;
+	/* The owner's padding may match a prefix that the owner does not have. */
+	if (query->lists_uploads && large_row_of(key) == LARGE_ROW_UPLOAD && key_owner(key).size >= query->prefix_size)
+		return false;
+	engine_iter_skip_to(query->iter,
+		large_key_encode(&(struct large_key){ .owner = key_owner(key), .row = LARGE_ROW_END }, end));
+	return true;
 }
 
 enum status scan_page_fill(struct scan_page *page, const struct scan_query *query)
@@ -39,6 +56,8 @@ enum status scan_page_fill(struct scan_page *page, const struct scan_query *quer
 
 	unpack_init(&readable, buffer_bytes(query->readable));
 	while ((status = engine_iter_next(query->iter, &key, &value)) == STATUS_OK) {
+		if (skip_internal(query, key))
+			continue;
 		const enum key_filter_verdict access =
 			query->readable != NULL ? key_filter_judge(&readable, key) : KEY_FILTER_PASS;
 

@@ -15,6 +15,7 @@ struct scan_query {
 	uint32_t limit;	  /* Rows; at most SCAN_ROWS_MAX. */
 	size_t busy_size; /* A page that needs more bytes of keys and values fails with BUSY. 0: no such limit. */
 	size_t prefix_size;
+	bool lists_uploads;	      /* For an erasure: upload rows are returned too. Other internal rows never are. */
 	struct buffer *readable;      /* Grants for policy/access/key_filter.h. NULL: the caller may read every row. */
 	struct subject_scan subjects; /* If it has an engine, `map` is set. */
 };

@@ -259,7 +259,8 @@ static enum copy_result queue_row(const struct queueing *queueing, const struct 
 		return COPY_STUCK;
 	if (read->row != NULL && stored_value_decode(buffer_bytes(read->row), &stored) != STATUS_OK)
 		return COPY_RETRY;
-	if (!add(queueing, link, &(struct command_row){ stored.version, key, stored.value, stored.expires_us }, NULL))
+	if (!add(queueing, link,
+		    &(struct command_row){ stored.version, key, stored.value, stored.expires_us, stored.large }, NULL))
 		return COPY_RETRY;
 	if (driver_session_record(queueing->driver, &record) && !add(queueing, link, NULL, &record))
 		return COPY_RETRY;

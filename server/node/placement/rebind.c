@@ -152,7 +152,7 @@ static enum status gather(const struct cluster_map *map, struct hosted *hosted, 
 			status = stored_value_decode(value, &stored);
 		if (status != STATUS_OK)
 			break;
-		row = (struct command_row){ stored.version, key, stored.value, stored.expires_us };
+		row = (struct command_row){ stored.version, key, stored.value, stored.expires_us, stored.large };
 		taken = operation->phase == PHASE_FENCE ? take_counted(map, operation, gathered, &row)
 							: take_leaving(map, operation, shard, gathered, &row);
 		if (!taken)

@@ -1,4 +1,5 @@
 /* See row_reader.h. While the job runs it owns the read; the event loop may only set `abandoned`. */
+#include "base/large_key.h"
 #include "server/node/placement/row_reader.h"
 
 #include <assert.h>
@@ -116,7 +117,7 @@ static bool is_wanted(struct read_job *job, struct bytes key)
 		return false;
 	}
 	if (job->exact)
-		return hash128_equal(hash_keyed(key, job->secret), job->exact_hash);
+		return hash128_equal(hash_keyed(key_owner(key), job->secret), job->exact_hash);
 	return hash_within(hash_key(key), job->hash_first, job->hash_last);
 }
 

@@ -169,8 +169,8 @@ static void scan_rows(const struct message_request *ask, struct message_reply *r
 			reply->more = true;
 			return;
 		}
-		rows[reply->row_count++] =
-			(struct reply_row){ key, bytes_of(row->value, row->value_size), row->version, row->expires_us };
+		rows[reply->row_count++] = (struct reply_row){ key, bytes_of(row->value, row->value_size), row->version,
+			row->expires_us, false };
 	}
 }
 
@@ -194,7 +194,7 @@ static bool tell(struct connection *connection, const struct message *message)
 		struct bytes key = bytes_text(change->key);
 		if (hash_key(key) >> 63 == ask->shard % 2 && bytes_starts_with(key, ask->key))
 			rows[reply->row_count++] = (struct reply_row){ key, bytes_text(change->value), change->version,
-				change->gone ? ROW_GONE : 0 };
+				change->gone ? ROW_GONE : 0, false };
 	}
 	if (!begins && reply->row_count == 0 && reply->status == STATUS_OK)
 		return false;
@@ -279,7 +279,7 @@ static bool serve(struct connection *connection, const struct message *message)
 		reply->status = found ? STATUS_OK : STATUS_NOT_FOUND;
 		if (found) {
 			row = (struct reply_row){ { NULL, 0 }, bytes_of(found->value, found->value_size),
-				found->version, found->expires_us };
+				found->version, found->expires_us, false };
 			reply->rows = &row;
 			reply->row_count = 1;
 			reply->version = found->version;

@@ -77,7 +77,7 @@ static void deliver(evutil_socket_t fd, short what, void *arg)
 	struct answer *answer = arg;
 	struct connection *connection = answer->link->connection;
 	struct message message = { .kind = MESSAGE_REPLY, .request = answer->request };
-	struct reply_row row = { { NULL, 0 }, bytes_text("v"), 1, 0 };
+	struct reply_row row = { { NULL, 0 }, bytes_text("v"), 1, 0, false };
 	(void)fd, (void)what;
 	if (answer->is_map) {
 		message.kind = MESSAGE_MAP_REPLY;

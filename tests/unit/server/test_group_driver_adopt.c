@@ -23,7 +23,7 @@ static uint8_t packed[4096];
 /* A command with one row. */
 static struct command with_row(uint8_t kind, uint64_t map_epoch, uint64_t version, const char *key, const char *value)
 {
-	struct command_row row = { version, bytes_text(key), bytes_text(value), 0 };
+	struct command_row row = { version, bytes_text(key), bytes_text(value), 0, false };
 	struct packer packer;
 	pack_init(&packer, packed, sizeof(packed));
 	assert_true(command_row_add(kind, &packer, &row));

@@ -410,8 +410,8 @@ static void test_an_adopted_value_ends_here(void **state)
 {
 	(void)state;
 	uint64_t expires_us = cluster.time.wall_us + 60000000;
-	struct command_row row = { (cluster.time.wall_us - 5000000) << 12, bytes_text("k"), bytes_text("v"),
-		expires_us };
+	struct command_row row = { (cluster.time.wall_us - 5000000) << 12, bytes_text("k"), bytes_text("v"), expires_us,
+		false };
 	struct command adopt = with_row(COMMAND_ADOPT, &row);
 	assert_int_equal(commit(&cluster, &adopt).status, STATUS_OK);
 	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD);
@@ -445,7 +445,8 @@ static void test_the_longest_life_can_go_to_another_shard(void **state)
 		const char *key = i == 0 ? "k" : "t";
 		struct stored_value stored = stored_at(cluster_leader(&cluster, SLOT_SHARD), key);
 		assert_true(stored.expires_us <= LIFE_US_MAX);
-		struct command_row row = { stored.version + 1, bytes_text(key), bytes_text("w"), stored.expires_us };
+		struct command_row row = { stored.version + 1, bytes_text(key), bytes_text("w"), stored.expires_us,
+			false };
 		struct command adopt = with_row(COMMAND_ADOPT, &row);
 		assert_int_equal(commit(&cluster, &adopt).status, STATUS_OK);
 		assert_int_equal(stored_at(cluster_leader(&cluster, SLOT_SHARD), key).version, stored.version + 1);

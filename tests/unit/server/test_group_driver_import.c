@@ -29,7 +29,7 @@ static struct command batch_of(struct import_batch batch, uint64_t version)
 
 	pack_init(&packer, rows, sizeof(rows));
 	assert_true(command_row_add(
-		COMMAND_ADOPT, &packer, &(struct command_row){ version, bytes_text("k"), bytes_text("v"), 0 }));
+		COMMAND_ADOPT, &packer, &(struct command_row){ version, bytes_text("k"), bytes_text("v"), 0, false }));
 	batch.rows = pack_result(&packer);
 	batch.source = batch.source == 0 ? SOURCE : batch.source;
 	batch.stage_epoch = batch.stage_epoch == 0 ? EPOCH : batch.stage_epoch;
@@ -161,7 +161,7 @@ static void test_a_large_batch_deletes_expires_and_survives_a_crash(void **state
 	(void)state;
 	static uint8_t value[16 << 10], rows[sizeof(value) + 128], payload[sizeof(rows) + 128];
 	const struct command_row expiring = { 100, bytes_text("ttl"), bytes_of(value, sizeof(value)),
-		cluster.time.wall_us + 20000000 };
+		cluster.time.wall_us + 20000000, false };
 	struct packer packer;
 
 	assert_int_equal(import((struct import_batch){ .position = 1 }, 100), STATUS_OK);

@@ -42,7 +42,7 @@ static struct backup_record record_at(size_t i, struct bytes value)
 	struct bytes name = bytes_of(noise + i, i % 40);
 
 	return (struct backup_record){ (uint8_t)(1 + i % 3), i & 1 ? i : hash_key(name), i & 2 ? i : 0, i & 4 ? i : 0,
-		i & 8 ? UINT64_MAX : 0, name, value };
+		i & 8 ? UINT64_MAX : 0, name, value, false };
 }
 
 static void put(const char *name, struct bytes object)

@@ -217,7 +217,7 @@ static void any_reply(struct random_source *source, struct message_reply *reply)
 	reply->rows = source->scratch.rows;
 	for (uint32_t i = 0; i < reply->row_count; i++)
 		source->scratch.rows[i] = (struct reply_row){ any_bytes(source, 32), any_bytes(source, 64),
-			any64(source), any64(source) };
+			any64(source), any64(source) >> 1, false };
 	reply->detail = any_bytes(source, 100);
 }
 

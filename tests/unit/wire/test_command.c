@@ -241,8 +241,8 @@ static struct bytes rows_of(uint8_t kind, const struct command_row *rows, unsign
 static void test_rows(void **state)
 {
 	(void)state;
-	static const struct command_row rows[] = { { 5, { "a", 1 }, { "one", 3 }, 11 },
-		{ 7, { "bb", 2 }, { "", 0 }, 0 } };
+	static const struct command_row rows[] = { { 5, { "a", 1 }, { "one", 3 }, 11, false },
+		{ 7, { "bb", 2 }, { "", 0 }, 0, false } };
 	for (uint8_t kind = COMMAND_ADOPT; kind <= COMMAND_PURGE; kind++) {
 		uint8_t packed[256], data[256];
 		struct packer packer;
@@ -318,8 +318,8 @@ static void test_rows_are_bounded(void **state)
 {
 	(void)state;
 	static uint8_t key[KEY_SIZE_MAX], value[VALUE_SIZE_MAX], packed[COMMAND_ROWS_BYTES_MAX], data[1 << 21];
-	struct command_row large = { 1, { key, sizeof(key) }, { value, sizeof(value) }, LIFE_US_MAX },
-			   small = { 1, { "k", 1 }, { 0 }, 0 };
+	struct command_row large = { 1, { key, sizeof(key) }, { value, sizeof(value) }, LIFE_US_MAX, false },
+			   small = { 1, { "k", 1 }, { 0 }, 0, false };
 	struct packer packer;
 	struct command command = { .kind = COMMAND_ADOPT }, decoded;
 	pack_init(&packer, packed, sizeof(packed));

@@ -1,0 +1,341 @@
+/* See collector.h. A transaction that is applied writes an upload row, which queues its key again. Whatever cannot be
+ * done now is found by the next listing. */
+#include "server/node/large/collector.h"
+
+#include "policy/subject.h"
+#include "server/node/large/inspect.h"
+#include "server/node/node_internal.h"
+#include "server/replica/markers.h"
+#include "server/replica/upload_tracker.h"
+#include "wire/row.h"
+
+enum {
+	MS_NS = 1000000,
+	STEPS_MAX = 4,	    /* Reads and proposals in progress, per shard. */
+	NODE_READS_MAX = 2, /* The pool also serves clients. */
+	PAGE_KEYS = 256,
+	LISTING_GAP_MS = 1000, /* Between two listings, */
+	LISTING_RESTS = 4,     /* plus this many times the duration of the first. */
+	UNREADY_POLL_MS = 100,
+};
+
+struct collector {
+	struct list link; /* In collectors.waiting. */
+	struct hosted *hosted;
+	struct list jobs;
+	uint32_t steps;
+	bool listing, reading_page;
+	struct buffer *after; /* The last index entry that the listing has read. */
+	uint64_t listing_ns;  /* When the listing began; otherwise, the earliest start of the next. */
+};
+
+/* The inspection of `key`, or a page of the listing if that is NULL. */
+struct collector_job {
+	struct list link;
+	struct node *node;
+	struct collector *collector;
+	struct engine *engine;
+	struct engine_iter *iter;
+	enum status status;
+	struct buffer *key;
+	bool superseded; /* A later job has the same key. */
+	uint64_t map_epoch;
+	struct bytes marker_key; /* Empty if the key has no subject. */
+	uint8_t marker_memory[SUBJECT_ROW_KEY_MAX];
+	struct marker_row marker;
+	struct inspection inspection;
+	struct buffer *entries[PAGE_KEYS];
+	uint32_t entry_count;
+};
+
+void collectors_init(struct collectors *collectors)
+{
+	*collectors = (struct collectors){ .wake_ns = UINT64_MAX };
+	list_init(&collectors->waiting);
+}
+
+static struct upload_tracker *tracker_of(const struct collector *collector)
+{
+	return driver_upload_tracker(collector->hosted->driver);
+}
+
+static void wake(struct node *node, struct collector *collector, uint64_t at_ns)
+{
+	if (!list_linked(&collector->link))
+		list_push_back(&node->collectors.waiting, &collector->link);
+	if (at_ns < node->collectors.wake_ns)
+		node->collectors.wake_ns = at_ns;
+}
+
+void collector_notice(struct node *node, struct hosted *hosted)
+{
+	struct upload_tracker *tracker = driver_upload_tracker(hosted->driver);
+	struct collector *collector = hosted->collector;
+
+	if (!tracker->needed)
+		return;
+	if (collector == NULL) {
+		collector = hosted->collector = calloc(1, sizeof(*collector));
+		if (collector == NULL)
+			return;
+		collector->hosted = hosted;
+		list_init(&collector->link);
+		list_init(&collector->jobs);
+	}
+	if (tracker->active != driver_leads(hosted->driver)) {
+		upload_tracker_reset(tracker, !tracker->active);
+		tracker->missed = tracker->active;
+	}
+	if (tracker->queued > 0 || (tracker->missed && !list_linked(&collector->link)))
+		wake(node, collector, node->time.now_ns);
+}
+
+void collector_drop(struct hosted *hosted)
+{
+	struct collector *collector = hosted->collector;
+
+	if (collector == NULL)
+		return;
+	assert(list_empty(&collector->jobs));
+	list_remove(&collector->link);
+	buffer_unref(collector->after);
+	free(collector);
+	hosted->collector = NULL;
+}
+
+static bool can_work(const struct collector *collector)
+{
+	const struct hosted *hosted = collector->hosted;
+
+	return !hosted->doomed && tracker_of(collector)->active && driver_leads(hosted->driver);
+}
+
+/* --- jobs --------------------------------------------------------------------------------------------------- */
+
+static enum status read_page(struct collector_job *job)
+{
+	struct bytes entry, value;
+
+	while (job->entry_count < PAGE_KEYS) {
+		const enum status status = engine_iter_next(job->iter, &entry, &value);
+
+		if (status != STATUS_OK)
+			return status;
+		job->entries[job->entry_count] = buffer_copy(entry);
+		if (job->entries[job->entry_count] == NULL)
+			return STATUS_NO_MEMORY;
+		job->entry_count++;
+	}
+	return STATUS_OK;
+}
+
+static void run_job(void *arg)
+{
+	struct collector_job *job = arg;
+
+	if (job->key == NULL)
+		job->status = read_page(job);
+	else
+		job->status = inspect_uploads(job->engine, job->iter, buffer_bytes(job->key), &job->inspection);
+	if (job->status == STATUS_OK && job->inspection.parts != NULL && job->marker_key.size > 0)
+		job->status = marker_read(job->engine, job->marker_key, true, &job->marker);
+	engine_iter_close(job->iter);
+	job->iter = NULL;
+}
+
+static void page_read(const struct collector_job *job)
+{
+	struct collector *collector = job->collector;
+	const uint64_t now_ns = job->node->time.now_ns;
+	const size_t skip = upload_index_prefix().size;
+
+	for (uint32_t i = 0; i < job->entry_count && can_work(collector); i++)
+		upload_tracker_add(tracker_of(collector),
+			key_owner(bytes_of(job->entries[i]->data + skip, job->entries[i]->size - skip)));
+	buffer_unref(collector->after);
+	collector->after = job->status == STATUS_OK ? buffer_ref(job->entries[PAGE_KEYS - 1]) : NULL;
+	collector->reading_page = false;
+	collector->listing = job->status == STATUS_OK;
+	if (!collector->listing)
+		collector->listing_ns =
+			now_ns + (uint64_t)LISTING_GAP_MS * MS_NS + LISTING_RESTS * (now_ns - collector->listing_ns);
+}
+
+/* L5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
+static bool propose(const struct collector_job *job)
+{
+	struct hosted *hosted = job->collector->hosted;
+	struct command command = {
+		.kind = COMMAND_TXN, .map_epoch = job->map_epoch, .value = buffer_bytes(job->inspection.parts)
+	};
+	uint64_t token;
+
+	if (job->marker_key.size > 0 && job->marker.marker.state != SUBJECT_OPEN)
+		return false;
+	if (job->marker_key.size > 0)
+		command.guard = (struct command_guard){
+			.kind = GUARD_CLIENT, .marker = job->marker_key, .version = job->marker.version
+		};
+	if (pending_take(job->node, PENDING_COLLECTION, &token) == NULL)
+		return false;
+	job->collector->steps++;
+	driver_propose(hosted->driver, &command, 0, token, job->node->time);
+	return true;
+}
+
+/* False: the key has to be checked again. */
+static bool inspected(const struct collector_job *job)
+{
+	if (job->status != STATUS_OK || !can_work(job->collector))
+		return false;
+	if (!job->inspection.has_uploads && !job->superseded)
+		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
+	return job->inspection.parts == NULL || propose(job);
+}
+
+static void end_job(void *arg)
+{
+	struct collector_job *job = arg;
+	struct collector *collector = job->collector;
+	struct node *node = job->node;
+
+	engine_iter_close(job->iter); /* Still open if the process is stopping. */
+	list_remove(&job->link);
+	collector->steps--;
+	collector->hosted->reading--;
+	node->collectors.reads--;
+	if (job->key == NULL)
+		page_read(job);
+	if (job->key == NULL ? job->status != STATUS_OK && job->status != STATUS_END : !inspected(job))
+		tracker_of(collector)->missed = true;
+	wake(node, collector, node->time.now_ns);
+	node_touch(node, collector->hosted);
+	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
+	while (job->entry_count > 0)
+		buffer_unref(job->entries[--job->entry_count]);
+	buffer_unref(job->inspection.parts);
+	buffer_unref(job->key);
+	free(job);
+}
+
+/* Takes over `key`, which is NULL for a page of the listing. */
+static void start_job(struct node *node, struct collector *collector, struct buffer *key)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct collector_job *job = calloc(1, sizeof(*job));
+	struct subject subject;
+
+	if (job == NULL) {
+		buffer_unref(key);
+		tracker_of(collector)->missed = true;
+		collector->listing = collector->reading_page;
+		return;
+	}
+	LIST_EACH_SAFE(at, &collector->jobs)
+	{
+		struct collector_job *other = LIST_ENTRY(at, struct collector_job, link);
+
+		other->superseded |= bytes_equal(buffer_bytes(other->key), buffer_bytes(key));
+	}
+	job->node = node;
+	job->collector = collector;
+	job->engine = driver_engine(collector->hosted->driver);
+	job->key = key;
+	job->map_epoch = map->epoch;
+	if (key != NULL && subject_of_key(map, buffer_bytes(key), &subject) == SUBJECT_KEY_USER)
+		job->marker_key = subject_row_key(&subject, SUBJECT_ROW_MARKER, job->marker_memory);
+	list_init(&job->link);
+	list_push_back(&collector->jobs, &job->link);
+	collector->steps++;
+	collector->reading_page |= key == NULL;
+	collector->hosted->reading++;
+	node->collectors.reads++;
+	const enum status status = key != NULL ? inspect_open(job->engine, buffer_bytes(key), &job->iter)
+					       : engine_iter_open(job->engine, ENGINE_SPACE_ENDS, upload_index_prefix(),
+							 buffer_bytes(collector->after), &job->iter);
+	job->status = STATUS_CANCELLED;
+	if (status == STATUS_OK && node->io.block != NULL) {
+		node->io.block(node->io.arg, run_job, end_job, job);
+		return;
+	}
+	if (status == STATUS_OK)
+		run_job(job);
+	end_job(job);
+}
+
+void collector_proposed(struct node *node, struct hosted *hosted, enum status status)
+{
+	struct collector *collector = hosted->collector;
+
+	collector->steps--;
+	/* After a conflict, the write that caused it has queued the key, or the end of its lease will. */
+	if (status != STATUS_OK && status != STATUS_CONFLICT)
+		tracker_of(collector)->missed = true;
+	wake(node, collector, node->time.now_ns);
+}
+
+/* --- scheduling --------------------------------------------------------------------------------------------- */
+
+/* L4: rows of a key that does not live here may be a partial copy. */
+static void check_next_key(struct node *node, struct collector *collector)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, collector->hosted->group);
+	struct buffer *key = upload_tracker_take(tracker_of(collector));
+
+	if (shard != NULL && map_lives_in(map, shard, buffer_bytes(key))) {
+		start_job(node, collector, key);
+		return;
+	}
+	buffer_unref(key);
+	tracker_of(collector)->missed = true;
+}
+
+static bool has_room(const struct node *node, const struct collector *collector)
+{
+	return collector->steps < STEPS_MAX && node->collectors.reads < NODE_READS_MAX;
+}
+
+static void run_collector(struct node *node, struct collector *collector)
+{
+	struct upload_tracker *tracker = tracker_of(collector);
+	struct driver *driver = collector->hosted->driver;
+
+	if (!driver_rows_whole(driver) || engine_install_pending(driver_engine(driver))) {
+		wake(node, collector, node->time.now_ns + (uint64_t)UNREADY_POLL_MS * MS_NS);
+		return;
+	}
+	if (tracker->missed && !collector->listing && collector->listing_ns <= node->time.now_ns) {
+		tracker->missed = false;
+		collector->listing = true;
+		collector->listing_ns = node->time.now_ns;
+	}
+	if (collector->listing && !collector->reading_page && tracker->queued < PAGE_KEYS && has_room(node, collector))
+		start_job(node, collector, NULL);
+	for (unsigned i = 0; i < PAGE_KEYS && tracker->queued > 0 && has_room(node, collector); i++)
+		check_next_key(node, collector);
+	if (tracker->queued > 0 || collector->listing) /* Without room, the end of a job wakes the collectors. */
+		wake(node, collector,
+			tracker->queued > 0 && has_room(node, collector) ? node->time.now_ns : UINT64_MAX);
+	if (tracker->missed && !collector->listing)
+		wake(node, collector, collector->listing_ns);
+}
+
+void collectors_run(struct node *node)
+{
+	struct collectors *collectors = &node->collectors;
+	struct list due;
+
+	list_init(&due);
+	while (!list_empty(&collectors->waiting))
+		list_push_back(&due, list_pop_front(&collectors->waiting));
+	collectors->wake_ns = UINT64_MAX;
+	while (!list_empty(&due)) {
+		struct collector *collector = LIST_ENTRY(list_pop_front(&due), struct collector, link);
+
+		if (can_work(collector))
+			run_collector(node, collector);
+	}
+	if (!list_empty(&collectors->waiting)) /* Shards take turns at the pool. */
+		list_push_back(&collectors->waiting, list_pop_front(&collectors->waiting));
+}

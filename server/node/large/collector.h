@@ -1,0 +1,28 @@
+/* Deletes the chunks of abandoned uploads and of replaced values, at each shard's leader. Runs on the event loop; reads
+ * go to the block pool. A shard that has never had an upload costs one comparison per iteration.
+ * See docs/internals/large-values.md. */
+#ifndef DOMICILE_SERVER_NODE_LARGE_COLLECTOR_H
+#define DOMICILE_SERVER_NODE_LARGE_COLLECTOR_H
+
+#include "base/list.h"
+#include "base/status.h"
+
+struct node;
+struct hosted;
+struct collector;
+
+struct collectors {
+	struct list waiting; /* Collectors that may have work. */
+	uint64_t wake_ns;    /* When collectors_run() is due; UINT64_MAX: never. */
+	uint32_t reads;	     /* Jobs on the block pool. */
+};
+
+void collectors_init(struct collectors *collectors);
+void collectors_run(struct node *node);
+/* After each turn of a replica. */
+void collector_notice(struct node *node, struct hosted *hosted);
+/* The outcome of a PENDING_COLLECTION. */
+void collector_proposed(struct node *node, struct hosted *hosted, enum status status);
+void collector_drop(struct hosted *hosted);
+
+#endif

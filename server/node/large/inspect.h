@@ -1,0 +1,20 @@
+/* Decides what to collect next of one key's uploads. Reads only the engine, so it may run on a pool thread.
+ * See docs/internals/large-values.md. */
+#ifndef DOMICILE_SERVER_NODE_LARGE_INSPECT_H
+#define DOMICILE_SERVER_NODE_LARGE_INSPECT_H
+
+#include "storage/engine/engine.h"
+
+enum { COLLECT_CHUNKS_MAX = 32 }; /* Deleted by one transaction. */
+
+struct inspection {
+	bool has_uploads;     /* The key has an upload row, live or not. */
+	struct buffer *parts; /* The caller's: a transaction that collects some rows. NULL: every upload is live. */
+};
+
+/* Opens the iterator for inspect_uploads(), on the event loop. */
+enum status inspect_open(struct engine *engine, struct bytes key, struct engine_iter **iter) MUST;
+enum status inspect_uploads(
+	struct engine *engine, struct engine_iter *iter, struct bytes key, struct inspection *result) MUST;
+
+#endif

@@ -1,0 +1,43 @@
+/* Notices writes that may leave an upload's chunks without an owner, and queues their keys for the collector
+ * (server/node/large/collector.h). It is not replicated state, and is active only at a leader. Runs on the event loop.
+ */
+#ifndef DOMICILE_SERVER_REPLICA_UPLOAD_TRACKER_H
+#define DOMICILE_SERVER_REPLICA_UPLOAD_TRACKER_H
+
+#include "base/buffer.h"
+#include "base/list.h"
+
+/* The time under which the expiry index lists upload rows. It is later than any expiry time. */
+#define UPLOAD_INDEX_US ((uint64_t)1 << 63)
+
+enum { UPLOAD_QUEUE_MAX = 4096 }; /* Keys. */
+
+struct tracked_key;
+struct upload_tracker {
+	bool needed; /* The engine has had an upload row since it was loaded. Kept on every replica. */
+	bool active;
+	bool missed;		      /* A key could not be tracked or queued, so all uploads must be listed again. */
+	struct tracked_key **buckets; /* By hash: every key that has an upload row, once they have been listed. */
+	uint32_t bucket_count, count;
+	struct tracked_key *first, *last; /* The queue. */
+	uint32_t queued;
+};
+
+/* Forgets every key. */
+void upload_tracker_reset(struct upload_tracker *tracker, bool active);
+/* Tracks an application's key and queues it. */
+void upload_tracker_add(struct upload_tracker *tracker, struct bytes owner);
+/* Called for every row that is written or deleted. */
+void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bool deleted);
+/* The caller's reference to the next queued key, or NULL. A later write queues the key again. */
+struct buffer *upload_tracker_take(struct upload_tracker *tracker);
+/* The key that was taken last has no upload row. It stays tracked if it has been queued again. */
+void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner);
+
+/* The prefix of the expiry index's entries for upload rows. */
+struct bytes upload_index_prefix(void);
+
+struct driver;
+struct upload_tracker *driver_upload_tracker(struct driver *driver);
+
+#endif

@@ -1,0 +1,197 @@
+/* See wire/large.h. */
+#include "wire/large.h"
+
+#include <assert.h>
+
+#include "base/hash.h"
+
+enum { MANIFEST_FORMAT = 1, CHUNK_SIZE_MIN = 4 << 10, CHUNK_SIZE_MAX = 512 << 10 };
+
+static const struct bytes none;
+
+struct bytes large_manifest_encode(const struct large_manifest *manifest, uint8_t out[LARGE_MANIFEST_SIZE])
+{
+	struct packer packer;
+
+	pack_init(&packer, out, LARGE_MANIFEST_SIZE);
+	pack_u8(&packer, MANIFEST_FORMAT);
+	pack_u64(&packer, manifest->upload);
+	pack_u64(&packer, manifest->size);
+	pack_u32(&packer, manifest->chunk_size);
+	pack_u64(&packer, manifest->digest);
+	return pack_result(&packer);
+}
+
+bool large_manifest_decode(struct bytes value, struct large_manifest *manifest)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, value);
+	const uint8_t format = unpack_u8(&unpacker);
+	manifest->upload = unpack_u64(&unpacker);
+	manifest->size = unpack_u64(&unpacker);
+	manifest->chunk_size = unpack_u32(&unpacker);
+	manifest->digest = unpack_u64(&unpacker);
+	return unpack_end(&unpacker) && format == MANIFEST_FORMAT && manifest->upload != LARGE_ERASURE &&
+	       manifest->size >= 1 && manifest->size <= LARGE_SIZE_MAX && manifest->chunk_size >= CHUNK_SIZE_MIN &&
+	       manifest->chunk_size <= CHUNK_SIZE_MAX;
+}
+
+static uint64_t checksum_of(uint64_t upload, uint32_t index, struct bytes data)
+{
+	return hash64_seeded(data, large_digest_add(upload, index));
+}
+
+uint64_t large_chunk_seal(uint64_t upload, uint32_t index, uint8_t *chunk, size_t size)
+{
+	const uint64_t checksum = checksum_of(upload, index, bytes_of(chunk, size));
+	struct packer packer;
+
+	pack_init(&packer, chunk + size, LARGE_CHECKSUM_SIZE);
+	pack_u64(&packer, checksum);
+	return checksum;
+}
+
+bool large_chunk_open(const struct large_manifest *manifest, uint32_t index, struct bytes value, struct bytes *data,
+	uint64_t *checksum)
+{
+	const uint64_t offset = (uint64_t)index * manifest->chunk_size;
+	struct unpacker unpacker;
+
+	assert(offset < manifest->size);
+	const uint64_t left = manifest->size - offset;
+	unpack_init(&unpacker, value);
+	*data = unpack_raw(&unpacker, left < manifest->chunk_size ? (size_t)left : manifest->chunk_size);
+	*checksum = unpack_u64(&unpacker);
+	return unpack_end(&unpacker) && *checksum == checksum_of(manifest->upload, index, *data);
+}
+
+uint64_t large_digest_add(uint64_t digest, uint64_t checksum)
+{
+	uint8_t encoded[LARGE_CHECKSUM_SIZE];
+	struct packer packer;
+
+	pack_init(&packer, encoded, sizeof(encoded));
+	pack_u64(&packer, checksum);
+	return hash64_seeded(pack_result(&packer), digest);
+}
+
+void large_pack_part(
+	struct packer *parts, uint8_t kind, const struct large_key *row, uint64_t version, struct bytes value)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+
+	txn_part_pack(&(struct txn_part){ .kind = kind,
+			      .version = version,
+			      .ends = kind == TXN_PUT && row->row != LARGE_ROW_LEASE,
+			      .key = large_key_encode(row, key),
+			      .value = value },
+		parts);
+}
+
+static void pack_row(struct packer *parts, uint8_t kind, const struct large_upload *upload, enum large_row row)
+{
+	large_pack_part(parts, kind, &(struct large_key){ upload->key, row, upload->id, 0 },
+		kind == TXN_EXPECT ? upload->version : 0, none);
+}
+
+void large_pack_begin(struct packer *parts, const struct large_upload *upload)
+{
+	assert(upload->version == 0);
+	pack_row(parts, TXN_EXPECT, upload, LARGE_ROW_UPLOAD);
+	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
+	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
+}
+
+/* A restore has no version, and writes the upload row instead. */
+void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value)
+{
+	pack_row(parts, upload->version != 0 ? TXN_EXPECT : TXN_PUT, upload, LARGE_ROW_UPLOAD);
+	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
+	large_pack_part(
+		parts, TXN_PUT, &(struct large_key){ upload->key, LARGE_ROW_CHUNK, upload->id, index }, 0, value);
+}
+
+void large_pack_commit(
+	struct packer *parts, const struct large_upload *upload, const uint64_t *expected, struct bytes manifest)
+{
+	assert(upload->version != 0);
+	pack_row(parts, TXN_EXPECT, upload, LARGE_ROW_UPLOAD);
+	if (expected != NULL)
+		txn_part_pack(
+			&(struct txn_part){ .kind = TXN_EXPECT, .key = upload->key, .version = *expected }, parts);
+	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
+	pack_row(parts, TXN_DELETE, upload, LARGE_ROW_LEASE);
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_PUT, .key = upload->key, .value = manifest, .large = true }, parts);
+}
+
+void large_pack_abort(struct packer *parts, const struct large_upload *upload)
+{
+	pack_row(parts, TXN_DELETE, upload, LARGE_ROW_LEASE);
+}
+
+bool large_is_erasure(struct bytes key)
+{
+	struct large_key row;
+
+	return large_key_decode(key, &row) && row.upload == LARGE_ERASURE;
+}
+
+/* What the parts so far have done. */
+struct upload_parts {
+	struct large_key first;
+	bool has_upload_row; /* It is expected to exist. */
+	bool renews_lease;
+};
+
+static bool internal_part_allowed(const struct txn_part *part, uint64_t life_us, struct upload_parts *seen)
+{
+	struct large_key row;
+
+	if (!large_key_decode(part->key, &row) || row.upload != seen->first.upload || part->large)
+		return false;
+	if (part->kind == TXN_EXPECT) {
+		seen->has_upload_row = row.row == LARGE_ROW_UPLOAD && part->version != 0;
+		return row.row == LARGE_ROW_UPLOAD;
+	}
+	if (part->kind == TXN_DELETE) /* Only the collector knows that no chunk is left behind. */
+		return row.row == LARGE_ROW_LEASE;
+	if (row.row == LARGE_ROW_LEASE) {
+		seen->renews_lease = true;
+		return part->value.size == 0 && !part->ends && life_us != 0 && life_us <= LARGE_LEASE_US_MAX &&
+		       row.upload != LARGE_ERASURE;
+	}
+	if (!part->ends || part->expires_us != 0)
+		return false;
+	return row.row == LARGE_ROW_UPLOAD ? part->value.size == 0 : seen->has_upload_row && seen->renews_lease;
+}
+
+static bool owner_part_allowed(const struct txn_part *part, const struct upload_parts *seen)
+{
+	struct large_manifest manifest;
+
+	return part->kind != TXN_PUT ||
+	       (part->large && seen->has_upload_row && large_manifest_decode(part->value, &manifest) &&
+		       manifest.upload == seen->first.upload);
+}
+
+const char *large_txn_refusal(struct bytes parts, uint64_t life_us)
+{
+	static const char refusal[] = "the transaction is not a step of an upload; use dom_upload_new for large values";
+	struct upload_parts seen = { 0 };
+	struct unpacker unpacker;
+	struct txn_part part;
+
+	if (!txn_part_at(parts, 0, &part) || !large_key_decode(part.key, &seen.first))
+		return refusal;
+	unpack_init(&unpacker, parts);
+	while (txn_part_next(&unpacker, &part)) {
+		if (!bytes_equal(key_owner(part.key), seen.first.owner))
+			return refusal;
+		if (key_is_internal(part.key) ? !internal_part_allowed(&part, life_us, &seen)
+					      : !owner_part_allowed(&part, &seen))
+			return refusal;
+	}
+	return NULL;
+}
