@@ -6,6 +6,8 @@ int bench_throughput(int argc, char **argv);
 int bench_ycsb(int argc, char **argv);
 int bench_dataset(int argc, char **argv);
 int bench_subjects(int argc, char **argv);
+int bench_transfers(int argc, char **argv);
+int bench_commit(int argc, char **argv);
 int bench_geo(int argc, char **argv);
 int bench_compare(int argc, char **argv);
 int bench_floors(int argc, char **argv);

@@ -155,6 +155,16 @@ static void operation_done(dom_call *call, void *arg)
 	stop_when_empty(run);
 }
 
+static dom_call *commit(dom_client *client, const struct load_operation *operation)
+{
+	dom_txn *txn = dom_txn_new(client);
+
+	if (txn == NULL)
+		return NULL;
+	operation->fill(txn, operation->memory);
+	return dom_txn_commit(txn, &operation->options);
+}
+
 static void send_step(struct slot *slot)
 {
 	const struct load_operation *operation = &slot->operation;
@@ -172,6 +182,9 @@ static void send_step(struct slot *slot)
 		break;
 	case LOAD_SCAN:
 		slot->call = dom_scan(client, operation->key, operation->after, operation->limit, &operation->options);
+		break;
+	case LOAD_TXN:
+		slot->call = commit(client, operation);
 		break;
 	}
 	if (slot->call == NULL) {

@@ -31,14 +31,15 @@ struct load_settings {
 	const volatile sig_atomic_t *stop; /* Ends an open loop early once nonzero. May be NULL. */
 };
 
-enum load_kind { LOAD_GET, LOAD_PUT, LOAD_CAS, LOAD_SCAN };
+enum load_kind { LOAD_GET, LOAD_PUT, LOAD_CAS, LOAD_SCAN, LOAD_TXN };
 struct load_operation {
-	uint8_t kind;		/* enum load_kind */
-	uint8_t class;		/* position in the workload's names: one row of the result */
-	dom_bytes key;		/* a scan: its prefix; must stay until `done` */
-	dom_bytes value, after; /* after: of a scan */
-	uint64_t version;	/* of a compare-and-set */
-	uint32_t limit;		/* of a scan */
+	uint8_t kind;					/* enum load_kind */
+	uint8_t class;					/* position in the workload's names: one row of the result */
+	dom_bytes key;					/* a scan: its prefix; must stay until `done` */
+	dom_bytes value, after;				/* after: of a scan */
+	uint64_t version;				/* of a compare-and-set */
+	uint32_t limit;					/* of a scan */
+	void (*fill)(dom_txn *txn, const void *memory); /* Adds the parts of a transaction. */
 	dom_options options;
 	void *memory; /* the slot's own, `memory_size` bytes, kept from `next` to `done` */
 };

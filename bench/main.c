@@ -15,6 +15,8 @@ static const struct subcommand {
 	{ "ycsb", "a|b|c|d|e|f", "run the YCSB core workloads", bench_ycsb },
 	{ "dataset", "STEP", "preload a data set, run a recorded load on it, or verify it", bench_dataset },
 	{ "subjects", "[flags]", "compare a subject binding with a prefix binding", bench_subjects },
+	{ "transfers", "[flags]", "measure two-key transactions per second", bench_transfers },
+	{ "commit", "[flags]", "compare a two-shard commit with single writes", bench_commit },
 	{ "geo", "MAP", "measure client latency in every region of a map", bench_geo },
 	{ "floors", "MAP", "compute the lowest possible latencies for a map", bench_floors },
 	{ "peer", "etcd MAP", "run the geo benchmark against etcd", bench_peer },

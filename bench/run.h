@@ -28,11 +28,13 @@ struct run_flags {
 			.timeout_ms = 10000                                                                            \
 		}                                                                                                      \
 	}
-#define RUN_FLAGS_TABLE(run)                                                                                           \
+#define RUN_FLAGS_CONNECTION(run)                                                                                      \
 	FLAG_TEXT("endpoint", &(run).load.endpoints, "seed nodes as HOST:PORT[,...] (default DOMCTL_ENDPOINT)"),       \
 		FLAG_TEXT("certs", &(run).load.certs, "certificate directory (default DOMCTL_CERTS)"),                 \
 		FLAG_TEXT(                                                                                             \
-			"as-region", &(run).load.region, "connect with client-REGION.crt (default DOMCTL_AS_REGION)"), \
+			"as-region", &(run).load.region, "connect with client-REGION.crt (default DOMCTL_AS_REGION)")
+#define RUN_FLAGS_TABLE(run)                                                                                           \
+	RUN_FLAGS_CONNECTION(run),                                                                                     \
 		FLAG_NUMBER("connections", &(run).load.connections, 1, LOAD_CONNECTIONS_MAX,                           \
 			"number of clients, each with its own connections (default 64)"),                              \
 		FLAG_NUMBER(                                                                                           \

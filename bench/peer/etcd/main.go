@@ -69,6 +69,7 @@ func main() {
 	keys := flag.Int("keys", 100000, "number of keys")
 	keySize := flag.Int("key-size", 24, "key size in bytes")
 	valueSize := flag.Int("value-size", 128, "value size in bytes")
+	transfers := flag.Bool("transfers", false, "two-key transfers between -keys accounts, instead of puts")
 	out := flag.String("json", "", "write the result here")
 	flag.Parse()
 
@@ -103,7 +104,12 @@ func main() {
 					return
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-				_, err := client.Put(ctx, k, string(value))
+				var err error
+				if *transfers {
+					err = transfer(ctx, client, random, *keys)
+				} else {
+					_, err = client.Put(ctx, k, string(value))
+				}
 				cancel()
 				done := time.Now()
 				if done.Before(begin) || done.After(end) {
@@ -137,7 +143,7 @@ func main() {
 		return float64(all[int(float64(len(all)-1)*q)].Microseconds()) / 1000
 	}
 	rate := float64(len(all)) / float64(*seconds)
-	fmt.Printf("%.0f op/s   errors %d   generator CPU %.0f %% of a core\nput    p50 %.2f  p99 %.2f  max %.2f ms\n", rate, errors, cpu*100, at(0.5), at(0.99), at(1))
+	fmt.Printf("%.0f op/s   errors %d   generator CPU %.0f %% of a core\n       p50 %.2f  p99 %.2f  max %.2f ms\n", rate, errors, cpu*100, at(0.5), at(0.99), at(1))
 	if *out != "" {
 		text, _ := json.Marshal(map[string]interface{}{"ops_per_second": rate, "errors": errors, "generator_cpu": cpu,
 			"p50_ms": at(0.5), "p99_ms": at(0.99), "max_ms": at(1)})
