@@ -35,6 +35,7 @@ help:
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  'make bench-throughput   writes per second, compared with etcd (etcd-server golang-go golang-etcd-server-dev)' \
+	  'make bench-txn          cross-shard transactions, compared with single writes and etcd; PARTS= ROUNDS=' \
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS=' \
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \
 	  'make bench-geo          cross-region latency and failover, compared with etcd; QUICK=1, MAPS=wan3; root' \
@@ -131,7 +132,7 @@ check:
 .PHONY: sim
 sim: $(OUT)/tests/sim/sim
 	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
-	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(BACKUPS),--backups) $(if $(SIGNED),--signed)
+	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(TXNS),--txns) $(if $(BACKUPS),--backups) $(if $(SIGNED),--signed)
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

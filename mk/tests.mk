@@ -149,6 +149,9 @@ cluster: all $(BUILD)/sick.so $(BUILD)/powercut.so $(BUILD)/keylog.so $(OUT)/doc
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_TESTS)
 $(OUT)/tests/cluster/churn: $(call objects,tests/cluster/churn.c tests/lib/linearizability.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
+cluster: $(OUT)/tests/cluster/txn_churn
+$(OUT)/tests/cluster/txn_churn: $(call objects,tests/cluster/txn_churn.c $(TXN_WORKLOAD)) $(call archives,$(USES_client))
+	$(link) $^ $(call libs,$(USES_client))
 cluster: $(OUT)/tests/cluster/backup_dump
 $(OUT)/tests/cluster/backup_dump: $(call objects,tests/cluster/backup_dump.c) $(call archives,$(USES_storage))
 	$(link) $^ $(call libs,$(USES_storage))
@@ -197,6 +200,10 @@ tsan-lan3:
 .PHONY: bench-throughput bench
 bench-throughput: all
 	$(Q)BUILD=$(BUILD) bench/bench-throughput $(if $(SECONDS_EACH),--seconds $(SECONDS_EACH))
+# Cross-shard commits on wan3, and transfers compared with etcd's; PARTS=latency needs no etcd.
+.PHONY: bench-txn
+bench-txn: all
+	$(Q)BUILD=$(BUILD) bench/bench-txn
 # Over the Redis protocol beside redis-server; needs redis-server (make test-deps).
 .PHONY: bench-redis
 bench-redis: all

@@ -396,6 +396,18 @@ bool checkers_converged(struct world *world)
 	return true;
 }
 
+void checkers_report_damage(struct world *world)
+{
+	for (struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++) {
+		for (size_t i = 0; at->node != NULL && i < at->node->table_size; i++) {
+			if (at->node->table[i] != NULL && engine_damaged(driver_engine(at->node->table[i]->driver))) {
+				node_touch(at->node, at->node->table[i]);
+				node_kick(at);
+			}
+		}
+	}
+}
+
 bool checkers_settled(const struct world *world)
 {
 	for (unsigned i = 0; i < world->node_count; i++) {

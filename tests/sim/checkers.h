@@ -23,6 +23,8 @@ void checkers_search(struct world *world);
 void checkers_ledgers(struct world *world);
 /* All replicas of each group have applied the same and are equal. False: not (yet). */
 bool checkers_converged(struct world *world);
+/* A checker's read may have found an engine damaged. After a read of its own the node would look at that replica. */
+void checkers_report_damage(struct world *world);
 /* No keys move, by the map of any node, and none has a replica of a shard that is gone. */
 bool checkers_settled(const struct world *world);
 /* Then: every row of every replica lives there by the map; counts what was moved. */

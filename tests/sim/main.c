@@ -26,9 +26,12 @@
 #include "tests/sim/signing.h"
 #include "tests/sim/subjects.h"
 #include "tests/sim/together.h"
+#include "tests/sim/txns.h"
 #include "tests/sim/watchers.h"
 
 enum { LOAD_SECONDS = 60, HEAL_SECONDS = 60, OPERATIONS_MIN = 200 };
+/* Faults may stop most commits of one transactions run, but not the average of many. */
+enum { TXN_RUNS_JUDGED = 20, TXN_COMMITS_MIN = 15 };
 
 struct totals {
 	uint64_t runs, failed, events, virtual_ns, digest;
@@ -104,7 +107,7 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects, backups;
+static bool subjects, txns, backups;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -123,6 +126,8 @@ static bool conclude(struct world *world, struct totals *totals, char *failure, 
 static bool run(uint64_t seed, const struct scenario *scenario, bool verbose, struct totals *totals, char *failure,
 	size_t failure_size)
 {
+	if (txns)
+		return conclude(txns_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
 	if (subjects)
 		return conclude(subjects_run(seed, backups, verbose, trace_group), totals, failure, failure_size);
 	struct world *world = world_new(seed, scenario == NULL ? NULL : scenario->knobs, verbose);
@@ -205,6 +210,11 @@ static void report(const struct totals *totals, double seconds)
 	if (stats->backups > 0)
 		printf("backups checked %" PRIu64 ", states of a policy restored %" PRIu64 "\n", stats->backups,
 			stats->restores);
+	if (txns)
+		printf("commits across shards %" PRIu64 ", consistent reads %" PRIu64 ", conflicts %" PRIu64
+		       ", dead clients %" PRIu64 ", subject moves %" PRIu64 "\n",
+			stats->cross_shard_commits, stats->consistent_reads, stats->conflicts, stats->client_deaths,
+			stats->subjects_moved);
 	if (subjects)
 		printf("subjects moved %" PRIu64 ", erased %" PRIu64 "\n", stats->subjects_moved,
 			stats->subjects_erased);
@@ -223,7 +233,8 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 		if (!run(seed, scenario, verbose, totals, failure, sizeof(failure))) {
 			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
 				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
-				subjects	   ? "SUBJECTS=1 "
+				txns		   ? "TXNS=1 "
+				: subjects	   ? "SUBJECTS=1 "
 				: scenario == NULL ? ""
 						   : "SCENARIO=",
 				scenario == NULL ? "" : scenario->name, scenario == NULL ? "" : " ", seed);
@@ -267,6 +278,7 @@ int main(int argc, char **argv)
 		{ "fail-fast", 0, NULL, 'f' },
 		{ "level1", 0, NULL, '1' },
 		{ "subjects", 0, NULL, 'u' },
+		{ "txns", 0, NULL, 'x' },
 		{ "signed", 0, NULL, 'g' },
 		{ "backups", 0, NULL, 'b' },
 		{ "scenario", 1, NULL, 'c' },
@@ -318,12 +330,15 @@ int main(int argc, char **argv)
 		case 'u':
 			subjects = true;
 			break;
+		case 'x':
+			txns = true;
+			break;
 		case 'v':
 			verbose = true;
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--subjects] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP]\n",
+			      "[--subjects] [--txns] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP]\n",
 				stderr);
 			return 2;
 		}
@@ -370,6 +385,11 @@ int main(int argc, char **argv)
 			;
 	}
 	report(&totals, seconds_now() - begin);
+	if (txns && totals.runs >= TXN_RUNS_JUDGED &&
+		totals.stats.cross_shard_commits < totals.runs * TXN_COMMITS_MIN) {
+		printf("FAILED: fewer than %d commits across shards per run\n", TXN_COMMITS_MIN);
+		totals.failed++;
+	}
 	printf("%" PRIu64 " passed, %" PRIu64 " failed\n",
 		totals.runs - (totals.failed < totals.runs ? totals.failed : totals.runs), totals.failed);
 	return totals.failed == 0 ? 0 : 1;

@@ -1,5 +1,6 @@
 #include "tests/sim/ranges.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "policy/change.h"
@@ -72,6 +73,29 @@ void ranges_change(struct world *world)
 			(unsigned long long)change.shard);
 	world->stats.ranges++;
 	world->stats.faults++;
+}
+
+void ranges_change_any(struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	if (map == NULL || map->shard_count == 0)
+		return;
+	const uint32_t at = (uint32_t)prng_below(&world->ranges, map->shard_count);
+	const struct map_shard *shard = &map->shards[at];
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
+
+	if (at + 1 < map->shard_count && shard[1].policy == shard->policy && prng_below(&world->ranges, 4) != 0) {
+		const bool down = prng_below(&world->ranges, 2) == 0;
+
+		change.kind = CHANGE_SHARD_MERGE;
+		change.shard = shard[!down].id;
+		change.merged = shard[down].id;
+	}
+	world_log(world, "shard %" PRIx64 " is to %s", change.shard,
+		change.merged != 0 ? "absorb its neighbour" : "split");
+	found_change_async(world, &change);
+	world->stats.ranges++;
 }
 
 static void on_change(struct world *world, void *arg, uint64_t value, struct buffer *bytes)

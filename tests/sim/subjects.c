@@ -13,6 +13,7 @@
 #include "tests/sim/checkers.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
+#include "tests/sim/ranges.h"
 #include "tests/sim/subjects_internal.h"
 
 enum {
@@ -141,30 +142,6 @@ static bool run_for(struct subjects *run, uint64_t ns)
 	return world_run_until(world, end_ns);
 }
 
-/* Splits a shard, or merges it with the next one. */
-static void change_ranges(struct world *world)
-{
-	const struct cluster_map *map = world_newest_map(world);
-
-	if (map == NULL || map->shard_count == 0)
-		return;
-	const uint32_t at = (uint32_t)prng_below(&world->ranges, map->shard_count);
-	const struct map_shard *shard = &map->shards[at];
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .shard = shard->id };
-
-	if (at + 1 < map->shard_count && shard[1].policy == shard->policy && prng_below(&world->ranges, 4) != 0) {
-		const bool down = prng_below(&world->ranges, 2) == 0;
-
-		change.kind = CHANGE_SHARD_MERGE;
-		change.shard = shard[!down].id;
-		change.merged = shard[down].id;
-	}
-	world_log(world, "shard %" PRIx64 " is to %s", change.shard,
-		change.merged != 0 ? "absorb its neighbour" : "split");
-	found_change_async(world, &change);
-	world->stats.ranges++;
-}
-
 /* Claims and tombstones expire. */
 static void skip_time(struct world *world)
 {
@@ -188,26 +165,13 @@ static bool run_faulty(struct subjects *run)
 			return false;
 		subject_probe_send(run);
 		if (ranges && prng_below(&world->ranges, 16) == 0)
-			change_ranges(world);
+			ranges_change_any(world);
 		if (skips && prng_below(&world->ranges, 30) == 0)
 			skip_time(world);
 	}
 	faults_stop(world);
 	world_heal(world);
 	return world->failure[0] == '\0';
-}
-
-/* A checker's read may have found an engine damaged. After a read of its own the node would look at that replica. */
-static void report_damage(struct world *world)
-{
-	for (struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++) {
-		for (size_t i = 0; at->node != NULL && i < at->node->table_size; i++) {
-			if (at->node->table[i] != NULL && engine_damaged(driver_engine(at->node->table[i]->driver))) {
-				node_touch(at->node, at->node->table[i]);
-				node_kick(at);
-			}
-		}
-	}
 }
 
 static const char *unsettled(struct subjects *run)
@@ -231,7 +195,7 @@ static bool settle(struct subjects *run)
 		why = unsettled(run);
 		if (why == NULL)
 			return true;
-		report_damage(run->world);
+		checkers_report_damage(run->world);
 	}
 	checkers_describe(run->world);
 	world_fail(run->world, "%s after healing", why);

@@ -399,6 +399,8 @@ static struct buffer *encode(struct world *world, const struct message *message)
 	message_encode(message, &packer);
 	assert(!packer.overflow);
 	world->stats.messages++;
+	if (world->tap != NULL)
+		world->tap(world->tap_arg, message, buffer_bytes(bytes));
 	return bytes;
 }
 
@@ -541,6 +543,12 @@ static void on_request(struct world *world, void *arg, uint64_t value, struct bu
 void world_request(struct world *world, unsigned client, unsigned region, const struct peer_identity *who,
 	unsigned slot, const struct message *message)
 {
+	world_request_late(world, client, region, who, slot, message, 0);
+}
+
+void world_request_late(struct world *world, unsigned client, unsigned region, const struct peer_identity *who,
+	unsigned slot, const struct message *message, uint64_t delay_ns)
+{
 	struct request *request = malloc(sizeof(*request));
 
 	if (request == NULL)
@@ -548,8 +556,8 @@ void world_request(struct world *world, unsigned client, unsigned region, const 
 	*request = (struct request){
 		.client = client, .region = region, .slot = slot, .number = message->request, .who = *who
 	};
-	world_at(world, world->now_ns + network_delay_ns(world, region, world->nodes[slot].region), on_request, request,
-		client, encode(world, message));
+	world_at(world, world->now_ns + delay_ns + network_delay_ns(world, region, world->nodes[slot].region),
+		on_request, request, client, encode(world, message));
 }
 
 static void on_reply(struct world *world, void *arg, uint64_t client, struct buffer *bytes)

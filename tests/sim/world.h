@@ -119,6 +119,7 @@ struct world_stats {
 	uint64_t crashes, power_cuts, partitions, pauses, moves, transfers, stalls, compactions, rebinds, damages,
 		drains, decommissions, cancels, levellings, removals, ranges, txns, told, gaps;
 	uint64_t subjects_moved, subjects_erased;
+	uint64_t cross_shard_commits, consistent_reads, conflicts, client_deaths;
 	uint64_t backups, restores; /* Checked: manifests, and states of a policy. */
 	uint64_t rollbacks, lost_files, clock_steps;
 	uint64_t degraded;	 /* times that a witness stood in for a copy */
@@ -147,6 +148,9 @@ struct world {
 	/* Sees every reply to a client, and consumes it by returning false. May be NULL. */
 	bool (*reply_filter)(struct world *world, unsigned client, const struct message *reply);
 	uint64_t arrival_ns[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* Of the last message, with knobs.ordered. */
+	/* Sees every message that is sent, by nodes and clients. May be NULL. */
+	void (*tap)(void *arg, const struct message *message, struct bytes encoded);
+	void *tap_arg;
 	struct codec_scratch scratch;
 	struct world_stats stats;
 	uint64_t digest;	       /* folded over every event */
@@ -200,6 +204,8 @@ void world_heal(struct world *world);
 typedef void world_reply_fn(struct world *world, unsigned client, const struct message *reply);
 void world_request(struct world *world, unsigned client, unsigned region, const struct peer_identity *who,
 	unsigned slot, const struct message *message);
+void world_request_late(struct world *world, unsigned client, unsigned region, const struct peer_identity *who,
+	unsigned slot, const struct message *message, uint64_t delay_ns); /* It takes that much longer to arrive. */
 /* The connection of a client (UINT32_MAX: of all) to this node broke. All that was under way may have arrived, but for
  * the request of this number (0: none). */
 typedef void world_lost_fn(struct world *world, unsigned client, unsigned slot, uint64_t undelivered);

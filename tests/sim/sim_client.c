@@ -1,0 +1,254 @@
+/* See sim_client.h. */
+#include "tests/sim/sim_client.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "tests/lib/toy_signature.h"
+#include "wire/command_txn.h"
+
+enum { MAP_INTERVAL_NS = 200000000, LATE_ONE_IN = 60, LOST_ONE_IN = 60, LATE_SECONDS_MAX = 6 };
+
+static const struct map_limits limits = {
+	.regions = 8, .nodes = 16, .policies = 8, .bindings = 32, .shards = 128, .operations = 256
+};
+
+static uint64_t draw(const struct client_process *client, uint64_t below)
+{
+	return prng_below(&client->world->load, below);
+}
+
+void client_process_restart(struct client_process *client)
+{
+	void *memory = calloc(1, router_size(&limits));
+
+	if (memory == NULL)
+		abort();
+	free(client->shared.router);
+	client->shared = (struct coordinator_client){ .router = router_init(memory, &limits, client->who.place.text),
+		.lanes = &client->lanes };
+	router_verify_maps(client->shared.router, toy_check);
+	for (size_t i = 0; i < sizeof(client->shared.secret); i++)
+		client->shared.secret[i] = (uint8_t)draw(client, 256);
+	lanes_init(&client->lanes, client->lane_memory, CLIENT_LANES, prng_next(&client->world->load));
+	for (unsigned i = 0; i < client->operations_used; i++)
+		client->operations[i].running = false;
+	client->stopped = false;
+	client->sends_left = 0;
+	client->map_asked_ns = 0;
+}
+
+void client_process_init(struct client_process *client, struct world *world, unsigned region)
+{
+	const char *why;
+
+	client->world = world;
+	client->region = region;
+	client->who.role = PEER_CLIENT;
+	snprintf(client->who.name, sizeof(client->who.name), "app%u", region);
+	memset(client->who.issuer_spki_sha256, (int)region + 1, sizeof(client->who.issuer_spki_sha256));
+	if (!place_parse(world_places[region], &client->who.place, &why))
+		abort();
+	client_process_restart(client);
+}
+
+void client_process_clear(struct client_process *client)
+{
+	free(client->shared.router);
+}
+
+static void send_now(const struct client_process *client, unsigned slot, const struct message *message)
+{
+	world_request(client->world, client->region, client->region, &client->who, slot, message);
+}
+
+void client_process_ask_map(struct client_process *client)
+{
+	struct message message = { .kind = MESSAGE_MAP_REQUEST, .request = ++client->requests };
+
+	if (client->map_asked_ns != 0 && client->world->now_ns - client->map_asked_ns < MAP_INTERVAL_NS)
+		return;
+	client->map_asked_ns = client->world->now_ns;
+	message.map_request.epoch = router_epoch(client->shared.router);
+	send_now(client, draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count),
+		&message);
+}
+
+static void send_attempt(struct client_operation *operation, const struct operation_action *action)
+{
+	struct client_process *client = operation->client;
+	struct world *world = client->world;
+	const unsigned slot = world_node_of(world, action->node)->slot;
+	struct txn_step step = { 0 };
+	struct message message;
+
+	operation_message(&operation->machine, action->node, world->now_ns, &message);
+	message.request = ++client->requests;
+	operation->sends[action->attempt % CLIENT_SENDS].request = message.request;
+	operation->sends[action->attempt % CLIENT_SENDS].attempt = action->attempt;
+	operation->sends[action->attempt % CLIENT_SENDS].slot = slot;
+	const bool late = client->faulty && operation_is_write(message.ask.operation) && draw(client, LATE_ONE_IN) == 0;
+	if (world->verbose && message.ask.txn_step.size > 0)
+		(void)txn_step_decode(message.ask.txn_step, &step);
+	world_log(world,
+		"client %u: request %" PRIu64 " to node %u, shard %" PRIx64 ": operation %u, step %u of %08" PRIx64
+		"/%u%s%s",
+		client->region, message.request, slot, message.ask.shard, message.ask.operation, step.kind,
+		step.id.high >> 32, step.piece, message.ask.retry ? ", retry" : "", late ? ", late" : "");
+	if (late)
+		world_request_late(world, client->region, client->region, &client->who, slot, &message,
+			draw(client, LATE_SECONDS_MAX * (uint64_t)WORLD_SECOND >> draw(client, 4)));
+	else
+		send_now(client, slot, &message);
+	client->stopped = client->sends_left > 0 && --client->sends_left == 0;
+}
+
+static event_fn on_timer;
+
+static void carry_out(
+	struct client_operation *operation, struct operation_action action, const struct message_reply *reply)
+{
+	struct client_process *client = operation->client;
+
+	operation_check(&operation->machine);
+	if (client->stopped)
+		return;
+	if (action.kind == OPERATION_FINISHED) {
+		operation->timer_ns = UINT64_MAX;
+		operation->fetching = false;
+		memset(operation->sends, 0, sizeof(operation->sends));
+		operation->finished(operation, &action, action.answered ? reply : NULL);
+		operation->running = false;
+		return;
+	}
+	if (action.kind == OPERATION_SEND)
+		send_attempt(operation, &action);
+	if (action.kind == OPERATION_FETCH_MAP) {
+		operation->fetching = true;
+		client_process_ask_map(client);
+	}
+	if (action.until_ns != UINT64_MAX && action.until_ns != operation->timer_ns)
+		world_at(client->world, action.until_ns, on_timer, operation, 0, NULL);
+	operation->timer_ns = action.until_ns;
+}
+
+static void on_timer(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
+{
+	struct client_operation *operation = arg;
+
+	(void)value, (void)bytes;
+	if (!operation->running || operation->client->stopped || operation->timer_ns > world->now_ns)
+		return;
+	operation->timer_ns = UINT64_MAX;
+	if (operation->fetching)
+		client_process_ask_map(operation->client);
+	carry_out(operation, operation_expired(&operation->machine, world->now_ns), NULL);
+}
+
+struct client_operation *client_operation_new(struct client_process *client, client_finished_fn *finished, void *arg)
+{
+	unsigned at = 0;
+
+	while (at < client->operations_used && client->operations[at].running)
+		at++;
+	if (at == CLIENT_OPERATIONS)
+		abort();
+	client->operations_used += at == client->operations_used;
+	struct client_operation *operation = &client->operations[at];
+	memset(operation, 0, offsetof(struct client_operation, machine));
+	operation->client = client;
+	operation->finished = finished;
+	operation->arg = arg;
+	operation->running = true;
+	operation->timer_ns = UINT64_MAX;
+	return operation;
+}
+
+void client_operation_start(struct client_operation *operation, const struct operation_spec *spec)
+{
+	struct world *world = operation->client->world;
+
+	carry_out(operation,
+		operation_start(&operation->machine, spec, operation->client->shared.router, prng_next(&world->load),
+			world->now_ns),
+		NULL);
+}
+
+static void map_arrived(struct client_process *client, struct bytes map)
+{
+	bool waiting[CLIENT_OPERATIONS] = { false };
+
+	client->map_asked_ns = 0;
+	if (map.size > 0 && router_learn_map(client->shared.router, map) != STATUS_OK)
+		world_fail(client->world, "a client could not learn a map");
+	for (unsigned i = 0; i < client->operations_used; i++)
+		waiting[i] = client->operations[i].running && client->operations[i].fetching;
+	for (unsigned i = 0; i < client->operations_used; i++) {
+		if (waiting[i]) {
+			client->operations[i].fetching = false;
+			carry_out(&client->operations[i],
+				operation_map_arrived(&client->operations[i].machine, client->world->now_ns), NULL);
+		}
+	}
+}
+
+static void reply_arrived(struct client_operation *operation, uint32_t attempt, const struct message *message)
+{
+	const struct client_process *client = operation->client;
+	const uint64_t now_ns = client->world->now_ns;
+	const bool lost = client->faulty && draw(client, LOST_ONE_IN) == 0;
+
+	world_log(client->world, "client %u: reply %" PRIu64 "%s: %s, version %" PRIx64 ", index %" PRIu64,
+		client->region, message->request, lost ? " is lost" : "",
+		status_name((enum status)message->reply.status), message->reply.version, message->reply.index);
+	if (lost)
+		carry_out(operation, operation_lost(&operation->machine, attempt, true, now_ns), NULL);
+	else
+		carry_out(operation, operation_replied(&operation->machine, attempt, &message->reply, now_ns),
+			&message->reply);
+}
+
+void client_process_replied(struct client_process *client, const struct message *message)
+{
+	if (client->stopped)
+		return;
+	if (message->kind == MESSAGE_MAP_REPLY) {
+		map_arrived(client, message->map_reply.map);
+		return;
+	}
+	if (message->reply.map_epoch > router_epoch(client->shared.router))
+		client_process_ask_map(client);
+	for (struct client_operation *at = client->operations; at < client->operations + client->operations_used;
+		at++) {
+		for (unsigned i = 0; at->running && i < CLIENT_SENDS; i++) {
+			if (at->sends[i].request == message->request) {
+				at->sends[i].request = 0;
+				reply_arrived(at, at->sends[i].attempt, message);
+				return;
+			}
+		}
+	}
+}
+
+void client_process_lost(struct client_process *client, unsigned slot, uint64_t undelivered)
+{
+	const uint64_t newest = client->requests;
+
+	for (struct client_operation *at = client->operations; at < client->operations + client->operations_used;
+		at++) {
+		for (unsigned i = 0; at->running && !client->stopped && i < CLIENT_SENDS; i++) {
+			const uint64_t request = at->sends[i].request;
+
+			if (request == 0 || request > newest || at->sends[i].slot != slot)
+				continue;
+			at->sends[i].request = 0;
+			carry_out(at,
+				operation_lost(&at->machine, at->sends[i].attempt, request != undelivered,
+					client->world->now_ns),
+				NULL);
+		}
+	}
+}

@@ -1,0 +1,61 @@
+/* A client process in the simulator. It runs any number of the product's operations (client/routing/operation.h) over
+ * the modelled network, and can die at any moment. */
+#ifndef DOMICILE_TESTS_SIM_SIM_CLIENT_H
+#define DOMICILE_TESTS_SIM_SIM_CLIENT_H
+
+#include "client/routing/coordinator.h"
+#include "tests/sim/world.h"
+
+enum { CLIENT_LANES = 4, CLIENT_OPERATIONS = 128, CLIENT_SENDS = 16, CLIENT_PAYLOAD_MAX = 4096 };
+
+struct client_operation;
+/* `reply` is NULL unless the action is `answered`. The operation is released when this returns. */
+typedef void client_finished_fn(
+	struct client_operation *operation, const struct operation_action *action, const struct message_reply *reply);
+
+struct client_operation {
+	struct client_process *client;
+	client_finished_fn *finished;
+	void *arg;
+	uint32_t piece; /* For `finished`. */
+	bool running, fetching;
+	uint64_t timer_ns;
+	struct {
+		uint64_t request; /* 0: answered or lost. */
+		uint32_t attempt;
+		unsigned slot;
+	} sends[CLIENT_SENDS];
+	struct operation_machine machine;
+	uint8_t payload[CLIENT_PAYLOAD_MAX]; /* For what the spec borrows. */
+};
+
+struct client_process {
+	struct world *world;
+	unsigned region; /* Also its number on the network. */
+	struct peer_identity who;
+	struct coordinator_client shared;
+	struct lanes lanes;
+	struct lane lane_memory[CLIENT_LANES];
+	int64_t clock_error_us;
+	bool faulty;	     /* Some requests arrive seconds late, and some replies are lost. */
+	unsigned sends_left; /* If not 0, the process stops when its requests have counted this down. */
+	bool stopped;	     /* It sends and hears nothing, until its owner restarts it. */
+	uint64_t requests, map_asked_ns;
+	unsigned operations_used; /* No operation from here on has ever run. */
+	struct client_operation operations[CLIENT_OPERATIONS];
+};
+
+void client_process_init(struct client_process *client, struct world *world, unsigned region); /* Of zeroed memory. */
+void client_process_clear(struct client_process *client);
+/* Forgets its operations, map and sessions. Its last requests may still arrive. */
+void client_process_restart(struct client_process *client);
+void client_process_ask_map(struct client_process *client);
+/* For the world's callbacks (world_on_reply). */
+void client_process_replied(struct client_process *client, const struct message *message);
+void client_process_lost(struct client_process *client, unsigned slot, uint64_t undelivered);
+
+struct client_operation *client_operation_new(struct client_process *client, client_finished_fn *finished, void *arg);
+/* The operation may finish before this returns. */
+void client_operation_start(struct client_operation *operation, const struct operation_spec *spec);
+
+#endif
