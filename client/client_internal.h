@@ -188,6 +188,7 @@ struct dom_call {
 	uint32_t limit, staleness_max_ms, staleness_ms, copies;
 	uint64_t version;
 	uint64_t life_us, expires_us; /* as a request has them */
+	uint64_t download_size;	      /* Bytes of the whole value, if the row is a piece of a download. */
 	struct trace_context trace;
 	struct lane_ticket ticket;
 	struct bytes key, value, after; /* in `area` */

@@ -62,6 +62,8 @@ typedef struct dom_session dom_session;
 typedef struct dom_call dom_call;
 typedef struct dom_txn dom_txn;
 typedef struct dom_watch dom_watch;
+typedef struct dom_upload dom_upload;
+typedef struct dom_download dom_download;
 struct dom_actor;
 struct event_base; /* libevent's, for callers that bring their own loop */
 
@@ -141,6 +143,36 @@ DOM_MUST dom_call *dom_cas(
  * Linearizable per shard. All of them or a refusal that names the policy; see dom_call_more. */
 DOM_MUST dom_call *dom_scan(
 	dom_client *client, dom_bytes prefix, dom_bytes after, uint32_t limit, const dom_options *options);
+
+/* Large values: up to 5 GiB, streamed. Those above 1 MiB need feature level 2. dom_get answers DOM_TOO_LARGE for one,
+ * with its version, expiry time and size in row 0. Scans and watches give its row without the value.
+ *
+ * An upload or download has one call at a time, and is finished or freed before its client is closed. The options are
+ * copied, and their timeout applies to each request. NULL: no memory. */
+#define DOM_VALUE_SIZE_MAX ((uint64_t)5 << 30)
+DOM_MUST dom_upload *dom_upload_new(dom_client *client, dom_bytes key, const dom_options *options);
+/* Before the first write: the upload fails with DOM_CONFLICT unless the key has this version (0: absent) at the commit.
+ */
+DOM_API void dom_upload_expect(dom_upload *upload, uint64_t version);
+/* Before the first write: the cluster discards an upload that sends no chunk (256 KiB) for this long, and its next call
+ * ends with DOM_CANCELLED. 0: 10 minutes; at most 24 hours. */
+DOM_API void dom_upload_set_idle_timeout(dom_upload *upload, uint32_t timeout_ms);
+/* Appends a copy of `data`. The call ends when more may be written. After a failure the upload can only be aborted. */
+DOM_MUST dom_call *dom_upload_write(dom_upload *upload, dom_bytes data);
+/* Replaces the key's value atomically, and ends like dom_put. Frees the upload. */
+DOM_MUST dom_call *dom_upload_commit(dom_upload *upload);
+/* Discards what was written, and frees the upload. A write that is still open ends with DOM_CANCELLED. */
+DOM_MUST dom_call *dom_upload_abort(dom_upload *upload);
+
+#define DOM_TO_END UINT64_MAX /* As a length. */
+DOM_MUST dom_download *dom_download_new(dom_client *client, dom_bytes key, const dom_options *options);
+/* Row 0 has the first piece of the range, verified by its checksum; dom_call_more: the range goes on after it. The rest
+ * is read ahead. A range is cut off at the end of the value, and length 0 gives only version, expiry time and size.
+ * All reads of a download return one version. DOM_CONFLICT: that has been replaced, and its chunks are gone. */
+DOM_MUST dom_call *dom_download_read(dom_download *download, uint64_t offset, uint64_t length);
+DOM_API void dom_download_free(dom_download *download);		  /* An open call goes on to its end. */
+DOM_API uint64_t dom_call_size(const dom_call *call, size_t row); /* Bytes of the row's whole value. */
+DOM_API bool dom_call_is_large(const dom_call *call, size_t row); /* Only a download can read it. */
 
 /* Deletes a key, or every key with a prefix, and has each node that may hold its bytes remove them from its files now.
  * Needs write access (for a prefix, read access too) and feature level 2. The timeout covers the whole erasure, which

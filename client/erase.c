@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/large_key.h"
 #include "client/composite.h"
+#include "client/erase_uploads.h"
 #include "client/purge.h"
 #include "policy/erase_scope.h"
 #include "policy/subject.h"
@@ -16,7 +18,7 @@ enum {
 	FLAGS_KNOWN = DOM_ERASE_PREFIX | DOM_ERASE_NO_WAIT,
 };
 
-enum erase_phase { ERASE_STARTING, ERASE_SCANNING, ERASE_DELETING, ERASE_AWAITING_MOVE, ERASE_PURGING };
+enum erase_phase { ERASE_STARTING, ERASE_SCANNING, ERASE_DELETING, ERASE_UPLOADS, ERASE_AWAITING_MOVE, ERASE_PURGING };
 
 struct erase {
 	struct composite composite;
@@ -205,6 +207,8 @@ static bool may_delete_prefix(struct dom_call *call, const struct erase *erase)
 	return true;
 }
 
+static void deleted(struct dom_call *call, struct erase *erase);
+
 static void scanned(struct dom_call *call, struct erase *erase)
 {
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
@@ -219,9 +223,36 @@ static void scanned(struct dom_call *call, struct erase *erase)
 		await_move(call, erase);
 		return;
 	}
+	uint32_t count = 0;
 	for (uint32_t row = 0; row < dom_call_rows(page); row++)
-		if (!start_delete(call, erase, row, dom_call_key(page, row)))
+		if (!key_is_internal(page->rows[row].key) &&
+			!start_delete(call, erase, count++, dom_call_key(page, row)))
 			return;
+	erase->phase = ERASE_DELETING;
+	if (count == 0)
+		deleted(call, erase);
+}
+
+/* After the deletes, since the chunks of a key's current value are kept. True: the step must return. */
+static bool start_erasing_uploads(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+	const dom_options options = child_options(call, true);
+	struct bytes previous = { 0 };
+	uint32_t count = 0;
+
+	erase->phase = ERASE_UPLOADS;
+	for (uint32_t i = 0; i < (page != NULL ? dom_call_rows(page) : 1); i++) {
+		const struct bytes key = page != NULL ? key_owner(page->rows[i].key) : call->key;
+
+		if ((page != NULL && !page->rows[i].large && !key_is_internal(page->rows[i].key)) ||
+			bytes_equal(key, previous))
+			continue;
+		previous = key;
+		if (!composite_adopt(call, count++, client_erase_uploads(call->client, key, &options)))
+			break;
+	}
+	return count > 0;
 }
 
 static void deleted(struct dom_call *call, struct erase *erase)
@@ -230,7 +261,7 @@ static void deleted(struct dom_call *call, struct erase *erase)
 	uint32_t count = 0;
 
 	for (; count < PAGE_KEYS && children[count] != NULL; count++)
-		erase->deleted += children[count]->status == DOM_OK;
+		erase->deleted += erase->phase == ERASE_DELETING && children[count]->status == DOM_OK;
 	for (uint32_t i = 0; i < count; i++) {
 		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND) {
 			call->refused_by_node = children[i]->refused_by_node;
@@ -239,6 +270,8 @@ static void deleted(struct dom_call *call, struct erase *erase)
 		}
 		composite_drop(call, i);
 	}
+	if (erase->phase == ERASE_DELETING && start_erasing_uploads(call, erase))
+		return;
 	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))
 		start_scan(call, erase);
 	else
@@ -285,7 +318,7 @@ static void step(struct dom_call *call)
 		fail(call, erase, DOM_INVALID,
 			"the prefix spans several subjects; erase each with `domctl subject erase`, or give a prefix "
 			"within one");
-	else if (erase->phase == ERASE_DELETING)
+	else if (erase->phase == ERASE_DELETING || erase->phase == ERASE_UPLOADS)
 		deleted(call, erase);
 	else if (erase->phase == ERASE_SCANNING)
 		scanned(call, erase);

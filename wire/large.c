@@ -95,10 +95,18 @@ static void pack_row(struct packer *parts, uint8_t kind, const struct large_uplo
 		kind == TXN_EXPECT ? upload->version : 0, none);
 }
 
-void large_pack_begin(struct packer *parts, const struct large_upload *upload)
+static void pack_conditions(struct packer *parts, const struct large_upload *upload, const uint64_t *expected)
+{
+	pack_row(parts, TXN_EXPECT, upload, LARGE_ROW_UPLOAD);
+	if (expected != NULL)
+		txn_part_pack(
+			&(struct txn_part){ .kind = TXN_EXPECT, .key = upload->key, .version = *expected }, parts);
+}
+
+void large_pack_begin(struct packer *parts, const struct large_upload *upload, const uint64_t *expected)
 {
 	assert(upload->version == 0);
-	pack_row(parts, TXN_EXPECT, upload, LARGE_ROW_UPLOAD);
+	pack_conditions(parts, upload, expected);
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
 }
@@ -116,10 +124,7 @@ void large_pack_commit(
 	struct packer *parts, const struct large_upload *upload, const uint64_t *expected, struct bytes manifest)
 {
 	assert(upload->version != 0);
-	pack_row(parts, TXN_EXPECT, upload, LARGE_ROW_UPLOAD);
-	if (expected != NULL)
-		txn_part_pack(
-			&(struct txn_part){ .kind = TXN_EXPECT, .key = upload->key, .version = *expected }, parts);
+	pack_conditions(parts, upload, expected);
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
 	pack_row(parts, TXN_DELETE, upload, LARGE_ROW_LEASE);
 	txn_part_pack(

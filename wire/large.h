@@ -45,10 +45,10 @@ struct large_upload {
 /* Packs one part about an internal row. A lease takes the transaction's TTL; other rows never expire. */
 void large_pack_part(
 	struct packer *parts, uint8_t kind, const struct large_key *row, uint64_t version, struct bytes value);
-/* The transactions of an upload. All but commit and abort need the lease's TTL as theirs. */
-void large_pack_begin(struct packer *parts, const struct large_upload *upload);
+/* The transactions of an upload. All but commit and abort need the lease's TTL as theirs. `expected` is the
+ * version that the key must have, or NULL. */
+void large_pack_begin(struct packer *parts, const struct large_upload *upload, const uint64_t *expected);
 void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value);
-/* `expected`: the version that the key must have, or NULL. */
 void large_pack_commit(
 	struct packer *parts, const struct large_upload *upload, const uint64_t *expected, struct bytes manifest);
 void large_pack_abort(struct packer *parts, const struct large_upload *upload);

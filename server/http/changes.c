@@ -88,7 +88,8 @@ static void send_change(struct follower *follower, size_t row, const char *id)
 		.value = bytes_of(value.data, value.size),
 		.gone = dom_call_gone(call, row),
 		.version = dom_call_version(call, row),
-		.expires_ms = dom_call_expires_ms(call, row) };
+		.expires_ms = dom_call_expires_ms(call, row),
+		.large_size = dom_call_is_large(call, row) ? dom_call_size(call, row) : 0 };
 
 	send_event(follower, change.gone ? "gone" : "put", view_change(&change, FORM_UTF8, FORM_UTF8), id);
 }

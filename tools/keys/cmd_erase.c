@@ -15,7 +15,7 @@ static int count_keys(struct session *session, dom_bytes key, bool prefix, const
 
 	if (call == NULL)
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
-	const enum dom_status status = dom_call_wait(call);
+	const enum dom_status read = dom_call_wait(call), status = dom_call_is_large(call, 0) ? DOM_OK : read;
 	const size_t count = status == DOM_OK ? dom_call_rows(call) : 0;
 	if (status == DOM_OK || status == DOM_NOT_FOUND)
 		printf("would delete %s%zu key%s; nothing was changed\n", dom_call_more(call) ? "more than " : "",

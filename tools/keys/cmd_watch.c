@@ -35,6 +35,8 @@ static void show_text(const struct view_change *change, enum form key_form, enum
 
 	if (change->gone)
 		printf("gone %s\n", key);
+	else if (change->large_size != 0)
+		printf("put  %s  (large value, %llu bytes)\n", key, (unsigned long long)change->large_size);
 	else
 		printf("put  %s  %s\n", key, value);
 	free(key);
@@ -49,7 +51,8 @@ static void show_change(const struct invocation *invocation, const dom_call *cal
 		.value = bytes_of(value.data, value.size),
 		.gone = dom_call_gone(call, row),
 		.version = dom_call_version(call, row),
-		.expires_ms = dom_call_expires_ms(call, row) };
+		.expires_ms = dom_call_expires_ms(call, row),
+		.large_size = dom_call_is_large(call, row) ? dom_call_size(call, row) : 0 };
 
 	if (in_json(invocation))
 		show_json(view_change(&change, key_form, value_form));
