@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "client/client_internal.h"
 #include "client/composite.h"
+#include "client/coordination.h"
 #include "client/subject.h"
 
 enum { STRIPES = 64, ANSWER_SIZE_MIN = 256 };
@@ -87,6 +88,7 @@ void call_unref(struct dom_call *call)
 	watch_unref(call->watch);
 	ask_free(call->ask);
 	composite_free(call->composite);
+	coordination_free(call->coordination);
 	subject_call_free(call->subject);
 	queue_unref(call->queue);
 	if (call->rows != &call->row)
@@ -162,6 +164,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		parts_stop(call->parts);
 	if (call->composite)
 		composite_stop(call);
+	if (call->coordination)
+		coordination_stop(call);
 	if (call->has_ticket)
 		lanes_return(&client->lanes, &call->ticket);
 	if (call->counted)
@@ -267,6 +271,10 @@ void call_start(struct dom_call *call)
 	}
 	if (call->kind == CALL_COMPOSITE) {
 		composite_step(call);
+		return;
+	}
+	if (call->kind == CALL_COORDINATED) {
+		coordination_start(call, client_now() + call->timeout_ns);
 		return;
 	}
 	if (call->kind == CALL_IMPORT) {

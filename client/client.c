@@ -17,6 +17,7 @@
 #include "client/client_internal.h"
 #include "client/scan_subjects.h"
 #include "client/composite.h"
+#include "client/coordination.h"
 
 enum { TICK_MS = 1000, TICK_MS_FIRST = 200, BOOTSTRAP_STAGGER_MS = 300 };
 #define MS_NS ((uint64_t)1000000)
@@ -144,6 +145,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		timers_cancel(&client->timers, first);
 		if (run->is_ask)
 			ask_expired(run);
+		else if (run->call->coordination && run == &run->call->run)
+			coordination_step(run->call);
 		else if (run->call->composite)
 			composite_step(run->call);
 		else if (run->call->watch && !run->part)
@@ -188,6 +191,7 @@ static void *loop_main(void *arg)
 	client->queue->loop_thread = pthread_self();
 	fetch_next_bootstrap(client);
 	event_base_loop(client->base, EVLOOP_NO_EXIT_ON_EMPTY);
+	coordination_flush(client);
 	end_calls(client);
 	if (client->free_when_left)
 		client_destroy(client, false);
@@ -288,7 +292,9 @@ enum status client_open_router(struct dom_client *client)
 	if (client->embed.ask)
 		router_set_gateway(client->router);
 	router_set_restore(client->router, client->embed.restore_version);
-	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK)
+	client->coordinators = (struct coordinator_client){ .router = client->router, .lanes = &client->lanes };
+	if (random_bytes(seeds, sizeof(seeds)) != STATUS_OK ||
+		random_bytes(client->coordinators.secret, sizeof(client->coordinators.secret)) != STATUS_OK)
 		return STATUS_UNSUPPORTED;
 	lanes_init(&client->lanes, client->lane_memory, LANES_MAX, seeds[0]);
 	client->seed = seeds[1];

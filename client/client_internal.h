@@ -21,7 +21,7 @@
 #include "client/admin.h"
 #include "client/domicile.h"
 #include "client/embed.h"
-#include "client/routing/operation.h"
+#include "client/routing/coordinator.h"
 #include "client/timers.h"
 #include "wire/connection.h"
 
@@ -147,6 +147,7 @@ enum call_kind {
 	CALL_SCAN,
 	CALL_ASK,
 	CALL_COMPOSITE,
+	CALL_COORDINATED,
 	CALL_IMPORT,
 	CALL_NEXT,
 	CALL_FEED
@@ -173,10 +174,13 @@ struct dom_call {
 	struct dom_watch *watch; /* NEXT, FEED */
 	struct page *pages;	 /* NEXT: what its rows point into */
 	struct ask *ask;
-	struct composite *composite;  /* COMPOSITE */
-	struct place *written_for;    /* its own; NULL: nobody else */
-	struct subject_call *subject; /* Results of a dom_subject_* call; otherwise NULL. */
-	uint64_t directory;	      /* If not 0, the keys are directory entries in the policy with this ID. */
+	struct composite *composite;	   /* COMPOSITE */
+	struct coordination *coordination; /* Only in the internal call of client/coordination.h. */
+	uint64_t refused_policy;	   /* COORDINATED: as in struct coordinator_outcome. */
+	uint32_t part_count;		   /* In `value`, if a coordinator may run the call; otherwise 0. */
+	struct place *written_for;	   /* its own; NULL: nobody else */
+	struct subject_call *subject;	   /* Results of a dom_subject_* call; otherwise NULL. */
+	uint64_t directory;		   /* If not 0, the keys are directory entries in the policy with this ID. */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	uint8_t task; /* enum subject_task */
@@ -339,6 +343,7 @@ struct dom_client {
 	pthread_mutex_t map_lock; /* of its map, which only the loop's thread changes: held for that, and to read it
 				     elsewhere */
 	struct scan_cursors *scan_cursors; /* NULL until a scan across subjects has more rows. */
+	struct coordinator_client coordinators;
 	struct lanes lanes;
 	struct lane lane_memory[LANES_MAX];
 	struct list endpoints;

@@ -160,7 +160,9 @@ static bool may_relay_call(const struct dom_call *call)
 {
 	const struct router *router = call->client->router;
 	bool allowed = true;
-	if (call->kind == CALL_OPERATION && call->directory != 0) {
+	if (call->kind == CALL_COORDINATED) {
+		allowed = router_may_relay(router, call->refused_policy);
+	} else if (call->kind == CALL_OPERATION && call->directory != 0) {
 		allowed = router_may_relay(router, call->directory);
 	} else if (call->kind == CALL_OPERATION && call->run.operation.step != 0) {
 		allowed = router_may_relay(router, call->run.operation.subject.checked_policy);

@@ -1,78 +1,69 @@
-/* dom_get_many: reads every key until two consecutive passes find the same versions. */
+/* dom_get_many: packs the keys as the parts of a read, for client/coordination.h. */
 #include <stdlib.h>
 
-#include "client/composite.h"
+#include "client/client_internal.h"
+#include "wire/txn.h"
 
-struct get_many {
-	struct composite composite;
-	struct part found;
-	size_t count, next;
-	bool changed;
-};
-
-static void release(struct composite *composite)
+static enum dom_status check_keys(const dom_bytes *keys, size_t count, const char **why)
 {
-	rows_free(((struct get_many *)composite)->found.pages);
+	size_t bytes = 0;
+
+	*why = "the read exceeds its limit of 10,000 keys";
+	if (count > DOM_TXN_KEYS_MAX)
+		return DOM_TOO_LARGE;
+	for (size_t i = 0; i < count; i++) {
+		*why = keys[i].size == 0 ? "a key is empty" : "a key exceeds 4 KiB";
+		if (keys[i].size == 0 || keys[i].size > KEY_SIZE_MAX)
+			return keys[i].size == 0 ? DOM_INVALID : DOM_TOO_LARGE;
+		bytes += keys[i].size;
+	}
+	*why = "the keys exceed 16 MiB";
+	return bytes > DOM_TXN_BYTES_MAX ? DOM_TOO_LARGE : DOM_OK;
 }
 
-static void step(struct dom_call *call)
+static void pack_keys(const dom_bytes *keys, size_t count, struct packer *packer)
 {
-	struct get_many *get = (struct get_many *)call->composite;
-	const dom_call *child = get->composite.children[0];
+	for (size_t i = 0; i < count; i++)
+		txn_part_pack(
+			&(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_of(keys[i].data, keys[i].size) }, packer);
+}
 
-	if (child && child->status != DOM_OK && child->status != DOM_NOT_FOUND) {
-		call_end(call, (enum status)child->status, child->message);
-		return;
-	}
-	if (child) {
-		struct call_row *row = &call->rows[get->next++];
-		const struct call_row now = child->status == DOM_OK ? child->row : (struct call_row){ 0 };
-		get->changed |= row->version != now.version;
-		row->version = now.version;
-		row->expires_us = now.expires_us;
-		if (!part_copy(&get->found, now.value, &row->value)) {
-			call_end(call, STATUS_NO_MEMORY, NULL);
-			return;
-		}
-		composite_drop(call, 0);
-	}
-	if (get->next == get->count && !get->changed) {
-		call->row_count = get->count;
-		call_end(call, STATUS_OK, NULL);
-		return;
-	}
-	if (get->next == get->count)
-		get->next = get->changed = 0;
-	const struct bytes key = call->rows[get->next].key;
-	const dom_options options = { .size = sizeof(options),
-		.timeout_ms = composite_left_ms(call),
-		.session = call->session,
-		.actor = &call->actor,
-		.read_for = call->written_for ? call->written_for->text : NULL };
-	if (!composite_adopt(call, 0, dom_get(call->client, (dom_bytes){ key.data, key.size }, &options)))
-		return;
+/* Gives the call its parts, and a row with each key. False: out of memory. */
+static bool attach_keys(struct dom_call *call, const dom_bytes *keys, size_t count)
+{
+	struct unpacker parts;
+	struct txn_part part;
+	struct packer packer;
+
+	pack_init(&packer, NULL, 0);
+	pack_keys(keys, count, &packer);
+	call->owned = malloc(packer.size + 1);
+	call->rows = calloc(count + 1, sizeof(*call->rows));
+	if (!call->owned || !call->rows)
+		return false;
+	pack_init(&packer, call->owned, packer.size);
+	pack_keys(keys, count, &packer);
+	call->value = pack_result(&packer);
+	for (unpack_init(&parts, call->value); txn_part_next(&parts, &part);)
+		call->rows[call->part_count++].key = part.key;
+	return true;
 }
 
 dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
 {
 	static const struct bytes none;
 	struct dom_call *call = client_call(client, OPERATION_GET, none, none, none, options);
+	const char *why;
 
 	if (!call)
 		return NULL;
-	if (count > DOM_TXN_KEYS_MAX)
-		return call_submit(call_refuse(call, DOM_TOO_LARGE, "the read has more than 10,000 keys"));
-	struct get_many *get = calloc(1, sizeof(*get));
-	call->rows = calloc(count + 1, sizeof(*call->rows));
-	if (!get || !call->rows) {
-		free(get);
-		return call_submit(call_refuse(call, DOM_NO_MEMORY, NULL));
-	}
-	get->composite.step = step;
-	get->composite.release = release;
-	get->count = count;
-	for (size_t i = 0; i < count; i++)
-		if (!part_copy(&get->found, bytes_of(keys[i].data, keys[i].size), &call->rows[i].key))
-			call_refuse(call, DOM_NO_MEMORY, NULL);
-	return composite_submit(call, &get->composite);
+	call->kind = CALL_COORDINATED;
+	call->operation = OPERATION_GET_MANY;
+	call->level = READ_STRONG;
+	const enum dom_status status = check_keys(keys, count, &why);
+	if (status != DOM_OK)
+		call_refuse(call, status, why);
+	else if (!attach_keys(call, keys, count))
+		call_refuse(call, DOM_NO_MEMORY, NULL);
+	return call_submit(call);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "client/coordination.h"
 #include "client/subject.h"
 
 void run_init(struct run *run, struct dom_call *call)
@@ -39,6 +40,8 @@ static void end_call(
 {
 	struct dom_call *call = run->call;
 	enum status status = action->status;
+	if (status == STATUS_INVALID && coordination_take_over(call))
+		return;
 	call->version = 0;
 	call->degraded = false;
 	call->copies = 0;
@@ -135,7 +138,9 @@ static void act(struct run *run, struct operation_action action, const struct me
 	while (action.kind == OPERATION_SEND && !send_attempt(run, &action, now_ns))
 		;
 	if (action.kind == OPERATION_FINISHED) {
-		if (run->part && run->call->kind == CALL_FEED)
+		if (run->call->coordination)
+			coordination_piece_done(run, &action, reply, node);
+		else if (run->part && run->call->kind == CALL_FEED)
 			watch_part_done(run, &action, reply);
 		else if (run->part)
 			scan_part_done(run, &action, reply, node);

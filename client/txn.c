@@ -1,18 +1,19 @@
-/* client/txn.c: transactions: several keys of one shard, written together or not at all, if other keys, or these, are
- * as they are expected to be. The parts are packed as they come (wire/txn.h), and the whole goes its way as one write:
- * one (client, sequence), one entry of the shard's log. What goes wrong while it is put together is remembered, and
- * ends the call. A transaction belongs to one thread at a time. */
+/* client/txn.c: builds a transaction. The parts are packed as they come (wire/txn.h). If they fit one log entry, they
+ * start as one write; a coordinator (client/coordination.h) takes over if they are larger or their keys are apart. What
+ * goes wrong while it is put together is remembered, and ends the call. One thread at a time. */
 #include <stdlib.h>
 
 #include "client/client_internal.h"
 #include "client/txn.h"
 
 enum { PARTS_SIZE_FIRST = 512 };
+static_assert(DOM_TXN_KEYS_MAX == COORDINATOR_KEYS_MAX && DOM_TXN_BYTES_MAX == COORDINATOR_BYTES_MAX, "same limits");
 
 struct dom_txn {
 	struct dom_client *client;
 	struct packer parts; /* owns its data */
 	struct txn_sum sum;
+	struct txn_sum entry;	/* The same as `sum` until that exceeds one log entry. */
 	enum dom_status status; /* not OK: why it cannot be committed, and */
 	const char *flaw;	/* the same for people */
 };
@@ -54,6 +55,15 @@ static bool room_for(struct packer *parts, size_t size)
 	return true;
 }
 
+/* False: the transaction would exceed its limits. */
+static bool count_part(struct dom_txn *txn, const struct txn_part *part)
+{
+	uint32_t *keys = part->kind == TXN_EXPECT ? &txn->sum.expected : &txn->sum.written;
+	txn_sum_add(&txn->entry, part);
+	txn->sum.bytes += part->key.size + part->value.size;
+	return ++*keys <= DOM_TXN_KEYS_MAX && txn->sum.bytes <= DOM_TXN_BYTES_MAX;
+}
+
 void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 {
 	const struct bytes key = part->key, value = part->value;
@@ -64,9 +74,10 @@ void client_txn_add(struct dom_txn *txn, const struct txn_part *part)
 	else if (key.size > KEY_SIZE_MAX || value.size > VALUE_SIZE_MAX)
 		refuse(txn, DOM_TOO_LARGE,
 			key.size > KEY_SIZE_MAX ? "the key exceeds 4 KiB" : "the value exceeds 1 MiB");
-	else if (!txn_sum_add(&txn->sum, part))
+	else if (!count_part(txn, part))
 		refuse(txn, DOM_TOO_LARGE,
-			"the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total");
+			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
+			"total");
 	else if (!room_for(&txn->parts, TXN_PART_HEAD_MAX + key.size + value.size))
 		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	else
@@ -110,6 +121,10 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 	assert(!separable || txn->sum.expected == 0);
 	if (txn->status == DOM_OK && txn->parts.size == 0)
 		refuse(txn, DOM_INVALID, "the transaction is empty");
+	const uint32_t part_count = txn->sum.expected + txn->sum.written;
+	const bool fits_entry = txn->entry.expected + txn->entry.written == part_count;
+	if (txn->status == DOM_OK && separable && !fits_entry)
+		refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;
 	struct dom_call *call = client_call(txn->client, OPERATION_TXN, none, parts, none, options);
 	if (call && txn->status != DOM_OK)
@@ -118,6 +133,9 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 	if (!call)
 		return NULL;
 	call->separable = separable;
+	call->part_count = separable ? 0 : part_count;
+	if (!fits_entry)
+		call->kind = CALL_COORDINATED;
 	return call_submit(call);
 }
 

@@ -47,6 +47,11 @@ static bool keep(
 	member->part.version = row->version;
 	member->read_index = index;
 	coordinator->bytes_read += member->part.key.size + row->value.size;
+	if (row->large) {
+		coordinator->outcome.key = member->part.key;
+		finish(coordinator, STATUS_TOO_LARGE, "a value is larger than 1 MiB; read that key alone, as a stream");
+		return false;
+	}
 	if (coordinator->bytes_read > COORDINATOR_BYTES_MAX)
 		finish(coordinator, STATUS_TOO_LARGE, "the keys and values exceed 16 MiB; read fewer keys at a time");
 	else if (!coordinator->spec.keep(coordinator->spec.arg, member->position, row->version != 0 ? row : &absent))

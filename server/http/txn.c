@@ -189,10 +189,14 @@ static bool admit(struct txn_request *asked, const struct http_request *request)
 		return false;
 	uint32_t cost = 0;
 	for (uint32_t i = 0; i < document->count; i++) {
-		if (!auth_allows_key(asked->http, asked->visit, asked->write ? ACCESS_WRITE : ACCESS_READ,
-			    document->parts[i].key))
+		const struct txn_part *part = &document->parts[i];
+		const bool writes = part->kind != TXN_EXPECT;
+		/* A condition needs either right, which the key's node checks. */
+		if (asked->write && !writes ? !auth_allows_describing(asked->http, asked->visit, part->key)
+					    : !auth_allows_key(asked->http, asked->visit,
+						      writes ? ACCESS_WRITE : ACCESS_READ, part->key))
 			return false;
-		cost += !asked->write || document->parts[i].kind != TXN_EXPECT;
+		cost += writes || !asked->write;
 	}
 	if (cost > 1) /* auth_admit() has charged for one key. */
 		front_admit(&asked->http->access,

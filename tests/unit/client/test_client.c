@@ -647,8 +647,8 @@ static void test_transactions_refused_here(void **state)
 			enum dom_status status;
 			const char *says;
 		} cases[] = { { DOM_INVALID, "transaction is empty" }, { DOM_INVALID, "key is empty" },
-			{ DOM_TOO_LARGE, "exceeds 4 KiB" }, { DOM_TOO_LARGE, "256 written keys" },
-			{ DOM_TOO_LARGE, "1 MiB in total" }, { DOM_INVALID, "different policies" },
+			{ DOM_TOO_LARGE, "exceeds 4 KiB" }, { DOM_TOO_LARGE, "10,000 written keys" },
+			{ DOM_TOO_LARGE, "16 MiB in total" }, { DOM_RESIDENCY_REFUSED, "eu-only" },
 			{ DOM_RESIDENCY_REFUSED, "no binding" }, { DOM_INVALID, "since 1970" } };
 		dom_txn *txn = dom_txn_new(client);
 		if (i > 0)
@@ -657,12 +657,12 @@ static void test_transactions_refused_here(void **state)
 			dom_txn_expect(txn, text(""), 0);
 		if (i == 2)
 			dom_txn_delete(txn, (dom_bytes){ large, sizeof(large) });
-		for (unsigned key = 0; i == 3 && key < 256; key++)
+		for (unsigned key = 0; i == 3 && key < DOM_TXN_KEYS_MAX; key++)
 			dom_txn_put(txn, text("k/{t}"), text("v"));
-		for (unsigned value = 0; i == 4 && value < 2; value++)
+		for (unsigned value = 0; i == 4 && value < 32; value++)
 			dom_txn_put(txn, text("k/{t}"), (dom_bytes){ half, sizeof(half) });
 		if (i == 5)
-			dom_txn_put(txn, text("us/{t}"), text("v"));
+			dom_txn_put(txn, text("closed/{t}"), text("v"));
 		if (i == 6)
 			dom_txn_put(txn, text("unbound"), text("v"));
 		if (i == 7)

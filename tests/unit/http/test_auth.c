@@ -129,7 +129,7 @@ static const struct sample {
 	{ "/v1/kv/", "PUT /v1/kv/k", W, true, NULL },
 	{ "/v1/kv/", "DELETE /v1/kv/k", W, true, NULL },
 	{ "/v1/read", "POST /v1/read", R, true, "{\"keys\":[\"k\"]}" },
-	{ "/v1/txn", "POST /v1/txn", W, true, "{\"expect\":[{\"key\":\"k\",\"version\":0}]}" },
+	{ "/v1/txn", "POST /v1/txn", W, true, "{\"delete\":[\"k\"]}" },
 	{ "/v1/subjects/", "GET /v1/subjects/k", R | W | H, true, NULL },
 	{ "/v1/subjects/", "PUT /v1/subjects/k?home=p", H, true, NULL },
 	{ "/v1/subjects/", "PUT /v1/subjects/k?move=p", H, true, NULL },
