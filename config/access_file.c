@@ -1,6 +1,8 @@
 /* See config/access_file.h. */
 #include "config/access_file.h"
 
+#include <stdlib.h>
+
 #include "config/schema.h"
 #include "policy/prefix_lint.h"
 
@@ -76,6 +78,33 @@ static bool read_grant(
 	return true;
 }
 
+/* Visits a map's entries in the file's order, so that errors come by line. A long map is visited in sorted order
+ * instead, because each insertion into the middle of a draft moves everything behind it. */
+struct entry_walk {
+	const struct yaml_node *map, *next, **sorted;
+	uint32_t visited;
+};
+
+static struct entry_walk walk_begin(const struct yaml_node *map)
+{
+	enum { LONG_MAP = 1000 };
+
+	return (struct entry_walk){ map, map->first, map->count > LONG_MAP ? schema_sorted_entries(map) : NULL, 0 };
+}
+
+/* Must be called until it returns NULL. */
+static const struct yaml_node *walk_next(struct entry_walk *walk)
+{
+	if (walk->visited == walk->map->count) {
+		free(walk->sorted);
+		return NULL;
+	}
+	const struct yaml_node *entry = walk->sorted != NULL ? walk->sorted[walk->visited] : walk->next;
+	walk->next = entry->next;
+	walk->visited++;
+	return entry;
+}
+
 static bool read_grants(
 	struct schema_reader *reader, const struct yaml_node *node, bool hex, struct draft_principal *principal)
 {
@@ -86,7 +115,8 @@ static bool read_grants(
 	if (node->kind != YAML_MAP)
 		return schema_mistake(
 			reader, node, "a map of prefixes", "write one line for each: \"orders/\": [read, write]");
-	for (const struct yaml_node *entry = node->first; entry != NULL; entry = entry->next)
+	struct entry_walk walk = walk_begin(node);
+	for (const struct yaml_node *entry; (entry = walk_next(&walk)) != NULL;)
 		ok = read_grant(reader, entry, hex, principal) && ok;
 	return ok;
 }
@@ -154,7 +184,8 @@ static bool read_principals(struct schema_reader *reader, const struct yaml_node
 	if (node->kind != YAML_MAP)
 		return schema_mistake(
 			reader, node, "a map of principals", "indent one name on each line below it; {} means none");
-	for (const struct yaml_node *entry = node->first; entry != NULL; entry = entry->next)
+	struct entry_walk walk = walk_begin(node);
+	for (const struct yaml_node *entry; (entry = walk_next(&walk)) != NULL;)
 		ok = read_principal(reader, entry, draft) && ok;
 	return ok;
 }
@@ -203,7 +234,7 @@ bool access_file_parse(const char *source, struct bytes text, struct access_file
 	struct yaml yaml;
 
 	*file = (struct access_file){ 0 };
-	return yaml_parse_large(source, text, &yaml, errors) && read_file(&yaml, file, errors);
+	return yaml_parse_table(source, text, &yaml, errors) && read_file(&yaml, file, errors);
 }
 
 bool access_file_load(const char *path, struct access_file *file, struct config_errors *errors)
@@ -211,7 +242,7 @@ bool access_file_load(const char *path, struct access_file *file, struct config_
 	struct yaml yaml;
 
 	*file = (struct access_file){ 0 };
-	return yaml_load_large(path, &yaml, errors) && read_file(&yaml, file, errors);
+	return yaml_load_table(path, &yaml, errors) && read_file(&yaml, file, errors);
 }
 
 /* --- writing ------------------------------------------------------------------------------------------------- */

@@ -78,21 +78,29 @@ static int by_key(const void *left, const void *right)
 	return (a > b) - (a < b); /* nodes lie in the order of the document */
 }
 
-bool schema_no_duplicates(struct schema_reader *reader, const struct yaml_node *map)
+const struct yaml_node **schema_sorted_entries(const struct yaml_node *map)
 {
-	assert(map->kind == YAML_MAP);
-	if (map->count < 2)
-		return true;
 	const struct yaml_node **sorted = calloc(map->count, sizeof(*sorted));
 	if (!sorted)
-		return schema_fault(reader, map, NULL, "out of memory");
+		return NULL;
 	size_t count = 0;
 	for (const struct yaml_node *entry = map->first; entry; entry = entry->next)
 		sorted[count++] = entry;
 	assert(count == map->count);
 	qsort(sorted, count, sizeof(*sorted), by_key);
+	return sorted;
+}
+
+bool schema_no_duplicates(struct schema_reader *reader, const struct yaml_node *map)
+{
+	assert(map->kind == YAML_MAP);
+	if (map->count < 2)
+		return true;
+	const struct yaml_node **sorted = schema_sorted_entries(map);
+	if (!sorted)
+		return schema_fault(reader, map, NULL, "out of memory");
 	bool ok = true;
-	for (size_t i = 1; i < count; i++) {
+	for (size_t i = 1; i < map->count; i++) {
 		const struct yaml_node *key = sorted[i]->key, *before = sorted[i - 1]->key;
 		if (!bytes_equal(bytes_of(key->text, key->size), bytes_of(before->text, before->size)))
 			continue;

@@ -23,6 +23,8 @@ bool schema_is_list(struct schema_reader *reader, const struct yaml_node *node, 
 /* Returns the node, or for a single value a list of that value, which is built in `storage`. */
 const struct yaml_node *schema_as_list(const struct yaml_node *node, struct yaml_node storage[2]);
 bool schema_is_text(struct schema_reader *reader, const struct yaml_node *node, const char *what); /* not empty */
+/* The map's entries in the order of their keys, in an array that the caller frees. NULL if out of memory. */
+const struct yaml_node **schema_sorted_entries(const struct yaml_node *map);
 /* No key twice; each is refused where it stands the second time. O(n log n). */
 bool schema_no_duplicates(struct schema_reader *reader, const struct yaml_node *map);
 

@@ -49,6 +49,11 @@ void yaml_fault(struct config_errors *errors, const char *source, const struct y
  * that walks the tree. A value costs NODE_COST plus its text; a key comparison in a merge costs the key's size. */
 enum { ANCHORS_MAX = 256, NODE_COST = 16, COST_MAX = 8 << 20 };
 
+struct limits {
+	size_t size, nodes, cost;
+	const char *too_large, *fix;
+};
+
 struct anchor {
 	const char *name;
 	const struct yaml_node *node;
@@ -68,6 +73,7 @@ struct builder {
 	struct yaml_node document; /* Position at which the current document starts. */
 	struct anchor anchors[ANCHORS_MAX];
 	unsigned anchor_count;
+	const struct limits *limits;
 	size_t cost;			      /* Of the document so far. */
 	size_t cost_at_start[YAML_DEPTH_MAX]; /* The cost when each open list or map began. */
 };
@@ -81,14 +87,14 @@ static bool refuse(struct builder *builder, const char *reason, const char *cure
 static bool charge(struct builder *builder, size_t cost)
 {
 	builder->cost += cost;
-	return builder->cost <= COST_MAX || refuse(builder, "aliases and merge keys expand to too many values",
-						    "use fewer aliases, or split the file");
+	return builder->cost <= builder->limits->cost ||
+	       refuse(builder, "aliases and merge keys expand to too many values", "use fewer aliases");
 }
 
 static struct yaml_node *add_node(struct builder *builder, enum yaml_kind kind)
 {
 	if (builder->node_count == builder->node_max) {
-		refuse(builder, "the file has too many values", "split it");
+		refuse(builder, "the file has too many values", builder->limits->fix);
 		return NULL;
 	}
 	struct yaml_node *node = &builder->yaml->nodes[builder->node_count++];
@@ -147,7 +153,7 @@ static struct bytes token_text(struct fy_token *token)
 static const char *store_text(struct builder *builder, struct bytes text)
 {
 	if (text.size + 1 > builder->text_max - builder->text_size) {
-		refuse(builder, "the file's strings are too long", "split it");
+		refuse(builder, "the file's strings are too long", builder->limits->fix);
 		return NULL;
 	}
 	char *copy = builder->yaml->texts + builder->text_size;
@@ -162,7 +168,7 @@ static bool add_anchor(struct builder *builder, struct fy_token *token, const st
 	if (!token)
 		return true;
 	if (builder->anchor_count == ANCHORS_MAX)
-		return refuse(builder, "the file has more than 256 anchors", "split it");
+		return refuse(builder, "the file has more than 256 anchors", "use fewer");
 	const char *name = store_text(builder, token_text(token));
 	if (name)
 		builder->anchors[builder->anchor_count++] = (struct anchor){ name, node, cost };
@@ -437,21 +443,23 @@ static bool check_characters(struct builder *builder, struct bytes text)
 	return true;
 }
 
-struct limits {
-	size_t size, nodes;
-	const char *too_large;
-};
-static const struct limits small_limits = { YAML_SIZE_MAX, YAML_NODES_MAX, "the file is larger than 64 KiB" };
-static const struct limits large_limits = { YAML_LARGE_SIZE_MAX, YAML_LARGE_NODES_MAX,
-	"the file is larger than 4 MiB" };
+static const struct limits small_limits = { YAML_SIZE_MAX, YAML_NODES_MAX, COST_MAX, "the file is larger than 64 KiB",
+	"split it" };
+static const struct limits large_limits = { YAML_LARGE_SIZE_MAX, YAML_LARGE_NODES_MAX, COST_MAX,
+	"the file is larger than 4 MiB", "split it" };
+static const struct limits table_limits = { YAML_TABLE_SIZE_MAX, YAML_TABLE_NODES_MAX,
+	YAML_TABLE_SIZE_MAX + YAML_TABLE_NODES_MAX *NODE_COST, "the file is larger than 24 MiB",
+	"use fewer grants, on shorter prefixes" };
 
 static bool parse_within(const struct limits *limits, const char *source, struct bytes text, struct yaml *yaml,
 	struct config_errors *errors)
 {
 	*yaml = (struct yaml){ .source = source };
-	struct builder builder = { .yaml = yaml, .errors = errors, .here = { .line = 1, .column = 1 } };
+	struct builder builder = {
+		.yaml = yaml, .errors = errors, .limits = limits, .here = { .line = 1, .column = 1 }
+	};
 	if (text.size > limits->size)
-		return refuse(&builder, limits->too_large, "split it");
+		return refuse(&builder, limits->too_large, limits->fix);
 	if (!check_characters(&builder, text))
 		return false;
 	bool may_merge = text.size > 0 && memchr(text.data, '<', text.size);
@@ -510,6 +518,16 @@ bool yaml_parse_large(const char *source, struct bytes text, struct yaml *yaml, 
 bool yaml_load_large(const char *path, struct yaml *yaml, struct config_errors *errors)
 {
 	return load_within(&large_limits, path, yaml, errors);
+}
+
+bool yaml_parse_table(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors)
+{
+	return parse_within(&table_limits, source, text, yaml, errors);
+}
+
+bool yaml_load_table(const char *path, struct yaml *yaml, struct config_errors *errors)
+{
+	return load_within(&table_limits, path, yaml, errors);
 }
 
 void yaml_free(struct yaml *yaml)

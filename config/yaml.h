@@ -11,6 +11,7 @@
 
 enum { YAML_SIZE_MAX = 64 << 10, YAML_DEPTH_MAX = 8, YAML_NODES_MAX = 40000, YAML_QUOTE_MAX = 48 };
 enum { YAML_LARGE_SIZE_MAX = 4 << 20, YAML_LARGE_NODES_MAX = 100000 };
+enum { YAML_TABLE_SIZE_MAX = 24 << 20, YAML_TABLE_NODES_MAX = 2500000 };
 
 enum yaml_kind { YAML_SCALAR = 1, YAML_LIST = 2, YAML_MAP = 3 };
 
@@ -40,6 +41,9 @@ bool yaml_load(const char *path, struct yaml *yaml, struct config_errors *errors
 /* With the YAML_LARGE limits, for files that may hold 10,000 bindings. Nodes never read such files. */
 bool yaml_parse_large(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors) MUST;
 bool yaml_load_large(const char *path, struct yaml *yaml, struct config_errors *errors) MUST;
+/* With the YAML_TABLE limits, which hold the export of a full access table. Such a file cannot be split. */
+bool yaml_parse_table(const char *source, struct bytes text, struct yaml *yaml, struct config_errors *errors) MUST;
+bool yaml_load_table(const char *path, struct yaml *yaml, struct config_errors *errors) MUST;
 void yaml_free(struct yaml *yaml);
 
 /* The reason is the strings one after the other; NULLs are skipped. Ends with a NULL after `cure`'s place:

@@ -228,6 +228,28 @@ static void test_an_exported_file_reads_back(void **state)
 	free(text);
 }
 
+/* An access file cannot be split, so one file must hold whatever the table does. */
+static void test_a_file_holds_a_full_table(void **state)
+{
+	enum { GRANTS = 150000 };
+	char *text;
+	size_t size;
+	FILE *out = open_memstream(&text, &size);
+
+	(void)state;
+	fputs("principals:\n  client:a:\n    grants:\n", out);
+	for (unsigned i = GRANTS; i > 0; i--)
+		fprintf(out, "      \"t/%07u/\": [read, write]\n", i);
+	fclose(out);
+	struct access_draft draft = parsed(text);
+	struct buffer *records = access_draft_encode(&draft);
+	assert_int_equal(access_draft_find(&draft, "client:a")->grant_count, GRANTS);
+	assert_in_range(records->size, ACCESS_TABLE_SIZE_MAX / 10 * 9, ACCESS_TABLE_SIZE_MAX);
+	buffer_unref(records);
+	access_draft_free(&draft);
+	free(text);
+}
+
 static void test_mistakes_in_a_file_are_named(void **state)
 {
 	static const char *const cases[][2] = {
@@ -263,6 +285,7 @@ int main(void)
 		cmocka_unit_test(test_decoding_verifies_the_digest),
 		cmocka_unit_test(test_a_table_that_does_not_fit_grants_nothing),
 		cmocka_unit_test(test_an_exported_file_reads_back),
+		cmocka_unit_test(test_a_file_holds_a_full_table),
 		cmocka_unit_test(test_mistakes_in_a_file_are_named),
 	};
 	return cmocka_run_group_tests(tests, make_words, NULL);
