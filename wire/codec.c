@@ -186,7 +186,7 @@ static void adopt_reply_decode(struct unpacker *unpacker, struct message_adopt_r
 
 static size_t value_size_max(const struct message_request *ask)
 {
-	return ask->operation == OPERATION_TXN || ask->operation == OPERATION_GET_MANY ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
+	return request_has_parts(ask) ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
 }
 
 enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8, REQUEST_TXN_STEP = 16 };

@@ -334,6 +334,14 @@ bool command_peek_guard(struct bytes body, struct command_guard *guard)
 	return !unpacker.bad;
 }
 
+uint64_t command_row_version(const struct command *command, uint64_t entry_version)
+{
+	struct txn_step step;
+	if (txn_step_kind(command->txn_step) != TXN_STEP_COMMIT || !txn_step_decode(command->txn_step, &step))
+		return entry_version;
+	return step.version;
+}
+
 bool command_is_split(struct bytes body)
 {
 	const uint8_t *head = body.data;

@@ -80,6 +80,15 @@ static inline bool command_is_of_keys(uint8_t kind)
 	return command_is_write(kind) || kind == COMMAND_EXPIRE;
 }
 
+/* Whether a write that succeeds changes its keys. Of the steps of a cross-shard transaction, only a COMMIT does. */
+static inline bool command_changes_keys(const struct command *command)
+{
+	return command_is_write(command->kind) && txn_step_writes(txn_step_kind(command->txn_step));
+}
+
+/* The version of the values that a decoded write stores, if its log entry has `entry_version`. */
+uint64_t command_row_version(const struct command *command, uint64_t entry_version);
+
 /* Rows of a kind, one after the other. False: no room (nothing was packed), or one of the bounds above is reached. */
 bool command_row_add(uint8_t kind, struct packer *packer, const struct command_row *row);
 /* False: no more, or malformed (the unpacker says which). */

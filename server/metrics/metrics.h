@@ -155,6 +155,17 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Requests that were served only because access control is off. Counted from the first grant")          \
 	X(ACCESS_DENIED, "access_denied", COUNTER, "", "missing",                                                      \
 		"Requests refused by access control. missing: read, write, home, role")                                \
+	X(TXN_PIECES, "txn_pieces", COUNTER, "", "result",                                                             \
+		"Pieces of cross-shard transactions answered by this node. result: prepared, conflict, aborted, "      \
+		"read_lock")                                                                                           \
+	X(TXN_RECOVERIES, "txn_recoveries", COUNTER, "", "outcome",                                                    \
+		"Transactions that a shard led here finished for a stalled client. outcome: committed, aborted")       \
+	X(TXN_LOCK_TIMEOUTS, "txn_lock_timeouts", COUNTER, "", "",                                                     \
+		"Requests answered busy after waiting 1 s for a transaction's lock")                                   \
+	X(TXN_HELD, "txn_held", GAUGE, "", "kind",                                                                     \
+		"Unresolved pieces, and records of outcomes, in this node's replicas. kind: piece, commit, abort")     \
+	X(TXN_OLDEST_LOCK, "txn_oldest_lock_seconds", GAUGE, "seconds", "",                                            \
+		"Age of the oldest transaction lock in this node's replicas; 0 if there is none")                      \
 	X(RATE_LIMITED, "rate_limited", COUNTER, "", "port",                                                           \
 		"Requests refused because their principal exceeded its rate limit. port: native, redis, http")         \
 	X(CERTIFICATE, "cert_not_after_timestamp_seconds", GAUGE, "seconds", "role",                                   \

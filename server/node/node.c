@@ -134,6 +134,7 @@ static uint64_t turn_take(struct node *node, struct list *turns)
 	hosted->queued = false;
 	driver_turn(hosted->driver, node->time);
 	collector_notice(node, hosted);
+	txn_notice(node, hosted);
 	node_touch(node, hosted);
 	if (driver_applied(hosted->driver) != applied)
 		gateway_changes_look(node, hosted);
@@ -207,6 +208,8 @@ void node_turn(struct node *node)
 		subject_jobs_run(node);
 	if (node->collectors.wake_ns <= node->time.now_ns && !node->failed)
 		collectors_run(node);
+	if (node->txns.wake_ns <= node->time.now_ns && !node->failed)
+		txn_run(node);
 	node_backup_run(node);
 	access_log_run(node);
 	if (node->erasure.next_ns <= node->time.now_ns)
@@ -420,6 +423,10 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 	case MESSAGE_SUBJECT_REPLY:
 		subject_reply_received(node, from, &message->subject_reply);
 		break;
+	case MESSAGE_TXN_QUERY:
+	case MESSAGE_TXN_ANSWER:
+		txn_received(node, from, message);
+		break;
 	case MESSAGE_ADMIN:
 		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message) &&
 			!access_log_from_peer(node, from, message))
@@ -583,6 +590,8 @@ uint64_t node_deadline(const struct node *node)
 		deadline = node->tick_ns;
 	if (node->outside.next_ns < deadline)
 		deadline = node->outside.next_ns;
+	if (node->txns.wake_ns < deadline)
+		deadline = node->txns.wake_ns;
 	if (node->moves.wake_ns < deadline)
 		deadline = node->moves.wake_ns;
 	if (node->collectors.wake_ns < deadline)

@@ -36,6 +36,7 @@
 #include "server/node/placement/split.h"
 #include "server/node/recovery/fence.h"
 #include "server/node/telemetry/trace.h"
+#include "server/node/txn/txn.h"
 #include "storage/identity.h"
 
 enum {
@@ -154,6 +155,7 @@ struct pending {
 	uint8_t status;		 /* once it is answered */
 	struct phases phases;
 	struct pending_subject subject;
+	struct pending_txn txn;
 	struct logged_request *logged; /* NULL unless the policy has an access log. */
 	bool erases;		       /* A scan for an erasure. */
 	uint64_t restore_version;      /* As in the request. */
@@ -279,6 +281,7 @@ struct node {
 	struct node_conditions conditions;
 	struct moves moves;
 	struct subject_jobs subject_jobs;
+	struct node_txns txns;
 	struct collectors collectors;
 	struct access_logs *access_logs; /* NULL until the node is admitted. */
 	struct node_backup *backup;	 /* NULL until the node is admitted. */
@@ -344,6 +347,8 @@ void gateway_changes_end(struct node *node, struct hosted *hosted); /* the repli
 /* gateway_read.c */
 /* The rules and the map speak against an answer from here, by now. True: that was answered. */
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
+/* After rows were read. False: the lease has lapsed, and the read comes back after a round of ReadIndex. */
+bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
 void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, const struct subject_route *route);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);

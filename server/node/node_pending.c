@@ -56,6 +56,7 @@ void pending_release(struct node *node, struct pending *pending)
 		buffer_unref(pending->key);
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
+	buffer_unref(pending->txn.keys);
 	memset(pending, 0, offsetof(struct pending, place));
 	pending->place.text[0] = '\0';
 	actor_clear(&pending->actor);

@@ -370,6 +370,7 @@ void driver_expired(struct driver *driver, struct node_time time)
 		(driver_flush_deadline(driver) <= time.now_ns || driver_erase_deadline(driver) <= time.now_ns))
 		driver_log_trim(driver, time);
 	split_point_expired(driver);
+	intents_wake(driver);
 	driver_expire_arm(driver, time);
 }
 
@@ -406,6 +407,8 @@ uint64_t driver_deadline(const struct driver *driver)
 		deadline = divergence_deadline(driver);
 	if (split_point_deadline(driver) < deadline)
 		deadline = split_point_deadline(driver);
+	if (intents_deadline(driver) < deadline)
+		deadline = intents_deadline(driver);
 	if (reseed < deadline)
 		deadline = reseed;
 	if (expire < deadline)

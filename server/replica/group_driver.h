@@ -31,6 +31,7 @@ struct driver_outcome {
 	uint32_t part;			 /* CONFLICT of a transaction: which of its parts, from 0 */
 	struct bytes key;		 /* and its key; borrowed for the call */
 	bool duplicate;			 /* a retry: this is the first one's answer */
+	bool claimed;			 /* The entry wrote a subject's marker, whatever its status. */
 	bool degraded;			 /* perhaps on one copy and the witness only (docs/witness.md) */
 	uint64_t leader;		 /* replica id, with NOT_LEADER */
 	const struct write_times *times; /* server/group_driver_queue.h; borrowed for the call; NULL: not known */
@@ -154,6 +155,7 @@ struct driver_read_of {
 	uint64_t key_hash;    /* hash64 of the key */
 	struct bytes prefix;  /* SCAN; borrowed for the call */
 	uint64_t marker_hash; /* hash64 of the marker that a read of one key depends on; 0: none. */
+	struct bytes parts;   /* Further keys, as the parts of a transaction; borrowed for the call. */
 };
 enum driver_read_now driver_read_by_lease(
 	struct driver *driver, uint64_t token, const struct driver_read_of *of, uint64_t now_ns);

@@ -136,9 +136,24 @@ static enum status state_at(
 	return status;
 }
 
-static enum status expire_apply(struct driver *driver, struct apply *apply, const struct applying *at)
+static struct txn_entry txn_entry_of(struct apply *apply, struct applying *at)
+{
+	return (struct txn_entry){ apply->batch, &at->entry, &at->command, at->body, &at->outcome, &apply->obsoletes };
+}
+
+static bool key_is_locked(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	if (driver->intents.table == NULL)
+		return false;
+	const struct txn_entry entry = txn_entry_of(apply, at);
+	return intents_block_write(driver, &entry);
+}
+
+static enum status expire_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	struct key_state state;
+	if (key_is_locked(driver, apply, at))
+		return STATUS_OK;
 	enum status status = state_of(driver, apply, at->command.key, &state);
 	if (status == STATUS_OK && expire_reached(state, at->entry.version))
 		value_ends(apply, at->command.key, &state);
@@ -191,18 +206,20 @@ static enum status txn_judge(struct driver *driver, struct apply *apply, struct 
 /* Its writes are blind: what is left of the ends of former values is cleaned away. */
 static enum status txn_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
-	const uint64_t expires_us = driver_expires_us(&at->command, at->entry.version);
+	const uint64_t version = command_row_version(&at->command, at->entry.version);
+	const uint64_t expires_us = driver_expires_us(&at->command, version);
 	struct unpacker parts;
 	struct txn_part part;
-	at->outcome.version = at->entry.version;
-	enum status status = txn_judge(driver, apply, at);
+	at->outcome.version = version;
+	/* The expectations of a COMMIT were checked by its PREPARE. */
+	enum status status = at->command.txn_step.size == 0 ? txn_judge(driver, apply, at) : STATUS_OK;
 	if (status != STATUS_OK || at->outcome.status != STATUS_OK)
 		return status;
 	unpack_init(&parts, at->command.value);
 	while (txn_part_next(&parts, &part)) {
 		if (part.kind == TXN_PUT)
 			write_row(driver, apply, part.key, part.value,
-				(struct key_state){ part.version != 0 ? part.version : at->entry.version,
+				(struct key_state){ part.version != 0 ? part.version : version,
 					part.ends ? part.expires_us : expires_us },
 				part.large);
 		else if (part.kind == TXN_DELETE)
@@ -230,6 +247,7 @@ static enum status guard_apply(struct driver *driver, struct apply *apply, struc
 	}
 	if (guard->claim.size > 0)
 		write_value(driver, apply, guard->marker, guard->claim, (struct key_state){ at->entry.version, 0 });
+	at->outcome.claimed = guard->claim.size > 0;
 	if (guard->kind == GUARD_ARRIVES)
 		apply->markers->arrival_index = at->entry.index;
 	return STATUS_OK;
@@ -267,6 +285,37 @@ static enum status write_apply(struct driver *driver, struct apply *apply, struc
 			(struct key_state){ at->entry.version, driver_expires_us(command, at->entry.version) });
 	}
 	return STATUS_OK;
+}
+
+/* A PREPARE or LOCK. */
+static enum status prepare_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct txn_entry entry = txn_entry_of(apply, at);
+	enum status status = intents_make_table(driver);
+	if (status == STATUS_OK && intents_admit(driver, &entry))
+		status = txn_judge(driver, apply, at);
+	return status == STATUS_OK ? intents_end_prepare(driver, &entry) : status;
+}
+
+/* Any later step. Locks have kept fences and subject jobs away from a piece's keys, and repeating it changes nothing.
+ */
+static enum status resolve_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct txn_entry entry = txn_entry_of(apply, at);
+	const enum status status = intents_resolve(driver, &entry);
+	if (status != STATUS_OK || at->outcome.status != STATUS_OK || at->outcome.duplicate ||
+		at->command.value.size == 0)
+		return status;
+	return write_apply(driver, apply, at);
+}
+
+static bool fence_waits(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct txn_entry entry = txn_entry_of(apply, at);
+	if (at->command.kind != COMMAND_FENCE || !intents_block_fence(driver, &entry))
+		return false;
+	at->outcome.status = STATUS_LOCKED;
+	return true;
 }
 
 /* One fenced key keeps the whole transaction out. */
@@ -420,6 +469,10 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		return archive_apply(driver, apply->batch, &at->entry, command);
 	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
 		return expire_apply(driver, apply, at);
+	if (txn_step_kind(command->txn_step) >= TXN_STEP_COMMIT)
+		return resolve_apply(driver, apply, at);
+	if (fence_waits(driver, apply, at))
+		return STATUS_OK;
 	if (!command_is_write(command->kind)) /* Rows of other shards may also go without a log entry. */
 		markers_clear(apply->markers);
 	if (command->ordered && !admit_move(driver, apply, at))
@@ -446,12 +499,16 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		at->outcome.status = STATUS_STALE_MAP;
 		return STATUS_OK;
 	}
+	if (command->txn_step.size == 0 && key_is_locked(driver, apply, at)) {
+		at->outcome.status = STATUS_LOCKED;
+		return STATUS_OK;
+	}
 	if (guard_has_marker(&command->guard))
 		status = guard_apply(driver, apply, at);
 	if (status != STATUS_OK || at->outcome.status != STATUS_OK) /* Like a fence, a guard leaves no record. */
 		return status;
-	status = write_apply(driver, apply, at);
-	if (status == STATUS_OK && command->client != 0) {
+	status = command->txn_step.size == 0 ? write_apply(driver, apply, at) : prepare_apply(driver, apply, at);
+	if (status == STATUS_OK && command->client != 0 && at->outcome.status != STATUS_LOCKED) {
 		struct session_result result = { .client = command->client,
 			.sequence = command->sequence,
 			.version = at->outcome.version,
@@ -469,7 +526,8 @@ static enum effect effect_of(const struct applying *at, bool ended)
 	bool did = at->outcome.status == STATUS_OK && !at->outcome.duplicate;
 	if (kind == COMMAND_EXPIRE)
 		return ended ? EFFECT_WHOLE : EFFECT_NONE;
-	if (did && (command_is_write(kind) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE || kind == COMMAND_IMPORT))
+	if (did && (command_changes_keys(&at->command) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE ||
+			   kind == COMMAND_IMPORT))
 		return EFFECT_WHOLE;
 	if (!ended)
 		return EFFECT_NONE;
@@ -622,7 +680,8 @@ void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const s
 	struct driver_outcome told = *outcome;
 	told.times = &times;
 	/* A fence says that this copy happened nowhere; another one may come when the fence is gone. */
-	if (waiter->doubtful && (told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME))
+	if (waiter->doubtful &&
+		(told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME || told.status == STATUS_LOCKED))
 		told.status = STATUS_UNKNOWN_OUTCOME;
 	waiters_pop_first(&driver->waiters);
 	driver_tell(driver, token, &told);
@@ -637,10 +696,23 @@ static struct bytes key_that_differs(const struct applying *at)
 	return part.key;
 }
 
+/* True if the entry's proposer is here, and will propose it again when the lock is gone. */
+static bool waits_for_lock(struct driver *driver, const struct applying *at)
+{
+	const struct waiter *waiter = waiters_first(&driver->waiters);
+	if (at->outcome.status != STATUS_LOCKED || !waiter || waiter->index != at->entry.index ||
+		!intents_park(driver, waiter, &at->entry, at->body))
+		return false;
+	waiters_pop_first(&driver->waiters);
+	return true;
+}
+
 static void apply_report(struct driver *driver, struct apply *apply)
 {
 	for (uint32_t i = 0; i < apply->count; i++) {
 		struct applying *at = &apply->at[i];
+		if (waits_for_lock(driver, at))
+			continue;
 		at->outcome.key = key_that_differs(at);
 		if (at->command.split && at->outcome.status == STATUS_OK)
 			split_point_reached(driver, &at->command);
@@ -729,4 +801,5 @@ void driver_apply(struct driver *driver, struct node_time time)
 	driver_step(driver, &event, time);
 	driver_rounds_applied(driver);
 	driver_held_applied(driver);
+	intents_wake(driver);
 }

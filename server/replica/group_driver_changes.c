@@ -127,7 +127,7 @@ enum status driver_changes(struct driver *driver, uint64_t index, struct driver_
 		status = command_decode(buffer_bytes(changes->body), &command);
 	if (status != STATUS_OK)
 		return STATUS_NOT_FOUND;
-	changes->version = entry.version;
+	changes->version = command_row_version(&command, entry.version);
 	changes->size = entry.size;
 	of_command(changes, &command, effect);
 	return STATUS_OK;

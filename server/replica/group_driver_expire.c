@@ -147,6 +147,7 @@ struct look {
 	struct engine_batch *batch; /* what is cleaned */
 	uint64_t wall_us, next_us;  /* next_us: of the first row that stays */
 	uint32_t proposed;
+	uint32_t locked; /* Rows that are read again when a transaction releases their keys. */
 	size_t proposed_bytes;
 	bool waits; /* a value that has ended was not proposed: there is no room, or another leads */
 };
@@ -199,6 +200,14 @@ static enum status row_look(
 	if (status != STATUS_OK)
 		return status;
 	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
+		bool first;
+		/* One EXPIRE reserves the key, so that overlapping locks cannot keep it alive. */
+		if (driver->leads && intents_defer_expiry(driver, key, when_us, &first)) {
+			look->locked++;
+			if (first)
+				propose(driver, look, key, time);
+			return STATUS_OK;
+		}
 		stays(look, when_us); /* until the entry is applied */
 		propose(driver, look, key, time);
 		return STATUS_OK;
@@ -215,9 +224,11 @@ static enum status rows_look(struct driver *driver, struct look *look, struct no
 {
 	const struct expiry_page *page = driver->expiring.page;
 	enum status status = page->status;
-	stays(look, page->next_us);
 	for (uint32_t i = 0; status == STATUS_OK && i < page->count; i++)
 		status = row_look(driver, look, page->rows[i].when_us, page->rows[i].key, time);
+	/* Pages begin at a time, so a whole page of locked rows with one time would be read for ever. */
+	const bool stuck = look->locked > 0 && look->locked == page->count && page->rows[0].when_us == page->next_us;
+	stays(look, stuck ? page->next_us + 1 : page->next_us);
 	return status;
 }
 

@@ -330,6 +330,7 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 		.size = (uint32_t)body->size,
 		.origin = (uint16_t)from };
 	struct proposal proposal = { .body = body, .token = number };
+	intents_raise_versions(driver, &command);
 	status = proposals_push(&driver->proposals, &entry, &proposal);
 	if (status != STATUS_OK)
 		buffer_unref(body);

@@ -16,6 +16,7 @@
  *   group_driver_repair.c    entries that the disk lost, fetched from peers
  *   group_driver_reseed.c    an engine that the disk damaged, replaced by a peer's state
  *   group_driver_label.c     what a replica knows of itself outside of its engine, for that
+ *   intents_internal.h       lists the files for transactions across shards
  *   polling.c                recovery after the disk lost votes or entries
  *   divergence.c             evidence of conflicts with committed entries
  *
@@ -33,6 +34,7 @@
 #include "server/replica/group_driver_overlay.h"
 #include "server/replica/group_driver_queue.h"
 #include "server/replica/group_driver_tail.h"
+#include "server/replica/intents_internal.h"
 #include "server/replica/markers.h"
 #include "server/replica/move_marks.h"
 #include "server/replica/node_time.h"
@@ -275,6 +277,7 @@ struct driver {
 	struct split_point split;
 	struct markers markers;
 	struct archive archive;
+	struct intents intents;
 	struct upload_tracker uploads;
 };
 

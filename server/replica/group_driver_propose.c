@@ -11,6 +11,10 @@ void driver_tell(struct driver *driver, uint64_t token, const struct driver_outc
 {
 	if (token == TOKEN_EXPIRE)
 		driver_expire_decided(driver, outcome->status);
+	else if (token == TOKEN_TXN_MAINTAIN)
+		driver->intents.maintaining--;
+	else if (token == TOKEN_TXN_PREVENT)
+		driver->intents.preventing--;
 	else
 		driver->owner->proposed(driver->owner->arg, driver, token, outcome);
 }
@@ -87,6 +91,7 @@ void driver_propose(
 		driver->version_floor = command->version;
 	if (command->guard.version_floor > driver->version_floor)
 		driver->version_floor = command->guard.version_floor;
+	intents_raise_versions(driver, command);
 	if (command->guard.claim.size > 0) /* It writes two keys. */
 		key_hash = 0;
 	gather(driver, body, key_hash, token, !forwardable);
@@ -420,6 +425,7 @@ void driver_turn(struct driver *driver, struct node_time time)
 void driver_queues_end(struct driver *driver)
 {
 	refusals_answer(driver, 0);
+	intents_end(driver);
 	proposals_refused(driver, (uint32_t)proposals_count(&driver->proposals), STATUS_NOT_LEADER, 0);
 	driver_forwards_lost(driver);
 	driver_waiters_lost(driver, 0);

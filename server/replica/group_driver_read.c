@@ -16,6 +16,7 @@
 
 #include "base/hash.h"
 #include "wire/command_keys.h"
+#include "wire/txn.h"
 
 enum { HOLD_SLOTS = 512 };
 
@@ -98,10 +99,25 @@ static uint64_t hold_for_prefix(const struct driver *driver, struct bytes prefix
 	return 0;
 }
 
+static uint64_t hold_for_keys(struct driver *driver, const struct driver_read_of *of)
+{
+	uint64_t index = hold_for_key(driver, of->key_hash);
+	struct unpacker parts;
+	struct txn_part part;
+	if (of->parts.size == 0)
+		return index;
+	unpack_init(&parts, of->parts);
+	while (txn_part_next(&parts, &part)) {
+		const uint64_t held = hold_for_key(driver, hash64(part.key));
+		index = held > index ? held : index;
+	}
+	return index;
+}
+
 /* What the read must wait for; at most `applied`: nothing. An index that was cut off stands for the log's end. */
 static uint64_t hold_index(struct driver *driver, const struct driver_read_of *of)
 {
-	uint64_t index = of->scan ? hold_for_prefix(driver, of->prefix) : hold_for_key(driver, of->key_hash);
+	uint64_t index = of->scan ? hold_for_prefix(driver, of->prefix) : hold_for_keys(driver, of);
 	if (of->marker_hash != 0 && hold_for_key(driver, of->marker_hash) > index)
 		index = hold_for_key(driver, of->marker_hash);
 	return index < driver->tail.last ? index : driver->tail.last;

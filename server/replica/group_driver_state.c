@@ -12,6 +12,7 @@
  *   marks   "move/" operation, source    progress of online moves (move_marks.c); feature level 2
  *   marks   "sweep/" operation, cursor   progress of a purge (sweep.c); feature level 2
  *   marks   "archive", "effects/" block  progress of backups (archive_marks.c, archive_effects.c); feature level 2
+ *   marks   "txn/" ...                   transactions across shards (intents_table.c); feature level 2
  *   marks   "terms"                      the term history (divergence.c); feature level 2
  *   marks   "fence/" operation           the FENCE command
  *   sessions client, slot (big-endian)   version u8, client, sequence, version, index, status, part
@@ -446,6 +447,7 @@ void state_forget(struct driver *driver)
 	move_marks_free(&driver->move_marks);
 	sweeps_free(&driver->sweeps);
 	archive_forget(driver);
+	intents_forget(driver);
 	free(driver->sessions_memory);
 	driver->sessions_memory = NULL;
 	driver->sessions = NULL;
@@ -484,6 +486,8 @@ enum status state_load(struct driver *driver)
 		status = expire_load(driver);
 	if (status == STATUS_OK && driver->sessions)
 		status = archive_load(driver);
+	if (status == STATUS_OK && driver->sessions)
+		status = intents_load(driver);
 	if (status == STATUS_OK && driver_is_meta(driver))
 		status = meta_load(driver);
 	return status;

@@ -45,7 +45,7 @@ static bool add_command(struct driver *driver, struct written_keys *keys, const 
 		for (struct command_row row; !found && command_row_next(kind, &items, &row);)
 			found = add_key(driver, keys, row.key);
 	}
-	return found || command->kind == COMMAND_SWEEP;
+	return found || command->kind == COMMAND_SWEEP || command->txn_step.size > 0;
 }
 
 static bool add_entry(struct driver *driver, struct written_keys *keys, uint64_t index)

@@ -118,14 +118,29 @@ uint32_t driver_recovery_stamp(const struct driver *driver)
 	return (uint32_t)(hash64(pack_result(&packer)) % UINT32_MAX);
 }
 
-bool driver_may_have_lost(const struct driver *driver, uint64_t version)
+static bool lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed)
 {
 	struct buffer *row = NULL;
 	struct unpacker unpacker;
 	if (engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(LOST_ROW), &row) != STATUS_OK)
 		return false;
 	unpack_init(&unpacker, buffer_bytes(row));
-	const uint64_t survived = unpack_u64(&unpacker), resumed = unpack_u64(&unpacker);
+	*survived = unpack_u64(&unpacker);
+	*resumed = unpack_u64(&unpacker);
 	buffer_unref(row);
+	return true;
+}
+
+bool driver_may_have_lost(const struct driver *driver, uint64_t version)
+{
+	uint64_t survived, resumed;
+	if (!lost_versions(driver, &survived, &resumed))
+		return false;
 	return version > survived && version < resumed;
+}
+
+bool driver_predates_loss(const struct driver *driver, uint64_t version)
+{
+	uint64_t survived, resumed;
+	return lost_versions(driver, &survived, &resumed) && version <= survived;
 }

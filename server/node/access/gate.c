@@ -113,7 +113,8 @@ bool node_access_refuses(
 	}
 	if (map->access.changed_epoch == 0 || ask->restore_version != 0)
 		return false;
-	if (who->role != PEER_NODE && node_rate_refuses(node, connection, principal, message))
+	if (who->role != PEER_NODE && !txn_releases_locks(node, ask) &&
+		node_rate_refuses(node, connection, principal, message))
 		return true;
 	const struct request_verdict verdict = judge(node, principal, ask);
 	if (verdict.missing == 0)
@@ -135,12 +136,14 @@ bool node_access_refuses(
 
 bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size)
 {
-	const struct message_request ask = { .operation =
-						     pending->kind == PENDING_READ ? OPERATION_GET : OPERATION_SCAN,
-		.key = buffer_bytes(pending->key) };
+	struct message_request ask = { .operation = pending->kind == PENDING_READ ? OPERATION_GET : OPERATION_SCAN,
+		.key = buffer_bytes(pending->key),
+		.value = buffer_bytes(pending->txn.keys) };
 
 	if (!node_map_in_force(node)->access.settings.enabled || pending->restore_version != 0)
 		return true;
+	if (pending->txn.keys != NULL)
+		ask.operation = OPERATION_GET_MANY;
 	const struct request_verdict verdict = judge(node, pending->actor.principal, &ask);
 	if (verdict.missing == 0)
 		return true;

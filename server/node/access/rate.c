@@ -63,7 +63,7 @@ uint64_t node_rate_admit(
 	return wait_ns;
 }
 
-/* One token, or one for each key that a transaction writes. */
+/* One token, or one for each key that a transaction writes or a GET_MANY returns. */
 static uint32_t cost_of(const struct message_request *ask)
 {
 	struct unpacker parts;
@@ -71,8 +71,8 @@ static uint32_t cost_of(const struct message_request *ask)
 	uint32_t writes = 0;
 
 	unpack_init(&parts, ask->value);
-	while (ask->operation == OPERATION_TXN && txn_part_next(&parts, &part))
-		writes += part.kind != TXN_EXPECT;
+	while (request_has_parts(ask) && txn_part_next(&parts, &part))
+		writes += part.kind != TXN_EXPECT || (ask->operation == OPERATION_GET_MANY && ask->limit != 1);
 	return writes > 0 ? writes : 1;
 }
 

@@ -56,7 +56,7 @@ static struct request_verdict judge_part(const struct judged_request *request, c
 
 	if (binding != NULL)
 		return judge_reserved(request, binding, part);
-	if (request->ask->operation != OPERATION_TXN)
+	if (request->ask->operation != OPERATION_TXN) /* Includes a GET_MANY, which needs the right to read. */
 		return needs(request, part->kind == TXN_EXPECT ? ACCESS_READ : ACCESS_WRITE, part->key, "this key");
 	if (part->kind != TXN_EXPECT)
 		return needs(request, ACCESS_WRITE, part->key, "a key of this transaction");
@@ -127,6 +127,7 @@ static struct request_verdict (*const rules[UINT8_MAX + 1])(const struct judged_
 	[OPERATION_PING] = judge_ping,
 	[OPERATION_CHANGES] = judge_range,
 	[OPERATION_SUBJECT_JOB] = judge_subject_job,
+	[OPERATION_GET_MANY] = judge_transaction,
 };
 
 bool request_has_rule(uint8_t operation)

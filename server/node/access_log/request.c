@@ -72,6 +72,7 @@ static uint8_t action_of(const struct message_request *ask)
 {
 	switch (ask->operation) {
 	case OPERATION_GET:
+	case OPERATION_GET_MANY:
 		return ACTION_GET;
 	case OPERATION_SCAN:
 		return ACTION_SCAN;
@@ -84,11 +85,6 @@ static uint8_t action_of(const struct message_request *ask)
 			return ACTION_RESTORE;
 		return ask->operation == OPERATION_DELETE ? ACTION_DELETE : ACTION_PUT;
 	}
-}
-
-static bool has_parts(const struct message_request *ask)
-{
-	return ask->operation == OPERATION_TXN;
 }
 
 /* A step of an upload counts once, by its last part. The wait of an erasure for the key's uploads touches no data. */
@@ -106,7 +102,7 @@ static void describe_request(
 
 	request->lists = action == ACTION_SCAN || action == ACTION_WATCH;
 	request->writes = action > ACTION_CHECK;
-	if (!has_parts(ask)) {
+	if (!request_has_parts(ask)) {
 		request->keys[request->count++] = request->lists ? describe_prefix(map, ask->key, action)
 								 : describe_key(map, request->log, ask->key, action);
 		return;
@@ -115,6 +111,8 @@ static void describe_request(
 	while (request->count < REQUEST_KEYS_MAX && txn_part_next(&parts, &part)) { /* A longer one is refused. */
 		uint8_t part_action = part.kind == TXN_EXPECT ? ACTION_CHECK : action;
 
+		if (action == ACTION_GET && ask->limit != 1) /* Otherwise it returns only versions. */
+			part_action = ACTION_GET;
 		if (!part_is_logged(&part, parts.at == parts.size))
 			continue;
 		if (part.kind == TXN_DELETE && action == ACTION_PUT && !key_is_internal(part.key))
@@ -181,7 +179,8 @@ bool access_log_begin(
 	const struct message_request *ask = &message->ask;
 	struct policy_log *log;
 
-	if (ask->operation == OPERATION_PING)
+	/* A resolve reads and writes nothing that its PREPARE has not recorded. */
+	if (ask->operation == OPERATION_PING || txn_step_resolves(txn_step_kind(ask->txn_step)))
 		return true;
 	if (!find_log(node, ask->policy, &log) ||
 		(log != NULL && !takes_records(log) && node_hosted(node, ask->shard) != NULL)) {

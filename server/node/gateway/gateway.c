@@ -75,7 +75,7 @@ static bool of_prefix(const struct message_request *ask)
 
 static bool reads(const struct message_request *ask)
 {
-	return ask->operation == OPERATION_GET || of_prefix(ask);
+	return ask->operation == OPERATION_GET || ask->operation == OPERATION_GET_MANY || of_prefix(ask);
 }
 
 /* The key, or each of a transaction's, is bound to that policy and lies in that shard. */
@@ -88,7 +88,7 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 		return false;
 	if (of_prefix(ask))
 		return true;
-	if (ask->operation != OPERATION_TXN)
+	if (!request_has_parts(ask))
 		return key_fits(map, shard, ask->policy, ask->key);
 	unpack_init(&parts, ask->value);
 	while (txn_part_next(&parts, &part))
@@ -110,7 +110,7 @@ static bool restores_moved_subject(const struct cluster_map *map, const struct s
 
 /* The keys, judged by our own map. NULL: answered. */
 static const struct policy *judge_keys(struct node *node, uint64_t connection, const struct peer_identity *who,
-	const struct message *message, struct subject_route *route)
+	const struct message *message, bool as_reader, struct subject_route *route)
 {
 	const struct message_request *ask = &message->ask;
 	const struct cluster_map *map = node_map_in_force(node);
@@ -154,7 +154,7 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 		return policy;
 	if (subject_marker_read_by_writer(node, policy, who, ask, route))
 		return policy;
-	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !reads(ask), why, sizeof(why)) ||
+	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !as_reader, why, sizeof(why)) ||
 		(ask->operation == OPERATION_SUBJECT_JOB &&
 			!subject_job_is_allowed(node, policy, who, ask, why, sizeof(why)))) {
 		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
@@ -192,8 +192,12 @@ static enum status check_transaction(const struct node *node, const struct messa
 	if (check_expiry(ask, why) != STATUS_OK)
 		return STATUS_INVALID;
 	enum status status = ask->key.size > 0 ? STATUS_INVALID : txn_check(ask->value);
-	if (status == STATUS_INVALID && ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK)
+	if (ask->txn_step.size > 0 || ask->operation == OPERATION_GET_MANY) {
+		if (status == STATUS_OK)
+			return txn_check_request(node, ask, why);
+	} else if (status == STATUS_INVALID && ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK) {
 		return check_upload_step(node, ask, why);
+	}
 	*why = status == STATUS_TOO_LARGE
 		       ? "the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total"
 		       : "the transaction is malformed";
@@ -202,7 +206,7 @@ static enum status check_transaction(const struct node *node, const struct messa
 
 static enum status check_limits(const struct node *node, const struct message_request *ask, const char **why)
 {
-	if (ask->operation == OPERATION_TXN)
+	if (request_has_parts(ask))
 		return check_transaction(node, ask, why);
 	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
 	const bool reads_chunk = ask->operation == OPERATION_GET && large_row_of(ask->key) == LARGE_ROW_CHUNK;
@@ -260,6 +264,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		.key = ask->key,
 		.value = ask->value,
 		.guard.version_floor = ask->restore_version,
+		.txn_step = ask->txn_step,
 	};
 	struct pending *pending;
 	uint64_t token;
@@ -301,7 +306,10 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
 	command_live(&command, ask, policy);
-	if (route->kind != ROUTE_PLAIN)
+	pending->txn.step = txn_step_kind(ask->txn_step);
+	if (txn_step_resolves(pending->txn.step))
+		txn_propose_resolve(node, hosted, token, &command);
+	else if (route->kind != ROUTE_PLAIN)
 		subject_write(node, hosted, token, ask, route, &command);
 	else
 		driver_propose(hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token,
@@ -316,6 +324,7 @@ void gateway_request(
 	const struct message_request *ask = &message->ask;
 	const struct policy *policy;
 	struct subject_route route = { 0 };
+	struct message step;
 	struct hosted *hosted;
 	const char *why;
 	enum status status;
@@ -325,7 +334,7 @@ void gateway_request(
 		gateway_reply(node, connection, message->request, STATUS_OK, NULL);
 		return;
 	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_SUBJECT_JOB) {
+	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_LAST) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"unknown operation; check whether the client is newer than the node");
 		return;
@@ -346,7 +355,13 @@ void gateway_request(
 			"unknown read level; use strong, session, bounded or nearest");
 		return;
 	}
-	policy = judge_keys(node, connection, who, message, &route);
+	bool as_reader = reads(ask);
+	if (ask->txn_step.size > 0) {
+		step = *message;
+		as_reader = txn_admit_as_reader(node, who, &step.ask);
+		message = &step;
+	}
+	policy = judge_keys(node, connection, who, message, as_reader, &route);
 	if (policy == NULL || node_access_refuses(node, connection, who, message))
 		return;
 	hosted = node_hosted(node, ask->shard);
@@ -391,10 +406,16 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 {
 	struct pending *pending = pending_find(node, token);
 	struct reply_row differs = { .key = outcome->key, .version = outcome->version };
+	const bool locked = outcome->status == STATUS_LOCKED;
+	struct driver_outcome told;
 	struct message reply;
 
 	if (pending == NULL)
 		return;
+	if (locked || pending->txn.step != 0) {
+		told = txn_outcome_for_client(node, pending, outcome);
+		outcome = &told;
+	}
 	if (pending->kind == PENDING_INTERNAL) { /* our own; the mover judges by what came of it */
 		moves_proposed(node, hosted, pending->request, outcome->status);
 		pending_release(node, pending);
@@ -463,6 +484,8 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 			reply.reply.detail = bytes_text(node->gate.rejection.reason);
 		else if (pending->kind == PENDING_JOIN && outcome->meta->status == STATUS_OK)
 			reply.reply.detail = node_map_bytes(node);
+	} else if (locked) {
+		reply.reply.detail = bytes_text(txn_locked_text);
 	} else if (outcome->status == STATUS_QUORUM_UNAVAILABLE) {
 		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");
 	}

@@ -19,6 +19,7 @@
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
 #include "server/node/gateway/scan_page.h"
+#include "wire/txn.h"
 
 enum {
 	REFRESH_MS = 250,  /* reads of any age: a state older than that is asked about in the background */
@@ -121,12 +122,17 @@ static bool lease_stood(struct node *node, struct hosted *hosted, struct pending
 	pending->read_ns = node->io.now(node->io.arg);
 	if (driver_may_read(hosted->driver, pending->read_ns))
 		return true;
-	pending->read_ns = 0;
+	pending->read_ns = pending->txn.until_ns = 0;
 	pending->by = READ_BY_ROUND;
 	pending->path = PATH_READINDEX;
 	driver_read(hosted->driver, token, node->time);
 	node_touch(node, hosted);
 	return false;
+}
+
+bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	return lease_stood(node, hosted, pending, token);
 }
 
 static void reply_value(struct node *node, const struct hosted *hosted, uint64_t connection, struct message *reply,
@@ -194,6 +200,16 @@ static bool fence_covers(const struct node *node, const struct command *fence, s
 	return bytes_starts_with(key, fence->key) || (scan && bytes_starts_with(fence->key, key));
 }
 
+static bool fence_covers_read(const struct node *node, const struct command *fence, const struct pending *pending)
+{
+	struct bytes key;
+
+	for (size_t at = 0; txn_read_next_key(pending, &at, &key);)
+		if (fence_covers(node, fence, key, pending->kind == PENDING_SCAN))
+			return true;
+	return false;
+}
+
 /* An online move fences keys for a few round trips. BUSY would make clients back off for longer than that. */
 static bool is_brief(const struct node *node, const struct command *fence)
 {
@@ -209,7 +225,7 @@ static enum status judge_fences(const struct node *node, const struct hosted *ho
 	struct command fence;
 
 	for (uint32_t i = 0; driver_fence_at(hosted->driver, i, &fence); i++) {
-		if (!fence_covers(node, &fence, buffer_bytes(pending->key), pending->kind == PENDING_SCAN))
+		if (!fence_covers_read(node, &fence, pending))
 			continue;
 		if (!mover_fence_moved(node, hosted, &fence))
 			return is_brief(node, &fence) ? STATUS_STALE_MAP : STATUS_BUSY;
@@ -514,6 +530,14 @@ static bool read_get(struct node *node, struct hosted *hosted, struct pending *p
 	return stood;
 }
 
+static bool read_rows(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
+{
+	if (pending->txn.keys != NULL)
+		return txn_answer_get_many(node, hosted, pending, token);
+	return pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
+					     : answer_scan(node, hosted, pending, token, index);
+}
+
 static void serve(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	uint64_t index = driver_applied(hosted->driver);
@@ -523,8 +547,7 @@ static void serve(struct node *node, struct hosted *hosted, struct pending *pend
 		answer_busy(node, pending, BUSY_BEHIND, "this replica has not caught up with the session yet");
 	else if (!refused(node, hosted, pending))
 		done = (pending->subject.expected.id == 0 || subject_read_admit(node, hosted, pending, token)) &&
-		       (pending->kind == PENDING_READ ? read_get(node, hosted, pending, token, index)
-						      : answer_scan(node, hosted, pending, token, index));
+		       !txn_read_waits(node, hosted, pending, token) && read_rows(node, hosted, pending, token, index);
 	if (done)
 		pending_release(node, pending);
 }
@@ -532,7 +555,8 @@ static void serve(struct node *node, struct hosted *hosted, struct pending *pend
 static void read_strong(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	struct driver_read_of of = { .scan = pending->kind == PENDING_SCAN,
-		.marker_hash = subject_read_marker_hash(pending) };
+		.marker_hash = subject_read_marker_hash(pending),
+		.parts = buffer_bytes(pending->txn.keys) };
 
 	if (of.scan)
 		of.prefix = buffer_bytes(pending->key);
@@ -571,6 +595,10 @@ void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, 
 	counts_held(node, pending);
 	if (status == STATUS_OK) {
 		serve(node, hosted, pending, token);
+		return;
+	}
+	if (status == STATUS_LOCKED) {
+		txn_read_timed_out(node, pending);
 		return;
 	}
 	if (status == STATUS_CANCELLED) { /* it was held, and another leader or log has come */
@@ -635,6 +663,8 @@ static bool read_at_once(
 		if (fence_covers(node, &fence, key, false))
 			return false;
 	if (!driver_key_settled(hosted->driver, hash64(key)))
+		return false;
+	if (driver_key_has_intent(hosted->driver, key, UINT64_MAX))
 		return false;
 	out->index = driver_applied(hosted->driver);
 	out->status = engine_get_cached(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &out->row);
@@ -718,7 +748,8 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	const struct message *message, const struct subject_route *route)
 {
 	const struct message_request *ask = &message->ask;
-	const bool changes = ask->operation == OPERATION_CHANGES;
+	const bool changes = ask->operation == OPERATION_CHANGES, many = ask->operation == OPERATION_GET_MANY;
+	struct txn_part first = { .key = ask->key };
 	struct pending *pending;
 	uint64_t token;
 
@@ -728,9 +759,9 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 		answer_at_once(node, hosted, connection, who, message))
 		return;
 	pending = pending_take(node,
-		changes				  ? PENDING_CHANGES
-		: ask->operation == OPERATION_GET ? PENDING_READ
-						  : PENDING_SCAN,
+		changes				   ? PENDING_CHANGES
+		: ask->operation != OPERATION_SCAN ? PENDING_READ
+						   : PENDING_SCAN,
 		&token);
 	if (pending == NULL) {
 		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
@@ -757,9 +788,15 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->arrived_ns = node->time.now_ns;
 	pending->session_index = ask->level == READ_SESSION || changes ? ask->session_index : 0;
 	pending->staleness_max_ms = ask->staleness_max_ms;
-	pending->key = buffer_copy(ask->key);
+	if (many) { /* It counts as one GET, and its first key names the subject. */
+		pending->operation = OPERATION_GET;
+		pending->txn.keys = buffer_copy(ask->value);
+		(void)txn_part_at(ask->value, 0, &first);
+	}
+	pending->key = buffer_copy(first.key);
 	pending->after = ask->after.size > 0 ? buffer_copy(ask->after) : NULL;
-	if (pending->key == NULL || (ask->after.size > 0 && pending->after == NULL)) {
+	if (pending->key == NULL || (ask->after.size > 0 && pending->after == NULL) ||
+		(many && pending->txn.keys == NULL)) {
 		pending_release(node, pending);
 		gateway_busy(node, connection, message->request, BUSY_MEMORY, "this node is out of memory");
 		return;

@@ -21,7 +21,7 @@ static bool is_home_shard(const struct map_shard *shard, const struct subject *s
 /* The request as transaction parts: its own, or one part that stands for it. */
 static bool next_part(const struct message_request *ask, struct unpacker *parts, bool first, struct txn_part *part)
 {
-	if (ask->operation == OPERATION_TXN)
+	if (request_has_parts(ask))
 		return txn_part_next(parts, part);
 	*part = (struct txn_part){ .kind = TXN_DELETE, .key = ask->key, .value = ask->value };
 	if (ask->operation == OPERATION_GET || ask->operation == OPERATION_CAS)
@@ -82,7 +82,7 @@ static bool route_subject(const struct cluster_map *map, const struct map_shard 
 
 	if (ask->subject.id == 0 || ask->subject.generation == 0)
 		return refuse(route, "the key is under a subject binding; use a client that supports subjects");
-	while (ask->operation == OPERATION_TXN && txn_part_next(parts, &part))
+	while (request_has_parts(ask) && txn_part_next(parts, &part))
 		if (!subject_has_key(map, &route->subject, part.key))
 			return refuse(route, "the keys of a transaction must belong to one subject");
 	if (ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0 &&

@@ -341,6 +341,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_access_metrics(node, metrics);
 	access_log_metrics(node, metrics);
 	node_rate_metrics(node, metrics);
+	txn_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
 }
 

@@ -1,0 +1,102 @@
+/* See replication/txn/admission.h. */
+#include "replication/txn/admission.h"
+
+bool txn_is_too_old(const struct txn_admission *admission, uint64_t start_us)
+{
+	return start_us <= admission->floor_us;
+}
+
+/* A start in the future would later raise the floor above the present, and so lock out everybody else. */
+bool txn_may_begin(const struct txn_admission *admission, uint64_t start_us, uint64_t now_us)
+{
+	return !txn_is_too_old(admission, start_us) && start_us <= now_us + TXN_AHEAD_MAX_US &&
+	       now_us >= admission->drain_until_us;
+}
+
+void txn_raise_floor(struct txn_admission *admission, uint64_t start_us)
+{
+	if (start_us > admission->floor_us)
+		admission->floor_us = start_us;
+}
+
+void txn_reserve(struct txn_admission *admission, uint64_t key, bool exclusive_too, uint64_t now_us)
+{
+	struct txn_reservation *all = admission->reservations;
+	uint32_t at = 0, oldest = 0;
+
+	for (; at < admission->reservation_count && all[at].key != key; at++)
+		if (all[at].until_us < all[oldest].until_us)
+			oldest = at;
+	if (at < admission->reservation_count)
+		exclusive_too = exclusive_too || (all[at].exclusive_too && now_us < all[at].until_us);
+	else if (at < TXN_RESERVATIONS_MAX)
+		admission->reservation_count++;
+	else
+		at = oldest;
+	all[at] = (struct txn_reservation){ key, now_us + TXN_RESERVATION_US, exclusive_too };
+}
+
+bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, bool exclusive, uint64_t now_us)
+{
+	for (uint32_t i = 0; i < admission->reservation_count; i++) {
+		const struct txn_reservation *reservation = &admission->reservations[i];
+
+		if (reservation->key == key)
+			return now_us < reservation->until_us && (!exclusive || reservation->exclusive_too);
+	}
+	return false;
+}
+
+bool txn_unreserve(struct txn_admission *admission, uint64_t key, uint64_t now_us)
+{
+	const uint32_t before = admission->reservation_count;
+
+	admission->reservation_count = 0;
+	for (uint32_t i = 0; i < before; i++)
+		if (admission->reservations[i].key != key && now_us < admission->reservations[i].until_us)
+			admission->reservations[admission->reservation_count++] = admission->reservations[i];
+	return admission->reservation_count != before;
+}
+
+bool txn_may_wait_for(const struct txn_step *waiter, const struct txn_step *holder)
+{
+	if (holder->kind == TXN_STEP_LOCK)
+		return false;
+	if (waiter->first_us != holder->first_us)
+		return waiter->first_us < holder->first_us;
+	return waiter->id.high != holder->id.high ? waiter->id.high < holder->id.high : waiter->id.low < holder->id.low;
+}
+
+void txn_admission_encode(const struct txn_admission *admission, struct packer *packer)
+{
+	pack_u64(packer, admission->floor_us);
+	pack_u64(packer, admission->drain_until_us);
+	pack_u8(packer, (uint8_t)admission->reservation_count);
+	for (uint32_t i = 0; i < admission->reservation_count; i++) {
+		pack_u64(packer, admission->reservations[i].key);
+		pack_u64(packer, admission->reservations[i].until_us);
+		pack_u8(packer, admission->reservations[i].exclusive_too);
+	}
+}
+
+bool txn_admission_decode(struct bytes bytes, struct txn_admission *admission)
+{
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, bytes);
+	*admission = (struct txn_admission){ .floor_us = unpack_u64(&unpacker) };
+	admission->drain_until_us = unpack_u64(&unpacker);
+	const uint8_t count = unpack_u8(&unpacker);
+	if (count > TXN_RESERVATIONS_MAX)
+		return false;
+	for (; admission->reservation_count < count; admission->reservation_count++) {
+		struct txn_reservation *reservation = &admission->reservations[admission->reservation_count];
+
+		reservation->key = unpack_u64(&unpacker);
+		reservation->until_us = unpack_u64(&unpacker);
+		const uint8_t exclusive_too = unpack_u8(&unpacker);
+		unpacker.bad |= exclusive_too > 1;
+		reservation->exclusive_too = exclusive_too == 1;
+	}
+	return unpack_end(&unpacker);
+}

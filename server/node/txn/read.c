@@ -1,0 +1,187 @@
+/* Reads that wait for intents, and reads of several keys of one shard.
+ *
+ * A read ignores the intents that were prepared after it could first be served. Those transactions had not been
+ * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. */
+#include <stdlib.h>
+
+#include "server/node/node_internal.h"
+#include "server/replica/prefetch.h"
+#include "wire/txn.h"
+
+bool txn_read_next_key(const struct pending *pending, size_t *at, struct bytes *key)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (pending->txn.keys == NULL) {
+		*key = buffer_bytes(pending->key);
+		return (*at)++ == 0;
+	}
+	unpack_init(&parts, buffer_bytes(pending->txn.keys));
+	parts.at = *at;
+	const bool found = txn_part_next(&parts, &part);
+	*at = parts.at;
+	*key = part.key;
+	return found;
+}
+
+static bool meets_intent(const struct hosted *hosted, const struct pending *pending, uint64_t version)
+{
+	struct bytes key;
+
+	for (size_t at = 0; txn_read_next_key(pending, &at, &key);)
+		if ((pending->kind == PENDING_SCAN ? driver_prefix_has_intent : driver_key_has_intent)(
+			    hosted->driver, key, version))
+			return true;
+	return false;
+}
+
+void txn_read_timed_out(struct node *node, struct pending *pending)
+{
+	node->txns.wait_timeouts++;
+	pending_answered(pending, STATUS_BUSY);
+	gateway_reply(node, pending->connection, pending->request, STATUS_BUSY, txn_locked_text);
+	pending_release(node, pending);
+}
+
+bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	if (pending->txn.until_ns == 0) {
+		pending->txn.version = driver_version_max(hosted->driver);
+		pending->txn.until_ns = node->time.now_ns + (uint64_t)LOCK_WAIT_MS * 1000000;
+	}
+	if (!meets_intent(hosted, pending, pending->txn.version))
+		return false;
+	if (pending->txn.until_ns <= node->time.now_ns ||
+		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))
+		txn_read_timed_out(node, pending);
+	return true;
+}
+
+/* --- several keys ------------------------------------------------------------------------------------------- */
+
+struct load_job {
+	struct node *node;
+	struct hosted *hosted; /* Not removed while `reading` counts this job. */
+	struct engine *engine;
+	struct buffer *keys;
+	uint64_t token;
+};
+
+static void load_run(void *arg)
+{
+	const struct load_job *job = arg;
+	struct unpacker parts;
+	struct txn_part part;
+
+	unpack_init(&parts, buffer_bytes(job->keys));
+	while (txn_part_next(&parts, &part))
+		prefetch_row(job->engine, part.key);
+}
+
+static void load_done(void *arg)
+{
+	struct load_job *job = arg;
+
+	job->hosted->reading--;
+	gateway_readable(job->node, job->hosted, job->token, STATUS_OK, 0);
+	node_touch(job->node, job->hosted);
+	job->node->io.flush_wanted(job->node->io.arg);
+	buffer_unref(job->keys);
+	free(job);
+}
+
+/* The rows must all be of one log index, so the job only warms the cache. False: out of memory. */
+static bool load_start(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	struct load_job *job = malloc(sizeof(*job));
+
+	if (job == NULL)
+		return false;
+	*job = (struct load_job){ node, hosted, driver_engine(hosted->driver), buffer_ref(pending->txn.keys), token };
+	pending->txn.loaded = true;
+	hosted->reading++;
+	node->io.block(node->io.arg, load_run, load_done, job);
+	return true;
+}
+
+struct many_rows {
+	struct reply_row rows[TXN_KEYS_MAX];
+	struct buffer *owners[TXN_KEYS_MAX];
+	uint32_t count;
+	bool more;
+};
+
+/* BUSY: a row is not in memory, and `may_block` is false. */
+static enum status read_rows(
+	struct hosted *hosted, const struct pending *pending, bool may_block, struct many_rows *out)
+{
+	size_t size = 0;
+	struct bytes key;
+
+	for (size_t at = 0; txn_read_next_key(pending, &at, &key);) {
+		struct stored_value stored = { .expires_us = driver_last_deletion(hosted->driver) };
+		struct buffer *row = NULL;
+		enum status status = (may_block ? engine_get : engine_get_cached)(
+			driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row);
+
+		if (status == STATUS_OK)
+			status = stored_value_decode(buffer_bytes(row), &stored);
+		if (pending->limit == 1)
+			stored.value = bytes_of(NULL, 0);
+		size += stored.value.size;
+		out->more = out->count > 0 && size > SCAN_BYTES_MAX;
+		if (out->more || (status != STATUS_OK && status != STATUS_NOT_FOUND)) {
+			buffer_unref(row);
+			return out->more ? STATUS_OK : status;
+		}
+		out->owners[out->count] = row;
+		out->rows[out->count++] = (struct reply_row){ .value = stored.value,
+			.version = stored.version,
+			.expires_us = stored.expires_us,
+			.large = stored.large };
+	}
+	return STATUS_OK;
+}
+
+static void reply_rows(struct node *node, const struct hosted *hosted, struct pending *pending, enum status status,
+	const struct many_rows *rows)
+{
+	struct message reply;
+
+	pending_answered(pending, status == STATUS_OK ? STATUS_OK : STATUS_BUSY);
+	if (status != STATUS_OK) {
+		gateway_reply(node, pending->connection, pending->request, STATUS_BUSY,
+			"the replica could not read its disk");
+		return;
+	}
+	gateway_reply_begin(node, &reply, pending->request, STATUS_OK);
+	reply.reply.leader_node = driver_leader_node(hosted->driver);
+	reply.reply.index = driver_applied(hosted->driver);
+	/* T8: one row may show a transaction that is ordered after the one whose intent another row hides. */
+	reply.reply.version = !meets_intent(hosted, pending, UINT64_MAX);
+	reply.reply.more = rows->more;
+	reply.reply.row_count = rows->count;
+	reply.reply.rows = rows->rows;
+	node->replies++;
+	node->io.reply(node->io.arg, pending->connection, &reply);
+}
+
+bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
+{
+	const bool may_block =
+		pending->txn.loaded || node->io.block == NULL || engine_install_pending(driver_engine(hosted->driver));
+	struct many_rows rows;
+
+	rows.count = 0;
+	rows.more = false;
+	const enum status status =
+		driver_rows_whole(hosted->driver) ? read_rows(hosted, pending, may_block, &rows) : STATUS_CLOSED;
+	const bool done = !(status == STATUS_BUSY && !may_block && load_start(node, hosted, pending, token)) &&
+			  gateway_lease_stood(node, hosted, pending, token);
+	if (done && !gateway_refused(node, hosted, pending))
+		reply_rows(node, hosted, pending, status, &rows);
+	while (rows.count > 0)
+		buffer_unref(rows.owners[--rows.count]);
+	return done;
+}

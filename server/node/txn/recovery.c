@@ -1,0 +1,180 @@
+/* Carries queries about transactions between shards, for server/replica/intents_recover.c. They hold only IDs and
+ * versions, so they may go to any place. */
+#include <stdlib.h>
+
+#include "server/node/directory/runner.h"
+#include "server/node/node_internal.h"
+
+enum { FIRST_RUN_MS = 100, RUN_GAP_MS = 10 };
+
+static void wake_by(struct node *node, uint64_t at_ns)
+{
+	if (at_ns < node->txns.wake_ns)
+		node->txns.wake_ns = at_ns;
+}
+
+void txn_notice(struct node *node, const struct hosted *hosted)
+{
+	if (driver_has_txn_records(hosted->driver) && driver_leads(hosted->driver))
+		wake_by(node, node->time.now_ns + (uint64_t)FIRST_RUN_MS * MS_NS);
+}
+
+static void deliver(struct node *node, uint64_t to, const struct message *message)
+{
+	if (to == node->identity.node)
+		txn_received(node, to, message);
+	else if (to != 0)
+		node->io.send(node->io.arg, to, message);
+}
+
+/* --- asking ------------------------------------------------------------------------------------------------- */
+
+struct question {
+	uint64_t shard;
+	size_t number; /* Makes the order total, and so the same with every qsort(). */
+	struct txn_item item;
+	uint8_t kind;
+};
+struct questions {
+	struct question *at;
+	size_t count, capacity;
+};
+
+/* Without memory, it is asked in a later round. */
+static void collect(void *arg, uint64_t shard, uint8_t kind, const struct txn_item *item)
+{
+	struct questions *questions = arg;
+
+	if (questions->count == questions->capacity) {
+		const size_t capacity = questions->capacity > 0 ? 2 * questions->capacity : 64;
+		struct question *grown = realloc(questions->at, capacity * sizeof(*grown));
+
+		if (grown == NULL)
+			return;
+		questions->at = grown;
+		questions->capacity = capacity;
+	}
+	questions->at[questions->count] = (struct question){ shard, questions->count, *item, kind };
+	questions->count++;
+}
+
+static int compare_questions(const void *a, const void *b)
+{
+	const struct question *left = a, *right = b;
+
+	if (left->shard != right->shard)
+		return left->shard < right->shard ? -1 : 1;
+	if (left->kind != right->kind)
+		return left->kind - right->kind;
+	return (left->number > right->number) - (left->number < right->number);
+}
+
+/* Any replica answers and names its leader, but only the leader can prevent. */
+static uint64_t whom_to_ask(struct node *node, const struct map_shard *shard)
+{
+	const struct hosted *hosted = node_hosted(node, shard->id);
+	const size_t slot = shard->id % TXN_LEADER_HINTS;
+	const uint64_t hint = node->txns.hints[slot].shard == shard->id ? node->txns.hints[slot].node : 0;
+
+	if (hosted != NULL && !hosted->doomed && node_leader_heard(node, hosted))
+		return driver_leader_node(hosted->driver);
+	if (hint != 0 && node->txns.hints[slot].uses++ < TXN_HINT_USES)
+		return hint;
+	const uint64_t turn = hash64(bytes_of(&node->txns.turn, sizeof(node->txns.turn)));
+	node->txns.turn++;
+	return shard->replica_count > 0 ? shard->replicas[turn % shard->replica_count].node : 0;
+}
+
+static void send_query(struct node *node, struct hosted *hosted, const struct question *questions, size_t count)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, questions->shard);
+	uint8_t items[TXN_ITEMS_MAX * TXN_ITEM_SIZE];
+	struct packer packer;
+
+	pack_init(&packer, items, sizeof(items));
+	for (size_t i = 0; i < count; i++) {
+		struct txn_item item = questions[i].item;
+
+		if (shard == NULL) /* T7: it held neither a piece nor a commit's record when its keys left. */
+			item.state = questions->kind == TXN_QUERY_RESOLVED ? TXN_RESOLVED : TXN_ABORTED;
+		txn_item_pack(&item, &packer);
+	}
+	if (shard != NULL)
+		deliver(node, whom_to_ask(node, shard),
+			&(struct message){ .kind = MESSAGE_TXN_QUERY,
+				.txn_query = { questions->kind, hosted->group, shard->id, 0, pack_result(&packer) } });
+	else if (questions->shard < map->id_next)
+		(void)driver_txn_answered(hosted->driver, questions->shard, pack_result(&packer));
+}
+
+static void maintain(struct node *node, struct hosted *hosted, struct questions *questions)
+{
+	questions->count = 0;
+	wake_by(node, driver_txn_maintain(hosted->driver, node->time, collect, questions, &node->txns.recovered));
+	if (questions->count > 1)
+		qsort(questions->at, questions->count, sizeof(*questions->at), compare_questions);
+	for (size_t first = 0, end = 0; first < questions->count; first = end) {
+		const struct question *head = &questions->at[first];
+
+		while (end < questions->count && end - first < TXN_ITEMS_MAX &&
+			questions->at[end].shard == head->shard && questions->at[end].kind == head->kind)
+			end++;
+		send_query(node, hosted, head, end - first);
+	}
+	node_touch(node, hosted);
+}
+
+void txn_run(struct node *node)
+{
+	const uint64_t earliest_ns = node->time.now_ns + (uint64_t)RUN_GAP_MS * MS_NS;
+	struct questions questions = { 0 };
+
+	node->txns.wake_ns = UINT64_MAX;
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL && driver_has_txn_records(node->table[i]->driver))
+			maintain(node, node->table[i], &questions);
+	free(questions.at);
+	if (node->txns.wake_ns < earliest_ns)
+		node->txns.wake_ns = earliest_ns;
+}
+
+/* --- answering ---------------------------------------------------------------------------------------------- */
+
+static void answer(struct node *node, uint64_t to, struct hosted *hosted, const struct message_txn_query *query)
+{
+	uint8_t items[TXN_ITEMS_MAX * TXN_ITEM_SIZE];
+	struct message reply = { .kind = MESSAGE_TXN_ANSWER, .txn_query = *query };
+	struct packer packer;
+
+	if (driver_is_witness(hosted->driver) || !driver_rows_whole(hosted->driver) || driver_diverged(hosted->driver))
+		return;
+	pack_init(&packer, items, sizeof(items));
+	driver_txn_asked(hosted->driver, query, node->time, &packer);
+	node_touch(node, hosted);
+	reply.txn_query.leader_node = driver_leader_node(hosted->driver);
+	reply.txn_query.items = pack_result(&packer);
+	deliver(node, to, &reply);
+}
+
+/* Only a node with a copy of a shard may speak for it. */
+void txn_received(struct node *node, uint64_t from, const struct message *message)
+{
+	const struct message_txn_query *query = &message->txn_query;
+	const bool asks = message->kind == MESSAGE_TXN_QUERY;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *sender = map_shard_find(map, asks ? query->source : query->shard);
+	struct hosted *hosted = node_hosted(node, asks ? query->shard : query->source);
+
+	if (hosted == NULL || hosted == node->meta || sender == NULL || !map_feature(map, FEATURE_TRANSACTIONS) ||
+		(from != node->identity.node && !subject_shard_has_copy(sender, from))) {
+		node->dropped++;
+	} else if (asks) {
+		answer(node, from, hosted, query);
+	} else {
+		node->txns.hints[query->shard % TXN_LEADER_HINTS] =
+			(struct txn_hint){ query->shard, query->leader_node, 0 };
+		if (driver_txn_answered(hosted->driver, query->shard, query->items))
+			wake_by(node, node->time.now_ns + (uint64_t)RUN_GAP_MS * MS_NS);
+	}
+}

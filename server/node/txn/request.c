@@ -1,0 +1,150 @@
+/* A client's transaction steps at the gateway. They take the path of any write; this file has the differences. */
+#include "replication/group/hlc.h"
+#include "server/metrics/metrics.h"
+#include "server/node/node_internal.h"
+#include "wire/txn.h"
+
+const char txn_locked_text[] = "a transaction that has not finished holds a lock on the key; retry shortly";
+
+static enum status refuse(const char **why, enum status status, const char *text)
+{
+	*why = text;
+	return status;
+}
+
+static enum status check_prepare(
+	const struct cluster_map *map, const struct message_request *ask, const struct txn_step *step, const char **why)
+{
+	struct unpacker items;
+	struct txn_participant participant;
+	struct txn_part part;
+	struct subject subject;
+
+	/* Recovery takes a shard that the map lacks for one that was removed. */
+	unpack_init(&items, step->list);
+	while (txn_participant_next(&items, &participant))
+		if (participant.shard >= map->id_next)
+			return map->epoch < ask->map_epoch
+				       ? refuse(why, STATUS_BUSY,
+						 "this node has not received the client's cluster map yet; retry "
+						 "shortly")
+				       : refuse(why, STATUS_INVALID,
+						 "the transaction names a shard that does not exist");
+	unpack_init(&items, ask->value);
+	while (txn_part_next(&items, &part))
+		if (part.kind != TXN_EXPECT && part.key.size > 0 &&
+			memchr(part.key.data, SUBJECT_RESERVED_BYTE, part.key.size) != NULL &&
+			subject_of_key(map, part.key, &subject) == SUBJECT_KEY_RESERVED)
+			return refuse(
+				why, STATUS_INVALID, "a transaction across shards cannot write a directory entry");
+	return STATUS_OK;
+}
+
+enum status txn_check_request(const struct node *node, const struct message_request *ask, const char **why)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const bool writes = txn_write_count(ask->value) > 0;
+	struct txn_step step;
+
+	if (!map_feature(map, FEATURE_TRANSACTIONS))
+		return refuse(why, map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID,
+			"transactions across shards need feature level 2; run `domctl cluster upgrade finalize`");
+	if (ask->operation == OPERATION_GET_MANY)
+		return writes || ask->level != READ_STRONG || ask->restore_version != 0
+			       ? refuse(why, STATUS_INVALID, "a read of several keys must be strong and name only keys")
+			       : STATUS_OK;
+	if (!txn_step_decode(ask->txn_step, &step) || step.kind > TXN_STEP_ABORT || ask->client == 0 ||
+		ask->restore_version != 0 || (writes && step.kind != TXN_STEP_PREPARE))
+		return refuse(why, STATUS_INVALID, "the transaction step is malformed");
+	return step.kind == TXN_STEP_PREPARE ? check_prepare(map, ask, &step, why) : STATUS_OK;
+}
+
+/* A claim creates the subject's marker, and a home trusts only its writers with that. */
+bool txn_admit_as_reader(struct node *node, const struct peer_identity *who, struct message_request *ask)
+{
+	const struct policy *policy = map_policy_find(node_map_in_force(node), ask->policy);
+
+	if (policy == NULL || txn_write_count(ask->value) > 0 ||
+		residency_reader(node, policy, &who->place, who->role == PEER_NODE, true, NULL, 0))
+		return false;
+	ask->subject.claim_until_us = 0;
+	return true;
+}
+
+bool txn_releases_locks(const struct node *node, const struct message_request *ask)
+{
+	const struct hosted *hosted = node_hosted(node, ask->shard);
+	struct txn_step step;
+
+	return txn_step_resolves(txn_step_kind(ask->txn_step)) && hosted != NULL &&
+	       txn_step_decode(ask->txn_step, &step) && driver_holds_piece(hosted->driver, &step);
+}
+
+/* A commit raises the shard's versions, and with them the time by which its keys expire. A version that no clock
+ * explains is left to recovery, which learns it from nodes. */
+void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
+{
+	struct txn_step step;
+
+	pending_find(node, token)->operation = 0; /* No caller waits for it, so it is not counted. */
+	if (!txn_step_decode(command->txn_step, &step) ||
+		(step.version > driver_version_max(hosted->driver) &&
+			hlc_wall_us(step.version) > node->time.wall_us + 2 * (uint64_t)CLOCK_TOLERANCE_US)) {
+		gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
+		return;
+	}
+	driver_complete_resolve(hosted->driver, &step, command);
+	driver_propose(hosted->driver, command, 0, token, node->time);
+}
+
+void txn_metrics(const struct node *node, struct metrics *metrics)
+{
+	static const char *const results[TXN_RESULTS] = { "prepared", "conflict", "aborted", "read_lock" };
+	struct txn_counts sum = { .oldest = UINT64_MAX };
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL)
+			continue;
+		const struct txn_counts counts = driver_txn_counts(node->table[i]->driver);
+		sum.pieces += counts.pieces;
+		sum.commits += counts.commits;
+		sum.tombstones += counts.tombstones;
+		if (counts.pieces > 0 && counts.oldest < sum.oldest)
+			sum.oldest = counts.oldest;
+	}
+	metrics_family(metrics, METRIC_TXN_PIECES);
+	for (unsigned i = 0; i < TXN_RESULTS; i++)
+		metrics_add(metrics, (double)node->txns.results[i], "result", results[i], NULL);
+	metrics_family(metrics, METRIC_TXN_RECOVERIES);
+	metrics_add(metrics, (double)node->txns.recovered.committed, "outcome", "committed", NULL);
+	metrics_add(metrics, (double)node->txns.recovered.aborted, "outcome", "aborted", NULL);
+	metrics_family(metrics, METRIC_TXN_LOCK_TIMEOUTS);
+	metrics_add(metrics, (double)node->txns.wait_timeouts, NULL);
+	metrics_family(metrics, METRIC_TXN_HELD);
+	metrics_add(metrics, (double)sum.pieces, "kind", "piece", NULL);
+	metrics_add(metrics, (double)sum.commits, "kind", "commit", NULL);
+	metrics_add(metrics, (double)sum.tombstones, "kind", "abort", NULL);
+	metrics_family(metrics, METRIC_TXN_OLDEST_LOCK);
+	const uint64_t since_us = hlc_wall_us(sum.oldest);
+	metrics_add(metrics, since_us < node->time.wall_us ? (double)(node->time.wall_us - since_us) / 1e6 : 0, NULL);
+}
+
+struct driver_outcome txn_outcome_for_client(
+	struct node *node, const struct pending *pending, const struct driver_outcome *outcome)
+{
+	struct driver_outcome told = *outcome;
+	const uint8_t step = pending->txn.step;
+
+	if (outcome->status == STATUS_LOCKED) {
+		node->txns.wait_timeouts++;
+		told.status = STATUS_BUSY;
+	} else if (txn_step_resolves(step)) {
+		if (outcome->status == STATUS_NOT_HOME) /* A repeated COMMIT, after the subject has left. */
+			told = (struct driver_outcome){ .status = STATUS_OK, .duplicate = true };
+	} else if (outcome->status == STATUS_OK) {
+		node->txns.results[step == TXN_STEP_LOCK ? TXN_RESULT_LOCKED : TXN_RESULT_PREPARED]++;
+	} else if (outcome->status == STATUS_CONFLICT || outcome->status == STATUS_TXN_ABORTED) {
+		node->txns.results[outcome->status == STATUS_CONFLICT ? TXN_RESULT_CONFLICT : TXN_RESULT_ABORTED]++;
+	}
+	return told;
+}

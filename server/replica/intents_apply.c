@@ -1,0 +1,385 @@
+/* What log entries do to transaction records and locks. Everything here depends only on the log, so that all replicas
+ * agree. The T rules are those of docs/internals/transactions.md. */
+#include <assert.h>
+
+#include "base/hash.h"
+#include "replication/group/hlc.h"
+#include "server/replica/group_driver_internal.h"
+#include "wire/txn.h"
+
+enum {
+	RECORDS_MAX = 1 << 19, /* With so many, or so many bytes of pieces, no further transaction begins. */
+	PIECE_BYTES_MAX = 128 << 20,
+	STUCK_US = 8 * 1000 * 1000, /* A transaction this old waits for another shard, so draining would not help. */
+};
+
+static uint64_t now_us(const struct txn_entry *at)
+{
+	return hlc_wall_us(at->entry->version);
+}
+
+static struct txn_step step_of(const struct command *command)
+{
+	struct txn_step step;
+	const bool valid = txn_step_decode(command->txn_step, &step);
+
+	assert(valid); /* command_decode has checked it. */
+	return step;
+}
+
+/* --- conflicts ---------------------------------------------------------------------------------------------- */
+
+/* Lists the keys of a write or EXPIRE. A single-key command counts as one part that writes. */
+struct accesses {
+	struct bytes key;
+	struct unpacker parts;
+};
+
+static struct accesses accesses_of(const struct command *command)
+{
+	struct accesses accesses = { .key = command->key };
+
+	if (command->kind == COMMAND_TXN)
+		unpack_init(&accesses.parts, command->value);
+	return accesses;
+}
+
+static bool access_next(struct accesses *accesses, struct bytes *key, bool *writes)
+{
+	struct txn_part part = { .kind = TXN_PUT, .key = accesses->key };
+
+	if (accesses->key.size == 0 && !txn_part_next(&accesses->parts, &part))
+		return false;
+	accesses->key.size = 0;
+	*key = part.key;
+	*writes = part.kind != TXN_EXPECT;
+	return true;
+}
+
+struct conflict {
+	struct bytes key; /* Of a lock that is in the way; empty if none is. */
+	bool shared;	  /* That lock is shared. */
+	bool fatal;	  /* A PREPARE may not wait for it. */
+};
+
+/* `step` is NULL for a command without one, which holds no locks and may therefore always wait. */
+static struct conflict find_conflict(
+	const struct driver *driver, const struct command *command, const struct txn_step *step)
+{
+	struct accesses accesses = accesses_of(command);
+	struct conflict conflict = { 0 };
+	struct bytes key;
+	bool writes;
+
+	while (access_next(&accesses, &key, &writes)) {
+		for (const struct txn_lock *lock = txn_lock_first(driver, key); lock; lock = txn_lock_next(lock)) {
+			const struct txn_step *holder = &lock->piece->step;
+
+			if ((!writes && !lock->exclusive) || (step != NULL && txn_id_equal(step->id, holder->id)))
+				continue;
+			conflict = (struct conflict){ key, !lock->exclusive, step && !txn_may_wait_for(step, holder) };
+			if (step == NULL || conflict.fatal)
+				return conflict;
+		}
+	}
+	return conflict;
+}
+
+/* --- reservations ------------------------------------------------------------------------------------------- */
+
+/* Keyed, because the row may outlive the key's erasure. */
+static uint64_t reservation_key(const struct driver *driver, struct bytes key)
+{
+	return hash_keyed(key, driver->options.hash_secret).low;
+}
+
+static void reserve(struct driver *driver, const struct txn_entry *at, struct bytes key, bool exclusive_too)
+{
+	txn_reserve(&driver->intents.table->admission, reservation_key(driver, key), exclusive_too, now_us(at));
+	intents_store_admission(driver, at->batch);
+}
+
+/* The command has had its turn. */
+static void unreserve(struct driver *driver, const struct txn_entry *at)
+{
+	struct txn_admission *admission = &driver->intents.table->admission;
+	struct accesses accesses = accesses_of(at->command);
+	struct bytes key;
+	bool writes, changed = false;
+
+	while (admission->reservation_count > 0 && access_next(&accesses, &key, &writes))
+		if (writes || at->command->txn_step.size == 0)
+			changed = txn_unreserve(admission, reservation_key(driver, key), now_us(at)) || changed;
+	if (changed)
+		intents_store_admission(driver, at->batch);
+}
+
+static bool meets_reservation(const struct driver *driver, const struct txn_entry *at)
+{
+	const struct txn_admission *admission = &driver->intents.table->admission;
+	const struct command *command = at->command;
+	struct accesses accesses = accesses_of(command);
+	struct bytes key;
+	bool writes;
+
+	if (admission->reservation_count == 0)
+		return false;
+	while (access_next(&accesses, &key, &writes)) {
+		const uint64_t hash = reservation_key(driver, key);
+
+		if (txn_is_reserved(admission, hash, false, now_us(at)) &&
+			txn_is_reserved(admission, hash, writes || txn_writes(command->value, key), now_us(at)))
+			return true;
+	}
+	return guard_has_marker(&command->guard) &&
+	       txn_is_reserved(admission, reservation_key(driver, command->guard.marker), false, now_us(at));
+}
+
+bool intents_block_write(struct driver *driver, const struct txn_entry *at)
+{
+	const struct intent_table *table = driver->intents.table;
+
+	if (table == NULL || (table->locks.count == 0 && table->admission.reservation_count == 0))
+		return false;
+	const struct conflict conflict = find_conflict(driver, at->command, NULL);
+	if (conflict.key.size > 0)
+		reserve(driver, at, conflict.key, true);
+	else
+		unreserve(driver, at);
+	return conflict.key.size > 0;
+}
+
+/* --- aborts ------------------------------------------------------------------------------------------------- */
+
+/* The record is gone afterwards, unless it has an outcome. */
+static void drop_pieces(struct driver *driver, const struct txn_entry *at, struct txn_record *record)
+{
+	for (uint32_t left = record->standing.held; left > 0; left--) {
+		*at->obsoletes = true;
+		txn_piece_remove(driver, at->batch, LIST_ENTRY(list_first(&record->pieces), struct txn_piece, link));
+	}
+}
+
+/* T2: leaves a tombstone, unless the shard may already have reported the transaction as prepared. */
+static enum status prevent(struct driver *driver, const struct txn_entry *at, struct txn_id id, uint64_t start_us)
+{
+	struct txn_record *record = txn_record_find(driver, id);
+
+	if (record == NULL)
+		record = txn_record_add(driver, &(struct txn_step){ .id = id, .start_us = start_us });
+	if (record == NULL)
+		return STATUS_NO_MEMORY;
+	if (txn_is_preventable(&record->standing)) {
+		txn_record_set_outcome(driver, at->batch, record, TXN_ABORTED, 0);
+		drop_pieces(driver, at, record);
+	}
+	return STATUS_OK;
+}
+
+/* --- PREPARE and LOCK --------------------------------------------------------------------------------------- */
+
+static bool may_join(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step,
+	const struct txn_record *record)
+{
+	const struct intent_table *table = driver->intents.table;
+
+	if (record != NULL)
+		return record->standing.outcome != TXN_ABORTED && record->standing.start_us == step->start_us &&
+		       bytes_equal(bytes_of(record->list, record->list_size), step->list) &&
+		       table->bytes < 2 * (uint64_t)PIECE_BYTES_MAX;
+	return txn_may_begin(&table->admission, step->start_us, now_us(at)) && table->records.count < RECORDS_MAX &&
+	       table->bytes < PIECE_BYTES_MAX;
+}
+
+static enum status judge_locks(struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+{
+	if (meets_reservation(driver, at))
+		return STATUS_TXN_ABORTED;
+	if (step->kind == TXN_STEP_LOCK)
+		return STATUS_OK;
+	const struct conflict conflict = find_conflict(driver, at->command, step);
+	if (conflict.key.size == 0)
+		return STATUS_OK;
+	if (conflict.shared && step->first_us < now_us(at) && now_us(at) - step->first_us >= TXN_STARVED_US)
+		reserve(driver, at, conflict.key, false);
+	return conflict.fatal ? STATUS_TXN_ABORTED : STATUS_LOCKED;
+}
+
+bool intents_admit(struct driver *driver, const struct txn_entry *at)
+{
+	const struct txn_step step = step_of(at->command);
+	const struct txn_record *record = txn_record_find(driver, step.id);
+	const struct txn_piece *piece = txn_piece_find(driver, &step);
+	struct driver_outcome *outcome = at->outcome;
+
+	outcome->version = at->entry->version;
+	if (step.kind == TXN_STEP_PREPARE && txn_shard_of_piece(step.list, step.piece) != driver->options.group) {
+		/* T3: recovery would not look here. An earlier copy may have been prepared in the listed shard. */
+		outcome->status = at->command->retry ? STATUS_UNKNOWN_OUTCOME : STATUS_TXN_ABORTED;
+	} else if (piece != NULL || (record != NULL && record->standing.outcome == TXN_COMMITTED)) {
+		outcome->version = piece != NULL ? piece->version : record->standing.version;
+		outcome->duplicate = true;
+	} else {
+		outcome->status =
+			may_join(driver, at, &step, record) ? judge_locks(driver, at, &step) : STATUS_TXN_ABORTED;
+	}
+	return outcome->status == STATUS_OK && !outcome->duplicate && step.kind == TXN_STEP_PREPARE;
+}
+
+enum status intents_end_prepare(struct driver *driver, const struct txn_entry *at)
+{
+	const enum status status = at->outcome->status;
+
+	if (status == STATUS_OK && !at->outcome->duplicate) {
+		unreserve(driver, at);
+		return txn_piece_add(driver, at->batch, at->body, at->entry->version);
+	}
+	const struct txn_step step = step_of(at->command);
+	if (!at->command->retry || step.kind != TXN_STEP_PREPARE ||
+		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
+		return STATUS_OK;
+	/* T4: the first copy may still arrive, and by then the session may have been evicted. A tombstone from the
+	 * future could not be dropped, so that refusal is not final. */
+	if (step.start_us <= now_us(at) + TXN_AHEAD_MAX_US)
+		return prevent(driver, at, step.id, step.start_us);
+	at->outcome->status = STATUS_UNKNOWN_OUTCOME;
+	return STATUS_OK;
+}
+
+/* --- the other steps ---------------------------------------------------------------------------------------- */
+
+void intents_raise_versions(struct driver *driver, const struct command *command)
+{
+	if (command->txn_step.size > 0)
+		driver_raise_versions(driver, command_row_version(command, 0));
+}
+
+static enum status judge_commit(const struct txn_entry *at, const struct txn_step *step, const struct txn_piece *piece)
+{
+	const struct txn_standing *standing = &piece->record->standing;
+
+	if (piece->step.kind != TXN_STEP_PREPARE ||
+		(standing->outcome != 0 ? step->version != standing->version
+					: txn_is_preventable(standing) || step->version < standing->version))
+		return STATUS_INVALID;
+	/* T5: later writes must get higher versions. The parts are missing if the proposer lacked the piece. */
+	if (at->entry->version <= step->version ||
+		!bytes_equal(at->command->value, piece->writes ? piece->command.value : bytes_of(NULL, 0)))
+		return STATUS_BUSY;
+	return STATUS_OK;
+}
+
+static void resolve_piece(struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+{
+	struct txn_piece *piece = txn_piece_find(driver, step);
+
+	if (piece == NULL || (step->kind == TXN_STEP_ABORT && piece->record->standing.outcome == TXN_COMMITTED)) {
+		at->outcome->duplicate = true;
+		return;
+	}
+	if (step->kind == TXN_STEP_COMMIT) {
+		at->outcome->status = judge_commit(at, step, piece);
+		if (at->outcome->status != STATUS_OK)
+			return;
+		if (piece->record->standing.outcome == 0) /* T1: other shards may still have to learn the outcome. */
+			txn_record_set_outcome(driver, at->batch, piece->record, TXN_COMMITTED, step->version);
+		piece->record->touched_ns = driver->now_ns;
+	}
+	/* The piece's row names the keys that it only expected, and an erasure of those may be under way. */
+	*at->obsoletes = true;
+	at->outcome->version = piece->version;
+	txn_piece_remove(driver, at->batch, piece);
+}
+
+static void forget(struct driver *driver, struct engine_batch *batch, struct txn_record *record, uint8_t outcome)
+{
+	if (record->standing.held > 0 || record->standing.outcome != outcome)
+		return;
+	if (outcome == TXN_ABORTED) { /* T6: the floor takes over from the tombstone. */
+		txn_raise_floor(&driver->intents.table->admission, record->standing.start_us);
+		intents_store_admission(driver, batch);
+	}
+	txn_record_remove(driver, batch, record);
+	driver->intents.released = true;
+}
+
+enum status intents_resolve(struct driver *driver, const struct txn_entry *at)
+{
+	const struct txn_step step = step_of(at->command);
+	enum status status = STATUS_OK;
+	struct unpacker items;
+	struct txn_item item;
+
+	if (txn_step_resolves(step.kind))
+		resolve_piece(driver, at, &step);
+	unpack_init(&items, step.list);
+	while (status == STATUS_OK && txn_item_next(&items, &item)) {
+		struct txn_record *record = txn_record_find(driver, item.id);
+
+		if (step.kind == TXN_STEP_PREVENT)
+			status = prevent(driver, at, item.id, item.value);
+		else if (record != NULL && step.kind == TXN_STEP_FORGET)
+			forget(driver, at->batch, record, item.state);
+		else if (record != NULL && record->standing.outcome == 0)
+			drop_pieces(driver, at, record);
+	}
+	return status;
+}
+
+/* --- fences and expiry -------------------------------------------------------------------------------------- */
+
+/* The lowest version of what keeps a fence out; UINT64_MAX if nothing does. A split's parent keeps its ID, and so its
+ * records. After any other move the shard may be removed. */
+static uint64_t oldest_obstacle(const struct driver *driver, const struct command *fence)
+{
+	const struct txn_counts counts = driver_txn_counts(driver);
+	uint64_t oldest = counts.pieces > 0 ? counts.oldest : UINT64_MAX;
+
+	if (fence->split)
+		return oldest;
+	LIST_EACH_SAFE(link, &driver->intents.table->closed)
+	{
+		const struct txn_standing *standing = &LIST_ENTRY(link, struct txn_record, link)->standing;
+
+		if (standing->outcome == TXN_COMMITTED && standing->version < oldest)
+			oldest = standing->version;
+	}
+	return oldest;
+}
+
+bool intents_block_fence(struct driver *driver, const struct txn_entry *at)
+{
+	if (driver->intents.table == NULL || driver_fence_of(driver, at->command->operation))
+		return false;
+	struct txn_admission *admission = &driver->intents.table->admission;
+	const uint64_t oldest = oldest_obstacle(driver, at->command);
+	const bool drains = oldest != UINT64_MAX && hlc_wall_us(oldest) + STUCK_US > now_us(at);
+	if (drains || admission->drain_until_us != 0) {
+		admission->drain_until_us = drains ? now_us(at) + TXN_DRAIN_US : 0;
+		intents_store_admission(driver, at->batch);
+	}
+	return oldest != UINT64_MAX;
+}
+
+bool intents_still_block(const struct driver *driver, const struct command *command)
+{
+	struct txn_step step;
+
+	if (command->kind == COMMAND_FENCE)
+		return driver->intents.table != NULL && oldest_obstacle(driver, command) != UINT64_MAX;
+	const bool prepares = txn_step_decode(command->txn_step, &step);
+	const struct conflict conflict = find_conflict(driver, command, prepares ? &step : NULL);
+	return conflict.key.size > 0 && !conflict.fatal;
+}
+
+bool intents_defer_expiry(struct driver *driver, struct bytes key, uint64_t when_us, bool *first)
+{
+	const struct txn_lock *lock = txn_lock_first(driver, key);
+
+	if (lock == NULL)
+		return false;
+	*first = lock->piece->expiry_us == 0;
+	if (*first || when_us < lock->piece->expiry_us)
+		lock->piece->expiry_us = when_us;
+	return true;
+}

@@ -1,0 +1,473 @@
+/* Transaction records, pieces and locks in memory, and the rows from which they are rebuilt. Each row is written in the
+ * batch of the entry that it follows from:
+ *
+ *   "txn/"             the encoded struct txn_admission
+ *   "txn/" id          a record with an outcome: u8 outcome, u64 version, u64 start_us, the participants
+ *   "txn/" id number   a piece: u64 version, the command
+ *
+ * A record without an outcome follows from its pieces. */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "server/replica/group_driver_internal.h"
+#include "wire/txn.h"
+
+enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2, BUCKETS_MIN = 64 };
+static const char prefix[] = "txn/";
+
+/* --- hash tables -------------------------------------------------------------------------------------------- */
+
+static void chain_insert(struct chain_table *table, struct chain_link *link, uint64_t hash)
+{
+	struct chain_link **bucket = &table->buckets[hash & (table->size - 1)];
+
+	*link = (struct chain_link){ .next = *bucket, .previous = bucket, .hash = hash };
+	if (link->next != NULL)
+		link->next->previous = &link->next;
+	*bucket = link;
+	table->count++;
+}
+
+/* Makes room for `more` links. False: out of memory. */
+static bool chain_reserve(struct chain_table *table, size_t more)
+{
+	struct chain_table grown = { .size = table->size > 0 ? table->size : BUCKETS_MIN };
+
+	while (grown.size < table->count + more)
+		grown.size *= 2;
+	if (grown.size == table->size)
+		return true;
+	grown.buckets = calloc(grown.size, sizeof(struct chain_link *));
+	if (grown.buckets == NULL)
+		return false;
+	for (size_t i = 0; i < table->size; i++) {
+		for (struct chain_link *link = table->buckets[i], *next; link != NULL; link = next) {
+			next = link->next;
+			chain_insert(&grown, link, link->hash);
+		}
+	}
+	free(table->buckets);
+	*table = grown;
+	return true;
+}
+
+static void chain_remove(struct chain_table *table, const struct chain_link *link)
+{
+	*link->previous = link->next;
+	if (link->next != NULL)
+		link->next->previous = link->previous;
+	table->count--;
+}
+
+static struct chain_link *chain_bucket(const struct chain_table *table, uint64_t hash)
+{
+	return table->count > 0 ? table->buckets[hash & (table->size - 1)] : NULL;
+}
+
+/* Seeded, because clients choose both keys and IDs. */
+static uint64_t hash_of(const struct driver *driver, struct bytes bytes)
+{
+	return hash64_seeded(bytes, driver->options.seed);
+}
+
+/* --- rows --------------------------------------------------------------------------------------------------- */
+
+/* The first RECORD_KEY_SIZE bytes are the key of the piece's record. */
+static void row_key(uint8_t key[PIECE_KEY_SIZE], struct txn_id id, uint16_t piece)
+{
+	struct packer packer;
+
+	pack_init(&packer, key, PIECE_KEY_SIZE);
+	pack_raw(&packer, prefix, PREFIX_SIZE);
+	pack_u64(&packer, id.high);
+	pack_u64(&packer, id.low);
+	pack_u16(&packer, piece);
+}
+
+void intents_store_admission(const struct driver *driver, struct engine_batch *batch)
+{
+	uint8_t row[TXN_ADMISSION_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, row, sizeof(row));
+	txn_admission_encode(&driver->intents.table->admission, &packer);
+	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(prefix), pack_result(&packer));
+}
+
+/* --- records ------------------------------------------------------------------------------------------------ */
+
+struct txn_record *txn_record_find(const struct driver *driver, struct txn_id id)
+{
+	if (driver->intents.table == NULL)
+		return NULL;
+	const uint64_t hash = hash_of(driver, bytes_of(&id, sizeof(id)));
+	for (struct chain_link *link = chain_bucket(&driver->intents.table->records, hash); link; link = link->next) {
+		struct txn_record *record = LIST_ENTRY(link, struct txn_record, by_id);
+
+		if (txn_id_equal(record->id, id))
+			return record;
+	}
+	return NULL;
+}
+
+struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *step)
+{
+	if (intents_make_table(driver) != STATUS_OK || !chain_reserve(&driver->intents.table->records, 1))
+		return NULL;
+	struct txn_record *record = malloc(sizeof(*record) + step->list.size);
+	if (record == NULL)
+		return NULL;
+	*record = (struct txn_record){ .id = step->id,
+		.standing = { .expected = txn_pieces_in_shard(step->list, driver->options.group),
+			.start_us = step->start_us },
+		.touched_ns = driver->now_ns,
+		.list_size = (uint32_t)step->list.size };
+	if (step->list.size > 0)
+		memcpy(record->list, step->list.data, step->list.size);
+	list_init(&record->pieces);
+	list_push_back(&driver->intents.table->closed, &record->link);
+	chain_insert(&driver->intents.table->records, &record->by_id,
+		hash_of(driver, bytes_of(&record->id, sizeof(record->id))));
+	return record;
+}
+
+void txn_record_set_outcome(
+	struct driver *driver, struct engine_batch *batch, struct txn_record *record, uint8_t outcome, uint64_t version)
+{
+	uint8_t key[PIECE_KEY_SIZE], head[1 + 8 + 8];
+	struct packer packer;
+
+	assert(record->standing.outcome == 0);
+	record->standing.outcome = outcome;
+	record->standing.version = version;
+	driver->intents.table->commits += outcome == TXN_COMMITTED;
+	driver->intents.table->tombstones += outcome == TXN_ABORTED;
+	if (batch == NULL)
+		return;
+	row_key(key, record->id, 0);
+	pack_init(&packer, head, sizeof(head));
+	pack_u8(&packer, outcome);
+	pack_u64(&packer, version);
+	pack_u64(&packer, record->standing.start_us);
+	engine_batch_put_two(batch, ENGINE_SPACE_MARKS, bytes_of(key, RECORD_KEY_SIZE), pack_result(&packer),
+		bytes_of(record->list, record->list_size));
+}
+
+void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct txn_record *record)
+{
+	struct intent_table *table = driver->intents.table;
+	uint8_t key[PIECE_KEY_SIZE];
+
+	assert(record->standing.held == 0);
+	if (batch != NULL && record->standing.outcome != 0) {
+		row_key(key, record->id, 0);
+		engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_of(key, RECORD_KEY_SIZE));
+	}
+	table->commits -= record->standing.outcome == TXN_COMMITTED;
+	table->tombstones -= record->standing.outcome == TXN_ABORTED;
+	chain_remove(&table->records, &record->by_id);
+	list_remove(&record->link);
+	free(record->votes);
+	free(record);
+}
+
+/* --- pieces and locks --------------------------------------------------------------------------------------- */
+
+static uint64_t piece_hash(const struct driver *driver, const struct txn_step *step)
+{
+	const uint64_t name[] = { step->id.high, step->id.low, step->piece };
+
+	return hash_of(driver, bytes_of(name, sizeof(name)));
+}
+
+struct txn_piece *txn_piece_find(const struct driver *driver, const struct txn_step *step)
+{
+	if (driver->intents.table == NULL)
+		return NULL;
+	const uint64_t hash = piece_hash(driver, step);
+	for (struct chain_link *link = chain_bucket(&driver->intents.table->pieces, hash); link; link = link->next) {
+		struct txn_piece *piece = LIST_ENTRY(link, struct txn_piece, by_number);
+
+		if (txn_id_equal(piece->step.id, step->id) && piece->step.piece == step->piece)
+			return piece;
+	}
+	return NULL;
+}
+
+static void lock_add(struct driver *driver, struct txn_piece *piece, struct bytes key, bool exclusive)
+{
+	struct txn_lock *lock = &piece->locks[piece->lock_count++];
+
+	*lock = (struct txn_lock){ .key = key, .piece = piece, .exclusive = exclusive };
+	piece->writes = piece->writes || exclusive;
+	chain_insert(&driver->intents.table->locks, &lock->by_key, hash_of(driver, key));
+}
+
+/* A subject's marker is locked too, so that the subject is neither moved nor erased before the piece is resolved. */
+static void lock_keys(struct driver *driver, struct txn_piece *piece)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (guard_has_marker(&piece->command.guard))
+		lock_add(driver, piece, piece->command.guard.marker, false);
+	unpack_init(&parts, piece->command.value);
+	while (txn_part_next(&parts, &part))
+		lock_add(driver, piece, part.key, part.kind != TXN_EXPECT);
+}
+
+static void piece_store(struct engine_batch *batch, const struct txn_piece *piece)
+{
+	const uint64_t version = htole64(piece->version);
+	uint8_t key[PIECE_KEY_SIZE];
+
+	row_key(key, piece->step.id, piece->step.piece);
+	engine_batch_put_two(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)), bytes_of(&version, sizeof(version)),
+		buffer_bytes(piece->body));
+}
+
+enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, struct buffer *body, uint64_t version)
+{
+	struct command command;
+	struct txn_step step;
+	struct unpacker parts;
+	size_t lock_count = 1;
+
+	if (command_decode(buffer_bytes(body), &command) != STATUS_OK || !txn_step_decode(command.txn_step, &step) ||
+		step.kind > TXN_STEP_LOCK)
+		return STATUS_CORRUPT;
+	unpack_init(&parts, command.value);
+	for (struct txn_part part; txn_part_next(&parts, &part);)
+		lock_count++;
+	struct txn_record *record = txn_record_find(driver, step.id);
+	if (record == NULL)
+		record = txn_record_add(driver, &step);
+	struct intent_table *table = driver->intents.table;
+	if (record == NULL || !chain_reserve(&table->pieces, 1) || !chain_reserve(&table->locks, lock_count))
+		return STATUS_NO_MEMORY;
+	struct txn_piece *piece = malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock));
+	if (piece == NULL)
+		return STATUS_NO_MEMORY;
+	*piece = (struct txn_piece){
+		.record = record, .body = buffer_ref(body), .command = command, .step = step, .version = version
+	};
+	lock_keys(driver, piece);
+	chain_insert(&table->pieces, &piece->by_number, piece_hash(driver, &step));
+	list_push_back(&record->pieces, &piece->link);
+	table->bytes += body->size;
+	list_remove(&record->link);
+	list_push_back(&table->open, &record->link);
+	record->standing.held++;
+	record->touched_ns = driver->now_ns;
+	if (record->standing.outcome == 0 && version > record->standing.version)
+		record->standing.version = version;
+	if (batch != NULL)
+		piece_store(batch, piece);
+	return STATUS_OK;
+}
+
+void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct txn_piece *piece)
+{
+	struct intent_table *table = driver->intents.table;
+	struct txn_record *record = piece->record;
+	uint8_t key[PIECE_KEY_SIZE];
+
+	if (batch != NULL) {
+		row_key(key, piece->step.id, piece->step.piece);
+		engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)));
+	}
+	if (piece->expiry_us != 0 && piece->expiry_us < driver->expiring.next_us)
+		driver->expiring.next_us = piece->expiry_us;
+	for (uint32_t i = 0; i < piece->lock_count; i++)
+		chain_remove(&table->locks, &piece->locks[i].by_key);
+	chain_remove(&table->pieces, &piece->by_number);
+	list_remove(&piece->link);
+	table->bytes -= piece->body->size;
+	buffer_unref(piece->body);
+	free(piece);
+	driver->intents.released = true;
+	if (--record->standing.held > 0)
+		return;
+	list_remove(&record->link);
+	list_push_back(&table->closed, &record->link);
+	if (record->standing.outcome == 0)
+		txn_record_remove(driver, batch, record);
+}
+
+static struct txn_lock *lock_from(struct chain_link *link, uint64_t hash, struct bytes key)
+{
+	for (; link != NULL; link = link->next) {
+		struct txn_lock *lock = LIST_ENTRY(link, struct txn_lock, by_key);
+
+		if (link->hash == hash && bytes_equal(lock->key, key))
+			return lock;
+	}
+	return NULL;
+}
+
+struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key)
+{
+	if (driver->intents.table == NULL || driver->intents.table->locks.count == 0)
+		return NULL;
+	const uint64_t hash = hash_of(driver, key);
+	return lock_from(chain_bucket(&driver->intents.table->locks, hash), hash, key);
+}
+
+struct txn_lock *txn_lock_next(const struct txn_lock *lock)
+{
+	return lock_from(lock->by_key.next, lock->by_key.hash, lock->key);
+}
+
+/* --- the table ---------------------------------------------------------------------------------------------- */
+
+enum status intents_make_table(struct driver *driver)
+{
+	if (driver->intents.table != NULL)
+		return STATUS_OK;
+	driver->intents.table = calloc(1, sizeof(struct intent_table));
+	if (driver->intents.table == NULL)
+		return STATUS_NO_MEMORY;
+	list_init(&driver->intents.table->open);
+	list_init(&driver->intents.table->closed);
+	return STATUS_OK;
+}
+
+void intents_forget(struct driver *driver)
+{
+	struct intent_table *table = driver->intents.table;
+
+	if (table == NULL)
+		return;
+	for (size_t i = 0; i < table->pieces.size; i++)
+		while (table->pieces.buckets[i] != NULL)
+			txn_piece_remove(
+				driver, NULL, LIST_ENTRY(table->pieces.buckets[i], struct txn_piece, by_number));
+	LIST_EACH_SAFE(link, &table->closed)
+	{
+		txn_record_remove(driver, NULL, LIST_ENTRY(link, struct txn_record, link));
+	}
+	free(table->records.buckets);
+	free(table->pieces.buckets);
+	free(table->locks.buckets);
+	free(table);
+	driver->intents.table = NULL;
+}
+
+static enum status load_record(struct driver *driver, struct unpacker *key, struct unpacker *row)
+{
+	struct txn_step step = { .id.high = unpack_u64(key) };
+
+	step.id.low = unpack_u64(key);
+	const uint8_t outcome = unpack_u8(row);
+	const uint64_t version = unpack_u64(row);
+	step.start_us = unpack_u64(row);
+	step.list = unpack_raw(row, row->size - row->at);
+	if (row->bad || (outcome != TXN_COMMITTED && outcome != TXN_ABORTED) ||
+		step.list.size % TXN_PARTICIPANT_SIZE != 0)
+		return STATUS_CORRUPT;
+	struct txn_record *record = txn_record_add(driver, &step);
+	if (record == NULL)
+		return STATUS_NO_MEMORY;
+	txn_record_set_outcome(driver, NULL, record, outcome, version);
+	return STATUS_OK;
+}
+
+static enum status load_piece(struct driver *driver, struct unpacker *row)
+{
+	const uint64_t version = unpack_u64(row);
+	struct buffer *body = buffer_copy(unpack_raw(row, row->size - row->at));
+	const enum status status = body != NULL ? txn_piece_add(driver, NULL, body, version) : STATUS_NO_MEMORY;
+
+	buffer_unref(body);
+	return status;
+}
+
+/* A record's key sorts before those of its pieces. */
+static enum status load_row(struct driver *driver, struct bytes key_bytes, struct bytes row_bytes)
+{
+	struct unpacker key, row;
+
+	if (intents_make_table(driver) != STATUS_OK)
+		return STATUS_NO_MEMORY;
+	unpack_init(&key, key_bytes);
+	unpack_init(&row, row_bytes);
+	(void)unpack_raw(&key, PREFIX_SIZE);
+	switch (key_bytes.size) {
+	case PREFIX_SIZE:
+		return txn_admission_decode(row_bytes, &driver->intents.table->admission) ? STATUS_OK : STATUS_CORRUPT;
+	case RECORD_KEY_SIZE:
+		return load_record(driver, &key, &row);
+	case PIECE_KEY_SIZE:
+		return load_piece(driver, &row);
+	default:
+		return STATUS_CORRUPT;
+	}
+}
+
+enum status intents_load(struct driver *driver)
+{
+	struct engine_iter *iter = NULL;
+	enum status status =
+		engine_iter_open(driver->engine, ENGINE_SPACE_MARKS, bytes_text(prefix), bytes_of(NULL, 0), &iter);
+
+	while (status == STATUS_OK) {
+		struct bytes key, row;
+
+		status = engine_iter_next(iter, &key, &row);
+		if (status == STATUS_OK)
+			status = load_row(driver, key, row);
+	}
+	if (iter != NULL)
+		engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* --- counts ------------------------------------------------------------------------------------------------- */
+
+static uint64_t oldest_piece(const struct intent_table *table, bool writing)
+{
+	uint64_t oldest = UINT64_MAX;
+
+	LIST_EACH_SAFE(link, &table->open)
+	{
+		LIST_EACH_SAFE(inner, &LIST_ENTRY(link, struct txn_record, link)->pieces)
+		{
+			const struct txn_piece *piece = LIST_ENTRY(inner, struct txn_piece, link);
+
+			if (piece->version < oldest && (piece->writes || !writing))
+				oldest = piece->version;
+		}
+	}
+	return oldest;
+}
+
+struct txn_counts driver_txn_counts(const struct driver *driver)
+{
+	const struct intent_table *table = driver->intents.table;
+
+	if (table == NULL)
+		return (struct txn_counts){ 0 };
+	return (struct txn_counts){ .pieces = table->pieces.count,
+		.bytes = table->bytes,
+		.commits = table->commits,
+		.tombstones = table->tombstones,
+		.oldest = table->pieces.count > 0 ? oldest_piece(table, false) : 0 };
+}
+
+size_t driver_txn_count(const struct driver *driver)
+{
+	const struct intent_table *table = driver->intents.table;
+
+	return table != NULL ? table->pieces.count + table->commits : 0;
+}
+
+bool driver_has_txn_records(const struct driver *driver)
+{
+	return driver->intents.table != NULL && driver->intents.table->records.count > 0;
+}
+
+uint64_t driver_oldest_intent(const struct driver *driver)
+{
+	return driver->intents.table != NULL ? oldest_piece(driver->intents.table, true) : UINT64_MAX;
+}

@@ -1,0 +1,151 @@
+/* Requests that wait for locks. A read waits before it looks at its rows. A write learns of the lock when its entry is
+ * applied, which changes nothing; the replica that took it from the client keeps it and proposes it again. */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "server/replica/group_driver_internal.h"
+
+bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version)
+{
+	for (const struct txn_lock *lock = txn_lock_first(driver, key); lock != NULL; lock = txn_lock_next(lock))
+		if (lock->exclusive && lock->piece->version <= version)
+			return true;
+	return false;
+}
+
+static bool writes_under(const struct txn_piece *piece, struct bytes prefix)
+{
+	for (uint32_t i = 0; i < piece->lock_count; i++)
+		if (piece->locks[i].exclusive && bytes_starts_with(piece->locks[i].key, prefix))
+			return true;
+	return false;
+}
+
+bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, uint64_t version)
+{
+	if (driver->intents.table == NULL)
+		return false;
+	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	{
+		LIST_EACH_SAFE(inner, &LIST_ENTRY(link, struct txn_record, link)->pieces)
+		{
+			const struct txn_piece *piece = LIST_ENTRY(inner, struct txn_piece, link);
+
+			if (piece->version <= version && writes_under(piece, prefix))
+				return true;
+		}
+	}
+	return false;
+}
+
+static bool add_waiter(struct intents *intents, const struct lock_waiter *waiter)
+{
+	if (intents->waiter_count == intents->waiter_capacity) {
+		const size_t capacity = intents->waiter_capacity > 0 ? 2 * intents->waiter_capacity : 16;
+		struct lock_waiter *grown = realloc(intents->waiters, capacity * sizeof(*grown));
+
+		if (grown == NULL)
+			return false;
+		intents->waiters = grown;
+		intents->waiter_capacity = capacity;
+	}
+	if (intents->waiter_count == 0 || waiter->until_ns < intents->wait_until_ns)
+		intents->wait_until_ns = waiter->until_ns;
+	intents->waiters[intents->waiter_count++] = *waiter;
+	return true;
+}
+
+bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_ns)
+{
+	return add_waiter(&driver->intents, &(struct lock_waiter){ .write.token = token, .until_ns = until_ns });
+}
+
+/* A write that the leader took itself may have a version floor, which only that leader knows. */
+bool intents_park(struct driver *driver, const struct waiter *waiter, const struct entry *entry, struct buffer *body)
+{
+	const struct lock_waiter parked = { .write = { .body = body,
+						    .token = waiter->token,
+						    .doubtful = waiter->doubtful,
+						    .leader_only = entry->origin == 0 },
+		.key_hash = entry->key_hash,
+		.until_ns = driver->now_ns + (uint64_t)LOCK_WAIT_MS * 1000000 };
+
+	if (!add_waiter(&driver->intents, &parked))
+		return false;
+	buffer_ref(body);
+	return true;
+}
+
+static void refuse(struct driver *driver, const struct lock_waiter *waiter, enum status status)
+{
+	if (waiter->write.body == NULL) {
+		driver->owner->readable(driver->owner->arg, driver, waiter->write.token, status, 0);
+		return;
+	}
+	driver_proposal_refused(driver, &waiter->write, status, 0);
+	buffer_unref(waiter->write.body);
+}
+
+/* False: it has to go on waiting. A read checks for itself, and asks to wait again. */
+static bool resume(struct driver *driver, const struct lock_waiter *waiter)
+{
+	struct command command;
+
+	if (waiter->write.body == NULL) {
+		driver->owner->readable(driver->owner->arg, driver, waiter->write.token, STATUS_OK, 0);
+		return true;
+	}
+	const enum status status = command_decode(buffer_bytes(waiter->write.body), &command);
+	assert(status == STATUS_OK);
+	const struct entry entry = {
+		.kind = ENTRY_COMMAND, .key_hash = waiter->key_hash, .size = (uint32_t)waiter->write.body->size
+	};
+	return !intents_still_block(driver, &command) &&
+	       proposals_push(&driver->proposals, &entry, &waiter->write) == STATUS_OK;
+}
+
+/* Callbacks may add waiters, so the list is detached first. */
+static struct lock_waiter *take_waiters(struct intents *intents, size_t *count)
+{
+	struct lock_waiter *waiters = intents->waiters;
+
+	*count = intents->waiter_count;
+	intents->waiters = NULL;
+	intents->waiter_count = intents->waiter_capacity = 0;
+	return waiters;
+}
+
+void intents_wake(struct driver *driver)
+{
+	const bool due = intents_deadline(driver) <= driver->now_ns;
+	const bool released = driver->intents.released && driver_rows_whole(driver);
+	size_t count;
+
+	if (released)
+		driver->intents.released = false;
+	if (!due)
+		return;
+	struct lock_waiter *waiters = take_waiters(&driver->intents, &count);
+	for (size_t i = 0; i < count; i++)
+		if (!(released && resume(driver, &waiters[i])) &&
+			(waiters[i].until_ns <= driver->now_ns || !add_waiter(&driver->intents, &waiters[i])))
+			refuse(driver, &waiters[i], STATUS_LOCKED);
+	free(waiters);
+}
+
+uint64_t intents_deadline(const struct driver *driver)
+{
+	if (driver->intents.waiter_count == 0)
+		return UINT64_MAX;
+	return driver->intents.released && driver_rows_whole(driver) ? driver->now_ns : driver->intents.wait_until_ns;
+}
+
+void intents_end(struct driver *driver)
+{
+	size_t count;
+	struct lock_waiter *waiters = take_waiters(&driver->intents, &count);
+
+	for (size_t i = 0; i < count; i++)
+		refuse(driver, &waiters[i], STATUS_NOT_LEADER);
+	free(waiters);
+}
