@@ -1147,6 +1147,8 @@ void engine_iter_skip_to(struct engine_iter *iter, struct bytes key)
 
 void engine_iter_close(struct engine_iter *iter)
 {
+	if (!iter)
+		return;
 	table_unref(iter->table);
 	free(iter);
 }
