@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "server/node/node_internal.h"
+#include "server/replica/intents.h"
 #include "tests/sim/accidents.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/checkers.h"
@@ -64,6 +65,10 @@ static const char *unsettled(struct txn_run *run)
 	struct world *world = run->world;
 
 	checkers_report_damage(world);
+	for (const struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++)
+		for (size_t i = 0; at->node != NULL && i < at->node->table_size; i++)
+			if (at->node->table[i] != NULL && driver_txn_count(at->node->table[i]->driver) > 0)
+				return "locks or transaction records remain";
 	if (!checkers_settled(world))
 		return "a split, merge or rebind never ends";
 	return accidents_recovered(world) && checkers_converged(world) ? NULL : "replicas do not become equal";
