@@ -1,4 +1,5 @@
-/* See archive_effects.h. A row's key is "effects/" and its block's number, big-endian. Its value is the bits. */
+/* See archive_effects.h. A row's key is "effects/" and its block's number, big-endian. Its value is the bits
+ * and the lowest commit version, little-endian. */
 #include "server/replica/archive_effects.h"
 
 #include <endian.h>
@@ -11,12 +12,14 @@ enum {
 	MARK_KEY_SIZE = PREFIX_SIZE + 8,
 	PER_BYTE = 4,
 	PER_BLOCK = 256,
-	BLOCKS_MAX = 16384, /* 4 million entries in 1.1 MiB. */
+	BITS_SIZE = PER_BLOCK / PER_BYTE,
+	BLOCKS_MAX = 16384, /* 4 million entries in 1.25 MiB. */
 };
 
 struct effect_block {
-	uint64_t number; /* Its first index, divided by PER_BLOCK. */
-	uint8_t bits[PER_BLOCK / PER_BYTE];
+	uint64_t number;	/* Its first index, divided by PER_BLOCK. */
+	uint64_t lowest_commit; /* UINT64_MAX if no entry commits a piece. */
+	uint8_t bits[BITS_SIZE];
 };
 
 static struct bytes mark_key(const struct effect_block *block, uint8_t key[MARK_KEY_SIZE])
@@ -50,25 +53,27 @@ static struct effect_block *append(struct archive_effects *effects, uint64_t num
 		effects->blocks = blocks;
 		effects->capacity = capacity;
 	}
-	effects->blocks[effects->count] = (struct effect_block){ .number = number };
+	effects->blocks[effects->count] = (struct effect_block){ .number = number, .lowest_commit = UINT64_MAX };
 	return &effects->blocks[effects->count++];
 }
 
 void archive_effects_store(struct archive_effects *effects, struct engine_batch *batch)
 {
-	uint8_t key[MARK_KEY_SIZE];
+	uint8_t key[MARK_KEY_SIZE], value[BITS_SIZE + sizeof(uint64_t)];
 
 	if (effects->dirty && effects->count > 0) {
 		const struct effect_block *block = &effects->blocks[effects->count - 1];
+		const uint64_t lowest = htole64(block->lowest_commit);
 
-		engine_batch_put(
-			batch, ENGINE_SPACE_MARKS, mark_key(block, key), bytes_of(block->bits, sizeof(block->bits)));
+		memcpy(value, block->bits, BITS_SIZE);
+		memcpy(value + BITS_SIZE, &lowest, sizeof(lowest));
+		engine_batch_put(batch, ENGINE_SPACE_MARKS, mark_key(block, key), bytes_of(value, sizeof(value)));
 	}
 	effects->dirty = false;
 }
 
-enum status archive_effects_add(
-	struct archive_effects *effects, struct engine_batch *batch, uint64_t index, unsigned effect)
+enum status archive_effects_add(struct archive_effects *effects, struct engine_batch *batch, uint64_t index,
+	unsigned effect, uint64_t commit_version)
 {
 	if (effects->count == 0 || index > last_index(&effects->blocks[effects->count - 1])) {
 		archive_effects_store(effects, batch);
@@ -77,6 +82,8 @@ enum status archive_effects_add(
 	}
 	struct effect_block *block = &effects->blocks[effects->count - 1];
 	block->bits[index % PER_BLOCK / PER_BYTE] |= (uint8_t)(effect << (2 * (index % PER_BYTE)));
+	if (commit_version < block->lowest_commit)
+		block->lowest_commit = commit_version;
 	effects->dirty = true;
 	return STATUS_OK;
 }
@@ -106,17 +113,24 @@ unsigned archive_effects_at(const struct archive_effects *effects, uint64_t inde
 	return effect_in(&effects->blocks[at], index);
 }
 
-uint64_t archive_effects_next(const struct archive_effects *effects, uint64_t index)
+uint64_t archive_effects_next_commit(const struct archive_effects *effects, uint64_t index, uint64_t version)
 {
 	for (uint32_t at = seek(effects, index + 1); at < effects->count; at++) {
 		const struct effect_block *block = &effects->blocks[at];
 		const uint64_t first = block->number * PER_BLOCK;
 
+		if (block->lowest_commit > version)
+			continue;
 		for (uint64_t next = first > index ? first : index + 1; next <= last_index(block); next++)
 			if (effect_in(block, next) != 0)
 				return next;
 	}
 	return UINT64_MAX;
+}
+
+uint64_t archive_effects_next(const struct archive_effects *effects, uint64_t index)
+{
+	return archive_effects_next_commit(effects, index, UINT64_MAX);
 }
 
 void archive_effects_drop(struct archive_effects *effects, struct engine_batch *batch, uint64_t upto)
@@ -145,17 +159,19 @@ uint64_t archive_effects_drop_oldest(struct archive_effects *effects, struct eng
 	return upto;
 }
 
-static enum status load_block(struct archive_effects *effects, struct bytes key, struct bytes bits)
+static enum status load_block(struct archive_effects *effects, struct bytes key, struct bytes value)
 {
-	uint64_t number;
+	uint64_t number, lowest;
 
-	if (key.size != MARK_KEY_SIZE || bits.size != PER_BLOCK / PER_BYTE)
+	if (key.size != MARK_KEY_SIZE || value.size != BITS_SIZE + sizeof(lowest))
 		return STATUS_CORRUPT;
 	memcpy(&number, (const uint8_t *)key.data + PREFIX_SIZE, sizeof(number));
 	struct effect_block *block = append(effects, be64toh(number));
 	if (block == NULL)
 		return STATUS_NO_MEMORY;
-	memcpy(block->bits, bits.data, bits.size);
+	memcpy(block->bits, value.data, BITS_SIZE);
+	memcpy(&lowest, (const uint8_t *)value.data + BITS_SIZE, sizeof(lowest));
+	block->lowest_commit = le64toh(lowest);
 	return STATUS_OK;
 }
 
@@ -166,11 +182,11 @@ enum status archive_effects_load(struct archive_effects *effects, struct engine 
 		engine_iter_open(engine, ENGINE_SPACE_MARKS, bytes_text(MARK_PREFIX), bytes_of(NULL, 0), &iter);
 
 	while (status == STATUS_OK) {
-		struct bytes key, bits;
+		struct bytes key, value;
 
-		status = engine_iter_next(iter, &key, &bits);
+		status = engine_iter_next(iter, &key, &value);
 		if (status == STATUS_OK)
-			status = load_block(effects, key, bits);
+			status = load_block(effects, key, value);
 	}
 	if (iter != NULL)
 		engine_iter_close(iter);

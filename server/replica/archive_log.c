@@ -3,6 +3,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/intents.h"
 #include "wire/txn.h"
 
 enum {
@@ -16,6 +17,11 @@ enum {
 uint64_t driver_next_change(const struct driver *driver, uint64_t index)
 {
 	return archive_effects_next(&driver->archive.effects, index);
+}
+
+uint64_t driver_next_commit(const struct driver *driver, uint64_t index, uint64_t version)
+{
+	return archive_effects_next_commit(&driver->archive.effects, index, version);
 }
 
 static bool can_afford(const struct driver *driver, uint64_t first)
@@ -76,6 +82,13 @@ bool driver_archive_is_current(const struct driver *driver)
 uint64_t driver_archive_commands(const struct driver *driver)
 {
 	return driver->archive.commands;
+}
+
+uint64_t driver_settled_version(const struct driver *driver)
+{
+	const uint64_t below_intents = driver_oldest_intent(driver) - 1;
+
+	return below_intents < driver->version_max ? below_intents : driver->version_max;
 }
 
 struct reading {
@@ -198,7 +211,7 @@ enum status driver_read_changes(struct driver *driver, uint64_t index, struct ha
 	if (status == STATUS_OK)
 		status = command_decode(buffer_bytes(body), &command);
 	if (status == STATUS_OK)
-		emit_command(&(struct reading){ visit, arg, &command, entry->version },
+		emit_command(&(struct reading){ visit, arg, &command, command_row_version(&command, entry->version) },
 			archive_effects_at(&driver->archive.effects, index), range);
 	buffer_unref(body);
 	return status == STATUS_CORRUPT ? STATUS_NOT_FOUND : status;

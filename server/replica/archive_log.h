@@ -10,6 +10,10 @@
 
 /* The first applied entry above `index` with changes to archive, or UINT64_MAX. */
 uint64_t driver_next_change(const struct driver *driver, uint64_t index);
+/* The next such entry that may commit a transaction at or below `version`, although its own version is higher. */
+uint64_t driver_next_commit(const struct driver *driver, uint64_t index, uint64_t version);
+/* Every change with a stamp up to this version has been applied. It lags while transactions are prepared. */
+uint64_t driver_settled_version(const struct driver *driver);
 /* Calls `visit` with each change of that entry, and returns the entry's version and size. `range` is the shard's.
  * NOT_FOUND: this replica no longer has the entry. BUSY: a peer is repairing it. */
 typedef void archive_visit_fn(void *arg, const struct backup_record *record);

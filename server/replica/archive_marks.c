@@ -312,12 +312,12 @@ static void note_handoff(
 static unsigned effect_of(const struct command *command, const struct driver_outcome *outcome, bool removed)
 {
 	const bool done = outcome->status == STATUS_OK;
-	const bool guard_held = done || outcome->status == STATUS_CONFLICT || outcome->status == STATUS_NOT_FOUND;
 
 	if (outcome->duplicate)
 		return 0;
 	if (command_is_write(command->kind))
-		return (done ? ARCHIVE_ROWS : 0U) | (guard_held && command->guard.claim.size > 0 ? ARCHIVE_CLAIM : 0U);
+		return (done && command_changes_keys(command) ? ARCHIVE_ROWS : 0U) |
+		       (outcome->claimed ? ARCHIVE_CLAIM : 0U);
 	if (command->kind == COMMAND_PURGE || command->kind == COMMAND_SWEEP)
 		return done && removed ? ARCHIVE_ROWS : 0;
 	return done && (command->kind == COMMAND_IMPORT || command->kind == COMMAND_ADOPT) ? ARCHIVE_ROWS : 0;
@@ -353,5 +353,5 @@ enum status archive_note(struct driver *driver, struct engine_batch *batch, cons
 		marks->forgotten = dropped > marks->forgotten ? dropped : marks->forgotten;
 		store(marks, batch);
 	}
-	return archive_effects_add(effects, batch, entry->index, effect);
+	return archive_effects_add(effects, batch, entry->index, effect, command_row_version(command, UINT64_MAX));
 }

@@ -1,5 +1,6 @@
 /* Follows a shard's log and stores its changes as segments. A segment ends at each change of the shard's range, and
- * none passes a handoff whose outcome is unknown. */
+ * none passes a handoff whose outcome is unknown. A transaction's changes have its commit version as their stamp, so
+ * a segment also takes the *late commits* from entries behind its last one. */
 #include "server/node/backup/capture_internal.h"
 
 enum {
@@ -31,16 +32,22 @@ static const struct archive_handoff *next_resize(const struct capture_context *c
 	return NULL;
 }
 
-/* How far the next segment may go. Returns true if that is a handoff. */
+/* How far the next segment may go. Returns true if that is a handoff. If a prepared transaction holds the version
+ * back, the index is UINT64_MAX. */
 static bool find_limit(const struct capture_context *context, struct archive_position *limit)
 {
 	const struct archive_handoff *handoff = next_resize(context);
+	const uint64_t settled = driver_settled_version(context->driver);
 
 	if (handoff == NULL && context->marks->open.index != 0)
 		handoff = &context->marks->open;
 	limit->range = context->stream->changes.stored.range;
 	limit->index = handoff != NULL ? handoff->index : driver_applied(context->driver);
 	limit->version = handoff != NULL ? handoff->version : driver_version_max(context->driver);
+	if (settled < limit->version) {
+		limit->index = UINT64_MAX;
+		limit->version = settled;
+	}
 	return handoff != NULL;
 }
 
@@ -55,6 +62,7 @@ static bool begin_segment(const struct capture_context *context)
 		return false;
 	changes->upload = capture_upload_new(context, slots, &changes->fault);
 	changes->end = changes->stored;
+	changes->late_index = 0;
 	list_remove(&context->capture->link);
 	list_push_back(&context->all->served, &context->capture->link);
 	return changes->upload != NULL;
@@ -89,9 +97,21 @@ static void pass_resize(const struct capture_context *context, const struct arch
 	send_segment(changes->upload, gained, resize->since, resize->version);
 }
 
-static void add_record(void *writer, const struct backup_record *record)
+/* The work on a segment in one event-loop iteration. */
+struct slice {
+	const struct capture_context *context;
+	uint64_t through; /* Records with higher stamps are left for a later segment. */
+	unsigned entries;
+	size_t bytes;
+};
+
+static void add_record(void *arg, const struct backup_record *record)
 {
-	backup_writer_add(writer, record);
+	const struct slice *slice = arg;
+	const struct capture_changes *changes = &slice->context->stream->changes;
+
+	if (record->stamp > changes->stored.version && record->stamp <= slice->through)
+		backup_writer_add(changes->upload->writer, record);
 }
 
 static void give_up_segment(const struct capture_context *context, enum status status)
@@ -109,37 +129,74 @@ static void give_up_segment(const struct capture_context *context, enum status s
 	capture_wake(context->node);
 }
 
-static void fill_segment(const struct capture_context *context)
+/* Returns false if the entry was not read: the slice is over, or the segment has been given up. */
+static bool read_entry(struct slice *slice, uint64_t index, struct entry *entry)
 {
-	struct capture_changes *changes = &context->stream->changes;
-	struct backup_writer *writer = changes->upload->writer;
-	struct archive_position limit;
-	size_t bytes = 0;
+	const struct capture_context *context = slice->context;
 
-	(void)find_limit(context, &limit);
-	for (unsigned entries = 0; backup_writer_size(writer) < SEGMENT_BYTES; entries++) {
-		const uint64_t index = driver_next_change(context->driver, changes->end.index);
+	if (slice->entries == SLICE_ENTRIES || slice->bytes >= SLICE_BYTES) {
+		capture_wake(context->node);
+		return false;
+	}
+	const enum status status = driver_read_changes(
+		context->driver, index, context->stream->changes.stored.range, add_record, slice, entry);
+	if (status != STATUS_OK) {
+		give_up_segment(context, status);
+		return false;
+	}
+	slice->entries++;
+	slice->bytes += entry->size;
+	return true;
+}
+
+/* Returns true once the segment's end is fixed. */
+static bool read_to_end(struct slice *slice)
+{
+	struct capture_changes *changes = &slice->context->stream->changes;
+	struct archive_position limit;
+
+	(void)find_limit(slice->context, &limit);
+	slice->through = limit.version;
+	while (backup_writer_size(changes->upload->writer) < SEGMENT_BYTES) {
+		const uint64_t index = driver_next_change(slice->context->driver, changes->end.index);
 		struct entry entry;
 
-		if (index > limit.index) {
-			changes->end = limit;
+		if (index == UINT64_MAX || index > limit.index) {
+			changes->end.version = limit.version;
+			if (limit.index != UINT64_MAX)
+				changes->end.index = limit.index;
 			break;
 		}
-		if (entries == SLICE_ENTRIES || bytes >= SLICE_BYTES) {
-			capture_wake(context->node);
-			return;
+		if (!read_entry(slice, index, &entry))
+			return false;
+		if (entry.version > limit.version) { /* It may have been a late commit. */
+			changes->end.version = limit.version;
+			changes->late_index = index;
+			return true;
 		}
-		const enum status status =
-			driver_read_changes(context->driver, index, limit.range, add_record, writer, &entry);
-		if (status != STATUS_OK) {
-			give_up_segment(context, status);
-			return;
-		}
-		bytes += entry.size;
 		changes->end.index = index;
 		changes->end.version = entry.version;
 	}
-	send_segment(changes->upload, limit.range, changes->stored.version, changes->end.version);
+	changes->late_index = changes->end.index;
+	return true;
+}
+
+static void fill_segment(const struct capture_context *context)
+{
+	struct capture_changes *changes = &context->stream->changes;
+	struct slice slice = { .context = context };
+	struct entry entry;
+	uint64_t index;
+
+	if (changes->late_index == 0 && !read_to_end(&slice))
+		return;
+	slice.through = changes->end.version;
+	while ((index = driver_next_commit(context->driver, changes->late_index, slice.through)) != UINT64_MAX) {
+		if (!read_entry(&slice, index, &entry))
+			return;
+		changes->late_index = index;
+	}
+	send_segment(changes->upload, changes->stored.range, changes->stored.version, changes->end.version);
 }
 
 static void finish_segment(const struct capture_context *context)
@@ -176,7 +233,7 @@ static bool segment_is_due(const struct capture_context *context)
 	struct archive_position limit;
 	const bool handoff = find_limit(context, &limit);
 
-	if (limit.index <= changes->stored.index)
+	if (limit.index == UINT64_MAX ? limit.version <= changes->stored.version : limit.index <= changes->stored.index)
 		return false;
 	if (handoff || changes->fault.text[0] != '\0' || (changes->stored.version < cut && cut <= limit.version))
 		return true;

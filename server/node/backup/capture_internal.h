@@ -58,6 +58,7 @@ struct capture_fault {
 struct capture_changes {
 	struct archive_position stored; /* At least the replicated position. */
 	struct archive_position end;	/* Of the segment in progress. */
+	uint64_t late_index; /* Once `end` is fixed, the last entry that was searched for late commits; 0 before. */
 	struct capture_upload *upload;
 	bool lost;		 /* This replica lacks an entry after `stored`. */
 	uint64_t trying_ns;	 /* Since when the next segment has been due; 0: it is not. */
@@ -70,6 +71,7 @@ struct capture_scan {
 	struct archive_scan stored; /* At least the replicated progress. Its base is 0 until a scan begins. */
 	struct buffer *after;	    /* The key that `stored.cursor` stands for; NULL if it must be found. */
 	struct chunk_job *chunk;
+	uint64_t settle_version; /* No chunk begins until the transactions prepared up to here are resolved. */
 	struct capture_fault fault;
 };
 

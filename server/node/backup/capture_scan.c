@@ -278,7 +278,7 @@ static void begin_chunk(const struct capture_context *context)
 	job->seeking = scan->after == NULL && stored->cursor != BACKUP_CURSOR_START;
 	job->chunk = (struct backup_chunk){ .base = stored->base,
 		.attempt = context->applied->started,
-		.rect = { stored->range.first, stored->range.last, .after = driver_version_max(context->driver) },
+		.rect = { stored->range.first, stored->range.last, .after = driver_settled_version(context->driver) },
 		.from = stored->cursor };
 	scan->chunk = job;
 }
@@ -359,8 +359,11 @@ void capture_scan_run(const struct capture_context *context)
 		scan->stored = is_scan_of(applied, run->id, range)
 				       ? *applied
 				       : (struct archive_scan){ run->id, BACKUP_CURSOR_START, 0, range };
+		scan->settle_version = driver_version_max(context->driver);
 	}
+	/* A chunk needs the archive from its start on, and the stream may have begun only just now. */
 	if (scan->chunk == NULL && scan->stored.cursor != BACKUP_CURSOR_END && may_read &&
+		driver_settled_version(context->driver) >= scan->settle_version &&
 		capture_may_try(context->node, &scan->fault))
 		begin_chunk(context);
 	if (scan->chunk != NULL && !advance_chunk(context, scan->chunk, may_read)) {

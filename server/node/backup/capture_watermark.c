@@ -7,6 +7,7 @@
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/rules_archive.h"
+#include "server/replica/intents.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 
@@ -61,7 +62,8 @@ static void extend_idle(struct node *node, struct driver *driver, struct capture
 		(marks->resize_count > 0 && marks->resizes[marks->resize_count - 1].index > stored->index) ||
 		!hash_range_equal(stored->range, marks->range))
 		return;
-	if (driver_next_change(driver, stored->index) != UINT64_MAX || !driver_rows_whole(driver) ||
+	if (driver_next_change(driver, stored->index) != UINT64_MAX || driver_oldest_intent(driver) <= through ||
+		!driver_rows_whole(driver) ||
 		group_last_position(driver_group(driver)).index != driver_applied(driver) ||
 		!driver_may_read(driver, node->time.now_ns))
 		return;
