@@ -219,8 +219,10 @@ void coordination_free(struct coordination *coordination)
 {
 	if (!coordination)
 		return;
-	for (struct list *link; (link = list_pop_front(&coordination->runs));)
+	LIST_EACH_SAFE(link, &coordination->runs)
+	{
 		free(LIST_ENTRY(link, struct piece_run, link));
+	}
 	rows_free(coordination->values.pages);
 	call_unref(coordination->caller);
 	free(coordination);

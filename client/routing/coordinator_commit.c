@@ -104,11 +104,13 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 	const struct piece_result *result, uint64_t now_ns)
 {
 	const enum status status = result->status;
+	/* No node has answered, so nothing is prepared: the subject lost its home after it was located. */
+	const bool erased = step == PIECE_PREPARE && status == STATUS_OK && !result->reply;
 
 	if (status == STATUS_TXN_ABORTED) {
 		coordinator_correct_clock(coordinator, result->reply, now_ns);
 		coordinator_fail_attempt(coordinator, locked);
-	} else if (status == STATUS_CONFLICT && piece->at_entry) {
+	} else if (erased || (status == STATUS_CONFLICT && piece->at_entry)) {
 		coordinator_fail_attempt(coordinator, subject_changed);
 	} else if (status == STATUS_CONFLICT) {
 		report_conflict(coordinator, piece, result);
@@ -123,8 +125,6 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 		locate_entry(coordinator, piece);
 	} else if (status == STATUS_UNKNOWN_OUTCOME) {
 		coordinator->in_doubt = true;
-	} else if (!result->reply) { /* The subject was erased after it was located, so nothing is prepared. */
-		coordinator_fail_attempt(coordinator, subject_changed);
 	} else {
 		note_applied(coordinator, result->reply);
 	}

@@ -180,7 +180,7 @@ static uint32_t participant_at(const struct coordinator *coordinator, uint64_t s
 bool plan_participants(struct coordinator *coordinator)
 {
 	struct txn_participant *participants = coordinator->participants;
-	uint16_t first_number[TXN_SHARDS_MAX];
+	uint16_t first_number[TXN_SHARDS_MAX] = { 0 };
 	struct packer packer;
 
 	coordinator->participant_count = 0;

@@ -89,12 +89,12 @@ static void rows_read(struct coordinator *coordinator, struct piece *piece, cons
 	for (uint32_t i = 0; i < reply->row_count && !coordinator->failed; i++) {
 		struct piece_member *member = &coordinator->members[piece->first + piece->rows_read++];
 		const struct reply_row *row = &reply->rows[i];
-		if (row->version == 0 && !comparable)
+		const bool first_round = coordinator->phase == PHASE_READING;
+		if ((row->version == 0 && !comparable) ||
+			(!first_round && !is_unchanged(row, member->part.version, member->read_index)))
 			changed(coordinator);
-		else if (coordinator->phase == PHASE_READING)
+		else if (first_round)
 			keep(coordinator, member, row, reply->index);
-		else if (!is_unchanged(row, member->part.version, member->read_index))
-			changed(coordinator);
 	}
 	if (piece->rows_read == piece->count)
 		piece->rows_read = 0;

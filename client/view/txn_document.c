@@ -101,7 +101,7 @@ static json_t *load(struct parser *parser, struct bytes text)
 		return NULL;
 	}
 	parser->capacity = text.size;
-	parser->document->bytes = malloc(text.size);
+	parser->document->bytes = malloc(text.size + 1);
 	if (!parser->document->bytes)
 		reject(parser, STATUS_NO_MEMORY, "out of memory");
 	else if (!json_is_object(root))
@@ -173,10 +173,13 @@ static bool parse_version(struct parser *parser, const json_t *field, uint64_t *
 
 static bool parse_ms(struct parser *parser, const json_t *field, const char *name, uint64_t *ms)
 {
-	if (!json_is_integer(field) || (uint64_t)json_integer_value(field) > LIFE_US_MAX / 1000)
+	const double number = json_number_value(field); /* Some languages write 60000.0. */
+	const uint64_t ms_max = LIFE_US_MAX / 1000;
+
+	if (!json_is_number(field) || number < 0 || number > (double)ms_max || number > (double)(uint64_t)number)
 		return reject(parser, STATUS_INVALID,
 			"\"%s\" must be a whole number of milliseconds, or 0 for no expiry", name);
-	*ms = (uint64_t)json_integer_value(field);
+	*ms = (uint64_t)number;
 	return true;
 }
 

@@ -202,7 +202,7 @@ static int dry(struct txn_call *call)
 	if (bytes > DOM_TXN_BYTES_MAX)
 		return fail(invocation, "DOM-K002", what, "use several smaller transactions",
 			"its keys and values exceed 16 MiB");
-	if (across && !map_feature(call->session.map, FEATURE_RECOVERY))
+	if (across && !map_feature(call->session.map, FEATURE_TRANSACTIONS))
 		return fail(invocation, "DOM-K004", what, "give its keys the same {tag}, or finalize the upgrade",
 			"the keys are in different shards, which needs feature level 2");
 	if (across || first.shard == NULL)

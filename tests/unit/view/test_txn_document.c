@@ -31,7 +31,7 @@ static void every_field_arrives(void **state)
 	(void)state;
 	assert_int_equal(
 		parse("\xef\xbb\xbf{'delete':['d',{'key_b64':'AP8='}],\r\n'ttl_ms':0,"
-		      "'put':[{'key':'Zo\xc3\xab','value':'a\\\\x\\u0000','expires_at_ms':5},{'key':'e','value':''}],"
+		      "'put':[{'key':'Zo\xc3\xab','value':'a\\\\x\\u0000','expires_at_ms':5.0},{'key':'e','value':''}],"
 		      "'expect':[{'key':'a','version':'18446744073709551615'},{'key':'b','version':0}]}"),
 		STATUS_OK);
 	assert_int_equal(document.count, 6);
@@ -70,6 +70,7 @@ static void mistakes_are_named(void **state)
 		{ "{'put':[{'key':'a','value_b64':'YQ'}]}", "base64" },
 		{ "{'put':[{'key':'a','value':''}],'ttl_ms':-1}", "milliseconds" },
 		{ "{'put':[{'key':'a','value':''}],'delete':['b','a']}", "delete[1]: the key is also in" },
+		{ "{'delete':['a'],'ttl_ms':0.5}", "whole number" },
 		{ "{'keys':[1]}", "keys[0]: must be a string or an object" },
 	};
 
