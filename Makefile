@@ -46,12 +46,13 @@ LIBS_server  := $(call PKG,libevent) $(call PKG,openssl) $(call PKG,libcurl)
 LIBS_http    := $(call PKG,libevent)
 LIBS_client  := $(call PKG,libevent) $(call PKG,libevent_pthreads) $(call PKG,openssl)
 LIBS_view    := $(call PKG,jansson)
-LIBS_redis   := $(call PKG,libevent) -lm
+LIBS_redis   := $(call PKG,libevent) $(call PKG,lua5.1-cjson lua5.1-bitop lua5.1 libseccomp) -lm
 LIBS_tools   := $(call PKG,jansson) $(call PKG,zlib) -lcsv
 LIBS_domctl  := $(call PKG,libedit) $(call PKG,hiredis)
 # Frees on one thread what another took, all day; sanitizers bring their own.
 LIBS_domiciled := $(if $(filter asan ubsan tsan,$(VARIANT)),,$(call PKG,jemalloc))
 LIBS_bench   := -lm $(call PKG,zlib)
+CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-config --cflags lua5.1 2>/dev/null))
 # RocksDB's version header is C++, so the version comes from pkg-config.
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
 	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0)

@@ -204,6 +204,22 @@ static bool set_redis_auth(struct setter *setter, const struct yaml_node *node)
 	return true;
 }
 
+static bool set_switch(struct setter *setter, const struct yaml_node *node, bool *on)
+{
+	*on = schema_is_true(node);
+	return *on || is_off(node) || schema_mistake(&setter->reader, node, "on or off", NULL);
+}
+
+static bool set_redis_scripts(struct setter *setter, const struct yaml_node *node)
+{
+	return set_switch(setter, node, &setter->config->redis_scripts);
+}
+
+static bool set_redis_script_log(struct setter *setter, const struct yaml_node *node)
+{
+	return set_switch(setter, node, &setter->config->redis_script_log);
+}
+
 static bool set_redis_tls(struct setter *setter, const struct yaml_node *node)
 {
 	return set_tls(setter, node, setter->config->redis_tls);
@@ -385,6 +401,12 @@ static bool set_autopilot_moves(struct setter *setter, const struct yaml_node *n
 	return true;
 }
 
+static bool set_redis_script_timeout(struct setter *setter, const struct yaml_node *node)
+{
+	return set_duration(
+		setter, node, 10000, 60000000, "a duration from 10ms to 60s", &setter->config->redis_script_timeout_us);
+}
+
 static bool set_slow_above(struct setter *setter, const struct yaml_node *node)
 {
 	setter->config->slow_us = 0;
@@ -461,6 +483,9 @@ static const struct server_config_key keys[] = {
 	{ "redis.users", "file", "", "file with the Redis users and their passwords" },
 	{ "redis.auth", "word", "auto",
 		"auto, or required to admit only authenticated users even without redis.users" },
+	{ "redis.scripts", "word", "on", "on, or off to refuse Lua scripts" },
+	{ "redis.script_timeout", "duration", "5s", "time after which a Lua script is stopped, 10ms to 60s" },
+	{ "redis.script_log", "word", "off", "on writes the text of redis.log() calls to the node's log" },
 	{ "log.format", "word", "logfmt", "logfmt or json" },
 	{ "log.level", "word", "info", "error, warn, info or debug" },
 	{ "data", "directory", "/var/lib/domicile", "data directory for the journal and shards" },
@@ -506,6 +531,9 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_redis_tls,
 	set_redis_users,
 	set_redis_auth,
+	set_redis_scripts,
+	set_redis_script_timeout,
+	set_redis_script_log,
 	set_log_format,
 	set_log_level,
 	set_data,

@@ -52,6 +52,7 @@ DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
 	libssl-dev=pc:openssl zlib1g-dev=pc:zlib libfyaml-dev=pc:libfyaml libjansson-dev=pc:jansson libedit-dev=pc:libedit \
 	libjemalloc-dev=pc:jemalloc libcurl4-openssl-dev=pc:libcurl libcsv-dev=file:/usr/include/csv.h \
 	libexpat1-dev=pc:expat \
+	liblua5.1-0-dev=pc:lua5.1 lua-cjson-dev=pc:lua5.1-cjson lua-bitop-dev=pc:lua5.1-bitop libseccomp-dev=pc:libseccomp \
 	libhiredis-dev=pc:hiredis
 # What `make test` needs besides.
 QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove mold=cmd:mold \

@@ -3,7 +3,8 @@ $(eval $(call PACKAGES_RULE,lint,tests/lint))
 LINT_PACKAGES := $(foreach p,lint console,$(BUILD)/npm/$(p)/node_modules/.package-lock.json)
 
 .PHONY: lint check-lint
-lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine)
+lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine) \
+	$(CFLAGS_server_redis_script_worker)
 lint: $(LINT_PACKAGES)
 	$(Q)BUILD='$(BUILD)' tests/lint/run $(FILES)
 check-lint: $(LINT_PACKAGES)

@@ -17,6 +17,7 @@
 #include "server/daemon/log_queue.h"
 #include "server/metrics/metrics.h"
 #include "server/redis/compat.h"
+#include "server/redis/script/worker/worker.h"
 #include "server/daemon/server.h"
 #include "storage/engine/engine_threads.h"
 
@@ -147,6 +148,7 @@ int main(int argc, char **argv)
 	static struct command command;
 	static struct server_config config;
 	static struct config_errors errors;
+	script_worker_run_if_asked(argc, argv);
 	if (argc == 2 && strcmp(argv[1], "__compat") == 0) {
 		compat_print();
 		return 0;

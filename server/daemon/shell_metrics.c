@@ -53,6 +53,25 @@ static void peers_metrics(const struct server *server, struct metrics *metrics)
 	metrics_add(metrics, (double)load.busy, "reason", "bytes", NULL);
 }
 
+static void script_metrics(const struct server *server, struct metrics *metrics)
+{
+	const struct script_stats stats = redis_script_stats(server->redis);
+
+	metrics_family(metrics, METRIC_SCRIPT_RUNS);
+	for (size_t i = 0; i < SCRIPT_ENDS; i++)
+		metrics_add(metrics, (double)stats.runs[i], "result", script_end_names[i], NULL);
+	metrics_family(metrics, METRIC_SCRIPT_REPEATS);
+	metrics_add(metrics, (double)stats.repeats, NULL);
+	metrics_family(metrics, METRIC_SCRIPT_TIME);
+	metrics_add(metrics, (double)stats.run_ns / 1e9, NULL);
+	metrics_family(metrics, METRIC_SCRIPT_WORKERS);
+	metrics_add(metrics, stats.workers, NULL);
+	metrics_family(metrics, METRIC_SCRIPT_WORKER_STARTS);
+	metrics_add(metrics, (double)stats.worker_starts, NULL);
+	metrics_family(metrics, METRIC_SCRIPT_CACHE);
+	metrics_add(metrics, (double)stats.cache_bytes, NULL);
+}
+
 struct buffer *shell_metrics(struct server *server, bool open)
 {
 	char *text = malloc(PAGE_SIZE_MAX);
@@ -81,6 +100,7 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	metrics_family(&metrics, METRIC_REDIS_ERRORS);
 	for (size_t i = 0; i < REDIS_ERROR_CODES; i++)
 		metrics_add(&metrics, (double)redis->errors[i], "code", redis_error_codes[i], NULL);
+	script_metrics(server, &metrics);
 	metrics_family(&metrics, METRIC_REDIS_UNKNOWN);
 	for (size_t i = 0; i < REDIS_COMMAND_FAMILIES; i++)
 		metrics_add(&metrics, (double)redis->unknown[i], "family", redis_command_families[i], NULL);

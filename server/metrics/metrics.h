@@ -175,6 +175,15 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Redis commands received; several may be combined into one store operation")                           \
 	X(REDIS_ERRORS, "redis_errors", COUNTER, "", "code",                                                           \
 		"Redis error replies. code: the first word, such as ERR, BUSY or RESIDENCY, or other")                 \
+	X(SCRIPT_RUNS, "redis_script_runs", COUNTER, "", "result",                                                     \
+		"Runs of Lua scripts. result: ok, error, invalid, restarted, time_limit, memory_limit, size_limit, "   \
+		"killed, crashed, no_worker")                                                                          \
+	X(SCRIPT_REPEATS, "redis_script_repeats", COUNTER, "", "",                                                     \
+		"Runs that repeated a script, after a conflict or to read an undeclared key")                          \
+	X(SCRIPT_TIME, "redis_script_run_seconds", COUNTER, "seconds", "", "Time spent running Lua scripts")           \
+	X(SCRIPT_WORKERS, "redis_script_workers", GAUGE, "", "", "Lua worker processes")                               \
+	X(SCRIPT_WORKER_STARTS, "redis_script_worker_starts", COUNTER, "", "", "Lua worker processes started")         \
+	X(SCRIPT_CACHE, "redis_script_cache_bytes", GAUGE, "bytes", "", "Source text in the script cache")             \
 	X(REDIS_UNKNOWN, "redis_unknown_commands", COUNTER, "", "family",                                              \
 		"Unsupported Redis commands. family: hash, list, set, sorted_set, stream, pubsub, geo, "               \
 		"hyperloglog, bitmap, other")                                                                          \

@@ -172,17 +172,3 @@ ANSWER(function)
 	else
 		write_unknown_subcommand(reply, "FUNCTION", arguments[1]);
 }
-
-ANSWER(script)
-{
-	UNUSED;
-	if (word_is(arguments[1], "flush")) {
-		write_state(reply, "OK");
-	} else if (word_is(arguments[1], "exists") && count > 2) {
-		write_array(reply, count - 2);
-		for (uint32_t i = 2; i < count; i++)
-			write_number(reply, 0);
-	} else {
-		write_unknown_subcommand(reply, "SCRIPT", arguments[1]);
-	}
-}

@@ -7,12 +7,19 @@ static bool writes(const struct command *command)
 	return command->flags & COMMAND_WRITES;
 }
 
+static bool counts_keys(const struct command *command)
+{
+	return command->flags & COMMAND_NUMKEYS;
+}
+
 static void write_flags(const struct command *command, struct writer *reply)
 {
 	bool keys = command->key_first > 0, fast = command->flags & COMMAND_FAST;
 	bool greets = command->flags & COMMAND_GREETS;
 	write_set(reply, (size_t)(keys || writes(command)) + fast + greets);
-	if (keys || writes(command))
+	if (counts_keys(command))
+		write_state(reply, "movablekeys");
+	else if (keys || writes(command))
 		write_state(reply, writes(command) ? "write" : "readonly");
 	if (fast)
 		write_state(reply, "fast");
@@ -25,8 +32,22 @@ static void write_categories(const struct command *command, struct writer *reply
 	bool keys = command->key_first > 0;
 	write_set(reply, (size_t)keys + 1);
 	if (keys)
-		write_state(reply, writes(command) ? "@write" : "@read");
+		write_state(reply, counts_keys(command) ? "@scripting" : writes(command) ? "@write" : "@read");
 	write_state(reply, command->flags & COMMAND_FAST ? "@fast" : "@slow");
+}
+
+/* The argument at begin_search is the number of keys, and the keys follow it. */
+static void write_key_count_spec(struct writer *reply)
+{
+	write_text(reply, "keynum");
+	write_text(reply, "spec");
+	write_map(reply, 3);
+	write_text(reply, "keynumidx");
+	write_number(reply, 0);
+	write_text(reply, "firstkey");
+	write_number(reply, 1);
+	write_text(reply, "keystep");
+	write_number(reply, 1);
 }
 
 /* Where its keys are, as of 7.0: from this argument on, to that one, so many apart. */
@@ -38,7 +59,7 @@ static void write_key_places(const struct command *command, struct writer *reply
 	write_map(reply, 3);
 	write_text(reply, "flags");
 	write_set(reply, 1);
-	write_state(reply, writes(command) ? "RW" : "RO");
+	write_state(reply, writes(command) || counts_keys(command) ? "RW" : "RO");
 	write_text(reply, "begin_search");
 	write_map(reply, 2);
 	write_text(reply, "type");
@@ -46,10 +67,14 @@ static void write_key_places(const struct command *command, struct writer *reply
 	write_text(reply, "spec");
 	write_map(reply, 1);
 	write_text(reply, "index");
-	write_number(reply, command->key_first);
+	write_number(reply, command->key_first - counts_keys(command));
 	write_text(reply, "find_keys");
 	write_map(reply, 2);
 	write_text(reply, "type");
+	if (counts_keys(command)) {
+		write_key_count_spec(reply);
+		return;
+	}
 	write_text(reply, "range");
 	write_text(reply, "spec");
 	write_map(reply, 3);
@@ -67,9 +92,9 @@ static void write_info(const struct command *command, struct writer *reply)
 	write_text(reply, command->name);
 	write_number(reply, command->arity);
 	write_flags(command, reply);
-	write_number(reply, command->key_first);
-	write_number(reply, command->key_last);
-	write_number(reply, command->key_step);
+	write_number(reply, counts_keys(command) ? 0 : command->key_first);
+	write_number(reply, counts_keys(command) ? 0 : command->key_last);
+	write_number(reply, counts_keys(command) ? 0 : command->key_step);
 	write_categories(command, reply);
 	write_set(reply, 0); /* tips */
 	write_key_places(command, reply);

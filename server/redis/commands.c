@@ -5,6 +5,7 @@
 
 #include "server/redis/answers.h"
 #include "server/redis/resp/number.h"
+#include "server/redis/script/scripts.h"
 
 #define W COMMAND_WRITES
 #define F COMMAND_FAST
@@ -61,6 +62,13 @@
 		.key_step = step, .run = function, .group = section, .since = version, .syntax = usage,                \
 		.summary = about, .difference = other                                                                  \
 	}
+#define EVAL(text, function, alone, version, usage, about, other)                                                      \
+	{                                                                                                              \
+		.name = text, .arity = -3, .kind = COMMAND_WHOLE, .flags = COMMAND_NUMKEYS, .key_first = 3,            \
+		.key_last = -1, .key_step = 1, .script = function, .script_free = script_state_free,                   \
+		.is_alone = alone, .group = "scripting", .since = version,                                             \
+		.syntax = usage " numkeys [key ...] [arg ...]", .summary = about, .difference = other                  \
+	}
 
 static const char expiry_note[] = "expiry goes through the shard's Raft log, so it takes effect about one commit late";
 static const char whole_note[] = "at most 10,000 keys and 16 MiB";
@@ -114,6 +122,14 @@ const struct command commands[] = {
 		"Attaches the next key command to a trace.", NULL),
 	DOMICILE("dom.where", 2, task_dom_where, "key", "Lists the nodes that hold replicas of a key."),
 	CONNECTION("echo", 2, F, answer_echo, "1.0.0", "message", "Returns its argument.", NULL),
+	EVAL("eval", script_eval, script_eval_is_alone, "2.6.0", "script", "Runs a Lua script atomically.",
+		"runs as an optimistic transaction; see [scripts](../guides/scripts.md)"),
+	EVAL("eval_ro", script_eval_ro, script_eval_is_alone, "7.0.0", "script", "Runs a Lua script that only reads.",
+		NULL),
+	EVAL("evalsha", script_evalsha, script_evalsha_is_alone, "2.6.0", "sha1", "Runs a cached script.",
+		"the cache is per node and per user"),
+	EVAL("evalsha_ro", script_evalsha_ro, script_evalsha_is_alone, "7.0.0", "sha1",
+		"Runs a cached script that only reads.", NULL),
 	TASK("exec", 1, U, "transactions", task_exec, "1.2.0", "", "Runs the commands queued since MULTI.", whole_note),
 	KEYS("exists", -2, COMMAND_COUNT, F, -1, 1, run_exists, "generic", "1.0.0", "key [key ...]",
 		"Counts how many of the keys exist.", apart_note),
@@ -194,8 +210,17 @@ const struct command commands[] = {
 	TASK("scan", -2, 0, "generic", task_scan, "2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 		"Iterates over the keys of the database.",
 		"keys come in byte order; leaves out keys that may not be read from here"),
-	SERVER("script", -2, 0, answer_script, "2.6.0", "FLUSH | EXISTS sha1 [sha1 ...]",
-		"Accepted for compatibility; scripts are not supported.", NULL),
+	{ .name = "script",
+		.arity = -2,
+		.kind = COMMAND_WHOLE,
+		.flags = A,
+		.script = script_admin,
+		.script_free = script_state_free,
+		.group = "scripting",
+		.since = "2.6.0",
+		.syntax = "LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL",
+		.summary = "Manages the script cache, or stops running scripts.",
+		.difference = "covers this user's scripts on this node; KILL also stops scripts that have written" },
 	CONNECTION("select", 2, F | A, answer_select, "1.0.0", "index", "Selects a database.",
 		"a database is a key prefix, set in `redis.databases`"),
 	STRING("set", -3, W | B, run_set, "1.0.0",

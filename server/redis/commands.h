@@ -30,10 +30,11 @@ enum command_flag {
 };
 
 enum script_result {
-	SCRIPT_DONE,	/* The reply is written. The changes are committed, even if the reply is an error. */
-	SCRIPT_ABORTED, /* An error is written. Nothing is committed, and an enclosing EXEC fails with that error. */
-	SCRIPT_RESTART, /* whole_call() returned false. */
-	SCRIPT_RUNNING	/* whole_script_done() will give the result. */
+	SCRIPT_DONE,	   /* The reply is written. The changes are committed, even if the reply is an error. */
+	SCRIPT_ABORTED,	   /* An error is written. Nothing is committed, and an enclosing EXEC fails with that error. */
+	SCRIPT_OVER_LIMIT, /* The same, unless the script saw inconsistent reads: then it runs again. */
+	SCRIPT_RESTART,	   /* whole_call() returned false. */
+	SCRIPT_RUNNING	   /* whole_script_done() will give the result. */
 };
 /* Runs a script from its beginning, through whole_call(). It may be run several times for one request. */
 typedef enum script_result script_fn(struct request *holder, struct request *script, struct writer *reply);

@@ -48,7 +48,8 @@ static void print_group(const char *group)
 
 void compat_print(void)
 {
-	static const char *const groups[] = { "string", "generic", "transactions", "connection", "server", "domicile" };
+	static const char *const groups[] = { "string", "generic", "transactions", "scripting", "connection", "server",
+		"domicile" };
 	printf("# Redis commands\n\nThe Redis port supports these %u commands, on string values. Any other command "
 	       "returns an error.\nCollection types (hashes, lists, sets, sorted sets, streams) and pub/sub are out of "
 	       "scope.\nMulti-key commands are described at feature level 2.\nSee [redis.md](../guides/redis.md) for "

@@ -15,6 +15,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "server/redis/redis_internal.h"
+#include "server/redis/script/scripts.h"
 #include "wire/tls.h"
 
 enum {
@@ -412,6 +413,8 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 		redis->users && redis->cursors && redis->session && redis->turn && redis->tick && redis->throttle_end
 			? random_bytes(&redis->seed, sizeof(redis->seed))
 			: STATUS_NO_MEMORY;
+	if (status == STATUS_OK && !(redis->scripts = scripts_new(redis->base, &options->scripts, redis->seed)))
+		status = STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
 		status = listen_at(redis, options->listen, why);
 	if (status != STATUS_OK) {
@@ -436,6 +439,11 @@ const struct redis_error_counts *redis_errors(const struct redis *redis)
 {
 	static const struct redis_error_counts none;
 	return redis ? &redis->error_counts : &none;
+}
+
+struct script_stats redis_script_stats(const struct redis *redis)
+{
+	return redis ? scripts_stats(redis->scripts) : (struct script_stats){ 0 };
 }
 
 void redis_set_tls(struct redis *redis, struct tls_context *tls)
@@ -472,6 +480,7 @@ void redis_close(struct redis *redis)
 		request_free(LIST_ENTRY(link, struct request, of_caller));
 	while (redis->spare_count > 0)
 		reader_free(&redis->spares[--redis->spare_count]);
+	scripts_free(redis->scripts);
 	cursors_free(redis->cursors);
 	tls_context_free(redis->tls);
 	free(redis->users);

@@ -13,6 +13,7 @@
 #include "client/domicile.h"
 #include "server/front_access.h"
 #include "server/redis/error_counts.h"
+#include "server/redis/script/stats.h"
 
 struct event_base;
 struct redis;
@@ -68,6 +69,7 @@ struct redis_options {
 	uint32_t user_count;		/* 0: nobody is asked who he is */
 	bool auth_required;		/* Connections must authenticate even if `user_count` is 0. */
 	struct front_access access;
+	struct script_settings scripts;
 	struct tls_context *tls;	     /* for guests; taken over, also on failure. NULL: none */
 	redis_place_fn *place_of;	     /* called with `arg`, as is the next */
 	redis_judge_fn *judge;		     /* NULL: no user has a place */
@@ -82,6 +84,7 @@ enum status redis_open(const struct redis_options *options, struct redis **redis
 uint16_t redis_port(const struct redis *redis);
 uint64_t redis_commands(const struct redis *redis);			  /* taken since it was opened; of NULL: 0 */
 const struct redis_error_counts *redis_errors(const struct redis *redis); /* All zero for NULL. */
+struct script_stats redis_script_stats(const struct redis *redis);	  /* All zero for NULL. */
 /* Of connections from now on; taken over. Only where there was one. */
 void redis_set_tls(struct redis *redis, struct tls_context *tls);
 /* Closes the connections of users whose credential in the access table has changed. Not from within a callback of the

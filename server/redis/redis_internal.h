@@ -27,9 +27,8 @@
 #include "server/redis/redis.h"
 #include "server/redis/rights.h"
 #include "server/redis/types/value.h"
+#include "server/redis/version.h"
 #include "server/redis/whole.h"
-
-#define REDIS_VERSION "7.2.4" /* whose answers clients may expect */
 
 struct event;
 struct evconnlistener;

@@ -11,6 +11,7 @@ enum { THROTTLE_MS = 10 };
 /* Each name has a space on both sides. */
 static const char *const commands_by_rule[] = {
 	[RULE_NO_KEYS] = " acl auth client cluster command config discard dom.read dom.trace echo function hello info "
+			 "eval eval_ro evalsha evalsha_ro " /* Each command of a script is checked when it is called. */
 			 "multi ping quit readonly readwrite reset script select time unwatch wait ",
 	[RULE_READ] = " dom.meta exists expiretime get getbit getrange lcs memory mget pexpiretime pttl strlen substr "
 		      "touch ttl type watch ",
@@ -49,7 +50,7 @@ bool rights_held(const struct request *request, uint8_t rights, struct bytes key
 struct check {
 	const struct request *request;
 	struct access_caller caller;
-	char *error;
+	char *error; /* NULL: a refusal is neither described nor recorded. */
 };
 
 static bool refuse(const struct check *check, uint8_t missing, struct bytes key, bool prefix, const char *object)
@@ -62,6 +63,8 @@ static bool refuse(const struct check *check, uint8_t missing, struct bytes key,
 		.missing = missing };
 	struct text text;
 
+	if (!check->error)
+		return false;
 	text_init(&text, check->error, REDIS_ERROR_MAX);
 	text_add(&text, "NOPERM ");
 	text_add(&text, refusal.actor->principal);
@@ -140,7 +143,8 @@ bool rights_check(const struct request *request, char error[REDIS_ERROR_MAX])
 	if (!table->settings.enabled || rule == RULE_NO_KEYS || rule == RULE_TRANSACTION)
 		return true;
 	if (rule == RULE_MISSING) {
-		snprintf(error, REDIS_ERROR_MAX, "NOPERM this command has no access rule; please report it");
+		if (error)
+			snprintf(error, REDIS_ERROR_MAX, "NOPERM this command has no access rule; please report it");
 		return false;
 	}
 	const struct check check = { request, access_caller_of(table, bytes_text(actor_of(request->user)->principal)),
@@ -148,6 +152,11 @@ bool rights_check(const struct request *request, char error[REDIS_ERROR_MAX])
 	if (rule == RULE_LIST || rule == RULE_FLUSH || rule == RULE_FLUSH_ALL)
 		return check_databases(&check, rule);
 	return check_keys(&check, rule);
+}
+
+bool rights_suffice(const struct request *request)
+{
+	return rights_check(request, NULL);
 }
 
 bool rate_admit(struct caller *caller, uint32_t cost, char error[REDIS_ERROR_MAX])

@@ -28,6 +28,7 @@ enum command_rule rights_rule_of(const struct command *command); /* Slow: redis-
 bool rights_held(const struct request *request, uint8_t rights, struct bytes key);
 /* False: `error` has the reply, and the refusal is recorded. */
 bool rights_check(const struct request *request, char error[REDIS_ERROR_MAX]) MUST;
+bool rights_suffice(const struct request *request); /* The same check, but records nothing. */
 
 /* Takes `cost` tokens of the user. False: `error` has the reply, and the connection is paused briefly, so that a client
  * that ignores refusals cannot keep the event loop busy with them. */

@@ -61,6 +61,9 @@ struct whole {
 	uint64_t boarding_end_ns;
 	uint32_t rider_count, riders_max;
 
+	bool limit_checked; /* The reads of a run that exceeded a limit have been repeated once. */
+	bool limit_pending; /* The request's reply is that run's error, and stands if the reads give the same. */
+
 	char error[STORE_ERROR_MAX]; /* Why the request must fail; "" if nothing has gone wrong. */
 	struct step steps[];
 };
@@ -551,6 +554,32 @@ static struct request *next_command(struct request *holder, const struct request
 	return next_rider(holder);
 }
 
+static bool reads_repeat(const struct view *view)
+{
+	for (uint32_t i = 0; i < view->count; i++)
+		if (view->keys[i].stored.version != view->keys[i].previous_version)
+			return false;
+	return true;
+}
+
+/* Ends the request with the error in its reply, which no commit will validate. A script may have exceeded a limit only
+ * because its reads were inconsistent, so these are checked first. */
+static void finish_over_limit(struct request *holder)
+{
+	struct whole *whole = holder->whole;
+	uint32_t read = 0;
+	for (uint32_t i = 0; i < whole->view.count; i++)
+		read += whole->view.keys[i].is_read;
+	if (read < 2 || whole->is_snapshot || whole->limit_checked) {
+		finish(holder, NULL);
+		return;
+	}
+	for (uint32_t i = 0; i < whole->view.count; i++) /* Leaves out keys that were named but never read. */
+		whole->view.keys[i].needed = whole->view.keys[i].is_read;
+	whole->limit_checked = whole->limit_pending = true;
+	read_again(holder, true);
+}
+
 /* Handles the result of the running command. False if this run of the commands has ended early. */
 static bool accept_result(struct request *holder, enum script_result result)
 {
@@ -565,14 +594,22 @@ static bool accept_result(struct request *holder, enum script_result result)
 		whole->riders_max = whole->rider_count;
 		whole->error[0] = '\0';
 		run(holder);
+	} else if (whole->error[0] != '\0' && command->command->script) {
+		writer_clear(&holder->reply);
+		write_error(&holder->reply, whole->error);
+		whole->error[0] = '\0';
+		finish_over_limit(holder);
 	} else if (whole->error[0] != '\0') {
 		finish(holder, whole->error);
 	} else if (result == SCRIPT_RESTART) {
 		read_missing(holder);
-	} else if (result == SCRIPT_ABORTED) {
+	} else if (result == SCRIPT_ABORTED || result == SCRIPT_OVER_LIMIT) {
 		if (whole->reply_start > 0)
 			writer_skip(&holder->reply, whole->reply_start);
-		finish(holder, NULL);
+		if (result == SCRIPT_ABORTED)
+			finish(holder, NULL);
+		else
+			finish_over_limit(holder);
 	} else if (holder->reply.size > holder->redis->answer_max) {
 		finish(holder, ANSWER_TOO_LARGE);
 	} else {
@@ -613,6 +650,11 @@ static bool watches_hold(const struct whole *whole)
 static void run(struct request *request)
 {
 	struct whole *whole = request->whole;
+	if (whole->limit_pending && reads_repeat(&whole->view)) {
+		finish(request, NULL);
+		return;
+	}
+	whole->limit_pending = false;
 	unboard_since(request, 0);
 	whole->rider_count = 0;
 	view_rewind(&whole->view);

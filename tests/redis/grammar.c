@@ -91,6 +91,10 @@ static const struct form forms[] = {
 	{ 1, "HELLO $one" },
 	{ 1, "CLIENT SETNAME $value" },
 	{ 1, "CLIENT GETNAME" },
+	{ 8, "EVAL \"return redis.pcall(unpack(ARGV))\" 0 $called" },
+	{ 2, "EVAL_RO \"redis.setresp(3) return {redis.pcall(unpack(ARGV))}\" 0 $called" },
+	{ 4, "EVAL \"redis.call('append',KEYS[1],ARGV[1]) return redis.call('incr',KEYS[2])\" 2 $key $key $step" },
+	{ 4, "EVAL \"return redis.call('get',KEYS[1])==ARGV[1] and redis.call('del',KEYS[1])\" 1 $key $step" },
 	{ 15, "MULTI" },
 	{ 15, "WATCH $key" },
 };
@@ -129,6 +133,10 @@ WORDS(set, "NX", "XX", "GET", "KEEPTTL", "EX $seconds", "PX $ms", "EXAT $second"
 	"PERSIST", "EX", "NX GET");
 WORDS(getex, "EX $seconds", "PX $ms", "EXAT $second", "PXAT $instant", "PERSIST", "persist", "KEEPTTL");
 WORDS(lcs, "LEN", "IDX", "MINMATCHLEN $index", "WITHMATCHLEN", "withmatchlen", "LEN IDX", "x");
+/* Commands for a Lua script to call. None has a reply that depends on the clock. */
+WORDS(called, "GET $key", "SET $key $value $set", "MGET $keys", "MSET $pairs", "DEL $keys", "INCRBY $key $step",
+	"INCRBYFLOAT $key $fraction", "RENAME $key $key", "PEXPIREAT $key $instant", "TYPE $key",
+	"SETRANGE $key $offset $value");
 WORDS(patterns, "*", "?", "a*", "[a-c]", "[^a]", "\\x00*", "\\\\*\\\\?*", "[c-a]", "*b", "??", "[", "nothing", "");
 WORDS(one_key, "\"{t}$name\"");
 WORDS(some_keys, "$key", "$key $key", "$key $key $key", "$key $key $key $key");
@@ -166,6 +174,7 @@ static const struct kind {
 	KIND("getex", getex),
 	KIND("lcs", lcs),
 	KIND("pattern", patterns),
+	KIND("called", called),
 };
 
 /* --- from forms to steps ------------------------------------------------------------------------------ */

@@ -1,0 +1,112 @@
+/* See server/redis/script/cache.h. */
+#include "server/redis/script/cache.h"
+
+#include <stdlib.h>
+
+#include "base/hash.h"
+
+struct cached_script *cached_script_new(const char *principal, const struct script_sha *sha, struct bytes source)
+{
+	struct cached_script *script = calloc(1, sizeof(*script) + source.size);
+
+	if (!script)
+		return NULL;
+	assert(strlen(principal) < sizeof(script->principal));
+	list_init(&script->by_age);
+	script->references = 1;
+	script->sha = *sha;
+	memcpy(script->principal, principal, strlen(principal) + 1);
+	script->size = source.size;
+	if (source.size > 0)
+		memcpy(script->source, source.data, source.size);
+	return script;
+}
+
+void cached_script_release(struct cached_script *script)
+{
+	if (script && --script->references == 0)
+		free(script);
+}
+
+void script_cache_init(struct script_cache *cache, uint64_t seed)
+{
+	memset(cache, 0, sizeof(*cache));
+	list_init(&cache->evaluated);
+	list_init(&cache->loaded);
+	cache->seed = seed;
+}
+
+static size_t bucket_of(const struct script_cache *cache, const char *principal, const struct script_sha *sha)
+{
+	const uint64_t seed = hash64_seeded(bytes_text(principal), cache->seed);
+	return hash64_seeded(bytes_of(sha->hex, SCRIPT_SHA_SIZE), seed) % SCRIPT_CACHE_BUCKETS;
+}
+
+struct cached_script *script_cache_find(
+	const struct script_cache *cache, const char *principal, const struct script_sha *sha)
+{
+	struct cached_script *script = cache->buckets[bucket_of(cache, principal, sha)];
+
+	while (script &&
+		(memcmp(script->sha.hex, sha->hex, SCRIPT_SHA_SIZE) != 0 || strcmp(script->principal, principal) != 0))
+		script = script->next;
+	return script;
+}
+
+static void evict(struct script_cache *cache, struct cached_script *script)
+{
+	struct cached_script **link = &cache->buckets[bucket_of(cache, script->principal, &script->sha)];
+
+	while (*link != script)
+		link = &(*link)->next;
+	*link = script->next;
+	list_remove(&script->by_age);
+	cache->count--;
+	cache->size -= script->size;
+	cached_script_release(script);
+}
+
+static void insert(struct script_cache *cache, struct cached_script *script)
+{
+	struct cached_script **bucket = &cache->buckets[bucket_of(cache, script->principal, &script->sha)];
+
+	assert(script->size <= SCRIPT_CACHE_SIZE_MAX);
+	while (cache->count == SCRIPT_CACHE_COUNT_MAX || cache->size + script->size > SCRIPT_CACHE_SIZE_MAX) {
+		const struct list *from = list_empty(&cache->evaluated) ? &cache->loaded : &cache->evaluated;
+		evict(cache, LIST_ENTRY(from->next, struct cached_script, by_age));
+	}
+	script->references++;
+	script->next = *bucket;
+	*bucket = script;
+	cache->count++;
+	cache->size += script->size;
+}
+
+void script_cache_keep(struct script_cache *cache, struct cached_script *script, bool loaded)
+{
+	struct cached_script *kept = script_cache_find(cache, script->principal, &script->sha);
+
+	if (!kept) {
+		insert(cache, script);
+		kept = script;
+	}
+	kept->loaded = kept->loaded || loaded;
+	list_remove(&kept->by_age);
+	list_push_back(kept->loaded ? &cache->loaded : &cache->evaluated, &kept->by_age);
+}
+
+static void flush_list(struct script_cache *cache, struct list *list, const char *principal)
+{
+	LIST_EACH_SAFE(link, list)
+	{
+		struct cached_script *script = LIST_ENTRY(link, struct cached_script, by_age);
+		if (!principal || strcmp(script->principal, principal) == 0)
+			evict(cache, script);
+	}
+}
+
+void script_cache_flush(struct script_cache *cache, const char *principal)
+{
+	flush_list(cache, &cache->evaluated, principal);
+	flush_list(cache, &cache->loaded, principal);
+}
