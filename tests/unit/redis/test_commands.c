@@ -340,12 +340,13 @@ static void test_table(void **state)
 		bool values = command->kind != COMMAND_CONNECTION && command->kind != COMMAND_TASK;
 		assert_true(i == 0 || strcmp(commands[i - 1].name, command->name) < 0);
 		assert_ptr_equal(command_find(bytes_text(command->name)), command);
-		assert_int_equal(command->run != NULL, values);
+		assert_int_equal((command->run != NULL) + (command->script != NULL), values);
 		assert_int_equal(command->answer != NULL, command->kind == COMMAND_CONNECTION);
 		assert_int_equal(command->task != NULL, command->kind == COMMAND_TASK);
-		assert_true(!values || command->key_first > 0);
+		assert_true(!command->run || command->key_first > 0);
 		assert_true(command->key_first == 0 || command->key_step > 0);
-		assert_true(command->key_first == 0 || abs(command->arity) > command->key_first);
+		assert_true(command->key_first == 0 ||
+			    abs(command->arity) + (command->script != NULL) > command->key_first);
 		assert_non_null(command->summary);
 		assert_non_null(command->syntax);
 	}
