@@ -15,8 +15,13 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	call->directory = request->directory;
 	call->expires_us = request->expires_us;
 	if (request->operation != OPERATION_GET && request->expires_us == 0)
-		call->life_us = LIFE_FOR_EVER;
+		call->life_us = request->life_us != 0 ? request->life_us : LIFE_FOR_EVER;
 	return call_submit(call);
+}
+
+struct bytes client_restore_value(const dom_call *read)
+{
+	return dom_call_rows(read) > 0 ? read->rows[0].value : bytes_of(NULL, 0);
 }
 
 void client_restore_raise(dom_client *client, uint64_t version)

@@ -14,10 +14,13 @@ struct restore_call {
 	uint64_t directory;	  /* If not 0, the keys are directory entries in the policy with this ID. */
 	const char *policy;	  /* As in dom_options, like `home`. */
 	const char *home;
+	uint64_t life_us; /* TXN: the TTL of puts that have no expiry time; 0: none. */
 };
 
 /* Any thread. NULL: out of memory. */
 DOM_MUST dom_call *client_restore_call(dom_client *client, const struct restore_call *request);
+/* The value of a read. Such a client gets DOM_OK for a large value, and this returns its manifest. */
+struct bytes client_restore_value(const dom_call *read);
 /* Raises the client's `restore_version`. Runs on its loop. */
 void client_restore_raise(dom_client *client, uint64_t version);
 

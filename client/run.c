@@ -67,7 +67,7 @@ static void end_call(
 			}
 			call->row.expires_us = reply->rows[0].expires_us;
 			call->row.large = reply->rows[0].large;
-			if (call->row.large) {
+			if (call->row.large && router_restore_version(call->client->router) == 0) {
 				call_end(call, STATUS_TOO_LARGE,
 					"the value is larger than 1 MiB; stream it with dom_download_read, domctl or "
 					"HTTP");

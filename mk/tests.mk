@@ -37,7 +37,7 @@ FUZZ_SOURCES_backup_state := tests/fuzz/fuzz_backup_state.c $(call sources,polic
 FUZZ_LIBS_backup_state := $(FUZZ_LIBS_ledger)
 FUZZ_SOURCES_map     := tests/fuzz/fuzz_map.c $(call sources,policy) $(call sources,replication/meta) $(FUZZ_BASE)
 FUZZ_LIBS_map        := $(LIBS_base) -lm
-FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c) base/units.c base/text.c
+FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c range.c) base/units.c base/text.c
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
@@ -77,7 +77,7 @@ FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_
 FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)
 FUZZERS += key_file
 FUZZ_SOURCES_key_file := tests/fuzz/fuzz_key_file.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) base/units.c \
-	$(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c)
+	base/clock.c $(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c)
 FUZZ_LIBS_key_file   := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
@@ -156,6 +156,9 @@ cluster: $(OUT)/tests/cluster/backup_dump
 $(OUT)/tests/cluster/backup_dump: $(call objects,tests/cluster/backup_dump.c) $(call archives,$(USES_storage))
 	$(link) $^ $(call libs,$(USES_storage))
 cluster: $(OUT)/tests/cluster/subject_api $(OUT)/tests/unit/storage/test_backup_store
+cluster: $(OUT)/tests/cluster/large_api
+$(OUT)/tests/cluster/large_api: $(call objects,tests/cluster/large_api.c) $(call archives,$(USES_client))
+	$(link) $^ $(call libs,$(USES_client))
 $(OUT)/tests/cluster/subject_api: $(call objects,tests/cluster/subject_api.c) $(call archives,$(USES_client))
 	$(link) $^ $(call libs,$(USES_client))
 

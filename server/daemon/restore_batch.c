@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "client/restore.h"
 #include "server/daemon/restore_writer_internal.h"
-#include "wire/txn.h"
+#include "wire/large.h"
 
 /* NULL if there is no memory or no client. */
 static dom_call *start_call(
@@ -35,7 +35,7 @@ bool restore_batch_next(struct unpacker *parts, struct restore_row *row)
 
 	if (!txn_part_next(parts, &expect) || !txn_part_next(parts, &put))
 		return false;
-	*row = (struct restore_row){ put.key, put.value, put.expires_us, expect.version, 0 };
+	*row = (struct restore_row){ put.key, put.value, put.expires_us, expect.version, 0, put.large };
 	return true;
 }
 
@@ -62,7 +62,8 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 			      .key = row->key,
 			      .value = row->value,
 			      .ends = row->expires_us != 0,
-			      .expires_us = row->expires_us },
+			      .expires_us = row->expires_us,
+			      .large = row->large },
 		parts);
 	batch->count++;
 	return true;
@@ -118,15 +119,34 @@ static void enqueue(struct restore_writer *writer, struct restore_batch *batch)
 	writer->sent_bytes += batch->parts.size;
 }
 
+static dom_call *start_large_write(
+	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row)
+{
+	struct buffer *parts = restore_large_parts(row);
+	const struct restore_call request = {
+		.operation = OPERATION_TXN, .value = buffer_bytes(parts), .life_us = LARGE_LEASE_US_MAX
+	};
+	dom_call *call = parts != NULL ? start_call(writer, route, request) : NULL;
+
+	buffer_unref(parts);
+	return call;
+}
+
 void restore_send_write(struct restore_writer *writer, struct restore_batch *batch)
 {
 	struct restore_call request = { .operation = OPERATION_TXN, .value = pack_result(&batch->parts) };
 	struct unpacker parts;
 	struct restore_row row;
 
-	/* A transaction names the key twice, which leaves no room for the largest values. */
 	unpack_init(&parts, request.value);
-	if ((batch->parts.size > TXN_BYTES_MAX || batch->replaces) && restore_batch_next(&parts, &row))
+	const bool any = restore_batch_next(&parts, &row);
+	if (any && (key_is_internal(row.key) || (row.large && batch->replaces))) {
+		batch->write = start_large_write(writer, &batch->route, &row);
+		enqueue(writer, batch);
+		return;
+	}
+	/* A transaction names the key twice, which leaves no room for the largest values. */
+	if (any && (batch->parts.size > TXN_BYTES_MAX || batch->replaces))
 		request = (struct restore_call){ .operation = batch->replaces ? OPERATION_PUT : OPERATION_CAS,
 			.key = row.key,
 			.value = row.value,

@@ -5,6 +5,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/large_key.h"
+#include "client/restore.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "storage/backup/array.h"
 
@@ -33,8 +35,18 @@ void restore_count_written(struct restore_writer *writer, bool entry, const stru
 		counts[RESTORE_SUBJECTS]++;
 		return;
 	}
-	counts[row->expected == 0 ? RESTORE_WRITTEN : RESTORE_REPLACED]++;
-	counts[RESTORE_BYTES] += row->key.size + row->value.size;
+	counts[row->expected == 0 ? RESTORE_WRITTEN : RESTORE_REPLACED] += !key_is_internal(row->key);
+	counts[RESTORE_BYTES] += (key_is_internal(row->key) ? 0 : row->key.size) + row->value.size;
+}
+
+/* The value is incomplete, so its manifest must not be written. */
+static enum status refuse_chunk(struct restore_writer *writer, const struct restore_row *chunk, const dom_call *call)
+{
+	bool first = false;
+	const enum status status = restore_large_give_up(writer, key_owner(chunk->key), &first);
+
+	restore_count_refused(writer, first, "", dom_call_message(call));
+	return status;
 }
 
 static enum status retry(
@@ -50,6 +62,10 @@ static enum status retry(
 		return restore_cancelled(writer->error);
 	if (why == DOM_NO_MEMORY)
 		return backup_no_memory(writer->error);
+	unpack_init(&parts, pack_result(&batch->parts));
+	if (refused && batch->refusals + 1 >= REFUSALS_MAX && restore_batch_next(&parts, &row) &&
+		key_is_internal(row.key))
+		return refuse_chunk(writer, &row, call);
 	if (refused && batch->refusals + 1 >= REFUSALS_MAX) {
 		writer->removal.doubtful += writer->removal.begun ? batch->count : 0;
 		restore_count_refused(writer, batch->count, "", dom_call_message(call));
@@ -75,11 +91,11 @@ static enum status retry(
 
 static bool is_unchanged(const dom_call *read, const struct restore_row *row)
 {
-	const dom_bytes value = dom_call_value(read, 0);
+	const struct bytes value = client_restore_value(read);
 	const uint64_t found_us = (uint64_t)dom_call_expires_ms(read, 0) * 1000;
 
-	return bytes_equal(bytes_of(value.data, value.size), row->value) && found_us < row->expires_us + 1000 &&
-	       row->expires_us < found_us + 1000;
+	return dom_call_is_large(read, 0) == row->large && bytes_equal(value, row->value) &&
+	       found_us < row->expires_us + 1000 && row->expires_us < found_us + 1000;
 }
 
 /* All reads have succeeded. Counts the rows that need no write, and adds the others to `rest`. */

@@ -56,6 +56,21 @@ static uint64_t home_today(const struct restore_writer *writer, const struct map
 	return now != NULL && subject_may_live_in(binding, now->id) ? now->id : 0;
 }
 
+/* A chunk never changes, so it is written by itself and without a comparison. */
+static enum status send_chunk(struct restore_writer *writer, const struct restore_route *route,
+	const struct restore_row *row, uint32_t refusals)
+{
+	struct restore_batch *batch = restore_batch_new(route);
+
+	if (batch == NULL || !restore_batch_append(batch, row)) {
+		restore_batch_free(batch);
+		return backup_no_memory(writer->error);
+	}
+	batch->refusals = refusals;
+	restore_send_write(writer, batch);
+	return STATUS_OK;
+}
+
 static enum status put_in_batch(struct restore_writer *writer, struct restore_route route, uint64_t hash,
 	const struct restore_row *row, uint32_t refusals)
 {
@@ -119,6 +134,8 @@ enum status restore_route_key(struct restore_writer *writer, const struct restor
 	else if (writer->request->mode == RESTORE_WRITE && !route.moved && !keeps_residency(writer, policy))
 		restore_count_refused(
 			writer, 1, "without --relocate, keys cannot go to the wider policy ", policy->name);
+	else if (key_is_internal(row->key))
+		return send_chunk(writer, &route, row, refusals);
 	else
 		return put_in_batch(writer, route, hash_key(row->key), row, refusals);
 	return STATUS_OK;
@@ -171,6 +188,7 @@ enum status restore_route_new(struct restore_writer *writer, const struct backup
 	}
 	return row->kind == BACKUP_ROW_SUBJECT
 		       ? route_subject(writer, row, home)
-		       : restore_route_key(
-				 writer, &(struct restore_row){ row->key, row->value, row->expires_us, 0, home }, 0);
+		       : restore_route_key(writer,
+				 &(struct restore_row){ row->key, row->value, row->expires_us, 0, home, row->large },
+				 0);
 }

@@ -160,7 +160,7 @@ static bool screen_row(struct run *run, struct backup_row *row)
 	if (!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
 		return false;
 	if (row->expires_us != 0 && row->expires_us <= run->wall_us) {
-		run->progress.counts[RESTORE_EXPIRED]++;
+		run->progress.counts[RESTORE_EXPIRED] += !key_is_internal(row->key);
 		return false;
 	}
 	return true;
@@ -173,7 +173,8 @@ static enum status write_row(struct run *run, const struct backup_row *row)
 
 	if (status != STATUS_OK)
 		return status;
-	run->progress.counts[RESTORE_EXCLUDED] += verdict.fate == BACKUP_FATE_ERASED && row->kind == BACKUP_ROW_KEY;
+	run->progress.counts[RESTORE_EXCLUDED] +=
+		verdict.fate == BACKUP_FATE_ERASED && row->kind == BACKUP_ROW_KEY && !key_is_internal(row->key);
 	return verdict.fate == BACKUP_FATE_KEPT ? restore_writer_add(run->writer, row, verdict.home) : STATUS_OK;
 }
 
@@ -314,19 +315,21 @@ static enum status write_rows(struct run *run)
 	run->checkpoint_ns = clock_boot_ns();
 	for (uint64_t position = 1; status == STATUS_OK; position++) {
 		status = backup_replay_next(replay, &row, &run->error);
-		if (status != STATUS_OK || position <= skipped || !screen_row(run, &row))
+		/* The leases of an earlier attempt are gone, so large values are written again. */
+		if (status != STATUS_OK || (position <= skipped && !row.large && !key_is_internal(row.key)) ||
+			!screen_row(run, &row))
 			continue;
 		job->unsettled = job->request.mode == RESTORE_WRITE;
 		job->reached = position > job->reached ? position : job->reached;
 		status = write_row(run, &row);
 		run->unpaced += row.key.size + row.value.size;
 		if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
-			status = pace(run, position);
+			status = pace(run, position > skipped ? position : skipped);
 		if (status == STATUS_OK && run->unpaced == 0)
 			status = refresh_exclusions(run);
 	}
 	if (status == STATUS_END)
-		status = restore_writer_flush(run->writer);
+		status = restore_writer_finish(run->writer);
 	backup_replay_close(replay);
 	if (run->writer != NULL)
 		restore_writer_end_writes(run->writer, &job->written);

@@ -1,6 +1,7 @@
 /* See restore_writer.h. */
 #include "server/daemon/restore_writer.h"
 
+#include "base/large_key.h"
 #include "client/admin.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "storage/backup/rules.h"
@@ -47,6 +48,9 @@ enum status restore_writer_open(struct restore_gate *gate, const struct restore_
 		.window = restore_window_new(request->rate) };
 	assert((*writer)->origin != NULL);
 	list_init(&(*writer)->sent);
+	list_init(&(*writer)->manifests);
+	list_init(&(*writer)->leases);
+	list_init(&(*writer)->refused);
 	return restore_refresh_map(*writer);
 }
 
@@ -56,14 +60,19 @@ static bool is_full(const struct restore_writer *writer)
 	       writer->sent_count > BATCHES_IN_FLIGHT_MAX;
 }
 
-enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
+static enum status await_room(struct restore_writer *writer, enum status status)
 {
-	enum status status = restore_route_new(writer, row, moved_to);
-
 	while (status == STATUS_OK && is_full(writer)) {
 		status = restore_finish_oldest(writer);
 	}
 	return status;
+}
+
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
+{
+	const bool large = row->large || key_is_internal(row->key);
+
+	return await_room(writer, (large ? restore_large_add : restore_route_new)(writer, row, moved_to));
 }
 
 enum status restore_writer_flush(struct restore_writer *writer)
@@ -76,6 +85,16 @@ enum status restore_writer_flush(struct restore_writer *writer)
 	}
 	writer->success_ns = 0;
 	return status;
+}
+
+enum status restore_writer_finish(struct restore_writer *writer)
+{
+	enum status status = restore_writer_flush(writer);
+
+	while (status == STATUS_OK) {
+		status = await_room(writer, restore_large_write_next(writer));
+	}
+	return status == STATUS_END ? restore_writer_flush(writer) : status;
 }
 
 uint64_t restore_writer_doubtful(const struct restore_writer *writer)
@@ -94,6 +113,7 @@ void restore_writer_close(struct restore_writer *writer)
 	for (size_t slot = 0; slot < writer->open_count; slot++) {
 		restore_batch_free(writer->open[slot]);
 	}
+	restore_large_end(writer);
 	free(writer->open);
 	if (writer->map != NULL)
 		backup_rules_free(writer->map);

@@ -14,6 +14,7 @@ struct restore_row {
 	uint64_t expires_us;
 	uint64_t expected; /* The version that the write expects; 0: absent. */
 	uint64_t moved_to; /* Today's ID of the home that its subject has moved to; 0 if it has not. */
+	bool large;	   /* `value` is a manifest. */
 };
 
 /* Rows with equal routes can share a transaction. */
@@ -68,6 +69,7 @@ struct restore_writer {
 	uint64_t map_ns;     /* When the map was fetched. */
 	bool read_first;
 	struct restore_removal removal;
+	struct list manifests, leases, refused; /* Of restore_large.c. */
 };
 
 /* restore_batch.c */
@@ -89,6 +91,18 @@ enum status restore_refresh_map(struct restore_writer *writer);
 enum status restore_route_key(struct restore_writer *writer, const struct restore_row *row, uint32_t refusals);
 enum status restore_route_entry(struct restore_writer *writer, const struct restore_row *row, uint32_t refusals);
 enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
+
+/* restore_large.c */
+/* Takes a manifest or an internal row. */
+enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
+/* A chunk of the key was refused, so its manifest is dropped. *first: no other chunk was. */
+enum status restore_large_give_up(struct restore_writer *writer, struct bytes key, bool *first);
+/* Routes a manifest that was held back. END: none is left. */
+enum status restore_large_write_next(struct restore_writer *writer);
+/* The transaction that writes a chunk, or a manifest without a condition. NULL: out of memory. */
+struct buffer *restore_large_parts(const struct restore_row *row);
+/* Deletes the leases, as far as the cluster answers; the others expire. Frees what was held. */
+void restore_large_end(struct restore_writer *writer);
 
 /* restore_outcome.c */
 void restore_count_refused(struct restore_writer *writer, uint32_t count, const char *what, const char *why);

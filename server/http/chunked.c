@@ -90,7 +90,7 @@ unsigned chunked_decode(struct chunked *decoder, struct bytes *input, struct byt
 
 			*data = bytes_of(advance(input, size), size);
 			decoder->remaining -= size;
-			decoder->room -= (uint32_t)size;
+			decoder->room -= size;
 			if (decoder->remaining == 0)
 				decoder->state = CHUNKED_AFTER_DATA;
 			return 0;

@@ -25,7 +25,7 @@ enum chunked_state {
 
 /* To begin, set `room` and leave the other fields zero. */
 struct chunked {
-	uint32_t room;	    /* Data bytes that the body may still have. */
+	uint64_t room;	    /* Data bytes that the body may still have. */
 	uint64_t remaining; /* Data bytes of the current chunk that have not been returned. */
 	uint32_t digits;    /* Digits read of the current chunk size. */
 	uint32_t metadata;  /* Bytes counted against CHUNKED_METADATA_MAX. */

@@ -139,6 +139,8 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 	if (request->method != HTTP_PUT)
 		return;
 	*body_max = VALUE_SIZE_MAX;
+	if (route->show == kv_serve)
+		visit_allow_streamed_body(visit, DOM_VALUE_SIZE_MAX);
 	if (http_field(request, "Content-Range").data != NULL) /* RFC 9110, section 14.5 */
 		http_refuse(http, visit, 400, "DOM-H002", "partial PUT is not supported",
 			"the request has a Content-Range field", "send the whole value without Content-Range");
@@ -154,8 +156,8 @@ static void on_come(void *arg, struct visit *visit, const struct http_request *r
 static void on_malformed(void *arg, struct visit *visit, unsigned status, const char *why)
 {
 	if (status == 413 && visit_method(visit) == HTTP_PUT)
-		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the value exceeds 1 MiB",
-			"split it across several keys");
+		http_refuse(arg, visit, 413, "DOM-K002", "too large",
+			"the body exceeds 5 GiB for a key, or 1 MiB elsewhere", "split it across several keys");
 	else if (status == 413 && visit_method(visit) == HTTP_POST)
 		http_refuse(arg, visit, 413, "DOM-K002", "too large", "the body exceeds 16 MiB",
 			"use several smaller requests");

@@ -23,6 +23,7 @@ struct http {
 	bool local;
 	dom_client *client;
 	uint32_t followers; /* of keys */
+	uint32_t streams;   /* Uploads and downloads of kv_stream.h. */
 	struct http_sources sources;
 	struct front_access access;
 	struct http_answers answers;
@@ -62,6 +63,8 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 /* Why a key was rejected, given the size at which http_decode() stopped. */
 const char *kv_key_error(struct bytes encoded, size_t decoded_size);
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request);
+/* Whether the place in the client's certificate may still read the key. Sends nothing. */
+bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key);
 /* As the call ended, which was not well: the rule, where it was one. */
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write);
 /* What the place in the visitor's certificate may not read of the keys with this prefix; valid until the next call.

@@ -9,8 +9,10 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "server/http/http_internal.h"
+#include "server/http/kv_stream.h"
 #include "server/http/preconditions.h"
 #include "client/embed.h"
+#include "client/upload.h"
 #include "client/view/judge.h"
 #include "wire/message.h"
 
@@ -23,9 +25,12 @@ struct asked {
 	dom_call *call;
 	struct buffer *key;
 	bool write;
-	bool conditional;     /* The request has If-Match or If-None-Match. */
-	uint64_t expected;    /* The version that the running conditional write expects; 0: no such key. */
-	uint64_t deadline_ns; /* A conditional write is not retried after this time. */
+	bool conditional;	  /* The request has If-Match or If-None-Match. */
+	uint64_t expected;	  /* The version that the running conditional write expects; 0: no such key. */
+	uint64_t deadline_ns;	  /* A conditional write is not retried after this time. */
+	bool streams;		  /* A read of a range or of a large value. */
+	dom_download *download;	  /* Of such a read, until it is answered. */
+	struct kv_upload *upload; /* NULL unless a streamed body is being stored. */
 };
 
 static void submit(struct asked *asked, const struct http_request *request);
@@ -33,6 +38,7 @@ static void submit(struct asked *asked, const struct http_request *request);
 static void asked_free(struct asked *asked)
 {
 	dom_call_free(asked->call);
+	dom_download_free(asked->download);
 	buffer_unref(asked->key);
 	free(asked);
 }
@@ -42,6 +48,8 @@ static void on_left(void *arg)
 	struct asked *asked = arg;
 
 	asked->visit = NULL;
+	if (asked->upload != NULL)
+		kv_upload_cancel(asked->upload);
 }
 
 /* --- the visitor's own place ----------------------------------------------------------------------------- */
@@ -101,6 +109,17 @@ static bool place_may(struct http *http, struct visit *visit, const dom_call *ca
 	return judgement.code == NULL;
 }
 
+bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key)
+{
+	const struct visitor *visitor = visit_visitor(visit);
+	static struct judgement judgement;
+
+	if (!visitor->certified || has_subject(http, key))
+		return true;
+	judge(newest_map(http), key, &visitor->place, false, &judgement);
+	return judgement.code == NULL;
+}
+
 const struct judgement *kv_prefix_barred(struct http *http, struct visit *visit, struct bytes prefix)
 {
 	const struct visitor *visitor = visit_visitor(visit);
@@ -129,7 +148,8 @@ static const struct outcome {
 		"read the key before you retry" },
 	{ DOM_TIMED_OUT, 504, "DOM-Q003", "timed out; nothing was changed", "try again" },
 	{ DOM_BUSY, 503, "DOM-Q004", "busy; nothing was changed", "try again shortly" },
-	{ DOM_TOO_LARGE, 413, "DOM-K002", "too large", "keep keys within 4 KiB and values within 1 MiB" },
+	{ DOM_TOO_LARGE, 413, "DOM-K002", "too large", "keep keys within 4 KiB and values within 5 GiB" },
+	{ DOM_CANCELLED, 409, "DOM-K004", "the upload was discarded; nothing was changed", "send the value again" },
 	{ DOM_CONFLICT, 412, "DOM-K003", "precondition failed", "read the key again and retry with its current ETag" },
 	{ DOM_CLOSED, 503, "DOM-C003", "the node is shutting down", "use another node" },
 	{ DOM_INVALID, 400, "DOM-K004", "invalid request", "see docs/guides/http.md" },
@@ -223,11 +243,19 @@ static void respond(struct asked *asked, unsigned unmet)
 	} else if (unmet == 304) {
 		visit_field(asked->visit, "Cache-Control", "no-store");
 		http_answer(asked->http, asked->visit, 304, NULL, NULL);
+	} else if (asked->download != NULL) {
+		char etag[ETAG_SIZE];
+
+		visit_field(asked->visit, "Accept-Ranges", "bytes");
+		kv_download_answer(asked->http, asked->visit, asked->key, asked->download, asked->call,
+			etag_of(dom_call_version(asked->call, 0), etag));
+		asked->download = NULL;
 	} else {
 		dom_bytes value = dom_call_value(asked->call, 0);
 		struct buffer *body = buffer_copy(bytes_of(value.data, value.size));
 
 		visit_field(asked->visit, "Cache-Control", "no-store");
+		visit_field(asked->visit, "Accept-Ranges", "bytes");
 		http_answer(asked->http, asked->visit, body == NULL ? 503 : 200, "application/octet-stream", body);
 	}
 	asked_free(asked);
@@ -257,6 +285,20 @@ static void apply_preconditions(struct asked *asked)
 	}
 }
 
+static void read_again_as_stream(struct asked *asked)
+{
+	struct http_request request;
+
+	if (!visit_request(asked->visit, &request)) {
+		fail(asked, DOM_NO_MEMORY, "the node is out of memory");
+		return;
+	}
+	dom_call_free(asked->call);
+	asked->call = NULL;
+	asked->streams = true;
+	submit(asked, &request);
+}
+
 static void on_done(dom_call *call, void *arg)
 {
 	struct asked *asked = arg;
@@ -269,7 +311,11 @@ static void on_done(dom_call *call, void *arg)
 		asked_free(asked);
 		return;
 	}
-	if (asked->conditional && status == (asked->write ? DOM_CONFLICT : DOM_OK))
+	if (status == DOM_TOO_LARGE && dom_call_is_large(call, 0))
+		read_again_as_stream(asked);
+	else if (status == DOM_CONFLICT && visit_body_is_streamed(asked->visit))
+		respond(asked, 412);
+	else if (asked->conditional && status == (asked->write ? DOM_CONFLICT : DOM_OK))
 		apply_preconditions(asked);
 	else if (asked->conditional && status == DOM_OK && asked->expected == 0 &&
 		 visit_method(asked->visit) == HTTP_DELETE)
@@ -317,11 +363,57 @@ static bool writes(const struct http_request *request)
 	return request->method == HTTP_PUT || request->method == HTTP_DELETE;
 }
 
-static dom_call *start_call(const struct asked *asked, const struct http_request *request, const dom_options *options)
+static bool accepts_version(void *arg, uint64_t version)
+{
+	struct asked *asked = arg;
+	struct http_request request;
+
+	return asked->visit != NULL && visit_request(asked->visit, &request) && check_version(&request, version) == 0;
+}
+
+static void on_uploaded(void *arg, dom_call *call)
+{
+	struct asked *asked = arg;
+
+	asked->upload = NULL;
+	asked->call = call;
+	if (call != NULL)
+		on_done(call, asked);
+	else if (asked->visit != NULL)
+		fail(asked, DOM_NO_MEMORY, "the node is out of memory");
+	else
+		asked_free(asked);
+}
+
+static void start_upload(struct asked *asked, const dom_options *options)
+{
+	if (!kv_stream_admit(asked->http, asked->visit)) {
+		asked_free(asked);
+		return;
+	}
+	dom_upload *upload =
+		dom_upload_new(asked->http->client, (dom_bytes){ asked->key->data, asked->key->size }, options);
+	if (upload != NULL && asked->conditional) {
+		dom_upload_expect(upload, asked->expected);
+		upload_set_condition(upload, accepts_version, asked);
+	}
+	if (upload != NULL)
+		asked->upload = kv_upload_start(asked->http, asked->visit, upload, on_uploaded, asked);
+	if (asked->upload != NULL)
+		visit_on_left(asked->visit, on_left, asked);
+	else
+		fail(asked, DOM_NO_MEMORY, "the node is out of memory");
+}
+
+static dom_call *start_call(struct asked *asked, const struct http_request *request, const dom_options *options)
 {
 	dom_client *client = asked->http->client;
 	dom_bytes key = { asked->key->data, asked->key->size }, value = { request->body.data, request->body.size };
 
+	if (asked->streams) {
+		asked->download = dom_download_new(client, key, options);
+		return asked->download != NULL ? dom_download_read(asked->download, 0, 0) : NULL;
+	}
 	if (!asked->write)
 		return dom_get(client, key, options);
 	if (request->method == HTTP_DELETE)
@@ -365,6 +457,10 @@ static void submit(struct asked *asked, const struct http_request *request)
 		why = "Dom-Read must be strong, nearest or bounded=MS";
 	if (why != NULL) {
 		fail(asked, DOM_INVALID, why);
+		return;
+	}
+	if (visit_body_is_streamed(visit)) {
+		start_upload(asked, &options);
 		return;
 	}
 	asked->call = start_call(asked, request, &options);
@@ -412,6 +508,7 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 	asked->http = http;
 	asked->visit = visit;
 	asked->write = write;
+	asked->streams = !write && http_field(request, "Range").data != NULL;
 	asked->conditional = preconditions_present(request);
 	if (asked->conditional && write) {
 		const uint64_t guess = preconditions_first_version(request);

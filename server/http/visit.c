@@ -35,6 +35,7 @@ enum {
 	PIECE_SIZE = 8 << 10,	  /* goes through TLS at a time */
 	SEALED_MAX =
 		128 << 10, /* waits for the socket; only one that makes TLS answer, and does not read, gets there */
+	STREAMED_PIECE_SIZE = 256 << 10,
 	FIELDS_MAX = 2048,
 	SWEEP_MS = 1000,
 	TAKE_S = 30,	  /* without anything taken */
@@ -45,7 +46,17 @@ const struct visit_times visit_times = {
 	.head = 10000, .body = 30000, .idle = 60000, .answer = 60000, .stream = 3600000
 };
 
-enum visit_state { VISIT_READING, VISIT_ANSWERING, VISIT_SENDING, VISIT_STREAMING, VISIT_LINGERING };
+enum visit_state { VISIT_READING, VISIT_ANSWERING, VISIT_SENDING, VISIT_STREAMING, VISIT_LINGERING, VISIT_PIECES };
+/* A request body that the owner reads in pieces. */
+struct streamed_body {
+	uint64_t size_max;	/* 0: the request may not have one. */
+	size_t buffered_max;	/* A chunked body is streamed once it exceeds this. */
+	struct evbuffer *piece; /* Decoded bytes that the owner has not seen. NULL: the body is not streamed. */
+	uint64_t unread;	/* Bytes that Content-Length still promises. */
+	bool awaits_continue;
+	visit_body_fn *fn; /* NULL unless the owner waits for a piece. */
+	void *arg;
+};
 struct visit {
 	struct visits *visits;
 	struct list link; /* the one that came first, or was answered first, stands first */
@@ -69,6 +80,9 @@ struct visit {
 	size_t fields_size;
 	void (*left)(void *arg);
 	void *left_arg;
+	struct streamed_body streamed;
+	void (*piece_sent)(void *arg); /* VISIT_PIECES: NULL unless a piece is on its way. */
+	void *piece_arg;
 };
 struct visits {
 	struct event_base *base;
@@ -128,6 +142,8 @@ static void visit_end(struct visit *visit)
 		evbuffer_free(visit->output);
 	if (visit->decoded)
 		evbuffer_free(visit->decoded);
+	if (visit->streamed.piece)
+		evbuffer_free(visit->streamed.piece);
 	tls_free(visit->tls);
 	if (left)
 		left(visit->left_arg);
@@ -215,13 +231,14 @@ static const char *reason_of(unsigned status)
 	static const struct {
 		unsigned status;
 		const char *reason;
-	} reasons[] = { { 200, "OK" }, { 202, "Accepted" }, { 204, "No Content" }, { 304, "Not Modified" },
-		{ 400, "Bad Request" }, { 401, "Unauthorized" }, { 403, "Forbidden" }, { 404, "Not Found" },
-		{ 405, "Method Not Allowed" }, { 409, "Conflict" }, { 412, "Precondition Failed" },
-		{ 413, "Content Too Large" }, { 417, "Expectation Failed" }, { 421, "Misdirected Request" },
-		{ 429, "Too Many Requests" }, { 431, "Request Header Fields Too Large" },
-		{ 500, "Internal Server Error" }, { 501, "Not Implemented" }, { 502, "Bad Gateway" },
-		{ 503, "Service Unavailable" }, { 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
+	} reasons[] = { { 200, "OK" }, { 202, "Accepted" }, { 204, "No Content" }, { 206, "Partial Content" },
+		{ 304, "Not Modified" }, { 400, "Bad Request" }, { 401, "Unauthorized" }, { 403, "Forbidden" },
+		{ 404, "Not Found" }, { 405, "Method Not Allowed" }, { 409, "Conflict" },
+		{ 412, "Precondition Failed" }, { 413, "Content Too Large" }, { 416, "Range Not Satisfiable" },
+		{ 417, "Expectation Failed" }, { 421, "Misdirected Request" }, { 429, "Too Many Requests" },
+		{ 431, "Request Header Fields Too Large" }, { 500, "Internal Server Error" },
+		{ 501, "Not Implemented" }, { 502, "Bad Gateway" }, { 503, "Service Unavailable" },
+		{ 504, "Gateway Timeout" }, { 505, "HTTP Version Not Supported" } };
 	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
 		if (reasons[i].status == status)
 			return reasons[i].reason;
@@ -297,7 +314,8 @@ static void drop_request(struct visit *visit)
 {
 	struct evbuffer *input = request_buffer(visit);
 	size_t size = visit->head_size + visit->body_size;
-	if (visit->head_size == 0 || visit->chunks_unread || evbuffer_get_length(input) < size)
+	if (visit->head_size == 0 || visit->chunks_unread || visit->streamed.unread > 0 ||
+		evbuffer_get_length(input) < size)
 		visit->keep_alive = false;
 	else
 		evbuffer_drain(input, size);
@@ -307,6 +325,9 @@ static void drop_request(struct visit *visit)
 	if (visit->decoded)
 		evbuffer_free(visit->decoded);
 	visit->decoded = NULL;
+	if (visit->streamed.piece)
+		evbuffer_free(visit->streamed.piece);
+	visit->streamed = (struct streamed_body){ 0 };
 	set_input_max(visit, INPUT_MAX);
 }
 
@@ -359,6 +380,36 @@ void visit_send(struct visit *visit, struct buffer *piece)
 	seal(visit);
 }
 
+void visit_answer_in_pieces(struct visit *visit, unsigned status, const char *type, uint64_t size)
+{
+	char length[64];
+	assert(visit->state == VISIT_ANSWERING);
+	drop_request(visit);
+	snprintf(length, sizeof(length), "Content-Length: %llu\r\n", (unsigned long long)size);
+	put_head(visit, status, type, length);
+	visit->state = VISIT_PIECES;
+}
+
+void visit_send_piece(struct visit *visit, struct buffer *piece, void (*sent)(void *arg), void *arg)
+{
+	assert(visit->state == VISIT_PIECES);
+	put_buffer(visit, piece);
+	seal(visit);
+	visit->piece_sent = sent;
+	visit->piece_arg = arg;
+	due_in(visit, visit->visits->times.answer);
+	if (sent)
+		return;
+	forget_left(visit);
+	visit->state = VISIT_SENDING;
+}
+
+void visit_abort(struct visit *visit)
+{
+	forget_left(visit);
+	visit_end(visit);
+}
+
 size_t visit_unsent(const struct visit *visit)
 {
 	size_t unsealed = visit->tls ? evbuffer_get_length(visit->output) : 0;
@@ -371,7 +422,10 @@ static const char no_memory[] = "this node is out of memory";
 
 static void refuse(struct visit *visit, unsigned status, const char *why)
 {
+	void (*left)(void *arg) = visit->state == VISIT_ANSWERING ? visit->left : NULL;
 	visit->keep_alive = false;
+	if (left) /* The owner was reading a streamed body. */
+		left(visit->left_arg);
 	visit->visits->events.malformed(visit->visits->events.arg, visit, status, why);
 }
 
@@ -387,9 +441,42 @@ static bool reserve_body(struct visit *visit, size_t size)
 	return true;
 }
 
+void visit_allow_streamed_body(struct visit *visit, uint64_t size_max)
+{
+	visit->streamed.size_max = size_max;
+}
+
+bool visit_body_is_streamed(const struct visit *visit)
+{
+	return visit->streamed.piece != NULL;
+}
+
+/* Keeps only the head in `decoded`, and takes what has been decoded as the first piece. False: it was rejected. */
+static bool begin_streaming(struct visit *visit)
+{
+	struct evbuffer *head = evbuffer_new();
+	struct evbuffer *from = request_buffer(visit);
+	visit->streamed.piece = visit->decoded ? visit->decoded : evbuffer_new();
+	visit->decoded = head;
+	visit->visits->bodies -= visit->body_held;
+	visit->body_size = visit->body_held = 0;
+	if (head && visit->streamed.piece &&
+		evbuffer_remove_buffer(from, head, visit->head_size) == (int)visit->head_size)
+		return true;
+	refuse(visit, 503, no_memory);
+	return false;
+}
+
 /* False: the request was rejected. */
 static bool begin_body(struct visit *visit, const struct http_request *request, size_t body_max)
 {
+	struct streamed_body *streamed = &visit->streamed;
+	if (request->body_size > body_max && request->body_size <= streamed->size_max) {
+		streamed->unread = request->body_size;
+		streamed->awaits_continue = request->awaits_continue;
+		return begin_streaming(visit);
+	}
+	streamed->buffered_max = body_max;
 	if (request->body_size > body_max) {
 		refuse(visit, 413, body_max == 0 ? "this request must not have a body" : "the body is too large");
 		return false;
@@ -397,7 +484,8 @@ static bool begin_body(struct visit *visit, const struct http_request *request, 
 	if (!reserve_body(visit, visit->body_size))
 		return false;
 	if (request->chunked) {
-		visit->decoder = (struct chunked){ .room = (uint32_t)body_max };
+		visit->decoder =
+			(struct chunked){ .room = streamed->size_max > body_max ? streamed->size_max : body_max };
 		visit->decoded = evbuffer_new();
 		if (!visit->decoded || evbuffer_remove_buffer(visit->input, visit->decoded, visit->head_size) !=
 					       (int)visit->head_size) {
@@ -473,21 +561,30 @@ static bool decode_piece(struct visit *visit, struct bytes *piece)
 		refuse(visit, refused, why);
 		return false;
 	}
-	if (!reserve_body(visit, data.size))
+	if (!visit->streamed.piece && visit->body_size + data.size > visit->streamed.buffered_max &&
+		!begin_streaming(visit))
 		return false;
-	if (data.size > 0 && evbuffer_add(visit->decoded, data.data, data.size) != 0) {
+	struct evbuffer *streamed = visit->streamed.piece;
+	if (!streamed && !reserve_body(visit, data.size))
+		return false;
+	if (data.size > 0 && evbuffer_add(streamed ? streamed : visit->decoded, data.data, data.size) != 0) {
 		refuse(visit, 503, no_memory);
 		return false;
 	}
-	visit->body_size += data.size;
+	visit->body_size += streamed ? 0 : data.size;
 	visit->chunks_unread = visit->decoder.state != CHUNKED_DONE;
 	return true;
+}
+
+static bool piece_is_full(const struct visit *visit)
+{
+	return visit->streamed.piece && evbuffer_get_length(visit->streamed.piece) >= STREAMED_PIECE_SIZE;
 }
 
 /* False: more input is needed, or the request was rejected. */
 static bool read_chunks(struct visit *visit)
 {
-	while (visit->chunks_unread) {
+	while (visit->chunks_unread && !piece_is_full(visit)) {
 		struct bytes piece = first_piece(visit->input);
 		const size_t size = piece.size;
 		if (size == 0)
@@ -518,10 +615,55 @@ bool visit_request(struct visit *visit, struct http_request *request)
 	return true;
 }
 
+void visit_read_body(struct visit *visit, visit_body_fn *fn, void *arg)
+{
+	assert(visit->state == VISIT_ANSWERING && visit->streamed.piece);
+	visit->streamed.fn = fn;
+	visit->streamed.arg = arg;
+	if (visit->streamed.awaits_continue)
+		evbuffer_add_printf(visit->output, "HTTP/1.1 100 Continue\r\n\r\n");
+	visit->streamed.awaits_continue = false;
+	seal(visit);
+	due_in(visit, visit->visits->times.body);
+	bufferevent_trigger(visit->stream, EV_READ, BEV_TRIG_IGNORE_WATERMARKS | BEV_TRIG_DEFER_CALLBACKS);
+}
+
+static void read_piece(struct visit *visit)
+{
+	struct streamed_body *streamed = &visit->streamed;
+	const size_t waiting = evbuffer_get_length(visit->input);
+	const int moved = evbuffer_remove_buffer(
+		visit->input, streamed->piece, waiting < streamed->unread ? waiting : (size_t)streamed->unread);
+	streamed->unread -= moved > 0 ? (uint64_t)moved : 0;
+	if (!read_chunks(visit))
+		return;
+	const bool last = streamed->unread == 0 && !visit->chunks_unread;
+	if (!last && !piece_is_full(visit))
+		return;
+	/* The owner may answer, which frees `streamed`. */
+	struct evbuffer *piece = streamed->piece, *next = evbuffer_new();
+	const size_t size = evbuffer_get_length(piece);
+	const uint8_t *data = evbuffer_pullup(piece, -1);
+	visit_body_fn *fn = streamed->fn;
+	if (!next || (!data && size > 0)) {
+		if (next)
+			evbuffer_free(next);
+		refuse(visit, 503, no_memory);
+		return;
+	}
+	streamed->piece = next;
+	streamed->fn = NULL;
+	due_in(visit, visit->visits->times.answer);
+	fn(streamed->arg, bytes_of(data, size), last);
+	evbuffer_free(piece);
+}
+
 static void read_on(struct visit *visit)
 {
 	const struct visit_events *events = &visit->visits->events;
 	struct http_request request;
+	if (visit->streamed.fn)
+		read_piece(visit);
 	if (visit->deferred)
 		return;
 	if (visit->state != VISIT_READING || (!visit->begun && !read_head(visit, &request)) || !read_chunks(visit))
@@ -586,6 +728,12 @@ static void on_written(struct bufferevent *stream, void *arg)
 		visit_end(visit);
 		return;
 	}
+	if (visit->state == VISIT_PIECES && visit->piece_sent && visit_unsent(visit) == 0) {
+		void (*sent)(void *arg) = visit->piece_sent;
+		visit->piece_sent = NULL;
+		sent(visit->piece_arg);
+		return;
+	}
 	if (visit->state != VISIT_SENDING || visit_unsent(visit) > 0)
 		return;
 	visit->visits->sending -= visit->sending;
@@ -611,7 +759,8 @@ static void on_event(struct bufferevent *stream, short what, void *arg)
 	struct visit *visit = arg;
 	(void)stream;
 	/* It asks nothing more, and still reads. */
-	if (visit->state == VISIT_SENDING && what == (BEV_EVENT_READING | BEV_EVENT_EOF))
+	if ((visit->state == VISIT_SENDING || visit->state == VISIT_PIECES) &&
+		what == (BEV_EVENT_READING | BEV_EVENT_EOF))
 		visit->keep_alive = false;
 	else
 		visit_end(visit);

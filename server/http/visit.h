@@ -77,6 +77,21 @@ void visit_answer(struct visit *visit, unsigned status, const char *type, struct
 /* Until it is answered, or its stream ends: who leaves before is told of, once. */
 void visit_on_left(struct visit *visit, void (*left)(void *arg), void *arg);
 
+/* From the `begun` event: a body above `body_max` is accepted up to this size, but is not buffered. The `come` event
+ * then has an empty body, and visit_body_is_streamed() is true. */
+void visit_allow_streamed_body(struct visit *visit, uint64_t size_max);
+bool visit_body_is_streamed(const struct visit *visit);
+/* Calls `fn` once, later, with the next piece of such a body, which is borrowed. Nothing more is read until the next
+ * request for one. If the body is malformed, the owner is told that the visitor has left, and the visit answers. */
+typedef void visit_body_fn(void *arg, struct bytes piece, bool last);
+void visit_read_body(struct visit *visit, visit_body_fn *fn, void *arg);
+
+/* An answer with a body of known size, which follows in pieces. `sent` is called when the socket has taken the piece;
+ * it is NULL for the last one. */
+void visit_answer_in_pieces(struct visit *visit, unsigned status, const char *type, uint64_t size);
+void visit_send_piece(struct visit *visit, struct buffer *piece, void (*sent)(void *arg), void *arg);
+void visit_abort(struct visit *visit); /* Closes the connection without telling the owner. Not from within an event. */
+
 /* An answer without an end: pieces, each sent whole. */
 void visit_stream(struct visit *visit, const char *type);
 void visit_send(struct visit *visit, struct buffer *piece);

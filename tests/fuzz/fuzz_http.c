@@ -6,7 +6,20 @@
 
 #include "server/http/chunked.h"
 #include "server/http/preconditions.h"
+#include "server/http/range.h"
 #include "server/http/request.h"
+
+static void check_range(struct bytes field, uint64_t size)
+{
+	const struct http_request request = {
+		.method = HTTP_GET, .field_count = 1, .fields = { { bytes_text("Range"), field } }
+	};
+	struct byte_range range;
+	const unsigned status = range_select(&request, "\"1\"", size, &range);
+
+	assert(range.offset <= size && range.length <= size - range.offset);
+	assert(status == 206 ? range.length > 0 : range.length == size);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -76,6 +89,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	unsigned refused;
 
 	check_chunked(data, size);
+	check_range(bytes_of(data, size), size % 7 * 100);
 	check_preconditions(bytes_of(data, size));
 	for (size_t from = 0; from < size && from < 64; from++) /* wherever it was cut */
 		assert(head == 0 || from >= head || http_head_size(bytes_of(data, size), from) == head);

@@ -11,6 +11,8 @@
 #include "tools/cli/session.h"
 #include "client/view/judge.h"
 #include "tools/cli/subject_home.h"
+#include "tools/keys/progress.h"
+#include "tools/keys/value_stream.h"
 
 enum { SCAN_LIMIT_DEFAULT = 1000 };
 
@@ -19,6 +21,7 @@ struct key_call {
 	struct session session;
 	struct freshness freshness;
 	struct owned_bytes key, value;
+	struct value_source source; /* If it has a file, `value` is empty. */
 	dom_options options;
 	dom_call *call;
 };
@@ -39,6 +42,8 @@ static int begin(struct key_call *call, const struct invocation *invocation, con
 	call->options.home = flag_text(invocation, "home");
 	code = argument_bytes(invocation, invocation->arguments[0], "key-format", &call->key);
 	if (code == EXIT_OK && value != NULL)
+		code = value_source_open(invocation, value, &call->source);
+	if (code == EXIT_OK && value != NULL && call->source.file == NULL)
 		code = argument_bytes(invocation, value, "value-format", &call->value);
 	if (code == EXIT_OK)
 		code = argument_life(invocation, &call->options);
@@ -60,6 +65,7 @@ static int end(struct key_call *call, const struct invocation *invocation, int c
 	kept = freshness_end(&call->freshness, invocation);
 	free(call->key.data);
 	free(call->value.data);
+	value_source_close(&call->source);
 	return code != EXIT_OK ? code : kept;
 }
 
@@ -127,18 +133,54 @@ static void print_value(const struct invocation *invocation, struct bytes value)
 	free(text);
 }
 
+static int stream_value(struct key_call *call, const struct invocation *invocation)
+{
+	const char *file = flag_text(invocation, "file"), *path = file != NULL && strcmp(file, "-") != 0 ? file : NULL;
+	dom_download *download = dom_download_new(call->session.client, view(&call->key), &call->options);
+
+	if (download == NULL)
+		return fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
+	const int code = value_stream_get(invocation, download, path, &call->call);
+	dom_download_free(download);
+	if (code != EXIT_OK)
+		return code;
+	if (dom_call_status(call->call) != DOM_OK)
+		return refused(call, "the key cannot be read", false);
+	if (path == NULL)
+		return EXIT_OK;
+	json_t *item = key_item(invocation, owned(&call->key));
+	set(item, "size", json_integer((json_int_t)dom_call_size(call->call, 0)));
+	set_outcome(item, call->call);
+	set_end(item, call->call, 0);
+	set(item, "staleness_ms", json_integer(dom_call_staleness_ms(call->call)));
+	return print_item(invocation, item);
+}
+
+static int get_large(struct key_call *call, const struct invocation *invocation)
+{
+	if (form_of(invocation, "value-format") == FORM_RAW && prints_for_people(invocation))
+		return stream_value(call, invocation);
+	return fail(invocation, "DOM-K002", "the value is too large to print",
+		"write it to a file with --file FILE, or to standard output with --file -", "it has %llu bytes",
+		(unsigned long long)dom_call_size(call->call, 0));
+}
+
 int run_key_get(const struct invocation *invocation)
 {
 	struct key_call call;
 	int code = begin(&call, invocation, NULL);
 
+	if (code == EXIT_OK && (flag_given(invocation, "file") || flag_given(invocation, "offset") ||
+				       flag_given(invocation, "length")))
+		return end(&call, invocation, stream_value(&call, invocation));
 	if (code == EXIT_OK) {
 		call.call = dom_get(call.session.client, view(&call.key), &call.options);
 		if (call.call == NULL)
 			code = fail(invocation, "DOM-X001", "out of memory", NULL, NULL);
 	}
 	if (code == EXIT_OK && dom_call_wait(call.call) != DOM_OK) {
-		code = refused(&call, "the key cannot be read", false);
+		code = dom_call_is_large(call.call, 0) ? get_large(&call, invocation)
+						       : refused(&call, "the key cannot be read", false);
 	} else if (code == EXIT_OK) {
 		dom_bytes value = dom_call_value(call.call, 0);
 		json_t *items = json_array(), *item = key_item(invocation, owned(&call.key));
@@ -202,6 +244,23 @@ static int written(struct key_call *call, const char *what)
 	return print_item(invocation, item);
 }
 
+/* Sets call->call. `version` is NULL for a put without a condition. */
+static int start_write(struct key_call *call, const uint64_t *version)
+{
+	dom_client *client = call->session.client;
+
+	if (call->source.file == NULL) {
+		call->call = version != NULL
+				     ? dom_cas(client, view(&call->key), *version, view(&call->value), &call->options)
+				     : dom_put(client, view(&call->key), view(&call->value), &call->options);
+		return EXIT_OK;
+	}
+	dom_upload *upload = dom_upload_new(client, view(&call->key), &call->options);
+	if (upload != NULL && version != NULL)
+		dom_upload_expect(upload, *version);
+	return value_stream_put(call->session.invocation, &call->source, upload, &call->call);
+}
+
 int run_key_put(const struct invocation *invocation)
 {
 	struct key_call call;
@@ -210,8 +269,8 @@ int run_key_put(const struct invocation *invocation)
 	if (code == EXIT_OK && invocation->dry_run) {
 		code = dry(&call, "the key cannot be written");
 	} else if (code == EXIT_OK) {
-		call.call = dom_put(call.session.client, view(&call.key), view(&call.value), &call.options);
-		code = written(&call, "the key was not written");
+		code = start_write(&call, NULL);
+		code = code == EXIT_OK ? written(&call, "the key was not written") : code;
 	}
 	return end(&call, invocation, code);
 }
@@ -243,16 +302,24 @@ int run_key_cas(const struct invocation *invocation)
 	if (code == EXIT_OK && invocation->dry_run) {
 		code = dry(&call, "the key cannot be written");
 	} else if (code == EXIT_OK) {
-		call.call = dom_cas(call.session.client, view(&call.key), version, view(&call.value), &call.options);
+		code = start_write(&call, &version);
 		if (call.call != NULL && dom_call_wait(call.call) == DOM_CONFLICT)
 			code = fail(invocation, "DOM-K003", "the key was not written",
 				"read the key again and retry with its current version",
 				"expected version %llu, the current one is %llu", (unsigned long long)version,
 				(unsigned long long)dom_call_version(call.call, 0));
-		else
+		else if (code == EXIT_OK)
 			code = written(&call, "the key was not written");
 	}
 	return end(&call, invocation, code);
+}
+
+/* Machine formats have no value, so that nothing takes the note for one. */
+static void set_large(const struct invocation *invocation, json_t *item, uint64_t size)
+{
+	set(item, "size", json_integer((json_int_t)size));
+	if (prints_for_people(invocation))
+		set(item, "value", json_sprintf("(large value, %llu bytes)", (unsigned long long)size));
 }
 
 static void append_rows(const struct invocation *invocation, const dom_call *call, json_t *items)
@@ -261,7 +328,10 @@ static void append_rows(const struct invocation *invocation, const dom_call *cal
 		dom_bytes key = dom_call_key(call, row), value = dom_call_value(call, row);
 		json_t *item = key_item(invocation, bytes_of(key.data, key.size));
 
-		set_bytes(item, "value", form_of(invocation, "value-format"), bytes_of(value.data, value.size));
+		if (dom_call_is_large(call, row))
+			set_large(invocation, item, dom_call_size(call, row));
+		else
+			set_bytes(item, "value", form_of(invocation, "value-format"), bytes_of(value.data, value.size));
 		set(item, "version", json_id(dom_call_version(call, row)));
 		set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call, row)));
 		set_end(item, call, row);

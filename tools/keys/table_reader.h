@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { TABLE_COLUMNS_MAX = 8 };
+enum { TABLE_COLUMNS_MAX = 9 };
 enum table_format { TABLE_DETECT, TABLE_CSV, TABLE_JSON_LINES };
 
 struct table_layout {

@@ -16,6 +16,9 @@ FLAG(match, "match", 0, FLAG_TEXT, "PATTERN", "copy only the Redis keys that mat
 FLAG(redis_ca, "redis-ca", 0, FLAG_TEXT, "FILE", "CA certificates for rediss:// (default: the system's)");
 FLAG(redis_cert, "redis-cert", 0, FLAG_TEXT, "FILE", "PEM file with a client certificate and its key, for rediss://");
 FLAG(one_node, "one-node", 0, FLAG_SWITCH, NULL, "accept a Redis Cluster primary, and copy only that node's keys");
+FLAG(value_file, "file", 0, FLAG_TEXT, "FILE", "write the value's bytes to this file; - is standard output");
+FLAG(offset, "offset", 0, FLAG_NUMBER, "N", "start at byte N; implies --file - unless a file is given");
+FLAG(length, "length", 0, FLAG_NUMBER, "N", "read at most N bytes; implies --file - unless a file is given");
 FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
 FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
@@ -39,9 +42,10 @@ static const struct command keys_commands[] = {
 		.detail = "--read strong is linearizable; session includes everything the session has seen;\n"
 			  "bounded=MS is at most MS milliseconds stale; nearest returns whatever the nearest\n"
 			  "replica has. -o wide and -o json also show the expiry time, the staleness bound and\n"
-			  "the responding node.",
+			  "the responding node. A value above 1 MiB needs --file.",
 		.example = "domctl key get pat/eu/4711",
-		.flags = FLAGS(KEY_FORMS, &flag_read, &flag_session, &flag_must_be),
+		.flags = FLAGS(KEY_FORMS, &flag_value_file, &flag_offset, &flag_length, &flag_read, &flag_session,
+			&flag_must_be),
 		.kind = "Key",
 		.run = run_key_get },
 	{ .noun = "key",
@@ -63,6 +67,8 @@ static const struct command keys_commands[] = {
 		.argument_max = 2,
 		.complete = COMPLETE_NOTHING " " COMPLETE_FILE,
 		.summary = "write a key; VALUE may be - or @FILE",
+		.detail = "A file or standard input is streamed, and may have up to 5 GiB. The key changes\n"
+			  "only when all of it has arrived.",
 		.example = "domctl key put pat/eu/4711 @record.json",
 		.flags = FLAGS(KEY_FORMS, &flag_ttl, &flag_session, &flag_must_be, &flag_home),
 		.kind = "Key",

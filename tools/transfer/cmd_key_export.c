@@ -91,6 +91,37 @@ static int cannot_write(struct key_export *export, int error)
 		export->path ? export->path : "standard output", strerror(error));
 }
 
+/* Writes a row for each piece. The key may have changed since it was scanned. */
+static int write_large_value(struct key_export *export, struct key_row *row)
+{
+	dom_download *download =
+		dom_download_new(export->session.client, (dom_bytes){ row->key.data, row->key.size }, NULL);
+	int code = EXIT_OK;
+
+	for (bool more = true; more && code == EXIT_OK;) {
+		dom_call *call = download != NULL ? dom_download_read(download, row->part_offset, DOM_TO_END) : NULL;
+
+		if (call == NULL)
+			abort();
+		const enum dom_status status = dom_call_wait(call);
+		more = dom_call_more(call);
+		if (status == DOM_OK) {
+			row->value = bytes_of(dom_call_value(call, 0).data, dom_call_value(call, 0).size);
+			row->expires_at_ms = dom_call_expires_ms(call, 0);
+			row->whole_size = dom_call_is_large(call, 0) ? dom_call_size(call, 0) : 0;
+			key_write_row(export->file, export->format, row);
+			row->part_offset += row->value.size;
+			code = ferror(export->file) ? cannot_write(export, errno) : EXIT_OK;
+			export->exported += !more;
+		} else if (status != DOM_NOT_FOUND) {
+			code = cannot_scan(export, call);
+		}
+		dom_call_free(call);
+	}
+	dom_download_free(download);
+	return code;
+}
+
 static int write_row(struct key_export *export, const dom_call *page, size_t at)
 {
 	struct home_lookup *lookup = &export->lookups[at % LOOKAHEAD_ROWS];
@@ -115,6 +146,8 @@ static int write_row(struct key_export *export, const dom_call *page, size_t at)
 		}
 		row.home = dom_call_home(export->home, 0);
 	}
+	if (dom_call_is_large(page, at))
+		return write_large_value(export, &row);
 	key_write_row(export->file, export->format, &row);
 	if (ferror(export->file))
 		return cannot_write(export, errno);

@@ -10,14 +10,15 @@
 #include "tools/transfer/timestamp.h"
 #include "wire/message.h"
 
-enum column { KEY, VALUE, KEY_B64, VALUE_B64, ESCAPED, EXPIRES_AT, TTL, HOME, COLUMN_COUNT };
+enum column { KEY, VALUE, KEY_B64, VALUE_B64, ESCAPED, EXPIRES_AT, TTL, HOME, PART, COLUMN_COUNT };
 enum { WORD_MAX = 128 };
 
 static const struct table_layout key_layout = {
 	.column_count = COLUMN_COUNT,
 	.optional_count = COLUMN_COUNT - 2,
 	.columns = { { "key", NULL }, { "value", NULL }, { "key_b64", NULL }, { "value_b64", NULL },
-		{ "escaped", NULL }, { "expires_at", "expires" }, { "ttl", NULL }, { "home", NULL } },
+		{ "escaped", NULL }, { "expires_at", "expires" }, { "ttl", NULL }, { "home", NULL },
+		{ "large_part", NULL } },
 	/* JSON may take six bytes for one, and `key scan` adds base64. */
 	.row_size_max = 8 * (size_t)VALUE_SIZE_MAX,
 	.verbatim = true,
@@ -149,6 +150,23 @@ static void read_home(struct key_reader *reader, const struct table_row *cells, 
 	row->home = memcpy(reader->home, home, strlen(home) + 1);
 }
 
+static void read_part(const struct table_row *cells, struct key_row *row)
+{
+	char part[WORD_MAX];
+
+	if (!read_word(cells, PART, part))
+		return;
+	char *slash = strchr(part, '/');
+	if (slash != NULL)
+		*slash = '\0';
+	if (slash != NULL && parse_u64(part, &row->part_offset) && parse_u64(slash + 1, &row->whole_size) &&
+		row->whole_size <= DOM_VALUE_SIZE_MAX && row->part_offset < row->whole_size &&
+		row->value.size <= row->whole_size - row->part_offset)
+		return;
+	row->part_offset = row->whole_size = 0;
+	key_row_reject(row, "large_part must be OFFSET/SIZE in bytes, and lie within a value of at most 5 GiB");
+}
+
 void key_reader_open(struct key_reader *reader, FILE *file, enum table_format format)
 {
 	*reader = (struct key_reader){ .layout = key_layout };
@@ -170,6 +188,7 @@ bool key_reader_next(struct key_reader *reader, struct key_row *row)
 	read_key_and_value(reader, &cells, row);
 	read_expiry(&cells, row);
 	read_home(reader, &cells, row);
+	read_part(&cells, row);
 	return true;
 }
 

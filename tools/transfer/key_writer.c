@@ -1,6 +1,7 @@
 /* See tools/transfer/key_writer.h. */
 #include "tools/transfer/key_writer.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include <csv.h>
@@ -63,6 +64,8 @@ static void write_json_row(FILE *file, const struct key_row *row)
 		putc(',', file);
 		write_member(file, "home", bytes_text(row->home));
 	}
+	if (row->whole_size != 0)
+		fprintf(file, ",\"large_part\":\"%" PRIu64 "/%" PRIu64 "\"", row->part_offset, row->whole_size);
 	fputs("}\n", file);
 }
 
@@ -138,13 +141,16 @@ static void write_csv_row(FILE *file, const struct key_row *row)
 		row->home ? row->home : "");
 	write_cell(file, key.base64);
 	write_cell(file, value.base64);
-	fprintf(file, "%s\n", escaped[key.escaped][value.escaped]);
+	fprintf(file, "%s,", escaped[key.escaped][value.escaped]);
+	if (row->whole_size != 0)
+		fprintf(file, "%" PRIu64 "/%" PRIu64, row->part_offset, row->whole_size);
+	putc('\n', file);
 }
 
 void key_write_header(FILE *file, enum table_format format)
 {
 	if (format == TABLE_CSV)
-		fputs("key,value,expires_at,home,key_b64,value_b64,escaped\n", file);
+		fputs("key,value,expires_at,home,key_b64,value_b64,escaped,large_part\n", file);
 }
 
 void key_write_row(FILE *file, enum table_format format, const struct key_row *row)

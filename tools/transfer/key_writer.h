@@ -6,7 +6,7 @@
 #include "tools/transfer/key_row.h"
 
 void key_write_header(FILE *file, enum table_format format);
-/* Uses the row's key, value, expires_at_ms (0: never) and home. */
+/* Uses the row's key, value, expires_at_ms (0: never), home and part. */
 void key_write_row(FILE *file, enum table_format format, const struct key_row *row);
 
 #endif

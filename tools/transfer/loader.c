@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "client/view/judge.h"
 #include "client/view/subjects.h"
 #include "policy/subject.h"
+#include "tools/transfer/large_loader.h"
 #include "wire/message.h"
 
 enum {
@@ -33,6 +33,7 @@ struct pending_row {
 struct loader {
 	struct load *load;
 	bool dry_run;
+	struct large_loader *large; /* The value whose parts are arriving, or NULL. The ring is then empty. */
 	uint64_t oldest, next;
 	uint64_t compared; /* Rows below this number need no further request. */
 	size_t bytes;
@@ -186,25 +187,18 @@ static void start_comparisons(struct loader *loader)
 
 /* --- results -------------------------------------------------------------------------------------------- */
 
-/* A relative TTL gives a different time on each run, so any expiry matches it. */
-static bool has_same_expiry(const struct key_row *row, int64_t stored_ms)
-{
-	if (row->expires_at_ms != 0 || row->ttl_ms == DOM_TTL_NONE)
-		return stored_ms == row->expires_at_ms;
-	return row->ttl_ms == 0 || stored_ms != 0;
-}
-
 static void count_existing(struct load *load, struct pending_row *pending)
 {
 	const dom_bytes stored = dom_call_value(pending->call, 0);
-	const bool same_value = bytes_equal(bytes_of(stored.data, stored.size), pending->row.value);
+	const bool same_value = !dom_call_is_large(pending->call, 0) &&
+				bytes_equal(bytes_of(stored.data, stored.size), pending->row.value);
 	char shown[KEY_ROW_SHOWN_MAX];
 
 	if (load->existing == EXISTING_OVERWRITE)
 		load->imported++;
 	else if (load->existing == EXISTING_SKIP)
 		load->skipped++;
-	else if (same_value && has_same_expiry(&pending->row, dom_call_expires_ms(pending->call, 0)))
+	else if (same_value && key_row_has_expiry(&pending->row, dom_call_expires_ms(pending->call, 0)))
 		load->unchanged++;
 	else
 		key_row_reject(&pending->row,
@@ -221,7 +215,7 @@ static void count_result(struct loader *loader, struct pending_row *pending)
 	struct key_row *row = &pending->row;
 	char shown[KEY_ROW_SHOWN_MAX];
 
-	if (status == DOM_OK && pending->reading) {
+	if ((status == DOM_OK || dom_call_is_large(pending->call, 0)) && pending->reading) {
 		count_existing(load, pending);
 	} else if (status == DOM_OK || (unreadable && loader->dry_run)) {
 		load->imported++;
@@ -304,14 +298,38 @@ struct loader *loader_new(struct load *load)
 	return loader;
 }
 
+static void start_large_value(struct loader *loader, const struct key_row *row)
+{
+	struct pending_row first = { .row = *row };
+
+	while (loader->oldest < loader->next)
+		finish_oldest(loader);
+	copy_row(loader->load, row, &first);
+	const struct policy *home = check_home(loader->load, &first.row);
+	if (loader->dry_run)
+		check_write_access(loader->load, &first.row, home);
+	loader->large = large_loader_new(loader->load, &first.row);
+	large_loader_add(loader->large, row);
+	free(first.memory);
+}
+
 void loader_add(struct loader *loader, struct key_row *row)
 {
 	struct load *load = loader->load;
 
-	load->rows++;
 	check_sizes(load, row);
-	if (row->error[0] == '\0' && row->expires_at_ms != 0 &&
-		row->expires_at_ms <= (int64_t)(clock_wall_us() / 1000)) {
+	if (loader->large != NULL && large_loader_continues(loader->large, row)) {
+		large_loader_add(loader->large, row);
+		return;
+	}
+	large_loader_finish(loader->large);
+	loader->large = NULL;
+	load->rows++;
+	if (row->whole_size != 0 && row->key.size > 0) {
+		start_large_value(loader, row);
+		return;
+	}
+	if (row->error[0] == '\0' && key_row_has_expired(row)) {
 		load->expired++;
 		return;
 	}
@@ -330,6 +348,7 @@ void loader_add(struct loader *loader, struct key_row *row)
 
 void loader_finish(struct loader *loader)
 {
+	large_loader_finish(loader->large);
 	while (loader->oldest < loader->next)
 		finish_oldest(loader);
 	progress_clear(loader->load->progress);

@@ -113,10 +113,10 @@ static void test_round_trip(void **state)
 static void test_text_is_readable_and_no_formula(void **state)
 {
 	(void)state;
-	assert_written(TABLE_CSV, "ü", "a, b", "ü,\"a, b\",,,,,\n");
-	assert_written(TABLE_CSV, "@k", "=1", "'@k,'=1,,,,,both\n");
-	assert_written(TABLE_CSV, "k", "\xfb", "k,,,,,'+w==,\n");
-	assert_written(TABLE_CSV, "k", "a;=1", "k,,,,,YTs9MQ==,\n");
+	assert_written(TABLE_CSV, "ü", "a, b", "ü,\"a, b\",,,,,,\n");
+	assert_written(TABLE_CSV, "@k", "=1", "'@k,'=1,,,,,both,\n");
+	assert_written(TABLE_CSV, "k", "\xfb", "k,,,,,'+w==,,\n");
+	assert_written(TABLE_CSV, "k", "a;=1", "k,,,,,YTs9MQ==,,\n");
 	assert_written(
 		TABLE_JSON_LINES, "\xff", "=ü\n", "{\"key_b64\":\"/w==\",\"value\":\"=ü\\n\",\"expires_at\":null}\n");
 }
