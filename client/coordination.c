@@ -137,7 +137,8 @@ static void refuse_at_level_1(struct dom_call *call, enum status status, const c
 {
 	char message[MESSAGE_SIZE];
 
-	snprintf(message, sizeof(message), "%s. This needs feature level 2, and the cluster is at level 1", why);
+	snprintf(message, sizeof(message),
+		"%s. Feature level 2 lifts this limit; run `domctl cluster upgrade finalize`", why);
 	fetch_doubted(call->client);
 	call_end(call, status, message);
 }
@@ -249,8 +250,12 @@ void coordination_flush(struct dom_client *client)
 
 	assert(client->own_thread);
 	queue_close(client->queue);
-	if (client->closing || !cancel_all(client))
+	if (!cancel_all(client))
 		return;
+	if (client->closing) { /* In a callback. Timers no longer run, but the resolves that are queued can be sent. */
+		event_base_loop(client->base, EVLOOP_NONBLOCK);
+		return;
+	}
 	event_base_loopexit(client->base, &(struct timeval){ .tv_sec = FLUSH_S });
 	while (cancel_all(client) && client_now() < until_ns && !event_base_got_exit(client->base))
 		event_base_loop(client->base, EVLOOP_ONCE);

@@ -318,7 +318,7 @@ struct coordinator_action coordinator_next(struct coordinator *coordinator, uint
 	for (;;) {
 		const bool between_attempts = coordinator->failed || coordinator->phase == PHASE_BACKING_OFF;
 		if (between_attempts && coordinator->cancelled)
-			coordinator_decide(coordinator, STATUS_CANCELLED, "");
+			coordinator_decide(coordinator, STATUS_CLOSED, "the client was closed");
 		if (between_attempts && coordinator->attempts > 0 && now_ns >= deadline_ns)
 			coordinator_decide(coordinator, STATUS_BUSY, coordinator->outcome.text);
 		/* Resolves leave before the outcome is reported, and so ahead of the caller's next request. */

@@ -438,12 +438,12 @@ static void add_policy(struct cluster_map *map, uint64_t id, const char *name, c
 	}
 }
 
-static void make_map(uint64_t epoch, uint64_t closed, void **bytes, size_t *size)
+static void make_map(uint64_t epoch, uint8_t level, uint64_t closed, void **bytes, size_t *size)
 {
 	struct cluster_map *map = calloc(1, cluster_map_size(&limits));
 	map = cluster_map_init(map, &limits);
 	map->epoch = epoch;
-	map->feature_level = FEATURE_SCALE;
+	map->feature_level = level;
 	map->id_next = EU_NODE;
 	map->cluster[0] = 0xac;
 	memcpy(map->name, "acme", 5);
@@ -490,8 +490,8 @@ static int set_up(void **state)
 	getsockname(evconnlistener_get_fd(node.listener), (struct sockaddr *)&any, &size);
 	node.port = ntohs(any.sin_port);
 	snprintf(address, sizeof(address), "127.0.0.1:%u", node.port);
-	make_map(7, EU_ONLY, &node.map, &node.map_size);
-	make_map(8, ANYWHERE, &node.newer, &node.newer_size);
+	make_map(7, FEATURE_SCALE, EU_ONLY, &node.map, &node.map_size);
+	make_map(8, FEATURE_SCALE, ANYWHERE, &node.newer, &node.newer_size);
 	assert_int_equal(pipe(node.stop_fd), 0);
 	node.stop = event_new(node.base, node.stop_fd[0], EV_READ, node_stop, NULL);
 	event_add(node.stop, NULL);
@@ -679,6 +679,41 @@ static void test_transactions_refused_here(void **state)
 	dom_txn_free(dropped);
 	assert_int_equal(node_count(&node.requests), before);
 	dom_close(client);
+}
+
+static void serve_level(uint8_t level)
+{
+	pthread_mutex_lock(&node.lock);
+	free(node.map);
+	make_map(7, level, EU_ONLY, &node.map, &node.map_size);
+	pthread_mutex_unlock(&node.lock);
+}
+
+static void needs_level_2(dom_call *call, enum dom_status status)
+{
+	assert_int_equal(dom_call_wait(call), status);
+	assert_non_null(strstr(dom_call_message(call), "Feature level 2"));
+	dom_call_free(call);
+}
+
+static void test_transactions_at_level_1(void **state)
+{
+	(void)state;
+	const dom_bytes keys[] = { text("k/{t}"), text("us/{t}") };
+	serve_level(FEATURE_FIRST);
+	dom_client *client = client_of("app");
+	unsigned before = node_count(&node.requests);
+	dom_txn *apart = dom_txn_new(client), *many = dom_txn_new(client);
+	for (unsigned i = 0; i < 2; i++)
+		dom_txn_delete(apart, keys[i]);
+	for (unsigned i = 0; i <= TXN_KEYS_MAX; i++)
+		dom_txn_delete(many, keys[0]);
+	needs_level_2(dom_txn_commit(apart, NULL), DOM_INVALID);
+	needs_level_2(dom_txn_commit(many, NULL), DOM_TOO_LARGE);
+	needs_level_2(dom_get_many(client, keys, 2, NULL), DOM_INVALID);
+	assert_int_equal(node_count(&node.requests), before);
+	dom_close(client);
+	serve_level(FEATURE_SCALE);
 }
 
 static void test_refused_here(void **state)
@@ -1238,6 +1273,7 @@ int main(void)
 		cmocka_unit_test(test_operations),
 		cmocka_unit_test(test_transactions),
 		cmocka_unit_test(test_transactions_refused_here),
+		cmocka_unit_test(test_transactions_at_level_1),
 		cmocka_unit_test(test_refused_here),
 		cmocka_unit_test(test_refused_by_an_old_map),
 		cmocka_unit_test(test_map_deltas_fall_back_to_the_full_map),

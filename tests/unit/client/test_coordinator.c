@@ -394,6 +394,19 @@ static void lock_conflicts_are_retried_until_the_deadline(void **state)
 	assert_in_range(coordinator_attempts(rig.coordinator), 50, 200);
 }
 
+static void closing_finishes_the_attempt_but_begins_no_other(void **state)
+{
+	(void)state;
+	start_transfer();
+	coordinator_cancel(rig.coordinator);
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	assert_null(rig.outcome);
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, 0);
+	assert_outcome(STATUS_CLOSED);
+	answer(EU_ONLY, TXN_STEP_ABORT, STATUS_OK, 0);
+	assert_true(rig.done);
+}
+
 static void a_wrong_clock_is_corrected(void **state)
 {
 	const uint64_t shard_us = WALL_US - 3600 * (uint64_t)1000000;
@@ -641,6 +654,7 @@ int main(void)
 		TEST(a_fence_is_not_final_for_a_resent_prepare),
 		TEST(a_newer_map_makes_a_new_plan),
 		TEST(lock_conflicts_are_retried_until_the_deadline),
+		TEST(closing_finishes_the_attempt_but_begins_no_other),
 		TEST(a_wrong_clock_is_corrected),
 		TEST(one_forbidden_key_keeps_all_back),
 		TEST(a_single_piece_is_one_write),
