@@ -1,6 +1,7 @@
 /* Reads every backup as a restore would, at its cut and at an earlier time, and compares it with the clients' history:
  * each key must have its last write with a version up to that time. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -102,11 +103,21 @@ static unsigned key_number(const struct world *world, struct bytes key)
 	return number;
 }
 
+bool backup_is_untracked(struct bytes key)
+{
+	char text[256];
+
+	snprintf(text, sizeof(text), "%.*s", (int)key.size, (const char *)key.data);
+	return strstr(text, BACKUP_UNTRACKED) != NULL;
+}
+
 static void note_row(void *arg, const struct backup_row *row)
 {
 	struct comparison *comparison = arg;
 	const unsigned key = key_number(comparison->world, row->key);
 
+	if (backup_is_untracked(row->key))
+		return;
 	if (comparison->rows[key].version != 0 || key == 2 * comparison->world->knobs.keys)
 		world_fail(comparison->world, "backup %" PRIu64 " has a key twice, or an unknown one",
 			comparison->manifest->id);

@@ -14,6 +14,10 @@ struct stored_backup {
 	bool latest;		   /* In the EU target. */
 };
 
+/* Keys that contain this text belong to a scenario, not to the clients' history. */
+#define BACKUP_UNTRACKED "/untracked/"
+bool backup_is_untracked(struct bytes key);
+
 /* Visits all backups of all targets. */
 typedef void stored_backup_fn(void *arg, const struct stored_backup *backup);
 void stored_backups_each(struct world *world, stored_backup_fn *visit, void *arg);
