@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/text.h"
+#include "client/embed.h"
 #include "config/users_file.h"
 #include "policy/paths.h"
 #include "policy/resolve.h"
@@ -148,6 +149,12 @@ static uint64_t cluster_time_us(void *arg)
 	return node_cluster_time_us(server->node, server_time());
 }
 
+static bool has_transactions(void *arg)
+{
+	const struct server *server = arg;
+	return map_feature(client_embed_known(own_client_handle(server->own_client)), FEATURE_TRANSACTIONS);
+}
+
 bool redis_door_open(struct server *server, struct server_failure *failure)
 {
 	const struct server_config *config = &server->config;
@@ -189,6 +196,7 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		.place_of = place_of,
 		.judge = judge,
 		.wall_us = cluster_time_us,
+		.has_transactions = has_transactions,
 		.arg = server,
 		.memory_max = server->limits.clients,
 	};

@@ -99,7 +99,7 @@ void line_forget(struct line *line)
 	line->known = line->stored = false;
 	line->read_for = NULL;
 	line->value.bytes = bytes_of(NULL, 0);
-	line->value.exists = line->value.changed = false;
+	line->value.exists = line->value.changed = line->value.large = false;
 	line->value.expires_ms = EXPIRES_NEVER;
 	line->value.version = 0;
 	dom_call_free(line->answer);
@@ -402,6 +402,9 @@ void line_add_to(const struct line *line, dom_txn *txn)
 static bool line_learn(struct line *line, dom_call *call)
 {
 	enum dom_status status = dom_call_status(call);
+	line->value.large = status == DOM_TOO_LARGE && dom_call_is_large(call, 0);
+	if (line->value.large)
+		status = DOM_OK;
 	if (status != DOM_OK && status != DOM_NOT_FOUND)
 		return false;
 	assert(!line->answer);

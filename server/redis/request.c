@@ -275,7 +275,13 @@ void request_run(const struct request *request, struct value **values, uint32_t 
 		.value_count = count,
 		.now_ms = now,
 		.reply = reply };
-	request->command->run(&run);
+	bool large = false;
+	for (uint32_t i = 0; i < count; i++)
+		large = large || values[i]->large;
+	if (large && !run_accepts_large(request->command->run, request->arguments, request->argument_count))
+		write_error(reply, "ERR the value exceeds 1 MiB; use HTTP, domctl or the C library for large values");
+	else
+		request->command->run(&run);
 	*sum = run.sum;
 }
 

@@ -703,13 +703,13 @@ static void learn(struct view_key *key)
 	struct request *request = key->holder;
 	const dom_call *call = key->call;
 	const enum dom_status status = dom_call_status(call);
-	if (status == DOM_OK) {
+	const bool large = status == DOM_TOO_LARGE && dom_call_is_large(call, 0);
+	if (status == DOM_OK || large) {
 		const struct bytes value = own_bytes(dom_call_value(call, 0));
 		view_key_learn(key, keeps_values(request) ? value : bytes_of(NULL, 0), dom_call_version(call, 0),
 			dom_call_expires_ms(call, 0));
+		key->stored.large = large;
 		count_read(request, value.size);
-	} else if (status == DOM_TOO_LARGE && !keeps_values(request) && dom_call_version(call, 0) != 0) {
-		view_key_learn(key, bytes_of(NULL, 0), dom_call_version(call, 0), 0); /* A large value. */
 	} else if (status == DOM_NOT_FOUND) {
 		view_key_learn(key, bytes_of(NULL, 0), 0, 0);
 	} else {

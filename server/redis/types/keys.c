@@ -63,6 +63,19 @@ void run_renamenx(struct run *run)
 	write_number(run->reply, moves);
 }
 
+bool run_accepts_large(run_fn *run, const struct bytes *arguments, uint32_t count)
+{
+	static run_fn *const accepting[] = { run_exists, run_delete, run_type, run_watch, run_ttl, run_pttl,
+		run_expiretime, run_pexpiretime, run_setex, run_psetex, run_setnx, run_mset, run_msetnx };
+	for (size_t i = 0; i < sizeof(accepting) / sizeof(accepting[0]); i++)
+		if (run == accepting[i])
+			return true;
+	for (uint32_t at = 3; run == run_set && at < count; at++)
+		if (word_is(arguments[at], "get"))
+			return false;
+	return run == run_set;
+}
+
 bool copy_has_database(const struct bytes *arguments, uint32_t count, int64_t *number)
 {
 	for (uint32_t at = 3; at + 1 < count; at++)

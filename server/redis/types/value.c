@@ -18,6 +18,7 @@ void value_free(struct value *value)
 void value_set(struct value *value, struct bytes bytes, int64_t expires_ms)
 {
 	value->bytes = bytes;
+	value->large = false;
 	value->exists = true;
 	value_set_expiry(value, expires_ms);
 }
@@ -33,7 +34,7 @@ void value_remove(struct value *value)
 {
 	value->bytes = bytes_of(NULL, 0);
 	value->expires_ms = EXPIRES_NEVER;
-	value->exists = false;
+	value->exists = value->large = false;
 	value->changed = true;
 }
 

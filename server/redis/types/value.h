@@ -25,6 +25,7 @@ struct value {
 	int64_t expires_ms; /* since 1970, or one of the above */
 	uint64_t version;   /* in the store when it was read; 0: absent there */
 	bool exists;
+	bool large;   /* It exceeds VALUE_LIMIT, so `bytes` is empty. See run_accepts_large(). */
 	bool changed; /* since it was read */
 };
 
@@ -58,6 +59,9 @@ run_fn run_exists, run_delete, run_type, run_rename, run_renamenx, run_copy, run
 
 /* A SET, SETEX or PSETEX whose answer and effect do not hang on what was there. */
 bool set_is_blind(const struct bytes *arguments, uint32_t count);
+
+/* Whether the command works without its keys' bytes. Changing an expiry does not: it writes the value again. */
+bool run_accepts_large(run_fn *run, const struct bytes *arguments, uint32_t count);
 
 /* Whether COPY names another database for its second key. */
 bool copy_has_database(const struct bytes *arguments, uint32_t count, int64_t *number);

@@ -25,6 +25,7 @@ struct store_row {
 	uint8_t *value; /* NULL: absent */
 	uint64_t version;
 	int64_t expires_ms;
+	bool large; /* Reads end as TOO_LARGE. */
 };
 enum store_verb { STORE_GET, STORE_PUT, STORE_DELETE, STORE_EXPECT };
 struct store_part {
@@ -96,6 +97,7 @@ static void store_set(struct store_row *row, const uint8_t *value, size_t size, 
 	memcpy(row->value, value, size);
 	row->size = size;
 	row->version = store.version;
+	row->large = false;
 	row->expires_ms = expires_ms;
 }
 
@@ -104,6 +106,7 @@ static void store_unset(struct store_row *row)
 	free(row->value);
 	row->value = NULL;
 	row->version = 0;
+	row->large = false;
 	row->size = 0;
 	row->expires_ms = 0;
 }
@@ -179,6 +182,8 @@ static void store_apply(dom_call *call)
 			store_set(row, part->value, part->size, part->expires_ms);
 		else if (alone && !row->value && part->verb != STORE_EXPECT)
 			call->status = DOM_NOT_FOUND;
+		if (part->verb == STORE_GET && row->large)
+			call->status = DOM_TOO_LARGE;
 		if (part->verb == STORE_DELETE)
 			store_unset(row);
 	}
@@ -487,6 +492,11 @@ int64_t dom_call_expires_ms(const dom_call *call, size_t row)
 int64_t dom_call_written_us(const dom_call *call, size_t row)
 {
 	return (int64_t)dom_call_version(call, row);
+}
+
+bool dom_call_is_large(const dom_call *call, size_t row)
+{
+	return row < call->row_count && call->rows[row].large;
 }
 
 bool dom_call_more(const dom_call *call)

@@ -607,6 +607,26 @@ static void test_delete_of_a_hot_key(void **state)
 	close(fd);
 }
 
+#define LARGE "-ERR the value exceeds 1 MiB; use HTTP, domctl or the C library for large values|"
+
+static void test_large_values(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	store.transactions = true;
+	others_set("big", "");
+	store_row("big", 3)->large = true;
+	expect(fd, "EXISTS big\r\nTYPE big\r\nTTL big\r\nSET big 1 NX\r\nEXISTS big a\r\nMSETNX a 1 big 1\r\n",
+		":1|+string|:-1|$-1|:1|:0|");
+	expect(fd, "GET big\r\nAPPEND big x\r\nEXPIRE big 9\r\nSET big 1 GET\r\nRENAME big a\r\nMGET a big\r\n",
+		LARGE LARGE LARGE LARGE LARGE "*2|$-1|" LARGE);
+	assert_true(store_row("big", 3)->large);
+	expect(fd, "WATCH big\r\nMULTI\r\nSET big 1 XX\r\nINCR big\r\nEXEC\r\n", "+OK|+OK|+QUEUED|+QUEUED|*2|+OK|:2|");
+	store_row("big", 3)->large = true;
+	expect(fd, "DEL big\r\nGET big\r\n", ":1|$-1|");
+	close(fd);
+}
+
 /* --- linearizable -------------------------------------------------------------------------------------------- */
 
 /* Clients append words of their own to a few keys and read them; so does another gateway, straight in the store. A key
@@ -920,6 +940,7 @@ int main(void)
 		TEST(test_key_limits),
 		TEST(test_reads_do_not_queue),
 		TEST(test_read_after_own_write),
+		TEST(test_large_values),
 		TEST(test_delete_of_a_hot_key),
 		TEST(test_sums_by_mget),
 		TEST(test_mset_split),
