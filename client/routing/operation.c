@@ -527,6 +527,15 @@ static struct operation_action poll_switch(struct operation_machine *operation, 
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns / 2 + jitter(operation, wait_ns / 2));
 }
 
+/* Another client has its turn on a hot key. That is no overload, so polling costs no retry budget. */
+static struct operation_action wait_for_turn(struct operation_machine *operation, uint64_t now_ns)
+{
+	const uint64_t wait_ns = (uint64_t)BACK_OFF_MS_FIRST * 1000000;
+	operation->tried_count = 0;
+	operation->attempt_current = 0;
+	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns + jitter(operation, wait_ns));
+}
+
 /* A refusal of the current attempt: which other way is there? */
 static struct operation_action refusal(
 	struct operation_machine *operation, uint64_t node, const struct message_reply *reply, uint64_t now_ns)
@@ -573,6 +582,8 @@ static struct operation_action refusal(
 		remember(operation, STATUS_BUSY, reply->detail);
 		if (is_switching(operation, reply))
 			return poll_switch(operation, now_ns);
+		if (reply->status == STATUS_BUSY && reply->more)
+			return wait_for_turn(operation, now_ns);
 		operation->overloaded = true;
 		return is_write(operation) && reply->status == STATUS_BUSY ? back_off(operation, now_ns)
 									   : go_on(operation, now_ns);

@@ -100,7 +100,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(BUSY, "busy", COUNTER, "", "reason",                                                                         \
 		"Requests rejected as busy, to be retried. reason: requests, memory, bytes (in flight), behind (this " \
 		"node lacks a newer map or a session's writes), moving (keys are being moved), group (shard "          \
-		"backpressure)")                                                                                       \
+		"backpressure), contention (another node's turn on a hot key)")                                        \
 	X(REFUSED, "residency_refused", COUNTER, "", "layer", "Actions refused by a residency rule")                   \
 	X(VIOLATION, "residency_violation", COUNTER, "", "layer", "Residency violations detected. Must stay 0")        \
 	X(ERASE_PENDING, "erase_pending", GAUGE, "", "policy",                                                         \

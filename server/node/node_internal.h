@@ -29,6 +29,7 @@
 #include "server/node/telemetry/lag.h"
 #include "server/node/telemetry/node_counts.h"
 #include "server/node/compliance/node_ledger.h"
+#include "server/node/gateway/fairness.h"
 #include "server/node/large/collector.h"
 #include "server/node/placement/autopilot.h"
 #include "server/node/placement/moves.h"
@@ -283,6 +284,7 @@ struct node {
 	struct subject_jobs subject_jobs;
 	struct node_txns txns;
 	struct collectors collectors;
+	struct fairness fairness;
 	struct access_logs *access_logs; /* NULL until the node is admitted. */
 	struct node_backup *backup;	 /* NULL until the node is admitted. */
 };

@@ -249,6 +249,19 @@ static void command_live(struct command *command, const struct message_request *
 		command->life_us = ask->life_us;
 }
 
+/* `more` tells the client that this is no overload, so it may poll. */
+static void reply_wait_for_turn(struct node *node, uint64_t connection, uint64_t request)
+{
+	struct message reply;
+
+	gateway_reply_begin(node, &reply, request, STATUS_BUSY);
+	reply.reply.more = true;
+	reply.reply.detail = bytes_text("other nodes have waited longer to update this key; retry shortly");
+	node->counts.busy[BUSY_CONTENTION]++;
+	node->replies++;
+	node->io.reply(node->io.arg, connection, &reply);
+}
+
 static void request_write(struct node *node, struct hosted *hosted, const struct policy *policy, uint64_t connection,
 	const struct peer_identity *who, const struct message *message, const struct subject_route *route)
 {
@@ -286,6 +299,10 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		driver_fenced(hosted->driver, ask->key, NULL)) {
 		gateway_reply(
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
+		return;
+	}
+	if (who->role == PEER_NODE && fairness_must_wait(&node->fairness, &command, node->time.now_ns)) {
+		reply_wait_for_turn(node, connection, message->request);
 		return;
 	}
 	pending = pending_take(node, PENDING_WRITE, &token);

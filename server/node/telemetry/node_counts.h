@@ -28,6 +28,7 @@ enum busy { /* why a request is to come again */
 	BUSY_BEHIND,
 	BUSY_MOVING,
 	BUSY_GROUP,
+	BUSY_CONTENTION,
 	COUNTS_BUSY,
 };
 /* The last answers, for who watches live: exact, where the histogram has bounds. */

@@ -1,0 +1,132 @@
+/* See server/node/gateway/fairness.h. */
+#include "server/node/gateway/fairness.h"
+
+#include "base/hash.h"
+#include "wire/command_txn.h"
+#include "wire/txn.h"
+
+#define MS UINT64_C(1000000)
+static const uint64_t starved_after_ns = 50 * MS; /* Conflicts within one data centre resolve sooner by themselves. */
+static const uint64_t silence_max_ns = 2000 * MS;
+static const uint64_t turn_slack_ns = 50 * MS;
+
+enum { TURN_LOSSES_MAX = 3 }; /* It may be losing to writes that never wait. */
+
+/* Iterates over the expectations of a CAS, a transaction or a PREPARE. */
+struct expectations {
+	const struct command *cas; /* NULL once it has been returned, and for a transaction. */
+	struct unpacker parts;
+};
+
+static bool is_conditional(const struct command *command)
+{
+	const uint8_t step = txn_step_kind(command->txn_step);
+
+	return command->client != 0 &&
+	       (command->kind == COMMAND_CAS ||
+		       (command->kind == COMMAND_TXN && (step == 0 || step == TXN_STEP_PREPARE)));
+}
+
+static struct expectations expectations_of(const struct command *command)
+{
+	struct expectations all = { .cas = command->kind == COMMAND_CAS ? command : NULL };
+
+	unpack_init(&all.parts, all.cas ? bytes_of(NULL, 0) : command->value);
+	return all;
+}
+
+static bool next_expectation(struct expectations *all, struct txn_part *part)
+{
+	if (all->cas) {
+		*part = (struct txn_part){ .kind = TXN_EXPECT, .version = all->cas->version, .key = all->cas->key };
+		all->cas = NULL;
+		return true;
+	}
+	while (txn_part_next(&all->parts, part))
+		if (part->kind == TXN_EXPECT)
+			return true;
+	return false;
+}
+
+static bool is_live(const struct losing_streak *streak, uint64_t key_hash, uint64_t now_ns)
+{
+	return streak->key_hash == key_hash && now_ns < streak->expires_ns;
+}
+
+/* The client's streak on the key, or else a free slot, or else NULL. */
+static struct losing_streak *slot_for(struct fairness *fairness, uint64_t key_hash, uint64_t client, uint64_t now_ns)
+{
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS], *unused = NULL;
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+		if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].client == client)
+			return &bucket[i];
+		if (now_ns >= bucket[i].expires_ns)
+			unused = &bucket[i];
+	}
+	return unused;
+}
+
+static void note_conflict(struct fairness *fairness, uint64_t client, const struct txn_part *failed, uint64_t now_ns)
+{
+	const uint64_t key_hash = hash64(failed->key);
+	struct losing_streak *streak = slot_for(fairness, key_hash, client, now_ns);
+	uint64_t lasts_ns = silence_max_ns;
+
+	if (!streak)
+		return;
+	/* A client that expects the same version again is polling, as for a lock, and a turn would not help it. */
+	if (now_ns >= streak->expires_ns || streak->expected == failed->version ||
+		streak->turn_losses >= TURN_LOSSES_MAX) {
+		*streak = (struct losing_streak){ .key_hash = key_hash, .client = client, .first_ns = now_ns };
+	} else if (now_ns - streak->first_ns >= starved_after_ns) {
+		const uint64_t turn_ns = 2 * (now_ns - streak->last_ns) + turn_slack_ns;
+		lasts_ns = turn_ns < lasts_ns ? turn_ns : lasts_ns;
+		streak->turn_losses++;
+	}
+	streak->expected = failed->version;
+	streak->last_ns = now_ns;
+	streak->expires_ns = now_ns + lasts_ns;
+	fairness->expires_ns = now_ns + silence_max_ns;
+}
+
+void fairness_note(
+	struct fairness *fairness, const struct command *command, enum status status, uint32_t part, uint64_t now_ns)
+{
+	const bool may_end_streak = status == STATUS_OK && now_ns < fairness->expires_ns;
+	struct txn_part expectation;
+
+	if ((status != STATUS_CONFLICT && !may_end_streak) || !is_conditional(command))
+		return;
+	struct expectations all = expectations_of(command);
+	if (status == STATUS_CONFLICT) {
+		if (all.cas ? next_expectation(&all, &expectation) : txn_part_at(command->value, part, &expectation))
+			note_conflict(fairness, command->client, &expectation, now_ns);
+		return;
+	}
+	while (next_expectation(&all, &expectation)) {
+		struct losing_streak *streak = slot_for(fairness, hash64(expectation.key), command->client, now_ns);
+		if (streak)
+			streak->expires_ns = 0;
+	}
+}
+
+bool fairness_must_wait(const struct fairness *fairness, const struct command *command, uint64_t now_ns)
+{
+	uint64_t own_since_ns = UINT64_MAX, others_since_ns = UINT64_MAX;
+	struct txn_part expectation;
+
+	if (now_ns >= fairness->expires_ns || !is_conditional(command))
+		return false;
+	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
+		const uint64_t key_hash = hash64(expectation.key);
+		const struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
+		for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+			uint64_t *since_ns = bucket[i].client == command->client ? &own_since_ns : &others_since_ns;
+			if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].turn_losses > 0 &&
+				bucket[i].first_ns < *since_ns)
+				*since_ns = bucket[i].first_ns;
+		}
+	}
+	return others_since_ns < own_since_ns;
+}
