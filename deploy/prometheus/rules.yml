@@ -183,3 +183,11 @@ groups:
         annotations:
           summary: "The backup archive of policy {{ $labels.policy }} has a gap"
           action: "A full backup starts once the target accepts writes. Run `domctl backup status`."
+
+      - alert: DomicileTransactionStuck
+        expr: max by (job) (domicile_txn_oldest_lock_seconds) > 60
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "A transaction has kept keys locked for {{ $value | humanizeDuration }}"
+          action: "One of its shards has no quorum or cannot be reached. The leader's log names it. Run `domctl doctor`."

@@ -170,3 +170,15 @@ tests:
           - { labels: '{alertname="DomicileBackupFailing", policy="late"}', value: 1 }
           - { labels: '{alertname="DomicileBackupArchiveBehind", policy="late"}', value: 1 }
           - { labels: '{alertname="DomicileBackupArchiveGap", policy="late"}', value: 1 }
+
+  - interval: 15s
+    input_series:
+      - series: 'domicile_txn_oldest_lock_seconds{job="stuck", instance="n1"}'
+        values: "0+15x20"
+      - series: 'domicile_txn_oldest_lock_seconds{job="busy", instance="n1"}'
+        values: "2x20"
+    promql_expr_test:
+      - expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})'
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="DomicileTransactionStuck", job="stuck"}', value: 1 }

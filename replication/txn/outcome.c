@@ -47,7 +47,8 @@ void txn_vote_update(struct txn_vote *vote, const struct txn_item *answer)
 		*vote = (struct txn_vote){ answer->state, answer->value };
 }
 
-enum txn_decision txn_decide(const struct txn_vote *votes, uint32_t count, uint64_t idle_ms, uint64_t *version)
+enum txn_decision txn_decide(
+	const struct txn_vote *votes, uint32_t count, struct txn_durations durations, uint64_t *version)
 {
 	uint32_t states[TXN_RESOLVED + 1] = { 0 };
 
@@ -65,7 +66,8 @@ enum txn_decision txn_decide(const struct txn_vote *votes, uint32_t count, uint6
 		return TXN_DECIDE_ABORT;
 	if (states[TXN_PREPARED] == count)
 		return TXN_DECIDE_COMMIT;
-	if (states[TXN_ARRIVING] > 0 || (states[0] > 0 && idle_ms < TXN_SILENT_MS))
+	if ((states[TXN_ARRIVING] > 0 && durations.held_ms < TXN_DURATION_MAX_MS) ||
+		(states[0] > 0 && durations.asking_ms < TXN_SILENT_MS))
 		return TXN_DECIDE_ASK;
 	return TXN_DECIDE_PREVENT;
 }

@@ -7,8 +7,9 @@
 #include "replication/txn/admission.h"
 
 enum {
-	TXN_RECOVER_MS = 2000, /* A transaction that has made no progress for so long is taken from its client. */
-	TXN_SILENT_MS = 3000,  /* From then on, recovery no longer waits for shards that have not answered. */
+	TXN_RECOVER_MS = 2000,	     /* A transaction that has made no progress for so long is taken from its client. */
+	TXN_DURATION_MAX_MS = 30000, /* So is one that has held locks for so long, even if pieces still arrive. */
+	TXN_SILENT_MS = 1000, /* Recovery waits so long for all shards to answer before it asks any to prevent. */
 };
 
 /* A transaction's state in one shard. */
@@ -48,8 +49,13 @@ enum txn_decision {
 	TXN_DECIDE_COMMIT,
 	TXN_DECIDE_ABORT,
 };
+struct txn_durations {
+	uint64_t held_ms;   /* Since this shard prepared the first piece. */
+	uint64_t asking_ms; /* Since the first query. */
+};
 /* Takes one vote for each participant. Sets *version for a commit. */
-enum txn_decision txn_decide(const struct txn_vote *votes, uint32_t count, uint64_t idle_ms, uint64_t *version);
+enum txn_decision txn_decide(
+	const struct txn_vote *votes, uint32_t count, struct txn_durations durations, uint64_t *version);
 /* Whether the record of a committed transaction may be dropped. */
 bool txn_is_resolved_everywhere(const struct txn_vote *votes, uint32_t count);
 

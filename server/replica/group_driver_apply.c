@@ -39,6 +39,7 @@ struct apply {
 	size_t found_size; /* Bytes of the row that state_of last read from the engine; 0 if it read none. */
 	struct sweeps *sweeps;
 	struct upload_tracker *uploads;
+	struct deletion_stamps *deletions;
 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
@@ -112,6 +113,7 @@ static void write_absence(struct apply *apply, struct bytes key, struct key_stat
 		engine_batch_frees(apply->batch, LARGE_CHUNK_SIZE);
 	engine_batch_delete(apply->batch, ENGINE_SPACE_KEYS, key);
 	apply->deletes = apply->obsoletes = true;
+	deletion_stamps_note(apply->deletions, key);
 	expire_forget(apply->batch, key, was);
 	markers_key_written(apply->markers, key);
 	sweeps_note_deletion(apply->sweeps, apply->batch, key);
@@ -413,6 +415,7 @@ static enum status move_apply(struct driver *driver, struct apply *apply, struct
 	if (command->kind == COMMAND_SWEEP) {
 		status = sweep_apply(driver, apply->batch, command, &apply->ended);
 		apply->deletes = apply->ended; /* It is alone in its batch. */
+		deletion_stamps_clear(apply->deletions);
 		return status;
 	}
 	if (command->kind == COMMAND_INHERIT)
@@ -636,6 +639,8 @@ static void apply_release(struct apply *apply)
 static enum status apply_write(struct driver *driver, struct apply *apply)
 {
 	size_t keys = 0;
+	apply->deletions = &driver->deletions;
+	apply->deletions->index = driver->applied + apply->count;
 	apply->markers = &driver->markers;
 	markers_batch_begin(driver);
 	for (uint32_t i = 0; i < apply->count; i++)

@@ -29,6 +29,7 @@
 
 #include "base/buffer.h"
 #include "server/replica/archive_log.h"
+#include "server/replica/deletion_stamps.h"
 #include "server/replica/divergence.h"
 #include "server/replica/expiry_page.h"
 #include "server/replica/group_driver_overlay.h"
@@ -278,6 +279,7 @@ struct driver {
 	struct markers markers;
 	struct archive archive;
 	struct intents intents;
+	struct deletion_stamps deletions;
 	struct upload_tracker uploads;
 };
 

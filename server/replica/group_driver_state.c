@@ -448,6 +448,7 @@ void state_forget(struct driver *driver)
 	sweeps_free(&driver->sweeps);
 	archive_forget(driver);
 	intents_forget(driver);
+	deletion_stamps_clear(&driver->deletions);
 	free(driver->sessions_memory);
 	driver->sessions_memory = NULL;
 	driver->sessions = NULL;

@@ -29,6 +29,9 @@ bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, 
 /* `readable` follows: with OK when any piece is resolved, or with LOCKED at `until_ns`. False: out of memory. */
 bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_ns) MUST;
 
+/* If a key is absent now and was absent at or after the returned log index, it had no value in between. */
+uint64_t driver_absent_since(struct driver *driver, struct bytes key);
+
 bool driver_holds_piece(const struct driver *driver, const struct txn_step *step);
 /* Turns a COMMAND_TXN with a client's COMMIT or ABORT into the one to propose, which borrows from the piece. */
 void driver_complete_resolve(const struct driver *driver, const struct txn_step *step, struct command *command);

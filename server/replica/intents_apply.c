@@ -155,8 +155,10 @@ bool intents_block_write(struct driver *driver, const struct txn_entry *at)
 static void drop_pieces(struct driver *driver, const struct txn_entry *at, struct txn_record *record)
 {
 	for (uint32_t left = record->standing.held; left > 0; left--) {
-		*at->obsoletes = true;
-		txn_piece_remove(driver, at->batch, LIST_ENTRY(list_first(&record->pieces), struct txn_piece, link));
+		struct txn_piece *piece = LIST_ENTRY(list_first(&record->pieces), struct txn_piece, link);
+
+		*at->obsoletes = *at->obsoletes || piece->writes;
+		txn_piece_remove(driver, at->batch, piece);
 	}
 }
 
@@ -228,13 +230,16 @@ bool intents_admit(struct driver *driver, const struct txn_entry *at)
 
 enum status intents_end_prepare(struct driver *driver, const struct txn_entry *at)
 {
+	const struct txn_step step = step_of(at->command);
 	const enum status status = at->outcome->status;
 
 	if (status == STATUS_OK && !at->outcome->duplicate) {
 		unreserve(driver, at);
-		return txn_piece_add(driver, at->batch, at->body, at->entry->version);
+		const enum status added = txn_piece_add(driver, at->batch, at->body, at->entry->version);
+		if (added == STATUS_OK)
+			txn_piece_find(driver, &step)->index = at->entry->index;
+		return added;
 	}
-	const struct txn_step step = step_of(at->command);
 	if (!at->command->retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
 		return STATUS_OK;
@@ -285,8 +290,7 @@ static void resolve_piece(struct driver *driver, const struct txn_entry *at, con
 			txn_record_set_outcome(driver, at->batch, piece->record, TXN_COMMITTED, step->version);
 		piece->record->touched_ns = driver->now_ns;
 	}
-	/* The piece's row names the keys that it only expected, and an erasure of those may be under way. */
-	*at->obsoletes = true;
+	*at->obsoletes = step->kind == TXN_STEP_ABORT && piece->writes;
 	at->outcome->version = piece->version;
 	txn_piece_remove(driver, at->batch, piece);
 }

@@ -34,6 +34,8 @@ struct txn_record {
 	struct list pieces;
 	struct txn_id id;
 	struct txn_standing standing;
+	uint64_t begun_ns;	/* Local: when it was created. */
+	uint64_t asked_ns;	/* Local: when recovery began; 0 if it has not. */
 	uint64_t touched_ns;	/* Local: when a piece was last prepared or committed. */
 	struct txn_vote *votes; /* Local: one per participant, once the leader has begun to ask. */
 	bool decided;		/* Local: recovery has been counted. */
@@ -56,6 +58,7 @@ struct txn_piece {
 	struct command command;
 	struct txn_step step;
 	uint64_t version;
+	uint64_t index;	    /* Local: its locks have been held since this log index. */
 	uint64_t expiry_us; /* Local: the earliest row of the expiry index that was skipped for it; 0 if none. */
 	bool writes;
 	uint32_t lock_count;
@@ -87,6 +90,7 @@ struct intents {
 	uint32_t preventing;	/* and with TOKEN_TXN_PREVENT. */
 	uint64_t ask_ns;	/* No query about open records is sent before this time, */
 	uint64_t collect_ns;	/* and none about closed ones before this one. */
+	uint64_t report_ns;	/* No warning about a stuck transaction is logged before this time. */
 };
 
 /* intents_table.c. A function that takes a batch writes the matching rows; the batch is NULL while they are loaded. */

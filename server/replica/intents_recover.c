@@ -11,6 +11,7 @@
 enum {
 	ASK_MS = 100,	  /* Between queries about a stalled transaction, and about records while a fence waits. */
 	COLLECT_MS = 500, /* Otherwise, between queries about records. */
+	STUCK_MS = 10000, /* Of recovery without a result, before a warning; and between warnings. */
 	PREVENTS_MAX = 4, /* Proposals in flight. */
 	COMMIT_BYTES_MAX = 4 << 20, /* Of the pieces that one call commits. */
 	TOMBSTONES_MANY = 1 << 16,  /* With more, they are kept only for TOMBSTONE_SHORT_US. */
@@ -18,9 +19,9 @@ enum {
 	MS_NS = 1000 * 1000,
 };
 
-static uint64_t idle_ms(const struct txn_record *record, uint64_t now_ns)
+static uint64_t ms_since(uint64_t then_ns, uint64_t now_ns)
 {
-	return now_ns > record->touched_ns ? (now_ns - record->touched_ns) / MS_NS : 0;
+	return now_ns > then_ns ? (now_ns - then_ns) / MS_NS : 0;
 }
 
 static uint32_t participant_count(const struct txn_record *record)
@@ -159,9 +160,30 @@ static void count_decision(const struct round *round, struct txn_record *record,
 			LOG_S("effect", "other shards may have committed their part of it"));
 }
 
+static void report_stuck(const struct round *round, const struct txn_record *record)
+{
+	struct intents *intents = &round->driver->intents;
+	struct txn_participant participant;
+	struct unpacker list;
+
+	unpack_init(&list, bytes_of(record->list, record->list_size));
+	for (uint32_t i = 0; intents->report_ns <= round->time.now_ns && txn_participant_next(&list, &participant);
+		i++) {
+		if (record->votes[i].state > TXN_INCOMPLETE)
+			continue;
+		intents->report_ns = round->time.now_ns + (uint64_t)STUCK_MS * MS_NS;
+		log_warn("a transaction is waiting for another shard", LOG_H("shard", round->driver->options.group),
+			LOG_H("other_shard", participant.shard),
+			LOG_S("effect", "its keys stay locked until that shard has a quorum and can be reached"));
+	}
+}
+
 static void recover(struct round *round, struct txn_record *record)
 {
-	const uint64_t idle = idle_ms(record, round->time.now_ns);
+	if (record->asked_ns == 0)
+		record->asked_ns = round->time.now_ns;
+	const struct txn_durations durations = { ms_since(record->begun_ns, round->time.now_ns),
+		ms_since(record->asked_ns, round->time.now_ns) };
 	uint64_t version = record->standing.version;
 	enum txn_decision decision;
 
@@ -170,12 +192,14 @@ static void recover(struct round *round, struct txn_record *record)
 	else if (participant_count(record) == 0) /* A reader. */
 		decision = TXN_DECIDE_ABORT;
 	else if (make_votes(record))
-		decision = txn_decide(record->votes, participant_count(record), idle, &version);
+		decision = txn_decide(record->votes, participant_count(record), durations, &version);
 	else
 		return;
 	if (decision == TXN_DECIDE_ASK || decision == TXN_DECIDE_PREVENT) {
 		ask_participants(
 			round, record, decision == TXN_DECIDE_ASK ? TXN_QUERY_STATE : TXN_QUERY_PREVENT, TXN_PREPARED);
+		if (durations.asking_ms >= STUCK_MS)
+			report_stuck(round, record);
 		return;
 	}
 	if (!round->may_propose)
@@ -185,6 +209,15 @@ static void recover(struct round *round, struct txn_record *record)
 		commit_pieces(round, record, version);
 	else
 		batch_add(round->driver, &round->batch, (struct txn_item){ .id = record->id }, round->time);
+}
+
+/* Further pieces extend a transaction's time up to a limit, and a reader's not at all. */
+static uint64_t recovery_due_ns(const struct txn_record *record)
+{
+	const uint64_t idle_ns = record->touched_ns + (uint64_t)TXN_RECOVER_MS * MS_NS;
+	const uint64_t limit_ms = participant_count(record) > 0 ? TXN_DURATION_MAX_MS : TXN_RECOVER_MS;
+
+	return idle_ns < record->begun_ns + limit_ms * MS_NS ? idle_ns : record->begun_ns + limit_ms * MS_NS;
 }
 
 /* Returns when the next transaction needs attention. */
@@ -200,7 +233,7 @@ static uint64_t recover_stalled(struct round *round)
 	LIST_EACH_SAFE(link, &intents->table->open)
 	{
 		struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
-		uint64_t due_ns = record->touched_ns + (uint64_t)TXN_RECOVER_MS * MS_NS;
+		uint64_t due_ns = recovery_due_ns(record);
 
 		if (due_ns <= round->time.now_ns || record->decided) {
 			recover(round, record);
@@ -288,11 +321,11 @@ void driver_txn_asked(
 	while (txn_item_next(&items, &item)) {
 		const struct txn_record *record = txn_record_find(driver, item.id);
 
-		reporter.idle_ms = record != NULL ? idle_ms(record, time.now_ns) : 0;
+		reporter.idle_ms = record != NULL ? ms_since(record->touched_ns, time.now_ns) : 0;
 		const struct txn_item answer =
 			txn_report(query->kind, &item, record ? &record->standing : NULL, &reporter);
 		txn_item_pack(&answer, answers);
-		if (prevents && answer.state == TXN_INCOMPLETE)
+		if (prevents && answer.state <= TXN_ARRIVING)
 			batch_add(driver, &batch, (struct txn_item){ .id = item.id, .value = item.value }, time);
 	}
 	batch_flush(driver, &batch, time);

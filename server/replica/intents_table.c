@@ -121,6 +121,7 @@ struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *
 	*record = (struct txn_record){ .id = step->id,
 		.standing = { .expected = txn_pieces_in_shard(step->list, driver->options.group),
 			.start_us = step->start_us },
+		.begun_ns = driver->now_ns,
 		.touched_ns = driver->now_ns,
 		.list_size = (uint32_t)step->list.size };
 	if (step->list.size > 0)
@@ -252,6 +253,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	*piece = (struct txn_piece){
 		.record = record, .body = buffer_ref(body), .command = command, .step = step, .version = version
 	};
+	piece->index = driver->applied;
 	lock_keys(driver, piece);
 	chain_insert(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);

@@ -45,6 +45,22 @@ static void check_parts(struct bytes parts)
 	free(again);
 }
 
+static void check_txn_step(struct bytes bytes)
+{
+	struct txn_step step;
+	if (!txn_step_decode(bytes, &step))
+		return;
+	struct packer packer;
+	uint8_t *again = block_of(bytes.size);
+	pack_init(&packer, again, bytes.size);
+	txn_step_encode(&step, &packer);
+	assert(bytes_equal(pack_result(&packer), bytes));
+	assert(bytes.size <= TXN_STEP_SIZE_MAX);
+	free(again);
+	if (step.kind == TXN_STEP_PREPARE)
+		assert(txn_pieces_in_shard(step.list, txn_shard_of_piece(step.list, step.piece)) > 0);
+}
+
 static void check_command(struct bytes body)
 {
 	struct command command;
@@ -57,6 +73,7 @@ static void check_command(struct bytes body)
 	assert(bytes_equal(pack_result(&packer), body));
 	free(again);
 	assert(command_rows(body) <= COMMAND_ROWS_MAX + (command.guard.claim.size > 0 ? 1U : 0U));
+	check_txn_step(command.txn_step);
 	if (command.kind == COMMAND_TXN)
 		check_parts(command.value);
 }
@@ -174,6 +191,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	case 3:
 		check_search(bytes_of(block, size - 1));
 		check_marker(bytes_of(block, size - 1));
+		check_txn_step(bytes_of(block, size - 1));
 		break;
 	default:
 		check_command(bytes_of(block, size - 1));

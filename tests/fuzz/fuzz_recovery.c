@@ -1,7 +1,8 @@
-/* The PROGRESS file and term histories: whatever decodes must encode to the same bytes. */
+/* The PROGRESS file, term histories and transaction admission rows: whatever decodes must encode to the same bytes. */
 #include <assert.h>
 
 #include "replication/recovery/term_history.h"
+#include "replication/txn/admission.h"
 #include "storage/progress.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -23,6 +24,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		struct packer packer;
 		pack_init(&packer, encoded, sizeof(encoded));
 		term_history_encode(&history, UINT64_MAX, &packer);
+		assert(bytes_equal(pack_result(&packer), input));
+	}
+	struct txn_admission admission;
+	if (txn_admission_decode(input, &admission)) {
+		uint8_t encoded[TXN_ADMISSION_SIZE_MAX];
+		struct packer packer;
+		pack_init(&packer, encoded, sizeof(encoded));
+		txn_admission_encode(&admission, &packer);
 		assert(bytes_equal(pack_result(&packer), input));
 	}
 	return 0;

@@ -151,7 +151,7 @@ void plan_view_print(const json_t *view)
 	print_survivors(json_object_get(view, "groups"));
 	if (!is_meta(view))
 		printf("\nMay be lost: writes and deletes after each chosen survivor's last entry, even if they were "
-		       "acknowledged.\n");
+		       "acknowledged.\nA transaction across shards from that time may be left partly applied.\n");
 	else
 		printf("\nMay be lost: changes to policies, bindings, nodes and shards after map epoch %llu and the "
 		       "chosen survivor's last entry.\n",

@@ -120,13 +120,15 @@ static enum status read_rows(
 	struct bytes key;
 
 	for (size_t at = 0; txn_read_next_key(pending, &at, &key);) {
-		struct stored_value stored = { .expires_us = driver_last_deletion(hosted->driver) };
+		struct stored_value stored = { 0 };
 		struct buffer *row = NULL;
 		enum status status = (may_block ? engine_get : engine_get_cached)(
 			driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &row);
 
 		if (status == STATUS_OK)
 			status = stored_value_decode(buffer_bytes(row), &stored);
+		else if (status == STATUS_NOT_FOUND)
+			stored.expires_us = driver_absent_since(hosted->driver, key);
 		if (pending->limit == 1)
 			stored.value = bytes_of(NULL, 0);
 		size += stored.value.size;

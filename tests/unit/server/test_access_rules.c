@@ -83,6 +83,8 @@ static const struct operation_row {
 	{ OPERATION_TXN, SECOND_OF_TWO, "other", "" },
 	{ OPERATION_TXN, EXPECTED, "app/1", "rwog" },
 	{ OPERATION_TXN, EXPECTED, "other", "" },
+	{ OPERATION_GET_MANY, EXPECTED, "app/1", "rog" },
+	{ OPERATION_GET_MANY, EXPECTED, "other", "" },
 	{ OPERATION_SCAN, KEY, "app/1", "rog" },
 	{ OPERATION_SCAN, KEY, "a", "rog" },
 	{ OPERATION_SCAN, KEY, "other", "" },
@@ -243,7 +245,7 @@ static struct message request_of(const struct operation_row *row)
 	pack_init(&parts, value, sizeof(value));
 	if (row->target == SECOND_OF_TWO)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = bytes_text("app/1") }, &parts);
-	if (row->operation == OPERATION_TXN) {
+	if (request_has_parts(ask)) {
 		txn_part_pack(
 			&(struct txn_part){ .kind = row->target == EXPECTED ? TXN_EXPECT : TXN_PUT, .key = ask->key },
 			&parts);

@@ -2,7 +2,7 @@
 #include "tests/unit/server/driver_cluster.h"
 
 #include "replication/group/hlc.h"
-#include "wire/txn.h"
+#include "tests/unit/server/txn_parts.h"
 
 static struct cluster cluster;
 
@@ -20,37 +20,6 @@ static int teardown(void **state)
 	cluster_close(&cluster);
 	return 0;
 }
-
-static struct txn_part expecting(const char *key, uint64_t version)
-{
-	return (struct txn_part){ .kind = TXN_EXPECT, .key = bytes_text(key), .version = version };
-}
-
-static struct txn_part putting(const char *key, const char *value)
-{
-	return (struct txn_part){ .kind = TXN_PUT, .key = bytes_text(key), .value = bytes_text(value) };
-}
-
-static struct txn_part deleting(const char *key)
-{
-	return (struct txn_part){ .kind = TXN_DELETE, .key = bytes_text(key) };
-}
-
-/* It lies in one of a few buffers, each of which the next but seven takes again. */
-static struct command txn_of(const struct txn_part *parts, unsigned count)
-{
-	static uint8_t buffers[8][512];
-	static unsigned next;
-	struct packer packer;
-	pack_init(&packer, buffers[next++ % 8], sizeof(buffers[0]));
-	for (unsigned i = 0; i < count; i++)
-		txn_part_pack(&parts[i], &packer);
-	assert_false(packer.overflow);
-	return (struct command){ .kind = COMMAND_TXN, .value = pack_result(&packer) };
-}
-#define TXN(...)                                                                                                       \
-	txn_of((const struct txn_part[]){ __VA_ARGS__ },                                                               \
-		sizeof((const struct txn_part[]){ __VA_ARGS__ }) / sizeof(struct txn_part))
 
 static struct driver *driver_at(uint64_t node)
 {
@@ -347,6 +316,11 @@ static void test_reads_are_held_on_every_key_that_is_written(void **state)
 			assert_int_equal(read_key(node, written[i], &held[i]), DRIVER_READ_HELD);
 		assert_int_equal(read_key(node, "seen", &token), DRIVER_READ_SERVE);
 		assert_int_equal(read_key(node, "other", &token), DRIVER_READ_SERVE);
+		const struct driver_read_of several = { .key_hash = hash64(bytes_text("other")),
+			.parts = TXN(expecting("other", 0), expecting("b", 0)).value };
+		assert_int_equal(
+			driver_read_by_lease(driver_at(node), token_next(&cluster), &several, cluster.time.now_ns),
+			DRIVER_READ_HELD);
 		assert_int_equal(scan_prefix(node, "b"), DRIVER_READ_HELD);
 		assert_int_equal(scan_prefix(node, "s"), DRIVER_READ_SERVE);
 		for (unsigned i = 0; i < 3; i++)

@@ -12,6 +12,7 @@
 
 #include "base/prng.h"
 #include "wire/codec.h"
+#include "wire/command_txn.h"
 
 static const uint8_t message_kinds[] = {
 	MESSAGE_APPEND,
@@ -37,6 +38,8 @@ static const uint8_t message_kinds[] = {
 	MESSAGE_HEALTH_REPLY,
 	MESSAGE_SUBJECT_STEP,
 	MESSAGE_SUBJECT_REPLY,
+	MESSAGE_TXN_QUERY,
+	MESSAGE_TXN_ANSWER,
 	MESSAGE_HELLO,
 	MESSAGE_PING,
 	MESSAGE_PONG,
@@ -197,6 +200,8 @@ static void any_request(struct random_source *source, struct message_request *as
 	ask->key = any_bytes(source, 64);
 	ask->after = any_bytes(source, 64);
 	ask->value = any_bytes(source, 200);
+	if (ask->operation == OPERATION_TXN)
+		ask->txn_step = any_bytes(source, 40);
 	if (any_flag(source))
 		ask->trace = (struct trace_context){ { any64(source), any64(source) }, any64(source) };
 }
@@ -279,6 +284,13 @@ static void any_node_message(struct random_source *source, struct message *messa
 		message->subject_reply = (struct message_subject_reply){ any64(source), any64(source), any64(source),
 			any64(source), STATUS_NOT_HOME };
 		break;
+	case MESSAGE_TXN_QUERY:
+	case MESSAGE_TXN_ANSWER: {
+		static const uint8_t items[2 * TXN_ITEM_SIZE] = { 1, 2, 3 };
+		message->txn_query = (struct message_txn_query){ any_of(source, TXN_QUERY_STATE, TXN_QUERY_RESOLVED),
+			any64(source), any64(source), any64(source), bytes_of(items, sizeof(items)) };
+		break;
+	}
 	case MESSAGE_HEALTH:
 		message->health = any_health(source);
 		break;
@@ -475,6 +487,11 @@ static void assert_messages(struct message a, struct message b)
 		SAME_BYTES(ask.key);
 		SAME_BYTES(ask.after);
 		SAME_BYTES(ask.value);
+		SAME_BYTES(ask.txn_step);
+		break;
+	case MESSAGE_TXN_QUERY:
+	case MESSAGE_TXN_ANSWER:
+		SAME_BYTES(txn_query.items);
 		break;
 	case MESSAGE_REPLY:
 		assert_int_equal(a.reply.row_count, b.reply.row_count);

@@ -1,0 +1,633 @@
+/* One shard's part in transactions across shards. The test plays the client and the other participant. */
+#include "tests/unit/server/driver_cluster.h"
+
+#include "replication/group/hlc.h"
+#include "replication/txn/outcome.h"
+#include "server/replica/intents.h"
+#include "tests/unit/server/txn_parts.h"
+
+#define MARKER "s/\xffm\1\1\1\1\1\1\1\1\2\2\2\2\2\2\2\2"
+enum { PEER = SHARD_GROUP + 1, SECOND_US = 1000000 };
+
+static struct cluster cluster;
+static uint64_t sequence;
+static struct {
+	uint8_t state; /* What it answers; 0: nothing. */
+	uint64_t version;
+	unsigned prevents;
+	bool resolved;
+} peer;
+static struct txn_recovered recovered;
+
+static int setup(void **state)
+{
+	(void)state;
+	memset(&peer, 0, sizeof(peer));
+	recovered = (struct txn_recovered){ 0 };
+	cluster_open(&cluster);
+	cluster_of_three(&cluster, SLOT_SHARD);
+	(void)cluster_leader(&cluster, SLOT_SHARD);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	cluster_close(&cluster);
+	return 0;
+}
+
+static uint64_t leader(void)
+{
+	return cluster_leader(&cluster, SLOT_SHARD);
+}
+
+static uint64_t follower(void)
+{
+	return leader() % 3 + 1;
+}
+
+static struct driver *driver_at(uint64_t node)
+{
+	return cluster.nodes[node].drivers[SLOT_SHARD];
+}
+
+static uint64_t version_of(const char *key)
+{
+	char value[64];
+
+	return read_at(&cluster, leader(), key, value, sizeof(value));
+}
+
+/* A transaction with one piece here and one at the peer. A lower number is older. */
+static struct txn_step attempt(uint64_t number)
+{
+	return (struct txn_step){ .kind = TXN_STEP_PREPARE,
+		.id = { number, number },
+		.start_us = cluster.time.wall_us,
+		.first_us = cluster.time.wall_us + 100 * (uint64_t)SECOND_US * number };
+}
+
+static struct command piece_of(struct txn_step step, uint16_t pieces_here, struct command parts)
+{
+	const struct txn_participant participants[] = { { SHARD_GROUP, pieces_here }, { PEER, 1 } };
+
+	parts.txn_step = step_bytes(step, participants, step.kind == TXN_STEP_PREPARE ? 2 : 0);
+	return by(parts, 1, ++sequence, false);
+}
+
+static struct driver_outcome outcome_at(uint64_t node, struct command command)
+{
+	return await(&cluster, propose(&cluster, node, &command))->outcome;
+}
+
+static enum status status_of(struct command command)
+{
+	return outcome_at(leader(), command).status;
+}
+
+static uint64_t prepare(struct txn_step step, struct command parts)
+{
+	const struct driver_outcome outcome = outcome_at(leader(), piece_of(step, 1, parts));
+
+	assert_int_equal(outcome.status, STATUS_OK);
+	return outcome.version;
+}
+
+/* With version 0 it is an ABORT. It is completed from what `node` holds. */
+static struct command resolution(uint64_t node, struct txn_step step, uint64_t version)
+{
+	struct command command = { .kind = COMMAND_TXN };
+
+	step.kind = version != 0 ? TXN_STEP_COMMIT : TXN_STEP_ABORT;
+	step.version = version;
+	command.txn_step = step_bytes(step, NULL, 0);
+	driver_complete_resolve(driver_at(node), &step, &command);
+	return by(command, 1, ++sequence, false);
+}
+
+static void resolve(struct txn_step step, uint64_t version)
+{
+	assert_int_equal(status_of(resolution(leader(), step, version)), STATUS_OK);
+}
+
+static struct txn_item ask(uint64_t node, uint8_t kind, struct txn_id id, uint64_t value)
+{
+	const struct message_txn_query query = { .kind = kind, .items = item_bytes((struct txn_item){ id, value, 0 }) };
+	uint8_t buffer[TXN_ITEM_SIZE];
+	struct packer packer;
+	struct unpacker answers;
+	struct txn_item answer = { 0 };
+
+	pack_init(&packer, buffer, sizeof(buffer));
+	driver_txn_asked(driver_at(node), &query, cluster.time, &packer);
+	unpack_init(&answers, pack_result(&packer));
+	assert_true(txn_item_next(&answers, &answer));
+	return answer;
+}
+
+static uint8_t state_after_prevent(struct txn_step step)
+{
+	(void)ask(leader(), TXN_QUERY_PREVENT, step.id, step.start_us);
+	cluster_run(&cluster, 20);
+	return ask(leader(), TXN_QUERY_STATE, step.id, step.start_us).state;
+}
+
+struct asked {
+	unsigned count;
+	struct {
+		uint64_t shard;
+		uint8_t kind;
+		struct txn_item item;
+	} at[16];
+};
+
+static void note_question(void *arg, uint64_t shard, uint8_t kind, const struct txn_item *item)
+{
+	struct asked *asked = arg;
+
+	assert_true(asked->count < 16);
+	asked->at[asked->count].shard = shard;
+	asked->at[asked->count].kind = kind;
+	asked->at[asked->count++].item = *item;
+}
+
+/* Lets time pass, with the leader doing what its node would have it do. */
+static void maintain_for(uint64_t ms)
+{
+	for (const uint64_t end_ns = cluster.time.now_ns + ms * 1000000; cluster.time.now_ns < end_ns;) {
+		const uint64_t node = leader();
+		struct asked asked = { 0 };
+
+		(void)driver_txn_maintain(driver_at(node), cluster.time, note_question, &asked, &recovered);
+		for (unsigned i = 0; i < asked.count; i++) {
+			struct txn_item answer = { asked.at[i].item.id, peer.version, peer.state };
+
+			if (asked.at[i].shard == SHARD_GROUP)
+				answer = ask(node, asked.at[i].kind, answer.id, asked.at[i].item.value);
+			else if (asked.at[i].kind == TXN_QUERY_RESOLVED)
+				answer.state = peer.resolved ? TXN_RESOLVED : TXN_INCOMPLETE;
+			else
+				peer.prevents += asked.at[i].kind == TXN_QUERY_PREVENT;
+			if (answer.state != 0)
+				(void)driver_txn_answered(driver_at(node), asked.at[i].shard, item_bytes(answer));
+		}
+		cluster_run(&cluster, 100);
+	}
+}
+
+static struct txn_counts counts(void)
+{
+	return driver_txn_counts(driver_at(leader()));
+}
+
+/* Proposes it, and checks that it is still unanswered a while later. */
+static uint64_t waiting(uint64_t node, struct command command)
+{
+	const uint64_t token = propose(&cluster, node, &command);
+
+	cluster_run(&cluster, 20);
+	assert_false(cluster.answers[token].done);
+	return token;
+}
+
+/* --- committing --------------------------------------------------------------------------------------------- */
+
+static void test_values_appear_at_the_commit_version(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	struct command parts = TXN(expecting("a", 0), putting("a", "1"), putting("b", "1"));
+	static struct driver_changes changes;
+
+	parts.life_us = 60 * (uint64_t)SECOND_US;
+	const uint64_t version = prepare(step, parts) + ((uint64_t)SECOND_US << HLC_COUNTER_BITS);
+	assert_int_equal(version_of("a"), 0);
+	assert_int_equal(driver_changes(driver_at(leader()), driver_applied(driver_at(leader())), &changes), STATUS_OK);
+	assert_int_equal(changes.count, 0);
+
+	cluster_run(&cluster, 200);
+	const struct driver_outcome outcome = outcome_at(follower(), resolution(follower(), step, version));
+	assert_int_equal(outcome.status, STATUS_OK);
+	assert_int_equal(version_of("a"), version);
+	assert_int_equal(version_of("b"), version);
+	assert_int_equal(driver_changes(driver_at(leader()), outcome.index, &changes), STATUS_OK);
+	assert_int_equal(changes.count, 2);
+	assert_int_equal(changes.version, version);
+	assert_int_equal(changes.at[0].expires_us, hlc_wall_us(version) + parts.life_us);
+	buffer_unref(changes.body);
+	assert_true(outcome_at(leader(), put("a", "2")).version > version);
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_a_commit_applies_once_and_only_the_prepared_writes(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const struct command too_early = resolution(leader(), step, 1);
+	const uint64_t version = prepare(step, TXN(putting("a", "1")));
+
+	assert_int_equal(status_of(too_early), STATUS_INVALID);
+	struct command empty = resolution(leader(), step, version);
+	empty.value.size = 0; /* As from a replica that has not applied the PREPARE yet. */
+	assert_int_equal(status_of(empty), STATUS_BUSY);
+	struct command again = resolution(leader(), step, version);
+	again.value = TXN(putting("a", "1")).value;
+	resolve(step, version);
+	const uint64_t later = outcome_at(leader(), put("a", "2")).version;
+	assert_true(outcome_at(leader(), again).duplicate);
+	assert_int_equal(version_of("a"), later);
+}
+
+static void test_a_failed_expectation_locks_nothing(void **state)
+{
+	(void)state;
+	const uint64_t version = outcome_at(leader(), put("a", "0")).version;
+	const struct driver_outcome outcome =
+		outcome_at(leader(), piece_of(attempt(1), 1, TXN(putting("b", "1"), expecting("a", 0))));
+
+	assert_int_equal(outcome.status, STATUS_CONFLICT);
+	assert_int_equal(outcome.version, version);
+	assert_false(driver_has_txn_records(driver_at(leader())));
+}
+
+static void test_a_piece_is_prepared_only_in_its_listed_shard(void **state)
+{
+	(void)state;
+	struct txn_step step = attempt(1);
+
+	step.piece = 1;
+	struct command command = piece_of(step, 1, TXN(putting("a", "1")));
+	assert_int_equal(status_of(command), STATUS_TXN_ABORTED);
+	assert_int_equal(status_of(by(command, 1, ++sequence, true)), STATUS_UNKNOWN_OUTCOME);
+	assert_int_equal(counts().pieces, 0);
+}
+
+static void test_a_refused_retry_stops_the_first_copy(void **state)
+{
+	(void)state;
+	const uint64_t version = outcome_at(leader(), put("a", "0")).version;
+	const struct command first = piece_of(attempt(1), 1, TXN(expecting("a", 0), putting("b", "1")));
+	const struct command remove = { .kind = COMMAND_DELETE, .key = bytes_text("a") };
+
+	assert_int_equal(outcome_at(leader(), by(first, 2, 1, true)).version, version);
+	assert_int_equal(status_of(remove), STATUS_OK);
+	assert_int_equal(status_of(first), STATUS_TXN_ABORTED); /* It has no session record, as after an eviction. */
+}
+
+/* --- locks -------------------------------------------------------------------------------------------------- */
+
+static void test_writes_wait_for_locks(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const uint64_t version = prepare(step, TXN(putting("a", "1"), expecting("seen", 0)));
+
+	assert_int_equal(status_of(TXN(expecting("seen", 0), putting("other", "1"))), STATUS_OK);
+	const uint64_t overwrite = waiting(follower(), by(put("a", "2"), 2, 1, false));
+	const uint64_t create = waiting(leader(), put("seen", "2"));
+	const uint64_t check = waiting(leader(), TXN(expecting("a", 0)));
+	resolve(step, version);
+	assert_int_equal(await(&cluster, overwrite)->outcome.status, STATUS_OK);
+	assert_int_equal(await(&cluster, create)->outcome.status, STATUS_OK);
+	assert_int_equal(await(&cluster, check)->outcome.status, STATUS_CONFLICT);
+	assert_int_equal(version_of("a"), cluster.answers[overwrite].outcome.version);
+	assert_true(version_of("a") > version);
+}
+
+static void test_waits_end(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const uint64_t version = prepare(step, TXN(putting("dir/a", "1"), expecting("seen", 0)));
+	struct driver *driver = driver_at(leader());
+	const uint64_t brief = token_next(&cluster), patient = token_next(&cluster);
+
+	assert_true(driver_key_has_intent(driver, bytes_text("dir/a"), version));
+	assert_false(driver_key_has_intent(driver, bytes_text("dir/a"), version - 1));
+	assert_false(driver_key_has_intent(driver, bytes_text("seen"), version));
+	assert_true(driver_prefix_has_intent(driver, bytes_text("dir/"), version));
+	assert_false(driver_prefix_has_intent(driver, bytes_text("se"), version));
+	assert_true(driver_await_intents(driver, brief, cluster.time.now_ns + 1));
+	assert_true(driver_await_intents(driver, patient, UINT64_MAX - 1));
+	const struct command write = by(put("dir/a", "2"), 2, 1, false);
+	assert_int_equal(status_of(write), STATUS_LOCKED);
+	assert_int_equal(await(&cluster, brief)->outcome.status, STATUS_LOCKED);
+	assert_false(cluster.answers[patient].done);
+	resolve(step, 0);
+	assert_int_equal(await(&cluster, patient)->outcome.status, STATUS_OK);
+	assert_int_equal(version_of("dir/a"), 0);
+	assert_int_equal(status_of(write), STATUS_OK); /* The refusal was not recorded as its answer. */
+}
+
+static void test_only_an_older_transaction_waits(void **state)
+{
+	(void)state;
+	struct txn_step holder = attempt(2);
+	const uint64_t version = outcome_at(leader(), piece_of(holder, 2, TXN(expecting("a", 0)))).version;
+
+	holder.piece = 1; /* Its own locks are not in its way. */
+	assert_true(outcome_at(leader(), piece_of(holder, 2, TXN(putting("a", "1")))).version > version);
+	assert_int_equal(counts().pieces, 2);
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	const uint64_t older = waiting(leader(), piece_of(attempt(1), 1, TXN(putting("a", "2"))));
+	resolve(holder, 0);
+	holder.piece = 0;
+	resolve(holder, 0);
+	assert_int_equal(await(&cluster, older)->outcome.status, STATUS_OK);
+}
+
+static void test_a_reader_locks_behind_intents_and_never_commits(void **state)
+{
+	(void)state;
+	const struct txn_step writer = attempt(2);
+	struct txn_step reader = attempt(3);
+	const uint64_t version = prepare(writer, TXN(putting("a", "1")));
+
+	reader.kind = TXN_STEP_LOCK;
+	const uint64_t locked = prepare(reader, TXN(expecting("a", 99)));
+	resolve(writer, version);
+	assert_int_equal(status_of(piece_of(attempt(1), 1, TXN(putting("a", "2")))), STATUS_TXN_ABORTED);
+	assert_int_equal(status_of(resolution(leader(), reader, locked)), STATUS_INVALID);
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(counts().pieces, 0);
+	assert_int_equal(recovered.aborted, 0);
+}
+
+static void test_overlapping_locks_do_not_starve_a_writer(void **state)
+{
+	(void)state;
+	const struct txn_step first = attempt(1);
+
+	(void)prepare(first, TXN(expecting("a", 0)));
+	const uint64_t write = waiting(leader(), put("a", "1"));
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	resolve(first, 0);
+	const uint64_t version = await(&cluster, write)->outcome.version;
+	const struct txn_step second = attempt(3);
+	(void)prepare(second, TXN(expecting("a", version)));
+
+	struct txn_step starved = attempt(4);
+	starved.first_us = cluster.time.wall_us - TXN_STARVED_US;
+	const uint64_t token = waiting(leader(), piece_of(starved, 1, TXN(expecting("a", version), putting("a", "2"))));
+	assert_int_equal(status_of(piece_of(attempt(5), 1, TXN(expecting("a", version)))), STATUS_TXN_ABORTED);
+	resolve(second, 0);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+}
+
+static void test_locked_keys_expire_late_and_delay_no_others(void **state)
+{
+	(void)state;
+	static uint8_t puts[TXN_KEYS_MAX * 32], expects[TXN_KEYS_MAX * 32];
+	struct packer written, expected;
+	char key[8];
+
+	pack_init(&written, puts, sizeof(puts));
+	pack_init(&expected, expects, sizeof(expects));
+	for (unsigned i = 0; i < TXN_KEYS_MAX; i++) {
+		snprintf(key, sizeof(key), "k%03u", i);
+		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text(key) }, &written);
+		txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_text(key) }, &expected);
+	}
+	const uint64_t expires_us = cluster.time.wall_us + SECOND_US;
+	struct command many = { .kind = COMMAND_TXN, .value = pack_result(&written), .expires_us = expires_us };
+	struct command twin = put("twin", "1"), later = put("later", "1");
+	twin.expires_us = expires_us;
+	later.expires_us = expires_us + 1000;
+	assert_int_equal(status_of(many) | status_of(twin) | status_of(later), STATUS_OK);
+	struct txn_step reader = attempt(1);
+	reader.kind = TXN_STEP_LOCK;
+	(void)prepare(reader, (struct command){ .kind = COMMAND_TXN, .value = pack_result(&expected) });
+	struct txn_step second = reader;
+	second.piece = 1;
+	(void)prepare(second, TXN(expecting("twin", 0)));
+
+	cluster_run(&cluster, 1500);
+	assert_int_equal(version_of("later"), 0);
+	assert_int_not_equal(version_of("k000"), 0);
+	resolve(reader, 0);
+	resolve(second, 0);
+	cluster_run(&cluster, 200);
+	assert_int_equal(version_of("k000") | version_of("k255") | version_of("twin"), 0);
+}
+
+static void test_a_subject_stays_until_its_pieces_are_resolved(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	struct command parts = TXN(putting("s/1/a", "1")), freeze = TXN(putting(MARKER, "frozen"));
+
+	parts.guard =
+		(struct command_guard){ .kind = GUARD_CLIENT, .marker = bytes_text(MARKER), .claim = { "open", 4 } };
+	const uint64_t version = prepare(step, parts);
+	freeze.guard = (struct command_guard){ .kind = GUARD_SILENT, .marker = bytes_text(MARKER), .version = version };
+	const uint64_t token = waiting(leader(), freeze);
+	resolve(step, version);
+	assert_int_equal(version_of("s/1/a"), version);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+}
+
+static void test_a_fence_drains_pieces_and_records(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const uint64_t version = prepare(step, TXN(putting("in/a", "1")));
+	const uint64_t token =
+		waiting(leader(), (struct command){ .kind = COMMAND_FENCE, .operation = 5, .key = bytes_text("in/") });
+
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(putting("out", "1")))), STATUS_TXN_ABORTED);
+	resolve(step, version);
+	maintain_for(200);
+	assert_false(cluster.answers[token].done);
+	peer.resolved = true;
+	maintain_for(400);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(putting("in/a", "2")))), STATUS_STALE_MAP);
+	assert_int_equal(status_of(piece_of(attempt(4), 1, TXN(putting("out", "1")))), STATUS_OK);
+}
+
+/* --- recovery ----------------------------------------------------------------------------------------------- */
+
+static void test_prevent_aborts_only_what_is_incomplete(void **state)
+{
+	(void)state;
+	const struct txn_step whole = attempt(1), absent = attempt(2);
+	struct txn_step half = attempt(3);
+	const struct txn_step late_prevent = { .kind = TXN_STEP_PREVENT,
+		.list = item_bytes((struct txn_item){ whole.id, whole.start_us, 0 }) };
+	const struct command late = { .kind = COMMAND_TXN, .txn_step = step_bytes(late_prevent, NULL, 0) };
+
+	(void)prepare(whole, TXN(putting("a", "1")));
+	assert_int_equal(status_of(late), STATUS_OK);
+	assert_int_equal(state_after_prevent(whole), TXN_PREPARED);
+	assert_int_equal(state_after_prevent(absent), TXN_ABORTED);
+	assert_int_equal(status_of(piece_of(absent, 1, TXN(putting("b", "1")))), STATUS_TXN_ABORTED);
+
+	assert_int_equal(status_of(piece_of(half, 2, TXN(putting("c", "1")))), STATUS_OK);
+	assert_int_equal(ask(leader(), TXN_QUERY_STATE, half.id, half.start_us).state, TXN_ARRIVING);
+	assert_int_equal(state_after_prevent(half), TXN_ABORTED);
+	half.piece = 1;
+	assert_int_equal(status_of(piece_of(half, 2, TXN(putting("d", "1")))), STATUS_TXN_ABORTED);
+	assert_int_equal(counts().pieces, 1);
+}
+
+static void test_a_prevented_transaction_stays_out_after_its_tombstone(void **state)
+{
+	(void)state;
+	struct txn_step step = attempt(1), future = attempt(2);
+
+	step.start_us -= TXN_AGE_MAX_US - SECOND_US;
+	assert_int_equal(state_after_prevent(step), TXN_ABORTED);
+	assert_int_equal(counts().tombstones, 1);
+	maintain_for(2000);
+	assert_int_equal(counts().tombstones, 0);
+	assert_int_equal(status_of(piece_of(step, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
+	assert_int_equal(ask(leader(), TXN_QUERY_STATE, step.id, step.start_us).state, TXN_ABORTED);
+	future.start_us += 2 * (uint64_t)TXN_AHEAD_MAX_US;
+	assert_int_equal(status_of(piece_of(future, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
+	(void)prepare(attempt(3), TXN(putting("a", "1")));
+}
+
+static void test_recovery_commits_what_is_prepared_everywhere(void **state)
+{
+	(void)state;
+	const struct txn_step step = attempt(1);
+	const uint64_t version = prepare(step, TXN(putting("a", "1")));
+
+	maintain_for(TXN_RECOVER_MS + TXN_SILENT_MS + 500); /* A silent participant may have committed. */
+	assert_int_equal(counts().pieces, 1);
+	assert_int_equal(ask(leader(), TXN_QUERY_RESOLVED, step.id, version).state, TXN_INCOMPLETE);
+	peer.state = TXN_PREPARED;
+	peer.version = version + 5;
+	maintain_for(400);
+	assert_int_equal(version_of("a"), version + 5);
+	assert_int_equal(recovered.committed, 1);
+
+	maintain_for(1500);
+	const struct txn_item answer = ask(follower(), TXN_QUERY_PREVENT, step.id, step.start_us);
+	assert_int_equal(answer.state, TXN_COMMITTED);
+	assert_int_equal(answer.value, version + 5);
+	peer.resolved = true;
+	maintain_for(1500);
+	assert_false(driver_has_txn_records(driver_at(leader())));
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_recovery_aborts_only_after_a_prevent(void **state)
+{
+	(void)state;
+	(void)prepare(attempt(1), TXN(putting("a", "1")));
+	peer.state = TXN_ARRIVING;
+	maintain_for(TXN_RECOVER_MS + TXN_SILENT_MS + 500);
+	assert_int_equal(peer.prevents, 0);
+	peer.state = TXN_INCOMPLETE;
+	maintain_for(400);
+	assert_int_not_equal(peer.prevents, 0);
+	assert_int_equal(counts().pieces, 1);
+	peer.state = TXN_ABORTED;
+	maintain_for(400);
+	assert_false(driver_has_txn_records(driver_at(leader())));
+	assert_int_equal(version_of("a"), 0);
+	assert_int_equal(recovered.aborted, 1);
+}
+
+static void test_a_trickle_of_pieces_does_not_hold_locks_for_ever(void **state)
+{
+	(void)state;
+	struct txn_step writer = attempt(1), reader = attempt(2);
+
+	reader.kind = TXN_STEP_LOCK;
+	peer.state = TXN_ARRIVING;
+	(void)prepare(reader, TXN(expecting("read", 0)));
+	for (; status_of(piece_of(writer, 100, TXN(putting("a", "1")))) == STATUS_OK; writer.piece++) {
+		assert_true(writer.piece <= TXN_DURATION_MAX_MS / 1000 + 2);
+		maintain_for(1000);
+		if (++reader.piece == 1)
+			(void)prepare(reader, TXN(expecting("also", 0)));
+		if (reader.piece == 2) {
+			maintain_for(300);
+			assert_int_equal(counts().pieces, 2);
+		}
+	}
+	assert_true(writer.piece >= TXN_DURATION_MAX_MS / 1200);
+	assert_int_equal(counts().pieces, 0);
+}
+
+static void test_absence_is_dated(void **state)
+{
+	(void)state;
+	struct txn_step reader = attempt(1);
+	struct driver *driver = driver_at(leader());
+	const struct bytes key = bytes_text("a");
+	const uint64_t before = driver_absent_since(driver, key);
+
+	assert_int_equal(status_of(TXN(deleting("other"))), STATUS_OK);
+	assert_int_equal(driver_absent_since(driver, key), before);
+	const uint64_t index = outcome_at(leader(), TXN(deleting("a"))).index;
+	assert_int_equal(driver_absent_since(driver, key), index);
+
+	/* Under a lock, keys that share its slot no longer matter. */
+	reader.kind = TXN_STEP_LOCK;
+	const uint64_t locked = outcome_at(leader(), piece_of(reader, 1, TXN(expecting("a", 0)))).index;
+	char twin[16] = "";
+	for (unsigned i = 0; (hash64(bytes_text(twin)) ^ hash64(key)) % 4096 != 0; i++)
+		snprintf(twin, sizeof(twin), "%u", i);
+	const uint64_t later = outcome_at(leader(), TXN(deleting(twin))).index;
+	assert_int_equal(driver_absent_since(driver, key), locked);
+	resolve(reader, 0);
+	assert_int_equal(driver_absent_since(driver, key), later);
+}
+
+static void test_the_state_survives_a_restart(void **state)
+{
+	(void)state;
+	struct txn_step open = attempt(1), half = attempt(2);
+	const struct txn_step prevented = attempt(3);
+	const uint64_t version = prepare(open, TXN(putting("a", "1")));
+
+	assert_int_equal(status_of(piece_of(half, 2, TXN(putting("b", "1")))), STATUS_OK);
+	half.piece = 1;
+	const uint64_t half_version = outcome_at(leader(), piece_of(half, 2, TXN(putting("c", "1")))).version;
+	resolve(half, half_version);
+	assert_int_equal(state_after_prevent(prevented), TXN_ABORTED);
+	assert_converged(&cluster, SLOT_SHARD);
+	for (uint64_t node = 1; node <= 3; node++) {
+		node_stop(&cluster.nodes[node], true);
+		node_start(&cluster.nodes[node]);
+	}
+	assert_int_equal(ask(leader(), TXN_QUERY_STATE, open.id, open.start_us).value, version);
+	assert_int_equal(ask(leader(), TXN_QUERY_STATE, prevented.id, prevented.start_us).state, TXN_ABORTED);
+	assert_int_equal(driver_oldest_intent(driver_at(leader())), version);
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(version_of("b"), half_version);
+	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("a"), version));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_values_appear_at_the_commit_version),
+		TEST(test_a_commit_applies_once_and_only_the_prepared_writes),
+		TEST(test_a_failed_expectation_locks_nothing),
+		TEST(test_a_piece_is_prepared_only_in_its_listed_shard),
+		TEST(test_a_refused_retry_stops_the_first_copy),
+		TEST(test_writes_wait_for_locks),
+		TEST(test_waits_end),
+		TEST(test_only_an_older_transaction_waits),
+		TEST(test_a_reader_locks_behind_intents_and_never_commits),
+		TEST(test_overlapping_locks_do_not_starve_a_writer),
+		TEST(test_locked_keys_expire_late_and_delay_no_others),
+		TEST(test_a_subject_stays_until_its_pieces_are_resolved),
+		TEST(test_a_fence_drains_pieces_and_records),
+		TEST(test_prevent_aborts_only_what_is_incomplete),
+		TEST(test_a_prevented_transaction_stays_out_after_its_tombstone),
+		TEST(test_recovery_commits_what_is_prepared_everywhere),
+		TEST(test_recovery_aborts_only_after_a_prevent),
+		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
+		TEST(test_absence_is_dated),
+		TEST(test_the_state_survives_a_restart),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
