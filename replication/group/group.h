@@ -62,7 +62,8 @@ struct group_config {
 	struct liveness *liveness;   /* of this node; outlives the group; also told of withdrawals */
 	uint32_t inflight_max;	     /* entries proposed and not committed; above it: BUSY */
 	uint32_t append_entries_max; /* per message, <= APPEND_ENTRIES_MAX */
-	uint32_t append_window;	     /* appends in flight per follower */
+	uint32_t append_window;	     /* slots for appends in flight, per follower */
+	uint32_t slot_bytes;	     /* Appends of new entries share a slot up to this size. 0: each takes its own. */
 	uint64_t election_us;	     /* randomised between 1x and 2x */
 	uint64_t retransmit_us;	     /* an unanswered append is probed again after this */
 	uint32_t drift_ppm;

@@ -28,11 +28,12 @@
 #define NEVER UINT64_MAX
 
 enum {
-	GROUP_WRITES_MAX = 32, /* writes not yet durable that are told apart; later ones join the last */
-	GROUP_WINDOW_MAX = 16, /* appends in flight per follower */
-	GROUP_SENDS_MAX = 2,   /* appends to one follower in one step: the window opens as answers come */
-	GROUP_STALL_MAX = 4,   /* elections that a leader's disk may stand still before it resigns */
-	GROUP_BACKOFF_MAX = 3, /* an unanswered append is probed again after retransmit_us << 0..3 */
+	GROUP_WRITES_MAX = 32,	 /* writes not yet durable that are told apart; later ones join the last */
+	GROUP_WINDOW_MAX = 16,	 /* slots for appends in flight, per follower */
+	GROUP_SENDS_MAX = 2,	 /* appends to one follower in one step: the window opens as answers come */
+	GROUP_HEADER_BYTES = 64, /* What an append, and each entry in it, counts for besides the bodies. */
+	GROUP_STALL_MAX = 4,	 /* elections that a leader's disk may stand still before it resigns */
+	GROUP_BACKOFF_MAX = 3,	 /* an unanswered append is probed again after retransmit_us << 0..3 */
 };
 
 struct term_run {
@@ -67,6 +68,7 @@ struct follower {
 	/* The current catch-up round: low bits of the leader's last index and of the time when it began. */
 	uint32_t round_index, round_ms;
 	uint32_t inflight[GROUP_WINDOW_MAX]; /* probe numbers, low bits: a ring */
+	uint32_t slot_room;		     /* Bytes that may still join the newest slot, while it is in flight. */
 	uint8_t inflight_begin, inflight_count;
 	uint8_t state, backoff;
 	bool active;  /* false: unreachable, left alone until liveness says UP */
@@ -183,6 +185,9 @@ struct group {
 	/* Leader. */
 	uint64_t noop_index;
 	uint64_t probe; /* number of the last append sent; never reused, over terms too */
+	struct {
+		uint64_t first, last, bytes;
+	} batch; /* The entries of this term's latest proposal: the only ones whose size the group knows. */
 	uint64_t resign_at_ns;
 	uint64_t transfer_to, transfer_until_ns;
 	bool transfer_closing; /* no grant is left: nothing more is taken */

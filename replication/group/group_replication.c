@@ -1,8 +1,11 @@
 /* replication/group_replication.c: a leader's appends, their answers, and what they commit.
  *
  *     PROBE      one append at a time from `next`; a refusal moves `next` down to the hint, an acceptance ends it
- *     REPLICATE  appends leave ahead of the answers, at most append_window of them; a refusal or silence: PROBE
+ *     REPLICATE  appends leave ahead of the answers, in at most append_window slots; a refusal or silence: PROBE
  *     SNAPSHOT   what `next` needs is compacted: the driver streams, group_snapshot_sent ends it
+ *
+ * The window bounds bytes, not messages. An append that carries just the latest proposal, or nothing, joins the newest
+ * slot while that has room, so a steady stream of small writes never waits for a distant follower's answers.
  *
  * An answer acknowledges any prefix: a driver may send fewer entries than it was told, and the one append behind the
  * gap is refused with the follower's end as hint. Silence is met by probing again, ever more rarely, as long as
@@ -31,6 +34,7 @@ static void follower_probe(struct group *group, struct follower *follower)
 		follower->next = max_u64(follower->match, follower->met) + 1;
 	follower->state = FOLLOWER_PROBE;
 	follower->inflight_count = 0;
+	follower->slot_room = 0;
 	follower->probe_from = group->probe + 1;
 	follower->poke = true;
 }
@@ -107,6 +111,7 @@ void leader_start(struct group *group, struct group_effects *out)
 	notes_forget(group);
 	group->origin_last = 0;
 	group->return_index = 0;
+	group->batch.first = 0;
 	leader_map_followers(group);
 	group->noop_index = leader_append_own(group, ENTRY_NOOP, NULL, out);
 }
@@ -151,10 +156,14 @@ void leader_propose(struct group *group, const struct group_event *event, struct
 		return;
 	}
 	uint64_t first = group->last + 1;
+	group->batch.first = first;
+	group->batch.last = group->last + count;
+	group->batch.bytes = 0;
 	for (uint32_t i = 0; i < count; i++) {
 		assert(event->proposed.entries[i].kind == ENTRY_COMMAND);
 		struct entry *entry = &event->proposed.entries[i];
 		number_entry(group, entry, event->proposed.version_floor);
+		group->batch.bytes += GROUP_HEADER_BYTES + (uint64_t)entry->size;
 		note_entry(group, entry->origin, entry->index);
 		if (entry->origin != 0 && entry->origin != (uint16_t)group->config.replica)
 			group->origin_last = entry->index;
@@ -220,6 +229,37 @@ static bool lacks(const struct group *group, const struct follower *follower)
 	return lacks_binding(group, follower) || reads_await(group, follower->probe_acked);
 }
 
+/* The size of the follower's next append of `count` entries; NEVER: not known. */
+static uint64_t append_bytes(const struct group *group, const struct follower *follower, uint64_t count)
+{
+	if (count == 0)
+		return GROUP_HEADER_BYTES;
+	const bool latest = follower->next == group->batch.first && follower->next + count - 1 == group->batch.last;
+	return latest ? GROUP_HEADER_BYTES + group->batch.bytes : NEVER;
+}
+
+static bool joins_slot(const struct group *group, const struct follower *follower, uint64_t count)
+{
+	return follower->inflight_count > 0 && append_bytes(group, follower, count) <= follower->slot_room;
+}
+
+/* A slot is free again when the last append in it is answered. */
+static void occupy_window(const struct group *group, struct follower *follower, uint64_t count)
+{
+	const uint64_t bytes = append_bytes(group, follower, count);
+	if (joins_slot(group, follower, count)) {
+		follower->slot_room -= (uint32_t)bytes;
+	} else if (follower->inflight_count < GROUP_WINDOW_MAX) {
+		const bool shared = follower->state == FOLLOWER_REPLICATE && bytes < group->config.slot_bytes;
+		follower->slot_room = shared ? group->config.slot_bytes - (uint32_t)bytes : 0;
+		follower->inflight_count++;
+	} else {
+		return;
+	}
+	const unsigned newest = (follower->inflight_begin + follower->inflight_count - 1U) % GROUP_WINDOW_MAX;
+	follower->inflight[newest] = (uint32_t)group->probe;
+}
+
 static void send_append(struct group *group, struct follower *follower, uint64_t count, struct group_effects *out)
 {
 	uint64_t prev = follower->next - 1;
@@ -235,11 +275,7 @@ static void send_append(struct group *group, struct follower *follower, uint64_t
 	follower->probe_sent = group->probe;
 	follower->commit_sent = group->commit;
 	follower->poke = false;
-	if (follower->inflight_count < GROUP_WINDOW_MAX) {
-		unsigned at = (follower->inflight_begin + follower->inflight_count) % GROUP_WINDOW_MAX;
-		follower->inflight[at] = (uint32_t)group->probe;
-		follower->inflight_count++;
-	}
+	occupy_window(group, follower, count);
 	if (follower->state == FOLLOWER_REPLICATE)
 		follower->next += count;
 	if (follower->retry_at_ns == NEVER)
@@ -270,7 +306,7 @@ static bool feed_once(struct group *group, struct follower *follower, struct gro
 	uint64_t count = upto < follower->next ? 0 : upto - (follower->next - 1);
 	count = min_u64(count, group->config.append_entries_max);
 	uint32_t room = follower->state == FOLLOWER_PROBE ? 1 : window(group);
-	if (count > 0 && follower->inflight_count < room) {
+	if (count > 0 && (follower->inflight_count < room || joins_slot(group, follower, count))) {
 		send_append(group, follower, count, out);
 		return true;
 	}

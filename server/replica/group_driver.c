@@ -523,6 +523,7 @@ static enum status group_new(struct driver *driver)
 		.inflight_max = driver->options.inflight_max,
 		.append_entries_max = APPEND_ENTRIES_MAX,
 		.append_window = APPEND_WINDOW,
+		.slot_bytes = PROPOSE_BYTES_MAX,
 		.election_us = driver->options.election_us,
 		.retransmit_us = driver->options.retransmit_us,
 		.drift_ppm = driver->options.drift_ppm };

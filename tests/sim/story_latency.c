@@ -102,7 +102,24 @@ static void play_local_in(struct world *world)
 		world_fail(world, "%s reads without asking the leader", world_region_names[AP]);
 }
 
+static void play_writes(struct world *world)
+{
+	struct paced_stream streams[] = { { .region = US, .operation = OPERATION_PUT, .rate = 1000 },
+		{ .region = EU, .operation = OPERATION_PUT, .rate = 1000 },
+		{ .region = AP, .operation = OPERATION_PUT, .rate = 1000 } };
+
+	if (!apply_wan3(world, 0))
+		return;
+	for (unsigned round = 0; round < 2; round++) {
+		measure(world, streams, 3, round == 0);
+		expect(world, &streams[0], NEAR_US, 105, 115);
+		expect(world, &streams[1], NEAR_US, 105, 115);
+		expect(world, &streams[2], FAR_US, 105, 115);
+	}
+}
+
 static const struct scenario scenarios[] = {
 	{ "latency-local-in", "writes do not wait for a region without a read lease", wan3, play_local_in },
+	{ "latency-writes", "3,000 writes a second stay at the floor, on one shard or many", wan3, play_writes },
 };
 const struct stories stories_latency = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

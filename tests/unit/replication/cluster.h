@@ -121,7 +121,7 @@ struct cluster {
 	struct prng prng;
 	uint32_t loss_ppm, duplicate_ppm, jitter_us, disk_jitter_us;
 	bool trace;
-	uint32_t append_entries_max, append_window, inflight_max, short_appends;
+	uint32_t append_entries_max, append_window, slot_bytes, inflight_max, short_appends;
 	uint64_t entries_upto; /* not 0: no append carries an entry above it */
 	struct group_effects effects;
 	struct liveness_effects liveness_effects;
@@ -647,6 +647,7 @@ static inline void node_start(struct cluster *cluster, unsigned at, bool fresh)
 		.inflight_max = cluster->inflight_max,
 		.append_entries_max = cluster->append_entries_max,
 		.append_window = cluster->append_window,
+		.slot_bytes = cluster->slot_bytes,
 		.election_us = cluster->election_us,
 		.retransmit_us = 50000,
 		.drift_ppm = 10000,

@@ -254,6 +254,7 @@ static void run_seed(uint64_t seed, enum world world, unsigned rounds)
 		membership = witnessed_of("vv--w");
 	membership.local_reads = prng_chance(&prng, 700000);
 	struct cluster *cluster = cluster_new(count, &membership, seed);
+	cluster->slot_bytes = (uint32_t)(seed % 3) * 512;
 	cluster->trace = getenv("TRACE") != NULL;
 	cluster_start(cluster);
 	cluster->append_window = 1 + (uint32_t)prng_below(&prng, 6);

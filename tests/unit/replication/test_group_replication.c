@@ -113,6 +113,31 @@ static void test_commits_are_told_at_once_where_reads_are_held(void **state)
 	cluster_free(cluster);
 }
 
+/* Two slots of 50 small appends each: so many leave without an answer, and no more. */
+static void test_the_window_is_bounded_by_bytes(void **state)
+{
+	(void)state;
+	enum { APPEND_BYTES = 128, PER_SLOT = 50 };
+	struct membership membership = membership_of("vvv");
+	struct cluster *cluster = cluster_new(3, &membership, 3);
+	cluster->append_window = 2;
+	cluster->slot_bytes = PER_SLOT * APPEND_BYTES;
+	cluster_start(cluster);
+	const unsigned leader = await_leader(cluster, 5000), follower = (leader + 1) % 3;
+	run_ms(cluster, 1000);
+	const uint64_t last = status_of(cluster, leader).last;
+	struct group_progress progress;
+	for (uint64_t i = 1; i <= 2 * PER_SLOT + 20; i++) {
+		propose(cluster, leader, 1);
+		assert_true(group_progress(cluster->nodes[leader].group, follower + 1, &progress));
+		assert_int_equal(progress.next - 1 - last, i < 2 * PER_SLOT ? i : 2 * PER_SLOT);
+	}
+	run_ms(cluster, 200);
+	assert_int_equal(status_of(cluster, follower).commit, status_of(cluster, leader).last);
+	assert_true(status_of(cluster, leader).quiescent);
+	cluster_free(cluster);
+}
+
 /* Figure 8 (C01): an entry of an old term on a majority is not committed by counting, and may be replaced. */
 static void test_figure_8(void **state)
 {
@@ -572,6 +597,7 @@ int main(void)
 		cmocka_unit_test(test_commit_keeps_up_with_constant_load),
 		cmocka_unit_test(test_nothing_goes_twice_on_a_long_way),
 		cmocka_unit_test(test_commits_are_told_at_once_where_reads_are_held),
+		cmocka_unit_test(test_the_window_is_bounded_by_bytes),
 		cmocka_unit_test(test_figure_8),
 		cmocka_unit_test(test_old_terms_are_not_counted),
 		cmocka_unit_test(test_nothing_commits_before_it_is_durable),
