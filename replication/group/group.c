@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-static_assert(sizeof(struct group) <= 10240, "ten thousand groups cost at most 100 MB");
+static_assert(sizeof(struct group) <= 12288, "ten thousand groups cost at most 120 MB");
 
 struct group_effect *effect_new(struct group_effects *out, enum group_effect_kind kind)
 {

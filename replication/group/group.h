@@ -51,10 +51,10 @@
 
 enum {
 	GROUP_TERM_RUNS_MAX = 64,  /* runs of equal term kept; older positions count as compacted */
-	GROUP_READS_MAX = 8,	   /* read batches waiting at once */
+	GROUP_READS_MAX = 32,	   /* read batches waiting at once */
 	GROUP_MEMBERSHIPS_MAX = 4, /* memberships above commit that may have to be rolled back, and the one in force */
-	GROUP_EFFECTS_MAX = 128,   /* bounded by 16 replicas, never by load */
-	GROUP_MESSAGES_MAX = 96,
+	GROUP_EFFECTS_MAX = 152,   /* bounded by 16 replicas, never by load */
+	GROUP_MESSAGES_MAX = 120,
 };
 
 struct group_config {
@@ -198,6 +198,7 @@ struct group_effect {
 		} commit;
 		struct {
 			uint64_t request, index;
+			bool matched; /* This follower's log is known to equal the leader's through `index`. */
 		} readable;
 		struct {
 			uint64_t request;
@@ -245,7 +246,7 @@ struct group_progress { /* leader's view of one member */
 };
 
 struct group;
-size_t group_size(const struct group_config *config); /* all the bytes it will ever need; at most 10 KiB */
+size_t group_size(const struct group_config *config); /* all the bytes it will ever need; at most 12 KiB */
 struct group *group_init(void *memory, const struct group_config *config);
 void group_step(struct group *group, const struct group_event *event, struct group_effects *out);
 void group_end(struct group *group); /* the replica goes: its liveness is told that nothing hangs on it any more */

@@ -59,6 +59,7 @@ struct follower {
 	uint64_t next;	      /* first index not yet sent; > match */
 	uint64_t commit;      /* what it said it knows as committed */
 	uint64_t commit_sent; /* what it was told */
+	uint64_t read_index;  /* The last index given to it by ReadIndex. Its reads may wait to hear of that commit. */
 	uint64_t met;	      /* it holds ours up to here, perhaps not yet durably; 0: not known */
 	uint64_t probe_sent, probe_acked;
 	uint64_t probe_from;  /* answers to earlier appends say nothing about `next` any more */
@@ -213,6 +214,7 @@ struct group {
 
 	struct waiting_read reads[GROUP_READS_MAX]; /* request == 0 and asker == 0: free */
 	uint64_t nonce;
+	unsigned reads_used; /* All of reads[] from this position on are free. */
 	bool membership_changed;
 };
 

@@ -24,6 +24,8 @@ static struct waiting_read *read_new(struct group *group)
 			.retry_at_ns = group->now_ns,
 			.give_up_ns = group->now_ns + us_ns(group->config.election_us),
 		};
+		if (i >= group->reads_used)
+			group->reads_used = i + 1;
 		return read;
 	}
 	return NULL;
@@ -40,11 +42,15 @@ static void answer_asker(struct group *group, uint64_t asker, uint64_t nonce, bo
 	reply->read_index_reply.nonce = nonce;
 	reply->read_index_reply.refused = refused;
 	reply->read_index_reply.index = refused ? 0 : exposed(group);
+	struct follower *follower = refused ? NULL : leader_follower(group, asker);
+	if (follower)
+		follower->read_index = exposed(group);
 }
 
-static void readable(struct group_effects *out, uint64_t request, uint64_t index)
+static void readable(struct group_effects *out, uint64_t request, uint64_t index, bool matched)
 {
 	struct group_effect *effect = effect_new(out, GROUP_READABLE);
+	effect->readable.matched = matched;
 	effect->readable.request = request;
 	effect->readable.index = index;
 }
@@ -54,7 +60,7 @@ static void answer(struct group *group, struct waiting_read *read, struct group_
 	assert(group->role == GROUP_LEADER);
 	assert(group->commit >= group->noop_index);
 	if (read->request != 0)
-		readable(out, read->request, exposed(group));
+		readable(out, read->request, exposed(group), false);
 	else
 		answer_asker(group, read->asker, read->nonce, false, out);
 	*read = (struct waiting_read){ 0 };
@@ -109,13 +115,15 @@ void read_asked(struct group *group, const struct message *message, struct group
 void read_answered(struct group *group, const struct message *message, struct group_effects *out)
 {
 	const struct message_read_index_reply *reply = &message->read_index_reply;
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+	for (unsigned i = 0; i < group->reads_used; i++) {
 		struct waiting_read *read = &group->reads[i];
 		if (read->request == 0 || read->nonce == 0 || read->nonce != reply->nonce)
 			continue;
 		read->nonce = 0; /* refused: asked again when its time comes */
 		if (!reply->refused) {
-			readable(out, read->request, reply->index);
+			/* `verified` says nothing about the log of another term's leader. */
+			readable(out, read->request, reply->index,
+				message->term == group->term && reply->index <= group->verified);
 			*read = (struct waiting_read){ 0 };
 		}
 		return;
@@ -147,7 +155,7 @@ static void settle_leader(struct group *group, struct waiting_read *read, struct
 
 void reads_settle(struct group *group, struct group_effects *out)
 {
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+	for (unsigned i = 0; i < group->reads_used; i++) {
 		struct waiting_read *read = &group->reads[i];
 		if (!waits(read))
 			continue;
@@ -158,12 +166,14 @@ void reads_settle(struct group *group, struct group_effects *out)
 		else if (group->leader != 0 && read->retry_at_ns <= group->now_ns)
 			ask_leader(group, read, out);
 	}
+	while (group->reads_used > 0 && !waits(&group->reads[group->reads_used - 1]))
+		group->reads_used--;
 }
 
 /* Our own reads ask whoever leads next; others' are theirs to ask again. */
 void reads_leader_lost(struct group *group, struct group_effects *out)
 {
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+	for (unsigned i = 0; i < group->reads_used; i++) {
 		struct waiting_read *read = &group->reads[i];
 		if (read->asker != 0)
 			give_up(group, read, STATUS_NOT_LEADER, out);
@@ -175,7 +185,7 @@ void reads_leader_lost(struct group *group, struct group_effects *out)
 uint64_t reads_deadline(const struct group *group)
 {
 	uint64_t deadline = NEVER;
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+	for (unsigned i = 0; i < group->reads_used; i++) {
 		const struct waiting_read *read = &group->reads[i];
 		if (!waits(read))
 			continue;
@@ -188,7 +198,7 @@ uint64_t reads_deadline(const struct group *group)
 
 bool reads_await(const struct group *group, uint64_t probe)
 {
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++)
+	for (unsigned i = 0; i < group->reads_used; i++)
 		if (waits(&group->reads[i]) && probe <= group->reads[i].probe)
 			return true;
 	return false;

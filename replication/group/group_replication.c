@@ -288,8 +288,9 @@ static bool may_notice(const struct group *group, const struct follower *followe
 {
 	if (follower->inflight_count == 0)
 		return true;
-	return membership_in_force(group)->local_reads && follower->state == FOLLOWER_REPLICATE &&
-	       follower->inflight_count < window(group) / 2;
+	const bool awaited = membership_in_force(group)->local_reads || follower->commit_sent < follower->read_index;
+	return awaited && follower->state == FOLLOWER_REPLICATE &&
+	       (follower->inflight_count < window(group) / 2 || joins_slot(group, follower, 0));
 }
 
 /* One append, if there is reason for one and room. */

@@ -151,6 +151,17 @@ static void leader_noticed(struct node *node, struct hosted *hosted)
 	node->counts.leader_changes++;
 }
 
+static uint64_t on_read_key_hash(void *arg, struct driver *driver, uint64_t token)
+{
+	const struct pending *pending = pending_find(arg, token);
+
+	/* A subject's key also depends on its marker, and a session read on an index. */
+	if (pending == NULL || pending->kind != PENDING_READ || pending->subject.expected.id != 0 ||
+		pending->session_index > driver_applied(driver))
+		return 0;
+	return hash64(buffer_bytes(pending->key));
+}
+
 static void on_role_changed(void *arg, struct driver *driver)
 {
 	struct node *node = arg;
@@ -304,6 +315,7 @@ const struct driver_owner hosted_callbacks = {
 	.send = on_send,
 	.proposed = on_proposed,
 	.readable = on_readable,
+	.read_key_hash = on_read_key_hash,
 	.role_changed = on_role_changed,
 	.membership_changed = on_membership_changed,
 	.map_changed = on_map_changed,

@@ -138,7 +138,7 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 		committed(driver, effect->commit.first, effect->commit.last, effect->commit.degraded);
 		break;
 	case GROUP_READABLE:
-		driver_round_ready(driver, effect->readable.request, effect->readable.index);
+		driver_round_ready(driver, effect->readable.request, effect->readable.index, effect->readable.matched);
 		break;
 	case GROUP_REFUSE:
 		refused(driver, effect);
@@ -391,6 +391,9 @@ uint64_t driver_deadline(const struct driver *driver)
 	uint64_t forward = driver_forward_deadline(driver);
 	uint64_t reseed = driver_reseed_deadline(driver);
 	uint64_t expire = driver_expire_deadline(driver);
+	uint64_t round = driver_round_deadline(driver);
+	if (round < deadline)
+		deadline = round;
 	if (snapshot < deadline)
 		deadline = snapshot;
 	if (flush < deadline)

@@ -47,6 +47,8 @@ struct driver_owner {
 	/* The read may be done now: the state includes everything acknowledged before it was asked. Or it was refused.
 	 */
 	void (*readable)(void *arg, struct driver *driver, uint64_t token, enum status status, uint64_t leader);
+	/* hash64 of the only key that this read depends on; 0: it needs the whole state. May be NULL. */
+	uint64_t (*read_key_hash)(void *arg, struct driver *driver, uint64_t token);
 	void (*role_changed)(void *arg, struct driver *driver);
 	void (*membership_changed)(void *arg, struct driver *driver, bool committed);
 	void (*map_changed)(void *arg, struct driver *driver); /* meta's only */

@@ -296,7 +296,8 @@ void driver_send(struct driver *driver, uint64_t replica, const struct message *
 void driver_step(struct driver *driver, struct group_event *event, struct node_time time);
 
 /* group_driver_propose.c */
-void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index);
+void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, bool matched);
+uint64_t driver_round_deadline(const struct driver *driver);
 void driver_round_refused(struct driver *driver, uint64_t request, enum status status, uint64_t leader);
 void driver_rounds_applied(struct driver *driver);
 void driver_rounds_look_again(struct driver *driver);

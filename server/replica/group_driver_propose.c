@@ -6,6 +6,12 @@
 
 #include <assert.h>
 
+enum {
+	ROUNDS_UNPACED = 8,	   /* ReadIndex rounds that may start back to back. */
+	ROUNDS_PER_RTT = 16,	   /* Beyond those, so many start per round trip to the leader. */
+	UNAPPLIED_SCAN_MAX = 1024, /* Entries that are searched for a read's key; with more, it waits for them all. */
+};
+
 /* The owner; or this driver, if the proposal was its own. */
 void driver_tell(struct driver *driver, uint64_t token, const struct driver_outcome *outcome)
 {
@@ -124,7 +130,7 @@ void driver_propose_change(struct driver *driver, const struct change *change, u
 
 void driver_read(struct driver *driver, uint64_t token, struct node_time time)
 {
-	(void)time;
+	driver->now_ns = time.now_ns;
 	if (tokens_push(&driver->reads_gathered, token) != STATUS_OK)
 		driver_fail(driver, STATUS_NO_MEMORY, "out of memory while queuing a read");
 }
@@ -281,13 +287,40 @@ static unsigned round_free(const struct driver *driver)
 	return i;
 }
 
+/* When the next round may start; UINT64_MAX: none is wanted, or all are out. Rounds are spread over the round trip,
+ * because a burst that used them all would make the next read wait for a whole one. */
+static uint64_t round_due_ns(const struct driver *driver)
+{
+	unsigned out = 0;
+	uint64_t latest_ns = 0;
+	if (driver->reads_gathered.count == 0 && !driver->refresh_due)
+		return UINT64_MAX;
+	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+		out += driver->rounds[i].request != 0;
+		if (driver->rounds[i].asked_ns > latest_ns)
+			latest_ns = driver->rounds[i].asked_ns;
+	}
+	if (out == GROUP_READS_MAX)
+		return UINT64_MAX;
+	const uint64_t leader = out < ROUNDS_UNPACED || driver->leads ? 0 : driver_leader_node(driver);
+	if (leader == 0)
+		return 0;
+	return latest_ns + (uint64_t)liveness_rtt_us(driver->options.liveness, leader) * 1000 / ROUNDS_PER_RTT;
+}
+
+uint64_t driver_round_deadline(const struct driver *driver)
+{
+	const uint64_t due_ns = round_due_ns(driver);
+	return due_ns > driver->now_ns ? due_ns : UINT64_MAX; /* Once it is due, driver_needs_turn says so. */
+}
+
 /* The reads of a turn share a round; while all rounds are out, the next one gathers. */
 static void read_some(struct driver *driver, struct node_time time)
 {
 	unsigned at = round_free(driver);
 	if (driver->reseed.running || driver_is_catching_up(driver))
 		driver_rounds_refuse(driver);
-	if ((driver->reads_gathered.count == 0 && !driver->refresh_due) || at == GROUP_READS_MAX)
+	if (round_due_ns(driver) > time.now_ns)
 		return;
 	driver->refresh_due = false;
 	struct read_round *round = &driver->rounds[at];
@@ -313,7 +346,40 @@ static void round_end(struct driver *driver, struct read_round *round, enum stat
 	tokens_deinit(&tokens);
 }
 
-void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index)
+/* Whether an unapplied entry up to `index` may write the key. */
+static bool may_write_key(const struct driver *driver, uint64_t key_hash, uint64_t index)
+{
+	for (; index > driver->applied; index--) {
+		const struct tail_entry *at = tail_find(&driver->tail, index);
+		if (!at || (at->entry.kind == ENTRY_COMMAND &&
+				   (at->entry.key_hash == 0 || at->entry.key_hash == key_hash)))
+			return true;
+	}
+	return false;
+}
+
+/* R2 in docs/internals/leases.md: a key that no entry up to the round's index writes already has its value. */
+static void round_serve_unwritten(struct driver *driver, struct read_round *round)
+{
+	struct tokens ready = { 0 };
+	size_t left = 0;
+	if (!driver->owner->read_key_hash || !driver_rows_whole(driver) || driver->apply_stalled ||
+		round->index - driver->applied > UNAPPLIED_SCAN_MAX)
+		return;
+	for (size_t i = 0; i < round->tokens.count; i++) {
+		const uint64_t token = round->tokens.at[i];
+		const uint64_t key_hash = driver->owner->read_key_hash(driver->owner->arg, driver, token);
+		if (key_hash == 0 || may_write_key(driver, key_hash, round->index) ||
+			tokens_push(&ready, token) != STATUS_OK)
+			round->tokens.at[left++] = token;
+	}
+	round->tokens.count = left;
+	for (size_t i = 0; i < ready.count; i++)
+		driver->owner->readable(driver->owner->arg, driver, ready.at[i], STATUS_OK, 0);
+	tokens_deinit(&ready);
+}
+
+void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, bool matched)
 {
 	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
 		struct read_round *round = &driver->rounds[i];
@@ -323,6 +389,8 @@ void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index)
 		round->index = index;
 		if (index <= driver->applied)
 			round_end(driver, round, STATUS_OK, 0);
+		else if (matched)
+			round_serve_unwritten(driver, round);
 		return;
 	}
 }
@@ -394,7 +462,7 @@ bool driver_needs_turn(const struct driver *driver)
 	if (driver->started && !driver->flush.running && !driver->reseed.running && driver->flush.retry_ns == 0 &&
 		(driver->flush.restore_due || engine_flush_wanted(driver->engine)))
 		return true;
-	if ((driver->reads_gathered.count > 0 || driver->refresh_due) && round_free(driver) < GROUP_READS_MAX)
+	if (round_due_ns(driver) <= driver->now_ns)
 		return true;
 	if (proposals_count(&driver->proposals) == 0 || (driver->leads && driver->archive.holding))
 		return false;

@@ -118,8 +118,27 @@ static void play_writes(struct world *world)
 	}
 }
 
+static void play_reads(struct world *world)
+{
+	static const unsigned rates[][2] = { { 100, 5 }, { 1000, 500 } }; /* Of reads, and of each region's writes. */
+
+	if (!apply_wan3(world, 0))
+		return;
+	for (unsigned i = 0; i < 2; i++) {
+		struct paced_stream streams[] = { { .region = AP, .operation = OPERATION_GET, .rate = rates[i][0] },
+			{ .region = US, .operation = OPERATION_GET, .rate = rates[i][0] },
+			{ .region = US, .operation = OPERATION_PUT, .rate = rates[i][1] },
+			{ .region = EU, .operation = OPERATION_PUT, .rate = rates[i][1] } };
+
+		measure(world, streams, 4, true);
+		expect(world, &streams[0], FAR_US, 110, 110);
+		expect(world, &streams[1], NEAR_US, 110, 110);
+	}
+}
+
 static const struct scenario scenarios[] = {
 	{ "latency-local-in", "writes do not wait for a region without a read lease", wan3, play_local_in },
 	{ "latency-writes", "3,000 writes a second stay at the floor, on one shard or many", wan3, play_writes },
+	{ "latency-reads", "a strong read without a lease takes one round trip, during writes", wan3, play_reads },
 };
 const struct stories stories_latency = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -652,7 +652,7 @@ static inline void node_start(struct cluster *cluster, unsigned at, bool fresh)
 		.retransmit_us = 50000,
 		.drift_ppm = 10000,
 	};
-	assert_true(group_size(&config) <= 10240);
+	assert_true(group_size(&config) <= 12288);
 	memset(node->memory, 0xa5, group_size(&config));
 	node->group = group_init(node->memory, &config);
 	struct disk *disk = &node->disk;
@@ -942,7 +942,7 @@ static inline struct cluster *cluster_new(unsigned count, const struct membershi
 	for (unsigned i = 0; i < count; i++) {
 		struct node *node = &cluster->nodes[i];
 		node->clock_offset = prng_below(&cluster->prng, 1000) * MS;
-		node->memory = malloc(10240);
+		node->memory = malloc(12288);
 		node->liveness_memory = malloc(liveness_size());
 		bool born_in = false;
 		for (unsigned m = 0; m < membership->count; m++)

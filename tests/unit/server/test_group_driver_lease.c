@@ -2,6 +2,8 @@
  * reads (docs/leases.md), and what is held meanwhile. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "replication/group/group_internal.h"
+
 static struct cluster cluster;
 
 static int setup(void **state)
@@ -467,6 +469,57 @@ static void test_a_read_is_held_on_what_writes_its_key(void **state)
 	assert_int_equal(read_key(responder, "k/1", &token), DRIVER_READ_SERVE);
 }
 
+static uint64_t keyed_reads[2];
+
+static uint64_t key_of_read(void *arg, struct driver *driver, uint64_t token)
+{
+	(void)arg;
+	(void)driver;
+	return hash64(bytes_text(token == keyed_reads[0] ? "written" : "other"));
+}
+
+/* Two reads get an index that the follower has but has not applied. Returns how many of them are served at once. */
+static unsigned read_below_a_write(const struct command *command, uint64_t term_ahead)
+{
+	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), follower = other_than(leader, 0);
+	struct driver *driver = driver_at(follower);
+	cluster.owners[follower].read_key_hash = key_of_read;
+	cluster_run(&cluster, 100);
+	uint64_t last = group_status(driver_group(driver), cluster.time.now_ns).last;
+	uint64_t write = propose(&cluster, leader, command);
+	await_in_log(follower, last);
+	for (unsigned i = 0; i < 2; i++) {
+		keyed_reads[i] = token_next(&cluster);
+		driver_read(driver, keyed_reads[i], cluster.time);
+	}
+	driver_turn(driver, cluster.time);
+	assert_true(driver_applied(driver) <= last);
+	struct message reply = { .kind = MESSAGE_READ_INDEX_REPLY,
+		.group = driver_group(driver)->config.group,
+		.from = replica_of(leader, SLOT_SHARD),
+		.to = replica_of(follower, SLOT_SHARD),
+		.term = term_at(leader) + term_ahead,
+		.read_index_reply = { .nonce = driver_group(driver)->nonce, .index = last + 1 } };
+	driver_received(driver, leader, &reply, cluster.time);
+	assert_false(cluster.answers[keyed_reads[0]].done);
+	unsigned served = cluster.answers[keyed_reads[1]].done;
+	assert_int_equal(await(&cluster, keyed_reads[0])->outcome.status, STATUS_OK);
+	assert_true(driver_applied(driver) > last);
+	assert_int_equal(await(&cluster, write)->outcome.status, STATUS_OK);
+	return served;
+}
+
+static void test_read_index_waits_only_for_its_key(void **state)
+{
+	(void)state;
+	struct command command = by(put("written", "1"), 77, 1, false);
+	assert_int_equal(read_below_a_write(&command, 0), 1);
+	command = by(put("written", "2"), 77, 2, false);
+	assert_int_equal(read_below_a_write(&command, 1), 0); /* That leader's entry at the index may be another. */
+	command = (struct command){ .kind = COMMAND_EXPIRE }; /* It names no key. */
+	assert_int_equal(read_below_a_write(&command, 0), 0);
+}
+
 static void test_a_held_read_looks_again_when_its_leader_is_gone(void **state)
 {
 	(void)state;
@@ -588,6 +641,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_who_cannot_be_named_is_no_origin, setup_empty, teardown),
 		cmocka_unit_test_setup_teardown(test_only_the_leader_reads_alone_unless_told, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_read_is_held_on_what_writes_its_key, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_read_index_waits_only_for_its_key, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_held_read_looks_again_when_its_leader_is_gone, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_write_while_a_responder_may_not_know, setup, teardown),
 		cmocka_unit_test_setup_teardown(
