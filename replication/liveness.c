@@ -48,6 +48,7 @@ struct peer {
 	} relayed[RELAYS_MAX];
 	struct drift drift;
 	bool impaired, rate_differs; /* See liveness_set_health. */
+	bool disconnected;	     /* See liveness_note_disconnect. */
 	bool heard, held, reachable; /* reachable, held: as last told */
 	bool down_due;		     /* withdrawn; to be told */
 };
@@ -248,6 +249,7 @@ static bool heard(struct liveness *liveness, struct peer *peer, uint64_t boot, u
 		changed(out, peer, LIVENESS_RESTARTED);
 	}
 	peer->boot = boot;
+	peer->disconnected = false;
 	peer->heard = true;
 	peer->heard_ns = now_ns;
 	/* Back after a silence: it shall not wait for its turn. */
@@ -352,7 +354,10 @@ static void pinged(struct liveness *liveness, struct peer *peer, const struct me
 	pong->pong.support_us = liveness->config.support_us;
 	pong->pong.map_epoch = map_epoch;
 	bool lent = lend(liveness, peer, now_ns, &pong->pong);
-	rise(liveness, peer, lent, now_ns, out);
+	if (lent && peer->reachable)
+		changed(out, peer, LIVENESS_LENDING);
+	else
+		rise(liveness, peer, lent, now_ns, out);
 }
 
 /* Support under an epoch older than the one known, of the same process: it was overtaken. */
@@ -659,6 +664,21 @@ bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now
 {
 	const struct peer *peer = peer_find(liveness, node);
 	return peer && drift_ratio(&peer->drift, now_ns, ratio);
+}
+
+bool liveness_note_disconnect(struct liveness *liveness, uint64_t node)
+{
+	struct peer *peer = peer_find(liveness, node);
+	if (!peer || peer->disconnected || !peer->heard)
+		return false;
+	peer->disconnected = true;
+	return true;
+}
+
+bool liveness_disconnected(const struct liveness *liveness, uint64_t node)
+{
+	const struct peer *peer = peer_find(liveness, node);
+	return peer && peer->disconnected;
 }
 
 bool liveness_set_health(struct liveness *liveness, uint64_t node, bool impaired, bool rate_differs)

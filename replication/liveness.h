@@ -55,7 +55,9 @@ enum liveness_change {
 	LIVENESS_UP = 1,   /* the peer is heard or supports us (again), or in a new epoch: leaders probe it */
 	LIVENESS_DOWN = 2, /* our support FOR the peer lapsed: groups it leads may elect; or its support for us lapsed,
 			      or it is not heard any more */
-	LIVENESS_RESTARTED = 3, /* the peer has another boot: whatever it led, it leads no more */
+	LIVENESS_RESTARTED = 3,	   /* the peer has another boot: whatever it led, it leads no more */
+	LIVENESS_DISCONNECTED = 4, /* see liveness_note_disconnect; no lease or promise changes */
+	LIVENESS_LENDING = 5,	   /* a new epoch of lent time has begun, and nothing else: leaders may grant */
 };
 enum liveness_effect_kind { LIVENESS_SEND = 1, LIVENESS_CHANGED = 2 };
 struct liveness_effect {
@@ -86,8 +88,8 @@ uint64_t liveness_promised_until_ns(const struct liveness *liveness, uint64_t no
 /* Before a vote against `node`: its support must have lapsed; the epoch goes up so that it never revives. */
 void liveness_withdraw(struct liveness *liveness, uint64_t node, uint64_t now_ns);
 /* Lent time. As grantor: groups that want time lent to a node count (lend, then unlend); the epoch in force, 0: none
- * (yet: LIVENESS_UP tells). What was granted under an epoch that is not in force any more is over at lent_ended_ns, of
- * which LIVENESS_DOWN tells. Withheld: not renewed until what is lent has lapsed. lent_end: the epoch is in force no
+ * (yet: LENDING or UP tells). What was granted under an epoch that is not in force any more is over at lent_ended_ns,
+ * of which LIVENESS_DOWN tells. Withheld: not renewed until what is lent has lapsed. lent_end: the epoch is in force no
  * more, from now on; its time stays what was lent. */
 bool liveness_lend(struct liveness *liveness, uint64_t node, uint64_t now_ns); /* false: the table is full */
 void liveness_unlend(struct liveness *liveness, uint64_t node);
@@ -110,6 +112,10 @@ bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
 /* Of that node's clock against ours, by its pings (replication/drift.h). False: not known. */
 bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now_ns, double *ratio);
+/* The connection to `node` was closed or refused, so its process may be dead. That holds until it is heard again.
+ * Returns whether this is news, which the caller then passes to the groups as LIVENESS_DISCONNECTED. */
+bool liveness_note_disconnect(struct liveness *liveness, uint64_t node);
+bool liveness_disconnected(const struct liveness *liveness, uint64_t node);
 /* What health probes found, for the groups to act on. `impaired`: the node, which may be this one, should neither lead
  * nor hold read leases. `rate_differs`: its clock and ours break the drift bound. Returns whether either changed. */
 bool liveness_set_health(struct liveness *liveness, uint64_t node, bool impaired, bool rate_differs);

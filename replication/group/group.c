@@ -180,10 +180,26 @@ static void leader_gone(struct group *group, struct group_effects *out)
 	election_arm(group, true);
 }
 
+/* Before a new grant, a probe shows that the responder still answers. Appends in flight show the same, and a probe
+ * would hold up the writes behind them for a round trip. */
+static bool appends_in_flight(const struct group *group, uint64_t node)
+{
+	for (unsigned i = 0; i < membership_in_force(group)->count; i++) {
+		const struct follower *follower = &group->followers[i];
+		if (follower->node == node)
+			return follower->state == FOLLOWER_REPLICATE && follower->inflight_count > 0;
+	}
+	return false;
+}
+
 static void peer(struct group *group, uint64_t node, enum liveness_change change, struct group_effects *out)
 {
+	if (change == LIVENESS_DISCONNECTED) /* failover_settle acts on it. */
+		return;
+	if (change == LIVENESS_RESTARTED && group->bound.node == node && !lease_bound(group))
+		group->restarted_term = group->bound.term;
 	if (group->role == GROUP_LEADER) {
-		if (change != LIVENESS_DOWN)
+		if (change != LIVENESS_DOWN && !(change == LIVENESS_LENDING && appends_in_flight(group, node)))
 			leader_peer(group, node);
 		return;
 	}
@@ -348,6 +364,8 @@ static void settle(struct group *group, struct group_effects *out)
 	}
 	if (group->role == GROUP_LEADER)
 		transfer_settle(group, out);
+	else
+		failover_settle(group, out);
 	notes_advance(group);
 	commit_release(group, out);
 	reads_settle(group, out);
@@ -397,6 +415,8 @@ void group_end(struct group *group)
 uint64_t group_deadline(const struct group *group)
 {
 	uint64_t deadline = group->role == GROUP_LEADER ? leader_deadline(group) : group->election_at_ns;
+	if (group->role != GROUP_LEADER)
+		deadline = min_u64(deadline, failover_deadline(group));
 	return min_u64(deadline, reads_deadline(group));
 }
 

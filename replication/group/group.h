@@ -246,6 +246,8 @@ struct group_progress { /* leader's view of one member */
 };
 
 struct group;
+/* This leader has just replaced a dead one. A transfer now would delay the writes that waited for it once more. */
+bool group_drains_backlog(const struct group *group, uint64_t now_ns);
 size_t group_size(const struct group_config *config); /* all the bytes it will ever need; at most 12 KiB */
 struct group *group_init(void *memory, const struct group_config *config);
 void group_step(struct group *group, const struct group_event *event, struct group_effects *out);

@@ -90,6 +90,7 @@ void election_arm(struct group *group, bool soon)
 	uint64_t from = max_u64(group->now_ns, lease_promise_until(group));
 	from = max_u64(from, liveness_elections_from_ns(group->config.liveness));
 	uint64_t election_ns = us_ns(group->config.election_us);
+	soon = soon && group->failover.backed.replica == 0; /* The candidate that it backs goes first. */
 	uint64_t wait = turn_ns(group, election_ns) + (soon ? 0 : max_u64(election_ns, 2 * round_ns(group)));
 	/* An impaired node lets every other voter try first, but still leads if none of them can. */
 	if (liveness_impaired(group->config.liveness, group->config.node) && !group->abdicated)
@@ -174,6 +175,29 @@ static void become_precandidate(struct group *group, struct group_effects *out)
 		announce(group, group->term + 1, out);
 	else
 		ask_votes(group, true, group->term + 1, out);
+}
+
+uint64_t election_round_ns(const struct group *group)
+{
+	return round_ns(group);
+}
+
+bool election_takes_turns(const struct group *group)
+{
+	return takes_turns(group);
+}
+
+void election_ask_pre_vote(struct group *group, uint64_t voter, struct group_effects *out)
+{
+	ask_vote(group, voter, true, group->term + 1, out);
+}
+
+void election_stand(struct group *group, struct group_effects *out)
+{
+	assert(group->now_ns >= lease_promise_until(group));
+	group->campaign = CAMPAIGN_NONE;
+	group->campaign_transfer = false;
+	become_candidate(group, out);
 }
 
 /* Now, or when all that was written is durable: nothing that might be lost is advertised. */
@@ -370,6 +394,8 @@ void election_vote(struct group *group, const struct message *message, struct gr
 	const struct message_vote *vote = &message->vote;
 	if (vote->last_term > message->term)
 		return; /* impossible */
+	if (vote->pre && recovery_allows_vote(group, vote))
+		failover_asked(group, message);
 	bool gave_up = leader_gave_up(group, message);
 	if (gave_up) {
 		lease_unbind(group);
@@ -435,6 +461,8 @@ void election_vote_reply(struct group *group, const struct message *message, str
 		}
 		return;
 	}
+	if (reply->pre)
+		failover_granted(group, message);
 	bool asked = reply->pre ? group->role == GROUP_PRECANDIDATE && message->term == group->term + 1
 				: group->role == GROUP_CANDIDATE && message->term == group->term && group->votes_asked;
 	int at = membership_find(membership_in_force(group), message->from);

@@ -3,6 +3,7 @@
  *   group.c              life; events to duties; what the outside may ask
  *   group_log.c          positions: term runs, memberships, truncation; writes and what is durable of them
  *   group_election.c     timers, pre-votes, votes, becoming one thing or another
+ *   group_failover.c     the pre-vote that overlaps a dead leader's lease
  *   group_follower.c     a follower's side of an append and of a snapshot
  *   group_replication.c  a leader's side: progress, sending, replies, commit
  *   group_read.c         read index, on both sides
@@ -120,6 +121,21 @@ struct waiting_read {
 	uint64_t give_up_ns;
 };
 
+struct failover_candidate {
+	uint64_t replica, node;
+	uint64_t last_term, last_index;
+	int position; /* In the membership. */
+};
+
+/* One attempt to replace a dead leader (group_failover.c). */
+struct failover {
+	uint64_t end_ns;		  /* The end of the promise to that leader; 0: no attempt is under way. */
+	uint64_t term;			  /* The term that it led. */
+	struct failover_candidate backed; /* The best candidate that asked; replica 0: none is better than this one. */
+	member_set votes;		  /* Pre-votes for this replica. */
+	bool asked, answered;		  /* Whether the requests, and the grant to `backed`, were sent. */
+};
+
 enum campaign { CAMPAIGN_NONE = 0, CAMPAIGN_NORMAL, CAMPAIGN_TRANSFER };
 
 struct group_recovery {
@@ -170,6 +186,10 @@ struct group {
 	bool abdicated;	   /* led, and nobody was heard to lead since: it goes on saying so, may it campaign or not */
 	member_set votes;
 	uint64_t vote_reply_to; /* a grant that awaits its write; 0: none */
+	struct failover failover;
+	uint64_t restarted_term; /* The last term whose leader's node is known to have restarted; 0: none. */
+	uint64_t failover_term;	 /* The last term that this replica stood for through group_failover.c; 0: none. */
+	uint64_t failover_ns;	 /* When it stood for that term. */
 
 	/* Follower. */
 	uint64_t verified;   /* equal to the log of this term's leader up to here */
@@ -308,6 +328,16 @@ void election_vote(struct group *group, const struct message *message, struct gr
 void election_vote_reply(struct group *group, const struct message *message, struct group_effects *out);
 void become_follower(struct group *group, uint64_t term, uint64_t leader, struct group_effects *out);
 void resign(struct group *group, uint64_t term, struct group_effects *out); /* says so to the others */
+uint64_t election_round_ns(const struct group *group);
+bool election_takes_turns(const struct group *group);
+void election_ask_pre_vote(struct group *group, uint64_t voter, struct group_effects *out);
+void election_stand(struct group *group, struct group_effects *out); /* The caller has won a pre-vote. */
+
+/* group_failover.c */
+void failover_asked(struct group *group, const struct message *message);   /* A pre-vote that cannot be granted yet. */
+void failover_granted(struct group *group, const struct message *message); /* A granted pre-vote. */
+void failover_settle(struct group *group, struct group_effects *out);
+uint64_t failover_deadline(const struct group *group);
 
 /* group_follower.c */
 void follower_append(struct group *group, const struct group_event *event, struct group_effects *out);

@@ -94,6 +94,19 @@ void leader_map_followers(struct group *group)
 	}
 }
 
+/* The voters of a dead leader's successor usually have the same log, so writes follow the no-op without waiting for
+ * its answer. A voter whose log differs refuses them and is probed. */
+static void pipeline_to_voters(struct group *group)
+{
+	for (unsigned i = 0; i < membership_in_force(group)->count; i++) {
+		struct follower *follower = &group->followers[i];
+		if (!(group->votes >> i & 1) || is_own(group, follower))
+			continue;
+		follower->state = FOLLOWER_REPLICATE;
+		follower->met = follower->next - 1;
+	}
+}
+
 void leader_start(struct group *group, struct group_effects *out)
 {
 	assert(group->role == GROUP_CANDIDATE);
@@ -113,6 +126,8 @@ void leader_start(struct group *group, struct group_effects *out)
 	group->return_index = 0;
 	group->batch.first = 0;
 	leader_map_followers(group);
+	if (group->failover_term == group->term)
+		pipeline_to_voters(group);
 	group->noop_index = leader_append_own(group, ENTRY_NOOP, NULL, out);
 }
 
@@ -288,7 +303,9 @@ static bool may_notice(const struct group *group, const struct follower *followe
 {
 	if (follower->inflight_count == 0)
 		return true;
-	const bool awaited = membership_in_force(group)->local_reads || follower->commit_sent < follower->read_index;
+	/* An origin acknowledges nothing until it hears that the no-op is committed (O3). */
+	const bool awaited = membership_in_force(group)->local_reads ||
+			     follower->commit_sent < max_u64(follower->read_index, group->noop_index);
 	return awaited && follower->state == FOLLOWER_REPLICATE &&
 	       (follower->inflight_count < window(group) / 2 || joins_slot(group, follower, 0));
 }

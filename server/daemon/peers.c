@@ -235,6 +235,8 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 	peer->up = false;
 	if (status == STATUS_DENIED) /* at its address: its region's authority may be another than our map's by now */
 		node_stranger(peer->peers->server->node, server_time());
+	node_peer_disconnected(peer->peers->server->node, peer->id, server_time());
+	server_after(peer->peers->server);
 	wait_to_dial(peer);
 }
 

@@ -227,9 +227,11 @@ void node_turn(struct node *node)
 
 static void peer_changed(struct node *node, uint64_t peer, enum liveness_change change)
 {
-	static const char *const words[] = {
-		[LIVENESS_UP] = "up", [LIVENESS_DOWN] = "down", [LIVENESS_RESTARTED] = "restarted"
-	};
+	static const char *const words[] = { [LIVENESS_UP] = "up",
+		[LIVENESS_DOWN] = "down",
+		[LIVENESS_RESTARTED] = "restarted",
+		[LIVENESS_DISCONNECTED] = "disconnected",
+		[LIVENESS_LENDING] = "lending" };
 
 	log_info("peer", LOG_U("node", peer), LOG_S("change", words[change]));
 	node->counts.lease_expired += change == LIVENESS_DOWN;
@@ -517,6 +519,15 @@ void node_peer_connected(struct node *node, uint64_t peer, struct node_time time
 		return;
 	probes_connected(node, peer);
 	peer_changed(node, peer, LIVENESS_UP); /* leaders probe: what was on the old connection may be lost */
+	node_turn(node);
+}
+
+void node_peer_disconnected(struct node *node, uint64_t peer, struct node_time time)
+{
+	node_enter(node, time);
+	if (!node->running || node->failed || !liveness_note_disconnect(node->liveness, peer))
+		return;
+	peer_changed(node, peer, LIVENESS_DISCONNECTED);
 	node_turn(node);
 }
 

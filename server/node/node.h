@@ -134,6 +134,8 @@ void node_log_refusal(struct node *node, const struct dom_actor *actor, struct b
 	enum status status);
 void node_connection_closed(struct node *node, uint64_t connection);
 void node_peer_connected(struct node *node, uint64_t peer, struct node_time time); /* retransmits what was lost */
+/* The connection to a peer was closed or could not be made. Groups that it leads prepare an election. */
+void node_peer_disconnected(struct node *node, uint64_t peer, struct node_time time);
 void node_expired(struct node *node, struct node_time time);
 uint64_t node_deadline(const struct node *node);
 

@@ -10,15 +10,22 @@
 #include "client/routing/lanes.h"
 #include "policy/map.h"
 
-enum { PACED_CLIENT = 900, STREAMS_MAX = 6, REQUESTS_MAX = 1 << 13, LANES = 64, KEYS = 1000000, DRAIN_MS = 1000 };
+enum { PACED_CLIENT = 900, STREAMS_MAX = 6, REQUESTS_MAX = 1 << 13, LANES = 64, KEYS = 1000000 };
+enum { DRAIN_MS = 1000, TIMEOUT_MS = 5000, RETRY_NS = 20000000 };
+
+struct request {
+	char key[16];
+	struct lane_ticket ticket;
+	uint64_t started_ns;
+};
 
 struct sender {
 	struct paced_stream *stream;
 	struct peer_identity who;
 	struct lanes lanes;
 	struct lane lane_memory[LANES];
-	struct lane_ticket tickets[REQUESTS_MAX];
-	uint64_t sent_ns[REQUESTS_MAX], latency_ns[REQUESTS_MAX];
+	struct request requests[REQUESTS_MAX];
+	uint64_t latency_ns[REQUESTS_MAX];
 	unsigned sent, answered;
 };
 
@@ -33,49 +40,57 @@ static const struct map_shard *shard_of(const struct cluster_map *map, const cha
 	return map_shard_of(map, map_binding_of(map, bytes_text(key))->policy, bytes_text(key));
 }
 
-static void send_next(struct world *world, void *arg, uint64_t number, struct buffer *bytes)
+static void send_request(struct world *world, void *arg, uint64_t number, struct buffer *bytes)
 {
 	struct sender *sender = arg;
 	const unsigned region = sender->stream->region;
 	const struct cluster_map *map = node_map(world->nodes[region].node);
-	const struct map_shard *shard;
-	char key[32];
-
-	(void)bytes;
-	if (world->now_ns >= paced.end_ns)
-		return;
-	do {
-		snprintf(key, sizeof(key), "paced/%u", (unsigned)prng_below(&world->load, KEYS));
-		shard = shard_of(map, key);
-	} while (paced.only_shard != 0 && shard->id != paced.only_shard);
-	assert(sender->sent < REQUESTS_MAX);
+	const struct request *request = &sender->requests[number];
+	const struct map_shard *shard = shard_of(map, request->key);
 	struct message message = { .kind = MESSAGE_REQUEST,
-		.request = sender->sent + 1,
+		.request = number + 1,
 		.ask = { .operation = sender->stream->operation,
 			.level = READ_STRONG,
 			.map_epoch = map->epoch,
 			.policy = shard->policy,
 			.shard = shard->id,
-			.timeout_ms = DRAIN_MS,
-			.key = bytes_text(key) } };
-	if (sender->stream->operation == OPERATION_PUT) {
-		struct lane_ticket *ticket = &sender->tickets[sender->sent];
+			.timeout_ms = TIMEOUT_MS,
+			.key = bytes_text(request->key) } };
 
-		if (!lanes_take(&sender->lanes, ticket)) {
-			world_fail(world, "%s has too many unanswered writes", world_region_names[region]);
-			return;
-		}
-		message.ask.client = ticket->client;
-		message.ask.sequence = ticket->sequence;
-		message.ask.low_water = lanes_low_water(&sender->lanes, ticket);
+	(void)bytes;
+	if (sender->stream->operation == OPERATION_PUT) {
+		message.ask.client = request->ticket.client;
+		message.ask.sequence = request->ticket.sequence;
+		message.ask.low_water = lanes_low_water(&sender->lanes, &request->ticket);
 		message.ask.value = bytes_text("value");
 	}
-	sender->sent_ns[sender->sent++] = world->now_ns;
-	world_request(world, PACED_CLIENT + (unsigned)number, region, &sender->who, region, &message);
+	world_request(world, PACED_CLIENT + (unsigned)(sender - paced.senders), region, &sender->who, region, &message);
+}
+
+static void start_request(struct world *world, void *arg, uint64_t number, struct buffer *bytes)
+{
+	struct sender *sender = arg;
+	const struct cluster_map *map = node_map(world->nodes[sender->stream->region].node);
+
+	(void)bytes;
+	if (world->now_ns >= paced.end_ns)
+		return;
+	assert(number < REQUESTS_MAX);
+	struct request *request = &sender->requests[number];
+	do
+		snprintf(request->key, sizeof(request->key), "paced/%u", (unsigned)prng_below(&world->load, KEYS));
+	while (paced.only_shard != 0 && shard_of(map, request->key)->id != paced.only_shard);
+	if (sender->stream->operation == OPERATION_PUT && !lanes_take(&sender->lanes, &request->ticket)) {
+		world_fail(world, "%s has too many unanswered writes", sender->who.place.text);
+		return;
+	}
+	request->started_ns = world->now_ns;
+	sender->sent++;
+	send_request(world, sender, number, NULL);
 
 	const double uniform = (double)(1 + prng_below(&world->load, 1 << 20)) / (1 << 20);
 	const double gap_ns = -log(uniform) * WORLD_SECOND / sender->stream->rate;
-	world_at(world, world->now_ns + (uint64_t)gap_ns, send_next, sender, number, NULL);
+	world_at(world, world->now_ns + (uint64_t)gap_ns, start_request, sender, number + 1, NULL);
 }
 
 static bool take_reply(struct world *world, unsigned client, const struct message *reply)
@@ -84,12 +99,17 @@ static bool take_reply(struct world *world, unsigned client, const struct messag
 		return true;
 	struct sender *sender = &paced.senders[client - PACED_CLIENT];
 	const enum status status = (enum status)reply->reply.status;
+	const struct request *request = &sender->requests[reply->request - 1];
 
+	if (sender->stream->retries && (status == STATUS_NOT_LEADER || status == STATUS_QUORUM_UNAVAILABLE)) {
+		world_at(world, world->now_ns + RETRY_NS, send_request, sender, reply->request - 1, NULL);
+		return false;
+	}
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		world_fail(world, "a request from %s failed: %s", sender->who.place.text, status_name(status));
 	if (sender->stream->operation == OPERATION_PUT)
-		lanes_return(&sender->lanes, &sender->tickets[reply->request - 1]);
-	sender->latency_ns[sender->answered++] = world->now_ns - sender->sent_ns[reply->request - 1];
+		lanes_return(&sender->lanes, &request->ticket);
+	sender->latency_ns[sender->answered++] = world->now_ns - request->started_ns;
 	return false;
 }
 
@@ -110,6 +130,7 @@ static void summarize(struct world *world, struct sender *sender)
 	qsort(sender->latency_ns, sender->answered, sizeof(sender->latency_ns[0]), ascending);
 	sender->stream->p50_us = sender->latency_ns[sender->answered / 2] / 1000;
 	sender->stream->p99_us = sender->latency_ns[sender->answered * 99 / 100] / 1000;
+	sender->stream->max_us = sender->latency_ns[sender->answered - 1] / 1000;
 }
 
 void paced_load_run(struct world *world, struct paced_stream *streams, unsigned count, bool one_shard, unsigned ms)
@@ -128,7 +149,7 @@ void paced_load_run(struct world *world, struct paced_stream *streams, unsigned 
 			abort();
 		memset(sender->who.issuer_spki_sha256, (int)streams[i].region + 1, 32);
 		lanes_init(&sender->lanes, sender->lane_memory, LANES, prng_next(&world->load));
-		world_at(world, world->now_ns, send_next, sender, i, NULL);
+		world_at(world, world->now_ns, start_request, sender, 0, NULL);
 	}
 	world->reply_filter = take_reply;
 	if (world_run_until(world, paced.end_ns + DRAIN_MS * UINT64_C(1000000)))

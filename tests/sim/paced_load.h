@@ -1,5 +1,5 @@
 /* Open-loop clients for latency scenarios. Each sends requests to its region's node at random intervals, whatever the
- * replies do, and never retries. Their keys are outside the checked history. One load runs at a time. */
+ * replies do. Their keys are outside the checked history. One load runs at a time. */
 #ifndef DOMICILE_TESTS_SIM_PACED_LOAD_H
 #define DOMICILE_TESTS_SIM_PACED_LOAD_H
 
@@ -7,9 +7,10 @@
 
 struct paced_stream {
 	unsigned region;
-	uint8_t operation;	 /* OPERATION_PUT, or OPERATION_GET for strong reads. */
-	unsigned rate;		 /* Requests per second. */
-	uint64_t p50_us, p99_us; /* Results. */
+	uint8_t operation; /* OPERATION_PUT, or OPERATION_GET for strong reads. */
+	unsigned rate;	   /* Requests per second. */
+	bool retries; /* A request that finds no leader is sent again. Its latency counts from the first attempt. */
+	uint64_t p50_us, p99_us, max_us; /* Results. */
 };
 
 /* Runs the streams together, on one shard of the default binding's policy or on all. A request that fails or gets no

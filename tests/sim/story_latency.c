@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "tests/sim/found.h"
-#include "tests/sim/load.h"
 #include "tests/sim/paced_load.h"
 
 enum { EU = 0, US = 2, AP = 4 }; /* Regions, and the slots of their nodes. */
@@ -136,9 +135,64 @@ static void play_reads(struct world *world)
 	}
 }
 
+static void on_kill(struct world *world, void *arg, uint64_t slot, struct buffer *bytes)
+{
+	(void)arg;
+	(void)bytes;
+	story_kill(world, (unsigned)slot, false);
+}
+
+static void on_start(struct world *world, void *arg, uint64_t slot, struct buffer *bytes)
+{
+	(void)arg;
+	(void)bytes;
+	story_start(world, (unsigned)slot);
+}
+
+/* The stall is the slowest write less a normal one. */
+static void kill_leader(struct world *world, uint64_t down_ms, uint64_t us_normal_us, uint64_t ap_normal_us)
+{
+	struct paced_stream streams[] = { { .region = US, .operation = OPERATION_PUT, .rate = 200, .retries = true },
+		{ .region = AP, .operation = OPERATION_PUT, .rate = 200, .retries = true } };
+	const uint64_t kill_ns = world->now_ns + WORLD_SECOND / 2;
+
+	world_at(world, kill_ns, on_kill, NULL, EU, NULL);
+	world_at(world, kill_ns + down_ms * 1000000, on_start, NULL, EU, NULL);
+	measure(world, streams, 2, false);
+	for (unsigned i = 0; i < 2 && world->failure[0] == '\0'; i++) {
+		const uint64_t stall_us = streams[i].max_us - (i == 0 ? us_normal_us : ap_normal_us);
+
+		world_log(world, "latency: leader down for %llu ms: writes from %s stall for %llu us",
+			(unsigned long long)down_ms, world_region_names[streams[i].region],
+			(unsigned long long)stall_us);
+		if (stall_us >
+			LEASE_US + LEASE_US / 50 + 3 * LONGEST_US) /* Clock drift lengthens a promise by up to 2%. */
+			world_fail(world, "writes from %s stall for %llu us", world_region_names[streams[i].region],
+				(unsigned long long)stall_us);
+	}
+	story_wait_ms(world, 12000);
+	const struct cluster_map *map = world_newest_map(world);
+	for (uint32_t i = 0; i < map->shard_count; i++)
+		if (story_of_world(map, &map->shards[i]) && story_leader_slot_of(world, map->shards[i].id) != EU)
+			world_fail(world, "the leader of shard %llx does not return",
+				(unsigned long long)map->shards[i].id);
+}
+
+static void play_failover(struct world *world)
+{
+	enum { ALL_COPIES_US = 229000 }; /* Half of the three round trips. */
+	const bool local = world->seed % 2 == 0;
+
+	if (!apply_wan3(world, local ? 1 << EU | 1 << US | 1 << AP : 0))
+		return;
+	kill_leader(world, 3000, local ? ALL_COPIES_US : NEAR_US, local ? ALL_COPIES_US : FAR_US);
+	kill_leader(world, 200, local ? ALL_COPIES_US : NEAR_US, local ? ALL_COPIES_US : FAR_US);
+}
+
 static const struct scenario scenarios[] = {
 	{ "latency-local-in", "writes do not wait for a region without a read lease", wan3, play_local_in },
 	{ "latency-writes", "3,000 writes a second stay at the floor, on one shard or many", wan3, play_writes },
 	{ "latency-reads", "a strong read without a lease takes one round trip, during writes", wan3, play_reads },
+	{ "latency-failover", "writes resume within the lease and three round trips", wan3, play_failover },
 };
 const struct stories stories_latency = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -814,6 +814,31 @@ void node_start(struct world *world, unsigned slot)
 	node_kick(node);
 }
 
+static void on_disconnect(struct world *world, void *arg, uint64_t peer, struct buffer *bytes)
+{
+	struct world_node *node = arg;
+
+	(void)bytes;
+	if (node->node == NULL || node->paused_until_ns > world->now_ns)
+		return;
+	node_peer_disconnected(node->node, peer, node_now(node));
+	node_kick(node);
+}
+
+/* The kernel of a killed process closes its connections. Peers notice that, and again when a reconnection fails. */
+static void close_connections(struct world *world, const struct world_node *dead)
+{
+	for (unsigned i = 0; i < world->node_count; i++) {
+		const uint64_t delay_ns = world->delay_ns[dead->region][world->nodes[i].region];
+
+		if (i == dead->slot || world->cut[dead->slot][i])
+			continue;
+		world_at(world, world->now_ns + delay_ns, on_disconnect, &world->nodes[i], dead->id, NULL);
+		world_at(world, world->now_ns + 3 * delay_ns + WORLD_SECOND / 20, on_disconnect, &world->nodes[i],
+			dead->id, NULL);
+	}
+}
+
 void node_crash(struct world *world, unsigned slot, bool power_cut)
 {
 	struct world_node *node = &world->nodes[slot];
@@ -853,6 +878,8 @@ void node_crash(struct world *world, unsigned slot, bool power_cut)
 		engine_model_crash(node->dir);
 	}
 	checkers_crashed(world, node);
+	if (!power_cut && node->id != 0)
+		close_connections(world, node);
 	if (lost_fn != NULL)
 		lost_fn(world, UINT32_MAX, slot, 0);
 	jobs_end(node);

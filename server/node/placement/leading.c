@@ -175,6 +175,8 @@ struct leading_choice leading_wanted(struct node *node, struct hosted *hosted, c
 		policy->follow && !membership->joint, node->time.now_ns);
 	if (choice.to != 0 && candidates[own].rank != UINT_MAX && snapshot_under_way(hosted, membership))
 		return (struct leading_choice){ 0, true };
+	if (choice.to != 0 && group_drains_backlog(driver_group(hosted->driver), node->time.now_ns))
+		return (struct leading_choice){ 0, true };
 	choice.waits = choice.waits || (choice.to == 0 && better_later(node, membership, candidates, (unsigned)own));
 	return choice;
 }

@@ -98,7 +98,7 @@ struct node {
 struct read_record {
 	uint64_t request, floor, index;
 	unsigned node;
-	bool done, refused;
+	bool done, refused, matched;
 	enum status status;
 };
 
@@ -487,6 +487,10 @@ static inline void carry_out(
 		assert_true(effect->readable.index >= read->floor); /* nothing stale */
 		read->done = true;
 		read->index = effect->readable.index;
+		read->matched = effect->readable.matched;
+		if (read->matched && read->index <= cluster->committed &&
+			read->index >= group_status(node->group, clock_of(cluster, at)).first)
+			assert_int_equal(group_term_of(node->group, read->index), cluster->history[read->index].term);
 		break;
 	case GROUP_REFUSE:
 		node->refused = effect->refuse.status;

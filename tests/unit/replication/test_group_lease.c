@@ -313,11 +313,33 @@ static void test_a_blip_is_survived(void **state)
 	cluster_free(cluster);
 }
 
+static void test_a_read_index_beyond_the_log_is_not_matched(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvv", 1);
+	const unsigned leader = await_leader(cluster, 5000), follower = (leader + 1) % 3;
+	run_ms(cluster, 500);
+	struct read_record *read = ask_read(cluster, follower);
+	run_ms(cluster, 10);
+	assert_true(read->done && read->matched);
+	cluster->cut[leader][follower] = true;
+	propose(cluster, leader, 1);
+	run_ms(cluster, 10);
+	cluster->cut[leader][follower] = false;
+	read = ask_read(cluster, follower);
+	run_ms(cluster, 10);
+	assert_true(read->done);
+	assert_int_equal(read->index, status_of(cluster, leader).last);
+	assert_false(read->matched);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_leader_reads_alone),
 		cmocka_unit_test(test_a_follower_asks),
+		cmocka_unit_test(test_a_read_index_beyond_the_log_is_not_matched),
 		cmocka_unit_test(test_without_a_lease_a_round_confirms),
 		cmocka_unit_test(test_a_leader_cut_off_reads_nothing),
 		cmocka_unit_test(test_a_read_before_the_no_op_waits),

@@ -479,14 +479,16 @@ static uint64_t key_of_read(void *arg, struct driver *driver, uint64_t token)
 }
 
 /* Two reads get an index that the follower has but has not applied. Returns how many of them are served at once. */
-static unsigned read_below_a_write(const struct command *command, uint64_t term_ahead)
+static unsigned read_below_a_write(uint64_t key_hash, uint64_t term_ahead)
 {
 	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), follower = other_than(leader, 0);
 	struct driver *driver = driver_at(follower);
 	cluster.owners[follower].read_key_hash = key_of_read;
 	cluster_run(&cluster, 100);
 	uint64_t last = group_status(driver_group(driver), cluster.time.now_ns).last;
-	uint64_t write = propose(&cluster, leader, command);
+	const struct command command = put("written", "value");
+	uint64_t write = token_next(&cluster);
+	driver_propose(driver_at(leader), &command, key_hash, write, cluster.time);
 	await_in_log(follower, last);
 	for (unsigned i = 0; i < 2; i++) {
 		keyed_reads[i] = token_next(&cluster);
@@ -512,12 +514,10 @@ static unsigned read_below_a_write(const struct command *command, uint64_t term_
 static void test_read_index_waits_only_for_its_key(void **state)
 {
 	(void)state;
-	struct command command = by(put("written", "1"), 77, 1, false);
-	assert_int_equal(read_below_a_write(&command, 0), 1);
-	command = by(put("written", "2"), 77, 2, false);
-	assert_int_equal(read_below_a_write(&command, 1), 0); /* That leader's entry at the index may be another. */
-	command = (struct command){ .kind = COMMAND_EXPIRE }; /* It names no key. */
-	assert_int_equal(read_below_a_write(&command, 0), 0);
+	const uint64_t written = hash64(bytes_text("written"));
+	assert_int_equal(read_below_a_write(written, 0), 1);
+	assert_int_equal(read_below_a_write(written, 1), 0); /* That leader's entry at the index may be another. */
+	assert_int_equal(read_below_a_write(0, 0), 0);	     /* The entry names no key. */
 }
 
 static void test_a_held_read_looks_again_when_its_leader_is_gone(void **state)
