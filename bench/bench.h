@@ -5,6 +5,7 @@
 int bench_throughput(int argc, char **argv);
 int bench_ycsb(int argc, char **argv);
 int bench_dataset(int argc, char **argv);
+int bench_large(int argc, char **argv);
 int bench_subjects(int argc, char **argv);
 int bench_transfers(int argc, char **argv);
 int bench_commit(int argc, char **argv);

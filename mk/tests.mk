@@ -211,6 +211,10 @@ bench-txn: all
 .PHONY: bench-redis
 bench-redis: all
 	$(Q)BUILD=$(BUILD) bench/bench-redis $(if $(ROUNDS),--rounds $(ROUNDS))
+# Memory, and the latency of small operations, while a 1 GiB value goes in and out; MIB= sets another size.
+.PHONY: bench-large
+bench-large: all
+	$(Q)OUT=$(OUT) bench/bench-large $(if $(MIB),--mib $(MIB))
 # The cost of access control and of the access log.
 .PHONY: bench-access
 bench-access: all
