@@ -53,8 +53,9 @@ static void *send_small(void *arg)
 
 		sample->phase = load->phase;
 		sample->sent_ns = clock_boot_ns();
-		dom_call *call = load->count % 2 == 0 ? dom_put(load->client, key, (dom_bytes){ value, sizeof(value) }, NULL)
-						      : dom_get(load->client, key, NULL);
+		dom_call *call = load->count % 2 == 0
+					 ? dom_put(load->client, key, (dom_bytes){ value, sizeof(value) }, NULL)
+					 : dom_get(load->client, key, NULL);
 		if (call == NULL)
 			abort();
 		dom_call_on_done(call, on_answer, sample);
@@ -167,8 +168,8 @@ static int measure(dom_client *client, struct small_load *load, uint64_t mib, ui
 	json_t *result = json_pack("{sIsf}", "mib", (json_int_t)mib, "client_extra_mib", peak_mib() - before_mib);
 	for (enum phase phase = PHASE_IDLE; phase < PHASE_END; phase++)
 		json_object_set_new(result, names[phase],
-			json_pack("{sfsIsI}", "seconds", (double)(begin_ns[phase + 1] - begin_ns[phase]) / 1e9, "put_p99_us",
-				p99_us(load, phase, 0), "get_p99_us", p99_us(load, phase, 1)));
+			json_pack("{sfsIsI}", "seconds", (double)(begin_ns[phase + 1] - begin_ns[phase]) / 1e9,
+				"put_p99_us", p99_us(load, phase, 0), "get_p99_us", p99_us(load, phase, 1)));
 	good = good && json_dumpf(result, stdout, JSON_COMPACT) == 0 && puts("") >= 0;
 	json_decref(result);
 	return good ? 0 : RUN_CHECK_FAILED;

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large_key.h"
 #include "base/pack.h"
 #include "storage/engine/table_files.h"
 
@@ -565,11 +566,14 @@ static enum status get(struct engine *engine, const rocksdb_readoptions_t *how, 
 		bool known = rows_find(rows, &engine->ahead, tagged, row);
 		uint64_t written = engine->ahead.written;
 		pthread_mutex_unlock(&rows->lock);
+		/* The chunks of one large value would evict everything else. */
+		const bool chunk = large_row_of(key) == LARGE_ROW_CHUNK;
 		if (known)
 			status = *row ? STATUS_OK : STATUS_NOT_FOUND;
 		else
-			status = ask(engine, how, tagged, row);
-		if (!known && (status == STATUS_OK || status == STATUS_NOT_FOUND))
+			status = ask(engine, chunk && how == engine->shared->read ? engine->shared->read_once : how,
+				tagged, row);
+		if (!known && !chunk && (status == STATUS_OK || status == STATUS_NOT_FOUND))
 			keep(engine, tagged, *row, written);
 	}
 	pthread_rwlock_unlock(&engine->swap);

@@ -36,7 +36,9 @@ struct engine_shared {
 	rocksdb_options_t *options; /* of every engine */
 	rocksdb_block_based_table_options_t *table;
 	rocksdb_readoptions_t *read;
-	rocksdb_readoptions_t *read_cached; /* never touches the disk */
+	rocksdb_readoptions_t *read_cached;
+	rocksdb_readoptions_t *read_once;
+		/* Like `read`, but its blocks do not enter the cache. */ /* never touches the disk */
 	rocksdb_writeoptions_t *write;
 	rocksdb_flushoptions_t *flush;
 	pthread_mutex_t lock; /* engines, and what the fields below and in each engine name */

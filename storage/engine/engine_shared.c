@@ -26,6 +26,7 @@ enum {
 	MEMTABLE_LIMIT_MAX = 16 << 20,
 	MEMTABLE_BUDGET_DIVISOR = 4,
 	TABLE_BLOCK_SIZE = 16 << 10, /* Compactions and scans pay per block for a read, a cache lookup and LZ4. */
+	INDEX_RESTART_INTERVAL = 16,
 	COMPACTION_READAHEAD = 256 << 10,
 	/* Tables reach the disk in steps, so that the journal's syncs do not queue behind a whole file. */
 	WRITEBACK_SLICE = 256 << 10,
@@ -127,6 +128,8 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_options_set_writable_file_max_buffer_size(options, WRITEBACK_SLICE);
 
 	rocksdb_block_based_options_set_block_size(shared->table, TABLE_BLOCK_SIZE);
+	/* Neighbouring index entries share their prefix. That of a chunk has 4 KiB. */
+	rocksdb_block_based_options_set_index_block_restart_interval(shared->table, INDEX_RESTART_INTERVAL);
 	rocksdb_block_based_options_set_block_cache(shared->table, shared->cache);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(shared->table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(shared->table, 0);
@@ -136,6 +139,8 @@ static void set_options(struct engine_shared *shared)
 
 	rocksdb_readoptions_set_verify_checksums(shared->read, 1);
 	rocksdb_readoptions_set_verify_checksums(shared->read_cached, 1);
+	rocksdb_readoptions_set_verify_checksums(shared->read_once, 1);
+	rocksdb_readoptions_set_fill_cache(shared->read_once, 0);
 	rocksdb_readoptions_set_read_tier(shared->read_cached, 1); /* kBlockCacheTier */
 	rocksdb_writeoptions_disable_WAL(shared->write, 1);
 	rocksdb_flushoptions_set_wait(shared->flush, 1);
@@ -333,6 +338,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->table = rocksdb_block_based_options_create();
 	shared->read = rocksdb_readoptions_create();
 	shared->read_cached = rocksdb_readoptions_create();
+	shared->read_once = rocksdb_readoptions_create();
 	shared->write = rocksdb_writeoptions_create();
 	shared->flush = rocksdb_flushoptions_create();
 	int threads = (int)(options->threads ? options->threads : ENGINE_THREADS_DEFAULT);
@@ -369,6 +375,7 @@ void engine_shared_close(struct engine_shared *shared)
 	rocksdb_writeoptions_destroy(shared->write);
 	rocksdb_readoptions_destroy(shared->read);
 	rocksdb_readoptions_destroy(shared->read_cached);
+	rocksdb_readoptions_destroy(shared->read_once);
 	rocksdb_options_destroy(shared->options);
 	rocksdb_block_based_options_destroy(shared->table);
 	rocksdb_cache_destroy(shared->cache);
