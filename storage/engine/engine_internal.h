@@ -38,7 +38,7 @@ struct engine_shared {
 	rocksdb_readoptions_t *read;
 	rocksdb_readoptions_t *read_cached;
 	rocksdb_readoptions_t *read_once;
-		/* Like `read`, but its blocks do not enter the cache. */ /* never touches the disk */
+	/* Like `read`, but its blocks do not enter the cache. */ /* never touches the disk */
 	rocksdb_writeoptions_t *write;
 	rocksdb_flushoptions_t *flush;
 	pthread_mutex_t lock; /* engines, and what the fields below and in each engine name */
