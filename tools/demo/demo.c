@@ -373,7 +373,7 @@ static int bring_up(void)
 	session_close(&session);
 	if (code == EXIT_OK)
 		code = demo_delay(&demo, true);
-	if (code == EXIT_OK && !demo.options.serve_only)
+	if (code == EXIT_OK && !demo.options.serve_only && !flag_given(demo.invocation, "no-measure"))
 		code = demo_measure(&demo);
 	return code;
 }
@@ -485,7 +485,7 @@ static int show_or_run(void)
 		argv[count++] = (char *)(uintptr_t)invocation->arguments[i];
 	if (count > 0)
 		return demo_run(&demo, argv, NULL);
-	if (demo.options.serve_only)
+	if (demo.options.serve_only || flag_given(invocation, "no-measure"))
 		return stay();
 	code = demo_tour(&demo);
 	if (code == EXIT_OK && on_terminal(stdin) && on_terminal(stdout))

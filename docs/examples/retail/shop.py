@@ -8,8 +8,9 @@ import redis  # type: ignore[import]
 
 URLS = {"ie": "REDIS_URL_EU_WEST_1", "de": "REDIS_URL_EU_CENTRAL_1", "se": "REDIS_URL_EU_NORTH_1"}
 SHARES = {region: f"stock:{region}:kettle" for region in URLS}
-DEMAND = {"ie": 25, "de": 60, "se": 15}
-UNITS_PER_REGION = 30
+DEMAND = {"ie": 15, "de": 40, "se": 10}
+UNITS_PER_REGION = 20
+RETRY_CODES = ("BUSY", "CLUSTERDOWN", "UNCERTAIN")
 
 
 def transact(db: redis.Redis, body: Callable[[redis.client.Pipeline], bool], *keys: str) -> bool:
@@ -19,7 +20,8 @@ def transact(db: redis.Redis, body: Callable[[redis.client.Pipeline], bool], *ke
         try:
             return bool(db.transaction(body, *keys, value_from_callable=True))  # Retries if a key changes.
         except redis.ResponseError as error:
-            if not str(error).startswith(("BUSY", "CLUSTERDOWN", "UNCERTAIN")) or time.monotonic() > deadline:
+            transient = isinstance(error, redis.exceptions.ClusterDownError) or str(error).startswith(RETRY_CODES)
+            if not transient or time.monotonic() > deadline:
                 raise
             time.sleep(0.1)
 
