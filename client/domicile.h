@@ -34,7 +34,7 @@ enum dom_status {
 	DOM_UNKNOWN_OUTCOME = 6,    /* a write may have been applied, or may yet be */
 	DOM_TIMED_OUT = 7,	    /* a read, or a write that was certainly not proposed */
 	DOM_BUSY = 8,		    /* certainly nothing happened; the cluster or this client has too much in flight */
-	DOM_TOO_LARGE = 9,	    /* key above 4 KiB, value above 1 MiB, or a transaction above its bounds */
+	DOM_TOO_LARGE = 9,	    /* key above 4 KiB, value above 1 MiB (5 GiB if streamed), or a large transaction */
 	DOM_INVALID = 10,
 	DOM_CANNOT_CONNECT = 11, /* no endpoint answers, or TLS, or the certificate is refused */
 	DOM_CLOSED = 13,	 /* the client was closed under the call */

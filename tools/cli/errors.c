@@ -105,7 +105,9 @@ const struct error_code error_codes[] = {
 	{ "DOM-K001", EXIT_NOT_FOUND, "no such key",
 		"The key does not exist, as seen at the requested read consistency." },
 	{ "DOM-K002", EXIT_TOO_LARGE, "too large",
-		"The limits are 4 KiB per key, 1 MiB per value, and 256 keys and 1 MiB per transaction." },
+		"The limits are 4 KiB per key, 5 GiB per value, and 10,000 keys and 16 MiB per transaction.\n"
+		"A value above 1 MiB must be written from a file, and read with `key get --file`. At feature\n"
+		"level 1 the limits are 1 MiB per value, and 256 keys and 1 MiB per transaction." },
 	{ "DOM-K003", EXIT_CONFLICT, "version mismatch",
 		"A compare-and-set or transaction expected a different version. The message gives the current\n"
 		"one. Read the key again, then retry." },
