@@ -223,6 +223,13 @@ static void on_applied(void *arg, struct driver *driver, const struct command *c
 		subject_jobs_applied(hosted, command);
 }
 
+static void on_decided(void *arg, const struct command *command, const struct driver_outcome *outcome)
+{
+	struct node *node = arg;
+
+	fairness_note(&node->fairness, command, outcome->status, outcome->part, node->time.now_ns);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -321,6 +328,7 @@ const struct driver_owner hosted_callbacks = {
 	.map_changed = on_map_changed,
 	.fenced = on_fenced,
 	.applied = on_applied,
+	.decided = on_decided,
 	.forwarded = on_forwarded,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,

@@ -56,6 +56,8 @@ struct driver_owner {
 	void (*fenced)(void *arg, struct driver *driver, const struct command *fence);
 	/* At the leader: a guarded write or an EXPIRE may have changed its keys (wire/command_keys.h). May be NULL. */
 	void (*applied)(void *arg, struct driver *driver, const struct command *command);
+	/* At every replica, for each applied entry. May be NULL. */
+	void (*decided)(void *arg, const struct command *command, const struct driver_outcome *outcome);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);

@@ -729,6 +729,8 @@ static void apply_report(struct driver *driver, struct apply *apply)
 		if (driver->leads && driver->owner->applied && at->outcome.status != STATUS_NOT_HOME &&
 			(guard_has_marker(&at->command.guard) || at->command.kind == COMMAND_EXPIRE))
 			driver->owner->applied(driver->owner->arg, driver, &at->command);
+		if (driver->owner->decided && !at->outcome.duplicate)
+			driver->owner->decided(driver->owner->arg, &at->command, &at->outcome);
 		driver_answer(driver, at->entry.index, at->entry.term, &at->outcome);
 	}
 }
