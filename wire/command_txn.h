@@ -36,8 +36,8 @@ enum {
 	TXN_ITEM_SIZE = 16 + 8 + 1,
 	TXN_STEP_HEAD_MAX = 1 + 16 + 2 + 8 + 8 + 4, /* An encoded step without its list. */
 	TXN_STEP_SIZE_MAX = TXN_STEP_HEAD_MAX + TXN_ITEMS_MAX * TXN_ITEM_SIZE,
-	/* A shard aborts a transaction whose `start_us` is this far ahead of its clock, and may abort one that is
-	 * TXN_AGE_MAX_US behind it. A client then corrects its clock from the answer. */
+	/* A shard aborts a transaction whose `start_us` is this far ahead of its clock, or more than TXN_AGE_MAX_US
+	 * behind it. A client then corrects its clock from the answer. */
 	TXN_AHEAD_MAX_US = 10 * 1000 * 1000,
 	TXN_AGE_MAX_US = 60 * 1000 * 1000,
 };

@@ -13,13 +13,18 @@ bool txn_may_begin(const struct txn_admission *admission, uint64_t start_us, uin
 	       now_us >= admission->drain_until_us;
 }
 
+bool txn_is_in_time(uint64_t start_us, uint64_t version_us)
+{
+	return version_us <= start_us || version_us - start_us <= TXN_AGE_MAX_US;
+}
+
 void txn_raise_floor(struct txn_admission *admission, uint64_t start_us)
 {
 	if (start_us > admission->floor_us)
 		admission->floor_us = start_us;
 }
 
-void txn_reserve(struct txn_admission *admission, uint64_t key, bool exclusive_too, uint64_t now_us)
+void txn_reserve(struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us)
 {
 	struct txn_reservation *all = admission->reservations;
 	uint32_t at = 0, oldest = 0;
@@ -27,22 +32,23 @@ void txn_reserve(struct txn_admission *admission, uint64_t key, bool exclusive_t
 	for (; at < admission->reservation_count && all[at].key != key; at++)
 		if (all[at].until_us < all[oldest].until_us)
 			oldest = at;
-	if (at < admission->reservation_count)
-		exclusive_too = exclusive_too || (all[at].exclusive_too && now_us < all[at].until_us);
-	else if (at < TXN_RESERVATIONS_MAX)
-		admission->reservation_count++;
-	else
+	if (at < admission->reservation_count && now_us < all[at].until_us && all[at].first_us < first_us)
+		return;
+	if (at == TXN_RESERVATIONS_MAX)
 		at = oldest;
-	all[at] = (struct txn_reservation){ key, now_us + TXN_RESERVATION_US, exclusive_too };
+	else if (at == admission->reservation_count)
+		admission->reservation_count++;
+	all[at] = (struct txn_reservation){ key, now_us + TXN_RESERVATION_US, first_us };
 }
 
-bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, bool exclusive, uint64_t now_us)
+bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us)
 {
 	for (uint32_t i = 0; i < admission->reservation_count; i++) {
 		const struct txn_reservation *reservation = &admission->reservations[i];
 
 		if (reservation->key == key)
-			return now_us < reservation->until_us && (!exclusive || reservation->exclusive_too);
+			return now_us < reservation->until_us &&
+			       (reservation->first_us == 0 || first_us > reservation->first_us);
 	}
 	return false;
 }
@@ -75,7 +81,7 @@ void txn_admission_encode(const struct txn_admission *admission, struct packer *
 	for (uint32_t i = 0; i < admission->reservation_count; i++) {
 		pack_u64(packer, admission->reservations[i].key);
 		pack_u64(packer, admission->reservations[i].until_us);
-		pack_u8(packer, admission->reservations[i].exclusive_too);
+		pack_u64(packer, admission->reservations[i].first_us);
 	}
 }
 
@@ -94,9 +100,7 @@ bool txn_admission_decode(struct bytes bytes, struct txn_admission *admission)
 
 		reservation->key = unpack_u64(&unpacker);
 		reservation->until_us = unpack_u64(&unpacker);
-		const uint8_t exclusive_too = unpack_u8(&unpacker);
-		unpacker.bad |= exclusive_too > 1;
-		reservation->exclusive_too = exclusive_too == 1;
+		reservation->first_us = unpack_u64(&unpacker);
 	}
 	return unpack_end(&unpacker);
 }

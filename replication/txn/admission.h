@@ -10,14 +10,15 @@ enum {
 	TXN_RESERVATION_US = 1000 * 1000,
 	TXN_STARVED_US = 250 * 1000, /* A transaction that has been retried for so long reserves keys too. */
 	TXN_DRAIN_US = 3 * 1000 * 1000,
-	TXN_ADMISSION_SIZE_MAX = 8 + 8 + 1 + TXN_RESERVATIONS_MAX * (8 + 8 + 1),
+	TXN_ADMISSION_SIZE_MAX = 8 + 8 + 1 + TXN_RESERVATIONS_MAX * (8 + 8 + 8),
 };
 
-/* Keeps new locks off a key for a writer that found it locked. Overlapping locks could otherwise starve it. */
+/* Keeps new locks off a key for a writer that found it locked. A stream of others could otherwise starve it. */
 struct txn_reservation {
 	uint64_t key; /* A keyed hash. */
 	uint64_t until_us;
-	bool exclusive_too; /* False: only shared locks are kept off. */
+	uint64_t first_us; /* Of the transaction; only younger ones are kept off. 0 for a plain write, which keeps all
+			      off. */
 };
 
 struct txn_admission {
@@ -31,11 +32,14 @@ struct txn_admission {
 bool txn_is_too_old(const struct txn_admission *admission, uint64_t start_us);
 /* Whether a transaction without a record in this shard may take its first locks. */
 bool txn_may_begin(const struct txn_admission *admission, uint64_t start_us, uint64_t now_us);
+/* Whether a piece or a commit of the transaction may have a version with this time. A commit raises the versions of
+ * all participants, so without a bound one shard's wrong clock would expire the others' keys. */
+bool txn_is_in_time(uint64_t start_us, uint64_t version_us);
 /* Called when the record of an aborted transaction is dropped. */
 void txn_raise_floor(struct txn_admission *admission, uint64_t start_us);
 
-void txn_reserve(struct txn_admission *admission, uint64_t key, bool exclusive_too, uint64_t now_us);
-bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, bool exclusive, uint64_t now_us);
+void txn_reserve(struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us);
+bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us);
 /* Drops the key's reservation, and all that have expired. Returns whether there were any. */
 bool txn_unreserve(struct txn_admission *admission, uint64_t key, uint64_t now_us);
 

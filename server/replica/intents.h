@@ -11,10 +11,10 @@ enum {
 }; /* A request that waits longer for a lock is answered BUSY, and its client sends it again. */
 
 struct txn_counts {
-	uint64_t pieces, bytes; /* Prepared and not resolved. */
-	uint64_t commits;	/* Records of committed transactions. */
-	uint64_t tombstones;	/* Records of aborted transactions. */
-	uint64_t oldest;	/* The lowest version of a piece; 0 if there is none. */
+	uint64_t pieces;     /* Prepared and not resolved. */
+	uint64_t commits;    /* Records of committed transactions. */
+	uint64_t tombstones; /* Records of aborted transactions. */
+	uint64_t oldest;     /* The lowest version of a piece; 0 if there is none. */
 };
 struct txn_counts driver_txn_counts(const struct driver *driver);
 /* Pieces and records of commits. It returns to 0 soon after the last transaction. */
@@ -32,6 +32,8 @@ bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_
 /* If a key is absent now and was absent at or after the returned log index, it had no value in between. */
 uint64_t driver_absent_since(struct driver *driver, struct bytes key);
 
+/* Whether a new transaction involves every shard of one that is stuck here, so that it would only lock more keys. */
+bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *prepare, uint64_t now_ns);
 bool driver_holds_piece(const struct driver *driver, const struct txn_step *step);
 /* Turns a COMMAND_TXN with a client's COMMIT or ABORT into the one to propose, which borrows from the piece. */
 void driver_complete_resolve(const struct driver *driver, const struct txn_step *step, struct command *command);

@@ -8,8 +8,8 @@
 #include "wire/txn.h"
 
 enum {
-	RECORDS_MAX = 1 << 19, /* With so many, or so many bytes of pieces, no further transaction begins. */
-	PIECE_BYTES_MAX = 128 << 20,
+	RECORDS_MAX = 1 << 19, /* With so many, or so many bytes in them, no further transaction begins. */
+	HELD_BYTES_MAX = 64 << 20,
 	STUCK_US = 8 * 1000 * 1000, /* A transaction this old waits for another shard, so draining would not help. */
 };
 
@@ -93,13 +93,13 @@ static uint64_t reservation_key(const struct driver *driver, struct bytes key)
 	return hash_keyed(key, driver->options.hash_secret).low;
 }
 
-static void reserve(struct driver *driver, const struct txn_entry *at, struct bytes key, bool exclusive_too)
+static void reserve(struct driver *driver, const struct txn_entry *at, struct bytes key, uint64_t first_us)
 {
-	txn_reserve(&driver->intents.table->admission, reservation_key(driver, key), exclusive_too, now_us(at));
+	txn_reserve(&driver->intents.table->admission, reservation_key(driver, key), first_us, now_us(at));
 	intents_store_admission(driver, at->batch);
 }
 
-/* The command has had its turn. */
+/* The command has had its turn. One that only shares a lock has not ended a writer's wait. */
 static void unreserve(struct driver *driver, const struct txn_entry *at)
 {
 	struct txn_admission *admission = &driver->intents.table->admission;
@@ -108,31 +108,32 @@ static void unreserve(struct driver *driver, const struct txn_entry *at)
 	bool writes, changed = false;
 
 	while (admission->reservation_count > 0 && access_next(&accesses, &key, &writes))
-		if (writes || at->command->txn_step.size == 0)
+		if (txn_lock_first(driver, key) == NULL)
 			changed = txn_unreserve(admission, reservation_key(driver, key), now_us(at)) || changed;
 	if (changed)
 		intents_store_admission(driver, at->batch);
 }
 
-static bool meets_reservation(const struct driver *driver, const struct txn_entry *at)
+static bool meets_reservation(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
 {
 	const struct txn_admission *admission = &driver->intents.table->admission;
-	const struct command *command = at->command;
-	struct accesses accesses = accesses_of(command);
+	struct accesses accesses = accesses_of(at->command);
 	struct bytes key;
 	bool writes;
 
 	if (admission->reservation_count == 0)
 		return false;
+	accesses.key = at->command->guard.marker;
 	while (access_next(&accesses, &key, &writes)) {
 		const uint64_t hash = reservation_key(driver, key);
 
-		if (txn_is_reserved(admission, hash, false, now_us(at)) &&
-			txn_is_reserved(admission, hash, writes || txn_writes(command->value, key), now_us(at)))
+		/* Age counts only among writers, or a reader could claim to be the oldest. */
+		if (txn_is_reserved(admission, hash, UINT64_MAX, now_us(at)) &&
+			(txn_is_reserved(admission, hash, step->first_us, now_us(at)) ||
+				!txn_writes(at->command->value, key)))
 			return true;
 	}
-	return guard_has_marker(&command->guard) &&
-	       txn_is_reserved(admission, reservation_key(driver, command->guard.marker), false, now_us(at));
+	return false;
 }
 
 bool intents_block_write(struct driver *driver, const struct txn_entry *at)
@@ -143,7 +144,7 @@ bool intents_block_write(struct driver *driver, const struct txn_entry *at)
 		return false;
 	const struct conflict conflict = find_conflict(driver, at->command, NULL);
 	if (conflict.key.size > 0)
-		reserve(driver, at, conflict.key, true);
+		reserve(driver, at, conflict.key, 0);
 	else
 		unreserve(driver, at);
 	return conflict.key.size > 0;
@@ -167,6 +168,9 @@ static enum status prevent(struct driver *driver, const struct txn_entry *at, st
 {
 	struct txn_record *record = txn_record_find(driver, id);
 
+	if (record == NULL && driver->intents.table != NULL &&
+		driver->intents.table->records.count >= 2 * (size_t)RECORDS_MAX)
+		return STATUS_OK; /* The other shard asks again. */
 	if (record == NULL)
 		record = txn_record_add(driver, &(struct txn_step){ .id = id, .start_us = start_us });
 	if (record == NULL)
@@ -185,25 +189,31 @@ static bool may_join(const struct driver *driver, const struct txn_entry *at, co
 {
 	const struct intent_table *table = driver->intents.table;
 
+	if (!txn_is_in_time(step->start_us, now_us(at)))
+		return false;
 	if (record != NULL)
 		return record->standing.outcome != TXN_ABORTED && record->standing.start_us == step->start_us &&
 		       bytes_equal(bytes_of(record->list, record->list_size), step->list) &&
-		       table->bytes < 2 * (uint64_t)PIECE_BYTES_MAX;
+		       table->bytes < 2 * (uint64_t)HELD_BYTES_MAX;
 	return txn_may_begin(&table->admission, step->start_us, now_us(at)) && table->records.count < RECORDS_MAX &&
-	       table->bytes < PIECE_BYTES_MAX;
+	       table->bytes < HELD_BYTES_MAX;
 }
 
 static enum status judge_locks(struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
 {
-	if (meets_reservation(driver, at))
+	if (meets_reservation(driver, at, step))
 		return STATUS_TXN_ABORTED;
 	if (step->kind == TXN_STEP_LOCK)
 		return STATUS_OK;
 	const struct conflict conflict = find_conflict(driver, at->command, step);
-	if (conflict.key.size == 0)
+	if (conflict.key.size == 0) {
+		unreserve(driver, at);
 		return STATUS_OK;
-	if (conflict.shared && step->first_us < now_us(at) && now_us(at) - step->first_us >= TXN_STARVED_US)
-		reserve(driver, at, conflict.key, false);
+	}
+	/* One that is aborted for an intent may not come back, and need not reserve: the oldest always waits. */
+	if ((conflict.shared || !conflict.fatal) && step->first_us != 0 && step->first_us < now_us(at) &&
+		now_us(at) - step->first_us >= TXN_STARVED_US && txn_writes(at->command->value, conflict.key))
+		reserve(driver, at, conflict.key, step->first_us);
 	return conflict.fatal ? STATUS_TXN_ABORTED : STATUS_LOCKED;
 }
 
@@ -234,7 +244,6 @@ enum status intents_end_prepare(struct driver *driver, const struct txn_entry *a
 	const enum status status = at->outcome->status;
 
 	if (status == STATUS_OK && !at->outcome->duplicate) {
-		unreserve(driver, at);
 		const enum status added = txn_piece_add(driver, at->batch, at->body, at->entry->version);
 		if (added == STATUS_OK)
 			txn_piece_find(driver, &step)->index = at->entry->index;
@@ -243,9 +252,9 @@ enum status intents_end_prepare(struct driver *driver, const struct txn_entry *a
 	if (!at->command->retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
 		return STATUS_OK;
-	/* T4: the first copy may still arrive, and by then the session may have been evicted. A tombstone from the
-	 * future could not be dropped, so that refusal is not final. */
-	if (step.start_us <= now_us(at) + TXN_AHEAD_MAX_US)
+	/* T4: the first copy may still arrive, and by then the session may have been evicted. Without room for a
+	 * tombstone, or with one from the future that could not be dropped, the refusal is not final. */
+	if (step.start_us <= now_us(at) + TXN_AHEAD_MAX_US && driver->intents.table->records.count < RECORDS_MAX)
 		return prevent(driver, at, step.id, step.start_us);
 	at->outcome->status = STATUS_UNKNOWN_OUTCOME;
 	return STATUS_OK;
@@ -263,7 +272,7 @@ static enum status judge_commit(const struct txn_entry *at, const struct txn_ste
 {
 	const struct txn_standing *standing = &piece->record->standing;
 
-	if (piece->step.kind != TXN_STEP_PREPARE ||
+	if (piece->step.kind != TXN_STEP_PREPARE || !txn_is_in_time(standing->start_us, hlc_wall_us(step->version)) ||
 		(standing->outcome != 0 ? step->version != standing->version
 					: txn_is_preventable(standing) || step->version < standing->version))
 		return STATUS_INVALID;

@@ -69,7 +69,7 @@ struct intent_table {
 	struct txn_admission admission;
 	struct chain_table records, pieces, locks;
 	struct list open, closed;
-	uint64_t bytes;	     /* Of the pieces' bodies. */
+	uint64_t bytes;	     /* Of the pieces' bodies and the records' lists. */
 	uint64_t tombstones; /* Records with TXN_ABORTED. */
 	uint64_t commits;    /* Records with TXN_COMMITTED. */
 };

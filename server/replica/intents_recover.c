@@ -9,10 +9,12 @@
 #include "server/replica/rebuild.h"
 
 enum {
-	ASK_MS = 100,	  /* Between queries about a stalled transaction, and about records while a fence waits. */
-	COLLECT_MS = 500, /* Otherwise, between queries about records. */
-	STUCK_MS = 10000, /* Of recovery without a result, before a warning; and between warnings. */
-	PREVENTS_MAX = 4, /* Proposals in flight. */
+	ASK_MS = 100,	   /* Between queries about a stalled transaction, and about records while a fence waits. */
+	COLLECT_MS = 500,  /* Otherwise, between queries about records. */
+	STUCK_MS = 10000,  /* Of recovery without a result, before a warning; and between warnings. */
+	STALLED_MS = 5000, /* Recovery takes less than this if all shards answer. */
+	STALLED_CHECKS_MAX = 64,
+	PREVENTS_MAX = 4,	    /* Proposals in flight. */
 	COMMIT_BYTES_MAX = 4 << 20, /* Of the pieces that one call commits. */
 	TOMBSTONES_MANY = 1 << 16,  /* With more, they are kept only for TOMBSTONE_SHORT_US. */
 	TOMBSTONE_SHORT_US = 5 * 1000 * 1000,
@@ -30,6 +32,41 @@ static uint32_t participant_count(const struct txn_record *record)
 }
 
 /* --- proposals ---------------------------------------------------------------------------------------------- */
+
+static bool involves_all(struct bytes list, const struct txn_record *record)
+{
+	struct txn_participant wanted, found = { 0 };
+	struct unpacker all, some;
+
+	unpack_init(&all, list);
+	unpack_init(&some, bytes_of(record->list, record->list_size));
+	while (txn_participant_next(&some, &wanted)) {
+		while (found.shard < wanted.shard && txn_participant_next(&all, &found))
+			;
+		if (found.shard != wanted.shard)
+			return false;
+	}
+	return participant_count(record) > 1;
+}
+
+/* Open records are ordered by their last piece. */
+bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *prepare, uint64_t now_ns)
+{
+	unsigned checked = 0;
+
+	if (driver->intents.table == NULL)
+		return false;
+	LIST_EACH_SAFE(link, &driver->intents.table->open)
+	{
+		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
+
+		if (ms_since(record->touched_ns, now_ns) < STALLED_MS || ++checked > STALLED_CHECKS_MAX)
+			break;
+		if (involves_all(prepare->list, record))
+			return txn_record_find(driver, prepare->id) == NULL;
+	}
+	return false;
+}
 
 bool driver_holds_piece(const struct driver *driver, const struct txn_step *step)
 {
@@ -150,11 +187,14 @@ static void commit_pieces(struct round *round, const struct txn_record *record, 
 
 static void count_decision(const struct round *round, struct txn_record *record, enum txn_decision decision)
 {
+	uint64_t survived, resumed;
+
 	if (record->decided || participant_count(record) == 0)
 		return;
 	record->decided = true;
 	++*(decision == TXN_DECIDE_COMMIT ? &round->recovered->committed : &round->recovered->aborted);
-	if (decision == TXN_DECIDE_ABORT && driver_predates_loss(round->driver, record->standing.version))
+	if (decision == TXN_DECIDE_ABORT && driver_lost_versions(round->driver, &survived, &resumed) &&
+		record->standing.version <= survived)
 		log_warn("aborted a transaction that was prepared before this shard was recovered",
 			LOG_H("shard", round->driver->options.group), LOG_U("version", record->standing.version),
 			LOG_S("effect", "other shards may have committed their part of it"));
@@ -204,6 +244,15 @@ static void recover(struct round *round, struct txn_record *record)
 	}
 	if (!round->may_propose)
 		return;
+	/* T10: a client has sent another shard a false COMMIT. This replica may also lag, so apply decides whether a
+	 * piece is missing. */
+	if (decision == TXN_DECIDE_COMMIT && record->standing.outcome == 0 && version < record->standing.version)
+		decision = TXN_DECIDE_ABORT;
+	if (decision == TXN_DECIDE_COMMIT && txn_is_preventable(&record->standing)) {
+		round->ask(round->arg, round->driver->options.group, TXN_QUERY_PREVENT,
+			&(struct txn_item){ .id = record->id, .value = record->standing.start_us });
+		return;
+	}
 	count_decision(round, record, decision);
 	if (decision == TXN_DECIDE_COMMIT)
 		commit_pieces(round, record, version);
@@ -302,6 +351,22 @@ uint64_t driver_txn_maintain(
 
 /* --- queries ------------------------------------------------------------------------------------------------ */
 
+/* The asker has committed these transactions. */
+static void report_lost_commits(const struct driver *driver, struct bytes asked)
+{
+	uint64_t survived, resumed;
+	struct unpacker items;
+	struct txn_item item;
+
+	if (!driver_lost_versions(driver, &survived, &resumed))
+		return;
+	unpack_init(&items, asked);
+	while (txn_item_next(&items, &item))
+		if (item.value > survived && item.value < resumed && txn_record_find(driver, item.id) == NULL)
+			log_warn("this shard's recovery may have lost its part of a committed transaction",
+				LOG_H("shard", driver->options.group), LOG_U("version", item.value));
+}
+
 void driver_txn_asked(
 	struct driver *driver, const struct message_txn_query *query, struct node_time time, struct packer *answers)
 {
@@ -317,6 +382,8 @@ void driver_txn_asked(
 	struct unpacker items;
 	struct txn_item item;
 
+	if (query->kind == TXN_QUERY_RESOLVED)
+		report_lost_commits(driver, query->items);
 	unpack_init(&items, query->items);
 	while (txn_item_next(&items, &item)) {
 		const struct txn_record *record = txn_record_find(driver, item.id);
@@ -342,7 +409,8 @@ bool driver_txn_answered(struct driver *driver, uint64_t shard, struct bytes ans
 	while (txn_item_next(&items, &item)) {
 		struct txn_record *record = txn_record_find(driver, item.id);
 
-		if (record == NULL || record->votes == NULL)
+		if (record == NULL || record->votes == NULL ||
+			!txn_is_in_time(record->standing.start_us, hlc_wall_us(item.value)))
 			continue;
 		unpack_init(&list, bytes_of(record->list, record->list_size));
 		for (uint32_t i = 0; txn_participant_next(&list, &participant); i++)

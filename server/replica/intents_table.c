@@ -126,6 +126,7 @@ struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *
 		.list_size = (uint32_t)step->list.size };
 	if (step->list.size > 0)
 		memcpy(record->list, step->list.data, step->list.size);
+	driver->intents.table->bytes += record->list_size;
 	list_init(&record->pieces);
 	list_push_back(&driver->intents.table->closed, &record->link);
 	chain_insert(&driver->intents.table->records, &record->by_id,
@@ -167,6 +168,7 @@ void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct
 	}
 	table->commits -= record->standing.outcome == TXN_COMMITTED;
 	table->tombstones -= record->standing.outcome == TXN_ABORTED;
+	table->bytes -= record->list_size;
 	chain_remove(&table->records, &record->by_id);
 	list_remove(&record->link);
 	free(record->votes);
@@ -451,7 +453,6 @@ struct txn_counts driver_txn_counts(const struct driver *driver)
 	if (table == NULL)
 		return (struct txn_counts){ 0 };
 	return (struct txn_counts){ .pieces = table->pieces.count,
-		.bytes = table->bytes,
 		.commits = table->commits,
 		.tombstones = table->tombstones,
 		.oldest = table->pieces.count > 0 ? oldest_piece(table, false) : 0 };

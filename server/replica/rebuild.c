@@ -118,7 +118,7 @@ uint32_t driver_recovery_stamp(const struct driver *driver)
 	return (uint32_t)(hash64(pack_result(&packer)) % UINT32_MAX);
 }
 
-static bool lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed)
+bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed)
 {
 	struct buffer *row = NULL;
 	struct unpacker unpacker;
@@ -134,13 +134,7 @@ static bool lost_versions(const struct driver *driver, uint64_t *survived, uint6
 bool driver_may_have_lost(const struct driver *driver, uint64_t version)
 {
 	uint64_t survived, resumed;
-	if (!lost_versions(driver, &survived, &resumed))
+	if (!driver_lost_versions(driver, &survived, &resumed))
 		return false;
 	return version > survived && version < resumed;
-}
-
-bool driver_predates_loss(const struct driver *driver, uint64_t version)
-{
-	uint64_t survived, resumed;
-	return lost_versions(driver, &survived, &resumed) && version <= survived;
 }

@@ -27,7 +27,7 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 uint32_t driver_recovery_stamp(const struct driver *driver);
 /* Whether the latest rebuild may have discarded a write with this version. Reads one row, and may block. */
 bool driver_may_have_lost(const struct driver *driver, uint64_t version);
-/* Whether an entry with this version was applied before the latest rebuild. It may block too. */
-bool driver_predates_loss(const struct driver *driver, uint64_t version);
+/* The versions between which that holds. False: there was no rebuild. */
+bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed);
 
 #endif

@@ -4,6 +4,7 @@
  * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. */
 #include <stdlib.h>
 
+#include "replication/group/hlc.h"
 #include "server/node/node_internal.h"
 #include "server/replica/prefetch.h"
 #include "wire/txn.h"
@@ -44,13 +45,32 @@ void txn_read_timed_out(struct node *node, struct pending *pending)
 	pending_release(node, pending);
 }
 
+/* A read that may be stale can take the value from before an intent. The transaction was acknowledged after its PREPARE
+ * got its version, by a clock that may differ from ours. */
+static bool accepts_staleness(const struct node *node, const struct hosted *hosted, struct pending *pending)
+{
+	if (pending->level != READ_NEAREST && pending->level != READ_BOUNDED)
+		return false;
+	const uint64_t prepared_us = hlc_wall_us(driver_oldest_intent(hosted->driver));
+	const uint64_t age_us =
+		(node->time.wall_us > prepared_us ? node->time.wall_us - prepared_us : 0) + CLOCK_TOLERANCE_US;
+	/* The reply adds 1% for drift, and rounds up. */
+	if (pending->level == READ_BOUNDED && (age_us + age_us / 100) / 1000 >= pending->staleness_max_ms)
+		return false;
+	const uint64_t fresh_ns = pending->arrived_ns > age_us * 1000 ? pending->arrived_ns - age_us * 1000 : 0;
+	if (pending->by != READ_BY_AGE || fresh_ns < pending->fresh_ns)
+		pending->fresh_ns = fresh_ns;
+	pending->by = READ_BY_AGE;
+	return true;
+}
+
 bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
 	if (pending->txn.until_ns == 0) {
 		pending->txn.version = driver_version_max(hosted->driver);
 		pending->txn.until_ns = node->time.now_ns + (uint64_t)LOCK_WAIT_MS * 1000000;
 	}
-	if (!meets_intent(hosted, pending, pending->txn.version))
+	if (!meets_intent(hosted, pending, pending->txn.version) || accepts_staleness(node, hosted, pending))
 		return false;
 	if (pending->txn.until_ns <= node->time.now_ns ||
 		!driver_await_intents(hosted->driver, token, pending->txn.until_ns))

@@ -4,6 +4,8 @@
 #include "server/node/node_internal.h"
 #include "wire/txn.h"
 
+enum { COMMIT_AHEAD_MAX_US = 250 * 1000 };
+
 const char txn_locked_text[] = "a transaction that has not finished holds a lock on the key; retry shortly";
 
 static enum status refuse(const char **why, enum status status, const char *text)
@@ -56,7 +58,13 @@ enum status txn_check_request(const struct node *node, const struct message_requ
 	if (!txn_step_decode(ask->txn_step, &step) || step.kind > TXN_STEP_ABORT || ask->client == 0 ||
 		ask->restore_version != 0 || (writes && step.kind != TXN_STEP_PREPARE))
 		return refuse(why, STATUS_INVALID, "the transaction step is malformed");
-	return step.kind == TXN_STEP_PREPARE ? check_prepare(map, ask, &step, why) : STATUS_OK;
+	if (step.kind != TXN_STEP_PREPARE)
+		return STATUS_OK;
+	const struct hosted *hosted = node_hosted(node, ask->shard);
+	if (hosted != NULL && driver_txn_would_stall(hosted->driver, &step, node->time.now_ns))
+		return refuse(why, STATUS_QUORUM_UNAVAILABLE,
+			"an earlier transaction is waiting for one of these shards; run domctl doctor");
+	return check_prepare(map, ask, &step, why);
 }
 
 /* A claim creates the subject's marker, and a home trusts only its writers with that. */
@@ -80,8 +88,8 @@ bool txn_releases_locks(const struct node *node, const struct message_request *a
 	       txn_step_decode(ask->txn_step, &step) && driver_holds_piece(hosted->driver, &step);
 }
 
-/* A commit raises the shard's versions, and with them the time by which its keys expire. A version that no clock
- * explains is left to recovery, which learns it from nodes. */
+/* A commit raises the shard's versions, and with them the time by which its keys expire. A client therefore has to wait
+ * until this node's clock is near the version, or leave the piece to recovery, which learns it from nodes. */
 void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
 {
 	struct txn_step step;
@@ -89,7 +97,7 @@ void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t toke
 	pending_find(node, token)->operation = 0; /* No caller waits for it, so it is not counted. */
 	if (!txn_step_decode(command->txn_step, &step) ||
 		(step.version > driver_version_max(hosted->driver) &&
-			hlc_wall_us(step.version) > node->time.wall_us + 2 * (uint64_t)CLOCK_TOLERANCE_US)) {
+			hlc_wall_us(step.version) > node->time.wall_us + COMMIT_AHEAD_MAX_US)) {
 		gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
 		return;
 	}

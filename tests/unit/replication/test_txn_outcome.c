@@ -154,17 +154,17 @@ static void test_a_full_table_drops_its_oldest_reservation(void **state)
 
 	(void)state;
 	for (uint64_t key = 0; key <= TXN_RESERVATIONS_MAX; key++)
-		txn_reserve(&admission, key, key == 1, key);
+		txn_reserve(&admission, key, key == 1 ? 0 : 50, key);
 	pack_init(&packer, row, sizeof(row));
 	txn_admission_encode(&admission, &packer);
 	assert_false(txn_admission_decode(bytes_of(row, packer.size - 1), &decoded));
 	assert_true(txn_admission_decode(pack_result(&packer), &decoded));
 	assert_int_equal(decoded.floor_us, 1);
 	assert_int_equal(decoded.drain_until_us, 2);
-	assert_false(txn_is_reserved(&decoded, 0, false, 100));
-	assert_true(txn_is_reserved(&decoded, 1, true, 100));
-	assert_false(txn_is_reserved(&decoded, 2, true, 100));
-	assert_true(txn_is_reserved(&decoded, TXN_RESERVATIONS_MAX, false, 100));
+	assert_false(txn_is_reserved(&decoded, 0, 51, 100));
+	assert_true(txn_is_reserved(&decoded, 1, 0, 100));
+	assert_false(txn_is_reserved(&decoded, 2, 50, 100));
+	assert_true(txn_is_reserved(&decoded, TXN_RESERVATIONS_MAX, 51, 100));
 	assert_true(txn_unreserve(&decoded, 1, 100 + TXN_RESERVATION_US));
 	assert_int_equal(decoded.reservation_count, 0);
 }

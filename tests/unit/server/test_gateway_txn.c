@@ -152,9 +152,11 @@ static void test_every_read_waits_for_an_intent(void **state)
 	const struct txn_step step = attempt(TXN_STEP_PREPARE);
 	const uint64_t version = reply_to(send_step("rw", step, TXN(putting("dir/a", "1")))).version;
 	const struct heard *reads[] = { send_read(OPERATION_GET, READ_STRONG, "dir/a"),
-		send_read(OPERATION_GET, READ_SESSION, "dir/a"), send_read(OPERATION_GET, READ_NEAREST, "dir/a"),
+		send_read(OPERATION_GET, READ_SESSION, "dir/a"), send_read(OPERATION_GET, READ_BOUNDED, "dir/a"),
 		send_read(OPERATION_SCAN, READ_STRONG, "dir/"), send_get_many("k", "dir/a") };
+	const struct message_reply nearest = reply_to(send_read(OPERATION_GET, READ_NEAREST, "dir/a"));
 
+	assert_true(nearest.status == STATUS_NOT_FOUND ? nearest.staleness_ms > 0 : nearest.version == version);
 	assert_int_equal(reply_to(send_commit(step, version)).status, STATUS_OK);
 	for (unsigned i = 0; i < 5; i++)
 		if (reply_to(reads[i]).status != STATUS_BUSY)

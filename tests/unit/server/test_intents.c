@@ -370,8 +370,25 @@ static void test_overlapping_locks_do_not_starve_a_writer(void **state)
 	struct txn_step starved = attempt(4);
 	starved.first_us = cluster.time.wall_us - TXN_STARVED_US;
 	const uint64_t token = waiting(leader(), piece_of(starved, 1, TXN(expecting("a", version), putting("a", "2"))));
-	assert_int_equal(status_of(piece_of(attempt(5), 1, TXN(expecting("a", version)))), STATUS_TXN_ABORTED);
+	struct txn_step ancient = attempt(5);
+	ancient.first_us = 1;
+	assert_int_equal(status_of(piece_of(ancient, 1, TXN(expecting("a", version)))), STATUS_TXN_ABORTED);
 	resolve(second, 0);
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+}
+
+static void test_younger_intents_do_not_starve_an_older_one(void **state)
+{
+	(void)state;
+	const struct txn_step holder = attempt(1);
+	struct txn_step starved = attempt(2);
+	const uint64_t version = prepare(holder, TXN(putting("a", "1")));
+
+	starved.first_us = cluster.time.wall_us - TXN_STARVED_US;
+	const uint64_t token = waiting(leader(), piece_of(starved, 1, TXN(putting("a", "2"))));
+	const struct command release = resolution(leader(), holder, version);
+	(void)propose(&cluster, leader(), &release);
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(putting("a", "3")))), STATUS_TXN_ABORTED);
 	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
 }
 
@@ -474,12 +491,17 @@ static void test_prevent_aborts_only_what_is_incomplete(void **state)
 static void test_a_prevented_transaction_stays_out_after_its_tombstone(void **state)
 {
 	(void)state;
-	struct txn_step step = attempt(1), future = attempt(2);
+	struct txn_step step = attempt(1), future = attempt(2), old = attempt(4);
+	const struct txn_step forget = { .kind = TXN_STEP_FORGET,
+		.list = item_bytes((struct txn_item){ step.id, 0, TXN_ABORTED }) };
+	const struct command early = { .kind = COMMAND_TXN, .txn_step = step_bytes(forget, NULL, 0) };
 
-	step.start_us -= TXN_AGE_MAX_US - SECOND_US;
+	old.start_us -= TXN_AGE_MAX_US - SECOND_US;
+	assert_int_equal(state_after_prevent(old), TXN_ABORTED);
 	assert_int_equal(state_after_prevent(step), TXN_ABORTED);
-	assert_int_equal(counts().tombstones, 1);
 	maintain_for(2000);
+	assert_int_equal(counts().tombstones, 1);
+	assert_int_equal(status_of(early), STATUS_OK); /* As when there are too many. */
 	assert_int_equal(counts().tombstones, 0);
 	assert_int_equal(status_of(piece_of(step, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
 	assert_int_equal(ask(leader(), TXN_QUERY_STATE, step.id, step.start_us).state, TXN_ABORTED);
@@ -529,6 +551,54 @@ static void test_recovery_aborts_only_after_a_prevent(void **state)
 	assert_false(driver_has_txn_records(driver_at(leader())));
 	assert_int_equal(version_of("a"), 0);
 	assert_int_equal(recovered.aborted, 1);
+}
+
+static void test_a_false_commit_elsewhere_locks_nothing_for_ever(void **state)
+{
+	(void)state;
+	peer.state = TXN_COMMITTED;
+	peer.version = prepare(attempt(1), TXN(putting("too low", "1"))) - 1;
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(counts().pieces, 0);
+	peer.version = outcome_at(leader(), piece_of(attempt(2), 2, TXN(putting("half", "1")))).version;
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(counts().pieces, 0);
+	assert_int_equal(version_of("too low") | version_of("half"), 0);
+}
+
+static void test_another_shard_cannot_move_the_clock_far(void **state)
+{
+	(void)state;
+	struct txn_step old = attempt(1);
+
+	old.start_us -= TXN_AGE_MAX_US + SECOND_US; /* So it looks to a shard whose clock is ahead. */
+	assert_int_equal(status_of(piece_of(old, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
+	peer.state = TXN_PREPARED;
+	peer.version = prepare(attempt(2), TXN(putting("a", "1"))) + (2 * (uint64_t)TXN_AGE_MAX_US << HLC_COUNTER_BITS);
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_true(driver_version_max(driver_at(leader())) < peer.version);
+}
+
+static bool would_stall(struct txn_step step, uint64_t other_shard)
+{
+	const struct txn_participant participants[] = { { SHARD_GROUP, 1 }, { other_shard, 2 }, { PEER + 9, 1 } };
+
+	assert_true(txn_step_decode(step_bytes(step, participants, 3), &step));
+	return driver_txn_would_stall(driver_at(follower()), &step, cluster.time.now_ns);
+}
+
+static void test_a_silent_shard_draws_no_more_locks(void **state)
+{
+	(void)state;
+	const struct txn_step stuck = attempt(1);
+
+	(void)prepare(stuck, TXN(putting("a", "1")));
+	maintain_for(TXN_RECOVER_MS);
+	assert_false(would_stall(attempt(2), PEER));
+	maintain_for(4000);
+	assert_true(would_stall(attempt(2), PEER));
+	assert_false(would_stall(attempt(2), PEER + 1));
+	assert_false(would_stall(stuck, PEER));
 }
 
 static void test_a_trickle_of_pieces_does_not_hold_locks_for_ever(void **state)
@@ -626,6 +696,10 @@ int main(void)
 		TEST(test_recovery_commits_what_is_prepared_everywhere),
 		TEST(test_recovery_aborts_only_after_a_prevent),
 		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
+		TEST(test_younger_intents_do_not_starve_an_older_one),
+		TEST(test_a_false_commit_elsewhere_locks_nothing_for_ever),
+		TEST(test_another_shard_cannot_move_the_clock_far),
+		TEST(test_a_silent_shard_draws_no_more_locks),
 		TEST(test_absence_is_dated),
 		TEST(test_the_state_survives_a_restart),
 	};
