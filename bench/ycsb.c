@@ -40,6 +40,7 @@ struct ycsb {
 	const struct recipe *recipe;
 	const char *prefix;
 	uint64_t records, fields, field_size, seed;
+	bool uniform; /* Overrides the recipe's distribution. */
 	struct prng prng;
 	struct zipf wide, latest;
 	uint8_t *value;
@@ -89,14 +90,20 @@ static void set_range(const struct ycsb *ycsb, uint64_t record, struct load_oper
 
 static dom_bytes fresh_value(struct ycsb *ycsb)
 {
-	uint64_t stamp = prng_next(&ycsb->prng);
+	/* Random throughout: neighbours that differ in a few bytes would compress to almost nothing. */
+	for (size_t at = 0; at < ycsb->value_size; at += sizeof(uint64_t)) {
+		const uint64_t word = prng_next(&ycsb->prng);
 
-	memcpy(ycsb->value, &stamp, ycsb->value_size < sizeof(stamp) ? ycsb->value_size : sizeof(stamp));
+		memcpy(ycsb->value + at, &word,
+			ycsb->value_size - at < sizeof(word) ? ycsb->value_size - at : sizeof(word));
+	}
 	return (dom_bytes){ ycsb->value, ycsb->value_size };
 }
 
 static uint64_t choose_record(struct ycsb *ycsb)
 {
+	if (ycsb->uniform)
+		return prng_below(&ycsb->prng, ycsb->acknowledged);
 	if (ycsb->recipe->latest) {
 		zipf_grow(&ycsb->latest, ycsb->acknowledged);
 		return ycsb->acknowledged - 1 - zipf_next(&ycsb->latest, &ycsb->prng);
@@ -284,8 +291,9 @@ static int run_recipe(struct ycsb *ycsb, const struct run_flags *run, bool fille
 	zipf_init(&ycsb->latest, ycsb->records);
 	ycsb->started = ycsb->acknowledged = ycsb->records;
 	snprintf(title, sizeof(title), "ycsb %c: %s", ycsb->recipe->letter, ycsb->recipe->what);
-	config = json_pack("{s:s,s:I,s:I,s:I,s:I}", "workload", letter, "records", (json_int_t)ycsb->records, "fields",
-		(json_int_t)ycsb->fields, "field_bytes", (json_int_t)ycsb->field_size, "seed", (json_int_t)ycsb->seed);
+	config = json_pack("{s:s,s:I,s:I,s:I,s:I,s:b}", "workload", letter, "records", (json_int_t)ycsb->records,
+		"fields", (json_int_t)ycsb->fields, "field_bytes", (json_int_t)ycsb->field_size, "seed",
+		(json_int_t)ycsb->seed, "uniform", ycsb->uniform);
 	code = run_workload(run, "Ycsb", title, &workload, &result, config);
 	if (ycsb->scanned > 0)
 		printf("scan     %.1f records each\n",
@@ -308,6 +316,7 @@ int bench_ycsb(int argc, char **argv)
 		FLAG_NUMBER("field-size", &ycsb.field_size, 1, 1 << 20, "field size in bytes (default 100)"),
 		FLAG_TEXT("prefix", &ycsb.prefix, "key prefix (default ycsb/)"),
 		FLAG_NUMBER("seed", &ycsb.seed, 0, UINT64_MAX, "random seed for keys and values (default 1)"),
+		FLAG_ON("uniform", &ycsb.uniform, "choose all records equally often"),
 		FLAG_ON("filled", &filled, "skip loading; an earlier run wrote the records"),
 	};
 	int code = flags_parse(argc, argv,
@@ -336,8 +345,6 @@ int bench_ycsb(int argc, char **argv)
 	ycsb.answered = calloc(OPEN_INSERTS_MAX, sizeof(bool));
 	if (ycsb.value == NULL || ycsb.answered == NULL)
 		return DOM_NO_MEMORY;
-	for (size_t i = 0; i < ycsb.value_size; i++)
-		ycsb.value[i] = (uint8_t)prng_next(&ycsb.prng);
 	code = run_recipe(&ycsb, &run, filled);
 	free(ycsb.value);
 	free(ycsb.answered);
