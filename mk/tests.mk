@@ -228,6 +228,9 @@ bench-deps:
 	$(Q)tests/checks/deps $(BENCH_DEPS)
 bench-geo: all
 	$(Q)bench/bench-geo $(if $(QUICK),--quick) --out $(BUILD)/bench-geo $(MAPS)
+.PHONY: bench-latency
+bench-latency: all
+	$(Q)DOMBENCH_BIN=$(abspath $(OUT)/bin) bench/bench-latency $(PART) --out $(BUILD)/bench-latency
 bench: bench-throughput
 
 -include mk/sim.mk
