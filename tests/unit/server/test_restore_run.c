@@ -16,7 +16,7 @@
 #include "storage/backup/rules.h"
 #include "storage/backup/store_memory.h"
 #include "tests/unit/replication/meta_apply.h"
-#include "wire/txn.h"
+#include "wire/large.h"
 
 enum { KEYS = 3, CUT = 200, APPLICATION_VERSION = 9000 };
 static const char *const names[KEYS] = { "a", "b", "c" };
@@ -33,6 +33,8 @@ static struct fixture {
 	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
 	bool flush_fails;
 	unsigned reads;
+	bool has_large_value; /* Of key c, with one chunk. */
+	char large_writes[8]; /* In order: c for a chunk, m for the manifest, r for the release of a lease. */
 } f;
 
 struct dom_call {
@@ -55,6 +57,18 @@ static uint64_t *version_of(struct bytes key)
 	return &f.versions[*(const char *)key.data - 'a'];
 }
 
+static void note_large_write(const struct txn_part *part)
+{
+	char *end = f.large_writes + strnlen(f.large_writes, sizeof(f.large_writes) - 2);
+
+	if (part->large)
+		*end = 'm';
+	else if (large_row_of(part->key) == LARGE_ROW_CHUNK)
+		*end = 'c';
+	else if (large_row_of(part->key) == LARGE_ROW_LEASE && part->kind == TXN_DELETE)
+		*end = 'r';
+}
+
 static dom_call *transact(struct bytes packed)
 {
 	struct unpacker parts;
@@ -65,9 +79,11 @@ static dom_call *transact(struct bytes packed)
 			return answer(DOM_CONFLICT, 0, bytes_text(""));
 	const bool first = f.clock++ == CUT;
 
-	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
-		if (part.kind != TXN_EXPECT)
+	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);) {
+		note_large_write(&part);
+		if (part.kind != TXN_EXPECT && !key_is_internal(part.key))
 			*version_of(part.key) = part.kind == TXN_PUT ? f.clock : 0;
+	}
 	if (first && f.after_write != NULL)
 		f.after_write();
 	return answer(first && f.loses_answer ? DOM_UNKNOWN_OUTCOME : DOM_OK, f.clock, bytes_text(""));
@@ -121,6 +137,27 @@ dom_bytes dom_call_value(const dom_call *call, size_t row)
 	return call->value;
 }
 
+struct bytes client_restore_value(const dom_call *read)
+{
+	return bytes_of(read->value.data, read->value.size);
+}
+
+bool dom_call_is_large(const dom_call *call, size_t row)
+{
+	(void)call, (void)row;
+	return false;
+}
+
+bool dom_status_retryable(enum dom_status status)
+{
+	return status_retryable((enum status)status);
+}
+
+bool dom_status_maybe_applied(enum dom_status status)
+{
+	return status_maybe_applied((enum status)status);
+}
+
 uint64_t dom_call_version(const dom_call *call, size_t row)
 {
 	(void)row;
@@ -138,6 +175,22 @@ void dom_call_free(dom_call *call)
 	free(call);
 }
 
+static void add_large_value(struct backup_writer *writer, struct bytes key)
+{
+	uint8_t manifest[LARGE_MANIFEST_SIZE], chunk[LARGE_KEY_SIZE];
+	struct backup_record record = { .kind = BACKUP_RECORD_PUT,
+		.hash = hash_key(key),
+		.version = 1,
+		.key = key,
+		.value = large_manifest_encode(&(struct large_manifest){ 1, 1, LARGE_CHUNK_SIZE, 0 }, manifest),
+		.large = true };
+
+	backup_writer_add(writer, &record);
+	record.key = large_key_encode(&(struct large_key){ key, LARGE_ROW_CHUNK, 1, 0 }, chunk);
+	record.large = false;
+	backup_writer_add(writer, &record);
+}
+
 static void back_up(void)
 {
 	const struct backup_chunk chunk = { .base = 1, .rect = { 0, UINT64_MAX, CUT, CUT }, .to = BACKUP_CURSOR_END };
@@ -152,12 +205,14 @@ static void back_up(void)
 	const struct backup_name name = backup_name_chunk(&manifest.policies->stream, &chunk);
 
 	backup_writer_begin(writer, &f.access.policy, &salt);
-	for (unsigned i = 0; i < KEYS; i++)
+	for (unsigned i = 0; i < (f.has_large_value ? KEYS - 1 : KEYS); i++)
 		backup_writer_add(writer, &(struct backup_record){ .kind = BACKUP_RECORD_PUT,
 						  .hash = hash_key(bytes_text(names[i])),
 						  .version = 1,
 						  .key = bytes_text(names[i]),
 						  .value = bytes_text("old") });
+	if (f.has_large_value)
+		add_large_value(writer, bytes_text(names[KEYS - 1]));
 	assert_int_equal(backup_writer_finish(writer, name.text, &object, &error), STATUS_OK);
 	assert_int_equal(backup_store_put(f.access.store, name.text, object, &error), STATUS_OK);
 	assert_int_equal(backup_commit(f.access.store, &f.access.catalog, &salt, &manifest, &error), STATUS_OK);
@@ -167,8 +222,7 @@ static void back_up(void)
 
 static int set_up(void **state)
 {
-	(void)state;
-	f = (struct fixture){ .map = ruled(), .clock = CUT };
+	f = (struct fixture){ .map = ruled(), .clock = CUT, .has_large_value = *state != NULL };
 	f.rules = backup_rules_encode(f.map);
 	f.access.store = backup_memory_open(&f.memory);
 	back_up();
@@ -400,6 +454,15 @@ static void test_a_new_index_does_not_hide_a_lost_one(void **state)
 	assert_int_equal(exclusion_index_check(f.access.store, &f.access.catalog, CUT + 1, &error), STATUS_OK);
 }
 
+static void test_a_large_value_is_restored_whole_even_after_a_checkpoint(void **state)
+{
+	(void)state;
+	f.job.progress.position = KEYS + 1;
+	run_to(RESTORE_COMPLETE);
+	assert_string_equal(f.large_writes, "cmr");
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -415,6 +478,8 @@ int main(void)
 		TEST(test_a_failed_job_settles_later_even_after_a_restart),
 		TEST(test_a_deleted_exclusion_stops_the_job),
 		TEST(test_a_new_index_does_not_hide_a_lost_one),
+		cmocka_unit_test_prestate_setup_teardown(
+			test_a_large_value_is_restored_whole_even_after_a_checkpoint, set_up, tear_down, &f),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
