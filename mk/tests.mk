@@ -215,6 +215,10 @@ bench-redis: all
 .PHONY: bench-large
 bench-large: all
 	$(Q)OUT=$(OUT) bench/bench-large $(if $(MIB),--mib $(MIB))
+# Gets and YCSB on ten times more data than cache.
+.PHONY: bench-data
+bench-data: all
+	$(Q)BUILD=$(BUILD) bench/bench-data $(if $(RECORDS),--records $(RECORDS))
 # The cost of access control and of the access log.
 .PHONY: bench-access
 bench-access: all
