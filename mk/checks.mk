@@ -197,6 +197,8 @@ nightly:
 	$(Q)+$(MAKE) --no-print-directory sim RUNS=10000 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim SCENARIO=all RUNS=20 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim SUBJECTS=1 RUNS=10000 JOBS=2
+	$(Q)+$(MAKE) --no-print-directory sim TXNS=1 RUNS=10000 JOBS=2
+	$(Q)+$(MAKE) --no-print-directory sim TXNS=1 RUNS=300 JOBS=2 VARIANT=asan
 	$(Q)+$(MAKE) --no-print-directory sim BACKUPS=1 RUNS=2000 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim VARIANT=asan RUNS=200 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory mutants

@@ -16,7 +16,7 @@
 #include "client/domicile.h"
 #include "tests/lib/txn_workload.h"
 
-enum { CLIENTS_MAX = 16, THINK_US = 6000, TIMEOUT_MS = 3000, PATIENT_TIMEOUT_MS = 120000, PROGRESS_EVERY = 20 };
+enum { CLIENTS_MAX = 16, THINK_US = 10000, TIMEOUT_MS = 3000, PATIENT_TIMEOUT_MS = 120000, PROGRESS_EVERY = 20 };
 
 struct churn {
 	pthread_mutex_t lock; /* Guards the workload and the counts. */

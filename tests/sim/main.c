@@ -31,7 +31,7 @@
 
 enum { LOAD_SECONDS = 60, HEAL_SECONDS = 60, OPERATIONS_MIN = 200 };
 /* Faults may stop most commits of one transactions run, but not the average of many. */
-enum { TXN_RUNS_JUDGED = 20, TXN_COMMITS_MIN = 15 };
+enum { TXN_RUNS_JUDGED = 20, TXN_COMMITS_MIN = 10 };
 
 struct totals {
 	uint64_t runs, failed, events, virtual_ns, digest;

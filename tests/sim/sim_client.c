@@ -10,7 +10,7 @@
 #include "tests/lib/toy_signature.h"
 #include "wire/command_txn.h"
 
-enum { MAP_INTERVAL_NS = 200000000, LATE_ONE_IN = 60, LOST_ONE_IN = 60, LATE_SECONDS_MAX = 6 };
+enum { MAP_INTERVAL_NS = 200000000, LATE_ONE_IN = 60, SLOW_ONE_IN = 16, LOST_ONE_IN = 60, LATE_SECONDS_MAX = 6 };
 
 static const struct map_limits limits = {
 	.regions = 8, .nodes = 16, .policies = 8, .bindings = 32, .shards = 128, .operations = 256
@@ -60,11 +60,6 @@ void client_process_clear(struct client_process *client)
 	free(client->shared.router);
 }
 
-static void send_now(const struct client_process *client, unsigned slot, const struct message *message)
-{
-	world_request(client->world, client->region, client->region, &client->who, slot, message);
-}
-
 void client_process_ask_map(struct client_process *client)
 {
 	struct message message = { .kind = MESSAGE_MAP_REQUEST, .request = ++client->requests };
@@ -73,8 +68,18 @@ void client_process_ask_map(struct client_process *client)
 		return;
 	client->map_asked_ns = client->world->now_ns;
 	message.map_request.epoch = router_epoch(client->shared.router);
-	send_now(client, draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count),
-		&message);
+	world_request(client->world, client->region, client->region, &client->who,
+		draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count), &message);
+}
+
+/* A late write meets recovery. A slow request of any kind lets other transactions pass between two pieces. */
+static uint64_t extra_delay_ns(const struct client_process *client, const struct message *message)
+{
+	if (!client->faulty)
+		return 0;
+	if (client->stalls && operation_is_write(message->ask.operation) && draw(client, LATE_ONE_IN) == 0)
+		return draw(client, LATE_SECONDS_MAX * (uint64_t)WORLD_SECOND >> draw(client, 4));
+	return draw(client, SLOW_ONE_IN) == 0 ? draw(client, WORLD_SECOND / 10) : 0;
 }
 
 static void send_attempt(struct client_operation *operation, const struct operation_action *action)
@@ -90,19 +95,15 @@ static void send_attempt(struct client_operation *operation, const struct operat
 	operation->sends[action->attempt % CLIENT_SENDS].request = message.request;
 	operation->sends[action->attempt % CLIENT_SENDS].attempt = action->attempt;
 	operation->sends[action->attempt % CLIENT_SENDS].slot = slot;
-	const bool late = client->faulty && operation_is_write(message.ask.operation) && draw(client, LATE_ONE_IN) == 0;
+	const uint64_t delay_ns = extra_delay_ns(client, &message);
 	if (world->verbose && message.ask.txn_step.size > 0)
 		(void)txn_step_decode(message.ask.txn_step, &step);
 	world_log(world,
 		"client %u: request %" PRIu64 " to node %u, shard %" PRIx64 ": operation %u, step %u of %08" PRIx64
 		"/%u%s%s",
 		client->region, message.request, slot, message.ask.shard, message.ask.operation, step.kind,
-		step.id.high >> 32, step.piece, message.ask.retry ? ", retry" : "", late ? ", late" : "");
-	if (late)
-		world_request_late(world, client->region, client->region, &client->who, slot, &message,
-			draw(client, LATE_SECONDS_MAX * (uint64_t)WORLD_SECOND >> draw(client, 4)));
-	else
-		send_now(client, slot, &message);
+		step.id.high >> 32, step.piece, message.ask.retry ? ", retry" : "", delay_ns > 0 ? ", late" : "");
+	world_request_late(world, client->region, client->region, &client->who, slot, &message, delay_ns);
 	client->stopped = client->sends_left > 0 && --client->sends_left == 0;
 }
 
@@ -219,6 +220,8 @@ void client_process_replied(struct client_process *client, const struct message 
 		map_arrived(client, message->map_reply.map);
 		return;
 	}
+	if (client->faulty && client->world->now_ns < client->deaf_until_ns)
+		return;
 	if (message->reply.map_epoch > router_epoch(client->shared.router))
 		client_process_ask_map(client);
 	for (struct client_operation *at = client->operations; at < client->operations + client->operations_used;

@@ -37,9 +37,11 @@ struct client_process {
 	struct lanes lanes;
 	struct lane lane_memory[CLIENT_LANES];
 	int64_t clock_error_us;
-	bool faulty;	     /* Some requests arrive seconds late, and some replies are lost. */
-	unsigned sends_left; /* If not 0, the process stops when its requests have counted this down. */
-	bool stopped;	     /* It sends and hears nothing, until its owner restarts it. */
+	bool faulty;		/* Some requests are slow, and some replies are lost. */
+	bool stalls;		/* While it is faulty, some writes arrive seconds late. */
+	uint64_t deaf_until_ns; /* While it is faulty, it hears no reply before this time. */
+	unsigned sends_left;	/* If not 0, the process stops when its requests have counted this down. */
+	bool stopped;		/* It sends and hears nothing, until its owner restarts it. */
 	uint64_t requests, map_asked_ns;
 	unsigned operations_used; /* No operation from here on has ever run. */
 	struct client_operation operations[CLIENT_OPERATIONS];

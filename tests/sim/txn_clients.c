@@ -14,6 +14,7 @@ enum {
 	OPEN_CALLS_MAX = 2, /* Per client, without an outcome yet. */
 	TIMEOUT_MS = 3000,
 	DIES_ONE_IN = 40, /* Commits and consistent reads, while faults run. */
+	DEAF_ONE_IN = 40,
 	PARTS_SIZE_MAX = WORKLOAD_KEYS_MAX * 3 * (TXN_PART_HEAD_MAX + WORKLOAD_KEY_SIZE + WORKLOAD_VALUE_SIZE),
 };
 
@@ -32,6 +33,7 @@ struct txn_clients {
 	struct client_process processes[TXN_CLIENTS];
 	struct call calls[TXN_CLIENTS][CALLS];
 	uint64_t end_ns, think_ns;
+	bool deaths, deafness; /* Each blocks keys for seconds, so half of the runs go without. */
 };
 
 static struct txn_run *run; /* The world's callbacks have no argument for it. NULL after the run. */
@@ -228,8 +230,11 @@ static void start_coordinated(struct call *call)
 	call->coordinator = coordinator_init(memory, &spec, &call->client->shared, world->now_ns,
 		world_wall_us(world) + (uint64_t)call->client->clock_error_us);
 	call->timer_ns = UINT64_MAX;
-	if (call->client->faulty && draw(DIES_ONE_IN) == 0)
+	if (call->client->faulty && run->clients->deaths && draw(DIES_ONE_IN) == 0)
 		call->client->sends_left = 1 + (unsigned)draw(2 * (uint64_t)call->work.key_count);
+	if (call->client->faulty && run->clients->deafness && !reads &&
+		draw(DEAF_ONE_IN) == 0) /* Recovery decides while it still waits. */
+		call->client->deaf_until_ns = world->now_ns + MS(TIMEOUT_MS / 2 + draw(TIMEOUT_MS));
 	drive(call);
 }
 
@@ -306,19 +311,26 @@ static bool has_map(struct client_process *client)
 	return false;
 }
 
+static unsigned open_calls(unsigned number)
+{
+	unsigned open = 0;
+
+	for (unsigned i = 0; i < CALLS; i++)
+		open += run->clients->calls[number][i].open;
+	return open;
+}
+
 /* Returns NULL if the client cannot take another call now. */
 static struct call *new_call(unsigned number, uint64_t deadline_ns, bool must_succeed)
 {
 	struct client_process *client = &run->clients->processes[number];
 	struct call *unused = NULL;
-	unsigned open = 0;
 
 	restart_if_dead(client);
 	for (struct call *call = run->clients->calls[number]; call < run->clients->calls[number] + CALLS; call++) {
-		open += call->open;
 		unused = unused == NULL && !call->busy ? call : unused;
 	}
-	if (unused == NULL || open == OPEN_CALLS_MAX || !has_map(client))
+	if (unused == NULL || !has_map(client))
 		return NULL;
 	unused->client = client;
 	unused->deadline_ns = deadline_ns;
@@ -388,8 +400,9 @@ static void on_work(struct world *world, void *arg, uint64_t number, struct buff
 		client->sends_left = 0;
 		return;
 	}
-	struct call *call = new_call(client->region, world->now_ns + MS(TIMEOUT_MS), false);
-	if (call != NULL) {
+	const uint64_t timeout_ns = MS(TIMEOUT_MS) >> (draw(10) == 0 ? draw(12) : 0);
+	struct call *call = new_call(client->region, world->now_ns + timeout_ns, false);
+	if (call != NULL && open_calls(client->region) < OPEN_CALLS_MAX) {
 		workload_begin(run->workload, WORKLOAD_ANY, client->region, world->now_ns, &call->work);
 		start_call(call);
 	}
@@ -447,9 +460,13 @@ void txn_clients_new(struct txn_run *owner)
 	run->clients = calloc(1, sizeof(*run->clients));
 	if (run->clients == NULL)
 		abort();
-	run->clients->think_ns = MS(run->world->knobs.wide ? 300 : 400);
+	run->clients->think_ns = MS(run->world->knobs.wide ? 300 : 200);
+	run->clients->deaths = draw(2) == 0;
+	run->clients->deafness = draw(2) == 0;
+	const bool stalls = draw(2) == 0;
 	for (unsigned i = 0; i < TXN_CLIENTS; i++) {
 		client_process_init(&run->clients->processes[i], run->world, i);
+		run->clients->processes[i].stalls = stalls;
 		if (draw(8) == 0)
 			run->clients->processes[i].clock_error_us =
 				((int64_t)draw(2000) - 1000) * (INT64_C(1000) << draw(13));

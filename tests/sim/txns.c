@@ -14,7 +14,7 @@
 #include "tests/sim/txns_internal.h"
 
 enum {
-	FAULTY_MS = 5000,
+	FAULTY_MS = 4000,
 	STEP_MS = 100,
 	PATIENT_MS = 60000,    /* For anything that must happen on a healthy cluster. */
 	BLOCKED_MS_MAX = 5000, /* The product's promise about a dead client. */
@@ -144,7 +144,7 @@ static bool run_faulty(struct txn_run *run)
 			restart_node(world);
 		if (world->knobs.backups && draw(world, 8) == 0)
 			backups_request(world, draw(world, 2) == 0, 0);
-		if (draw(world, 6) == 0)
+		if (draw(world, 3) == 0)
 			txn_layout_move_subject(run);
 	}
 	faults_stop(world);
