@@ -39,7 +39,8 @@ FUZZ_SOURCES_map     := tests/fuzz/fuzz_map.c $(call sources,policy) $(call sour
 FUZZ_LIBS_map        := $(LIBS_base) -lm
 FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c range.c) base/units.c base/text.c
 FUZZ_LIBS_http       :=
-FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c $(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
+FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c server/redis/script/source.c \
+	$(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
 FUZZ_LIBS_redis      := $(LIBS_base) -lm
 FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credentials.c $(call sources,policy) $(FUZZ_BASE) \
 	$(addprefix storage/backup/,archive.c cipher.c coverage.c error.c manifest.c names.c object_reader.c object_writer.c \

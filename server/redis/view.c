@@ -115,16 +115,26 @@ void view_forget(struct view *view)
 	}
 }
 
+static void rewind_key(struct view *view, struct view_key *key)
+{
+	view->owned_size -= key->value.capacity;
+	value_free(&key->value);
+	key->value = key->stored;
+	key->value.owned = NULL; /* `stored` keeps its own buffer. */
+	key->value.capacity = 0;
+}
+
 void view_rewind(struct view *view)
 {
-	for (uint32_t i = 0; i < view->count; i++) {
-		struct view_key *key = &view->keys[i];
+	for (uint32_t i = 0; i < view->count; i++)
+		rewind_key(view, &view->keys[i]);
+}
 
-		view->owned_size -= key->value.capacity;
-		value_free(&key->value);
-		key->value = key->stored;
-		key->value.owned = NULL; /* `stored` keeps its own buffer. */
-		key->value.capacity = 0;
+void view_show_reads(struct view *view)
+{
+	for (uint32_t i = 0; i < view->count; i++) {
+		if (!view->keys[i].value.changed && view->keys[i].value.version != view->keys[i].stored.version)
+			rewind_key(view, &view->keys[i]);
 	}
 }
 

@@ -36,8 +36,9 @@ struct view_key *view_add(struct view *view, struct bytes name, bool copy_name) 
 
 /* Records a read. `bytes` must stay valid until view_forget(). Version 0 means absent. */
 void view_key_learn(struct view_key *key, struct bytes bytes, uint64_t version, int64_t expires_ms);
-void view_forget(struct view *view); /* Drops all reads, cancelling open ones. */
-void view_rewind(struct view *view); /* Undoes all commands. */
+void view_forget(struct view *view);	 /* Drops all reads, cancelling open ones. */
+void view_rewind(struct view *view);	 /* Undoes all commands. */
+void view_show_reads(struct view *view); /* Lets later commands see keys that were read since the last rewind. */
 
 enum view_result {
 	VIEW_DONE,

@@ -57,6 +57,8 @@ struct whole {
 
 	struct request *running; /* The command that is running on the view. */
 	size_t reply_start;	 /* Where its reply begins in the holder's. */
+	task_fn *fetched;	 /* Set during whole_fetch(). */
+	bool restarting;	 /* The open reads are for a script that will start over. */
 	int64_t now_ms;
 	uint64_t boarding_end_ns;
 	uint32_t rider_count, riders_max;
@@ -447,6 +449,8 @@ bool whole_call(struct request *holder, const struct request *script, const stru
 	char refusal[STORE_ERROR_MAX];
 	enum view_result result = VIEW_DONE;
 	int64_t database;
+	if (whole->error[0] != '\0') /* whole_fetch() failed. */
+		return false;
 	if (!error && command->run == run_copy && copy_has_database(arguments, count, &database) &&
 		!redis_database_find(script->redis, script->user, (uint64_t)database))
 		error = "ERR DB index is out of range";
@@ -580,6 +584,15 @@ static void finish_over_limit(struct request *holder)
 	read_again(holder, true);
 }
 
+/* For whole->error, which a script has caused by the keys that it chose. */
+static void fail_script(struct request *holder)
+{
+	writer_clear(&holder->reply);
+	write_error(&holder->reply, holder->whole->error);
+	holder->whole->error[0] = '\0';
+	finish_over_limit(holder);
+}
+
 /* Handles the result of the running command. False if this run of the commands has ended early. */
 static bool accept_result(struct request *holder, enum script_result result)
 {
@@ -595,13 +608,11 @@ static bool accept_result(struct request *holder, enum script_result result)
 		whole->error[0] = '\0';
 		run(holder);
 	} else if (whole->error[0] != '\0' && command->command->script) {
-		writer_clear(&holder->reply);
-		write_error(&holder->reply, whole->error);
-		whole->error[0] = '\0';
-		finish_over_limit(holder);
+		fail_script(holder);
 	} else if (whole->error[0] != '\0') {
 		finish(holder, whole->error);
 	} else if (result == SCRIPT_RESTART) {
+		whole->restarting = command->command->script != NULL;
 		read_missing(holder);
 	} else if (result == SCRIPT_ABORTED || result == SCRIPT_OVER_LIMIT) {
 		if (whole->reply_start > 0)
@@ -768,10 +779,20 @@ static void read_more(struct request *request)
 	}
 	if (whole->reads_open > 0)
 		return;
-	if (whole->error[0] != '\0')
-		finish(request, whole->error);
-	else
+	task_fn *const fetched = whole->fetched;
+	const bool restarting = whole->restarting;
+	whole->fetched = NULL;
+	whole->restarting = false;
+	if (fetched) {
+		view_show_reads(&whole->view);
+		fetched(whole->running);
+	} else if (whole->error[0] == '\0') {
 		run(request);
+	} else if (restarting) {
+		fail_script(request);
+	} else {
+		finish(request, whole->error);
+	}
 }
 
 static void read_missing(struct request *request)
@@ -779,6 +800,16 @@ static void read_missing(struct request *request)
 	request->whole->is_snapshot = false;
 	request->whole->next_read = 0;
 	read_more(request);
+}
+
+bool whole_fetch(struct request *holder, task_fn *done)
+{
+	struct whole *whole = holder->whole;
+	if (whole->error[0] != '\0' || is_rider(holder, whole->running))
+		return false;
+	whole->fetched = done;
+	read_missing(holder);
+	return true;
 }
 
 static void on_snapshot(dom_call *call, void *arg)

@@ -18,9 +18,13 @@ struct bytes whole_key(const struct whole *whole, uint32_t step);
 void whole_free(struct whole *whole);
 
 /* Runs one command of `script` on the holder's view, as the script's user and in its database. Errors, including
- * refusals, are written to `reply`. False: the script must stop and report SCRIPT_RESTART. */
+ * refusals, are written to `reply`. False: the script must stop and report SCRIPT_RESTART, unless
+ * whole_fetch() then succeeds. */
 bool whole_call(struct request *holder, const struct request *script, const struct bytes *arguments, uint32_t count,
 	struct writer *reply) MUST;
+/* Reads the keys that the last whole_call() lacked, and calls `done` with the script, perhaps before it returns. The
+ * call can then be repeated. The run must not end before `done`. False: it will not be called. */
+bool whole_fetch(struct request *holder, task_fn *done) MUST;
 /* Ends a run for which the script function returned SCRIPT_RUNNING. May free the holder and the script. */
 void whole_script_done(struct request *holder, enum script_result result);
 int64_t whole_now_ms(const struct request *holder); /* Constant during one run. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "server/redis/resp/reader.h"
+#include "server/redis/script/source.h"
 #include "server/redis/types/value.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -79,6 +80,18 @@ static void run_request(const struct reader *reader, struct value store[2])
 	}
 }
 
+/* A script's first line either leaves its newline to the code, or gives an error. */
+static void parse_script_header(struct bytes source)
+{
+	struct script_header header;
+	struct writer error;
+	writer_init(&error, RESP2);
+	const bool valid = script_header_parse(source, &header, &error);
+	assert(valid == (error.size == 0));
+	assert(!valid || header.size == 0 || ((const char *)source.data)[header.size] == '\n');
+	writer_free(&error);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct value store[2];
@@ -87,6 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	value_init(&store[0]);
 	value_init(&store[1]);
 	reader_init(&reader);
+	parse_script_header(bytes_of(data, size));
 	for (enum reader_result result; (result = reader_next(&reader, false)) != READER_ERROR;) {
 		size_t room;
 		if (result == READER_REQUEST) {

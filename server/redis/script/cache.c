@@ -47,10 +47,10 @@ struct cached_script *script_cache_find(
 {
 	struct cached_script *script = cache->buckets[bucket_of(cache, principal, sha)];
 
-	while (script &&
-		(memcmp(script->sha.hex, sha->hex, SCRIPT_SHA_SIZE) != 0 || strcmp(script->principal, principal) != 0))
-		script = script->next;
-	return script;
+	for (; script; script = script->next)
+		if (strcmp(script->sha.hex, sha->hex) == 0 && strcmp(script->principal, principal) == 0)
+			return script;
+	return NULL;
 }
 
 static void evict(struct script_cache *cache, struct cached_script *script)

@@ -87,8 +87,10 @@ bool execution_call(struct execution *execution, const struct bytes *arguments, 
 	}
 	if (request->key_count <= SCRIPT_PIPELINED_KEYS_MAX && !execution->used_undeclared_key)
 		execution->used_undeclared_key = !uses_only_declared_keys(execution, command, arguments, count);
+	if (!whole_call(execution->holder, request, arguments, count, reply))
+		return false;
 	charge(execution, command_keys_in(command, arguments, count));
-	return whole_call(execution->holder, request, arguments, count, reply);
+	return true;
 }
 
 void execution_check(struct execution *execution, const struct bytes *arguments, uint32_t count, struct writer *reply)

@@ -7,6 +7,10 @@
 #include "base/log.h"
 #include "base/text.h"
 
+/* A restart frees the worker while a key is read, but many restarts take quadratic time. After this many, the worker
+ * waits for each read instead. */
+enum { RESTARTS_MAX = 3 };
+
 struct script_log_line {
 	enum log_level level;
 	char text[SCRIPT_LOG_LINE_MAX + 1];
@@ -52,13 +56,33 @@ static void write_start(struct script_job *job, struct writer *message)
 		write_bulk(message, request->arguments[i]);
 }
 
-static bool on_call(
+static void on_end(struct script_job *job, enum script_end end, struct bytes reply);
+
+static void on_fetched(struct request *request)
+{
+	struct execution *execution = request->script_state;
+
+	execution->fetching = false;
+	if (execution->job.worker)
+		script_job_resume(&execution->job);
+	else
+		on_end(&execution->job, execution->end, bytes_of(NULL, 0));
+}
+
+static enum script_call_result on_call(
 	struct script_job *job, const struct bytes *arguments, uint32_t count, bool check_only, struct writer *reply)
 {
-	if (!check_only)
-		return execution_call(execution_of(job), arguments, count, reply);
-	execution_check(execution_of(job), arguments, count, reply);
-	return true;
+	struct execution *execution = execution_of(job);
+
+	if (check_only)
+		execution_check(execution, arguments, count, reply);
+	if (check_only || execution_call(execution, arguments, count, reply))
+		return SCRIPT_CALL_ANSWERED;
+	execution->fetching = execution->runs > RESTARTS_MAX;
+	if (execution->fetching && whole_fetch(execution->holder, on_fetched))
+		return SCRIPT_CALL_PAUSE;
+	execution->fetching = false;
+	return SCRIPT_CALL_CANCEL;
 }
 
 static void on_log(struct script_job *job, int64_t level, struct bytes text)
@@ -95,6 +119,10 @@ static void on_end(struct script_job *job, enum script_end end, struct bytes rep
 	struct execution *execution = execution_of(job);
 	enum script_result result = SCRIPT_DONE;
 
+	if (execution->fetching) {
+		execution->end = end;
+		return;
+	}
 	execution->request->database = execution->database;
 	execution->killed = end == SCRIPT_END_KILLED;
 	remember(execution, end);

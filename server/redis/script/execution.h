@@ -33,6 +33,8 @@ struct execution {
 	struct writer *reply;
 	uint64_t cost;
 	bool used_undeclared_key;
+	bool fetching;	     /* Between whole_fetch() and its callback. */
+	enum script_end end; /* How the job ended, if that was during a fetch. */
 	uint32_t log_count;
 	struct script_log_line *log; /* SCRIPT_LOG_LINES_MAX entries, or NULL. Written out after the last run. */
 };
@@ -43,7 +45,7 @@ void execution_free(struct execution *execution);
 /* Starts a run. Returns SCRIPT_RUNNING unless the script was killed. */
 enum script_result execution_start(struct execution *execution, struct request *holder, struct writer *reply);
 
-/* calls.c: redis.call(). False: the run must end with SCRIPT_RESTART. */
+/* calls.c: redis.call(). False as for whole_call(). */
 bool execution_call(
 	struct execution *execution, const struct bytes *arguments, uint32_t count, struct writer *reply) MUST;
 /* calls.c: redis.acl_check_cmd(). Replies 1, 0 or an error. */

@@ -41,6 +41,7 @@ struct script_worker {
 	bool ready;	     /* It has sent READY. */
 	bool spent;	     /* It gets no further job. */
 	bool killed;	     /* By SCRIPT KILL. */
+	bool paused;	     /* The call in `input` waits for script_job_resume(). */
 	char principal[PRINCIPAL_TEXT_MAX];
 };
 
@@ -198,16 +199,25 @@ static void begin_job(struct script_worker *worker)
 	flush(worker);
 }
 
-static void answer_call(
+enum message_result { MESSAGE_HANDLED, MESSAGE_KEPT, MESSAGE_INVALID };
+
+static enum message_result answer_call(
 	struct script_worker *worker, const struct bytes *arguments, uint32_t count, uint8_t protocol, bool check_only)
 {
 	struct writer reply;
 
 	writer_init(&reply, protocol);
-	const bool answered = worker->job->handlers->call(worker->job, arguments, count, check_only, &reply);
+	worker->paused = true;
+	const enum script_call_result result =
+		worker->job->handlers->call(worker->job, arguments, count, check_only, &reply);
+	if (result == SCRIPT_CALL_PAUSE) {
+		writer_free(&reply);
+		return MESSAGE_KEPT;
+	}
+	worker->paused = false;
 	if (reply.failed || reply.size > SCRIPT_DATA_MAX) {
 		abandon(worker, reply.failed ? SCRIPT_END_MEMORY_LIMIT : SCRIPT_END_SIZE_LIMIT);
-	} else if (answered) {
+	} else if (result == SCRIPT_CALL_ANSWERED) {
 		script_message_begin(&worker->output, MESSAGE_SCRIPT_REPLY, 1);
 		write_bulk(&worker->output, writer_bytes(&reply));
 		flush(worker);
@@ -217,10 +227,10 @@ static void answer_call(
 		end_job(worker, SCRIPT_END_RESTARTED, bytes_of(NULL, 0));
 	}
 	writer_free(&reply);
+	return MESSAGE_HANDLED;
 }
 
-/* False if the message is not valid from a worker that is running a job. */
-static bool handle_job_message(struct script_worker *worker)
+static enum message_result handle_job_message(struct script_worker *worker)
 {
 	const struct bytes *fields = worker->input.arguments;
 	const uint32_t count = worker->input.count;
@@ -231,10 +241,10 @@ static bool handle_job_message(struct script_worker *worker)
 	int64_t number;
 
 	if (kind == MESSAGE_SCRIPT_CALL && count > 2 && may_call && number_parse(fields[1], &number))
-		answer_call(worker, fields + 2, count - 2, number == RESP3 ? RESP3 : RESP2, false);
-	else if (kind == MESSAGE_SCRIPT_CHECK && count > 1 && may_call)
-		answer_call(worker, fields + 1, count - 1, RESP2, true);
-	else if (kind == MESSAGE_SCRIPT_LOG && count == 3 && number_parse(fields[1], &number))
+		return answer_call(worker, fields + 2, count - 2, number == RESP3 ? RESP3 : RESP2, false);
+	if (kind == MESSAGE_SCRIPT_CHECK && count > 1 && may_call)
+		return answer_call(worker, fields + 1, count - 1, RESP2, true);
+	if (kind == MESSAGE_SCRIPT_LOG && count == 3 && number_parse(fields[1], &number))
 		worker->job->handlers->log(worker->job, number, fields[2]);
 	else if (kind == MESSAGE_SCRIPT_SPENT)
 		worker->spent = true;
@@ -247,20 +257,20 @@ static bool handle_job_message(struct script_worker *worker)
 	else if (kind == MESSAGE_SCRIPT_TOO_LARGE)
 		abandon(worker, SCRIPT_END_SIZE_LIMIT);
 	else
-		return false;
-	return true;
+		return MESSAGE_INVALID;
+	return MESSAGE_HANDLED;
 }
 
-static bool handle_message(struct script_worker *worker)
+static enum message_result handle_message(struct script_worker *worker)
 {
 	if (!worker->job || worker->killed)
-		return false;
+		return MESSAGE_INVALID;
 	if (worker->ready)
 		return handle_job_message(worker);
 	worker->ready = script_message_kind(&worker->input) == MESSAGE_SCRIPT_READY;
 	if (worker->ready)
 		begin_job(worker);
-	return worker->ready;
+	return worker->ready ? MESSAGE_HANDLED : MESSAGE_INVALID;
 }
 
 static void on_readable(evutil_socket_t fd, short what, void *arg)
@@ -272,18 +282,22 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	uint8_t *space = reader_room(input, &room);
 	const ssize_t size = space ? read(fd, space, room) : 0;
-	if (size < 0 && (errno == EAGAIN || errno == EINTR))
-		return;
-	if (size <= 0) {
+	const bool nothing_new = size < 0 && (errno == EAGAIN || errno == EINTR); /* As after script_job_resume(). */
+	if (!nothing_new && (size <= 0 || worker->paused)) {
 		worker_failed(worker);
 		return;
 	}
-	reader_filled(input, (size_t)size);
-	for (enum reader_result result; worker->fd >= 0 && (result = reader_next(input, false)) != READER_MORE;) {
-		if (result == READER_ERROR || !handle_message(worker)) {
+	if (!nothing_new)
+		reader_filled(input, (size_t)size);
+	while (worker->fd >= 0 && !worker->paused) {
+		const enum reader_result next = reader_next(input, false);
+		if (next == READER_MORE)
+			break;
+		const enum message_result result = next == READER_REQUEST ? handle_message(worker) : MESSAGE_INVALID;
+		if (result == MESSAGE_INVALID)
 			worker_failed(worker);
+		if (result != MESSAGE_HANDLED)
 			return;
-		}
 		reader_done(input);
 	}
 	if (reader_is_empty(input) && input->capacity > BUFFER_KEPT_MAX)
@@ -480,6 +494,13 @@ void script_pool_submit(struct script_pool *pool, struct script_job *job)
 	job->submitted_ns = clock_boot_ns();
 	list_push_back(&pool->waiting, &job->waiting);
 	dispatch_soon(pool);
+}
+
+void script_job_resume(struct script_job *job)
+{
+	assert(job->worker->paused);
+	job->worker->paused = false;
+	event_active(job->worker->readable, EV_READ, 0);
 }
 
 void script_job_cancel(struct script_job *job)

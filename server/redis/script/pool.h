@@ -15,12 +15,18 @@ struct script_worker;
 
 enum { SCRIPT_JOBS_MAX = 8, SCRIPT_JOBS_PER_PRINCIPAL_MAX = 4, SCRIPT_WORKERS_MAX = 32 };
 
+enum script_call_result {
+	SCRIPT_CALL_ANSWERED,
+	SCRIPT_CALL_CANCEL, /* Ends the job as SCRIPT_END_RESTARTED. */
+	SCRIPT_CALL_PAUSE   /* The handler is called again after script_job_resume(). The time limit keeps running. */
+};
+
 /* None of these is called from within a function below. */
 struct script_job_handlers {
 	void (*write_start)(struct script_job *job, struct writer *message); /* RUN or COMPILE. */
-	/* Answers CALL, or CHECK if `check_only`. False ends the job as SCRIPT_END_RESTARTED. */
-	bool (*call)(struct script_job *job, const struct bytes *arguments, uint32_t count, bool check_only,
-		struct writer *reply);
+	/* Answers CALL, or CHECK if `check_only`. */
+	enum script_call_result (*call)(struct script_job *job, const struct bytes *arguments, uint32_t count,
+		bool check_only, struct writer *reply);
 	void (*log)(struct script_job *job, int64_t level, struct bytes text);
 	/* May free the job or submit it again. `reply` is set for OK, ERROR and INVALID. */
 	void (*end)(struct script_job *job, enum script_end end, struct bytes reply);
@@ -43,6 +49,7 @@ void script_pool_free(struct script_pool *pool); /* After its jobs have ended or
 
 void script_job_init(struct script_job *job, const struct script_job_handlers *handlers, const char *principal);
 void script_pool_submit(struct script_pool *pool, struct script_job *job);
+void script_job_resume(struct script_job *job); /* Also from within the handler that is about to pause it. */
 void script_job_cancel(struct script_job *job); /* No handler is called afterwards. Harmless if it has ended. */
 /* Makes the principal's running jobs end soon, as SCRIPT_END_KILLED. False if there is none. */
 bool script_pool_kill(struct script_pool *pool, const char *principal);

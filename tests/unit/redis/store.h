@@ -121,7 +121,7 @@ static void store_answer(dom_call *call, const struct store_row *row)
 	*copy = *row;
 	copy->value = malloc(row->size + 1);
 	assert(copy->value);
-	if (row->size > 0)
+	if (row->value)
 		memcpy(copy->value, row->value, row->size);
 }
 

@@ -159,6 +159,41 @@ static void nothing_comes_of_inconsistent_reads(void **state)
 	assert_int_equal(redis_script_stats(redis).runs[SCRIPT_END_MEMORY_LIMIT], 1);
 }
 
+#define MANY_READS "for i=1,30 do redis.call('incr','u'..i) end "
+
+static void many_undeclared_keys_take_few_runs(void **state)
+{
+	(void)state;
+	write_elsewhere("u30", "41");
+	ask(client, EVAL(MANY_READS "return redis.call('mget','u1','u30')", "0"), "*2|$1|1|$2|42|");
+	assert_int_equal(redis_script_stats(redis).repeats, 3);
+	store.at_once = 1000000;
+	ask(client, EVAL(MANY_READS "return redis.call('get','u30')", "0"), "$2|43|");
+	store.at_once = 0;
+	transfer_at(32);
+	ask(client, EVAL(MANY_READS "return redis.call('get','a')..redis.call('get','b')", "0"), "$2|22|");
+	ask(client, "GET u30\r\n", "$2|44|");
+}
+
+static void a_script_can_end_while_it_waits_for_a_read(void **state)
+{
+	const int other = dial();
+
+	(void)state;
+	store.refused_key = "u20";
+	ask(client, EVAL(MANY_READS, "0"), "-RESIDENCY as the test wants it|");
+	store.refused_key = NULL;
+	store.gets = 0;
+	say(client, EVAL(MANY_READS, "0"));
+	for (uint64_t until_ns = 0; store.gets < 10 || store.open_count == 0; wait_a_moment(&until_ns))
+		store_step();
+	say(other, "SCRIPT KILL\r\n");
+	for (uint64_t until_ns = 0; redis_script_stats(redis).runs[SCRIPT_END_KILLED] == 0;)
+		wait_a_moment(&until_ns);
+	ask(client, "EXISTS u1\r\n", KILLED ":0|");
+	close(other);
+}
+
 static void undeclared_keys_keep_pipeline_order(void **state)
 {
 	(void)state;
@@ -398,6 +433,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		WITH_PORT(a_conflict_runs_the_script_again),
 		WITH_PORT(nothing_comes_of_inconsistent_reads),
+		WITH_PORT(many_undeclared_keys_take_few_runs),
+		WITH_PORT(a_script_can_end_while_it_waits_for_a_read),
 		WITH_PORT(undeclared_keys_keep_pipeline_order),
 		WITH_PORT(a_pipeline_of_scripts_runs_concurrently),
 		WITH_PORT(select_lasts_until_the_script_ends),

@@ -49,7 +49,8 @@ static bool limit_memory(void)
 static bool filter_system_calls(void)
 {
 	const int unconditional[] = { SCMP_SYS(brk), SCMP_SYS(munmap), SCMP_SYS(mremap), SCMP_SYS(madvise),
-		SCMP_SYS(futex), SCMP_SYS(clock_gettime), SCMP_SYS(exit), SCMP_SYS(exit_group) };
+		SCMP_SYS(futex), SCMP_SYS(clock_gettime), SCMP_SYS(exit), SCMP_SYS(exit_group),
+		SCMP_SYS(sigaltstack) /* For AddressSanitizer. */ };
 	const struct scmp_arg_cmp to_node = SCMP_A0(SCMP_CMP_EQ, STDIN_FILENO, 0);
 	const struct scmp_arg_cmp not_executable = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);
 	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(EPERM));
