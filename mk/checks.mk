@@ -66,6 +66,8 @@ TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-
 	clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
 	python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark \
 	redis-server=cmd:redis-server python3-redis=file:/usr/lib/python3/dist-packages/redis nodejs=cmd:node npm=cmd:npm \
+	python3-django-redis=file:/usr/lib/python3/dist-packages/django_redis python3-limits=file:/usr/lib/python3/dist-packages/limits \
+	python3-cachelib=file:/usr/lib/python3/dist-packages/cachelib python3-dogpile.cache=file:/usr/lib/python3/dist-packages/dogpile \
 	chromium=cmd:chromium zsh=cmd:zsh fish=cmd:fish iproute2=cmd:ip iputils-ping=cmd:ping
 .PHONY: deps quick-deps test-deps
 deps:
