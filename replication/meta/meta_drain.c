@@ -32,13 +32,18 @@ static unsigned voters_in(const struct cluster_map *map, uint32_t region)
 	return count;
 }
 
+static bool may_become_voter(const struct cluster_map *map, const struct map_node *node)
+{
+	return !node->meta_voter && map_node_takes_replicas(map, node) && !is_dead(map, node);
+}
+
 /* The first node that may become a voter, of the region that has the fewest; *there is how many. NULL: none. */
 static struct map_node *next_voter(struct cluster_map *map, unsigned *there)
 {
 	struct map_node *next = NULL;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		struct map_node *node = &map->nodes[i];
-		if (node->meta_voter || !map_node_takes_replicas(map, node) || is_dead(map, node))
+		if (!may_become_voter(map, node))
 			continue;
 		unsigned voters = voters_in(map, node->region);
 		bool region_first = next && voters == *there && node->region < next->region;
@@ -102,6 +107,45 @@ static unsigned shed_dead_voters(struct cluster_map *map, unsigned voters)
 	return voters;
 }
 
+static bool same_zone(const struct map_node *a, const struct map_node *b)
+{
+	const struct place zone = place_prefix(&a->place, place_depth(&a->place) - 1);
+	return a->region == b->region && place_within(&b->place, zone.text);
+}
+
+static unsigned voters_in_zone(const struct cluster_map *map, const struct map_node *node)
+{
+	unsigned count = 0;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		count += map->nodes[i].meta_voter && same_zone(node, &map->nodes[i]);
+	return count;
+}
+
+/* Moves this voter's vote to a zone of its region that has none, if its own zone has another. */
+static void move_to_free_zone(struct cluster_map *map, struct map_node *voter)
+{
+	for (uint32_t i = 0; i < map->node_count && voter->meta_voter && voters_in_zone(map, voter) > 1; i++) {
+		struct map_node *node = &map->nodes[i];
+		if (node->region == voter->region && may_become_voter(map, node) && voters_in_zone(map, node) == 0) {
+			voter->meta_voter = false;
+			node->meta_voter = true;
+		}
+	}
+}
+
+/* One voter per region would leave a cluster of one or two regions with a single one. Returns the number of voters. */
+static unsigned spread_over_zones(struct cluster_map *map, unsigned voters)
+{
+	unsigned candidates = 0, there;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		candidates += may_become_voter(map, &map->nodes[i]);
+	for (; voters < 3 && voters + candidates >= 3; voters++, candidates--)
+		next_voter(map, &there)->meta_voter = true;
+	for (uint32_t i = map->node_count; i > 0; i--)
+		move_to_free_zone(map, &map->nodes[i - 1]);
+	return voters;
+}
+
 /* Odd, at most five, on nodes that take replicas; one a region before a region gets its second. Their number grows by
  * two when two more regions have a node, and shrinks by two only when too few nodes are left. */
 void meta_voters_choose(struct cluster_map *map)
@@ -132,6 +176,8 @@ void meta_voters_choose(struct cluster_map *map)
 		two->meta_voter = true;
 		voters += 2;
 	}
+	if (map->region_count < 3 && map_feature(map, FEATURE_ZONE_VOTERS))
+		voters = spread_over_zones(map, voters);
 	voters = shed_dead_voters(map, voters);
 	if (voters % 2 == 0) {
 		one = second_voter(map);

@@ -60,7 +60,10 @@ bool meta_apply_feature_level(
 					" is unreachable and might restart with an older version"),
 				TEXTS("start it, or drain and decommission it if it is permanently lost"));
 	}
-	if (!change->dry_run)
-		map->feature_level = level;
+	if (change->dry_run || !*changed)
+		return true;
+	map->feature_level = level;
+	if (map->region_count < 3)
+		meta_voters_choose(map);
 	return true;
 }

@@ -174,7 +174,7 @@ static void test_meta_voters_stay_odd(void **state)
 		assert_int_equal(voters_of(map), voters[i]);
 		strcpy(place, regions[i]);
 		add_node(map, strcat(place, "/b/n"));
-		assert_int_equal(voters_of(map), voters[i]); /* one a region */
+		assert_int_equal(voters_of(map), i == 0 ? 3 : voters[i]); /* Two regions with three nodes have three. */
 	}
 	/* More nodes than meta has members: the voters are in, whenever they came. */
 	for (unsigned i = 0; i < 10; i++) {

@@ -174,6 +174,43 @@ static void test_metas_voters_go_elsewhere(void **state)
 	free(map);
 }
 
+static struct cluster_map *one_region(uint8_t feature_level)
+{
+	struct cluster_map *map = map_new();
+	struct change change;
+	change_init(&change, "eu/ie/eu-west-1", "eu/ie/eu-west-1/a/n1");
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	map->feature_level = feature_level;
+	add_node(map, "eu/ie/eu-west-1/a/n2");
+	assert_false(votes(map, "n2"));
+	add_node(map, "eu/ie/eu-west-1/b/n3");
+	return map;
+}
+
+static void test_one_region_has_three_voters_in_three_zones(void **state)
+{
+	(void)state;
+	struct cluster_map *map = one_region(FEATURE_ZONE_VOTERS);
+	assert_true(votes(map, "n1") && votes(map, "n2") && votes(map, "n3"));
+	add_node(map, "eu/ie/eu-west-1/c/n4");
+	assert_true(votes(map, "n1") && votes(map, "n3") && votes(map, "n4") && !votes(map, "n2"));
+	assert_int_equal(add_region(map, "us/us-east-1", NULL).status, STATUS_OK);
+	add_node(map, "us/us-east-1/a/n5");
+	assert_true(votes(map, "n1") && votes(map, "n3") && votes(map, "n5") && !votes(map, "n4"));
+	free(map);
+}
+
+static void test_one_region_gains_voters_when_its_upgrade_is_finalized(void **state)
+{
+	(void)state;
+	struct cluster_map *map = one_region(FEATURE_FIRST);
+	const struct change finalize = { .kind = CHANGE_FEATURE_LEVEL, .feature_level = FEATURE_ZONE_VOTERS };
+	assert_false(votes(map, "n2") || votes(map, "n3"));
+	assert_int_equal(apply(map, &finalize).status, STATUS_OK);
+	assert_true(votes(map, "n1") && votes(map, "n2") && votes(map, "n3"));
+	free(map);
+}
+
 static void test_a_node_goes_for_ever(void **state)
 {
 	(void)state;
@@ -349,6 +386,8 @@ int main(void)
 		cmocka_unit_test(test_second_voters_go_first),
 		cmocka_unit_test(test_a_fenced_region_can_be_had_back),
 		cmocka_unit_test(test_metas_majority_is_not_fenced),
+		cmocka_unit_test(test_one_region_has_three_voters_in_three_zones),
+		cmocka_unit_test(test_one_region_gains_voters_when_its_upgrade_is_finalized),
 		cmocka_unit_test(test_a_node_goes_for_ever),
 		cmocka_unit_test(test_a_lost_region_is_left_where_it_can_be),
 	};
