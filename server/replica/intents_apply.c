@@ -226,8 +226,9 @@ bool intents_admit(struct driver *driver, const struct txn_entry *at)
 
 	outcome->version = at->entry->version;
 	if (step.kind == TXN_STEP_PREPARE && txn_shard_of_piece(step.list, step.piece) != driver->options.group) {
-		/* T3: recovery would not look here. An earlier copy may have been prepared in the listed shard. */
-		outcome->status = at->command->retry ? STATUS_UNKNOWN_OUTCOME : STATUS_TXN_ABORTED;
+		/* T3: recovery would not look here. The session record of an earlier copy would have come with the
+		 * keys. */
+		outcome->status = STATUS_TXN_ABORTED;
 	} else if (piece != NULL || (record != NULL && record->standing.outcome == TXN_COMMITTED)) {
 		outcome->version = piece != NULL ? piece->version : record->standing.version;
 		outcome->duplicate = true;

@@ -7,6 +7,7 @@
 #include "server/node/placement/rebind.h"
 #include "server/replica/move_marks.h"
 #include "wire/command_keys.h"
+#include "wire/txn.h"
 
 enum {
 	LOG_ENTRIES_MAX = 4096, /* Per round. */
@@ -168,6 +169,11 @@ static bool name_keys(struct move_read *read, const struct cluster_map *map, con
 
 	if (!command_is_of_keys(command->kind))
 		return true;
+	/* A PREPARE's session record must travel even if it writes nothing, or a retry would find it aborted. */
+	struct txn_part part;
+	if (txn_step_kind(command->txn_step) == TXN_STEP_PREPARE && txn_write_count(command->value) == 0 &&
+		txn_part_at(command->value, 0, &part) && !name_key(read, map, operation, part.key, index, command))
+		return false;
 	command_keys_begin(&keys, command);
 	while (command_keys_next(&keys, &key))
 		if (!name_key(read, map, operation, key, index, command))

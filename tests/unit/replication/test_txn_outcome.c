@@ -25,6 +25,7 @@ struct model {
 		struct txn_item item;
 	} answers[ANSWERS_MAX]; /* Each may be delivered at any later time, and often. */
 	unsigned answer_count;
+	uint64_t asking_ms;
 };
 
 static void prepare(struct shard *shard)
@@ -65,7 +66,7 @@ static void lead(struct model *model, unsigned at, unsigned other)
 		shard->known = !txn_is_resolved_everywhere(shard->votes, SHARDS);
 	} else if (shard->known) {
 		const enum txn_decision decision =
-			txn_decide(shard->votes, SHARDS, (struct txn_durations){ 0, TXN_SILENT_MS }, &version);
+			txn_decide(shard->votes, SHARDS, (struct txn_durations){ 0, model->asking_ms }, &version);
 
 		if (decision == TXN_DECIDE_COMMIT) {
 			shard->standing = (struct txn_standing){ TXN_COMMITTED, 1, 0, version, START_US };
@@ -94,6 +95,7 @@ static void run_model(struct model *model, struct prng *prng)
 	for (unsigned step = 0; step < STEPS; step++) {
 		const unsigned at = (unsigned)prng_below(prng, SHARDS), choice = (unsigned)prng_below(prng, 4);
 
+		model->asking_ms = step < STEPS / 8 ? 0 : TXN_SILENT_MS;
 		if (choice == 0)
 			prepare(&model->shards[at]);
 		else if (choice == 1 || model->answer_count == 0)

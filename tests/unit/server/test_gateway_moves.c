@@ -12,6 +12,7 @@
 #include "server/node/node_internal.h"
 #include "server/replica/move_marks.h"
 #include "tests/unit/server/birth.h"
+#include "tests/unit/server/txn_parts.h"
 
 enum { CONNECTION = 77, NO_ANSWER = -1 };
 
@@ -182,6 +183,30 @@ static void test_a_watch_ignores_the_expiry_of_an_imported_row(void **state)
 	UNTIL(is_idle());
 }
 
+static void test_the_answer_to_a_prepare_moves_with_its_keys(void **state)
+{
+	(void)state;
+	server->node->moves.paced_ns = UINT64_MAX / 2; /* No scan runs, so only the log can bring the record. */
+	bind_prefix("checked/", "b");
+	struct hosted *source = replica_of("a", "checked/k");
+	const uint64_t operation = moves_operation_floor(map());
+	UNTIL(driver_copy_checkpoint(source->driver, operation) != NULL);
+
+	const struct txn_step step = { .kind = TXN_STEP_PREPARE, .start_us = server->node->time.wall_us };
+	struct command prepare = TXN(expecting("checked/k", 1));
+	struct driver_outcome recorded;
+	prepare.txn_step = step_bytes(step, &(struct txn_participant){ source->group, 1 }, 1);
+	prepare.map_epoch = map()->epoch;
+	prepare.client = 7;
+	prepare.sequence = 1;
+	driver_propose(source->driver, &prepare, 0, 0, server->node->time);
+	node_touch(server->node, source);
+	UNTIL(driver_recorded_outcome(replica_of("b", "checked/k")->driver, &prepare, &recorded));
+	assert_int_equal(recorded.status, STATUS_CONFLICT);
+	server->node->moves.paced_ns = 0;
+	UNTIL(is_idle());
+}
+
 /* test_meta_batches shows how an operation comes to lack a source. */
 static void test_a_write_that_its_move_would_miss_is_refused(void **state)
 {
@@ -229,6 +254,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_watch_gets_a_gap_for_keys_that_were_swept_and_came_back),
 		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
+		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
 		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
 		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),
 	};

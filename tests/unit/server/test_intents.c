@@ -257,9 +257,7 @@ static void test_a_piece_is_prepared_only_in_its_listed_shard(void **state)
 	struct txn_step step = attempt(1);
 
 	step.piece = 1;
-	struct command command = piece_of(step, 1, TXN(putting("a", "1")));
-	assert_int_equal(status_of(command), STATUS_TXN_ABORTED);
-	assert_int_equal(status_of(by(command, 1, ++sequence, true)), STATUS_UNKNOWN_OUTCOME);
+	assert_int_equal(status_of(piece_of(step, 1, TXN(putting("a", "1")))), STATUS_TXN_ABORTED);
 	assert_int_equal(counts().pieces, 0);
 }
 
