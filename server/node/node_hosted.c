@@ -157,7 +157,8 @@ static uint64_t on_read_key_hash(void *arg, struct driver *driver, uint64_t toke
 
 	/* A subject's key also depends on its marker, a session read on an index, and GET_MANY on more keys. */
 	if (pending == NULL || pending->operation != OPERATION_GET || pending->kind != PENDING_READ ||
-		pending->subject.expected.id != 0 || pending->session_index > driver_applied(driver))
+		pending->txn.keys != NULL || pending->subject.expected.id != 0 ||
+		pending->session_index > driver_applied(driver))
 		return 0;
 	return hash64(buffer_bytes(pending->key));
 }

@@ -163,6 +163,26 @@ static void test_every_read_waits_for_an_intent(void **state)
 			assert_int_equal(reads[i]->rows[i == 4].version, version);
 }
 
+/* After ReadIndex, a read of one key skips the entries that write other keys. */
+static void test_a_read_of_several_keys_skips_no_entries(void **state)
+{
+	(void)state;
+	struct node *node = server->node;
+	const struct txn_step step = attempt(TXN_STEP_PREPARE);
+	const uint64_t version = reply_to(send_step("rw", step, TXN(putting("second", "1")))).version;
+	const struct heard *read = send_get_many("k", "second");
+	uint32_t slot = 0;
+
+	while (slot < node->pending_used && node->pending[slot].txn.keys == NULL)
+		slot++;
+	assert_true(slot < node->pending_used);
+	const uint64_t token = (uint64_t)node->pending[slot].generation << 32 | (slot + 1);
+	assert_ptr_equal(pending_find(node, token), &node->pending[slot]);
+	assert_int_equal(hosted_callbacks.read_key_hash(node, node_hosted(node, shard_of("rw")->id)->driver, token), 0);
+	assert_int_equal(reply_to(send_commit(step, version)).status, STATUS_OK);
+	(void)reply_to(read);
+}
+
 static void test_an_overtaken_read_is_no_snapshot(void **state)
 {
 	(void)state;
@@ -253,6 +273,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_read_waits_for_an_intent),
+		cmocka_unit_test(test_a_read_of_several_keys_skips_no_entries),
 		cmocka_unit_test(test_an_overtaken_read_is_no_snapshot),
 		cmocka_unit_test(test_an_absent_row_shows_a_deletion),
 		cmocka_unit_test(test_a_reader_may_check_and_lock_but_not_write),
