@@ -1,6 +1,7 @@
 /* Creates, schedules and ends runners; see runner.h. A runner without work is in no list and sets no timer. */
 #include "server/node/directory/runner.h"
 
+#include "base/hash.h"
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
 #include "wire/txn.h"
@@ -128,6 +129,20 @@ static bool is_a_home(struct node *node, uint64_t policy)
 	return false;
 }
 
+/* A restarted node can lead while its map is old. A sweep then skips the rows of a binding that the map lacks, or has
+ * as pending, and must be repeated when the bindings change. */
+static uint64_t digest_bindings(struct node *node, uint64_t policy)
+{
+	const struct map_binding *binding;
+	uint64_t digest = 0;
+
+	for (uint32_t i = 0; (binding = subject_jobs_binding(node, i)) != NULL; i++)
+		if (subject_may_live_in(binding, policy))
+			digest += hash64_seeded(
+				bytes_of(binding->prefix, binding->prefix_size), binding->pending_operation);
+	return digest;
+}
+
 static struct subject_runner *runner_of(struct node *node, struct hosted *hosted)
 {
 	struct subject_runner *runner = hosted->subject_runner;
@@ -153,12 +168,15 @@ void subject_jobs_plan(struct node *node, struct hosted *hosted, const struct ma
 		mover_soon(node);
 		return;
 	}
-	if (runner->term == status.term && runner->range_epoch == shard->range_epoch)
+	const uint64_t bindings = digest_bindings(node, shard->policy);
+	if (runner->term == status.term && runner->range_epoch == shard->range_epoch &&
+		runner->bindings_digest == bindings)
 		return;
 	if (runner->term != status.term)
 		stop_runner(runner);
 	runner->term = status.term;
 	runner->range_epoch = shard->range_epoch;
+	runner->bindings_digest = bindings;
 	runner->ready_index = status.last;
 	runner->inherits_outbox = true;
 	runner_sweep_again(runner, true);

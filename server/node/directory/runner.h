@@ -94,8 +94,9 @@ struct subject_runner {
 	struct node *node;
 	struct hosted *hosted;
 	uint64_t term, range_epoch, map_epoch;
-	uint64_t ready_index; /* Nothing is read before this index is applied. */
-	bool inherits_outbox; /* The term or range is new, so the shard may have outbox rows. */
+	uint64_t bindings_digest; /* Of the subject bindings for which the job rows were last searched. */
+	uint64_t ready_index;	  /* Nothing is read before this index is applied. */
+	bool inherits_outbox;	  /* The term or range is new, so the shard may have outbox rows. */
 	struct job_sweep sweep;
 	struct job_sweep urgent; /* Takes only erasures, and jobs whose subjects may be blocked. */
 	struct list jobs;
