@@ -13,9 +13,11 @@ static bool waits(const struct waiting_read *read)
 	return read->request != 0 || read->asker != 0;
 }
 
-static struct waiting_read *read_new(struct group *group)
+enum { OWN_READS_RESERVED = 8 }; /* Slots of a leader that its followers cannot take. */
+
+static struct waiting_read *read_new(struct group *group, unsigned first)
 {
-	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+	for (unsigned i = first; i < GROUP_READS_MAX; i++) {
 		struct waiting_read *read = &group->reads[i];
 		if (waits(read))
 			continue;
@@ -91,7 +93,7 @@ void read_local(struct group *group, uint64_t request, struct group_effects *out
 		refuse(out, GROUP_READ, request, STATUS_QUORUM_UNAVAILABLE, 0);
 		return;
 	}
-	struct waiting_read *read = read_new(group);
+	struct waiting_read *read = read_new(group, 0);
 	if (!read) {
 		refuse(out, GROUP_READ, request, STATUS_BUSY, group->leader);
 		return;
@@ -103,7 +105,7 @@ void read_local(struct group *group, uint64_t request, struct group_effects *out
 void read_asked(struct group *group, const struct message *message, struct group_effects *out)
 {
 	bool member = membership_find(membership_in_force(group), message->from) >= 0;
-	struct waiting_read *read = group->role == GROUP_LEADER && member ? read_new(group) : NULL;
+	struct waiting_read *read = group->role == GROUP_LEADER && member ? read_new(group, OWN_READS_RESERVED) : NULL;
 	if (!read) {
 		answer_asker(group, message->from, message->read_index.nonce, true, out);
 		return;

@@ -179,6 +179,30 @@ static void test_reads_are_bounded(void **state)
 	cluster_free(cluster);
 }
 
+static void test_followers_leave_room_for_the_leaders_reads(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvv", 7);
+	const unsigned leader = await_leader(cluster, 5000);
+	run_ms(cluster, 300);
+	cut_off(cluster, leader, true);
+	run_ms(cluster, 600); /* Without its lease, it cannot answer at once. */
+	assert_true(leads(cluster, leader));
+	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
+		struct message message = { .kind = MESSAGE_READ_INDEX,
+			.group = 7,
+			.from = (leader + 1) % 3 + 1,
+			.to = leader + 1,
+			.term = status_of(cluster, leader).term,
+			.read_index.nonce = i + 1 };
+		struct group_event event = { .kind = GROUP_RECEIVED, .received.message = &message };
+		step(cluster, leader, &event);
+	}
+	const struct read_record *read = ask_read(cluster, leader);
+	assert_false(read->done || read->refused);
+	cluster_free(cluster);
+}
+
 /* B2: while the promise runs nobody votes, whoever asks, and the request's term is not taken up. */
 static unsigned replies;
 static bool count_vote_replies(struct cluster *cluster, const struct message *message)
@@ -346,6 +370,7 @@ int main(void)
 		cmocka_unit_test(test_every_attempt_has_its_nonce),
 		cmocka_unit_test(test_a_distant_follower_completes_a_read),
 		cmocka_unit_test(test_reads_are_bounded),
+		cmocka_unit_test(test_followers_leave_room_for_the_leaders_reads),
 		cmocka_unit_test(test_a_promise_keeps_out_of_elections),
 		cmocka_unit_test(test_leases_never_overlap),
 		cmocka_unit_test(test_support_of_a_voter_never_bound_does_not_count),
