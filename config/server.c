@@ -291,8 +291,7 @@ static bool set_reactors(struct setter *setter, const struct yaml_node *node)
 	if (!schema_number(&setter->reader, node, "a number from 1 to 64", 1, 64, &number))
 		return false;
 	setter->config->reactors = (uint32_t)number;
-	return number == 1 ||
-	       schema_fault(&setter->reader, node, "write 1, or omit the setting", "only one reactor is supported");
+	return true;
 }
 
 static bool set_size(struct setter *setter, const struct yaml_node *node, uint64_t min, uint64_t max, const char *what,
@@ -492,7 +491,7 @@ static const struct server_config_key keys[] = {
 	{ "certs", "directory", "/etc/domicile/certs", "directory with node.crt, node.key and cas.pem" },
 	{ "crl", "file", "", "PEM file with the CAs' certificate revocation lists" },
 	{ "join", "list", "[]", "addresses of existing nodes to join through; the node's own is ignored" },
-	{ "reactors", "number", "1", "number of event loops" },
+	{ "reactors", "number", "1", "threads that serve clients on the native port" },
 	{ "cache", "size", "256MiB", "row and block cache shared by all shards" },
 	{ "memory", "size", "512MiB", "memory limit for in-flight requests, replies and log entries" },
 	{ "journal.segment", "size", "64MiB", "size of a journal segment file" },

@@ -220,6 +220,10 @@ bench-large: all
 .PHONY: bench-data
 bench-data: all
 	$(Q)BUILD=$(BUILD) bench/bench-data $(if $(RECORDS),--records $(RECORDS))
+# CPU time per operation by thread.
+.PHONY: bench-reactors
+bench-reactors: all
+	$(Q)bench/bench-reactors --bin $(OUT)/bin
 # The cost of access control and of the access log.
 .PHONY: bench-access
 bench-access: all

@@ -66,6 +66,9 @@ struct connection {
 	const struct addrinfo *next_address; /* to try, of the resolve's */
 	struct connection_budget *budget;    /* NULL: none */
 	size_t charged;			     /* to it */
+	_Atomic size_t *memory_gauge;	     /* A copy of `charged` for another thread; may be NULL. */
+	void (*detached)(struct connection *connection, void *arg); /* Set while it waits to leave its loop. */
+	struct bytes payload;					    /* Of the message being delivered. */
 	struct connection_traffic traffic;
 	int64_t expires_s; /* the other side's certificate; wall clock */
 	struct certificate_name who;
@@ -148,9 +151,13 @@ static void account(struct connection *connection)
 	if (!budget)
 		return;
 	size_t now = connection_memory(connection);
+	if (now == connection->charged)
+		return;
 	assert(budget->used >= connection->charged);
-	budget->used = budget->used - connection->charged + now;
+	budget->used += now - connection->charged;
 	connection->charged = now;
+	if (connection->memory_gauge)
+		*connection->memory_gauge = now;
 }
 
 /* NO_MEMORY: the machine has none; BUSY: the budget has none. */
@@ -398,6 +405,7 @@ static enum status deliver(struct connection *connection, const uint8_t *frame, 
 	if (status == STATUS_OK)
 		status = message_decode(payload, &scratch, &message);
 	if (status == STATUS_OK) {
+		connection->payload = payload;
 		status = connection->options.events->received(connection, connection->options.arg, &message);
 		if (status != STATUS_OK)
 			fail(connection, status, "the receiver rejected a message");
@@ -687,6 +695,20 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	connection->active = false;
 }
 
+static void leave_loop(struct connection *connection)
+{
+	struct event **const events[] = { &connection->event_read, &connection->event_write, &connection->event_turn,
+		&connection->event_timer };
+	void (*detached)(struct connection *, void *) = connection->detached;
+	for (unsigned i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
+		event_free(*events[i]);
+		*events[i] = NULL;
+	}
+	connection->reading = connection->writing = connection->turn_wanted = false;
+	connection->detached = NULL;
+	detached(connection, connection->options.arg);
+}
+
 /* Everything that was put off to the end of this turn of the loop. */
 static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
@@ -699,6 +721,10 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 	if (connection->state == OPEN && connection->input_left && !blocked(connection))
 		drain(connection);
 	flush(connection);
+	if (connection->state == OPEN && connection->detached) {
+		leave_loop(connection);
+		return;
+	}
 	if (connection->state != CLOSED)
 		return;
 	connection->options.events->closed(
@@ -856,4 +882,39 @@ const char *connection_address(const struct connection *connection)
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations)
 {
 	return connection->tls && tls_peer_revoked(connection->tls, revocations);
+}
+
+struct tls *connection_tls(struct connection *connection)
+{
+	return connection->tls;
+}
+
+struct bytes connection_payload(const struct connection *connection)
+{
+	return connection->payload;
+}
+
+void connection_detach(struct connection *connection, void (*detached)(struct connection *connection, void *arg))
+{
+	connection->detached = detached;
+	connection_pause_reading(connection, true);
+	want_turn(connection);
+}
+
+enum status connection_attach(struct connection *connection, struct event_base *base, _Atomic size_t *memory)
+{
+	assert(connection->state == OPEN && !connection->event_turn);
+	connection->options.base = base;
+	connection->memory_gauge = memory;
+	*memory = connection->charged;
+	connection->event_read = event_new(base, connection->fd, EV_READ | EV_PERSIST, on_readable, connection);
+	connection->event_write = event_new(base, connection->fd, EV_WRITE | EV_PERSIST, on_writable, connection);
+	connection->event_turn = event_new(base, -1, 0, on_turn, connection);
+	connection->event_timer = event_new(base, -1, EV_PERSIST, on_timer, connection);
+	if (!connection->event_read || !connection->event_write || !connection->event_turn || !connection->event_timer)
+		return STATUS_NO_MEMORY;
+	arm_idle_timer(connection);
+	connection_pause_reading(connection, false);
+	want_turn(connection); /* Output may be left over. */
+	return STATUS_OK;
 }

@@ -25,7 +25,8 @@ struct connection;
  * and a frame that does not fit ends the connection with BUSY. From half of it on, who lets more than that wait is not
  * read. */
 struct connection_budget {
-	size_t used, max; /* used: by the connections; max: the owner's */
+	_Atomic size_t used; /* By the connections, which may be on different threads. */
+	size_t max;
 };
 
 struct connection_events {
@@ -82,5 +83,14 @@ struct connection_traffic connection_traffic(const struct connection *connection
 struct revocations;
 bool connection_revoked(const struct connection *connection, const struct revocations *revocations);
 const char *connection_address(const struct connection *connection); /* of the other side, for logs */
+struct tls *connection_tls(struct connection *connection);
+struct bytes connection_payload(const struct connection *connection); /* Within `received`: the encoded message. */
+
+/* Moves an open connection to another loop. It is no longer read, and at the end of this iteration `detached` is called
+ * instead of any other callback, unless it closes first. Then any one thread may attach or free it. */
+void connection_detach(struct connection *connection, void (*detached)(struct connection *connection, void *arg));
+/* On the thread of `base`. Keeps *memory equal to connection_memory() if there is a budget. After a failure the
+ * connection can only be freed. */
+enum status connection_attach(struct connection *connection, struct event_base *base, _Atomic size_t *memory) MUST;
 
 #endif

@@ -37,6 +37,8 @@ struct block_pool {
 	pthread_t threads[BLOCK_POOL_THREADS_MAX];
 	int fd;
 	struct event *event;
+	void (*before_done)(void *); /* May be NULL. */
+	void *before_done_arg;
 };
 
 static void *run(void *arg)
@@ -84,6 +86,8 @@ static bool finish(struct block_pool *pool, uint64_t end_ns)
 		if (!link)
 			return true;
 		struct job *job = LIST_ENTRY(link, struct job, link);
+		if (pool->before_done)
+			pool->before_done(pool->before_done_arg);
 		job->done(job->arg);
 		if (pool->spare_count < SPARE_MAX) {
 			list_push_front(&pool->spare, &job->link);
@@ -135,6 +139,12 @@ enum status block_pool_new(struct event_base *base, uint32_t threads, struct blo
 	}
 	*out = pool;
 	return STATUS_OK;
+}
+
+void block_pool_before_done(struct block_pool *pool, void (*hook)(void *), void *arg)
+{
+	pool->before_done = hook;
+	pool->before_done_arg = arg;
 }
 
 void block_pool_lower_priority(struct block_pool *pool)

@@ -16,6 +16,8 @@ struct block_pool;
 
 /* Starts `threads` threads. Another is added when a job arrives while all of them are in long jobs. */
 enum status block_pool_new(struct event_base *base, uint32_t threads, struct block_pool **pool) MUST;
+/* Calls `hook` on the loop before each `done` of a job that ran on a thread. */
+void block_pool_before_done(struct block_pool *pool, void (*hook)(void *), void *arg);
 /* From now on its threads yield the CPU to the rest of the process. */
 void block_pool_lower_priority(struct block_pool *pool);
 /* Without memory for a place in the queue the job runs at once, here. */

@@ -21,7 +21,7 @@ enum {
 /* Descriptors left for the ports if every replica uses `per_replica`. */
 static uint64_t remaining(const struct descriptor_demand *demand, uint64_t per_replica)
 {
-	uint64_t reserved = PROCESS_DESCRIPTORS + demand->journal_segments +
+	uint64_t reserved = PROCESS_DESCRIPTORS + demand->reserved + demand->journal_segments +
 			    demand->peers * (INBOUND_PER_PEER + OUTBOUND_PER_PEER) +
 			    (demand->replicas + SPARE_REPLICAS) * per_replica;
 

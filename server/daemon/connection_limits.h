@@ -10,7 +10,8 @@ enum { HANDSHAKES_MAX = 512 }; /* Concurrent handshakes on the native port, howe
 struct descriptor_demand {
 	uint64_t limit; /* RLIMIT_NOFILE. */
 	uint64_t replicas, journal_segments, peers;
-	bool http, redis; /* Whether the port is enabled. */
+	bool http, redis;  /* Whether the port is enabled. */
+	uint32_t reserved; /* Held by reactor threads. */
 };
 
 /* Maximum numbers of connections. Each port has its own share, so a full port does not affect the others. */

@@ -36,9 +36,9 @@ static enum status check_secret(void *arg, const struct password_hash *hash, str
 static uint64_t admit(void *arg, const struct rate_request *request)
 {
 	struct server *server = arg;
-	const struct rate_limit limit = node_rate_limit(server->node, request->principal);
+	const struct rate_limit limit = node_rate_limit(server_node(server), request->principal);
 
-	return limit.rate != 0 ? node_rate_admit(server->node, request, limit, clock_boot_ns()) : 0;
+	return limit.rate != 0 ? node_rate_admit(server_node(server), request, limit, clock_boot_ns()) : 0;
 }
 
 static void refused(void *arg, const struct front_refusal *refusal)
@@ -46,9 +46,9 @@ static void refused(void *arg, const struct front_refusal *refusal)
 	struct server *server = arg;
 
 	if (refusal->missing != 0)
-		node_front_refused(server->node, refusal->actor->principal, refusal->missing);
+		node_front_refused(server_node(server), refusal->actor->principal, refusal->missing);
 	if (refusal->missing != ACCESS_NEEDS_ROLE)
-		node_log_refusal(server->node, refusal->actor, refusal->key, refusal->prefix, refusal->write,
+		node_log_refusal(server_node(server), refusal->actor, refusal->key, refusal->prefix, refusal->write,
 			refusal->missing != 0 ? STATUS_ACCESS_DENIED : STATUS_RESIDENCY_REFUSED);
 	server_after(server);
 }

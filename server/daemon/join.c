@@ -76,7 +76,7 @@ static enum status answered(struct join *join, const struct message *message)
 	const char *why = "", *address = connection_address(join->connection);
 	enum status status = status_known(message->reply.status) ? (enum status)message->reply.status : STATUS_INVALID;
 	if (status == STATUS_OK) {
-		status = node_joined(server->node, message, server_time(), &why);
+		status = node_joined(server_node(server), message, server_time(), &why);
 		server_after(server);
 		if (status != STATUS_OK)
 			tell(join, address, status, bytes_text(why));
@@ -97,7 +97,7 @@ static enum status answered(struct join *join, const struct message *message)
 static void mapped(struct join *join, const struct message *message)
 {
 	const char *why = "", *address = connection_address(join->connection);
-	enum status status = node_mapped(join->server->node, message, server_time(), &why);
+	enum status status = node_mapped(server_node(join->server), message, server_time(), &why);
 	server_after(join->server);
 	if (status != STATUS_OK)
 		tell(join, address, status, bytes_text(why));

@@ -28,8 +28,6 @@ enum {
 	CONNECTIONS_MAX = 32768, /* Size limit of the slot table; above any sum of connection_limits. */
 	SHED_MAX = 256,		 /* Connections closed at once when the limits shrink. */
 	IDENTITY_MAX = 1024,	 /* connections of one certificate's name */
-	INFLIGHT_MAX = 256,	 /* requests of one connection; above it is not read */
-	INFLIGHT_RESUME = 192,
 	MEMORY_KEPT = 128 << 10, /* bytes of a connection that is not closed for others' sake */
 	RELIEF_MAX = 64,	 /* connections closed at once for it */
 	REQUEST_OVERHEAD = 256,	 /* bytes that a request costs besides its own */
@@ -42,7 +40,8 @@ enum {
 enum incoming_state { INCOMING_TLS, INCOMING_GREETING, INCOMING_OPEN };
 struct incoming {
 	struct listener *listener;
-	struct connection *connection;
+	struct connection *connection; /* NULL once a reactor serves it. */
+	struct remote *remote;	       /* NULL until then. */
 	uint64_t number;
 	enum incoming_state state;
 	bool peer, paused, evicted, refused; /* refused: at the door, with an answer that says why */
@@ -82,6 +81,7 @@ struct listener {
 };
 
 static const struct connection_events incoming_events;
+static void on_detached(struct connection *connection, void *arg);
 
 /* --- numbers ---------------------------------------------------------------------------------- */
 
@@ -149,6 +149,40 @@ static struct incoming *incoming_find(struct listener *listener, uint64_t number
 	return listener->slots[at].incoming;
 }
 
+/* --- A connection on this loop or on a reactor --- */
+
+static enum status incoming_send(struct incoming *incoming, const struct message *message)
+{
+	if (incoming->remote)
+		return remote_send(incoming->remote, message);
+	return old_client_send(incoming->connection, incoming->old_level, message);
+}
+
+static void incoming_close(struct incoming *incoming, const char *why)
+{
+	if (incoming->remote)
+		remote_close(incoming->remote, why);
+	else
+		connection_close(incoming->connection, why);
+}
+
+static size_t incoming_memory(const struct incoming *incoming)
+{
+	return incoming->remote ? remote_memory(incoming->remote) : connection_memory(incoming->connection);
+}
+
+static bool incoming_revoked(const struct incoming *incoming, const struct revocations *revocations)
+{
+	if (incoming->remote)
+		return remote_revoked(incoming->remote, revocations);
+	return connection_revoked(incoming->connection, revocations);
+}
+
+static const char *incoming_address(const struct incoming *incoming)
+{
+	return incoming->remote ? incoming->who.address : connection_address(incoming->connection);
+}
+
 /* --- who may ---------------------------------------------------------------------------------- */
 
 static uint64_t identity_of(const struct peer_identity *who)
@@ -205,7 +239,7 @@ static void close_for_limit(struct incoming *incoming)
 {
 	incoming->evicted = true;
 	incoming->listener->rejected++;
-	connection_close(incoming->connection, "closed to stay within the connection limit");
+	incoming_close(incoming, "closed to stay within the connection limit");
 }
 
 /* At the limit a client is refused, while a node or an administrator replaces the idlest connection. */
@@ -271,8 +305,8 @@ static void send_status(struct incoming *incoming, uint64_t request, enum status
 	message.reply.map_epoch = node_map(incoming->listener->server->node)->epoch;
 	message.reply.detail = bytes_text(detail);
 	/* Once more than its bound waits for this connection, nobody reads the answers. */
-	if (connection_send(incoming->connection, &message) != STATUS_OK)
-		connection_close(incoming->connection, "the client is not reading its replies");
+	if (incoming_send(incoming, &message) != STATUS_OK)
+		incoming_close(incoming, "the client is not reading its replies");
 }
 
 static enum status admit(
@@ -348,7 +382,7 @@ static void attribute(struct incoming *incoming)
 	const struct map_node *node = map_node_find(node_directory(server->node), incoming->claimed);
 	incoming->node = node && place_equal(&node->place, &incoming->who.place) ? node->id : 0;
 	if (incoming->node == 0)
-		node_stranger(server->node, server_time());
+		node_stranger(server_node(server), server_time());
 	connection_set_frame_size_max(
 		incoming->connection, incoming->node != 0 ? FRAME_SIZE_MAX_PEER : FRAME_SIZE_MAX_GREETING);
 }
@@ -361,7 +395,7 @@ static void supersede(struct incoming *incoming)
 		struct incoming *other = listener->slots[i].incoming;
 		if (other && other != incoming && other->peer && other->node == incoming->node &&
 			(other->bulk || !incoming->bulk))
-			connection_close(other->connection, "replaced by a newer connection from the same node");
+			incoming_close(other, "replaced by a newer connection from the same node");
 	}
 }
 
@@ -376,17 +410,16 @@ static void relieve(struct listener *listener)
 		for (uint32_t i = 0; i < listener->slot_count; i++) {
 			struct incoming *incoming = listener->slots[i].incoming;
 			if (!incoming || incoming->state != INCOMING_OPEN || incoming->peer || incoming->evicted ||
-				connection_memory(incoming->connection) <= size)
+				incoming_memory(incoming) <= size)
 				continue;
 			largest = incoming;
-			size = connection_memory(incoming->connection);
+			size = incoming_memory(incoming);
 		}
 		if (!largest)
 			return;
 		largest->evicted = true; /* gone at the end of the turn */
 		used = used > size ? used - size : 0;
-		connection_close(
-			largest->connection, "closed to free memory held by unread replies or an incomplete frame");
+		incoming_close(largest, "closed to free memory held by unread replies or an incomplete frame");
 	}
 }
 
@@ -408,7 +441,7 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 		incoming->refused = true;
 		if (!incoming->peer)
 			send_status(incoming, 0, status, why);
-		connection_close(incoming->connection, why);
+		incoming_close(incoming, why);
 		return STATUS_OK;
 	}
 	incoming->state = INCOMING_OPEN;
@@ -426,6 +459,8 @@ static enum status greet(struct incoming *incoming, const struct message *messag
 	} else {
 		connection_set_frame_size_max(incoming->connection, FRAME_SIZE_MAX_CLIENT);
 		connection_set_budget(incoming->connection, &incoming->listener->budget);
+		if (server->reactors)
+			connection_detach(incoming->connection, on_detached);
 	}
 	return incoming->hello_deferred ? send_hello(incoming) : status;
 }
@@ -473,7 +508,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	listener->inflight_size += size;
 	if (message->kind == MESSAGE_REQUEST && message->ask.operation == OPERATION_CHANGES)
 		long_polls_add(&incoming->polls, message->request);
-	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused) {
+	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused && !incoming->remote) {
 		incoming->paused = true;
 		connection_pause_reading(incoming->connection, true);
 	}
@@ -481,7 +516,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 		message->kind == MESSAGE_ADMIN && !node_allows_verb(server->node, &incoming->who, message->admin.verb);
 	if (denied || !(restore_jobs_requested(server->restores, incoming->number, &incoming->who, message) ||
 			      crl_exchange_requested(server->own.crls, incoming->number, &incoming->who, message)))
-		node_requested(server->node, incoming->number, &incoming->who, message, server_time());
+		node_requested(server_node(server), incoming->number, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }
@@ -498,7 +533,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	if (incoming->node == 0) /* not in our map, or not any more: it may be yet */
 		return STATUS_OK;
 	if (!crl_exchange_from_peer(server->own.crls, incoming->node, message))
-		node_received(server->node, incoming->node, &incoming->who, message, server_time());
+		node_received(server_node(server), incoming->node, &incoming->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }
@@ -528,14 +563,14 @@ void listener_reply(struct listener *listener, uint64_t number, const struct mes
 	long_polls_remove(&incoming->polls, message->request);
 	answered(incoming);
 	relieve(listener);
-	enum status status = old_client_send(incoming->connection, incoming->old_level, message);
+	enum status status = incoming_send(incoming, message);
 	if (status == STATUS_OK || status == STATUS_CLOSED)
 		return;
 	/* An answer that carries data may be asked for again; what a write did must not be lost behind it. */
 	if (message->kind == MESSAGE_REPLY && message->reply.row_count > 0)
 		send_status(incoming, message->request, STATUS_BUSY, "the client is reading its replies too slowly");
 	else
-		connection_close(incoming->connection, "the client is not reading its replies");
+		incoming_close(incoming, "the client is not reading its replies");
 }
 
 static void on_closed(struct connection *connection, void *arg, enum status status, const char *why)
@@ -546,19 +581,58 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 	if (incoming->peer && incoming->who.role == PEER_NODE)
 		traffic_add(&listener->server->traffic, &incoming->who.place, connection);
 	if (refused && listener->refusals_logged++ < REFUSALS_LOGGED_MAX)
-		log_warn("connection refused", LOG_S("address", connection_address(connection)),
+		log_warn("connection refused", LOG_S("address", incoming_address(incoming)),
 			LOG_S("place", incoming->who.place.text), LOG_S("why", why));
 	else
-		log_debug("connection closed", LOG_S("address", connection_address(connection)),
+		log_debug("connection closed", LOG_S("address", incoming_address(incoming)),
 			LOG_S("place", incoming->who.place.text), LOG_S("why", why));
 	if (incoming->state == INCOMING_OPEN && !incoming->peer)
-		node_connection_closed(listener->server->node, incoming->number);
+		node_connection_closed(server_node(listener->server), incoming->number);
 	incoming_free(incoming);
 	if (status == STATUS_BUSY) /* its frame found no room */
 		relieve(listener);
 }
 
 static const struct connection_events incoming_events = { on_established, on_received, on_closed };
+
+/* --- Reactors --- */
+
+static enum status on_remote_received(void *arg, const struct message *message)
+{
+	return request(arg, message);
+}
+
+static void on_remote_read(void *arg, struct shared_read_cost cost)
+{
+	struct incoming *incoming = arg;
+	incoming->last_used = ++incoming->listener->use_clock;
+	node_count_shared_read(server_node(incoming->listener->server), &incoming->who, cost);
+}
+
+static void on_remote_closed(void *arg, enum status status, const char *why)
+{
+	on_closed(NULL, arg, status, why);
+}
+
+static void on_detached(struct connection *connection, void *arg)
+{
+	static const struct remote_events events = { on_remote_received, on_remote_read, on_remote_closed };
+	struct incoming *incoming = arg;
+	struct server *server = incoming->listener->server;
+	const struct remote_options options = { .who = incoming->who,
+		.old_level = incoming->old_level,
+		.output_size_max = server->limits.client_output,
+		.budget = &incoming->listener->budget,
+		.events = &events,
+		.owner = incoming };
+	incoming->remote = reactors_adopt(server->reactors, connection, &options);
+	if (incoming->remote) {
+		incoming->connection = NULL;
+		return;
+	}
+	on_closed(connection, incoming, STATUS_NO_MEMORY, "out of memory");
+	connection_free(connection);
+}
 
 /* --- accepting --------------------------------------------------------------------------------- */
 
@@ -655,7 +729,7 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 		struct incoming *incoming = listener->slots[i].incoming;
 		if (incoming && incoming->state == INCOMING_GREETING &&
 			now_ns - incoming->accepted_ns > (uint64_t)GREETING_TIMEOUT_MS * 1000000)
-			connection_close(incoming->connection, "timed out waiting for HELLO");
+			incoming_close(incoming, "timed out waiting for HELLO");
 	}
 }
 
@@ -768,13 +842,12 @@ void listener_judge_anew(struct listener *listener)
 		const char *why = server_revoked;
 		if (!incoming || incoming->identity == 0)
 			continue;
-		if (connection_revoked(incoming->connection, server->own.revocations) ||
+		if (incoming_revoked(incoming, server->own.revocations) ||
 			node_admits(server->node, &incoming->who, &why) != STATUS_OK || outgrown(incoming, &why)) {
 			log_warn("closing a connection that is no longer authorized",
-				LOG_S("address", connection_address(incoming->connection)),
-				LOG_S("place", incoming->who.place.text), LOG_S("name", incoming->who.name),
-				LOG_S("why", why));
-			connection_close(incoming->connection, why);
+				LOG_S("address", incoming_address(incoming)), LOG_S("place", incoming->who.place.text),
+				LOG_S("name", incoming->who.name), LOG_S("why", why));
+			incoming_close(incoming, why);
 		} else if (incoming->peer && incoming->state == INCOMING_OPEN) {
 			attribute(incoming);
 		}

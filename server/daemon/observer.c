@@ -109,7 +109,7 @@ static bool all_told(const struct observer *observer)
 
 static void begin_round(struct observer *observer)
 {
-	struct node *node = observer->server->node;
+	struct node *node = server_node(observer->server);
 	const struct cluster_map *map = node_map(node);
 	struct buffer *own;
 	if (!follow_map(observer, map)) {

@@ -43,7 +43,7 @@ static enum status ask(void *arg, const struct message *message)
 	if (!server->node || own->waiting.size > server->limits.client_output)
 		return STATUS_BUSY;
 	memcpy(own->who.issuer_spki_sha256, server->own.issuer_spki_sha256, 32); /* may have been renewed */
-	node_requested(server->node, own->connection, &own->who, message, server_time());
+	node_requested(server_node(server), own->connection, &own->who, message, server_time());
 	server_after(server);
 	return STATUS_OK;
 }
@@ -53,7 +53,7 @@ static bool read_now(
 {
 	struct own_client *own = arg;
 	memcpy(own->who.issuer_spki_sha256, own->server->own.issuer_spki_sha256, 32);
-	return own->server->node && node_read(own->server->node, &own->who, actor, key, map_epoch, read);
+	return own->server->node && node_read(server_node(own->server), &own->who, actor, key, map_epoch, read);
 }
 
 static void count_refusal(void *arg, enum client_refusal refusal)
@@ -65,7 +65,7 @@ static void count_refusal(void *arg, enum client_refusal refusal)
 	};
 	struct own_client *own = arg;
 	if (own->server->node)
-		node_count_refusal(own->server->node, layers[refusal]);
+		node_count_refusal(server_node(own->server), layers[refusal]);
 }
 
 /* --- answers ---------------------------------------------------------------------------------------------- */

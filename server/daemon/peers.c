@@ -198,7 +198,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	struct peer *peer = arg;
 	struct server *server = peer->peers->server;
 	if (peer->up && node_is_fence_notice(message)) {
-		node_received(server->node, peer->id, &peer->who, message, server_time());
+		node_received(server_node(server), peer->id, &peer->who, message, server_time());
 		server_after(server);
 		return STATUS_OK;
 	}
@@ -215,7 +215,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 	peer->backoff_ms = BACKOFF_FIRST_MS;
 	log_info("peer connected", LOG_U("node", peer->id), LOG_S("place", peer->place.text));
 	crl_exchange_peer_connected(server->own.crls, peer->id);
-	node_peer_connected(server->node, peer->id, server_time());
+	node_peer_connected(server_node(server), peer->id, server_time());
 	server_after(server);
 	return STATUS_OK;
 }
@@ -234,8 +234,8 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 	peer->connection = NULL;
 	peer->up = false;
 	if (status == STATUS_DENIED) /* at its address: its region's authority may be another than our map's by now */
-		node_stranger(peer->peers->server->node, server_time());
-	node_peer_disconnected(peer->peers->server->node, peer->id, server_time());
+		node_stranger(server_node(peer->peers->server), server_time());
+	node_peer_disconnected(server_node(peer->peers->server), peer->id, server_time());
 	server_after(peer->peers->server);
 	wait_to_dial(peer);
 }

@@ -71,7 +71,7 @@ static void place_of(void *arg, dom_bytes given, struct redis_placement *placeme
 	policy_describe(policy, &rules);
 	placement->may_read = policy_may_relay(policy, &site) && policy_may_read(policy, &site);
 	placement->may_write = policy_may_relay(policy, &site) && policy_may_write(policy, &site);
-	path_of(map, rtt_matrix_now(server->node), shard, (uint32_t)(region - map->regions), 0, &path);
+	path_of(map, rtt_matrix_now(server_node(server)), shard, (uint32_t)(region - map->regions), 0, &path);
 	placement->read_floor_us = floor_of(path.estimate.read_floor_us);
 	placement->write_floor_us = floor_of(path.estimate.write_floor_us);
 	add_copies(map, shard, placement);
@@ -146,7 +146,7 @@ static void tell(const struct server *server, uint32_t user_count)
 static uint64_t cluster_time_us(void *arg)
 {
 	const struct server *server = arg;
-	return node_cluster_time_us(server->node, server_time());
+	return node_cluster_time_us(server_node(server), server_time());
 }
 
 static bool has_transactions(void *arg)

@@ -76,6 +76,7 @@ static struct descriptor_demand current_demand(struct server *server)
 		.limit = descriptor_limit(),
 		.replicas = storage.replicas,
 		.journal_segments = storage.journal_segments,
+		.reserved = server->reactors ? server->config.reactors * REACTOR_DESCRIPTORS : 0,
 		.peers = nodes > 0 ? nodes - 1 : 0,
 		.http = server->web != NULL,
 		.redis = server->redis != NULL,
@@ -100,7 +101,8 @@ static void report_connections(struct resources *resources, bool starved)
 			"the file descriptor limit of %" PRIu64 " is too low for %" PRIu64 " replicas and %" PRIu64
 			" peers",
 			demand->limit, demand->replicas, demand->peers);
-	node_condition_set(resources->server->node, CONDITION_CONNECTION_LIMIT, detail[0] != '\0' ? detail : NULL);
+	node_condition_set(
+		server_node(resources->server), CONDITION_CONNECTION_LIMIT, detail[0] != '\0' ? detail : NULL);
 }
 
 static void report_log(struct resources *resources)
@@ -111,11 +113,11 @@ static void report_log(struct resources *resources)
 	if (changed_recently(&resources->dropped_lines, dropped) || log_queue_blocked()) {
 		snprintf(detail, sizeof(detail), "stderr is not accepting output; %" PRIu64 " log lines dropped",
 			unreported);
-		node_condition_set(resources->server->node, CONDITION_LOG_BLOCKED, detail);
+		node_condition_set(server_node(resources->server), CONDITION_LOG_BLOCKED, detail);
 	} else if (unreported > 0) {
 		log_warn("log lines were dropped while stderr was blocked", LOG_U("count", unreported));
 		resources->dropped_lines_logged = dropped;
-		node_condition_set(resources->server->node, CONDITION_LOG_BLOCKED, NULL);
+		node_condition_set(server_node(resources->server), CONDITION_LOG_BLOCKED, NULL);
 	}
 }
 

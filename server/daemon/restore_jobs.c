@@ -168,7 +168,7 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	struct restore_job *job = &entry->job;
 	struct backup_error error;
 	const struct node_time time = server_time();
-	const enum status status = node_restore_begin(server->node, &job->request, time, &job->access, &error);
+	const enum status status = node_restore_begin(server_node(server), &job->request, time, &job->access, &error);
 
 	server_after(server);
 	if (status == STATUS_BUSY || (status != STATUS_OK && time.now_ns < entry->patient_until_ns))

@@ -130,14 +130,14 @@ static void on_after(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	server->after_wanted = false;
 	if (node_has_gathered(server->node))
-		node_gathered(server->node, server_time());
+		node_gathered(server_node(server), server_time());
 	if (server->map_changed)
 		apply_map(server);
 	if (server->join)
 		join_wake(server->join);
 	if (server->flush_wanted && server->journal_thread && !journal_thread_busy(server->journal_thread)) {
 		server->flush_wanted = false;
-		if (node_flush_begin(server->node, &flush))
+		if (node_flush_begin(server_node(server), &flush))
 			journal_thread_begin(server->journal_thread, flush);
 	}
 	arm(server);
@@ -148,7 +148,7 @@ static void on_flushed(void *arg, struct journal_flush *flush, enum status statu
 	struct server *server = arg;
 	if (server->journal_thread) /* else the process ends */
 		histogram_add(&server->fsyncs, &histogram_times, journal_thread_took_ns(server->journal_thread) / 1000);
-	node_flush_end(server->node, flush, status, server_time());
+	node_flush_end(server_node(server), flush, status, server_time());
 	if (status == STATUS_NO_SPACE) {
 		struct timeval delay = { 0, NO_SPACE_RETRY_MS * 1000 };
 		server->flush_wanted = false; /* the retry asks again; each turn would be a busy loop */
@@ -178,7 +178,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	server->timer_ns = UINT64_MAX;
 	struct node_time time = server_time();
 	if (node_deadline(server->node) <= time.now_ns)
-		node_expired(server->node, time);
+		node_expired(server_node(server), time);
 	server_after(server);
 }
 
@@ -233,6 +233,20 @@ static void io_told(void *arg, uint64_t node, struct bytes status)
 	web_told(server->web, node, status);
 }
 
+/* A job's completion changes the node. */
+static void before_completion(void *server)
+{
+	(void)server_node(server);
+}
+
+static enum status start_pool(struct server *server, uint32_t threads, struct block_pool **pool)
+{
+	enum status status = block_pool_new(server->base, threads, pool);
+	if (status == STATUS_OK)
+		block_pool_before_done(*pool, before_completion, server);
+	return status;
+}
+
 static void io_block(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
 {
 	struct server *server = arg;
@@ -249,7 +263,7 @@ static void run_for_backup(
 	struct server *server, struct block_pool **pool, void (*job)(void *), void (*done)(void *), void *job_arg)
 {
 	if (!*pool && server->block_pool) {
-		if (block_pool_new(server->base, 1, pool) == STATUS_OK)
+		if (start_pool(server, 1, pool) == STATUS_OK)
 			block_pool_lower_priority(*pool);
 		else
 			log_warn("cannot start a thread for backups");
@@ -319,7 +333,7 @@ enum status server_admits(struct server *server, const struct certificate_name *
 	if (who->role == CERTIFICATE_ADMIN && node_directory(server->node)->epoch == 0 &&
 		!trust_admin_issuer(tls_context_store(server->tls), identity->issuer_spki_sha256, who, why))
 		return STATUS_DENIED;
-	return node_admits_counted(server->node, identity, why);
+	return node_admits_counted(server_node(server), identity, why);
 }
 
 enum status server_check_hello(struct server *server, const struct message_hello *hello, const char **why)
@@ -359,7 +373,7 @@ static void on_resign(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	struct node_time time = server_time();
-	bool resigned = node_resign(server->node, time);
+	bool resigned = node_resign(server_node(server), time);
 	server_after(server);
 	if (time.now_ns < server->resign_ns &&
 		(!resigned || listener_inflight(server->listener) > 0 || own_client_inflight(server->own_client) > 0))
@@ -561,7 +575,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 	memcpy(options.issuer_spki_sha256, server->own.issuer_spki_sha256, 32);
 	options.certificate_ends_s = server->own.ends_s;
 	options.certificate = ledger_certificate(server->tls);
-	enum status status = node_open(&options, &io, &server->node, &why);
+	enum status status = node_open(&options, &io, &server->mutable_node, &why);
 	if (status == STATUS_OK)
 		return true;
 	server->node = NULL;
@@ -611,13 +625,20 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	server->peers = peers_new(server);
 	if (!server->peers ||
 		journal_thread_new(server->base, on_flushed, server, &server->journal_thread) != STATUS_OK ||
-		block_pool_new(server->base, BLOCK_THREADS, &server->block_pool) != STATUS_OK)
+		start_pool(server, BLOCK_THREADS, &server->block_pool) != STATUS_OK)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008",
 			"cannot start worker threads; check the memory and thread limits (TasksMax=, ulimit -u)", "",
 			"");
 	set_limits(server);
 	if (!open_node(server, failure))
 		return false;
+	if (server->config.reactors > 1) {
+		server->reactors = reactors_new(server->base, server->node, server->config.reactors);
+		if (!server->reactors)
+			return server_fail(failure, EXIT_OTHER, "DOM-N008",
+				"cannot start the reactor threads; lower `reactors`, or raise the thread and file ",
+				"descriptor limits (TasksMax=, LimitNOFILE=)", "");
+	}
 	server->map_changed = true;
 	server_after(server);
 	server->join = join_begin(server);
@@ -710,7 +731,7 @@ void server_free(struct server *server)
 		struct block_pool *scans = server->background_pool;
 		server->block_pool = server->transfer_pool = server->background_pool = NULL;
 		block_pool_free(scans);
-		node_cancel_transfers(server->node);
+		node_cancel_transfers(server_node(server));
 		if (!block_pool_free_within(transfers, TRANSFERS_WAIT_MS))
 			log_warn("a backup target does not respond; stopping without waiting for it");
 		block_pool_free(pool);
@@ -727,12 +748,14 @@ void server_free(struct server *server)
 	server->own_client = NULL;
 	restore_jobs_free(server->restores);
 	join_free(server->join);
+	reactors_free(server->reactors);
+	server->reactors = NULL;
 	listener_free(server->listener);
 	peers_free(server->peers);
 	server->listener = NULL;
 	server->peers = NULL;
 	if (server->node)
-		node_close(server->node);
+		node_close(server_node(server));
 	struct event *const events[] = { server->after, server->timer, server->retry, server->resign,
 		server->signals[0], server->signals[1], server->signals[2], server->own.watch };
 	for (unsigned i = 0; i < sizeof(events) / sizeof(events[0]); i++)

@@ -11,6 +11,7 @@
 #include "config/server.h"
 #include "server/metrics/histogram.h"
 #include "server/node/node.h"
+#include "server/daemon/reactors.h"
 #include "server/daemon/server.h"
 #include "server/daemon/traffic.h"
 #include "wire/connection.h"
@@ -50,13 +51,23 @@ struct own_certificate { /* what server->tls shows; certificates.c */
 	uint64_t reminder_ns; /* when the log is told again what will end */
 };
 
+/* Makes the compiler reject a change to the node that skips server_node(). Code without reactors may define it empty.
+ */
+#ifndef SERVER_NODE_CONST
+#define SERVER_NODE_CONST const
+#endif
+
 struct server {
 	struct server_config config;
 	struct server_limits limits;
 	struct event_base *base;
 	struct tls_context *tls;
 	struct own_certificate own;
-	struct node *node;
+	union {
+		SERVER_NODE_CONST struct node *node; /* To change it, use server_node(). */
+		struct node *mutable_node;	     /* For server_node(), and to open and close it. */
+	};
+	struct reactors *reactors; /* NULL with `reactors: 1`. */
 	struct listener *listener;
 	struct peers *peers;
 	struct own_client *own_client;	    /* NULL: there is no door that needs one */
@@ -85,6 +96,14 @@ struct server {
 	struct web *web;		   /* NULL: http.listen is off */
 	struct trace_sender *trace_sender; /* NULL: trace.collector is off */
 };
+
+/* The node, which no reactor reads until the current callback has returned. Do not keep the pointer longer. */
+static inline struct node *server_node(const struct server *server)
+{
+	if (server->reactors)
+		reactors_exclude(server->reactors);
+	return server->mutable_node;
+}
 
 struct node_time server_time(void);		 /* a fresh read of both clocks */
 void server_after(struct server *server);	 /* after any node_* call: once, at the end of this turn of the loop */

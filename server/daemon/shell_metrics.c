@@ -104,10 +104,11 @@ struct buffer *shell_metrics(struct server *server, bool open)
 	metrics_family(&metrics, METRIC_REDIS_UNKNOWN);
 	for (size_t i = 0; i < REDIS_COMMAND_FAMILIES; i++)
 		metrics_add(&metrics, (double)redis->unknown[i], "family", redis_command_families[i], NULL);
-	node_metrics(server->node, server_time(), &metrics);
+	node_metrics(server_node(server), server_time(), &metrics);
 	peers_metrics(server, &metrics);
 	resources_metrics(server->resources, &metrics);
 	loop_probe_metrics(server->loop_probe, &metrics);
+	reactors_metrics(server->reactors, &metrics);
 	metrics_end(&metrics);
 	if (!text_full(&metrics.text)) /* cut, it would lie */
 		page = buffer_copy(bytes_of(text, metrics.text.size));

@@ -56,7 +56,7 @@ static void report_failure(struct trace_sender *sender, const struct otlp_result
 	else
 		snprintf(detail, sizeof(detail), "the trace collector returned HTTP %ld%s", status,
 			status == 401 || status == 403 ? "; check the credentials in trace.headers" : "");
-	node_condition_set(sender->server->node, CONDITION_TRACE_EXPORT, detail);
+	node_condition_set(server_node(sender->server), CONDITION_TRACE_EXPORT, detail);
 	if (now_ns < sender->next_log_ns)
 		return;
 	sender->next_log_ns = now_ns + (uint64_t)LOG_INTERVAL_S * 1000000000;
@@ -66,7 +66,7 @@ static void report_failure(struct trace_sender *sender, const struct otlp_result
 
 static void finish_batch(struct trace_sender *sender, uint64_t lost)
 {
-	spans_lost(sender->server->node, lost < sender->span_count ? (uint32_t)lost : sender->span_count);
+	spans_lost(server_node(sender->server), lost < sender->span_count ? (uint32_t)lost : sender->span_count);
 	sender->span_count = 0;
 	sender->attempts = 0;
 }
@@ -77,7 +77,7 @@ static void handle_result(struct trace_sender *sender, const struct otlp_result 
 
 	sender->in_flight = false;
 	if (accepted && result->rejected_spans == 0)
-		node_condition_set(sender->server->node, CONDITION_TRACE_EXPORT, NULL);
+		node_condition_set(server_node(sender->server), CONDITION_TRACE_EXPORT, NULL);
 	else
 		report_failure(sender, result);
 	if (accepted) {
@@ -96,7 +96,7 @@ static void send_batch(struct trace_sender *sender)
 
 	if (sender->span_count == 0) {
 		text_init(&sender->batch, sender->batch_memory, sizeof(sender->batch_memory));
-		sender->span_count = spans_take(sender->server->node, &sender->batch);
+		sender->span_count = spans_take(server_node(sender->server), &sender->batch);
 	}
 	if (sender->span_count == 0)
 		return;

@@ -76,7 +76,7 @@ static unsigned show_live(void *arg, struct http_check checks[HTTP_CHECKS_MAX])
 static unsigned show_ready(void *arg, const char *policy, struct http_check checks[HTTP_CHECKS_MAX])
 {
 	struct server *server = ((struct web *)arg)->server;
-	struct node_service service = node_service(server->node, server_time(), policy);
+	struct node_service service = node_service(server_node(server), server_time(), policy);
 	int64_t now_s = (int64_t)(clock_wall_us() / 1000000);
 	check(&checks[0], "certificate", server->own.ends_s > now_s, "this node's certificate has expired");
 	check(&checks[1], "map", service.epoch > 0, "this node has not joined a cluster yet");

@@ -24,6 +24,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"How late the event loop ran a 10 ms timer. Requests and lease renewals wait as long")                 \
 	X(LOOP_DELAY_MAX, "loop_delay_max_seconds", GAUGE, "seconds", "",                                              \
 		"Longest event-loop delay since the process started")                                                  \
+	X(REACTOR_REQUESTS, "reactor_requests", COUNTER, "", "reactor result",                                         \
+		"Requests that each reactor thread answered or forwarded to the main loop; none with `reactors: 1`")   \
 	X(MAP_EPOCH, "map_epoch", GAUGE, "", "",                                                                       \
 		"Epoch of this node's cluster map; 0 until the node belongs to a cluster")                             \
 	X(RULES_SEQUENCE, "rules_sequence", GAUGE, "", "",                                                             \

@@ -333,6 +333,7 @@ static inline void pending_answered(struct pending *pending, enum status status)
 }
 
 /* gateway.c */
+bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask);
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, const struct driver_outcome *outcome);

@@ -167,6 +167,8 @@ bool driver_may_read(const struct driver *driver, uint64_t now_ns);
 /* No entry that is not applied writes a key with this hash: in the same turn its row may be read and, if a clock that
  * is read after that lets driver_may_read say yes, shown. */
 bool driver_key_settled(struct driver *driver, uint64_t key_hash);
+/* True after the first lease read. From then on driver_key_settled() changes nothing. */
+bool driver_tracks_keys(const struct driver *driver);
 /* Our clock's instant before which all that was acknowledged anywhere is applied here, as the last round of ReadIndex
  * told; 0: none did yet. driver_refresh wants another such round. */
 uint64_t driver_fresh_ns(const struct driver *driver);

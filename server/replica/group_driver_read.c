@@ -53,6 +53,11 @@ void driver_pending_unknown(struct driver *driver, uint64_t upto)
 		driver->hold_all = upto;
 }
 
+bool driver_tracks_keys(const struct driver *driver)
+{
+	return driver->hold_slots != NULL;
+}
+
 static bool slots_make(struct driver *driver)
 {
 	if (driver->hold_slots)

@@ -189,3 +189,13 @@ bool node_access_reads_at_once(const struct node *node, const struct dom_actor *
 		access_caller_of(table, bytes_text(named ? actor->principal : PRINCIPAL_NODE_NAME));
 	return (access_rights(&caller, key) & ACCESS_READ) != 0;
 }
+
+bool node_access_passes(const struct node *node, const struct peer_identity *who, const struct message_request *ask)
+{
+	char principal[PRINCIPAL_TEXT_MAX];
+
+	if (node_map_in_force(node)->access.changed_epoch == 0)
+		return true;
+	node_access_principal(node, who, principal);
+	return node_rate_is_unlimited(node, principal) && judge(node, principal, ask).missing == 0;
+}

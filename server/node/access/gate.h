@@ -61,5 +61,7 @@ struct map_feed *node_access_feed(struct node *node, const struct peer_identity 
 bool node_access_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void node_access_metrics(const struct node *node, struct metrics *metrics);
+/* Whether node_access_refuses() would let a client's own request through with nothing to charge or record. */
+bool node_access_passes(const struct node *node, const struct peer_identity *who, const struct message_request *ask);
 
 #endif

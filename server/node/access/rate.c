@@ -19,12 +19,8 @@ static bool has_limits(struct node_rate *rate, const struct access_table *table)
 	return rate->has_limits;
 }
 
-struct rate_limit node_rate_limit(struct node *node, const char *principal)
+static struct rate_limit limit_of(const struct access_table *table, const char *principal)
 {
-	const struct access_table *table = &node_map_in_force(node)->access;
-
-	if (!has_limits(&node->rate, table))
-		return (struct rate_limit){ 0 };
 	const struct access_caller caller = access_caller_of(table, bytes_text(principal));
 	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
 		if (caller.entries[i] == NULL)
@@ -34,6 +30,21 @@ struct rate_limit node_rate_limit(struct node *node, const char *principal)
 			return (struct rate_limit){ record.rate, record.burst };
 	}
 	return (struct rate_limit){ table->settings.rate, table->settings.burst };
+}
+
+struct rate_limit node_rate_limit(struct node *node, const char *principal)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	return has_limits(&node->rate, table) ? limit_of(table, principal) : (struct rate_limit){ 0 };
+}
+
+bool node_rate_is_unlimited(const struct node *node, const char *principal)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+
+	return (node->rate.scanned_epoch == table->changed_epoch && !node->rate.has_limits) ||
+	       limit_of(table, principal).rate == 0;
 }
 
 static uint64_t take_tokens(

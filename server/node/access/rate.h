@@ -18,6 +18,7 @@ struct node_rate {
 
 /* The principal's own limit, else that of client:NAME, else the table's default. */
 struct rate_limit node_rate_limit(struct node *node, const char *principal);
+bool node_rate_is_unlimited(const struct node *node, const char *principal);
 /* Returns 0, or the nanoseconds after which the principal may try again. `limit` is from node_rate_limit(). */
 uint64_t node_rate_admit(
 	struct node *node, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns);

@@ -21,6 +21,9 @@ void access_log_run(struct node *node);	  /* At the end of each event-loop itera
 uint64_t access_log_deadline(const struct node *node);
 void access_log_metrics(const struct node *node, struct metrics *metrics);
 
+/* False if the policy's requests are recorded, or if the logs have not caught up with the map. */
+bool access_log_is_off(const struct node *node, uint64_t policy);
+
 /* These two enclose the handling of a client's request. If the first returns false, it has answered the request. */
 bool access_log_begin(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message) MUST;

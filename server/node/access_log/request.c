@@ -37,6 +37,14 @@ static bool find_log(struct node *node, uint64_t policy, struct policy_log **log
 	return true;
 }
 
+bool access_log_is_off(const struct node *node, uint64_t policy)
+{
+	if (node->access_logs == NULL)
+		return true;
+	const struct policy_log *log = logs_find(node->access_logs, policy);
+	return node->access_logs->map_epoch == node_map_in_force(node)->epoch && (log == NULL || !log->enabled);
+}
+
 static bool takes_records(const struct policy_log *log)
 {
 	return !policy_log_is_full(log) && (log->ready || log->state != LOG_OPEN);

@@ -97,6 +97,11 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 	return true;
 }
 
+bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask)
+{
+	return keys_fit(map, shard, ask);
+}
+
 /* A former home may send a subject's keys to its present one, as in a move, but it may not read them there. */
 static bool restores_moved_subject(const struct cluster_map *map, const struct subject_route *route,
 	const struct peer_identity *who, const struct message_request *ask)
@@ -335,6 +340,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		node_touch(node, hosted);
 }
 
+/* A new check that applies to a GET also belongs in shared_read.c. */
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {

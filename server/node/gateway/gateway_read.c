@@ -18,6 +18,7 @@
 #include "base/hash.h"
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
+#include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/scan_page.h"
 #include "wire/txn.h"
 
@@ -641,19 +642,12 @@ static void read_begin(struct node *node, struct hosted *hosted, struct pending 
 
 /* --- at once ------------------------------------------------------------------------------------------------ */
 
-struct at_once {
-	enum status status; /* OK, NOT_FOUND */
-	struct buffer *row; /* the caller's reference; NULL: there is none */
-	struct stored_value value;
-	uint64_t index, read_ns;
-};
-
 /* Most strong reads of a key need no slot, no second look and no wait: nothing that writes the key is under way, its
  * row is in memory, no fence is about it, and the lease still stands by a clock read after all that. The lease cannot
  * have lapsed and come again in between: that takes a message, and this is one turn. False: the long way, which also
  * says what is wrong. */
-static bool read_at_once(
-	struct node *node, struct hosted *hosted, struct bytes key, uint64_t asked_ns, struct at_once *out)
+bool read_at_once(
+	const struct node *node, const struct hosted *hosted, struct bytes key, uint64_t asked_ns, struct at_once *out)
 {
 	struct command fence;
 

@@ -282,7 +282,7 @@ static void test_mistakes(void **state)
 			":4:8: '11s' is not a duration from 200ms to 10s; write a number with us, ms, s or m" },
 		{ "heartbeat: 600ms\n", ":4:12: heartbeat is more than half of lease, so one lost message would let "
 					"leases expire; lower heartbeat or raise lease" },
-		{ "reactors: 2\n", ":4:11: only one reactor is supported; write 1, or omit the setting" },
+		{ "reactors: 65\n", ":4:11: '65' is not a number from 1 to 64" },
 		{ "reactors: many\n", ":4:11: 'many' is not a number from 1 to 64" },
 		{ "http: { listen: 7471 }\n",
 			":4:17: '7471' is not an address; write host:port, like n1.example.net:7470" },

@@ -5,6 +5,8 @@
 
 #include <event2/event.h>
 
+#define SERVER_NODE_CONST /* Tests change the node directly. */
+
 #include "server/daemon/listener.h"
 #include "server/daemon/server.h"
 #include "server/daemon/server_internal.h"

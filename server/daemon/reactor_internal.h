@@ -1,0 +1,115 @@
+/* What the main loop (reactors.c) and a reactor's thread (reactor_thread.c) share.
+ *
+ * A connection's letters travel in order: ADOPT, then REQUEST, READS and REPLY, perhaps CLOSE, then CLOSED and RELEASE.
+ * The reactor sends nothing after CLOSED, and the main loop nothing after RELEASE, so the reactor then frees the
+ * `struct remote`. The four control letters are part of that struct, so closing needs no memory. */
+#ifndef DOMICILE_SERVER_DAEMON_REACTOR_INTERNAL_H
+#define DOMICILE_SERVER_DAEMON_REACTOR_INTERNAL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "server/daemon/long_polls.h"
+#include "server/daemon/mailbox.h"
+#include "server/daemon/reactors.h"
+
+enum { CLOSE_REASON_SIZE = 256 };
+
+enum letter_kind {
+	LETTER_REQUEST, /* To the main loop, with an encoded message. */
+	LETTER_READS,	/* To the main loop, with an array of struct answered_read. */
+	LETTER_REPLY,	/* To the reactor, with an encoded message. */
+	LETTER_ADOPT,
+	LETTER_CLOSE,
+	LETTER_CLOSED,
+	LETTER_RELEASE,
+	LETTER_STOP,
+};
+
+struct letter {
+	struct list link;
+	enum letter_kind kind;
+	struct remote *remote; /* NULL for READS and STOP. */
+	size_t size;	       /* Bytes that follow this struct. Only the first three kinds have any. */
+};
+
+struct answered_read {
+	struct remote *remote;
+	struct shared_read_cost cost;
+};
+
+struct remote {
+	/* Constant. */
+	struct reactor *reactor;
+	struct remote_options options;
+	struct x509_st *certificate, *issuer;
+
+	/* Each belongs to whoever holds its letter. */
+	struct letter adopt, close, closed, release;
+	char close_why[CLOSE_REASON_SIZE], closed_why[CLOSE_REASON_SIZE];
+	enum status closed_status;
+
+	atomic_bool closing;   /* Set by the main loop. No request is served after that. */
+	_Atomic size_t memory; /* connection_memory(), kept current by the reactor. */
+	_Atomic size_t queued; /* Bytes of REPLY letters. */
+
+	/* The reactor's. */
+	struct list link;
+	struct connection *connection; /* NULL once it is closed. */
+	uint32_t inflight;	       /* Forwarded requests without a reply, including `polls`. */
+	struct long_polls polls;
+};
+
+struct reactor {
+	/* Constant while the thread runs. */
+	struct reactors *all;
+	struct event_base *base;
+	struct mailbox *to_main, *to_reactor;
+	pthread_t thread;
+	bool started;
+
+	/* The main loop's. */
+	uint32_t connections;
+	uint64_t reads, forwarded; /* Requests that the reactor answered, and that it passed on. */
+	struct letter stop;
+
+	_Atomic size_t backlog; /* Bytes of REQUEST and READS letters. */
+	pthread_mutex_t mutex;
+	pthread_cond_t drained; /* Signalled when `backlog` has shrunk or `stopping` is set. */
+	bool stopping;		/* Under the mutex. */
+
+	/* The reactor's. */
+	struct list remotes;
+	struct letter *report; /* The READS letter being filled, or NULL. */
+	struct event *report_timer;
+	struct codec_scratch scratch;
+};
+
+struct reactors {
+	const struct node *node;
+	pthread_rwlock_t node_lock; /* Shared while a reactor reads the node; exclusive while it is changed. */
+
+	/* The main loop's. */
+	bool excluding; /* It holds `node_lock`. */
+	struct event *admit_event;
+	struct codec_scratch scratch;
+	uint32_t count;
+	struct reactor at[];
+};
+
+static inline struct bytes letter_bytes(const struct letter *letter)
+{
+	return bytes_of(letter + 1, letter->size);
+}
+
+static inline size_t letter_memory(const struct letter *letter)
+{
+	return sizeof(*letter) + letter->size;
+}
+
+bool reactor_thread_start(struct reactor *reactor) MUST;
+/* These run on the reactor's thread, or on the main loop after it has ended. */
+void reactor_receive(void *reactor, struct list *batch);
+void remote_free(struct remote *remote);
+
+#endif

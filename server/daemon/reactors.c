@@ -1,0 +1,293 @@
+/* The main loop's side of the reactors; see reactors.h and reactor_internal.h. */
+#define _GNU_SOURCE /* pthread_rwlockattr_setkind_np */
+#include "server/daemon/reactors.h"
+
+#include <assert.h>
+#include <event2/event.h>
+#include <openssl/x509.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/daemon/reactor_internal.h"
+#include "server/metrics/metrics.h"
+#include "wire/revocations.h"
+
+enum { SMALL_REPLY_SIZE = 1024 }; /* Bytes. INFLIGHT_MAX bounds these, so they are never refused. */
+
+/* --- The node's lock --- */
+
+void reactors_exclude(struct reactors *reactors)
+{
+	if (reactors->excluding)
+		return;
+	pthread_rwlock_wrlock(&reactors->node_lock);
+	reactors->excluding = true;
+	event_active(reactors->admit_event, EV_TIMEOUT, 0);
+}
+
+static void admit_readers(struct reactors *reactors)
+{
+	if (reactors->excluding)
+		pthread_rwlock_unlock(&reactors->node_lock);
+	reactors->excluding = false;
+}
+
+static void on_admit(evutil_socket_t fd, short what, void *arg)
+{
+	(void)fd;
+	(void)what;
+	admit_readers(arg);
+}
+
+/* --- Connections --- */
+
+struct remote *reactors_adopt(
+	struct reactors *reactors, struct connection *connection, const struct remote_options *options)
+{
+	struct remote *remote = calloc(1, sizeof(*remote));
+	struct reactor *reactor = &reactors->at[0];
+
+	if (remote == NULL)
+		return NULL;
+	for (uint32_t i = 1; i < reactors->count; i++)
+		if (reactors->at[i].connections < reactor->connections)
+			reactor = &reactors->at[i];
+	reactor->connections++;
+	remote->reactor = reactor;
+	remote->options = *options;
+	remote->connection = connection;
+	remote->certificate = tls_peer_certificate(connection_tls(connection));
+	remote->issuer = tls_peer_issuer(connection_tls(connection));
+	X509_up_ref(remote->certificate);
+	X509_up_ref(remote->issuer);
+	remote->adopt = (struct letter){ .kind = LETTER_ADOPT, .remote = remote };
+	remote->close = (struct letter){ .kind = LETTER_CLOSE, .remote = remote };
+	remote->closed = (struct letter){ .kind = LETTER_CLOSED, .remote = remote };
+	remote->release = (struct letter){ .kind = LETTER_RELEASE, .remote = remote };
+	list_init(&remote->link);
+	mailbox_add(reactor->to_reactor, &remote->adopt.link);
+	return remote;
+}
+
+static bool has_room(const struct remote *remote, size_t size)
+{
+	const struct connection_budget *budget = remote->options.budget;
+
+	return remote->queued + size <= remote->options.output_size_max && budget->used + size <= budget->max;
+}
+
+enum status remote_send(struct remote *remote, const struct message *reply)
+{
+	uint8_t small[SMALL_REPLY_SIZE];
+	struct packer packer;
+
+	if (remote->closing)
+		return STATUS_CLOSED;
+	pack_init(&packer, small, sizeof(small));
+	message_encode(reply, &packer);
+	const size_t size = packer.size;
+	if (packer.overflow && remote->queued > 0 && !has_room(remote, size))
+		return STATUS_BUSY;
+	struct letter *letter = malloc(sizeof(*letter) + size);
+	if (letter == NULL)
+		return STATUS_NO_MEMORY;
+	*letter = (struct letter){ .kind = LETTER_REPLY, .remote = remote, .size = size };
+	if (packer.overflow) {
+		pack_init(&packer, (uint8_t *)(letter + 1), size);
+		message_encode(reply, &packer);
+	} else {
+		memcpy(letter + 1, small, size);
+	}
+	remote->queued += size;
+	remote->options.budget->used += size;
+	mailbox_add(remote->reactor->to_reactor, &letter->link);
+	return STATUS_OK;
+}
+
+void remote_close(struct remote *remote, const char *why)
+{
+	if (atomic_exchange(&remote->closing, true))
+		return;
+	snprintf(remote->close_why, sizeof(remote->close_why), "%s", why);
+	mailbox_add(remote->reactor->to_reactor, &remote->close.link);
+}
+
+size_t remote_memory(const struct remote *remote)
+{
+	return remote->memory + remote->queued;
+}
+
+bool remote_revoked(const struct remote *remote, const struct revocations *revocations)
+{
+	return revocations_hold(revocations, remote->certificate, remote->issuer);
+}
+
+/* --- Letters from a reactor --- */
+
+static void handle_request(struct reactor *reactor, const struct letter *letter)
+{
+	struct remote *remote = letter->remote;
+	struct message message;
+
+	if (!remote->closing) {
+		enum status status = message_decode(letter_bytes(letter), &reactor->all->scratch, &message);
+
+		if (status == STATUS_OK)
+			status = remote->options.events->received(remote->options.owner, &message);
+		if (status != STATUS_OK)
+			remote_close(remote, "the receiver rejected a message");
+	}
+	reactor->forwarded++;
+}
+
+static void handle_reads(struct reactor *reactor, const struct letter *letter)
+{
+	const struct answered_read *reads = (const void *)(letter + 1);
+	const size_t count = letter->size / sizeof(*reads);
+
+	for (size_t i = 0; i < count; i++)
+		reads[i].remote->options.events->read(reads[i].remote->options.owner, reads[i].cost);
+	reactor->reads += count;
+}
+
+static void handle_closed(struct reactor *reactor, struct remote *remote)
+{
+	remote->closing = true;
+	remote->options.events->closed(remote->options.owner, remote->closed_status, remote->closed_why);
+	reactor->connections--;
+	mailbox_add(reactor->to_reactor, &remote->release.link);
+}
+
+static void receive(void *arg, struct list *batch)
+{
+	struct reactor *reactor = arg;
+	size_t drained = 0;
+
+	for (struct list *link; (link = list_pop_front(batch)) != NULL;) {
+		struct letter *letter = LIST_ENTRY(link, struct letter, link);
+
+		if (letter->kind == LETTER_CLOSED) {
+			handle_closed(reactor, letter->remote);
+			continue;
+		}
+		if (letter->kind == LETTER_REQUEST)
+			handle_request(reactor, letter);
+		else
+			handle_reads(reactor, letter);
+		drained += letter_memory(letter);
+		free(letter);
+	}
+	pthread_mutex_lock(&reactor->mutex);
+	reactor->backlog -= drained;
+	pthread_cond_signal(&reactor->drained);
+	pthread_mutex_unlock(&reactor->mutex);
+}
+
+void reactors_metrics(const struct reactors *reactors, struct metrics *metrics)
+{
+	metrics_family(metrics, METRIC_REACTOR_REQUESTS);
+	for (uint32_t i = 0; reactors != NULL && i < reactors->count; i++) {
+		const struct reactor *reactor = &reactors->at[i];
+		char number[16];
+
+		snprintf(number, sizeof(number), "%u", i);
+		metrics_add(metrics, (double)reactor->reads, "reactor", number, "result", "answered", NULL);
+		metrics_add(metrics, (double)reactor->forwarded, "reactor", number, "result", "forwarded", NULL);
+	}
+}
+
+/* --- Starting and stopping --- */
+
+static bool start_reactor(struct reactors *reactors, struct reactor *reactor, struct event_base *main_base)
+{
+	reactor->all = reactors;
+	reactor->stop.kind = LETTER_STOP;
+	list_init(&reactor->remotes);
+	pthread_mutex_init(&reactor->mutex, NULL);
+	pthread_cond_init(&reactor->drained, NULL);
+	reactor->base = event_base_new();
+	if (reactor->base == NULL)
+		return false;
+	reactor->to_main = mailbox_new(reactor->base, main_base, receive, reactor);
+	reactor->to_reactor = mailbox_new(main_base, reactor->base, reactor_receive, reactor);
+	reactor->started = reactor->to_main != NULL && reactor->to_reactor != NULL && reactor_thread_start(reactor);
+	return reactor->started;
+}
+
+struct reactors *reactors_new(struct event_base *base, const struct node *node, uint32_t count)
+{
+	struct reactors *reactors = calloc(1, sizeof(*reactors) + count * sizeof(struct reactor));
+	pthread_rwlockattr_t attributes;
+
+	if (reactors == NULL)
+		return NULL;
+	reactors->node = node;
+	/* By default, overlapping readers could keep the main loop out for ever. */
+	pthread_rwlockattr_init(&attributes);
+	pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+	pthread_rwlock_init(&reactors->node_lock, &attributes);
+	pthread_rwlockattr_destroy(&attributes);
+	reactors->admit_event = event_new(base, -1, 0, on_admit, reactors);
+	bool started = reactors->admit_event != NULL;
+	while (started && reactors->count < count)
+		started = start_reactor(reactors, &reactors->at[reactors->count++], base);
+	if (started)
+		return reactors;
+	reactors_free(reactors);
+	return NULL;
+}
+
+static void stop_thread(struct reactor *reactor)
+{
+	pthread_mutex_lock(&reactor->mutex);
+	reactor->stopping = true;
+	pthread_cond_signal(&reactor->drained);
+	pthread_mutex_unlock(&reactor->mutex);
+	mailbox_add(reactor->to_reactor, &reactor->stop.link);
+	mailbox_flush(reactor->to_reactor);
+	pthread_join(reactor->thread, NULL);
+}
+
+static void free_reactor(struct reactor *reactor)
+{
+	struct list rest;
+
+	list_init(&rest);
+	mailbox_free(reactor->to_reactor, &rest);
+	assert(list_empty(&rest)); /* STOP was the last letter. */
+	mailbox_free(reactor->to_main, &rest);
+	for (struct list *link; (link = list_pop_front(&rest)) != NULL;) {
+		struct letter *letter = LIST_ENTRY(link, struct letter, link);
+
+		if (letter->kind != LETTER_CLOSED)
+			free(letter);
+	}
+	LIST_EACH_SAFE(link, &reactor->remotes)
+	{
+		remote_free(LIST_ENTRY(link, struct remote, link));
+	}
+	free(reactor->report);
+	if (reactor->report_timer != NULL)
+		event_free(reactor->report_timer);
+	if (reactor->base != NULL)
+		event_base_free(reactor->base);
+	pthread_cond_destroy(&reactor->drained);
+	pthread_mutex_destroy(&reactor->mutex);
+}
+
+void reactors_free(struct reactors *reactors)
+{
+	if (reactors == NULL)
+		return;
+	admit_readers(reactors);
+	for (uint32_t i = 0; i < reactors->count; i++) {
+		if (reactors->at[i].started)
+			stop_thread(&reactors->at[i]);
+		free_reactor(&reactors->at[i]);
+	}
+	if (reactors->admit_event != NULL)
+		event_free(reactors->admit_event);
+	pthread_rwlock_destroy(&reactors->node_lock);
+	free(reactors);
+}

@@ -1,0 +1,58 @@
+/* Threads that serve the native port's client connections when `reactors` is above 1. They encrypt, frame, decode and
+ * answer simple reads, and pass all other requests to the main loop. This is the main loop's side of them: every
+ * function and callback here runs on it. See docs/internals/threads.md. */
+#ifndef DOMICILE_SERVER_DAEMON_REACTORS_H
+#define DOMICILE_SERVER_DAEMON_REACTORS_H
+
+#include "server/node/gateway/shared_read.h"
+#include "wire/connection.h"
+
+enum {
+	INFLIGHT_MAX = 256, /* A connection with this many unanswered requests is not read. */
+	INFLIGHT_RESUME = 192,
+	REACTOR_DESCRIPTORS = 5, /* For each thread: libevent's three, and two mailboxes. */
+};
+
+struct metrics;
+struct reactors;
+struct remote; /* A connection that a reactor serves. */
+
+/* `owner` is the value passed to reactors_adopt(). */
+struct remote_events {
+	/* A status other than OK closes the connection. */
+	enum status (*received)(void *owner, const struct message *message);
+	/* The reactor has answered a read by itself. */
+	void (*read)(void *owner, struct shared_read_cost cost);
+	/* The last call for a connection. Its `struct remote` must not be used afterwards. */
+	void (*closed)(void *owner, enum status status, const char *why);
+};
+
+/* Starts the threads. Returns NULL on failure. */
+struct reactors *reactors_new(struct event_base *base, const struct node *node, uint32_t count) MUST;
+/* Sends queued replies as far as the sockets take them, ends the threads and drops their connections without
+ * callbacks. Accepts NULL. */
+void reactors_free(struct reactors *reactors);
+/* Keeps the reactors from reading the node until the events that are ready now have run. Call it before each change. */
+void reactors_exclude(struct reactors *reactors);
+/* Accepts NULL. */
+void reactors_metrics(const struct reactors *reactors, struct metrics *metrics);
+
+struct remote_options {
+	struct peer_identity who;
+	uint8_t old_level;		  /* See old_client_level(). */
+	size_t output_size_max;		  /* Bytes of replies that may wait for the reactor. */
+	struct connection_budget *budget; /* Waiting replies are charged to it. */
+	const struct remote_events *events;
+	void *owner;
+};
+/* Gives a detached connection to the reactor that has the fewest. On NULL it stays the caller's. */
+struct remote *reactors_adopt(
+	struct reactors *reactors, struct connection *connection, const struct remote_options *options) MUST;
+
+/* These correspond to the functions of wire/connection.h. Each request must get exactly one reply. */
+enum status remote_send(struct remote *remote, const struct message *reply) MUST;
+void remote_close(struct remote *remote, const char *why);
+size_t remote_memory(const struct remote *remote);
+bool remote_revoked(const struct remote *remote, const struct revocations *revocations);
+
+#endif
