@@ -168,7 +168,8 @@ DOM_MUST dom_call *dom_upload_abort(dom_upload *upload);
 DOM_MUST dom_download *dom_download_new(dom_client *client, dom_bytes key, const dom_options *options);
 /* Row 0 has the first piece of the range, verified by its checksum; dom_call_more: the range goes on after it. The rest
  * is read ahead. A range is cut off at the end of the value, and length 0 gives only version, expiry time and size.
- * All reads of a download return one version. DOM_CONFLICT: that has been replaced, and its chunks are gone. */
+ * A failed read may be repeated. All reads of a download return one version. DOM_CONFLICT: that has been replaced, and
+ * its chunks are gone. */
 DOM_MUST dom_call *dom_download_read(dom_download *download, uint64_t offset, uint64_t length);
 DOM_API void dom_download_free(dom_download *download);		  /* An open call goes on to its end. */
 DOM_API uint64_t dom_call_size(const dom_call *call, size_t row); /* Bytes of the row's whole value. */

@@ -132,13 +132,19 @@ static bool open_chunk(struct dom_download *download, struct dom_call *call, str
 			stream_wait(stream, call);
 		return false;
 	}
-	if (!answered)
-		stream_end_like(call, get);
-	else if (get->status == DOM_NOT_FOUND)
+	if (!answered) { /* It leaves the window, so that the read can be repeated. */
+		atomic_fetch_add_explicit(&request->call->refs, 1, memory_order_relaxed);
+		dom_call *failed = request->call;
+		stream_pop(stream);
+		download->first++;
+		stream_end_like(call, failed);
+		call_unref(failed);
+	} else if (get->status == DOM_NOT_FOUND) {
 		call_end(call, STATUS_CONFLICT,
 			"the value was overwritten, deleted or expired during the download; start a new one");
-	else
+	} else {
 		call_end(call, STATUS_INVALID, "the value failed its checksum; write it again, or restore it");
+	}
 	return false;
 }
 

@@ -5,7 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client/upload.h"
 #include "server/http/range.h"
+#include "wire/large.h"
+
+#define CONTENT_TYPE "application/octet-stream"
 
 bool kv_stream_admit(struct http *http, struct visit *visit)
 {
@@ -30,8 +34,10 @@ struct kv_upload {
 
 static void end_upload(struct kv_upload *stream, dom_call *call)
 {
-	if (stream->upload != NULL)
+	if (stream->upload != NULL) {
+		upload_set_condition(stream->upload, NULL, NULL); /* Its argument is about to be freed. */
 		dom_call_free(dom_upload_abort(stream->upload));
+	}
 	if (stream->visit != NULL)
 		stream->http->streams--;
 	stream->uploaded(stream->arg, call);
@@ -133,7 +139,7 @@ static void end_download(void *arg)
 	free(stream);
 }
 
-static void send_head(struct kv_download *stream)
+static void add_fields(const struct kv_download *stream)
 {
 	char text[80];
 
@@ -143,9 +149,6 @@ static void send_head(struct kv_download *stream)
 		visit_field(stream->visit, "Content-Range", text);
 	}
 	visit_field(stream->visit, "Cache-Control", "no-store");
-	stream->http->answers.good++;
-	visit_answer_in_pieces(stream->visit, stream->status, "application/octet-stream", stream->range.length);
-	stream->status = 0;
 }
 
 /* After the head, only a body that is too short can tell the client of a failure. */
@@ -179,7 +182,17 @@ static void on_piece(dom_call *call, void *arg)
 		return;
 	}
 	if (stream->status != 0)
-		send_head(stream);
+		add_fields(stream);
+	if (stream->status != 0 && data.size == stream->range.length) {
+		http_answer(stream->http, stream->visit, stream->status, CONTENT_TYPE, piece);
+		end_download(stream);
+		return;
+	}
+	if (stream->status != 0) {
+		stream->http->answers.good++;
+		visit_answer_in_pieces(stream->visit, stream->status, CONTENT_TYPE, stream->range.length);
+		stream->status = 0;
+	}
 	stream->range.offset += data.size;
 	stream->range.length -= data.size;
 	const bool last = !dom_call_more(call);
@@ -222,17 +235,19 @@ void kv_download_answer(struct http *http, struct visit *visit, struct buffer *k
 		.download = download,
 		.size = dom_call_size(opened, 0) };
 	stream->status = range_select(&request, etag, stream->size, &stream->range);
+	const bool counts =
+		dom_call_is_large(opened, 0) && stream->range.length > LARGE_CHUNK_SIZE && request.method != HTTP_HEAD;
 	if (stream->status == 416) {
 		snprintf(text, sizeof(text), "bytes */%" PRIu64, stream->size);
 		visit_field(visit, "Content-Range", text);
 		http_refuse(http, visit, 416, "DOM-K004", "the range cannot be satisfied",
 			"it begins at or beyond the end of the value", "Content-Range gives the value's size");
 		end_download(stream);
-	} else if (!kv_stream_admit(http, visit)) {
+	} else if (counts && !kv_stream_admit(http, visit)) {
 		end_download(stream);
 	} else {
-		http->streams++;
-		stream->counted = true;
+		http->streams += counts;
+		stream->counted = counts;
 		visit_on_left(visit, end_download, stream);
 		read_piece(stream);
 	}
