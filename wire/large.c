@@ -169,7 +169,9 @@ static bool internal_part_allowed(const struct txn_part *part, uint64_t life_us,
 	}
 	if (!part->ends || part->expires_us != 0)
 		return false;
-	return row.row == LARGE_ROW_UPLOAD ? part->value.size == 0 : seen->has_upload_row && seen->renews_lease;
+	return row.row == LARGE_ROW_UPLOAD
+		       ? part->value.size == 0
+		       : seen->has_upload_row && seen->renews_lease && row.index < LARGE_SIZE_MAX / LARGE_CHUNK_SIZE;
 }
 
 static bool owner_part_allowed(const struct txn_part *part, const struct upload_parts *seen)

@@ -130,7 +130,7 @@ static void split_to_balance(struct controller *controller, const struct candida
 {
 	const struct cluster_map *map = controller->map;
 	if (map->shard_count > WINDOW || controller->moves > 0 || controller->resizes > 0 ||
-		!controller_may_split(controller, split->shard))
+		controller->shards[split->shard].indivisible || !controller_may_split(controller, split->shard))
 		return;
 	controller_emit(controller,
 		(struct decision){ .kind = DECISION_SPLIT_BALANCE,

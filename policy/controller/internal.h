@@ -38,6 +38,7 @@ struct shard_record {
 	uint64_t round_rate; /* The sum of the reports since the last poll. */
 	uint32_t hot_polls;  /* Consecutive polls with a rate above split_rate. */
 	bool measured;	     /* `bytes` is of its current range. */
+	bool indivisible;    /* As in struct shard_load. */
 	bool warm;	     /* Its rate counts for balancing. */
 	bool resizing;	     /* A split or merge of it is running. */
 };

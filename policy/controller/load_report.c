@@ -2,7 +2,7 @@
 #include "policy/controller/load_report.h"
 
 enum { FORMAT = 1, HEADER_SIZE = 4, HEARD_SIZE = 8, SHARD_SIZE = 17 };
-enum { FLAG_LEADER = 1, FLAG_BLOATED = 2 };
+enum { FLAG_LEADER = 1, FLAG_BLOATED = 2, FLAG_INDIVISIBLE = 4 };
 enum { NODE_FLAG_DISK_FULL = 1 };
 
 size_t load_report_size(size_t heard_count, size_t shard_count)
@@ -22,7 +22,8 @@ void load_report_begin(struct packer *packer, bool disk_full, const uint64_t hea
 void load_report_add(struct packer *packer, const struct shard_load *load)
 {
 	pack_u64(packer, load->shard);
-	pack_u8(packer, (uint8_t)((load->leader ? FLAG_LEADER : 0) | (load->bloated ? FLAG_BLOATED : 0)));
+	pack_u8(packer, (uint8_t)((load->leader ? FLAG_LEADER : 0) | (load->bloated ? FLAG_BLOATED : 0) |
+				  (load->indivisible ? FLAG_INDIVISIBLE : 0)));
 	pack_u32(packer, load->size_kib);
 	pack_u32(packer, load->rate);
 }
@@ -50,6 +51,7 @@ bool load_report_next_shard(struct load_report *report, struct shard_load *load)
 	const uint8_t flags = unpack_u8(&report->shards);
 	load->leader = (flags & FLAG_LEADER) != 0;
 	load->bloated = (flags & FLAG_BLOATED) != 0;
+	load->indivisible = (flags & FLAG_INDIVISIBLE) != 0;
 	load->size_kib = unpack_u32(&report->shards);
 	load->rate = unpack_u32(&report->shards);
 	return !report->shards.bad;

@@ -163,6 +163,7 @@ static void take_size(const struct controller *controller, struct shard_record *
 	if (record->resizing || (load->bloated && !overdue))
 		return;
 	record->bytes = (uint64_t)load->size_kib << 10;
+	record->indivisible = load->indivisible;
 	record->measured = true;
 }
 

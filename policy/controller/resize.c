@@ -38,7 +38,7 @@ static void consider_split(struct controller *controller, uint32_t at)
 	const struct map_shard *shard = &controller->map->shards[at];
 	const struct shard_record *record = &controller->shards[at];
 	struct decision decision = { .shard = shard->id };
-	if (record->bytes > settings->split_size) {
+	if (record->bytes > settings->split_size && !record->indivisible) {
 		decision.kind = DECISION_SPLIT_SIZE;
 		decision.value = record->bytes;
 		decision.limit = settings->split_size;

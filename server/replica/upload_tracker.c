@@ -4,8 +4,9 @@
 #include "base/hash.h"
 #include "base/large_key.h"
 #include "server/replica/group_driver_internal.h"
+#include "wire/large.h"
 
-enum { BUCKETS_MIN = 16 };
+enum { BUCKETS_MIN = 16, COPIES_ON_DISK = 3 };
 
 struct tracked_key {
 	struct tracked_key *next, *next_queued;
@@ -101,10 +102,24 @@ void upload_tracker_add(struct upload_tracker *tracker, struct bytes owner)
 		tracker->missed = true;
 }
 
+void upload_tracker_note_size(struct upload_tracker *tracker, uint64_t size)
+{
+	if (size > tracker->largest)
+		tracker->largest = size;
+}
+
+bool upload_tracker_dominates(const struct upload_tracker *tracker, uint64_t shard_size)
+{
+	return shard_size < COPIES_ON_DISK * tracker->largest;
+}
+
 void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bool deleted)
 {
 	const enum large_row row = large_row_of(key);
+	struct large_key chunk;
 
+	if (row == LARGE_ROW_CHUNK && !deleted && large_key_decode(key, &chunk))
+		upload_tracker_note_size(tracker, ((uint64_t)chunk.index + 1) * LARGE_CHUNK_SIZE);
 	tracker->needed = tracker->needed || row == LARGE_ROW_UPLOAD;
 	if (row == LARGE_ROW_NONE && tracker->count > 0) {
 		struct tracked_key *tracked = *find(tracker, hash64(key));

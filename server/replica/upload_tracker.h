@@ -21,6 +21,7 @@ struct upload_tracker {
 	uint32_t bucket_count, count;
 	struct tracked_key *first, *last; /* The queue. */
 	uint32_t queued;
+	uint64_t largest; /* Bytes of the largest value or upload that this leader has seen. */
 };
 
 /* Forgets every key. */
@@ -33,6 +34,10 @@ void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bo
 struct buffer *upload_tracker_take(struct upload_tracker *tracker);
 /* The key that was taken last has no upload row. It stays tracked if it has been queued again. */
 void upload_tracker_forget(struct upload_tracker *tracker, struct bytes owner);
+
+void upload_tracker_note_size(struct upload_tracker *tracker, uint64_t size);
+/* Whether one value, with the chunks of those that it has replaced, could account for a shard of this size. */
+bool upload_tracker_dominates(const struct upload_tracker *tracker, uint64_t shard_size);
 
 /* The prefix of the expiry index's entries for upload rows. */
 struct bytes upload_index_prefix(void);

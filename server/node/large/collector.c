@@ -188,6 +188,7 @@ static bool inspected(const struct collector_job *job)
 {
 	if (job->status != STATUS_OK || !can_work(job->collector))
 		return false;
+	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
 		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
 	return job->inspection.parts == NULL || propose(job);

@@ -12,6 +12,7 @@ struct inspector {
 	struct bytes key;
 	uint64_t key_version; /* 0: absent. */
 	uint64_t current;     /* The upload that the key's manifest names; 0 if it has none. */
+	uint64_t size;	      /* From that manifest. */
 	uint64_t erasure;     /* The version of the LARGE_ERASURE row; 0 if there is none. */
 };
 
@@ -44,6 +45,7 @@ static enum status read_key(struct inspector *inspector)
 	buffer_unref(row);
 	inspector->key_version = stored.version;
 	inspector->current = manifest.upload;
+	inspector->size = manifest.size;
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
@@ -168,7 +170,7 @@ enum status inspect_uploads(
 	struct packer parts;
 	enum status status = read_key(&inspector);
 
-	*result = (struct inspection){ 0 };
+	*result = (struct inspection){ .size = inspector.size };
 	if (status == STATUS_OK)
 		status = find_dead(&inspector, &upload, &result->has_uploads);
 	if (status != STATUS_OK && (status != STATUS_END || inspector.erasure == 0))

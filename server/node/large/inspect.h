@@ -9,6 +9,7 @@ enum { COLLECT_CHUNKS_MAX = 32 }; /* Deleted by one transaction. */
 
 struct inspection {
 	bool has_uploads;     /* The key has an upload row, live or not. */
+	uint64_t size;	      /* Bytes of the key's value if that is large; otherwise 0. */
 	struct buffer *parts; /* The caller's: a transaction that collects some rows. NULL: every upload is live. */
 };
 

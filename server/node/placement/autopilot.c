@@ -10,6 +10,7 @@
 #include "policy/controller/replace.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node_internal.h"
+#include "server/replica/upload_tracker.h"
 
 /* Rates are never taken over a shorter time, which polls that were delayed and arrive together would give. */
 enum { RATE_INTERVAL_MIN_MS = 200 };
@@ -38,6 +39,8 @@ static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 	if (load.leader)
 		load.size_kib = saturate((engine_size(driver_engine(hosted->driver)) + 512) >> 10);
 	load.bloated = engine_reclaim_due(driver_engine(hosted->driver));
+	load.indivisible =
+		upload_tracker_dominates(driver_upload_tracker(hosted->driver), (uint64_t)load.size_kib << 10);
 	hosted->load = (struct load_counter){ .applied = applied };
 	return load;
 }

@@ -23,6 +23,7 @@ struct model {
 	struct prng prng;
 	uint64_t now_us;
 	unsigned noise_percent;		       /* Of every measurement. */
+	bool indivisible;		       /* Reported by every shard. */
 	uint64_t bloated_size;		       /* If not 0, every shard reports this size, as bloated. */
 	bool down[MODEL_NODES];		       /* By position in the map. */
 	bool full[MODEL_NODES];		       /* Disks, by position in the map. */
@@ -145,6 +146,7 @@ static inline void model_report(struct model *model)
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		struct shard_load load = { .shard = map->shards[i].id, .leader = true };
 		load.size_kib = model_noisy(model, model_sum(model, false, &map->shards[i]) >> 10);
+		load.indivisible = model->indivisible;
 		load.bloated = model->bloated_size != 0;
 		if (load.bloated)
 			load.size_kib = (uint32_t)(model->bloated_size >> 10);

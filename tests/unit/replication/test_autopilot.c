@@ -427,6 +427,16 @@ static void test_halves_are_not_split_before_compaction(void **state)
 	model_free(model);
 }
 
+static void test_one_large_value_splits_no_shard(void **state)
+{
+	(void)state;
+	struct model *model = three_regions(1, 3, 8 * (600 * MIB));
+	model->indivisible = true;
+	model_run(model, HOUR);
+	assert_int_equal(model->map->shard_count, 8);
+	model_free(model);
+}
+
 static void test_hot_shard(void **state)
 {
 	(void)state;
@@ -635,6 +645,7 @@ int main(void)
 		cmocka_unit_test(test_a_report_carries_the_disk_state),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
 		cmocka_unit_test(test_halves_are_not_split_before_compaction),
+		cmocka_unit_test(test_one_large_value_splits_no_shard),
 		cmocka_unit_test(test_hot_shard),
 		cmocka_unit_test(test_operator_split_is_kept_for_an_hour),
 		cmocka_unit_test(test_operator_placement_is_kept_for_an_hour),

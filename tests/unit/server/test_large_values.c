@@ -13,6 +13,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/large/inspect.h"
 #include "server/node/node_internal.h"
+#include "server/replica/upload_tracker.h"
 #include "tests/unit/server/birth.h"
 #include "wire/large.h"
 
@@ -402,6 +403,7 @@ static void test_a_restarted_node_finds_the_uploads(void **state)
 	assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
 	UNTIL(put("k") == DOM_OK && internal_rows("restart") == 0);
 	assert_int_equal(read_all("kept"), DOM_OK);
+	UNTIL(upload_tracker_dominates(driver_upload_tracker(shard()->driver), (uint64_t)CHUNKS * CHUNK));
 	assert_int_equal(put("kept"), DOM_OK);
 	UNTIL(internal_rows("kept") == 0);
 }
