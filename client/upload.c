@@ -101,7 +101,7 @@ static void fail(struct dom_upload *upload, enum dom_status status, const char *
 	snprintf(upload->message, sizeof(upload->message), "%s", message);
 }
 
-static bool conflicts_on_upload_row(const dom_call *request)
+static bool conflicts_on_internal_row(const dom_call *request)
 {
 	return request->status == DOM_CONFLICT && key_is_internal(request->row.key) && request->row_count == 1;
 }
@@ -112,7 +112,7 @@ static void fail_like(struct dom_upload *upload, const dom_call *request)
 	if (upload->status != DOM_OK)
 		return;
 	upload->refused_by_node = request->refused_by_node;
-	if (conflicts_on_upload_row(request)) {
+	if (conflicts_on_internal_row(request)) {
 		fail(upload, DOM_CANCELLED, "the upload was idle for too long, or its key was erased; start it again");
 	} else if (request->status == DOM_UNKNOWN_OUTCOME) {
 		fail(upload, DOM_TIMED_OUT, "a part of the upload was not acknowledged; the key is unchanged");
@@ -211,7 +211,7 @@ static bool accept_version(struct dom_upload *upload, const struct stream_reques
 {
 	const uint64_t version = dom_call_version(request->call, 0);
 
-	if (request->call->status != DOM_CONFLICT || conflicts_on_upload_row(request->call) ||
+	if (request->call->status != DOM_CONFLICT || conflicts_on_internal_row(request->call) ||
 		upload->status != DOM_OK || upload->accepts == NULL || !upload->accepts(upload->accepts_arg, version))
 		return false;
 	if (request->attempts == CONDITION_ATTEMPTS_MAX) {
@@ -222,10 +222,16 @@ static bool accept_version(struct dom_upload *upload, const struct stream_reques
 	return true;
 }
 
+/* An earlier attempt has written the chunk. */
+static bool finds_own_chunk(const dom_call *request)
+{
+	return conflicts_on_internal_row(request) && large_row_of(request->row.key) == LARGE_ROW_CHUNK;
+}
+
 /* A begin that is repeated may find its own upload row. */
 static void begun(struct dom_upload *upload, const dom_call *request)
 {
-	if (request->status == DOM_OK || conflicts_on_upload_row(request))
+	if (request->status == DOM_OK || conflicts_on_internal_row(request))
 		upload->ids.version = dom_call_version(request, 0);
 	else
 		fail_like(upload, request);
@@ -250,7 +256,7 @@ static bool reap(struct dom_upload *upload, struct dom_call *call)
 		}
 		if (upload->phase == PHASE_BEGINNING)
 			begun(upload, ended);
-		else if (ended->status != DOM_OK)
+		else if (ended->status != DOM_OK && !finds_own_chunk(ended))
 			fail_like(upload, ended);
 		stream_pop(stream);
 	}

@@ -114,10 +114,13 @@ void large_pack_begin(struct packer *parts, const struct large_upload *upload, c
 /* A restore has no version, and writes the upload row instead. */
 void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value)
 {
+	const struct large_key chunk = { upload->key, LARGE_ROW_CHUNK, upload->id, index };
+
 	pack_row(parts, upload->version != 0 ? TXN_EXPECT : TXN_PUT, upload, LARGE_ROW_UPLOAD);
+	if (upload->version != 0)
+		large_pack_part(parts, TXN_EXPECT, &chunk, 0, none);
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
-	large_pack_part(
-		parts, TXN_PUT, &(struct large_key){ upload->key, LARGE_ROW_CHUNK, upload->id, index }, 0, value);
+	large_pack_part(parts, TXN_PUT, &chunk, 0, value);
 }
 
 void large_pack_commit(
@@ -125,10 +128,16 @@ void large_pack_commit(
 {
 	assert(upload->version != 0);
 	pack_conditions(parts, upload, expected);
+	pack_row(parts, TXN_EXPECT, &(struct large_upload){ upload->key, LARGE_ERASURE, 0 }, LARGE_ROW_UPLOAD);
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
 	pack_row(parts, TXN_DELETE, upload, LARGE_ROW_LEASE);
 	txn_part_pack(
 		&(struct txn_part){ .kind = TXN_PUT, .key = upload->key, .value = manifest, .large = true }, parts);
+}
+
+void large_pack_renewal(struct packer *parts, const struct large_upload *upload)
+{
+	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
 }
 
 void large_pack_abort(struct packer *parts, const struct large_upload *upload)
@@ -148,18 +157,33 @@ struct upload_parts {
 	struct large_key first;
 	bool has_upload_row; /* It is expected to exist. */
 	bool renews_lease;
+	bool expects_no_erasure;
+	struct bytes absent_chunk; /* The key of a chunk that is expected to be absent. */
 };
+
+static bool expectation_allowed(const struct txn_part *part, const struct large_key *row, struct upload_parts *seen)
+{
+	if (row->row == LARGE_ROW_CHUNK)
+		seen->absent_chunk = part->key;
+	else if (row->row == LARGE_ROW_UPLOAD && row->upload == LARGE_ERASURE)
+		seen->expects_no_erasure = true;
+	else if (row->row == LARGE_ROW_UPLOAD && row->upload == seen->first.upload)
+		seen->has_upload_row = part->version != 0;
+	else
+		return false;
+	return part->version == 0 || (row->row == LARGE_ROW_UPLOAD && row->upload != LARGE_ERASURE);
+}
 
 static bool internal_part_allowed(const struct txn_part *part, uint64_t life_us, struct upload_parts *seen)
 {
 	struct large_key row;
 
-	if (!large_key_decode(part->key, &row) || row.upload != seen->first.upload || part->large)
+	if (!large_key_decode(part->key, &row) || part->large)
 		return false;
-	if (part->kind == TXN_EXPECT) {
-		seen->has_upload_row = row.row == LARGE_ROW_UPLOAD && part->version != 0;
-		return row.row == LARGE_ROW_UPLOAD;
-	}
+	if (part->kind == TXN_EXPECT)
+		return expectation_allowed(part, &row, seen);
+	if (row.upload != seen->first.upload)
+		return false;
 	if (part->kind == TXN_DELETE) /* Only the collector knows that no chunk is left behind. */
 		return row.row == LARGE_ROW_LEASE;
 	if (row.row == LARGE_ROW_LEASE) {
@@ -171,7 +195,8 @@ static bool internal_part_allowed(const struct txn_part *part, uint64_t life_us,
 		return false;
 	return row.row == LARGE_ROW_UPLOAD
 		       ? part->value.size == 0
-		       : seen->has_upload_row && seen->renews_lease && row.index < LARGE_SIZE_MAX / LARGE_CHUNK_SIZE;
+		       : seen->has_upload_row && seen->renews_lease && bytes_equal(part->key, seen->absent_chunk) &&
+				 row.index < LARGE_SIZE_MAX / LARGE_CHUNK_SIZE;
 }
 
 static bool owner_part_allowed(const struct txn_part *part, const struct upload_parts *seen)
@@ -179,8 +204,8 @@ static bool owner_part_allowed(const struct txn_part *part, const struct upload_
 	struct large_manifest manifest;
 
 	return part->kind != TXN_PUT ||
-	       (part->large && seen->has_upload_row && large_manifest_decode(part->value, &manifest) &&
-		       manifest.upload == seen->first.upload);
+	       (part->large && seen->has_upload_row && seen->expects_no_erasure &&
+		       large_manifest_decode(part->value, &manifest) && manifest.upload == seen->first.upload);
 }
 
 const char *large_txn_refusal(struct bytes parts, uint64_t life_us)

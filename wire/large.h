@@ -16,7 +16,7 @@ enum {
 	LARGE_CHECKSUM_SIZE = 8,      /* Follows a chunk's data. */
 	LARGE_MANIFEST_SIZE = 1 + 8 + 8 + 4 + 8,
 	/* Packed bytes of any transaction below, apart from a chunk's value. */
-	LARGE_TXN_OVERHEAD = 5 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + LARGE_MANIFEST_SIZE,
+	LARGE_TXN_OVERHEAD = 6 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + LARGE_MANIFEST_SIZE,
 };
 
 struct large_manifest {
@@ -51,6 +51,7 @@ void large_pack_begin(struct packer *parts, const struct large_upload *upload, c
 void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value);
 void large_pack_commit(
 	struct packer *parts, const struct large_upload *upload, const uint64_t *expected, struct bytes manifest);
+void large_pack_renewal(struct packer *parts, const struct large_upload *upload);
 void large_pack_abort(struct packer *parts, const struct large_upload *upload);
 
 /* Whether the key is that of a LARGE_ERASURE row. */

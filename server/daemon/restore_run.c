@@ -296,6 +296,20 @@ static enum status settle(struct run *run)
 	return status;
 }
 
+/* Last, so that a large value becomes visible whole. It may have been erased since its chunks were written. */
+static enum status write_manifests(struct run *run)
+{
+	struct backup_row row;
+	enum status status = restore_writer_flush(run->writer);
+
+	while (status == STATUS_OK && restore_writer_take_manifest(run->writer, &row)) {
+		status = refresh_exclusions(run);
+		if (status == STATUS_OK)
+			status = write_row(run, &row);
+	}
+	return status == STATUS_OK ? restore_writer_flush(run->writer) : status;
+}
+
 static enum status write_rows(struct run *run)
 {
 	struct restore_job *job = run->job;
@@ -329,7 +343,7 @@ static enum status write_rows(struct run *run)
 			status = refresh_exclusions(run);
 	}
 	if (status == STATUS_END)
-		status = restore_writer_finish(run->writer);
+		status = write_manifests(run);
 	backup_replay_close(replay);
 	if (run->writer != NULL)
 		restore_writer_end_writes(run->writer, &job->written);

@@ -48,9 +48,7 @@ enum status restore_writer_open(struct restore_gate *gate, const struct restore_
 		.window = restore_window_new(request->rate) };
 	assert((*writer)->origin != NULL);
 	list_init(&(*writer)->sent);
-	list_init(&(*writer)->manifests);
-	list_init(&(*writer)->leases);
-	list_init(&(*writer)->refused);
+	restore_large_init(&(*writer)->large);
 	return restore_refresh_map(*writer);
 }
 
@@ -60,19 +58,15 @@ static bool is_full(const struct restore_writer *writer)
 	       writer->sent_count > BATCHES_IN_FLIGHT_MAX;
 }
 
-static enum status await_room(struct restore_writer *writer, enum status status)
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
 {
+	const bool large = row->large || key_is_internal(row->key);
+	enum status status = (large ? restore_large_add : restore_route_new)(writer, row, moved_to);
+
 	while (status == STATUS_OK && is_full(writer)) {
 		status = restore_finish_oldest(writer);
 	}
 	return status;
-}
-
-enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
-{
-	const bool large = row->large || key_is_internal(row->key);
-
-	return await_room(writer, (large ? restore_large_add : restore_route_new)(writer, row, moved_to));
 }
 
 enum status restore_writer_flush(struct restore_writer *writer)
@@ -83,18 +77,10 @@ enum status restore_writer_flush(struct restore_writer *writer)
 	while (status == STATUS_OK && writer->sent_count > 0) {
 		status = restore_finish_oldest(writer);
 	}
+	if (status == STATUS_OK)
+		restore_large_renew(writer);
 	writer->success_ns = 0;
 	return status;
-}
-
-enum status restore_writer_finish(struct restore_writer *writer)
-{
-	enum status status = restore_writer_flush(writer);
-
-	while (status == STATUS_OK) {
-		status = await_room(writer, restore_large_write_next(writer));
-	}
-	return status == STATUS_END ? restore_writer_flush(writer) : status;
 }
 
 uint64_t restore_writer_doubtful(const struct restore_writer *writer)

@@ -34,8 +34,9 @@ enum status restore_writer_open(struct restore_gate *gate, const struct restore_
 enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to) MUST;
 /* Returns when all rows are durable and counted. Both calls explain a failure in the error given to open. */
 enum status restore_writer_flush(struct restore_writer *writer) MUST;
-/* After the last row: flushes, and then writes the manifests of large values. */
-enum status restore_writer_finish(struct restore_writer *writer) MUST;
+/* Manifests of large values are held back. After the last row and a flush, each is taken and added again. The row is
+ * valid until the next call. False: none is left. */
+bool restore_writer_take_manifest(struct restore_writer *writer, struct backup_row *row);
 /* Drops the rows that were not sent, waits for the others, and fills in `written`, which has no versions yet. The
  * writer can then only be closed. */
 void restore_writer_end_writes(struct restore_writer *writer, struct restore_written *written);

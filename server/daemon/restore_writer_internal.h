@@ -50,6 +50,12 @@ struct restore_removal {
 	uint64_t doubtful;
 };
 
+struct restore_large {
+	struct list manifests, leases, refused; /* Of struct held_row. */
+	struct held_row *taken;			/* The manifest that is being written; NULL before the first. */
+	uint64_t renewed_ns;			/* No lease is older. */
+};
+
 struct restore_writer {
 	struct restore_gate *gate;
 	const struct restore_request *request;
@@ -69,7 +75,7 @@ struct restore_writer {
 	uint64_t map_ns;     /* When the map was fetched. */
 	bool read_first;
 	struct restore_removal removal;
-	struct list manifests, leases, refused; /* Of restore_large.c. */
+	struct restore_large large;
 };
 
 /* restore_batch.c */
@@ -93,12 +99,12 @@ enum status restore_route_entry(struct restore_writer *writer, const struct rest
 enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
 
 /* restore_large.c */
+void restore_large_init(struct restore_large *large);
 /* Takes a manifest or an internal row. */
 enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
 /* A chunk of the key was refused, so its manifest is dropped. *first: no other chunk was. */
 enum status restore_large_give_up(struct restore_writer *writer, struct bytes key, bool *first);
-/* Routes a manifest that was held back. END: none is left. */
-enum status restore_large_write_next(struct restore_writer *writer);
+void restore_large_renew(struct restore_writer *writer); /* Extends the leases if that is due. */
 /* The transaction that writes a chunk, or a manifest without a condition. NULL: out of memory. */
 struct buffer *restore_large_parts(const struct restore_row *row);
 /* Deletes the leases, as far as the cluster answers; the others expire. Frees what was held. */

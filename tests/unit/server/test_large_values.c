@@ -426,6 +426,19 @@ static void test_an_erasure_waits_for_all_chunks(void **state)
 	}
 }
 
+static void test_an_upload_cannot_commit_during_an_erasure(void **state)
+{
+	(void)state;
+	stop_collector();
+	const struct upload upload = begin("erasing", CHUNKS);
+	large_pack_part(new_parts(), TXN_PUT, &(struct large_key){ upload.ids.key, LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 },
+		0, none);
+	assert_int_equal(send_parts(0, NULL), DOM_OK);
+	assert_int_equal(commit(&upload, 0), DOM_CONFLICT);
+	resume_collector();
+	UNTIL(internal_rows("erasing") == 0);
+}
+
 /* --- what clients can do ------------------------------------------------------------------------------------ */
 
 static void test_a_client_cannot_bypass_the_steps(void **state)
@@ -447,6 +460,12 @@ static void test_a_client_cannot_bypass_the_steps(void **state)
 	large_pack_part(new_parts(), TXN_DELETE, &row, 0, none);
 	assert_int_equal(send_parts(0, NULL), DOM_INVALID);
 	assert_int_equal(add_chunk(&other, 0), DOM_INVALID);
+	pack_chunk(&upload.ids, 0);
+	assert_int_equal(send_parts(HOUR_MS, NULL), DOM_CONFLICT);
+	large_pack_part(new_parts(), TXN_EXPECT, &row, upload.ids.version, none);
+	large_pack_renewal(&parts, &upload.ids);
+	large_pack_part(&parts, TXN_PUT, &chunk, 0, bytes_text("another chunk"));
+	assert_int_equal(send_parts(HOUR_MS, NULL), DOM_INVALID);
 
 	/* The bytes of a manifest are an ordinary value, and a key that looks like the padding is an ordinary key. */
 	static uint8_t padded[KEY_SIZE_MAX] = "forged";
@@ -517,6 +536,7 @@ int main(void)
 		cmocka_unit_test(test_a_key_of_another_shard_is_left_alone),
 		cmocka_unit_test(test_an_arriving_subject_is_left_alone_until_it_opens),
 		cmocka_unit_test(test_an_erasure_waits_for_all_chunks),
+		cmocka_unit_test(test_an_upload_cannot_commit_during_an_erasure),
 		cmocka_unit_test(test_a_client_cannot_bypass_the_steps),
 		cmocka_unit_test(test_a_download_checks_chunks_and_their_sum),
 		cmocka_unit_test(test_an_old_client_gets_an_error),

@@ -34,6 +34,7 @@ static struct fixture {
 	bool flush_fails;
 	unsigned reads;
 	bool has_large_value; /* Of key c, with one chunk. */
+	bool chunk_is_gone;
 	char large_writes[8]; /* In order: c for a chunk, m for the manifest, r for the release of a lease. */
 } f;
 
@@ -94,6 +95,8 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	(void)client;
 	if (request->operation == OPERATION_TXN)
 		return transact(request->value);
+	if (key_is_internal(request->key))
+		return answer(f.chunk_is_gone ? DOM_NOT_FOUND : DOM_OK, 0, bytes_text(""));
 	const uint64_t version = *version_of(request->key);
 
 	f.reads++;
@@ -463,6 +466,15 @@ static void test_a_large_value_is_restored_whole_even_after_a_checkpoint(void **
 	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], 1);
 }
 
+static void test_a_large_value_without_its_chunks_is_refused(void **state)
+{
+	(void)state;
+	f.chunk_is_gone = true;
+	(void)restore_run(&f.job);
+	assert_string_equal(f.large_writes, "cr");
+	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -478,6 +490,8 @@ int main(void)
 		TEST(test_a_failed_job_settles_later_even_after_a_restart),
 		TEST(test_a_deleted_exclusion_stops_the_job),
 		TEST(test_a_new_index_does_not_hide_a_lost_one),
+		cmocka_unit_test_prestate_setup_teardown(
+			test_a_large_value_without_its_chunks_is_refused, set_up, tear_down, &f),
 		cmocka_unit_test_prestate_setup_teardown(
 			test_a_large_value_is_restored_whole_even_after_a_checkpoint, set_up, tear_down, &f),
 	};
