@@ -343,10 +343,12 @@ void intents_forget(struct driver *driver)
 
 	if (table == NULL)
 		return;
-	for (size_t i = 0; i < table->pieces.size; i++)
-		while (table->pieces.buckets[i] != NULL)
-			txn_piece_remove(
-				driver, NULL, LIST_ENTRY(table->pieces.buckets[i], struct txn_piece, by_number));
+	for (size_t i = 0; i < table->pieces.size; i++) {
+		for (struct chain_link *link = table->pieces.buckets[i], *next; link != NULL; link = next) {
+			next = link->next;
+			txn_piece_remove(driver, NULL, LIST_ENTRY(link, struct txn_piece, by_number));
+		}
+	}
 	LIST_EACH_SAFE(link, &table->closed)
 	{
 		txn_record_remove(driver, NULL, LIST_ENTRY(link, struct txn_record, link));
