@@ -145,6 +145,13 @@ void large_pack_abort(struct packer *parts, const struct large_upload *upload)
 	pack_row(parts, TXN_DELETE, upload, LARGE_ROW_LEASE);
 }
 
+bool large_txn_has_chunk(struct bytes parts)
+{
+	struct txn_part first;
+
+	return parts.size > LARGE_CHUNK_SIZE && txn_part_at(parts, 0, &first) && key_is_internal(first.key);
+}
+
 bool large_is_erasure(struct bytes key)
 {
 	struct large_key row;

@@ -54,6 +54,8 @@ void large_pack_commit(
 void large_pack_renewal(struct packer *parts, const struct large_upload *upload);
 void large_pack_abort(struct packer *parts, const struct large_upload *upload);
 
+/* Whether a transaction that has passed its checks writes a full chunk. */
+bool large_txn_has_chunk(struct bytes parts);
 /* Whether the key is that of a LARGE_ERASURE row. */
 bool large_is_erasure(struct bytes key);
 /* For a transaction with an internal row or a manifest: why a client may not send it with this TTL, or NULL. */

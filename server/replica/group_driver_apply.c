@@ -91,8 +91,10 @@ static void write_row(struct driver *driver, struct apply *apply, struct bytes k
 	pack_init(&packer, head, sizeof(head));
 	pack_u64(&packer, state.version);
 	pack_row_expiry(&packer, state.expires_us, large);
-	if (large_row_of(key) == LARGE_ROW_CHUNK)
+	if (large_row_of(key) == LARGE_ROW_CHUNK) {
 		engine_batch_bulk(apply->batch);
+		driver->flush.chunks++;
+	}
 	engine_batch_put_two(apply->batch, ENGINE_SPACE_KEYS, key, pack_result(&packer), value);
 	expire_note(driver, apply->batch, key, state);
 	markers_key_written(apply->markers, key);

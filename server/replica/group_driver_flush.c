@@ -141,10 +141,18 @@ static bool due(struct driver *driver)
 	assert(flushed <= driver->applied);
 	uint64_t behind = driver->applied - flushed;
 	uint64_t mean = driver->applied_count > 0 ? driver->applied_size / driver->applied_count + 1 : 1;
-	if (behind == 0)
+	if (behind == 0) {
 		driver->flush_due = false;
+		driver->flush.chunks = 0;
+	}
 	return driver->flush_due || behind >= FLUSH_ENTRIES || behind > FLUSH_BYTES / mean ||
-	       driver->flush.rows >= FLUSH_ROWS || engine_flush_wanted(driver->engine);
+	       driver->flush.rows >= FLUSH_ROWS || driver->flush.chunks >= FLUSH_CHUNKS ||
+	       engine_flush_wanted(driver->engine);
+}
+
+bool driver_takes_chunks(const struct driver *driver)
+{
+	return driver->flush.chunks < FLUSH_CHUNKS + FLUSH_CHUNKS / 2;
 }
 
 static void begin(struct driver *driver, struct node_time time)

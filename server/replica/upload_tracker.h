@@ -44,5 +44,7 @@ struct bytes upload_index_prefix(void);
 
 struct driver;
 struct upload_tracker *driver_upload_tracker(struct driver *driver);
+/* False while a slow flush would let further chunks pile up in memory. */
+bool driver_takes_chunks(const struct driver *driver);
 
 #endif

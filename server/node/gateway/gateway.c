@@ -10,6 +10,7 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "server/node/gateway/subject_places.h"
+#include "server/replica/upload_tracker.h"
 #include "wire/large.h"
 
 void gateway_reply_begin(const struct node *node, struct message *reply, uint64_t request, enum status status)
@@ -297,6 +298,12 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	if (residency_evacuates(node, hosted)) {
 		gateway_busy(node, connection, message->request, BUSY_MOVING,
 			"the shard is moving to places that its policy allows; retry after the move");
+		return;
+	}
+	if (ask->operation == OPERATION_TXN && !driver_takes_chunks(hosted->driver) &&
+		large_txn_has_chunk(ask->value)) {
+		gateway_busy(node, connection, message->request, BUSY_MEMORY,
+			"the disk cannot keep up with large values; retry shortly");
 		return;
 	}
 	/* This saves the commit that would say the same. A retry goes on, since it may have a recorded answer. */

@@ -282,7 +282,9 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	(void)state;
 	for (unsigned i = 0; i < 4; i++)
 		put_large(keys[i], 0);
+	const uint64_t before = driver_applied(shard()->driver);
 	struct upload idle = begin("idle", 1), aborted = begin("aborted", 2 * COLLECT_CHUNKS_MAX + 1);
+	UNTIL(engine_flushed(engine()) > before); /* So many chunks do not stay in memory. */
 	await_collector();
 	assert_int_equal(put("put"), DOM_OK);
 	assert_int_equal(outcome(dom_delete(client(), text("deleted"), NULL)), DOM_OK);
