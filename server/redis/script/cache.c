@@ -84,8 +84,8 @@ static void insert(struct script_cache *cache, struct cached_script *script)
 
 void script_cache_keep(struct script_cache *cache, struct cached_script *script, bool loaded)
 {
+	assert(script->references > 0);
 	struct cached_script *kept = script_cache_find(cache, script->principal, &script->sha);
-
 	if (!kept) {
 		insert(cache, script);
 		kept = script;

@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
+#include "base/log.h"
 #include "server/redis/script/cache.h"
 #include "server/redis/script/pool.h"
 #include "server/redis/script/worker/confine.h"
@@ -61,6 +62,13 @@ static int set_up_disabled(void **state)
 {
 	(void)state;
 	open_port((struct script_settings){ .disabled = true });
+	return 0;
+}
+
+static int set_up_logging(void **state)
+{
+	(void)state;
+	open_port((struct script_settings){ .timeout_ms = 60000, .log = true });
 	return 0;
 }
 
@@ -209,6 +217,37 @@ static void a_pipeline_of_scripts_runs_concurrently(void **state)
 	for (uint64_t until_ns = 0; store.open_count < 2;)
 		wait_a_moment(&until_ns);
 	ask(client, "", ":2|:1|");
+}
+
+static unsigned lines_logged;
+
+static void count_script_lines(const char *line, size_t size)
+{
+	char text[LOG_LINE_MAX + 1];
+
+	snprintf(text, sizeof(text), "%.*s", (int)size, line);
+	assert_null(strstr(text, "saw 1"));
+	lines_logged += strstr(text, "saw 2") != NULL;
+}
+
+static unsigned log_with_a_conflict(void)
+{
+	lines_logged = 0;
+	transfer_at(2);
+	ask(client, EVAL("redis.log(redis.LOG_WARNING,'saw',redis.call('getset',KEYS[1],0))", "1 a"), "$-1|");
+	return lines_logged;
+}
+
+static void nothing_is_logged_by_default(void **state)
+{
+	(void)state;
+	assert_int_equal(log_with_a_conflict(), 0);
+}
+
+static void only_the_last_run_is_logged(void **state)
+{
+	(void)state;
+	assert_int_equal(log_with_a_conflict(), 1);
 }
 
 static void select_lasts_until_the_script_ends(void **state)
@@ -437,6 +476,8 @@ int main(int argc, char **argv)
 		WITH_PORT(a_script_can_end_while_it_waits_for_a_read),
 		WITH_PORT(undeclared_keys_keep_pipeline_order),
 		WITH_PORT(a_pipeline_of_scripts_runs_concurrently),
+		WITH_PORT(nothing_is_logged_by_default),
+		cmocka_unit_test_setup_teardown(only_the_last_run_is_logged, set_up_logging, close_port),
 		WITH_PORT(select_lasts_until_the_script_ends),
 		cmocka_unit_test_setup_teardown(the_time_limit_cannot_be_escaped, set_up_impatient, close_port),
 		WITH_PORT(memory_and_sizes_are_bounded),
@@ -453,5 +494,6 @@ int main(int argc, char **argv)
 	};
 
 	script_worker_run_if_asked(argc, argv);
+	log_set_sink(count_script_lines);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
