@@ -527,10 +527,14 @@ static struct operation_action poll_switch(struct operation_machine *operation, 
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns / 2 + jitter(operation, wait_ns / 2));
 }
 
-/* Another client has its turn on a hot key. That is no overload, so polling costs no retry budget. */
+/* Another client has its turn on a hot key. That is no overload, so polling costs no retry budget. A piece of a
+ * transaction ends instead, because the locks of its other pieces could block that client. */
 static struct operation_action wait_for_turn(struct operation_machine *operation, uint64_t now_ns)
 {
 	const uint64_t wait_ns = (uint64_t)BACK_OFF_MS_FIRST * 1000000;
+	operation->yielded = may_unpin(operation);
+	if (operation->yielded)
+		return give_up(operation, STATUS_BUSY);
 	operation->tried_count = 0;
 	operation->attempt_current = 0;
 	return until(operation, STATE_WAITING, OPERATION_WAIT, now_ns + wait_ns + jitter(operation, wait_ns));

@@ -67,11 +67,38 @@ static struct losing_streak *slot_for(struct fairness *fairness, uint64_t key_ha
 	return unused;
 }
 
+/* The client that has been starved on the key for longest, or NULL. */
+static struct losing_streak *first_in_line(struct fairness *fairness, uint64_t key_hash, uint64_t now_ns)
+{
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS], *first = NULL;
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
+		if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].turn_losses > 0 &&
+			(!first || bucket[i].first_ns < first->first_ns))
+			first = &bucket[i];
+	return first;
+}
+
+static void note_success(struct fairness *fairness, uint64_t client, struct bytes key, uint64_t now_ns)
+{
+	const uint64_t key_hash = hash64(key);
+	struct losing_streak *streak = slot_for(fairness, key_hash, client, now_ns);
+
+	if (!streak || now_ns >= streak->expires_ns)
+		return;
+	const bool had_turn = streak == first_in_line(fairness, key_hash, now_ns);
+	streak->expires_ns = 0;
+	struct losing_streak *next = had_turn ? first_in_line(fairness, key_hash, now_ns) : NULL;
+	if (next) {
+		next->expires_ns = now_ns + next->turn_ns;
+		fairness->expires_ns = now_ns + silence_max_ns;
+	}
+}
+
 static void note_conflict(struct fairness *fairness, uint64_t client, const struct txn_part *failed, uint64_t now_ns)
 {
 	const uint64_t key_hash = hash64(failed->key);
 	struct losing_streak *streak = slot_for(fairness, key_hash, client, now_ns);
-	uint64_t lasts_ns = silence_max_ns;
 
 	if (!streak)
 		return;
@@ -81,34 +108,41 @@ static void note_conflict(struct fairness *fairness, uint64_t client, const stru
 		*streak = (struct losing_streak){ .key_hash = key_hash, .client = client, .first_ns = now_ns };
 	} else if (now_ns - streak->first_ns >= starved_after_ns) {
 		const uint64_t turn_ns = 2 * (now_ns - streak->last_ns) + turn_slack_ns;
-		lasts_ns = turn_ns < lasts_ns ? turn_ns : lasts_ns;
+		streak->turn_ns = turn_ns < silence_max_ns ? turn_ns : silence_max_ns;
 		streak->turn_losses++;
 	}
 	streak->expected = failed->version;
 	streak->last_ns = now_ns;
-	streak->expires_ns = now_ns + lasts_ns;
-	fairness->expires_ns = now_ns + silence_max_ns;
+	streak->expires_ns = fairness->expires_ns = now_ns + silence_max_ns;
+	if (streak == first_in_line(fairness, key_hash, now_ns)) /* The others are silent because they wait. */
+		streak->expires_ns = now_ns + streak->turn_ns;
+}
+
+/* A PREPARE is no success yet. If it ended the streak, shards would disagree on whose turn it is. */
+static void note_applied(struct fairness *fairness, const struct command *command, uint64_t now_ns)
+{
+	const uint8_t step = txn_step_kind(command->txn_step);
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (command->kind == COMMAND_CAS)
+		note_success(fairness, command->client, command->key, now_ns);
+	if (command->kind != COMMAND_TXN || (step != 0 && step != TXN_STEP_COMMIT))
+		return;
+	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);)
+		note_success(fairness, command->client, part.key, now_ns);
 }
 
 void fairness_note(
 	struct fairness *fairness, const struct command *command, enum status status, uint32_t part, uint64_t now_ns)
 {
-	const bool may_end_streak = status == STATUS_OK && now_ns < fairness->expires_ns;
-	struct txn_part expectation;
+	struct txn_part failed = { .key = command->key, .version = command->version };
 
-	if ((status != STATUS_CONFLICT && !may_end_streak) || !is_conditional(command))
-		return;
-	struct expectations all = expectations_of(command);
-	if (status == STATUS_CONFLICT) {
-		if (all.cas ? next_expectation(&all, &expectation) : txn_part_at(command->value, part, &expectation))
-			note_conflict(fairness, command->client, &expectation, now_ns);
-		return;
-	}
-	while (next_expectation(&all, &expectation)) {
-		struct losing_streak *streak = slot_for(fairness, hash64(expectation.key), command->client, now_ns);
-		if (streak)
-			streak->expires_ns = 0;
-	}
+	if (status == STATUS_OK && now_ns < fairness->expires_ns)
+		note_applied(fairness, command, now_ns);
+	else if (status == STATUS_CONFLICT && is_conditional(command) &&
+		 (command->kind == COMMAND_CAS || txn_part_at(command->value, part, &failed)))
+		note_conflict(fairness, command->client, &failed, now_ns);
 }
 
 bool fairness_must_wait(const struct fairness *fairness, const struct command *command, uint64_t now_ns)

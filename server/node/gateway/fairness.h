@@ -15,6 +15,7 @@ struct losing_streak {
 	uint64_t key_hash, client;
 	uint64_t expected; /* The version that its last write expected. */
 	uint64_t first_ns, last_ns;
+	uint64_t turn_ns;    /* How long it needs for one attempt, with a margin. */
 	uint64_t expires_ns; /* From then on the slot is free. */
 	uint8_t turn_losses; /* 0 unless it is starved; then 1 + the conflicts since. */
 };
@@ -24,7 +25,7 @@ struct fairness {
 	struct losing_streak streaks[FAIRNESS_BUCKETS][FAIRNESS_WAYS];
 };
 
-/* For each applied CAS or transaction. `part` is the expectation that failed, if `status` is CONFLICT. */
+/* For each applied entry. `part` is the expectation that failed, if `status` is CONFLICT. */
 void fairness_note(
 	struct fairness *fairness, const struct command *command, enum status status, uint32_t part, uint64_t now_ns);
 /* Whether the command expects a key on which another client has been starved for longer than its own. */

@@ -51,10 +51,10 @@ static void the_longest_starved_goes_first(void **state)
 	assert_false(waits(FARTHER, "hot", 410));
 	assert_false(waits(NEAR, "other", 410));
 	applied(FARTHER, STATUS_OK, 500);
-	assert_true(waits(FARTHER, "hot", 510));
-	assert_false(waits(FAR, "hot", 510));
-	applied(FAR, STATUS_OK, 600);
-	assert_false(waits(NEAR, "hot", 610));
+	assert_true(waits(FARTHER, "hot", 900)); /* The next turn counts from that success. */
+	assert_false(waits(FAR, "hot", 900));
+	applied(FAR, STATUS_OK, 910);
+	assert_false(waits(NEAR, "hot", 920));
 }
 
 static void quick_conflicts_and_polling_earn_no_turn(void **state)
