@@ -99,11 +99,12 @@ static enum status add_manifest(struct restore_writer *writer, const struct back
 /* The chunks of an upload mostly follow each other, and a lease may be deleted twice. */
 static bool note_lease(struct restore_writer *writer, const struct large_key *chunk)
 {
-	struct held_row *held =
-		list_empty(&writer->large.leases) ? NULL : LIST_ENTRY(writer->large.leases.prev, struct held_row, link);
+	struct list *leases = &writer->large.leases;
+	const struct held_row *last = LIST_ENTRY(leases->prev, struct held_row, link);
 
-	if (held == NULL || held->upload != chunk->upload || !bytes_equal(key_of(held), chunk->owner))
-		held = hold(&writer->large.leases, chunk->owner);
+	if (!list_empty(leases) && last->upload == chunk->upload && bytes_equal(key_of(last), chunk->owner))
+		return true;
+	struct held_row *held = hold(leases, chunk->owner);
 	if (held != NULL)
 		held->upload = chunk->upload;
 	return held != NULL;

@@ -152,7 +152,8 @@ static bool due(struct driver *driver)
 
 bool driver_takes_chunks(const struct driver *driver)
 {
-	return driver->flush.chunks < FLUSH_CHUNKS + FLUSH_CHUNKS / 2;
+	/* With a full disk, engine_full() decides, and sends clients to the leader. */
+	return driver->flush.no_space || driver->flush.chunks < FLUSH_CHUNKS + FLUSH_CHUNKS / 2;
 }
 
 static void begin(struct driver *driver, struct node_time time)

@@ -12,6 +12,7 @@
 #include "wire/codec.h"
 #include "wire/command.h"
 #include "wire/frame.h"
+#include "wire/large.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -172,8 +173,23 @@ static void check_forged_frame(const uint8_t *data, size_t size)
 	free(frame);
 }
 
+static void check_large_value(struct bytes input)
+{
+	uint8_t encoded[LARGE_KEY_SIZE];
+	struct large_manifest manifest;
+	struct large_key key;
+
+	if (large_manifest_decode(input, &manifest))
+		assert(bytes_equal(large_manifest_encode(&manifest, encoded), input));
+	if (large_key_decode(input, &key))
+		assert(bytes_equal(large_key_encode(&key, encoded), input));
+	if (txn_check_large(input) == STATUS_OK)
+		(void)large_txn_refusal(input, 1);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	check_large_value(bytes_of(data, size));
 	if (size == 0)
 		return 0;
 	uint8_t *block = block_of(size - 1);
