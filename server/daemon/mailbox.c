@@ -71,7 +71,6 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 	append_all(&batch, &mailbox->posted);
 	pthread_mutex_unlock(&mailbox->mutex);
 	mailbox->receive(mailbox->arg, &batch);
-	assert(list_empty(&batch));
 }
 
 struct mailbox *mailbox_new(

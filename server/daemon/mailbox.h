@@ -9,7 +9,7 @@
 struct event_base;
 struct mailbox;
 
-/* Runs on the receiver's loop, and must empty the batch. */
+/* Runs on the receiver's loop. It takes over the items and need not unlink them. */
 typedef void mailbox_receive_fn(void *arg, struct list *batch);
 
 /* Neither loop may be running on another thread. Returns NULL on failure. */

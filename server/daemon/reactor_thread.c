@@ -22,10 +22,9 @@ enum {
 /* The main loop never waits for a reactor's mailbox, and this thread holds no lock here, so this cannot deadlock. */
 static void send_to_main(struct reactor *reactor, struct letter *letter)
 {
-	const size_t backlog = reactor->backlog += letter_memory(letter);
-
+	reactor->backlog += letter_memory(letter);
 	mailbox_add(reactor->to_main, &letter->link);
-	if (backlog <= BACKLOG_MAX)
+	if (reactor->backlog <= BACKLOG_MAX)
 		return;
 	mailbox_flush(reactor->to_main);
 	pthread_mutex_lock(&reactor->mutex);
@@ -196,7 +195,8 @@ void reactor_receive(void *arg, struct list *batch)
 {
 	struct reactor *reactor = arg;
 
-	for (struct list *link; (link = list_pop_front(batch)) != NULL;) {
+	LIST_EACH_SAFE(link, batch)
+	{
 		struct letter *letter = LIST_ENTRY(link, struct letter, link);
 		struct remote *remote = letter->remote;
 

@@ -164,7 +164,8 @@ static void receive(void *arg, struct list *batch)
 	struct reactor *reactor = arg;
 	size_t drained = 0;
 
-	for (struct list *link; (link = list_pop_front(batch)) != NULL;) {
+	LIST_EACH_SAFE(link, batch)
+	{
 		struct letter *letter = LIST_ENTRY(link, struct letter, link);
 
 		if (letter->kind == LETTER_CLOSED) {
@@ -257,7 +258,8 @@ static void free_reactor(struct reactor *reactor)
 	mailbox_free(reactor->to_reactor, &rest);
 	assert(list_empty(&rest)); /* STOP was the last letter. */
 	mailbox_free(reactor->to_main, &rest);
-	for (struct list *link; (link = list_pop_front(&rest)) != NULL;) {
+	LIST_EACH_SAFE(link, &rest)
+	{
 		struct letter *letter = LIST_ENTRY(link, struct letter, link);
 
 		if (letter->kind != LETTER_CLOSED)

@@ -11,6 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "config/access_file.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/reactor_internal.h"
 #include "server/node/node_internal.h"
@@ -39,14 +40,20 @@ static int set_up_cluster(void **state)
 	static struct policy policies[POLICIES] = { { .name = "all", .copies = 1, .shards = 1 },
 		{ .name = "far", .copies = 1, .shards = 1 },
 		{ .name = "logged", .copies = 1, .shards = 1, .access_log_keep_s = 86400, .access_log_mib = 64 } };
-	struct change_binding bindings[POLICIES] = { { .policy = "all" },
+	struct change_binding bindings[] = { { .policy = "all" },
+		{ .policy = "all",
+			.prefix = "cust/",
+			.prefix_size = 5,
+			.subject = SUBJECT_BY_SEGMENT,
+			.among = { "all,logged", 10 },
+			.default_home = 1 },
 		{ .policy = "far", .prefix = "far/", .prefix_size = 4 },
 		{ .policy = "logged", .prefix = "logged/", .prefix_size = 7 } };
 	const struct change change = { .kind = CHANGE_APPLY,
 		.policies = policies,
 		.policy_count = POLICIES,
 		.bindings = bindings,
-		.binding_count = POLICIES };
+		.binding_count = sizeof(bindings) / sizeof(bindings[0]) };
 
 	if (set_up(state) != 0)
 		return -1;
@@ -135,19 +142,24 @@ static bool is_shared(const struct peer_identity *who, struct message message)
 	return true;
 }
 
+/* As the replica's first read on the main loop does. */
+static void track_keys(const struct message *get)
+{
+	UNTIL(driver_key_settled(node_hosted(server_node(server), get->ask.shard)->driver, 0));
+}
+
 static void reads_that_need_the_main_loop_are_left_to_it(void **state)
 {
 	static const char *const keys[] = { "k", "far/k", "logged/k" };
 	struct peer_identity who = { .role = PEER_CLIENT, .place = server->node->options.place };
 
 	(void)state;
-	for (unsigned i = 0; i < POLICIES; i++) { /* As the replica's first read would. */
-		const struct hosted *hosted = node_hosted(server->node, request_of(OPERATION_GET, keys[i]).ask.shard);
+	for (unsigned i = 0; i < POLICIES; i++) {
+		const struct message first = request_of(OPERATION_GET, keys[i]);
 
-		assert_false(driver_tracks_keys(hosted->driver));
-		assert_false(is_shared(&who, request_of(OPERATION_GET, keys[i])));
-		assert_false(driver_tracks_keys(hosted->driver));
-		UNTIL(driver_key_settled(hosted->driver, 0));
+		assert_false(is_shared(&who, first));
+		assert_false(driver_tracks_keys(node_hosted(server->node, first.ask.shard)->driver));
+		track_keys(&first);
 	}
 	struct message get = request_of(OPERATION_GET, "k");
 	UNTIL(is_shared(&who, get));
@@ -164,15 +176,30 @@ static void reads_that_need_the_main_loop_are_left_to_it(void **state)
 	other.ask.principal = bytes_text("admin:ops");
 	assert_false(is_shared(&who, other));
 	assert_false(is_shared(&(struct peer_identity){ .role = PEER_CLIENT }, get));
+}
 
-	/* No reactor has a connection that reads, so the table can be swapped. */
-	struct access_table *table = &server_node(server)->map->access;
-	const struct access_table real = *table;
-	table->changed_epoch = map()->epoch;
-	table->settings.enabled = true;
-	const bool without_grant = is_shared(&who, get);
-	*table = real;
-	assert_false(without_grant);
+static void a_subject_is_read_only_with_its_current_marker(void **state)
+{
+	const struct peer_identity who = { .role = PEER_CLIENT, .place = server->node->options.place };
+	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+	struct marker_row row;
+
+	(void)state;
+	UNTIL(put("cust/1/name", text("v")) == DOM_OK);
+	struct message get = request_of(OPERATION_GET, "k"); /* The subject's home is the same shard. */
+	track_keys(&get);
+	get.ask.key = bytes_text("cust/1/name");
+	assert_int_equal(subject_of_key(map(), get.ask.key, &subject), SUBJECT_KEY_USER);
+	assert_int_equal(driver_marker(node_hosted(server->node, get.ask.shard)->driver,
+				 subject_row_key(&subject, SUBJECT_ROW_MARKER, bytes), true, &row),
+		STATUS_OK);
+	get.ask.subject = (struct request_subject){ .id = row.marker.id, .generation = row.marker.generation };
+	UNTIL(is_shared(&who, get));
+	get.ask.subject.generation++;
+	assert_false(is_shared(&who, get));
+	get.ask.subject = (struct request_subject){ 0 };
+	assert_false(is_shared(&who, get));
 }
 
 static void writes_keep_their_order_and_reactors_see_them(void **state)
@@ -233,13 +260,46 @@ static void closed_connections_return_their_memory(void **state)
 	assert_int_equal(server->reactors->at[0].connections + server->reactors->at[1].connections, 0);
 }
 
+static void rights_and_rate_limits_apply(void **state)
+{
+	static const char rights[] = "enabled: true\n"
+				     "principals:\n"
+				     "  \"admin:ops\": { role: admin }\n"
+				     "  \"client:free\": { grants: { k: [read] } }\n"
+				     "  \"client:limited\": { grants: { k: [read] }, rate: 1000 }\n";
+	static struct config_errors errors;
+	static struct change change = { .kind = CHANGE_ACCESS };
+	struct peer_identity who = { .role = PEER_CLIENT, .place = server->node->options.place, .name = "free" };
+	struct access_file file;
+	dom_client *admin = administrator();
+
+	(void)state;
+	assert_true(access_file_parse("rights", bytes_text(rights), &file, &errors));
+	struct buffer *records = access_draft_encode(&file.draft);
+	change.access = access_change_to(&map()->access, file.draft.settings, buffer_bytes(records));
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	buffer_unref(records);
+	access_draft_free(&file.draft);
+	dom_close(admin);
+
+	const struct message get = request_of(OPERATION_GET, "k");
+	track_keys(&get);
+	UNTIL(map()->access.settings.enabled && is_shared(&who, get));
+	strcpy(who.name, "limited");
+	assert_false(is_shared(&who, get));
+	strcpy(who.name, "stranger");
+	assert_false(is_shared(&who, get));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(reads_that_need_the_main_loop_are_left_to_it),
+		cmocka_unit_test(a_subject_is_read_only_with_its_current_marker),
 		cmocka_unit_test(writes_keep_their_order_and_reactors_see_them),
 		cmocka_unit_test(a_flood_is_answered_in_full),
 		cmocka_unit_test(closed_connections_return_their_memory),
+		cmocka_unit_test(rights_and_rate_limits_apply),
 	};
 
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down);
