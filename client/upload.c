@@ -268,7 +268,7 @@ static bool reap(struct dom_upload *upload, struct dom_call *call)
 /* False: the step must return. */
 static bool begin(struct dom_upload *upload, struct dom_call *call)
 {
-	static const char refusal[] = "values above 1 MiB need feature level 2; run `domctl upgrade finalize`";
+	static const char refusal[] = "values above 1 MiB need feature level 2; run `domctl cluster upgrade finalize`";
 	const dom_call *refresh = call->composite->children[0];
 
 	if (refresh != NULL && refresh->done && refresh->status == DOM_OK &&

@@ -932,8 +932,8 @@ static void head_tell(struct node *node)
 			    node->identity.cluster, node->identity.node, node->identity.incarnation, head, bytes),
 		    head->signature, large ? LEDGER_SIGNATURE_MAX : LEDGER_SIGNATURE_MAX_LEVEL_1, &size)) {
 		log_error("cannot sign the ledger head",
-			LOG_S("cure",
-				large ? "check node.key" : "an RSA or P-521 key needs `domctl upgrade finalize`"));
+			LOG_S("cure", large ? "check node.key"
+					    : "an RSA or P-521 key needs `domctl cluster upgrade finalize`"));
 		return;
 	}
 	assert(size <= sizeof(head->signature));
