@@ -270,8 +270,8 @@ DOM_API const char *dom_call_row_message(const dom_call *call, size_t row); /* "
  *		... for each row: its key was put, or dom_call_gone; then keep dom_watch_token
  *	}
  *
- * Every change is told once, those of a key in their order, soon after it was acknowledged; what happened together in a
- * transaction is in one call. When that cannot be kept the call says dom_call_gap: at the beginning without a token,
+ * Every change is told once, those of a key in their order, soon after it was acknowledged; what happened together in
+ * one log entry is in one call. When that cannot be kept the call says dom_call_gap: at the beginning without a token,
  * when the token is older than what the logs hold (some thousand writes), when keys were moved to other shards. A
  * watcher that is slow costs the cluster nothing. After a failure dom_watch_next may be called again, and misses
  * nothing. */

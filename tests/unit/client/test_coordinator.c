@@ -352,6 +352,31 @@ static void a_fence_is_not_final_for_a_resent_prepare(void **state)
 	assert_outcome(STATUS_UNKNOWN_OUTCOME);
 }
 
+static const struct message_reply not_our_turn = { .status = STATUS_BUSY, .more = true };
+
+static void waiting_for_a_turn_releases_the_other_pieces(void **state)
+{
+	(void)state;
+	start_transfer();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	answer_with(at(EU_OPEN, TXN_STEP_PREPARE), not_our_turn);
+	answer(EU_ONLY, TXN_STEP_ABORT, STATUS_OK, 0);
+	assert_int_equal(coordinator_attempts(rig.coordinator), 2);
+	assert_null(rig.outcome);
+}
+
+static void a_resent_prepare_waits_for_its_turn(void **state)
+{
+	(void)state;
+	start_transfer();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	lose(at(EU_OPEN, TXN_STEP_PREPARE));
+	answer_with(at(EU_OPEN, TXN_STEP_PREPARE), not_our_turn);
+	assert_int_equal(open_count(), 1);
+	assert_int_equal(at(EU_OPEN, TXN_STEP_PREPARE)->action.kind, OPERATION_WAIT);
+	assert_null(rig.outcome);
+}
+
 static void a_newer_map_makes_a_new_plan(void **state)
 {
 	struct cluster_map *map = new_map();
@@ -652,6 +677,8 @@ int main(void)
 		TEST(a_refusal_settles_an_unknown_piece),
 		TEST(a_fence_restarts_the_attempt),
 		TEST(a_fence_is_not_final_for_a_resent_prepare),
+		TEST(waiting_for_a_turn_releases_the_other_pieces),
+		TEST(a_resent_prepare_waits_for_its_turn),
 		TEST(a_newer_map_makes_a_new_plan),
 		TEST(lock_conflicts_are_retried_until_the_deadline),
 		TEST(closing_finishes_the_attempt_but_begins_no_other),
