@@ -146,6 +146,19 @@ static unsigned spread_over_zones(struct cluster_map *map, unsigned voters)
 	return voters;
 }
 
+/* Of two voters, the one that is away: meta could not commit with it as the only one. NULL if there is no such pair. */
+static struct map_node *unreachable_voter(struct cluster_map *map)
+{
+	struct map_node *away = NULL;
+	unsigned voters = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		voters += map->nodes[i].meta_voter;
+		if (map->nodes[i].meta_voter && map->nodes[i].away)
+			away = &map->nodes[i];
+	}
+	return voters == 2 ? away : NULL;
+}
+
 /* Odd, at most five, on nodes that take replicas; one a region before a region gets its second. Their number grows by
  * two when two more regions have a node, and shrinks by two only when too few nodes are left. */
 void meta_voters_choose(struct cluster_map *map)
@@ -180,7 +193,8 @@ void meta_voters_choose(struct cluster_map *map)
 		voters = spread_over_zones(map, voters);
 	voters = shed_dead_voters(map, voters);
 	if (voters % 2 == 0) {
-		one = second_voter(map);
+		one = map_feature(map, FEATURE_ZONE_VOTERS) ? unreachable_voter(map) : NULL;
+		one = one ? one : second_voter(map);
 		for (uint32_t i = map->node_count; !one && i > 0; i--)
 			one = map->nodes[i - 1].meta_voter ? &map->nodes[i - 1] : NULL;
 		assert(one);

@@ -211,6 +211,16 @@ static void test_one_region_gains_voters_when_its_upgrade_is_finalized(void **st
 	free(map);
 }
 
+static void test_the_last_voter_is_one_that_is_reachable(void **state)
+{
+	(void)state;
+	struct cluster_map *map = one_region(FEATURE_ZONE_VOTERS);
+	map->nodes[0].away = true;
+	assert_int_equal(set_node(map, "n3", NODE_DRAINING).status, STATUS_OK);
+	assert_true(votes(map, "n2") && !votes(map, "n1"));
+	free(map);
+}
+
 static void test_a_node_goes_for_ever(void **state)
 {
 	(void)state;
@@ -388,6 +398,7 @@ int main(void)
 		cmocka_unit_test(test_metas_majority_is_not_fenced),
 		cmocka_unit_test(test_one_region_has_three_voters_in_three_zones),
 		cmocka_unit_test(test_one_region_gains_voters_when_its_upgrade_is_finalized),
+		cmocka_unit_test(test_the_last_voter_is_one_that_is_reachable),
 		cmocka_unit_test(test_a_node_goes_for_ever),
 		cmocka_unit_test(test_a_lost_region_is_left_where_it_can_be),
 	};
