@@ -63,10 +63,10 @@ struct connection {
 	struct array in, out; /* plain: frames */
 	struct event *event_read, *event_write, *event_turn, *event_timer;
 	struct resolve *resolve;
-	const struct addrinfo *next_address; /* to try, of the resolve's */
-	struct connection_budget *budget;    /* NULL: none */
-	size_t charged;			     /* to it */
-	_Atomic size_t *memory_gauge;	     /* A copy of `charged` for another thread; may be NULL. */
+	const struct addrinfo *next_address;			    /* to try, of the resolve's */
+	struct connection_budget *budget;			    /* NULL: none */
+	size_t charged;						    /* to it */
+	struct connection_gauges *gauges;			    /* NULL unless it was attached. */
 	void (*detached)(struct connection *connection, void *arg); /* Set while it waits to leave its loop. */
 	struct bytes payload;					    /* Of the message being delivered. */
 	struct connection_traffic traffic;
@@ -151,13 +151,15 @@ static void account(struct connection *connection)
 	if (!budget)
 		return;
 	size_t now = connection_memory(connection);
+	if (connection->gauges) {
+		connection->gauges->memory = now;
+		connection->gauges->output = connection_output_size(connection);
+	}
 	if (now == connection->charged)
 		return;
 	assert(budget->used >= connection->charged);
 	budget->used += now - connection->charged;
 	connection->charged = now;
-	if (connection->memory_gauge)
-		*connection->memory_gauge = now;
 }
 
 /* NO_MEMORY: the machine has none; BUSY: the budget has none. */
@@ -901,12 +903,11 @@ void connection_detach(struct connection *connection, void (*detached)(struct co
 	want_turn(connection);
 }
 
-enum status connection_attach(struct connection *connection, struct event_base *base, _Atomic size_t *memory)
+enum status connection_attach(struct connection *connection, struct event_base *base, struct connection_gauges *gauges)
 {
 	assert(connection->state == OPEN && !connection->event_turn);
 	connection->options.base = base;
-	connection->memory_gauge = memory;
-	*memory = connection->charged;
+	connection->gauges = gauges;
 	connection->event_read = event_new(base, connection->fd, EV_READ | EV_PERSIST, on_readable, connection);
 	connection->event_write = event_new(base, connection->fd, EV_WRITE | EV_PERSIST, on_writable, connection);
 	connection->event_turn = event_new(base, -1, 0, on_turn, connection);

@@ -89,8 +89,11 @@ struct bytes connection_payload(const struct connection *connection); /* Within 
 /* Moves an open connection to another loop. It is no longer read, and at the end of this iteration `detached` is called
  * instead of any other callback, unless it closes first. Then any one thread may attach or free it. */
 void connection_detach(struct connection *connection, void (*detached)(struct connection *connection, void *arg));
-/* On the thread of `base`. Keeps *memory equal to connection_memory() if there is a budget. After a failure the
- * connection can only be freed. */
-enum status connection_attach(struct connection *connection, struct event_base *base, _Atomic size_t *memory) MUST;
+struct connection_gauges {	       /* For other threads. Updated after each read and write, if there is a budget. */
+	_Atomic size_t memory, output; /* connection_memory() and connection_output_size(). */
+};
+/* On the thread of `base`. After a failure the connection can only be freed. */
+enum status connection_attach(
+	struct connection *connection, struct event_base *base, struct connection_gauges *gauges) MUST;
 
 #endif

@@ -607,6 +607,7 @@ static void on_remote_read(void *arg, struct shared_read_cost cost)
 	struct incoming *incoming = arg;
 	incoming->last_used = ++incoming->listener->use_clock;
 	node_count_shared_read(server_node(incoming->listener->server), &incoming->who, cost);
+	relieve(incoming->listener);
 }
 
 static void on_remote_closed(void *arg, enum status status, const char *why)

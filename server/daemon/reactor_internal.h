@@ -49,9 +49,13 @@ struct remote {
 	char close_why[CLOSE_REASON_SIZE], closed_why[CLOSE_REASON_SIZE];
 	enum status closed_status;
 
-	atomic_bool closing;   /* Set by the main loop. No request is served after that. */
-	_Atomic size_t memory; /* connection_memory(), kept current by the reactor. */
+	atomic_bool closing; /* Set by the main loop. No request is served after that. */
+	struct connection_gauges gauges;
 	_Atomic size_t queued; /* Bytes of REPLY letters. */
+
+	/* The main loop's. */
+	struct list parked;    /* REQUEST letters of GETs that wait for the client to read its replies. */
+	struct list of_parked; /* In reactors->parked while it has any. */
 
 	/* The reactor's. */
 	struct list link;
@@ -91,7 +95,8 @@ struct reactors {
 
 	/* The main loop's. */
 	bool excluding; /* It holds `node_lock`. */
-	struct event *admit_event;
+	struct event *admit_event, *unpark_timer;
+	struct list parked; /* Connections with parked requests. */
 	struct codec_scratch scratch;
 	uint32_t count;
 	struct reactor at[];

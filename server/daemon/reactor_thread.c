@@ -140,7 +140,6 @@ static void relay_reply(struct remote *remote, struct letter *letter)
 {
 	struct message reply;
 
-	remote->queued -= letter->size;
 	remote->options.budget->used -= letter->size;
 	if (remote->connection == NULL)
 		return;
@@ -153,6 +152,7 @@ static void relay_reply(struct remote *remote, struct letter *letter)
 	if (remote->inflight <= INFLIGHT_RESUME + remote->polls.count)
 		connection_pause_reading(remote->connection, false);
 	send_reply(remote, &reply);
+	remote->gauges.output = connection_output_size(remote->connection);
 }
 
 /* --- Connections --- */
@@ -175,7 +175,7 @@ static void adopt(struct reactor *reactor, struct remote *remote)
 
 	list_push_back(&reactor->remotes, &remote->link);
 	connection_set_events(remote->connection, &events, remote);
-	if (connection_attach(remote->connection, reactor->base, &remote->memory) == STATUS_OK)
+	if (connection_attach(remote->connection, reactor->base, &remote->gauges) == STATUS_OK)
 		return;
 	connection_free(remote->connection);
 	on_closed(NULL, remote, STATUS_NO_MEMORY, "out of memory");
@@ -203,6 +203,7 @@ void reactor_receive(void *arg, struct list *batch)
 		switch (letter->kind) {
 		case LETTER_REPLY:
 			relay_reply(remote, letter);
+			remote->queued -= letter->size; /* Only now, so that the bytes are always counted somewhere. */
 			free(letter);
 			break;
 		case LETTER_ADOPT:

@@ -13,7 +13,11 @@
 #include "server/metrics/metrics.h"
 #include "wire/revocations.h"
 
-enum { SMALL_REPLY_SIZE = 1024 }; /* Bytes. INFLIGHT_MAX bounds these, so they are never refused. */
+enum {
+	SMALL_REPLY_SIZE = 1024,   /* Bytes. INFLIGHT_MAX bounds these, so they are never refused. */
+	PARKED_SIZE_MAX = 8 << 10, /* Bytes of one request; any valid GET is smaller. */
+	UNPARK_PERIOD_US = 2000,
+};
 
 /* --- The node's lock --- */
 
@@ -66,6 +70,8 @@ struct remote *reactors_adopt(
 	remote->closed = (struct letter){ .kind = LETTER_CLOSED, .remote = remote };
 	remote->release = (struct letter){ .kind = LETTER_RELEASE, .remote = remote };
 	list_init(&remote->link);
+	list_init(&remote->parked);
+	list_init(&remote->of_parked);
 	mailbox_add(reactor->to_reactor, &remote->adopt.link);
 	return remote;
 }
@@ -115,7 +121,7 @@ void remote_close(struct remote *remote, const char *why)
 
 size_t remote_memory(const struct remote *remote)
 {
-	return remote->memory + remote->queued;
+	return remote->gauges.memory + remote->queued;
 }
 
 bool remote_revoked(const struct remote *remote, const struct revocations *revocations)
@@ -125,20 +131,81 @@ bool remote_revoked(const struct remote *remote, const struct revocations *revoc
 
 /* --- Letters from a reactor --- */
 
-static void handle_request(struct reactor *reactor, const struct letter *letter)
+/* The point at which a connection stops being read. The reactor has forwarded requests before it could know that. */
+static bool is_congested(const struct remote *remote)
+{
+	const size_t queued = remote->queued; /* First, because bytes move from here to the output. */
+
+	return queued + remote->gauges.output > remote->options.output_size_max / 2;
+}
+
+static void unpark_later(struct reactors *reactors)
+{
+	static const struct timeval period = { 0, UNPARK_PERIOD_US };
+
+	if (!evtimer_pending(reactors->unpark_timer, NULL))
+		evtimer_add(reactors->unpark_timer, &period);
+}
+
+static void park(struct remote *remote, struct letter *letter)
+{
+	struct reactors *reactors = remote->reactor->all;
+
+	if (list_empty(&remote->parked))
+		list_push_back(&reactors->parked, &remote->of_parked);
+	list_init(&letter->link);
+	list_push_back(&remote->parked, &letter->link);
+	unpark_later(reactors);
+}
+
+/* Takes over the letter. */
+static void handle_request(struct letter *letter, bool may_park)
 {
 	struct remote *remote = letter->remote;
 	struct message message;
+	enum status status = remote->closing
+				     ? STATUS_CLOSED
+				     : message_decode(letter_bytes(letter), &remote->reactor->all->scratch, &message);
 
-	if (!remote->closing) {
-		enum status status = message_decode(letter_bytes(letter), &reactor->all->scratch, &message);
-
-		if (status == STATUS_OK)
-			status = remote->options.events->received(remote->options.owner, &message);
-		if (status != STATUS_OK)
-			remote_close(remote, "the receiver rejected a message");
+	if (status == STATUS_OK && may_park && message.kind == MESSAGE_REQUEST &&
+		message.ask.operation == OPERATION_GET && letter->size <= PARKED_SIZE_MAX &&
+		(!list_empty(&remote->parked) || is_congested(remote))) {
+		park(remote, letter);
+		return;
 	}
-	reactor->forwarded++;
+	if (status == STATUS_OK)
+		status = remote->options.events->received(remote->options.owner, &message);
+	if (status != STATUS_OK)
+		remote_close(remote, "the receiver rejected a message");
+	remote->reactor->forwarded++;
+	free(letter);
+}
+
+/* The requests of a closing connection are dropped. */
+static void unpark(struct remote *remote)
+{
+	LIST_EACH_SAFE(link, &remote->parked)
+	{
+		if (!remote->closing && is_congested(remote))
+			return;
+		list_remove(link);
+		handle_request(LIST_ENTRY(link, struct letter, link), false);
+	}
+	list_remove(&remote->of_parked);
+}
+
+static void on_unpark(evutil_socket_t fd, short what, void *arg)
+{
+	struct reactors *reactors = arg;
+
+	(void)fd;
+	(void)what;
+	LIST_EACH_SAFE(link, &reactors->parked)
+	{
+		unpark(LIST_ENTRY(link, struct remote, of_parked));
+	}
+	if (!list_empty(&reactors->parked))
+		unpark_later(reactors);
 }
 
 static void handle_reads(struct reactor *reactor, const struct letter *letter)
@@ -154,6 +221,7 @@ static void handle_reads(struct reactor *reactor, const struct letter *letter)
 static void handle_closed(struct reactor *reactor, struct remote *remote)
 {
 	remote->closing = true;
+	unpark(remote);
 	remote->options.events->closed(remote->options.owner, remote->closed_status, remote->closed_why);
 	reactor->connections--;
 	mailbox_add(reactor->to_reactor, &remote->release.link);
@@ -172,12 +240,13 @@ static void receive(void *arg, struct list *batch)
 			handle_closed(reactor, letter->remote);
 			continue;
 		}
-		if (letter->kind == LETTER_REQUEST)
-			handle_request(reactor, letter);
-		else
-			handle_reads(reactor, letter);
 		drained += letter_memory(letter);
-		free(letter);
+		if (letter->kind == LETTER_REQUEST) {
+			handle_request(letter, true);
+		} else {
+			handle_reads(reactor, letter);
+			free(letter);
+		}
 	}
 	pthread_mutex_lock(&reactor->mutex);
 	reactor->backlog -= drained;
@@ -224,13 +293,15 @@ struct reactors *reactors_new(struct event_base *base, const struct node *node, 
 	if (reactors == NULL)
 		return NULL;
 	reactors->node = node;
+	list_init(&reactors->parked);
 	/* By default, overlapping readers could keep the main loop out for ever. */
 	pthread_rwlockattr_init(&attributes);
 	pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
 	pthread_rwlock_init(&reactors->node_lock, &attributes);
 	pthread_rwlockattr_destroy(&attributes);
 	reactors->admit_event = event_new(base, -1, 0, on_admit, reactors);
-	bool started = reactors->admit_event != NULL;
+	reactors->unpark_timer = evtimer_new(base, on_unpark, reactors);
+	bool started = reactors->admit_event != NULL && reactors->unpark_timer != NULL;
 	while (started && reactors->count < count)
 		started = start_reactor(reactors, &reactors->at[reactors->count++], base);
 	if (started)
@@ -283,6 +354,13 @@ void reactors_free(struct reactors *reactors)
 	if (reactors == NULL)
 		return;
 	admit_readers(reactors);
+	LIST_EACH_SAFE(link, &reactors->parked)
+	{
+		struct remote *remote = LIST_ENTRY(link, struct remote, of_parked);
+
+		remote->closing = true;
+		unpark(remote);
+	}
 	for (uint32_t i = 0; i < reactors->count; i++) {
 		if (reactors->at[i].started)
 			stop_thread(&reactors->at[i]);
@@ -290,6 +368,8 @@ void reactors_free(struct reactors *reactors)
 	}
 	if (reactors->admit_event != NULL)
 		event_free(reactors->admit_event);
+	if (reactors->unpark_timer != NULL)
+		event_free(reactors->unpark_timer);
 	pthread_rwlock_destroy(&reactors->node_lock);
 	free(reactors);
 }

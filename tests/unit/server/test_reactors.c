@@ -245,6 +245,33 @@ static void a_flood_is_answered_in_full(void **state)
 	guest_end(&guest);
 }
 
+/* The access log sends these to the main loop, which could answer all of them before the client has read any. */
+static void pipelined_large_reads_wait_for_the_client(void **state)
+{
+	enum { VALUE_SIZE = 256 << 10, READS = 48 };
+	static const uint8_t value[VALUE_SIZE];
+	struct guest guest;
+
+	(void)state;
+	assert_true(READS * VALUE_SIZE > 2 * server->limits.client_output);
+	UNTIL(put("logged/large", (dom_bytes){ value, sizeof(value) }) == DOM_OK);
+	connect_client(&guest);
+	UNTIL(ask(&guest, request_of(OPERATION_GET, "logged/large")).status == STATUS_OK);
+	const uint64_t first = requests + 1, expected = replies + READS;
+	for (unsigned i = 0; i < READS; i++)
+		send_request(&guest, request_of(OPERATION_GET, "logged/large"));
+	UNTIL(replies == expected);
+	for (unsigned i = 0; i < READS; i++)
+		assert_int_equal(heard[first + i].status, STATUS_OK);
+
+	for (unsigned i = 0; i < READS; i++) /* It leaves while some are parked. */
+		send_request(&guest, request_of(OPERATION_GET, "logged/large"));
+	connection_pause_reading(guest.connection, true);
+	UNTIL(!list_empty(&server->reactors->parked));
+	guest_end(&guest);
+	UNTIL(list_empty(&server->reactors->parked));
+}
+
 static void closed_connections_return_their_memory(void **state)
 {
 	struct guest guest;
@@ -298,6 +325,7 @@ int main(void)
 		cmocka_unit_test(a_subject_is_read_only_with_its_current_marker),
 		cmocka_unit_test(writes_keep_their_order_and_reactors_see_them),
 		cmocka_unit_test(a_flood_is_answered_in_full),
+		cmocka_unit_test(pipelined_large_reads_wait_for_the_client),
 		cmocka_unit_test(closed_connections_return_their_memory),
 		cmocka_unit_test(rights_and_rate_limits_apply),
 	};
