@@ -9,7 +9,7 @@
 
 enum {
 	CHUNK_GAP_NS = 2000000, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
-	QUEUEING_SHARE = 4,	/* It shrinks if a request takes a quarter longer than the fastest. */
+	QUEUEING_SHARE = 4,	/* A request that takes up to a quarter longer than the fastest has not queued. */
 };
 
 static bool copy_text(const char **text)
@@ -103,9 +103,14 @@ static void adapt_window(struct stream *stream, uint64_t latency_ns)
 {
 	if (stream->fastest_ns == 0 || latency_ns < stream->fastest_ns)
 		stream->fastest_ns = latency_ns;
-	if (latency_ns > stream->fastest_ns + stream->fastest_ns / QUEUEING_SHARE)
-		stream->window -= stream->window > 1;
-	else if (stream->window < STREAM_WINDOW_MAX && stream->window < stream->fastest_ns / CHUNK_GAP_NS)
+	/* As in TCP Vegas, the delay tells how many chunks are queued. Jitter alone must not close the window. */
+	const uint64_t delay_ns = latency_ns - stream->fastest_ns;
+	const uint64_t queued =
+		delay_ns > stream->fastest_ns / QUEUEING_SHARE ? stream->window * delay_ns / latency_ns : 0;
+	if (queued > 1)
+		stream->window--;
+	else if (queued == 0 && stream->window < STREAM_WINDOW_MAX &&
+		 stream->window < stream->fastest_ns / CHUNK_GAP_NS)
 		stream->window++;
 }
 
