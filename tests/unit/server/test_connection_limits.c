@@ -23,7 +23,7 @@ static void ports_leave_room_for_storage_and_peers(void **state)
 	for (uint64_t limit = 64; limit <= 1 << 20; limit *= 2) {
 		uint64_t previous = UINT64_MAX;
 		for (uint64_t replicas = 0; replicas <= 2000; replicas++) {
-			struct descriptor_demand demand = { limit, replicas, 10, 8, true, true };
+			struct descriptor_demand demand = { limit, replicas, 10, 8, true, true, 0 };
 			struct connection_limits limits = connection_limits_derive(&demand);
 			uint64_t others = total(limits) + demand.journal_segments + 2 * demand.peers + 32;
 			assert_true(total(limits) <= previous);
@@ -38,7 +38,7 @@ static void ports_leave_room_for_storage_and_peers(void **state)
 
 static void a_high_limit_gives_each_port_its_maximum(void **state)
 {
-	struct descriptor_demand demand = { RLIM_INFINITY, 1000, 10, 8, true, true };
+	struct descriptor_demand demand = { RLIM_INFINITY, 1000, 10, 8, true, true, 0 };
 	struct connection_limits limits = connection_limits_derive(&demand);
 
 	(void)state;

@@ -8,8 +8,9 @@
 #include <cmocka.h>
 
 #include "server/node/node_internal.h"
-#include "server/daemon/shell_metrics.h"
 #include "tests/unit/server/birth.h"
+
+#include "server/daemon/shell_metrics.h"
 
 enum { SERIES_MAX = 3000, REGIONS = 10, POLICIES = 20 };
 
