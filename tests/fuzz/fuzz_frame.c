@@ -179,10 +179,14 @@ static void check_large_value(struct bytes input)
 	struct large_manifest manifest;
 	struct large_key key;
 
-	if (large_manifest_decode(input, &manifest))
-		assert(bytes_equal(large_manifest_encode(&manifest, encoded), input));
-	if (large_key_decode(input, &key))
-		assert(bytes_equal(large_key_encode(&key, encoded), input));
+	if (large_manifest_decode(input, &manifest)) {
+		const struct bytes again = large_manifest_encode(&manifest, encoded);
+		assert(bytes_equal(again, input));
+	}
+	if (large_key_decode(input, &key)) {
+		const struct bytes again = large_key_encode(&key, encoded);
+		assert(bytes_equal(again, input));
+	}
 	if (txn_check_large(input) == STATUS_OK)
 		(void)large_txn_refusal(input, 1);
 }

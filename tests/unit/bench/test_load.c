@@ -100,6 +100,17 @@ dom_call *dom_scan(dom_client *client, dom_bytes prefix, dom_bytes after, uint32
 	(void)client, (void)prefix, (void)after, (void)limit, (void)options;
 	return begin();
 }
+dom_txn *dom_txn_new(dom_client *client)
+{
+	(void)client;
+	fail_msg("these workloads have no transactions");
+	return NULL;
+}
+dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options)
+{
+	(void)txn, (void)options;
+	return NULL;
+}
 void dom_call_on_done(dom_call *call, dom_done_fn *fn, void *arg)
 {
 	call->fn = fn;
