@@ -18,8 +18,8 @@ WARNINGS  := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-p
 # `make test` and CI set WERROR=1. Other builds must survive the new warnings of a newer compiler.
 WARNINGS  += $(if $(filter 1,$(WERROR)),-Werror)
 HARDENING := -fstack-protector-strong -fPIC -fno-semantic-interposition
-CFLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2
-CFLAGS_debug   := -O0 -g3
+CFLAGS_release := -O2 $(or $(DEBUG_INFO),-g) -D_FORTIFY_SOURCE=2
+CFLAGS_debug   := -O0 $(or $(DEBUG_INFO),-g3)
 # Sanitizer builds compile a third faster at -Og than at -O1. xxHash cannot force inlining there, and gcc
 # reports uninitialised variables that are not; the release build keeps that warning.
 QUICK_BUILD    := -Og -DXXH_NO_INLINE_HINTS=1 -Wno-maybe-uninitialized
