@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <histedit.h>
 #include <locale.h>
+#include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -17,6 +18,7 @@
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <wchar.h>
 
 #include "base/clock.h"
 #include "tools/cli/errors.h"
@@ -335,6 +337,52 @@ static int open_history(struct shell *shell)
 	return EXIT_OK;
 }
 
+/* Like read(), but it fails with EINTR after any Ctrl-C during this line. A plain read() would miss one that came while
+ * the editor was echoing. Ctrl-C also discards pending input, so the read after ppoll() must not block. */
+static ssize_t read_byte(char *byte)
+{
+	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
+	const int flags = fcntl(STDIN_FILENO, F_GETFL);
+	sigset_t interrupt, before;
+	ssize_t count = -1;
+	int error = EAGAIN;
+
+	sigemptyset(&interrupt);
+	sigaddset(&interrupt, SIGINT);
+	sigprocmask(SIG_BLOCK, &interrupt, &before);
+	while (!interrupted && count < 0 && error == EAGAIN) {
+		if (ppoll(&input, 1, NULL, &before) < 0)
+			continue;
+		fcntl(STDIN_FILENO, F_SETFL, flags | O_NONBLOCK);
+		count = read(STDIN_FILENO, byte, 1);
+		error = errno;
+		fcntl(STDIN_FILENO, F_SETFL, flags);
+	}
+	sigprocmask(SIG_SETMASK, &before, NULL);
+	errno = interrupted ? EINTR : error;
+	return count;
+}
+
+/* For libedit: 1 for a key, 0 at the end of input, -1 on an error. Invalid UTF-8 is skipped. */
+static int read_key(EditLine *editor, wchar_t *key)
+{
+	mbstate_t state = { 0 };
+	ssize_t count;
+	char byte;
+
+	(void)editor;
+	while ((count = read_byte(&byte)) == 1) {
+		const size_t used = mbrtowc(key, &byte, 1, &state);
+
+		if (used <= 1)
+			return 1;
+		if (used == (size_t)-1)
+			state = (mbstate_t){ 0 };
+	}
+	*key = L'\0';
+	return (int)count;
+}
+
 static int open_editor(struct shell *shell)
 {
 	int code = open_history(shell);
@@ -346,6 +394,7 @@ static int open_editor(struct shell *shell)
 	if (shell->editor == NULL)
 		return fail(shell->invocation, "DOM-D003", "the terminal cannot be used", NULL, NULL);
 	el_set(shell->editor, EL_PROMPT, prompt);
+	el_set(shell->editor, EL_GETCFN, read_key);
 	el_set(shell->editor, EL_EDITOR, "emacs");
 	el_set(shell->editor, EL_HIST, history, shell->history);
 	el_set(shell->editor, EL_ADDFN, "domctl-complete", "complete a word", complete);
