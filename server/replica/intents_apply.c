@@ -58,7 +58,7 @@ static bool access_next(struct accesses *accesses, struct bytes *key, bool *writ
 
 struct conflict {
 	struct bytes key; /* Of a lock that is in the way; empty if none is. */
-	bool shared;	  /* That lock is shared. */
+	bool shared;	  /* One of the locks on that key is shared. */
 	bool fatal;	  /* A PREPARE may not wait for it. */
 };
 
@@ -72,15 +72,22 @@ static struct conflict find_conflict(
 	bool writes;
 
 	while (access_next(&accesses, &key, &writes)) {
+		struct conflict here = { 0 };
+
+		/* Every lock counts, because their order changes when a replica reloads them. */
 		for (const struct txn_lock *lock = txn_lock_first(driver, key); lock; lock = txn_lock_next(lock)) {
 			const struct txn_step *holder = &lock->piece->step;
 
 			if ((!writes && !lock->exclusive) || (step != NULL && txn_id_equal(step->id, holder->id)))
 				continue;
-			conflict = (struct conflict){ key, !lock->exclusive, step && !txn_may_wait_for(step, holder) };
-			if (step == NULL || conflict.fatal)
-				return conflict;
+			here.key = key;
+			here.shared = here.shared || !lock->exclusive;
+			here.fatal = here.fatal || (step != NULL && !txn_may_wait_for(step, holder));
 		}
+		if (here.key.size > 0)
+			conflict = here;
+		if (here.key.size > 0 && (step == NULL || here.fatal))
+			break;
 	}
 	return conflict;
 }

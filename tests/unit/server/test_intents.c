@@ -671,6 +671,38 @@ static void test_the_state_survives_a_restart(void **state)
 	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("a"), version));
 }
 
+/* A restart loads the locks in the order of their IDs, so the two keys get theirs in opposite orders. */
+static void test_the_order_of_locks_does_not_matter(void **state)
+{
+	(void)state;
+	static const char *const keys[] = { "a", "b" };
+	struct txn_step holders[2] = { attempt(1), attempt(4) }, readers[2] = { attempt(2), attempt(3) };
+
+	for (unsigned i = 0; i < 2; i++) {
+		holders[i].first_us = 1;
+		readers[i].kind = TXN_STEP_LOCK;
+		(void)prepare(holders[i], TXN(putting(keys[i], "1")));
+		(void)prepare(readers[i], TXN(expecting(keys[i], 0)));
+	}
+	assert_converged(&cluster, SLOT_SHARD);
+	for (uint64_t node = 1; node <= 3; node++) {
+		node_stop(&cluster.nodes[node], true);
+		node_start(&cluster.nodes[node]);
+	}
+	(void)leader();
+	for (unsigned i = 0; i < 2; i++) {
+		struct txn_step starved = attempt(5 + i);
+
+		starved.first_us = cluster.time.wall_us - TXN_STARVED_US;
+		assert_int_equal(status_of(piece_of(starved, 1, TXN(putting(keys[i], "2")))), STATUS_TXN_ABORTED);
+		resolve(holders[i], 0);
+		resolve(readers[i], 0);
+		/* The starved one has reserved the key, because a reader was in its way. */
+		assert_int_equal(
+			status_of(piece_of(attempt(7 + i), 1, TXN(putting(keys[i], "3")))), STATUS_TXN_ABORTED);
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -700,6 +732,7 @@ int main(void)
 		TEST(test_a_silent_shard_draws_no_more_locks),
 		TEST(test_absence_is_dated),
 		TEST(test_the_state_survives_a_restart),
+		TEST(test_the_order_of_locks_does_not_matter),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
