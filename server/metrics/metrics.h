@@ -149,6 +149,9 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(SUBJECT_JOBS_RETRIED, "subject_jobs_retried", COUNTER, "", "",                                               \
 		"Times that a subject job failed or was restarted on this node")                                       \
 	X(SUBJECT_JOBS_RUNNING, "subject_jobs_running", GAUGE, "", "", "Subject jobs that this node is working on")    \
+	X(UPLOADS_COLLECTED, "uploads_collected", COUNTER, "", "reason",                                               \
+		"Uploads of large values whose chunks this node began to delete. reason: abandoned (never "            \
+		"committed), replaced (overwritten, deleted or expired), erased")                                      \
 	X(ACCESS_ENABLED, "access_enabled", GAUGE, "", "", "1 while this node enforces access control")                \
 	X(ACCESS_EPOCH, "access_epoch", GAUGE, "", "",                                                                 \
 		"Map epoch of the latest change of rights that this node has; 0 if there was none")                    \

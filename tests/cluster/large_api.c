@@ -1,5 +1,7 @@
 /* Uses large values through the C API; see test_large_values. The arguments are a command, which must succeed. It is
- * run in the middle of an upload and of a download, of a plain key and of a subject's. */
+ * run in the middle of an upload and of a download, of a plain key and of a subject's. With `--kill PID`, that node
+ * is killed in their middle instead. */
+#include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -225,6 +227,29 @@ static void test_transfers_outlast(char **command)
 	}
 }
 
+/* The node is stopped first, so that it dies with requests of both transfers unanswered. */
+static void test_transfers_outlast_kill(pid_t node)
+{
+	dom_download *download = put_and_open("kill/down");
+	dom_upload *upload = dom_upload_new(client, text("kill/up"), NULL);
+
+	write_range(upload, 0, MIB + MIB / 4);
+	CHECK(node > 1 && kill(node, SIGSTOP) == 0);
+	dom_call *write = dom_upload_write(upload, (dom_bytes){ data + MIB + MIB / 4, SIZE - MIB - MIB / 4 });
+	dom_call *read = dom_download_read(download, MIB, DOM_TO_END);
+	usleep(POLL_US);
+	CHECK(kill(node, SIGKILL) == 0);
+	AWAIT(read, DOM_OK);
+	CHECK(dom_call_value(read, 0).size == 1 && *(const uint8_t *)dom_call_value(read, 0).data == data[MIB]);
+	dom_call_free(read);
+	check_range(download, 0, MIB + 1);
+	dom_download_free(download);
+	EXPECT(write, DOM_OK);
+	EXPECT(dom_get(client, text("kill/up"), NULL), DOM_NOT_FOUND);
+	EXPECT(dom_upload_commit(upload), DOM_OK);
+	check_value("kill/up", SIZE);
+}
+
 int main(int argc, char **argv)
 {
 	struct prng prng;
@@ -234,11 +259,15 @@ int main(int argc, char **argv)
 	for (size_t i = 0; i < SIZE; i++)
 		data[i] = (uint8_t)prng_next(&prng);
 	connect_client();
-	EXPECT(dom_subject_set(client, text("cust/7"), "a", NULL), DOM_OK);
-	test_sizes();
-	test_visibility();
-	test_collection();
-	test_transfers_outlast(argv + 1);
+	if (argc == 3 && strcmp(argv[1], "--kill") == 0) {
+		test_transfers_outlast_kill((pid_t)strtol(argv[2], NULL, 10));
+	} else {
+		EXPECT(dom_subject_set(client, text("cust/7"), "a", NULL), DOM_OK);
+		test_sizes();
+		test_visibility();
+		test_collection();
+		test_transfers_outlast(argv + 1);
+	}
 	dom_close(client);
 	return 0;
 }

@@ -452,7 +452,7 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 		return;
 	}
 	if (pending->kind == PENDING_COLLECTION) {
-		collector_proposed(node, hosted, outcome->status);
+		collector_proposed(node, hosted, pending->request, outcome->status);
 		pending_release(node, pending);
 		return;
 	}

@@ -3,7 +3,6 @@
 #include "server/node/large/collector.h"
 
 #include "policy/subject.h"
-#include "server/node/large/inspect.h"
 #include "server/node/node_internal.h"
 #include "server/replica/markers.h"
 #include "server/replica/upload_tracker.h"
@@ -52,6 +51,14 @@ void collectors_init(struct collectors *collectors)
 {
 	*collectors = (struct collectors){ .wake_ns = UINT64_MAX };
 	list_init(&collectors->waiting);
+}
+
+void collectors_metrics(const struct collectors *collectors, struct metrics *metrics)
+{
+	metrics_family(metrics, METRIC_UPLOADS_COLLECTED);
+	metrics_add(metrics, (double)collectors->collected[COLLECT_ABANDONED], "reason", "abandoned", NULL);
+	metrics_add(metrics, (double)collectors->collected[COLLECT_REPLACED], "reason", "replaced", NULL);
+	metrics_add(metrics, (double)collectors->collected[COLLECT_ERASED], "reason", "erased", NULL);
 }
 
 static struct upload_tracker *tracker_of(const struct collector *collector)
@@ -176,8 +183,10 @@ static bool propose(const struct collector_job *job)
 		command.guard = (struct command_guard){
 			.kind = GUARD_CLIENT, .marker = job->marker_key, .version = job->marker.version
 		};
-	if (pending_take(job->node, PENDING_COLLECTION, &token) == NULL)
+	struct pending *pending = pending_take(job->node, PENDING_COLLECTION, &token);
+	if (pending == NULL)
 		return false;
+	pending->request = job->inspection.reason;
 	job->collector->steps++;
 	driver_propose(hosted->driver, &command, 0, token, job->node->time);
 	return true;
@@ -264,11 +273,13 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 	end_job(job);
 }
 
-void collector_proposed(struct node *node, struct hosted *hosted, enum status status)
+void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reason, enum status status)
 {
 	struct collector *collector = hosted->collector;
 
 	collector->steps--;
+	if (status == STATUS_OK && reason != COLLECT_NONE)
+		node->collectors.collected[reason]++;
 	/* After a conflict, the write that caused it has queued the key, or the end of its lease will. */
 	if (status != STATUS_OK && status != STATUS_CONFLICT)
 		tracker_of(collector)->missed = true;

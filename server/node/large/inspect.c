@@ -10,10 +10,11 @@ struct inspector {
 	struct engine *engine;
 	struct engine_iter *iter;
 	struct bytes key;
-	uint64_t key_version; /* 0: absent. */
-	uint64_t current;     /* The upload that the key's manifest names; 0 if it has none. */
-	uint64_t size;	      /* From that manifest. */
-	uint64_t erasure;     /* The version of the LARGE_ERASURE row; 0 if there is none. */
+	uint64_t key_version;	/* 0: absent. */
+	uint64_t current;	/* The upload that the key's manifest names; 0 if it has none. */
+	uint64_t size;		/* From that manifest. */
+	uint64_t erasure;	/* The version of the LARGE_ERASURE row; 0 if there is none. */
+	uint64_t chunk_version; /* Of the first chunk that is to be deleted; 0 if there is none. */
 };
 
 struct found_upload {
@@ -105,6 +106,7 @@ static enum status delete_chunks(struct inspector *inspector, uint64_t upload, u
 	uint8_t first[LARGE_KEY_SIZE];
 	struct large_key row = { inspector->key, LARGE_ROW_CHUNK, upload, *cursor };
 	struct bytes value;
+	struct stored_value stored;
 
 	engine_iter_skip_to(inspector->iter, large_key_encode(&row, first));
 	for (unsigned i = 0; i < COLLECT_CHUNKS_MAX; i++) {
@@ -112,6 +114,8 @@ static enum status delete_chunks(struct inspector *inspector, uint64_t upload, u
 
 		if (status != STATUS_OK || row.upload != upload)
 			return status != STATUS_OK ? status : STATUS_END;
+		if (i == 0 && stored_value_decode(value, &stored) == STATUS_OK)
+			inspector->chunk_version = stored.version;
 		large_pack_part(parts, TXN_DELETE, &row, 0, none);
 		*cursor = row.index + 1;
 	}
@@ -143,6 +147,17 @@ static enum status pack_collection(struct inspector *inspector, const struct fou
 	pack_u32(&progress, status == STATUS_END ? 0 : cursor);
 	large_pack_part(parts, TXN_PUT, &row, 0, pack_result(&progress));
 	return STATUS_OK;
+}
+
+static enum collect_reason reason_for(const struct inspector *inspector, const struct found_upload *upload)
+{
+	if (upload->collecting)
+		return COLLECT_NONE;
+	if (is_erased(inspector, upload))
+		return COLLECT_ERASED;
+	/* A commit rewrites the upload row, after the chunks. */
+	return inspector->chunk_version != 0 && inspector->chunk_version <= upload->version ? COLLECT_REPLACED
+											    : COLLECT_ABANDONED;
 }
 
 /* END: every upload is live. */
@@ -181,6 +196,7 @@ enum status inspect_uploads(
 	pack_init(&parts, buffer->data, buffer->size);
 	if (status == STATUS_OK) {
 		status = pack_collection(&inspector, &upload, &parts);
+		result->reason = reason_for(&inspector, &upload);
 	} else {
 		large_pack_part(&parts, TXN_EXPECT, &erasure, inspector.erasure, none);
 		large_pack_part(&parts, TXN_DELETE, &erasure, 0, none);

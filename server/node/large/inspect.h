@@ -7,10 +7,19 @@
 
 enum { COLLECT_CHUNKS_MAX = 32 }; /* Deleted by one transaction. */
 
+enum collect_reason {
+	COLLECT_NONE,
+	COLLECT_ABANDONED, /* It was never committed. */
+	COLLECT_REPLACED,  /* Its value was overwritten, deleted or expired. */
+	COLLECT_ERASED,
+	COLLECT_REASONS,
+};
+
 struct inspection {
 	bool has_uploads;     /* The key has an upload row, live or not. */
 	uint64_t size;	      /* Bytes of the key's value if that is large; otherwise 0. */
 	struct buffer *parts; /* The caller's: a transaction that collects some rows. NULL: every upload is live. */
+	enum collect_reason reason; /* COLLECT_NONE unless `parts` is the first to collect from its upload. */
 };
 
 /* Opens the iterator for inspect_uploads(), on the event loop. */

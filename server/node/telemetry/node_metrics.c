@@ -343,6 +343,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	node_rate_metrics(node, metrics);
 	txn_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
+	collectors_metrics(&node->collectors, metrics);
 }
 
 /* --- whether it serves ----------------------------------------------------------------------------------- */

@@ -286,6 +286,8 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	struct upload idle = begin("idle", 1), aborted = begin("aborted", 2 * COLLECT_CHUNKS_MAX + 1);
 	UNTIL(engine_flushed(engine()) > before); /* So many chunks do not stay in memory. */
 	await_collector();
+	const uint64_t *collected = server->node->collectors.collected;
+	const uint64_t abandoned = collected[COLLECT_ABANDONED], replaced = collected[COLLECT_REPLACED];
 	assert_int_equal(put("put"), DOM_OK);
 	assert_int_equal(outcome(dom_delete(client(), text("deleted"), NULL)), DOM_OK);
 	dom_txn *txn = dom_txn_new(client());
@@ -298,6 +300,9 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	abort_upload(&aborted);
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++)
 		UNTIL(internal_rows(keys[i]) == 0);
+	UNTIL(collected[COLLECT_REPLACED] >= replaced + 5); /* One is in another shard. */
+	assert_int_equal(collected[COLLECT_REPLACED], replaced + 5);
+	assert_int_equal(collected[COLLECT_ABANDONED], abandoned + 2);
 	assert_int_equal(commit(&idle, 0), DOM_CONFLICT);
 	assert_int_equal(add_chunk(&aborted, HOUR_MS), DOM_CONFLICT);
 }
