@@ -197,6 +197,7 @@ rocksdb-versions:
 
 .PHONY: nightly
 nightly:
+	$(Q)+$(MAKE) --no-print-directory all CC=clang VARIANT=debug BUILD=$(BUILD)/clang WERROR=1
 	$(Q)+$(MAKE) --no-print-directory sim RUNS=10000 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim SCENARIO=all RUNS=20 JOBS=2
 	$(Q)+$(MAKE) --no-print-directory sim SUBJECTS=1 RUNS=10000 JOBS=2
