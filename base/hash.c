@@ -27,6 +27,12 @@ uint64_t hash64_two(struct bytes head, struct bytes tail)
 {
 	assert(head.data || head.size == 0);
 	assert(tail.data || tail.size == 0);
+	uint8_t joined[512]; /* Up to this size, a copy costs less than the streaming state. */
+	if (head.size > 0 && tail.size > 0 && head.size + tail.size <= sizeof(joined)) {
+		memcpy(joined, head.data, head.size);
+		memcpy(joined + head.size, tail.data, tail.size);
+		return XXH3_64bits(joined, head.size + tail.size);
+	}
 	XXH3_state_t state;
 	XXH3_64bits_reset(&state);
 	XXH3_64bits_update(&state, head.data, head.size);

@@ -351,8 +351,10 @@ static int prepare(struct run *run)
 	struct event_config *config = event_config_new();
 	size_t stride = (run->workload->memory_size + 15) & ~(size_t)15;
 
-	/* Without it a timer is up to a millisecond late, which would count as the store's. */
-	if (config != NULL && event_config_set_flag(config, EVENT_BASE_FLAG_PRECISE_TIMER) == 0)
+	/* Without it a timer is up to a millisecond late, which would count as the store's. It costs a system call
+	 * per loop iteration, and a closed loop starts no operation from a timer. */
+	if (config != NULL &&
+		(settings->rate == 0 || event_config_set_flag(config, EVENT_BASE_FLAG_PRECISE_TIMER) == 0))
 		run->base = event_base_new_with_config(config);
 	if (config != NULL)
 		event_config_free(config);

@@ -3,13 +3,12 @@
  * so that the generator's cost is that of the library, and its CPU is printed beside the result. */
 #include "bench/bench.h"
 
-#include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/prng.h"
+#include "bench/digits.h"
 #include "bench/run.h"
 
 enum { KEY_TEXT_MAX = 4096 };
@@ -28,13 +27,13 @@ static bool mix_next(void *arg, uint32_t connection, uint64_t planned_ns, struct
 	struct mix *mix = arg;
 	char *key = operation->memory;
 	uint64_t number = prng_below(&mix->prng, mix->keys), stamp = prng_next(&mix->prng);
-	int size = snprintf(
-		key, KEY_TEXT_MAX + 1, "%s%0*" PRIu64, mix->prefix, (int)(mix->key_size - strlen(mix->prefix)), number);
+	const size_t prefix_size = strlen(mix->prefix);
 
 	(void)connection;
 	(void)planned_ns;
-	assert(size > 0);
-	operation->key = (dom_bytes){ key, (size_t)size };
+	memcpy(key, mix->prefix, prefix_size);
+	operation->key =
+		(dom_bytes){ key, prefix_size + digits_write(key + prefix_size, mix->key_size - prefix_size, number) };
 	operation->class = prng_below(&mix->prng, 100) < mix->reads_percent ? CLASS_GET : CLASS_PUT;
 	operation->kind = operation->class == CLASS_GET ? LOAD_GET : LOAD_PUT;
 	/* Values differ, so that compression has no easy time. */
@@ -94,7 +93,7 @@ int bench_throughput(int argc, char **argv)
 	struct workload workload = { .arg = &mix,
 		.names = class_names,
 		.class_count = 2,
-		.memory_size = KEY_TEXT_MAX + 1,
+		.memory_size = mix.key_size + DIGITS_MAX,
 		.next = mix_next,
 		.done = mix_done };
 

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/prng.h"
+#include "bench/digits.h"
 #include "bench/run.h"
 #include "bench/zipf.h"
 
@@ -59,32 +60,36 @@ struct step { /* in the slot's memory */
 
 /* --- keys and values --------------------------------------------------------------------------------- */
 
+static dom_bytes format_key(const struct ycsb *ycsb, uint64_t record, char key[KEY_SIZE])
+{
+	char *at = stpcpy(key, ycsb->prefix);
+
+	*at++ = '{';
+	at += digits_write(at, 10, record / BLOCK);
+	*at++ = '}';
+	at += digits_write(at, 2, record % BLOCK);
+	assert(at - key < KEY_SIZE);
+	return (dom_bytes){ key, (size_t)(at - key) };
+}
+
 static void set_key(const struct ycsb *ycsb, uint64_t record, struct load_operation *operation)
 {
 	struct step *step = operation->memory;
-	int size = snprintf(step->key, KEY_SIZE, "%s{%010" PRIu64 "}%02u", ycsb->prefix, record / BLOCK,
-		(unsigned)(record % BLOCK));
 
-	assert(size > 0);
-	assert(size < KEY_SIZE);
 	step->record = record;
-	operation->key = (dom_bytes){ step->key, (size_t)size };
+	operation->key = format_key(ycsb, record, step->key);
 }
 
 /* The block of the record from it on: the prefix is the block, `after` what sorts just before the record. */
 static void set_range(const struct ycsb *ycsb, uint64_t record, struct load_operation *operation)
 {
 	struct step *step = operation->memory;
-	int size;
 
 	set_key(ycsb, record, operation);
 	operation->key.size -= 2;
 	operation->after = (dom_bytes){ NULL, 0 };
-	if (record % BLOCK > 0) {
-		size = snprintf(step->after, KEY_SIZE, "%s{%010" PRIu64 "}%02u", ycsb->prefix, record / BLOCK,
-			(unsigned)(record % BLOCK - 1));
-		operation->after = (dom_bytes){ step->after, (size_t)size };
-	}
+	if (record % BLOCK > 0)
+		operation->after = format_key(ycsb, record - 1, step->after);
 	operation->limit = step->left;
 }
 

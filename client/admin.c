@@ -123,7 +123,7 @@ static void ask_again(struct dom_call *call)
 	struct slot *slot = NULL;
 	if (endpoint) {
 		fill(call, &message);
-		slot = endpoint_send(endpoint, SLOT_ASK, &message, &status);
+		slot = endpoint_send(endpoint, SLOT_ASK, &message, client_now(), &status);
 	}
 	if (!slot) {
 		if (ask->refused == STATUS_OK)

@@ -12,7 +12,7 @@
 #include "client/coordination.h"
 #include "client/subject.h"
 
-enum { STRIPES = 64, ANSWER_SIZE_MIN = 256 };
+enum { STRIPES = 64, ANSWER_SIZE_MIN = 256, READ_ANSWER_SIZE = 2048 };
 
 static struct stripe {
 	pthread_mutex_t lock;
@@ -28,9 +28,13 @@ static void stripes_init(void)
 	}
 }
 
-static struct stripe *stripe_of(const struct dom_call *call)
+void calls_init(void)
 {
 	pthread_once(&stripes_once, stripes_init);
+}
+
+static struct stripe *stripe_of(const struct dom_call *call)
+{
 	return &stripes[((uintptr_t)call >> 8) % STRIPES];
 }
 
@@ -47,7 +51,7 @@ static struct bytes area_copy(struct dom_call *call, struct bytes bytes)
 struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct bytes key, struct bytes value,
 	struct bytes after, uint32_t timeout_ms)
 {
-	size_t area_size = key.size + value.size + after.size + ANSWER_SIZE_MIN;
+	size_t area_size = key.size + value.size + after.size + (value.size == 0 ? READ_ANSWER_SIZE : ANSWER_SIZE_MIN);
 	struct dom_call *call = malloc(sizeof(*call) + area_size);
 	if (!call)
 		return NULL;
@@ -109,9 +113,10 @@ static void finish(struct dom_call *call)
 	atomic_store_explicit(&call->done, true, memory_order_release);
 	dom_done_fn *fn = call->fn;
 	void *arg = call->arg;
-	if (call->waited)
-		pthread_cond_broadcast(&stripe->done);
+	const bool waited = call->waited;
 	pthread_mutex_unlock(&stripe->lock);
+	if (waited) /* After the unlock, or the waiter would wake only to block on the mutex. */
+		pthread_cond_broadcast(&stripe->done);
 	if (fn)
 		fn(call, arg);
 	call_unref(call);
@@ -172,7 +177,8 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
 	list_remove(&call->link);
 	call->status = public_status(status);
-	set_message(call, status, message);
+	if (status != STATUS_OK || (message && message[0] != '\0'))
+		set_message(call, status, message);
 	if (status == STATUS_RESIDENCY_REFUSED)
 		fetch_doubted(client);
 	if (call->watch)
@@ -367,9 +373,9 @@ bool call_set_key(struct dom_call *call, struct bytes key, uint64_t version)
 
 void call_set_served_by(struct dom_call *call, uint64_t node_id)
 {
-	const struct map_node *node = map_node_find(router_map(call->client->router), node_id);
-	if (node)
-		memcpy(call->served_by, node->place.text, strlen(node->place.text) + 1);
+	const char *place = router_place_of(call->client->router, node_id);
+	if (place)
+		memcpy(call->served_by, place, strlen(place) + 1);
 }
 
 void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t index, uint64_t map_epoch)

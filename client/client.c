@@ -358,6 +358,7 @@ struct dom_client *client_new(const dom_connect_options *options)
 	struct dom_client *client = calloc(1, sizeof(*client));
 	if (!client)
 		return NULL;
+	calls_init();
 	list_init(&client->calls);
 	list_init(&client->endpoints);
 	list_init(&client->awaiting_map);

@@ -104,7 +104,7 @@ struct endpoint *endpoint_of_address(struct dom_client *client, const char *addr
 struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *but); /* READY; NULL: none */
 /* Queues the message under a new request id. NULL: not queued; *status BUSY or CLOSED. */
 struct slot *endpoint_send(
-	struct endpoint *endpoint, enum slot_kind kind, struct message *message, enum status *status);
+	struct endpoint *endpoint, enum slot_kind kind, struct message *message, uint64_t now_ns, enum status *status);
 void endpoint_ping(struct endpoint *endpoint);
 struct endpoint *endpoint_own(struct dom_client *client); /* of the node that the client lives in; NULL: no memory */
 enum status endpoint_heard(struct endpoint *endpoint, const struct message *message) MUST;
@@ -208,6 +208,7 @@ struct dom_call {
 	size_t area_size, area_used;
 	uint8_t area[];
 };
+void calls_init(void); /* Must precede the first call_new() of the process. May be repeated. */
 /* References: one for the caller, one until it is done. NULL: no memory. */
 struct dom_call *call_new(struct dom_client *client, enum call_kind kind, struct bytes key, struct bytes value,
 	struct bytes after, uint32_t timeout_ms);

@@ -255,7 +255,8 @@ struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *
 
 /* --- sending and hearing -------------------------------------------------------------------------------------- */
 
-struct slot *endpoint_send(struct endpoint *endpoint, enum slot_kind kind, struct message *message, enum status *status)
+struct slot *endpoint_send(
+	struct endpoint *endpoint, enum slot_kind kind, struct message *message, uint64_t now_ns, enum status *status)
 {
 	struct dom_client *client = endpoint->client;
 	assert(endpoint->state != ENDPOINT_DOWN);
@@ -273,7 +274,7 @@ struct slot *endpoint_send(struct endpoint *endpoint, enum slot_kind kind, struc
 		slot_release(client, slot);
 		return NULL;
 	}
-	slot->sent_ns = client_now();
+	slot->sent_ns = now_ns;
 	/* Silence counts from when there was something to answer. */
 	if (list_empty(&endpoint->slots))
 		endpoint->heard_ns = slot->sent_ns;
@@ -289,7 +290,7 @@ void endpoint_ping(struct endpoint *endpoint)
 		return;
 	message.ask.operation = OPERATION_PING;
 	message.ask.timeout_ms = SILENCE_MS;
-	endpoint->ping_open = endpoint_send(endpoint, SLOT_PING, &message, &status) != NULL;
+	endpoint->ping_open = endpoint_send(endpoint, SLOT_PING, &message, client_now(), &status) != NULL;
 }
 
 static void heard_pong(struct endpoint *endpoint, const struct slot *slot, uint64_t now_ns)

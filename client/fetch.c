@@ -49,7 +49,7 @@ void fetch_map(struct dom_client *client, struct endpoint *prefer)
 	message.map_request.epoch = router_epoch(client->router);
 	message.map_request.delta = map_feature(router_map(client->router), FEATURE_SCALE) &&
 				    message.map_request.epoch != 0 && !client->needs_full_map;
-	struct slot *slot = endpoint_send(endpoint, SLOT_MAP, &message, &status);
+	struct slot *slot = endpoint_send(endpoint, SLOT_MAP, &message, now_ns, &status);
 	if (!slot)
 		return;
 	client->fetch = slot;

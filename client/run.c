@@ -91,7 +91,8 @@ static void end_call(
 /* A node of level 1 could not decode these fields. */
 static void add_access_fields(const struct dom_call *call, struct message_request *ask)
 {
-	if (!map_feature(router_map(call->client->router), FEATURE_ACCESS))
+	if ((call->actor.principal[0] == '\0' && !call->erases) ||
+		!map_feature(router_map(call->client->router), FEATURE_ACCESS))
 		return;
 	ask->principal = bytes_text(call->actor.principal);
 	ask->origin = bytes_text(ask->principal.size > 0 ? call->actor.origin : NULL);
@@ -120,7 +121,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 	struct slot *slot = NULL;
 	status = STATUS_CANNOT_CONNECT;
 	if (!unheard)
-		slot = endpoint_send(endpoint, SLOT_RUN, &message, &status);
+		slot = endpoint_send(endpoint, SLOT_RUN, &message, now_ns, &status);
 	if (!slot) {
 		*action = status == STATUS_BUSY ? operation_refused(&run->operation, action->attempt, now_ns)
 						: operation_lost(&run->operation, action->attempt, false, now_ns);

@@ -77,7 +77,7 @@ uint64_t patience_silence_ns(const struct router *router, uint64_t node, bool wr
 
 static bool same_region(const struct router *router, uint64_t a, uint64_t b)
 {
-	const struct map_node *one = map_node_find(router->in_use.map, a), *two = map_node_find(router->in_use.map, b);
+	const struct router_node *one = router_node_of(router, a), *two = router_node_of(router, b);
 	return one && two && one->region == two->region;
 }
 

@@ -69,24 +69,24 @@ uint32_t router_guess_us(const struct router *router, const struct half *half, c
 	return guess - depth * RTT_SHARED_COMPONENT_US / PLACE_DEPTH_MAX;
 }
 
+uint32_t router_node_rtt_us(const struct router *router, const struct router_node *node)
+{
+	uint32_t nearest = 0;
+	if (node->rtt_us != 0)
+		return node->rtt_us;
+	for (uint32_t i = 0; i < router->in_use.node_count; i++) {
+		const struct router_node *other = &router->in_use.nodes[i];
+		if (other->region == node->region && other->rtt_us != 0 && (nearest == 0 || other->rtt_us < nearest))
+			nearest = other->rtt_us;
+	}
+	return nearest != 0 ? nearest : node->guess_us;
+}
+
 uint32_t router_rtt_us(const struct router *router, uint64_t node_id, bool *measured)
 {
-	const struct cluster_map *map = router->in_use.map;
-	const struct map_node *node = map_node_find(map, node_id);
-	*measured = false;
-	if (!node)
-		return UINT32_MAX;
-	uint32_t own = router->in_use.nodes[node - map->nodes].rtt_us, nearest = 0;
-	if (own != 0) {
-		*measured = true;
-		return own;
-	}
-	for (uint32_t i = 0; i < map->node_count; i++) {
-		uint32_t rtt_us = router->in_use.nodes[i].rtt_us;
-		if (map->nodes[i].region == node->region && rtt_us != 0 && (nearest == 0 || rtt_us < nearest))
-			nearest = rtt_us;
-	}
-	return nearest != 0 ? nearest : router->in_use.nodes[node - map->nodes].guess_us;
+	const struct router_node *node = router_node_of(router, node_id);
+	*measured = node && node->rtt_us != 0;
+	return node ? router_node_rtt_us(router, node) : UINT32_MAX;
 }
 
 void router_node_lost(struct router *router, uint64_t node_id, uint64_t now_ns)
@@ -140,7 +140,7 @@ void router_want(struct router *router, const uint64_t nodes[], unsigned count, 
 
 bool router_is_near(const struct router *router, uint64_t node_id)
 {
-	const struct map_node *node = map_node_find(router->in_use.map, node_id);
+	const struct router_node *node = router_node_of(router, node_id);
 	return node && node->region == router->in_use.region;
 }
 

@@ -86,7 +86,7 @@ struct subject_cache *router_subjects(struct router *router)
 
 uint64_t router_epoch(const struct router *router)
 {
-	return router->in_use.map->epoch;
+	return router->in_use.epoch;
 }
 
 /* --- a new map ------------------------------------------------------------------------------------- */
@@ -166,9 +166,12 @@ static void compute_nodes(const struct router *router, const struct half *old, s
 {
 	const struct map_region *ours = map_region_of(new->map, &router->place);
 	new->region = ours ? (uint32_t)(ours - new->map->regions) : new->map->region_count;
+	new->node_count = new->map->node_count;
 	for (uint32_t i = 0; i < new->map->node_count; i++) {
 		const struct map_node *node = map_node_find(old->map, new->map->nodes[i].id);
 		new->nodes[i] = node ? old->nodes[node - old->map->nodes] : (struct router_node){ 0 };
+		new->nodes[i].id = new->map->nodes[i].id;
+		new->nodes[i].region = new->map->nodes[i].region;
 		new->nodes[i].guess_us = router_guess_us(router, new, &new->map->nodes[i]);
 	}
 }
@@ -195,10 +198,11 @@ enum status router_learn_map(struct router *router, struct bytes encoded)
 	compute_access(router, spare);
 	compute_routes(&router->in_use, spare);
 	compute_nodes(router, &router->in_use, spare);
+	spare->epoch = spare->map->epoch;
 	struct half used = router->in_use;
 	router->in_use = *spare;
 	*spare = used;
-	assert(router_epoch(router) > router->spare.map->epoch);
+	assert(router_epoch(router) > router->spare.epoch);
 	return STATUS_OK;
 }
 
@@ -445,10 +449,10 @@ void candidates_insert(struct candidate at[], unsigned count, struct candidate n
 	at[i] = new;
 }
 
-struct router_node *router_node_of(const struct router *router, uint64_t id)
+const char *router_place_of(const struct router *router, uint64_t id)
 {
-	const struct map_node *node = map_node_find(router->in_use.map, id);
-	return node ? &router->in_use.nodes[node - router->in_use.map->nodes] : NULL;
+	const struct router_node *node = router_node_of(router, id);
+	return node ? router->in_use.map->nodes[node - router->in_use.nodes].place.text : NULL;
 }
 
 static struct route *route_beside(const struct router *router, const struct map_shard *shard)
@@ -492,9 +496,9 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 		if (!(route->compliant >> i & 1) || (replica->role != ROLE_VOTER && replica->role != ROLE_LEARNER))
 			continue;
 		const struct router_node *node = router_node_of(router, replica->node);
-		bool measured, leads = leader != 0 && replica->node == leader;
-		uint32_t rtt_us = router_rtt_us(router, replica->node, &measured);
 		assert(node);
+		bool leads = leader != 0 && replica->node == leader;
+		uint32_t rtt_us = router_node_rtt_us(router, node);
 		if (leads) /* as near as any that is not much nearer: there is nothing to forward */
 			rtt_us -= rtt_us < LEADER_ADVANTAGE_US ? rtt_us : LEADER_ADVANTAGE_US;
 		candidates_insert(candidates, count++,

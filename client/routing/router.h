@@ -44,6 +44,7 @@ void router_verify_maps(struct router *router, signature_check_fn *check);
 enum status router_learn_map(struct router *router, struct bytes encoded) MUST;
 const struct cluster_map *router_map(const struct router *router); /* epoch 0: none yet; valid until the next learn */
 uint64_t router_epoch(const struct router *router);
+const char *router_place_of(const struct router *router, uint64_t node); /* NULL if the map does not have the node. */
 
 /* False if this client is embedded in a node that the policy's transit rule excludes. */
 bool router_may_relay(const struct router *router, uint64_t policy_id);

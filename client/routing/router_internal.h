@@ -22,7 +22,10 @@ struct access {		  /* beside the policy of the same position */
 	bool read, write; /* from our place */
 	bool relay;	  /* through it; true unless we are a gateway */
 };
-struct router_node {	   /* beside the node of the same position */
+struct router_node { /* beside the node of the same position */
+	/* Copied from the map, whose entries take kilobytes, so that a request finds its nodes in a few cache lines. */
+	uint64_t id;
+	uint32_t region;
 	uint32_t rtt_us;   /* smoothed; 0: not measured */
 	uint32_t guess_us; /* by the map */
 	uint32_t losses;   /* in a row */
@@ -37,7 +40,9 @@ struct half { /* a map and what was computed from it */
 	struct route *routes;
 	struct access *access;
 	struct router_node *nodes;
-	uint32_t region; /* ours, its position; region_count: the map does not have it */
+	uint32_t region;     /* ours, its position; region_count: the map does not have it */
+	uint32_t node_count; /* Equals map->node_count. */
+	uint64_t epoch;	     /* Equals map->epoch. */
 };
 struct router {
 	struct place place; /* "": none */
@@ -58,7 +63,24 @@ struct candidate {
 };
 void candidates_insert(struct candidate at[], unsigned count, struct candidate new);
 
-struct router_node *router_node_of(const struct router *router, uint64_t node); /* NULL: not in the map */
+/* NULL if the map does not have the node. */
+static inline struct router_node *router_node_of(const struct router *router, uint64_t id)
+{
+	enum { LINEAR_MAX = 16 };
+	const struct half *half = &router->in_use;
+
+	if (half->node_count > LINEAR_MAX) {
+		const struct map_node *node = map_node_find(half->map, id);
+		return node ? &half->nodes[node - half->map->nodes] : NULL;
+	}
+	for (uint32_t i = 0; i < half->node_count; i++)
+		if (half->nodes[i].id == id)
+			return &half->nodes[i];
+	return NULL;
+}
+
+/* The measured round trip, or else an estimate from the node's region. */
+uint32_t router_node_rtt_us(const struct router *router, const struct router_node *node);
 uint32_t router_guess_us(const struct router *router, const struct half *half, const struct map_node *node);
 struct route *router_route_of(const struct router *router, uint64_t shard); /* likewise */
 
