@@ -177,8 +177,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
 	list_remove(&call->link);
 	call->status = public_status(status);
-	if (status != STATUS_OK || (message && message[0] != '\0'))
-		set_message(call, status, message);
+	set_message(call, status, message);
 	if (status == STATUS_RESIDENCY_REFUSED)
 		fetch_doubted(client);
 	if (call->watch)

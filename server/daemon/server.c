@@ -35,6 +35,7 @@
 #include "server/daemon/own_client.h"
 #include "server/daemon/password_checker.h"
 #include "server/daemon/peers.h"
+#include "server/daemon/read_batcher.h"
 #include "server/redis/redis.h"
 #include "server/daemon/redis_door.h"
 #include "server/daemon/resources.h"
@@ -256,6 +257,15 @@ static void io_block(void *arg, void (*job)(void *), void (*done)(void *), void 
 		job(job_arg);
 		done(job_arg);
 	}
+}
+
+static void io_read(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	struct server *server = arg;
+	if (server->block_pool)
+		read_batcher_add(server->read_batcher, job, done, job_arg);
+	else
+		io_block(server, job, done, job_arg);
 }
 
 /* The pool is started on first use, and has low priority. */
@@ -532,6 +542,7 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.fatal = io_fatal,
 		.told = io_told,
 		.block = io_block,
+		.read = io_read,
 		.background = io_background,
 		.transfer = io_transfer,
 		.open_store = io_open_store,
@@ -623,7 +634,8 @@ static bool start(struct server *server, const char *listening_file, struct serv
 		return false;
 	}
 	server->peers = peers_new(server);
-	if (!server->peers ||
+	server->read_batcher = read_batcher_new(server->base, io_block, server);
+	if (!server->peers || !server->read_batcher ||
 		journal_thread_new(server->base, on_flushed, server, &server->journal_thread) != STATUS_OK ||
 		start_pool(server, BLOCK_THREADS, &server->block_pool) != STATUS_OK)
 		return server_fail(failure, EXIT_OTHER, "DOM-N008",
@@ -727,6 +739,7 @@ void server_free(struct server *server)
 		struct journal_thread *thread = server->journal_thread;
 		server->journal_thread = NULL;
 		journal_thread_free(thread);
+		read_batcher_flush(server->read_batcher);
 		struct block_pool *pool = server->block_pool, *transfers = server->transfer_pool;
 		struct block_pool *scans = server->background_pool;
 		server->block_pool = server->transfer_pool = server->background_pool = NULL;
@@ -740,6 +753,7 @@ void server_free(struct server *server)
 	}
 	journal_thread_free(server->journal_thread);
 	block_pool_free(server->block_pool);
+	read_batcher_free(server->read_batcher);
 	resources_free(server->resources);
 	loop_probe_free(server->loop_probe);
 	redis_close(server->redis);

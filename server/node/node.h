@@ -53,6 +53,8 @@ struct node_io {
 	/* Runs job(job_arg) where it may block, later calls done(done_arg) on this thread. NULL: the node runs it
 	 * itself. */
 	void (*block)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
+	/* Like `block`, for reading one row. Such jobs may run in batches. NULL: `block` is used. */
+	void (*read)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
 	/* Like `block`, at a low CPU priority. NULL: `block` is used. */
 	void (*background)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
 	/* Like `block`, for jobs that wait for a backup target and may hang. At shutdown, `done` may never be called.

@@ -544,8 +544,29 @@ static void keep(struct engine *engine, struct bytes tagged, struct buffer *valu
 	pthread_mutex_unlock(&rows->lock);
 }
 
-static enum status get(struct engine *engine, const rocksdb_readoptions_t *how, enum engine_space space,
-	struct bytes key, struct buffer **row)
+enum { GET_MAY_BLOCK = 1, GET_ADAPTIVE = 2 /* See miss_tracker.h. */ };
+
+/* A row that is not in the row cache. */
+static enum status read_row(struct engine *engine, unsigned flags, bool chunk, struct bytes tagged, struct buffer **row)
+{
+	const struct engine_shared *shared = engine->shared;
+	const bool adaptive = flags & GET_ADAPTIVE && !chunk;
+
+	rocksdb_set_perf_level(rocksdb_disable); /* Threads count by default. */
+	if (flags & GET_MAY_BLOCK) {
+		const bool fill = adaptive ? miss_tracker_should_fill(&engine->misses) : !chunk;
+		return ask(engine, fill ? shared->read : shared->read_once, tagged, row);
+	}
+	if (adaptive && !miss_tracker_should_probe(&engine->misses))
+		return STATUS_BUSY;
+	const enum status status = ask(engine, shared->read_cached, tagged, row);
+	if (adaptive)
+		miss_tracker_record(&engine->misses, status == STATUS_BUSY);
+	return status;
+}
+
+static enum status get(
+	struct engine *engine, unsigned flags, enum engine_space space, struct bytes key, struct buffer **row)
 {
 	struct rows *rows = &engine->shared->rows;
 	uint8_t at[1 + ENGINE_KEY_MAX];
@@ -571,8 +592,7 @@ static enum status get(struct engine *engine, const rocksdb_readoptions_t *how, 
 		if (known)
 			status = *row ? STATUS_OK : STATUS_NOT_FOUND;
 		else
-			status = ask(engine, chunk && how == engine->shared->read ? engine->shared->read_once : how,
-				tagged, row);
+			status = read_row(engine, flags, chunk, tagged, row);
 		if (!known && !chunk && (status == STATUS_OK || status == STATUS_NOT_FOUND))
 			keep(engine, tagged, *row, written);
 	}
@@ -582,7 +602,7 @@ static enum status get(struct engine *engine, const rocksdb_readoptions_t *how, 
 
 enum status engine_get(struct engine *engine, enum engine_space space, struct bytes key, struct buffer **row)
 {
-	return get(engine, engine->shared->read, space, key, row);
+	return get(engine, GET_MAY_BLOCK, space, key, row);
 }
 
 /* A memtable's own account goes in steps of its blocks, which is too coarse for a small shard. */
@@ -598,5 +618,10 @@ uint64_t engine_size(struct engine *engine)
 
 enum status engine_get_cached(struct engine *engine, enum engine_space space, struct bytes key, struct buffer **row)
 {
-	return get(engine, engine->shared->read_cached, space, key, row);
+	return get(engine, 0, space, key, row);
+}
+
+enum status engine_lookup(struct engine *engine, struct bytes key, bool may_block, struct buffer **row)
+{
+	return get(engine, GET_ADAPTIVE | (may_block ? GET_MAY_BLOCK : 0), ENGINE_SPACE_KEYS, key, row);
 }

@@ -26,6 +26,7 @@
 #include "base/list.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
+#include "storage/engine/miss_tracker.h"
 #include "storage/engine/rows.h"
 
 struct engine_shared {
@@ -84,6 +85,7 @@ struct engine {
 
 	uint64_t deleted, deleted_at_begin; /* Bytes not compacted yet: now, and at compact_begin. */
 	bool reclaim_due, install_pending;
+	struct miss_tracker misses; /* Of engine_lookup. */
 };
 
 struct engine_batch {

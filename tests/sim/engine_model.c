@@ -1076,6 +1076,11 @@ enum status engine_get_cached(struct engine *engine, enum engine_space space, st
 	return engine_get(engine, space, key, row);
 }
 
+enum status engine_lookup(struct engine *engine, struct bytes key, bool may_block, struct buffer **row)
+{
+	return (may_block ? engine_get : engine_get_cached)(engine, ENGINE_SPACE_KEYS, key, row);
+}
+
 enum status engine_iter_open(struct engine *engine, enum engine_space space, struct bytes prefix, struct bytes after,
 	struct engine_iter **out)
 {

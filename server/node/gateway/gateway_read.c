@@ -307,7 +307,7 @@ static void read_job_run(void *arg)
 {
 	struct read_job *job = arg;
 
-	job->status = engine_get(job->engine, ENGINE_SPACE_KEYS, buffer_bytes(job->key), &job->row);
+	job->status = engine_lookup(job->engine, buffer_bytes(job->key), true, &job->row);
 }
 
 static void read_job_done(void *arg)
@@ -348,7 +348,7 @@ static bool read_blocking(
 	job->group = hosted->group;
 	job->index = index;
 	hosted->reading++;
-	node->io.block(node->io.arg, read_job_run, read_job_done, job);
+	(node->io.read != NULL ? node->io.read : node->io.block)(node->io.arg, read_job_run, read_job_done, job);
 	return true;
 }
 
@@ -515,8 +515,7 @@ static bool answer_scan(
 static bool read_get(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token, uint64_t index)
 {
 	struct buffer *row = NULL;
-	enum status got =
-		engine_get_cached(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, buffer_bytes(pending->key), &row);
+	enum status got = engine_lookup(driver_engine(hosted->driver), buffer_bytes(pending->key), false, &row);
 	bool stood;
 
 	if (got == STATUS_BUSY && node->io.block != NULL && read_blocking(node, hosted, pending, token, index))
@@ -661,7 +660,7 @@ bool read_at_once(
 	if (driver_key_has_intent(hosted->driver, key, UINT64_MAX))
 		return false;
 	out->index = driver_applied(hosted->driver);
-	out->status = engine_get_cached(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, key, &out->row);
+	out->status = engine_lookup(driver_engine(hosted->driver), key, false, &out->row);
 	if (out->status == STATUS_OK)
 		out->status = stored_value_decode(buffer_bytes(out->row), &out->value);
 	out->read_ns = node->io.now(node->io.arg);

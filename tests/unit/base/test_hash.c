@@ -156,12 +156,25 @@ static void test_key_tags(void **state)
 	assert_int_equal(hash_key(bytes_of(NULL, 0)), hash64(bytes_of(NULL, 0)));
 }
 
+static void test_two_parts_hash_as_one(void **state)
+{
+	uint8_t data[1100];
+	(void)state;
+	for (size_t i = 0; i < sizeof(data); i++)
+		data[i] = (uint8_t)(i * i >> 3);
+	for (size_t size = 12; size <= sizeof(data); size++)
+		for (size_t head = 0; head <= 12; head += 6)
+			assert_int_equal(hash64_two(bytes_of(data, head), bytes_of(data + head, size - head)),
+				XXH3_64bits(data, size));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_siphash_vectors),
 		cmocka_unit_test(test_siphash_depends_on_every_bit_of_the_secret),
 		cmocka_unit_test(test_xxh3_as_the_library),
+		cmocka_unit_test(test_two_parts_hash_as_one),
 		cmocka_unit_test(test_key_tags),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -340,6 +340,40 @@ static void a_cached_scan_does_not_end_at_a_cold_table(void **state)
 	}
 }
 
+/* Reads like the gateway. Returns true if the read needed no pool thread. */
+static bool look_up(unsigned number)
+{
+	char key[64];
+	struct buffer *row;
+	snprintf(key, sizeof(key), "a%08u", number);
+	const enum status first = engine_lookup(engine, bytes_text(key), false, &row);
+	assert_int_equal(first == STATUS_BUSY ? engine_lookup(engine, bytes_text(key), true, &row) : first, STATUS_OK);
+	assert_int_equal(row->size, VALUE_SIZE);
+	buffer_unref(row);
+	return first == STATUS_OK;
+}
+
+static void lookups_bypass_the_block_cache_while_they_miss(void **state)
+{
+	enum { ROWS = 4000, STRIDE = 20, HOT_ROWS = 100, BLOCK_SIZE = 16 << 10 };
+	unsigned hits = 0;
+	(void)state;
+	write_rows("a", 0, ROWS, 1, VALUE_SIZE);
+	restart();
+	for (unsigned i = 0; i < ROWS; i += STRIDE)
+		assert_false(look_up(i));
+	assert_in_range(rocksdb_cache_get_usage(shared->cache), 0, ROWS / STRIDE / 2 * BLOCK_SIZE);
+	assert_true(look_up(ROWS - STRIDE)); /* From the row cache. */
+	/* Then the load moves to a few blocks. Without the row cache, only the block cache can serve it. */
+	for (unsigned round = 0; round < 20; round++) {
+		engine_rows_forget(engine);
+		hits = 0;
+		for (unsigned i = 0; i < HOT_ROWS; i++)
+			hits += look_up(ROWS - 1 - i);
+	}
+	assert_int_equal(hits, HOT_ROWS);
+}
+
 static void damage_start_of_a_middle_table(void)
 {
 	const rocksdb_livefiles_t *tables = rocksdb_livefiles(engine->db);
@@ -388,6 +422,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_scan_stays_within_its_prefix, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_cached_scan_gives_up, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(lookups_bypass_the_block_cache_while_they_miss, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_cached_scan_does_not_end_at_a_cold_table, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_scan_reports_a_damaged_first_block, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_snapshot_reports_a_damaged_first_block, set_up, tear_down),

@@ -1,0 +1,46 @@
+/* Tracks whether an engine's point reads usually miss the block cache. While they do, the engine is "cold": looking in
+ * the cache first would only repeat most of the lookup, and caching a whole block for one row would evict another that
+ * is just as useful. Some reads still do both, so that popular blocks enter the cache and the engine can warm up.
+ *
+ * Any thread. Concurrent updates may be lost, which only blurs the estimate. */
+#ifndef DOMICILE_STORAGE_ENGINE_MISS_TRACKER_H
+#define DOMICILE_STORAGE_ENGINE_MISS_TRACKER_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { MISS_SCORE_COLD = 32, MISS_SCORE_MAX = 48, MISS_PROBE_INTERVAL = 31, MISS_FILL_INTERVAL = 8 };
+
+struct miss_tracker {
+	_Atomic uint32_t score;		/* Recent misses minus hits, from 0 to MISS_SCORE_MAX. */
+	_Atomic uint32_t probes, fills; /* Decisions made while cold. */
+};
+
+static inline bool miss_tracker_allows(struct miss_tracker *tracker, _Atomic uint32_t *count, uint32_t interval)
+{
+	return atomic_load_explicit(&tracker->score, memory_order_relaxed) < MISS_SCORE_COLD ||
+	       atomic_fetch_add_explicit(count, 1, memory_order_relaxed) % interval == 0;
+}
+
+/* Whether a read that must not block should look in the block cache. */
+static inline bool miss_tracker_should_probe(struct miss_tracker *tracker)
+{
+	return miss_tracker_allows(tracker, &tracker->probes, MISS_PROBE_INTERVAL);
+}
+
+/* Whether a read from disk should put its block in the cache. */
+static inline bool miss_tracker_should_fill(struct miss_tracker *tracker)
+{
+	return miss_tracker_allows(tracker, &tracker->fills, MISS_FILL_INTERVAL);
+}
+
+static inline void miss_tracker_record(struct miss_tracker *tracker, bool missed)
+{
+	const uint32_t score = atomic_load_explicit(&tracker->score, memory_order_relaxed);
+
+	if (missed ? score < MISS_SCORE_MAX : score > 0)
+		atomic_store_explicit(&tracker->score, missed ? score + 1 : score - 1, memory_order_relaxed);
+}
+
+#endif
