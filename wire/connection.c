@@ -33,7 +33,8 @@
 #include "wire/resolve.h"
 
 enum {
-	ARRAY_SIZE_FIRST = 32 << 10,
+	ARRAY_SIZE_FIRST = 4 << 10,
+	ARRAY_ALLOWANCE = 32 << 10, /* Bytes that an array may have even if the budget is used up. */
 	ARRAY_KEEP_MAX = 256 << 10, /* an empty array above this is given back */
 	SOCKET_READ_SIZE = 64 << 10,
 	READ_BUDGET = 256 << 10,  /* bytes of the socket per turn: then others have theirs */
@@ -137,6 +138,15 @@ static void array_consume(struct array *array, size_t size)
 	}
 }
 
+/* Connections with little traffic thus share the allocator's most recent blocks, which are in the CPU cache. */
+static void array_release_if_small(struct array *array)
+{
+	if (array->capacity != ARRAY_SIZE_FIRST || array_size(array) > 0)
+		return;
+	free(array->data);
+	*array = (struct array){ 0 };
+}
+
 /* --- memory ------------------------------------------------------------------------------------ */
 
 size_t connection_memory(const struct connection *connection)
@@ -167,7 +177,7 @@ static enum status reserve(struct connection *connection, struct array *array, s
 {
 	const struct connection_budget *budget = connection->budget;
 	size_t capacity = array_capacity_for(array, room);
-	if (budget && capacity > array->capacity && capacity > ARRAY_SIZE_FIRST &&
+	if (budget && capacity > array->capacity && capacity > ARRAY_ALLOWANCE &&
 		budget->used + (capacity - array->capacity) > budget->max)
 		return STATUS_BUSY;
 	if (!array_reserve(array, room))
@@ -248,7 +258,7 @@ static bool blocked(const struct connection *connection)
 		return true;
 	const struct connection_budget *budget = connection->budget;
 	size_t size = connection_output_size(connection);
-	if (budget && budget->used > budget->max / 2 && size > ARRAY_SIZE_FIRST)
+	if (budget && budget->used > budget->max / 2 && size > ARRAY_ALLOWANCE)
 		return true;
 	return !connection->dialled && size > connection->options.output_size_max / 2;
 }
@@ -325,6 +335,7 @@ static void flush(struct connection *connection)
 		if (!write_pending(connection, &budget))
 			break;
 	}
+	array_release_if_small(out);
 	account(connection);
 	watch_reading(connection);
 }
@@ -507,6 +518,7 @@ static void drain(struct connection *connection)
 		in->end += got;
 		parse(connection);
 	}
+	array_release_if_small(in);
 	if (connection->state == OPEN && !connection->writing && tls_pending(connection->tls).size > 0)
 		want_turn(connection); /* Reading has queued a KeyUpdate. */
 	const char *why;

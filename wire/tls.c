@@ -95,7 +95,9 @@ static void array_consume(struct array *array, size_t size)
 	if (array->begin < array->end)
 		return;
 	array->begin = array->end = 0;
-	if (array->capacity > ARRAY_KEEP_MAX) { /* one burst does not keep its memory for ever */
+	/* One burst does not keep its memory for ever. A small array goes too, so that connections with little traffic
+	 * share the allocator's most recent block, which is in the CPU cache. */
+	if (array->capacity > ARRAY_KEEP_MAX || array->capacity == ARRAY_SIZE_FIRST) {
 		free(array->data);
 		*array = (struct array){ 0 };
 	}
@@ -213,11 +215,10 @@ static bool set_profile(SSL_CTX *ssl, bool guests)
 	static const unsigned char session_context[] = "domicile";
 	SSL_CTX_set_options(ssl, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 	SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
-	SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+	SSL_CTX_set_mode(
+		ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
 	SSL_CTX_set_cert_verify_callback(ssl, verify_peer, NULL); /* Also for certificates that guests present. */
-	if (guests) {						  /* many, and mostly silent */
-		SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
-	} else {
+	if (!guests) {
 		SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, on_verified);
 		SSL_CTX_set_verify_depth(ssl, VERIFY_DEPTH);
 		SSL_CTX_set_alpn_select_cb(ssl, select_alpn, NULL);
@@ -422,9 +423,9 @@ done:
 /* OpenSSL reports every record header and handshake message here, in both directions. */
 static void track_key_usage(int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
 {
-	struct tls *tls = SSL_get_app_data(ssl);
+	struct tls *tls = arg;
 	struct key_usage *key = sent ? &tls->send_key : &tls->receive_key;
-	(void)version, (void)arg;
+	(void)version, (void)ssl;
 	if (type == SSL3_RT_HEADER)
 		key->records++;
 	else if (type == SSL3_RT_HANDSHAKE && size > 0 && *(const uint8_t *)data == SSL3_MT_KEY_UPDATE)
@@ -455,6 +456,7 @@ struct tls *tls_new(struct tls_context *context, bool server, enum tls_alpn offe
 	SSL_set_bio(tls->ssl, bio, bio); /* takes the one reference for both directions */
 	SSL_set_app_data(tls->ssl, tls);
 	SSL_set_msg_callback(tls->ssl, track_key_usage);
+	SSL_set_msg_callback_arg(tls->ssl, tls);
 	tls->send_key.created_ns = tls->receive_key.created_ns = clock_boot_ns();
 	if (server) {
 		SSL_set_accept_state(tls->ssl);
@@ -628,6 +630,13 @@ static void rekey_if_due(struct tls *tls)
 	tls->receive_key.update_requested |= request;
 }
 
+/* ERR_clear_error() visits every slot of the queue, even an empty one, and costs as much as a small record. */
+static void clear_errors_if_any(void)
+{
+	if (ERR_peek_error() != 0)
+		ERR_clear_error();
+}
+
 size_t tls_write(struct tls *tls, struct bytes plain)
 {
 	size_t taken = 0;
@@ -637,7 +646,7 @@ size_t tls_write(struct tls *tls, struct bytes plain)
 		rekey_if_due(tls);
 	while (tls->failure == STATUS_OK && taken < plain.size && array_size(&tls->out) < TLS_OUTPUT_MAX) {
 		size_t size = plain.size - taken, written = 0;
-		ERR_clear_error();
+		clear_errors_if_any();
 		int result = SSL_write_ex(tls->ssl, (const uint8_t *)plain.data + taken,
 			size < RECORD_SIZE_MAX ? size : RECORD_SIZE_MAX, &written);
 		if (result != 1) {
@@ -656,9 +665,9 @@ size_t tls_read(struct tls *tls, void *plain, size_t capacity)
 	size_t size = 0;
 	if (!tls->established || tls->failure != STATUS_OK)
 		return 0;
-	while (size < capacity) {
+	while (size < capacity && (array_size(&tls->in) > 0 || SSL_has_pending(tls->ssl))) {
 		size_t got = 0;
-		ERR_clear_error();
+		clear_errors_if_any();
 		int result = SSL_read_ex(tls->ssl, (uint8_t *)plain + size, capacity - size, &got);
 		if (result != 1) {
 			enum status status = judge(tls, result);

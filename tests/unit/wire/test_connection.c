@@ -231,6 +231,22 @@ static void messages_go_there_and_back(void **state)
 	finish(&client, &server);
 }
 
+static void small_messages_leave_no_buffers_behind(void **state)
+{
+	(void)state;
+	struct side client, server;
+	connect_sides(&client, options_of(&client, false), &server, options_of(&server, true));
+	server.echo = true;
+	for (unsigned request = 1; request <= 3; request++) {
+		const struct message message = request_of(request, bytes_text("value"));
+		assert_int_equal(connection_send(client.connection, &message), STATUS_OK);
+		UNTIL(client.received == request);
+		assert_int_equal(connection_memory(client.connection), 0);
+		assert_int_equal(connection_memory(server.connection), 0);
+	}
+	finish(&client, &server);
+}
+
 static void compressed_frames_go_through(void **state)
 {
 	(void)state;
@@ -636,6 +652,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(messages_go_there_and_back),
+		cmocka_unit_test(small_messages_leave_no_buffers_behind),
 		cmocka_unit_test(compressed_frames_go_through),
 		cmocka_unit_test(one_turn_is_one_record),
 		cmocka_unit_test(output_is_bounded_and_a_deaf_peer_is_not_read),
