@@ -422,6 +422,7 @@ void peers_traffic(const struct peers *peers, struct traffic *traffic)
 void peers_send(struct peers *peers, uint64_t node, const struct message *message)
 {
 	struct peer *peer = peer_find(peers, node);
+	server_after(peers->server); /* Runs before the link is written, so what it sends shares that system call. */
 	if (peer && peer->up && message_is_bulk(message)) {
 		if (peer->accepts_bulk && !peer->bulk.connection && server_time().now_ns >= peer->bulk.dial_after_ns)
 			bulk_dial(peer);

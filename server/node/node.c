@@ -182,6 +182,7 @@ void node_turn(struct node *node)
 		return;
 	clock_look(node);
 	node->gathered = 0;
+	node->turn_due = false;
 	for (unsigned round = 0; round < 64; round++) {
 		while (!list_empty(&node->turns) && !node->failed) {
 			turn_take(node, &node->turns);
@@ -357,6 +358,22 @@ static void group_received(struct node *node, uint64_t from, const struct messag
 	node_touch(node, hosted);
 }
 
+/* The journal has a hard bound. Whether it has room is asked before each write, and speaks of what was proposed. */
+enum { GATHERED_MAX = 1 << 20 };
+
+/* A shard's replication traffic leaves the turn to node_gathered(), so that one event-loop iteration applies and
+ * proposes one batch per shard. Meta's does not, because the next message may need the map that it commits. */
+static bool turn_can_wait(struct node *node, const struct message *message)
+{
+	const enum message_kind kind = message->kind;
+
+	if (kind != MESSAGE_APPEND && kind != MESSAGE_APPEND_REPLY && kind != MESSAGE_NOTE && kind != MESSAGE_FORWARD)
+		return false;
+	for (uint32_t i = 0; kind == MESSAGE_FORWARD && i < message->forward.count; i++)
+		node->gathered += message->forward.bodies[i].size;
+	return message->group != META_GROUP && node->gathered < GATHERED_MAX;
+}
+
 void node_received(struct node *node, uint64_t from, const struct peer_identity *who, const struct message *message,
 	struct node_time time)
 {
@@ -438,11 +455,11 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		node->dropped++;
 		break;
 	}
-	node_turn(node);
+	if (turn_can_wait(node, message))
+		node->turn_due = true;
+	else
+		node_turn(node);
 }
-
-/* The journal has a hard bound. Whether it has room is asked before each write, and speaks of what was proposed. */
-enum { GATHERED_MAX = 1 << 20 };
 
 void node_requested(struct node *node, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, struct node_time time)
@@ -484,7 +501,7 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 
 bool node_has_gathered(const struct node *node)
 {
-	return !list_empty(&node->turns) && !node->failed;
+	return (node->turn_due || !list_empty(&node->turns)) && !node->failed;
 }
 
 void node_gathered(struct node *node, struct node_time time)
@@ -581,7 +598,7 @@ uint64_t node_deadline(const struct node *node)
 
 	if (!node->running || node->failed)
 		return UINT64_MAX;
-	if (!list_empty(&node->turns) || !list_empty(&node->later))
+	if (node_has_gathered(node) || !list_empty(&node->later))
 		return node->time.now_ns;
 	deadline = liveness_deadline(node->liveness);
 	first = heap_min(&node->timers);

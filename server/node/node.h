@@ -116,7 +116,8 @@ enum status node_open(
 void node_close(struct node *node); /* flushes engines; the journal's pending records are not waited for */
 
 /* Everything below passes the time: CLOCK_BOOTTIME ns (never backwards) and the wall clock in us. */
-/* A frame from the node with this id (0: not admitted yet), whose certificate says `who`. */
+/* A frame from the node with this id (0: not admitted yet), whose certificate says `who`. Applying and proposing may
+ * wait for node_gathered. */
 void node_received(struct node *node, uint64_t from, const struct peer_identity *who, const struct message *message,
 	struct node_time time);
 /* A request on a connection of a client, admin, or node without an id. Answered by io.reply, now or later. What clients

@@ -230,6 +230,7 @@ struct node {
 	struct list turns, later; /* of hosted: want a turn; want another one, when the loop has come round */
 	struct list writing;	  /* of hosted: a flush is nothing to the others, which may be thousands */
 	size_t gathered;	  /* bytes of keys and values that clients sent since the last turn */
+	bool turn_due;		  /* A peer message has left its turn to node_gathered(). */
 	struct group_effects *effects;
 	struct codec_scratch *scratch;
 	struct hosted *meta;
