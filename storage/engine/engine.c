@@ -411,31 +411,20 @@ enum status engine_health(struct engine *engine)
 
 /* --- writes -------------------------------------------------------------------------------------- */
 
-static int by_key(const void *a, const void *b)
-{
-	const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
-	return bytes_compare(bytes_of(x->key, x->key_size), bytes_of(y->key, y->key_size));
-}
-
 /* In the order of their keys, in which a memtable takes them up several times faster than as they come. Under the rows'
  * lock, so that no later word on a key overtakes an earlier one. */
 static enum status hand_over(struct engine *engine)
 {
 	struct rows_ahead *ahead = &engine->ahead;
 	char *message = NULL;
-	size_t count = 0;
 	if (ahead->count == 0 && engine->handed_over == engine->applied_index)
 		return STATUS_OK;
 	struct row **rows = malloc((ahead->count + 1) * sizeof(struct row *));
 	if (!rows)
 		return STATUS_NO_MEMORY;
-	LIST_EACH_SAFE(link, &ahead->rows)
-	{
-		rows[count++] = LIST_ENTRY(link, struct row, link);
-	}
-	qsort(rows, count, sizeof(struct row *), by_key);
+	rows_sort_ahead(&engine->shared->rows, ahead, rows);
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; i < ahead->count; i++)
 		engine_row_put(batch, rows[i]);
 	engine_position_put(batch, engine->applied_index, engine->applied_term);
 	free(rows);

@@ -10,6 +10,7 @@
 
 #include "base/hash.h"
 #include "base/prefetch.h"
+#include "storage/engine/engine.h"
 
 enum {
 	ROW_SIZE_EXPECTED = 256,
@@ -137,6 +138,13 @@ static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 	ahead->count++;
 }
 
+static void prefetch_for_forget(const struct row *row)
+{
+	prefetch(row->value, sizeof(struct buffer));
+	prefetch(row->link.next, sizeof(struct list));
+	prefetch(row->link.prev, sizeof(struct list));
+}
+
 /* Bucket, old row and old value are three cache misses, each known only after the one before. So each is asked for for
  * several rows before the first is needed (group prefetching: Chen, Ailamaki, Gibbons, Mowry, ICDE 2004). */
 void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch)
@@ -155,8 +163,8 @@ void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch)
 			if (*buckets[i])
 				prefetch(*buckets[i], sizeof(struct row) + group[i]->key_size);
 		for (unsigned i = 0; i < count; i++)
-			if (*buckets[i])
-				prefetch((*buckets[i])->value, sizeof(struct buffer));
+			if (*buckets[i] && (*buckets[i])->hash == group[i]->hash)
+				prefetch_for_forget(*buckets[i]);
 		for (unsigned i = 0; i < count; i++)
 			put(rows, ahead, group[i]);
 	}
@@ -169,13 +177,42 @@ static void may_go(struct rows *rows, struct row *row)
 	list_push_back(&rows->idle, &row->link);
 }
 
+/* Every write adds a session row, and only a scan at startup reads them. */
+static bool is_never_read(const struct row *row)
+{
+	return row->key[0] == ENGINE_SPACE_SESSIONS;
+}
+
+static int by_key(const void *a, const void *b)
+{
+	const struct row *x = *(struct row *const *)a, *y = *(struct row *const *)b;
+	return bytes_compare(bytes_of(x->key, x->key_size), bytes_of(y->key, y->key_size));
+}
+
+/* The rows have left the CPU cache by now. What the hand-over needs of them is loaded while the list is walked. */
+void rows_sort_ahead(const struct rows *rows, const struct rows_ahead *ahead, struct row **sorted)
+{
+	size_t count = 0;
+	LIST_EACH_SAFE(link, &ahead->rows)
+	{
+		struct row *row = sorted[count++] = LIST_ENTRY(link, struct row, link);
+		prefetch(row->key, CACHE_LINE_SIZE);
+		if (row->value)
+			prefetch(row->value, is_never_read(row) ? CACHE_LINE_SIZE : ROW_SIZE_EXPECTED / 2);
+		if (is_never_read(row))
+			prefetch(&rows->buckets[row->hash & rows->bucket_mask], sizeof(struct row *));
+	}
+	assert(count == ahead->count);
+	qsort(sorted, count, sizeof(struct row *), by_key);
+}
+
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead)
 {
 	for (struct list *link; (link = list_pop_front(&ahead->rows));) {
 		struct row *row = LIST_ENTRY(link, struct row, link);
 		may_go(rows, row);
 		/* A bulk deletion would fill the cache with tiny rows, far more of them than it has buckets. */
-		if (!row->value || row_size(row) > rows->size_max / KEPT_PART)
+		if (!row->value || row_size(row) > rows->size_max / KEPT_PART || is_never_read(row))
 			forget(rows, place_of_row(rows, row));
 	}
 	ahead->count = 0;

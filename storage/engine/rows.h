@@ -54,6 +54,8 @@ void row_free(struct row *row);
 void rows_begin(struct rows *rows, struct rows_ahead *ahead);
 /* Takes all rows of the list over, in its order; each is the newest word on its key. */
 void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
+/* Fills `sorted`, which has room for ahead->count rows, in key order. */
+void rows_sort_ahead(const struct rows *rows, const struct rows_ahead *ahead, struct row **sorted);
 /* All that is ahead was handed over. */
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead);
 /* Takes over what was read of RocksDB when so many were `written`: what came since may have changed it. */
