@@ -23,10 +23,42 @@ void txn_part_pack(const struct txn_part *part, struct packer *packer)
 		pack_bytes(packer, part->value);
 }
 
+static size_t load_size(const uint8_t *at)
+{
+	uint32_t little;
+	memcpy(&little, at, sizeof(little));
+	return le32toh(little);
+}
+
+/* A well-formed put without flags, which is what combined Redis SETs consist of. Each is parsed about ten times on its
+ * way to the engine. False, with nothing consumed, for any other part. */
+static bool take_plain_put(struct unpacker *parts, struct txn_part *part)
+{
+	enum { KEY_AT = 2 + 4, OVERHEAD = KEY_AT + 4 };
+	const uint8_t *at = parts->data + parts->at;
+	const size_t left = parts->size - parts->at;
+	if (left < OVERHEAD || at[0] != TXN_PUT || at[1] != 0)
+		return false;
+	const size_t key_size = load_size(at + 2);
+	if (key_size == 0 || key_size > KEY_SIZE_MAX || key_size > left - OVERHEAD)
+		return false;
+	const size_t value_size = load_size(at + KEY_AT + key_size);
+	if (value_size == 0 || value_size > VALUE_SIZE_MAX || value_size > left - OVERHEAD - key_size)
+		return false;
+	*part = (struct txn_part){ .kind = TXN_PUT,
+		.key = bytes_of(at + KEY_AT, key_size),
+		.value = bytes_of(at + OVERHEAD + key_size, value_size) };
+	parts->at += OVERHEAD + key_size + value_size;
+	return true;
+}
+
 bool txn_part_next(struct unpacker *parts, struct txn_part *part)
 {
+	const bool more = !parts->bad && parts->at < parts->size;
+	if (more && take_plain_put(parts, part))
+		return true;
 	*part = (struct txn_part){ 0 };
-	if (parts->bad || parts->at == parts->size)
+	if (!more)
 		return false;
 	part->kind = unpack_u8(parts);
 	uint8_t flags = unpack_u8(parts);

@@ -265,7 +265,10 @@ const struct command *command_find(struct bytes name)
 	lower[name.size] = '\0';
 	while (first < end) {
 		uint32_t middle = (first + end) / 2;
-		int order = strcmp(lower, commands[middle].name);
+		const char *candidate = commands[middle].name;
+		int order = (uint8_t)lower[0] - (uint8_t)candidate[0]; /* Most steps need no call. */
+		if (order == 0)
+			order = strcmp(lower, candidate);
 		if (order == 0)
 			return strlen(lower) == name.size ? &commands[middle] : NULL;
 		if (order < 0)

@@ -127,6 +127,19 @@ static void test_bounds(void **state)
 }
 
 /* In the log, and on its way there. */
+static void test_plain_put_outside_the_limits_is_invalid(void **state)
+{
+	(void)state;
+	static uint8_t data[TXN_SIZE_MAX], filler[VALUE_SIZE_MAX + 1];
+	const size_t sizes[][2] = { { 0, 1 }, { KEY_SIZE_MAX + 1, 1 }, { 1, VALUE_SIZE_MAX + 1 } };
+	for (unsigned i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+		const struct txn_part put = {
+			.kind = TXN_PUT, .key = { filler, sizes[i][0] }, .value = { filler, sizes[i][1] }
+		};
+		assert_int_equal(txn_check_large(packed(&put, 1, data, sizeof(data))), STATUS_INVALID);
+	}
+}
+
 static void test_a_command_of_several_keys(void **state)
 {
 	(void)state;
@@ -184,6 +197,7 @@ int main(void)
 		cmocka_unit_test(test_cuts),
 		cmocka_unit_test(test_what_makes_no_sense),
 		cmocka_unit_test(test_bounds),
+		cmocka_unit_test(test_plain_put_outside_the_limits_is_invalid),
 		cmocka_unit_test(test_a_command_of_several_keys),
 		cmocka_unit_test(test_the_largest_request),
 	};
