@@ -13,6 +13,7 @@
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/ledgers.h"
+#include "tests/sim/txn_state.h"
 
 enum { GROUPS_MAX = 256, BUCKETS = 1024, CHECK_EVERY = 64 };
 
@@ -32,12 +33,13 @@ struct group_watch {
 	uint64_t seen[WORLD_NODES_MAX];	    /* commit as last looked at, this incarnation */
 	uint64_t led_term[WORLD_NODES_MAX]; /* last term in which we saw it lead */
 	uint64_t replica[WORLD_NODES_MAX];  /* the last that we saw there */
+	uint64_t compared[WORLD_NODES_MAX]; /* Applied index of the last transaction state that was compared. */
 	bool degraded;			    /* as its leader was last seen */
 	bool rebuilding;		    /* An operator has given up its old log; see checkers_rebuilding(). */
 };
 
 struct checkers {
-	struct facts leaders, commits;
+	struct facts leaders, commits, txn_states;
 	struct group_watch groups[GROUPS_MAX];
 	unsigned group_count;
 	uint16_t buckets[BUCKETS]; /* position in groups + 1, by group; linear probing */
@@ -102,6 +104,7 @@ void checkers_free(struct checkers *checkers)
 {
 	free(checkers->leaders.at);
 	free(checkers->commits.at);
+	free(checkers->txn_states.at);
 	ledgers_free(checkers->ledgers);
 	free(checkers);
 }
@@ -114,8 +117,10 @@ void checkers_started(struct world *world, struct world_node *node)
 
 void checkers_crashed(struct world *world, struct world_node *node)
 {
-	for (unsigned i = 0; i < world->checkers->group_count; i++)
+	for (unsigned i = 0; i < world->checkers->group_count; i++) {
 		world->checkers->groups[i].seen[node->slot] = 0;
+		world->checkers->groups[i].compared[node->slot] = 0;
+	}
 }
 
 void checkers_rolled_back(struct world *world, const struct world_node *node)
@@ -176,6 +181,24 @@ static void look_at_leader(
 	}
 }
 
+/* Locks and records are gone by the end of a run, so they are compared whenever a replica has applied entries or
+ * restarted: with what any replica had at that index. */
+static void compare_txn_state(
+	struct world *world, const struct world_node *node, const struct hosted *hosted, struct group_watch *watch)
+{
+	const struct driver *driver = hosted->driver;
+	const uint64_t applied = driver_applied(driver);
+	uint64_t other = 0;
+
+	if (applied == watch->compared[node->slot] || hosted->group == META_GROUP || driver_is_witness(driver) ||
+		!driver_rows_whole(driver))
+		return;
+	watch->compared[node->slot] = applied;
+	if (!facts_state(&world->checkers->txn_states, hosted->group, applied, txn_state_digest(driver), &other))
+		world_fail(world, "node %u has other intents, locks or transaction records in shard %llx at index %llu",
+			node->slot, (unsigned long long)hosted->group, (unsigned long long)applied);
+}
+
 static void look_at_group(struct world *world, struct world_node *node, const struct hosted *hosted)
 {
 	struct checkers *checkers = world->checkers;
@@ -211,6 +234,7 @@ static void look_at_group(struct world *world, struct world_node *node, const st
 	}
 	if (group->recovery.integrity == GROUP_DIVERGED)
 		world_fail(world, "node %u has diverged in group %llx", node->slot, (unsigned long long)hosted->group);
+	compare_txn_state(world, node, hosted, watch);
 	if (group->role != GROUP_LEADER)
 		return;
 	if (world->knobs.clock_steps &&
