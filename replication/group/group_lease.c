@@ -48,6 +48,8 @@ void lease_bind(struct group *group, uint64_t leader)
 	group->bound.node = node;
 	group->bound.term = group->term;
 	group->bound.epoch = epoch;
+	if (epoch != 0) /* The process that runs there now leads, even if its restart was noticed in this term. */
+		group->restarted_term = 0;
 }
 
 bool lease_lapse(struct group *group)

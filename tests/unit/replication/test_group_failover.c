@@ -104,6 +104,29 @@ static void test_silence_alone_starts_nothing_early(void **state)
 	cluster_free(cluster);
 }
 
+/* A follower that was cut off may learn of a restart only after it has seen the new process's term. */
+static void test_an_earlier_restart_is_no_evidence(void **state)
+{
+	(void)state;
+	unsigned leader;
+	struct cluster *cluster = distant("vvv", 1, &leader);
+	const unsigned follower = (leader + 1) % 3;
+	struct group_event event = { .kind = GROUP_PEER };
+	event.peer.node = NODE_BASE + leader + 1;
+	event.peer.change = LIVENESS_RESTARTED;
+	cut_off(cluster, follower, true);
+	run_ms(cluster, 1000);
+	step(cluster, follower, &event);
+	heal(cluster);
+	run_ms(cluster, 2000);
+	assert_int_equal(leader_of(cluster), leader);
+	vote_requests = 0;
+	cut_off(cluster, leader, true);
+	run_ms(cluster, 370);
+	assert_int_equal(vote_requests, 0);
+	cluster_free(cluster);
+}
+
 static void test_a_leader_that_is_heard_again_stays(void **state)
 {
 	(void)state;
@@ -149,6 +172,7 @@ int main(void)
 		cmocka_unit_test(test_one_round_trip_after_the_lease),
 		cmocka_unit_test(test_a_restart_is_evidence_too),
 		cmocka_unit_test(test_silence_alone_starts_nothing_early),
+		cmocka_unit_test(test_an_earlier_restart_is_no_evidence),
 		cmocka_unit_test(test_a_leader_that_is_heard_again_stays),
 		cmocka_unit_test(test_one_disconnected_follower_disturbs_nobody),
 	};
