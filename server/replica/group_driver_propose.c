@@ -9,6 +9,7 @@
 enum {
 	ROUNDS_UNPACED = 8,	   /* ReadIndex rounds that may start back to back. */
 	ROUNDS_PER_RTT = 16,	   /* Beyond those, so many start per round trip to the leader. */
+	ROUNDS_AT_LEVEL_1 = 8,	   /* Of a follower. A leader of the first release has room for no more. */
 	UNAPPLIED_SCAN_MAX = 1024, /* Entries that are searched for a read's key; with more, it waits for them all. */
 };
 
@@ -300,7 +301,7 @@ static uint64_t round_due_ns(const struct driver *driver)
 		if (driver->rounds[i].asked_ns > latest_ns)
 			latest_ns = driver->rounds[i].asked_ns;
 	}
-	if (out == GROUP_READS_MAX)
+	if (out >= (driver->options.recovery_enabled || driver->leads ? GROUP_READS_MAX : ROUNDS_AT_LEVEL_1))
 		return UINT64_MAX;
 	const uint64_t leader = out < ROUNDS_UNPACED || driver->leads ? 0 : driver_leader_node(driver);
 	if (leader == 0)

@@ -520,6 +520,32 @@ static void test_read_index_waits_only_for_its_key(void **state)
 	assert_int_equal(read_below_a_write(0, 0), 0);	     /* The entry names no key. */
 }
 
+/* Starts a read in each of 20 turns, without delivering anything. */
+static uint64_t rounds_asked(struct driver *driver)
+{
+	const uint64_t nonce = driver_group(driver)->nonce;
+	uint64_t token = 0;
+	for (unsigned i = 0; i < 20; i++) {
+		cluster.time.now_ns += 1000000;
+		token = token_next(&cluster);
+		driver_read(driver, token, cluster.time);
+		driver_turn(driver, cluster.time);
+	}
+	const uint64_t asked = driver_group(driver)->nonce - nonce;
+	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
+	return asked;
+}
+
+static void test_a_follower_has_few_rounds_out_at_level_1(void **state)
+{
+	(void)state;
+	struct driver *driver = driver_at(other_than(cluster_leader(&cluster, SLOT_SHARD), 0));
+	cluster_run(&cluster, 100);
+	assert_int_equal(rounds_asked(driver), 8);
+	driver_enable_recovery(driver);
+	assert_int_equal(rounds_asked(driver), 20);
+}
+
 static void test_a_held_read_looks_again_when_its_leader_is_gone(void **state)
 {
 	(void)state;
@@ -642,6 +668,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_only_the_leader_reads_alone_unless_told, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_read_is_held_on_what_writes_its_key, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_read_index_waits_only_for_its_key, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_follower_has_few_rounds_out_at_level_1, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_held_read_looks_again_when_its_leader_is_gone, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_write_while_a_responder_may_not_know, setup, teardown),
 		cmocka_unit_test_setup_teardown(
