@@ -6,6 +6,7 @@
 
 #include "client/view/conditions.h"
 #include "client/view/json.h"
+#include "wire/message.h"
 
 static bool is_member(const struct replica_status *replica)
 {
@@ -36,9 +37,18 @@ static bool contains_id(const json_t *ids, uint64_t id)
 	return false;
 }
 
+/* Decides which side of an even split counts as isolated. Without a meta leader, neither does. */
+static bool is_cut_off_from_meta(const struct node_status *meta_leader, uint64_t node)
+{
+	return meta_leader != NULL && meta_leader->node != node &&
+	       !contains_id(json_object_get(meta_leader->json, "alive"), node);
+}
+
 /* A majority decides, so one broken link isolates nobody, and revoked nodes cannot vouch for each other. */
 void statuses_mark_isolated(struct statuses *statuses)
 {
+	const struct node_status *meta_leader = statuses_node(statuses, statuses_leader(statuses, META_GROUP));
+
 	for (uint32_t i = 0; i < statuses->count; i++) {
 		struct node_status *status = &statuses->at[i];
 		unsigned peers = 0;
@@ -52,7 +62,9 @@ void statuses_mark_isolated(struct statuses *statuses)
 			peers++;
 			without_contact += !contains_id(alive, status->node);
 		}
-		status->isolated = 2 * without_contact > peers;
+		const bool even_split = 2 * without_contact == peers + 1; /* The node counts for its own side. */
+		status->isolated =
+			even_split ? is_cut_off_from_meta(meta_leader, status->node) : 2 * without_contact > peers;
 		if (status->isolated)
 			snprintf(status->why, sizeof(status->why),
 				"it responds to this client, but %u of %u responding peers refuse it or cannot reach "

@@ -12,7 +12,8 @@
 #include "client/view/form.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
-#include "client/view/statuses.h"
+#include "client/view/states.h"
+#include "wire/message.h"
 
 static struct statuses statuses;
 
@@ -85,6 +86,41 @@ static void a_cut_between_two_regions_is_seen_from_the_third(void **state)
 	statuses_free(&statuses);
 }
 
+/* Six members of meta. Nodes 1 to `first_side` have no contact with the others. */
+static void assert_isolated(unsigned first_side, unsigned meta_leader, const char *expected)
+{
+	char isolated[7] = "";
+
+	statuses.count = 6;
+	for (unsigned node = 1; node <= 6; node++) {
+		json_t *alive = json_array();
+		for (unsigned peer = 1; peer <= 6; peer++)
+			if (peer != node && (peer <= first_side) == (node <= first_side))
+				json_array_append_new(alive, json_id(peer));
+		json_t *status = json_pack("{s:o,s:[{s:o,s:s}]}", "alive", alive, "replicas", "shard",
+			json_id(META_GROUP), "role", node == meta_leader ? "leader" : "follower");
+		char *text = json_dumps(status, 0);
+		say(node - 1, text);
+		free(text);
+		json_decref(status);
+	}
+	statuses_mark_isolated(&statuses);
+	for (unsigned i = 0; i < 6; i++)
+		isolated[i] = node_health_of(&statuses.at[i]) == NODE_HEALTH_ISOLATED ? 'I' : '.';
+	assert_string_equal(isolated, expected);
+	statuses_free(&statuses);
+}
+
+static void an_even_split_isolates_the_side_without_meta(void **state)
+{
+	(void)state;
+	assert_isolated(3, 1, "...III");
+	assert_isolated(3, 5, "III...");
+	assert_isolated(3, 0, "......");
+	assert_isolated(2, 5, "II....");
+	assert_isolated(2, 1, "II....");
+}
+
 static void what_is_no_json_is_no_answer(void **state)
 {
 	(void)state;
@@ -116,6 +152,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(leaders_are_found_by_the_highest_term),
 		cmocka_unit_test(a_cut_between_two_regions_is_seen_from_the_third),
+		cmocka_unit_test(an_even_split_isolates_the_side_without_meta),
 		cmocka_unit_test(what_is_no_json_is_no_answer),
 		cmocka_unit_test(what_is_no_text_is_null),
 	};
