@@ -32,12 +32,27 @@ static unsigned voters_in(const struct cluster_map *map, uint32_t region)
 	return count;
 }
 
+static bool same_zone(const struct map_node *a, const struct map_node *b)
+{
+	const struct place zone = place_prefix(&a->place, place_depth(&a->place) - 1);
+	return a->region == b->region && place_within(&b->place, zone.text);
+}
+
+static unsigned voters_in_zone(const struct cluster_map *map, const struct map_node *node)
+{
+	unsigned count = 0;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		count += map->nodes[i].meta_voter && same_zone(node, &map->nodes[i]);
+	return count;
+}
+
 static bool may_become_voter(const struct cluster_map *map, const struct map_node *node)
 {
 	return !node->meta_voter && map_node_takes_replicas(map, node) && !is_dead(map, node);
 }
 
-/* The first node that may become a voter, of the region that has the fewest; *there is how many. NULL: none. */
+/* The first node that may become a voter, of the region that has the fewest; *there is how many. At level 2 it is also
+ * of that region's zone with the fewest. NULL: none. */
 static struct map_node *next_voter(struct cluster_map *map, unsigned *there)
 {
 	struct map_node *next = NULL;
@@ -47,7 +62,9 @@ static struct map_node *next_voter(struct cluster_map *map, unsigned *there)
 			continue;
 		unsigned voters = voters_in(map, node->region);
 		bool region_first = next && voters == *there && node->region < next->region;
-		if (next && voters >= *there && !region_first)
+		bool zone_first = next && node->region == next->region && map_feature(map, FEATURE_ZONE_VOTERS) &&
+				  voters_in_zone(map, node) < voters_in_zone(map, next);
+		if (next && voters >= *there && !region_first && !zone_first)
 			continue;
 		next = node;
 		*there = voters;
@@ -107,20 +124,6 @@ static unsigned shed_dead_voters(struct cluster_map *map, unsigned voters)
 	return voters;
 }
 
-static bool same_zone(const struct map_node *a, const struct map_node *b)
-{
-	const struct place zone = place_prefix(&a->place, place_depth(&a->place) - 1);
-	return a->region == b->region && place_within(&b->place, zone.text);
-}
-
-static unsigned voters_in_zone(const struct cluster_map *map, const struct map_node *node)
-{
-	unsigned count = 0;
-	for (uint32_t i = 0; i < map->node_count; i++)
-		count += map->nodes[i].meta_voter && same_zone(node, &map->nodes[i]);
-	return count;
-}
-
 /* Moves this voter's vote to a zone of its region that has none, if its own zone has another. */
 static void move_to_free_zone(struct cluster_map *map, struct map_node *voter)
 {
@@ -131,6 +134,20 @@ static void move_to_free_zone(struct cluster_map *map, struct map_node *voter)
 			node->meta_voter = true;
 		}
 	}
+}
+
+bool meta_needs_zone_voters(const struct cluster_map *map)
+{
+	bool has_node[MAP_REGIONS_MAX] = { false };
+	unsigned regions = 0;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct map_node *node = &map->nodes[i];
+		if (!has_node[node->region] && map_node_takes_replicas(map, node) && !is_dead(map, node)) {
+			has_node[node->region] = true;
+			regions++;
+		}
+	}
+	return regions < 3 && map_feature(map, FEATURE_ZONE_VOTERS);
 }
 
 /* One voter per region would leave a cluster of one or two regions with a single one. Returns the number of voters. */
@@ -189,7 +206,7 @@ void meta_voters_choose(struct cluster_map *map)
 		two->meta_voter = true;
 		voters += 2;
 	}
-	if (map->region_count < 3 && map_feature(map, FEATURE_ZONE_VOTERS))
+	if (meta_needs_zone_voters(map))
 		voters = spread_over_zones(map, voters);
 	voters = shed_dead_voters(map, voters);
 	if (voters % 2 == 0) {

@@ -63,7 +63,7 @@ bool meta_apply_feature_level(
 	if (change->dry_run || !*changed)
 		return true;
 	map->feature_level = level;
-	if (map->region_count < 3)
+	if (meta_needs_zone_voters(map))
 		meta_voters_choose(map);
 	return true;
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "replication/meta/meta_autopilot.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static struct change node_state(const struct cluster_map *map, const char *node, uint8_t state)
@@ -221,6 +222,35 @@ static void test_the_last_voter_is_one_that_is_reachable(void **state)
 	free(map);
 }
 
+static void test_regions_without_nodes_do_not_count(void **state)
+{
+	(void)state;
+	const struct change finalize = { .kind = CHANGE_FEATURE_LEVEL, .feature_level = FEATURE_ZONE_VOTERS };
+	struct cluster_map *map = one_region(FEATURE_FIRST);
+	assert_int_equal(add_region(map, "us/us-east-1", NULL).status, STATUS_OK);
+	assert_int_equal(add_region(map, "us/us-west-2", NULL).status, STATUS_OK);
+	assert_int_equal(apply(map, &finalize).status, STATUS_OK);
+	assert_true(votes(map, "n1") && votes(map, "n2") && votes(map, "n3"));
+	add_node(map, "eu/ie/eu-west-1/c/n4");
+	assert_true(votes(map, "n1") && votes(map, "n3") && votes(map, "n4") && !votes(map, "n2"));
+	add_node(map, "us/us-east-1/a/n5");
+	add_node(map, "us/us-west-2/a/n6");
+	assert_true(votes(map, "n1") && votes(map, "n5") && votes(map, "n6") && !votes(map, "n3"));
+	free(map);
+}
+
+static void test_a_dead_voter_is_replaced_in_a_zone_without_one(void **state)
+{
+	(void)state;
+	struct cluster_map *map = one_region(FEATURE_ZONE_VOTERS);
+	add_node(map, "eu/ie/eu-west-1/c/n4");
+	add_node(map, "eu/ie/eu-west-1/c/n5");
+	assert_true(votes(map, "n4"));
+	map->controller.dead[map->controller.dead_count++].node = id_of(map, "n4");
+	assert_int_equal(meta_voter_replace(map, &map->nodes[3], false)->id, id_of(map, "n5"));
+	free(map);
+}
+
 static void test_a_node_goes_for_ever(void **state)
 {
 	(void)state;
@@ -399,6 +429,8 @@ int main(void)
 		cmocka_unit_test(test_one_region_has_three_voters_in_three_zones),
 		cmocka_unit_test(test_one_region_gains_voters_when_its_upgrade_is_finalized),
 		cmocka_unit_test(test_the_last_voter_is_one_that_is_reachable),
+		cmocka_unit_test(test_regions_without_nodes_do_not_count),
+		cmocka_unit_test(test_a_dead_voter_is_replaced_in_a_zone_without_one),
 		cmocka_unit_test(test_a_node_goes_for_ever),
 		cmocka_unit_test(test_a_lost_region_is_left_where_it_can_be),
 	};
