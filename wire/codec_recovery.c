@@ -1,5 +1,6 @@
 /* Bodies of the messages added by feature level 2: health probes between nodes and recovery polls between replicas. */
 #include "wire/codec_internal.h"
+#include "wire/command_txn.h"
 
 void health_encode(const struct message_health *health, struct packer *packer)
 {
@@ -24,6 +25,8 @@ void health_reply_encode(const struct message_health_reply *reply, struct packer
 	pack_u64(packer, reply->confirmed_us);
 	pack_u64(packer, reply->current_epoch);
 	pack_flag(packer, reply->impaired);
+	if (reply->txn_room != TXN_ROOM_ALL)
+		pack_u8(packer, reply->txn_room);
 }
 
 void health_reply_decode(struct unpacker *unpacker, struct message_health_reply *reply)
@@ -35,6 +38,11 @@ void health_reply_decode(struct unpacker *unpacker, struct message_health_reply 
 	reply->confirmed_us = unpack_u64(unpacker);
 	reply->current_epoch = unpack_u64(unpacker);
 	reply->impaired = unpack_flag(unpacker);
+	reply->txn_room = TXN_ROOM_ALL;
+	if (!unpack_end(unpacker)) {
+		reply->txn_room = unpack_u8(unpacker);
+		unpacker->bad = unpacker->bad || reply->txn_room == TXN_ROOM_ALL || reply->txn_room > TXN_ROOM_NONE;
+	}
 }
 
 void recover_reply_encode(const struct message_recover_reply *reply, struct packer *packer)

@@ -14,8 +14,9 @@ enum { COMMAND_VERSION = 3 };
 enum { FLAG_RETRY = 1 << 0, FLAG_EXACT = 1 << 1, FLAG_RANGE = 1 << 2, FLAG_LIFE = 1 << 3, FLAG_EXPIRES = 1 << 4 };
 enum { FLAG_SPLIT = 1 << 7 }; /* FEATURE_SPLIT_IN_PLACE */
 enum { FLAG_ORDERED = 1 << 5 };
-enum { FLAG_GUARD = 1 << 6 };	 /* Level 2. The guard follows the map epoch. */
-enum { FLAG_STEP = FLAG_EXACT }; /* FEATURE_TRANSACTIONS, in a TXN. The step precedes the parts. */
+enum { FLAG_GUARD = 1 << 6 };	      /* Level 2. The guard follows the map epoch. */
+enum { FLAG_STEP = FLAG_EXACT };      /* FEATURE_TRANSACTIONS, in a TXN. The step precedes the parts. */
+enum { FLAG_FRONT_END = FLAG_RANGE }; /* FEATURE_TRANSACTIONS, in a CAS or TXN. */
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -31,7 +32,8 @@ static size_t value_size_max(uint8_t kind)
 static uint8_t flags_of(uint8_t kind)
 {
 	if (command_has_value(kind))
-		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD | (kind == COMMAND_TXN ? FLAG_STEP : 0);
+		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD | (kind == COMMAND_TXN ? FLAG_STEP : 0) |
+		       (kind != COMMAND_PUT ? FLAG_FRONT_END : 0);
 	if (kind == COMMAND_DELETE)
 		return FLAG_RETRY | FLAG_GUARD;
 	if (kind == COMMAND_ADOPT || kind == COMMAND_CLOSE || kind == COMMAND_INHERIT)
@@ -214,9 +216,10 @@ static int flags_set(const struct command *command)
 	const bool exact = command->kind == COMMAND_FENCE && command->exact;
 
 	return (command->retry ? FLAG_RETRY : 0) | (step ? FLAG_STEP : 0) | (exact ? FLAG_EXACT : 0) |
-	       (command->range ? FLAG_RANGE : 0) | (command->life_us != 0 ? FLAG_LIFE : 0) |
-	       (command->expires_us != 0 ? FLAG_EXPIRES : 0) | (command->split ? FLAG_SPLIT : 0) |
-	       (command->ordered ? FLAG_ORDERED : 0) | (command->guard.kind != GUARD_NONE ? FLAG_GUARD : 0);
+	       ((command_is_write(command->kind) ? command->front_end : command->range) ? FLAG_RANGE : 0) |
+	       (command->life_us != 0 ? FLAG_LIFE : 0) | (command->expires_us != 0 ? FLAG_EXPIRES : 0) |
+	       (command->split ? FLAG_SPLIT : 0) | (command->ordered ? FLAG_ORDERED : 0) |
+	       (command->guard.kind != GUARD_NONE ? FLAG_GUARD : 0);
 }
 
 void command_encode(const struct command *command, struct packer *packer)
@@ -365,7 +368,8 @@ enum status command_decode(struct bytes body, struct command *command)
 	command->kind = kind;
 	command->retry = flags & FLAG_RETRY;
 	command->exact = kind == COMMAND_FENCE && flags & FLAG_EXACT;
-	command->range = flags & FLAG_RANGE;
+	command->range = !command_is_write(kind) && flags & FLAG_RANGE;
+	command->front_end = command_is_write(kind) && flags & FLAG_FRONT_END;
 	command->split = flags & FLAG_SPLIT;
 	command->ordered = flags & FLAG_ORDERED;
 	command->map_epoch = unpack_u64(&unpacker);

@@ -46,13 +46,14 @@ enum {
 };
 
 struct command {
-	uint8_t kind; /* enum command_kind */
-	bool retry;   /* may be a second copy: without a record of the first, answer unknown outcome. ADOPT, CLOSE,
-		       * INHERIT:   from here on no record proves nothing */
-	bool exact;   /* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
-	bool range;   /* FENCE: it is the keys of hash_first..hash_last. IMPORT, PURGE, SWEEP: of a split or merge */
-	bool split;   /* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
-	bool ordered; /* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
+	uint8_t kind;	/* enum command_kind */
+	bool retry;	/* may be a second copy: without a record of the first, answer unknown outcome. ADOPT, CLOSE,
+			 * INHERIT:   from here on no record proves nothing */
+	bool exact;	/* FENCE: `exact_hash` says which key; else `key` is a prefix, unless */
+	bool range;	/* FENCE: it is the keys of hash_first..hash_last. IMPORT, PURGE, SWEEP: of a split or merge */
+	bool split;	/* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
+	bool ordered;	/* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
+	bool front_end; /* CAS, TXN (level 2): from a node's Redis or HTTP port. It has no effect on apply. */
 	uint64_t client, sequence, low_water;
 	uint64_t map_epoch; /* of the map by which the proposer judged it */
 	uint64_t version;   /* CAS: expected, 0 = absent. ADOPT, CLOSE: no version there is above it */

@@ -107,6 +107,14 @@ enum txn_query_kind {
 	TXN_QUERY_RESOLVED,  /* About committed transactions. `value` is the commit version. */
 };
 
+/* Which new pieces a node has memory for; each value admits fewer than the one before. In health replies. */
+enum txn_room {
+	TXN_ROOM_ALL,
+	TXN_ROOM_OLDEST, /* Small pieces, LOCKs, and the pieces of the oldest transaction. */
+	TXN_ROOM_SMALL,
+	TXN_ROOM_NONE,
+};
+
 /* One transaction in a query, an answer or a leader's step. */
 struct txn_item {
 	struct txn_id id;

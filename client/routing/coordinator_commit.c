@@ -111,7 +111,7 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 		coordinator_correct_clock(coordinator, result->reply, now_ns);
 		coordinator_fail_attempt(coordinator, locked);
 	} else if (status == STATUS_BUSY && result->operation && result->operation->yielded) {
-		coordinator_fail_attempt(coordinator, locked);
+		coordinator_fail_attempt(coordinator, result->text);
 	} else if (erased || (status == STATUS_CONFLICT && piece->at_entry)) {
 		coordinator_fail_attempt(coordinator, subject_changed);
 	} else if (status == STATUS_CONFLICT) {

@@ -169,6 +169,8 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 		"Requests answered busy after waiting 1 s for a transaction's lock")                                   \
 	X(TXN_HELD, "txn_held", GAUGE, "", "kind",                                                                     \
 		"Unresolved pieces, and records of outcomes, in this node's replicas. kind: piece, commit, abort")     \
+	X(TXN_MEMORY, "txn_memory_bytes", GAUGE, "bytes", "kind",                                                      \
+		"Memory for cross-shard transactions. kind: used, limit. Above half the limit, large ones take turns") \
 	X(TXN_OLDEST_LOCK, "txn_oldest_lock_seconds", GAUGE, "seconds", "",                                            \
 		"Age of the oldest transaction lock in this node's replicas; 0 if there is none")                      \
 	X(RATE_LIMITED, "rate_limited", COUNTER, "", "port",                                                           \

@@ -231,6 +231,13 @@ static void on_decided(void *arg, const struct command *command, const struct dr
 	fairness_note(&node->fairness, command, outcome->status, outcome->part, node->time.now_ns);
 }
 
+static bool on_holds_write(void *arg, const struct command *command, uint64_t since_ns)
+{
+	const struct node *node = arg;
+
+	return fairness_holds(&node->fairness, command, since_ns, node->time.now_ns);
+}
+
 static void on_flush_wanted(void *arg)
 {
 	struct node *node = arg;
@@ -330,6 +337,7 @@ const struct driver_owner hosted_callbacks = {
 	.fenced = on_fenced,
 	.applied = on_applied,
 	.decided = on_decided,
+	.holds_write = on_holds_write,
 	.forwarded = on_forwarded,
 	.flush_wanted = on_flush_wanted,
 	.fatal = on_fatal,
@@ -358,6 +366,7 @@ void hosted_options(struct node *node, uint64_t group, uint64_t replica, struct 
 	options->drift_ppm = node->options.drift_ppm;
 	options->inflight_max = 16384;
 	options->tail_size_max = node->options.memory_size / 16;
+	options->txn_memory = &node->txns.memory.held;
 	options->snapshots = snapshot_options_default(&node->snapshots, node->options.memory_size);
 	options->effects = node->effects;
 	options->scratch = node->scratch;

@@ -57,6 +57,7 @@ void pending_release(struct node *node, struct pending *pending)
 	if (pending->after != NULL)
 		buffer_unref(pending->after);
 	buffer_unref(pending->txn.keys);
+	node->txns.memory.proposed -= pending->txn.size;
 	memset(pending, 0, offsetof(struct pending, place));
 	pending->place.text[0] = '\0';
 	actor_clear(&pending->actor);

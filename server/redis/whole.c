@@ -29,7 +29,8 @@ enum {
 	STRICT_DELETES_MAX = 3, /* Conflicts before tolerate_overwrites(). */
 	READS_OPEN_MAX = 256,	/* Per request. */
 	RIDERS_MAX = 1024,
-	BOARDING_NS_MAX = 50000000, /* After this much running time, further scripts wait for the next commit. */
+	CONFLICTS_NS_MIN = 1000000000, /* Quick attempts go on until a turn on a hot key can have taken effect. */
+	BOARDING_NS_MAX = 50000000,    /* After this much running time, further scripts wait for the next commit. */
 };
 
 static const char cross_slot[] = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -42,8 +43,9 @@ struct whole {
 	struct list riders; /* Requests that have run on this view and share its commit. */
 	struct watched *watched;
 	uint32_t queued, watched_count;
-	uint64_t begun; /* redis->commands when the request arrived. */
-	uint16_t conflicts;
+	uint64_t begun;		 /* redis->commands when the request arrived. */
+	uint64_t retry_until_ns; /* Set at the first conflict. */
+	uint32_t conflicts;
 	bool exec;
 	bool unqueued; /* It reads without waiting for its turn; see may_skip_queues(). */
 
@@ -349,6 +351,13 @@ static void tolerate_overwrites(const struct request *request)
 	}
 }
 
+static bool may_retry(struct whole *whole)
+{
+	if (whole->retry_until_ns == 0)
+		whole->retry_until_ns = clock_boot_ns() + CONFLICTS_NS_MIN;
+	return ++whole->conflicts <= CONFLICTS_MAX || clock_boot_ns() < whole->retry_until_ns;
+}
+
 static void on_committed(dom_call *call, void *arg)
 {
 	struct request *request = arg;
@@ -362,7 +371,7 @@ static void on_committed(dom_call *call, void *arg)
 	redis_call_over(request->redis);
 	if (status == DOM_OK) {
 		finish(request, NULL);
-	} else if (status == DOM_CONFLICT && ++whole->conflicts <= CONFLICTS_MAX) {
+	} else if (status == DOM_CONFLICT && may_retry(whole)) {
 		read_again(request, false);
 	} else if (is_of_one(status) && !list_empty(&whole->riders)) { /* Any of them may be the cause. */
 		whole->riders_max = 0;

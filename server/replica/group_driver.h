@@ -58,6 +58,8 @@ struct driver_owner {
 	void (*applied)(void *arg, struct driver *driver, const struct command *command);
 	/* At every replica, for each applied entry. May be NULL. */
 	void (*decided)(void *arg, const struct command *command, const struct driver_outcome *outcome);
+	/* Whether a client's write that arrived at `since_ns` should not be proposed yet. May be NULL. */
+	bool (*holds_write)(void *arg, const struct command *command, uint64_t since_ns);
 	/* A proposal of this leader is another replica's: its client waits there. NULL: not told. */
 	void (*forwarded)(void *arg, struct driver *driver, uint16_t origin, struct bytes body);
 	void (*flush_wanted)(void *arg);
@@ -81,6 +83,7 @@ struct driver_options {
 	uint64_t election_us, retransmit_us;
 	uint32_t drift_ppm, inflight_max;
 	uint64_t tail_size_max; /* bytes of bodies kept in memory above applied */
+	uint64_t *txn_memory;	/* The driver adds the bytes of its pieces and records to it. May be NULL. */
 	struct snapshot_options snapshots;
 	struct group_effects *effects; /* scratch, shared by all drivers of the thread */
 	struct codec_scratch *scratch; /* for what is sent; a message being received may not lie in it when it is an

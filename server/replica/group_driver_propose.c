@@ -101,7 +101,8 @@ void driver_propose(
 	intents_raise_versions(driver, command);
 	if (command->guard.claim.size > 0) /* It writes two keys. */
 		key_hash = 0;
-	gather(driver, body, key_hash, token, !forwardable);
+	if (!forwardable || !intents_hold_write(driver, command, body, key_hash, token))
+		gather(driver, body, key_hash, token, !forwardable);
 }
 
 void driver_propose_change(struct driver *driver, const struct change *change, uint64_t token, struct node_time time)

@@ -77,6 +77,8 @@ struct intent_table {
 struct lock_waiter {
 	struct proposal write; /* Without a body for a read. */
 	uint64_t key_hash, until_ns;
+	bool held; /* It has not been proposed, and waits for the owner's holds_write() instead of a lock. */
+	uint64_t held_since_ns;
 };
 
 struct intents {
@@ -143,6 +145,9 @@ void intents_raise_versions(struct driver *driver, const struct command *command
 /* intents_wait.c */
 /* Takes over the waiter of an entry that got STATUS_LOCKED. False: out of memory. */
 bool intents_park(struct driver *driver, const struct waiter *waiter, const struct entry *entry, struct buffer *body);
+/* True if the owner wants a new write to wait. It then takes over `body`, and proposes the write later. */
+bool intents_hold_write(
+	struct driver *driver, const struct command *command, struct buffer *body, uint64_t key_hash, uint64_t token);
 /* Resumes the waiters whose locks are gone, and refuses those that have waited too long. */
 void intents_wake(struct driver *driver);
 uint64_t intents_deadline(const struct driver *driver);

@@ -71,6 +71,24 @@ static uint64_t hash_of(const struct driver *driver, struct bytes bytes)
 	return hash64_seeded(bytes, driver->options.seed);
 }
 
+/* --- memory ------------------------------------------------------------------------------------------------- */
+
+static size_t record_memory(const struct txn_record *record)
+{
+	return sizeof(*record) + record->list_size + record->list_size / TXN_PARTICIPANT_SIZE * sizeof(struct txn_vote);
+}
+
+static size_t piece_memory(const struct txn_piece *piece)
+{
+	return sizeof(*piece) + piece->body->size + piece->lock_count * sizeof(struct txn_lock);
+}
+
+static void count_memory(const struct driver *driver, size_t added, size_t removed)
+{
+	if (driver->options.txn_memory != NULL)
+		*driver->options.txn_memory = *driver->options.txn_memory + added - removed;
+}
+
 /* --- rows --------------------------------------------------------------------------------------------------- */
 
 /* The first RECORD_KEY_SIZE bytes are the key of the piece's record. */
@@ -127,6 +145,7 @@ struct txn_record *txn_record_add(struct driver *driver, const struct txn_step *
 	if (step->list.size > 0)
 		memcpy(record->list, step->list.data, step->list.size);
 	driver->intents.table->bytes += record->list_size;
+	count_memory(driver, record_memory(record), 0);
 	list_init(&record->pieces);
 	list_push_back(&driver->intents.table->closed, &record->link);
 	chain_insert(&driver->intents.table->records, &record->by_id,
@@ -169,6 +188,7 @@ void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct
 	table->commits -= record->standing.outcome == TXN_COMMITTED;
 	table->tombstones -= record->standing.outcome == TXN_ABORTED;
 	table->bytes -= record->list_size;
+	count_memory(driver, 0, record_memory(record));
 	chain_remove(&table->records, &record->by_id);
 	list_remove(&record->link);
 	free(record->votes);
@@ -260,6 +280,7 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	chain_insert(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);
 	table->bytes += body->size;
+	count_memory(driver, piece_memory(piece), 0);
 	list_remove(&record->link);
 	list_push_back(&table->open, &record->link);
 	record->standing.held++;
@@ -288,6 +309,7 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 	chain_remove(&table->pieces, &piece->by_number);
 	list_remove(&piece->link);
 	table->bytes -= piece->body->size;
+	count_memory(driver, 0, piece_memory(piece));
 	buffer_unref(piece->body);
 	free(piece);
 	driver->intents.released = true;

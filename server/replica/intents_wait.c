@@ -1,9 +1,12 @@
 /* Requests that wait for locks. A read waits before it looks at its rows. A write learns of the lock when its entry is
- * applied, which changes nothing; the replica that took it from the client keeps it and proposes it again. */
+ * applied, which changes nothing; the replica that took it from the client keeps it and proposes it again. The
+ * same list keeps the writes that wait for another client's turn on a hot key (server/node/gateway/fairness.h). */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "server/replica/group_driver_internal.h"
+
+enum { HOLD_CHECK_NS = 10 * 1000 * 1000 };
 
 bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version)
 {
@@ -76,6 +79,25 @@ bool intents_park(struct driver *driver, const struct waiter *waiter, const stru
 	return true;
 }
 
+/* The same instant for all held writes, so that they cost one timer. */
+static uint64_t next_hold_check_ns(const struct driver *driver)
+{
+	return driver->now_ns - driver->now_ns % HOLD_CHECK_NS + HOLD_CHECK_NS;
+}
+
+bool intents_hold_write(
+	struct driver *driver, const struct command *command, struct buffer *body, uint64_t key_hash, uint64_t token)
+{
+	const struct driver_owner *owner = driver->owner;
+
+	return owner->holds_write != NULL && owner->holds_write(owner->arg, command, driver->now_ns) &&
+	       add_waiter(&driver->intents, &(struct lock_waiter){ .write = { .body = body, .token = token },
+						    .key_hash = key_hash,
+						    .until_ns = next_hold_check_ns(driver),
+						    .held = true,
+						    .held_since_ns = driver->now_ns });
+}
+
 static void refuse(struct driver *driver, const struct lock_waiter *waiter, enum status status)
 {
 	if (waiter->write.body == NULL) {
@@ -100,8 +122,10 @@ static bool resume(struct driver *driver, const struct lock_waiter *waiter)
 	const struct entry entry = {
 		.kind = ENTRY_COMMAND, .key_hash = waiter->key_hash, .size = (uint32_t)waiter->write.body->size
 	};
-	return !intents_still_block(driver, &command) &&
-	       proposals_push(&driver->proposals, &entry, &waiter->write) == STATUS_OK;
+	const bool waits = waiter->held
+				   ? driver->owner->holds_write(driver->owner->arg, &command, waiter->held_since_ns)
+				   : intents_still_block(driver, &command);
+	return !waits && proposals_push(&driver->proposals, &entry, &waiter->write) == STATUS_OK;
 }
 
 /* Callbacks may add waiters, so the list is detached first. */
@@ -126,10 +150,16 @@ void intents_wake(struct driver *driver)
 	if (!due)
 		return;
 	struct lock_waiter *waiters = take_waiters(&driver->intents, &count);
-	for (size_t i = 0; i < count; i++)
-		if (!(released && resume(driver, &waiters[i])) &&
-			(waiters[i].until_ns <= driver->now_ns || !add_waiter(&driver->intents, &waiters[i])))
-			refuse(driver, &waiters[i], STATUS_LOCKED);
+	for (size_t i = 0; i < count; i++) {
+		struct lock_waiter *waiter = &waiters[i];
+
+		if ((waiter->held ? waiter->until_ns <= driver->now_ns : released) && resume(driver, waiter))
+			continue;
+		if (waiter->held)
+			waiter->until_ns = next_hold_check_ns(driver);
+		if (waiter->until_ns <= driver->now_ns || !add_waiter(&driver->intents, waiter))
+			refuse(driver, waiter, STATUS_LOCKED);
+	}
 	free(waiters);
 }
 

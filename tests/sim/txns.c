@@ -60,15 +60,29 @@ static const char *clients_busy(struct txn_run *run)
 	return txn_clients_idle(run) ? NULL : "a client never becomes idle";
 }
 
+/* Only tombstones may. Without them, the node's count of transaction memory must be back at 0. */
+static bool txn_remains(const struct node *node)
+{
+	bool tombstones = false;
+
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL)
+			continue;
+		if (driver_txn_count(node->table[i]->driver) > 0)
+			return true;
+		tombstones = tombstones || driver_has_txn_records(node->table[i]->driver);
+	}
+	return node->txns.memory.proposed > 0 || (node->txns.memory.held > 0) != tombstones;
+}
+
 static const char *unsettled(struct txn_run *run)
 {
 	struct world *world = run->world;
 
 	checkers_report_damage(world);
 	for (const struct world_node *at = world->nodes; at < world->nodes + world->node_count; at++)
-		for (size_t i = 0; at->node != NULL && i < at->node->table_size; i++)
-			if (at->node->table[i] != NULL && driver_txn_count(at->node->table[i]->driver) > 0)
-				return "locks or transaction records remain";
+		if (at->node != NULL && txn_remains(at->node))
+			return "locks or transaction records remain";
 	if (!checkers_settled(world))
 		return "a split, merge or rebind never ends";
 	return accidents_recovered(world) && checkers_converged(world) ? NULL : "replicas do not become equal";

@@ -255,15 +255,16 @@ static void command_live(struct command *command, const struct message_request *
 		command->life_us = ask->life_us;
 }
 
-/* `more` tells the client that this is no overload, so it may poll. */
-static void reply_wait_for_turn(struct node *node, uint64_t connection, uint64_t request)
+/* `more` tells the client that it may poll, and that a transaction should release its other pieces meanwhile. */
+static void reply_wait_for_turn(
+	struct node *node, uint64_t connection, uint64_t request, enum busy reason, const char *detail)
 {
 	struct message reply;
 
 	gateway_reply_begin(node, &reply, request, STATUS_BUSY);
 	reply.reply.more = true;
-	reply.reply.detail = bytes_text("other nodes have waited longer to update this key; retry shortly");
-	node->counts.busy[BUSY_CONTENTION]++;
+	reply.reply.detail = bytes_text(detail);
+	node->counts.busy[reason]++;
 	node->replies++;
 	node->io.reply(node->io.arg, connection, &reply);
 }
@@ -275,6 +276,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	struct command command = {
 		.kind = command_of(ask->operation),
 		.retry = ask->retry,
+		.front_end = who->role == PEER_NODE && map_feature(node_map_in_force(node), FEATURE_TRANSACTIONS),
 		.client = ask->client,
 		.sequence = ask->sequence,
 		.low_water = ask->low_water,
@@ -313,8 +315,15 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
 		return;
 	}
-	if (who->role == PEER_NODE && fairness_must_wait(&node->fairness, &command, node->time.now_ns)) {
-		reply_wait_for_turn(node, connection, message->request);
+	if ((who->role == PEER_NODE && fairness_must_wait(&node->fairness, &command, node->time.now_ns)) ||
+		fairness_refuses_prepare(&node->fairness, &command, node->time.now_ns)) {
+		reply_wait_for_turn(node, connection, message->request, BUSY_CONTENTION,
+			"other nodes have waited longer to update this key; retry shortly");
+		return;
+	}
+	if (!txn_has_room(node, hosted, &command)) {
+		reply_wait_for_turn(node, connection, message->request, BUSY_MEMORY,
+			"other transactions are using a node's memory for intents; retry shortly, or raise `memory`");
 		return;
 	}
 	pending = pending_take(node, PENDING_WRITE, &token);
@@ -335,7 +344,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
 	command_live(&command, ask, policy);
-	pending->txn.step = txn_step_kind(ask->txn_step);
+	txn_track_write(node, pending, &command);
 	if (txn_step_resolves(pending->txn.step))
 		txn_propose_resolve(node, hosted, token, &command);
 	else if (route->kind != ROUTE_PLAIN)

@@ -12,6 +12,8 @@ struct probed_peer {
 	uint64_t probed_ns;	 /* When the last probe was sent. */
 	uint64_t heard_until_ns; /* Its latest probe shows until then that it is running. */
 	bool answered;		 /* It has answered a probe of this process. */
+	uint8_t txn_room;	 /* enum txn_room, from its latest reply. */
+	uint64_t txn_room_until_ns;
 	struct peer_clock clock;
 	struct message_health last_probe; /* The latest probe received from it; `boot` is 0 before the first. */
 };
@@ -102,6 +104,16 @@ bool probes_heard_from(const struct node *node, uint64_t peer)
 	return false;
 }
 
+enum txn_room probes_txn_room(const struct node *node, uint64_t peer)
+{
+	for (uint32_t i = 0; i < node->probes->count; i++) {
+		const struct probed_peer *entry = &node->probes->peers[i];
+		if (entry->node == peer && node->time.now_ns < entry->txn_room_until_ns)
+			return entry->txn_room;
+	}
+	return TXN_ROOM_ALL;
+}
+
 /* Returns whether this node's clock rate differs from that of at least half of the nodes. */
 static bool compare_clocks(struct node *node)
 {
@@ -154,6 +166,7 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 		.confirmed_us = node->clock.confirmed ? node->time.wall_us : 0,
 		.current_epoch = disk_loss_current_epoch(node),
 		.impaired = fitness_impaired(node) || node->resigning,
+		.txn_room = (uint8_t)txn_memory_room(node->txns.memory.held, node->options.memory_size),
 	};
 	node->io.send(node->io.arg, peer, &message);
 }
@@ -186,6 +199,8 @@ static void take_reply(struct node *node, uint64_t from, const struct message_he
 	disk_loss_replied(node, from, reply);
 	peer_clock_sample(&peer->clock, reply, node->time.now_ns, node->options.drift_ppm);
 	peer->answered = true;
+	peer->txn_room = reply->txn_room;
+	peer->txn_room_until_ns = node->time.now_ns + (uint64_t)node->options.support_us * 1000;
 	const bool changed = liveness_set_health(node->liveness, from, reply->impaired, peer->clock.rate_differs);
 	if (first)
 		(void)compare_clocks(node);

@@ -4,6 +4,7 @@
 #ifndef DOMICILE_SERVER_NODE_HEALTH_PROBES_H
 #define DOMICILE_SERVER_NODE_HEALTH_PROBES_H
 
+#include "wire/command_txn.h"
 #include "wire/message.h"
 
 struct node;
@@ -18,6 +19,8 @@ void probes_received(struct node *node, uint64_t peer, const struct message *mes
 bool probes_admit(struct node *node, uint64_t peer);
 bool probes_sent_to(const struct node *node, uint64_t peer);
 bool probes_heard_from(const struct node *node, uint64_t peer); /* Within the support time. */
+/* What the peer last reported; TXN_ROOM_ALL if it has stopped answering. */
+enum txn_room probes_txn_room(const struct node *node, uint64_t peer);
 /* Answers every peer's latest probe again, now as impaired, so that none transfers leadership back to a stopping node.
  * To the peer this is a late duplicate with a wide, but still correct, bound on the clock. */
 void probes_announce_stop(struct node *node);

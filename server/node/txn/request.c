@@ -88,6 +88,42 @@ bool txn_releases_locks(const struct node *node, const struct message_request *a
 	       txn_step_decode(ask->txn_step, &step) && driver_holds_piece(hosted->driver, &step);
 }
 
+/* Bytes that a PREPARE or LOCK will hold; 0 for any other write. */
+static uint32_t piece_size(const struct command *command)
+{
+	const uint8_t step = txn_step_kind(command->txn_step);
+
+	return step == TXN_STEP_PREPARE || step == TXN_STEP_LOCK
+		       ? (uint32_t)(command->value.size + command->txn_step.size)
+		       : 0;
+}
+
+bool txn_has_room(struct node *node, const struct hosted *hosted, const struct command *command)
+{
+	struct txn_memory *memory = &node->txns.memory;
+	const uint32_t size = piece_size(command);
+	struct txn_step step;
+
+	if (size == 0 || !txn_step_decode(command->txn_step, &step) || driver_holds_piece(hosted->driver, &step))
+		return true;
+	const struct membership *membership = group_membership(driver_group(hosted->driver));
+	enum txn_room room = txn_memory_room(memory->held + memory->proposed + size, node->options.memory_size);
+	for (unsigned i = 0; i < membership->count; i++) {
+		const enum txn_room there = probes_txn_room(node, membership->at[i].node);
+
+		if (there > room && membership->at[i].role_new != ROLE_WITNESS)
+			room = there;
+	}
+	return txn_memory_admits(memory, &step, size, room, node->time.now_ns);
+}
+
+void txn_track_write(struct node *node, struct pending *pending, const struct command *command)
+{
+	pending->txn.step = txn_step_kind(command->txn_step);
+	pending->txn.size = piece_size(command);
+	node->txns.memory.proposed += pending->txn.size;
+}
+
 /* A commit raises the shard's versions, and with them the time by which its keys expire. A client therefore has to wait
  * until this node's clock is near the version, or leave the piece to recovery, which learns it from nodes. */
 void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command)
@@ -101,6 +137,8 @@ void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t toke
 		gateway_proposed(node, hosted, token, &(struct driver_outcome){ .status = STATUS_BUSY });
 		return;
 	}
+	if (step.kind == TXN_STEP_COMMIT)
+		txn_memory_committed(&node->txns.memory, step.id);
 	driver_complete_resolve(hosted->driver, &step, command);
 	driver_propose(hosted->driver, command, 0, token, node->time);
 }
@@ -132,6 +170,9 @@ void txn_metrics(const struct node *node, struct metrics *metrics)
 	metrics_add(metrics, (double)sum.pieces, "kind", "piece", NULL);
 	metrics_add(metrics, (double)sum.commits, "kind", "commit", NULL);
 	metrics_add(metrics, (double)sum.tombstones, "kind", "abort", NULL);
+	metrics_family(metrics, METRIC_TXN_MEMORY);
+	metrics_add(metrics, (double)(node->txns.memory.held + node->txns.memory.proposed), "kind", "used", NULL);
+	metrics_add(metrics, (double)txn_memory_limit(node->options.memory_size), "kind", "limit", NULL);
 	metrics_family(metrics, METRIC_TXN_OLDEST_LOCK);
 	const uint64_t since_us = hlc_wall_us(sum.oldest);
 	metrics_add(metrics, since_us < node->time.wall_us ? (double)(node->time.wall_us - since_us) / 1e6 : 0, NULL);

@@ -3,6 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_TXN_TXN_H
 #define DOMICILE_SERVER_NODE_TXN_TXN_H
 
+#include "server/node/txn/memory.h"
 #include "server/replica/intents.h"
 
 struct hosted;
@@ -28,6 +29,7 @@ struct node_txns {
 	struct txn_recovered recovered;
 	uint64_t results[TXN_RESULTS]; /* Of the PREPAREs and LOCKs that this node has answered. */
 	uint64_t wait_timeouts;
+	struct txn_memory memory;
 };
 
 /* The part of a pending request that concerns transactions. */
@@ -35,6 +37,7 @@ struct pending_txn {
 	struct buffer *keys; /* GET_MANY: its parts. NULL for any other request. */
 	uint64_t version; /* Reads: they wait for the intents up to this version. 0 until they could first be served. */
 	uint64_t until_ns; /* Reads: when that wait ends. */
+	uint32_t size;	   /* PREPARE, LOCK: its share of `memory.proposed`. */
 	uint8_t step;	   /* Writes: enum txn_step_kind, or 0. */
 	bool loaded;	   /* GET_MANY: a pool job has brought its rows into the cache. */
 };
@@ -47,6 +50,10 @@ enum status txn_check_request(const struct node *node, const struct message_requ
 bool txn_admit_as_reader(struct node *node, const struct peer_identity *who, struct message_request *ask);
 /* Whether it resolves a piece that is held here. Rate limits do not apply to that. */
 bool txn_releases_locks(const struct node *node, const struct message_request *ask);
+/* False: the write is a PREPARE or LOCK for which this node or another replica has no memory now. */
+bool txn_has_room(struct node *node, const struct hosted *hosted, const struct command *command);
+/* For each write that the gateway has taken. */
+void txn_track_write(struct node *node, struct pending *pending, const struct command *command);
 void txn_propose_resolve(struct node *node, struct hosted *hosted, uint64_t token, struct command *command);
 /* Counts the outcome of a write, and turns it into the one that its client is to see. */
 struct driver_outcome txn_outcome_for_client(

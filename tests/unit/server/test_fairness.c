@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "server/node/gateway/fairness.h"
-#include "wire/txn.h"
+#include "tests/unit/server/txn_parts.h"
 
 enum { NEAR = 1, FAR, FARTHER, MS = 1000000 };
 
@@ -105,6 +105,90 @@ static void a_transaction_counts_for_the_key_that_failed(void **state)
 	assert_true(fairness_must_wait(&fairness, &command, UINT64_C(210) * MS));
 }
 
+/* A front end's script on the keys "hot" and "warm", which fails on the first. */
+static void script_applied(enum status status, struct bytes step, uint64_t at_ms)
+{
+	struct command command = TXN(expecting("hot", at_ms), expecting("warm", 1), putting("hot", "v"));
+
+	command.client = FAR;
+	command.front_end = true;
+	command.txn_step = step;
+	fairness_note(&fairness, &command, status, 0, at_ms * MS);
+}
+
+static void script_loses(uint64_t first_ms, uint64_t last_ms)
+{
+	for (uint64_t ms = first_ms; ms <= last_ms; ms += 100)
+		script_applied(STATUS_CONFLICT, bytes_of(NULL, 0), ms);
+}
+
+static bool put_is_held(const char *key, uint64_t since_ms, uint64_t at_ms)
+{
+	const struct command put = { .kind = COMMAND_PUT, .client = FAR, .key = bytes_text(key) };
+	return fairness_holds(&fairness, &put, since_ms * MS, at_ms * MS);
+}
+
+static struct bytes prepare_step(uint64_t age_ms)
+{
+	const struct txn_step step = {
+		.kind = TXN_STEP_PREPARE, .id = { 1, 1 }, .first_us = 1, .start_us = 1 + age_ms * 1000
+	};
+	return step_bytes(step, &(struct txn_participant){ 9, 1 }, 1);
+}
+
+static void plain_writes_wait_for_a_front_end_that_keeps_losing(void **state)
+{
+	struct command other = cas(NEAR, "hot", 1);
+
+	(void)state;
+	script_loses(100, 200);
+	assert_false(put_is_held("hot", 210, 210));
+	script_loses(300, 300);
+	assert_true(put_is_held("hot", 310, 310));
+	assert_true(put_is_held("warm", 310, 310));
+	assert_false(put_is_held("cold", 310, 310));
+	assert_false(put_is_held("hot", 290, 310));
+	assert_true(fairness_holds(&fairness, &other, UINT64_C(310) * MS, UINT64_C(310) * MS));
+	other.front_end = true;
+	assert_false(fairness_holds(&fairness, &other, UINT64_C(310) * MS, UINT64_C(310) * MS));
+	script_applied(STATUS_OK, bytes_of(NULL, 0), 400);
+	assert_false(put_is_held("hot", 310, 400) || put_is_held("warm", 310, 400));
+}
+
+static void plain_writes_wait_for_a_bounded_time(void **state)
+{
+	(void)state;
+	for (uint64_t ms = 100; ms <= 400; ms += 100)
+		applied(FARTHER, STATUS_CONFLICT, ms);
+	assert_false(put_is_held("hot", 410, 410)); /* That is no front end. */
+	script_loses(1100, 2200);
+	assert_true(put_is_held("hot", 1310, 2440));
+	assert_false(put_is_held("hot", 1310, 2450));
+	script_loses(2300, 2300);
+	assert_false(put_is_held("hot", 1310, 2300));
+	script_loses(5100, 5300);
+	for (uint64_t ms = 5400; ms <= 7200; ms += 100) /* It keeps losing in another shard. */
+		script_applied(STATUS_OK, prepare_step(0), ms);
+	assert_true(put_is_held("hot", 5310, 7300));
+	assert_false(put_is_held("hot", 5310, 7310));
+	script_applied(STATUS_OK, prepare_step(0), 7400);
+	assert_false(put_is_held("hot", 7450, 7450));
+}
+
+static void a_prepare_is_refused_instead_of_held(void **state)
+{
+	struct command prepare = TXN(putting("warm", "v"));
+
+	(void)state;
+	script_loses(100, 300);
+	prepare.client = NEAR;
+	prepare.txn_step = prepare_step(1999);
+	assert_false(fairness_holds(&fairness, &prepare, UINT64_C(310) * MS, UINT64_C(310) * MS));
+	assert_true(fairness_refuses_prepare(&fairness, &prepare, UINT64_C(310) * MS));
+	prepare.txn_step = prepare_step(2000);
+	assert_false(fairness_refuses_prepare(&fairness, &prepare, UINT64_C(310) * MS));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -112,6 +196,9 @@ int main(void)
 		cmocka_unit_test_setup(quick_conflicts_and_polling_earn_no_turn, set_up),
 		cmocka_unit_test_setup(a_turn_ends_without_success, set_up),
 		cmocka_unit_test_setup(a_transaction_counts_for_the_key_that_failed, set_up),
+		cmocka_unit_test_setup(plain_writes_wait_for_a_front_end_that_keeps_losing, set_up),
+		cmocka_unit_test_setup(plain_writes_wait_for_a_bounded_time, set_up),
+		cmocka_unit_test_setup(a_prepare_is_refused_instead_of_held, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

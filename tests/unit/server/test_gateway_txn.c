@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <inttypes.h>
 
 #include "replication/group/hlc.h"
 #include "server/daemon/own_client.h"
@@ -234,6 +235,55 @@ static void test_a_reader_may_check_and_lock_but_not_write(void **state)
 	}
 }
 
+/* Sends a PREPARE of one new key, and aborts it if it is admitted. Returns whether it was. */
+static bool is_admitted(size_t size, uint64_t first_us)
+{
+	static uint8_t value[64 << 10], parts[sizeof(value) + 64];
+	struct txn_step step = attempt(TXN_STEP_PREPARE);
+	struct packer packer;
+	char key[32];
+
+	snprintf(key, sizeof(key), "room/%" PRIu64, requests);
+	step.first_us = first_us;
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text(key), .value = bytes_of(value, size) }, &packer);
+	const struct heard *prepare = send_step("rw", step, (struct command){ .value = pack_result(&packer) });
+	if (prepare->done) {
+		assert_true(prepare->reply.status == STATUS_BUSY && prepare->reply.more);
+		return false;
+	}
+	assert_true(server->node->txns.memory.proposed > size);
+	assert_int_equal(reply_to(prepare).status, STATUS_OK);
+	step.kind = TXN_STEP_ABORT;
+	assert_int_equal(reply_to(send_step("rw", step, TXN(expecting(key, 0)))).status, STATUS_OK);
+	return true;
+}
+
+/* Other shards' pieces are stood in for by raising the count. */
+static void test_pieces_are_refused_as_memory_fills(void **state)
+{
+	(void)state;
+	enum { LARGE = 64 << 10, SMALL = 100, OLDER = 1, YOUNGER = 2 };
+	struct txn_memory *memory = &server->node->txns.memory;
+	const uint64_t limit = txn_memory_limit(server->node->options.memory_size);
+
+	assert_true(is_admitted(LARGE, YOUNGER));
+	memory->held += limit / 2;
+	assert_true(is_admitted(LARGE, OLDER));
+	memory->oldest_until_ns = UINT64_MAX; /* However slow this machine is. */
+	assert_false(is_admitted(LARGE, YOUNGER));
+	memory->held += limit / 8 * 3;
+	assert_false(is_admitted(LARGE, OLDER));
+	assert_true(is_admitted(SMALL, YOUNGER));
+	memory->held += limit / 8;
+	assert_false(is_admitted(SMALL, OLDER));
+	assert_int_equal(outcome(dom_put(client(), text("k"), text("v"), NULL)), DOM_OK);
+	memory->held -= limit;
+	assert_true(is_admitted(LARGE, YOUNGER));
+	assert_int_equal(memory->proposed, 0);
+}
+
 static void test_bad_steps_are_refused(void **state)
 {
 	(void)state;
@@ -277,6 +327,7 @@ int main(void)
 		cmocka_unit_test(test_an_overtaken_read_is_no_snapshot),
 		cmocka_unit_test(test_an_absent_row_shows_a_deletion),
 		cmocka_unit_test(test_a_reader_may_check_and_lock_but_not_write),
+		cmocka_unit_test(test_pieces_are_refused_as_memory_fills),
 		cmocka_unit_test(test_bad_steps_are_refused),
 		cmocka_unit_test(test_only_a_replica_speaks_for_its_shard),
 	};

@@ -38,6 +38,8 @@ static size_t level_1_size(struct message message)
 		message.adopt.online = false;
 	if (message.kind == MESSAGE_VOTE)
 		message.vote.terms.size = 0;
+	if (message.kind == MESSAGE_HEALTH_REPLY)
+		message.health_reply.txn_room = 0;
 	free(encode_exact(&message, &size));
 	return size;
 }
