@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "server/daemon/block_pool.h"
 #include "server/daemon/certificates.h"
 #include "server/daemon/front_services.h"
 #include "server/daemon/journal_thread.h"
@@ -28,6 +29,8 @@ struct web {
 	struct server *server;
 	struct http *http;
 	struct observer *observer;
+	struct block_pool *pool; /* For large JSON documents. NULL until the first. */
+	bool closing;
 	struct tls_context *tls; /* NULL: http.tls is off */
 	struct {		 /* when rates were last told */
 		uint64_t ns, failed, ops[COUNTS_OPS];
@@ -196,6 +199,17 @@ void web_judge_anew(struct web *web)
 		http_judge_anew(web->http);
 }
 
+static void offload(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	struct web *web = arg;
+	if (!web->closing && (web->pool || block_pool_new(web->server->base, 1, &web->pool) == STATUS_OK)) {
+		block_pool_run(web->pool, job, done, job_arg);
+		return;
+	}
+	job(job_arg);
+	done(job_arg);
+}
+
 /* --- coming and going ------------------------------------------------------------------------------------ */
 
 static bool bad_token(struct server_failure *failure, const char *path, const char *why)
@@ -286,6 +300,7 @@ bool web_open(struct server *server, struct server_failure *failure)
 			.metrics = show_metrics,
 			.rates = show_rates,
 			.tls_new = web->tls ? tls_for_visit : NULL,
+			.offload = offload,
 			.identify = identify } };
 	uint16_t port = listening_port(fd);
 	web->server = server;
@@ -305,6 +320,8 @@ void web_free(struct web *web)
 {
 	if (!web)
 		return;
+	web->closing = true;
+	block_pool_free(web->pool);
 	http_close(web->http);
 	observer_free(web->observer);
 	tls_context_free(web->tls);

@@ -56,6 +56,8 @@ struct http_sources {
 	json_t *(*rates)(void *arg); /* an item of Rates: what this node did in the last second. Called once a second */
 	/* For a connection that has come; it gives NULL without memory. NULL: the port has no TLS. */
 	struct tls *(*tls_new)(void *arg);
+	/* Runs job(job_arg) on another thread, then done(job_arg) on the loop, before http_close(). NULL: at once. */
+	void (*offload)(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg);
 	/* Whose the certificate is that the other side has shown. False: it does not count now; *why is static. */
 	bool (*identify)(void *arg, struct tls *tls, struct visitor *visitor, const char **why);
 };

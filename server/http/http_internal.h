@@ -24,6 +24,7 @@ struct http {
 	dom_client *client;
 	uint32_t followers; /* of keys */
 	uint32_t streams;   /* Uploads and downloads of kv_stream.h. */
+	size_t offloaded;   /* Bytes of transactions and their results that are with sources.offload. */
 	struct http_sources sources;
 	struct front_access access;
 	struct http_answers answers;

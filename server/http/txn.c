@@ -1,5 +1,7 @@
 /* POST /v1/txn and POST /v1/read: transactions and multi-key reads through the embedded client. Rights are checked here
- * for every key before anything is sent. The client checks residency, for this node's place and the caller's. */
+ * for every key before anything is sent. The client checks residency, for this node's place and the caller's.
+ *
+ * Parsing or printing 16 MiB of JSON takes some 100 ms, so large documents go to another thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,16 +12,32 @@
 #include "client/view/txn_document.h"
 #include "server/http/http_internal.h"
 
+enum {
+	INLINE_MAX = 64 << 10,	  /* Bytes of JSON that the event loop handles itself. */
+	OFFLOADED_MAX = 40 << 20, /* Bytes, of all requests. */
+	ITEM_SIZE = 100,	  /* Of a result, without its key and value. */
+};
+
+/* An offloaded job owns all fields but the first three. */
 struct txn_request {
 	struct http *http;
-	struct visit *visit; /* NULL once the client has disconnected. The transaction goes on regardless. */
-	struct txn_document document;
+	struct visit
+		*visit;	  /* NULL once the client has disconnected. A transaction that has begun goes on regardless. */
+	size_t offloaded; /* Its share of http->offloaded. */
 	bool write;
+	struct bytes text;   /* The request's body, until it is parsed. */
+	struct buffer *copy; /* Holds `text` for another thread, or NULL. */
+	enum status parsed;
+	struct txn_document document;
+	dom_call *call; /* Once it has finished. */
+	char cluster[CLUSTER_NAME_MAX];
+	struct buffer *result; /* The response body; NULL without memory. */
 };
 
 static void request_free(struct txn_request *asked)
 {
 	txn_document_free(&asked->document);
+	dom_call_free(asked->call);
 	free(asked);
 }
 
@@ -31,6 +49,39 @@ static void on_disconnect(void *arg)
 static void refuse_no_memory(struct http *http, struct visit *visit)
 {
 	http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");
+}
+
+static bool may_offload(const struct txn_request *asked, size_t size)
+{
+	return size <= INLINE_MAX || asked->http->offloaded == 0 || asked->http->offloaded + size <= OFFLOADED_MAX;
+}
+
+static void refuse_busy(struct txn_request *asked)
+{
+	http_refuse(asked->http, asked->visit, 503, "DOM-Q004", "the node is busy",
+		"it is already processing 40 MiB of JSON", "try again");
+	request_free(asked);
+}
+
+/* Runs `job` on `size` bytes of JSON, and then `done` on the event loop. */
+static void run_job(struct txn_request *asked, size_t size, void (*job)(void *), void (*done)(void *))
+{
+	struct http *http = asked->http;
+
+	if (size <= INLINE_MAX || !http->sources.offload) {
+		job(asked);
+		done(asked);
+		return;
+	}
+	asked->offloaded = size;
+	http->offloaded += size;
+	http->sources.offload(http->sources.arg, job, done, asked);
+}
+
+static void end_job(struct txn_request *asked)
+{
+	asked->http->offloaded -= asked->offloaded;
+	asked->offloaded = 0;
 }
 
 static void refuse_too_large(struct http *http, struct visit *visit, const char *why)
@@ -61,10 +112,11 @@ static json_t *new_item(struct bytes key, const dom_call *call, size_t row)
 	return item;
 }
 
-static void answer_items(const struct txn_request *asked, const dom_call *call)
+static void print_result(void *arg)
 {
+	struct txn_request *asked = arg;
+	const dom_call *call = asked->call;
 	json_t *items = json_array();
-	char version[24];
 
 	for (uint32_t i = 0; i < asked->document.count; i++) {
 		const struct txn_part *part = &asked->document.parts[i];
@@ -78,14 +130,42 @@ static void answer_items(const struct txn_request *asked, const dom_call *call)
 		}
 		json_array_append_new(items, item);
 	}
-	if (asked->write) {
-		snprintf(version, sizeof(version), "%llu", (unsigned long long)dom_call_version(call, 0));
-		visit_field(asked->visit, "Dom-Version", version);
+	asked->result = http_json(json_envelope("KeySet", asked->cluster, items));
+}
+
+static void on_printed(void *arg)
+{
+	struct txn_request *asked = arg;
+	char version[24];
+
+	end_job(asked);
+	if (asked->visit) {
+		snprintf(version, sizeof(version), "%llu", (unsigned long long)dom_call_version(asked->call, 0));
+		if (asked->write)
+			visit_field(asked->visit, "Dom-Version", version);
+		if (dom_call_degraded(asked->call))
+			visit_field(asked->visit, "Dom-Degraded", "true");
+		visit_field(asked->visit, "Cache-Control", "no-store");
+		http_answer(asked->http, asked->visit, asked->result ? 200 : 503, "application/json", asked->result);
+	} else {
+		buffer_unref(asked->result);
 	}
-	if (dom_call_degraded(call))
-		visit_field(asked->visit, "Dom-Degraded", "true");
-	http_answer_json(asked->http, asked->visit, 200,
-		json_envelope("KeySet", client_embed_known(asked->http->client)->name, items));
+	request_free(asked);
+}
+
+/* A commit is never answered as busy, because it has taken effect. */
+static void answer_items(struct txn_request *asked)
+{
+	size_t size = 0;
+
+	for (uint32_t i = 0; i < asked->document.count; i++)
+		size += ITEM_SIZE + asked->document.parts[i].key.size +
+			(asked->write ? 0 : dom_call_value(asked->call, i).size);
+	snprintf(asked->cluster, sizeof(asked->cluster), "%s", client_embed_known(asked->http->client)->name);
+	if (asked->write || may_offload(asked, size))
+		run_job(asked, size, print_result, on_printed);
+	else
+		refuse_busy(asked);
 }
 
 static void answer_conflict(const struct txn_request *asked, const dom_call *call, struct bytes key)
@@ -107,15 +187,17 @@ static void on_done(dom_call *call, void *arg)
 	const struct bytes key = blamed.size > 0 || asked->document.count == 0 ? bytes_of(blamed.data, blamed.size)
 									       : asked->document.parts[0].key;
 
-	if (asked->visit && status == DOM_OK)
-		answer_items(asked, call);
-	else if (asked->visit && status == DOM_CONFLICT)
+	asked->call = call;
+	if (asked->visit && status == DOM_OK) {
+		answer_items(asked);
+		return;
+	}
+	if (asked->visit && status == DOM_CONFLICT)
 		answer_conflict(asked, call, key);
 	else if (asked->visit && status == DOM_TOO_LARGE)
 		refuse_too_large(asked->http, asked->visit, dom_call_message(call));
 	else if (asked->visit)
 		kv_refuse(asked->http, asked->visit, call, key, asked->write);
-	dom_call_free(call);
 	request_free(asked);
 }
 
@@ -172,11 +254,10 @@ static dom_call *start_call(const struct txn_request *asked, const struct http_r
 }
 
 /* False: the request has been refused. */
-static bool admit(struct txn_request *asked, const struct http_request *request)
+static bool admit(struct txn_request *asked)
 {
-	struct txn_document *document = &asked->document;
-	const enum status status =
-		(asked->write ? txn_document_parse : txn_document_parse_read)(request->body, document);
+	const struct txn_document *document = &asked->document;
+	const enum status status = asked->parsed;
 
 	if (status == STATUS_NO_MEMORY)
 		refuse_no_memory(asked->http, asked->visit);
@@ -207,6 +288,33 @@ static bool admit(struct txn_request *asked, const struct http_request *request)
 	return true;
 }
 
+static void parse(void *arg)
+{
+	struct txn_request *asked = arg;
+
+	asked->parsed = (asked->write ? txn_document_parse : txn_document_parse_read)(asked->text, &asked->document);
+}
+
+static void on_parsed(void *arg)
+{
+	struct txn_request *asked = arg;
+	struct http_request request;
+
+	buffer_unref(asked->copy);
+	end_job(asked);
+	if (!asked->visit || !admit(asked)) {
+		request_free(asked);
+		return;
+	}
+	dom_call *call = visit_request(asked->visit, &request) ? start_call(asked, &request) : NULL;
+	if (!call) {
+		refuse_no_memory(asked->http, asked->visit);
+		request_free(asked);
+		return;
+	}
+	dom_call_on_done(call, on_done, asked);
+}
+
 void txn_serve(struct http *http, struct visit *visit, const struct http_request *request)
 {
 	struct txn_request *asked = calloc(1, sizeof(*asked));
@@ -218,16 +326,20 @@ void txn_serve(struct http *http, struct visit *visit, const struct http_request
 	asked->http = http;
 	asked->visit = visit;
 	asked->write = bytes_equal(request->path, bytes_text(HTTP_TXN_PATH));
-	if (!admit(asked, request)) {
-		request_free(asked);
+	asked->text = request->body;
+	if (!may_offload(asked, asked->text.size)) {
+		refuse_busy(asked);
 		return;
 	}
-	dom_call *call = start_call(asked, request);
-	if (!call) {
-		refuse_no_memory(http, visit);
-		request_free(asked);
-		return;
+	if (asked->text.size > INLINE_MAX) { /* The connection may close, and free the body, while it is parsed. */
+		asked->copy = buffer_copy(request->body);
+		if (!asked->copy) {
+			refuse_no_memory(http, visit);
+			request_free(asked);
+			return;
+		}
+		asked->text = buffer_bytes(asked->copy);
 	}
 	visit_on_left(visit, on_disconnect, asked);
-	dom_call_on_done(call, on_done, asked);
+	run_job(asked, asked->text.size, parse, on_parsed);
 }

@@ -68,6 +68,17 @@ static json_t *the_rates(void *arg)
 	return item;
 }
 
+static struct offloaded {
+	void (*job)(void *), (*done)(void *);
+	void *arg;
+} offloaded;
+
+static void keep_job(void *arg, void (*job)(void *), void (*done)(void *), void *job_arg)
+{
+	(void)arg;
+	offloaded = (struct offloaded){ job, done, job_arg };
+}
+
 static void begin(bool local, const char *token)
 {
 	struct http_options options = { .fd = listen_here(),
@@ -79,6 +90,7 @@ static void begin(bool local, const char *token)
 			.live = the_checks,
 			.ready = the_checks_of,
 			.metrics = the_metrics,
+			.offload = keep_job,
 			.rates = the_rates } };
 
 	options.base = loop = event_base_new();
@@ -270,11 +282,55 @@ static void who_does_not_read_is_told_what_it_missed(void **state)
 	end();
 }
 
+/* Returns the connection once the node has handed the body to another thread. */
+static int post_large_transaction(void)
+{
+	static char body[100000], head[256];
+	const int fd = dial();
+	const int size = snprintf(head, sizeof(head),
+		"POST /v1/txn HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer " TOKEN
+		"\r\nContent-Length: %zu\r\n\r\n",
+		sizeof(body));
+
+	memset(body, ' ', sizeof(body));
+	body[0] = '{';
+	body[sizeof(body) - 1] = '}';
+	offloaded.job = NULL;
+	say(fd, head, (size_t)size);
+	say(fd, body, sizeof(body));
+	for (unsigned i = 0; offloaded.job == NULL; i++) {
+		assert_true(i < 1000);
+		assert_int_equal(status_of(ask("GET /metrics", "")), 200);
+	}
+	return fd;
+}
+
+static void a_large_transaction_is_parsed_off_the_loop(void **state)
+{
+	static char answer[ANSWER_MAX];
+
+	(void)state;
+	begin(true, TOKEN);
+	int fd = post_large_transaction();
+	offloaded.job(offloaded.arg);
+	offloaded.done(offloaded.arg);
+	hear(fd, answer, "the transaction is empty");
+	assert_int_equal(status_of(answer), 400);
+	close(fd);
+	close(post_large_transaction());
+	while (http_connections(http) > 0)
+		event_base_loop(loop, EVLOOP_ONCE);
+	offloaded.job(offloaded.arg);
+	offloaded.done(offloaded.arg);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(everybody_sees_what_is_theirs),
 		cmocka_unit_test(health_says_what_is_wrong),
+		cmocka_unit_test(a_large_transaction_is_parsed_off_the_loop),
 		cmocka_unit_test(a_page_waits_for_the_nodes),
 		cmocka_unit_test(who_watches_is_told_everything_first),
 		cmocka_unit_test(who_does_not_read_is_told_what_it_missed),
