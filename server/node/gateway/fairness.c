@@ -14,7 +14,7 @@ static const uint64_t exclusive_min_ns = 1000 * MS;
 static const uint64_t hold_max_ns = 2000 * MS;
 
 enum {
-	EXCLUSIVE_LOSSES = 2, /* From this value of `turn_losses`, a front end's turn is exclusive. */
+	EXCLUSIVE_LOSSES = 2, /* From this value of `turn_losses`, an overtaken front end's turn is exclusive. */
 	TURN_LOSSES_MAX = 3,  /* It may be losing to writes that never wait. */
 };
 
@@ -148,7 +148,8 @@ static void note_conflict(
 		streak->turn_ns = turn_ns < silence_max_ns ? turn_ns : silence_max_ns;
 		if (streak->turn_losses < TURN_LOSSES_MAX)
 			streak->turn_losses++;
-		if (command->front_end && streak->turn_losses == EXCLUSIVE_LOSSES)
+		if (command->front_end && streak->overtaken && streak->turn_losses >= EXCLUSIVE_LOSSES &&
+			streak->exclusive_ns == 0)
 			streak->exclusive_ns = now_ns;
 	}
 	streak->expected = failed->version;
@@ -175,21 +176,51 @@ static void note_prepared(struct fairness *fairness, const struct command *comma
 	}
 }
 
+/* A front end's write that expects the key waits by fairness_must_wait(), unless the turn is its own. */
+static bool takes_turns(const struct command *command, struct bytes key)
+{
+	struct txn_part expectation;
+
+	if (!command->front_end)
+		return false;
+	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);)
+		if (bytes_equal(expectation.key, key))
+			return true;
+	return false;
+}
+
+static void note_written(struct fairness *fairness, const struct command *command, struct bytes key, uint64_t now_ns)
+{
+	const uint64_t key_hash = hash64(key);
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
+		if (is_live(&bucket[i], key_hash, now_ns) && !bucket[i].overtaken)
+			bucket[i].overtaken = !takes_turns(command, key);
+}
+
 /* A PREPARE is no success yet. If it ended the streak, shards would disagree on whose turn it is. */
 static void note_applied(struct fairness *fairness, const struct command *command, uint64_t now_ns)
 {
-	const uint8_t step = txn_step_kind(command->txn_step);
 	struct unpacker parts;
 	struct txn_part part;
 
+	if (txn_step_kind(command->txn_step) == TXN_STEP_PREPARE)
+		note_prepared(fairness, command, now_ns);
+	if (!command_changes_keys(command))
+		return;
 	if (command->kind == COMMAND_CAS)
 		note_success(fairness, command->client, command->key, now_ns);
-	if (step == TXN_STEP_PREPARE)
-		note_prepared(fairness, command, now_ns);
-	if (command->kind != COMMAND_TXN || (step != 0 && step != TXN_STEP_COMMIT))
+	if (command->kind != COMMAND_TXN) {
+		note_written(fairness, command, command->key, now_ns);
 		return;
-	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);)
-		note_success(fairness, command->client, part.key, now_ns);
+	}
+	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);) {
+		if (part.kind == TXN_EXPECT)
+			note_success(fairness, command->client, part.key, now_ns);
+		else
+			note_written(fairness, command, part.key, now_ns);
+	}
 }
 
 void fairness_note(
@@ -222,19 +253,6 @@ bool fairness_must_wait(const struct fairness *fairness, const struct command *c
 		}
 	}
 	return others_since_ns < own_since_ns;
-}
-
-/* A front end's write that expects the key waits by fairness_must_wait(), unless the turn is its own. */
-static bool takes_turns(const struct command *command, struct bytes key)
-{
-	struct txn_part expectation;
-
-	if (!command->front_end || !is_conditional(command))
-		return false;
-	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);)
-		if (bytes_equal(expectation.key, key))
-			return true;
-	return false;
 }
 
 static bool key_is_taken(const struct fairness *fairness, const struct command *command, struct bytes key,

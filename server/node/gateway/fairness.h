@@ -1,7 +1,7 @@
 /* Lets a distant client win a hot key. Its conditional writes are stale by the time they reach the leader, for as long
  * as a nearer client keeps updating the key. Failed writes are in the log, so every replica can see who is starved and
- * make the others wait. At first only front ends' conditional writes wait. If a front end still loses, its turn becomes
- * exclusive, and every write waits. This only delays requests: safety does not depend on it. See
+ * make the others wait. At first only front ends' conditional writes wait. If a front end loses to others, its turn
+ * becomes exclusive, and every write waits. This only delays requests: safety does not depend on it. See
  * docs/internals/scripts.md.
  *
  * No clock or allocation. A zeroed struct is empty. */
@@ -20,6 +20,7 @@ struct losing_streak {
 	uint64_t turn_ns;      /* How long it needs for one attempt, with a margin. */
 	uint64_t expires_ns;   /* From then on the slot is free. */
 	uint64_t exclusive_ns; /* When its turn became exclusive; 0 if it has not. */
+	bool overtaken;	       /* A write that does not take turns has changed the key during the streak. */
 	uint8_t turn_losses;   /* 0 unless it is starved; then 1 + the conflicts since. */
 };
 

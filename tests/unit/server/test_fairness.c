@@ -118,8 +118,14 @@ static void script_applied(enum status status, struct bytes step, uint64_t at_ms
 
 static void script_loses(uint64_t first_ms, uint64_t last_ms)
 {
-	for (uint64_t ms = first_ms; ms <= last_ms; ms += 100)
+	for (uint64_t ms = first_ms; ms <= last_ms; ms += 100) {
+		struct command set = TXN(putting("hot", "v"));
+
+		set.client = FAR; /* The same node's combined SETs are no success of the script. */
+		set.front_end = true;
+		fairness_note(&fairness, &set, STATUS_OK, 0, ms * MS);
 		script_applied(STATUS_CONFLICT, bytes_of(NULL, 0), ms);
+	}
 }
 
 static bool put_is_held(const char *key, uint64_t since_ms, uint64_t at_ms)
@@ -155,12 +161,27 @@ static void plain_writes_wait_for_a_front_end_that_keeps_losing(void **state)
 	assert_false(put_is_held("hot", 310, 400) || put_is_held("warm", 310, 400));
 }
 
+static void only_a_front_end_that_loses_to_plain_writes_holds_them(void **state)
+{
+	struct command other = cas(NEAR, "hot", 1);
+
+	(void)state;
+	for (uint64_t ms = 100; ms <= 400; ms += 100) {
+		fairness_note(&fairness, &other, STATUS_OK, 0, ms * MS);
+		applied(FARTHER, STATUS_CONFLICT, ms);
+	}
+	assert_false(put_is_held("hot", 410, 410));
+	other.front_end = true;
+	for (uint64_t ms = 1100; ms <= 1400; ms += 100) {
+		fairness_note(&fairness, &other, STATUS_OK, 0, ms * MS);
+		script_applied(STATUS_CONFLICT, bytes_of(NULL, 0), ms);
+	}
+	assert_false(put_is_held("hot", 1410, 1410));
+}
+
 static void plain_writes_wait_for_a_bounded_time(void **state)
 {
 	(void)state;
-	for (uint64_t ms = 100; ms <= 400; ms += 100)
-		applied(FARTHER, STATUS_CONFLICT, ms);
-	assert_false(put_is_held("hot", 410, 410)); /* That is no front end. */
 	script_loses(1100, 2200);
 	assert_true(put_is_held("hot", 1310, 2440));
 	assert_false(put_is_held("hot", 1310, 2450));
@@ -177,10 +198,9 @@ static void plain_writes_wait_for_a_bounded_time(void **state)
 
 static void a_prepare_is_refused_instead_of_held(void **state)
 {
-	struct command prepare = TXN(putting("warm", "v"));
-
 	(void)state;
 	script_loses(100, 300);
+	struct command prepare = TXN(putting("warm", "v"));
 	prepare.client = NEAR;
 	prepare.txn_step = prepare_step(1999);
 	assert_false(fairness_holds(&fairness, &prepare, UINT64_C(310) * MS, UINT64_C(310) * MS));
@@ -197,6 +217,7 @@ int main(void)
 		cmocka_unit_test_setup(a_turn_ends_without_success, set_up),
 		cmocka_unit_test_setup(a_transaction_counts_for_the_key_that_failed, set_up),
 		cmocka_unit_test_setup(plain_writes_wait_for_a_front_end_that_keeps_losing, set_up),
+		cmocka_unit_test_setup(only_a_front_end_that_loses_to_plain_writes_holds_them, set_up),
 		cmocka_unit_test_setup(plain_writes_wait_for_a_bounded_time, set_up),
 		cmocka_unit_test_setup(a_prepare_is_refused_instead_of_held, set_up),
 	};
