@@ -289,7 +289,7 @@ static int post_large_transaction(void)
 	const int fd = dial();
 	const int size = snprintf(head, sizeof(head),
 		"POST /v1/txn HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer " TOKEN
-		"\r\nContent-Length: %zu\r\n\r\n",
+		"\r\nTransfer-Encoding: chunked\r\n\r\n%zx\r\n",
 		sizeof(body));
 
 	memset(body, ' ', sizeof(body));
@@ -298,6 +298,7 @@ static int post_large_transaction(void)
 	offloaded.job = NULL;
 	say(fd, head, (size_t)size);
 	say(fd, body, sizeof(body));
+	say(fd, "\r\n0\r\n\r\n", 7);
 	for (unsigned i = 0; offloaded.job == NULL; i++) {
 		assert_true(i < 1000);
 		assert_int_equal(status_of(ask("GET /metrics", "")), 200);
