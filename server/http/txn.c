@@ -29,6 +29,7 @@ struct txn_request {
 	struct buffer *copy; /* Holds `text` for another thread, or NULL. */
 	enum status parsed;
 	struct txn_document document;
+	dom_txn *txn;	/* Of a write, until it is committed. NULL without memory. */
 	dom_call *call; /* Once it has finished. */
 	char cluster[CLUSTER_NAME_MAX];
 	struct buffer *result; /* The response body; NULL without memory. */
@@ -37,6 +38,7 @@ struct txn_request {
 static void request_free(struct txn_request *asked)
 {
 	txn_document_free(&asked->document);
+	dom_txn_free(asked->txn);
 	dom_call_free(asked->call);
 	free(asked);
 }
@@ -201,12 +203,11 @@ static void on_done(dom_call *call, void *arg)
 	request_free(asked);
 }
 
-static dom_call *commit(const struct txn_request *asked, const dom_options *options)
+static dom_call *commit(struct txn_request *asked, const dom_options *options)
 {
-	dom_txn *txn = dom_txn_new(asked->http->client);
+	dom_txn *txn = asked->txn;
 
-	for (uint32_t i = 0; txn && i < asked->document.count; i++)
-		client_txn_add(txn, &asked->document.parts[i]);
+	asked->txn = NULL;
 	return txn ? dom_txn_commit(txn, options) : NULL;
 }
 
@@ -232,7 +233,7 @@ static const char *field_copy(const struct http_request *request, const char *na
 	return out;
 }
 
-static dom_call *start_call(const struct txn_request *asked, const struct http_request *request)
+static dom_call *start_call(struct txn_request *asked, const struct http_request *request)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	const char *place = visitor->certified ? visitor->place.text : NULL;
@@ -293,6 +294,10 @@ static void parse(void *arg)
 	struct txn_request *asked = arg;
 
 	asked->parsed = (asked->write ? txn_document_parse : txn_document_parse_read)(asked->text, &asked->document);
+	if (asked->write && asked->parsed == STATUS_OK)
+		asked->txn = dom_txn_new(asked->http->client);
+	for (uint32_t i = 0; asked->txn && i < asked->document.count; i++)
+		client_txn_add(asked->txn, &asked->document.parts[i]);
 }
 
 static void on_parsed(void *arg)
