@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "client/scan_subjects.h"
 
 enum {
 	POLICIES_MAX = 32,
@@ -154,12 +155,26 @@ static void judge(struct dom_call *call, const uint64_t policies[], unsigned cou
 	}
 }
 
-static uint32_t count_shards(const struct cluster_map *map, const uint64_t policies[], unsigned count)
+/* All keys with a prefix that contains a whole {tag} are in one shard of a policy, unless they are placed by subject.
+ * Watches keep a position in every shard, and erasures look everywhere. */
+static const struct map_shard *shards_to_ask(const struct dom_call *call, uint64_t policy, uint32_t *count)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	const struct bytes tag = hash_tag(call->key);
+	if (call->kind != CALL_SCAN || call->erases || tag.size == call->key.size ||
+		scan_subjects_is_home(map, call->key, policy))
+		return map_shards_of(map, policy, count);
+	const struct map_shard *shard = router_shard_at(map, policy, hash64(tag));
+	*count = shard != NULL;
+	return shard;
+}
+
+static uint32_t count_shards(const struct dom_call *call, const uint64_t policies[], unsigned count)
 {
 	uint32_t shards = 0;
 	for (unsigned i = 0; i < count; i++) {
 		uint32_t total;
-		const struct map_shard *first = map_shards_of(map, policies[i], &total);
+		const struct map_shard *first = shards_to_ask(call, policies[i], &total);
 		for (uint32_t j = 0; j < total; j++)
 			shards += !map_shard_empty(&first[j]);
 	}
@@ -168,12 +183,11 @@ static uint32_t count_shards(const struct cluster_map *map, const uint64_t polic
 
 static void fill(struct dom_call *call, const uint64_t policies[], unsigned count)
 {
-	const struct cluster_map *map = router_map(call->client->router);
 	struct parts *parts = call->parts;
 	uint32_t at = 0;
 	for (unsigned i = 0; i < count; i++) {
 		uint32_t total;
-		const struct map_shard *first = map_shards_of(map, policies[i], &total);
+		const struct map_shard *first = shards_to_ask(call, policies[i], &total);
 		for (uint32_t j = 0; j < total && !map_shard_empty(&first[j]); j++) { /* Empty shards come last. */
 			struct part *part = &parts->at[at++];
 			run_init(&part->run, call);
@@ -232,7 +246,7 @@ bool parts_plan(struct dom_call *call)
 		parts_fail(call, NULL, STATUS_RESIDENCY_REFUSED, "no binding covers any key with this prefix");
 	else
 		judge(call, policies, count);
-	uint32_t shards = parts->failed == STATUS_OK ? count_shards(map, policies, count) : 0;
+	uint32_t shards = parts->failed == STATUS_OK ? count_shards(call, policies, count) : 0;
 	if (parts->failed == STATUS_OK) {
 		parts->at = calloc(shards == 0 ? 1 : shards, sizeof(*parts->at));
 		if (!parts->at)

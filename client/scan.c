@@ -65,6 +65,8 @@ static uint32_t page_limit(const struct dom_call *call, const struct part *part)
 	if (part->in_home && part->first_index != 0)
 		return SCAN_ROWS_MAX;
 	map_shards_of(router_map(call->client->router), part->policy, &shards);
+	if (shards > call->parts->count) /* The prefix has a hash tag. */
+		shards = call->parts->count;
 	if (shards <= FULL_PAGES || part->cursor.size > 0) /* A second page means that rows are being filtered out. */
 		return limit;
 	const uint32_t share = limit * FULL_PAGES / shards;

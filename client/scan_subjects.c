@@ -43,7 +43,7 @@ static struct bytes saved_cursor(const struct dom_call *call, uint64_t policy)
 	return bytes_of(NULL, 0);
 }
 
-static bool is_home_under(const struct cluster_map *map, struct bytes prefix, uint64_t policy)
+bool scan_subjects_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy)
 {
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
@@ -66,7 +66,7 @@ void scan_subjects_plan(struct dom_call *call)
 	for (uint32_t i = 0; i < parts->count && !parts->at[i].of_subject; i++) {
 		struct part *part = &parts->at[i];
 		if (i == 0 || part->policy != part[-1].policy) {
-			home = is_home_under(router_map(call->client->router), call->key, part->policy);
+			home = scan_subjects_is_home(router_map(call->client->router), call->key, part->policy);
 			start = home ? saved_cursor(call, part->policy) : bytes_of(NULL, 0);
 		}
 		part->in_home = home;

@@ -12,6 +12,8 @@
 
 #include "client/client_internal.h"
 
+/* Whether the policy is a home of a subject binding that has keys with the prefix. */
+bool scan_subjects_is_home(const struct cluster_map *map, struct bytes prefix, uint64_t policy);
 /* Marks the parts that are in a home of a subject binding under the call's prefix, and gives them their cursors. */
 void scan_subjects_plan(struct dom_call *call);
 /* A page of that part is about to be read. */

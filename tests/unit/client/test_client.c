@@ -66,6 +66,7 @@ static struct node {
 	unsigned change_count, waiting_count, forgotten; /* of the changes: the first ones */
 	uint64_t version, index;
 	uint64_t client, sequence; /* of the write that was applied last */
+	_Atomic unsigned scans;
 	unsigned requests, retries, accepted, duplicates;
 	unsigned break_after_applying, answer_nothing, busy; /* so many times */
 	uint32_t staleness_ms;				     /* said with every answer */
@@ -157,6 +158,7 @@ static void scan_rows(const struct message_request *ask, struct message_reply *r
 {
 	static struct reply_row rows[SCAN_ROWS_MAX];
 	uint64_t half = ask->shard % 2;
+	node.scans++;
 	qsort(node.rows, node.row_count, sizeof(node.rows[0]), by_key);
 	reply->rows = rows;
 	for (unsigned i = 0; i < node.row_count; i++) {
@@ -1002,6 +1004,37 @@ static void test_lives(void **state)
 	dom_close(client);
 }
 
+static void assert_scan(dom_client *client, const char *prefix, size_t rows, unsigned shards)
+{
+	const unsigned before = node.scans;
+	dom_call *scan = dom_scan(client, text(prefix), text(""), 0, NULL);
+	assert_int_equal(dom_call_wait(scan), DOM_OK);
+	assert_int_equal(dom_call_rows(scan), rows);
+	assert_int_equal(node.scans - before, shards);
+	dom_call_free(scan);
+}
+
+static void test_a_scan_within_a_tag_asks_one_shard(void **state)
+{
+	(void)state;
+	enum { TAGS = 10 };
+	char key[32];
+	dom_client *client = client_of("app");
+	for (unsigned i = 0; i < TAGS; i++) {
+		snprintf(key, sizeof(key), "k/tag/{}{x}%u", i); /* An empty tag is no tag. */
+		assert_int_equal(ended(dom_put(client, text(key), text("v"), NULL)), DOM_OK);
+		snprintf(key, sizeof(key), "k/tag/{t%u}a{b}", i);
+		assert_int_equal(ended(dom_put(client, text(key), text("v"), NULL)), DOM_OK);
+		for (unsigned cut = 1; cut <= 4; cut++) {
+			key[strlen(key) - 1] = '\0';
+			assert_scan(client, key, 1, 1);
+		}
+	}
+	assert_scan(client, "k/tag/{t", TAGS, 2);
+	assert_scan(client, "k/tag/{}{x}", TAGS, 2);
+	dom_close(client);
+}
+
 static void test_scans_merge_shards(void **state)
 {
 	(void)state;
@@ -1286,6 +1319,7 @@ int main(void)
 		cmocka_unit_test(test_a_session_of_another_cluster),
 		cmocka_unit_test(test_lives),
 		cmocka_unit_test(test_scans_merge_shards),
+		cmocka_unit_test(test_a_scan_within_a_tag_asks_one_shard),
 		cmocka_unit_test(test_keys_are_followed),
 		cmocka_unit_test(test_following_is_refused_like_reading),
 		cmocka_unit_test(test_many_at_once),

@@ -313,6 +313,16 @@ static void test_scan_of_one_subject(void **state)
 	assert_int_equal(count_rows("cust/999/", ""), 0);
 }
 
+/* Subjects such as "cust/{a}1" and "cust/{a}2" are placed by name, not by their tag. */
+static void test_a_tag_does_not_narrow_a_scan_across_subjects(void **state)
+{
+	(void)state;
+	count_rows("cust/a", "");
+	const unsigned untagged = model.scans;
+	count_rows("cust/{a}", "");
+	assert_int_equal(model.scans - untagged, untagged);
+}
+
 static void test_pages_across_subjects(void **state)
 {
 	dom_call *page = NULL;
@@ -515,6 +525,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		TEST(test_scan_of_one_subject),
+		TEST(test_a_tag_does_not_narrow_a_scan_across_subjects),
 		TEST(test_pages_across_subjects),
 		TEST(test_scan_misses_no_moving_subject),
 		TEST(test_scan_repeats_no_moving_subject),
