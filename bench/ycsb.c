@@ -20,6 +20,7 @@
 #include "bench/zipf.h"
 
 enum { KEY_SIZE = 192, BLOCK = 100, SCAN_MAX = 100, OPEN_INSERTS_MAX = 1 << 20 };
+enum { FILL_BYTES = 256 << 10, FILL_CONNECTIONS = 8, FILL_DEPTH = 4 };
 enum ycsb_class { CLASS_READ, CLASS_UPDATE, CLASS_INSERT, CLASS_SCAN, CLASS_RMW, CLASSES };
 static const char *const class_names[CLASSES] = { "read", "update", "insert", "scan", "rmw" };
 
@@ -54,7 +55,8 @@ struct ycsb {
 struct step { /* in the slot's memory */
 	char key[KEY_SIZE], after[KEY_SIZE];
 	uint64_t record;
-	uint32_t left; /* of a scan */
+	struct ycsb *ycsb; /* Set only while loading. */
+	uint32_t left;	   /* Records of a scan, or of a transaction that loads them. */
 	bool modifying;
 };
 
@@ -228,18 +230,35 @@ static enum load_verdict ycsb_done(void *arg, struct load_operation *operation, 
 
 /* --- the records, before the run --------------------------------------------------------------------- */
 
+static void fill_records(dom_txn *txn, const void *memory)
+{
+	const struct step *step = memory;
+	char key[KEY_SIZE];
+
+	for (uint32_t i = 0; i < step->left; i++)
+		dom_txn_put(txn, format_key(step->ycsb, step->record + i, key), fresh_value(step->ycsb));
+}
+
+/* The records of a block share a shard, so one log entry can hold many. */
 static bool fill_next(void *arg, uint32_t connection, uint64_t planned_ns, struct load_operation *operation)
 {
 	struct ycsb *ycsb = arg;
+	struct step *step = operation->memory;
 
 	(void)connection;
 	(void)planned_ns;
 	if (ycsb->loading >= ycsb->records)
 		return false;
 	operation->class = 0;
-	operation->kind = LOAD_PUT;
-	set_key(ycsb, ycsb->loading++, operation);
-	operation->value = fresh_value(ycsb);
+	operation->kind = LOAD_TXN;
+	operation->fill = fill_records;
+	step->ycsb = ycsb;
+	step->record = ycsb->loading;
+	step->left = 0;
+	do
+		step->left++;
+	while (++ycsb->loading < ycsb->records && ycsb->loading % BLOCK != 0 &&
+		(step->left + 1) * (KEY_SIZE + ycsb->value_size) <= FILL_BYTES);
 	return true;
 }
 
@@ -260,12 +279,13 @@ static int fill(struct ycsb *ycsb, const struct run_flags *run, struct load_resu
 	settings.rate = 0;
 	settings.warmup = 0;
 	settings.seconds = 86400; /* it ends when the records are in */
-	settings.depth = settings.depth < 4 ? 4 : settings.depth;
+	settings.connections = FILL_CONNECTIONS;
+	settings.depth = FILL_DEPTH;
 	settings.quiet = true;
 	code = load_run(&settings, &workload, result);
 	if (code == 0 && result->failed > 0) {
-		fprintf(stderr, "dombench: %" PRIu64 " of %" PRIu64 " records were not written\n", result->failed,
-			ycsb->records);
+		fprintf(stderr, "dombench: %" PRIu64 " of %" PRIu64 " batches of records were not written\n",
+			result->failed, result->failed + result->good);
 		code = RUN_CHECK_FAILED;
 	}
 	return code;
