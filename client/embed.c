@@ -95,6 +95,17 @@ bool client_embed_read(dom_client *client, dom_session *session, const struct do
 	return true;
 }
 
+uint64_t client_embed_session_epoch(const dom_client *client, dom_session *session)
+{
+	session_saw_map(session, router_epoch(client->router), router_map(client->router));
+	return router_epoch(client->router);
+}
+
+void client_embed_session_advance(dom_session *session, uint64_t shard, uint64_t index)
+{
+	session_advance(session, shard, index);
+}
+
 bool embed_read(struct dom_call *call)
 {
 	struct row_read read;

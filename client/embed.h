@@ -54,6 +54,10 @@ void client_embed_answer(dom_client *client, const struct message *message);
  * NULL. */
 bool client_embed_read(dom_client *client, dom_session *session, const struct dom_actor *actor, struct bytes key,
 	struct row_read *read);
+/* For such reads on other threads. The first returns the map epoch to read under, and records it in the session. The
+ * second records what a read saw, and may be called on any thread. */
+uint64_t client_embed_session_epoch(const dom_client *client, dom_session *session);
+void client_embed_session_advance(dom_session *session, uint64_t shard, uint64_t index);
 /* The shard to which a write of the key would go now. 0: it would be refused, no map is known, or the key has a
  * subject, whose writes cannot share a transaction with others. */
 uint64_t client_embed_shard(const dom_client *client, struct bytes key);

@@ -491,7 +491,7 @@ static const struct server_config_key keys[] = {
 	{ "certs", "directory", "/etc/domicile/certs", "directory with node.crt, node.key and cas.pem" },
 	{ "crl", "file", "", "PEM file with the CAs' certificate revocation lists" },
 	{ "join", "list", "[]", "addresses of existing nodes to join through; the node's own is ignored" },
-	{ "reactors", "number", "1", "threads that serve clients on the native port" },
+	{ "reactors", "number", "1", "threads that serve native and Redis clients" },
 	{ "cache", "size", "256MiB", "row and block cache shared by all shards" },
 	{ "memory", "size", "512MiB", "memory limit for in-flight requests, replies and log entries" },
 	{ "journal.segment", "size", "64MiB", "size of a journal segment file" },

@@ -57,20 +57,30 @@ static void on_flush(evutil_socket_t fd, short what, void *arg)
 	mailbox_flush(arg);
 }
 
-static void on_wake(evutil_socket_t fd, short what, void *arg)
+static void receive_posted(struct mailbox *mailbox)
 {
-	struct mailbox *mailbox = arg;
 	struct list batch;
-	eventfd_t count;
 
-	(void)what;
-	if (eventfd_read(fd, &count) != 0)
-		return;
 	list_init(&batch);
 	pthread_mutex_lock(&mailbox->mutex);
 	append_all(&batch, &mailbox->posted);
 	pthread_mutex_unlock(&mailbox->mutex);
 	mailbox->receive(mailbox->arg, &batch);
+}
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+	eventfd_t count;
+
+	(void)what;
+	if (eventfd_read(fd, &count) == 0)
+		receive_posted(arg);
+}
+
+void mailbox_deliver(struct mailbox *mailbox)
+{
+	mailbox_flush(mailbox);
+	receive_posted(mailbox);
 }
 
 struct mailbox *mailbox_new(

@@ -19,6 +19,8 @@ struct mailbox *mailbox_new(
 void mailbox_add(struct mailbox *mailbox, struct list *item);
 /* On the sender's thread. Passes the batch on now instead of at the end of the iteration. */
 void mailbox_flush(struct mailbox *mailbox);
+/* Neither loop may be running on another thread. Calls the receiver with all undelivered items. */
+void mailbox_deliver(struct mailbox *mailbox);
 /* Neither loop may be running on another thread. Moves undelivered items to `rest`. Accepts NULL. */
 void mailbox_free(struct mailbox *mailbox, struct list *rest);
 

@@ -17,7 +17,7 @@ enum { CLOSE_REASON_SIZE = 256 };
 
 enum letter_kind {
 	LETTER_REQUEST, /* To the main loop, with an encoded message. */
-	LETTER_READS,	/* To the main loop, with an array of struct answered_read. */
+	LETTER_READS,	/* To the main loop, with a struct answered_read for each read. */
 	LETTER_REPLY,	/* To the reactor, with an encoded message. */
 	LETTER_ADOPT,
 	LETTER_CLOSE,
@@ -33,8 +33,9 @@ struct letter {
 	size_t size;	       /* Bytes that follow this struct. Only the first three kinds have any. */
 };
 
+/* If it is a Redis read and cost.missing is set, the principal follows it, with a NUL. Not aligned. */
 struct answered_read {
-	struct remote *remote;
+	struct remote *remote; /* NULL for the Redis port. */
 	struct shared_read_cost cost;
 };
 
@@ -69,6 +70,7 @@ struct reactor {
 	struct reactors *all;
 	struct event_base *base;
 	struct mailbox *to_main, *to_reactor;
+	struct mailbox *redis_to_main, *redis_to_reactor;
 	pthread_t thread;
 	bool started;
 
@@ -86,10 +88,12 @@ struct reactor {
 	struct list remotes;
 	struct letter *report; /* The READS letter being filled, or NULL. */
 	struct event *report_timer;
+	struct front_read_cache front_cache;
 	struct codec_scratch scratch;
 };
 
 struct reactors {
+	struct node *mutable_node; /* For the main loop, after reactors_exclude(). */
 	const struct node *node;
 	pthread_rwlock_t node_lock; /* Shared while a reactor reads the node; exclusive while it is changed. */
 
@@ -116,5 +120,7 @@ bool reactor_thread_start(struct reactor *reactor) MUST;
 /* These run on the reactor's thread, or on the main loop after it has ended. */
 void reactor_receive(void *reactor, struct list *batch);
 void remote_free(struct remote *remote);
+bool reactor_reserve_report(struct reactor *reactor, uint32_t reads) MUST; /* Before reactor_report_read(). */
+void reactor_report_read(struct reactor *reactor, const struct answered_read *read, const char *principal);
 
 #endif

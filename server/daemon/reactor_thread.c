@@ -15,7 +15,7 @@
 
 enum {
 	BACKLOG_MAX = 1 << 20, /* Bytes. Above this the thread waits for the main loop. */
-	REPORT_READS_MAX = 1024,
+	REPORT_SIZE_MAX = 32 << 10,
 	REPORT_DELAY_US = 10000,
 };
 
@@ -51,20 +51,34 @@ static void on_report_due(evutil_socket_t fd, short what, void *arg)
 	send_report(arg);
 }
 
-static bool reserve_report(struct reactor *reactor)
+bool reactor_reserve_report(struct reactor *reactor, uint32_t reads)
 {
 	static const struct timeval delay = { 0, REPORT_DELAY_US };
-	const size_t capacity = REPORT_READS_MAX * sizeof(struct answered_read);
+	const size_t size = reads * (sizeof(struct answered_read) + PRINCIPAL_TEXT_MAX);
 
-	if (reactor->report != NULL && reactor->report->size < capacity)
+	assert(size <= REPORT_SIZE_MAX);
+	if (reactor->report != NULL && reactor->report->size + size <= REPORT_SIZE_MAX)
 		return true;
 	send_report(reactor);
-	reactor->report = malloc(sizeof(struct letter) + capacity);
+	reactor->report = malloc(sizeof(struct letter) + REPORT_SIZE_MAX);
 	if (reactor->report == NULL)
 		return false;
 	*reactor->report = (struct letter){ .kind = LETTER_READS };
 	event_add(reactor->report_timer, &delay);
 	return true;
+}
+
+static void add_to_report(struct letter *report, const void *data, size_t size)
+{
+	memcpy((uint8_t *)(report + 1) + report->size, data, size);
+	report->size += size;
+}
+
+void reactor_report_read(struct reactor *reactor, const struct answered_read *read, const char *principal)
+{
+	add_to_report(reactor->report, read, sizeof(*read));
+	if (read->remote == NULL && read->cost.missing != 0)
+		add_to_report(reactor->report, principal, strlen(principal) + 1);
 }
 
 static void send_reply(struct remote *remote, const struct message *reply)
@@ -102,15 +116,12 @@ static bool answer_read(struct remote *remote, const struct message *request)
 	struct reactor *reactor = remote->reactor;
 	struct shared_read read;
 
-	if (request->kind != MESSAGE_REQUEST || request->ask.operation != OPERATION_GET || !reserve_report(reactor) ||
-		!read_node(remote, request, &read))
+	if (request->kind != MESSAGE_REQUEST || request->ask.operation != OPERATION_GET ||
+		!reactor_reserve_report(reactor, 1) || !read_node(remote, request, &read))
 		return false;
 	send_reply(remote, &read.reply);
 	buffer_unref(read.owner);
-
-	const struct answered_read answered = { remote, read.cost };
-	memcpy((uint8_t *)(reactor->report + 1) + reactor->report->size, &answered, sizeof(answered));
-	reactor->report->size += sizeof(answered);
+	reactor_report_read(reactor, &(struct answered_read){ remote, read.cost }, NULL);
 	return true;
 }
 

@@ -11,6 +11,7 @@
 
 #include "server/daemon/reactor_internal.h"
 #include "server/metrics/metrics.h"
+#include "server/redis/relay/host.h"
 #include "wire/revocations.h"
 
 enum {
@@ -210,12 +211,22 @@ static void on_unpark(evutil_socket_t fd, short what, void *arg)
 
 static void handle_reads(struct reactor *reactor, const struct letter *letter)
 {
-	const struct answered_read *reads = (const void *)(letter + 1);
-	const size_t count = letter->size / sizeof(*reads);
+	const char *at = (const char *)(letter + 1), *end = at + letter->size;
 
-	for (size_t i = 0; i < count; i++)
-		reads[i].remote->options.events->read(reads[i].remote->options.owner, reads[i].cost);
-	reactor->reads += count;
+	for (; at < end; reactor->reads++) {
+		struct answered_read read;
+
+		memcpy(&read, at, sizeof(read));
+		at += sizeof(read);
+		if (read.remote != NULL) {
+			read.remote->options.events->read(read.remote->options.owner, read.cost);
+			continue;
+		}
+		reactors_exclude(reactor->all);
+		node_count_shared_key_read(reactor->all->mutable_node, at, read.cost);
+		if (read.cost.missing != 0)
+			at += strlen(at) + 1;
+	}
 }
 
 static void handle_closed(struct reactor *reactor, struct remote *remote)
@@ -281,18 +292,21 @@ static bool start_reactor(struct reactors *reactors, struct reactor *reactor, st
 		return false;
 	reactor->to_main = mailbox_new(reactor->base, main_base, receive, reactor);
 	reactor->to_reactor = mailbox_new(main_base, reactor->base, reactor_receive, reactor);
-	reactor->started = reactor->to_main != NULL && reactor->to_reactor != NULL && reactor_thread_start(reactor);
+	reactor->redis_to_main = mailbox_new(reactor->base, main_base, relay_receive_on_main, NULL);
+	reactor->redis_to_reactor = mailbox_new(main_base, reactor->base, relay_receive_on_reactor, NULL);
+	reactor->started = reactor->to_main != NULL && reactor->to_reactor != NULL && reactor->redis_to_main != NULL &&
+			   reactor->redis_to_reactor != NULL && reactor_thread_start(reactor);
 	return reactor->started;
 }
 
-struct reactors *reactors_new(struct event_base *base, const struct node *node, uint32_t count)
+struct reactors *reactors_new(struct event_base *base, struct node *node, uint32_t count)
 {
 	struct reactors *reactors = calloc(1, sizeof(*reactors) + count * sizeof(struct reactor));
 	pthread_rwlockattr_t attributes;
 
 	if (reactors == NULL)
 		return NULL;
-	reactors->node = node;
+	reactors->node = reactors->mutable_node = node;
 	list_init(&reactors->parked);
 	/* By default, overlapping readers could keep the main loop out for ever. */
 	pthread_rwlockattr_init(&attributes);
@@ -319,6 +333,7 @@ static void stop_thread(struct reactor *reactor)
 	mailbox_add(reactor->to_reactor, &reactor->stop.link);
 	mailbox_flush(reactor->to_reactor);
 	pthread_join(reactor->thread, NULL);
+	reactor->started = false;
 }
 
 static void free_reactor(struct reactor *reactor)
@@ -326,8 +341,12 @@ static void free_reactor(struct reactor *reactor)
 	struct list rest;
 
 	list_init(&rest);
+	mailbox_free(reactor->redis_to_reactor, &rest);
+	mailbox_free(reactor->redis_to_main, &rest);
+	assert(list_empty(&rest)); /* The Redis front end has drained them. */
 	mailbox_free(reactor->to_reactor, &rest);
-	assert(list_empty(&rest)); /* STOP was the last letter. */
+	reactor_receive(reactor, &rest); /* Letters that were sent after reactors_stop(). */
+	list_init(&rest);
 	mailbox_free(reactor->to_main, &rest);
 	LIST_EACH_SAFE(link, &rest)
 	{
@@ -349,11 +368,18 @@ static void free_reactor(struct reactor *reactor)
 	pthread_mutex_destroy(&reactor->mutex);
 }
 
+void reactors_stop(struct reactors *reactors)
+{
+	admit_readers(reactors);
+	for (uint32_t i = 0; i < reactors->count; i++)
+		if (reactors->at[i].started)
+			stop_thread(&reactors->at[i]);
+}
+
 void reactors_free(struct reactors *reactors)
 {
 	if (reactors == NULL)
 		return;
-	admit_readers(reactors);
 	LIST_EACH_SAFE(link, &reactors->parked)
 	{
 		struct remote *remote = LIST_ENTRY(link, struct remote, of_parked);
@@ -361,11 +387,9 @@ void reactors_free(struct reactors *reactors)
 		remote->closing = true;
 		unpark(remote);
 	}
-	for (uint32_t i = 0; i < reactors->count; i++) {
-		if (reactors->at[i].started)
-			stop_thread(&reactors->at[i]);
+	reactors_stop(reactors);
+	for (uint32_t i = 0; i < reactors->count; i++)
 		free_reactor(&reactors->at[i]);
-	}
 	if (reactors->admit_event != NULL)
 		event_free(reactors->admit_event);
 	if (reactors->unpark_timer != NULL)

@@ -1,6 +1,7 @@
-/* Threads that serve the native port's client connections when `reactors` is above 1. They encrypt, frame, decode and
- * answer simple reads, and pass all other requests to the main loop. This is the main loop's side of them: every
- * function and callback here runs on it. See docs/internals/threads.md. */
+/* Threads that serve client connections when `reactors` is above 1. They encrypt, frame, decode and answer simple
+ * reads, and pass all other requests to the main loop. This is the main loop's side of them, and of the native port:
+ * every function and callback here runs on it. For the Redis port see redis_reactors.h. See docs/internals/threads.md.
+ */
 #ifndef DOMICILE_SERVER_DAEMON_REACTORS_H
 #define DOMICILE_SERVER_DAEMON_REACTORS_H
 
@@ -10,7 +11,7 @@
 enum {
 	INFLIGHT_MAX = 256, /* A connection with this many unanswered requests is not read. */
 	INFLIGHT_RESUME = 192,
-	REACTOR_DESCRIPTORS = 5, /* For each thread: libevent's three, and two mailboxes. */
+	REACTOR_DESCRIPTORS = 7, /* For each thread: libevent's three, and four mailboxes. */
 };
 
 struct metrics;
@@ -28,9 +29,10 @@ struct remote_events {
 };
 
 /* Starts the threads. Returns NULL on failure. */
-struct reactors *reactors_new(struct event_base *base, const struct node *node, uint32_t count) MUST;
-/* Sends queued replies as far as the sockets take them, ends the threads and drops their connections without
- * callbacks. Accepts NULL. */
+struct reactors *reactors_new(struct event_base *base, struct node *node, uint32_t count) MUST;
+/* Sends queued replies as far as the sockets take them, and ends the threads. */
+void reactors_stop(struct reactors *reactors);
+/* Stops the reactors and drops their connections without callbacks. Accepts NULL. */
 void reactors_free(struct reactors *reactors);
 /* Keeps the reactors from reading the node until the events that are ready now have run. Call it before each change. */
 void reactors_exclude(struct reactors *reactors);

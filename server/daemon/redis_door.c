@@ -15,6 +15,7 @@
 #include "server/daemon/certificates.h"
 #include "server/daemon/front_services.h"
 #include "server/daemon/own_client.h"
+#include "server/daemon/redis_reactors.h"
 #include "server/redis/redis.h"
 #include "server/node/placement/rtt.h"
 #include "server/daemon/server.h"
@@ -192,6 +193,7 @@ bool redis_door_open(struct server *server, struct server_failure *failure)
 		.user_count = user_count,
 		.auth_required = config->redis_auth_required,
 		.access = front_services(server),
+		.reactors = redis_reactors(server),
 		.tls = tls,
 		.place_of = place_of,
 		.judge = judge,

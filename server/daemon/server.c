@@ -645,7 +645,7 @@ static bool start(struct server *server, const char *listening_file, struct serv
 	if (!open_node(server, failure))
 		return false;
 	if (server->config.reactors > 1) {
-		server->reactors = reactors_new(server->base, server->node, server->config.reactors);
+		server->reactors = reactors_new(server->base, server_node(server), server->config.reactors);
 		if (!server->reactors)
 			return server_fail(failure, EXIT_OTHER, "DOM-N008",
 				"cannot start the reactor threads; lower `reactors`, or raise the thread and file ",

@@ -124,13 +124,14 @@ static void describe(const struct caller *caller, struct writer *out)
 {
 	char line[LIST_LINE_MAX];
 	struct text text;
+	const struct client_activity activity = caller_activity(caller); /* First, so that it is not after `now`. */
 	uint64_t now = clock_boot_ns();
 	text_init(&text, line, sizeof(line));
 	add_number(&text, "id=", caller->id);
 	add_word(&text, " addr=", caller->address);
 	add_word(&text, " name=", caller->name);
 	add_number(&text, " age=", (now - caller->created_ns) / 1000000000);
-	add_number(&text, " idle=", (now - caller->active_ns) / 1000000000);
+	add_number(&text, " idle=", (now - activity.active_ns) / 1000000000);
 	add_word(&text, " flags=", caller->multi ? "x" : "N");
 	add_number(&text, " db=", caller->database);
 	add_word(&text, " sub=0 psub=0 ssub=0 multi=", caller->multi ? "" : "-1");
@@ -138,12 +139,12 @@ static void describe(const struct caller *caller, struct writer *out)
 		text_add_u64(&text, caller->multi->count);
 	add_number(&text, " qbuf=", caller->reader.size - caller->reader.begin);
 	add_number(&text, " omem=", caller->output.size);
-	add_word(&text, " cmd=", caller->last ? caller->last->name : "NULL");
+	add_word(&text, " cmd=", activity.last ? activity.last->name : "NULL");
 	add_word(&text, " user=", caller->user ? caller->user->name : "(none)");
 	add_word(&text, " resp=", caller->protocol == RESP3 ? "3" : "2");
 	add_word(&text, " lib-name=", caller->library);
 	add_word(&text, " lib-ver=", caller->library_version);
-	add_number(&text, " tot-cmds=", caller->commands);
+	add_number(&text, " tot-cmds=", activity.commands);
 	text_add(&text, "\n");
 	write_raw(out, bytes_of(text.data, text.size));
 }

@@ -28,8 +28,8 @@ static bool find_myself(const struct caller *caller, struct myself *myself)
 	sha256_of(bytes_text(caller->redis->place), digest);
 	hex_encode(myself->id, sizeof(myself->id), bytes_of(digest, ID_SIZE));
 	myself->port = caller->redis->port;
-	myself->tls = caller->tls != NULL;
-	return getsockname(caller->fd, (struct sockaddr *)&address, &size) == 0 &&
+	myself->tls = caller->redis->tls != NULL;
+	return getsockname(caller->socket.fd, (struct sockaddr *)&address, &size) == 0 &&
 	       getnameinfo((struct sockaddr *)&address, size, myself->host, sizeof(myself->host), NULL, 0,
 		       NI_NUMERICHOST) == 0;
 }

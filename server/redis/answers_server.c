@@ -66,7 +66,7 @@ static void info_persistence(const struct redis *redis, struct text *text)
 static void info_stats(const struct redis *redis, struct text *text)
 {
 	number_field(text, "total_connections_received", redis->accepted);
-	number_field(text, "total_commands_processed", redis->commands);
+	number_field(text, "total_commands_processed", redis_commands(redis));
 }
 
 static void info_replication(const struct redis *redis, struct text *text)

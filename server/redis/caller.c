@@ -8,9 +8,7 @@
  * Back-pressure: no more is read while a request waits for its turn, while so many are open, while the client does not
  * take its answers, or while the gateway's memory is used up.
  *
- * With TLS the same bytes pass the pump of wire/tls.h on their way; all that the socket gave is taken out of it at
- * once, since what lies in there wakes nobody. */
-#include <errno.h>
+ * With reactors, another thread has the socket, and `relay` stands in for it. */
 #include <event2/event.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -29,23 +27,11 @@
 enum {
 	TURN_REQUESTS_MAX = 128,
 	MGET_WINDOW_MAX = 4096,
-	OUTPUT_KEPT = 64 << 10,
-	WIRE_READ_MAX = 16 << 10, /* encrypted bytes at a time */
-	STRANGER_S = 10,	  /* in which a client has to say who it is */
+	STRANGER_S = 10, /* in which a client has to say who it is */
 	SPARE_ARGUMENTS_MAX = 1024,
 };
 
 /* --- life ---------------------------------------------------------------------------------------------------- */
-
-/* So that the other side knows that nobody has cut the connection short; if there is no room for it, it does not. */
-static void say_goodbye(struct caller *caller)
-{
-	tls_shutdown(caller->tls);
-	struct bytes last = tls_pending(caller->tls);
-	ssize_t sent = last.size > 0 ? send(caller->fd, last.data, last.size, MSG_NOSIGNAL) : 0;
-	(void)sent;
-	tls_free(caller->tls);
-}
 
 void caller_free(struct caller *caller)
 {
@@ -70,11 +56,10 @@ void caller_free(struct caller *caller)
 	redis->buffers -= caller->buffered;
 	if (caller->readable)
 		event_free(caller->readable);
-	if (caller->writable)
-		event_free(caller->writable);
-	if (caller->tls)
-		say_goodbye(caller);
-	close(caller->fd);
+	if (caller->relay)
+		relay_close(caller->relay);
+	else
+		socket_close(&caller->socket);
 	reader_free(&caller->reader);
 	writer_free(&caller->output);
 	free(caller->traceparent);
@@ -127,6 +112,14 @@ void caller_settle(struct caller *caller)
 bool caller_is_held(const struct caller *caller)
 {
 	return caller->output.size - caller->sent >= OUTPUT_HELD_MAX;
+}
+
+struct client_activity caller_activity(const struct caller *caller)
+{
+	struct client_activity activity = { caller->commands, caller->active_ns, caller->last };
+	if (caller->relay)
+		relay_add_activity(caller->relay, &activity);
+	return activity;
 }
 
 void caller_wake(struct caller *caller)
@@ -209,6 +202,19 @@ static void answer_now(
 		request_finish(request);
 }
 
+void caller_add_replies(struct caller *caller, struct bytes replies)
+{
+	if (caller->request_count == 0) {
+		write_raw(&caller->output, replies);
+		return;
+	}
+	struct request *request = add_request(caller, NULL, NULL, 0);
+	if (!request)
+		return;
+	write_raw(&request->reply, replies);
+	request_finish(request);
+}
+
 /* A command that only looks at one key, of a client that waits for nothing else: where the node has the key in memory
  * it needs neither a request nor the key's line. No answer is before its own, and what others do with the key meanwhile
  * the store puts before or after it. False: the long way. */
@@ -219,7 +225,7 @@ static bool look_at_once(struct caller *caller, const struct command *command)
 	uint8_t key[REDIS_PREFIX_MAX + KEY_LIMIT];
 	struct row_read read;
 	if (command->kind != COMMAND_ONE || (command->flags & COMMAND_WRITES) || caller->request_count > 0 ||
-		caller->read.read > DOM_STRONG || caller->user->place[0] != '\0' || caller->traceparent)
+		!caller_reads_plainly(caller))
 		return false;
 	if (redis->rules[command - commands] != RULE_READ) /* The node checks that right, and no other. */
 		return false;
@@ -327,6 +333,15 @@ static bool may_take(const struct caller *caller)
 	       !caller_is_held(caller) && !caller->output.failed && !list_linked(&caller->waiting);
 }
 
+/* Most connections are idle, and have no buffer. Those that talk take it from each other: a command costs neither an
+ * allocation nor a free of one. */
+static void take_reader(struct caller *caller)
+{
+	struct redis *redis = caller->redis;
+	if (!caller->reader.data && !caller->reader.error && redis->spare_count > 0)
+		caller->reader = redis->spares[--redis->spare_count];
+}
+
 /* Takes what has come, as far as it may. True: it wants more bytes. */
 static bool take_requests(struct caller *caller)
 {
@@ -339,6 +354,11 @@ static bool take_requests(struct caller *caller)
 			return false;
 		}
 		enum reader_result result = reader_next(&caller->reader, !caller->user);
+		if (result == READER_MORE && caller->relay) {
+			take_reader(caller);
+			if (relay_refill(caller->relay))
+				continue;
+		}
 		if (result == READER_MORE) {
 			caller->ending = caller->ended;
 			return !caller->ended;
@@ -352,13 +372,15 @@ static bool take_requests(struct caller *caller)
 			}
 			return false;
 		}
-		if (taken == TURN_REQUESTS_MAX) { /* others want their turn too */
+		if (taken >= TURN_REQUESTS_MAX) { /* others want their turn too */
 			redis_dirty(caller);
 			return false;
 		}
 		if (!take_request(caller))
 			return false;
 		reader_done(&caller->reader);
+		if (caller->relay)
+			relay_command_taken(caller->relay);
 	}
 	return false;
 }
@@ -369,6 +391,8 @@ static void count_buffers(struct caller *caller)
 {
 	size_t in = caller->reader.capacity, out = caller->output.capacity;
 	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0) + caller->watched_size;
+	if (caller->relay && !caller->output.failed && !caller->reader.error) /* Else it is about to be freed. */
+		size += relay_memory(caller->relay);
 	caller->redis->buffers += size - caller->buffered;
 	caller->buffered = size;
 }
@@ -377,7 +401,7 @@ static void count_buffers(struct caller *caller)
  * before. */
 static void send_away(struct caller *caller)
 {
-	if (caller->output.capacity > caller->reader.capacity) {
+	if (caller->output.capacity + (caller->relay ? relay_memory(caller->relay) : 0) > caller->reader.capacity) {
 		writer_free(&caller->output);
 		caller->output.failed = true;
 		caller->sent = 0;
@@ -403,15 +427,6 @@ static void make_room(struct redis *redis)
 	}
 }
 
-/* Most connections are idle, and have no buffer. Those that talk take it from each other: a command costs neither an
- * allocation nor a free of one. */
-static void take_reader(struct caller *caller)
-{
-	struct redis *redis = caller->redis;
-	if (!caller->reader.data && !caller->reader.error && redis->spare_count > 0)
-		caller->reader = redis->spares[--redis->spare_count];
-}
-
 static void leave_reader(struct caller *caller)
 {
 	struct redis *redis = caller->redis;
@@ -425,36 +440,6 @@ static void leave_reader(struct caller *caller)
 	}
 }
 
-static void take_plain(struct caller *caller)
-{
-	size_t room;
-	uint8_t *to = reader_room(&caller->reader, &room);
-	ssize_t got = to ? read(caller->fd, to, room) : 0;
-	if (got > 0)
-		reader_filled(&caller->reader, (size_t)got);
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
-		caller->ended = true;
-}
-
-static void take_encrypted(struct caller *caller)
-{
-	uint8_t wire[WIRE_READ_MAX];
-	const char *why;
-	size_t room, size;
-	ssize_t got = read(caller->fd, wire, sizeof(wire));
-	if (got < 0 && (errno == EAGAIN || errno == EINTR))
-		return;
-	caller->ended = got <= 0 || tls_feed(caller->tls, bytes_of(wire, (size_t)got), &why) != STATUS_OK;
-	do {
-		uint8_t *to = reader_room(&caller->reader, &room);
-		size = to ? tls_read(caller->tls, to, room) : 0;
-		if (size > 0)
-			reader_filled(&caller->reader, size);
-		else
-			caller->ended = caller->ended || !to || tls_status(caller->tls, &why) != STATUS_OK;
-	} while (size > 0);
-}
-
 static void set_reading(struct caller *caller, bool reading)
 {
 	static const struct timeval patience = { STRANGER_S, 0 };
@@ -465,6 +450,15 @@ static void set_reading(struct caller *caller, bool reading)
 		event_add(caller->readable, caller->user ? NULL : &patience);
 	else
 		event_del(caller->readable);
+}
+
+void caller_received(struct caller *caller, bool timed_out)
+{
+	count_buffers(caller);
+	make_room(caller->redis);
+	if (!caller->user && (timed_out || clock_boot_ns() - caller->created_ns > (uint64_t)STRANGER_S * 1000000000))
+		caller->ending = true;
+	redis_dirty(caller);
 }
 
 static void on_readable(evutil_socket_t fd, short what, void *arg)
@@ -481,14 +475,9 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	take_reader(caller);
-	if (what & EV_READ)
-		(caller->tls ? take_encrypted : take_plain)(caller);
-	count_buffers(caller);
-	make_room(caller->redis);
-	uint64_t age_ns = caller->active_ns - caller->created_ns;
-	if (!caller->user && ((what & EV_TIMEOUT) || age_ns > (uint64_t)STRANGER_S * 1000000000))
-		caller->ending = true;
-	redis_dirty(caller);
+	if ((what & EV_READ) && !socket_receive(&caller->socket, &caller->reader))
+		caller->ended = true;
+	caller_received(caller, what & EV_TIMEOUT);
 }
 
 static void on_writable(evutil_socket_t fd, short what, void *arg)
@@ -497,80 +486,13 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 	redis_dirty(arg);
 }
 
-/* As much as the socket takes now. False: the connection is lost. */
-static bool send_some(const struct caller *caller, struct bytes bytes, size_t *sent)
-{
-	for (*sent = 0; *sent < bytes.size;) {
-		ssize_t took = send(caller->fd, (const uint8_t *)bytes.data + *sent, bytes.size - *sent, MSG_NOSIGNAL);
-		if (took < 0 && errno == EINTR)
-			continue;
-		if (took < 0 && errno == EAGAIN)
-			return event_add(caller->writable, NULL) == 0;
-		if (took <= 0)
-			return false;
-		*sent += (size_t)took;
-	}
-	return true;
-}
-
-static struct bytes not_sent(const struct caller *caller)
-{
-	struct bytes output = writer_bytes(&caller->output);
-	return bytes_of((const uint8_t *)output.data + caller->sent, output.size - caller->sent);
-}
-
-/* Of the handshake too. *rest: there is more than the socket takes now. */
-static bool send_encrypted(struct caller *caller, bool *rest)
-{
-	const char *why;
-	size_t sent;
-	for (;;) {
-		caller->sent += tls_write(caller->tls, not_sent(caller));
-		struct bytes wire = tls_pending(caller->tls);
-		if (wire.size == 0)
-			break;
-		if (!send_some(caller, wire, &sent))
-			return false;
-		tls_consumed(caller->tls, sent);
-		*rest = sent < wire.size;
-		if (*rest)
-			return true;
-	}
-	return tls_status(caller->tls, &why) == STATUS_OK;
-}
-
-/* False: the connection is lost. */
+/* False: the connection is lost, or it ends and the socket has taken all answers. */
 static bool flush(struct caller *caller)
 {
-	struct writer *output = &caller->output;
-	bool rest = false, fine;
-	size_t sent = 0;
-	if (caller->tls)
-		fine = send_encrypted(caller, &rest);
-	else
-		fine = send_some(caller, not_sent(caller), &sent);
-	caller->sent += sent;
-	if (!fine || rest || caller->sent < output->size) {
-		/* Who always has some to take keeps no more than that. What TLS has taken whole stays until the socket
-		 * has it: an empty output says that a connection which ends may be closed. */
-		if (caller->sent > output->size / 2 && caller->sent < output->size) {
-			writer_skip(output, caller->sent);
-			caller->sent = 0;
-		}
-		return fine;
-	}
-	caller->sent = 0;
-	if (output->capacity > OUTPUT_KEPT)
-		writer_free(output);
-	else
-		writer_clear(output);
-	return true;
-}
-
-/* The socket has taken all answers, in whatever shape. */
-static bool all_sent(const struct caller *caller)
-{
-	return caller->output.size == 0 && !(caller->tls && tls_pending(caller->tls).size > 0);
+	if (caller->relay)
+		return relay_flush(caller->relay);
+	return socket_send(&caller->socket, &caller->output, &caller->sent) &&
+	       !(caller->ending && caller->request_count == 0 && socket_has_sent_all(&caller->socket, &caller->output));
 }
 
 void caller_turn(struct caller *caller)
@@ -578,8 +500,8 @@ void caller_turn(struct caller *caller)
 	set_reading(caller, take_requests(caller));
 	if (caller->barred)
 		return;
-	bool held = caller_is_held(caller), fine = !caller->output.failed && flush(caller);
-	if (!fine || (caller->ending && caller->request_count == 0 && all_sent(caller))) {
+	bool held = caller_is_held(caller);
+	if (caller->output.failed || !flush(caller)) {
 		caller_free(caller);
 		return;
 	}
@@ -599,7 +521,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 	int on = 1;
 	struct text text;
 	struct caller *caller = redis->caller_count < redis->connections_max ? calloc(1, sizeof(*caller)) : NULL;
-	if (caller && redis->tls && !(caller->tls = tls_new(redis->tls, true, TLS_ALPN_NONE))) {
+	if (caller && redis->tls && !(caller->socket.tls = tls_new(redis->tls, true, TLS_ALPN_NONE))) {
 		free(caller);
 		caller = NULL;
 	}
@@ -612,7 +534,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
 	caller->redis = redis;
-	caller->fd = fd;
+	caller->socket.fd = fd;
 	caller->id = ++redis->next_id;
 	caller->created_ns = caller->active_ns = clock_boot_ns();
 	text_init(&text, caller->address, sizeof(caller->address));
@@ -625,9 +547,15 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 	reader_init(&caller->reader);
 	writer_init(&caller->output, RESP2);
 	caller_reset(caller);
-	caller->readable = event_new(redis->base, fd, EV_READ | EV_PERSIST, on_readable, caller);
-	caller->writable = event_new(redis->base, fd, EV_WRITE, on_writable, caller);
-	if (caller->readable && caller->writable)
+	if (redis->relays) {
+		caller->readable =
+			event_new(redis->base, -1, EV_PERSIST, on_readable, caller); /* Only for its timer. */
+		caller->relay = relay_open(redis->relays, caller);
+	} else {
+		caller->readable = event_new(redis->base, fd, EV_READ | EV_PERSIST, on_readable, caller);
+		caller->socket.writable = event_new(redis->base, fd, EV_WRITE, on_writable, caller);
+	}
+	if (caller->readable && (caller->relay || caller->socket.writable))
 		set_reading(caller, true);
 	else
 		caller_free(caller);

@@ -12,7 +12,7 @@ static struct caller *idlest_caller(struct redis *redis)
 	LIST_EACH_SAFE(link, &redis->callers)
 	{
 		struct caller *caller = LIST_ENTRY(link, struct caller, of_redis);
-		if (!idlest || caller->active_ns < idlest->active_ns)
+		if (!idlest || caller_activity(caller).active_ns < caller_activity(idlest).active_ns)
 			idlest = caller;
 	}
 	return idlest;

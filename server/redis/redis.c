@@ -415,6 +415,9 @@ enum status redis_open(const struct redis_options *options, struct redis **out, 
 			: STATUS_NO_MEMORY;
 	if (status == STATUS_OK && !(redis->scripts = scripts_new(redis->base, &options->scripts, redis->seed)))
 		status = STATUS_NO_MEMORY;
+	if (status == STATUS_OK && options->reactors.count > 0 &&
+		!(redis->relays = relay_pool_new(&options->reactors, redis)))
+		status = STATUS_NO_MEMORY;
 	if (status == STATUS_OK)
 		status = listen_at(redis, options->listen, why);
 	if (status != STATUS_OK) {
@@ -432,7 +435,7 @@ uint16_t redis_port(const struct redis *redis)
 
 uint64_t redis_commands(const struct redis *redis)
 {
-	return redis ? redis->commands : 0;
+	return redis ? redis->commands + relay_pool_commands(redis->relays) : 0;
 }
 
 const struct redis_error_counts *redis_errors(const struct redis *redis)
@@ -478,6 +481,7 @@ void redis_close(struct redis *redis)
 		caller_free(LIST_ENTRY(link, struct caller, of_redis));
 	for (struct list *link; (link = list_first(&redis->orphans));)
 		request_free(LIST_ENTRY(link, struct request, of_caller));
+	relay_pool_free(redis->relays);
 	while (redis->spare_count > 0)
 		reader_free(&redis->spares[--redis->spare_count]);
 	scripts_free(redis->scripts);

@@ -2,7 +2,7 @@
  * client/domicile.h and nothing of the node, so residency, routing, retries and exactly-once are the library's, and a
  * client here may do what the library's certificate may.
  *
- * One thread: that of the event base. */
+ * One thread: that of the event base. Only relay/ has code that runs on others. */
 #ifndef DOMICILE_SERVER_REDIS_REDIS_H
 #define DOMICILE_SERVER_REDIS_REDIS_H
 
@@ -13,6 +13,7 @@
 #include "client/domicile.h"
 #include "server/front_access.h"
 #include "server/redis/error_counts.h"
+#include "server/redis/relay/host.h"
 #include "server/redis/script/stats.h"
 
 struct event_base;
@@ -69,6 +70,7 @@ struct redis_options {
 	uint32_t user_count;		/* 0: nobody is asked who he is */
 	bool auth_required;		/* Connections must authenticate even if `user_count` is 0. */
 	struct front_access access;
+	struct relay_host reactors;
 	struct script_settings scripts;
 	struct tls_context *tls;	     /* for guests; taken over, also on failure. NULL: none */
 	redis_place_fn *place_of;	     /* called with `arg`, as is the next */
@@ -93,7 +95,7 @@ void redis_access_changed(struct redis *redis);
 void redis_resume_logins(struct redis *redis); /* After a password hash has finished. */
 /* No more is accepted; connections end when what they have asked is answered. NULL is fine, as below. */
 void redis_stop(struct redis *redis);
-/* Connections are cut; what was sent to the store is not awaited. */
+/* Connections are cut; what was sent to the store is not awaited. This ends the reactors too. */
 void redis_close(struct redis *redis);
 
 #endif

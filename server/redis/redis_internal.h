@@ -25,7 +25,9 @@
 #include "server/redis/login.h"
 #include "server/redis/resp/reader.h"
 #include "server/redis/redis.h"
+#include "server/redis/relay/relay.h"
 #include "server/redis/rights.h"
+#include "server/redis/socket.h"
 #include "server/redis/types/value.h"
 #include "server/redis/version.h"
 #include "server/redis/whole.h"
@@ -34,7 +36,6 @@ struct event;
 struct evconnlistener;
 struct multi;
 struct scripts;
-struct tls;
 struct walk;
 struct whole;
 
@@ -198,9 +199,9 @@ struct caller {
 	struct list of_redis, dirty; /* dirty: of the gateway's dirty or paused ones */
 	struct list waiting;	     /* In redis->authenticating or redis->throttled, while it takes no commands. */
 	struct redis *redis;
-	struct event *readable, *writable;
-	int fd;
-	struct tls *tls;	       /* NULL: plain */
+	struct event *readable;
+	struct redis_socket socket;    /* With a relay, only `fd` is set. */
+	struct redis_relay *relay;     /* NULL: the main loop serves the socket. */
 	const struct redis_user *user; /* NULL: it has not said who it is */
 	struct reader reader;
 	struct writer output;
@@ -232,11 +233,19 @@ struct caller {
 
 void caller_accept(struct redis *redis, int fd, const char *address);
 void caller_free(struct caller *caller);
-void caller_reset(struct caller *caller);	  /* as RESET does */
-bool caller_is_held(const struct caller *caller); /* it does not take its answers, and is given no more */
-void caller_wake(struct caller *caller);	  /* the lines that have stalled for it */
-void caller_settle(struct caller *caller);	  /* answers whose turn has come; then more requests */
-void caller_turn(struct caller *caller);	  /* at the end of a turn, if dirty */
+void caller_reset(struct caller *caller);		     /* as RESET does */
+bool caller_is_held(const struct caller *caller);	     /* it does not take its answers, and is given no more */
+void caller_wake(struct caller *caller);		     /* the lines that have stalled for it */
+void caller_settle(struct caller *caller);		     /* answers whose turn has come; then more requests */
+void caller_turn(struct caller *caller);		     /* at the end of a turn, if dirty */
+void caller_received(struct caller *caller, bool timed_out); /* After input, or when the time to log in is over. */
+void caller_add_replies(struct caller *caller, struct bytes replies); /* After those of all commands taken so far. */
+struct client_activity caller_activity(const struct caller *caller);
+/* Whether its reads are strong, untraced and subject to no place but the node's. It must have a user. */
+static inline bool caller_reads_plainly(const struct caller *caller)
+{
+	return caller->read.read <= DOM_STRONG && caller->user->place[0] == '\0' && !caller->traceparent;
+}
 
 /* --- users: users.c ------------------------------------------------------------------------------------------ */
 
@@ -308,6 +317,7 @@ struct redis {
 	struct list orphans;		  /* requests whose clients have left */
 	uint32_t idle_count;
 	struct line *buckets[LINE_BUCKETS];
+	struct relay_pool *relays; /* NULL without reactors. */
 	struct cursors *cursors;
 	struct scripts *scripts; /* See server/redis/script/. */
 	struct redis_error_counts error_counts;

@@ -92,6 +92,35 @@ static void parse_script_header(struct bytes source)
 	writer_free(&error);
 }
 
+static void fill_reader(struct reader *reader, struct bytes input)
+{
+	size_t room;
+	reader_init(reader);
+	uint8_t *to = reader_room(reader, &room);
+	if (!to)
+		abort();
+	room = room < input.size ? room : input.size;
+	memcpy(to, input.data, room);
+	reader_filled(reader, room);
+}
+
+/* A reactor forwards the bytes that it has parsed, and the main loop must find the same commands in them. */
+static void parse_like_a_reactor(struct bytes input)
+{
+	struct reader reactor, main_loop;
+	fill_reader(&reactor, input);
+	fill_reader(&main_loop, input);
+	while (!reader_is_empty(&reactor) && reader_next_array(&reactor) == READER_REQUEST) {
+		const enum reader_result result = reader_next(&main_loop, false);
+		assert(result == READER_REQUEST && main_loop.at == reactor.at && main_loop.count == reactor.count);
+		reader_done(&reactor);
+		reader_done(&main_loop);
+	}
+	assert(memcmp(reactor.data, input.data, reactor.size) == 0);
+	reader_free(&reactor);
+	reader_free(&main_loop);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct value store[2];
@@ -101,6 +130,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	value_init(&store[1]);
 	reader_init(&reader);
 	parse_script_header(bytes_of(data, size));
+	if (size > 1)
+		parse_like_a_reactor(bytes_of(data + 1, size - 1));
 	for (enum reader_result result; (result = reader_next(&reader, false)) != READER_ERROR;) {
 		size_t room;
 		if (result == READER_REQUEST) {

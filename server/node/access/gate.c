@@ -190,12 +190,17 @@ bool node_access_reads_at_once(const struct node *node, const struct dom_actor *
 	return (access_rights(&caller, key) & ACCESS_READ) != 0;
 }
 
-bool node_access_passes(const struct node *node, const struct peer_identity *who, const struct message_request *ask)
+bool node_access_passes(
+	const struct node *node, const struct peer_identity *who, const struct message_request *ask, uint8_t *missing)
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	char principal[PRINCIPAL_TEXT_MAX];
 
-	if (node_map_in_force(node)->access.changed_epoch == 0)
+	*missing = 0;
+	if (map->access.changed_epoch == 0)
 		return true;
 	node_access_principal(node, who, principal);
-	return node_rate_is_unlimited(node, principal) && judge(node, principal, ask).missing == 0;
+	*missing = judge(node, principal, ask).missing;
+	return node_rate_is_unlimited(node, principal) &&
+	       (*missing == 0 || (!map->access.settings.enabled && map->epoch >= ask->map_epoch));
 }

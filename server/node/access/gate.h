@@ -61,7 +61,9 @@ struct map_feed *node_access_feed(struct node *node, const struct peer_identity 
 bool node_access_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void node_access_metrics(const struct node *node, struct metrics *metrics);
-/* Whether node_access_refuses() would let a client's own request through with nothing to charge or record. */
-bool node_access_passes(const struct node *node, const struct peer_identity *who, const struct message_request *ask);
+/* Whether node_access_refuses() would let a client's own request through with nothing to charge. While access control
+ * is off, the client may lack rights: the caller must then pass `*missing` to node_access_record(). */
+bool node_access_passes(
+	const struct node *node, const struct peer_identity *who, const struct message_request *ask, uint8_t *missing);
 
 #endif

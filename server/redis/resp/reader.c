@@ -268,6 +268,24 @@ enum reader_result reader_next(struct reader *reader, bool stranger)
 	return READER_MORE;
 }
 
+enum reader_result reader_next_array(struct reader *reader)
+{
+	assert(!reader_is_empty(reader));
+	if (reader->data[reader->begin] != '*')
+		return READER_ERROR;
+	const enum reader_result result = next_array(reader, false);
+	return result == READER_REQUEST && reader->count == 0 ? READER_ERROR : result;
+}
+
+void reader_discard(struct reader *reader)
+{
+	reader->begin = reader->at = reader->size = 0;
+	reader->count = 0;
+	reader->awaited = 0;
+	reader->bulk = -1;
+	reader->error = NULL;
+}
+
 void reader_done(struct reader *reader)
 {
 	assert(reader->count > 0);

@@ -47,7 +47,11 @@ uint8_t *reader_room(struct reader *reader, size_t *room) MUST;
 void reader_filled(struct reader *reader, size_t size);
 /* The same request again until reader_done. From a stranger it takes short ones only. */
 enum reader_result reader_next(struct reader *reader, bool stranger);
+/* Like reader_next(), but it changes and skips no bytes: anything but a non-empty array gives READER_ERROR. The reader
+ * must not be empty. */
+enum reader_result reader_next_array(struct reader *reader);
 void reader_done(struct reader *reader);
+void reader_discard(struct reader *reader); /* Forgets all input and any error, but keeps the buffers. */
 /* Nothing is kept: between requests, all bytes used. */
 bool reader_is_empty(const struct reader *reader);
 

@@ -7,73 +7,18 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/server/birth.h"
+#include "tests/unit/server/reactors_fixture.h"
 
-#include "base/buffer.h"
 #include "base/clock.h"
-#include "config/access_file.h"
-#include "server/daemon/own_client.h"
-#include "server/daemon/reactor_internal.h"
 #include "server/node/node_internal.h"
 
-enum { POLICIES = 3, REQUESTS_MAX = 4096 };
+enum { REQUESTS_MAX = 4096 };
 
 static uint64_t requests, replies;
 static struct heard {
 	uint32_t status;
 	uint64_t version;
 } heard[REQUESTS_MAX];
-
-static const struct cluster_map *map(void)
-{
-	return node_map(server->node);
-}
-
-static enum dom_status put(const char *key, dom_bytes value)
-{
-	return outcome(dom_put(own_client_handle(server->own_client), text(key), value, NULL));
-}
-
-/* Nobody here may read under "far/". Reads under "logged/" are recorded. */
-static int set_up_cluster(void **state)
-{
-	static struct policy policies[POLICIES] = { { .name = "all", .copies = 1, .shards = 1 },
-		{ .name = "far", .copies = 1, .shards = 1 },
-		{ .name = "logged", .copies = 1, .shards = 1, .access_log_keep_s = 86400, .access_log_mib = 64 } };
-	struct change_binding bindings[] = { { .policy = "all" },
-		{ .policy = "all",
-			.prefix = "cust/",
-			.prefix_size = 5,
-			.subject = SUBJECT_BY_SEGMENT,
-			.among = { "all,logged", 10 },
-			.default_home = 1 },
-		{ .policy = "far", .prefix = "far/", .prefix_size = 4 },
-		{ .policy = "logged", .prefix = "logged/", .prefix_size = 7 } };
-	const struct change change = { .kind = CHANGE_APPLY,
-		.policies = policies,
-		.policy_count = POLICIES,
-		.bindings = bindings,
-		.binding_count = sizeof(bindings) / sizeof(bindings[0]) };
-
-	if (set_up(state) != 0)
-		return -1;
-	server->reactors = reactors_new(server->base, server->node, 2);
-	assert_non_null(server->reactors);
-	assert_true(selector_parse("us", &policies[1].read_from.at[policies[1].read_from.count++], NULL));
-	for (unsigned i = 0; i < POLICIES; i++) {
-		assert_true(selector_parse("*", &policies[i].store_in.at[policies[i].store_in.count++], NULL));
-		policy_complete(&policies[i], FIELD_STORE_IN | FIELD_COPIES | (i == 1 ? FIELD_READ_FROM : 0));
-	}
-	assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
-	dom_client *admin = administrator();
-	begin_cluster(admin);
-	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
-	dom_close(admin);
-	UNTIL(put("k", text("v")) == DOM_OK);
-	UNTIL(put("far/k", text("v")) == DOM_OK);
-	UNTIL(put("logged/k", text("v")) == DOM_OK);
-	return 0;
-}
 
 static struct message request_of(uint8_t operation, const char *key)
 {
@@ -127,9 +72,18 @@ static struct heard ask(struct guest *guest, struct message message)
 	return heard[message.request];
 }
 
-static uint64_t answered_by_reactors(void)
+static bool is_key_shared(const char *principal, const char *key, uint64_t map_epoch)
 {
-	return server->reactors->at[0].reads + server->reactors->at[1].reads;
+	static struct front_read_cache cache;
+	struct dom_actor actor = { 0 };
+	struct shared_read_cost cost;
+	struct row_read read;
+
+	strcpy(actor.principal, principal);
+	if (!node_read_key_shared(server->node, &cache, &actor, bytes_text(key), map_epoch, &read, &cost))
+		return false;
+	buffer_unref(read.owner);
+	return true;
 }
 
 static bool is_shared(const struct peer_identity *who, struct message message)
@@ -176,6 +130,10 @@ static void reads_that_need_the_main_loop_are_left_to_it(void **state)
 	other.ask.principal = bytes_text("admin:ops");
 	assert_false(is_shared(&who, other));
 	assert_false(is_shared(&(struct peer_identity){ .role = PEER_CLIENT }, get));
+
+	UNTIL(is_key_shared("redis:default", "k", map()->epoch));
+	assert_false(is_key_shared("redis:default", "far/k", map()->epoch));
+	assert_false(is_key_shared("redis:default", "k", map()->epoch - 1)); /* The user may have been removed. */
 }
 
 static void a_subject_is_read_only_with_its_current_marker(void **state)
@@ -287,28 +245,42 @@ static void closed_connections_return_their_memory(void **state)
 	assert_int_equal(server->reactors->at[0].connections + server->reactors->at[1].connections, 0);
 }
 
+static void missing_rights_are_counted_while_access_control_is_off(void **state)
+{
+	struct guest guest;
+
+	(void)state;
+	apply_access("principals: { \"admin:ops\": { role: admin } }");
+	connect_client(&guest);
+	const uint64_t answered = answered_by_reactors(), first = requests;
+	UNTIL(ask(&guest, request_of(OPERATION_GET, "k")).status == STATUS_OK && answered_by_reactors() > answered);
+	UNTIL(server->node->access.refused[false][0] == requests - first);
+	assert_non_null(strstr(server->node->access.refusals.at[0].principal, "client:"));
+	guest_end(&guest);
+
+	struct front_read_cache cache = { 0 };
+	struct shared_read_cost cost;
+	struct row_read read;
+	UNTIL(node_read_key_shared(server->node, &cache, &(struct dom_actor){ .principal = "redis:a" }, bytes_text("k"),
+		map()->epoch, &read, &cost));
+	buffer_unref(read.owner);
+	node_count_shared_key_read(server_node(server), "redis:a", cost);
+	assert_string_equal(server->node->access.refusals.at[1].principal, "redis:a");
+}
+
 static void rights_and_rate_limits_apply(void **state)
 {
 	static const char rights[] = "enabled: true\n"
 				     "principals:\n"
 				     "  \"admin:ops\": { role: admin }\n"
+				     "  \"redis:free\": { grants: { k: [read] } }\n"
+				     "  \"redis:limited\": { grants: { k: [read] }, rate: 1000 }\n"
 				     "  \"client:free\": { grants: { k: [read] } }\n"
 				     "  \"client:limited\": { grants: { k: [read] }, rate: 1000 }\n";
-	static struct config_errors errors;
-	static struct change change = { .kind = CHANGE_ACCESS };
 	struct peer_identity who = { .role = PEER_CLIENT, .place = server->node->options.place, .name = "free" };
-	struct access_file file;
-	dom_client *admin = administrator();
 
 	(void)state;
-	assert_true(access_file_parse("rights", bytes_text(rights), &file, &errors));
-	struct buffer *records = access_draft_encode(&file.draft);
-	change.access = access_change_to(&map()->access, file.draft.settings, buffer_bytes(records));
-	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
-	buffer_unref(records);
-	access_draft_free(&file.draft);
-	dom_close(admin);
-
+	apply_access(rights);
 	const struct message get = request_of(OPERATION_GET, "k");
 	track_keys(&get);
 	UNTIL(map()->access.settings.enabled && is_shared(&who, get));
@@ -316,6 +288,10 @@ static void rights_and_rate_limits_apply(void **state)
 	assert_false(is_shared(&who, get));
 	strcpy(who.name, "stranger");
 	assert_false(is_shared(&who, get));
+
+	UNTIL(is_key_shared("redis:free", "k", map()->epoch));
+	assert_false(is_key_shared("redis:free", "a", map()->epoch));
+	assert_false(is_key_shared("redis:limited", "k", map()->epoch));
 }
 
 int main(void)
@@ -327,6 +303,7 @@ int main(void)
 		cmocka_unit_test(a_flood_is_answered_in_full),
 		cmocka_unit_test(pipelined_large_reads_wait_for_the_client),
 		cmocka_unit_test(closed_connections_return_their_memory),
+		cmocka_unit_test(missing_rights_are_counted_while_access_control_is_off),
 		cmocka_unit_test(rights_and_rate_limits_apply),
 	};
 
