@@ -284,6 +284,29 @@ static void test_pieces_are_refused_as_memory_fills(void **state)
 	assert_int_equal(memory->proposed, 0);
 }
 
+/* The shard has one member, so the report comes in this node's name. */
+static void report_room(enum txn_room room)
+{
+	struct node *node = server->node;
+	const struct message_health probe = { .boot = node->boot, .sent_ns = node->time.now_ns };
+	const struct message reply = { .kind = MESSAGE_HEALTH_REPLY,
+		.health_reply = {
+			.echo = probe, .own = probe, .system_us = node->time.wall_us, .txn_room = (uint8_t)room } };
+
+	probes_received(node, node_id(node), &reply);
+}
+
+static void test_a_member_without_room_keeps_pieces_out(void **state)
+{
+	(void)state;
+	report_room(TXN_ROOM_NONE);
+	assert_false(is_admitted(1, 1));
+	report_room(TXN_ROOM_ALL);
+	assert_true(is_admitted(1, 1));
+	report_room(TXN_ROOM_NONE);
+	UNTIL(probes_txn_room(server->node, node_id(server->node)) == TXN_ROOM_ALL); /* It has stopped reporting. */
+}
+
 static void test_bad_steps_are_refused(void **state)
 {
 	(void)state;
@@ -328,6 +351,7 @@ int main(void)
 		cmocka_unit_test(test_an_absent_row_shows_a_deletion),
 		cmocka_unit_test(test_a_reader_may_check_and_lock_but_not_write),
 		cmocka_unit_test(test_pieces_are_refused_as_memory_fills),
+		cmocka_unit_test(test_a_member_without_room_keeps_pieces_out),
 		cmocka_unit_test(test_bad_steps_are_refused),
 		cmocka_unit_test(test_only_a_replica_speaks_for_its_shard),
 	};
