@@ -17,7 +17,8 @@ ALLOW, ERRNO, MASKED_EQ = 0x7FFF0000, 0x50000, 7
 
 
 class Comparison(ctypes.Structure):
-    _fields_ = [("argument", ctypes.c_uint), ("op", ctypes.c_int), ("mask", ctypes.c_uint64), ("value", ctypes.c_uint64)]
+    _fields_ = [("argument", ctypes.c_uint), ("op", ctypes.c_int),
+                ("mask", ctypes.c_uint64), ("value", ctypes.c_uint64)]
 
 
 @functools.cache
@@ -38,8 +39,8 @@ def load(default, rules):
     context = ctypes.c_void_p(library.seccomp_init(default))
     for action, name, bits in rules:
         number = library.seccomp_syscall_resolve_name(name.encode())
-        comparison = Comparison(2, MASKED_EQ, bits, bits)
-        if number >= 0 and library.seccomp_rule_add_array(context, action, number, int(bits != 0), ctypes.byref(comparison)):
+        comparison = ctypes.byref(Comparison(2, MASKED_EQ, bits, bits))
+        if number >= 0 and library.seccomp_rule_add_array(context, action, number, int(bits != 0), comparison):
             sys.exit(f"cannot add a rule for {name}")
     if library.seccomp_load(context) != 0:
         sys.exit("cannot load the filter")
@@ -53,7 +54,8 @@ for value in (value for name, value in settings if name == "SystemCallFilter"):
     allowed = allowed - calls if value.startswith("~") else allowed | calls
 refusals = []
 if ("MemoryDenyWriteExecute", "yes") in settings:
-    refusals += [(ERRNO | errno.EPERM, "mmap", mmap.PROT_WRITE | mmap.PROT_EXEC), (ERRNO | errno.EPERM, "mprotect", mmap.PROT_EXEC)]
+    refusals.append((ERRNO | errno.EPERM, "mmap", mmap.PROT_WRITE | mmap.PROT_EXEC))
+    refusals.append((ERRNO | errno.EPERM, "mprotect", mmap.PROT_EXEC))
 if ("RestrictNamespaces", "yes") in settings:
     refusals.append((ERRNO | errno.ENOSYS, "clone3", 0))
 load(ALLOW, refusals)
