@@ -40,7 +40,7 @@ enum search_layer search_layer_of(const char *path)
 		return SEARCH_OTHER;
 	if (name == path + strlen("shards/"))
 		return ends(name, ".label") || ends(name, ".label.new") ? SEARCH_LABEL : SEARCH_OTHER;
-	if (ends(name, ".sst"))
+	if (ends(name, ".sst") || ends(name, ".blob"))
 		return SEARCH_TABLES;
 	if (begins(name, "MANIFEST"))
 		return SEARCH_TABLE_LIST;

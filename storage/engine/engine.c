@@ -167,7 +167,7 @@ static bool environment_failed(const char *message)
 
 static bool count_table(void *arg, const char *name)
 {
-	*(uint64_t *)arg += strstr(name, ".sst") != NULL;
+	*(uint64_t *)arg += strstr(name, ".sst") != NULL || strstr(name, ".blob") != NULL;
 	return true;
 }
 
@@ -252,7 +252,7 @@ static enum status db_of(struct engine *engine, bool create)
 	if (status != STATUS_OK)
 		return status;
 	uint64_t index, term;
-	status = create ? disk_sync_dir(engine->shared->dir) : STATUS_OK;
+	status = create ? disk_sync_dir(engine->shared->dir) : engine_blobs_check_present(engine);
 	if (status == STATUS_OK)
 		status = engine_position_read(engine, engine->db, engine->shared->read, &index, &term);
 	if (status != STATUS_OK) {
@@ -582,7 +582,7 @@ static enum status get(
 			status = *row ? STATUS_OK : STATUS_NOT_FOUND;
 		else
 			status = read_row(engine, flags, chunk, tagged, row);
-		if (!known && !chunk && (status == STATUS_OK || status == STATUS_NOT_FOUND))
+		if (!known && ((status == STATUS_OK && !chunk) || status == STATUS_NOT_FOUND))
 			keep(engine, tagged, *row, written);
 	}
 	pthread_rwlock_unlock(&engine->swap);
@@ -601,6 +601,7 @@ uint64_t engine_size(struct engine *engine)
 	pthread_rwlock_rdlock(&engine->swap);
 	if (engine->db && rocksdb_property_int(engine->db, "rocksdb.live-sst-files-size", &files) != 0)
 		files = 0;
+	files += engine->db ? engine_blobs_size(engine) : 0;
 	pthread_rwlock_unlock(&engine->swap);
 	return files + engine->unflushed;
 }

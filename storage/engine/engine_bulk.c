@@ -5,11 +5,14 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/large_key.h"
+
 void engine_batch_bulk(struct engine_batch *batch)
 {
 	if (batch->bulk != NULL)
 		return;
 	batch->bulk = rocksdb_writebatch_create();
+	batch->chunk_bytes = 0;
 	for (struct list *link; (link = list_pop_front(&batch->rows)) != NULL;) {
 		struct row *row = LIST_ENTRY(link, struct row, link);
 
@@ -39,6 +42,8 @@ void engine_bulk_add(struct engine_batch *batch, enum engine_space space, struct
 
 	rocksdb_writebatch_putv(batch->bulk, 1, keys, &key_size, 2, parts, sizes);
 	batch->size += sizes[0] + sizes[1];
+	if (space == ENGINE_SPACE_KEYS && large_row_of(key) == LARGE_ROW_CHUNK)
+		batch->chunk_bytes += key_size + sizes[0] + sizes[1];
 }
 
 /* Keys are looked up in groups, so that their cache misses overlap. */
@@ -84,5 +89,6 @@ enum status engine_bulk_write(struct engine *engine, struct engine_batch *batch,
 	if (message != NULL)
 		return engine_failed(engine, message);
 	engine->handed_over = index;
+	engine_blobs_written(engine, batch->chunk_bytes);
 	return STATUS_OK;
 }

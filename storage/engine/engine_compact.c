@@ -96,6 +96,7 @@ bool engine_room_to_compact(struct engine *engine)
 	if (rocksdb_property_int(engine->db, "rocksdb.total-sst-files-size", &tables) != 0 ||
 		rocksdb_property_int(engine->db, "rocksdb.cur-size-all-mem-tables", &memtable) != 0)
 		return false;
+	tables += engine_blobs_size(engine);
 	return !engine_disk_short(engine->shared, (tables < ROOM_MAX ? tables : ROOM_MAX) + 2 * memtable);
 }
 
@@ -155,6 +156,8 @@ enum status engine_compact_run(struct engine *engine)
 	engine_path(engine->shared, engine->id, "", path);
 	enum status status = engine_drop_obsolete(engine);
 	if (status == STATUS_OK)
+		status = engine_blobs_drop_garbage(engine);
+	if (status == STATUS_OK)
 		status = disk_list(path, name_take, &names);
 	if (status == STATUS_OK)
 		status = names.status;
@@ -170,6 +173,8 @@ enum status engine_compact_run(struct engine *engine)
 	free(names.at);
 	if (status == STATUS_OK && names.left > 0)
 		status = STATUS_BUSY;
+	if (status == STATUS_OK)
+		status = engine_blobs_check_deleted(engine);
 	engine->compaction_succeeded = status == STATUS_OK;
 	return status;
 }

@@ -6,7 +6,10 @@ enum { BYTES_STEP = 256 << 10, SHARE_DIVISOR = 4 };
 
 static bool worth_compacting(struct engine *engine)
 {
-	return engine->deleted >= BYTES_STEP && engine->deleted >= engine_size(engine) / SHARE_DIVISOR;
+	const uint64_t garbage = engine_blobs_garbage(engine); /* Overwritten values count only here. */
+	const uint64_t bytes = engine->deleted > garbage ? engine->deleted : garbage;
+
+	return bytes >= BYTES_STEP && bytes >= engine_size(engine) / SHARE_DIVISOR;
 }
 
 void engine_batch_frees(struct engine_batch *batch, size_t size)
@@ -20,6 +23,12 @@ void engine_deletions_add(struct engine *engine, uint64_t bytes)
 
 	engine->deleted += bytes;
 	if (engine->deleted / BYTES_STEP != before / BYTES_STEP)
+		engine->reclaim_due = worth_compacting(engine);
+}
+
+void engine_deletions_flushed(struct engine *engine)
+{
+	if (engine_blobs_garbage(engine) > 0)
 		engine->reclaim_due = worth_compacting(engine);
 }
 

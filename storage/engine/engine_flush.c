@@ -58,6 +58,8 @@ void engine_memtable_gone(struct engine *engine)
 	unwant(engine);
 	resize(engine, 0);
 	engine->unflushed = 0;
+	engine->blobs.waiting = 0;
+	engine->blobs.enabled = false;
 }
 
 static void measure(struct engine *engine)
@@ -147,6 +149,7 @@ enum status engine_flush_begin(struct engine *engine)
 	engine->users++; /* no install takes the instance away */
 	engine->flush_index = engine->applied_index;
 	engine->flushing_bytes = engine->unflushed;
+	engine_blobs_flush_begin(engine);
 	engine->flushing = true;
 	return STATUS_OK;
 }
@@ -155,7 +158,7 @@ enum status engine_flush_run(struct engine *engine)
 {
 	char *message = NULL;
 	assert(engine->flushing);
-	rocksdb_flush(engine->db, engine->shared->flush, &message);
+	engine_blobs_flush(engine, &message);
 	return message ? engine_failed(engine, message) : engine_health(engine);
 }
 
@@ -176,6 +179,7 @@ enum status engine_flush_end(struct engine *engine, enum status ran, uint64_t *f
 	if (ran == STATUS_OK) {
 		engine->flushed = engine->flush_index;
 		engine->unflushed -= engine->flushing_bytes;
+		engine_deletions_flushed(engine);
 	}
 	*flushed = engine->flushed;
 	return ran;

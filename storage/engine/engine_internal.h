@@ -4,6 +4,7 @@
  *   engine.c           one engine: open, apply, get, health
  *   rows.c             rows in memory, in front of RocksDB
  *   engine_bulk.c      batches that bypass those rows
+ *   engine_blobs.c     keeps the chunks of large values in blob files; flush_pacer.c paces their writing
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
  *   engine_compact.c   what was deleted leaves the disk, and what is left of an engine that was removed
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows
@@ -52,6 +53,16 @@ struct engine_shared {
 
 	uint32_t releases; /* Removed engines whose files are still open; under the lock. */
 	pthread_cond_t released;
+	int flush_threads;	/* As configured. */
+	unsigned paced_threads; /* Added to them for paced flushes; under the lock. */
+};
+
+struct engine_blobs {
+	_Atomic uint64_t waiting;  /* Bytes of chunks that were applied since the last flush began. */
+	uint64_t waiting_since_ns; /* When the first of them was; the writer's. */
+	uint64_t flushing;	   /* Bytes of chunks in the running flush. */
+	uint64_t filled_ns;	   /* How long those took to arrive. */
+	_Atomic bool enabled;	   /* The instance writes blob files. */
 };
 
 struct engine {
@@ -86,13 +97,15 @@ struct engine {
 	uint64_t deleted, deleted_at_begin; /* Bytes not compacted yet: now, and at compact_begin. */
 	bool reclaim_due, install_pending;
 	struct miss_tracker misses; /* Of engine_lookup. */
+	struct engine_blobs blobs;
 };
 
 struct engine_batch {
 	struct list rows; /* in the order of their writing */
 	size_t size;
-	uint64_t deleted; /* Estimated bytes that it frees. */
-	bool lacks;	  /* one found no memory */
+	uint64_t deleted;     /* Estimated bytes that it frees. */
+	bool lacks;	      /* one found no memory */
+	uint64_t chunk_bytes; /* Of large values, in `bulk`. */
 
 	rocksdb_writebatch_t *bulk; /* Holds all rows, in place of `rows`, after engine_batch_bulk; otherwise NULL. */
 };
@@ -113,7 +126,22 @@ void engine_db_close(rocksdb_t *db);
 /* OK: the live tables hold nothing that was deleted or overwritten before the call. Replaced files may remain. */
 enum status engine_drop_obsolete(struct engine *engine) MUST;
 void engine_deletions_add(struct engine *engine, uint64_t bytes);
+void engine_deletions_flushed(struct engine *engine);
 void engine_deletions_compacted(struct engine *engine);
+/* Rewrites the tables that overlap the range, down to the last level. Empty bounds with NULL data are open. */
+void engine_compact_range(struct engine *engine, struct bytes first, struct bytes last);
+uint64_t engine_blobs_size(const struct engine *engine);    /* Bytes of the live blob files. */
+uint64_t engine_blobs_garbage(const struct engine *engine); /* Bytes in them that no table refers to any more. */
+/* CORRUPT: a live blob file is missing or truncated. RocksDB checks only its tables when it opens. */
+enum status engine_blobs_check_present(const struct engine *engine) MUST;
+/* BUSY: a blob file that is no longer live is still on disk. */
+enum status engine_blobs_check_deleted(const struct engine *engine) MUST;
+/* OK: the live blob files hold no value that had left the tables before the call. */
+enum status engine_blobs_drop_garbage(struct engine *engine) MUST;
+void engine_blobs_written(struct engine *engine, uint64_t bytes);
+void engine_blobs_flush_begin(struct engine *engine);
+/* Like rocksdb_flush(), but chunks go to a blob file. */
+void engine_blobs_flush(struct engine *engine, char **message);
 bool engine_room_to_compact(struct engine *engine);
 /* Every iterator must be created with these options. */
 rocksdb_readoptions_t *engine_iter_options(void);

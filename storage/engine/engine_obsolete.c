@@ -80,17 +80,22 @@ static enum status inspect_segment(const struct pass *pass, struct bound *at, co
 	return message ? engine_failed(pass->engine, message) : STATUS_OK;
 }
 
+void engine_compact_range(struct engine *engine, struct bytes first, struct bytes last)
+{
+	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+	rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
+	rocksdb_compact_range_opt(engine->db, options, first.data, first.size, last.data, last.size);
+	rocksdb_compactoptions_destroy(options);
+}
+
 /* BUSY: obsolete entries remain, for example because an older snapshot needs them. */
 static enum status compact_and_verify(const struct pass *pass, const struct bound *first, const struct bound *end)
 {
 	for (unsigned i = 0; i < COMPACTIONS_MAX; i++) {
 		if (!engine_room_to_compact(pass->engine))
 			return STATUS_NO_SPACE;
-		rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
-		rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
-		rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
-		rocksdb_compact_range_opt(pass->engine->db, options, first->key, first->size, end->key, end->size);
-		rocksdb_compactoptions_destroy(options);
+		engine_compact_range(pass->engine, bytes_of(first->key, first->size), bytes_of(end->key, end->size));
 
 		struct bound at = *first;
 		bool clean = true;

@@ -30,7 +30,8 @@ static bool hold_table(void *arg, const char *name)
 	struct engine_release *release = arg;
 	char path[ENGINE_PATH_MAX];
 	int length = snprintf(path, sizeof(path), "%s/%s", release->dir, name);
-	if (strstr(name, ".sst") == NULL || length < 0 || (size_t)length >= sizeof(path))
+	if ((strstr(name, ".sst") == NULL && strstr(name, ".blob") == NULL) || length < 0 ||
+		(size_t)length >= sizeof(path))
 		return true;
 	if (release->count == FILES_MAX || !take_descriptor(release->shared))
 		return false;

@@ -30,6 +30,8 @@ enum {
 	COMPACTION_READAHEAD = 256 << 10,
 	/* Tables reach the disk in steps, so that the journal's syncs do not queue behind a whole file. */
 	WRITEBACK_SLICE = 256 << 10,
+	BLOB_VALUE_MIN = 32 << 10,
+	BLOB_FILE_SIZE = 32 << 20,
 };
 static const uint64_t MEMTABLE_NEVER_FULL = UINT64_C(32) << 30; /* RocksDB flushes when it is asked to, and only then */
 
@@ -124,6 +126,10 @@ static void set_options(struct engine_shared *shared)
 	rocksdb_options_set_level0_stop_writes_trigger(options, 6 * LEVEL0_FILES);
 	rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
 	rocksdb_options_compaction_readahead_size(options, COMPACTION_READAHEAD);
+	/* For engine_blobs.c, which turns blob files on. */
+	rocksdb_options_set_min_blob_size(options, BLOB_VALUE_MIN);
+	rocksdb_options_set_blob_file_size(options, BLOB_FILE_SIZE);
+	rocksdb_options_set_blob_compression_type(options, rocksdb_lz4_compression);
 	rocksdb_options_set_bytes_per_sync(options, WRITEBACK_SLICE);
 	rocksdb_options_set_writable_file_max_buffer_size(options, WRITEBACK_SLICE);
 
@@ -344,6 +350,7 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	int threads = (int)(options->threads ? options->threads : ENGINE_THREADS_DEFAULT);
 	rocksdb_env_set_background_threads(shared->env, engine_compaction_threads(threads));
 	rocksdb_env_set_high_priority_background_threads(shared->env, threads);
+	shared->flush_threads = threads;
 	rocksdb_options_set_max_background_jobs(shared->options, 2 * threads);
 	struct rlimit files;
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0)

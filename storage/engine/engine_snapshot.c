@@ -99,7 +99,7 @@ uint64_t engine_snapshot_estimate(struct engine_snapshot *snapshot)
 	char *properties = rocksdb_property_value(snapshot->engine->db, "rocksdb.aggregated-table-properties");
 	uint64_t size = table_property(properties, "raw key size=") + table_property(properties, "raw value size=");
 	rocksdb_free(properties);
-	return size + snapshot->engine->unflushed;
+	return size + engine_blobs_size(snapshot->engine) + snapshot->engine->unflushed;
 }
 
 static void seek_first(struct engine_snapshot *snapshot)

@@ -1,4 +1,6 @@
-/* Batches that bypass the row cache, and closing an engine whose compaction is queued. */
+/* Batches that bypass the row cache, the blob files of chunks, and closing an engine whose compaction is queued. */
+#define _GNU_SOURCE /* memmem */
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,8 +11,10 @@
 
 #include <cmocka.h>
 
+#include "base/large_key.h"
 #include "base/prng.h"
 #include "storage/engine/engine_internal.h"
+#include "storage/engine/flush_pacer.h"
 
 enum { KEYS = 100, ID = 1, TEXT_SIZE = 32 };
 
@@ -178,6 +182,173 @@ static void test_close_does_not_wait_for_a_queued_compaction(void **state)
 	check_keys((const uint64_t[KEYS]){ 8 });
 }
 
+/* --- blob files ---------------------------------------------------------------------------------- */
+
+enum { CHUNK_SIZE = 64 << 10, FILE_CHUNKS = 40, NEEDLE_SIZE = 32 };
+
+static struct bytes chunk_key(uint32_t index)
+{
+	static uint8_t key[LARGE_KEY_SIZE];
+
+	return large_key_encode(&(struct large_key){ bytes_text("k"), LARGE_ROW_CHUNK, 1, index }, key);
+}
+
+/* Incompressible, so that it can be found in the files. */
+static struct bytes chunk_value(uint32_t index)
+{
+	static uint64_t words[CHUNK_SIZE / sizeof(uint64_t)];
+	struct prng prng;
+
+	prng_seed(&prng, index);
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+		words[i] = prng_next(&prng);
+	return bytes_of(words, sizeof(words));
+}
+
+static void apply_chunks(uint32_t first, uint32_t count, bool deletes)
+{
+	engine_batch_bulk(batch);
+	for (uint32_t i = first; i < first + count; i++) {
+		if (deletes)
+			engine_batch_delete(batch, ENGINE_SPACE_KEYS, chunk_key(i));
+		else
+			engine_batch_put(batch, ENGINE_SPACE_KEYS, chunk_key(i), chunk_value(i));
+	}
+	assert_int_equal(engine_apply(engine, batch, engine->applied_index + 1, 1), STATUS_OK);
+}
+
+static void flush_chunks(uint32_t first, uint32_t count)
+{
+	uint64_t flushed;
+
+	apply_chunks(first, count, false);
+	assert_int_equal(engine_flush(engine, &flushed), STATUS_OK);
+}
+
+static void list_files(const char *pattern, glob_t *files)
+{
+	char path[ENGINE_PATH_MAX];
+
+	engine_path(shared, ID, pattern, path);
+	assert_int_equal(glob(path, 0, NULL, files), 0);
+}
+
+static bool is_on_disk(uint32_t index)
+{
+	static uint8_t data[4 * FILE_CHUNKS * CHUNK_SIZE];
+	const struct bytes value = chunk_value(index);
+	bool found = false;
+	glob_t files;
+
+	list_files("/*", &files);
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		FILE *file = fopen(files.gl_pathv[i], "re");
+
+		if (file == NULL)
+			continue;
+		const size_t size = fread(data, 1, sizeof(data), file);
+		assert_true(size < sizeof(data));
+		found = found || memmem(data, size, value.data, NEEDLE_SIZE) != NULL;
+		fclose(file);
+	}
+	globfree(&files);
+	return found;
+}
+
+static void check_chunk(uint32_t index)
+{
+	struct buffer *row = NULL;
+
+	assert_int_equal(engine_get(engine, ENGINE_SPACE_KEYS, chunk_key(index), &row), STATUS_OK);
+	assert_true(bytes_equal(buffer_bytes(row), chunk_value(index)));
+	buffer_unref(row);
+}
+
+static enum status compact(void)
+{
+	assert_int_equal(engine_compact_begin(engine), STATUS_OK);
+	const enum status status = engine_compact_run(engine);
+	engine_compact_end(engine);
+	return status;
+}
+
+static void test_only_a_flush_of_many_chunks_writes_a_blob_file(void **state)
+{
+	struct buffer *row = NULL;
+
+	(void)state;
+	flush_chunks(0, 1);
+	assert_int_equal(engine_blobs_size(engine), 0);
+	flush_chunks(1, FILE_CHUNKS);
+	const uint64_t size = engine_blobs_size(engine);
+	assert_true(size > (uint64_t)FILE_CHUNKS * CHUNK_SIZE && engine_size(engine) > size);
+	flush_chunks(FILE_CHUNKS + 1, 1);
+	assert_int_equal(engine_blobs_size(engine), size);
+	assert_int_equal(engine_get_cached(engine, ENGINE_SPACE_KEYS, chunk_key(1), &row), STATUS_BUSY);
+	check_chunk(1);
+	assert_int_equal(engine_verify(engine), STATUS_OK);
+}
+
+static void test_erasure_covers_blob_files(void **state)
+{
+	(void)state;
+	flush_chunks(0, FILE_CHUNKS);
+	flush_chunks(FILE_CHUNKS, FILE_CHUNKS);
+	assert_true(is_on_disk(0) && is_on_disk(FILE_CHUNKS));
+	apply_chunks(0, FILE_CHUNKS + 1, true); /* One whole file, and a part of the other. */
+	assert_int_equal(compact(), STATUS_OK);
+	assert_false(is_on_disk(0) || is_on_disk(FILE_CHUNKS));
+	for (uint32_t i = FILE_CHUNKS + 1; i < 2 * FILE_CHUNKS; i++)
+		check_chunk(i);
+	assert_true(engine_blobs_size(engine) > 0);
+}
+
+static void test_erasure_waits_for_a_blob_file_that_is_still_read(void **state)
+{
+	struct engine_iter *iter = NULL;
+
+	(void)state;
+	flush_chunks(0, FILE_CHUNKS);
+	assert_int_equal(engine_iter_open_bulk(engine, bytes_of(NULL, 0), &iter), STATUS_OK);
+	apply_chunks(0, FILE_CHUNKS, true);
+	assert_int_equal(compact(), STATUS_BUSY);
+	assert_true(is_on_disk(0));
+	assert_int_equal(engine_blobs_check_deleted(engine), STATUS_BUSY);
+	engine_iter_close(iter);
+	assert_int_equal(compact(), STATUS_OK);
+	assert_false(is_on_disk(0));
+}
+
+static void test_an_engine_without_its_blob_file_is_corrupt(void **state)
+{
+	glob_t files;
+
+	(void)state;
+	flush_chunks(0, FILE_CHUNKS);
+	engine_close(engine);
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_OK);
+	check_chunk(0);
+	engine_close(engine);
+	list_files("/*.blob", &files);
+	assert_int_equal(unlink(files.gl_pathv[0]), 0);
+	globfree(&files);
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_CORRUPT);
+}
+
+/* The first pacer of a directory takes its file. This fails if RocksDB stops calling sync_file_range(). */
+static void test_the_pacer_sees_the_blob_file(void **state)
+{
+	char path[ENGINE_PATH_MAX];
+	struct flush_pacer pacer = { .dir = path, .backlog = &engine->blobs.waiting };
+
+	(void)state;
+	engine_path(shared, ID, "", path);
+	assert_int_equal(flush_pacer_begin(&pacer), 1);
+	flush_chunks(0, FILE_CHUNKS);
+	flush_pacer_end(&pacer);
+	assert_true(pacer.written > (uint64_t)FILE_CHUNKS * CHUNK_SIZE / 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -185,6 +356,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_rows_are_durable_only_with_their_position, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_read_from_before_the_batch_is_not_cached, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_bulk_rows_stay_out_of_the_cache, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_only_a_flush_of_many_chunks_writes_a_blob_file, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_erasure_covers_blob_files, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_erasure_waits_for_a_blob_file_that_is_still_read, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_an_engine_without_its_blob_file_is_corrupt, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_the_pacer_sees_the_blob_file, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_close_does_not_wait_for_a_queued_compaction, setup, teardown),
 	};
 
