@@ -21,7 +21,8 @@
 #include "storage/journal/journal_internal.h"
 
 enum { ALLOCATE_STEP_MAX = 1 << 20, ALLOCATE_STEP_MIN = 256 << 10 };
-enum { CLOSE_INLINE_MAX = 8 << 20 }; /* Closing a larger unlinked segment would stall the caller's event loop. */
+enum { STREAMED_BODY_MIN = 64 << 10 }; /* The size of a large value's chunk. */
+enum { CLOSE_INLINE_MAX = 8 << 20 };   /* Closing a larger unlinked segment would stall the caller's event loop. */
 
 struct flush_record {
 	struct record record;
@@ -482,16 +483,29 @@ static enum status roll_open(struct journal_flush *flush)
 	return STATUS_OK;
 }
 
+static bool has_large_body(const struct journal_flush *flush)
+{
+	for (size_t i = 0; i < flush->record_count; i++)
+		if (flush->records[i].record.body_size >= STREAMED_BODY_MIN)
+			return true;
+	return false;
+}
+
 /* Zeroes ahead of need, in steps, so that a young segment does not cost its whole size at once. Without the reserve
  * there is room only for what is at hand. */
 static enum status allocate(struct journal_flush *flush, uint64_t end)
 {
 	uint64_t least = lower(end + flush->reserve, flush->segment_size);
+	/* Large bodies would need a whole step every few batches, which delays the small writes among them. So each one
+	 * adds only as much as it takes, and stays far enough ahead for those. */
+	const bool streams = has_large_body(flush);
+	if (streams)
+		least = lower(least + ALLOCATE_STEP_MIN, flush->segment_size);
 	if (least <= flush->target.allocated)
 		return STATUS_OK;
 	uint64_t step = flush->segment_size / 16;
 	step = step > ALLOCATE_STEP_MAX ? ALLOCATE_STEP_MAX : step < ALLOCATE_STEP_MIN ? ALLOCATE_STEP_MIN : step;
-	uint64_t size = align_up(least + step, JOURNAL_BLOCK);
+	uint64_t size = align_up(least + (streams ? 0 : step), JOURNAL_BLOCK);
 	size = size > flush->segment_size ? flush->segment_size : size;
 	enum status status = disk_allocate(flush->target.file, size);
 	if (status == STATUS_OK)
