@@ -1,5 +1,5 @@
 /* dombench large: streams one value in and out, while a second client sends small puts and gets at a fixed rate. Prints
- * their p99 before and during the transfers, and this process's extra memory, as JSON. */
+ * their latency before and during the transfers, and this process's extra memory, as JSON. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
@@ -11,7 +11,8 @@
 #include "bench/bench.h"
 #include "bench/run.h"
 
-enum { MIB = 1 << 20, PIECE_SIZE = 256 << 10, PERIOD_US = 2500, SMALL_KEYS = 100, SAMPLES_MAX = 1 << 18 };
+enum { MIB = 1 << 20, PIECE_SIZE = 256 << 10, PERIOD_US = 2500, SMALL_KEYS = 100, SAMPLES_MAX = 1 << 20 };
+enum { WARMUP_S = 3 }; /* A new cluster is still writing its files, which would raise the idle p99. */
 enum phase { PHASE_WARMUP, PHASE_IDLE, PHASE_UPLOAD, PHASE_DOWNLOAD, PHASE_END };
 
 struct sample {
@@ -72,7 +73,7 @@ static int compare_us(const void *a, const void *b)
 	return (*(const uint32_t *)a > *(const uint32_t *)b) - (*(const uint32_t *)a < *(const uint32_t *)b);
 }
 
-static json_int_t p99_us(const struct small_load *load, enum phase phase, size_t first)
+static json_int_t percentile_us(const struct small_load *load, enum phase phase, size_t first, size_t percent)
 {
 	static uint32_t us[SAMPLES_MAX];
 	size_t count = 0;
@@ -81,7 +82,7 @@ static json_int_t p99_us(const struct small_load *load, enum phase phase, size_t
 		if (load->samples[i].phase == phase)
 			us[count++] = load->samples[i].us;
 	qsort(us, count, sizeof(*us), compare_us);
-	return count > 0 ? us[count * 99 / 100] : 0;
+	return count > 0 ? us[count * percent / 100] : 0;
 }
 
 /* Frees the call. */
@@ -117,23 +118,36 @@ static bool upload(dom_client *client, uint64_t pieces)
 	return stream != NULL && succeeds(good ? dom_upload_commit(stream) : dom_upload_abort(stream)) && good;
 }
 
+static bool piece_matches(dom_download *stream, uint64_t number)
+{
+	const dom_bytes expected = piece_at(number);
+
+	for (size_t at = 0; at < expected.size;) {
+		dom_call *call = dom_download_read(stream, number * PIECE_SIZE + at, DOM_TO_END);
+
+		if (call == NULL || dom_call_wait(call) != DOM_OK)
+			return succeeds(call);
+		const dom_bytes got = dom_call_value(call, 0);
+		const bool same = got.size > 0 && got.size <= expected.size - at &&
+				  memcmp(got.data, (const uint8_t *)expected.data + at, got.size) == 0;
+
+		at += got.size;
+		dom_call_free(call);
+		if (!same) {
+			fputs("dombench: the value came back changed\n", stderr);
+			return false;
+		}
+	}
+	return true;
+}
+
 static bool download(dom_client *client, uint64_t pieces)
 {
 	dom_download *stream = dom_download_new(client, large_key, NULL);
 	bool good = stream != NULL;
 
-	for (uint64_t i = 0; good && i < pieces; i++) {
-		dom_call *call = dom_download_read(stream, i * PIECE_SIZE, DOM_TO_END);
-		const dom_bytes expected = piece_at(i);
-
-		if (call != NULL && dom_call_wait(call) == DOM_OK &&
-			(dom_call_value(call, 0).size != PIECE_SIZE ||
-				memcmp(dom_call_value(call, 0).data, expected.data, PIECE_SIZE) != 0)) {
-			fputs("dombench: the value came back changed\n", stderr);
-			good = false;
-		}
-		good = succeeds(call) && good;
-	}
+	for (uint64_t i = 0; good && i < pieces; i++)
+		good = piece_matches(stream, i);
 	dom_download_free(stream);
 	return good;
 }
@@ -154,7 +168,7 @@ static int measure(dom_client *client, struct small_load *load, uint64_t mib, ui
 
 	if (pthread_create(&thread, NULL, send_small, load) != 0)
 		return RUN_CHECK_FAILED;
-	sleep(1);
+	sleep(WARMUP_S);
 	const double before_mib = peak_mib();
 	for (enum phase phase = PHASE_IDLE; phase <= PHASE_END; phase++) {
 		begin_ns[phase] = clock_boot_ns();
@@ -168,8 +182,10 @@ static int measure(dom_client *client, struct small_load *load, uint64_t mib, ui
 	json_t *result = json_pack("{sIsf}", "mib", (json_int_t)mib, "client_extra_mib", peak_mib() - before_mib);
 	for (enum phase phase = PHASE_IDLE; phase < PHASE_END; phase++)
 		json_object_set_new(result, names[phase],
-			json_pack("{sfsIsI}", "seconds", (double)(begin_ns[phase + 1] - begin_ns[phase]) / 1e9,
-				"put_p99_us", p99_us(load, phase, 0), "get_p99_us", p99_us(load, phase, 1)));
+			json_pack("{sfsIsIsIsI}", "seconds", (double)(begin_ns[phase + 1] - begin_ns[phase]) / 1e9,
+				"put_p50_us", percentile_us(load, phase, 0, 50), "get_p50_us",
+				percentile_us(load, phase, 1, 50), "put_p99_us", percentile_us(load, phase, 0, 99),
+				"get_p99_us", percentile_us(load, phase, 1, 99)));
 	good = good && json_dumpf(result, stdout, JSON_COMPACT) == 0 && puts("") >= 0;
 	json_decref(result);
 	return good ? 0 : RUN_CHECK_FAILED;

@@ -93,7 +93,7 @@ static bool read_ahead(struct dom_download *download, struct dom_call *call, uin
 {
 	struct stream *stream = &download->stream;
 
-	while (stream->count < stream->window &&
+	while (stream_has_room(stream) &&
 		(uint64_t)(download->first + stream->count) * download->manifest.chunk_size < end)
 		if (!stream_push(stream, call, chunk_request(download, download->first + stream->count, DOM_NEAREST)))
 			return false;

@@ -48,6 +48,7 @@ static void end_call(
 	if (action->answered) {
 		call->version = reply->version;
 		call->degraded = reply->degraded;
+		call->more = reply->more && status == STATUS_OK; /* Of a chunk: its transfer should yield. */
 		if (operation_is_write(call->operation))
 			call->copies = reply->copies;
 		else

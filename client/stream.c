@@ -1,16 +1,10 @@
-/* See stream.h. Chunks share connections and logs with small requests, so the window is only as large as the network's
- * delay requires, and shrinks as soon as chunks queue. */
+/* See stream.h. */
 #include "client/stream.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "wire/large.h"
-
-enum {
-	CHUNK_GAP_NS = 2000000, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
-	QUEUEING_SHARE = 4,	/* A request that takes up to a quarter longer than the fastest has not queued. */
-};
 
 static bool copy_text(const char **text)
 {
@@ -28,7 +22,7 @@ bool stream_init(struct stream *stream, dom_client *client, dom_bytes key, const
 
 	atomic_init(&stream->refs, 1);
 	stream->client = client;
-	stream->window = 1;
+	stream_pace_init(&stream->pace);
 	if (name != NULL)
 		stream->key = bytes_of(memcpy(name, key.data, key.size), key.size);
 	if (!fits)
@@ -99,21 +93,6 @@ dom_call *stream_request_new(const struct stream *stream, enum operation operati
 	return client_call(stream->client, operation, key, value, bytes_of(NULL, 0), options);
 }
 
-static void adapt_window(struct stream *stream, uint64_t latency_ns)
-{
-	if (stream->fastest_ns == 0 || latency_ns < stream->fastest_ns)
-		stream->fastest_ns = latency_ns;
-	/* As in TCP Vegas, the delay tells how many chunks are queued. Jitter alone must not close the window. */
-	const uint64_t delay_ns = latency_ns - stream->fastest_ns;
-	const uint64_t queued =
-		delay_ns > stream->fastest_ns / QUEUEING_SHARE ? stream->window * delay_ns / latency_ns : 0;
-	if (queued > 1)
-		stream->window--;
-	else if (queued == 0 && stream->window < STREAM_WINDOW_MAX &&
-		 stream->window < stream->fastest_ns / CHUNK_GAP_NS)
-		stream->window++;
-}
-
 static void wake_waiter(struct stream *stream)
 {
 	struct dom_call *waiter = stream->waiter;
@@ -133,7 +112,7 @@ static void on_request_done(dom_call *call, void *arg)
 
 	request->ended = true;
 	if (call->status == DOM_OK && call->value.size + dom_call_value(call, 0).size >= LARGE_CHUNK_SIZE)
-		adapt_window(stream, client_now() - request->sent_ns);
+		stream_pace_update(&stream->pace, request->sent_ns, client_now(), call->more);
 	wake_waiter(stream);
 	stream_unref(stream);
 }
@@ -147,6 +126,11 @@ static bool submit(struct stream_request *request, struct dom_call *parent)
 	dom_call_on_done(request->call, on_request_done, request);
 	call_submit(request->call);
 	return !parent->done; /* Another call's callback may have closed the client. */
+}
+
+bool stream_has_room(const struct stream *stream)
+{
+	return stream->count < stream->pace.window && client_now() >= stream->pace.resume_ns;
 }
 
 bool stream_push(struct stream *stream, struct dom_call *parent, dom_call *request)
@@ -190,7 +174,10 @@ void stream_pop(struct stream *stream)
 
 void stream_wait(struct stream *stream, struct dom_call *call)
 {
-	assert(stream->count > 0);
+	if (stream->count == 0) {
+		composite_wake_at(call, stream->pace.resume_ns);
+		return;
+	}
 	if (stream_oldest_ended(stream) != NULL) { /* It ended as it was submitted. */
 		composite_wake_at(call, client_now());
 		return;

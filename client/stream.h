@@ -4,8 +4,7 @@
 #define DOMICILE_CLIENT_STREAM_H
 
 #include "client/composite.h"
-
-enum { STREAM_WINDOW_MAX = 32 }; /* Requests in flight. */
+#include "client/routing/stream_pace.h"
 
 struct stream_request {
 	struct stream *stream;
@@ -27,8 +26,7 @@ struct stream {
 	struct dom_actor actor;
 	struct stream_request requests[STREAM_WINDOW_MAX]; /* A ring, oldest first. */
 	uint32_t first, count;
-	uint32_t window;	 /* 1 to STREAM_WINDOW_MAX. */
-	uint64_t fastest_ns;	 /* The lowest latency of a chunk's request; 0 before the first. */
+	struct stream_pace pace;
 	struct dom_call *waiter; /* A reference to the call that the next completion wakes, or NULL. */
 };
 
@@ -49,6 +47,8 @@ dom_call *stream_submit(struct stream *stream, enum operation operation, struct 
 /* An unsubmitted request, or NULL without memory. */
 dom_call *stream_request_new(const struct stream *stream, enum operation operation, struct bytes key,
 	struct bytes value, const dom_options *options);
+/* Whether a chunk may be requested now. */
+bool stream_has_room(const struct stream *stream);
 /* Submits it at the end of the window. False: `parent` has ended, so its step must return. */
 bool stream_push(struct stream *stream, struct dom_call *parent, dom_call *request) MUST;
 /* The same in place of the oldest request, which has ended. */
@@ -56,7 +56,7 @@ bool stream_retry(struct stream *stream, struct dom_call *parent, dom_call *requ
 /* The oldest request if it has ended, otherwise NULL. */
 struct stream_request *stream_oldest_ended(struct stream *stream);
 void stream_pop(struct stream *stream);
-/* Runs the call's step again when a request ends. The oldest must be in flight. */
+/* Runs the call's step again when a request ends or, if the window is empty, when the pause does. */
 void stream_wait(struct stream *stream, struct dom_call *call);
 /* Ends `call` with the status, message and version of a request. */
 void stream_end_like(struct dom_call *call, const dom_call *request);

@@ -13,6 +13,7 @@ enum {
 	IDLE_TIMEOUT_MS = 10 * 60 * 1000,
 	ATTEMPTS_MAX = 4,	     /* Of a chunk whose outcome is unknown. */
 	CONDITION_ATTEMPTS_MAX = 32, /* Against a key that keeps changing. */
+	RENEWALS_PER_TIMEOUT = 256,  /* A lease is renewed at most so often, so it may end that much early. */
 	CHUNK_VALUE_MAX = LARGE_CHUNK_SIZE + LARGE_CHECKSUM_SIZE,
 	PARTS_MAX = LARGE_TXN_OVERHEAD + CHUNK_VALUE_MAX,
 };
@@ -33,6 +34,7 @@ struct dom_upload {
 	struct large_upload ids;
 	struct large_manifest manifest; /* `size` counts the bytes that were taken from writes. */
 	uint32_t next_index;
+	uint64_t renew_ns;   /* The first chunk after this time renews the lease. */
 	uint8_t *buffer;     /* VALUE_SIZE_MAX bytes, of which sent..filled wait. */
 	size_t sent, filled; /* Offsets in `buffer`. */
 	uint8_t *scratch;    /* A chunk's value, then PARTS_MAX bytes. */
@@ -168,6 +170,10 @@ static dom_call *chunk_request(struct dom_upload *upload, size_t size)
 	const uint64_t checksum = large_chunk_seal(upload->ids.id, upload->next_index, upload->scratch, size);
 	large_pack_chunk(
 		&parts, &upload->ids, upload->next_index, bytes_of(upload->scratch, size + LARGE_CHECKSUM_SIZE));
+	if (client_now() >= upload->renew_ns) {
+		large_pack_renewal(&parts, &upload->ids);
+		upload->renew_ns = client_now() + (uint64_t)upload->idle_timeout_ms * 1000000 / RENEWALS_PER_TIMEOUT;
+	}
 	dom_call *request = lease_request(upload, pack_result(&parts));
 	if (request == NULL)
 		return NULL;
@@ -295,7 +301,7 @@ static bool send_chunks(struct dom_upload *upload, struct dom_call *call, bool l
 {
 	struct stream *stream = &upload->stream;
 
-	while (upload->phase == PHASE_SENDING && upload->status == DOM_OK && stream->count < stream->window) {
+	while (upload->phase == PHASE_SENDING && upload->status == DOM_OK && stream_has_room(stream)) {
 		const size_t waiting = upload->filled - upload->sent;
 
 		if (waiting == 0 || (waiting < LARGE_CHUNK_SIZE && !last))
@@ -420,7 +426,7 @@ static void commit_step(struct dom_call *call)
 		return;
 	if (!reap(upload, call) || !send_chunks(upload, call, true))
 		return;
-	if (stream->count > 0)
+	if (stream->count > 0 || (upload->phase == PHASE_SENDING && upload->status == DOM_OK && upload->filled > 0))
 		stream_wait(stream, call);
 	else
 		send_last_request(upload, call);

@@ -111,7 +111,7 @@ void large_pack_begin(struct packer *parts, const struct large_upload *upload, c
 	pack_row(parts, TXN_PUT, upload, LARGE_ROW_UPLOAD);
 }
 
-/* A restore has no version, and writes the upload row instead. */
+/* A restore has no version, and writes the upload row and the lease instead. */
 void large_pack_chunk(struct packer *parts, const struct large_upload *upload, uint32_t index, struct bytes value)
 {
 	const struct large_key chunk = { upload->key, LARGE_ROW_CHUNK, upload->id, index };
@@ -119,7 +119,8 @@ void large_pack_chunk(struct packer *parts, const struct large_upload *upload, u
 	pack_row(parts, upload->version != 0 ? TXN_EXPECT : TXN_PUT, upload, LARGE_ROW_UPLOAD);
 	if (upload->version != 0)
 		large_pack_part(parts, TXN_EXPECT, &chunk, 0, none);
-	pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
+	if (upload->version == 0)
+		pack_row(parts, TXN_PUT, upload, LARGE_ROW_LEASE);
 	large_pack_part(parts, TXN_PUT, &chunk, 0, value);
 }
 
@@ -163,7 +164,6 @@ bool large_is_erasure(struct bytes key)
 struct upload_parts {
 	struct large_key first;
 	bool has_upload_row; /* It is expected to exist. */
-	bool renews_lease;
 	bool expects_no_erasure;
 	struct bytes absent_chunk; /* The key of a chunk that is expected to be absent. */
 };
@@ -193,17 +193,14 @@ static bool internal_part_allowed(const struct txn_part *part, uint64_t life_us,
 		return false;
 	if (part->kind == TXN_DELETE) /* Only the collector knows that no chunk is left behind. */
 		return row.row == LARGE_ROW_LEASE;
-	if (row.row == LARGE_ROW_LEASE) {
-		seen->renews_lease = true;
+	if (row.row == LARGE_ROW_LEASE)
 		return part->value.size == 0 && !part->ends && life_us != 0 && life_us <= LARGE_LEASE_US_MAX &&
 		       row.upload != LARGE_ERASURE;
-	}
 	if (!part->ends || part->expires_us != 0)
 		return false;
-	return row.row == LARGE_ROW_UPLOAD
-		       ? part->value.size == 0
-		       : seen->has_upload_row && seen->renews_lease && bytes_equal(part->key, seen->absent_chunk) &&
-				 row.index < LARGE_SIZE_MAX / LARGE_CHUNK_SIZE;
+	return row.row == LARGE_ROW_UPLOAD ? part->value.size == 0
+					   : seen->has_upload_row && bytes_equal(part->key, seen->absent_chunk) &&
+						     row.index < LARGE_SIZE_MAX / LARGE_CHUNK_SIZE;
 }
 
 static bool owner_part_allowed(const struct txn_part *part, const struct upload_parts *seen)

@@ -12,8 +12,8 @@
 #define LARGE_ERASURE	   ((uint64_t)0)		   /* The upload ID whose row asks to erase the others. */
 
 enum {
-	LARGE_CHUNK_SIZE = 256 << 10, /* Data bytes in the chunks that this version writes. */
-	LARGE_CHECKSUM_SIZE = 8,      /* Follows a chunk's data. */
+	LARGE_CHUNK_SIZE = 64 << 10, /* Data bytes in the chunks that this version writes. */
+	LARGE_CHECKSUM_SIZE = 8,     /* Follows a chunk's data. */
 	LARGE_MANIFEST_SIZE = 1 + 8 + 8 + 4 + 8,
 	/* Packed bytes of any transaction below, apart from a chunk's value. */
 	LARGE_TXN_OVERHEAD = 6 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + LARGE_MANIFEST_SIZE,

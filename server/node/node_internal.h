@@ -31,6 +31,7 @@
 #include "server/node/compliance/node_ledger.h"
 #include "server/node/gateway/fairness.h"
 #include "server/node/large/collector.h"
+#include "server/node/large/sharing.h"
 #include "server/node/placement/autopilot.h"
 #include "server/node/placement/moves.h"
 #include "server/node/placement/rtt.h"
@@ -159,6 +160,7 @@ struct pending {
 	struct pending_txn txn;
 	struct logged_request *logged; /* NULL unless the policy has an access log. */
 	bool erases;		       /* A scan for an erasure. */
+	bool yields;		       /* A chunk, whose reply asks the transfer to yield to other traffic. */
 	uint64_t restore_version;      /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
@@ -285,6 +287,7 @@ struct node {
 	struct subject_jobs subject_jobs;
 	struct node_txns txns;
 	struct collectors collectors;
+	struct sharing sharing;
 	struct fairness fairness;
 	struct access_logs *access_logs; /* NULL until the node is admitted. */
 	struct node_backup *backup;	 /* NULL until the node is admitted. */

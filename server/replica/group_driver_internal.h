@@ -61,7 +61,7 @@ enum {
 	TRIM_BYTES = 16 << 20,	    /* or of so many bytes */
 	FLUSH_BYTES = 64 << 20,	    /* applied and not flushed: asks the engine to flush */
 	FLUSH_ENTRIES = 20000,	    /* so many are applied again after a crash */
-	FLUSH_CHUNKS = 32,	    /* or so many chunks of large values, which gain nothing from waiting */
+	FLUSH_CHUNKS = 128,	    /* or so many chunks of large values, which gain nothing from waiting */
 	FLUSH_ROWS = 50000,	    /* or so many rows: one transaction may write hundreds */
 	JOURNAL_PENDING_BYTES =
 		24 << 20, /* waiting for the disk: nothing more is taken (the journal refuses at 64 MiB) */

@@ -120,6 +120,7 @@ void upload_tracker_written(struct upload_tracker *tracker, struct bytes key, bo
 
 	if (row == LARGE_ROW_CHUNK && !deleted && large_key_decode(key, &chunk))
 		upload_tracker_note_size(tracker, ((uint64_t)chunk.index + 1) * LARGE_CHUNK_SIZE);
+	tracker->key_writes += row == LARGE_ROW_NONE;
 	tracker->needed = tracker->needed || row == LARGE_ROW_UPLOAD;
 	if (row == LARGE_ROW_NONE && tracker->count > 0) {
 		struct tracked_key *tracked = *find(tracker, hash64(key));

@@ -21,7 +21,8 @@ struct upload_tracker {
 	uint32_t bucket_count, count;
 	struct tracked_key *first, *last; /* The queue. */
 	uint32_t queued;
-	uint64_t largest; /* Bytes of the largest value or upload that this leader has seen. */
+	uint64_t largest;    /* Bytes of the largest value or upload that this leader has seen. */
+	uint64_t key_writes; /* Of applications' keys, on any replica, since sharing_note() took the count. */
 };
 
 /* Forgets every key. */

@@ -1,4 +1,5 @@
-/* How long an answer is awaited: percentiles without samples, and the arithmetic over round trips. */
+/* How long an answer is awaited: percentiles without samples, and the arithmetic over round trips. Also the pace
+ * of large transfers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +9,7 @@
 
 #include "base/prng.h"
 #include "client/routing/patience.h"
+#include "client/routing/stream_pace.h"
 #include "tests/unit/client/world.h"
 
 #define MS ((uint64_t)1000000)
@@ -119,6 +121,43 @@ static void test_delays(void **state)
 	free(router);
 }
 
+/* Chunks per second of a transfer, once it is steady. The server takes one chunk at a time; timers have ticks of 4 ms.
+ */
+static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool shared)
+{
+	enum { CHUNKS = 4000 };
+	static uint64_t sent_ns[CHUNKS], done_ns[CHUNKS];
+	struct stream_pace pace;
+	uint64_t now_ns = 1000 * MS, free_ns = 0;
+
+	stream_pace_init(&pace);
+	for (uint32_t sent = 0, done = 0; done < CHUNKS;) {
+		if (sent < CHUNKS && sent - done < pace.window && now_ns >= pace.resume_ns) {
+			free_ns = (free_ns > now_ns ? free_ns : now_ns) + service_ns;
+			sent_ns[sent] = now_ns;
+			done_ns[sent++] = free_ns + network_ns;
+		} else if (sent > done) {
+			now_ns = done_ns[done];
+			stream_pace_update(&pace, sent_ns[done++], now_ns, shared);
+		} else {
+			now_ns = (pace.resume_ns / (4 * MS) + 1) * 4 * MS;
+		}
+	}
+	return 1000 * MS * (CHUNKS / 2) / (done_ns[CHUNKS - 1] - done_ns[CHUNKS / 2 - 1]);
+}
+
+static void test_a_transfer_yields_only_nearby_and_when_asked(void **state)
+{
+	(void)state;
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, false), 490, 500);
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, true), 150, 167);
+	assert_in_range(transfer_rate(MS / 10, MS / 2, true), 500, 667);
+	for (int shared = 0; shared <= 1; shared++) {
+		assert_in_range(transfer_rate(70 * MS, 2 * MS, shared), 490, 500); /* The link is full, */
+		assert_true(transfer_rate(70 * MS, MS / 10, shared) > 1700);	   /* or the window. */
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -126,6 +165,7 @@ int main(void)
 		cmocka_unit_test(test_a_percentile_follows),
 		cmocka_unit_test(test_unanswered_samples),
 		cmocka_unit_test(test_delays),
+		cmocka_unit_test(test_a_transfer_yields_only_nearby_and_when_asked),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

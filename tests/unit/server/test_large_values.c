@@ -13,6 +13,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/large/inspect.h"
 #include "server/node/node_internal.h"
+#include "server/replica/group_driver_internal.h"
 #include "server/replica/upload_tracker.h"
 #include "tests/unit/server/birth.h"
 #include "wire/large.h"
@@ -195,6 +196,7 @@ static enum dom_status add_chunk(struct upload *upload, uint64_t lease_ms)
 {
 	const uint64_t checksum = pack_chunk(&upload->ids, (uint32_t)(upload->manifest.size / CHUNK));
 
+	large_pack_renewal(&parts, &upload->ids);
 	upload->manifest.size += CHUNK;
 	upload->manifest.digest = large_digest_add(upload->manifest.digest, checksum);
 	return send_parts(lease_ms, NULL);
@@ -283,7 +285,7 @@ static void test_every_end_of_a_value_is_collected(void **state)
 	for (unsigned i = 0; i < 4; i++)
 		put_large(keys[i], 0);
 	const uint64_t before = driver_applied(shard()->driver);
-	struct upload idle = begin("idle", 1), aborted = begin("aborted", 2 * COLLECT_CHUNKS_MAX + 1);
+	struct upload idle = begin("idle", 1), aborted = begin("aborted", FLUSH_CHUNKS + 1);
 	UNTIL(engine_flushed(engine()) > before); /* So many chunks do not stay in memory. */
 	await_collector();
 	const uint64_t *collected = server->node->collectors.collected;
@@ -337,8 +339,8 @@ static void test_a_late_chunk_is_not_left_behind(void **state)
 	struct upload upload = begin("late", 1);
 	abort_upload(&upload);
 	struct buffer *collection = inspect("late");
-	assert_int_equal(add_chunk(&upload, HOUR_MS), DOM_OK);
-	abort_upload(&upload);
+	pack_chunk(&upload.ids, 1); /* It does not renew the lease. */
+	assert_int_equal(send_parts(0, NULL), DOM_OK);
 	propose_collection(collection);
 	assert_int_equal(commit(&upload, 0), DOM_CONFLICT);
 	resume_collector();

@@ -1,0 +1,60 @@
+/* See stream_pace.h. Chunks share event loops, links and the journal with small requests, so the window is only as
+ * large as the network's delay requires. Near the nodes, a request's latency is mostly their work, so a transfer that
+ * shares them leaves them free for most of the time. */
+#include "client/routing/stream_pace.h"
+
+enum {
+	MS_NS = 1000000,
+	WINDOW_MIN = 4,		  /* Unless the transfer yields. So many chunks may also queue. */
+	CHUNK_GAP_NS = MS_NS / 2, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
+	QUEUEING_SHARE = 4,	  /* A request that takes up to a quarter longer than the fastest has not queued. */
+	NEAR_NS = 10 * MS_NS,	  /* Above this latency, a request mostly travels. */
+	YIELD_PERIOD = 3,	  /* A transfer that yields sends a chunk every so many latencies, */
+	PAUSE_MAX_NS = 20 * MS_NS,
+	TIMER_SLACK_NS = 4 * MS_NS, /* and makes up for a timer that was late by this much. */
+};
+
+void stream_pace_init(struct stream_pace *pace)
+{
+	*pace = (struct stream_pace){ .window = WINDOW_MIN };
+}
+
+static void yield(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns)
+{
+	const uint64_t due_ns =
+		pace->resume_ns + TIMER_SLACK_NS >= sent_ns && pace->resume_ns <= sent_ns ? pace->resume_ns : sent_ns;
+	const uint64_t next_ns = due_ns + YIELD_PERIOD * (now_ns - sent_ns);
+
+	pace->window = 1;
+	pace->resume_ns = next_ns < now_ns + PAUSE_MAX_NS ? next_ns : now_ns + PAUSE_MAX_NS;
+}
+
+/* As in TCP Vegas, the delay tells how many chunks are queued. Jitter alone must not close the window. */
+static void adapt_window(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns)
+{
+	const uint64_t latency_ns = now_ns - sent_ns, delay_ns = latency_ns - pace->fastest_ns;
+	const uint32_t queued =
+		delay_ns > pace->fastest_ns / QUEUEING_SHARE ? (uint32_t)(pace->window * delay_ns / latency_ns) : 0;
+
+	if (sent_ns < pace->shrunk_ns) /* It says nothing about the present window. */
+		return;
+	if (queued >= 2 * WINDOW_MIN) {
+		pace->window -= queued / 2;
+		pace->shrunk_ns = now_ns;
+	} else if (pace->window < WINDOW_MIN || (queued < WINDOW_MIN && pace->window < STREAM_WINDOW_MAX &&
+							pace->window < pace->fastest_ns / CHUNK_GAP_NS)) {
+		pace->window++;
+	}
+}
+
+void stream_pace_update(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns, bool shared)
+{
+	const uint64_t latency_ns = now_ns - sent_ns;
+
+	if (pace->fastest_ns == 0 || latency_ns < pace->fastest_ns)
+		pace->fastest_ns = latency_ns;
+	if (shared && pace->fastest_ns < NEAR_NS)
+		yield(pace, sent_ns, now_ns);
+	else
+		adapt_window(pace, sent_ns, now_ns);
+}

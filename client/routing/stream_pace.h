@@ -1,0 +1,22 @@
+/* How many chunks a transfer of a large value keeps in flight, and when it pauses. Pure.
+ * See docs/internals/large-values.md. */
+#ifndef DOMICILE_CLIENT_ROUTING_STREAM_PACE_H
+#define DOMICILE_CLIENT_ROUTING_STREAM_PACE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { STREAM_WINDOW_MAX = 128 }; /* Requests in flight. */
+
+struct stream_pace {
+	uint32_t window;     /* 1 to STREAM_WINDOW_MAX. */
+	uint64_t fastest_ns; /* The lowest latency of a chunk's request; 0 before the first. */
+	uint64_t shrunk_ns;  /* When the window last shrank because chunks queued. */
+	uint64_t resume_ns;  /* No chunk is requested before this time. */
+};
+
+void stream_pace_init(struct stream_pace *pace);
+/* A chunk's request has succeeded. `shared`: the node says that it also serves other requests. */
+void stream_pace_update(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns, bool shared);
+
+#endif
