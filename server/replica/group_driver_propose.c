@@ -371,7 +371,9 @@ static void round_serve_unwritten(struct driver *driver, struct read_round *roun
 	for (size_t i = 0; i < round->tokens.count; i++) {
 		const uint64_t token = round->tokens.at[i];
 		const uint64_t key_hash = driver->owner->read_key_hash(driver->owner->arg, driver, token);
-		if (key_hash == 0 || may_write_key(driver, key_hash, round->index) ||
+		/* The second check knows the keys of transactions, but also counts later entries. */
+		if (key_hash == 0 ||
+			(may_write_key(driver, key_hash, round->index) && !driver_key_settled(driver, key_hash)) ||
 			tokens_push(&ready, token) != STATUS_OK)
 			round->tokens.at[left++] = token;
 	}

@@ -1,6 +1,7 @@
 /* tests/unit/server/test_group_driver_lease.c: replicas that answer without asking: origins of writes, responders of
  * reads (docs/leases.md), and what is held meanwhile. */
 #include "tests/unit/server/driver_cluster.h"
+#include "wire/txn.h"
 
 #include "replication/group/group_internal.h"
 
@@ -479,16 +480,15 @@ static uint64_t key_of_read(void *arg, struct driver *driver, uint64_t token)
 }
 
 /* Two reads get an index that the follower has but has not applied. Returns how many of them are served at once. */
-static unsigned read_below_a_write(uint64_t key_hash, uint64_t term_ahead)
+static unsigned read_below(const struct command *command, uint64_t key_hash, uint64_t term_ahead)
 {
 	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), follower = other_than(leader, 0);
 	struct driver *driver = driver_at(follower);
 	cluster.owners[follower].read_key_hash = key_of_read;
 	cluster_run(&cluster, 100);
 	uint64_t last = group_status(driver_group(driver), cluster.time.now_ns).last;
-	const struct command command = put("written", "value");
 	uint64_t write = token_next(&cluster);
-	driver_propose(driver_at(leader), &command, key_hash, write, cluster.time);
+	driver_propose(driver_at(leader), command, key_hash, write, cluster.time);
 	await_in_log(follower, last);
 	for (unsigned i = 0; i < 2; i++) {
 		keyed_reads[i] = token_next(&cluster);
@@ -515,9 +515,17 @@ static void test_read_index_waits_only_for_its_key(void **state)
 {
 	(void)state;
 	const uint64_t written = hash64(bytes_text("written"));
-	assert_int_equal(read_below_a_write(written, 0), 1);
-	assert_int_equal(read_below_a_write(written, 1), 0); /* That leader's entry at the index may be another. */
-	assert_int_equal(read_below_a_write(0, 0), 0);	     /* The entry names no key. */
+	struct command command = put("written", "value");
+	assert_int_equal(read_below(&command, written, 0), 1);
+	assert_int_equal(read_below(&command, written, 1), 0); /* That leader's entry at the index may be another. */
+	assert_int_equal(read_below(&command, 0, 0), 0);       /* The entry names no key. */
+
+	uint8_t memory[64];
+	struct packer parts;
+	pack_init(&parts, memory, sizeof(memory));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = command.key, .value = command.value }, &parts);
+	command = (struct command){ .kind = COMMAND_TXN, .map_epoch = command.map_epoch, .value = pack_result(&parts) };
+	assert_int_equal(read_below(&command, 0, 0), 1);
 }
 
 /* Starts a read in each of 20 turns, without delivering anything. */
