@@ -340,6 +340,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
 	pending->trace = ask->trace;
 	pending->restore_version = ask->restore_version;
+	pending->yields = sharing_note(node, hosted, ask);
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
@@ -492,6 +493,7 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	reply.reply.index = outcome->index;
 	reply.reply.duplicate = outcome->duplicate;
 	reply.reply.degraded = outcome->degraded;
+	reply.reply.more = pending->yields && outcome->status == STATUS_OK;
 	if (outcome->status == STATUS_OK || outcome->status == STATUS_NOT_FOUND)
 		reply.reply.copies = copies_of(hosted, outcome);
 	reply.reply.row_count = outcome->key.size > 0;

@@ -169,6 +169,7 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 		status = STATUS_BUSY; /* never told as an answer: another copy has it, and mends this one */
 	gateway_reply_begin(node, &reply, pending->request, status);
 	reply.reply.index = index;
+	reply.reply.more = pending->yields && status == STATUS_OK;
 	staleness_tell(node, pending, &reply.reply);
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		reply.reply.detail = bytes_text("the replica could not read its disk");
@@ -771,6 +772,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->restore_version = ask->restore_version;
 	pending->limit = ask->limit;
 	pending->erases = ask->erases;
+	pending->yields = sharing_note(node, hosted, ask);
 	pending->operation = changes ? 0 : ask->operation; /* how long it waits says nothing of us */
 	pending->level = ask->level;
 	pending->trace = ask->trace;
