@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "replication/group/hlc.h"
 #include "storage/engine/engine_checkpoint.h"
+#include "storage/engine/engine_writer.h"
 #include "wire/codec.h"
 
 /* --- opening --------------------------------------------------------------------------------------------------------
@@ -212,6 +213,11 @@ enum status node_begin(struct node *node, const char **why)
 		status = engine_checkpoint_remove_all(node->engines);
 	if (status != STATUS_OK) {
 		*why = "the shard engines' directory could not be opened";
+		return status;
+	}
+	status = engine_writer_start(node->engines);
+	if (status != STATUS_OK) {
+		*why = "cannot start the engines' writer thread; check the thread limits (TasksMax=, ulimit -u)";
 		return status;
 	}
 	status = engine_list(node->engines, found_engine, &recovery);

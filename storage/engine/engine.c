@@ -18,7 +18,7 @@
 enum {
 	TOMBSTONE_WEIGHT = 256, /* Bytes that any deletion counts for, since it also slows down scans. */
 	POSITION_SIZE = 16,
-	AHEAD_ROWS = 2048, /* so many, or so many bytes, and RocksDB gets them: the loop waits a millisecond or two */
+	AHEAD_ROWS = 2048, /* so many, or so many bytes, and RocksDB gets them */
 	AHEAD_SIZE = 512 << 10
 };
 static const char position_key[] = "mapplied";
@@ -313,9 +313,9 @@ void engine_close(struct engine *engine)
 	if (engine->flush_wanted)
 		engine->shared->wanted -= engine->memtable_wanted;
 	pthread_mutex_unlock(&engine->shared->lock);
+	engine_rows_forget(engine);
 	if (engine->db)
 		engine_db_close(engine->db);
-	engine_rows_forget(engine);
 	return_files(engine);
 	pthread_rwlock_destroy(&engine->swap);
 	free(engine);
@@ -411,46 +411,9 @@ enum status engine_health(struct engine *engine)
 
 /* --- writes -------------------------------------------------------------------------------------- */
 
-/* In the order of their keys, in which a memtable takes them up several times faster than as they come. Under the rows'
- * lock, so that no later word on a key overtakes an earlier one. */
-static enum status hand_over(struct engine *engine)
+static bool ahead_is_full(const struct rows_ahead *ahead)
 {
-	struct rows_ahead *ahead = &engine->ahead;
-	char *message = NULL;
-	if (ahead->count == 0 && engine->handed_over == engine->applied_index)
-		return STATUS_OK;
-	struct row **rows = malloc((ahead->count + 1) * sizeof(struct row *));
-	if (!rows)
-		return STATUS_NO_MEMORY;
-	rows_sort_ahead(&engine->shared->rows, ahead, rows);
-	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	for (size_t i = 0; i < ahead->count; i++)
-		engine_row_put(batch, rows[i]);
-	engine_position_put(batch, engine->applied_index, engine->applied_term);
-	free(rows);
-	rocksdb_set_perf_level(rocksdb_disable); /* else this thread counts each comparison of two keys */
-	rocksdb_write(engine->db, engine->shared->write, batch, &message);
-	rocksdb_writebatch_destroy(batch);
-	if (message)
-		return engine_failed(engine, message);
-	rows_handed_over(&engine->shared->rows, ahead);
-	engine->handed_over = engine->applied_index;
-	return STATUS_OK;
-}
-
-enum status engine_hand_over(struct engine *engine)
-{
-	pthread_mutex_lock(&engine->shared->rows.lock);
-	enum status status = hand_over(engine);
-	pthread_mutex_unlock(&engine->shared->rows.lock);
-	return status;
-}
-
-void engine_rows_forget(struct engine *engine)
-{
-	pthread_mutex_lock(&engine->shared->rows.lock);
-	rows_begin(&engine->shared->rows, &engine->ahead);
-	pthread_mutex_unlock(&engine->shared->rows.lock);
+	return ahead->count >= AHEAD_ROWS || ahead->size - ahead->sealed_size >= AHEAD_SIZE;
 }
 
 enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint64_t index, uint64_t term)
@@ -464,8 +427,8 @@ enum status engine_apply(struct engine *engine, struct engine_batch *batch, uint
 	assert(index >= engine->applied_index);
 	assert(term >= engine->applied_term);
 	pthread_mutex_lock(&rows->lock);
-	if (batch->bulk || engine->ahead.count >= AHEAD_ROWS || engine->ahead.size >= AHEAD_SIZE)
-		status = hand_over(engine);
+	if (batch->bulk || ahead_is_full(&engine->ahead))
+		status = engine_hand_over_locked(engine, batch->bulk != NULL);
 	if (status == STATUS_OK && batch->bulk)
 		status = engine_bulk_write(engine, batch, index, term);
 	if (status == STATUS_OK) {

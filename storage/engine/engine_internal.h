@@ -3,6 +3,7 @@
  *   engine_shared.c    the cache, Env and budget of all engines; their directories: list, remove, leftovers
  *   engine.c           one engine: open, apply, get, health
  *   rows.c             rows in memory, in front of RocksDB
+ *   engine_writer.c    moves those rows to RocksDB, on a thread
  *   engine_bulk.c      batches that bypass those rows
  *   engine_blobs.c     keeps the chunks of large values in blob files; flush_pacer.c paces their writing
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
@@ -55,6 +56,8 @@ struct engine_shared {
 	pthread_cond_t released;
 	int flush_threads;	/* As configured. */
 	unsigned paced_threads; /* Added to them for paced flushes; under the lock. */
+
+	struct engine_writer *writer; /* NULL unless engine_writer_start() was called. */
 };
 
 struct engine_blobs {
@@ -63,6 +66,14 @@ struct engine_blobs {
 	uint64_t flushing;	   /* Bytes of chunks in the running flush. */
 	uint64_t filled_ns;	   /* How long those took to arrive. */
 	_Atomic bool enabled;	   /* The instance writes blob files. */
+};
+
+/* An engine's sealed rows on their way to RocksDB; under shared->rows.lock. */
+struct engine_transit {
+	enum { TRANSIT_NONE, TRANSIT_SEALED, TRANSIT_QUEUED, TRANSIT_WRITING } state;
+	struct list link; /* In the writer's queue while TRANSIT_QUEUED. */
+	rocksdb_t *db;
+	uint64_t index, term; /* The applied position when the rows were sealed. */
 };
 
 struct engine {
@@ -96,6 +107,7 @@ struct engine {
 
 	uint64_t deleted, deleted_at_begin; /* Bytes not compacted yet: now, and at compact_begin. */
 	bool reclaim_due, install_pending;
+	struct engine_transit transit;
 	struct miss_tracker misses; /* Of engine_lookup. */
 	struct engine_blobs blobs;
 };
@@ -166,7 +178,11 @@ enum status engine_bulk_write(struct engine *engine, struct engine_batch *batch,
 /* RocksDB gets what was applied. For whoever needs its order or its files; the swap lock is held, or the caller is the
  * writer. */
 enum status engine_hand_over(struct engine *engine) MUST;
-/* Another instance, or none: what was known of rows is gone. */
+/* The same for a caller that holds the row cache's lock, which may be dropped meanwhile. Without `wait`, the writer
+ * thread may still be at work when it returns. */
+enum status engine_hand_over_locked(struct engine *engine, bool wait) MUST;
+void engine_writer_stop(struct engine_writer *writer); /* Accepts NULL. */
+/* Another instance, or none: what was known of rows is gone. Afterwards the writer thread does not use the instance. */
 void engine_rows_forget(struct engine *engine);
 /* Every file in it, then itself; its parent is synced. */
 enum status engine_erase_dir(struct engine_shared *shared, const char *path) MUST;

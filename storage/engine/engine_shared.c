@@ -376,6 +376,7 @@ void engine_shared_close(struct engine_shared *shared)
 	if (!shared)
 		return;
 	assert(list_empty(&shared->engines));
+	engine_writer_stop(shared->writer);
 	engine_release_wait(shared);
 	pthread_cond_destroy(&shared->released);
 	rocksdb_flushoptions_destroy(shared->flush);

@@ -365,6 +365,7 @@ enum status engine_install_detach(struct engine_install *install)
 	engine->install_pending = true;
 	bool in_use = engine->users > 0;
 	if (!in_use) {
+		engine_rows_forget(engine);
 		pthread_mutex_lock(&install->shared->lock);
 		install->engine = engine;
 		install->db = engine->db;

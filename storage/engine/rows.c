@@ -105,15 +105,28 @@ static void make_room(struct rows *rows)
 	}
 }
 
+static void forget_all(struct rows *rows, struct list *list)
+{
+	for (struct list *link; (link = list_pop_front(list));) {
+		struct row *row = LIST_ENTRY(link, struct row, link);
+		if (row->replaced)
+			row_free(row);
+		else
+			forget(rows, place_of_row(rows, row));
+	}
+}
+
 void rows_begin(struct rows *rows, struct rows_ahead *ahead)
 {
-	if (ahead->owner != 0)
-		for (struct list *link; (link = list_first(&ahead->rows));)
-			forget(rows, place_of_row(rows, LIST_ENTRY(link, struct row, link)));
+	if (ahead->owner != 0) {
+		forget_all(rows, &ahead->rows);
+		forget_all(rows, &ahead->sealed);
+	}
 	ahead->owner = ++rows->owners;
-	ahead->count = 0;
+	ahead->count = ahead->sealed_count = ahead->sealed_size = 0;
 	ahead->size = 0;
 	list_init(&ahead->rows);
+	list_init(&ahead->sealed);
 }
 
 static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
@@ -121,7 +134,7 @@ static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 	struct row **at = place_of_row(rows, row);
 	ahead->written++;
 	ahead->size += row_size(row);
-	if (*at && (*at)->ahead) { /* the old row stays where it is, and has the new value */
+	if (*at && (*at)->ahead && (*at)->parity == ahead->parity) { /* the old row stays, and has the new value */
 		struct buffer *value = (*at)->value;
 		ahead->size -= row_size(*at);
 		(*at)->value = row->value;
@@ -129,11 +142,16 @@ static void put(struct rows *rows, struct rows_ahead *ahead, struct row *row)
 		row_free(row);
 		return;
 	}
-	if (*at)
+	if (*at && (*at)->ahead) {
+		(*at)->replaced = true;
+		*at = (*at)->next;
+	} else if (*at) {
 		forget(rows, at);
+	}
 	row->next = *at;
 	*at = row;
 	row->ahead = true;
+	row->parity = ahead->parity;
 	list_push_back(&ahead->rows, &row->link);
 	ahead->count++;
 }
@@ -189,34 +207,56 @@ static int by_key(const void *a, const void *b)
 	return bytes_compare(bytes_of(x->key, x->key_size), bytes_of(y->key, y->key_size));
 }
 
+void rows_seal(struct rows_ahead *ahead)
+{
+	assert(list_empty(&ahead->sealed));
+	if (!list_empty(&ahead->rows)) { /* The new head takes the old one's place in the ring. */
+		ahead->sealed = ahead->rows;
+		ahead->sealed.next->prev = ahead->sealed.prev->next = &ahead->sealed;
+		list_init(&ahead->rows);
+	}
+	ahead->sealed_count = ahead->count;
+	ahead->sealed_size = ahead->size;
+	ahead->count = 0;
+	ahead->parity = !ahead->parity;
+}
+
 /* The rows have left the CPU cache by now. What the hand-over needs of them is loaded while the list is walked. */
-void rows_sort_ahead(const struct rows *rows, const struct rows_ahead *ahead, struct row **sorted)
+void rows_sort_sealed(const struct rows_ahead *ahead, struct row **sorted)
 {
 	size_t count = 0;
-	LIST_EACH_SAFE(link, &ahead->rows)
+	LIST_EACH_SAFE(link, &ahead->sealed)
 	{
 		struct row *row = sorted[count++] = LIST_ENTRY(link, struct row, link);
 		prefetch(row->key, CACHE_LINE_SIZE);
 		if (row->value)
 			prefetch(row->value, is_never_read(row) ? CACHE_LINE_SIZE : ROW_SIZE_EXPECTED / 2);
-		if (is_never_read(row))
-			prefetch(&rows->buckets[row->hash & rows->bucket_mask], sizeof(struct row *));
 	}
-	assert(count == ahead->count);
+	assert(count == ahead->sealed_count);
 	qsort(sorted, count, sizeof(struct row *), by_key);
 }
 
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead)
 {
-	for (struct list *link; (link = list_pop_front(&ahead->rows));) {
+	LIST_EACH_SAFE(link, &ahead->sealed)
+	{
+		const struct row *row = LIST_ENTRY(link, struct row, link);
+		if (is_never_read(row))
+			prefetch(&rows->buckets[row->hash & rows->bucket_mask], sizeof(struct row *));
+	}
+	for (struct list *link; (link = list_pop_front(&ahead->sealed));) {
 		struct row *row = LIST_ENTRY(link, struct row, link);
+		if (row->replaced) {
+			row_free(row);
+			continue;
+		}
 		may_go(rows, row);
 		/* A bulk deletion would fill the cache with tiny rows, far more of them than it has buckets. */
 		if (!row->value || row_size(row) > rows->size_max / KEPT_PART || is_never_read(row))
 			forget(rows, place_of_row(rows, row));
 	}
-	ahead->count = 0;
-	ahead->size = 0;
+	ahead->size -= ahead->sealed_size;
+	ahead->sealed_count = ahead->sealed_size = 0;
 	make_room(rows);
 }
 

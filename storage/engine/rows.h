@@ -21,6 +21,8 @@ struct row {
 	uint64_t hash, owner;
 	struct buffer *value; /* NULL: there is no such row */
 	bool ahead, asked;
+	bool parity;   /* If it is ahead: its engine's parity when it was written. They differ once it is sealed. */
+	bool replaced; /* It is sealed, and a newer row has taken its place in the bucket. */
 	uint32_t key_size;
 	uint8_t key[]; /* with the space's tag */
 };
@@ -39,6 +41,12 @@ struct rows_ahead { /* what RocksDB does not have yet, of one engine */
 	struct list rows;
 	uint64_t count, written; /* written: how many ever were */
 	_Atomic uint64_t size;	 /* bytes; read without the lock too */
+
+	/* Rows on their way to RocksDB. Their links, keys and values do not change. Included in `size`, not in `count`.
+	 */
+	struct list sealed;
+	uint64_t sealed_count, sealed_size;
+	bool parity; /* Flips with each rows_seal(). */
 };
 
 bool rows_init(struct rows *rows, uint64_t size_max, uint64_t seed) MUST; /* false: no memory */
@@ -48,15 +56,18 @@ void rows_deinit(struct rows *rows);					  /* all `ahead` are dropped */
 struct row *row_new(uint8_t tag, struct bytes key, struct buffer *value) MUST;
 void row_free(struct row *row);
 
+/* Fills `sorted` with the sealed rows in key order. Needs no lock. */
+void rows_sort_sealed(const struct rows_ahead *ahead, struct row **sorted);
+
 /* --- under the lock --- */
 
 /* Nothing is known of the engine from here on. What it had ahead is lost. */
 void rows_begin(struct rows *rows, struct rows_ahead *ahead);
 /* Takes all rows of the list over, in its order; each is the newest word on its key. */
 void rows_put(struct rows *rows, struct rows_ahead *ahead, struct list *batch);
-/* Fills `sorted`, which has room for ahead->count rows, in key order. */
-void rows_sort_ahead(const struct rows *rows, const struct rows_ahead *ahead, struct row **sorted);
-/* All that is ahead was handed over. */
+/* Seals all rows that are ahead. None may be sealed already. */
+void rows_seal(struct rows_ahead *ahead);
+/* The sealed rows were handed over. */
 void rows_handed_over(struct rows *rows, struct rows_ahead *ahead);
 /* Takes over what was read of RocksDB when so many were `written`: what came since may have changed it. */
 void rows_keep(struct rows *rows, const struct rows_ahead *ahead, struct row *row, uint64_t written);

@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "storage/disk.h"
 #include "storage/engine/engine_checkpoint.h"
+#include "storage/engine/engine_writer.h"
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_snapshot.h"
 
@@ -511,6 +512,13 @@ enum status engine_shared_open(const struct engine_options *options, struct engi
 	shared->generation = shared->shelf->generation;
 	shared->write_buffer_size = WRITE_BUFFER_SIZE; /* small, as the load is: so that flushes are many */
 	*out = shared;
+	return STATUS_OK;
+}
+
+/* The model applies rows at once. */
+enum status engine_writer_start(struct engine_shared *shared)
+{
+	(void)shared;
 	return STATUS_OK;
 }
 

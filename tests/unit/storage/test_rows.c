@@ -20,6 +20,8 @@ static struct prng prng;
 static struct owner {
 	struct rows_ahead ahead;
 	uint32_t last[KEYS], below[KEYS];
+	uint32_t sealed[KEYS]; /* `last` at the time of rows_seal(). */
+	bool in_transit;
 	uint64_t read_at; /* a read of `read_key` from below that is under way since so many writes */
 	uint32_t read_key, read_value;
 	bool reading;
@@ -59,10 +61,17 @@ static uint32_t find(const struct owner *owner, uint32_t key)
 	return value;
 }
 
+/* Calls alternate between sealing the rows and writing them. */
 static void hand_over(struct owner *owner)
 {
 	assert_true(owner->ahead.count <= KEYS);
-	LIST_EACH_SAFE(link, &owner->ahead.rows)
+	owner->in_transit = !owner->in_transit;
+	if (owner->in_transit) {
+		rows_seal(&owner->ahead);
+		memcpy(owner->sealed, owner->last, sizeof(owner->last));
+		return;
+	}
+	LIST_EACH_SAFE(link, &owner->ahead.sealed)
 	{
 		const struct row *row = LIST_ENTRY(link, struct row, link);
 		uint32_t key, value = 0;
@@ -72,7 +81,7 @@ static void hand_over(struct owner *owner)
 		owner->below[key] = value;
 	}
 	rows_handed_over(&rows, &owner->ahead);
-	assert_memory_equal(owner->below, owner->last, sizeof(owner->last));
+	assert_memory_equal(owner->below, owner->sealed, sizeof(owner->last));
 	assert_true(rows.size <= rows.size_max);
 }
 
@@ -119,7 +128,7 @@ static void step(struct owner *owner)
 			break;
 		rows_begin(&rows, &owner->ahead);
 		memcpy(owner->last, owner->below, sizeof(owner->last));
-		owner->reading = false;
+		owner->reading = owner->in_transit = false;
 		break;
 	default:
 		break;
