@@ -293,7 +293,13 @@ void rows_invalidate(struct rows *rows, struct rows_ahead *ahead, const struct b
 
 bool rows_find(struct rows *rows, const struct rows_ahead *ahead, struct bytes tagged, struct buffer **value)
 {
-	struct row *row = *place_of(rows, ahead->owner, hash_of(rows, ahead->owner, tagged), tagged);
+	const uint64_t hash = hash_of(rows, ahead->owner, tagged);
+	const struct row *likely = rows->buckets[hash & rows->bucket_mask];
+	if (likely) { /* The row's key and the start of its value would each be one more cache miss in a series. */
+		prefetch(likely->key, tagged.size);
+		prefetch(likely->value, ROW_SIZE_EXPECTED - CACHE_LINE_SIZE);
+	}
+	struct row *row = *place_of(rows, ahead->owner, hash, tagged);
 	if (!row)
 		return false;
 	row->asked = true;
