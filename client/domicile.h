@@ -154,7 +154,7 @@ DOM_MUST dom_upload *dom_upload_new(dom_client *client, dom_bytes key, const dom
 /* Before the first write: the upload fails with DOM_CONFLICT unless the key has this version (0: absent) at the commit.
  */
 DOM_API void dom_upload_expect(dom_upload *upload, uint64_t version);
-/* Before the first write: the cluster discards an upload that sends no chunk (256 KiB) for this long, and its next call
+/* Before the first write: the cluster discards an upload that sends no chunk (64 KiB) for this long, and its next call
  * ends with DOM_CANCELLED. 0: 10 minutes; at most 24 hours. */
 DOM_API void dom_upload_set_idle_timeout(dom_upload *upload, uint32_t timeout_ms);
 /* Appends a copy of `data`. The call ends when more may be written. After a failure the upload can only be aborted. */

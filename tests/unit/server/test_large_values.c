@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "client/client_internal.h"
 #include "client/restore.h"
 #include "policy/subject.h"
 #include "server/daemon/own_client.h"
@@ -508,6 +509,39 @@ static void test_a_download_checks_chunks_and_their_sum(void **state)
 	assert_int_equal(read_all("damaged"), DOM_INVALID);
 }
 
+static bool chunk_yields(const struct upload *upload)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	const struct large_key chunk = { upload->ids.key, LARGE_ROW_CHUNK, upload->ids.id, 0 };
+	dom_options options = DOM_OPTIONS;
+
+	options.read = DOM_NEAREST;
+	dom_call *call = wait_for(
+		call_submit(client_call(client(), OPERATION_GET, large_key_encode(&chunk, key), none, none, &options)));
+	const bool yields = dom_call_more(call);
+	assert_int_equal(dom_call_status(call), DOM_OK);
+	dom_call_free(call);
+	return yields;
+}
+
+static void test_a_transfer_is_asked_to_yield_only_to_other_traffic(void **state)
+{
+	enum { BURST = 100000 }; /* More than a slow machine could be sent in time. */
+	const struct upload upload = put_large("yield", 0);
+	uint64_t *const counts[] = { &server->node->requests, &driver_upload_tracker(shard()->driver)->key_writes };
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
+		const uint64_t before = *counts[i];
+
+		assert_int_equal(put("k"), DOM_OK);
+		assert_true(*counts[i] > before);
+		*counts[i] += BURST;
+		UNTIL(chunk_yields(&upload));
+		UNTIL(!chunk_yields(&upload));
+	}
+}
+
 static void test_an_old_client_gets_an_error(void **state)
 {
 	struct guest guest = { .quiet = true };
@@ -548,6 +582,7 @@ int main(void)
 		cmocka_unit_test(test_an_upload_cannot_commit_during_an_erasure),
 		cmocka_unit_test(test_a_client_cannot_bypass_the_steps),
 		cmocka_unit_test(test_a_download_checks_chunks_and_their_sum),
+		cmocka_unit_test(test_a_transfer_is_asked_to_yield_only_to_other_traffic),
 		cmocka_unit_test(test_an_old_client_gets_an_error),
 		cmocka_unit_test(test_a_restarted_node_finds_the_uploads),
 	};
