@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "storage/engine/flush_pacer.h"
+#include "storage/engine/engine_pacer.h"
 
 enum {
 	FLUSH_CHUNK_BYTES_MIN = 2 << 20, /* Fewer are not worth a file. */

@@ -5,7 +5,7 @@
  *   rows.c             rows in memory, in front of RocksDB
  *   engine_writer.c    moves those rows to RocksDB, on a thread
  *   engine_bulk.c      batches that bypass those rows
- *   engine_blobs.c     keeps the chunks of large values in blob files; flush_pacer.c paces their writing
+ *   engine_blobs.c     keeps the chunks of large values in blob files; engine_pacer.c paces their writing
  *   engine_flush.c     when and how memtables go to the disk, and what happens when it is full
  *   engine_compact.c   what was deleted leaves the disk, and what is left of an engine that was removed
  *   engine_obsolete.c  finds and compacts the ranges that hold deleted or overwritten rows

@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include "client/client_internal.h"
 #include "client/restore.h"
 #include "policy/subject.h"
 #include "server/daemon/own_client.h"
@@ -513,11 +512,8 @@ static bool chunk_yields(const struct upload *upload)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	const struct large_key chunk = { upload->ids.key, LARGE_ROW_CHUNK, upload->ids.id, 0 };
-	dom_options options = DOM_OPTIONS;
-
-	options.read = DOM_NEAREST;
-	dom_call *call = wait_for(
-		call_submit(client_call(client(), OPERATION_GET, large_key_encode(&chunk, key), none, none, &options)));
+	const struct restore_call request = { .operation = OPERATION_GET, .key = large_key_encode(&chunk, key) };
+	dom_call *call = wait_for(client_restore_call(client(), &request));
 	const bool yields = dom_call_more(call);
 	assert_int_equal(dom_call_status(call), DOM_OK);
 	dom_call_free(call);

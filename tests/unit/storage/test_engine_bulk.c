@@ -14,7 +14,7 @@
 #include "base/large_key.h"
 #include "base/prng.h"
 #include "storage/engine/engine_internal.h"
-#include "storage/engine/flush_pacer.h"
+#include "storage/engine/engine_pacer.h"
 
 enum { KEYS = 100, ID = 1, TEXT_SIZE = 32 };
 

@@ -1,9 +1,9 @@
-/* See flush_pacer.h. RocksDB's C API has only a rate limiter with a fixed rate for all files, and no callback from a
+/* See engine_pacer.h. RocksDB's C API has only a rate limiter with a fixed rate for all files, and no callback from a
  * flush. But with bytes_per_sync, the writing thread calls sync_file_range() at regular intervals. This file defines
  * that function, so the dynamic linker binds RocksDB's calls to it, and makes the thread wait there. If RocksDB does
  * not call it, as on ZFS, flushes run at full speed. */
 #define _GNU_SOURCE /* sync_file_range, RTLD_NEXT */
-#include "storage/engine/flush_pacer.h"
+#include "storage/engine/engine_pacer.h"
 
 #include <dlfcn.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Spreads the writing of a flush's blob file over a given time, so that the journal's syncs never queue behind
  * megabytes of it. Any thread. */
-#ifndef DOMICILE_STORAGE_ENGINE_FLUSH_PACER_H
-#define DOMICILE_STORAGE_ENGINE_FLUSH_PACER_H
+#ifndef DOMICILE_STORAGE_ENGINE_PACER_H
+#define DOMICILE_STORAGE_ENGINE_PACER_H
 
 #include <stdatomic.h>
 #include <stdint.h>
