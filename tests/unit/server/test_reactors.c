@@ -232,11 +232,14 @@ static void pipelined_large_reads_wait_for_the_client(void **state)
 
 static void closed_connections_return_their_memory(void **state)
 {
+	static const uint8_t padding[8 << 10]; /* A small message would leave no buffer behind. */
+	struct message ping = ping_of(0);
 	struct guest guest;
 
 	(void)state;
 	connect_client(&guest);
-	assert_int_equal(ask(&guest, ping_of(0)).status, STATUS_OK);
+	ping.ask.value = bytes_of(padding, sizeof(padding));
+	assert_int_equal(ask(&guest, ping).status, STATUS_OK);
 	assert_true(listener_load(server->listener).clients > 0);
 	send_request(&guest, (struct message){ .kind = MESSAGE_HELLO, .hello.features = feature_range_own });
 	UNTIL(guest.closed); /* A second HELLO is refused by the main loop. */
