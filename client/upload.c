@@ -293,6 +293,7 @@ static bool begin(struct dom_upload *upload, struct dom_call *call)
 	upload->manifest.upload = upload->ids.id;
 	upload->manifest.chunk_size = LARGE_CHUNK_SIZE;
 	upload->phase = PHASE_BEGINNING;
+	upload->stream.pace.writes = true;
 	return stream_push(&upload->stream, call, begin_request(upload));
 }
 

@@ -1,6 +1,6 @@
 /* See stream_pace.h. Chunks share event loops, links and the journal with small requests, so the window is only as
  * large as the network's delay requires. Near the nodes, a request's latency is mostly their work, so a transfer that
- * shares them leaves them free for most of the time. */
+ * shares them leaves them free for at least half of the time. */
 #include "client/routing/stream_pace.h"
 
 enum {
@@ -9,9 +9,10 @@ enum {
 	CHUNK_GAP_NS = MS_NS / 2, /* The window grows by at most one chunk for this much delay, which is 125 MiB/s. */
 	QUEUEING_SHARE = 4,	  /* A request that takes up to a quarter longer than the fastest has not queued. */
 	NEAR_NS = 10 * MS_NS,	  /* Above this latency, a request mostly travels. */
-	YIELD_PERIOD = 3,	  /* A transfer that yields sends a chunk every so many latencies, */
+	READ_PERIOD = 3,	  /* A download that yields requests a chunk every so many latencies. */
+	WRITE_PERIOD = 2,	  /* An upload's is lower, since it spends part of its latency waiting for disks. */
 	PAUSE_MAX_NS = 20 * MS_NS,
-	TIMER_SLACK_NS = 4 * MS_NS, /* and makes up for a timer that was late by this much. */
+	TIMER_SLACK_NS = 4 * MS_NS, /* The next pause makes up for a timer that was late by this much. */
 };
 
 void stream_pace_init(struct stream_pace *pace)
@@ -23,7 +24,7 @@ static void yield(struct stream_pace *pace, uint64_t sent_ns, uint64_t now_ns)
 {
 	const uint64_t due_ns =
 		pace->resume_ns + TIMER_SLACK_NS >= sent_ns && pace->resume_ns <= sent_ns ? pace->resume_ns : sent_ns;
-	const uint64_t next_ns = due_ns + YIELD_PERIOD * (now_ns - sent_ns);
+	const uint64_t next_ns = due_ns + (pace->writes ? WRITE_PERIOD : READ_PERIOD) * (now_ns - sent_ns);
 
 	pace->window = 1;
 	pace->resume_ns = next_ns < now_ns + PAUSE_MAX_NS ? next_ns : now_ns + PAUSE_MAX_NS;

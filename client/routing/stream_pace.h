@@ -9,6 +9,7 @@
 enum { STREAM_WINDOW_MAX = 128 }; /* Requests in flight. */
 
 struct stream_pace {
+	bool writes;	     /* It is an upload; set by the caller. */
 	uint32_t window;     /* 1 to STREAM_WINDOW_MAX. */
 	uint64_t fastest_ns; /* The lowest latency of a chunk's request; 0 before the first. */
 	uint64_t shrunk_ns;  /* When the window last shrank because chunks queued. */

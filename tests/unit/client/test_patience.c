@@ -123,7 +123,7 @@ static void test_delays(void **state)
 
 /* Chunks per second of a transfer, once it is steady. The server takes one chunk at a time; timers have ticks of 4 ms.
  */
-static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool shared)
+static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool shared, bool writes)
 {
 	enum { CHUNKS = 4000 };
 	static uint64_t sent_ns[CHUNKS], done_ns[CHUNKS];
@@ -131,6 +131,7 @@ static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool sha
 	uint64_t now_ns = 1000 * MS, free_ns = 0;
 
 	stream_pace_init(&pace);
+	pace.writes = writes;
 	for (uint32_t sent = 0, done = 0; done < CHUNKS;) {
 		if (sent < CHUNKS && sent - done < pace.window && now_ns >= pace.resume_ns) {
 			free_ns = (free_ns > now_ns ? free_ns : now_ns) + service_ns;
@@ -149,12 +150,12 @@ static uint64_t transfer_rate(uint64_t network_ns, uint64_t service_ns, bool sha
 static void test_a_transfer_yields_only_nearby_and_when_asked(void **state)
 {
 	(void)state;
-	assert_in_range(transfer_rate(MS / 10, 2 * MS, false), 490, 500);
-	assert_in_range(transfer_rate(MS / 10, 2 * MS, true), 150, 167);
-	assert_in_range(transfer_rate(MS / 10, MS / 2, true), 500, 667);
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, false, true), 490, 500);
+	assert_in_range(transfer_rate(MS / 10, 2 * MS, true, true), 225, 250);
+	assert_in_range(transfer_rate(MS / 10, MS / 2, true, false), 500, 667);
 	for (int shared = 0; shared <= 1; shared++) {
-		assert_in_range(transfer_rate(70 * MS, 2 * MS, shared), 490, 500); /* The link is full, */
-		assert_true(transfer_rate(70 * MS, MS / 10, shared) > 1700);	   /* or the window. */
+		assert_in_range(transfer_rate(70 * MS, 2 * MS, shared, true), 490, 500); /* The link is full, */
+		assert_true(transfer_rate(70 * MS, MS / 10, shared, true) > 1700);	 /* or the window. */
 	}
 }
 
