@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Four TLS connections check that pipelined reads see the writes before them, until FILE exists or the node closes them.
+"""Four TLS connections check that pipelined reads see earlier writes, until FILE exists or the node closes them.
 
 usage: redis_pipelines.py URL FILE. It prints "running" once each has had replies, and "closed" if the node closed it.
 REDISCLI_AUTH may hold "USER PASSWORD"."""
@@ -58,7 +58,7 @@ def check_pipelines(number):
         rounds += 1
         if rounds == 3:
             os.write(1, b"running\n")
-        time.sleep(0.02)
+        time.sleep(0.05)
 
 
 def run(number):
