@@ -337,6 +337,7 @@ void driver_read_end(struct driver *driver);
 void driver_fresh(struct driver *driver, uint64_t asked_ns);
 
 /* group_driver_log.c */
+bool driver_journal_overloaded(const struct driver *driver);
 bool driver_journal_busy(const struct driver *driver);
 bool driver_append_busy(const struct driver *driver, const struct message_append *append);
 enum status driver_log_clear(struct driver *driver) MUST;

@@ -14,7 +14,7 @@
 
 /* Nothing more is begun while the journal has no room: a write that the group has ordered cannot be refused any more.
  * What one event can append is far below the margin that is left. */
-static bool journal_overloaded(const struct driver *driver)
+bool driver_journal_overloaded(const struct driver *driver)
 {
 	struct journal_stats stats;
 	journal_stats(driver->options.journal, &stats);
@@ -23,7 +23,7 @@ static bool journal_overloaded(const struct driver *driver)
 
 bool driver_journal_busy(const struct driver *driver)
 {
-	return journal_full(driver->options.journal) || journal_overloaded(driver);
+	return journal_full(driver->options.journal) || driver_journal_overloaded(driver);
 }
 
 /* Of a leader's entries. With a full disk a new leader's no-op is taken into the journal's reserve, and what stands
@@ -37,7 +37,7 @@ bool driver_append_busy(const struct driver *driver, const struct message_append
 	for (uint64_t index = append->first; index <= append->last; index++)
 		bodies += append->bodies[index - append->first].size;
 	size = bodies + (append->last - append->first + 1) * RECORD_BYTES;
-	if (journal_overloaded(driver) || (bodies > 0 && engine_full(driver->engine)))
+	if (driver_journal_overloaded(driver) || (bodies > 0 && engine_full(driver->engine)))
 		return true;
 	return journal_full(driver->options.journal) && size > (bodies > 0 ? room / 2 : room);
 }

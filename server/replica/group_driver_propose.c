@@ -255,6 +255,11 @@ static bool propose_some(struct driver *driver, struct node_time time)
 	uint32_t count = driver_awaits_leader(driver) ? 0 : proposals_fit(driver, room);
 	if (count == 0)
 		return false;
+	/* Writes that waited, for a lock or a leader, were admitted long ago and may all arrive here at once. */
+	if (driver_journal_overloaded(driver)) {
+		proposals_refused(driver, count, STATUS_BUSY, driver->leader);
+		return true;
+	}
 	enum status refusal;
 	count = markers_screen(driver, count, time, &refusal);
 	if (refusal != STATUS_OK)

@@ -86,6 +86,7 @@ struct intents {
 	/* The rest is local, and outlives the table when the state is reloaded. */
 	struct lock_waiter *waiters;
 	size_t waiter_count, waiter_capacity;
+	uint64_t waiting_bytes; /* Of the waiting writes; at most `tail_size_max` plus one write. */
 	uint64_t wait_until_ns; /* The earliest `until_ns`; valid while there are waiters. */
 	bool released;		/* Locks or records were dropped since the waiters were last checked. */
 	uint32_t maintaining;	/* Undecided proposals with TOKEN_TXN_MAINTAIN, */

@@ -41,8 +41,14 @@ bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, 
 	return false;
 }
 
-static bool add_waiter(struct intents *intents, const struct lock_waiter *waiter)
+/* Waiting writes have their own limit. Under the replica's, they could keep out the entry that releases them. */
+static bool add_waiter(struct driver *driver, const struct lock_waiter *waiter)
 {
+	struct intents *intents = &driver->intents;
+	const struct buffer *body = waiter->write.body;
+
+	if (body != NULL && intents->waiting_bytes >= driver->options.tail_size_max)
+		return false;
 	if (intents->waiter_count == intents->waiter_capacity) {
 		const size_t capacity = intents->waiter_capacity > 0 ? 2 * intents->waiter_capacity : 16;
 		struct lock_waiter *grown = realloc(intents->waiters, capacity * sizeof(*grown));
@@ -55,12 +61,13 @@ static bool add_waiter(struct intents *intents, const struct lock_waiter *waiter
 	if (intents->waiter_count == 0 || waiter->until_ns < intents->wait_until_ns)
 		intents->wait_until_ns = waiter->until_ns;
 	intents->waiters[intents->waiter_count++] = *waiter;
+	intents->waiting_bytes += body != NULL ? body->size : 0;
 	return true;
 }
 
 bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_ns)
 {
-	return add_waiter(&driver->intents, &(struct lock_waiter){ .write.token = token, .until_ns = until_ns });
+	return add_waiter(driver, &(struct lock_waiter){ .write.token = token, .until_ns = until_ns });
 }
 
 /* A write that the leader took itself may have a version floor, which only that leader knows. */
@@ -73,7 +80,7 @@ bool intents_park(struct driver *driver, const struct waiter *waiter, const stru
 		.key_hash = entry->key_hash,
 		.until_ns = driver->now_ns + (uint64_t)LOCK_WAIT_MS * 1000000 };
 
-	if (!add_waiter(&driver->intents, &parked))
+	if (!add_waiter(driver, &parked))
 		return false;
 	buffer_ref(body);
 	return true;
@@ -91,11 +98,11 @@ bool intents_hold_write(
 	const struct driver_owner *owner = driver->owner;
 
 	return owner->holds_write != NULL && owner->holds_write(owner->arg, command, driver->now_ns) &&
-	       add_waiter(&driver->intents, &(struct lock_waiter){ .write = { .body = body, .token = token },
-						    .key_hash = key_hash,
-						    .until_ns = next_hold_check_ns(driver),
-						    .held = true,
-						    .held_since_ns = driver->now_ns });
+	       add_waiter(driver, &(struct lock_waiter){ .write = { .body = body, .token = token },
+					  .key_hash = key_hash,
+					  .until_ns = next_hold_check_ns(driver),
+					  .held = true,
+					  .held_since_ns = driver->now_ns });
 }
 
 static void refuse(struct driver *driver, const struct lock_waiter *waiter, enum status status)
@@ -136,6 +143,7 @@ static struct lock_waiter *take_waiters(struct intents *intents, size_t *count)
 	*count = intents->waiter_count;
 	intents->waiters = NULL;
 	intents->waiter_count = intents->waiter_capacity = 0;
+	intents->waiting_bytes = 0;
 	return waiters;
 }
 
@@ -157,7 +165,7 @@ void intents_wake(struct driver *driver)
 			continue;
 		if (waiter->held)
 			waiter->until_ns = next_hold_check_ns(driver);
-		if (waiter->until_ns <= driver->now_ns || !add_waiter(&driver->intents, waiter))
+		if (waiter->until_ns <= driver->now_ns || !add_waiter(driver, waiter))
 			refuse(driver, waiter, STATUS_LOCKED);
 	}
 	free(waiters);

@@ -64,6 +64,7 @@ struct cluster {
 	struct driver_owner owners[NODES + 1];
 	uint64_t unanswered;			 /* the node that hears no answer to its appends; 0: none */
 	bool recovery_enabled, accept_data_loss; /* For replicas opened from now on. */
+	uint64_t tail_size_max;			 /* 0: 8 MiB. */
 	uint64_t retained_min;			 /* See struct snapshot_options. */
 };
 
@@ -250,7 +251,7 @@ static inline struct driver_options node_options_of(struct test_node *node, uint
 		.retransmit_us = 100000,
 		.drift_ppm = 10000,
 		.inflight_max = 1024,
-		.tail_size_max = 8 << 20,
+		.tail_size_max = node->cluster->tail_size_max ? node->cluster->tail_size_max : 8 << 20,
 		.snapshots = { &node->snapshots, 16 << 20, node->cluster->retained_min },
 		.recovery_enabled = node->cluster->recovery_enabled,
 		.accept_data_loss = node->cluster->accept_data_loss,

@@ -293,6 +293,73 @@ static void test_writes_wait_for_locks(void **state)
 	assert_true(version_of("a") > version);
 }
 
+static bool holding;
+
+static bool holds_write(void *arg, const struct command *command, uint64_t since_ns)
+{
+	(void)arg;
+	(void)command;
+	(void)since_ns;
+	return holding;
+}
+
+/* Sends `count` puts of 1 MiB while writes are held, and returns the first token. */
+static uint64_t hold_large_puts(unsigned count)
+{
+	static char value[1 << 20];
+	const uint64_t node = leader(), first = cluster.token + 1;
+	const struct command large = {
+		.kind = COMMAND_PUT, .key = bytes_text("a"), .value = bytes_of(value, sizeof(value))
+	};
+
+	holding = true;
+	cluster.owners[node].holds_write = holds_write;
+	for (unsigned i = 0; i < count; i++) {
+		const struct command write = by(large, 100 + i, 1, false);
+
+		assert_int_equal(propose(&cluster, node, &write), first + i);
+	}
+	cluster_run(&cluster, 50);
+	return first;
+}
+
+static void test_waiting_writes_are_bounded(void **state)
+{
+	(void)state;
+	const uint64_t first = hold_large_puts(10);
+
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(cluster.answers[first + i].done, i >= 8);
+	holding = false;
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(await(&cluster, first + i)->outcome.status, STATUS_OK);
+}
+
+static void test_released_writes_do_not_overflow_the_journal(void **state)
+{
+	(void)state;
+	enum { COUNT = 70 };
+	unsigned written = 0;
+
+	cluster.tail_size_max = 128 << 20;
+	for (uint64_t id = 1; id <= 3; id++) {
+		node_stop(&cluster.nodes[id], true);
+		node_start(&cluster.nodes[id]);
+	}
+	const uint64_t node = leader(), first = hold_large_puts(COUNT);
+	cluster.nodes[node].cut = true; /* Spares the followers' disks. */
+	holding = false;
+	cluster_run(&cluster, 20);
+	assert_int_equal(cluster.nodes[node].fatal, STATUS_OK);
+	for (unsigned i = 0; i < COUNT; i++) {
+		if (cluster.answers[first + i].done)
+			assert_int_equal(cluster.answers[first + i].outcome.status, STATUS_BUSY);
+		else
+			written++;
+	}
+	assert_in_range(written, 1, COUNT / 2);
+}
+
 static void test_waits_end(void **state)
 {
 	(void)state;
@@ -714,6 +781,8 @@ int main(void)
 		TEST(test_a_piece_is_prepared_only_in_its_listed_shard),
 		TEST(test_a_refused_retry_stops_the_first_copy),
 		TEST(test_writes_wait_for_locks),
+		TEST(test_waiting_writes_are_bounded),
+		TEST(test_released_writes_do_not_overflow_the_journal),
 		TEST(test_waits_end),
 		TEST(test_only_an_older_transaction_waits),
 		TEST(test_a_reader_locks_behind_intents_and_never_commits),
