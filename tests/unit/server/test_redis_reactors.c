@@ -168,6 +168,16 @@ static void redis_pipelines_keep_their_order(void **state)
 	close(fd);
 }
 
+/* Returns when the reactor is reading the command, without running the main loop. */
+static void send_to_reactor_only(int fd, const struct redis_relay *relay, const char *script)
+{
+	const uint64_t active_ns = relay->active_ns;
+
+	redis_send(fd, script);
+	while (relay->active_ns == active_ns)
+		sched_yield();
+}
+
 /* A reply that says the connection is idle crosses a MULTI on its way to the main loop. */
 static void an_outdated_idle_state_is_ignored(void **state)
 {
@@ -176,15 +186,13 @@ static void an_outdated_idle_state_is_ignored(void **state)
 	(void)state;
 	UNTIL(reactor_answers(fd, "GET k", "$1|v|") && server->redis->caller_count == 1);
 	struct caller *caller = LIST_ENTRY(server->redis->callers.next, struct caller, of_redis);
-	const uint64_t active_ns = caller->relay->active_ns;
-	redis_send(fd, "MULTI");
-	while (caller->relay->active_ns == active_ns)
-		sched_yield();
+	send_to_reactor_only(fd, caller->relay, "MULTI");
 	write_state(&caller->output, "late");
 	assert_true(relay_flush(caller->relay));
 	mailbox_flush(server->reactors->at[caller->relay->worker->number].redis_to_reactor);
-	redis_expect(fd, "", "+late|+OK|");
-	redis_expect(fd, "GET k", "+QUEUED|");
+	assert_int_equal(poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 20000), 1);
+	send_to_reactor_only(fd, caller->relay, "GET k");
+	redis_expect(fd, "", "+late|+OK|+QUEUED|");
 	close(fd);
 }
 
