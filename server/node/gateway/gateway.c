@@ -302,6 +302,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			"the shard is moving to places that its policy allows; retry after the move");
 		return;
 	}
+	const bool yields = sharing_note(node, hosted, ask); /* A refused chunk is not other traffic either. */
 	if (ask->operation == OPERATION_TXN && !driver_takes_chunks(hosted->driver) &&
 		large_txn_has_chunk(ask->value)) {
 		gateway_busy(node, connection, message->request, BUSY_MEMORY,
@@ -340,7 +341,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
 	pending->trace = ask->trace;
 	pending->restore_version = ask->restore_version;
-	pending->yields = sharing_note(node, hosted, ask);
+	pending->yields = yields;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
