@@ -55,7 +55,8 @@ LIBS_bench   := -lm $(call PKG,zlib)
 CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-config --cflags lua5.1 2>/dev/null))
 # RocksDB's version header is C++, so the version comes from pkg-config.
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
-	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0)
+	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0) \
+	-DROCKSDB_LEAKS_BLOBS=$(shell pkg-config --exists 'rocksdb >= 9.4' 'rocksdb < 9.7.4' && echo 1 || echo 0)
 
 # --- folders ---------------------------------------------------------------------------------
 FOLDERS := base wire policy view config replication storage server client http redis

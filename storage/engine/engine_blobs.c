@@ -15,6 +15,12 @@ enum {
 	RELOCATION_STEP = 256 << 20, /* Bytes of blob files that one compaction copies before it deletes them. */
 };
 
+/* RocksDB 9.4 to 9.7.3 keeps deleted blob files open (facebook/rocksdb#13066), so an erasure would not free them. */
+bool engine_blobs_supported(void)
+{
+	return !ROCKSDB_LEAKS_BLOBS;
+}
+
 /* A failure leaves the options as they were or only fails to record them, and neither harms the data. */
 static bool set_options(struct engine *engine, int count, const char *const names[], const char *const values[])
 {
@@ -36,6 +42,13 @@ static uint64_t property(const struct engine *engine, const char *name)
 uint64_t engine_blobs_size(const struct engine *engine)
 {
 	return property(engine, "rocksdb.live-blob-file-size");
+}
+
+uint64_t engine_blobs_share(const struct engine *engine, uint64_t table_bytes)
+{
+	const uint64_t tables = property(engine, "rocksdb.live-sst-files-size");
+
+	return tables == 0 ? 0 : (uint64_t)((double)engine_blobs_size(engine) * (double)table_bytes / (double)tables);
 }
 
 uint64_t engine_blobs_garbage(const struct engine *engine)
@@ -73,7 +86,7 @@ static void add_flush_threads(struct engine_shared *shared, unsigned paced)
 void engine_blobs_flush(struct engine *engine, char **message)
 {
 	struct engine_blobs *blobs = &engine->blobs;
-	const bool wanted = blobs->flushing >= FLUSH_CHUNK_BYTES_MIN;
+	const bool wanted = engine_blobs_supported() && blobs->flushing >= FLUSH_CHUNK_BYTES_MIN;
 	const uint64_t duration_ns = blobs->filled_ns / 4 * 3; /* It ends before the next one is due. */
 	char path[ENGINE_PATH_MAX];
 
@@ -171,11 +184,19 @@ static enum status relocate_oldest(struct engine *engine, const struct census *c
 {
 	static const char *const names[] = { "enable_blob_garbage_collection", "blob_garbage_collection_age_cutoff",
 		"enable_blob_files" };
-	const double share = (double)RELOCATION_STEP / (double)(census->size + 1) + 1 / (double)census->count;
+	struct census step = *census;
 	char cutoff[16];
 
 	if (!engine_room_to_compact(engine))
 		return STATUS_NO_SPACE;
+	while (step.size > RELOCATION_STEP && step.count > 1) { /* Files differ in size. */
+		const enum status status =
+			take_census(engine, step.oldest + (step.newest - step.oldest) / 2 + 1, &step);
+
+		if (status != STATUS_OK)
+			return status;
+	}
+	const double share = ((double)step.count + 0.5) / (double)census->count; /* RocksDB rounds the count down. */
 	snprintf(cutoff, sizeof(cutoff), "%.6f", share < 1 ? share : 1);
 	if (!set_options(engine, 3, names, (const char *[]){ "true", cutoff, "true" }))
 		return STATUS_BUSY;

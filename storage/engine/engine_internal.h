@@ -142,7 +142,10 @@ void engine_deletions_flushed(struct engine *engine);
 void engine_deletions_compacted(struct engine *engine);
 /* Rewrites the tables that overlap the range, down to the last level. Empty bounds with NULL data are open. */
 void engine_compact_range(struct engine *engine, struct bytes first, struct bytes last);
-uint64_t engine_blobs_size(const struct engine *engine);    /* Bytes of the live blob files. */
+bool engine_blobs_supported(void);			 /* If not, chunks stay in tables. */
+uint64_t engine_blobs_size(const struct engine *engine); /* Bytes of the live blob files. */
+/* Estimates the blob bytes behind so many bytes of tables. RocksDB cannot size blobs by key range. */
+uint64_t engine_blobs_share(const struct engine *engine, uint64_t table_bytes);
 uint64_t engine_blobs_garbage(const struct engine *engine); /* Bytes in them that no table refers to any more. */
 /* CORRUPT: a live blob file is missing or truncated. RocksDB checks only its tables when it opens. */
 enum status engine_blobs_check_present(const struct engine *engine) MUST;

@@ -132,9 +132,11 @@ uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct by
 		return 0;
 	const char *first = bounds->first.data, *end = bounds->end.data;
 	pthread_rwlock_rdlock(&engine->swap);
-	if (engine_usable(engine) == STATUS_OK)
+	if (engine_usable(engine) == STATUS_OK) {
 		rocksdb_approximate_sizes(
 			engine->db, 1, &first, &bounds->first.size, &end, &bounds->end.size, &size, &message);
+		size += engine_blobs_share(engine, size);
+	}
 	pthread_rwlock_unlock(&engine->swap);
 	rocksdb_free(message);
 	free(bounds);

@@ -221,6 +221,8 @@ static void flush_chunks(uint32_t first, uint32_t count)
 {
 	uint64_t flushed;
 
+	if (!engine_blobs_supported())
+		skip();
 	apply_chunks(first, count, false);
 	assert_int_equal(engine_flush(engine, &flushed), STATUS_OK);
 }
@@ -287,6 +289,16 @@ static void test_only_a_flush_of_many_chunks_writes_a_blob_file(void **state)
 	assert_int_equal(engine_get_cached(engine, ENGINE_SPACE_KEYS, chunk_key(1), &row), STATUS_BUSY);
 	check_chunk(1);
 	assert_int_equal(engine_verify(engine), STATUS_OK);
+}
+
+static void test_the_size_of_a_range_includes_blobs(void **state)
+{
+	(void)state;
+	for (uint64_t key = 0; key < 5000; key++) /* RocksDB sizes a range in whole blocks. */
+		write_key(key, key + 1);
+	flush_chunks(0, FILE_CHUNKS);
+	assert_in_range(engine_size_after(engine, bytes_of(NULL, 0), bytes_of(NULL, 0)),
+		(uint64_t)FILE_CHUNKS * CHUNK_SIZE / 4, engine_size(engine));
 }
 
 static void test_erasure_covers_blob_files(void **state)
@@ -357,6 +369,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_read_from_before_the_batch_is_not_cached, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_bulk_rows_stay_out_of_the_cache, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_only_a_flush_of_many_chunks_writes_a_blob_file, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_the_size_of_a_range_includes_blobs, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_erasure_covers_blob_files, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_erasure_waits_for_a_blob_file_that_is_still_read, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_engine_without_its_blob_file_is_corrupt, setup, teardown),
