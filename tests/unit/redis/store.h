@@ -549,6 +549,20 @@ void client_embed_count_refusal(dom_client *client, enum client_refusal refusal)
 	(void)client, (void)refusal;
 }
 
+/* Only reactors need these two, and the tests have none. */
+uint64_t client_embed_session_epoch(const dom_client *client, dom_session *session)
+{
+	(void)client, (void)session;
+	fail();
+	return 0;
+}
+
+void client_embed_session_advance(dom_session *session, uint64_t shard, uint64_t index)
+{
+	(void)session, (void)shard, (void)index;
+	fail();
+}
+
 uint32_t client_embed_copies(const dom_call *call)
 {
 	return call->status == DOM_UNKNOWN_OUTCOME ? 0 : store.copies;
