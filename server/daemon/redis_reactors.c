@@ -30,9 +30,11 @@ static void count_forwarded(void *arg, uint32_t number)
 	reactor_at(arg, number)->forwarded++;
 }
 
-static bool map_is_applied(void *arg)
+static uint64_t applied_epoch(void *arg)
 {
-	return !((const struct server *)arg)->map_changed;
+	const struct server *server = arg;
+
+	return server->map_changed ? 0 : node_map(server->node)->epoch;
 }
 
 static void drain(void *arg)
@@ -92,7 +94,7 @@ struct relay_host redis_reactors(struct server *server)
 		.base = base,
 		.to_reactor = to_reactor,
 		.count_forwarded = count_forwarded,
-		.map_is_applied = map_is_applied,
+		.applied_epoch = applied_epoch,
 		.drain = drain,
 		.to_main = to_main,
 		.read = read_and_report };

@@ -219,8 +219,7 @@ static uint32_t kill_victims(struct caller *caller, const struct victims *victim
 			other->ending || (victims->id >= 0 && other->id != (uint64_t)victims->id) ||
 			(victims->address.size > 0 && !bytes_equal(victims->address, bytes_text(other->address))))
 			continue;
-		other->ending = true;
-		redis_dirty(other);
+		caller_end(other);
 		killed++;
 	}
 	return killed;

@@ -66,6 +66,14 @@ void caller_free(struct caller *caller)
 	free(caller);
 }
 
+void caller_end(struct caller *caller)
+{
+	caller->ending = true;
+	if (caller->relay)
+		relay_stop_reads(caller->relay);
+	redis_dirty(caller);
+}
+
 /* --- answers ------------------------------------------------------------------------------------------------- */
 
 static bool is_mget(const struct command *command)
@@ -96,6 +104,8 @@ void caller_settle(struct caller *caller)
 			break;
 		if (request->command) /* answer_now() has counted the others. */
 			error_counts_add_reply(&caller->redis->error_counts, writer_bytes(&request->reply));
+		else
+			caller->prepared -= request->reply.size;
 		if (!request->silent)
 			write_raw(&caller->output, writer_bytes(&request->reply));
 		caller->output.failed = caller->output.failed || request->reply.failed;
@@ -175,6 +185,13 @@ static void count_reply(const struct caller *caller, const struct writer *to, si
 		error_counts_add_reply(&caller->redis->error_counts, bytes_of(data + start, to->size - start));
 }
 
+/* For a request without a command, which only keeps a reply in its place. */
+static void finish_prepared(struct caller *caller, struct request *request)
+{
+	caller->prepared += request->reply.size;
+	request_finish(request);
+}
+
 /* What needs no store: into the output at once, when nothing is before it. */
 static void answer_now(
 	struct caller *caller, const struct command *command, const struct writer *flaw, bool queue, bool silent)
@@ -199,7 +216,7 @@ static void answer_now(
 	if (silent || caller->silence == SILENCE_ALL) /* as it is now: CLIENT REPLY ON is answered */
 		to->size = before;
 	if (request)
-		request_finish(request);
+		finish_prepared(caller, request);
 }
 
 void caller_add_replies(struct caller *caller, struct bytes replies)
@@ -212,7 +229,7 @@ void caller_add_replies(struct caller *caller, struct bytes replies)
 	if (!request)
 		return;
 	write_raw(&request->reply, replies);
-	request_finish(request);
+	finish_prepared(caller, request);
 }
 
 /* A command that only looks at one key, of a client that waits for nothing else: where the node has the key in memory
@@ -330,7 +347,8 @@ static bool take_request(struct caller *caller)
 static bool may_take(const struct caller *caller)
 {
 	return !caller->ending && !caller->busy && !caller->barred && caller->request_count < PIPELINE_MAX &&
-	       !caller_is_held(caller) && !caller->output.failed && !list_linked(&caller->waiting);
+	       caller->prepared < OUTPUT_HELD_MAX && !caller_is_held(caller) && !caller->output.failed &&
+	       !list_linked(&caller->waiting);
 }
 
 /* Most connections are idle, and have no buffer. Those that talk take it from each other: a command costs neither an
@@ -391,7 +409,7 @@ static void count_buffers(struct caller *caller)
 {
 	size_t in = caller->reader.capacity, out = caller->output.capacity;
 	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0) + caller->watched_size;
-	if (caller->relay && !caller->output.failed && !caller->reader.error) /* Else it is about to be freed. */
+	if (caller->relay && !caller->output.failed) /* Else it is about to be freed. */
 		size += relay_memory(caller->relay);
 	caller->redis->buffers += size - caller->buffered;
 	caller->buffered = size;
@@ -456,7 +474,7 @@ void caller_received(struct caller *caller, bool timed_out)
 {
 	count_buffers(caller);
 	make_room(caller->redis);
-	if (!caller->user && (timed_out || clock_boot_ns() - caller->created_ns > (uint64_t)STRANGER_S * 1000000000))
+	if (!caller->user && (timed_out || clock_boot_ns() - caller->logged_out_ns > (uint64_t)STRANGER_S * 1000000000))
 		caller->ending = true;
 	redis_dirty(caller);
 }
@@ -486,13 +504,23 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 	redis_dirty(arg);
 }
 
-/* False: the connection is lost, or it ends and the socket has taken all answers. */
+/* For a client that can get no more replies. True: commands that it has sent are still to be taken. */
+static bool discard_output(struct caller *caller)
+{
+	caller->sent = caller->output.size;
+	output_trim(&caller->output, &caller->sent);
+	return !caller->ending &&
+	       (!reader_is_empty(&caller->reader) || (caller->relay && relay_has_input(caller->relay)));
+}
+
+/* False: the connection is lost and its input used up, or it ends and the socket has taken all answers. */
 static bool flush(struct caller *caller)
 {
 	if (caller->relay)
-		return relay_flush(caller->relay);
-	return socket_send(&caller->socket, &caller->output, &caller->sent) &&
-	       !(caller->ending && caller->request_count == 0 && socket_has_sent_all(&caller->socket, &caller->output));
+		return relay_is_gone(caller->relay) ? discard_output(caller) : relay_flush(caller->relay);
+	if (!socket_send(&caller->socket, &caller->output, &caller->sent))
+		return caller->ended && discard_output(caller);
+	return !(caller->ending && caller->request_count == 0 && socket_has_sent_all(&caller->socket, &caller->output));
 }
 
 void caller_turn(struct caller *caller)
@@ -536,7 +564,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 	caller->redis = redis;
 	caller->socket.fd = fd;
 	caller->id = ++redis->next_id;
-	caller->created_ns = caller->active_ns = clock_boot_ns();
+	caller->created_ns = caller->logged_out_ns = caller->active_ns = clock_boot_ns();
 	text_init(&text, caller->address, sizeof(caller->address));
 	text_add(&text, address);
 	list_init(&caller->dirty);
@@ -566,7 +594,12 @@ void caller_reset(struct caller *caller)
 	multi_close(caller);
 	multi_unwatch(caller);
 	caller->protocol = caller->output.protocol = RESP2;
+	const bool had_user = caller->user != NULL;
 	login_reset(caller);
+	if (had_user && !caller->user) {
+		caller->logged_out_ns = clock_boot_ns();
+		set_reading(caller, false); /* The end of this turn restarts the timer. */
+	}
 	caller->database = 0;
 	caller->silence = SILENCE_NONE;
 	caller->name[0] = '\0';

@@ -462,11 +462,8 @@ void redis_stop(struct redis *redis)
 		return;
 	evconnlistener_disable(redis->listener);
 	redis->is_deaf = false;
-	for (struct list *link = redis->callers.next; link != &redis->callers; link = link->next) {
-		struct caller *caller = LIST_ENTRY(link, struct caller, of_redis);
-		caller->ending = true;
-		redis_dirty(caller);
-	}
+	for (struct list *link = redis->callers.next; link != &redis->callers; link = link->next)
+		caller_end(LIST_ENTRY(link, struct caller, of_redis));
 }
 
 void redis_close(struct redis *redis)

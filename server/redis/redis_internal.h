@@ -207,12 +207,14 @@ struct caller {
 	struct writer output;
 	size_t sent;	      /* of output */
 	size_t buffered;      /* of the gateway's buffers: reader and output, where they are large */
+	size_t prepared;      /* Bytes of replies in `requests` that needed no call to the store. */
 	struct list requests; /* not answered yet, in order */
 	uint32_t request_count;
 	uint32_t mget_keys;   /* In its unanswered MGETs. */
 	uint32_t mget_window; /* How many there may be, judging by the size of the last reply. */
 	uint32_t database;
 	uint64_t id, commands, created_ns, active_ns;
+	uint64_t logged_out_ns; /* The time to log in counts from here. */
 	bool reading;
 	bool ended;	 /* the client sends no more */
 	bool ending;	 /* nothing more is taken; it closes when all answers are sent */
@@ -233,6 +235,8 @@ struct caller {
 
 void caller_accept(struct redis *redis, int fd, const char *address);
 void caller_free(struct caller *caller);
+/* It starts no more commands, on any thread, and closes when the others are answered. */
+void caller_end(struct caller *caller);
 void caller_reset(struct caller *caller);		     /* as RESET does */
 bool caller_is_held(const struct caller *caller);	     /* it does not take its answers, and is given no more */
 void caller_wake(struct caller *caller);		     /* the lines that have stalled for it */

@@ -31,8 +31,8 @@ struct relay_host {
 	struct event_base *(*base)(void *arg, uint32_t reactor);
 	void (*to_reactor)(void *arg, uint32_t reactor, struct list *letter);
 	void (*count_forwarded)(void *arg, uint32_t reactor);
-	bool (*map_is_applied)(void *arg); /* False from a map change until redis_access_changed(). */
-	void (*drain)(void *arg);	   /* Ends the threads, then delivers what is left: to the reactors first. */
+	uint64_t (*applied_epoch)(void *arg); /* Of the node's map; 0 from a change until redis_access_changed(). */
+	void (*drain)(void *arg);	      /* Ends the threads, then delivers what is left: to the reactors first. */
 
 	/* On that reactor. */
 	void (*to_main)(void *arg, uint32_t reactor, struct list *letter);

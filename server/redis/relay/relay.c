@@ -92,9 +92,19 @@ struct redis_relay *relay_open(struct relay_pool *pool, struct caller *caller)
 	return relay;
 }
 
-void relay_close(struct redis_relay *relay)
+void relay_stop_reads(struct redis_relay *relay)
 {
 	relay->ending = true;
+}
+
+bool relay_is_gone(const struct redis_relay *relay)
+{
+	return relay->main.gone;
+}
+
+void relay_close(struct redis_relay *relay)
+{
+	relay_stop_reads(relay);
 	relay->main.caller = NULL;
 	LIST_EACH_SAFE(link, &relay->main.input)
 	{
@@ -166,8 +176,10 @@ bool relay_refill(struct redis_relay *relay)
 {
 	struct relay_main_side *side = &relay->main;
 
-	if (list_empty(&side->input))
+	if (list_empty(&side->input)) {
+		side->caller->ended = side->caller->ended || side->gone;
 		return false;
+	}
 	struct input_letter *letter = LIST_ENTRY(list_first(&side->input), struct input_letter, head.link);
 	if (side->input_offset < letter->commands_size)
 		return fill_reader(side, letter);
@@ -183,6 +195,11 @@ bool relay_refill(struct redis_relay *relay)
 	list_remove(&letter->head.link);
 	free(letter);
 	return true;
+}
+
+bool relay_has_input(const struct redis_relay *relay)
+{
+	return !list_empty(&relay->main.input);
 }
 
 void relay_command_taken(struct redis_relay *relay)
@@ -213,12 +230,14 @@ static void describe_context(const struct caller *caller, struct read_context *c
 	context->protocol = caller->protocol;
 }
 
+/* The embedded client can learn of a map before the node does, or after. Logins are checked against the node's. */
 static uint64_t checked_map_epoch(const struct redis_relay *relay)
 {
 	const struct relay_host *host = relay->worker->host;
 	const struct redis *redis = relay->main.caller->redis;
+	const uint64_t epoch = host->applied_epoch(host->arg);
 
-	return host->map_is_applied(host->arg) ? client_embed_session_epoch(redis->client, redis->session) : 0;
+	return client_embed_session_epoch(redis->client, redis->session) == epoch ? epoch : 0;
 }
 
 bool relay_flush(struct redis_relay *relay)
@@ -232,9 +251,9 @@ bool relay_flush(struct redis_relay *relay)
 	const bool last = caller->ending && caller->request_count == 0 && complete;
 
 	if (caller->ending)
-		relay->ending = true;
-	if (side->gone || side->last_told)
-		return !side->gone;
+		relay_stop_reads(relay);
+	if (side->last_told)
+		return true;
 	if (size == 0 && !last && side->consumed - side->consumed_told < INPUT_WINDOW / 2)
 		return true;
 	struct output_letter *letter = malloc(sizeof(*letter) + size);

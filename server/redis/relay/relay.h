@@ -20,12 +20,15 @@ uint64_t relay_pool_commands(const struct relay_pool *pool); /* That reactors ha
 struct redis_relay *relay_open(struct relay_pool *pool, struct caller *caller) MUST;
 /* Closes the socket and forgets the caller. */
 void relay_close(struct redis_relay *relay);
+void relay_stop_reads(struct redis_relay *relay);    /* The reactor starts no read after this returns. */
+bool relay_is_gone(const struct redis_relay *relay); /* The reactor neither reads nor writes any more. */
 
 /* Call this when the caller's reader wants more. It fills the reader, or queues replies that the reactor has prepared.
  * False: there is no input. */
 bool relay_refill(struct redis_relay *relay) MUST;
+bool relay_has_input(const struct redis_relay *relay);
 void relay_command_taken(struct redis_relay *relay);
-/* Passes the caller's output and progress to the reactor. False: the connection is lost, or has ended. */
+/* Passes the caller's output and progress to the reactor. False: no memory. */
 bool relay_flush(struct redis_relay *relay) MUST;
 size_t relay_memory(const struct redis_relay *relay); /* Bytes of replies that it holds, if they are many. */
 

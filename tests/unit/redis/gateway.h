@@ -95,10 +95,10 @@ static bool in_time(uint64_t *until_ns)
 	return now_ns < *until_ns;
 }
 
-static void expect(int fd, const char *commands, const char *answers)
+static void expect(int fd, const char *input, const char *answers)
 {
 	char heard[4096] = "";
-	say(fd, commands);
+	say(fd, input);
 	for (uint64_t until_ns = 0; strlen(heard) < strlen(answers) && in_time(&until_ns);) {
 		settle();
 		hear(fd, heard, sizeof(heard));

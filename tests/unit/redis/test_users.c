@@ -6,12 +6,14 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <netinet/tcp.h>
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <stdio.h>
 
 #include "base/clock.h"
 #include "base/sha256.h"
+#include "server/redis/redis_internal.h"
 #include "tests/unit/redis/gateway.h"
 #include "tests/unit/wire/authority.h"
 #include "wire/tls.h"
@@ -93,6 +95,27 @@ static void test_strangers(void **state)
 	expect(fd, "*2\r\n$4\r\nAUTH\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length|");
 	close(fd);
 	assert_int_equal(store.gets + store.writes, 0);
+}
+
+static void add_eleven_seconds(struct caller *caller)
+{
+	caller->created_ns -= UINT64_C(11000000000);
+	caller->logged_out_ns -= UINT64_C(11000000000);
+}
+
+static void test_time_to_log_in_restarts_at_logout(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	expect(fd, "AUTH \"the password of default\"\r\n", "+OK|");
+	struct caller *caller = LIST_ENTRY(redis->callers.next, struct caller, of_redis);
+	add_eleven_seconds(caller);
+	expect(fd, "RESET\r\n", "+RESET|");
+	expect(fd, "AUTH \"the password of default\"\r\nRESET\r\n", "+OK|+RESET|");
+	const uint64_t logged_out_ns = caller->logged_out_ns;
+	expect(fd, "RESET\r\n", "+RESET|");
+	assert_int_equal(caller->logged_out_ns, logged_out_ns); /* RESET without a login gains no time. */
+	close(fd);
 }
 
 /* A wrong password is answered at the next tick, and what was sent behind it waits; others do not. */
@@ -219,11 +242,11 @@ static void test_no_place_passes_or_fails_with_another(void **state)
 
 /* --- TLS ------------------------------------------------------------------------------------------------------ */
 
-static void talk(SSL *ssl, const char *commands, size_t size, char *out, size_t wanted)
+static void talk(SSL *ssl, const char *input, size_t size, char *out, size_t wanted)
 {
 	size_t said = 0, heard = 0, some;
 	for (uint64_t until_ns = 0; (said < size || heard < wanted) && in_time(&until_ns);) {
-		if (said < size && SSL_write_ex(ssl, commands + said, size - said, &some) == 1)
+		if (said < size && SSL_write_ex(ssl, input + said, size - said, &some) == 1)
 			said += some;
 		settle();
 		while (heard < wanted && SSL_read_ex(ssl, out + heard, wanted - heard, &some) == 1)
@@ -259,13 +282,13 @@ static void read_slowly(SSL_CTX *guest, size_t size)
 	enum { GETS = 8, STEPS = 12, STEP = 100000 };
 	static char out[16 << 10];
 	for (size_t more = STEP; more <= (size_t)STEPS * STEP && more < size; more += STEP) {
-		char commands[128] = "";
+		char input[128] = "";
 		size_t heard = 0, some;
 		SSL *ssl = dial_tls(guest);
 		for (unsigned i = 0; i < GETS; i++)
-			strcat(commands, "GET k\r\n");
-		snprintf(commands + strlen(commands), 64, "GETRANGE k 1 %zu\r\nQUIT\r\n", more);
-		talk(ssl, commands, strlen(commands), out, 0);
+			strcat(input, "GET k\r\n");
+		snprintf(input + strlen(input), 64, "GETRANGE k 1 %zu\r\nQUIT\r\n", more);
+		talk(ssl, input, strlen(input), out, 0);
 		size_t all = GETS * (size + 12) + more + (more < 1000000 ? 11 : 12) + 5;
 		for (uint64_t until_ns = 0; heard < all && in_time(&until_ns);) {
 			settle();
@@ -274,6 +297,33 @@ static void read_slowly(SSL_CTX *guest, size_t size)
 		assert_int_equal(heard, all);
 		hang_up(ssl);
 	}
+}
+
+static void set_cork(const SSL *ssl, int on)
+{
+	assert_int_equal(setsockopt(SSL_get_fd(ssl), IPPROTO_TCP, TCP_CORK, &on, sizeof(on)), 0);
+}
+
+/* In one segment, close_notify follows more commands than one turn takes. `other` checks that all of them ran. */
+static void send_and_close(SSL_CTX *guest, SSL *other)
+{
+	char input[4096] = "", heard[8];
+	settle();
+	const uint32_t callers = redis->caller_count;
+	SSL *ssl = dial_tls(guest);
+	talk(ssl, "PING\r\n", 6, heard, 7);
+	for (unsigned i = 0; i < 300; i++)
+		strcat(input, "INCR sent\r\n");
+	set_cork(ssl, 1);
+	assert_int_equal(SSL_write(ssl, input, (int)strlen(input)), strlen(input));
+	assert_true(SSL_shutdown(ssl) >= 0);
+	set_cork(ssl, 0);
+	for (uint64_t until_ns = 0; redis->caller_count > callers && in_time(&until_ns);)
+		settle();
+	assert_int_equal(redis->caller_count, callers);
+	hang_up(ssl);
+	talk(other, "INCR sent\r\n", 11, heard, 6);
+	assert_memory_equal(heard, ":301\r\n", 6);
 }
 
 static void test_tls(void **state)
@@ -318,6 +368,7 @@ static void test_tls(void **state)
 	for (unsigned i = 0; i < COUNT; i++)
 		assert_memory_equal(heard + i * 7, "+PONG\r\n", 7);
 
+	send_and_close(guest, ssl);
 	read_slowly(guest, SIZE);
 
 	/* Certificates that are read anew are shown to who comes next; who is there stays. */
@@ -343,6 +394,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		TEST(test_strangers),
+		TEST(test_time_to_log_in_restarts_at_logout),
 		TEST(test_guesses_take_time),
 		TEST(test_prefix),
 		TEST(test_place),

@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/prng.h"
 #include "server/daemon/redis_door.h"
+#include "server/daemon/redis_reactors.h"
 #include "server/redis/redis_internal.h"
 #include "server/redis/relay/relay_internal.h"
 
@@ -250,6 +251,118 @@ static void client_list_and_kill_cover_reactors(void **state)
 	close(other);
 }
 
+/* Opens the only connection, and returns when its reactor answers reads. */
+static struct caller *dial_alone(int *fd)
+{
+	UNTIL(server->redis->caller_count == 0);
+	*fd = redis_dial();
+	UNTIL(reactor_answers(*fd, "GET k", "$1|v|"));
+	return LIST_ENTRY(server->redis->callers.next, struct caller, of_redis);
+}
+
+static void a_reactors_buffer_counts_after_a_protocol_error(void **state)
+{
+	int fd;
+	struct caller *caller = dial_alone(&fd);
+
+	(void)state;
+	caller->relay->main.held = OUTPUT_WINDOW;
+	caller->reader.error = "ERR Protocol error";
+	caller_received(caller, false);
+	assert_int_equal(server->redis->buffers, OUTPUT_WINDOW);
+	close(fd);
+}
+
+static void replies_behind_a_stalled_command_are_bounded(void **state)
+{
+	static char replies[OUTPUT_HELD_MAX];
+	int fd;
+	struct caller *caller = dial_alone(&fd);
+	const struct bytes ping = bytes_text("ping");
+	struct request *stalled = request_new(caller, command_find(ping), &ping, 1, 0);
+	const uint64_t taken = caller->commands;
+
+	(void)state;
+	list_push_back(&caller->requests, &stalled->of_caller);
+	caller->request_count++;
+	caller_add_replies(caller, bytes_of(replies, sizeof(replies)));
+	redis_send(fd, "ECHO x");
+	UNTIL(relay_has_input(caller->relay) || caller->commands > taken);
+	caller_turn(caller);
+	const uint64_t taken_while_stalled = caller->commands - taken;
+	request_finish(stalled);
+	redis_receive(fd, replies, sizeof(replies));
+	redis_expect(fd, "", "$1|x|");
+	close(fd);
+	assert_int_equal(taken_while_stalled, 0);
+}
+
+static uint64_t previous_epoch(void *arg)
+{
+	(void)arg;
+	return map()->epoch - 1;
+}
+
+/* The embedded client knows a newer map than the one that logins were checked against. */
+static void reactors_read_only_under_the_checked_map(void **state)
+{
+	int fd;
+	struct relay_host *host = (struct relay_host *)dial_alone(&fd)->relay->worker->host;
+
+	(void)state;
+	host->applied_epoch = previous_epoch;
+	redis_expect(fd, "PING", "+PONG|");
+	const bool answered = reactor_answers(fd, "GET k", "$1|v|");
+	host->applied_epoch = redis_reactors(server).applied_epoch;
+	UNTIL(reactor_answers(fd, "GET k", "$1|v|"));
+	close(fd);
+	assert_false(answered);
+}
+
+static void client_kill_stops_reads_before_it_replies(void **state)
+{
+	int fd;
+	struct caller *caller = dial_alone(&fd);
+	const struct bytes kill[] = { bytes_text("client"), bytes_text("kill"), bytes_text(caller->address) };
+
+	(void)state;
+	command_find(kill[0])->answer(caller, kill, 3, &caller->output);
+	const bool stopped = caller->relay->ending;
+	redis_expect(fd, "", "+OK|");
+	redis_expect_end(fd);
+	close(fd);
+	assert_true(stopped);
+}
+
+static bool has_all_input(const struct redis_relay *relay)
+{
+	return relay_has_input(relay) && LIST_ENTRY(relay->main.input.prev, struct input_letter, head.link)->ended;
+}
+
+static void commands_received_before_a_disconnect_run(void **state)
+{
+	struct writer encoded;
+	int fd;
+	struct caller *caller = dial_alone(&fd);
+
+	(void)state;
+	writer_init(&encoded, RESP2);
+	for (unsigned i = 0; i < 300; i++)
+		write_raw(&encoded, bytes_text("INCR sent\r\n"));
+	write_raw(&encoded, bytes_text("INCR se"));
+	caller->busy = true;
+	redis_send_bytes(fd, writer_bytes(&encoded).data, encoded.size);
+	writer_free(&encoded);
+	close(fd);
+	UNTIL(has_all_input(caller->relay));
+	caller->busy = false;
+	caller->relay->main.gone = true;
+	redis_dirty(caller);
+	dial_alone(&fd);
+	redis_expect(fd, "INCR sent", ":301|");
+	close(fd);
+}
+
 static void rights_apply_to_an_open_connection(void **state)
 {
 	const int fd = redis_dial();
@@ -286,6 +399,11 @@ int main(void)
 		cmocka_unit_test(an_outdated_idle_state_is_ignored),
 		cmocka_unit_test(a_slow_redis_client_gets_every_reply),
 		cmocka_unit_test(client_list_and_kill_cover_reactors),
+		cmocka_unit_test(a_reactors_buffer_counts_after_a_protocol_error),
+		cmocka_unit_test(replies_behind_a_stalled_command_are_bounded),
+		cmocka_unit_test(reactors_read_only_under_the_checked_map),
+		cmocka_unit_test(client_kill_stops_reads_before_it_replies),
+		cmocka_unit_test(commands_received_before_a_disconnect_run),
 		cmocka_unit_test(rights_apply_to_an_open_connection),
 		cmocka_unit_test(a_busy_connection_is_left_open),
 	};
