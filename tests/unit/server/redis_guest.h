@@ -1,16 +1,20 @@
 /* Clients of the Redis port of the server in shell.h, which run its main loop while they wait. Commands are written as
- * "GET a;GET b", and replies with | for each line end and ? for any byte. After birth.h. */
+ * "GET a;GET b", and replies with | for each line end and ? for any byte. After cmocka.h. */
 #ifndef DOMICILE_TESTS_UNIT_SERVER_REDIS_GUEST_H
 #define DOMICILE_TESTS_UNIT_SERVER_REDIS_GUEST_H
 
 #include <arpa/inet.h>
+#include <event2/event.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "server/redis/redis.h"
 #include "server/redis/resp/writer.h"
+#include "tests/unit/server/shell.h"
 
 static inline int redis_dial(void)
 {
@@ -97,7 +101,7 @@ static inline void redis_expect(int fd, const char *commands, const char *replie
 	redis_receive(fd, heard, size);
 	for (size_t i = 0; i < size; i++)
 		if (heard[i] != '\n')
-			heard[kept++] = heard[i] == '\r' ? '|' : heard[i];
+			heard[kept++] = (char)(heard[i] == '\r' ? '|' : heard[i]);
 	heard[kept] = '\0';
 	for (size_t i = 0; i < kept && replies[i] != '\0'; i++)
 		if (replies[i] == '?')

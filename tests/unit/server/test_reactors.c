@@ -79,7 +79,7 @@ static bool is_key_shared(const char *principal, const char *key, uint64_t map_e
 	struct shared_read_cost cost;
 	struct row_read read;
 
-	strcpy(actor.principal, principal);
+	snprintf(actor.principal, sizeof(actor.principal), "%s", principal);
 	if (!node_read_key_shared(server->node, &cache, &actor, bytes_text(key), map_epoch, &read, &cost))
 		return false;
 	buffer_unref(read.owner);
