@@ -283,6 +283,14 @@ static bool observe(struct trial *trial)
 	else if (trial->fault == FAULT_OUTAGE && ms_since(trial->frozen_ns) > FROZEN_MS_MAX)
 		world_fail(play.rig.world, "subject %u stays frozen while its destination is unreachable",
 			subject->number);
+	if (marker.state == SUBJECT_OPEN && trial->left) {
+		/* Only a destination whose range has changed refuses a complete copy. The next attempt counts. */
+		if (trial->fault < FAULT_RANGE_SOURCE ||
+			rig_marker(&play.rig, subject, rig_leader(&play.rig, subject, 1 - subject->home)).state ==
+				SUBJECT_OPEN)
+			world_fail(play.rig.world, "subject %u opens again at its old home", subject->number);
+		trial->left = false;
+	}
 	if (marker.state == SUBJECT_LEFT && !trial->left) {
 		trial->left = true;
 		trial->digest = rig_digest(subject, source);
