@@ -291,8 +291,9 @@ static bool observe(struct trial *trial)
 			world_fail(play.rig.world, "subject %u opens again at its old home", subject->number);
 		trial->left = false;
 	}
-	if (marker.state == SUBJECT_LEFT && !trial->left) {
-		trial->left = true;
+	/* A source that is being split is not watched, and may be seen again only after it has released its keys. */
+	if (!trial->left && (marker.state == SUBJECT_FROZEN || (marker.state == SUBJECT_LEFT && marker.intact))) {
+		trial->left = marker.state == SUBJECT_LEFT;
 		trial->digest = rig_digest(subject, source);
 		trial->version_max = rig_row(source, rig_row_key(&play.rig, subject, SUBJECT_ROW_MARKER)).version;
 	}
