@@ -132,9 +132,10 @@ $(EXAMPLES): example-%: $(OUT)/docs/hello
 .PHONY: cluster
 NEXT := $(OUT)/tests/next
 CLUSTER_TESTS := $(sort $(wildcard tests/cluster/test_*))
-# These take a minute or more each, and what they cover others meet too: by name (FILTER=follow) and by night.
+# These take half a minute or more each, and what they cover others meet too: by name (FILTER=follow) and by night.
+CLUSTER_SLOW := bench follow plan restore_s3 scale shard_counts upgrade wanlab_clusters
 ifeq ($(FILTER)$(NIGHTLY),)
-CLUSTER_TESTS := $(filter-out $(addprefix tests/cluster/test_,bench follow plan shard_counts wanlab_clusters),$(CLUSTER_TESTS))
+CLUSTER_TESTS := $(filter-out $(addprefix tests/cluster/test_,$(CLUSTER_SLOW)),$(CLUSTER_TESTS))
 endif
 ifneq ($(FILTER),)
 CLUSTER_TESTS := $(foreach t,$(CLUSTER_TESTS),$(if $(findstring $(FILTER),$(t)),$(t)))
