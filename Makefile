@@ -162,7 +162,11 @@ endif
 # Threads are in these folders; what is pure has none (check-purity proves it), and of a node's own files each has one.
 ifeq ($(VARIANT),tsan)
 UNIT_SOURCES := $(filter tests/unit/base/% tests/unit/wire/% tests/unit/storage/% tests/unit/client/% tests/unit/server/%,$(UNIT_SOURCES))
-UNIT_SOURCES := $(filter-out tests/unit/server/test_group_driver%,$(UNIT_SOURCES))
+# These start no thread but RocksDB's, which the storage tests cover, or none at all.
+ONE_THREAD := $(shell grep -l driver_cluster.h tests/unit/server/test_*.c) tests/unit/storage/test_journal.c \
+	$(patsubst %,tests/unit/server/test_%.c,access_log_limits conditions fairness latency_history map_feed read_batcher \
+	restore_window rtt scan_page snapshot_window subject_route)
+UNIT_SOURCES := $(filter-out tests/unit/server/test_group_driver% $(ONE_THREAD),$(UNIT_SOURCES))
 endif
 UNIT_BINS := $(patsubst tests/%.c,$(OUT)/tests/%,$(UNIT_SOURCES))
 define UNIT_RULE
@@ -176,7 +180,7 @@ $(call objects,$(filter-out %/test_quorum.c,$(UNIT_SOURCES))): CFLAGS_ALL += -Og
 
 .PHONY: unit
 # Under a sanitizer the randomised tests make fewer runs; the seeds that they do make are the same.
-UNIT_ENV_asan := RUNS=10 DRIVER_RUNS=4
+UNIT_ENV_asan := RUNS=10 DRIVER_RUNS=4 AUTOPILOT_RUNS=4 META_RUNS=40
 UNIT_ENV_ubsan := $(UNIT_ENV_asan)
 UNIT_ENV_tsan := RUNS=3 DRIVER_RUNS=2 TSAN_OPTIONS=suppressions=$(CURDIR)/tests/tsan.supp
 # A program that starts no thread, itself or by RocksDB, has no race.

@@ -386,6 +386,8 @@ static unsigned work_through_pings(dom_client *client, const char *prefix, unsig
 		expect_served(dom_put(client, text(key), text("v"), NULL), 0);
 		expect_served(dom_get(client, text(key), NULL), 0);
 		operations += 2;
+		if (operations > 200) /* From here on it only waits for the pings. */
+			nanosleep(&(struct timespec){ 0, 5000000 }, NULL);
 	}
 	return operations;
 }

@@ -5,6 +5,7 @@
 
 #include <arpa/inet.h>
 #include <event2/event.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -95,6 +96,12 @@ static bool in_time(uint64_t *until_ns)
 	return now_ns < *until_ns;
 }
 
+/* Sleeps until `fd` is readable, but no longer than 1 ms: the gateway runs in this thread. */
+static void wait_briefly(int fd)
+{
+	poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, 1);
+}
+
 static void expect(int fd, const char *input, const char *answers)
 {
 	char heard[4096] = "";
@@ -102,6 +109,8 @@ static void expect(int fd, const char *input, const char *answers)
 	for (uint64_t until_ns = 0; strlen(heard) < strlen(answers) && in_time(&until_ns);) {
 		settle();
 		hear(fd, heard, sizeof(heard));
+		if (strlen(heard) < strlen(answers))
+			wait_briefly(fd);
 	}
 	assert_string_equal(heard, answers);
 }

@@ -312,6 +312,37 @@ static void pour(int fd, const char *text, size_t size, size_t *at)
 
 enum { POURERS_MAX = 64 };
 
+/* Unlike turn(), it returns while requests are still waiting in the sockets. */
+static void run_round(void)
+{
+	assert_true(event_base_loop(base, EVLOOP_ONCE | EVLOOP_NONBLOCK) >= 0);
+	while (store_step())
+		;
+}
+
+static void run_rounds_until_heard(int fd, const char *text, char *heard, size_t capacity)
+{
+	for (uint64_t until_ns = 0; !strstr(heard, text) && in_time(&until_ns);) {
+		run_round();
+		hear(fd, heard, capacity);
+	}
+	assert_non_null(strstr(heard, text));
+}
+
+/* The count that INFO gives to a new client, itself included. */
+static uint64_t count_clients(void)
+{
+	static const char field[] = "connected_clients:";
+	char heard[4096] = "";
+	const int fd = dial();
+	say(fd, "INFO clients\r\nPING\r\n");
+	run_rounds_until_heard(fd, "+PONG|", heard, sizeof(heard));
+	close(fd);
+	const char *found = strstr(heard, field);
+	assert_non_null(found);
+	return strtoull(found + strlen(field), NULL, 10);
+}
+
 /* How many rounds of the loop, of so many, somebody waits at most for an answer, beside those who pour. */
 static unsigned longest_wait(unsigned pourers, const char *text, size_t size, const char *command, unsigned rounds)
 {
@@ -331,16 +362,12 @@ static unsigned longest_wait(unsigned pourers, const char *text, size_t size, co
 			heard[0] = '\0';
 			waited = 0;
 		}
-		assert_true(event_base_loop(base, EVLOOP_ONCE | EVLOOP_NONBLOCK) >= 0);
-		while (store_step())
-			;
+		run_round();
 		hear(other, heard, sizeof(heard));
 		longest = waited > longest ? waited : longest;
 	}
-	close(other);
-	other = dial();
-	expect(other, "PING\r\n", "+PONG|");
-	assert_int_equal(info(other, "clients", "connected_clients"), pourers + 1); /* nobody was sent away */
+	run_rounds_until_heard(other, "|", heard, sizeof(heard));
+	assert_int_equal(count_clients(), pourers + 2); /* nobody was sent away */
 	close(other);
 	for (unsigned i = 0; i < pourers; i++)
 		close(fds[i]);

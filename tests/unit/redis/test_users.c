@@ -292,7 +292,10 @@ static void read_slowly(SSL_CTX *guest, size_t size)
 		size_t all = GETS * (size + 12) + more + (more < 1000000 ? 11 : 12) + 5;
 		for (uint64_t until_ns = 0; heard < all && in_time(&until_ns);) {
 			settle();
-			heard += SSL_read_ex(ssl, out, sizeof(out), &some) == 1 ? some : 0;
+			if (SSL_read_ex(ssl, out, sizeof(out), &some) == 1)
+				heard += some;
+			else
+				wait_briefly(SSL_get_fd(ssl));
 		}
 		assert_int_equal(heard, all);
 		hang_up(ssl);

@@ -471,7 +471,8 @@ static void test_random_runs(void **state)
 	(void)state;
 	unsigned accepted[CHANGE_KIND_LAST + 1] = { 0 }, refused[CHANGE_KIND_LAST + 1] = { 0 };
 	unsigned levelled = 0;
-	for (uint64_t seed = 1; seed <= 80; seed++)
+	const char *runs = getenv("META_RUNS");
+	for (uint64_t seed = 1; seed <= (runs ? strtoull(runs, NULL, 10) : 80); seed++)
 		run_random(seed, accepted, refused, &levelled);
 	/* The runs must have met both answers of what they are made of, or they show nothing. */
 	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {

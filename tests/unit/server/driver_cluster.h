@@ -68,6 +68,17 @@ struct cluster {
 	uint64_t retained_min;			 /* See struct snapshot_options. */
 };
 
+/* A map with the default limits has over 100 MB, which a sanitizer takes long to allocate. */
+static const struct map_limits node_map_limits = { .regions = 16,
+	.nodes = 64,
+	.policies = 64,
+	.bindings = 256,
+	.shards = 1024,
+	.operations = 64,
+	.versions = 64,
+	.formers = 64,
+	.access_size = 64 << 10 };
+
 static struct group_effects test_effects;
 static struct liveness_effects test_liveness_effects;
 static struct codec_scratch test_scratch_in, test_scratch_out;
@@ -322,7 +333,7 @@ static inline void node_open_storage(struct test_node *node)
 		.drift_ppm = 10000,
 		.fresh = node->boot == 1 };
 	node->liveness = liveness_init(calloc(1, liveness_size()), &config);
-	node->map = cluster_map_init(calloc(1, cluster_map_size(&map_limits_default)), &map_limits_default);
+	node->map = cluster_map_init(calloc(1, cluster_map_size(&node_map_limits)), &node_map_limits);
 	struct engine_options engines = { .dir = node->dir, .cache_size = 4 << 20, .write_buffer_budget = 16 << 20 };
 	assert_int_equal(engine_shared_open(&engines, &node->engines), STATUS_OK);
 	assert_int_equal(engine_list(node->engines, found_engine, node), STATUS_OK);

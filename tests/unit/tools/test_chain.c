@@ -5,9 +5,30 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include "tests/unit/wire/authority.h"
+#include "tools/audit/chain.h"
+
+/* While set, chain.c uses it for every audit. An audit has over 80 MB, which a sanitizer takes long to allocate. */
+static void *reused_audit;
+
+static void *malloc_or_reuse(size_t size)
+{
+	return reused_audit && size == audit_size() ? reused_audit : malloc(size);
+}
+
+static void free_unless_reused(void *memory)
+{
+	if (memory != reused_audit)
+		free(memory);
+}
+
+#define malloc malloc_or_reuse
+#define free   free_unless_reused
 #include "tools/audit/chain.c"
+#undef malloc
+#undef free
 #include "tools/cli/errors.c"
 #include "tools/cli/output.c"
 
@@ -212,12 +233,15 @@ static void every_byte(void **state)
 	(void)state;
 	write_ledger(&whole, 50, 2);
 	struct kept_head kept = head_of(&whole);
+	reused_audit = malloc(audit_size());
 	for (size_t at = 0; at < whole.size + LEDGER_BLOCK; at += at % LEDGER_BLOCK < 400 ? 3 : 61) {
 		whole.bytes[at] ^= (uint8_t)(1 << at % 8);
 		if (judged(&whole, &kept)[0] == 0)
 			fail_msg("byte %zu", at);
 		whole.bytes[at] ^= (uint8_t)(1 << at % 8);
 	}
+	free(reused_audit);
+	reused_audit = NULL;
 	assert_string_equal(judged(&whole, &kept), "");
 }
 
