@@ -748,7 +748,8 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	uint64_t token;
 
 	hosted->load.reads++;
-	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG &&
+	/* A transfer's reads take the long path, where sharing_note() tells them whether to yield. */
+	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG && !key_is_internal(ask->key) &&
 		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
 		answer_at_once(node, hosted, connection, who, message))
 		return;

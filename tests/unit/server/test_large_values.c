@@ -522,7 +522,7 @@ static bool chunk_yields(const struct upload *upload)
 
 static void test_a_transfer_is_asked_to_yield_only_to_other_traffic(void **state)
 {
-	enum { BURST = 100000 }; /* More than a slow machine could be sent in time. */
+	const uint64_t burst = UINT64_C(1) << 32; /* Enough for a period of any length; the first began at boot. */
 	const struct upload upload = put_large("yield", 0);
 	uint64_t *const counts[] = { &server->node->requests, &driver_upload_tracker(shard()->driver)->key_writes };
 
@@ -532,8 +532,7 @@ static void test_a_transfer_is_asked_to_yield_only_to_other_traffic(void **state
 
 		assert_int_equal(put("k"), DOM_OK);
 		assert_true(*counts[i] > before);
-		*counts[i] += BURST;
-		UNTIL(chunk_yields(&upload));
+		UNTIL((*counts[i] += burst, chunk_yields(&upload)));
 		UNTIL(!chunk_yields(&upload));
 	}
 }
