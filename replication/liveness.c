@@ -28,6 +28,7 @@ struct peer {
 	uint32_t rtt_at;	      /* where the next one goes */
 	uint64_t boot, boot_before;   /* 0: never heard */
 	uint64_t heard_ns;
+	uint64_t electable_ns; /* By then, on our clock, its wait after a restart has ended. 0: no wait is known. */
 	uint64_t ping_at_ns;
 	uint64_t ping_interval_us;
 	uint64_t held_epoch, held_until_ns;
@@ -248,6 +249,10 @@ static bool heard(struct liveness *liveness, struct peer *peer, uint64_t boot, u
 		peer->relay_count = 0;
 		changed(out, peer, LIVENESS_RESTARTED);
 	}
+	/* A new node meets peers that have long been running, or that are new too and do not wait. */
+	if (other || (peer->boot == 0 && !liveness->config.fresh))
+		peer->electable_ns =
+			now_ns + longer_ns(liveness, longer_ns(liveness, liveness->config.support_max_us) / 1000);
 	peer->boot = boot;
 	peer->disconnected = false;
 	peer->heard = true;
@@ -635,6 +640,12 @@ uint64_t liveness_relayed_until_ns(const struct liveness *liveness, uint64_t nod
 		if (peer->relayed[i].node == third && peer->relayed[i].epoch == epoch)
 			return peer->relayed[i].until_ns;
 	return 0;
+}
+
+bool liveness_may_be_elected(const struct liveness *liveness, uint64_t node, uint64_t now_ns)
+{
+	const struct peer *peer = peer_find(liveness, node);
+	return !peer || now_ns >= peer->electable_ns;
 }
 
 uint64_t liveness_boot(const struct liveness *liveness)

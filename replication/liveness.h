@@ -105,6 +105,9 @@ uint64_t liveness_borrowed_until_ns(const struct liveness *liveness, uint64_t no
 uint64_t liveness_relayed_until_ns(const struct liveness *liveness, uint64_t node, uint64_t third, uint64_t epoch);
 uint64_t liveness_boot(const struct liveness *liveness);
 uint64_t liveness_elections_from_ns(const struct liveness *liveness); /* no election before */
+/* False while a peer may still be in its wait after a restart, in which it would ignore a leadership transfer. This is
+ * an estimate from when its process was first heard, and safety does not depend on it. */
+bool liveness_may_be_elected(const struct liveness *liveness, uint64_t node, uint64_t now_ns);
 bool liveness_alive(
 	const struct liveness *liveness, uint64_t node, uint64_t now_ns); /* heard from within the support time */
 bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else it is never heard from */

@@ -218,7 +218,8 @@ static bool can_take_over(const struct group *group, unsigned at)
 {
 	const struct member *member = &membership_in_force(group)->at[at];
 	return member->role_new == ROLE_VOTER && member->replica != group->config.replica &&
-	       group->followers[at].active;
+	       group->followers[at].active &&
+	       liveness_may_be_elected(group->config.liveness, member->node, group->now_ns);
 }
 
 /* An election's time, and what is far takes longer: the last entries there, the request, the votes, the first append.

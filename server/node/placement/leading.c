@@ -48,6 +48,7 @@ bool leading_able(const struct node *node, const struct hosted *hosted, const st
 	struct group_progress progress;
 
 	return member->role_new == ROLE_VOTER && liveness_alive(node->liveness, member->node, node->time.now_ns) &&
+	       liveness_may_be_elected(node->liveness, member->node, node->time.now_ns) &&
 	       (node->resigning || !liveness_impaired(node->liveness, member->node)) &&
 	       !driver_peer_damaged(hosted->driver, member->replica, node->time.now_ns) &&
 	       group_progress(group, member->replica, &progress) &&

@@ -226,6 +226,28 @@ static void test_after_timeout_now_no_reads(void **state)
 	cluster_free(cluster);
 }
 
+/* A restarted node ignores TIMEOUT_NOW for a lease, so a transfer to it would leave the group without a leader. */
+static void test_no_transfer_to_a_node_that_just_restarted(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvv", 3);
+	unsigned old = await_leader(cluster, 5000), to = (old + 1) % 3;
+	run_ms(cluster, 300);
+	node_crash(cluster, to);
+	node_restart(cluster, to);
+	propose(cluster, old, 1);
+	run_ms(cluster, 300);
+	assert_int_equal(status_of(cluster, to).commit, status_of(cluster, old).commit);
+	transfer(cluster, old, to);
+	assert_int_equal(cluster->nodes[old].refused, STATUS_INVALID);
+	run_ms(cluster, 500);
+	assert_true(may_read(cluster, old));
+	transfer(cluster, old, to);
+	run_ms(cluster, 15);
+	assert_true(leads(cluster, to));
+	cluster_free(cluster);
+}
+
 /* A target that does not catch up in time: nothing was given away, the leader goes on. */
 static void test_a_transfer_that_times_out(void **state)
 {
@@ -287,6 +309,7 @@ int main(void)
 		cmocka_unit_test(test_a_change_outlives_its_leader),
 		cmocka_unit_test(test_a_transfer_is_quick_and_loses_nothing),
 		cmocka_unit_test(test_after_timeout_now_no_reads),
+		cmocka_unit_test(test_no_transfer_to_a_node_that_just_restarted),
 		cmocka_unit_test(test_a_transfer_that_times_out),
 		cmocka_unit_test(test_timeout_now_waits_for_the_disk),
 	};

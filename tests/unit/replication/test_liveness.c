@@ -214,6 +214,28 @@ static void test_a_restart_is_told_and_waits(void **state)
 	pair_free(pair);
 }
 
+static void test_a_peer_is_electable_only_after_its_wait(void **state)
+{
+	(void)state;
+	for (unsigned both_restart = 0; both_restart < 2; both_restart++) {
+		struct pair *pair = pair_new();
+		pair->drift_ppm[B] = -9000;
+		run_ms(pair, 200);
+		assert_true(liveness_may_be_elected(pair->at[A], B, clock_of(pair, A)));
+		if (both_restart) /* A then hears B for the first time. */
+			start(pair, A, false);
+		start(pair, B, false);
+		run_ms(pair, 200);
+		while (clock_of(pair, B) < liveness_elections_from_ns(pair->at[B])) {
+			assert_false(liveness_may_be_elected(pair->at[A], B, clock_of(pair, A)));
+			run_ms(pair, 1);
+		}
+		run_ms(pair, 200);
+		assert_true(liveness_may_be_elected(pair->at[A], B, clock_of(pair, A)));
+		pair_free(pair);
+	}
+}
+
 static void test_a_withdrawal_is_for_ever_and_told(void **state)
 {
 	(void)state;
@@ -354,6 +376,7 @@ int main(void)
 		cmocka_unit_test(test_lapsed_support_has_another_epoch),
 		cmocka_unit_test(test_drifting_clocks),
 		cmocka_unit_test(test_a_restart_is_told_and_waits),
+		cmocka_unit_test(test_a_peer_is_electable_only_after_its_wait),
 		cmocka_unit_test(test_a_withdrawal_is_for_ever_and_told),
 		cmocka_unit_test(test_watches_count_and_promises_stay),
 		cmocka_unit_test(test_two_strangers_come_to_terms),
