@@ -645,7 +645,7 @@ uint64_t liveness_relayed_until_ns(const struct liveness *liveness, uint64_t nod
 bool liveness_may_be_elected(const struct liveness *liveness, uint64_t node, uint64_t now_ns)
 {
 	const struct peer *peer = peer_find(liveness, node);
-	return !peer || now_ns >= peer->electable_ns;
+	return !peer || (!peer->disconnected && now_ns >= peer->electable_ns);
 }
 
 uint64_t liveness_boot(const struct liveness *liveness)

@@ -105,8 +105,8 @@ uint64_t liveness_borrowed_until_ns(const struct liveness *liveness, uint64_t no
 uint64_t liveness_relayed_until_ns(const struct liveness *liveness, uint64_t node, uint64_t third, uint64_t epoch);
 uint64_t liveness_boot(const struct liveness *liveness);
 uint64_t liveness_elections_from_ns(const struct liveness *liveness); /* no election before */
-/* False while a peer may still be in its wait after a restart, in which it would ignore a leadership transfer. This is
- * an estimate from when its process was first heard, and safety does not depend on it. */
+/* False while a peer is disconnected, or may still be in its wait after a restart, in which it would ignore a
+ * leadership transfer. The wait is estimated from when its process was first heard. Safety does not depend on this. */
 bool liveness_may_be_elected(const struct liveness *liveness, uint64_t node, uint64_t now_ns);
 bool liveness_alive(
 	const struct liveness *liveness, uint64_t node, uint64_t now_ns); /* heard from within the support time */

@@ -218,8 +218,13 @@ static bool can_take_over(const struct group *group, unsigned at)
 {
 	const struct member *member = &membership_in_force(group)->at[at];
 	return member->role_new == ROLE_VOTER && member->replica != group->config.replica &&
-	       group->followers[at].active &&
-	       liveness_may_be_elected(group->config.liveness, member->node, group->now_ns);
+	       group->followers[at].active;
+}
+
+/* A node that has just restarted would ignore TIMEOUT_NOW. */
+static bool would_campaign(const struct group *group, const struct follower *follower)
+{
+	return liveness_may_be_elected(group->config.liveness, follower->node, group->now_ns);
 }
 
 /* An election's time, and what is far takes longer: the last entries there, the request, the votes, the first append.
@@ -239,7 +244,7 @@ void transfer_begin(struct group *group, uint64_t to, struct group_effects *out)
 		status = STATUS_NOT_LEADER;
 	else if (group->transfer_to != 0 || group->leaving)
 		status = STATUS_BUSY;
-	else if (at < 0 || !can_take_over(group, (unsigned)at))
+	else if (at < 0 || !can_take_over(group, (unsigned)at) || !would_campaign(group, &group->followers[at]))
 		status = STATUS_INVALID;
 	if (status != STATUS_OK) {
 		refuse(out, GROUP_TRANSFER, 0, status, group->leader);
@@ -258,11 +263,16 @@ bool group_hands_over(const struct group *group)
 static uint64_t successor(const struct group *group)
 {
 	int best = -1;
+	bool best_ready = false;
 	for (unsigned i = 0; i < membership_in_force(group)->count; i++) {
 		if (!can_take_over(group, i))
 			continue;
-		if (best < 0 || group->followers[i].match > group->followers[best].match)
+		const bool ready = would_campaign(group, &group->followers[i]);
+		if (best < 0 ||
+			(ready != best_ready ? ready : group->followers[i].match > group->followers[best].match)) {
 			best = (int)i;
+			best_ready = ready;
+		}
 	}
 	return best < 0 ? 0 : group->followers[best].replica;
 }
@@ -302,6 +312,8 @@ void transfer_settle(struct group *group, struct group_effects *out)
 	const struct follower *target = group->transfer_to ? leader_follower(group, group->transfer_to) : NULL;
 	if (!target || !group->transfer_closing || group->transfer_sent || target->match < group->last ||
 		group->commit < group->noop_index)
+		return;
+	if (!group->leaving && !would_campaign(group, target)) /* A leaving leader resigns in any case. */
 		return;
 	group->transfer_sent = true;
 	group->transfer_until_ns = group->now_ns + transfer_window_ns(group);

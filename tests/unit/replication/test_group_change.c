@@ -248,6 +248,25 @@ static void test_no_transfer_to_a_node_that_just_restarted(void **state)
 	cluster_free(cluster);
 }
 
+static void test_no_timeout_now_to_a_target_that_restarts_meanwhile(void **state)
+{
+	(void)state;
+	struct cluster *cluster = cluster_begin("vvv", 3);
+	unsigned old = await_leader(cluster, 5000), to = (old + 1) % 3;
+	run_ms(cluster, 300);
+	node_crash(cluster, to);
+	propose(cluster, old, 1);
+	transfer(cluster, old, to);
+	assert_true(liveness_note_disconnect(cluster->nodes[old].liveness, NODE_BASE + to + 1));
+	node_restart(cluster, to);
+	run_ms(cluster, 300);
+	assert_true(status_of(cluster, old).transferring);
+	assert_int_equal(status_of(cluster, to).commit, status_of(cluster, old).commit);
+	assert_int_equal(cluster->nodes[old].timeout_now, 0);
+	assert_true(may_read(cluster, old));
+	cluster_free(cluster);
+}
+
 /* A target that does not catch up in time: nothing was given away, the leader goes on. */
 static void test_a_transfer_that_times_out(void **state)
 {
@@ -310,6 +329,7 @@ int main(void)
 		cmocka_unit_test(test_a_transfer_is_quick_and_loses_nothing),
 		cmocka_unit_test(test_after_timeout_now_no_reads),
 		cmocka_unit_test(test_no_transfer_to_a_node_that_just_restarted),
+		cmocka_unit_test(test_no_timeout_now_to_a_target_that_restarts_meanwhile),
 		cmocka_unit_test(test_a_transfer_that_times_out),
 		cmocka_unit_test(test_timeout_now_waits_for_the_disk),
 	};
