@@ -240,7 +240,8 @@ bench-geo: all
 	$(Q)bench/bench-geo $(if $(QUICK),--quick) --out $(BUILD)/bench-geo $(MAPS)
 .PHONY: bench-latency
 bench-latency: all
-	$(Q)DOMBENCH_BIN=$(abspath $(OUT)/bin) bench/bench-latency $(PART) --out $(BUILD)/bench-latency
+	$(Q)DOMBENCH_BIN=$(abspath $(OUT)/bin) bench/bench-latency $(PART) --out $(BUILD)/bench-latency \
+	  $(if $(CONGESTION),--congestion $(CONGESTION))
 bench: bench-throughput
 
 -include mk/sim.mk

@@ -24,6 +24,7 @@ static int usage(FILE *out)
 	      "exit 14)\n"
 	      "      --report FILE                          write settings, counters and the check result as JSON on "
 	      "exit\n"
+	      "      --congestion NAME                      TCP congestion control (default: cubic, or else reno)\n"
 	      "      --seed N  --mtu N  --quiet\n"
 	      "  wanlab exec [--lab L] REGION|HOST CMD...   run a command on a host: eu-west-1 (client host), "
 	      "eu-west-1-n1\n"

@@ -129,9 +129,10 @@ static int give_name(const char *path)
 /* Each namespace has its own, at first its parent's. What a machine happens to have decides the tail of latencies: bbr
  * keeps to four packets a round trip for a while in every ten seconds, and who sends more waits a round trip longer. A
  * kernel may refuse cubic here when the machine's own is another; reno is always allowed. */
-static void choose_congestion(char *congestion, size_t capacity)
+static void choose_congestion(const char *wanted, char *congestion, size_t capacity)
 {
-	static const char file[] = "/proc/sys/net/ipv4/tcp_congestion_control", *const choices[] = { "cubic", "reno" };
+	static const char file[] = "/proc/sys/net/ipv4/tcp_congestion_control";
+	const char *const choices[] = { wanted ? wanted : "cubic", "reno" };
 	bool chosen = false;
 	ssize_t size;
 	int fd;
@@ -150,8 +151,8 @@ static void choose_congestion(char *congestion, size_t capacity)
 		close(fd);
 }
 
-int namespace_create(const char *path, uint32_t address, int mtu, int *wire_fd, int *device_fd, char *congestion,
-	size_t congestion_capacity)
+int namespace_create(const char *path, uint32_t address, int mtu, int *wire_fd, int *device_fd, const char *wanted,
+	char *congestion, size_t congestion_capacity)
 {
 	int own = open(OWN, O_RDONLY | O_CLOEXEC), error = 0;
 
@@ -165,7 +166,7 @@ int namespace_create(const char *path, uint32_t address, int mtu, int *wire_fd, 
 	if (error == 0)
 		error = open_wire(address, mtu, wire_fd);
 	if (error == 0)
-		choose_congestion(congestion, congestion_capacity);
+		choose_congestion(wanted, congestion, congestion_capacity);
 	if (error == 0 && (*device_fd = open("/proc/self/net/dev", O_RDONLY | O_CLOEXEC)) < 0)
 		error = errno;
 	if (setns(own, CLONE_NEWNET) != 0)

@@ -17,9 +17,9 @@ const char *namespace_unavailable(void);
 /* Makes the namespace and in it a device `wan0` with the address and a route to all of 10.77.0.0/16. What is read from
  * *wire_fd left the namespace, what is written arrives in it. TCP there has Debian's congestion control, cubic,
  * whatever the machine's own is, or where the kernel refuses that, reno; `congestion` is the one in force, "" when it
- * is not known. */
-int namespace_create(const char *path, uint32_t address, int mtu, int *wire_fd, int *device_fd, char *congestion,
-	size_t congestion_capacity);
+ * is not known. `wanted`, unless it is NULL, is tried in place of cubic. */
+int namespace_create(const char *path, uint32_t address, int mtu, int *wire_fd, int *device_fd, const char *wanted,
+	char *congestion, size_t congestion_capacity);
 void namespace_remove(const char *path); /* fine when it is not there */
 
 int namespace_enter(const char *path);

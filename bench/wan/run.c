@@ -32,6 +32,7 @@ enum check { CHECK_REFUSE, CHECK_MARK, CHECK_OFF };
 
 struct run {
 	const char *map, *report_file;
+	const char *congestion; /* The hosts' TCP congestion control. NULL: the lab's default. */
 	char **command;
 	uint64_t nodes_per_region, seed, mtu, tolerance_us;
 	enum check check;
@@ -95,6 +96,9 @@ static int take_flag(struct run *run, int flag, const char *value)
 	case 'r':
 		run->report_file = value;
 		return WANLAB_OK;
+	case 'g':
+		run->congestion = value;
+		return WANLAB_OK;
 	case 'q':
 		run->quiet = true;
 		return WANLAB_OK;
@@ -116,7 +120,8 @@ static int parse_flags(struct run *run, int argc, char **argv)
 	static const struct option options[] = { { "nodes-per-region", required_argument, NULL, 'n' },
 		{ "seed", required_argument, NULL, 's' }, { "mtu", required_argument, NULL, 'm' },
 		{ "check", required_argument, NULL, 'c' }, { "tolerance", required_argument, NULL, 't' },
-		{ "report", required_argument, NULL, 'r' }, { "quiet", no_argument, NULL, 'q' }, { 0 } };
+		{ "report", required_argument, NULL, 'r' }, { "quiet", no_argument, NULL, 'q' },
+		{ "congestion", required_argument, NULL, 'g' }, { 0 } };
 	int flag, code;
 
 	if (argc < 2 || argv[1][0] == '-')
@@ -247,9 +252,12 @@ static int make_lab(struct run *run)
 		struct lab_host *host = &run->lab.hosts[i];
 
 		error = namespace_create(host->netns, host->address, (int)run->mtu, &host->wire_fd, &host->device_fd,
-			host->congestion, sizeof(host->congestion));
+			run->congestion, host->congestion, sizeof(host->congestion));
 		if (error != 0)
 			return failed(host->netns, error);
+		if (run->congestion && strcmp(run->congestion, host->congestion) != 0)
+			return bad_value(
+				run->congestion, "--congestion must be in net.ipv4.tcp_allowed_congestion_control");
 	}
 	if ((error = emulator_init(&run->emulator, &run->lab)) != 0)
 		return failed("emulator failure", error);
