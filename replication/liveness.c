@@ -249,7 +249,8 @@ static bool heard(struct liveness *liveness, struct peer *peer, uint64_t boot, u
 		peer->relay_count = 0;
 		changed(out, peer, LIVENESS_RESTARTED);
 	}
-	/* A new node meets peers that have long been running, or that are new too and do not wait. */
+	/* A peer heard for the first time may have just restarted too. A newly created node assumes that it has not, so
+	 * that leaders of a new cluster can move at once. */
 	if (other || (peer->boot == 0 && !liveness->config.fresh))
 		peer->electable_ns =
 			now_ns + longer_ns(liveness, longer_ns(liveness, liveness->config.support_max_us) / 1000);

@@ -267,6 +267,27 @@ static void test_no_timeout_now_to_a_target_that_restarts_meanwhile(void **state
 	cluster_free(cluster);
 }
 
+static void test_a_leaving_leader_passes_over_a_restarted_node(void **state)
+{
+	(void)state;
+	for (unsigned offset = 1; offset <= 2; offset++) {
+		struct cluster *cluster = cluster_begin("vvv", 3);
+		unsigned old = await_leader(cluster, 5000);
+		unsigned restarted = (old + offset) % 3, other = (old + 3 - offset) % 3;
+		char roles[] = "vvv";
+		roles[old] = '-';
+		run_ms(cluster, 300);
+		node_crash(cluster, restarted);
+		node_restart(cluster, restarted);
+		run_ms(cluster, 300);
+		change_to(cluster, old, roles, 1);
+		run_ms(cluster, 50);
+		assert_int_equal(cluster->nodes[old].timeout_now, 1);
+		assert_true(status_of(cluster, other).term > status_of(cluster, restarted).term);
+		cluster_free(cluster);
+	}
+}
+
 /* A target that does not catch up in time: nothing was given away, the leader goes on. */
 static void test_a_transfer_that_times_out(void **state)
 {
@@ -330,6 +351,7 @@ int main(void)
 		cmocka_unit_test(test_after_timeout_now_no_reads),
 		cmocka_unit_test(test_no_transfer_to_a_node_that_just_restarted),
 		cmocka_unit_test(test_no_timeout_now_to_a_target_that_restarts_meanwhile),
+		cmocka_unit_test(test_a_leaving_leader_passes_over_a_restarted_node),
 		cmocka_unit_test(test_a_transfer_that_times_out),
 		cmocka_unit_test(test_timeout_now_waits_for_the_disk),
 	};
