@@ -23,9 +23,16 @@ enum feature {
 	FEATURE_EXTERNAL_PKI = 2,   /* ledger heads may carry RSA signatures */
 	FEATURE_REBUILD = 2,	    /* a group without a quorum is rebuilt from a survivor */
 	FEATURE_TRANSACTIONS = 2,   /* transactions across shards, and reads of several keys */
+	FEATURE_LINEAGE = 3,	    /* the map, backups and exclusions record which cluster descends from which */
+	FEATURE_RESTORE_PLAN = 3,   /* a restore is an operation in meta */
+	FEATURE_RESTORE_FENCE = 3,  /* a shard's leader refuses a restore's write of an erased name */
+	FEATURE_ERASE_EVIDENCE = 3, /* a node looks for an erased name before it confirms */
+	FEATURE_TIME_MARKS = 3,	    /* archives record the wall-clock time of their versions */
+	FEATURE_RECONCILE = 3,	    /* a recovered shard is reconciled with the shards that depend on it */
+	FEATURE_FULL_BACKUP = 3,    /* targets also hold CRLs, ledgers and access logs */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
-	FEATURE_NEWEST = FEATURE_RECOVERY,
+	FEATURE_NEWEST = FEATURE_LINEAGE,
 };
 struct feature_range {
 	uint8_t oldest, newest; /* levels, inclusive; from 1 */
