@@ -117,12 +117,17 @@ bool backup_place_complies(const struct cluster_map *map, const struct policy *p
 	return backup_site_complies(policy, &site, tags_known);
 }
 
+bool backup_target_takes(const struct cluster_map *map, const struct policy *policy, const struct backup_target *target)
+{
+	return !target->read_only && backup_place_complies(map, policy, &target->place);
+}
+
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target)
 {
 	const struct policy *rules = map_policy_find(map, policy);
 	const struct backup_target *found = backup_target_find(&map->backup, target);
 
-	return rules != NULL && found != NULL && backup_place_complies(map, rules, &found->place);
+	return rules != NULL && found != NULL && backup_target_takes(map, rules, found);
 }
 
 bool backup_target_may_hold(const struct cluster_map *map, uint64_t policy, uint64_t target)

@@ -35,6 +35,7 @@ struct backup_target {
 	struct place place;
 	uint8_t fingerprint[BACKUP_TARGET_FINGERPRINT_SIZE]; /* Of the master key. */
 	bool archive;					     /* Changes are archived between backups too. */
+	bool read_only;	   /* Level 3: nothing is written to it or deleted from it. It has no stream or schedule. */
 	uint64_t revision; /* 1 when added; +1 each time it is added again, perhaps with other credentials. */
 	struct backup_schedule schedule;
 	uint64_t scheduled_us; /* Wall clock when its last scheduled backup started; 0: never. */
@@ -139,6 +140,9 @@ static inline uint64_t backup_cut_us(uint64_t version)
 bool backup_place_complies(const struct cluster_map *map, const struct policy *policy, const struct place *place);
 /* The same for a site, which has no tags unless `tags_known`. */
 bool backup_site_complies(const struct policy *policy, const struct site *site, bool tags_known);
+/* Whether backups of the policy may be written to the target: its place complies, and it is not read-only. */
+bool backup_target_takes(
+	const struct cluster_map *map, const struct policy *policy, const struct backup_target *target);
 /* The same by IDs; false if either is not in the map. Writers call it before each object. */
 bool backup_target_complies(const struct cluster_map *map, uint64_t policy, uint64_t target);
 
@@ -162,5 +166,8 @@ void backup_target_decode(struct unpacker *unpacker, struct backup_target *targe
 uint64_t backup_state_digest(const struct backup_state *state);
 void backup_state_encode(const struct backup_state *state, struct packer *packer);
 void backup_state_decode(struct unpacker *unpacker, struct backup_state *state);
+/* Which targets are read-only. A level 3 map has this after its level 2 sections. */
+void backup_read_only_encode(const struct backup_state *state, struct packer *packer);
+void backup_read_only_decode(struct unpacker *unpacker, struct backup_state *state);
 
 #endif

@@ -5,7 +5,7 @@
 
 static uint8_t kind_of(uint8_t action)
 {
-	return action <= BACKUP_CANCEL ? CHANGE_BACKUP : CHANGE_BACKUP_STEP;
+	return action <= BACKUP_CANCEL || action == BACKUP_ADD_ANCESTORS ? CHANGE_BACKUP : CHANGE_BACKUP_STEP;
 }
 
 void backup_change_wrap(const struct backup_change *backup, struct backup_change_bytes *storage, struct change *change)
@@ -24,6 +24,10 @@ void backup_change_wrap(const struct backup_change *backup, struct backup_change
 	pack_u64(&packer, backup->cut);
 	pack_u64(&packer, backup->bytes);
 	pack_text(&packer, backup->cause);
+	if (backup->action == BACKUP_ADD_ANCESTORS)
+		lineage_encode(&backup->ancestors, &packer);
+	if (backup->action == BACKUP_ADD_TARGET && backup->target.read_only)
+		pack_u8(&packer, 1);
 	assert(!packer.overflow);
 	memset(change, 0, sizeof(*change));
 	change->kind = kind_of(backup->action);
@@ -48,6 +52,13 @@ bool backup_change_unwrap(const struct change *change, struct backup_change *bac
 	backup->cut = unpack_u64(&unpacker);
 	backup->bytes = unpack_u64(&unpacker);
 	unpack_text(&unpacker, backup->cause, sizeof(backup->cause));
+	backup->ancestors.count = 0;
+	if (backup->action == BACKUP_ADD_ANCESTORS)
+		lineage_decode(&unpacker, &backup->ancestors);
+	if (backup->action == BACKUP_ADD_TARGET && !unpack_end(&unpacker)) {
+		backup->target.read_only = true;
+		unpacker.bad |= unpack_u8(&unpacker) != 1;
+	}
 	return unpack_end(&unpacker) && full <= 1 && backup->policies.size % sizeof(uint64_t) == 0 &&
 	       backup->action != 0 && backup->action <= BACKUP_ACTION_LAST && kind_of(backup->action) == change->kind;
 }

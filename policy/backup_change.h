@@ -7,7 +7,7 @@
 /* Each comment names the fields that the action uses. */
 enum backup_action {
 	/* An administrator's, in CHANGE_BACKUP. They name a target by `target.name`. */
-	BACKUP_ADD_TARGET = 1,	  /* target: url, place, fingerprint, archive, history. */
+	BACKUP_ADD_TARGET = 1,	  /* target: url, place, fingerprint, archive, history, read_only. */
 	BACKUP_REMOVE_TARGET = 2, /* target. */
 	BACKUP_SET_SCHEDULE = 3,  /* target.schedule. */
 	BACKUP_CREATE = 4,	  /* target, which may be empty; policies; full; rate. */
@@ -22,7 +22,8 @@ enum backup_action {
 	BACKUP_NOTE_MANIFEST = 11, /* target.id; bytes. */
 	BACKUP_FAIL = 12,	   /* cause; target.id if objects are missing there, else 0. */
 	BACKUP_RESCAN = 13,	   /* From SEAL back to SCAN. */
-	BACKUP_ACTION_LAST = BACKUP_RESCAN,
+	BACKUP_ADD_ANCESTORS = 14, /* An administrator's, at level 3. ancestors: without their times. */
+	BACKUP_ACTION_LAST = BACKUP_ADD_ANCESTORS,
 };
 
 struct backup_change {
@@ -32,6 +33,7 @@ struct backup_change {
 	struct bytes policies; /* Packed 64-bit IDs; empty: all. Borrowed. */
 	uint64_t rate, run, stage_epoch, stream, cut, bytes;
 	char cause[BACKUP_CAUSE_MAX];
+	struct lineage ancestors;
 };
 
 struct backup_change_bytes {

@@ -164,6 +164,18 @@ void backup_state_encode(const struct backup_state *state, struct packer *packer
 		result_encode(&state->results[i], packer);
 }
 
+void backup_read_only_encode(const struct backup_state *state, struct packer *packer)
+{
+	for (uint32_t i = 0; i < state->target_count; i++)
+		pack_u8(packer, state->targets[i].read_only);
+}
+
+void backup_read_only_decode(struct unpacker *unpacker, struct backup_state *state)
+{
+	for (uint32_t i = 0; i < state->target_count; i++)
+		state->targets[i].read_only = unpack_range(unpacker, 0, 1);
+}
+
 /* Folds what was packed into the digest, and empties the packer. */
 static uint64_t fold(struct packer *packer, uint64_t digest)
 {
@@ -182,7 +194,7 @@ uint64_t backup_state_digest(const struct backup_state *state)
 	pack_init(&packer, bytes, sizeof(bytes));
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		backup_target_encode(&state->targets[i], &packer);
-		digest = fold(&packer, digest);
+		digest = fold(&packer, digest) + state->targets[i].read_only;
 	}
 	for (uint32_t i = 0; i < state->stream_count; i++) {
 		stream_encode(&state->streams[i], &packer);

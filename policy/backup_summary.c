@@ -37,7 +37,7 @@ struct backup_summary backup_summary_of(const struct cluster_map *map, const str
 		const struct backup_stream *stream = backup_stream_find(&map->backup, policy->id, target->id);
 		const uint32_t every_s = target->schedule.every_s;
 
-		if (!backup_place_complies(map, policy, &target->place))
+		if (!backup_target_takes(map, policy, target))
 			continue;
 		summary.has_target = true;
 		if (every_s != 0 && (summary.every_s == 0 || every_s < summary.every_s))

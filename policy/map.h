@@ -14,6 +14,7 @@
 #include "policy/consent/records.h"
 #include "policy/controller/state.h"
 #include "policy/ledger_record.h"
+#include "policy/lineage.h"
 #include "policy/prefix_filter.h"
 #include "policy/rules.h"
 #include "policy/signed/seal.h"
@@ -298,6 +299,7 @@ struct cluster_map {
 	struct map_successor admin_successor;
 	struct controller_state controller;
 	struct backup_state backup;
+	struct lineage lineage;
 	struct signed_rules signed_rules;
 	struct consent_records consent;
 	struct access_table access;

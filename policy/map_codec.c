@@ -677,6 +677,10 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 		backup_state_encode(&map->backup, packer);
 	if (map_feature(map, FEATURE_ACCESS))
 		access_encode(&map->access, packer, cutter);
+	if (map_feature(map, FEATURE_LINEAGE)) {
+		backup_read_only_encode(&map->backup, packer);
+		lineage_encode(&map->lineage, packer);
+	}
 	end_piece(cutter, packer);
 }
 
@@ -796,6 +800,7 @@ static void map_empty(struct cluster_map *map)
 	map->admin = (struct map_authority){ 0 };
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
+	map->lineage.count = 0;
 	signed_rules_clear(&map->signed_rules);
 	map->consent.size = 0;
 	access_table_clear(&map->access);
@@ -837,6 +842,10 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 		backup_state_decode(&unpacker, &map->backup);
 	if (map_feature(map, FEATURE_ACCESS))
 		access_table_decode(&unpacker, &map->access);
+	if (map_feature(map, FEATURE_LINEAGE)) {
+		backup_read_only_decode(&unpacker, &map->backup);
+		lineage_decode(&unpacker, &map->lineage);
+	}
 	if (status == STATUS_OK && unpack_end(&unpacker)) {
 		map_index_shards(map);
 		return STATUS_OK;

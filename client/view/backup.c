@@ -35,7 +35,7 @@ json_t *backup_target_item(const struct cluster_map *map, const struct backup_ta
 	char fingerprint[2 * BACKUP_TARGET_FINGERPRINT_SIZE + 1];
 
 	for (uint32_t i = 0; i < map->policy_count; i++) {
-		if (backup_place_complies(map, &map->policies[i], &target->place))
+		if (backup_target_takes(map, &map->policies[i], target))
 			json_array_append_new(policies, json_string(map->policies[i].name));
 	}
 	hex_encode(fingerprint, sizeof(fingerprint), bytes_of(target->fingerprint, sizeof(target->fingerprint)));

@@ -109,7 +109,7 @@ static bool create(struct cluster_map *map, const struct change *change, const s
 	if (backup->target.name[0] != '\0') {
 		const struct backup_target *target = meta_backup_target(map, backup->target.name, result);
 
-		if (target == NULL)
+		if (target == NULL || !meta_backup_check_writable(target, result))
 			return false;
 		run.target = target->id;
 	}
@@ -246,6 +246,22 @@ static bool advance(struct cluster_map *map, const struct change *change, const 
 	return true;
 }
 
+static bool add_ancestors(struct cluster_map *map, const struct change *change, const struct lineage *ancestors,
+	struct meta_result *result)
+{
+	if (!map_feature(map, FEATURE_LINEAGE))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("recording an ancestor requires feature level 3"),
+			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
+	for (uint32_t i = 0; i < ancestors->count && !change->dry_run; i++) {
+		struct ancestor ancestor = ancestors->at[i];
+
+		ancestor.restored_us = change->now_us;
+		if (memcmp(ancestor.cluster, map->cluster, sizeof(map->cluster)) != 0)
+			lineage_add(&map->lineage, &ancestor);
+	}
+	return true;
+}
+
 bool meta_apply_backup(struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
 	struct backup_change backup;
@@ -266,6 +282,8 @@ bool meta_apply_backup(struct cluster_map *map, const struct change *change, str
 		return create(map, change, &backup, result);
 	case BACKUP_CANCEL:
 		return cancel(map, change, backup.run, result);
+	case BACKUP_ADD_ANCESTORS:
+		return add_ancestors(map, change, &backup.ancestors, result);
 	case BACKUP_START_SCHEDULED:
 	case BACKUP_START_REPAIR:
 		return start_automatic(map, change, &backup, result);
@@ -378,6 +396,7 @@ void meta_backup_check(const struct cluster_map *map)
 		const struct backup_stream *stream = &state->streams[i];
 
 		assert(map_policy_find(map, stream->policy) != NULL);
+		assert(!backup_target_find(state, stream->target)->read_only);
 		assert(backup_stream_find(state, stream->policy, stream->target) == stream);
 		assert(stream->id == 0 || backup_target_complies(map, stream->policy, stream->target));
 		assert(stream->role == BACKUP_ROLE_NONE || stream->id != 0);

@@ -14,6 +14,7 @@ void meta_backup_observe(struct cluster_map *map, const struct change *change);
 void meta_backup_check(const struct cluster_map *map); /* Asserts the invariants. */
 
 /* meta_backup_target.c */
+bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);
 bool meta_backup_add_target(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);

@@ -65,7 +65,7 @@ static uint64_t default_target(const struct cluster_map *map, const struct polic
 		const struct backup_stream *stream = backup_stream_find(&map->backup, policy->id, target->id);
 		const uint64_t last = stream == NULL ? 0 : stream->last;
 
-		if ((best == 0 || last > best_backup) && backup_place_complies(map, policy, &target->place)) {
+		if ((best == 0 || last > best_backup) && backup_target_takes(map, policy, target)) {
 			best = target->id;
 			best_backup = last;
 		}

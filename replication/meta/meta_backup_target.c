@@ -63,7 +63,18 @@ static bool check_same(const struct backup_target *old, const struct backup_targ
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("target ", old->name, " already exists with the place ", old->place.text),
 			TEXTS(fix, old->name, "`"));
+	if (wanted->read_only && !old->read_only)
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("target ", old->name, " already exists and is not read-only"),
+			TEXTS(fix, old->name, "`"));
 	return true;
+}
+
+bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result)
+{
+	return !target->read_only ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("target ", target->name, " is read-only"),
+		       TEXTS("use another target, or remove this one and add it again without --read-only"));
 }
 
 /* Under two names, one store could have two places, and two retention periods for the same objects. */
@@ -107,6 +118,9 @@ bool meta_backup_add_target(
 	struct backup_state *state = &map->backup;
 	const struct backup_target *old = backup_target_by_name(state, wanted->name);
 
+	if (wanted->read_only && !map_feature(map, FEATURE_LINEAGE))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a read-only target requires feature level 3"),
+			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
 	if (!check_fields(wanted, result) ||
 		!(old ? check_same(old, wanted, result) : check_new(state, wanted, result)))
 		return false;
@@ -165,7 +179,9 @@ bool meta_backup_set_schedule(
 {
 	struct backup_target *target = meta_backup_target(map, wanted->name, result);
 
-	if (target != NULL && !dry_run)
+	if (target == NULL || !meta_backup_check_writable(target, result))
+		return false;
+	if (!dry_run)
 		target->schedule = wanted->schedule;
-	return target != NULL;
+	return true;
 }

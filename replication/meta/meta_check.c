@@ -637,6 +637,12 @@ uint64_t meta_digest(const struct cluster_map *map)
 		mix_u64(&digest, controller_state_digest(&map->controller));
 	if (map->backup.target_count + map->backup.result_count > 0)
 		mix_u64(&digest, backup_state_digest(&map->backup));
+	for (const struct ancestor *at = map->lineage.at; at < map->lineage.at + map->lineage.count; at++) {
+		mix(&digest, at->cluster, sizeof(at->cluster));
+		mix_text(&digest, at->name);
+		mix_u64(&digest, at->restored_us);
+		mix_u64(&digest, at->version);
+	}
 	if (map->consent.size > 0)
 		mix(&digest, map->consent.data, map->consent.size);
 	mix_u64(&digest, map->region_count);

@@ -8,10 +8,17 @@ static enum status cancelled(struct backup_error *error)
 	return backup_fail(error, STATUS_CANCELLED, "the node is stopping, or the target was removed");
 }
 
+static enum status read_only(struct backup_error *error)
+{
+	return backup_fail(error, STATUS_DENIED, "the target was added with --read-only");
+}
+
 enum status backup_store_put(
 	struct backup_store *store, const char *name, struct bytes data, struct backup_error *error)
 {
 	assert(strlen(name) < BACKUP_NAME_MAX);
+	if (store->read_only)
+		return read_only(error);
 	return store->cancelled ? cancelled(error) : store->ops->put(store, name, data, error);
 }
 
@@ -32,11 +39,15 @@ enum status backup_store_list(
 
 enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error)
 {
+	if (store->read_only)
+		return read_only(error);
 	return store->cancelled ? cancelled(error) : store->ops->remove(store, name, error);
 }
 
 enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
 {
+	if (store->read_only)
+		return read_only(error);
 	if (store->cancelled)
 		return cancelled(error);
 	return store->ops->clean ? store->ops->clean(store, before_us, error) : STATUS_OK;

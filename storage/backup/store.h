@@ -44,6 +44,7 @@ struct backup_store {
 	const struct backup_store_ops *ops;
 	size_t read_size; /* Bytes that a reader should ask for at a time. */
 	atomic_bool cancelled;
+	atomic_bool read_only;	      /* Puts, removals and cleaning fail with DENIED. */
 	struct backup_store *wrapped; /* The store that this one forwards to, or NULL. */
 };
 

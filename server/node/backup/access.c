@@ -92,6 +92,8 @@ enum status backup_access_open(struct node *node, const char *target, const char
 		return await_key(node, listed, entry ? policy : NULL, error);
 	if (!entry->link)
 		entry->link = backup_link_open(node, &entry->secrets, error);
+	if (entry->link)
+		entry->link->store->read_only = listed->read_only;
 	enum status status =
 		entry->link ? make_handle(entry->link, &entry->secrets.catalog, &key, access, error) : STATUS_IO;
 
