@@ -98,6 +98,7 @@ struct hosted {
 	struct shard_capture *capture;	       /* NULL unless it is led here and has backup streams. */
 	struct collector *collector;	       /* NULL unless the shard has had an upload of a large value. */
 	struct subject_runner *subject_runner; /* NULL unless it has led a home of subjects. */
+	struct check_session *checks;	       /* Of `domctl cluster check`, linked by their `next`. */
 	uint64_t estimated_ns;		       /* when the next was; 0: never */
 	struct latency_estimate estimate;      /* for clients in our region */
 	uint64_t leader_seen;		       /* node */
@@ -122,6 +123,7 @@ enum pending_kind {
 	PENDING_ADOPT,	      /* `connection` is a node, `group` the shard that it leads, `request` its number */
 	PENDING_SUBJECT_STEP, /* As PENDING_ADOPT. `status` is the answer if the command succeeds. */
 	PENDING_COLLECTION,   /* Deletes chunks of a large value. */
+	PENDING_REPAIR,	      /* `request` is a check's ticket, and `limit` the repair's position in its request. */
 	PENDING_INTERNAL
 };
 /* By what a read is known to be as fresh as it must be, when it is answered. */
