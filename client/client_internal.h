@@ -181,6 +181,7 @@ struct dom_call {
 	struct place *written_for;	   /* its own; NULL: nobody else */
 	struct subject_call *subject;	   /* Results of a dom_subject_* call; otherwise NULL. */
 	uint64_t directory;		   /* If not 0, the keys are directory entries in the policy with this ID. */
+	uint64_t restore_ticket;	   /* As in a request. */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	uint8_t task; /* enum subject_task */

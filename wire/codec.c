@@ -190,7 +190,7 @@ static size_t value_size_max(const struct message_request *ask)
 }
 
 enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8, REQUEST_TXN_STEP = 16 };
-enum { REQUEST_FLAGS = REQUEST_RETRY | REQUEST_RESTORE | REQUEST_ACTOR | REQUEST_ERASES | REQUEST_TXN_STEP };
+enum { REQUEST_TICKET = 32, REQUEST_FLAGS = 2 * REQUEST_TICKET - 1 };
 
 static struct bytes actor_text_decode(struct unpacker *unpacker, size_t capacity)
 {
@@ -209,9 +209,12 @@ static void request_encode(const struct message_request *ask, struct packer *pac
 	pack_u8(packer, ask->level);
 	pack_u8(packer, (ask->retry ? REQUEST_RETRY : 0) | (ask->restore_version != 0 ? REQUEST_RESTORE : 0) |
 				(ask->principal.size > 0 ? REQUEST_ACTOR : 0) | (ask->erases ? REQUEST_ERASES : 0) |
-				(ask->txn_step.size > 0 ? REQUEST_TXN_STEP : 0));
+				(ask->txn_step.size > 0 ? REQUEST_TXN_STEP : 0) |
+				(ask->restore_ticket != 0 ? REQUEST_TICKET : 0));
 	if (ask->restore_version != 0)
 		pack_u64(packer, ask->restore_version);
+	if (ask->restore_ticket != 0)
+		pack_u64(packer, ask->restore_ticket);
 	if (ask->principal.size > 0) {
 		limited_encode(packer, ask->principal, PRINCIPAL_TEXT_MAX - 1);
 		limited_encode(packer, ask->origin, ORIGIN_TEXT_MAX - 1);
@@ -255,6 +258,8 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 	const uint8_t flags = unpack_u8(unpacker);
 	ask->retry = flags & REQUEST_RETRY;
 	ask->restore_version = flags & REQUEST_RESTORE ? unpack_u64(unpacker) : 0;
+	ask->restore_ticket = flags & REQUEST_TICKET ? unpack_u64(unpacker) : 0;
+	unpacker->bad |= flags & REQUEST_TICKET && (ask->restore_ticket == 0 || ask->restore_version == 0);
 	ask->erases = flags & REQUEST_ERASES;
 	if (flags & REQUEST_ACTOR) {
 		ask->principal = actor_text_decode(unpacker, PRINCIPAL_TEXT_MAX);

@@ -400,6 +400,7 @@ struct message_request {
 	struct request_subject subject;
 	/* Level 2. If not 0, a node asks for a restore of this version, and a write gets a higher one. */
 	uint64_t restore_version;
+	uint64_t restore_ticket; /* Level 3, with a restore's write: see server/node/backup/restore_fence.c. 0: none. */
 	/* Level 2. The struct dom_actor for which a node asks; refused from other certificates. No origin without a
 	 * principal. */
 	struct bytes principal, origin;

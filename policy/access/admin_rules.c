@@ -32,6 +32,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.report", CLUSTER },
 	{ "backup.restore.points", ADMIN | AUDITOR },
 	{ "backup.restore.rules", ADMIN }, /* The answer has the credentials of that time. */
+	{ "backup.restore.ticket", ADMIN | GATEWAY },
 	{ "backup.retention", CLUSTER },
 	{ "backup.task", ADMIN },
 	{ "change", ADMIN | OPERATOR },

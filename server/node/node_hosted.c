@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "server/node/backup/restore_fence.h"
 #include "server/replica/split_point.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);
@@ -127,6 +128,7 @@ static void on_proposed(void *arg, struct driver *driver, uint64_t token, const 
 	struct node *node = arg;
 	struct hosted *hosted = hosted_of(node, driver);
 
+	restore_fence_decided(node, token, outcome->status);
 	if (hosted != NULL)
 		gateway_proposed(node, hosted, token, outcome);
 }
@@ -228,6 +230,8 @@ static void on_decided(void *arg, const struct command *command, const struct dr
 {
 	struct node *node = arg;
 
+	if (outcome->status == STATUS_OK)
+		restore_fence_applied(node, command);
 	fairness_note(&node->fairness, command, outcome->status, outcome->part, node->time.now_ns);
 }
 

@@ -164,6 +164,7 @@ struct pending {
 	bool erases;		       /* A scan for an erasure. */
 	bool yields;		       /* A chunk, whose reply asks the transfer to yield to other traffic. */
 	uint64_t restore_version;      /* As in the request. */
+	uint64_t restore_ticket;       /* As in the request. */
 	bool answered;
 	struct place place; /* of the asker; judged again when the answer leaves. Last: only its text is ever touched */
 	struct dom_actor actor; /* Of a client's request. Like `place`, it is not zeroed on release. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/erase_request.h"
+#include "server/node/backup/restore_fence.h"
 #include "server/node/node_internal.h"
 
 static const struct backup_hooks *const parts[BACKUP_PARTS] = {
@@ -13,6 +14,7 @@ static const struct backup_hooks *const parts[BACKUP_PARTS] = {
 	[BACKUP_PART_RESTORE] = &backup_restore_hooks,
 	[BACKUP_PART_CONTROL] = &backup_control_hooks,
 	[BACKUP_PART_EXCLUSIONS] = &backup_exclusion_hooks,
+	[BACKUP_PART_FENCE] = &backup_fence_hooks,
 };
 
 enum status node_backup_open(struct node *node, const char **why)
@@ -126,7 +128,8 @@ bool node_backup_requested(
 	if (!is_backup_verb(node, message->admin.verb))
 		return false;
 	const bool restore_job =
-		who->role == PEER_NODE && bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH));
+		who->role == PEER_NODE && (bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH)) ||
+						  bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_TICKET)));
 	if (who->role != PEER_ADMIN && !restore_job) {
 		gateway_reply(node, connection, message->request, STATUS_DENIED,
 			"only an administrator can work with backups; use an admin certificate");

@@ -15,6 +15,7 @@ enum backup_part {
 	BACKUP_PART_RESTORE,
 	BACKUP_PART_CONTROL,
 	BACKUP_PART_EXCLUSIONS,
+	BACKUP_PART_FENCE,
 	BACKUP_PARTS
 };
 
@@ -36,7 +37,7 @@ struct backup_hooks {
 	void (*metrics)(const struct node *node, struct metrics *metrics);
 };
 extern const struct backup_hooks backup_store_hooks, backup_capture_hooks, backup_restore_hooks, backup_control_hooks,
-	backup_exclusion_hooks;
+	backup_exclusion_hooks, backup_fence_hooks;
 
 /* node->backup. Each part allocates and frees its own state. */
 struct node_backup {
@@ -46,6 +47,7 @@ struct node_backup {
 	struct backup_restore *restore;
 	struct backup_control *control;
 	struct backup_exclusions_state *exclusions;
+	struct restore_fence *fence;
 	uint64_t part_wake_ns[BACKUP_PARTS]; /* UINT64_MAX: idle. */
 	uint64_t wake_ns;		     /* The earliest of them. */
 };

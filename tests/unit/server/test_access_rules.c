@@ -108,6 +108,7 @@ static const struct {
 	{ "backup.exclusions", "Agen" },
 	{ "backup.progress", "AU" },
 	{ "backup.restore.points", "AU" },
+	{ "backup.restore.ticket", "Agen" },
 	{ "change", "AO" },
 	{ "crl.list", "AUO" },
 	{ "crl.publish", "AO" },

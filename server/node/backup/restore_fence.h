@@ -1,0 +1,37 @@
+/* Keeps a running restore from writing a name that is being erased. The safety argument is in restore_fence.c. Runs on
+ * the event loop. */
+#ifndef DOMICILE_SERVER_NODE_BACKUP_RESTORE_FENCE_H
+#define DOMICILE_SERVER_NODE_BACKUP_RESTORE_FENCE_H
+
+#include "server/node/node.h"
+#include "storage/backup/exclusion.h"
+
+/* The body is a ticket and a registration, both u64. With registration 0 the node registers the ticket, and answers
+ * with a new registration. With that one it opens the ticket for writes. */
+#define RESTORE_VERB_TICKET "backup.restore.ticket"
+
+enum { RESTORE_FENCE_NAMES_MAX = 1 << 14 }; /* One more noted name ends all of a node's tickets. */
+
+struct command;
+struct hosted;
+
+/* For erasures. Refuses the name to every ticket that is registered now. Call it in the event that queues the
+ * exclusion, also if no target gets that. Its version and policy are not used. Cheap without a ticket. */
+void restore_fence_note(struct node *node, const struct exclusion *item);
+/* Whether a restore may still write a name that this node noted at `noted_ns`: a write that it admitted up to then is
+ * undecided, or it runs a job below level 3. The node must not look for the name, or confirm, until this is false. */
+bool restore_fence_is_pending(struct node *node, uint64_t noted_ns);
+
+/* For the daemon: a job that writes starts or ends on this node. */
+void restore_fence_count_job(struct node *node, bool starts);
+
+/* For the gateway. Proposes a restore's write like driver_propose(), or answers the pending request with ACCESS_DENIED
+ * if its ticket does not admit it. */
+void restore_fence_propose(
+	struct node *node, struct hosted *hosted, const struct command *command, uint64_t key_hash, uint64_t token);
+/* Called with the outcome of every proposal, even if its client has gone. */
+void restore_fence_decided(struct node *node, uint64_t token, enum status status);
+/* Called for every write that a replica applies. Notes the subjects that it erases or moves. */
+void restore_fence_applied(struct node *node, const struct command *command);
+
+#endif
