@@ -73,6 +73,7 @@ void restore_request_encode(const struct restore_request *request, struct packer
 
 void restore_request_decode(struct unpacker *unpacker, struct restore_request *request)
 {
+	request->ancestors.count = 0;
 	request->id = unpack_u64(unpacker);
 	request->mode = unpack_between(unpacker, RESTORE_CHECK, RESTORE_WRITE);
 	request->overwrite = unpack_between(unpacker, 0, 1);

@@ -3,6 +3,7 @@
 #ifndef DOMICILE_POLICY_RESTORE_H
 #define DOMICILE_POLICY_RESTORE_H
 
+#include "policy/history.h"
 #include "policy/subject.h"
 
 /* Admin verbs. The first two read a target. Their answer is a status byte, followed by a text unless it is OK. */
@@ -57,6 +58,9 @@ struct restore_request {
 	uint64_t map_epoch;	    /* The job waits for this map, which has the rules that domctl created. */
 	struct restore_source source;
 	struct restore_selection selection;
+	/* Only for a CHECK or COMPARE, since a WRITE finds them in the map. They follow the encoded request in a START.
+	 */
+	struct history_ids ancestors;
 };
 
 enum restore_count {

@@ -44,6 +44,7 @@ json_t *backup_target_item(const struct cluster_map *map, const struct backup_ta
 	set(item, "place", json_string(target->place.text));
 	set(item, "key_fingerprint", json_string(fingerprint));
 	set(item, "archive", json_boolean(target->archive));
+	set(item, "read_only", json_boolean(target->read_only));
 	set(item, "policies", policies);
 	set(item, "every_s", number_or_null(target->schedule.every_s));
 	set(item, "full_every_s", number_or_null(target->schedule.full_every_s));

@@ -30,6 +30,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.keys-wanted", CLUSTER },
 	{ "backup.progress", ADMIN | AUDITOR },
 	{ "backup.report", CLUSTER },
+	{ "backup.restore.clusters", ADMIN | AUDITOR },
 	{ "backup.restore.points", ADMIN | AUDITOR },
 	{ "backup.restore.rules", ADMIN }, /* The answer has the credentials of that time. */
 	{ "backup.restore.ticket", ADMIN | GATEWAY },

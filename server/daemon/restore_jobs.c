@@ -259,6 +259,7 @@ static enum status start(struct restore_jobs *jobs, struct bytes body, const cha
 
 	unpack_init(&unpacker, body);
 	restore_request_decode(&unpacker, &request);
+	history_ids_decode(&unpacker, &request.ancestors);
 	*why = "the request is malformed; check that domctl and the node have the same version";
 	if (!unpack_end(&unpacker))
 		return STATUS_INVALID;

@@ -64,6 +64,13 @@ static bool on_progress(void *arg, uint64_t done, uint64_t total)
 	return !run->job->gate.stop;
 }
 
+static bool obeys(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE])
+{
+	const struct run *run = arg;
+
+	return history_obeys(run->map, &run->job->request.ancestors, run->rules, cluster);
+}
+
 /* Loads the manifest and the rules, and checks that this node may hold the policy's data. */
 static enum status prepare(struct run *run)
 {
@@ -88,6 +95,7 @@ static enum status prepare(struct run *run)
 		.formats = &restore_formats,
 		.scratch = job->scratch,
 		.progress = on_progress,
+		.obeys = obeys,
 		.arg = run };
 	const struct policy *then = map_policy_by_name(run->rules, source->policy);
 	const struct policy *now = map_policy_by_name(run->map, source->policy);

@@ -1,5 +1,5 @@
 /* Exclusions: what was erased or moved after a backup, so that a restore does not undo it. They name keys and subjects
- * by keyed hashes, and count for the backups of every cluster in the target. Each batch is stored twice, under two
+ * by keyed hashes, and policy/history.h says whose restores obey them. Each batch is stored twice, under two
  * prefixes, so a restore survives the loss of either copy. See docs/internals/backup-erasure.md. */
 #ifndef DOMICILE_STORAGE_BACKUP_EXCLUSION_H
 #define DOMICILE_STORAGE_BACKUP_EXCLUSION_H
@@ -24,7 +24,13 @@ struct exclusion_batch {
 	uint8_t hash_secret[HASH_SECRET_SIZE];
 	struct exclusion *items; /* By rising version. */
 	uint32_t count;		 /* 1 to EXCLUSION_BATCH_MAX. */
+	/* From FEATURE_LINEAGE on, the cluster that wrote it. A batch without one counts for every restore. */
+	bool names_cluster;
+	uint8_t cluster[LINEAGE_ID_SIZE];
+	char cluster_name[LINEAGE_NAME_MAX];
+	struct lineage lineage;
 };
+void exclusion_batch_set_cluster(struct exclusion_batch *batch, const struct cluster_map *map); /* And its secret. */
 void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer);
 /* On success the caller frees batch->items. CORRUPT or NO_MEMORY otherwise. */
 enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *batch) MUST;

@@ -5,11 +5,25 @@
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion_index.h"
 
-enum { FORMAT = 1 };
+enum { FORMAT = 1, FORMAT_WITH_CLUSTER = 2 };
+
+void exclusion_batch_set_cluster(struct exclusion_batch *batch, const struct cluster_map *map)
+{
+	memcpy(batch->hash_secret, map->hash_secret, sizeof(batch->hash_secret));
+	batch->names_cluster = map_feature(map, FEATURE_LINEAGE);
+	memcpy(batch->cluster, map->cluster, sizeof(batch->cluster));
+	memcpy(batch->cluster_name, map->name, sizeof(batch->cluster_name));
+	batch->lineage = map->lineage;
+}
 
 void exclusion_batch_encode(const struct exclusion_batch *batch, struct packer *packer)
 {
-	pack_u8(packer, FORMAT);
+	pack_u8(packer, batch->names_cluster ? FORMAT_WITH_CLUSTER : FORMAT);
+	if (batch->names_cluster) {
+		pack_raw(packer, batch->cluster, sizeof(batch->cluster));
+		pack_text(packer, batch->cluster_name);
+		lineage_encode(&batch->lineage, packer);
+	}
 	pack_raw(packer, batch->hash_secret, sizeof(batch->hash_secret));
 	pack_u32(packer, batch->count);
 	for (const struct exclusion *item = batch->items; item < batch->items + batch->count; item++) {
@@ -56,10 +70,18 @@ enum status exclusion_batch_decode(struct bytes bytes, struct exclusion_batch *b
 
 	unpack_init(&unpacker, bytes);
 	const uint8_t format = unpack_u8(&unpacker);
+
+	*batch = (struct exclusion_batch){ .names_cluster = format == FORMAT_WITH_CLUSTER };
+	if (batch->names_cluster) {
+		unpack_little(&unpacker, batch->cluster, sizeof(batch->cluster));
+		unpack_text(&unpacker, batch->cluster_name, sizeof(batch->cluster_name));
+		lineage_decode(&unpacker, &batch->lineage);
+	}
 	const struct bytes secret = unpack_raw(&unpacker, sizeof(batch->hash_secret));
 
 	batch->count = unpack_u32(&unpacker);
-	if (unpacker.bad || format != FORMAT || batch->count == 0 || batch->count > EXCLUSION_BATCH_MAX)
+	if (unpacker.bad || (format != FORMAT && !batch->names_cluster) || batch->count == 0 ||
+		batch->count > EXCLUSION_BATCH_MAX)
 		return STATUS_CORRUPT;
 	memcpy(batch->hash_secret, secret.data, secret.size);
 	batch->items = calloc(batch->count, sizeof(*batch->items));

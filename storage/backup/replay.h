@@ -50,6 +50,8 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	/* Optional. Called every few thousand records, with the stored bytes that were read and that will be read in
 	 * all. Returning false fails the call with CANCELLED. */
 	bool (*progress)(void *arg, uint64_t done, uint64_t total);
+	/* Optional. Whether the exclusions of this cluster count; by default all do. */
+	bool (*obeys)(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE]);
 	void *arg;
 };
 

@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	uint8_t encoded[2048];
+	uint8_t encoded[8192];
 	struct unpacker unpacker;
 	struct packer packer;
 
@@ -25,5 +25,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ROUND_TRIP(restore_request);
 	ROUND_TRIP(restore_progress);
 	ROUND_TRIP(restore_rehash);
+	ROUND_TRIP(history_cluster);
+	ROUND_TRIP(history_ids);
 	return 0;
 }

@@ -36,8 +36,9 @@ static int prune_by_age(struct session *session, uint64_t keep_us, json_t *resul
 			.dry_run = session->invocation->dry_run,
 			.keep_us = keep_us != 0 ? keep_us : (uint64_t)target->schedule.keep_s * 1000000,
 		};
-		int pruned = inventory_selects_target(session, target) ? prune_target(session, target, &task, results)
-								       : EXIT_OK;
+		const bool selected = inventory_selects_target(session, target) &&
+				      (!target->read_only || flag_given(session->invocation, "target"));
+		const int pruned = selected ? prune_target(session, target, &task, results) : EXIT_OK;
 
 		code = code == EXIT_OK ? pruned : code;
 	}

@@ -85,6 +85,8 @@ static int restore(struct restore_plan *plan)
 	int code = run_jobs(plan, invocation->dry_run ? RESTORE_COMPARE : RESTORE_CHECK, true, &reports);
 
 	if (code == EXIT_OK && !invocation->dry_run)
+		code = restore_record_history(plan);
+	if (code == EXIT_OK && !invocation->dry_run)
 		code = restore_create_rules(plan, &reports);
 	restore_reports_clear(&reports);
 	if (code == EXIT_OK && !invocation->dry_run)

@@ -42,6 +42,7 @@ static int read_target(const struct session *session, struct backup_target *targ
 		code = copy_argument(invocation, "place", region == NULL ? place : region->site.place.text,
 			target->place.text, sizeof(target->place.text));
 	target->archive = archive == NULL ? old == NULL || old->archive : strcmp(archive, "on") == 0;
+	target->read_only = flag_given(invocation, "read-only") || (old != NULL && old->read_only);
 	if (old != NULL)
 		memcpy(target->fingerprint, old->fingerprint, sizeof(target->fingerprint));
 	return code;
@@ -84,7 +85,7 @@ static int add_target(struct session *session)
 			flag_text(invocation, "credentials-file"));
 	if (code == EXIT_OK)
 		code = backup_submit_and_report(session, &backup, "backup target add", "the target was not added");
-	if (code == EXIT_OK)
+	if (code == EXIT_OK && !backup.target.read_only)
 		warn_if_unusable(session, &backup.target);
 	return code;
 }
@@ -114,6 +115,7 @@ static int list_targets(struct session *session)
 		{ .title = "PLACE", .field = "place" }, { .title = "URL", .field = "url" },
 		{ .title = "EVERY", .field = "every" }, { .title = "FULL EVERY", .field = "full_every" },
 		{ .title = "KEEP", .field = "keep" }, { .title = "POLICIES", .field = "policies" },
+		{ .title = "READ-ONLY", .field = "read_only", .wide = true },
 		{ .title = "ARCHIVE", .field = "archive", .wide = true },
 		{ .title = "KEY", .field = "key_fingerprint", .wide = true }, { 0 } };
 	const struct backup_state *state = &session->map->backup;

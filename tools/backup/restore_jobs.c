@@ -154,12 +154,14 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
 		struct restore_part *part = &plan->parts[i];
 		const struct restore_request request = request_of(plan, part, mode);
-		uint8_t body[512];
+		uint8_t body[sizeof(request) + 64];
 		struct packer packer;
 		char what[200];
 
 		pack_init(&packer, body, sizeof(body));
 		restore_request_encode(&request, &packer);
+		if (mode != RESTORE_WRITE)
+			history_ids_encode(&request.ancestors, &packer);
 		part->node = part->node != 0 ? part->node : choose_node(plan, i);
 		dom_call *call = restore_must(client_admin(plan->session.client, part->node, RESTORE_VERB_START,
 			pack_result(&packer), invocation->timeout_ms));

@@ -23,7 +23,10 @@ struct restore_plan {
 	struct cluster_map *rules;	/* The backup's; at the start of its own allocation. */
 	struct restore_part *parts;
 	uint32_t part_count;
-	bool silent[MAP_NODES_MAX]; /* By position: the node did not answer at the start. */
+	bool history_chosen;			 /* The next two fields are set. */
+	uint8_t source_cluster[LINEAGE_ID_SIZE]; /* That made the backups. */
+	struct lineage ancestors;		 /* What the restore adds to the map's lineage. */
+	bool silent[MAP_NODES_MAX];		 /* By position: the node did not answer at the start. */
 };
 
 struct restore_report { /* One job, as its node describes it. */
@@ -40,6 +43,16 @@ struct restore_reports {
 enum { RESTORE_LABEL_MAX = 32 };
 const char *restore_label(const struct restore_source *source, char out[RESTORE_LABEL_MAX]);
 void *restore_must(void *memory); /* Aborts if it is NULL. */
+
+/* Sends a verb that reads the source's target to a node that uses it. */
+int restore_ask_target(
+	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call);
+struct bytes restore_answer_of(const dom_call *call);
+
+/* `points` are those of all clusters. `named` is the cluster of the backup that the operator named, or NULL. */
+int restore_choose_history(
+	struct restore_plan *plan, const struct restore_point *points, size_t count, const uint8_t *named);
+int restore_record_history(struct restore_plan *plan); /* Before the first write. */
 
 /* Sets the rules, the selection and the parts. */
 int restore_choose_points(struct restore_plan *plan);

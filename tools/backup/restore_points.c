@@ -129,7 +129,13 @@ static int ask_target(struct choice *choice, const char *verb, const struct rest
 		choice->invocation, "DOM-B020", what, "repair the target, or choose another with --target", "%s", why);
 }
 
-static struct bytes content_of(const dom_call *call)
+int restore_ask_target(
+	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call)
+{
+	return ask_target(&(struct choice){ .plan = plan, .invocation = plan->session.invocation }, verb, source, call);
+}
+
+struct bytes restore_answer_of(const dom_call *call)
 {
 	const dom_bytes answer = dom_call_value(call, 0);
 
@@ -146,7 +152,7 @@ static int list_target(struct choice *choice, const char *target)
 	const int code = ask_target(choice, RESTORE_VERB_POINTS, &source, &call);
 	if (code != EXIT_OK)
 		return code;
-	unpack_init(&unpacker, content_of(call));
+	unpack_init(&unpacker, restore_answer_of(call));
 	while (!unpacker.bad && unpacker.at < unpacker.size) {
 		if (choice->count % 256 == 0 || choice->points == NULL)
 			choice->points =
@@ -173,28 +179,29 @@ static bool is_of(const struct restore_point *point, const uint8_t cluster[16])
 	return memcmp(point->source.cluster, cluster, sizeof(point->source.cluster)) == 0;
 }
 
-/* Keeps the named points of one cluster: this one if it has any, or else the one with the newest backup. */
+/* Keeps the named points of the cluster whose history the restore continues. */
 static int keep_one_cluster(struct choice *choice)
 {
-	const uint8_t *own = choice->plan->session.map->cluster;
-	struct restore_point best = { 0 };
+	struct restore_plan *plan = choice->plan;
+	const uint8_t *named = NULL;
 	size_t kept = 0;
 
-	for (size_t i = 0; i < choice->count; i++) {
-		const struct restore_point *point = &choice->points[i];
-
-		if (!is_named(choice, point))
+	for (size_t i = 0; choice->backup != NULL && i < choice->count; i++) {
+		if (!is_named(choice, &choice->points[i]))
 			continue;
-		if (choice->backup != NULL && best.kind != 0 && !is_of(point, best.source.cluster))
+		if (named != NULL && !is_of(&choice->points[i], named))
 			return fail(choice->invocation, "DOM-B021", "several clusters have a backup with that ID",
 				"pass the full name that `domctl backup list` shows", "got '%s'", choice->backup);
-		if (best.kind == 0 ||
-			(is_of(point, own) != is_of(&best, own) ? is_of(point, own)
-								: point->source.version > best.source.version))
-			best = *point;
+		named = choice->points[i].source.cluster;
 	}
-	for (size_t i = 0; best.kind != 0 && i < choice->count; i++) {
-		if (is_named(choice, &choice->points[i]) && is_of(&choice->points[i], best.source.cluster))
+	if (!plan->history_chosen && choice->count > 0 && (choice->backup == NULL || named != NULL)) {
+		const int code = restore_choose_history(plan, choice->points, choice->count, named);
+
+		if (code != EXIT_OK)
+			return code;
+	}
+	for (size_t i = 0; i < choice->count; i++) {
+		if (is_named(choice, &choice->points[i]) && is_of(&choice->points[i], plan->source_cluster))
 			choice->points[kept++] = choice->points[i];
 	}
 	choice->count = kept;
@@ -406,7 +413,7 @@ static int fetch_rules(struct choice *choice, const struct restore_source *sourc
 		return code;
 	free(*rules);
 	*rules = cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
-	if (cluster_map_decode(content_of(call), *rules) != STATUS_OK)
+	if (cluster_map_decode(restore_answer_of(call), *rules) != STATUS_OK)
 		code = fail(choice->invocation, "DOM-X001", "cannot decode the backup's rules",
 			"use a domctl at least as new as the cluster that made it", NULL);
 	dom_call_free(call);

@@ -31,7 +31,8 @@ struct distribution {
 	uint32_t first_rank;   /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
-	bool was_used; /* The target is not empty. */
+	bool was_used;	/* The target is not empty. */
+	bool is_shared; /* It has backups of another cluster. */
 };
 
 static void release(struct buffer *secret)
@@ -211,6 +212,10 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 		return fail(invocation, "DOM-B010", FAILURE,
 			"mount it; or, if it was wiped, remove the target and add it again",
 			"target %s exists, but node %s finds it empty", target->name, call.node->place.text);
+	if (!found && target->read_only)
+		return fail(invocation, "DOM-B010", FAILURE, "check the URL, and mount the directory if it is one",
+			"node %s finds target %s empty, and --read-only needs one with backups", call.node->place.text,
+			target->name);
 	distribution->was_used = found;
 	if (!found && random_bytes(distribution->salt, sizeof(distribution->salt)) != STATUS_OK)
 		abort();
@@ -244,6 +249,19 @@ static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDEN
 	take_absent_policies(distribution, json_object_get(call.result, "policies"));
 	if (distribution->was_used)
 		take_history(distribution->target, call.result);
+	distribution->is_shared = json_is_true(json_object_get(call.result, "shared"));
+	json_decref(call.result);
+	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
+}
+
+/* A claim would write a missing identity. */
+static int check_identity(struct distribution *distribution)
+{
+	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	struct task_call call;
+
+	start_probe(distribution, distribution->first_rank, BACKUP_TASK_PROBE, &call);
+	finish_probe(&call, identity);
 	json_decref(call.result);
 	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
 }
@@ -397,12 +415,23 @@ static int distribute(struct distribution *distribution)
 		distribution->nearest_count++;
 	int code = derive_keys(distribution, old);
 
+	if (code == EXIT_OK && target->read_only)
+		code = check_identity(distribution);
 	if (code == EXIT_OK)
 		code = claim(distribution, identity);
 	if (code == EXIT_OK)
 		code = probe_all(distribution, identity);
 	memcpy(secrets->identity, identity, sizeof(identity));
-	return code == EXIT_OK ? install_all(distribution) : code;
+	if (code == EXIT_OK)
+		code = install_all(distribution);
+	if (code == EXIT_OK && old == NULL && distribution->is_shared && !target->read_only &&
+		!distribution->session->invocation->quiet)
+		fprintf(stderr,
+			"warning: target %s has another cluster's backups, and this cluster's backups and erasures "
+			"will "
+			"join them;\nfor a drill or a copy, remove the target and add it with --read-only\n",
+			target->name);
+	return code;
 }
 
 int backup_distribute_keys(

@@ -297,6 +297,9 @@ const struct error_code error_codes[] = {
 	{ "DOM-B024", EXIT_PARTIAL, "a restore is incomplete",
 		"It failed, was cancelled, or has keys that today's rules refuse. What was written stays.\n"
 		"Running the same restore again writes only what is still missing." },
+	{ "DOM-B025", EXIT_CONFIRM, "it is unclear which cluster's history a restore should continue",
+		"Several clusters have stored backups or erasures in the targets. One may be the successor of\n"
+		"another, or only a copy of it. Pass --history with the one that last served the applications." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"Pass -y, or --confirm NAME if the command's help requires it." },
 	{ "DOM-D001", EXIT_CHECK, "the local cluster did not start",

@@ -6,6 +6,7 @@ FLAG(target_place, "place", 0, FLAG_TEXT, "PLACE",
 FLAG(target_key, "key-file", 0, FLAG_TEXT, "FILE", "the master key, from `backup keygen`");
 FLAG(target_credentials, "credentials-file", 0, FLAG_TEXT, "FILE", "S3 credentials (default: the AWS_ variables)");
 FLAG(target_archive, "archive", 0, FLAG_WORD, "on|off", "archive changes between backups (default on)");
+FLAG(target_read_only, "read-only", 0, FLAG_SWITCH, NULL, "only restore from the target, as in a drill");
 FLAG(create_target, "target", 0, FLAG_TEXT, "NAME", "write to this target (default: a compliant one for each policy)");
 FLAG(create_policy, "policy", 0, FLAG_TEXT, "POLICY", "back up only this policy; repeatable");
 FLAG(create_full, "full", 0, FLAG_SWITCH, NULL, "scan all data even if an incremental backup is possible");
@@ -25,6 +26,8 @@ FLAG(restore_policy, "policy", 0, FLAG_TEXT, "POLICY", "restore only this policy
 FLAG(restore_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "restore only the keys with this prefix");
 FLAG(restore_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "restore only this subject");
 FLAG(restore_to, "to", 0, FLAG_TEXT, "TIME", "restore the state at an RFC 3339 time, 'DURATION ago' or latest");
+FLAG(restore_history, "history", 0, FLAG_TEXT, "CLUSTER_ID",
+	"continue this cluster's history, if several have used the targets");
 FLAG(overwrite, "overwrite", 0, FLAG_SWITCH, NULL, "replace keys that differ; needs --confirm CLUSTER");
 FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,
 	"allow places that the backup's policies did not; needs --confirm CLUSTER");
@@ -82,7 +85,8 @@ static const struct command maintenance_commands[] = {
 			  "share, or s3://BUCKET/PREFIX. Repeat it to change the credentials or --archive.\n"
 			  "remove stops archiving and deletes no backup. The JSON kind of both is ChangeResult.",
 		.example = "domctl backup target add eu file:///mnt/backups --place eu/de --key-file eu.key",
-		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials, &flag_target_archive),
+		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials, &flag_target_archive,
+			&flag_target_read_only),
 		.kind = "BackupTargetList",
 		.mutates = true,
 		.run = run_backup_target },
@@ -179,8 +183,9 @@ static const struct command maintenance_commands[] = {
 			  "and it is safe to repeat. See docs/operations/restore.md.",
 		.example = "domctl backup restore --prefix orders/ --to '10m ago' --wait",
 		.flags = FLAGS(&flag_restore_target, &flag_restore_policy, &flag_restore_prefix, &flag_restore_subject,
-			&flag_restore_to, &flag_overwrite, &flag_relocate, &flag_ignore_lost_erasures,
-			&flag_restore_rate, &flag_restore_wait, &flag_restore_detach, &flag_key_format),
+			&flag_restore_to, &flag_restore_history, &flag_overwrite, &flag_relocate,
+			&flag_ignore_lost_erasures, &flag_restore_rate, &flag_restore_wait, &flag_restore_detach,
+			&flag_key_format),
 		.kind = "RestoreList",
 		.mutates = true,
 		.run = run_backup_restore },

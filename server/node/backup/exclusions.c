@@ -190,7 +190,7 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 		.listed = STATUS_CANCELLED };
 	if (count > 0)
 		memcpy(items, target->queue, count * sizeof(*items));
-	memcpy(job->batch.hash_secret, node_map_in_force(node)->hash_secret, sizeof(job->batch.hash_secret));
+	exclusion_batch_set_cluster(&job->batch, node_map_in_force(node));
 	for (unsigned i = 0; i < EXCLUSION_COPIES; i++)
 		job->salts[i] = backup_access_salt(node);
 	return job;

@@ -1,9 +1,10 @@
-/* The node's part of a restore: the two verbs with which domctl chooses what to restore (policy/restore.h), and the
+/* The node's part of a restore: the verbs with which domctl chooses what to restore (policy/restore.h), and the
  * start of a job. */
 #include "server/node/backup/backup.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/restore.h"
 #include "server/node/node_internal.h"
+#include "storage/backup/clusters.h"
 #include "storage/backup/restore_point.h"
 
 struct inquiry {
@@ -11,7 +12,7 @@ struct inquiry {
 	uint64_t connection, request;
 	struct backup_access *access;
 	struct restore_source source;
-	bool points, windows;
+	bool points, windows, clusters;
 	enum status status;
 	struct buffer *answer;
 	struct backup_error error;
@@ -23,6 +24,11 @@ static void inquiry_run(void *arg)
 	const struct backup_access *access = inquiry->access;
 	struct backup_manifest manifest = { 0 };
 
+	if (inquiry->clusters) {
+		inquiry->status =
+			backup_list_clusters(access->store, &access->catalog, &inquiry->answer, &inquiry->error);
+		return;
+	}
 	if (inquiry->points) {
 		inquiry->status = backup_list_points(access->store, &access->catalog, inquiry->source.target,
 			inquiry->windows, &inquiry->answer, &inquiry->error);
@@ -66,10 +72,11 @@ static bool requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	const bool points = bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_POINTS));
+	const bool clusters = bytes_equal(message->admin.verb, bytes_text(HISTORY_VERB));
 	struct unpacker unpacker;
 
 	(void)who;
-	if (!points && !bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_RULES)))
+	if (!points && !clusters && !bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_RULES)))
 		return false;
 	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
 	if (inquiry == NULL) {
@@ -80,6 +87,7 @@ static bool requested(
 	unpack_init(&unpacker, message->admin.body);
 	restore_source_decode(&unpacker, &inquiry->source);
 	inquiry->points = points;
+	inquiry->clusters = clusters;
 	inquiry->windows = points && unpack_u8(&unpacker) != 0;
 	inquiry->status =
 		unpack_end(&unpacker)

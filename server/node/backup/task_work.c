@@ -70,7 +70,7 @@ static bool in_later_backup(const struct backup_listing *listing, size_t positio
 }
 
 /* The newest rules of each policy that has a backup. By them, a cluster that lacks the policy gets its key. */
-static enum status put_stored_policies(struct task_work *work, FILE *out)
+static enum status put_stored_policies(struct task_work *work, FILE *out, bool *shared)
 {
 	struct backup_listing listing;
 	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
@@ -80,6 +80,7 @@ static enum status put_stored_policies(struct task_work *work, FILE *out)
 		const struct backup_manifest *manifest = &listing.manifests[i];
 		struct cluster_map *rules = NULL;
 
+		*shared |= memcmp(manifest->cluster, work->history.cluster, sizeof(manifest->cluster)) != 0;
 		for (uint32_t j = 0; j < manifest->policy_count && status == STATUS_OK; j++) {
 			const char *name = manifest->policies[j].stream.policy;
 
@@ -130,6 +131,7 @@ static enum status probe(struct task_work *work, FILE *out)
 	bool claim = work->request.kind == BACKUP_TASK_CLAIM;
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
 	char hex[2 * BACKUP_IDENTITY_SIZE + 1];
+	bool shared = false;
 
 	memcpy(identity, work->nonce.bytes, sizeof(identity));
 	memcpy(work->salt.bytes, work->request.salt, sizeof(work->request.salt));
@@ -140,8 +142,8 @@ static enum status probe(struct task_work *work, FILE *out)
 	hex_encode(hex, sizeof(hex), bytes_of(identity, sizeof(identity)));
 	fprintf(out, "{\"identity\":\"%s\",\"policies\":[", hex);
 	if (status == STATUS_OK && claim)
-		status = put_stored_policies(work, out);
-	fputs("]", out);
+		status = put_stored_policies(work, out, &shared);
+	fprintf(out, "],\"shared\":%s", shared ? "true" : "false");
 	if (status == STATUS_OK && claim)
 		put_history(work, out);
 	fputs("}", out);

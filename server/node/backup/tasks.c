@@ -131,6 +131,8 @@ static enum status prepare_prune(struct task *task)
 	memcpy(prune->cluster, map->cluster, sizeof(prune->cluster));
 	const struct backup_target *target = backup_target_by_name(state, work->request.target);
 
+	if (target->read_only)
+		return backup_fail(&work->error, STATUS_CONFLICT, "target %s was added with --read-only", target->name);
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		if (backup_place_complies(map, &map->policies[i], &target->place))
 			memcpy(prune->policies[prune->policy_count++], map->policies[i].name, POLICY_NAME_MAX);

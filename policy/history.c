@@ -1,0 +1,195 @@
+/* See history.h. */
+#include "policy/history.h"
+
+#include <string.h>
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+void history_cluster_merge(struct history_cluster *cluster, const struct history_cluster *more)
+{
+	assert(memcmp(cluster->id, more->id, LINEAGE_ID_SIZE) == 0);
+	if (more->name[0] != '\0')
+		memcpy(cluster->name, more->name, sizeof(cluster->name));
+	for (uint32_t i = 0; i < more->lineage.count; i++)
+		lineage_add(&cluster->lineage, &more->lineage.at[i]);
+	if (cluster->first_cut == 0 || (more->first_cut != 0 && more->first_cut < cluster->first_cut))
+		cluster->first_cut = more->first_cut;
+	cluster->last_cut = higher(cluster->last_cut, more->last_cut);
+	cluster->last_exclusion = higher(cluster->last_exclusion, more->last_exclusion);
+	cluster->last_seen = higher(cluster->last_seen, more->last_seen);
+}
+
+void history_cluster_encode(const struct history_cluster *cluster, struct packer *packer)
+{
+	pack_raw(packer, cluster->id, sizeof(cluster->id));
+	pack_text(packer, cluster->name);
+	lineage_encode(&cluster->lineage, packer);
+	pack_u64(packer, cluster->first_cut);
+	pack_u64(packer, cluster->last_cut);
+	pack_u64(packer, cluster->last_exclusion);
+	pack_u64(packer, cluster->last_seen);
+}
+
+void history_cluster_decode(struct unpacker *unpacker, struct history_cluster *cluster)
+{
+	*cluster = (struct history_cluster){ 0 };
+	unpack_little(unpacker, cluster->id, sizeof(cluster->id));
+	unpack_text(unpacker, cluster->name, sizeof(cluster->name));
+	lineage_decode(unpacker, &cluster->lineage);
+	cluster->first_cut = unpack_u64(unpacker);
+	cluster->last_cut = unpack_u64(unpacker);
+	cluster->last_exclusion = unpack_u64(unpacker);
+	cluster->last_seen = unpack_u64(unpacker);
+}
+
+void history_ids_encode(const struct history_ids *ids, struct packer *packer)
+{
+	if (ids->count == 0)
+		return;
+	pack_u8(packer, ids->count);
+	pack_raw(packer, ids->ids, (size_t)ids->count * LINEAGE_ID_SIZE);
+}
+
+void history_ids_decode(struct unpacker *unpacker, struct history_ids *ids)
+{
+	ids->count = 0;
+	if (unpacker->bad || unpack_end(unpacker))
+		return;
+	const uint8_t count = unpack_u8(unpacker);
+
+	unpacker->bad |= count == 0 || count > LINEAGE_MAX;
+	while (!unpacker->bad && ids->count < count)
+		unpack_little(unpacker, ids->ids[ids->count++], LINEAGE_ID_SIZE);
+}
+
+/* --- choosing ----------------------------------------------------------------------------------------------- */
+
+static bool in_line(const uint8_t *last, const struct lineage *lineage, const uint8_t *cluster)
+{
+	return memcmp(last, cluster, LINEAGE_ID_SIZE) == 0 || lineage_find(lineage, cluster) != NULL;
+}
+
+static const struct history_cluster *with_backups(const struct history_question *question, const uint8_t *id)
+{
+	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++)
+		if (memcmp(at->id, id, LINEAGE_ID_SIZE) == 0 && at->last_cut != 0)
+			return at;
+	return NULL;
+}
+
+/* The cluster itself if it has backups, or else its nearest ancestor that has. */
+static const struct history_cluster *last_with_backups(
+	const struct history_question *question, const uint8_t *id, const struct lineage *lineage)
+{
+	const struct history_cluster *found = with_backups(question, id);
+
+	for (uint32_t i = lineage->count; found == NULL && i-- > 0;)
+		found = with_backups(question, lineage->at[i].cluster);
+	return found;
+}
+
+/* H3: a descendant has backups, and was restored only after this cluster had stopped archiving. */
+static bool has_successor(const struct history_question *question, const struct history_cluster *cluster)
+{
+	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++) {
+		const struct ancestor *link = lineage_find(&at->lineage, cluster->id);
+
+		if (at->last_cut != 0 && link != NULL && backup_cut_us(cluster->last_seen) < link->restored_us)
+			return true;
+	}
+	return false;
+}
+
+static enum history_outcome find_source(const struct history_question *question, const struct history_cluster **source)
+{
+	const struct history_cluster *chosen = question->chosen;
+	unsigned with = 0, candidates = 0;
+
+	*source = question->named;
+	if (*source == NULL && chosen != NULL)
+		*source = last_with_backups(question, chosen->id, &chosen->lineage);
+	if (*source == NULL)
+		*source = last_with_backups(question, question->map->cluster, &question->map->lineage);
+	if (*source != NULL)
+		return HISTORY_CLEAR;
+	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++) {
+		with += at->last_cut != 0;
+		if (at->last_cut != 0 && !has_successor(question, at)) {
+			*source = at;
+			candidates++;
+		}
+	}
+	if (candidates == 1)
+		return HISTORY_CLEAR;
+	*source = NULL;
+	return with == 0 ? HISTORY_NO_BACKUP : HISTORY_UNCLEAR_BACKUPS;
+}
+
+/* H4: a cluster outside both lines has erased or moved keys that the source's backups may have. */
+static bool has_rival(const struct history_question *question, const struct history_cluster *source)
+{
+	const struct cluster_map *map = question->map;
+
+	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++)
+		if (at->last_exclusion > source->first_cut && !in_line(source->id, &source->lineage, at->id) &&
+			!in_line(map->cluster, &map->lineage, at->id))
+			return true;
+	return false;
+}
+
+static void add_ancestor(const struct cluster_map *map, const uint8_t *id, const char *name, struct lineage *ancestors)
+{
+	struct ancestor ancestor = { 0 };
+
+	memcpy(ancestor.cluster, id, sizeof(ancestor.cluster));
+	memcpy(ancestor.name, name, sizeof(ancestor.name));
+	if (memcmp(id, map->cluster, LINEAGE_ID_SIZE) != 0)
+		lineage_add(ancestors, &ancestor);
+}
+
+static void add_line(const struct cluster_map *map, const struct history_cluster *last, struct lineage *ancestors)
+{
+	for (uint32_t i = 0; i < last->lineage.count; i++)
+		add_ancestor(map, last->lineage.at[i].cluster, last->lineage.at[i].name, ancestors);
+	add_ancestor(map, last->id, last->name, ancestors);
+}
+
+enum history_outcome history_choose(const struct history_question *question, struct history_answer *answer)
+{
+	const struct cluster_map *map = question->map;
+	const enum history_outcome outcome = find_source(question, &answer->source);
+
+	answer->ancestors.count = 0;
+	if (outcome != HISTORY_CLEAR)
+		return outcome;
+	assert(answer->source != NULL);
+	if (question->chosen == NULL && !in_line(map->cluster, &map->lineage, answer->source->id) &&
+		has_rival(question, answer->source))
+		return HISTORY_UNCLEAR_ERASURES;
+	add_line(map, answer->source, &answer->ancestors);
+	if (question->chosen != NULL)
+		add_line(map, question->chosen, &answer->ancestors);
+	return HISTORY_CLEAR;
+}
+
+/* --- obeying ------------------------------------------------------------------------------------------------ */
+
+static bool in_own_line(const struct cluster_map *map, const struct history_ids *pending, const uint8_t *cluster)
+{
+	for (unsigned i = 0; i < pending->count; i++)
+		if (memcmp(pending->ids[i], cluster, LINEAGE_ID_SIZE) == 0)
+			return true;
+	return in_line(map->cluster, &map->lineage, cluster);
+}
+
+bool history_obeys(const struct cluster_map *map, const struct history_ids *pending, const struct cluster_map *rules,
+	const uint8_t cluster[LINEAGE_ID_SIZE])
+{
+	/* H2: nobody has chosen a history, as with an older domctl. Any cluster may then be the successor. */
+	if (!in_own_line(map, pending, rules->cluster))
+		return true;
+	return in_own_line(map, pending, cluster) || in_line(rules->cluster, &rules->lineage, cluster);
+}

@@ -1,0 +1,169 @@
+/* See clusters.h. A missing or damaged object is passed over here; the restore that needs it reports it. */
+#include "storage/backup/clusters.h"
+
+#include "policy/history.h"
+#include "storage/backup/array.h"
+#include "storage/backup/exclusion.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/windows.h"
+
+struct survey {
+	struct backup_store *store;
+	const struct backup_key *catalog;
+	struct backup_error *error;
+	struct backup_listing listing;
+	struct history_cluster *clusters;
+	size_t count;
+};
+
+static struct history_cluster *find(const struct survey *survey, const uint8_t *id)
+{
+	for (size_t i = 0; i < survey->count; i++)
+		if (memcmp(survey->clusters[i].id, id, LINEAGE_ID_SIZE) == 0)
+			return &survey->clusters[i];
+	return NULL;
+}
+
+static enum status add(struct survey *survey, const struct history_cluster *seen)
+{
+	struct history_cluster *known = find(survey, seen->id);
+
+	if (known != NULL)
+		history_cluster_merge(known, seen);
+	else if (!BACKUP_APPEND(survey->clusters, survey->count, *seen))
+		return backup_no_memory(survey->error);
+	return STATUS_OK;
+}
+
+static bool is_damage(enum status status)
+{
+	return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT;
+}
+
+static bool archives(const struct backup_state *state)
+{
+	for (uint32_t i = 0; i < state->stream_count; i++)
+		if (state->streams[i].id != 0 && backup_target_find(state, state->streams[i].target)->archive)
+			return true;
+	return false;
+}
+
+static enum status read_rules(
+	const struct survey *survey, const struct backup_manifest *listed, struct history_cluster *seen)
+{
+	struct backup_manifest manifest = { 0 };
+	struct cluster_map *rules = NULL;
+	enum status status = backup_manifest_get(
+		survey->store, survey->catalog, listed->cluster, listed->id, &manifest, survey->error);
+
+	if (status == STATUS_OK)
+		status = backup_rules_decode(buffer_bytes(manifest.rules), &rules, survey->error);
+	if (status == STATUS_OK)
+		seen->lineage = rules->lineage;
+	if (status != STATUS_OK || !archives(&rules->backup))
+		seen->last_seen = UINT64_MAX;
+	backup_rules_free(rules);
+	backup_manifest_clear(&manifest);
+	return is_damage(status) ? STATUS_OK : status;
+}
+
+/* A lineage only grows, so the rules of each cluster's newest backup are enough. */
+static enum status add_backups(struct survey *survey)
+{
+	enum status status = STATUS_OK;
+
+	for (size_t i = survey->listing.count; status == STATUS_OK && i-- > 0;) {
+		const struct backup_manifest *manifest = &survey->listing.manifests[i];
+		struct history_cluster seen = {
+			.first_cut = manifest->cut, .last_cut = manifest->cut, .last_seen = manifest->cut
+		};
+
+		memcpy(seen.id, manifest->cluster, sizeof(seen.id));
+		memcpy(seen.name, manifest->cluster_name, sizeof(seen.name));
+		if (find(survey, seen.id) == NULL)
+			status = read_rules(survey, manifest, &seen);
+		if (status == STATUS_OK)
+			status = add(survey, &seen);
+	}
+	return status;
+}
+
+static enum status add_archives(struct survey *survey)
+{
+	struct backup_window *windows = NULL;
+	size_t count = 0;
+	const enum status status =
+		backup_windows_find(survey->store, survey->catalog, &survey->listing, &windows, &count, survey->error);
+
+	for (size_t i = 0; i < count; i++) {
+		struct history_cluster *cluster = find(survey, windows[i].manifest->cluster);
+
+		if (windows[i].through > cluster->last_seen)
+			cluster->last_seen = windows[i].through;
+	}
+	free(windows);
+	return status;
+}
+
+static enum status add_batch(struct survey *survey, struct exclusion_object object)
+{
+	struct exclusion_batch batch;
+	const enum status status = exclusion_batch_get(survey->store, survey->catalog, object, &batch, survey->error);
+
+	if (status != STATUS_OK)
+		return is_damage(status) ? STATUS_OK : status;
+	free(batch.items);
+	if (!batch.names_cluster)
+		return STATUS_OK;
+	struct history_cluster seen = {
+		.lineage = batch.lineage, .last_exclusion = object.version, .last_seen = object.version
+	};
+
+	memcpy(seen.id, batch.cluster, sizeof(seen.id));
+	memcpy(seen.name, batch.cluster_name, sizeof(seen.name));
+	return add(survey, &seen);
+}
+
+static enum status add_exclusions(struct survey *survey)
+{
+	struct exclusion_object *objects = NULL;
+	size_t count = 0;
+	enum status status = exclusion_objects_list(survey->store, &objects, &count, survey->error);
+
+	for (size_t i = 0; status == STATUS_OK && i < count; i++)
+		status = add_batch(survey, objects[i]);
+	free(objects);
+	return status;
+}
+
+static size_t encode(const struct survey *survey, struct buffer *buffer)
+{
+	struct packer packer;
+
+	pack_init(&packer, buffer != NULL ? buffer->data : NULL, buffer_bytes(buffer).size);
+	for (size_t i = 0; i < survey->count; i++)
+		history_cluster_encode(&survey->clusters[i], &packer);
+	return packer.size;
+}
+
+enum status backup_list_clusters(struct backup_store *store, const struct backup_key *catalog, struct buffer **encoded,
+	struct backup_error *error)
+{
+	struct survey survey = { .store = store, .catalog = catalog, .error = error };
+	enum status status = backup_listing_load(store, catalog, &survey.listing, error);
+
+	if (status == STATUS_OK)
+		status = add_backups(&survey);
+	if (status == STATUS_OK)
+		status = add_archives(&survey);
+	if (status == STATUS_OK)
+		status = add_exclusions(&survey);
+	*encoded = status == STATUS_OK ? buffer_new(encode(&survey, NULL)) : NULL;
+	if (*encoded != NULL)
+		encode(&survey, *encoded);
+	else if (status == STATUS_OK)
+		status = backup_no_memory(error);
+	free(survey.clusters);
+	backup_listing_clear(&survey.listing);
+	return status;
+}
