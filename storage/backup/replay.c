@@ -2,6 +2,7 @@
  * Markers sort after their subjects' keys, so a first pass over the base copies them into the scratch store. */
 #include "storage/backup/replay.h"
 
+#include "base/large_key.h"
 #include "policy/subject_binding.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/object.h"
@@ -15,6 +16,8 @@ struct clear {
 	uint64_t stamp;	      /* Of the latest step. */
 	struct buffer *selection;
 };
+
+enum { INDEX_OF_MARKER, INDEX_OF_KEY }; /* The first byte of an index in the scratch store. */
 
 enum phase { WALK_SUBJECTS, WALK_BASE, WALK_CHANGES };
 
@@ -184,6 +187,33 @@ enum status backup_replay_verify(
 
 /* --- loading the changes ------------------------------------------------------------------------------------ */
 
+/* Reveals no byte of a user's key. The keys of a subject stay adjacent, and the internal rows of a large value follow
+ * their key in order. */
+static struct bytes index_of(const void *arg, struct bytes key, uint8_t out[BACKUP_SCRATCH_INDEX_MAX])
+{
+	const struct cluster_map *rules = arg;
+	struct subject subject = { 0 };
+	const enum subject_match kind = subject_of_key(rules, key, &subject);
+	struct packer packer;
+
+	pack_init(&packer, out, BACKUP_SCRATCH_INDEX_MAX);
+	if (kind == SUBJECT_KEY_RESERVED && subject_row_of(subject.binding, key) == SUBJECT_ROW_MARKER) {
+		pack_u8(&packer, INDEX_OF_MARKER);
+		pack_raw(&packer, key.data, key.size);
+	} else {
+		const struct hash128 owner = hash_keyed(key_owner(key), rules->hash_secret);
+
+		pack_u8(&packer, INDEX_OF_KEY);
+		pack_u64(&packer, kind == SUBJECT_KEY_USER ? subject.hash.low : 0);
+		pack_u64(&packer, owner.low);
+		pack_u64(&packer, owner.high);
+		if (key_is_internal(key))
+			pack_raw(&packer, (const uint8_t *)key.data + LARGE_PREFIX_SIZE, key.size - LARGE_PREFIX_SIZE);
+	}
+	assert(!packer.overflow);
+	return pack_result(&packer);
+}
+
 /* Changes of this hash count if their stamp is above the result. */
 static uint64_t piece_start(const struct backup_manifest_policy *policy, uint64_t hash)
 {
@@ -292,6 +322,7 @@ static enum status load(struct backup_replay *replay, struct backup_error *error
 	replay->scratch = backup_scratch_new(replay->options.scratch);
 	if (replay->scratch == NULL)
 		return backup_no_memory(error);
+	backup_scratch_index_by(replay->scratch, index_of, replay->options.rules);
 	const bool home = is_home(replay);
 	enum status status = begin(replay, home ? 2 : 1, error);
 	for (size_t i = 0; status == STATUS_OK && i < replay->archive.segment_count; i++) {
@@ -421,15 +452,17 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 static enum status next_binding(struct backup_replay *replay)
 {
 	const struct cluster_map *rules = replay->options.rules;
-	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	uint8_t key[SUBJECT_ROW_KEY_MAX], index[BACKUP_SCRATCH_INDEX_MAX];
 
 	while (replay->binding < rules->binding_count) {
 		const struct subject subject = { .binding = &rules->bindings[replay->binding++] };
 
 		if (is_home_of(replay, subject.binding)) {
-			const struct bytes marker = subject_row_key(&subject, SUBJECT_ROW_MARKER, key);
+			const struct bytes marker =
+				index_of(rules, subject_row_key(&subject, SUBJECT_ROW_MARKER, key), index);
 
-			return backup_scratch_seek(replay->scratch, bytes_of(key, marker.size - sizeof(subject.hash)));
+			return backup_scratch_seek(
+				replay->scratch, bytes_of(index, marker.size - sizeof(subject.hash)));
 		}
 	}
 	replay->phase = WALK_BASE;

@@ -66,7 +66,8 @@ struct backup_replay;
 enum status backup_replay_open(
 	const struct backup_replay_options *options, struct backup_replay **replay, struct backup_error *error) MUST;
 /* END after the last row. Each key comes once, and the same options give the same order: the subjects at home, the
- * unchanged rows of each piece in key order, then the changed rows in key order. The row is valid until the next call.
+ * unchanged rows of each piece in key order, then the changed rows by hashes of their subjects and keys. The
+ * internal rows of a large value follow their key. The row is valid until the next call.
  */
 enum status backup_replay_next(struct backup_replay *replay, struct backup_row *row, struct backup_error *error) MUST;
 void backup_replay_close(struct backup_replay *replay); /* Removes the scratch files. Accepts NULL. */

@@ -5,6 +5,8 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "base/random.h"
+#include "storage/backup/cipher.h"
 #include "storage/disk.h"
 #include "storage/engine/engine.h"
 
@@ -14,7 +16,8 @@ enum {
 	WRITE_BUFFER_SIZE = 16 << 20,
 	BATCH_SIZE = 1 << 20,
 	FILTER_BITS = 1 << 24,
-	HEAD_SIZE = 2 + 4 * 8,
+	NONCE_SIZE = 8,
+	HEAD_SIZE = 2 + 4 * 8 + 4,
 };
 
 struct backup_scratch {
@@ -24,7 +27,11 @@ struct backup_scratch {
 	struct engine_batch *batch;
 	uint8_t *filter;
 	uint64_t commits;
-	struct buffer *row; /* Of the last get. */
+	backup_scratch_index_fn *index;
+	const void *index_arg;
+	struct backup_cipher *cipher;
+	uint64_t nonce;			      /* The last one that was used. */
+	struct buffer *sealed, *got, *walked; /* Space for the last put, get and step of the walk. */
 	struct engine_iter *walk;
 };
 
@@ -60,6 +67,13 @@ struct backup_scratch *backup_scratch_new(const char *dir)
 	return scratch;
 }
 
+void backup_scratch_index_by(struct backup_scratch *scratch, backup_scratch_index_fn *index, const void *arg)
+{
+	assert(scratch->engine == NULL);
+	scratch->index = index;
+	scratch->index_arg = arg;
+}
+
 static void end_walk(struct backup_scratch *scratch)
 {
 	if (scratch->walk != NULL)
@@ -72,7 +86,10 @@ void backup_scratch_free(struct backup_scratch *scratch)
 	if (scratch == NULL)
 		return;
 	end_walk(scratch);
-	buffer_unref(scratch->row);
+	backup_cipher_free(scratch->cipher);
+	buffer_unref(scratch->sealed);
+	buffer_unref(scratch->got);
+	buffer_unref(scratch->walked);
 	if (scratch->batch != NULL)
 		engine_batch_free(scratch->batch);
 	if (scratch->engine != NULL)
@@ -87,12 +104,24 @@ void backup_scratch_free(struct backup_scratch *scratch)
 	free(scratch);
 }
 
+static struct backup_cipher *new_cipher(void)
+{
+	struct backup_key key;
+	struct backup_cipher *cipher = random_bytes(key.bytes, sizeof(key.bytes)) == STATUS_OK
+					       ? backup_cipher_new(&key, &(struct backup_salt){ 0 })
+					       : NULL;
+
+	backup_wipe(&key, sizeof(key));
+	return cipher;
+}
+
 static enum status create(struct backup_scratch *scratch)
 {
 	assert(scratch->batch == NULL);
 	scratch->batch = engine_batch_new();
 	scratch->filter = calloc(FILTER_BITS / 8, 1);
-	if (scratch->batch == NULL || scratch->filter == NULL)
+	scratch->cipher = new_cipher();
+	if (scratch->batch == NULL || scratch->filter == NULL || scratch->cipher == NULL)
 		return STATUS_NO_MEMORY;
 	const enum status status = open_shared(scratch->dir, &scratch->shared);
 	return status == STATUS_OK ? engine_open(scratch->shared, ENGINE_ID, true, &scratch->engine) : status;
@@ -115,30 +144,86 @@ static bool filter_probe(uint8_t *filter, struct bytes key, bool set)
 	return filter_bit(filter, hash, set) && filter_bit(filter, hash >> 32, set);
 }
 
-static enum status decode(struct bytes key, struct bytes row, struct backup_record *record)
+static struct bytes index_of(
+	const struct backup_scratch *scratch, struct bytes key, uint8_t out[BACKUP_SCRATCH_INDEX_MAX])
+{
+	return scratch->index != NULL ? scratch->index(scratch->index_arg, key, out) : key;
+}
+
+static bool reserve(struct buffer **space, size_t size)
+{
+	if (*space != NULL && (*space)->size >= size)
+		return true;
+	buffer_unref(*space);
+	*space = buffer_new(2 * size);
+	return *space != NULL;
+}
+
+/* A row is its nonce, and then the sealed head, key and value. The record borrows from `space`. */
+static enum status unseal(
+	struct backup_scratch *scratch, struct bytes row, struct buffer **space, struct backup_record *record)
 {
 	struct unpacker unpacker;
 
-	unpack_init(&unpacker, row);
+	if (row.size < NONCE_SIZE + BACKUP_TAG_SIZE)
+		return STATUS_CORRUPT;
+	if (!reserve(space, row.size))
+		return STATUS_NO_MEMORY;
+	memcpy((*space)->data, row.data, row.size);
+	unpack_init(&unpacker, bytes_of((*space)->data, row.size - BACKUP_TAG_SIZE));
+	if (!backup_cipher_open(scratch->cipher, unpack_u64(&unpacker), bytes_of(NULL, 0), (*space)->data + NONCE_SIZE,
+		    unpacker.size - NONCE_SIZE))
+		return STATUS_CORRUPT;
 	record->kind = unpack_u8(&unpacker);
 	record->large = unpack_u8(&unpacker) != 0;
 	record->hash = unpack_u64(&unpacker);
 	record->stamp = unpack_u64(&unpacker);
 	record->version = unpack_u64(&unpacker);
 	record->expires_us = unpack_u64(&unpacker);
-	record->key = key;
+	record->key = unpack_bytes(&unpacker, BACKUP_RECORD_KEY_MAX);
 	record->value = unpack_raw(&unpacker, unpacker.size - unpacker.at);
 	return unpacker.bad ? STATUS_CORRUPT : STATUS_OK;
 }
 
+/* The row borrows from scratch->sealed. It is empty if there is no memory. */
+static struct bytes seal(struct backup_scratch *scratch, const struct backup_record *record)
+{
+	struct packer packer;
+
+	if (!reserve(
+		    &scratch->sealed, NONCE_SIZE + HEAD_SIZE + record->key.size + record->value.size + BACKUP_TAG_SIZE))
+		return bytes_of(NULL, 0);
+	pack_init(&packer, scratch->sealed->data, scratch->sealed->size);
+	pack_u64(&packer, ++scratch->nonce);
+	pack_u8(&packer, record->kind);
+	pack_u8(&packer, record->large);
+	pack_u64(&packer, record->hash);
+	pack_u64(&packer, record->stamp);
+	pack_u64(&packer, record->version);
+	pack_u64(&packer, record->expires_us);
+	pack_bytes(&packer, record->key);
+	pack_raw(&packer, record->value.data, record->value.size);
+	assert(!packer.overflow);
+	uint8_t *content = scratch->sealed->data + NONCE_SIZE;
+	const bool sealed = backup_cipher_seal(scratch->cipher, scratch->nonce, bytes_of(NULL, 0),
+		bytes_of(content, packer.size - NONCE_SIZE), content);
+
+	return bytes_of(scratch->sealed->data, sealed ? packer.size + BACKUP_TAG_SIZE : 0);
+}
+
 enum status backup_scratch_get(struct backup_scratch *scratch, struct bytes key, struct backup_record *record)
 {
+	uint8_t index[BACKUP_SCRATCH_INDEX_MAX];
+	struct buffer *row = NULL;
+
 	if (scratch->engine == NULL || !filter_probe(scratch->filter, key, false))
 		return STATUS_NOT_FOUND;
-	buffer_unref(scratch->row);
-	scratch->row = NULL;
-	const enum status status = engine_get(scratch->engine, ENGINE_SPACE_KEYS, key, &scratch->row);
-	return status == STATUS_OK ? decode(key, buffer_bytes(scratch->row), record) : status;
+	enum status status = engine_get(scratch->engine, ENGINE_SPACE_KEYS, index_of(scratch, key, index), &row);
+
+	if (status == STATUS_OK)
+		status = unseal(scratch, buffer_bytes(row), &scratch->got, record);
+	buffer_unref(row);
+	return status;
 }
 
 enum status backup_scratch_commit(struct backup_scratch *scratch)
@@ -155,8 +240,7 @@ enum status backup_scratch_commit(struct backup_scratch *scratch)
 enum status backup_scratch_put(struct backup_scratch *scratch, const struct backup_record *record)
 {
 	struct backup_record known;
-	uint8_t head[HEAD_SIZE];
-	struct packer packer;
+	uint8_t index[BACKUP_SCRATCH_INDEX_MAX];
 	enum status status = scratch->engine == NULL ? create(scratch) : STATUS_OK;
 
 	if (status != STATUS_OK)
@@ -164,14 +248,10 @@ enum status backup_scratch_put(struct backup_scratch *scratch, const struct back
 	status = backup_scratch_get(scratch, record->key, &known);
 	if (status == STATUS_OK ? known.stamp > record->stamp : status != STATUS_NOT_FOUND)
 		return status;
-	pack_init(&packer, head, sizeof(head));
-	pack_u8(&packer, record->kind);
-	pack_u8(&packer, record->large);
-	pack_u64(&packer, record->hash);
-	pack_u64(&packer, record->stamp);
-	pack_u64(&packer, record->version);
-	pack_u64(&packer, record->expires_us);
-	engine_batch_put_two(scratch->batch, ENGINE_SPACE_KEYS, record->key, pack_result(&packer), record->value);
+	const struct bytes row = seal(scratch, record);
+	if (row.size == 0)
+		return STATUS_NO_MEMORY;
+	engine_batch_put(scratch->batch, ENGINE_SPACE_KEYS, index_of(scratch, record->key, index), row);
 	filter_probe(scratch->filter, record->key, true);
 	return engine_batch_size(scratch->batch) < BATCH_SIZE ? STATUS_OK : backup_scratch_commit(scratch);
 }
@@ -186,12 +266,12 @@ enum status backup_scratch_seek(struct backup_scratch *scratch, struct bytes pre
 
 enum status backup_scratch_next(struct backup_scratch *scratch, struct backup_record *record)
 {
-	struct bytes key, row;
+	struct bytes index, row;
 
 	if (scratch->walk == NULL)
 		return STATUS_END;
-	const enum status status = engine_iter_next(scratch->walk, &key, &row);
+	const enum status status = engine_iter_next(scratch->walk, &index, &row);
 	if (status == STATUS_END)
 		end_walk(scratch);
-	return status == STATUS_OK ? decode(key, row, record) : status;
+	return status == STATUS_OK ? unseal(scratch, row, &scratch->walked, record) : status;
 }

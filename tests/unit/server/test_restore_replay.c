@@ -1,4 +1,6 @@
 /* The state that storage/backup/replay.h computes from hand-written backups. */
+#define _GNU_SOURCE /* memmem */
+#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "base/prng.h"
 #include "server/node/backup/restore_formats.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/exclusion_set.h"
@@ -33,6 +36,7 @@ static struct fixture {
 	struct cluster_map *rules;
 	struct backup_error error;
 	char dir[64];
+	uint8_t writer_cluster; /* The first byte of the ID that exclusions name; 0: they name none. */
 } f;
 
 static void begin_object(void)
@@ -142,6 +146,12 @@ static int tear_down(void **state)
 	return rmdir(f.dir);
 }
 
+static bool obeys_first_cluster(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE])
+{
+	(void)arg;
+	return cluster[0] == 1;
+}
+
 static struct backup_replay_options options_at(uint64_t version)
 {
 	return (struct backup_replay_options){ .store = f.store,
@@ -151,6 +161,7 @@ static struct backup_replay_options options_at(uint64_t version)
 		.version = version,
 		.rules = f.rules,
 		.formats = &restore_formats,
+		.obeys = obeys_first_cluster,
 		.scratch = f.dir };
 }
 
@@ -259,7 +270,9 @@ static void exclude_with(
 	struct exclusion item = {
 		.kind = (uint8_t)kind, .hash = hash_keyed(bytes_text(name), secret), .version = version
 	};
-	struct exclusion_batch batch = { .items = &item, .count = 1 };
+	struct exclusion_batch batch = {
+		.items = &item, .count = 1, .names_cluster = f.writer_cluster != 0, .cluster = { f.writer_cluster }
+	};
 	const struct backup_salt salts[EXCLUSION_COPIES] = { { { ++f.salt.bytes[1], 1 } }, { { f.salt.bytes[1], 2 } } };
 
 	item.subject_by = kind >= EXCLUSION_SUBJECT ? SUBJECT_BY_SEGMENT : SUBJECT_NONE;
@@ -320,6 +333,19 @@ static void test_erased_keys_stay_erased(void **state)
 	exclude(EXCLUSION_KEY, "c", 300, "us"); /* By a client that may write only there. */
 	assert_string_equal(kept_at(CUT), "ab c p ");
 	assert_string_equal(kept_at(400), "ab c p a ");
+}
+
+static void test_only_the_chosen_history_counts(void **state)
+{
+	(void)state;
+	put(0, "a", "0"), put(0, "b", "0"), put(0, "c", "0");
+	end_piece(0, UINT64_MAX, START);
+	exclude(EXCLUSION_KEY, "a", 300, ""); /* As level 2 writes it. */
+	f.writer_cluster = 1;
+	exclude(EXCLUSION_KEY, "b", 300, "");
+	f.writer_cluster = 2;
+	exclude(EXCLUSION_KEY, "c", 300, "");
+	assert_string_equal(kept_at(CUT), "c ");
 }
 
 static void test_erased_subjects_stay_erased(void **state)
@@ -420,6 +446,62 @@ static void test_changes_spill_to_disk(void **state)
 	assert_int_equal(count, KEYS);
 }
 
+static struct {
+	const char *text;
+	size_t total;
+} search;
+
+static int search_file(const char *path, const struct stat *about, int kind)
+{
+	FILE *file = kind == FTW_F ? fopen(path, "re") : NULL;
+
+	if (file == NULL)
+		return 0;
+	char *content = malloc((size_t)about->st_size + 1);
+	assert_non_null(content);
+	const size_t size = fread(content, 1, (size_t)about->st_size, file);
+
+	if (search.text == NULL || memmem(content, size, search.text, strlen(search.text)) != NULL)
+		search.total += size;
+	free(content);
+	return fclose(file);
+}
+
+/* The total size of the files that contain the text, or of all if it is NULL. */
+static size_t bytes_on_disk(const char *dir, const char *text)
+{
+	search.text = text;
+	search.total = 0;
+	assert_int_equal(ftw(dir, search_file, 8), 0);
+	return search.total;
+}
+
+static void test_scratch_files_reveal_nothing(void **state)
+{
+	enum { KEYS = 6000, SIZE = 8 << 10 }; /* More than the scratch store keeps in memory. */
+	static uint8_t value[SIZE];
+	const struct backup_replay_options options = options_at(END);
+	struct backup_replay *replay;
+	struct prng prng;
+	char key[64];
+
+	(void)state;
+	prng_seed(&prng, 1);
+	for (size_t i = 0; i < SIZE; i++)
+		value[i] = (uint8_t)prng_next(&prng);
+	memcpy(value + SIZE / 2, "canary-in-a-value", 17);
+	end_piece(0, UINT64_MAX, START);
+	for (unsigned i = 0; i < KEYS; i++) {
+		snprintf(key, sizeof(key), "canary-in-a-key/%u", i);
+		add(CUT + i, bytes_text(key), bytes_of(value, SIZE), 0);
+	}
+	end_segment(START, END);
+	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_OK);
+	assert_true(bytes_on_disk(f.dir, NULL) > (size_t)KEYS * SIZE / 4);
+	assert_int_equal(bytes_on_disk(f.dir, "canary-in-a-"), 0);
+	backup_replay_close(replay);
+}
+
 static void test_damage_is_found_by_verify(void **state)
 {
 	const struct backup_replay_options options = options_at(300);
@@ -457,6 +539,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_exclusions_outlive_older_backups, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_changes_spill_to_disk, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_scratch_files_reveal_nothing, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_only_the_chosen_history_counts, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_damage_is_found_by_verify, set_up, tear_down),
 	};
 
