@@ -8,7 +8,7 @@
 
 /* Admin verbs. The first two read a target. Their answer is a status byte, followed by a text unless it is OK. */
 #define RESTORE_VERB_POINTS "backup.restore.points" /* A source's target, and a flag for windows -> points. */
-#define RESTORE_VERB_RULES  "backup.restore.rules"  /* A source -> the encoded map at its version. */
+#define RESTORE_VERB_RULES  "backup.restore.rules"  /* A source [, a feature level] -> the map at its version. */
 #define RESTORE_VERB_START  "restore.start"	    /* A request -> nothing. */
 #define RESTORE_VERB_STATUS "restore.status"	    /* A restore's ID, or 0 for all -> jobs. */
 #define RESTORE_VERB_CANCEL "restore.cancel"	    /* The same. */

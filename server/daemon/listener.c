@@ -512,6 +512,8 @@ static enum status request(struct incoming *incoming, const struct message *mess
 		incoming->paused = true;
 		connection_pause_reading(incoming->connection, true);
 	}
+	struct message translated;
+	message = old_client_request(node_map(server->node), incoming->old_level, message, &translated);
 	const bool denied =
 		message->kind == MESSAGE_ADMIN && !node_allows_verb(server->node, &incoming->who, message->admin.verb);
 	if (denied || !(restore_jobs_requested(server->restores, incoming->number, &incoming->who, message) ||

@@ -26,6 +26,16 @@ const char *old_client_refusal(const struct cluster_map *map, uint8_t level)
 	       "libdomicile";
 }
 
+const struct message *old_client_request(
+	const struct cluster_map *map, uint8_t level, const struct message *message, struct message *copy)
+{
+	if (level == 0 || level >= map->feature_level || message->kind != MESSAGE_MAP_REQUEST)
+		return message;
+	*copy = *message;
+	copy->map_request.delta = false;
+	return copy;
+}
+
 /* The nodes' ranges are capped too, or an old domctl would report a finalized upgrade as still pending. */
 static void cap_levels(struct cluster_map *map, uint8_t level)
 {

@@ -14,6 +14,11 @@ uint8_t old_client_level(const struct message_hello *hello);
 /* Why a client of `level` cannot use this map, or NULL if it can. Level 0 means a current client. */
 const char *old_client_refusal(const struct cluster_map *map, uint8_t level);
 
+/* Returns the request to serve: `message`, or a copy in `copy`. A delta cannot be re-encoded, so a client that is older
+ * than the map gets all of it. */
+const struct message *old_client_request(
+	const struct cluster_map *map, uint8_t level, const struct message *message, struct message *copy);
+
 /* Like connection_send(), but a map above `level` is first re-encoded at that level. Level 0 changes nothing. */
 enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message) MUST;
 

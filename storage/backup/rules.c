@@ -48,6 +48,26 @@ void backup_rules_free(struct cluster_map *map)
 	free(map);
 }
 
+enum status backup_rules_for_level(
+	struct buffer *rules, uint8_t level, struct buffer **converted, struct backup_error *error)
+{
+	struct cluster_map *map = NULL;
+
+	assert(level >= FEATURE_BACKUP);
+	if (rules->size == 0 || rules->data[0] <= level) { /* An encoded map starts with its level. */
+		*converted = buffer_ref(rules);
+		return STATUS_OK;
+	}
+	const enum status status = backup_rules_decode(buffer_bytes(rules), &map, error);
+
+	if (status != STATUS_OK)
+		return status;
+	map->feature_level = level;
+	*converted = backup_rules_encode(map);
+	backup_rules_free(map);
+	return *converted != NULL ? STATUS_OK : backup_no_memory(error);
+}
+
 struct rules_object {
 	uint64_t stamp, epoch, previous;
 };

@@ -12,6 +12,9 @@ struct buffer *backup_rules_encode(const struct cluster_map *map) MUST; /* NULL:
 /* Release *map with backup_rules_free(). */
 enum status backup_rules_decode(struct bytes rules, struct cluster_map **map, struct backup_error *error) MUST;
 void backup_rules_free(struct cluster_map *map);
+/* The same rules for a reader that supports feature levels up to `level`, which is at least FEATURE_BACKUP. */
+enum status backup_rules_for_level(
+	struct buffer *rules, uint8_t level, struct buffer **converted, struct backup_error *error) MUST;
 
 /* To archive rules, call backup_blob_put() with backup_name_rules() and the catalog key. Segments, watermarks and later
  * rules name the epochs that were archived before them, so a missing object is known.

@@ -112,6 +112,8 @@ static int ask_target(struct choice *choice, const char *verb, const struct rest
 	restore_source_encode(source, &packer);
 	if (strcmp(verb, RESTORE_VERB_POINTS) == 0)
 		pack_u8(&packer, choice->to != NULL || choice->windows);
+	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
+		pack_u8(&packer, feature_range_own.newest);
 	*call = NULL;
 	for (uint32_t i = 0; target != NULL && *call == NULL && asked < 2 && i < 2 * map->node_count; i++) {
 		const uint32_t at = i % map->node_count;

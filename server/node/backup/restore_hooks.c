@@ -6,6 +6,7 @@
 #include "server/node/node_internal.h"
 #include "storage/backup/clusters.h"
 #include "storage/backup/restore_point.h"
+#include "storage/backup/rules.h"
 
 struct inquiry {
 	struct node *node; /* Only for the event loop. */
@@ -13,6 +14,7 @@ struct inquiry {
 	struct backup_access *access;
 	struct restore_source source;
 	bool points, windows, clusters;
+	uint8_t level; /* The newest feature level that the asker can decode. */
 	enum status status;
 	struct buffer *answer;
 	struct backup_error error;
@@ -37,7 +39,8 @@ static void inquiry_run(void *arg)
 	inquiry->status =
 		backup_load_source(access->store, &access->catalog, &inquiry->source, &manifest, &inquiry->error);
 	if (inquiry->status == STATUS_OK)
-		inquiry->answer = buffer_ref(manifest.rules);
+		inquiry->status =
+			backup_rules_for_level(manifest.rules, inquiry->level, &inquiry->answer, &inquiry->error);
 	backup_manifest_clear(&manifest);
 }
 
@@ -89,8 +92,9 @@ static bool requested(
 	inquiry->points = points;
 	inquiry->clusters = clusters;
 	inquiry->windows = points && unpack_u8(&unpacker) != 0;
+	inquiry->level = points || unpack_end(&unpacker) ? FEATURE_BACKUP : unpack_u8(&unpacker);
 	inquiry->status =
-		unpack_end(&unpacker)
+		unpack_end(&unpacker) && inquiry->level >= FEATURE_BACKUP
 			? backup_access_open(node, inquiry->source.target, NULL, &inquiry->access, &inquiry->error)
 			: backup_fail(&inquiry->error, STATUS_INVALID, "the request is malformed");
 	if (inquiry->status == STATUS_OK)
