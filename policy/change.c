@@ -430,6 +430,12 @@ void change_encode(const struct change *change, struct packer *packer)
 	case CHANGE_BACKUP_STEP:
 		pack_bytes(packer, change->backup);
 		return;
+	case CHANGE_RESTORE:
+	case CHANGE_RESTORE_STEP:
+		pack_u64(packer, change->target_node);
+		pack_bytes(packer, change->backup);
+		away_encode(change, packer);
+		return;
 	case CHANGE_ACCESS:
 		access_change_encode(&change->access, packer);
 		return;
@@ -529,6 +535,12 @@ static enum status body_decode(struct unpacker *unpacker, const struct change_sc
 	case CHANGE_BACKUP:
 	case CHANGE_BACKUP_STEP:
 		change->backup = unpack_bytes(unpacker, unpacker->size);
+		return STATUS_OK;
+	case CHANGE_RESTORE:
+	case CHANGE_RESTORE_STEP:
+		change->target_node = unpack_u64(unpacker);
+		change->backup = unpack_bytes(unpacker, unpacker->size);
+		away_decode(unpacker, change);
 		return STATUS_OK;
 	case CHANGE_ACCESS:
 		access_change_decode(unpacker, &change->access);

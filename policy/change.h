@@ -47,8 +47,11 @@ enum change_kind {
 	 * `generation` above the next sequence starts a new history there. Needs FEATURE_SIGNED_RULES. */
 	CHANGE_SIGNING = 35,
 	CHANGE_CONSENT = 36, /* operator or admin: `state` is an enum consent_action; needs FEATURE_CONSENT */
+	/* These two need FEATURE_RESTORE_PLAN. `backup` is an encoded struct restore_change. */
+	CHANGE_RESTORE = 37,	  /* admin: records a restore, starts its writes or cancels it */
+	CHANGE_RESTORE_STEP = 38, /* the node `target_node`, or meta's leader if that is 0; with `away` */
 };
-enum { CHANGE_KIND_LAST = CHANGE_CONSENT };
+enum { CHANGE_KIND_LAST = CHANGE_RESTORE_STEP };
 #define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
 enum { HEAD_OF_ACCESS_LOG = 1 };	       /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {

@@ -9,6 +9,7 @@
 
 #include "base/large_key.h"
 
+#include "policy/restore_table.h"
 #include "policy/signed/statement.h"
 #include "policy/subject.h"
 #include "policy/subject_binding.h"
@@ -62,6 +63,9 @@ static size_t lay_out(struct cluster_map *map, uint8_t *block, const struct map_
 	map->consent.data = carve(block, &at, 1, map->consent.capacity);
 	map->backup.stream_max = limits->policies * BACKUP_STREAMS_PER_POLICY;
 	map->backup.streams = carve(block, &at, sizeof(*map->backup.streams), map->backup.stream_max);
+	void *restores = carve(block, &at, restore_table_size(limits), 1);
+	if (restores)
+		map->restores = restore_table_init(restores, limits);
 	void *access = carve(block, &at, access_table_memory(limits->access_size), 1);
 	if (access)
 		access_table_init(&map->access, access, limits->access_size);
@@ -131,7 +135,11 @@ bool cluster_map_copy(const struct cluster_map *map, struct cluster_map *to)
 	head.signed_rules = to->signed_rules;
 	head.consent.data = to->consent.data;
 	head.consent.capacity = to->consent.capacity;
+	head.restores = to->restores;
 	*to = head;
+	restore_table_clear(to->restores);
+	if (fits)
+		restore_table_copy(map->restores, to->restores);
 	memcpy(to->consent.data, map->consent.data, to->consent.size);
 	signed_rules_clear(&to->signed_rules);
 	if (fits)

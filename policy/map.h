@@ -300,6 +300,7 @@ struct cluster_map {
 	struct controller_state controller;
 	struct backup_state backup;
 	struct lineage lineage;
+	struct restore_table *restores; /* In the map's block; see restore_table.h. */
 	struct signed_rules signed_rules;
 	struct consent_records consent;
 	struct access_table access;

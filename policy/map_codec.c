@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "policy/map_delta.h"
+#include "policy/restore_table.h"
 #include "policy/subject_binding.h"
 
 static void pack_double(struct packer *packer, double value)
@@ -681,6 +682,8 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 		backup_read_only_encode(&map->backup, packer);
 		lineage_encode(&map->lineage, packer);
 	}
+	if (map_feature(map, FEATURE_RESTORE_PLAN))
+		restore_table_encode(map->restores, packer, cutter);
 	end_piece(cutter, packer);
 }
 
@@ -801,6 +804,7 @@ static void map_empty(struct cluster_map *map)
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
 	map->lineage.count = 0;
+	restore_table_clear(map->restores);
 	signed_rules_clear(&map->signed_rules);
 	map->consent.size = 0;
 	access_table_clear(&map->access);
@@ -846,6 +850,8 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 		backup_read_only_decode(&unpacker, &map->backup);
 		lineage_decode(&unpacker, &map->lineage);
 	}
+	if (map_feature(map, FEATURE_RESTORE_PLAN))
+		restore_table_decode(&unpacker, map->restores);
 	if (status == STATUS_OK && unpack_end(&unpacker)) {
 		map_index_shards(map);
 		return STATUS_OK;

@@ -2,7 +2,7 @@
 #include "base/large_key.h"
 #include "policy/restore.h"
 
-static uint8_t unpack_between(struct unpacker *unpacker, unsigned first, unsigned last)
+uint8_t restore_unpack_between(struct unpacker *unpacker, unsigned first, unsigned last)
 {
 	const uint8_t value = unpack_u8(unpacker);
 
@@ -51,7 +51,7 @@ void restore_point_encode(const struct restore_point *point, struct packer *pack
 
 void restore_point_decode(struct unpacker *unpacker, struct restore_point *point)
 {
-	point->kind = unpack_between(unpacker, RESTORE_POINT_HERE, RESTORE_POINT_DAMAGED);
+	point->kind = restore_unpack_between(unpacker, RESTORE_POINT_HERE, RESTORE_POINT_DAMAGED);
 	restore_source_decode(unpacker, &point->source);
 	point->through = unpack_u64(unpacker);
 }
@@ -75,14 +75,14 @@ void restore_request_decode(struct unpacker *unpacker, struct restore_request *r
 {
 	request->ancestors.count = 0;
 	request->id = unpack_u64(unpacker);
-	request->mode = unpack_between(unpacker, RESTORE_CHECK, RESTORE_WRITE);
-	request->overwrite = unpack_between(unpacker, 0, 1);
-	request->relocate = unpack_between(unpacker, 0, 1);
-	request->skips_lost_exclusions = unpack_between(unpacker, 0, 1);
+	request->mode = restore_unpack_between(unpacker, RESTORE_CHECK, RESTORE_WRITE);
+	request->overwrite = restore_unpack_between(unpacker, 0, 1);
+	request->relocate = restore_unpack_between(unpacker, 0, 1);
+	request->skips_lost_exclusions = restore_unpack_between(unpacker, 0, 1);
 	request->rate = unpack_u64(unpacker);
 	request->map_epoch = unpack_u64(unpacker);
 	restore_source_decode(unpacker, &request->source);
-	request->selection.scope = unpack_between(unpacker, RESTORE_ALL, RESTORE_SUBJECT);
+	request->selection.scope = restore_unpack_between(unpacker, RESTORE_ALL, RESTORE_SUBJECT);
 	request->selection.size = unpack_u32(unpacker);
 	unpack_hash(unpacker, &request->selection.hash);
 	if (request->id == 0 || request->source.version == 0)
@@ -106,7 +106,7 @@ void restore_progress_encode(const struct restore_progress *progress, struct pac
 
 void restore_progress_decode(struct unpacker *unpacker, struct restore_progress *progress)
 {
-	progress->state = unpack_between(unpacker, RESTORE_QUEUED, RESTORE_CANCELLED);
+	progress->state = restore_unpack_between(unpacker, RESTORE_QUEUED, RESTORE_CANCELLED);
 	progress->status = unpack_u8(unpacker);
 	progress->started_us = unpack_u64(unpacker);
 	progress->ended_us = unpack_u64(unpacker);

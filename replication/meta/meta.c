@@ -15,6 +15,7 @@
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_lost.h"
+#include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_signed.h"
 #include "policy/subject_binding.h"
 
@@ -523,6 +524,9 @@ static bool dispatch(struct cluster_map *map, const struct change *change, struc
 	case CHANGE_BACKUP:
 	case CHANGE_BACKUP_STEP:
 		return meta_apply_backup(map, change, result);
+	case CHANGE_RESTORE:
+	case CHANGE_RESTORE_STEP:
+		return meta_apply_restore(map, change, result, changed);
 	}
 	return meta_refuse(result, STATUS_INVALID, 0, TEXTS("this version does not support the requested change"),
 		TEXTS("upgrade this node"));
@@ -583,6 +587,8 @@ void meta_apply(struct cluster_map *map, const struct change *change, struct met
 	mark_away(map, change, true);
 	bool taken = judge_epoch(map, change, result) && judge_plan(map, change, result) &&
 		     meta_check_dead_nodes(map, change, result) && dispatch(map, change, result, &changed);
+	if (taken && changed && !change->dry_run)
+		meta_restore_observe(map, change);
 	mark_away(map, change, false);
 	if (taken && changed && !change->dry_run)
 		meta_autopilot_observe(map, change);

@@ -4,6 +4,7 @@
 #include "policy/backup_url.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
+#include "replication/meta/meta_restore.h"
 
 struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result)
 {
@@ -150,7 +151,7 @@ bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool d
 	struct backup_state *state = &map->backup;
 	struct backup_target *target = meta_backup_target(map, name, result);
 
-	if (target == NULL)
+	if (target == NULL || !meta_restore_check_unused(map, name, NULL, result))
 		return false;
 	for (uint32_t i = 0; i < state->stream_count; i++) {
 		if (state->streams[i].target == target->id && state->streams[i].role != BACKUP_ROLE_NONE)

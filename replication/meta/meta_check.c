@@ -5,7 +5,9 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/restore_table.h"
 #include "replication/meta/meta_backup.h"
+#include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_subjects.h"
 
 /* --- invariants -------------------------------------------------------------------------------------- */
@@ -401,6 +403,7 @@ void meta_check(const struct cluster_map *map)
 	check_operations(map);
 	check_ids_once(map);
 	meta_backup_check(map);
+	meta_restore_check(map);
 }
 
 /* --- digest -------------------------------------------------------------------------------------------- */
@@ -643,6 +646,8 @@ uint64_t meta_digest(const struct cluster_map *map)
 		mix_u64(&digest, at->restored_us);
 		mix_u64(&digest, at->version);
 	}
+	if (map->restores->count + map->restores->claim_count > 0)
+		mix_u64(&digest, restore_table_digest(map->restores));
 	if (map->consent.size > 0)
 		mix(&digest, map->consent.data, map->consent.size);
 	mix_u64(&digest, map->region_count);

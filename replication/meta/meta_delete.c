@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "policy/subject_binding.h"
+#include "replication/meta/meta_restore.h"
 
 bool meta_policy_delete_supported(const struct cluster_map *map, struct meta_result *result)
 {
@@ -64,7 +65,7 @@ bool meta_apply_policy_delete(struct cluster_map *map, const struct change *chan
 	if (!policy)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", change->name),
 			TEXTS("see `domctl policy list`"));
-	if (!check_unused(map, policy, result))
+	if (!check_unused(map, policy, result) || !meta_restore_check_unused(map, NULL, policy->name, result))
 		return false;
 	if (change->dry_run)
 		return true;

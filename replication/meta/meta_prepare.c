@@ -9,6 +9,7 @@
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_consent.h"
 #include "replication/meta/meta_lost.h"
+#include "replication/meta/meta_restore.h"
 #include "replication/meta/meta_signed.h"
 #include "replication/meta/meta_subjects.h"
 
@@ -71,6 +72,8 @@ bool meta_prepare(const struct cluster_map *map, struct change *change, struct m
 		return meta_access_supported(map, result);
 	case CHANGE_BACKUP:
 		return meta_backup_supported(map, result);
+	case CHANGE_RESTORE:
+		return meta_restore_supported(map, result);
 	case CHANGE_SHARD_RECOVER:
 		return meta_recover_supported(map, result);
 	default:

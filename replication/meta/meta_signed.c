@@ -32,6 +32,8 @@ static bool leaves_rules_alone(uint8_t kind)
 	case CHANGE_AUTOPILOT_PAUSE:
 	case CHANGE_AUTOPILOT_DECISION:
 	case CHANGE_BACKUP_STEP:
+	case CHANGE_RESTORE: /* A plan has its own signature. */
+	case CHANGE_RESTORE_STEP:
 	case CHANGE_CONSENT: /* A proposal has its own signature. */
 		return true;
 	default:

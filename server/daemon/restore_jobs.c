@@ -87,6 +87,8 @@ static struct job_entry *add(
 	list_init(&entry->link);
 	list_push_back(&jobs->all, &entry->link);
 	jobs->count++;
+	if (entry->active && request->mode == RESTORE_WRITE)
+		node_restore_set_writing(server_node(jobs->server), true);
 	wake(jobs, 0);
 	return entry;
 }
@@ -209,7 +211,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 	struct restore_jobs *jobs = arg;
 	const bool ready = !jobs->stopping && node_map(jobs->server->node)->epoch != 0;
 	const uint64_t now_ns = server_time().now_ns;
-	bool active = false, waiting = false;
+	bool active = false, waiting = false, writing = false;
 	int slot = 0;
 
 	(void)fd;
@@ -221,6 +223,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 		while (slot < RUNNING_MAX && jobs->running[slot] != NULL) {
 			slot++;
 		}
+		writing = writing || (!entry->ended && entry->job.request.mode == RESTORE_WRITE);
 		if (entry->active && now_ns < entry->settle_ns) {
 			waiting = true;
 			continue;
@@ -229,6 +232,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 			launch(jobs, entry, slot);
 		active = active || entry->active;
 	}
+	node_restore_set_writing(server_node(jobs->server), writing);
 	if (active || waiting)
 		wake(jobs, active ? TICK_MS : IDLE_TICK_MS);
 }

@@ -147,9 +147,10 @@ static enum status change_apply(struct driver *driver, const struct entry *entry
 	driver->applied = entry->index; /* what the owner sees from within the callbacks */
 	/* A node that comes back must not act on rules that it has seen replaced: the log above the checkpoint is its
 	 * own again only when meta's quorum says so. Nor on a feature level that the next version does not read. */
-	if (map->epoch != epoch && (meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_POLICY_DELETE ||
-					   meta->change.kind == CHANGE_FEATURE_LEVEL ||
-					   meta->change.kind == CHANGE_ACCESS || meta->change.kind == CHANGE_CONSENT))
+	if (map->epoch != epoch &&
+		(meta->change.kind == CHANGE_APPLY || meta->change.kind == CHANGE_POLICY_DELETE ||
+			meta->change.kind == CHANGE_FEATURE_LEVEL || meta->change.kind == CHANGE_RESTORE ||
+			meta->change.kind == CHANGE_ACCESS || meta->change.kind == CHANGE_CONSENT))
 		driver->flush_due = true;
 	if (map->epoch != epoch)
 		driver->owner->map_changed(driver->owner->arg, driver);

@@ -12,4 +12,8 @@
 enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
 	struct backup_access **access, struct backup_error *error) MUST;
 
+/* The daemon says whether a job that writes is queued or running here. */
+void node_restore_set_writing(struct node *node, bool writing);
+bool node_restore_is_writing(const struct node *node);
+
 #endif

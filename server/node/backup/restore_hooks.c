@@ -8,6 +8,10 @@
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
 
+struct backup_restore {
+	bool writing; /* See node_restore_set_writing(). */
+};
+
 struct inquiry {
 	struct node *node; /* Only for the event loop. */
 	uint64_t connection, request;
@@ -104,7 +108,37 @@ static bool requested(
 	return true;
 }
 
-const struct backup_hooks backup_restore_hooks = { .requested = requested };
+static enum status restore_open(struct node *node, const char **why)
+{
+	node->backup->restore = calloc(1, sizeof(*node->backup->restore));
+	if (node->backup->restore != NULL)
+		return STATUS_OK;
+	*why = "out of memory";
+	return STATUS_NO_MEMORY;
+}
+
+static void restore_close(struct node *node)
+{
+	free(node->backup->restore);
+	node->backup->restore = NULL;
+}
+
+const struct backup_hooks backup_restore_hooks = {
+	.open = restore_open,
+	.close = restore_close,
+	.requested = requested,
+};
+
+void node_restore_set_writing(struct node *node, bool writing)
+{
+	if (node->backup != NULL)
+		node->backup->restore->writing = writing;
+}
+
+bool node_restore_is_writing(const struct node *node)
+{
+	return node->backup != NULL && node->backup->restore->writing;
+}
 
 enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
 	struct backup_access **access, struct backup_error *error)

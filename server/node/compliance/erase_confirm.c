@@ -9,6 +9,7 @@
 #include "policy/erase_scope.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/backup/exclusions.h"
+#include "server/node/backup/restore.h"
 #include "server/node/node_internal.h"
 
 struct erase_poll {
@@ -279,6 +280,8 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	poll->answer.start = resumes ? given : (struct erase_start){ node->boot, node->time.now_ns };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
+	if (!map_feature(map, FEATURE_RESTORE_FENCE) && node_restore_is_writing(node))
+		wait_for(poll, "it is running a restore; wait for it, or run `domctl restore cancel`", 0, "");
 	report_backups(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);

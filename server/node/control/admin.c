@@ -121,7 +121,8 @@ void admin_name_away(const struct node *node, struct change *change)
 		return; /* The administrator has named them. */
 	change->away_count = 0;
 	if (change->kind != CHANGE_NODE_STATE && change->kind != CHANGE_REGION_STATE &&
-		change->kind != CHANGE_REBALANCE && change->kind != CHANGE_FEATURE_LEVEL)
+		change->kind != CHANGE_REBALANCE && change->kind != CHANGE_FEATURE_LEVEL &&
+		change->kind != CHANGE_RESTORE_STEP)
 		return;
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		const uint64_t id = node->map->nodes[i].id;
@@ -404,6 +405,8 @@ static bool may_report(const struct cluster_map *map, uint64_t from, const struc
 	if (change->kind == CHANGE_NODE_ADDRESSES || change->kind == CHANGE_LEDGER_HEAD ||
 		change->kind == CHANGE_NODE_ISSUER || change->kind == CHANGE_NODE_FEATURES)
 		return change->node.id == from;
+	if (change->kind == CHANGE_RESTORE_STEP)
+		return map_feature(map, FEATURE_RESTORE_PLAN) && change->target_node == from;
 	if (change->kind != CHANGE_SHARD_REPORT && change->kind != CHANGE_FENCE_REPORT &&
 		change->kind != CHANGE_MOVE_REPORT)
 		return false;

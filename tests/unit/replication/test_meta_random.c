@@ -11,6 +11,7 @@
 #include "base/prng.h"
 #include "policy/backup_change.h"
 #include "tests/unit/replication/meta_binding.h"
+#include "tests/unit/replication/restore_changes.h"
 
 /* Of this test, in the place of the program's: the level has room to rise. */
 const struct feature_range feature_range_own = { 1, 250 };
@@ -313,13 +314,75 @@ static void random_backup(struct prng *prng, const struct cluster_map *map, stru
 	backup_change_wrap(&backup, &storage, change);
 }
 
+/* Any restore action, aimed at a recorded part so that some are accepted. */
+static void random_restore(struct prng *prng, const struct cluster_map *map, struct change *change)
+{
+	const struct restore_table *table = map->restores;
+	const struct restore_record *record = table->count > 0 ? &table->records[prng_below(prng, table->count)] : NULL;
+	const char *target = map->backup.target_count > 0 ? map->backup.targets[0].name : "a";
+	const uint64_t node = map->nodes[prng_below(prng, map->node_count)].id;
+	struct restore_task tasks[2];
+
+	for (unsigned i = 0; i < 2; i++) {
+		tasks[i] = task_of(names[prng_below(prng, 6)], target, (const uint64_t[]){ node, 0 });
+		while (prng_chance(prng, 700000) && tasks[i].candidate_count < RESTORE_CANDIDATES_MAX)
+			tasks[i].candidates[tasks[i].candidate_count++] =
+				map->nodes[prng_below(prng, map->node_count)].id;
+	}
+	struct restore_change restore = planning(1 + prng_below(prng, 8), tasks, 1 + (uint32_t)prng_below(prng, 2));
+	const uint8_t action = (uint8_t)(1 + prng_below(prng, RESTORE_ACTION_LAST + 6));
+
+	if (action == RESTORE_ADOPT) {
+		restore = adopting(restore.request.id, node, &tasks[0]);
+	} else if (action == RESTORE_CLAIM_PRUNE || action == RESTORE_RELEASE_PRUNE) {
+		restore = (struct restore_change){ action, node, .id = map->backup.targets[1].id };
+	} else if (record != NULL && action != RESTORE_SUBMIT) {
+		const struct restore_task *task =
+			&restore_tasks_of(table, record)[prng_below(prng, record->task_count)];
+
+		if (action == RESTORE_BEGIN_WRITES || restore_record_waits(table, record))
+			restore = beginning(record);
+		if (action == RESTORE_REPORT || (action > RESTORE_ACTION_LAST && !restore_record_waits(table, record)))
+			restore =
+				reporting(record, task, prng_chance(prng, 900000) ? RESTORE_COMPLETE : RESTORE_FAILED);
+		else if (action == RESTORE_CANCEL || action == RESTORE_EXPIRE)
+			restore = (struct restore_change){ action, .id = record->request.id };
+		else if (action == RESTORE_NODE_SILENT || action == RESTORE_NODE_DEAD)
+			restore = (struct restore_change){ action, .id = task->node };
+	}
+	*change = restore_change_of(&restore);
+}
+
+/* R1: a part that has not ended stays in the map, and one that has ended never changes. */
+static void check_restores(const struct restore_table *before, const struct restore_table *after)
+{
+	for (const struct restore_record *old = before->records; old < before->records + before->count; old++) {
+		const struct restore_record *record = restore_record_find(after, old->request.id);
+
+		for (uint32_t i = 0; i < old->task_count && (record != NULL || !restore_record_ended(before, old));
+			i++) {
+			const struct restore_task *was = &restore_tasks_of(before, old)[i];
+			const struct restore_task *task = restore_task_find(after, record, was->source.policy);
+
+			assert_non_null(task);
+			assert_true(!restore_has_ended(&was->progress) || task->progress.state == was->progress.state);
+			assert_true(task->node == was->node || task->epoch > was->epoch);
+		}
+	}
+}
+
 static void random_change(
 	struct prng *prng, const struct cluster_map *map, struct store *store, struct random_change *out)
 {
 	memset(out, 0, sizeof(*out));
 	struct change *change = &out->change;
 	unsigned dice = (unsigned)prng_below(prng, 100);
-	if (dice < 12 || map->shard_count == 0) {
+	if (map_feature(map, FEATURE_RESTORE_PLAN) && prng_chance(prng, 200000)) {
+		if (map->backup.target_count == 0)
+			random_backup(prng, map, change);
+		else
+			random_restore(prng, map, change);
+	} else if (dice < 12 || map->shard_count == 0) {
 		change->kind = CHANGE_APPLY;
 		random_rules(prng, out);
 	} else if (dice < 24) {
@@ -439,7 +502,9 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 	struct prng prng;
 	prng_seed(&prng, seed);
 	struct cluster_map *map = cluster(), *other = cluster();
-	map->feature_level = other->feature_level = seed % 3 == 0 ? 2 : 1; /* Few runs reach level 2 unaided. */
+	map->feature_level = other->feature_level = seed % 3 != 0   ? 1
+						    : seed % 2 != 0 ? 2
+								    : 3; /* Few runs rise unaided. */
 	static struct random_change change, again;
 	static struct store store;
 	memset(&store, 0, sizeof(store));
@@ -448,6 +513,7 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 		random_change(&prng, map, &store, &change);
 		struct meta_result result = apply(map, &change.change), second;
 		decoded(&change, &again);
+		check_restores(other->restores, map->restores);
 		meta_apply(other, &again.change, &second);
 		assert_int_equal(second.status, result.status);
 		assert_int_equal(second.id, result.id);

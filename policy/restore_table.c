@@ -1,0 +1,362 @@
+/* See restore_table.h. */
+#include "policy/restore_table.h"
+
+#include <string.h>
+
+#include "base/sha256.h"
+#include "policy/map_delta.h"
+
+static uint32_t records_max(const struct map_limits *limits)
+{
+	return limits->operations < RESTORES_MAX ? limits->operations : RESTORES_MAX;
+}
+
+static uint32_t tasks_max(const struct map_limits *limits)
+{
+	return 2 * limits->policies;
+}
+
+size_t restore_table_size(const struct map_limits *limits)
+{
+	return sizeof(struct restore_table) + records_max(limits) * sizeof(struct restore_record) +
+	       tasks_max(limits) * sizeof(struct restore_task);
+}
+
+struct restore_table *restore_table_init(void *memory, const struct map_limits *limits)
+{
+	struct restore_table *table = memory;
+
+	*table = (struct restore_table){ .max = records_max(limits), .task_max = tasks_max(limits) };
+	table->records = (struct restore_record *)(table + 1);
+	table->tasks = (struct restore_task *)(table->records + table->max);
+	return table;
+}
+
+void restore_table_clear(struct restore_table *table)
+{
+	table->count = table->task_count = table->claim_count = 0;
+}
+
+void restore_table_copy(const struct restore_table *table, struct restore_table *to)
+{
+	restore_table_clear(to);
+	to->claim_count = table->claim_count;
+	memcpy(to->claims, table->claims, sizeof(to->claims));
+	if (table->count > to->max || table->task_count > to->task_max)
+		return;
+	to->count = table->count;
+	to->task_count = table->task_count;
+	for (uint32_t i = 0; i < to->count; i++)
+		memcpy(&to->records[i], &table->records[i],
+			offsetof(struct restore_record, signature) + table->records[i].signature_size);
+	memcpy(to->tasks, table->tasks, to->task_count * sizeof(*to->tasks));
+}
+
+/* --- bytes -------------------------------------------------------------------------------------------------- */
+
+void restore_options_encode(const struct restore_request *request, struct packer *packer)
+{
+	restore_request_encode(request, packer);
+	pack_u8(packer, request->ancestors.count > 0);
+	history_ids_encode(&request->ancestors, packer);
+}
+
+void restore_options_decode(struct unpacker *unpacker, struct restore_request *request)
+{
+	restore_request_decode(unpacker, request);
+	if (restore_unpack_between(unpacker, 0, 1) == 0)
+		return;
+	history_ids_decode(unpacker, &request->ancestors);
+	unpacker->bad |= request->ancestors.count == 0;
+}
+
+void restore_task_encode(const struct restore_task *task, struct packer *packer)
+{
+	assert(task->candidate_count <= RESTORE_CANDIDATES_MAX);
+	restore_source_encode(&task->source, packer);
+	pack_u64(packer, task->node);
+	pack_u64(packer, task->epoch);
+	pack_u64(packer, task->first_node);
+	pack_u8(packer, task->verified);
+	pack_u8(packer, task->cancelling);
+	pack_u8(packer, task->candidate_count);
+	for (unsigned i = 0; i < task->candidate_count; i++)
+		pack_u64(packer, task->candidates[i]);
+	restore_progress_encode(&task->progress, packer);
+}
+
+void restore_task_decode(struct unpacker *unpacker, struct restore_task *task)
+{
+	*task = (struct restore_task){ 0 };
+	restore_source_decode(unpacker, &task->source);
+	task->node = unpack_u64(unpacker);
+	task->epoch = unpack_u64(unpacker);
+	task->first_node = unpack_u64(unpacker);
+	task->verified = restore_unpack_between(unpacker, 0, 1);
+	task->cancelling = restore_unpack_between(unpacker, 0, 1);
+	const uint8_t count = restore_unpack_between(unpacker, 0, RESTORE_CANDIDATES_MAX);
+
+	while (!unpacker->bad && task->candidate_count < count)
+		task->candidates[task->candidate_count++] = unpack_u64(unpacker);
+	restore_progress_decode(unpacker, &task->progress);
+	unpacker->bad |= task->source.version == 0;
+}
+
+static void end_piece(struct map_cutter *cutter, struct packer *packer)
+{
+	if (cutter != NULL)
+		cutter->end_piece(cutter, packer);
+}
+
+void restore_table_encode(const struct restore_table *table, struct packer *packer, struct map_cutter *cutter)
+{
+	end_piece(cutter, packer);
+	pack_u8(packer, (uint8_t)table->claim_count);
+	for (const struct prune_claim *claim = table->claims; claim < table->claims + table->claim_count; claim++) {
+		pack_u64(packer, claim->target);
+		pack_u64(packer, claim->node);
+		pack_u64(packer, claim->token);
+	}
+	pack_u8(packer, (uint8_t)table->count);
+	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
+		end_piece(cutter, packer);
+		restore_options_encode(&record->request, packer);
+		pack_u8(packer, record->adopted);
+		pack_u32(packer, record->task_count);
+		pack_bytes(packer, bytes_of(record->signature, record->signature_size));
+		for (uint32_t i = 0; i < record->task_count; i++) {
+			end_piece(cutter, packer);
+			restore_task_encode(&table->tasks[record->first + i], packer);
+		}
+	}
+	end_piece(cutter, packer);
+}
+
+/* Returns false if the table has no room for the record, which is read all the same. */
+static bool record_decode(struct unpacker *unpacker, struct restore_table *table)
+{
+	struct restore_request request = { 0 };
+	struct restore_task surplus;
+
+	restore_options_decode(unpacker, &request);
+	const bool adopted = restore_unpack_between(unpacker, 0, 1);
+	const uint32_t count = unpack_u32(unpacker);
+	const struct bytes signature = unpack_bytes(unpacker, RESTORE_SIGNATURE_MAX);
+	const bool fits = table->count < table->max && count <= table->task_max - table->task_count;
+
+	unpacker->bad |=
+		count == 0 || request.mode == RESTORE_COMPARE || restore_record_find(table, request.id) != NULL;
+	for (uint32_t i = 0; !unpacker->bad && i < count; i++)
+		restore_task_decode(unpacker, fits ? &table->tasks[table->task_count + i] : &surplus);
+	if (unpacker->bad || !fits)
+		return false;
+	struct restore_record *record = &table->records[table->count++];
+
+	record->request = request;
+	record->adopted = adopted;
+	record->first = table->task_count;
+	record->task_count = count;
+	record->signature_size = (uint32_t)signature.size;
+	if (signature.size > 0)
+		memcpy(record->signature, signature.data, signature.size);
+	table->task_count += count;
+	return true;
+}
+
+void restore_table_decode(struct unpacker *unpacker, struct restore_table *table)
+{
+	const uint8_t claims = restore_unpack_between(unpacker, 0, PRUNE_CLAIMS_MAX);
+	bool fits = true;
+
+	restore_table_clear(table);
+	while (!unpacker->bad && table->claim_count < claims) {
+		struct prune_claim *claim = &table->claims[table->claim_count++];
+
+		claim->target = unpack_u64(unpacker);
+		claim->node = unpack_u64(unpacker);
+		claim->token = unpack_u64(unpacker);
+	}
+	for (unsigned left = restore_unpack_between(unpacker, 0, RESTORES_MAX); !unpacker->bad && left > 0; left--)
+		fits &= record_decode(unpacker, table);
+	if (!fits)
+		table->count = table->task_count = 0;
+}
+
+uint64_t restore_table_digest(const struct restore_table *table)
+{
+	uint8_t bytes[RESTORE_REQUEST_SIZE_MAX];
+	uint64_t digest = hash64(bytes_of(table->claims, table->claim_count * sizeof(*table->claims)));
+	struct packer packer;
+
+	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
+		pack_init(&packer, bytes, sizeof(bytes));
+		restore_options_encode(&record->request, &packer);
+		digest = hash64_seeded(pack_result(&packer), digest + record->task_count);
+		digest = hash64_seeded(bytes_of(record->signature, record->signature_size), digest + record->adopted);
+	}
+	for (uint32_t i = 0; i < table->task_count; i++) {
+		pack_init(&packer, bytes, sizeof(bytes));
+		restore_task_encode(&table->tasks[i], &packer);
+		digest = hash64_seeded(pack_result(&packer), digest);
+	}
+	return digest;
+}
+
+/* --- queries ------------------------------------------------------------------------------------------------ */
+
+const struct restore_record *restore_record_find(const struct restore_table *table, uint64_t id)
+{
+	for (uint32_t i = 0; i < table->count; i++)
+		if (table->records[i].request.id == id)
+			return &table->records[i];
+	return NULL;
+}
+
+const struct restore_task *restore_task_find(
+	const struct restore_table *table, const struct restore_record *record, const char *policy)
+{
+	for (uint32_t i = 0; record != NULL && i < record->task_count; i++)
+		if (strcmp(table->tasks[record->first + i].source.policy, policy) == 0)
+			return &table->tasks[record->first + i];
+	return NULL;
+}
+
+const struct prune_claim *prune_claim_find(const struct restore_table *table, uint64_t node, uint64_t token)
+{
+	for (uint32_t i = 0; i < table->claim_count; i++)
+		if (table->claims[i].node == node && table->claims[i].token == token)
+			return &table->claims[i];
+	return NULL;
+}
+
+bool restore_record_ended(const struct restore_table *table, const struct restore_record *record)
+{
+	for (uint32_t i = 0; i < record->task_count; i++)
+		if (!restore_has_ended(&table->tasks[record->first + i].progress))
+			return false;
+	return true;
+}
+
+bool restore_record_waits(const struct restore_table *table, const struct restore_record *record)
+{
+	const struct restore_task *tasks = restore_tasks_of(table, record);
+
+	for (uint32_t i = 0; i < record->task_count; i++)
+		if (!tasks[i].verified || restore_has_ended(&tasks[i].progress))
+			return false;
+	return record->request.mode == RESTORE_CHECK;
+}
+
+struct restore_request restore_task_request(const struct restore_record *record, const struct restore_task *task)
+{
+	struct restore_request request = record->request;
+
+	request.source = task->source;
+	return request;
+}
+
+bool restore_same_options(const struct restore_request *a, const struct restore_request *b)
+{
+	uint8_t bytes[2][RESTORE_REQUEST_SIZE_MAX];
+	struct restore_request other = *b;
+	struct packer packers[2];
+
+	other.source = a->source;
+	for (unsigned i = 0; i < 2; i++) {
+		pack_init(&packers[i], bytes[i], sizeof(bytes[i]));
+		restore_options_encode(i == 0 ? a : &other, &packers[i]);
+		assert(!packers[i].overflow);
+	}
+	return bytes_equal(pack_result(&packers[0]), pack_result(&packers[1]));
+}
+
+bool restore_table_uses_node(const struct restore_table *table, uint64_t node)
+{
+	for (uint32_t i = 0; i < table->task_count; i++)
+		if (table->tasks[i].node == node && !restore_has_ended(&table->tasks[i].progress))
+			return true;
+	for (uint32_t i = 0; i < table->claim_count; i++)
+		if (table->claims[i].node == node)
+			return true;
+	return false;
+}
+
+/* --- nodes -------------------------------------------------------------------------------------------------- */
+
+const char *restore_node_refusal(const struct cluster_map *map, uint64_t node, const char *policy)
+{
+	const struct map_node *found = map_node_find(map, node);
+	const struct policy *rules = map_policy_by_name(map, policy);
+	struct site site;
+
+	if (found == NULL || found->state == NODE_GONE)
+		return "was removed";
+	if (map_node_fenced(map, node))
+		return "was declared lost";
+	if (rules != NULL && !(map_site(map, &found->place, &site) && policy_may_store(rules, &site)))
+		return "is outside the policy's store_in";
+	return NULL;
+}
+
+uint64_t restore_choose_node(
+	const struct cluster_map *map, const struct restore_task *task, uint64_t except, bool desperate)
+{
+	uint64_t fallback = 0;
+
+	for (unsigned i = 0; i < task->candidate_count; i++) {
+		const struct map_node *node = map_node_find(map, task->candidates[i]);
+
+		if (task->candidates[i] == except ||
+			restore_node_refusal(map, task->candidates[i], task->source.policy) != NULL)
+			continue;
+		if (!node->away && map_node_takes_replicas(map, node))
+			return node->id;
+		if (desperate && fallback == 0)
+			fallback = node->id;
+	}
+	return fallback;
+}
+
+static bool is_member(const struct cluster_map *map, uint64_t id)
+{
+	const struct map_node *node = map_node_find(map, id);
+
+	return node != NULL && node->state != NODE_GONE && !map_node_fenced(map, id);
+}
+
+uint64_t restore_task_speaker(const struct cluster_map *map, const struct restore_task *task)
+{
+	if (is_member(map, task->first_node))
+		return task->first_node;
+	if (is_member(map, task->node))
+		return task->node;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (is_member(map, map->nodes[i].id))
+			return map->nodes[i].id;
+	return 0;
+}
+
+struct bytes restore_signed_text(const struct cluster_map *map, const struct restore_request *request,
+	const struct restore_task *tasks, uint32_t count, struct restore_text *text)
+{
+	static const char label[] = "domicile restore plan";
+	uint8_t bytes[SHA256_SIZE + RESTORE_REQUEST_SIZE_MAX], digest[SHA256_SIZE] = { 0 };
+	struct restore_request job = *request;
+	struct packer packer;
+
+	/* A hash chain over the requests of the jobs. */
+	for (uint32_t i = 0; i < count; i++) {
+		job.source = tasks[i].source;
+		pack_init(&packer, bytes, sizeof(bytes));
+		pack_raw(&packer, digest, sizeof(digest));
+		restore_options_encode(&job, &packer);
+		assert(!packer.overflow);
+		sha256_of(pack_result(&packer), digest);
+	}
+	pack_init(&packer, text->data, sizeof(text->data));
+	pack_raw(&packer, label, sizeof(label));
+	pack_raw(&packer, map->cluster, sizeof(map->cluster));
+	pack_raw(&packer, digest, sizeof(digest));
+	assert(!packer.overflow);
+	return pack_result(&packer);
+}
