@@ -11,7 +11,7 @@ help:
 	  'make test            build, unit tests, simulator and a few cluster tests; STAGES="unit purity" picks stages' \
 	  'make test-extended   the rest of CI: lint, sanitizers, fuzzers, mutants, compat, cluster tests (.ci/run runs both)' \
 	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
-	  'make compat          data, nodes and clients of the last release against this tree (needs git history)' \
+	  'make compat          data, nodes and clients of each release against this tree (needs git history)' \
 	  'make rocksdb-versions   storage tests against RocksDB 8, 9 and 10 from conda-forge (micromamba)' \
 	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts: hours' \
 	  'make check           fast checks: format, layers, build, purity, asserts, unit' \

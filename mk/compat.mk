@@ -1,11 +1,16 @@
-# `make compat`: the last release, built from git history, against this tree. FILTER=data picks tests.
-RELEASE_COMMIT := f017594
-RELEASED := $(abspath $(BUILD))/released-$(RELEASE_COMMIT)
+# `make compat`: every release, built from git history, against this tree. FILTER=data picks tests, and RELEASES=b3a11fbd
+# releases. A test with a line "# Release: COMMIT" runs only against that one.
+RELEASES := f017594 b3a11fbd
+LEVEL_f017594 := 1
+LEVEL_b3a11fbd := 2
+released = $(abspath $(BUILD))/released-$(1)
 COMPAT_TESTS := $(sort $(wildcard tests/compat/test_*$(FILTER:test_%=%)*))
+compat_tests = $(shell grep -L '^. Release: ' $(COMPAT_TESTS) </dev/null; grep -l '^. Release: $(1)' $(COMPAT_TESTS) </dev/null)
 
-$(RELEASED)/built: tests/compat/build-release
-	$(Q)CC='$(CC)' $< $(RELEASE_COMMIT) $(@D) && touch $@
+$(call released,%)/built: tests/compat/build-release
+	$(Q)CC='$(CC)' $< $* $(@D) && touch $@
 
 .PHONY: compat
-compat: $(RELEASED)/built all $(OUT)/tests/cluster/churn $(NEXT)/domctl
-	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) RELEASED=$(RELEASED) CLUSTER_JOBS=1 tests/run-cluster $(COMPAT_TESTS)
+compat: $(foreach r,$(RELEASES),$(call released,$(r))/built) all $(OUT)/tests/cluster/churn $(NEXT)/domctl
+	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/compat/run \
+	  $(foreach r,$(RELEASES),$(call released,$(r)) $(LEVEL_$(r)) '$(strip $(call compat_tests,$(r)))')

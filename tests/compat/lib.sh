@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Shared by the compatibility tests. RELEASED is the directory that build-release filled.
+# Shared by the compatibility tests. RELEASED is the directory that build-release filled, and RELEASED_LEVEL
+# the feature level of that release.
 # shellcheck source=tests/cluster/lib.sh
 . "$(dirname "$0")/../cluster/lib.sh"
 OLD_OUT=${RELEASED:?run this through make compat}/build/release
@@ -8,7 +9,24 @@ old() { "$OLD_OUT/bin/domctl" "$@"; }
 cli_is_rebound() { domctl binding which cli/a | grep -q home && ! domctl operation list -o json | grep -q '"state":"running"'; }
 level_is() { [ "$(domctl cluster version -o json | json 'd["items"][0]["feature_level"]')" = "$1" ]; }
 newest_level() { domctl cluster version -o json | json 'max(n["newest_level"] for n in d["items"][0]["nodes"])'; }
+finalized() { domctl cluster upgrade finalize && level_is "$(newest_level)" && ! level_is "$RELEASED_LEVEL"; }
 first_shard() { old shard list --policy "$1" -o name | head -n 1; }
+
+restart_all() { # BUILD_DIRECTORY. Nodes in lan-a crash and replay their journals; the others shut down cleanly.
+	local node
+	[ "$failed" -eq 0 ] || finish
+	say "restarting with $1"
+	for node in $(nodes); do
+		running "$node" || continue
+		case $node in
+		lan-a-*) kill_node "$node" KILL ;;
+		*) kill_node "$node" TERM ;;
+		esac || fail "$node does not stop"
+	done
+	for node in $(nodes); do DOMICILED=$1/bin/domiciled start_node "$node"; done
+	for node in $(nodes); do await_node "$node" || fail "$node does not start"; done
+	wait_until 60 well || { fail "the cluster is not healthy: $(domctl status 2>&1)"; finish; }
+}
 
 # Programs built against the released header, with the released library and then with the current one.
 check_released_programs() {
