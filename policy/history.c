@@ -19,7 +19,6 @@ void history_cluster_merge(struct history_cluster *cluster, const struct history
 		cluster->first_cut = more->first_cut;
 	cluster->last_cut = higher(cluster->last_cut, more->last_cut);
 	cluster->last_exclusion = higher(cluster->last_exclusion, more->last_exclusion);
-	cluster->last_seen = higher(cluster->last_seen, more->last_seen);
 }
 
 void history_cluster_encode(const struct history_cluster *cluster, struct packer *packer)
@@ -30,7 +29,6 @@ void history_cluster_encode(const struct history_cluster *cluster, struct packer
 	pack_u64(packer, cluster->first_cut);
 	pack_u64(packer, cluster->last_cut);
 	pack_u64(packer, cluster->last_exclusion);
-	pack_u64(packer, cluster->last_seen);
 }
 
 void history_cluster_decode(struct unpacker *unpacker, struct history_cluster *cluster)
@@ -42,7 +40,6 @@ void history_cluster_decode(struct unpacker *unpacker, struct history_cluster *c
 	cluster->first_cut = unpack_u64(unpacker);
 	cluster->last_cut = unpack_u64(unpacker);
 	cluster->last_exclusion = unpack_u64(unpacker);
-	cluster->last_seen = unpack_u64(unpacker);
 }
 
 void history_ids_encode(const struct history_ids *ids, struct packer *packer)
@@ -91,22 +88,11 @@ static const struct history_cluster *last_with_backups(
 	return found;
 }
 
-/* H3: a descendant has backups, and was restored only after this cluster had stopped archiving. */
-static bool has_successor(const struct history_question *question, const struct history_cluster *cluster)
-{
-	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++) {
-		const struct ancestor *link = lineage_find(&at->lineage, cluster->id);
-
-		if (at->last_cut != 0 && link != NULL && backup_cut_us(cluster->last_seen) < link->restored_us)
-			return true;
-	}
-	return false;
-}
-
+/* H3. A target cannot show whether a descendant replaced its ancestor or was only a copy. */
 static enum history_outcome find_source(const struct history_question *question, const struct history_cluster **source)
 {
 	const struct history_cluster *chosen = question->chosen;
-	unsigned with = 0, candidates = 0;
+	unsigned candidates = 0;
 
 	*source = question->named;
 	if (*source == NULL && chosen != NULL)
@@ -116,8 +102,7 @@ static enum history_outcome find_source(const struct history_question *question,
 	if (*source != NULL)
 		return HISTORY_CLEAR;
 	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++) {
-		with += at->last_cut != 0;
-		if (at->last_cut != 0 && !has_successor(question, at)) {
+		if (at->last_cut != 0) {
 			*source = at;
 			candidates++;
 		}
@@ -125,7 +110,7 @@ static enum history_outcome find_source(const struct history_question *question,
 	if (candidates == 1)
 		return HISTORY_CLEAR;
 	*source = NULL;
-	return with == 0 ? HISTORY_NO_BACKUP : HISTORY_UNCLEAR_BACKUPS;
+	return candidates == 0 ? HISTORY_NO_BACKUP : HISTORY_UNCLEAR_BACKUPS;
 }
 
 /* H4: a cluster outside both lines has erased or moved keys that the source's backups may have. */

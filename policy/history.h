@@ -15,8 +15,6 @@ struct history_cluster {
 	struct lineage lineage;
 	uint64_t first_cut, last_cut; /* Of its backups; 0 if it has none. */
 	uint64_t last_exclusion;      /* A version; 0 if it has none. */
-	/* The last version that it archived. UINT64_MAX if it does not archive, so that it may still be running. */
-	uint64_t last_seen;
 };
 void history_cluster_merge(struct history_cluster *cluster, const struct history_cluster *more);
 void history_cluster_encode(const struct history_cluster *cluster, struct packer *packer);

@@ -5,7 +5,6 @@
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/rules.h"
-#include "storage/backup/windows.h"
 
 struct survey {
 	struct backup_store *store;
@@ -40,14 +39,6 @@ static bool is_damage(enum status status)
 	return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT;
 }
 
-static bool archives(const struct backup_state *state)
-{
-	for (uint32_t i = 0; i < state->stream_count; i++)
-		if (state->streams[i].id != 0 && backup_target_find(state, state->streams[i].target)->archive)
-			return true;
-	return false;
-}
-
 static enum status read_rules(
 	const struct survey *survey, const struct backup_manifest *listed, struct history_cluster *seen)
 {
@@ -60,8 +51,6 @@ static enum status read_rules(
 		status = backup_rules_decode(buffer_bytes(manifest.rules), &rules, survey->error);
 	if (status == STATUS_OK)
 		seen->lineage = rules->lineage;
-	if (status != STATUS_OK || !archives(&rules->backup))
-		seen->last_seen = UINT64_MAX;
 	backup_rules_free(rules);
 	backup_manifest_clear(&manifest);
 	return is_damage(status) ? STATUS_OK : status;
@@ -74,9 +63,7 @@ static enum status add_backups(struct survey *survey)
 
 	for (size_t i = survey->listing.count; status == STATUS_OK && i-- > 0;) {
 		const struct backup_manifest *manifest = &survey->listing.manifests[i];
-		struct history_cluster seen = {
-			.first_cut = manifest->cut, .last_cut = manifest->cut, .last_seen = manifest->cut
-		};
+		struct history_cluster seen = { .first_cut = manifest->cut, .last_cut = manifest->cut };
 
 		memcpy(seen.id, manifest->cluster, sizeof(seen.id));
 		memcpy(seen.name, manifest->cluster_name, sizeof(seen.name));
@@ -85,23 +72,6 @@ static enum status add_backups(struct survey *survey)
 		if (status == STATUS_OK)
 			status = add(survey, &seen);
 	}
-	return status;
-}
-
-static enum status add_archives(struct survey *survey)
-{
-	struct backup_window *windows = NULL;
-	size_t count = 0;
-	const enum status status =
-		backup_windows_find(survey->store, survey->catalog, &survey->listing, &windows, &count, survey->error);
-
-	for (size_t i = 0; i < count; i++) {
-		struct history_cluster *cluster = find(survey, windows[i].manifest->cluster);
-
-		if (windows[i].through > cluster->last_seen)
-			cluster->last_seen = windows[i].through;
-	}
-	free(windows);
 	return status;
 }
 
@@ -115,9 +85,7 @@ static enum status add_batch(struct survey *survey, struct exclusion_object obje
 	free(batch.items);
 	if (!batch.names_cluster)
 		return STATUS_OK;
-	struct history_cluster seen = {
-		.lineage = batch.lineage, .last_exclusion = object.version, .last_seen = object.version
-	};
+	struct history_cluster seen = { .lineage = batch.lineage, .last_exclusion = object.version };
 
 	memcpy(seen.id, batch.cluster, sizeof(seen.id));
 	memcpy(seen.name, batch.cluster_name, sizeof(seen.name));
@@ -154,8 +122,6 @@ enum status backup_list_clusters(struct backup_store *store, const struct backup
 
 	if (status == STATUS_OK)
 		status = add_backups(&survey);
-	if (status == STATUS_OK)
-		status = add_archives(&survey);
 	if (status == STATUS_OK)
 		status = add_exclusions(&survey);
 	*encoded = status == STATUS_OK ? buffer_new(encode(&survey, NULL)) : NULL;

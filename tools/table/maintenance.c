@@ -26,7 +26,7 @@ FLAG(restore_policy, "policy", 0, FLAG_TEXT, "POLICY", "restore only this policy
 FLAG(restore_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "restore only the keys with this prefix");
 FLAG(restore_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "restore only this subject");
 FLAG(restore_to, "to", 0, FLAG_TEXT, "TIME", "restore the state at an RFC 3339 time, 'DURATION ago' or latest");
-FLAG(restore_history, "history", 0, FLAG_TEXT, "CLUSTER_ID",
+FLAG(restore_history, "history", 0, FLAG_TEXT, "ID",
 	"continue this cluster's history, if several have used the targets");
 FLAG(overwrite, "overwrite", 0, FLAG_SWITCH, NULL, "replace keys that differ; needs --confirm CLUSTER");
 FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,

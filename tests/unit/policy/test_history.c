@@ -25,13 +25,11 @@ static int set_up(void **state)
 	return 0;
 }
 
-static struct history_cluster *cluster(uint8_t id, uint64_t backup_us, uint64_t erasure_us, uint64_t seen_us)
+static struct history_cluster *cluster(uint8_t id, uint64_t backup_us, uint64_t erasure_us)
 {
-	f.clusters[f.question.count] = (struct history_cluster){ .id = { id },
-		.first_cut = AT(backup_us),
-		.last_cut = AT(backup_us),
-		.last_exclusion = AT(erasure_us),
-		.last_seen = AT(seen_us) };
+	f.clusters[f.question.count] = (struct history_cluster){
+		.id = { id }, .first_cut = AT(backup_us), .last_cut = AT(backup_us), .last_exclusion = AT(erasure_us)
+	};
 	return &f.clusters[f.question.count++];
 }
 
@@ -56,25 +54,25 @@ static void test_the_only_cluster_is_meant(void **state)
 {
 	(void)state;
 	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_NO_BACKUP);
-	cluster(PRODUCTION, 100, 150, 200);
-	cluster(NEW, 0, 300, 300);
+	cluster(PRODUCTION, 100, 150);
+	cluster(NEW, 0, 300);
 	expect_clear(PRODUCTION, "2");
 }
 
 static void test_own_backups_come_first(void **state)
 {
 	(void)state;
-	cluster(NEW, 100, 0, 900);
-	descend(&cluster(DRILL, 500, 600, 600)->lineage, NEW, 400);
+	cluster(NEW, 100, 0);
+	descend(&cluster(DRILL, 500, 600)->lineage, NEW, 400);
 	expect_clear(NEW, "");
 }
 
 static void test_unrelated_clusters_need_a_choice(void **state)
 {
 	(void)state;
-	const struct history_cluster *production = cluster(PRODUCTION, 100, 0, 200);
+	const struct history_cluster *production = cluster(PRODUCTION, 100, 0);
 
-	cluster(STAGING, 500, 0, 600);
+	cluster(STAGING, 500, 0);
 	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_BACKUPS);
 	f.question.named = production;
 	expect_clear(PRODUCTION, "2");
@@ -83,24 +81,23 @@ static void test_unrelated_clusters_need_a_choice(void **state)
 	expect_clear(PRODUCTION, "2");
 }
 
-static void test_a_successor_began_after_its_ancestor_ended(void **state)
+static void test_a_descendant_needs_a_choice(void **state)
 {
 	(void)state;
-	struct history_cluster *production = cluster(PRODUCTION, 100, 0, 200);
+	cluster(PRODUCTION, 100, 0);
+	struct history_cluster *successor = cluster(SUCCESSOR, 400, 450);
 
-	descend(&cluster(SUCCESSOR, 400, 450, 500)->lineage, PRODUCTION, 300);
+	descend(&successor->lineage, PRODUCTION, 300);
+	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_BACKUPS);
+	f.question.chosen = successor;
 	expect_clear(SUCCESSOR, "24");
-	production->last_seen = AT(350);
-	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_BACKUPS);
-	production->last_seen = UINT64_MAX;
-	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_BACKUPS);
 }
 
 static void test_another_clusters_erasures_need_a_choice(void **state)
 {
 	(void)state;
-	const struct history_cluster *production = cluster(PRODUCTION, 100, 0, 200);
-	struct history_cluster *drill = cluster(DRILL, 0, 400, 400);
+	const struct history_cluster *production = cluster(PRODUCTION, 100, 0);
+	struct history_cluster *drill = cluster(DRILL, 0, 400);
 
 	descend(&drill->lineage, PRODUCTION, 300);
 	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_ERASURES);
@@ -161,7 +158,7 @@ int main(void)
 		cmocka_unit_test_setup(test_the_only_cluster_is_meant, set_up),
 		cmocka_unit_test_setup(test_own_backups_come_first, set_up),
 		cmocka_unit_test_setup(test_unrelated_clusters_need_a_choice, set_up),
-		cmocka_unit_test_setup(test_a_successor_began_after_its_ancestor_ended, set_up),
+		cmocka_unit_test_setup(test_a_descendant_needs_a_choice, set_up),
 		cmocka_unit_test_setup(test_another_clusters_erasures_need_a_choice, set_up),
 		cmocka_unit_test_setup(test_a_copys_exclusions_do_not_count, set_up),
 		cmocka_unit_test_setup(test_all_exclusions_count_without_a_choice, set_up),
