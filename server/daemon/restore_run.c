@@ -91,6 +91,7 @@ static enum status prepare(struct run *run)
 		.key = &job->access->policy,
 		.policy = backup_manifest_find(&run->manifest, source->policy),
 		.version = source->version,
+		.started_us = run->progress.started_us,
 		.rules = run->rules,
 		.formats = &restore_formats,
 		.scratch = job->scratch,
@@ -105,7 +106,7 @@ static enum status prepare(struct run *run)
 		(!policy_may_store(then, &site) && (now == NULL || !job->request.relocate)))
 		return backup_fail(&run->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data on %s",
 			source->policy, job->place.text);
-	return STATUS_OK;
+	return backup_allow_uneven_end(&run->replay, run->manifest.cut, &run->error);
 }
 
 static enum status open_exclusions(struct run *run)

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "storage/backup/array.h"
-#include "storage/backup/object.h"
+#include "storage/backup/object_format.h"
 
 enum { WATERMARK_VERSION = 1 };
 
@@ -86,12 +86,14 @@ static enum status add_entry(void *arg, const struct backup_entry *entry, struct
 	bool added = true;
 
 	backup_name_parse(entry->name, &name);
-	struct backup_segment segment = { name.segment, entry->size, name.epoch };
+	struct backup_segment segment = { name.segment, entry->size, name.epoch, entry->modified_us };
 
 	if (name.kind == BACKUP_OBJECT_SEGMENT)
 		added = BACKUP_APPEND(archive->segments, archive->segment_count, segment);
 	else if (name.kind == BACKUP_OBJECT_WATERMARK)
 		added = BACKUP_APPEND(loading->nodes, loading->node_count, name.node);
+	else if (name.kind == BACKUP_OBJECT_CLOCK_MARK)
+		added = BACKUP_APPEND(archive->marks, archive->mark_count, name.doubt);
 	return added ? STATUS_OK : backup_no_memory(error);
 }
 
@@ -134,11 +136,12 @@ void backup_archive_clear(struct backup_archive *archive)
 	free(archive->segments);
 	free(archive->idle);
 	free(archive->idle_epochs);
+	free(archive->marks);
 	*archive = (struct backup_archive){ 0 };
 }
 
-enum status backup_archive_hole(
-	const struct backup_archive *archive, const struct backup_manifest_policy *policy, struct backup_rect *hole)
+static enum status find_hole(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
+	bool inner, struct backup_rect *hole)
 {
 	size_t have_count = archive->segment_count + archive->idle_count + policy->idle_count;
 	struct backup_rect *rects = calloc(have_count + policy->piece_count, sizeof(*rects)), *next = rects;
@@ -153,10 +156,32 @@ enum status backup_archive_hole(
 		*next++ = policy->idle[i];
 	for (size_t i = 0; i < policy->piece_count; i++)
 		*next++ = policy->pieces[i].rect;
-	enum status status = backup_coverage_hole(rects, have_count, rects + have_count, policy->piece_count, hole);
+	enum status status = (inner ? backup_coverage_inner_hole : backup_coverage_hole)(
+		rects, have_count, rects + have_count, policy->piece_count, hole);
 
 	free(rects);
 	return status;
+}
+
+enum status backup_archive_hole(
+	const struct backup_archive *archive, const struct backup_manifest_policy *policy, struct backup_rect *hole)
+{
+	return find_hole(archive, policy, false, hole);
+}
+
+enum status backup_archive_is_unbroken(
+	const struct backup_archive *archive, const struct backup_manifest_policy *policy, bool *unbroken)
+{
+	struct backup_rect hole = { 0 };
+	const enum status status = find_hole(archive, policy, true, &hole);
+
+	*unbroken = hole.through == UINT64_MAX;
+	return status;
+}
+
+bool backup_segment_has_changes(const struct backup_segment *segment)
+{
+	return segment->size > OBJECT_HEADER_SIZE;
 }
 
 struct backup_time backup_time_of(uint64_t version)

@@ -6,8 +6,9 @@
 
 struct backup_segment {
 	struct backup_rect rect;
-	uint64_t size;	/* Stored bytes. */
-	uint64_t epoch; /* See backup_name_segment(). */
+	uint64_t size;	    /* Stored bytes. */
+	uint64_t epoch;	    /* See backup_name_segment(). */
+	uint64_t stored_us; /* Unix time by the store's clock; 0 if it is unknown. */
 };
 
 struct backup_archive {
@@ -18,6 +19,8 @@ struct backup_archive {
 	size_t idle_count;
 	uint64_t *idle_epochs; /* Of the rules that each watermark names. */
 	size_t idle_epoch_count;
+	struct clock_doubt *marks; /* From all clock marks. */
+	size_t mark_count;
 	struct backup_error damage; /* Why a watermark was ignored; empty if none was. */
 };
 
@@ -35,6 +38,10 @@ void backup_archive_clear(struct backup_archive *archive);
 /* The first hole after the policy's base. Versions from policy->base_cut to hole->after can be restored. */
 enum status backup_archive_hole(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
 	struct backup_rect *hole) MUST;
+/* Sets *unbroken if each hash is covered from its piece to the last thing archived for it, wherever that ends. */
+enum status backup_archive_is_unbroken(
+	const struct backup_archive *archive, const struct backup_manifest_policy *policy, bool *unbroken) MUST;
+bool backup_segment_has_changes(const struct backup_segment *segment);
 /* OK if the state at `version` can be restored from this base. Otherwise NOT_FOUND, and the error names the hole. */
 enum status backup_archive_check(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
 	uint64_t version, struct backup_error *error) MUST;

@@ -86,8 +86,8 @@ static struct backup_rect earliest_hole(const struct strip *strips, size_t count
 		hole->resumes };
 }
 
-enum status backup_coverage_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
-	size_t need_count, struct backup_rect *hole)
+static enum status find_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
+	size_t need_count, bool inner, struct backup_rect *hole)
 {
 	assert(need_count > 0);
 	size_t count = 2 * (have_count + need_count);
@@ -115,7 +115,22 @@ enum status backup_coverage_hole(struct backup_rect *have, size_t have_count, co
 				strip->resumes = rect->after;
 		}
 	}
+	for (size_t i = 0; inner && i < count; i++)
+		if (strips[i].resumes == UINT64_MAX)
+			strips[i].reach = UINT64_MAX;
 	*hole = earliest_hole(strips, count);
 	free(strips);
 	return STATUS_OK;
+}
+
+enum status backup_coverage_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
+	size_t need_count, struct backup_rect *hole)
+{
+	return find_hole(have, have_count, need, need_count, false, hole);
+}
+
+enum status backup_coverage_inner_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
+	size_t need_count, struct backup_rect *hole)
+{
+	return find_hole(have, have_count, need, need_count, true, hole);
 }

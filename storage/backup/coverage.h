@@ -31,5 +31,8 @@ struct backup_rect backup_rect_decode(struct unpacker *unpacker); /* An invalid 
  * UINT64_MAX. `need` must not be empty. Sorts `have`. Fails only with NO_MEMORY. */
 enum status backup_coverage_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
 	size_t need_count, struct backup_rect *hole) MUST;
+/* The same, but skips the holes after which coverage never resumes. If all are such, hole->through is UINT64_MAX. */
+enum status backup_coverage_inner_hole(struct backup_rect *have, size_t have_count, const struct backup_rect *need,
+	size_t need_count, struct backup_rect *hole) MUST;
 
 #endif

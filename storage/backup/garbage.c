@@ -78,7 +78,7 @@ static bool is_needed(struct collector *collector, const struct backup_parsed_na
 	for (size_t i = 0; i < collector->user_count && name->kind == BACKUP_OBJECT_SEGMENT; i++)
 		if (backup_segment_needed(&name->segment, collector->users[i], UINT64_MAX))
 			return true;
-	return name->kind == BACKUP_OBJECT_WATERMARK;
+	return name->kind == BACKUP_OBJECT_WATERMARK || name->kind == BACKUP_OBJECT_CLOCK_MARK;
 }
 
 static enum status judge(void *arg, const struct backup_entry *entry, struct backup_error *error)

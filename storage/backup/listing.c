@@ -15,25 +15,31 @@ struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], 
 	return label;
 }
 
+struct found_name {
+	struct backup_parsed_name name;
+	uint64_t stored_us;
+};
+
 struct found_names {
-	struct backup_parsed_name *names;
+	struct found_name *names;
 	size_t count;
 };
 
 static enum status add_name(void *arg, const struct backup_entry *entry, struct backup_error *error)
 {
 	struct found_names *found = arg;
-	struct backup_parsed_name name;
+	struct found_name one = { .stored_us = entry->modified_us };
 
-	backup_name_parse(entry->name, &name);
-	if (name.kind != BACKUP_OBJECT_MANIFEST || BACKUP_APPEND(found->names, found->count, name))
+	backup_name_parse(entry->name, &one.name);
+	if (one.name.kind != BACKUP_OBJECT_MANIFEST || BACKUP_APPEND(found->names, found->count, one))
 		return STATUS_OK;
 	return backup_no_memory(error);
 }
 
 static enum status load_manifest(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_parsed_name *name, struct backup_listing *listing, struct backup_error *error)
+	const struct found_name *found, struct backup_listing *listing, struct backup_error *error)
 {
+	const struct backup_parsed_name *name = &found->name;
 	struct backup_manifest manifest;
 	enum status status = backup_manifest_get(store, catalog, name->stream.cluster, name->backup, &manifest, error);
 
@@ -48,6 +54,7 @@ static enum status load_manifest(struct backup_store *store, const struct backup
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status; /* It was pruned meanwhile. */
 	buffer_unref(manifest.rules);
 	manifest.rules = NULL;
+	manifest.stored_us = found->stored_us;
 	if (BACKUP_APPEND(listing->manifests, listing->count, manifest))
 		return STATUS_OK;
 	backup_manifest_clear(&manifest);

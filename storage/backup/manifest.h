@@ -49,7 +49,16 @@ struct backup_manifest {
 	struct backup_elsewhere *elsewhere;
 	uint32_t elsewhere_count;
 	struct buffer *rules; /* At the cut; see storage/backup/rules.h. */
+	uint64_t stored_us;   /* Unix time by the store's clock. It is not encoded, and only a listing sets it. */
 };
+
+/* The Unix time of the backup's state. That is the cut's, unless versions were ahead of the clock. */
+static inline uint64_t backup_manifest_time_us(const struct backup_manifest *manifest)
+{
+	const struct clock_doubt ahead = clock_doubt_of_version(backup_cut_us(manifest->cut), manifest->ended_us);
+
+	return ahead.through_us != 0 && manifest->ended_us != 0 ? manifest->ended_us : backup_cut_us(manifest->cut);
+}
 
 void backup_manifest_encode(const struct backup_manifest *manifest, struct packer *packer);
 /* CORRUPT, UNSUPPORTED or NO_MEMORY leave the manifest empty. */

@@ -103,6 +103,13 @@ struct backup_name backup_name_watermark(const struct backup_stream_id *stream, 
 	return extend(backup_prefix_watermarks(stream), "#", &node);
 }
 
+struct backup_name backup_name_clock_mark(const struct backup_stream_id *stream, struct clock_doubt doubt)
+{
+	const uint64_t numbers[] = { doubt.from_us, doubt.through_us, doubt.exact };
+
+	return extend(backup_prefix_watermarks(stream), "clock-#-#-#", numbers);
+}
+
 struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t backup)
 {
 	return extend(of_cluster(BACKUP_MANIFESTS_PREFIX, cluster), "-#", &backup);
@@ -192,6 +199,10 @@ static enum backup_object_kind parse_data(const char *text, struct backup_parsed
 	if (matches(text, "base-#/#-#-#-#-#-#-#", n)) {
 		parsed->chunk = (struct backup_chunk){ n[0], n[3], { n[1], n[2], n[4], n[5] }, n[6], n[7], 0 };
 		return backup_rect_valid(&parsed->chunk.rect) ? BACKUP_OBJECT_CHUNK : BACKUP_OBJECT_OTHER;
+	}
+	if (matches(text, "watermarks/clock-#-#-#", n)) {
+		parsed->doubt = (struct clock_doubt){ n[0], n[1], n[2] == 1 };
+		return n[0] <= n[1] && n[2] <= 1 ? BACKUP_OBJECT_CLOCK_MARK : BACKUP_OBJECT_OTHER;
 	}
 	return matches(text, "watermarks/#", &parsed->node) ? BACKUP_OBJECT_WATERMARK : BACKUP_OBJECT_OTHER;
 }

@@ -2,6 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_NAMES_H
 #define DOMICILE_STORAGE_BACKUP_NAMES_H
 
+#include "policy/clock_doubt.h"
 #include "policy/rules.h"
 #include "storage/backup/coverage.h"
 #include "storage/backup/store.h"
@@ -42,6 +43,8 @@ struct backup_name backup_name_chunk(const struct backup_stream_id *stream, cons
 struct backup_name backup_name_segment(
 	const struct backup_stream_id *stream, const struct backup_rect *rect, uint64_t epoch);
 struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node);
+/* It is among the watermarks, so that one listing finds both. */
+struct backup_name backup_name_clock_mark(const struct backup_stream_id *stream, struct clock_doubt doubt);
 struct backup_name backup_name_manifest(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t backup);
 /* The rules of map epoch `epoch`, which apply from version `stamp` on. `previous` is the epoch that its writer archived
  * before, or 0. */
@@ -61,6 +64,7 @@ enum backup_object_kind {
 	BACKUP_OBJECT_CHUNK,
 	BACKUP_OBJECT_SEGMENT,
 	BACKUP_OBJECT_WATERMARK,
+	BACKUP_OBJECT_CLOCK_MARK,
 	BACKUP_OBJECT_MANIFEST,
 	BACKUP_OBJECT_RULES,
 };
@@ -70,6 +74,7 @@ struct backup_parsed_name {
 	struct backup_stream_id stream; /* Manifests and rules have only its `cluster`. */
 	struct backup_chunk chunk;
 	struct backup_rect segment;
+	struct clock_doubt doubt;
 	uint64_t node, backup, stamp, epoch, previous;
 };
 /* The kind is OTHER unless one of the functions above produces exactly this name. */

@@ -8,7 +8,7 @@
 #include "storage/backup/object.h"
 #include "storage/backup/scratch.h"
 
-enum { PROGRESS_RECORDS = 2048, VERSION_COUNTER_BITS = 12 };
+enum { PROGRESS_RECORDS = 2048 };
 
 /* All steps of one shard's sweep. They repeat one selection, and no selected key is written between them. */
 struct clear {
@@ -114,9 +114,15 @@ static enum status read_base(struct backup_replay *replay, struct backup_record 
 	return STATUS_END;
 }
 
+static uint64_t last_stamp(const struct backup_replay_options *options)
+{
+	assert(options->uneven_end == 0 || options->uneven_end > options->version);
+	return options->uneven_end != 0 ? options->uneven_end : options->version;
+}
+
 static bool is_needed(const struct backup_replay *replay, const struct backup_segment *segment)
 {
-	return backup_segment_needed(&segment->rect, replay->options.policy, replay->options.version);
+	return backup_segment_needed(&segment->rect, replay->options.policy, last_stamp(&replay->options));
 }
 
 static enum status open_segment(
@@ -261,7 +267,7 @@ static enum status load_segment(
 
 	while (status == STATUS_OK && kept == STATUS_OK &&
 		(status = read_object(replay, &record, error)) == STATUS_OK) {
-		if (record.stamp > replay->options.version)
+		if (record.stamp > last_stamp(&replay->options))
 			continue;
 		if (record.kind == BACKUP_RECORD_CLEAR)
 			kept = add_clear(replay, &segment->rect, &record);
@@ -356,6 +362,13 @@ void backup_replay_close(struct backup_replay *replay)
 
 /* --- rows --------------------------------------------------------------------------------------------------- */
 
+/* Expiries are not archived. */
+static bool had_expired(const struct backup_replay_options *options, const struct backup_record *record)
+{
+	return record->expires_us != 0 && record->expires_us <= backup_version_us(options->version) &&
+	       (options->started_us == 0 || record->expires_us <= options->started_us);
+}
+
 static bool exists(const struct backup_replay *replay, const struct backup_record *record)
 {
 	const struct backup_replay_options *options = &replay->options;
@@ -368,9 +381,7 @@ static bool exists(const struct backup_replay *replay, const struct backup_recor
 				buffer_bytes(clear->selection), record->key, options->rules->hash_secret))
 			return false;
 	}
-	/* Expiries are not archived. */
-	return record->kind == BACKUP_RECORD_PUT &&
-	       (record->expires_us == 0 || record->expires_us > options->version >> VERSION_COUNTER_BITS);
+	return record->kind == BACKUP_RECORD_PUT && !had_expired(options, record);
 }
 
 static bool marker_counts(const struct backup_replay *replay, const struct backup_record *marker)

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "storage/backup/archive.h"
-#include "storage/backup/listing.h"
 #include "storage/backup/rules.h"
+#include "storage/backup/windows.h"
 
 enum status backup_load_source(struct backup_store *store, const struct backup_key *catalog,
 	const struct restore_source *source, struct backup_manifest *manifest, struct backup_error *error)
@@ -32,108 +32,120 @@ enum status backup_load_source(struct backup_store *store, const struct backup_k
 	return status;
 }
 
-struct found {
-	struct restore_point point;
-	const struct backup_manifest_policy *policy; /* Until its window is known; only of RESTORE_POINT_HERE. */
-};
-
-static struct found point_of(
-	enum restore_point_kind kind, const char *target, const char *policy, const struct backup_manifest *manifest)
+static bool ends_changes(const struct backup_archive *archive, uint64_t version)
 {
-	struct found found = { .point = { .kind = (uint8_t)kind, .through = manifest->cut } };
-	struct restore_source *source = &found.point.source;
-
-	snprintf(source->target, sizeof(source->target), "%s", target);
-	snprintf(source->policy, sizeof(source->policy), "%s", policy);
-	memcpy(source->cluster, manifest->cluster, sizeof(source->cluster));
-	source->backup = manifest->id;
-	source->version = manifest->cut;
-	return found;
+	for (size_t i = 0; i < archive->segment_count; i++)
+		if (archive->segments[i].rect.through == version && backup_segment_has_changes(&archive->segments[i]))
+			return true;
+	return false;
 }
 
-/* Leaves *found NULL if there is no memory. */
-static size_t collect(const struct backup_listing *listing, const char *target, struct found **found)
+enum status backup_allow_uneven_end(struct backup_replay_options *options, uint64_t cut, struct backup_error *error)
 {
-	size_t count = listing->damaged_count;
-
-	for (size_t i = 0; i < listing->count; i++) {
-		count += listing->manifests[i].policy_count + listing->manifests[i].elsewhere_count;
-	}
-	struct found *next = *found = calloc(count + 1, sizeof(**found));
-	for (size_t i = 0; next != NULL && i < listing->count; i++) {
-		const struct backup_manifest *manifest = &listing->manifests[i];
-
-		for (uint32_t j = 0; j < manifest->policy_count; j++, next++) {
-			*next = point_of(RESTORE_POINT_HERE, target, manifest->policies[j].stream.policy, manifest);
-			next->policy = &manifest->policies[j];
-		}
-		for (uint32_t j = 0; j < manifest->elsewhere_count; j++) {
-			*next++ = point_of(RESTORE_POINT_ELSEWHERE, manifest->elsewhere[j].target,
-				manifest->elsewhere[j].policy, manifest);
-		}
-	}
-	for (size_t i = 0; next != NULL && i < listing->damaged_count; i++) {
-		struct backup_manifest damaged = { .id = listing->damaged[i].id };
-
-		memcpy(damaged.cluster, listing->damaged[i].cluster, sizeof(damaged.cluster));
-		*next++ = point_of(RESTORE_POINT_DAMAGED, target, "", &damaged);
-	}
-	return count;
-}
-
-/* Sets the windows of all points that share the first one's archive. */
-static enum status find_windows(struct backup_store *store, const struct backup_key *catalog, struct found *found,
-	size_t count, struct backup_error *error)
-{
-	const struct backup_stream_id *stream = &found->policy->stream;
-	struct backup_archive archive = { 0 };
+	struct backup_archive archive;
 	struct backup_rect hole;
-	enum status status = backup_archive_load(store, catalog, stream, &archive, error);
+	bool unbroken = false;
 
-	for (size_t i = 0; status == STATUS_OK && i < count; i++) {
-		if (found[i].policy == NULL || !backup_stream_id_equal(&found[i].policy->stream, stream))
-			continue;
-		if (backup_archive_hole(&archive, found[i].policy, &hole) != STATUS_OK)
-			status = backup_no_memory(error);
-		else if (hole.after > found[i].point.through)
-			found[i].point.through = hole.after;
-		found[i].policy = NULL;
+	if (options->version == cut)
+		return STATUS_OK;
+	enum status status =
+		backup_archive_load(options->store, options->catalog, &options->policy->stream, &archive, error);
+
+	if (status == STATUS_OK && ends_changes(&archive, options->version) &&
+		(backup_archive_hole(&archive, options->policy, &hole) != STATUS_OK ||
+			backup_archive_is_unbroken(&archive, options->policy, &unbroken) != STATUS_OK))
+		status = backup_no_memory(error);
+	if (status == STATUS_OK && unbroken && hole.after >= cut && hole.after < options->version) {
+		options->uneven_end = options->version;
+		options->version = hole.after;
 	}
 	backup_archive_clear(&archive);
 	return status;
 }
 
-static size_t encode(const struct found *found, size_t count, struct buffer *buffer)
+struct answer {
+	const char *target;
+	enum restore_detail detail;
+	struct backup_listing listing;
+	struct backup_windows windows; /* Empty with RESTORE_DETAIL_NONE. */
+};
+
+static struct restore_point point_of(
+	enum restore_point_kind kind, const char *target, const char *policy, const struct backup_manifest *manifest)
 {
+	struct restore_point point = { .kind = (uint8_t)kind, .through = manifest->cut };
+
+	snprintf(point.source.target, sizeof(point.source.target), "%s", target);
+	snprintf(point.source.policy, sizeof(point.source.policy), "%s", policy);
+	memcpy(point.source.cluster, manifest->cluster, sizeof(point.source.cluster));
+	point.source.backup = manifest->id;
+	point.source.version = manifest->cut;
+	return point;
+}
+
+static void put_point(struct restore_point point, struct packer *packer)
+{
+	restore_point_encode(&point, packer);
+}
+
+static void put_window(const struct answer *answer, const struct backup_window *window, struct packer *packer)
+{
+	struct restore_point point =
+		point_of(RESTORE_POINT_HERE, answer->target, window->policy->stream.policy, window->manifest);
+	const struct restore_reach reach = { point.source, backup_manifest_time_us(window->manifest), window->changed,
+		window->newer, window->uneven };
+
+	if (window->through > point.through)
+		point.through = window->through;
+	put_point(point, packer);
+	if (answer->detail == RESTORE_DETAIL_TIMELINE)
+		restore_reach_encode(&reach, packer);
+}
+
+static size_t encode(const struct answer *answer, struct buffer *buffer)
+{
+	const struct backup_listing *listing = &answer->listing;
 	struct packer packer;
 
 	pack_init(&packer, buffer != NULL ? buffer->data : NULL, buffer_bytes(buffer).size);
-	for (size_t i = 0; i < count; i++) {
-		restore_point_encode(&found[i].point, &packer);
+	for (size_t i = 0; i < answer->windows.count; i++)
+		put_window(answer, &answer->windows.at[i], &packer);
+	for (size_t i = 0; i < listing->count; i++) {
+		const struct backup_manifest *at = &listing->manifests[i];
+
+		for (uint32_t j = 0; answer->detail == RESTORE_DETAIL_NONE && j < at->policy_count; j++)
+			put_point(point_of(RESTORE_POINT_HERE, answer->target, at->policies[j].stream.policy, at),
+				&packer);
+		for (uint32_t j = 0; j < at->elsewhere_count; j++)
+			put_point(
+				point_of(RESTORE_POINT_ELSEWHERE, at->elsewhere[j].target, at->elsewhere[j].policy, at),
+				&packer);
 	}
+	for (size_t i = 0; i < listing->damaged_count; i++) {
+		struct backup_manifest damaged = { .id = listing->damaged[i].id };
+
+		memcpy(damaged.cluster, listing->damaged[i].cluster, sizeof(damaged.cluster));
+		put_point(point_of(RESTORE_POINT_DAMAGED, answer->target, "", &damaged), &packer);
+	}
+	for (size_t i = 0; answer->detail == RESTORE_DETAIL_TIMELINE && i < answer->windows.doubt_count; i++)
+		restore_doubt_encode(&answer->windows.doubts[i], &packer);
 	return packer.size;
 }
 
 enum status backup_list_points(struct backup_store *store, const struct backup_key *catalog, const char *target,
-	bool windows, struct buffer **points, struct backup_error *error)
+	enum restore_detail detail, uint64_t now_us, struct buffer **points, struct backup_error *error)
 {
-	struct backup_listing listing = { 0 };
-	struct found *found = NULL;
-	enum status status = backup_listing_load(store, catalog, &listing, error);
+	struct answer answer = { .target = target, .detail = detail };
+	enum status status = backup_listing_load(store, catalog, &answer.listing, error);
 
-	if (status != STATUS_OK)
-		return status;
-	const size_t count = collect(&listing, target, &found);
-	for (size_t i = 0; windows && found != NULL && status == STATUS_OK && i < count; i++) {
-		if (found[i].policy != NULL)
-			status = find_windows(store, catalog, &found[i], count - i, error);
-	}
-	*points = found != NULL && status == STATUS_OK ? buffer_new(encode(found, count, NULL)) : NULL;
+	if (status == STATUS_OK && detail != RESTORE_DETAIL_NONE)
+		status = backup_windows_find(store, catalog, &answer.listing, now_us, &answer.windows, error);
+	*points = status == STATUS_OK ? buffer_new(encode(&answer, NULL)) : NULL;
 	if (*points != NULL)
-		encode(found, count, *points);
+		encode(&answer, *points);
 	else if (status == STATUS_OK)
 		status = backup_no_memory(error);
-	free(found);
-	backup_listing_clear(&listing);
+	backup_windows_clear(&answer.windows);
+	backup_listing_clear(&answer.listing);
 	return status;
 }

@@ -73,8 +73,8 @@ static enum status read_base(const struct verifier *verifier, const struct backu
 			const struct backup_chunk *chunk = &policy->pieces[i].chunks[j];
 			struct backup_name name = backup_name_chunk(&policy->stream, chunk);
 
-			status = read_object(
-				verifier, name.text, &(struct backup_segment){ chunk->rect, chunk->size, 0 }, false);
+			status = read_object(verifier, name.text,
+				&(struct backup_segment){ .rect = chunk->rect, .size = chunk->size }, false);
 		}
 	}
 	return status;

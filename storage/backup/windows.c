@@ -1,8 +1,8 @@
 /* See storage/backup/windows.h. */
 #include "storage/backup/windows.h"
 
-#include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/clock_marks.h"
 
 static int compare_windows(const void *a, const void *b)
 {
@@ -12,49 +12,83 @@ static int compare_windows(const void *a, const void *b)
 	return order != 0 ? order : BACKUP_ORDER(x->manifest, y->manifest);
 }
 
-static enum status measure(struct backup_store *store, const struct backup_key *catalog, struct backup_window *windows,
-	size_t count, struct backup_error *error)
+static bool measure(
+	const struct backup_archive *archive, const struct backup_doubts *doubts, struct backup_window *window)
 {
-	struct backup_archive archive = { 0 };
-	enum status status = STATUS_OK;
+	struct backup_rect hole;
 
-	for (struct backup_window *window = windows; window < windows + count && status == STATUS_OK; window++) {
-		struct backup_rect hole = { 0 };
+	if (backup_archive_hole(archive, window->policy, &hole) != STATUS_OK)
+		return false;
+	window->through = hole.after;
+	for (size_t i = 0; i < archive->segment_count; i++) {
+		const struct backup_segment *segment = &archive->segments[i];
 
-		if (!backup_stream_id_equal(&archive.id, &window->policy->stream)) {
-			backup_archive_clear(&archive);
-			status = backup_archive_load(store, catalog, &window->policy->stream, &archive, error);
-		}
-		if (status == STATUS_OK && backup_archive_hole(&archive, window->policy, &hole) != STATUS_OK)
-			status = backup_no_memory(error);
-		window->through = hole.after;
+		if (!backup_segment_has_changes(segment))
+			continue;
+		window->newer |= segment->rect.after >= window->manifest->cut;
+		if (segment->rect.through > window->changed)
+			window->changed = segment->rect.through;
 	}
-	backup_archive_clear(&archive);
-	return status;
+	if (window->through < window->manifest->cut || window->changed <= window->through ||
+		backup_doubt_at(doubts, backup_version_us(window->changed)) == NULL)
+		return true;
+	return backup_archive_is_unbroken(archive, window->policy, &window->uneven) == STATUS_OK;
+}
+
+/* Measures the windows of the archive, of which the first is at *next, and moves *next past them. */
+static bool measure_stream(const struct backup_archive *archive, const struct backup_listing *listing, uint64_t now_us,
+	struct backup_windows *windows, size_t *next)
+{
+	struct backup_doubts doubts;
+	struct restore_doubt doubt;
+	bool done = backup_doubts_find(archive, listing, now_us, &doubts);
+
+	memcpy(doubt.cluster, archive->id.cluster, sizeof(doubt.cluster));
+	memcpy(doubt.policy, archive->id.policy, sizeof(doubt.policy));
+	for (size_t i = 0; done && i < doubts.count; i++) {
+		doubt.period = doubts.at[i];
+		done = BACKUP_APPEND(windows->doubts, windows->doubt_count, doubt);
+	}
+	while (done && *next < windows->count &&
+		backup_stream_id_equal(&archive->id, &windows->at[*next].policy->stream))
+		done = measure(archive, &doubts, &windows->at[(*next)++]);
+	free(doubts.at);
+	return done;
 }
 
 enum status backup_windows_find(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_listing *listing, struct backup_window **windows, size_t *count, struct backup_error *error)
+	const struct backup_listing *listing, uint64_t now_us, struct backup_windows *windows,
+	struct backup_error *error)
 {
 	enum status status = STATUS_OK;
 
-	*windows = NULL;
-	*count = 0;
+	*windows = (struct backup_windows){ 0 };
 	for (size_t i = 0; i < listing->count; i++) {
 		for (uint32_t j = 0; j < listing->manifests[i].policy_count; j++) {
-			struct backup_window window = { &listing->manifests[i], &listing->manifests[i].policies[j], 0 };
+			struct backup_window window = { .manifest = &listing->manifests[i],
+				.policy = &listing->manifests[i].policies[j] };
 
-			if (!BACKUP_APPEND(*windows, *count, window))
+			if (!BACKUP_APPEND(windows->at, windows->count, window))
 				status = backup_no_memory(error);
 		}
 	}
-	backup_sort(*windows, *count, sizeof(**windows), compare_windows);
-	if (status == STATUS_OK && *count > 0)
-		status = measure(store, catalog, *windows, *count, error);
-	if (status != STATUS_OK) {
-		free(*windows);
-		*windows = NULL;
-		*count = 0;
+	backup_sort(windows->at, windows->count, sizeof(*windows->at), compare_windows);
+	for (size_t next = 0; status == STATUS_OK && next < windows->count;) {
+		struct backup_archive archive;
+
+		status = backup_archive_load(store, catalog, &windows->at[next].policy->stream, &archive, error);
+		if (status == STATUS_OK && !measure_stream(&archive, listing, now_us, windows, &next))
+			status = backup_no_memory(error);
+		backup_archive_clear(&archive);
 	}
+	if (status != STATUS_OK)
+		backup_windows_clear(windows);
 	return status;
+}
+
+void backup_windows_clear(struct backup_windows *windows)
+{
+	free(windows->at);
+	free(windows->doubts);
+	*windows = (struct backup_windows){ 0 };
 }

@@ -2,6 +2,7 @@
 #ifndef DOMICILE_STORAGE_BACKUP_WINDOWS_H
 #define DOMICILE_STORAGE_BACKUP_WINDOWS_H
 
+#include "policy/restore_timeline.h"
 #include "storage/backup/listing.h"
 
 /* Versions from policy->base_cut to `through` can be restored. If `through` is below the manifest's cut, segments that
@@ -10,12 +11,22 @@ struct backup_window {
 	const struct backup_manifest *manifest;
 	const struct backup_manifest_policy *policy;
 	uint64_t through;
+	uint64_t changed; /* This and the flags are those of struct restore_reach. */
+	bool newer, uneven;
 };
 
-/* One window for each policy of each manifest, sorted by stream and then by cut. They borrow from the listing, and the
- * caller frees the array. Judges by the segments' names, without reading them. Blocks. */
+struct backup_windows {
+	struct backup_window *at; /* One for each policy of each manifest, sorted by stream and then by cut. */
+	size_t count;
+	struct restore_doubt *doubts; /* The times in them that cannot be restored. */
+	size_t doubt_count;
+};
+
+/* The windows borrow from the listing, and are empty after a failure. Judges by the segments' names, without reading
+ * them. `now_us` is the wall clock. Blocks. */
 enum status backup_windows_find(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_listing *listing, struct backup_window **windows, size_t *count,
+	const struct backup_listing *listing, uint64_t now_us, struct backup_windows *windows,
 	struct backup_error *error) MUST;
+void backup_windows_clear(struct backup_windows *windows);
 
 #endif

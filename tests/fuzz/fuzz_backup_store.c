@@ -106,6 +106,8 @@ static struct backup_name name_of(const struct backup_parsed_name *parsed)
 		return backup_name_segment(&parsed->stream, &parsed->segment, parsed->epoch);
 	case BACKUP_OBJECT_WATERMARK:
 		return backup_name_watermark(&parsed->stream, parsed->node);
+	case BACKUP_OBJECT_CLOCK_MARK:
+		return backup_name_clock_mark(&parsed->stream, parsed->doubt);
 	case BACKUP_OBJECT_MANIFEST:
 		return backup_name_manifest(parsed->stream.cluster, parsed->backup);
 	default:

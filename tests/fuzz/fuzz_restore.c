@@ -1,5 +1,5 @@
 /* The messages and job files of a restore: whatever decodes must encode to the same bytes. */
-#include "policy/restore.h"
+#include "policy/restore_timeline.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -22,6 +22,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct packer packer;
 
 	ROUND_TRIP(restore_point);
+	ROUND_TRIP(restore_reach);
+	ROUND_TRIP(restore_doubt);
 	ROUND_TRIP(restore_request);
 	ROUND_TRIP(restore_progress);
 	ROUND_TRIP(restore_rehash);

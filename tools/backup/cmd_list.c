@@ -18,9 +18,8 @@ static bool same_field(const json_t *a, const json_t *b, const char *name)
 }
 
 /* Extends a window that the policy's interval overlaps, or adds one. Times compare as text. */
-static void merge_window(json_t *windows, const json_t *backup, const json_t *policy)
+static void merge_window(json_t *windows, const json_t *backup, const json_t *policy, const char *from, const char *to)
 {
-	const char *from = field_text(policy, "restorable_from"), *to = field_text(policy, "restorable_to");
 	const char *id = field_text(backup, "id");
 	json_t *added = json_pack("{ss ss ss# ss ss}", "policy", field_text(policy, "policy"), "target",
 		field_text(backup, "target"), "cluster", id, (int)strcspn(id, "-"), "from", from, "to", to);
@@ -29,7 +28,8 @@ static void merge_window(json_t *windows, const json_t *backup, const json_t *po
 		json_t *window = json_array_get(windows, i);
 
 		if (!same_field(window, added, "policy") || !same_field(window, added, "target") ||
-			!same_field(window, added, "cluster") || strcmp(from, field_text(window, "to")) > 0)
+			!same_field(window, added, "cluster") || strcmp(from, field_text(window, "to")) > 0 ||
+			strcmp(to, field_text(window, "from")) < 0)
 			continue;
 		if (strcmp(to, field_text(window, "to")) > 0)
 			set(window, "to", json_string(to));
@@ -38,6 +38,18 @@ static void merge_window(json_t *windows, const json_t *backup, const json_t *po
 	}
 	if (added)
 		json_array_append_new(windows, added);
+}
+
+static void merge_windows(json_t *windows, const json_t *backup, const json_t *policy)
+{
+	const json_t *except = json_object_get(policy, "not_restorable");
+	const char *from = field_text(policy, "restorable_from");
+
+	for (size_t i = 0; i < json_array_size(except); i++) {
+		merge_window(windows, backup, policy, from, field_text(json_array_get(except, i), "from"));
+		from = field_text(json_array_get(except, i), "to");
+	}
+	merge_window(windows, backup, policy, from, field_text(policy, "restorable_to"));
 }
 
 static void print_list(const struct invocation *invocation, json_t *items)
@@ -62,7 +74,7 @@ static void print_list(const struct invocation *invocation, json_t *items)
 
 			json_array_append(names, json_object_get(policy, "policy"));
 			if (json_is_string(json_object_get(policy, "restorable_from")))
-				merge_window(windows, item, policy);
+				merge_windows(windows, item, policy);
 		}
 		set(item, "names", names);
 		add_sizes(item);

@@ -124,6 +124,9 @@ int run_backup_restore(const struct invocation *invocation)
 			stderr);
 	if (code == EXIT_OK)
 		code = restore(&plan);
+	if (code == EXIT_OK)
+		code = restore_check_omissions(&plan);
+	json_decref(plan.omissions);
 	session_close(&plan.session);
 	free(plan.parts);
 	free(plan.rules);

@@ -55,11 +55,13 @@ static bool add_window(json_t *policy, const char *id, const json_t *windows)
 {
 	json_t *key = json_sprintf("%s %s", id, field_text(policy, "policy"));
 	const json_t *window = json_object_get(windows, json_string_value(key));
+	json_t *except = json_object_get(window, "except");
 	bool usable = strcmp(field_text(window, "from"), field_text(window, "to")) <= 0;
 
 	json_decref(key);
 	set(policy, "restorable_from", usable ? json_string(field_text(window, "from")) : json_null());
 	set(policy, "restorable_to", usable ? json_string(field_text(window, "to")) : json_null());
+	set(policy, "not_restorable", json_is_array(except) ? json_incref(except) : json_array());
 	return json_is_true(json_object_get(window, "complete"));
 }
 

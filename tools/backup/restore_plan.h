@@ -1,8 +1,10 @@
-/* What `domctl backup restore` is going to do. restore_points.c chooses the backup of each policy, restore_rules.c
+/* What `domctl backup restore` is going to do. restore_parts.c chooses the backup of each policy, restore_rules.c
  * compares its rules with today's, and restore_jobs.c talks to the nodes that do the work. Functions that return int
  * have printed their failure, and return its exit code. */
 #ifndef DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
 #define DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
+
+#include <jansson.h>
 
 #include "policy/restore.h"
 #include "tools/cli/form.h"
@@ -10,7 +12,8 @@
 
 struct restore_part { /* One policy. */
 	struct restore_source source;
-	uint64_t node; /* That runs its jobs; 0 until one has started. */
+	uint64_t as_of_us; /* Unix time of the state that it restores. */
+	uint64_t node;	   /* That runs its jobs; 0 until one has started. */
 	/* By position in today's map: how unsuitable a node is for that. RESTORE_NODE_FORBIDDEN rules it out. */
 	uint8_t penalty[MAP_NODES_MAX];
 };
@@ -23,6 +26,7 @@ struct restore_plan {
 	struct cluster_map *rules;	/* The backup's; at the start of its own allocation. */
 	struct restore_part *parts;
 	uint32_t part_count;
+	json_t *omissions;			 /* See restore_omissions.h. */
 	bool history_chosen;			 /* The next two fields are set. */
 	uint8_t source_cluster[LINEAGE_ID_SIZE]; /* That made the backups. */
 	struct lineage ancestors;		 /* What the restore adds to the map's lineage. */
@@ -54,8 +58,9 @@ int restore_choose_history(
 	struct restore_plan *plan, const struct restore_point *points, size_t count, const uint8_t *named);
 int restore_record_history(struct restore_plan *plan); /* Before the first write. */
 
-/* Sets the rules, the selection and the parts. */
+/* Sets the rules, the selection, the parts and the omissions, and prints the last. */
 int restore_choose_points(struct restore_plan *plan);
+int restore_check_omissions(const struct restore_plan *plan); /* Fails if the command asked for one of them. */
 
 /* Checks that the missing rules can be created and that today's keep residency, and sets the parts' penalties. */
 int restore_check_rules(struct restore_plan *plan);

@@ -319,12 +319,13 @@ static void run(struct node *node)
 	}
 	while (!list_empty(&all->served))
 		list_push_back(&all->shards, list_pop_front(&all->served));
-	if (all->scans == 0 && (node_map_in_force(node)->backup.run.id == 0 || list_empty(&all->shards))) {
+	if (node_map_in_force(node)->backup.run.id == 0 || list_empty(&all->shards)) {
 		backup_writer_free(all->spare);
 		all->spare = NULL;
 	}
 	if (list_empty(&all->shards))
 		return;
+	capture_clock_run(node);
 	capture_watermarks_run(node);
 	backup_wake(node, BACKUP_PART_CAPTURE, node->time.now_ns + PERIOD_MS * CAPTURE_MS_NS);
 }
@@ -408,16 +409,45 @@ static void map_changed(struct node *node)
 		capture_wake(node);
 }
 
-/* Makes the present time restorable without waiting for the next segments and watermarks. */
+/* Whether a working stream still lacks a change that was applied before the last flush. `restart` makes that now. */
+static bool flush_is_pending(struct backup_capture *all, bool restart)
+{
+	bool pending = false;
+
+	LIST_EACH_SAFE(at, &all->shards)
+	{
+		struct shard_capture *capture = LIST_ENTRY(at, struct shard_capture, link);
+
+		for (unsigned i = 0; i < ARCHIVE_STREAMS_MAX; i++) {
+			struct capture_changes *changes = &capture->streams[i].changes;
+
+			if (capture->streams[i].id == 0)
+				continue;
+			if (restart)
+				changes->flush_index = driver_applied(capture->hosted->driver);
+			pending |= changes->fault.text[0] == '\0' &&
+				   driver_next_change(capture->hosted->driver, changes->stored.index) <=
+					   changes->flush_index;
+		}
+	}
+	return pending;
+}
+
+/* Makes the present time restorable without waiting for the next segments and watermarks. A request with a body only
+ * asks how far that is. The answer is "pending" or empty, which also holds for versions that are ahead of the clock. */
 static bool requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	(void)who;
 	if (!bytes_equal(message->admin.verb, bytes_text("backup.flush")))
 		return false;
-	node->backup->capture->flush_version = node->time.wall_us << HLC_COUNTER_BITS;
+	struct backup_capture *all = node->backup->capture;
+	const bool restart = message->admin.body.size == 0;
+
+	if (restart)
+		all->flush_version = node->time.wall_us << HLC_COUNTER_BITS;
 	capture_wake(node);
-	gateway_reply(node, connection, message->request, STATUS_OK, "");
+	gateway_reply(node, connection, message->request, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 	return true;
 }
 

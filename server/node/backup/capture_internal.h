@@ -5,6 +5,7 @@
  *   capture_scan.c       the chunks of a base
  *   capture_cut.c        the hold and the seal at a cut
  *   capture_watermark.c  idle shards
+ *   capture_clock.c      clock marks
  *   capture_upload.c     one object on its way to a target */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_CAPTURE_INTERNAL_H
 #define DOMICILE_SERVER_NODE_BACKUP_CAPTURE_INTERNAL_H
@@ -19,10 +20,18 @@
 #define CAPTURE_MS_NS UINT64_C(1000000)
 enum { CAPTURE_RETRY_MS = 500 };
 
+/* What one target has to learn about this node's clock. */
+struct capture_clock {
+	struct clock_doubt doubt;
+	bool unstored;	  /* A stream may lack the mark of `doubt`. */
+	uint64_t streams; /* A digest of the streams that it was last sent to. */
+	uint32_t uploads; /* Marks in progress. */
+	uint64_t due_ns;  /* When the shards' versions are next compared with the clock. */
+};
+
 struct backup_capture {
 	struct list shards; /* Of struct shard_capture. The one that has waited longest for a slot comes first. */
 	struct list served; /* During a run: those that took a slot, and go to the back. */
-	uint32_t scans;	    /* Chunks that are being read or uploaded. */
 	struct backup_writer *spare; /* While a backup runs. Fresh memory costs as much as encrypting it. */
 	uint64_t paced_ns;	     /* The rate limit allows no read before this time. */
 	struct map_copy *map;	     /* The latest one that a scan uses, or NULL. */
@@ -30,7 +39,9 @@ struct backup_capture {
 	uint64_t watermark_ns;	     /* When the next watermarks are due. */
 	uint64_t rested_ns;	     /* No run is requested before this time. */
 	/* Uploads in progress, by target ID modulo the size. */
-	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX];
+	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX], chunks[BACKUP_TARGETS_MAX];
+	struct clock_pair reading;
+	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By position of the target. */
 };
 
 /* An object that is built and then stored. */
@@ -58,7 +69,8 @@ struct capture_fault {
 struct capture_changes {
 	struct archive_position stored; /* At least the replicated position. */
 	struct archive_position end;	/* Of the segment in progress. */
-	uint64_t late_index; /* Once `end` is fixed, the last entry that was searched for late commits; 0 before. */
+	uint64_t late_index;  /* Once `end` is fixed, the last entry that was searched for late commits; 0 before. */
+	uint64_t flush_index; /* The applied index at the last flush. */
 	struct capture_upload *upload;
 	bool lost;		 /* This replica lacks an entry after `stored`. */
 	uint64_t trying_ns;	 /* Since when the next segment has been due; 0: it is not. */
@@ -111,6 +123,12 @@ static inline struct hash_range capture_range_of(const struct map_shard *shard)
 	return (struct hash_range){ shard->hash_first, shard->hash_last };
 }
 
+/* Each target has its own, so that the uploads that hang in one do not stop the scans for another. */
+static inline uint32_t *capture_chunk_slots(struct backup_capture *all, uint64_t target)
+{
+	return &all->chunks[target % BACKUP_TARGETS_MAX];
+}
+
 /* capture.c. One command per shard is in flight; the caller repeats its call until the state shows the step. */
 void capture_propose(const struct capture_context *context, struct archive_step step);
 void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
@@ -130,6 +148,7 @@ void capture_cut_hold(const struct capture_context *context); /* Needs no stream
 void capture_cut_seal(const struct capture_context *context);
 
 void capture_watermarks_run(struct node *node);
+void capture_clock_run(struct node *node);
 
 /* Opens the stream's target for writing, if it complies with the policy. BUSY: try again soon. */
 enum status capture_target_open(struct node *node, const struct backup_stream *stream, struct backup_access **access,

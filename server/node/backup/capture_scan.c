@@ -7,7 +7,7 @@
 #include "server/node/backup/capture_internal.h"
 
 enum {
-	SCANS_MAX = 2, /* Per node, so that one can read while the other uploads. */
+	SCANS_MAX = 2, /* Per node and target, so that one can read while the other uploads. */
 	CHUNK_BYTES = 8 << 20,
 	SLICE_BYTES = 1 << 20,
 	SLICES_PER_SECOND = 16, /* Under a rate limit, which also makes a chunk last about a second. */
@@ -264,11 +264,12 @@ static void begin_chunk(const struct capture_context *context)
 {
 	struct capture_scan *scan = &context->stream->scan;
 	const struct archive_scan *stored = &scan->stored;
-	struct chunk_job *job = context->all->scans < SCANS_MAX ? calloc(1, sizeof(*job)) : NULL;
+	uint32_t *slots = capture_chunk_slots(context->all, context->wanted->target);
+	struct chunk_job *job = *slots < SCANS_MAX ? calloc(1, sizeof(*job)) : NULL;
 
 	if (job == NULL)
 		return;
-	job->upload = capture_upload_new(context, &context->all->scans, &scan->fault);
+	job->upload = capture_upload_new(context, slots, &scan->fault);
 	if (job->upload == NULL) {
 		free(job);
 		return;

@@ -35,22 +35,27 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 	return backup_access_open(node, target->name, id->policy, access, error);
 }
 
-static struct backup_writer *take_writer(struct backup_capture *all, const uint32_t *slots)
+static bool is_chunk(const struct capture_upload *upload)
+{
+	return upload->slots == capture_chunk_slots(upload->node->backup->capture, upload->target);
+}
+
+static struct backup_writer *take_writer(struct backup_capture *all, const struct capture_upload *upload)
 {
 	struct backup_writer *writer = all->spare;
 
-	if (writer == NULL || slots != &all->scans)
+	if (writer == NULL || !is_chunk(upload))
 		return backup_writer_new();
 	all->spare = NULL;
 	return writer;
 }
 
-static void return_writer(struct backup_capture *all, const uint32_t *slots, struct backup_writer *writer)
+static void return_writer(struct backup_capture *all, const struct capture_upload *upload)
 {
-	if (all->spare == NULL && slots == &all->scans)
-		all->spare = writer;
+	if (all->spare == NULL && is_chunk(upload))
+		all->spare = upload->writer;
 	else
-		backup_writer_free(writer);
+		backup_writer_free(upload->writer);
 }
 
 struct capture_upload *capture_upload_new(
@@ -70,7 +75,7 @@ struct capture_upload *capture_upload_new(
 	++*slots;
 	enum status status =
 		capture_target_open(context->node, context->wanted, &upload->access, &upload->stream, &error);
-	if (status == STATUS_OK && (upload->writer = take_writer(context->all, slots)) == NULL)
+	if (status == STATUS_OK && (upload->writer = take_writer(context->all, upload)) == NULL)
 		status = backup_no_memory(&error);
 	if (status != STATUS_OK) {
 		capture_upload_free(upload);
@@ -128,7 +133,7 @@ void capture_upload_free(struct capture_upload *upload)
 		return;
 	}
 	--*upload->slots;
-	return_writer(upload->node->backup->capture, upload->slots, upload->writer);
+	return_writer(upload->node->backup->capture, upload);
 	backup_access_close(upload->access);
 	free(upload);
 }

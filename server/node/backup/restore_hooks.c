@@ -17,8 +17,10 @@ struct inquiry {
 	uint64_t connection, request;
 	struct backup_access *access;
 	struct restore_source source;
-	bool points, windows, clusters;
-	uint8_t level; /* The newest feature level that the asker can decode. */
+	bool points, clusters;
+	uint8_t detail; /* enum restore_detail */
+	uint8_t level;	/* The newest feature level that the asker can decode. */
+	uint64_t now_us;
 	enum status status;
 	struct buffer *answer;
 	struct backup_error error;
@@ -37,7 +39,7 @@ static void inquiry_run(void *arg)
 	}
 	if (inquiry->points) {
 		inquiry->status = backup_list_points(access->store, &access->catalog, inquiry->source.target,
-			inquiry->windows, &inquiry->answer, &inquiry->error);
+			inquiry->detail, inquiry->now_us, &inquiry->answer, &inquiry->error);
 		return;
 	}
 	inquiry->status =
@@ -95,7 +97,8 @@ static bool requested(
 	restore_source_decode(&unpacker, &inquiry->source);
 	inquiry->points = points;
 	inquiry->clusters = clusters;
-	inquiry->windows = points && unpack_u8(&unpacker) != 0;
+	inquiry->detail = points ? unpack_u8(&unpacker) : RESTORE_DETAIL_NONE;
+	inquiry->now_us = node->time.wall_us;
 	inquiry->level = points || unpack_end(&unpacker) ? FEATURE_BACKUP : unpack_u8(&unpacker);
 	inquiry->status =
 		unpack_end(&unpacker) && inquiry->level >= FEATURE_BACKUP

@@ -159,12 +159,47 @@ static void put_policy(FILE *out, const struct backup_manifest *manifest, const 
 		backup_label_of(manifest->cluster, policy->base).text, policy->size, policy->total_size);
 }
 
+static struct backup_time time_of_us(uint64_t wall_us)
+{
+	return backup_time_of(wall_us << BACKUP_VERSION_SHIFT);
+}
+
+/* A doubt at either end shortens the window, and those inside it are listed. */
+static void put_window(FILE *out, const struct backup_windows *windows, const struct backup_window *window)
+{
+	const struct backup_manifest *manifest = window->manifest;
+	const uint64_t first_us = backup_version_us(window->policy->base_cut),
+		       last_us = backup_version_us(window->through);
+	uint64_t from_us = first_us, to_us = last_us;
+	size_t listed = 0;
+
+	fprintf(out, "{\"id\":\"%s\",\"policy\":\"%s\",\"complete\":%s,\"except\":[",
+		backup_label_of(manifest->cluster, manifest->id).text, window->policy->stream.policy,
+		window->through >= manifest->cut ? "true" : "false");
+	for (size_t i = 0; i < windows->doubt_count; i++) {
+		const struct restore_doubt *doubt = &windows->doubts[i];
+		const struct clock_doubt *period = &doubt->period;
+
+		if (strcmp(doubt->policy, window->policy->stream.policy) != 0 ||
+			memcmp(doubt->cluster, manifest->cluster, sizeof(doubt->cluster)) != 0)
+			continue;
+		if (clock_doubt_has(period, first_us) && period->through_us >= from_us)
+			from_us = period->through_us + 1;
+		if (clock_doubt_has(period, last_us) && period->from_us <= to_us && period->from_us > 0)
+			to_us = period->from_us - 1;
+		if (period->from_us > first_us && period->through_us < last_us)
+			fprintf(out, "%s{\"from\":\"%s\",\"to\":\"%s\"}", comma(listed++),
+				time_of_us(period->from_us).text, time_of_us(period->through_us).text);
+	}
+	fprintf(out, "],\"from\":\"%s\",\"to\":\"%s\"}", time_of_us(from_us).text, time_of_us(to_us).text);
+}
+
 static void put_manifest(FILE *out, const struct backup_manifest *manifest)
 {
 	fprintf(out, "{\"id\":\"%s\",\"cluster\":", backup_label_of(manifest->cluster, manifest->id).text);
 	put_text(out, manifest->cluster_name);
 	fprintf(out, ",\"time\":\"%s\",\"version\":\"%" PRIu64 "\",\"duration_us\":%" PRIu64 ",\"policies\":[",
-		backup_time_of(manifest->cut).text, manifest->cut,
+		time_of_us(backup_manifest_time_us(manifest)).text, manifest->cut,
 		manifest->ended_us > manifest->started_us ? manifest->ended_us - manifest->started_us : 0);
 	for (uint32_t i = 0; i < manifest->policy_count; i++) {
 		fputs(comma(i), out);
@@ -183,10 +218,9 @@ static void put_manifest(FILE *out, const struct backup_manifest *manifest)
 
 static enum status list(struct task_work *work, const struct backup_listing *listing, FILE *out)
 {
-	struct backup_window *windows;
-	size_t count;
+	struct backup_windows windows;
 	enum status status = backup_windows_find(
-		work->access->store, &work->access->catalog, listing, &windows, &count, &work->error);
+		work->access->store, &work->access->catalog, listing, work->now_us, &windows, &work->error);
 
 	if (status != STATUS_OK)
 		return status;
@@ -196,13 +230,9 @@ static enum status list(struct task_work *work, const struct backup_listing *lis
 		put_manifest(out, &listing->manifests[i]);
 	}
 	fputs("],\"windows\":[", out);
-	for (size_t i = 0; i < count; i++) {
-		const struct backup_manifest *manifest = windows[i].manifest;
-
-		fprintf(out, "%s{\"id\":\"%s\",\"policy\":\"%s\",\"complete\":%s,\"from\":\"%s\",\"to\":\"%s\"}",
-			comma(i), backup_label_of(manifest->cluster, manifest->id).text,
-			windows[i].policy->stream.policy, windows[i].through >= manifest->cut ? "true" : "false",
-			backup_time_of(windows[i].policy->base_cut).text, backup_time_of(windows[i].through).text);
+	for (size_t i = 0; i < windows.count; i++) {
+		fputs(comma(i), out);
+		put_window(out, &windows, &windows.at[i]);
 	}
 	fputs("],\"damaged\":[", out);
 	for (size_t i = 0; i < listing->damaged_count; i++) {
@@ -214,7 +244,7 @@ static enum status list(struct task_work *work, const struct backup_listing *lis
 		fputs("}", out);
 	}
 	fputs("]}", out);
-	free(windows);
+	backup_windows_clear(&windows);
 	return STATUS_OK;
 }
 

@@ -16,6 +16,7 @@ struct task_work {
 	struct site site;		/* VERIFY: this node's. */
 	struct backup_verification verification;
 	struct backup_prune prune;
+	uint64_t now_us; /* Unix time at its start. */
 
 	enum status status;
 	struct backup_error error;

@@ -212,6 +212,7 @@ static struct task *task_new(struct node *node, const struct backup_task *reques
 	task->node = node;
 	task->asked_ns = node->time.now_ns;
 	task->work.request = *request;
+	task->work.now_us = node->time.wall_us;
 	task->work.request.secrets = bytes_of(NULL, 0);
 	backup_wake(node, BACKUP_PART_STORE, node->time.now_ns + KEY_RETRY_NS);
 	return *chosen = task;

@@ -317,8 +317,7 @@ static void test_commit_notices_a_concurrent_prune(void **state)
 static void test_windows_end_at_the_first_hole(void **state)
 {
 	struct backup_listing listing;
-	struct backup_window *windows;
-	size_t count;
+	struct backup_windows windows;
 	(void)state;
 	back_up(10, 0);
 	segment(ALL, 10, 13);
@@ -326,9 +325,9 @@ static void test_windows_end_at_the_first_hole(void **state)
 	back_up(30, 0);
 	watermark(ALL, 30, 35);
 	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
-	assert_int_equal(backup_windows_find(store, &catalog, &listing, &windows, &count, &error), STATUS_OK);
-	assert_true(count == 2 && windows[0].through == VERSION(13) && windows[1].through == VERSION(35));
-	free(windows);
+	assert_int_equal(backup_windows_find(store, &catalog, &listing, 0, &windows, &error), STATUS_OK);
+	assert_true(windows.count == 2 && windows.at[0].through == VERSION(13) && windows.at[1].through == VERSION(35));
+	backup_windows_clear(&windows);
 	backup_listing_clear(&listing);
 }
 

@@ -1,0 +1,17 @@
+/* How much a restore needs a policy's backup. Pure. */
+#ifndef DOMICILE_POLICY_BACKUP_NEED_H
+#define DOMICILE_POLICY_BACKUP_NEED_H
+
+#include "policy/map.h"
+
+/* From this level on, a backup of a subject's home does not depend on a target for the directory. */
+#define FEATURE_OPTIONAL_DIRECTORY FEATURE_TIME_MARKS
+
+enum backup_need {
+	BACKUP_NEED_NONE,      /* No binding uses it. */
+	BACKUP_NEED_DIRECTORY, /* It has only directory entries, which a restore rebuilds from the homes' markers. */
+	BACKUP_NEED_KEYS,
+};
+enum backup_need backup_need_of(const struct cluster_map *map, uint64_t policy);
+
+#endif
