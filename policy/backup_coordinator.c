@@ -293,11 +293,29 @@ static const struct map_operation *binding_handover(const struct cluster_map *ma
 	return NULL;
 }
 
-static bool has_stalled(
-	struct backup_coordinator *coordinator, const struct backup_run *run, uint64_t progress, uint64_t now_us)
+/* Whether the running backup is automatic, and another target has waited for a whole interval of its schedule. */
+static bool delays_schedule(const struct backup_state *state, uint64_t wall_us)
 {
+	for (uint32_t i = 0; state->run.trigger != BACKUP_BY_OPERATOR && i < state->target_count; i++) {
+		const struct backup_target *target = &state->targets[i];
+
+		if (target->id != state->run.target && target->schedule.every_s != 0 &&
+			wall_us >= state->run.started_us + target->schedule.every_s * SECOND_US &&
+			wall_us >= backup_schedule_due_us(target, wall_us) + target->schedule.every_s * SECOND_US)
+			return true;
+	}
+	return false;
+}
+
+static bool has_stalled(struct backup_coordinator *coordinator, const struct backup_state *state, uint64_t progress,
+	struct backup_clock clock)
+{
+	const struct backup_run *run = &state->run;
+	const uint64_t now_us = clock.now_us;
 	uint64_t limit_s = run->stage == BACKUP_COMMIT ? BACKUP_COMMIT_S : BACKUP_STALL_S;
 
+	if (delays_schedule(state, clock.wall_us))
+		limit_s = run->stage == BACKUP_COMMIT ? BACKUP_COMMIT_YIELD_S : BACKUP_YIELD_S;
 	if (run->stage == BACKUP_SCAN && run->rate != 0)
 		limit_s += STALL_BYTES / run->rate;
 	if (progress != coordinator->progress) {
@@ -356,7 +374,7 @@ static bool decide_run(struct backup_coordinator *coordinator, const struct clus
 		step->cut = announced > survey.highest ? announced : survey.highest;
 	} else if (done && run->stage == BACKUP_SEAL) {
 		step->action = BACKUP_BEGIN_COMMIT;
-	} else if (has_stalled(coordinator, run, survey.progress, clock.now_us)) {
+	} else if (has_stalled(coordinator, &map->backup, survey.progress, clock)) {
 		step->action = BACKUP_FAIL;
 		describe_stall(&cause, map, &survey, clock.now_us - coordinator->progress_us);
 	}

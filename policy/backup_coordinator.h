@@ -11,8 +11,11 @@ enum {
 	BACKUP_ERROR_S = 20,	      /* The same for any other error. */
 	BACKUP_STALL_S = 120,	      /* How long a backup may make no progress. A rate limit adds to it. */
 	BACKUP_COMMIT_S = 600,	      /* How long one manifest may take. */
-	BACKUP_REPAIR_PAUSE_S = 60,   /* Between a failed or cancelled backup and an automatic one after a gap. */
-	BACKUP_REPORT_FRESH_S = 15,   /* An older report says nothing about its node or the target. */
+	/* These replace the last two for an automatic backup that makes another target miss a scheduled one. */
+	BACKUP_YIELD_S = 20,
+	BACKUP_COMMIT_YIELD_S = 60,
+	BACKUP_REPAIR_PAUSE_S = 60, /* Between a failed or cancelled backup and an automatic one after a gap. */
+	BACKUP_REPORT_FRESH_S = 15, /* An older report says nothing about its node or the target. */
 };
 
 struct backup_coordinator;

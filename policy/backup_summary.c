@@ -1,11 +1,22 @@
 /* See backup_summary.h. */
 #include "policy/backup_summary.h"
 
-static void add_stream(struct backup_summary *summary, const struct backup_stream *stream)
+#include "policy/clock_doubt.h"
+
+uint64_t backup_time_us(const struct backup_state *state, uint64_t id, uint64_t cut)
+{
+	const struct backup_result *result = backup_result_find(state, id);
+	const bool ahead = result != NULL && backup_cut_us(cut) > result->ended_us + CLOCK_DOUBT_MARGIN_US;
+
+	return ahead ? result->ended_us : backup_cut_us(cut);
+}
+
+static void add_stream(
+	struct backup_summary *summary, const struct backup_state *state, const struct backup_stream *stream)
 {
 	if (stream->last != 0 && (summary->latest == NULL || stream->last > summary->latest->last)) {
 		summary->latest = stream;
-		summary->since_us = backup_cut_us(stream->last_cut);
+		summary->since_us = backup_time_us(state, stream->last, stream->last_cut);
 	}
 	summary->gap |= stream->id != 0 && stream->gap;
 }
@@ -43,7 +54,7 @@ struct backup_summary backup_summary_of(const struct cluster_map *map, const str
 		if (every_s != 0 && (summary.every_s == 0 || every_s < summary.every_s))
 			summary.every_s = every_s;
 		if (stream != NULL)
-			add_stream(&summary, stream);
+			add_stream(&summary, &map->backup, stream);
 	}
 	summary.failures = failures_of(map, policy->id, &summary);
 	return summary;

@@ -7,13 +7,17 @@
 struct backup_summary {
 	bool has_target;		    /* Some target is compliant. */
 	const struct backup_stream *latest; /* The stream with the latest backup; NULL if there is none. */
-	uint64_t since_us;		    /* The latest backup's cut; without one, the policy's last change. */
+	uint64_t since_us;		    /* The latest backup's time; without one, the policy's last change. */
 	uint32_t every_s;		    /* The shortest schedule that covers the policy; 0: none. */
 	uint32_t failures;		    /* The most failures in a row in one target. */
 	bool gap;			    /* An archive has a gap that no full backup has repaired yet. */
 };
 
 struct backup_summary backup_summary_of(const struct cluster_map *map, const struct policy *policy);
+
+/* The Unix time of a backup with this cut. A cut that is ahead of the clock gives way to the backup's end, as long as
+ * the map has its result. */
+uint64_t backup_time_us(const struct backup_state *state, uint64_t id, uint64_t cut);
 
 static inline uint64_t backup_summary_age_s(const struct backup_summary *summary, uint64_t wall_us)
 {

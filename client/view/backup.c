@@ -77,7 +77,7 @@ static json_t *result_item(const struct cluster_map *map, const struct backup_re
 	set(item, "policies", json_integer(result->policies));
 	set(item, "started_at", json_time_us(result->started_us));
 	set(item, "ended_at", json_time_us(result->ended_us));
-	set(item, "cut_at", json_time_us(backup_cut_us(result->cut)));
+	set(item, "cut_at", json_time_us(backup_time_us(&map->backup, result->id, result->cut)));
 	set(item, "bytes", json_integer((json_int_t)result->bytes));
 	set(item, "cause", text_or_null(result->cause));
 	set(item, "progress", json_null());
@@ -165,8 +165,8 @@ static json_t *policy_item(const struct cluster_map *map, const struct policy *p
 	else
 		set(item, "archive", json_string(backup_summary_of(map, policy).has_target ? "off" : "no_target"));
 	set(item, "last_backup", label_of(map, known->last));
-	set(item, "last_backup_at", json_time_us(backup_cut_us(known->last_cut)));
-	set(item, "last_full_at", json_time_us(backup_cut_us(known->base_cut)));
+	set(item, "last_backup_at", json_time_us(backup_time_us(&map->backup, known->last, known->last_cut)));
+	set(item, "last_full_at", json_time_us(backup_time_us(&map->backup, known->base, known->base_cut)));
 	set(item, "failures", json_integer(known->failures));
 	set(item, "lag_us", reported && now.reporting > 0 ? json_integer((json_int_t)now.lag_us) : json_null());
 	set(item, "error", text_or_null(reported ? now.error : ""));

@@ -2,13 +2,14 @@
 #include "client/view/backup_findings.h"
 
 #include "client/view/json.h"
+#include "policy/backup_need.h"
 #include "policy/backup_summary.h"
 
 /* The alert DomicileBackupTooOld has the same limits. */
 enum { OVERDUE_INTERVALS = 2, OVERDUE_GRACE_S = 3600, UNSCHEDULED_AGE_S = 26 * 3600 };
 enum { NAMES_SHOWN = 5 };
 
-enum problem { NO_TARGET, FAILING, GAP, NEVER, OVERDUE, PROBLEMS };
+enum problem { NO_TARGET, NO_DIRECTORY_TARGET, UNSCHEDULED, FAILING, GAP, NEVER, OVERDUE, PROBLEMS };
 
 static const struct {
 	const char *what, *why, *fix;
@@ -16,6 +17,11 @@ static const struct {
 	[NO_TARGET] = { "no backup target is compliant",
 		"a backup of all policies is refused, and schedules omit these",
 		"run `domctl backup target add` with a place that the policy allows" },
+	[NO_DIRECTORY_TARGET] = { "subjects without keys have no backup, because no target is compliant",
+		"a restore rebuilds a directory from its homes, which know only the subjects that have been written",
+		"to keep the others too, run `domctl backup target add` with a place that the directory allows" },
+	[UNSCHEDULED] = { "there is no backup schedule", "the targets that have a schedule are not compliant",
+		"run `domctl backup schedule` for a target that the policy allows" },
 	[FAILING] = { "the last backup failed", "changes since the last complete backup may not be restorable",
 		"`domctl backup status` shows the cause" },
 	[GAP] = { "the backup archive has a gap", "times from the gap until the next full backup cannot be restored",
@@ -27,14 +33,33 @@ static const struct {
 		"see `domctl backup status`; set an interval with `domctl backup schedule`" },
 };
 
-static enum problem problem_of(const struct cluster_map *map, const struct policy *policy, uint64_t now_us)
+static bool has_schedule(const struct backup_state *state)
+{
+	for (uint32_t i = 0; i < state->target_count; i++)
+		if (state->targets[i].schedule.every_s != 0)
+			return true;
+	return false;
+}
+
+static enum problem setup_problem_of(const struct cluster_map *map, const struct policy *policy)
+{
+	const struct backup_summary summary = backup_summary_of(map, policy);
+	const bool rebuilt = map_feature(map, FEATURE_OPTIONAL_DIRECTORY) &&
+			     backup_need_of(map, policy->id) == BACKUP_NEED_DIRECTORY;
+
+	if (!summary.has_target)
+		return rebuilt ? NO_DIRECTORY_TARGET : NO_TARGET;
+	return summary.every_s == 0 && has_schedule(&map->backup) ? UNSCHEDULED : PROBLEMS;
+}
+
+static enum problem backup_problem_of(const struct cluster_map *map, const struct policy *policy, uint64_t now_us)
 {
 	const struct backup_summary summary = backup_summary_of(map, policy);
 	const uint64_t limit_s = summary.every_s == 0 ? UNSCHEDULED_AGE_S
 						      : (uint64_t)summary.every_s * OVERDUE_INTERVALS + OVERDUE_GRACE_S;
 
 	if (!summary.has_target)
-		return NO_TARGET;
+		return PROBLEMS;
 	if (summary.failures > 0)
 		return FAILING;
 	if (summary.gap)
@@ -42,6 +67,12 @@ static enum problem problem_of(const struct cluster_map *map, const struct polic
 	if (summary.latest == NULL)
 		return NEVER;
 	return backup_summary_age_s(&summary, now_us) > limit_s ? OVERDUE : PROBLEMS;
+}
+
+static void add_advice(json_t *items, json_t *what, const char *why, const char *fix)
+{
+	json_array_append_new(
+		items, json_pack("{ss so ss ss}", "urgency", "soon", "what", what, "why", why, "do", fix));
 }
 
 static void advise(const struct cluster_map *map, uint64_t now_us, enum problem problem, json_t *items)
@@ -52,7 +83,10 @@ static void advise(const struct cluster_map *map, uint64_t now_us, enum problem 
 
 	text_init(&text, names, sizeof(names));
 	for (uint32_t i = 0; i < map->policy_count; i++) {
-		if (problem_of(map, &map->policies[i], now_us) != problem || ++count > NAMES_SHOWN)
+		const enum problem found = problem < FAILING ? setup_problem_of(map, &map->policies[i])
+							     : backup_problem_of(map, &map->policies[i], now_us);
+
+		if (found != problem || ++count > NAMES_SHOWN)
 			continue;
 		text_add(&text, count > 1 ? ", " : "");
 		text_add(&text, map->policies[i].name);
@@ -64,17 +98,67 @@ static void advise(const struct cluster_map *map, uint64_t now_us, enum problem 
 		text_add_u64(&text, count - NAMES_SHOWN);
 		text_add(&text, " more");
 	}
-	json_t *item = json_object();
+	add_advice(items, json_sprintf("%s for polic%s %s", problems[problem].what, count == 1 ? "y" : "ies", names),
+		problems[problem].why, problems[problem].fix);
+}
 
-	set(item, "urgency", json_string("soon"));
-	set(item, "what", json_sprintf("%s for polic%s %s", problems[problem].what, count == 1 ? "y" : "ies", names));
-	set(item, "why", json_string(problems[problem].why));
-	set(item, "do", json_string(problems[problem].fix));
-	json_array_append_new(items, item);
+/* Below FEATURE_OPTIONAL_DIRECTORY, a backup of a home fails if its directory has no target. */
+static const struct policy *blocking_directory(const struct cluster_map *map, const struct backup_target *target)
+{
+	for (uint32_t i = 0; !map_feature(map, FEATURE_OPTIONAL_DIRECTORY) && i < map->binding_count; i++) {
+		const struct map_binding *binding = &map->bindings[i];
+		const struct policy *directory = map_policy_find(map, binding->directory);
+
+		for (unsigned j = 0; binding->subject != SUBJECT_NONE && j < binding->among_count; j++)
+			if (backup_target_complies(map, binding->among[j], target->id) &&
+				!backup_summary_of(map, directory).has_target)
+				return directory;
+	}
+	return NULL;
+}
+
+static void advise_on_target(const struct cluster_map *map, const struct backup_target *target, json_t *items)
+{
+	const struct policy *directory = blocking_directory(map, target);
+	bool usable = map->policy_count == 0;
+
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		usable = usable || backup_target_takes(map, &map->policies[i], target);
+	if (!usable)
+		add_advice(items,
+			json_sprintf("no policy allows all of %s, so nothing can be backed up to %s",
+				target->place.text, target->name),
+			"every backup to it fails, also a scheduled one",
+			"add a target with a narrower --place, and remove this one");
+	else if (directory != NULL)
+		add_advice(items,
+			json_sprintf("backups to %s fail, because no target is compliant for the directory %s",
+				target->name, directory->name),
+			"below feature level 3, a backup of a subject's home needs its directory",
+			"run `domctl cluster upgrade finalize`, or add a target that the directory allows");
+}
+
+/* A cluster whose targets are all read-only is not meant to have backups. */
+static bool takes_backups(const struct backup_state *state)
+{
+	for (uint32_t i = 0; i < state->target_count; i++)
+		if (!state->targets[i].read_only)
+			return true;
+	return false;
+}
+
+void backup_findings_of_setup(const struct cluster_map *map, json_t *items)
+{
+	for (uint32_t i = 0; i < map->backup.target_count; i++)
+		if (!map->backup.targets[i].read_only)
+			advise_on_target(map, &map->backup.targets[i], items);
+	for (enum problem problem = 0; takes_backups(&map->backup) && problem < FAILING; problem++)
+		advise(map, 0, problem, items);
 }
 
 void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items)
 {
-	for (enum problem problem = 0; map->backup.target_count > 0 && problem < PROBLEMS; problem++)
+	backup_findings_of_setup(map, items);
+	for (enum problem problem = FAILING; problem < PROBLEMS; problem++)
 		advise(map, now_us, problem, items);
 }

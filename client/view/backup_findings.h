@@ -9,5 +9,7 @@
 
 /* Appends items of docs/schema/AdviceList.json. `now_us` is the wall clock. */
 void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items);
+/* Only those about targets and schedules that cannot work, or that leave a policy out. */
+void backup_findings_of_setup(const struct cluster_map *map, json_t *items);
 
 #endif

@@ -1,6 +1,8 @@
 /* Decides which policies a backup covers, in which targets, and which of them it scans. See meta_backup.h. */
 #include <string.h>
 
+#include "policy/backup_need.h"
+#include "policy/clock_doubt.h"
 #include "policy/subject_binding.h"
 #include "replication/meta/meta_backup.h"
 #include "replication/meta/meta_internal.h"
@@ -22,7 +24,11 @@ static enum need need_of(const struct cluster_map *map, const struct backup_run 
 		return broken ? REQUESTED : NOT_NEEDED;
 	if (run->trigger == BACKUP_BY_SCHEDULE)
 		return backup_target_complies(map, policy->id, run->target) ? REQUESTED : NOT_NEEDED;
-	return run->all ? REQUESTED : NOT_NEEDED;
+	if (!run->all)
+		return NOT_NEEDED;
+	return map_feature(map, FEATURE_OPTIONAL_DIRECTORY) && backup_need_of(map, policy->id) == BACKUP_NEED_DIRECTORY
+		       ? AS_DIRECTORY
+		       : REQUESTED;
 }
 
 static ptrdiff_t position_of(const struct cluster_map *map, uint64_t id)
@@ -32,7 +38,7 @@ static ptrdiff_t position_of(const struct cluster_map *map, uint64_t id)
 	return policy == NULL ? -1 : policy - map->policies;
 }
 
-/* A subject's keys cannot be found without its directory entry. A directory may itself be a home, hence the rounds. */
+/* Only the directory has the subjects without keys. A directory may itself be a home, hence the rounds. */
 static void add_directories(const struct cluster_map *map, uint8_t needs[])
 {
 	for (bool added = true; added;) {
@@ -125,11 +131,42 @@ static uint64_t choose_target(const struct cluster_map *map, const struct backup
 	return target;
 }
 
+static bool is_in_use(const struct cluster_map *map, const struct backup_plan *plan, uint64_t target)
+{
+	for (uint32_t i = 0; i < map->policy_count; i++) {
+		const struct backup_stream *stream = backup_stream_find(&map->backup, map->policies[i].id, target);
+
+		if (plan->targets[i] == target || (stream != NULL && stream->role != BACKUP_ROLE_NONE))
+			return true;
+	}
+	return false;
+}
+
+/* A restore rebuilds a directory from its homes, so a backup of some homes takes it along only into a target that it
+ * uses anyway. Returns 0 if there is none. */
+static uint64_t directory_target(const struct cluster_map *map, const struct backup_run *run,
+	const struct backup_plan *plan, const struct policy *policy)
+{
+	uint64_t target = default_target(map, policy);
+	struct meta_result refusal = { 0 };
+
+	if (!(run->all && run->target == 0) && !is_in_use(map, plan, target))
+		target = 0;
+	for (uint32_t i = 0; target == 0 && i < map->backup.target_count; i++) {
+		const struct backup_target *other = &map->backup.targets[i];
+
+		if (backup_target_takes(map, policy, other) && is_in_use(map, plan, other->id))
+			target = other->id;
+	}
+	return target != 0 && check_room(&map->backup, policy, target, &refusal) ? target : 0;
+}
+
 bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *run, struct bytes named,
 	struct backup_plan *plan, struct meta_result *result)
 {
 	uint8_t needs[MAP_POLICIES_MAX] = { 0 };
 	struct unpacker unpacker;
+	const bool optional = map_feature(map, FEATURE_OPTIONAL_DIRECTORY);
 	bool any = false;
 
 	assert(map->policy_count <= MAP_POLICIES_MAX);
@@ -147,12 +184,18 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 	}
 	add_directories(map, needs);
 	for (uint32_t i = 0; i < map->policy_count; i++) {
-		any |= needs[i] != NOT_NEEDED;
-		if (needs[i] == NOT_NEEDED || needs[i] == ENROLLED)
+		if (needs[i] == NOT_NEEDED || (optional && needs[i] == AS_DIRECTORY))
+			continue;
+		any = true;
+		if (needs[i] == ENROLLED)
 			continue;
 		plan->targets[i] = choose_target(map, run, &map->policies[i], needs[i], result);
 		if (plan->targets[i] == 0 || !check_room(&map->backup, &map->policies[i], plan->targets[i], result))
 			return false;
+	}
+	for (uint32_t i = 0; optional && i < map->policy_count; i++) {
+		if (needs[i] == AS_DIRECTORY)
+			plan->targets[i] = directory_target(map, run, plan, &map->policies[i]);
 	}
 	return any || meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("there is no policy to back up"),
 			      TEXTS("apply a policy that allows the target's place"));
@@ -177,14 +220,18 @@ static struct backup_stream *find_or_add_stream(struct backup_state *state, uint
 	return at;
 }
 
-static bool needs_scan(const struct backup_state *state, const struct backup_stream *stream)
+/* The cut of a base that lies further ahead than the period comes from a wrong clock, and must not put off the next. */
+static bool needs_scan(const struct cluster_map *map, const struct backup_stream *stream)
 {
+	const struct backup_state *state = &map->backup;
+	const uint64_t base_us = backup_cut_us(stream->base_cut), now_us = state->run.started_us;
 	const uint64_t period_us = (uint64_t)backup_target_find(state, stream->target)->schedule.full_every_s * 1000000;
 
 	if (state->run.full || stream->id == 0 || stream->base == 0 || stream->gap)
 		return true;
 	return state->run.trigger == BACKUP_BY_SCHEDULE && period_us != 0 &&
-	       backup_cut_us(stream->base_cut) + period_us <= state->run.started_us;
+	       (base_us + period_us <= now_us ||
+		       (map_feature(map, FEATURE_TIME_MARKS) && base_us > now_us + period_us + CLOCK_DOUBT_MARGIN_US));
 }
 
 void meta_backup_enrol(struct cluster_map *map, const struct backup_plan *plan)
@@ -194,7 +241,7 @@ void meta_backup_enrol(struct cluster_map *map, const struct backup_plan *plan)
 			continue;
 		struct backup_stream *stream = find_or_add_stream(&map->backup, map->policies[i].id, plan->targets[i]);
 
-		stream->role = needs_scan(&map->backup, stream) ? BACKUP_ROLE_FULL : BACKUP_ROLE_INCREMENTAL;
+		stream->role = needs_scan(map, stream) ? BACKUP_ROLE_FULL : BACKUP_ROLE_INCREMENTAL;
 		if (stream->id == 0)
 			stream->id = map->id_next++;
 	}

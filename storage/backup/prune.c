@@ -73,7 +73,8 @@ static bool is_required(const struct pruner *pruner, const struct backup_manifes
 			return true;
 		superseded = true;
 		continues |= next->stream.number == policy->stream.number;
-		horizon_covered |= backup_version_us(next->base_cut) <= horizon_us;
+		horizon_covered |= backup_version_us(next->base_cut) <= horizon_us ||
+				   (next->base == later->id && backup_manifest_time_us(later) <= horizon_us);
 	}
 	if (!superseded)
 		return is_current(&pruner->writers, policy->stream.policy);
@@ -92,7 +93,7 @@ static enum status doom_by_age(struct pruner *pruner)
 
 	for (size_t i = pruner->listing.count; i-- > 0 && status == STATUS_OK;) {
 		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
-		bool keep = !in_scope(pruner, manifest->cluster) || backup_version_us(manifest->cut) >= horizon_us ||
+		bool keep = !in_scope(pruner, manifest->cluster) || backup_manifest_time_us(manifest) >= horizon_us ||
 			    manifest->id == request->running || manifest->id >= request->id_next || newest;
 
 		newest &= !in_scope(pruner, manifest->cluster);

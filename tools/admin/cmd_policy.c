@@ -8,6 +8,7 @@
 #include "config/policy_file.h"
 #include "tools/admin/backup_impact.h"
 #include "tools/admin/rule_checks.h"
+#include "tools/backup/control.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
@@ -545,6 +546,8 @@ static int report_apply(struct session *session, const struct policy_file *file,
 				map_operation_find(session->map, ids[i])->text);
 	}
 	json_decref(items);
+	if (code == EXIT_OK && session->map->backup.target_count > 0)
+		backup_warn_of_setup(session, answer->epoch);
 	if (code != EXIT_OK || count == 0 || flag_given(invocation, "detach") ||
 		!(flag_given(invocation, "wait") || on_terminal(stdout)))
 		return code;

@@ -61,17 +61,6 @@ static int check_with_meta(const struct session *session, const struct backup_ch
 	return backup_submit(&trial, backup, "the target was not added", &answer);
 }
 
-static void warn_if_unusable(const struct session *session, const struct backup_target *target)
-{
-	for (uint32_t i = 0; i < session->map->policy_count; i++) {
-		if (backup_place_complies(session->map, &session->map->policies[i], &target->place))
-			return;
-	}
-	if (session->map->policy_count > 0 && !session->invocation->quiet)
-		fprintf(stderr, "warning: no policy allows all of %s, so nothing can be backed up to %s\n",
-			target->place.text, target->name);
-}
-
 static int add_target(struct session *session)
 {
 	const struct invocation *invocation = session->invocation;
@@ -85,8 +74,6 @@ static int add_target(struct session *session)
 			flag_text(invocation, "credentials-file"));
 	if (code == EXIT_OK)
 		code = backup_submit_and_report(session, &backup, "backup target add", "the target was not added");
-	if (code == EXIT_OK && !backup.target.read_only)
-		warn_if_unusable(session, &backup.target);
 	return code;
 }
 

@@ -1,9 +1,12 @@
 /* See control.h. */
 #include "tools/backup/control.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/units.h"
+#include "client/view/backup_findings.h"
+#include "client/view/json.h"
 #include "tools/cli/errors.h"
 
 enum { RATE_MIN = 1024 };
@@ -22,12 +25,28 @@ int backup_submit(
 	return session_change(session, &change, failure, answer);
 }
 
+void backup_warn_of_setup(struct session *session, uint64_t epoch)
+{
+	if (session->invocation->quiet || session->invocation->dry_run ||
+		session_refresh_upto(session, epoch) != EXIT_OK)
+		return;
+	json_t *items = json_array();
+
+	backup_findings_of_setup(session->map, items);
+	for (size_t i = 0; i < json_array_size(items); i++)
+		fprintf(stderr, "warning: %s; %s\n", field_text(json_array_get(items, i), "what"),
+			field_text(json_array_get(items, i), "do"));
+	json_decref(items);
+}
+
 int backup_submit_and_report(
 	struct session *session, const struct backup_change *backup, const char *what, const char *failure)
 {
 	struct change_answer answer;
 	const int code = backup_submit(session, backup, failure, &answer);
 
+	if (code == EXIT_OK && backup->action != BACKUP_CANCEL)
+		backup_warn_of_setup(session, answer.epoch);
 	return code == EXIT_OK ? session_report_change(session, what, &answer) : code;
 }
 

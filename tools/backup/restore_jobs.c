@@ -15,7 +15,6 @@ enum {
 	POLL_MAX_US = 250000,
 	SILENCE_S = 120, /* A node may restart meanwhile, and resume its jobs. */
 	PROGRESS_S = 5,
-	VERSION_COUNTER_BITS = 12,
 };
 
 void *restore_must(void *memory)
@@ -177,6 +176,7 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 
 void restore_expect_jobs(const struct restore_plan *plan, enum restore_mode mode, struct restore_reports *reports)
 {
+	reports->plan = plan;
 	for (uint32_t i = 0; i < plan->part_count; i++) {
 		struct restore_report *report = add_report(reports, plan->parts[i].node);
 
@@ -291,7 +291,21 @@ int restore_wait(struct session *session, struct restore_reports *reports)
 
 /* --- results ------------------------------------------------------------------------------------------------ */
 
-static json_t *report_json(const struct session *session, const struct restore_report *report)
+/* A version can be ahead of the clock, but no state is later than the start of its restore. */
+static uint64_t as_of_us(const struct restore_plan *plan, const struct restore_report *report)
+{
+	const uint64_t version_us = backup_cut_us(report->request.source.version),
+		       started_us = report->progress.started_us;
+
+	for (uint32_t i = 0; plan != NULL && i < plan->part_count; i++) {
+		if (strcmp(plan->parts[i].source.policy, report->request.source.policy) == 0)
+			return plan->parts[i].as_of_us;
+	}
+	return started_us != 0 && started_us < version_us ? started_us : version_us;
+}
+
+static json_t *report_json(
+	const struct session *session, const struct restore_plan *plan, const struct restore_report *report)
 {
 	static const char *const states[] = { "", "queued", "running", "complete", "failed", "cancelled" };
 	static const char *const counts[RESTORE_COUNTS] = { "written", "replaced", "unchanged", "differing", "expired",
@@ -306,7 +320,7 @@ static json_t *report_json(const struct session *session, const struct restore_r
 	set(item, "policy", json_string(source->policy));
 	set(item, "backup", json_string(restore_label(source, label)));
 	set(item, "target", json_string(source->target));
-	set(item, "as_of", json_time_us(source->version >> VERSION_COUNTER_BITS));
+	set(item, "as_of", json_time_us(as_of_us(plan, report)));
 	set(item, "node", node != NULL ? json_string(node->place.text) : json_null());
 	set(item, "state", json_string(states[progress->state]));
 	set(item, "dry_run", json_boolean(report->request.mode != RESTORE_WRITE));
@@ -341,9 +355,12 @@ void restore_print(const struct session *session, const struct restore_reports *
 	json_t *items = json_array();
 
 	for (size_t i = 0; i < reports->count; i++) {
-		json_array_append_new(items, report_json(session, &reports->at[i]));
+		json_array_append_new(items, report_json(session, reports->plan, &reports->at[i]));
 	}
-	output_items(session->invocation, "RestoreList", session_cluster(session), items, columns, "id");
+	if (reports->plan != NULL && session->invocation->output == OUTPUT_JSON)
+		output_json_with("RestoreList", session_cluster(session), items, "omitted", reports->plan->omissions);
+	else
+		output_items(session->invocation, "RestoreList", session_cluster(session), items, columns, "id");
 }
 
 static int fail_job(const struct session *session, const struct restore_report *report)

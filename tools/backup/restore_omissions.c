@@ -65,9 +65,10 @@ void omissions_add(json_t *omissions, const struct cluster_map *rules, struct om
 {
 	const bool of_target = omission.cause == OMITTED_UNREAD_TARGET;
 	const struct policy *policy = of_target ? NULL : map_policy_by_name(rules, omission.name);
-	const enum backup_need need = policy != NULL ? backup_need_of(rules, policy->id) : BACKUP_NEED_NONE;
+	const bool has_keys =
+		policy != NULL && !omission.directory && backup_need_of(rules, policy->id) != BACKUP_NEED_NONE;
 	const bool missed = omission.cause == OMITTED_NO_BACKUP || omission.cause == OMITTED_AFTER_HOLE;
-	const bool rebuilt = need == BACKUP_NEED_DIRECTORY && omission.as_of_us == 0;
+	const bool rebuilt = omission.directory && omission.as_of_us == 0;
 	json_t *item = json_object(), *prefixes = json_array();
 
 	set(item, "kind", json_string(causes[omission.cause].kind));
@@ -76,13 +77,13 @@ void omissions_add(json_t *omissions, const struct cluster_map *rules, struct om
 	set(item, "exact_keys", json_integer(policy != NULL ? add_prefixes(rules, policy->id, prefixes) : 0));
 	set(item, "prefixes", prefixes);
 	set(item, "as_of", json_time_us(omission.as_of_us));
-	set(item, "requested", json_boolean(missed && need == BACKUP_NEED_KEYS));
+	set(item, "requested", json_boolean(missed && has_keys));
 	set(item, "reason",
 		json_sprintf("%s%s", causes[omission.cause].reason,
 			rebuilt ? "; it is a directory, which the restored homes rebuild except for subjects without "
 				  "keys"
 				: ""));
-	set(item, "remedy", missed && need != BACKUP_NEED_KEYS ? json_null() : remedy_of(omission));
+	set(item, "remedy", missed && !has_keys ? json_null() : remedy_of(omission));
 	json_array_append_new(omissions, item);
 }
 

@@ -24,6 +24,7 @@ struct omission {
 	const char *name;    /* Of a policy in the rules, or of the unread target. */
 	uint64_t as_of_us;   /* Of the state that is restored, if one is. */
 	const char *cluster; /* The name to confirm with. */
+	bool directory;	     /* The selected keys need only its directory entries, which their homes rebuild. */
 };
 void omissions_add(json_t *omissions, const struct cluster_map *rules, struct omission omission);
 

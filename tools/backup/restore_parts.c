@@ -175,33 +175,47 @@ static int select_keys(const struct choice *choice)
 	return EXIT_OK;
 }
 
-static bool holds_selection(const struct restore_plan *plan, const struct policy *policy)
+/* What the policy holds of the selected keys. Without a selection, one that has no binding counts as having keys. */
+static enum backup_need need_of_selection(const struct restore_plan *plan, const struct policy *policy)
 {
 	const struct cluster_map *rules = plan->rules;
 	const struct bytes name = owned(&plan->name);
+	enum backup_need need = BACKUP_NEED_NONE;
 	uint64_t policies[MAP_POLICIES_MAX];
 
 	if (plan->request.selection.scope == RESTORE_ALL)
-		return true;
-	if (plan->request.selection.scope == RESTORE_SUBJECT)
-		return binding_uses_policy(map_binding_of(rules, name), policy->id);
+		return backup_need_of(rules, policy->id) == BACKUP_NEED_DIRECTORY ? BACKUP_NEED_DIRECTORY
+										  : BACKUP_NEED_KEYS;
+	if (plan->request.selection.scope == RESTORE_SUBJECT) {
+		const struct map_binding *binding = map_binding_of(rules, name);
+
+		need = binding->directory == policy->id ? BACKUP_NEED_DIRECTORY : BACKUP_NEED_NONE;
+		return subject_may_live_in(binding, policy->id) ? BACKUP_NEED_KEYS : need;
+	}
 	for (unsigned i = map_policies_under(rules, name, policies, MAP_POLICIES_MAX); i-- > 0;) {
 		if (policies[i] == policy->id)
-			return true;
+			return BACKUP_NEED_KEYS;
 	}
 	for (uint32_t i = 0; i < rules->binding_count; i++) {
 		const struct map_binding *binding = &rules->bindings[i];
 
 		if (binding->subject != SUBJECT_NONE && binding->directory == policy->id &&
 			bytes_starts_with(bytes_of(binding->prefix, binding->prefix_size), name))
-			return true;
+			need = BACKUP_NEED_DIRECTORY;
 	}
-	return false;
+	return need;
 }
 
 static bool is_selected(const struct choice *choice, const struct policy *policy)
 {
-	return choice_wants_policy(choice, policy->name) && holds_selection(choice->plan, policy);
+	return choice_wants_policy(choice, policy->name) && need_of_selection(choice->plan, policy) != BACKUP_NEED_NONE;
+}
+
+/* A restore of its homes does not have to wait for a directory. */
+static bool is_optional(const struct choice *choice, const struct policy *policy)
+{
+	return need_of_selection(choice->plan, policy) == BACKUP_NEED_DIRECTORY &&
+	       !choice_names_policy(choice, policy->name);
 }
 
 static int load_rules(struct choice *choice, const struct restore_source *source)
@@ -240,15 +254,12 @@ static int load_first_rules(struct choice *choice)
 
 static void omit(const struct choice *choice, enum omission_cause cause, const char *name, uint64_t as_of_us)
 {
-	omissions_add(choice->plan->omissions, choice->plan->rules,
-		(struct omission){ cause, name, as_of_us, session_cluster(&choice->plan->session) });
-}
+	const struct policy *policy =
+		cause != OMITTED_UNREAD_TARGET ? map_policy_by_name(choice->plan->rules, name) : NULL;
 
-/* A restore of its homes does not have to wait for a directory. */
-static bool is_optional(const struct choice *choice, const struct policy *policy)
-{
-	return backup_need_of(choice->plan->rules, policy->id) == BACKUP_NEED_DIRECTORY &&
-	       !choice_names_policy(choice, policy->name);
+	omissions_add(choice->plan->omissions, choice->plan->rules,
+		(struct omission){ cause, name, as_of_us, session_cluster(&choice->plan->session),
+			policy != NULL && is_optional(choice, policy) });
 }
 
 /* A target that cannot be read may have newer backups of every policy that it may hold. */

@@ -42,6 +42,7 @@ struct restore_report { /* One job, as its node describes it. */
 struct restore_reports {
 	struct restore_report *at;
 	size_t count;
+	const struct restore_plan *plan; /* NULL unless this command has made it. */
 };
 
 enum { RESTORE_LABEL_MAX = 32 };

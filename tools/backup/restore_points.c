@@ -156,7 +156,7 @@ static int list_target(struct choice *choice, const char *target, char unread[RE
 	const struct bytes content = restore_answer_of(call);
 
 	for (unpack_init(&unpacker, content); !unpacker.bad && unpacker.at < unpacker.size;)
-		take_record(choice, content.data[unpacker.at], &unpacker);
+		take_record(choice, ((const uint8_t *)content.data)[unpacker.at], &unpacker);
 	dom_call_free(call);
 	return unpacker.bad ? fail(choice->invocation, "DOM-X001", "cannot decode the list of backups",
 				      "use a domctl of the cluster's version", NULL)

@@ -1,5 +1,6 @@
 /* Compares a backup's rules with today's. Rules that exist are never changed. Another cluster gets the policies and
- * bindings that it lacks; the cluster that made the backup gets only those whose keys would have no binding at all. */
+ * bindings that it lacks; the cluster that made the backup gets only those whose keys would have no binding at all. A
+ * partial restore also creates the bindings inside those, so that no omitted prefix falls to a wider policy. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -7,14 +8,22 @@
 #include "base/clock.h"
 #include "policy/subject_binding.h"
 #include "tools/backup/restore_plan.h"
+#include "tools/backup/restore_bindings.h"
 #include "tools/cli/errors.h"
 
 enum { AMONG_TEXT_MAX = SUBJECT_HOMES_MAX * POLICY_NAME_MAX, ACTIVE_WAIT_S = 600, POLL_US = 20000 };
 enum { PENALTY_OUTSIDE_TARGET = 1, PENALTY_DESTINATION = 2, PENALTY_SILENT = 4 };
 
+#define CURE_OF_RULES "add nodes, or apply your own policy of that name and run the restore again"
+#define CURE_OF_GUARDS                                                                                                 \
+	"; a policy that is not restored is needed too, or its keys would fall to the enclosing binding: give yours "  \
+	"a "                                                                                                           \
+	"write_from without clients, or leave the enclosing binding's policy out with --policy"
+
 struct missing {
 	struct change change;
 	uint32_t lost_exact; /* Exact bindings that this cluster cannot express. */
+	uint32_t guards;     /* Bindings in the change of which no key is restored. */
 };
 
 static struct bytes prefix_of(const struct map_binding *binding)
@@ -38,51 +47,14 @@ static struct restore_part *part_of(const struct restore_plan *plan, uint64_t po
 	return NULL;
 }
 
-/* The active binding with the longest prefix of these bytes. */
-static const struct map_binding *enclosing(const struct cluster_map *map, struct bytes bytes)
+static struct binding_question question_of(const struct restore_plan *plan)
 {
-	const struct map_binding *binding = map_binding_enclosing(map, bytes);
+	struct binding_question question = { plan->rules, plan->session.map, plan->request.selection.scope,
+		owned(&plan->name), .restored = { false } };
 
-	while (binding != NULL && !map_binding_in_force(map, binding)) {
-		binding = binding->prefix_size > 0
-				  ? map_binding_enclosing(map, bytes_of(bytes.data, binding->prefix_size - 1U))
-				  : NULL;
-	}
-	return binding;
-}
-
-static bool is_restored(const struct restore_plan *plan, const struct map_binding *binding)
-{
-	const struct bytes name = owned(&plan->name);
-	bool used = part_of(plan, binding->directory) != NULL;
-	unsigned count;
-	const uint64_t *homes = binding_homes(binding, &count);
-
-	for (unsigned i = 0; i < count; i++) {
-		used = used || part_of(plan, homes[i]) != NULL;
-	}
-	if (!used || !map_binding_in_force(plan->rules, binding))
-		return false;
-	if (binding->exact) {
-		const struct prefix_probe probe = prefix_probe_of(name, plan->rules->hash_secret);
-
-		return plan->request.selection.scope != RESTORE_SUBJECT &&
-		       prefix_filter_matches(&binding->filter, &probe);
-	}
-	return bytes_starts_with(prefix_of(binding), name) || binding == enclosing(plan->rules, name);
-}
-
-static bool is_missing(const struct restore_plan *plan, const struct map_binding *binding)
-{
-	const struct cluster_map *map = plan->session.map;
-	const bool own = memcmp(map->cluster, plan->rules->cluster, sizeof(map->cluster)) == 0;
-
-	if (!is_restored(plan, binding))
-		return false;
-	if (binding->exact)
-		return !own;
-	return own ? enclosing(map, prefix_of(binding)) == NULL
-		   : map_binding_by_prefix(map, prefix_of(binding)) == NULL;
+	for (uint32_t i = 0; i < plan->rules->policy_count; i++)
+		question.restored[i] = part_of(plan, plan->rules->policies[i].id) != NULL;
+	return question;
 }
 
 /* Returns the policy's name. */
@@ -168,9 +140,14 @@ static struct missing *find_missing(const struct restore_plan *plan, const struc
 			part_of(plan, rules->policies[i].id) != NULL)
 			need_policy(plan, change, rules->policies[i].id);
 	}
+	const struct binding_question question = question_of(plan);
+
 	for (uint32_t i = 0; i < rules->binding_count; i++) {
-		if (is_missing(plan, &rules->bindings[i]))
+		const enum binding_fate fate = binding_fate_of(&question, &rules->bindings[i]);
+
+		if (fate == BINDING_FOR_KEYS || fate == BINDING_AS_GUARD)
 			need_binding(plan, &rules->bindings[i], checks, missing);
+		missing->guards += fate == BINDING_AS_GUARD;
 	}
 	return missing;
 }
@@ -218,7 +195,7 @@ static int try_missing(struct restore_plan *plan)
 		else if (status != DOM_OK && (code = adopt_secret(plan)) == EXIT_OK)
 			code = fail(invocation, "DOM-B023",
 				"the backup's rules do not fit this cluster; nothing was restored",
-				"add nodes, or apply your own policy of that name and run the restore again", "%s",
+				missing->guards > 0 ? CURE_OF_RULES CURE_OF_GUARDS : CURE_OF_RULES, "%s",
 				dom_call_message(call));
 		else if (status == DOM_OK && invocation->dry_run)
 			fprintf(stderr, "would create %u policies and %u bindings\n", change->policy_count,
@@ -266,7 +243,11 @@ static const struct policy *destination(const struct restore_plan *plan, const s
 	const struct cluster_map *map = plan->session.map;
 	const struct policy *namesake = map_policy_by_name(map, name);
 
-	if (now == NULL || (is_missing(plan, then) && now->prefix_size < then->prefix_size))
+	if (now == NULL)
+		return namesake;
+	const struct binding_question question = question_of(plan);
+
+	if (now->prefix_size < then->prefix_size && binding_fate_of(&question, then) == BINDING_FOR_KEYS)
 		return namesake;
 	if (now->subject == SUBJECT_NONE)
 		return map_policy_find(map, now->policy);
@@ -277,7 +258,8 @@ static const struct policy *destination(const struct restore_plan *plan, const s
 /* Checks the keys that have this prefix and no longer one of either map. The jobs check each key again. */
 static int check_prefix(const struct restore_plan *plan, struct bytes prefix)
 {
-	const struct map_binding *then = enclosing(plan->rules, prefix), *now = enclosing(plan->session.map, prefix);
+	const struct map_binding *then = binding_active_for(plan->rules, prefix),
+				 *now = binding_active_for(plan->session.map, prefix);
 	unsigned count = 0;
 	const uint64_t *homes = then != NULL ? binding_homes(then, &count) : NULL;
 	int code = EXIT_OK;
@@ -327,10 +309,32 @@ static int rank_nodes(const struct restore_plan *plan, struct restore_part *part
 		"no node satisfies both the backup's and today's store_in of policy %s", part->source.policy);
 }
 
+static void warn_of_own_bindings(const struct restore_plan *plan)
+{
+	const struct binding_question question = question_of(plan);
+	char omitted[4 * BINDING_PREFIX_MAX + 1], wider[sizeof(omitted)];
+
+	for (uint32_t i = 0; i < plan->rules->binding_count; i++) {
+		const struct map_binding *binding = &plan->rules->bindings[i];
+
+		if (binding_fate_of(&question, binding) != BINDING_LEFT_TO_CLUSTER)
+			continue;
+		text_escape(omitted, sizeof(omitted), prefix_of(binding));
+		text_escape(wider, sizeof(wider), prefix_of(binding_active_for(plan->session.map, prefix_of(binding))));
+		fprintf(stderr,
+			"warning: the backup's binding \"%s\" is not restored, so new keys under it follow this "
+			"cluster's "
+			"binding \"%s\"\n",
+			omitted, wider);
+	}
+}
+
 int restore_check_rules(struct restore_plan *plan)
 {
 	int code = try_missing(plan);
 
+	if (code == EXIT_OK)
+		warn_of_own_bindings(plan);
 	if (code == EXIT_OK)
 		code = check_prefix(plan, owned(&plan->name));
 	if (code == EXIT_OK)
@@ -385,7 +389,7 @@ static void warn_of_hashes(const struct restore_plan *plan, const struct missing
 			stderr);
 	if (missing->lost_exact > 0)
 		fprintf(stderr,
-			"warning: %u exact bindings whose keys are not in the backup are not restored, because this "
+			"warning: %u exact bindings whose keys are not restored are left out, because this "
 			"cluster had policies before its first restore\n",
 			missing->lost_exact);
 }

@@ -163,16 +163,22 @@ static void dump(const json_t *json, size_t flags)
 	fputc('\n', stdout);
 }
 
+void output_json_with(const char *kind, const char *cluster, json_t *items, const char *field, json_t *value)
+{
+	json_t *envelope = json_envelope(kind, cluster, items);
+
+	if (value != NULL)
+		json_object_set(envelope, field, value);
+	dump(envelope, on_terminal(stdout) ? JSON_INDENT(2) : JSON_COMPACT);
+	json_decref(envelope);
+}
+
 bool output_machine(const struct invocation *invocation, const char *kind, const char *cluster, json_t *items,
 	const char *name_field)
 {
-	json_t *envelope;
-
 	assert(json_is_array(items));
 	if (invocation->output == OUTPUT_JSON) {
-		envelope = json_envelope(kind, cluster, json_incref(items));
-		dump(envelope, on_terminal(stdout) ? JSON_INDENT(2) : JSON_COMPACT);
-		json_decref(envelope);
+		output_json_with(kind, cluster, json_incref(items), NULL, NULL);
 		return true;
 	}
 	if (invocation->output == OUTPUT_JSONL) {

@@ -29,6 +29,8 @@ int output_items(const struct invocation *invocation, const char *kind, const ch
  */
 bool output_machine(const struct invocation *invocation, const char *kind, const char *cluster, json_t *items,
 	const char *name_field);
+/* The form of `-o json`, with one more field in the envelope. Takes over `items`, and borrows `value`. */
+void output_json_with(const char *kind, const char *cluster, json_t *items, const char *field, json_t *value);
 /* To any stream, for the demo. Borrows items. */
 void output_table(FILE *out, const json_t *items, const struct column *columns, bool wide);
 
