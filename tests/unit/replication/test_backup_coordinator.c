@@ -298,6 +298,26 @@ static void test_reports_of_former_streams_do_not_fill_the_table(void **state)
 	}
 }
 
+static void test_a_target_that_hangs_gives_way_to_another_schedule(void **state)
+{
+	(void)state;
+	struct backup_change us = naming(BACKUP_SET_SCHEDULE, "us"), eu = naming(BACKUP_SET_SCHEDULE, "eu");
+
+	us.target.schedule.every_s = 1;
+	eu.target.schedule.every_s = 2 * BACKUP_YIELD_S;
+	assert_int_equal(submit(map, us).status, STATUS_OK);
+	assert_int_equal(submit(map, eu).status, STATUS_OK);
+	assert_int_equal(step(), BACKUP_START_SCHEDULED);
+	assert_int_equal(map->backup.run.target, target_id(map, "us"));
+	assert_int_equal(step(), 0);
+	now_us += (eu.target.schedule.every_s - 1) * SECOND;
+	assert_int_equal(step(), 0);
+	now_us += SECOND;
+	assert_int_equal(step(), BACKUP_FAIL);
+	assert_int_equal(step(), BACKUP_START_SCHEDULED);
+	assert_int_equal(map->backup.run.target, target_id(map, "eu"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -316,6 +336,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_schedules, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_reports_of_former_streams_do_not_fill_the_table, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_target_that_hangs_gives_way_to_another_schedule, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

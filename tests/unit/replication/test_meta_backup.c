@@ -9,6 +9,7 @@
 
 #include "policy/backup_summary.h"
 #include "replication/meta/meta_backup.h"
+#include "policy/backup_need.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 static bool complies(const struct cluster_map *map, const char *store_in, const char *never_in, const char *text)
@@ -362,7 +363,7 @@ static void test_a_target_may_hold_a_tightened_policy(void **state)
 	free(map);
 }
 
-static void test_a_home_brings_its_directory(void **state)
+static void test_a_home_depends_on_no_target_for_its_directory(void **state)
 {
 	(void)state;
 	struct cluster_map *map = targeted();
@@ -374,8 +375,14 @@ static void test_a_home_brings_its_directory(void **state)
 	binding.among = bytes_text("eu");
 	assert_int_equal(apply_rules(map, NULL, 0, &binding, 1).status, STATUS_OK);
 	some.policies = bytes_of(&id, sizeof(id));
+	map->feature_level = FEATURE_BACKUP;
 	assert_int_equal(submit(map, some).status, STATUS_OK);
 	assert_int_equal(stream_of(map, "default", "us")->role, BACKUP_ROLE_FULL);
+	complete(map);
+	map->feature_level = FEATURE_OPTIONAL_DIRECTORY;
+	assert_int_equal(submit(map, some).status, STATUS_OK);
+	assert_int_equal(stream_of(map, "default", "eu")->role, BACKUP_ROLE_FULL);
+	assert_int_equal(backup_targets_to_commit(&map->backup), 2);
 	free(map);
 }
 
@@ -401,6 +408,31 @@ static void test_a_policy_has_a_limited_number_of_streams(void **state)
 	free(reopened(map));
 }
 
+static void test_a_directory_without_a_target_fails_no_backup(void **state)
+{
+	(void)state;
+	struct cluster_map *map = cluster();
+	struct policy policies[] = { policy_of("eu", "eu", 1, SPREAD_NODE),
+		policy_of("homes", "eu/ie", 1, SPREAD_NODE) };
+	struct change_binding binding = binding_of("users/", "homes");
+	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "de");
+
+	binding.subject = SUBJECT_BY_SEGMENT;
+	binding.among = bytes_text("eu");
+	schedule.target.schedule.every_s = 60;
+	assert_int_equal(apply_rules(map, policies, 2, &binding, 1).status, STATUS_OK);
+	assert_int_equal(submit(map, adding("de", "eu/de")).status, STATUS_OK);
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	const struct backup_change due = { .action = BACKUP_START_SCHEDULED, .target.id = target_id(map, "de") };
+
+	assert_int_equal(submit(map, due).status, STATUS_OK);
+	assert_int_equal(stream_of(map, "eu", "de")->role, BACKUP_ROLE_FULL);
+	complete(map);
+	create(map, "");
+	assert_int_equal(map->backup.stream_count, 1);
+	free(map);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -418,8 +450,9 @@ int main(void)
 		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),
 		cmocka_unit_test(test_a_target_may_hold_keys_under_an_earlier_policy),
 		cmocka_unit_test(test_a_target_may_hold_a_tightened_policy),
-		cmocka_unit_test(test_a_home_brings_its_directory),
+		cmocka_unit_test(test_a_home_depends_on_no_target_for_its_directory),
 		cmocka_unit_test(test_a_policy_has_a_limited_number_of_streams),
+		cmocka_unit_test(test_a_directory_without_a_target_fails_no_backup),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

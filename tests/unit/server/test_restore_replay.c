@@ -36,6 +36,7 @@ static struct fixture {
 	struct cluster_map *rules;
 	struct backup_error error;
 	char dir[64];
+	uint64_t uneven_end, started_us;
 	uint8_t writer_cluster; /* The first byte of the ID that exclusions name; 0: they name none. */
 } f;
 
@@ -162,6 +163,8 @@ static struct backup_replay_options options_at(uint64_t version)
 		.rules = f.rules,
 		.formats = &restore_formats,
 		.obeys = obeys_first_cluster,
+		.uneven_end = f.uneven_end,
+		.started_us = f.started_us,
 		.scratch = f.dir };
 }
 
@@ -527,6 +530,20 @@ static void test_damage_is_found_by_verify(void **state)
 	assert_string_equal(state_at(300), "a=1 ");
 }
 
+static void test_versions_that_are_ahead_lose_no_row(void **state)
+{
+	(void)state;
+	add(0, bytes_text("a"), bytes_text("ttl"), 1000);
+	end_piece(0, UINT64_MAX, START);
+	put(END + 5, "b", "ahead");
+	end_segment(END + 1, END + 5);
+	assert_string_equal(state_at(END), "");
+	f.started_us = 999;
+	assert_string_equal(state_at(END), "a=ttl ");
+	f.uneven_end = END + 5;
+	assert_string_equal(state_at(END), "a=ttl b=ahead ");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -542,6 +559,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_scratch_files_reveal_nothing, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_only_the_chosen_history_counts, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_damage_is_found_by_verify, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_versions_that_are_ahead_lose_no_row, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

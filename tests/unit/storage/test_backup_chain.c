@@ -7,10 +7,11 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
-#include "storage/backup/archive.h"
+#include "storage/backup/clock_marks.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/object.h"
 #include "storage/backup/prune.h"
+#include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/store_memory.h"
 #include "storage/backup/verify.h"
@@ -33,6 +34,7 @@ static struct backup_stream_id stream;
 static struct backup_error error;
 static struct backup_verification verified;
 static struct backup_pruned pruned;
+static uint64_t store_lag_us; /* How far memory.now_us is behind the nodes' clocks. */
 static uint64_t live_stream;
 static uint64_t epoch; /* Of the latest rules. */
 
@@ -43,7 +45,7 @@ static int set_up(void **state)
 	store = backup_memory_open(&memory);
 	stream = (struct backup_stream_id){ { 0xaa }, "eu", 5 };
 	live_stream = stream.number;
-	epoch = 0;
+	epoch = store_lag_us = 0;
 	return 0;
 }
 
@@ -108,7 +110,13 @@ static struct backup_name rules(unsigned at)
 
 static enum status commit(uint64_t id, uint64_t parent, unsigned cut)
 {
-	struct backup_manifest manifest = { .id = id, .cut = VERSION(cut), .epoch = epoch, .policy_count = 1 };
+	const uint64_t now_us = memory.now_us != 0 ? memory.now_us + store_lag_us : US(cut);
+	struct backup_manifest manifest = { .id = id,
+		.cut = VERSION(cut),
+		.started_us = now_us,
+		.ended_us = now_us,
+		.epoch = epoch,
+		.policy_count = 1 };
 
 	memcpy(manifest.cluster, stream.cluster, sizeof(manifest.cluster));
 	manifest.policies = calloc(1, sizeof(*manifest.policies));
@@ -557,6 +565,112 @@ static void test_full_target_gets_no_manifest(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+/* The doubtful periods in whole seconds, and whether the last window is uneven. */
+static const char *doubts_at(unsigned now)
+{
+	static char out[128];
+	struct backup_listing listing;
+	struct backup_windows windows;
+	struct text text;
+
+	text_init(&text, out, sizeof(out));
+	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
+	assert_int_equal(backup_windows_find(store, &catalog, &listing, US(now), &windows, &error), STATUS_OK);
+	for (size_t i = 0; i < windows.doubt_count; i++) {
+		text_add_u64(&text, windows.doubts[i].period.from_us / US(1));
+		text_add(&text, "-");
+		text_add_u64(&text, windows.doubts[i].period.through_us / US(1));
+		text_add(&text, " ");
+	}
+	text_add(&text, windows.at[windows.count - 1].uneven ? "uneven" : "");
+	backup_windows_clear(&windows);
+	backup_listing_clear(&listing);
+	return out;
+}
+
+static void test_an_archive_without_marks_shows_a_wrong_clock(void **state)
+{
+	(void)state;
+	store_lag_us = US(7);
+	memory.now_us = US(100 - 7);
+	back_up(100, 0);
+	memory.now_us = US(150 - 7);
+	segment(ALL, 100, 150);
+	assert_string_equal(doubts_at(9000), "");
+	memory.now_us = US(300 - 7);
+	segment(ALL, 150, 3900);
+	assert_string_equal(doubts_at(9000), "150-3901 ");
+	memory.now_us = US(8000);
+	segment(ALL, 150, 3900); /* The target is copied. */
+	assert_string_equal(doubts_at(400), "150-3901 ");
+	assert_string_equal(doubts_at(9000), "");
+}
+
+static void test_a_clock_mark_outlasts_a_copy_and_a_prune(void **state)
+{
+	struct clock_pair last = { 0 };
+	const struct backup_prune request = { .cluster = { 0xaa }, .id_next = 1000, .now_us = US(9000) };
+
+	(void)state;
+	assert_int_equal(clock_doubt_of_step(&last, (struct clock_pair){ US(1), US(289) }).through_us, 0);
+	assert_int_equal(clock_doubt_of_step(&last, (struct clock_pair){ US(2), US(290) }).through_us, 0);
+	const struct clock_doubt steps[] = { clock_doubt_of_step(&last, (struct clock_pair){ US(3), US(3891) }),
+		clock_doubt_of_step(&last, (struct clock_pair){ US(13), US(301) }) };
+
+	back_up(100, 0);
+	segment(ALL, 100, 3900);
+	for (size_t i = 0; i < 2; i++)
+		assert_int_equal(backup_clock_mark_put(store, &catalog, &salt, &stream, steps[i], &error), STATUS_OK);
+	assert_int_equal(backup_prune(store, &catalog, &request, &pruned, &error), STATUS_OK);
+	assert_string_equal(doubts_at(400), "290-3902 ");
+	assert_string_equal(doubts_at(9000), "290-3902 ");
+}
+
+/* The version that every shard has, if a job accepts `end` as an uneven one; else 0. */
+static uint64_t settled_below(unsigned end)
+{
+	struct backup_manifest manifest;
+
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, 100, &manifest, &error), STATUS_OK);
+	struct backup_replay_options options = { store, &catalog, &key, manifest.policies, .version = VERSION(end) };
+
+	assert_int_equal(backup_allow_uneven_end(&options, manifest.cut, &error), STATUS_OK);
+	backup_manifest_clear(&manifest);
+	return options.uneven_end == VERSION(end) ? options.version : 0;
+}
+
+static void test_only_an_unbroken_archive_of_a_wrong_clock_is_uneven(void **state)
+{
+	(void)state;
+	back_up(100, 0);
+	segment(LOWER, 100, 200);
+	segment(UPPER, 100, 3900);
+	assert_string_equal(doubts_at(9000), "");
+	assert_string_equal(doubts_at(400), "100-3901 uneven");
+	assert_int_equal(settled_below(3900), VERSION(200));
+	assert_int_equal(settled_below(3800), 0);
+	segment(UPPER, 3901, 3902);
+	assert_string_equal(doubts_at(400), "100-3903 ");
+	assert_int_equal(settled_below(3902), 0);
+}
+
+static void test_retention_goes_by_the_clock(void **state)
+{
+	const struct backup_prune request = {
+		.cluster = { 0xaa }, .id_next = 9000, .now_us = US(900), .keep_us = US(100)
+	};
+
+	(void)state;
+	memory.now_us = US(100);
+	back_up(4000, 0);
+	memory.now_us = US(200);
+	back_up(4010, 0);
+	assert_int_equal(backup_prune(store, &catalog, &request, &pruned, &error), STATUS_OK);
+	assert_int_equal(pruned.deleted_count, 1);
+	assert_false(exists(backup_name_manifest(stream.cluster, 4000)));
+	free(pruned.deleted);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -578,6 +692,11 @@ int main(void)
 		TEST(test_other_clusters_go_only_by_id),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),
 		TEST(test_full_target_gets_no_manifest),
+		cmocka_unit_test_setup_teardown(test_an_archive_without_marks_shows_a_wrong_clock, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_clock_mark_outlasts_a_copy_and_a_prune, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_only_an_unbroken_archive_of_a_wrong_clock_is_uneven, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_retention_goes_by_the_clock, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
