@@ -14,7 +14,5 @@ int backup_submit_and_report(
 int backup_find_target(const struct session *session, const char *name, struct backup_target *target);
 /* Leaves *rate alone unless --rate is given. */
 int backup_rate_flag(const struct invocation *invocation, uint64_t *rate);
-/* After a change of targets, schedules or policies that made map `epoch`: warns of what cannot be backed up. */
-void backup_warn_of_setup(struct session *session, uint64_t epoch);
 
 #endif
