@@ -1,5 +1,5 @@
 /* dom_erase(): deletes a key, or the keys with a prefix a page at a time, and then purges the policies that they were
- * in (purge.h). Runs on the loop. */
+ * in (purge.h). It starts over if a node still finds a key. Runs on the loop. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +25,8 @@ struct erase {
 	unsigned flags;
 	enum erase_phase phase;
 	uint64_t deleted;
+	uint64_t home;	 /* Of the keys' subject; 0 if there is none. */
+	unsigned purges; /* That have found a key. */
 };
 
 static dom_bytes public_key(const struct dom_call *call)
@@ -97,6 +99,8 @@ static void start_purge(struct dom_call *call, struct erase *erase)
 		.kind = (erase->flags & DOM_ERASE_PREFIX) != 0 ? ERASE_PREFIX : ERASE_KEY,
 		.name = call->key,
 		.shard_key = spans_shards(call, erase) ? bytes_of(NULL, 0) : call->key,
+		.home = erase->home,
+		.written_for = call->written_for,
 		.deleted = erase->deleted,
 		.no_wait = (erase->flags & DOM_ERASE_NO_WAIT) != 0,
 		.timeout_ms = composite_left_ms(call) };
@@ -123,10 +127,23 @@ static void await_move(struct dom_call *call, struct erase *erase)
 		erase->phase = ERASE_AWAITING_MOVE;
 }
 
+static enum status may_write(const struct dom_call *call, uint64_t policy, char why[ROUTER_WHY_MAX])
+{
+	const enum status status = router_may_access(call->client->router, policy, true, why);
+
+	return status == STATUS_OK && call->written_for != NULL
+		       ? router_may_write_for(call->client->router, policy, call->written_for, why)
+		       : status;
+}
+
 static void move_ended(struct dom_call *call, struct erase *erase)
 {
 	const dom_call *wait = erase->composite.children[SLOT_MAIN];
+	const struct policy *home = map_policy_by_name(router_map(call->client->router), dom_call_home(wait, 0));
 
+	/* Only a home that the deletes may have gone to gets the name. */
+	erase->home =
+		home != NULL && may_write(call, home->id, (char[ROUTER_WHY_MAX]){ 0 }) == STATUS_OK ? home->id : 0;
 	if (wait->status == DOM_TIMED_OUT)
 		fail(call, erase, DOM_TIMED_OUT,
 			"cannot confirm that the subject has stopped moving; repeat the erasure later");
@@ -188,17 +205,14 @@ static bool start_delete(struct dom_call *call, struct erase *erase, uint32_t sl
  * ended. */
 static bool may_delete_prefix(struct dom_call *call, const struct erase *erase)
 {
-	const struct router *router = call->client->router;
 	struct erase_target target;
 
 	if (!find_policies(call, erase, &target))
 		return false;
 	for (uint32_t i = 0; i < target.policy_count; i++) {
 		char why[ROUTER_WHY_MAX];
-		enum status status = router_may_access(router, target.policies[i], true, why);
+		const enum status status = may_write(call, target.policies[i], why);
 
-		if (status == STATUS_OK && call->written_for != NULL)
-			status = router_may_write_for(router, target.policies[i], call->written_for, why);
 		if (status != STATUS_OK) {
 			fail(call, erase, (enum dom_status)status, why);
 			return false;
@@ -310,6 +324,11 @@ static void step(struct dom_call *call)
 
 	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !children_ended(erase))
 		return;
+	if (erase->phase == ERASE_PURGING && client_purge_found_in(erase->composite.children[SLOT_MAIN]) != NULL &&
+		++erase->purges < ERASE_ROUNDS_MAX) {
+		composite_drop(call, SLOT_MAIN);
+		erase->phase = ERASE_STARTING;
+	}
 	if (erase->phase == ERASE_PURGING)
 		purged(call, erase);
 	else if (erase->phase == ERASE_AWAITING_MOVE)

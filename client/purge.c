@@ -11,6 +11,7 @@
 #include "client/composite.h"
 #include "client/receipt.h"
 #include "policy/erase_scope.h"
+#include "policy/subject.h"
 #include "wire/tls.h"
 
 enum {
@@ -32,6 +33,12 @@ struct purge_node {
 struct purge {
 	struct composite composite;
 	struct erase_target target;
+	struct erase_query query; /* Without `known`, which depends on the node. */
+	struct place written_for; /* Empty unless a gateway acts for a client. */
+	uint64_t subject_home;	  /* See purge_options.home. For a subject, where it was erased. */
+	uint64_t erased_in;	  /* As some node has answered. */
+	uint32_t finder;	  /* The position of a node that found the name, if `found_in` is not empty. */
+	char found_in[POLICY_NAME_MAX];
 	bool no_wait;
 	bool rechecking;	/* Every node has confirmed, and is being asked once more. */
 	uint64_t began_ns;	/* When the current request was planned. */
@@ -62,6 +69,32 @@ static void set_unconfirmed(struct purge *purge, uint32_t at, const char *reason
 }
 
 /* --- planning --- */
+
+/* The policy whose nodes get the name of a key or prefix, or have the tombstone of a subject. */
+static uint64_t home_of(const struct cluster_map *map, const struct purge *purge)
+{
+	const struct map_binding *binding = map_binding_of(map, purge->target.name);
+
+	return binding == NULL ? 0 : binding->subject == SUBJECT_NONE ? binding->policy : purge->subject_home;
+}
+
+static struct erase_query new_query(const struct router *router, const struct purge *purge)
+{
+	const struct cluster_map *map = router_map(router);
+	struct erase_query query = { .evidence = map_feature(map, FEATURE_ERASE_EVIDENCE),
+		.home = home_of(map, purge) };
+	struct subject subject;
+	char why[ROUTER_WHY_MAX];
+
+	if (subject_of_key(map, purge->target.name, &subject) == SUBJECT_KEY_USER)
+		query.subject = subject.hash;
+	for (uint32_t i = 0; purge->written_for.text[0] != '\0' && i < purge->newer.policy_count; i++)
+		if (map_policy_find(map, purge->newer.policies[i].id) != NULL &&
+			router_may_write_for(router, purge->newer.policies[i].id, &purge->written_for, why) !=
+				STATUS_OK)
+			query.waived |= (uint64_t)1 << i;
+	return query;
+}
 
 static enum status restart(struct dom_call *call, struct purge *purge)
 {
@@ -104,8 +137,12 @@ static bool plan(struct dom_call *call, struct purge *purge)
 		call_end(call, STATUS_INVALID, "the keys have been in more than 64 policies; erase a longer prefix");
 		return false;
 	}
-	if (purge->request != NULL && erase_plan_covers(&purge->receipt.request, &purge->newer))
+	const struct erase_query query = new_query(call->client->router, purge);
+
+	if (purge->request != NULL && erase_plan_covers(&purge->receipt.request, &purge->newer) &&
+		query.home == purge->query.home && hash128_equal(query.subject, purge->query.subject))
 		return true;
+	purge->query = query;
 	const enum status status = restart(call, purge);
 	if (status != STATUS_OK)
 		call_end(
@@ -115,7 +152,7 @@ static bool plan(struct dom_call *call, struct purge *purge)
 
 /* --- polling --- */
 
-static bool take_answer(struct purge *purge, uint32_t at, dom_bytes value)
+static bool take_answer(const struct cluster_map *map, struct purge *purge, uint32_t at, dom_bytes value)
 {
 	struct buffer *copy = buffer_copy(bytes_of(value.data, value.size));
 	struct purge_node *node = &purge->nodes[at];
@@ -132,10 +169,17 @@ static bool take_answer(struct purge *purge, uint32_t at, dom_bytes value)
 	purge->receipt.outcomes[at] = answer.outcome;
 	if (answer.map_epoch > purge->heard_epoch)
 		purge->heard_epoch = answer.map_epoch;
+	if (answer.erased_in != 0)
+		purge->erased_in = answer.erased_in;
+	const struct policy *found_in = map_policy_find(map, answer.found_in);
+	if (found_in != NULL && !purge->no_wait) {
+		snprintf(purge->found_in, sizeof(purge->found_in), "%s", found_in->name);
+		purge->finder = at;
+	}
 	return true;
 }
 
-static void take_poll(struct purge *purge, uint32_t at, const dom_call *poll)
+static void take_poll(const struct cluster_map *map, struct purge *purge, uint32_t at, const dom_call *poll)
 {
 	struct purge_node *node = &purge->nodes[at];
 	const uint64_t now_ns = client_now();
@@ -145,7 +189,7 @@ static void take_poll(struct purge *purge, uint32_t at, const dom_call *poll)
 		set_unconfirmed(purge, at, poll->message);
 	else if (poll->status != DOM_OK)
 		set_unconfirmed(purge, at, "it is unreachable");
-	else if (!take_answer(purge, at, dom_call_value(poll, 0)))
+	else if (!take_answer(map, purge, at, dom_call_value(poll, 0)))
 		set_unconfirmed(purge, at, "its reply is malformed");
 	if (purge->receipt.outcomes[at].confirmed || (purge->no_wait && node->start.ns != 0 && !node->awaits_targets)) {
 		node->due_ns = UINT64_MAX;
@@ -170,34 +214,38 @@ static bool take_polls(struct dom_call *call, struct purge *purge)
 			call_end(call, (enum status)poll->status, message);
 			return false;
 		}
-		take_poll(purge, i, poll);
+		take_poll(router_map(call->client->router), purge, i, poll);
 		composite_drop(call, i);
 	}
 	return true;
 }
 
-/* The key or prefix, if the node needs it for access control and may have it. */
-static struct bytes name_for(const struct router *router, const struct erase_target *target, uint64_t node)
+/* Only the nodes of a subject's home may learn its keys, and none needs its name. */
+static struct bytes known_to(const struct router *router, const struct purge *purge, uint64_t node)
 {
-	const bool wanted = router_map(router)->access.settings.enabled &&
-			    (target->kind == ERASE_KEY || target->kind == ERASE_PREFIX);
+	const struct bytes name = purge->target.name, sendable = router_sendable(router, name, node);
+	const bool of_keys = erase_is_of_keys(purge->target.kind);
 
-	return wanted && router_sendable(router, target->name, node).size == target->name.size ? target->name
-											       : bytes_of(NULL, 0);
+	if (!purge->query.evidence)
+		return of_keys && router_map(router)->access.settings.enabled && sendable.size == name.size
+			       ? name
+			       : bytes_of(NULL, 0);
+	return of_keys && router_may_send(router, purge->query.home, node) ? name : sendable;
 }
 
 static dom_call *new_poll(struct dom_call *call, const struct purge *purge, uint32_t at)
 {
-	const struct bytes name = name_for(call->client->router, &purge->target, purge->receipt.request.nodes[at].id);
+	struct erase_query query = purge->query;
 	struct packer packer;
 
+	query.known = known_to(call->client->router, purge, purge->receipt.request.nodes[at].id);
 	pack_init(&packer, NULL, 0);
-	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, name, &packer);
+	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, &query, &packer);
 	struct buffer *body = buffer_new(packer.size);
 	if (body == NULL)
 		return NULL;
 	pack_init(&packer, body->data, body->size);
-	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, name, &packer);
+	erase_poll_encode(purge->receipt.encoded_request, purge->nodes[at].start, &query, &packer);
 	dom_call *poll = client_admin(
 		call->client, purge->receipt.request.nodes[at].id, ERASE_VERB, buffer_bytes(body), POLL_TIMEOUT_MS);
 	buffer_unref(body);
@@ -284,6 +332,27 @@ static void finish(struct dom_call *call, const struct purge *purge)
 	end_with_receipt(call, purge, STATUS_UNKNOWN_OUTCOME, message);
 }
 
+static void end_found(struct dom_call *call, const struct purge *purge)
+{
+	const struct bytes place = purge->receipt.request.nodes[purge->finder].place;
+	char message[MESSAGE_SIZE];
+
+	snprintf(message, sizeof(message),
+		"%.*s still has the name in policy %s; stop whatever writes it, or run `domctl cluster check`",
+		(int)place.size, (const char *)place.data, purge->found_in);
+	end_with_receipt(call, purge, STATUS_UNKNOWN_OUTCOME, message);
+}
+
+/* This client's own exclusion of a subject covers only the homes that it may write. If that is not enough, the home
+ * that erased the subject can vouch for one that covers all. */
+static bool needs_voucher(const struct purge *purge)
+{
+	struct erase_backups target;
+
+	return purge->target.kind == ERASE_SUBJECT && purge->subject_home == 0 && purge->erased_in != 0 &&
+	       receipt_unexcluded(&purge->receipt, &target);
+}
+
 static bool all_answered(const struct purge *purge)
 {
 	for (uint32_t i = 0; i < purge->receipt.request.node_count; i++)
@@ -296,8 +365,17 @@ static void step(struct dom_call *call)
 {
 	struct purge *purge = (struct purge *)call->composite;
 
-	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !take_polls(call, purge) ||
-		!plan(call, purge))
+	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !take_polls(call, purge))
+		return;
+	if (purge->found_in[0] != '\0') {
+		end_found(call, purge);
+		return;
+	}
+	if (needs_voucher(purge)) {
+		purge->subject_home = purge->erased_in;
+		purge->planned_epoch = 0;
+	}
+	if (!plan(call, purge))
 		return;
 	if (purge->heard_epoch > purge->planned_epoch) { /* That map may show a move that the plan lacks. */
 		composite_wake_at(call, client_now() + (uint64_t)PAUSE_MIN_MS * MS_NS);
@@ -335,6 +413,9 @@ static void take_options(struct dom_call *call, struct purge *purge, const struc
 	purge->target.shard_key = call->value;
 	purge->receipt.deleted = options->deleted;
 	purge->no_wait = options->no_wait;
+	purge->subject_home = options->home;
+	if (options->written_for != NULL)
+		purge->written_for = *options->written_for;
 	if (options->no_wait && call->timeout_ns > (uint64_t)START_TIMEOUT_MS * MS_NS)
 		call->timeout_ns = (uint64_t)START_TIMEOUT_MS * MS_NS;
 }
@@ -354,4 +435,11 @@ dom_call *client_purge(dom_client *client, const struct purge_options *options)
 	purge->composite.release = release;
 	take_options(call, purge, options);
 	return composite_submit(call, &purge->composite);
+}
+
+const char *client_purge_found_in(const dom_call *call)
+{
+	const struct purge *purge = (const struct purge *)call->composite;
+
+	return purge != NULL && purge->found_in[0] != '\0' ? purge->found_in : NULL;
 }

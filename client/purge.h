@@ -16,14 +16,22 @@ struct purge_options {
 	enum erase_kind kind;
 	struct bytes name;
 	struct bytes shard_key; /* If not empty, purge only the shard that this key hashes to in each policy. */
-	uint64_t deleted;	/* How many keys the caller deleted, for the receipt. */
-	bool no_wait;		/* End with DOM_OK once every node has started. */
-	uint32_t timeout_ms;	/* 0: the client's default. */
+	uint64_t home;		/* For a key or prefix of a subject: its home, whose nodes may learn the name; or 0. */
+	const struct place *written_for; /* Whom a gateway acts for, or NULL. */
+	uint64_t deleted;		 /* How many keys the caller deleted, for the receipt. */
+	bool no_wait;			 /* End with DOM_OK once every node has started. */
+	uint32_t timeout_ms;		 /* 0: the client's default. */
 };
 
 /* Copies the options. Ends with DOM_OK if every node has confirmed, and with DOM_UNKNOWN_OUTCOME at the timeout if some
  * have not; dom_call_receipt() has the receipt in both cases. Below feature level 2 it ends with DOM_INVALID. */
 DOM_MUST dom_call *client_purge(dom_client *client, const struct purge_options *options);
+/* For a purge that has ended: the policy in which a node found that the name exists, or NULL. The receipt is then
+ * incomplete, and the caller should delete the name and purge again, up to ERASE_ROUNDS_MAX times in all. */
+const char *client_purge_found_in(const dom_call *purge);
+/* Like dom_subject_erase(), but begins with the subject's marker in that policy instead of the directory. */
+DOM_MUST dom_call *client_erase_subject_in(
+	dom_client *client, dom_bytes subject, const char *home, const dom_options *options);
 /* Like dom_subject_wait(), but until the job row with the subject's name is gone from every possible home, as a purge
  * requires. If `former` is not NULL, it waits only for the job in that policy. */
 DOM_MUST dom_call *client_wait_former_homes(

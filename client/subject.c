@@ -114,6 +114,11 @@ dom_call *client_wait_former_homes(
 	return task_call(client, SUBJECT_TASK_WAIT_FORMER, subject, former, options);
 }
 
+dom_call *client_erase_subject_in(dom_client *client, dom_bytes subject, const char *home, const dom_options *options)
+{
+	return task_call(client, SUBJECT_TASK_ERASE, subject, home, options);
+}
+
 const char *dom_subject_state_name(enum dom_subject_state state)
 {
 	static const char *const names[] = { [DOM_SUBJECT_NONE] = "none",

@@ -1,5 +1,5 @@
 /* dom_subject_receipt(): waits for a subject's job, checks where the subject ended up, and purges the policies that it
- * may have left (purge.h). Runs on the loop. */
+ * may have left (purge.h). If a node still finds an erased subject, it is erased there again. Runs on the loop. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,11 +9,12 @@
 #include "client/receipt.h"
 #include "policy/subject.h"
 
-enum { SLOT_WAIT, SLOT_PURGE };
+enum { SLOT_WAIT, SLOT_PURGE, SLOT_ERASE };
 
 struct subject_receipt {
 	struct composite composite;
 	bool waiting;
+	unsigned purges; /* That have found the subject. */
 	uint8_t name[KEY_SIZE_MAX];
 };
 
@@ -44,6 +45,7 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 		.kind = home == NULL ? ERASE_SUBJECT : ERASE_OLD_HOME,
 		.name = name,
 		.shard_key = name,
+		.written_for = call->written_for,
 		.deleted = RECEIPT_UNCOUNTED,
 		.timeout_ms = composite_left_ms(call) };
 	for (unsigned i = 0; i < subject.binding->among_count; i++) {
@@ -76,11 +78,38 @@ static void waited(struct dom_call *call, struct subject_receipt *receipt, const
 	}
 }
 
-static void purged(struct dom_call *call, const dom_call *purge)
+static void erase_again(struct dom_call *call, const char *home)
+{
+	dom_options options = DOM_OPTIONS;
+
+	options.timeout_ms = composite_left_ms(call);
+	options.actor = &call->actor;
+	options.written_for = call->written_for != NULL ? call->written_for->text : NULL;
+	if (composite_adopt(call, SLOT_ERASE,
+		    client_erase_subject_in(
+			    call->client, (dom_bytes){ call->key.data, call->key.size }, home, &options)))
+		composite_drop(call, SLOT_PURGE);
+}
+
+/* The nodes do not confirm before the job has ended, so the purge does the waiting. */
+static void erased_again(struct dom_call *call, struct subject_receipt *receipt, const dom_call *erase)
+{
+	if (erase->status != DOM_OK && erase->status != DOM_NOT_FOUND) {
+		call_end(call, (enum status)erase->status, erase->message);
+		return;
+	}
+	composite_drop(call, SLOT_ERASE);
+	start_purge(call, receipt);
+}
+
+static void purged(struct dom_call *call, struct subject_receipt *state, const dom_call *purge)
 {
 	const dom_bytes receipt = dom_call_receipt(purge);
+	const char *found_in = client_purge_found_in(purge);
 
-	if (receipt.size > 0 && !call_set_value(call, bytes_of(receipt.data, receipt.size), 0))
+	if (found_in != NULL && call->home[0] == '\0' && ++state->purges < ERASE_ROUNDS_MAX)
+		erase_again(call, found_in);
+	else if (receipt.size > 0 && !call_set_value(call, bytes_of(receipt.data, receipt.size), 0))
 		call_end(call, STATUS_NO_MEMORY, NULL);
 	else
 		call_end(call, (enum status)purge->status, purge->message);
@@ -90,6 +119,7 @@ static void step(struct dom_call *call)
 {
 	struct subject_receipt *receipt = (struct subject_receipt *)call->composite;
 	const dom_call *wait = receipt->composite.children[SLOT_WAIT], *purge = receipt->composite.children[SLOT_PURGE];
+	const dom_call *erase = receipt->composite.children[SLOT_ERASE];
 
 	if (!receipt->waiting) {
 		dom_options options = DOM_OPTIONS;
@@ -101,8 +131,11 @@ static void step(struct dom_call *call)
 			    client_wait_former_homes(
 				    call->client, (dom_bytes){ call->key.data, call->key.size }, NULL, &options)))
 			return;
+	} else if (erase != NULL) {
+		if (erase->done)
+			erased_again(call, receipt, erase);
 	} else if (purge != NULL && purge->done) {
-		purged(call, purge);
+		purged(call, receipt, purge);
 	} else if (purge == NULL && wait->done) {
 		waited(call, receipt, wait);
 	}

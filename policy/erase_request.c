@@ -114,24 +114,42 @@ enum status erase_request_decode(struct bytes bytes, struct erase_request *reque
 	return unpack_end(&unpacker) && erase_kind_name(request->kind) != NULL ? STATUS_OK : STATUS_INVALID;
 }
 
-void erase_poll_encode(struct bytes request, struct erase_start start, struct bytes name, struct packer *packer)
+/* The form with evidence begins with an empty request, which the earlier form never has. */
+void erase_poll_encode(
+	struct bytes request, struct erase_start start, const struct erase_query *query, struct packer *packer)
 {
+	if (query->evidence) {
+		pack_bytes(packer, bytes_of(NULL, 0));
+		pack_u64(packer, query->subject.low);
+		pack_u64(packer, query->subject.high);
+		pack_u64(packer, query->home);
+		pack_u64(packer, query->waived);
+	}
 	pack_bytes(packer, request);
 	pack_u64(packer, start.boot);
 	pack_u64(packer, start.ns);
-	pack_raw(packer, name.data, name.size);
+	pack_raw(packer, query->known.data, query->known.size);
 }
 
-enum status erase_poll_decode(struct bytes body, struct bytes *request, struct erase_start *start, struct bytes *name)
+enum status erase_poll_decode(
+	struct bytes body, struct bytes *request, struct erase_start *start, struct erase_query *query)
 {
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, body);
 	*request = unpack_bytes(&unpacker, REQUEST_SIZE_MAX);
+	*query = (struct erase_query){ .evidence = request->size == 0 };
+	if (query->evidence) {
+		query->subject.low = unpack_u64(&unpacker);
+		query->subject.high = unpack_u64(&unpacker);
+		query->home = unpack_u64(&unpacker);
+		query->waived = unpack_u64(&unpacker);
+		*request = unpack_bytes(&unpacker, REQUEST_SIZE_MAX);
+	}
 	start->boot = unpack_u64(&unpacker);
 	start->ns = unpack_u64(&unpacker);
-	*name = unpack_raw(&unpacker, unpacker.size - unpacker.at);
-	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
+	query->known = unpack_raw(&unpacker, unpacker.size - unpacker.at);
+	return unpack_end(&unpacker) && query->known.size <= PREFIX_SIZE_MAX ? STATUS_OK : STATUS_INVALID;
 }
 
 static void encode_claims(const struct erase_confirmation *confirmation, struct packer *packer)
@@ -201,6 +219,10 @@ void erase_answer_encode(const struct erase_answer *answer, struct packer *packe
 	pack_u64(packer, answer->start.ns);
 	pack_u8(packer, answer->awaits_targets);
 	erase_outcome_encode(&answer->outcome, packer);
+	if (answer->evidence) {
+		pack_u64(packer, answer->found_in);
+		pack_u64(packer, answer->erased_in);
+	}
 }
 
 enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer)
@@ -214,5 +236,8 @@ enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer)
 	const uint8_t awaits_targets = unpack_u8(&unpacker);
 	answer->awaits_targets = awaits_targets == 1;
 	erase_outcome_decode(&unpacker, &answer->outcome);
+	answer->evidence = unpacker.at < unpacker.size;
+	answer->found_in = answer->evidence ? unpack_u64(&unpacker) : 0;
+	answer->erased_in = answer->evidence ? unpack_u64(&unpacker) : 0;
 	return unpack_end(&unpacker) && awaits_targets <= 1 ? STATUS_OK : STATUS_INVALID;
 }

@@ -1,5 +1,5 @@
 /* The messages of erasure on demand: what a client asks of every node, and what a node answers and signs. Except
- * for a poll's `name` they hold only hashes of keys and prefixes, so they may go to any place. Pure; decoded values
+ * for a query's `known` they hold only hashes of keys and prefixes, so they may go to any place. Pure; decoded values
  * borrow from the encoded bytes. */
 #ifndef DOMICILE_POLICY_ERASE_REQUEST_H
 #define DOMICILE_POLICY_ERASE_REQUEST_H
@@ -22,6 +22,7 @@ enum {
 	ERASE_CERTIFICATE_MAX = 16 << 10,
 	ERASE_REASON_MAX = 200,
 	ERASE_STATEMENT_MAX = 128,
+	ERASE_ROUNDS_MAX = 3, /* How often a client deletes a name that the nodes keep finding. */
 };
 
 /* What the hashed name stands for. Append only. */
@@ -59,17 +60,27 @@ struct erase_request {
 void erase_request_encode(const struct erase_request *request, struct packer *packer);
 enum status erase_request_decode(struct bytes bytes, struct erase_request *request) MUST;
 
-/* When a node started on a request. The client repeats it in every poll, so the node keeps no state per request. */
+/* When a node started on a request. The client repeats it in every poll. */
 struct erase_start {
 	uint64_t boot; /* Identifies the node's process. */
 	uint64_t ns;   /* On that process's monotonic clock; 0 if it has not started. */
 };
 
-/* The body of ERASE_VERB. With access control on, a node that may store the erased key or prefix also gets it in
- * `name`, to check the client's rights. */
-void erase_poll_encode(struct bytes request, struct erase_start start, struct bytes name, struct packer *packer);
+/* What a poll tells one node about the name. Without `evidence`, only `known` is sent: it is the whole key or prefix
+ * for a node that may store it while access control is on, and otherwise empty. */
+struct erase_query {
+	bool evidence;		/* The form of FEATURE_ERASE_EVIDENCE. */
+	struct bytes known;	/* The name, or as much of its beginning as the node may learn. */
+	struct hash128 subject; /* The hash of the name's subject, if `known` is under a subject binding. */
+	uint64_t home;		/* The policy whose nodes can check the client's right to the name; 0 if none can. */
+	uint64_t waived;	/* Bit per policy of the request: a gateway's own client may not write it. */
+};
+
+/* The body of ERASE_VERB. */
+void erase_poll_encode(
+	struct bytes request, struct erase_start start, const struct erase_query *query, struct packer *packer);
 enum status erase_poll_decode(
-	struct bytes body, struct bytes *request, struct erase_start *start, struct bytes *name) MUST;
+	struct bytes body, struct bytes *request, struct erase_start *start, struct erase_query *query) MUST;
 
 /* States that nothing deleted in the request's shards before `started_us` was in the node's files at `erased_us`. */
 struct erase_confirmation {
@@ -96,6 +107,9 @@ struct erase_answer {
 	struct erase_start start;
 	bool awaits_targets; /* A backup target lacks the exclusion of the key or prefix. */
 	struct erase_outcome outcome;
+	bool evidence;	    /* As in the query. Only then are the next fields sent. */
+	uint64_t found_in;  /* A policy in which the name exists, and the client must delete it again; or 0. */
+	uint64_t erased_in; /* A policy that has the tombstone of the erased subject; or 0. */
 };
 void erase_answer_encode(const struct erase_answer *answer, struct packer *packer);
 enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer) MUST;

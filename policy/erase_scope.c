@@ -118,15 +118,43 @@ bool erase_covers_shard(
 	return listed != NULL && (listed->shard == 0 || shards->all || contains(shards->ids, shards->count, shard));
 }
 
-uint64_t erase_awaited_move(
-	const struct cluster_map *map, const struct erase_request *request, uint64_t policy, uint64_t shard)
+bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known)
+{
+	return erase_is_of_keys(request->kind) && known.size > 0 &&
+	       (request->kind == ERASE_KEY || known.size == request->prefix_size) &&
+	       hash128_equal(hash_keyed(known, map->hash_secret), request->name_hash);
+}
+
+/* Whether a rebind can involve keys with this prefix. No exact binding applies under a subject binding. */
+static bool may_rebind_under(const struct cluster_map *map, const struct map_operation *operation, struct bytes prefix)
+{
+	if (!operation->exact)
+		return map_operation_overlaps(operation, false, (struct hash128){ 0 }, prefix);
+	const struct map_binding *around = map_binding_of(map, prefix);
+	const struct map_binding *exact = map_binding_by_hash(map, operation->hash);
+	const struct prefix_probe probe = prefix_probe_of(prefix, map->hash_secret);
+
+	return (around == NULL || around->subject == SUBJECT_NONE) &&
+	       (exact == NULL || prefix_filter_matches(&exact->filter, &probe));
+}
+
+static bool may_rebind_name(const struct cluster_map *map, const struct map_operation *operation,
+	const struct erase_request *request, struct bytes known)
+{
+	if (operation->exact && request->kind == ERASE_KEY)
+		return hash128_equal(operation->hash, request->name_hash);
+	return may_rebind_under(map, operation, known);
+}
+
+uint64_t erase_awaited_move(const struct cluster_map *map, const struct erase_request *request, struct bytes known,
+	uint64_t policy, uint64_t shard)
 {
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 
 		if (operation->state != OPERATION_RUNNING || operation->id > request->last_move)
 			continue;
-		if (rebinds_policy(operation, policy) ||
+		if ((rebinds_policy(operation, policy) && may_rebind_name(map, operation, request, known)) ||
 			(operation_of_range(operation->kind) &&
 				(operation->shard_from == shard || operation->shard_to == shard)))
 			return operation->id;
@@ -212,14 +240,36 @@ bool erase_request_matches(const struct cluster_map *map, const struct erase_req
 
 /* --- planning --- */
 
-static bool rebinds_target(
+static bool covers_target(
 	const struct cluster_map *map, const struct map_operation *operation, const struct erase_target *target)
 {
 	if (operation->kind != OPERATION_BINDING)
 		return false;
-	return target->kind == ERASE_KEY
-		       ? map_operation_has(map, operation, target->name)
-		       : map_operation_overlaps(operation, false, (struct hash128){ 0 }, target->name);
+	return target->kind == ERASE_KEY ? map_operation_has(map, operation, target->name)
+					 : may_rebind_under(map, operation, target->name);
+}
+
+/* Whether the name's own binding kept it out of the rebind of a shorter prefix. That binding may be younger than the
+ * rebind, but then it either had an operation of its own, or took over the policy that the keys had got. */
+static bool is_shielded(const struct map_binding *binding, const struct map_operation *operation)
+{
+	return binding != NULL && !operation->exact && operation->batch_size == 0 &&
+	       (binding->exact || binding->prefix_size > operation->prefix_size) && operation->binding_policy != 0 &&
+	       operation->binding_policy != binding->policy;
+}
+
+/* The latest rebind that can have moved the name; 0 if there is none. Earlier ones count if they cover it. */
+static uint64_t last_rebind_of(const struct cluster_map *map, const struct erase_target *target)
+{
+	const struct map_binding *binding = map_binding_of(map, target->name);
+	uint64_t last = 0;
+
+	if (binding != NULL && binding->exact && target->kind != ERASE_KEY)
+		binding = NULL; /* It shields only one key of the prefix. */
+	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++)
+		if (at->id > last && covers_target(map, at, target) && !is_shielded(binding, at))
+			last = at->id;
+	return last;
 }
 
 static bool add_rebound_policies(const struct map_operation *operation, struct erase_target *target)
@@ -247,20 +297,17 @@ static bool add_subject_homes(const struct cluster_map *map, struct erase_target
 	return fits;
 }
 
-static uint64_t last_move_of(
-	const struct cluster_map *map, const struct erase_target *target, const struct erase_request *request)
+static uint64_t last_move_of(const struct cluster_map *map, const struct erase_request *request, uint64_t last_rebind)
 {
 	struct erase_shards shards;
-	uint64_t last = 0;
+	uint64_t last = last_rebind;
 
 	erase_shards_of(map, request, &shards);
 	for (uint32_t i = 0; i < map->operation_count; i++) {
 		const struct map_operation *operation = &map->operations[i];
 
-		if (operation->id > last && (rebinds_target(map, operation, target) ||
-						    (operation_of_range(operation->kind) &&
-							    erase_covers_shard(request, &shards, operation->policy,
-								    operation->shard_from))))
+		if (operation->id > last && operation_of_range(operation->kind) &&
+			erase_covers_shard(request, &shards, operation->policy, operation->shard_from))
 			last = operation->id;
 	}
 	return last;
@@ -268,20 +315,20 @@ static uint64_t last_move_of(
 
 enum status erase_plan(const struct cluster_map *map, const struct erase_target *target, struct erase_request *request)
 {
+	const uint64_t last_rebind = last_rebind_of(map, target);
 	struct erase_target widened = *target;
 
 	if (!add_subject_homes(map, &widened))
 		return STATUS_TOO_LARGE;
 	for (uint32_t i = 0; i < map->operation_count; i++)
-		if (rebinds_target(map, &map->operations[i], target) &&
+		if (map->operations[i].id <= last_rebind && covers_target(map, &map->operations[i], target) &&
 			!add_rebound_policies(&map->operations[i], &widened))
 			return STATUS_TOO_LARGE;
 	memcpy(request->cluster, map->cluster, sizeof(map->cluster));
 	request->cluster_name = bytes_text(map->name);
 	request->kind = target->kind;
-	request->name_hash = target->kind == ERASE_KEY || target->kind == ERASE_PREFIX
-				     ? hash_keyed(target->name, map->hash_secret)
-				     : (struct hash128){ 0 };
+	request->name_hash =
+		erase_is_of_keys(target->kind) ? hash_keyed(target->name, map->hash_secret) : (struct hash128){ 0 };
 	request->prefix_size = target->kind == ERASE_PREFIX ? (uint32_t)target->name.size : 0;
 	request->map_epoch = map->epoch;
 	request->policy_count = widened.policy_count;
@@ -295,14 +342,15 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 			.shard = shard == NULL ? 0 : shard->id,
 			.name = bytes_text(policy == NULL ? "" : policy->name) };
 	}
-	request->last_move = last_move_of(map, target, request);
+	request->last_move = last_move_of(map, request, last_rebind);
 	plan_nodes(map, request);
 	return STATUS_OK;
 }
 
 bool erase_plan_covers(const struct erase_request *request, const struct erase_request *newer)
 {
-	if (newer->last_move > request->last_move || newer->node_count != request->node_count)
+	if (newer->last_move > request->last_move || newer->node_count != request->node_count ||
+		!hash128_equal(newer->name_hash, request->name_hash))
 		return false;
 	for (uint32_t i = 0; i < newer->node_count; i++)
 		if (newer->nodes[i].id != request->nodes[i].id)

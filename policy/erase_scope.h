@@ -40,8 +40,16 @@ struct erase_shards {
 void erase_shards_of(const struct cluster_map *map, const struct erase_request *request, struct erase_shards *shards);
 bool erase_covers_shard(
 	const struct erase_request *request, const struct erase_shards *shards, uint64_t policy, uint64_t shard);
-/* A running move, up to request->last_move, that may still copy or remove the shard's rows; 0 if there is none. */
-uint64_t erase_awaited_move(
-	const struct cluster_map *map, const struct erase_request *request, uint64_t policy, uint64_t shard);
+/* A running move, up to request->last_move, that may still copy or remove the name in this shard; 0 if there is none.
+ * The name begins with `known`. */
+uint64_t erase_awaited_move(const struct cluster_map *map, const struct erase_request *request, struct bytes known,
+	uint64_t policy, uint64_t shard);
+
+static inline bool erase_is_of_keys(uint8_t kind)
+{
+	return kind == ERASE_KEY || kind == ERASE_PREFIX;
+}
+/* Whether `known` is the whole key or prefix of the request. */
+bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known);
 
 #endif

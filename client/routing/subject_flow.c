@@ -659,6 +659,11 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 			flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) ? STEP_CREATE
 												 : STEP_CONFIRM,
 			0, now_ns);
+	if (flow->asked.task == SUBJECT_TASK_ERASE && flow->asked.home) { /* The directory may not know it. */
+		flow->visited = flow->wanted;
+		flow->resume = STEP_CONFIRM;
+		return subject_step(operation, STEP_PROBE, 0, now_ns);
+	}
 	/* An erasure stops when it meets a newer id, so it must start with the current one. */
 	if (flow->asked.task == SUBJECT_TASK_ERASE)
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);

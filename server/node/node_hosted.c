@@ -1,5 +1,6 @@
 /* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
  */
+#include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -411,6 +412,7 @@ void hosted_free(struct hosted *hosted)
 	capture_drop(hosted);
 	subject_jobs_drop(hosted);
 	collector_drop(hosted);
+	erase_search_drop(hosted);
 	free(hosted->keys.at);
 	free(hosted);
 }

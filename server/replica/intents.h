@@ -26,6 +26,8 @@ uint64_t driver_oldest_intent(const struct driver *driver);
 /* Whether a piece that was prepared at or below `version` writes the key, or any key with the prefix. */
 bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version);
 bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, uint64_t version);
+/* Whether a piece locks a key that `matches` accepts. */
+bool driver_any_lock(const struct driver *driver, bool (*matches)(const void *arg, struct bytes key), const void *arg);
 /* `readable` follows: with OK when any piece is resolved, or with LOCKED at `until_ns`. False: out of memory. */
 bool driver_await_intents(struct driver *driver, uint64_t token, uint64_t until_ns) MUST;
 

@@ -41,6 +41,19 @@ bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, 
 	return false;
 }
 
+bool driver_any_lock(const struct driver *driver, bool (*matches)(const void *arg, struct bytes key), const void *arg)
+{
+	if (driver->intents.table == NULL)
+		return false;
+	const struct chain_table *locks = &driver->intents.table->locks;
+
+	for (size_t i = 0; i < locks->size; i++)
+		for (const struct chain_link *link = locks->buckets[i]; link != NULL; link = link->next)
+			if (matches(arg, ((const struct txn_lock *)link)->key)) /* `by_key` is the first member. */
+				return true;
+	return false;
+}
+
 /* Waiting writes have their own limit. Under the replica's, they could keep out the entry that releases them. */
 static bool add_waiter(struct driver *driver, const struct lock_waiter *waiter)
 {

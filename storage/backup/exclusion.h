@@ -16,8 +16,9 @@ struct exclusion {
 	uint32_t prefix_size; /* Bytes of an erased prefix, or of the prefix of a subject's binding. */
 	struct hash128 hash;  /* Of the key, prefix or subject. */
 	uint64_t version;     /* When it was erased, or opened in its new home. */
-	/* A move's new home. For a key or prefix, the policy that it counts for; empty means all. */
+	/* A move's new home. For an erasure, the policy that it counts for; empty means all. */
 	char policy[POLICY_NAME_MAX];
+	bool in_outbox; /* Not stored. A row in its shard keeps it until the targets have it. */
 };
 
 struct exclusion_batch {

@@ -22,6 +22,7 @@ struct shape {
 
 struct backup_exclusions {
 	const struct backup_replay_options *replay;
+	const struct cluster_map *destination; /* May be NULL. */
 	struct backup_scratch *scratch;
 	struct exclusion_object *loaded; /* Sorted. */
 	size_t loaded_count;
@@ -81,12 +82,23 @@ static enum status add_item(struct backup_exclusions *set, const uint8_t *secret
 	set->erasures += item->kind != EXCLUSION_MOVE;
 	if (!add_shape(set, secret, item))
 		return STATUS_NO_MEMORY;
-	const bool foreign = of_keys && strcmp(item->policy, set->replay->policy->stream.policy) != 0;
-	const enum status status = keep(set, item->kind, foreign ? item->policy : "", item);
+	const enum status status = keep(set, item->kind, item->kind != EXCLUSION_MOVE ? item->policy : "", item);
 
 	if (status != STATUS_OK || item->kind != EXCLUSION_MOVE)
 		return status;
 	return later ? keep(set, MOVE_TO, item->policy, item) : keep(set, EARLIER_MOVE, "", item);
+}
+
+/* E12: two clusters' versions cannot be compared, since either's clocks may have run ahead. Unless the backup's cluster
+ * descends from the batch's, the batch was written by a cluster that came later. */
+static void order_after_backup(const struct backup_replay_options *replay, struct exclusion_batch *batch)
+{
+	if (!batch->names_cluster || memcmp(batch->cluster, replay->rules->cluster, sizeof(batch->cluster)) == 0 ||
+		lineage_find(&replay->rules->lineage, batch->cluster) != NULL)
+		return;
+	for (struct exclusion *item = batch->items; item < batch->items + batch->count; item++)
+		if (item->kind != EXCLUSION_MOVE && item->version <= replay->version)
+			item->version = replay->version + 1;
 }
 
 static enum status load_object(
@@ -102,6 +114,7 @@ static enum status load_object(
 		return status;
 	const bool counts = !batch.names_cluster || replay->obeys == NULL || replay->obeys(replay->arg, batch.cluster);
 
+	order_after_backup(replay, &batch);
 	for (uint32_t i = 0; counts && status == STATUS_OK && i < batch.count; i++)
 		status = add_item(set, batch.hash_secret, &batch.items[i]);
 	if (status == STATUS_OK)
@@ -153,6 +166,11 @@ uint64_t backup_exclusions_erasures(const struct backup_exclusions *set)
 	return set->erasures;
 }
 
+void backup_exclusions_set_destination(struct backup_exclusions *set, const struct cluster_map *map)
+{
+	set->destination = map;
+}
+
 void backup_exclusions_close(struct backup_exclusions *set)
 {
 	if (set == NULL)
@@ -190,7 +208,7 @@ static void look_up(struct findings *found, uint8_t kind, struct hash128 hash, c
 			(const char *)record.value.data);
 }
 
-/* Looks for the exclusions of keys and prefixes that count for `policy`; "" is the replay's. */
+/* Looks for the exclusions of keys and prefixes that count for `policy`; "" means those for all. */
 static void find_key(struct findings *found, const char *policy)
 {
 	const struct bytes key = key_owner(found->row->key);
@@ -224,14 +242,66 @@ static void find_key_in_later_homes(struct findings *found, struct hash128 subje
 	}
 }
 
+/* The policy that the restoring cluster would put the row in, if that is not its home's namesake; otherwise NULL. */
+static const char *other_destination(const struct findings *found, const char *home)
+{
+	const struct cluster_map *map = found->set->destination;
+	const struct map_binding *binding = map != NULL ? map_binding_of(map, key_owner(found->row->key)) : NULL;
+
+	if (binding == NULL)
+		return NULL;
+	const struct policy *policy = map_policy_by_name(map, home);
+
+	if (binding->subject == SUBJECT_NONE)
+		policy = map_policy_find(map, binding->policy);
+	else if (policy == NULL || !subject_may_live_in(binding, policy->id))
+		policy = map_policy_find(map, binding->default_home);
+	return policy != NULL && strcmp(policy->name, home) != 0 ? policy->name : NULL;
+}
+
+/* E3: an exclusion for one home counts if the subject lived there by then. So a client of a former home cannot remove
+ * a subject that has moved away. */
+static void find_subject_in_homes(struct findings *found, struct hash128 subject)
+{
+	const struct policy *stored = map_policy_find(found->set->replay->rules, found->row->home);
+	const bool moved = found->moved > found->set->replay->version;
+	const char *home = moved ? found->home : stored != NULL ? stored->name : "";
+	const char *destination = other_destination(found, home);
+	uint64_t before_move = 0;
+
+	look_up(found, EXCLUSION_SUBJECT, subject, home, &found->erased);
+	if (destination != NULL)
+		look_up(found, EXCLUSION_SUBJECT, subject, destination, &found->erased);
+	if (moved && stored != NULL)
+		look_up(found, EXCLUSION_SUBJECT, subject, stored->name, &before_move);
+	if (before_move < found->moved && before_move > found->erased)
+		found->erased = before_move;
+}
+
 static void find_subject(struct findings *found, struct hash128 subject)
 {
 	look_up(found, EXCLUSION_SUBJECT, subject, "", &found->erased);
 	look_up(found, EXCLUSION_MOVE, subject, "", &found->moved);
 	if (found->row->left != 0)
 		look_up(found, EARLIER_MOVE, subject, "", &found->moved_earlier);
+	find_subject_in_homes(found, subject);
 	if (found->moved > found->set->replay->version)
 		find_key_in_later_homes(found, subject);
+}
+
+/* E3: an exclusion for one policy counts if the key was backed up there, or would be written there. */
+static void find_key_in_policies(struct findings *found)
+{
+	const char *stored = found->set->replay->policy->stream.policy;
+
+	if (found->set->shape_count == 0)
+		return;
+	const char *destination = other_destination(found, stored);
+
+	find_key(found, "");
+	find_key(found, stored);
+	if (destination != NULL)
+		find_key(found, destination);
 }
 
 /* The key's subject is computed as the exclusion's cluster did, whatever the backup's secret and bindings were. */
@@ -264,7 +334,7 @@ enum status backup_exclusions_judge(struct backup_exclusions *set, const struct 
 {
 	struct findings found = { .set = set, .row = row, .status = STATUS_OK };
 
-	find_key(&found, "");
+	find_key_in_policies(&found);
 	if (row->kind == BACKUP_ROW_KEY)
 		find_subjects_of_key(&found);
 	else

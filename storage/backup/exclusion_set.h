@@ -10,6 +10,9 @@ struct backup_exclusions;
 /* Borrows the replay's options. `scratch` is an existing directory other than the replay's. */
 enum status backup_exclusions_open(const struct backup_replay_options *replay, const char *scratch,
 	struct backup_exclusions **set, struct backup_error *error) MUST;
+/* The map of the cluster that the rows are restored to, which is borrowed. An exclusion for one policy then also counts
+ * for the rows that this map would put there. */
+void backup_exclusions_set_destination(struct backup_exclusions *set, const struct cluster_map *map);
 /* Adds those that were stored since. */
 enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error) MUST;
 uint64_t backup_exclusions_erasures(const struct backup_exclusions *set); /* How many it has loaded. */

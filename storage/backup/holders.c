@@ -1,11 +1,71 @@
 /* See storage/backup/holders.h. Retention deletes a base once a newer one is as old as the retention period. */
 #include "storage/backup/holders.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "storage/backup/archive.h"
+#include "storage/backup/array.h"
 
 enum { SECOND_US = 1000000, PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
+
+struct leftover_search {
+	const struct backup_listing *listing;
+	struct backup_leftovers *found;
+	struct backup_leftover listed; /* The last one that turned out to have a manifest. */
+};
+
+static bool is_same(const struct backup_leftover *a, const struct backup_leftover *b)
+{
+	return a->backup == b->backup && backup_stream_id_equal(&a->stream, &b->stream);
+}
+
+static bool has_manifest(const struct backup_listing *listing, const struct backup_leftover *object)
+{
+	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++) {
+		const struct backup_manifest_policy *part = backup_manifest_find(at, object->stream.policy);
+
+		if (part != NULL && backup_stream_id_equal(&part->stream, &object->stream) &&
+			(object->backup == 0 || part->base == object->backup))
+			return true;
+	}
+	return false;
+}
+
+static enum status add_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	struct leftover_search *search = arg;
+	struct backup_leftovers *found = search->found;
+	struct backup_parsed_name name;
+
+	backup_name_parse(entry->name, &name);
+	if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT)
+		return STATUS_OK;
+	const bool chunk = name.kind == BACKUP_OBJECT_CHUNK;
+	const struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0,
+		chunk ? name.chunk.rect.after : name.segment.after };
+
+	if (is_same(&object, &search->listed) || has_manifest(search->listing, &object)) {
+		search->listed = object;
+		return STATUS_OK;
+	}
+	for (size_t i = 0; i < found->count; i++) {
+		if (!is_same(&found->at[i], &object))
+			continue;
+		if (object.after < found->at[i].after)
+			found->at[i] = object;
+		return STATUS_OK;
+	}
+	return BACKUP_APPEND(found->at, found->count, object) ? STATUS_OK : backup_no_memory(error);
+}
+
+enum status backup_leftovers_load(struct backup_store *store, const struct backup_listing *listing,
+	struct backup_leftovers *leftovers, struct backup_error *error)
+{
+	*leftovers = (struct backup_leftovers){ 0 };
+	return backup_store_list(store, BACKUP_DATA_PREFIX, add_object,
+		&(struct leftover_search){ .listing = listing, .found = leftovers }, error);
+}
 
 static bool is_earlier(const struct backup_manifest_policy *policy, uint64_t erased_us)
 {
@@ -51,10 +111,18 @@ static uint64_t clean_base_us(const struct backup_listing *listing, const struct
 	return (due_us > erased_us ? due_us : erased_us) + (uint64_t)schedule->every_s * SECOND_US;
 }
 
+/* The policies of one backup are found separately, so a label can come again. */
 static void add(struct backup_holders *holders, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
 {
+	struct backup_label label = backup_label_of(cluster, id);
+
+	if (id == 0)
+		snprintf(strchr(label.text, '-'), sizeof("-changes"), "-changes");
+	for (uint32_t i = 0; i < holders->count && i < ERASE_BACKUPS_NAMED_MAX; i++)
+		if (strcmp(holders->labels[i].text, label.text) == 0)
+			return;
 	if (holders->count < ERASE_BACKUPS_NAMED_MAX)
-		holders->labels[holders->count] = backup_label_of(cluster, id);
+		holders->labels[holders->count] = label;
 	holders->count++;
 }
 
@@ -65,37 +133,73 @@ static bool is_running(const struct cluster_map *map, const struct backup_target
 	return stream != NULL && stream->role != BACKUP_ROLE_NONE;
 }
 
-void backup_holders_find(const struct backup_listing *listing, const struct cluster_map *map,
-	const struct backup_target *target, const struct erase_request *request, uint64_t erased_us,
-	struct backup_holders *holders)
+struct holder_search {
+	const struct cluster_map *map;
+	const struct erase_request *request;
+	struct backup_holders *holders;
+	bool held[ERASE_POLICIES_MAX]; /* By position in the request. */
+	bool undated;		       /* Retention leaves other clusters' backups alone. */
+};
+
+/* Whether the stream may have the name. The request does not say what a deleted policy was called, nor which policy
+ * the name had in another cluster, so any policy that the map lacks may be that one. */
+static bool take_stream(struct holder_search *search, const struct backup_stream_id *stream, bool earlier)
+{
+	const bool own = memcmp(stream->cluster, search->map->cluster, sizeof(stream->cluster)) == 0;
+	const bool unknown = map_policy_by_name(search->map, stream->policy) == NULL;
+	bool holds = !own && unknown;
+
+	for (uint32_t i = 0; (earlier || !own) && i < search->request->policy_count; i++) {
+		const struct bytes name = search->request->policies[i].name;
+
+		if (name.size == 0 && unknown)
+			holds = search->holders->deleted = true;
+		else if (bytes_equal(name, bytes_text(stream->policy)))
+			holds = search->held[i] = true;
+	}
+	search->undated |= holds && !own;
+	return holds;
+}
+
+static void add_manifest(struct holder_search *search, const struct backup_manifest *manifest, uint64_t erased_us)
+{
+	bool holds = false;
+
+	for (uint32_t i = 0; i < manifest->policy_count; i++)
+		holds |= take_stream(
+			search, &manifest->policies[i].stream, is_earlier(&manifest->policies[i], erased_us));
+	if (holds)
+		add(search->holders, manifest->cluster, manifest->id);
+	search->holders->foreign |= !is_own(manifest, search->map);
+}
+
+void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
+	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
+	uint64_t erased_us, struct backup_holders *holders)
 {
 	const uint32_t keep_s = target->schedule.keep_s;
-	bool held[ERASE_POLICIES_MAX] = { false }, running = false, finished = false;
-	uint64_t clean_us = listing->damaged_count > 0 || keep_s == 0 ? UINT64_MAX : 0;
+	struct holder_search search = { .map = map, .request = request, .holders = holders };
+	bool running = false, finished = false;
+	uint64_t clean_us = erased_us;
 
 	*holders = (struct backup_holders){ 0 };
 	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++) {
-		bool holds = false;
-
-		for (uint32_t i = 0; i < request->policy_count; i++) {
-			const struct backup_manifest_policy *part = part_of(at, request->policies[i].name);
-
-			if (part != NULL && is_earlier(part, erased_us))
-				holds = held[i] = true;
-		}
-		if (holds)
-			add(holders, at->cluster, at->id);
-		if (holds && !is_own(at, map)) /* Retention leaves other clusters' backups alone. */
-			clean_us = UINT64_MAX;
+		add_manifest(&search, at, erased_us);
 		finished |= is_own(at, map) && at->id == map->backup.run.id;
 	}
 	for (size_t i = 0; i < listing->damaged_count; i++)
 		add(holders, listing->damaged[i].cluster, listing->damaged[i].id);
+	for (size_t i = 0; i < leftovers->count; i++) {
+		const struct backup_leftover *left = &leftovers->at[i];
+
+		if (take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
+			add(holders, left->stream.cluster, left->backup);
+	}
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		if (!finished && is_running(map, target, request->policies[i].id))
-			running = held[i] = true;
+			running = search.held[i] = true;
 		const uint64_t at_us =
-			held[i] ? clean_base_us(listing, map, target, &request->policies[i], erased_us) : 0;
+			search.held[i] ? clean_base_us(listing, map, target, &request->policies[i], erased_us) : 0;
 
 		clean_us = at_us > clean_us ? at_us : clean_us;
 	}
@@ -104,6 +208,7 @@ void backup_holders_find(const struct backup_listing *listing, const struct clus
 	const uint32_t lag_s =
 		keep_s / PRUNES_PER_PERIOD < PRUNE_PERIOD_MAX_S ? keep_s / PRUNES_PER_PERIOD : PRUNE_PERIOD_MAX_S;
 
-	if (holders->count > 0 && clean_us != UINT64_MAX)
+	if (holders->count > 0 && clean_us != UINT64_MAX && keep_s != 0 && listing->damaged_count == 0 &&
+		!search.undated)
 		holders->until_us = clean_us + ((uint64_t)keep_s + lag_s) * SECOND_US;
 }

@@ -1,4 +1,4 @@
-/* Which backups in a target may hold data that was erased from the cluster, and until when. Pure. */
+/* Which backups in a target may hold data that was erased from the cluster, and until when. */
 #ifndef DOMICILE_STORAGE_BACKUP_HOLDERS_H
 #define DOMICILE_STORAGE_BACKUP_HOLDERS_H
 
@@ -6,16 +6,33 @@
 #include "policy/erase_request.h"
 #include "storage/backup/listing.h"
 
+/* Objects of one policy that no manifest accounts for: the chunks of a backup that failed, was cancelled or is still
+ * running, or the archived changes of a stream without a backup. */
+struct backup_leftover {
+	struct backup_stream_id stream;
+	uint64_t backup; /* The ID of the backup that scanned; 0 for changes. */
+	uint64_t after;	 /* The lowest version at which one of them begins. */
+};
+struct backup_leftovers {
+	struct backup_leftover *at; /* The caller frees it, also after a failure. */
+	size_t count;
+};
+/* Lists all of the target's data. Blocks. */
+enum status backup_leftovers_load(struct backup_store *store, const struct backup_listing *listing,
+	struct backup_leftovers *leftovers, struct backup_error *error) MUST;
+
 struct backup_holders {
 	uint32_t count;
 	struct backup_label labels[ERASE_BACKUPS_NAMED_MAX]; /* Of the oldest. */
 	uint64_t until_us;				     /* As in struct erase_backups. */
+	bool foreign; /* The target has a backup that another cluster made, whatever its policies are. */
+	bool deleted; /* One of the counted backups has a policy that no longer exists. */
 };
 
-/* A backup of one of the request's policies counts if its scan began before `erased_us`, even if it is still running.
- * So does a damaged one. */
-void backup_holders_find(const struct backup_listing *listing, const struct cluster_map *map,
-	const struct backup_target *target, const struct erase_request *request, uint64_t erased_us,
-	struct backup_holders *holders);
+/* A backup of one of the request's policies counts if its scan began before `erased_us`, even if it never ended. So
+ * does a damaged one. Another cluster's counts whatever its clocks said. Pure. */
+void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
+	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
+	uint64_t erased_us, struct backup_holders *holders);
 
 #endif

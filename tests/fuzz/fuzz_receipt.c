@@ -44,6 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct bytes input = bytes_of(data, size);
 	struct erase_answer answer;
 	struct erase_start start;
+	struct erase_query query;
 	struct packer packer;
 	struct bytes inner;
 
@@ -57,10 +58,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		erase_answer_encode(&answer, &packer);
 		assert(bytes_equal(pack_result(&packer), input));
 	}
-	struct bytes name;
-	if (erase_poll_decode(input, &inner, &start, &name) == STATUS_OK) {
+	if (erase_poll_decode(input, &inner, &start, &query) == STATUS_OK) {
 		pack_init(&packer, encoded, sizeof(encoded));
-		erase_poll_encode(inner, start, name, &packer);
+		erase_poll_encode(inner, start, &query, &packer);
 		assert(bytes_equal(pack_result(&packer), input));
 	}
 	try_receipt(input);

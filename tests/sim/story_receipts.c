@@ -213,8 +213,8 @@ static bool poll_nodes(struct world *world)
 		if (node->node == NULL)
 			continue;
 		pack_init(&packer, body, sizeof(body));
-		erase_poll_encode(
-			bytes_of(run.encoded, run.encoded_size), run.starts[node->slot], bytes_of(NULL, 0), &packer);
+		erase_poll_encode(bytes_of(run.encoded, run.encoded_size), run.starts[node->slot],
+			&(struct erase_query){ 0 }, &packer);
 		message.admin.verb = bytes_text(ERASE_VERB);
 		message.admin.body = pack_result(&packer);
 		world_request(world, RECEIPT_CLIENT + node->slot, node->region, &world->admin, node->slot, &message);

@@ -169,6 +169,34 @@ static int report_dry_run(const struct subject_command *command)
 	return report(command);
 }
 
+/* A home can have a subject that the directory does not know, as after a lost quorum. It is then erased there. */
+static int purge_until_gone(
+	const struct subject_command *command, dom_client *purger, const struct purge_options *options)
+{
+	dom_call *call = client_purge(purger, options);
+
+	for (unsigned round = 1; round < ERASE_ROUNDS_MAX && options->kind == ERASE_SUBJECT && call != NULL; round++) {
+		if (dom_call_wait(call) == DOM_OK || client_purge_found_in(call) == NULL)
+			break;
+		dom_call *erase = client_erase_subject_in(
+			command->session.client, name_of(command), client_purge_found_in(call), NULL);
+		const enum dom_status status = erase != NULL ? dom_call_wait(erase) : DOM_NO_MEMORY;
+		const bool queued = status == DOM_OK || status == DOM_NOT_FOUND;
+
+		if (!queued && erase != NULL)
+			fprintf(stderr, "note: cannot erase the subject in policy %s: %s\n",
+				client_purge_found_in(call), dom_call_message(erase));
+		dom_call_free(erase);
+		if (!queued)
+			break;
+		dom_call_free(call);
+		call = client_purge(purger, options);
+	}
+	const int code = erase_report(command->invocation, call);
+	dom_call_free(call);
+	return code;
+}
+
 /* Rewrites the files of `only`, or of every possible home but `except`: the directory does not record former homes.
  * Without an admin certificate, a move leaves out homes that this client may not write; client_purge() adds them to
  * an erasure. */
@@ -203,12 +231,8 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 	if (code == EXIT_OK && options.policy_count == 0)
 		code = fail(command->invocation, "DOM-R003", "there is no former home to erase",
 			"use an admin certificate, or a client that may write to the former home", NULL);
-	if (code == EXIT_OK) {
-		dom_call *call = client_purge(session.client, &options);
-
-		code = erase_report(command->invocation, call);
-		dom_call_free(call);
-	}
+	if (code == EXIT_OK)
+		code = purge_until_gone(command, session.client, &options);
 	session_close(&session);
 	return code;
 }
@@ -339,6 +363,9 @@ int run_subject_erase(const struct invocation *invocation)
 		code = check_access(&command);
 	if (code == EXIT_OK && reported_home(&command) == NULL && invocation->output == OUTPUT_TABLE)
 		fputs("note: the subject has no home; it is already erased, or its name is misspelled\n", stderr);
+	if (code == EXIT_OK && reported_home(&command) == NULL && !erase_waits(invocation))
+		fputs("note: nothing was recorded for backups; add --wait to keep the subject out of later restores\n",
+			stderr);
 	if (code == EXIT_OK)
 		code = invocation->dry_run ? report_dry_run(&command) : erase(&command);
 	return end(&command, code);

@@ -84,6 +84,6 @@ int erase_report(const struct invocation *invocation, dom_call *call)
 	if (code != EXIT_OK || status == DOM_OK)
 		return code;
 	return fail(invocation, "DOM-E001", "the keys are deleted, but their erasure is incomplete",
-		"repeat the command when the nodes and backup targets are ready, or with a longer --timeout", "%s",
+		"remove that cause and repeat the command, with a longer --timeout if needed", "%s",
 		dom_call_message(call));
 }

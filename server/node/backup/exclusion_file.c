@@ -1,5 +1,5 @@
-/* Keeps the exclusions of keys and prefixes in the data directory while a target does not take them (E10). Those of
- * subjects are in their shards. The file has a map epoch, and then a target's ID and a batch of one for each exclusion.
+/* Keeps the exclusions in the data directory while a target does not take them (E10), except those that are in a
+ * shard's outbox. The file has a map epoch, and then a target's ID and a batch of one for each exclusion.
  * It is written on the event loop, but only while a target fails or is slow. See exclusions.h. */
 #include "base/log.h"
 #include "server/node/backup/exclusions.h"
@@ -61,7 +61,7 @@ static bool encode(struct node *node, struct packer *packer)
 			uint8_t encoded[BATCH_SIZE_MAX];
 			struct packer batch;
 
-			if (!exclusion_is_of_keys(&target->queue[j]))
+			if (target->queue[j].in_outbox)
 				continue;
 			pack_init(&batch, encoded, sizeof(encoded));
 			exclusion_batch_encode(

@@ -139,7 +139,8 @@ static bool read_row(
 		.subject_by = subject.binding->subject,
 		.prefix_size = subject.binding->prefix_size,
 		.hash = subject.hash,
-		.version = stored.version };
+		.version = stored.version,
+		.in_outbox = true };
 	if (subject_row_of(subject.binding, buffer_bytes(found->key)) == SUBJECT_ROW_ARRIVED) {
 		item->kind = EXCLUSION_MOVE;
 		snprintf(item->policy, sizeof(item->policy), "%s", home->name);
@@ -167,7 +168,8 @@ static void queue_slice(struct node *node, struct outbox *outbox, const struct h
 			struct delivery *delivery = delivery_of(node, outbox, target);
 
 			if (delivery->failed || item.version <= delivery->stored_version ||
-				!backup_target_may_hold_subjects(map, binding, target->id))
+				!backup_target_may_hold_subjects(map, binding, target->id) ||
+				backup_target_find(&map->backup, target->id)->read_only)
 				continue;
 			delivery->failed = !exclusion_enqueue(node, target, &item);
 			delivery->dropped = target->dropped;

@@ -1,11 +1,8 @@
 /* See exclusions.h. */
-#include <stdio.h>
-
 #include "policy/subject_binding.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/node_internal.h"
-#include "storage/backup/holders.h"
 
 static bool names_a_home(const struct erase_request *request, const struct map_binding *binding)
 {
@@ -32,30 +29,14 @@ bool exclusion_request_concerns(const struct node *node, const struct erase_requ
 	return false;
 }
 
-/* A node cannot check a hash, so a client's exclusion counts only for the policies that it may write (E3). */
-bool exclusion_request_queue(
-	struct node *node, const struct erase_request *request, const bool *writable, uint64_t version)
+bool exclusion_request_queue(struct node *node, const struct erase_request *request, const struct exclusion *item)
 {
-	const struct cluster_map *map = node_map_in_force(node);
-	const struct backup_state *state = &map->backup;
-	const bool admin = writable == NULL;
-	struct exclusion item = { .kind = request->kind == ERASE_PREFIX ? EXCLUSION_PREFIX : EXCLUSION_KEY,
-		.prefix_size = request->prefix_size,
-		.hash = request->name_hash,
-		.version = version };
+	const struct backup_state *state = &node_map_in_force(node)->backup;
 
-	for (uint32_t i = 0; i < (admin ? 1 : request->policy_count); i++) {
-		const struct bytes name = request->policies[i].name;
-
-		if (!admin && !writable[i])
-			continue;
-		if (!admin)
-			snprintf(item.policy, sizeof(item.policy), "%.*s", (int)name.size, (const char *)name.data);
-		for (uint32_t j = 0; j < state->target_count; j++)
-			if (exclusion_request_concerns(node, request, state->targets[j].id) &&
-				!exclusion_enqueue(node, exclusion_target_of(node, state->targets[j].id), &item))
-				return false;
-	}
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (!at->read_only && exclusion_request_concerns(node, request, at->id) &&
+			!exclusion_enqueue(node, exclusion_target_of(node, at->id), item))
+			return false;
 	return true;
 }
 
@@ -66,8 +47,18 @@ static struct bytes shortened(const char *text)
 	return bytes_of(text, size < ERASE_BACKUP_TEXT_MAX ? size : ERASE_BACKUP_TEXT_MAX);
 }
 
+/* Without a listing, `holders` is NULL, and the target may have any backup. */
+static const char *problem_of(const struct exclusion_doubts *doubts, const struct backup_holders *holders)
+{
+	if (doubts->always != NULL)
+		return doubts->always;
+	if (doubts->foreign != NULL && (holders == NULL || holders->foreign))
+		return doubts->foreign;
+	return holders == NULL || holders->deleted ? doubts->deleted : NULL;
+}
+
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
-	uint64_t since_ns, const char *problem, struct packer *packer)
+	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_target *listed = backup_target_find(&map->backup, target);
@@ -75,23 +66,25 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 	const enum exclusion_outcome listing = exclusion_rounds_ask(node, &state->listings, since_ns);
 	struct erase_backups entry = { .target = shortened(listed->name),
 		.place = shortened(listed->place.text),
-		.excluded = problem == NULL,
 		.listed = listing == EXCLUSION_DONE,
 		.keep_s = listed->schedule.keep_s };
 	struct backup_holders holders;
 
 	if (listing == EXCLUSION_PENDING)
 		return false;
-	if (!entry.excluded || !entry.listed)
-		entry.problem = shortened(problem != NULL ? problem : state->error.text);
 	if (entry.listed) {
-		backup_holders_find(&state->listing, map, listed, request,
+		backup_holders_find(&state->listing, &state->leftovers, map, listed, request,
 			node->time.wall_us - (node->time.now_ns - since_ns) / 1000, &holders);
 		entry.count = holders.count;
 		entry.until_us = holders.until_us;
 		for (uint32_t i = 0; i < erase_backups_named(&entry); i++)
 			entry.labels[i] = bytes_text(holders.labels[i].text);
 	}
+	const char *problem = problem_of(doubts, entry.listed ? &holders : NULL);
+
+	entry.excluded = problem == NULL;
+	if (!entry.excluded || !entry.listed)
+		entry.problem = shortened(entry.listed || doubts->always != NULL ? problem : state->error.text);
 	erase_backups_encode(&entry, packer);
 	return true;
 }

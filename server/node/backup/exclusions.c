@@ -8,7 +8,14 @@
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion_index.h"
 
-enum { QUEUE_MAX = 1 << 16, KEY_WAIT_MS = 100, RETRY_MS = 2000, INDEX_PAUSE_MS = 1000, INDEX_PAUSES = 20 };
+enum {
+	QUEUE_MAX = 1 << 16,
+	KEY_WAIT_MS = 100,
+	RETRY_MS = 2000,
+	INDEX_PAUSE_MS = 1000,
+	INDEX_PAUSES = 20,
+	LEFTOVER_PAUSES = 100
+};
 
 struct exclusion_job {
 	struct node *node;
@@ -18,7 +25,9 @@ struct exclusion_job {
 	struct backup_salt salts[EXCLUSION_COPIES];
 	struct exclusion_batch batch; /* Its count may be 0. */
 	bool drains;		      /* The batch is all that was queued. */
-	bool lists, indexes;
+	bool lists, lists_leftovers, indexes;
+	uint64_t last_result; /* The ID of the latest backup that had ended when it began. */
+	struct backup_leftovers leftovers;
 	struct backup_salt index_salt;
 	uint64_t version; /* Of the time at which it began. */
 	struct backup_listing listing;
@@ -31,11 +40,12 @@ static void clear_target(struct exclusion_target *target)
 	if (target->job != NULL)
 		target->job->target = NULL;
 	backup_listing_clear(&target->listing);
+	free(target->leftovers.at);
 	free(target->queue);
 	*target = (struct exclusion_target){ 0 };
 }
 
-struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
+static struct exclusion_target *slot_of(struct node *node, uint64_t id)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 	struct exclusion_target *targets = node->backup->exclusions->targets, *unused = NULL;
@@ -52,10 +62,22 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
 	return unused;
 }
 
+struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
+{
+	const struct backup_target *listed = backup_target_find(&node_map_in_force(node)->backup, id);
+	struct exclusion_target *target = slot_of(node, id);
+
+	if (target->revision != listed->revision) {
+		target->revision = listed->revision;
+		target->known_ns = node->time.now_ns;
+	}
+	return target;
+}
+
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
 {
 	backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
-	if (exclusion_is_of_keys(item))
+	if (!item->in_outbox)
 		exclusion_file_touch(node);
 	return target->queued < QUEUE_MAX && BACKUP_APPEND(target->queue, target->queued, *item);
 }
@@ -78,14 +100,14 @@ static bool is_wanted(const struct exclusion_rounds *rounds)
 	return rounds->wanted_ns != 0 && rounds->wanted_ns >= rounds->done_ns && rounds->wanted_ns >= rounds->failed_ns;
 }
 
-/* The exclusions of subjects are still in their shards. Those of keys exist only here, so they stay queued, and are
+/* An outbox will queue its exclusions again. The others exist only here, so they stay queued, and are
  * saved before anyone hears of the failure. */
 static void fail_store(struct node *node, struct exclusion_target *target, uint64_t began_ns)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < target->queued; i++)
-		if (exclusion_is_of_keys(&target->queue[i]))
+		if (!target->queue[i].in_outbox)
 			target->queue[kept++] = target->queue[i];
 	target->queued = kept;
 	target->dropped++;
@@ -107,6 +129,8 @@ static void work(void *arg)
 					   : STATUS_OK;
 	if (job->lists && job->stored == STATUS_OK)
 		job->listed = backup_listing_load(store, catalog, &job->listing, &job->error);
+	if (job->lists_leftovers && job->listed == STATUS_OK)
+		job->listed = backup_leftovers_load(store, &job->listing, &job->leftovers, &job->error);
 	if (job->indexes && job->stored == STATUS_OK)
 		job->indexed = exclusion_index_update(
 			store, catalog, &job->index_salt, job->version, &(struct backup_error){ 0 });
@@ -123,6 +147,19 @@ static void note_index(const struct exclusion_job *job, struct exclusion_target 
 	} else if (job->stored == STATUS_OK && job->batch.count > 0) {
 		target->unindexed = true;
 	}
+}
+
+/* Finding them means listing every object, so the result is used for a multiple of the time that it took. New ones
+ * come only from a backup that is running or has ended since. */
+static void take_leftovers(struct exclusion_job *job, struct exclusion_target *target)
+{
+	const uint64_t now_ns = job->node->time.now_ns;
+
+	free(target->leftovers.at);
+	target->leftovers = job->leftovers;
+	job->leftovers = (struct backup_leftovers){ 0 };
+	target->leftovers_result = job->last_result;
+	target->leftovers_until_ns = now_ns + LEFTOVER_PAUSES * (now_ns - job->began_ns);
 }
 
 static void take_result(struct exclusion_job *job, struct exclusion_target *target)
@@ -145,6 +182,8 @@ static void take_result(struct exclusion_job *job, struct exclusion_target *targ
 		target->listing = job->listing;
 		job->listing = (struct backup_listing){ 0 };
 		target->listings.done_ns = job->began_ns;
+		if (job->lists_leftovers)
+			take_leftovers(job, target);
 	} else if (job->lists) {
 		target->listings.failed_ns = job->began_ns;
 	}
@@ -160,6 +199,7 @@ static void job_ended(void *arg)
 		job->node->io.flush_wanted(job->node->io.arg); /* The deadline has changed. */
 	}
 	backup_listing_clear(&job->listing);
+	free(job->leftovers.at);
 	backup_access_close(job->access);
 	free(job->batch.items);
 	free(job);
@@ -188,6 +228,11 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 		.indexed = STATUS_CANCELLED,
 		.stored = STATUS_CANCELLED,
 		.listed = STATUS_CANCELLED };
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	job->last_result = state->result_count > 0 ? state->results[state->result_count - 1].id : 0;
+	job->lists_leftovers = job->lists && (node->time.now_ns >= target->leftovers_until_ns ||
+						     job->last_result != target->leftovers_result);
 	if (count > 0)
 		memcpy(items, target->queue, count * sizeof(*items));
 	exclusion_batch_set_cluster(&job->batch, node_map_in_force(node));
@@ -196,11 +241,23 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 	return job;
 }
 
-static void run_target(struct node *node, struct exclusion_target *target, const char *name)
+/* The target has become read-only since they were queued. Their receipts are incomplete. */
+static void drop_queue(struct node *node, struct exclusion_target *target)
 {
+	if (target->queued > 0)
+		exclusion_file_touch(node);
+	target->queued = 0;
+	target->unindexed = false;
+}
+
+static void run_target(struct node *node, const struct backup_target *listed)
+{
+	struct exclusion_target *target = exclusion_target_of(node, listed->id);
 	const bool asked = is_wanted(&target->stores) || is_wanted(&target->listings);
 	const uint64_t now_ns = node->time.now_ns;
 
+	if (listed->read_only && target->job == NULL)
+		drop_queue(node, target);
 	if (target->job != NULL || (!asked && target->queued == 0 && !target->unindexed))
 		return;
 	if (!asked && target->queued == 0 && now_ns < target->index_ns) {
@@ -218,7 +275,7 @@ static void run_target(struct node *node, struct exclusion_target *target, const
 	}
 	struct exclusion_job *job = new_job(node, target);
 	const enum status status =
-		job != NULL ? backup_access_open(node, name, NULL, &job->access, &job->error) : STATUS_BUSY;
+		job != NULL ? backup_access_open(node, listed->name, NULL, &job->access, &job->error) : STATUS_BUSY;
 
 	if (status == STATUS_OK) {
 		target->job = job;
@@ -241,7 +298,7 @@ static void run(struct node *node)
 	exclusion_file_run(node);
 	exclusion_outboxes_run(node);
 	for (uint32_t i = 0; i < state->target_count; i++)
-		run_target(node, exclusion_target_of(node, state->targets[i].id), state->targets[i].name);
+		run_target(node, &state->targets[i]);
 }
 
 static void map_changed(struct node *node)

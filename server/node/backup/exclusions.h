@@ -12,6 +12,7 @@
 #include "policy/erase_request.h"
 #include "server/node/backup/backup.h"
 #include "storage/backup/exclusion.h"
+#include "storage/backup/holders.h"
 
 #define EXCLUSION_MS_NS UINT64_C(1000000)
 
@@ -34,7 +35,12 @@ struct exclusion_target {
 	uint64_t retry_ns;
 	bool unindexed;	   /* The index may lack a batch that this node stored. */
 	uint64_t index_ns; /* The earliest time of its next update. */
-	uint64_t dropped;  /* Counts the failures that emptied the queue of subjects' exclusions. */
+	uint64_t dropped;  /* Counts the failures that emptied the queue of the outboxes' exclusions. */
+	uint64_t revision; /* The target's, in the map. */
+	uint64_t known_ns; /* Since when it has that revision here. It may lack the exclusions of earlier polls. */
+	struct backup_leftovers leftovers;
+	uint64_t leftovers_until_ns; /* When they must be listed again. */
+	uint64_t leftovers_result;   /* The ID of the latest backup that had ended when they were listed. */
 	struct backup_error error;
 };
 
@@ -49,11 +55,6 @@ struct backup_exclusions_state {
 	struct exclusion_target targets[BACKUP_TARGETS_MAX];
 	struct list outboxes;
 };
-
-static inline bool exclusion_is_of_keys(const struct exclusion *item)
-{
-	return item->kind == EXCLUSION_KEY || item->kind == EXCLUSION_PREFIX;
-}
 
 /* exclusions.c */
 /* The state of a target that is in the map. */
@@ -80,13 +81,17 @@ void exclusion_outboxes_close(struct node *node);
 /* exclusion_receipt.c */
 /* Whether the target may hold what the request erases. If not, it gets no exclusion, and the receipt omits it. */
 bool exclusion_request_concerns(const struct node *node, const struct erase_request *request, uint64_t target);
-/* Queues the exclusion of an erased key or prefix, as of `version`, for the request's policies that are marked in
- * `writable`; NULL means every policy. False if a queue is full. */
-bool exclusion_request_queue(
-	struct node *node, const struct erase_request *request, const bool *writable, uint64_t version) MUST;
-/* Appends the target's entry of policy/erase_backups.h. `problem` is why it lacks the exclusion, or NULL.
- * False if its listing is not there yet. */
+/* Queues the exclusion for every writable target that the request concerns. False if a queue is full. */
+bool exclusion_request_queue(struct node *node, const struct erase_request *request, const struct exclusion *item) MUST;
+
+/* Why an exclusion that a target has stored may not keep a restore from undoing the erasure. NULL: it does. */
+struct exclusion_doubts {
+	const char *always;
+	const char *foreign; /* If the target has backups that another cluster made. */
+	const char *deleted; /* If it has backups of a policy that no longer exists. */
+};
+/* Appends the target's entry of policy/erase_backups.h. False if its listing is not there yet. */
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
-	uint64_t since_ns, const char *problem, struct packer *packer) MUST;
+	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 
 #endif

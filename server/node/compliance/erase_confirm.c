@@ -5,30 +5,14 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
-#include "policy/erase_backups.h"
-#include "policy/erase_scope.h"
 #include "server/node/access/erase_rights.h"
-#include "server/node/backup/exclusions.h"
 #include "server/node/backup/restore.h"
+#include "server/node/backup/restore_fence.h"
+#include "server/node/compliance/erase_poll.h"
 #include "server/node/node_internal.h"
+#include "wire/rebuild.h"
 
-struct erase_poll {
-	struct bytes encoded; /* The request as the client sent it. */
-	struct bytes name;    /* See erase_poll_encode(). */
-	struct erase_request request;
-	struct erase_shards shards;
-	struct erase_answer answer;
-	bool admin;
-	/* Unless `admin`, by position in the request: the client may write to the policy, or to another home. */
-	bool writable[ERASE_POLICIES_MAX], shared[ERASE_POLICIES_MAX];
-	char reason[ERASE_REASON_MAX]; /* Why the node cannot confirm yet; empty if it can. */
-	uint8_t signature[ERASE_SIGNATURE_MAX];
-	uint8_t backups[ERASE_BACKUPS_SIZE_MAX];
-	uint8_t reply[ERASE_BACKUPS_SIZE_MAX + ERASE_CERTIFICATE_MAX + ERASE_SIGNATURE_MAX + 128];
-};
-
-/* Keeps the first reason. `id` may be 0 to leave it out. */
-static void wait_for(struct erase_poll *poll, const char *before, uint64_t id, const char *after)
+void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after)
 {
 	struct text text;
 
@@ -79,10 +63,30 @@ static bool is_allowed(
 	return true;
 }
 
+/* Narrows the policies whose backups get an exclusion to those in which a gateway's client could erase the name. */
+static void narrow_for_gateway(const struct node *node, const struct peer_identity *who, struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct site site;
+
+	for (uint32_t i = 0; who->role == PEER_NODE && i < poll->request.policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
+
+		if (!poll->writable[i])
+			continue;
+		const bool guarded = poll->request.kind == ERASE_SUBJECT && policy->owners.count > 0; /* O1 */
+
+		poll->writable[i] =
+			(poll->query.waived >> i & 1) == 0 &&
+			(!guarded || (map_site(map, &who->place, &site) && policy_may_store(policy, &site)));
+	}
+}
+
 /* A node has checked its own clients. Narrows the policies whose backups get an exclusion. */
 static bool has_rights(struct node *node, const struct peer_identity *who, struct erase_poll *poll)
 {
 	const struct cluster_map *map = node_map_in_force(node);
+	const struct bytes name = poll->named || !poll->query.evidence ? poll->query.known : bytes_of(NULL, 0);
 	char principal[PRINCIPAL_TEXT_MAX];
 
 	if (!map->access.settings.enabled || who->role == PEER_NODE ||
@@ -90,12 +94,12 @@ static bool has_rights(struct node *node, const struct peer_identity *who, struc
 		return true;
 	node_access_principal(node, who, principal);
 	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
-	if (!erase_rights_admit(&caller, poll->name)) {
+	if (!erase_rights_admit(&caller, name)) {
 		node_access_record(node, principal, ACCESS_WRITE);
 		return false;
 	}
 	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
-		if (!erase_rights_cover(map, &caller, &poll->request, poll->name, poll->request.policies[i].id) &&
+		if (!erase_rights_cover(map, &caller, &poll->request, name, poll->request.policies[i].id) &&
 			poll->writable[i])
 			poll->writable[i] = poll->shared[i] = false;
 	}
@@ -103,7 +107,7 @@ static bool has_rights(struct node *node, const struct peer_identity *who, struc
 }
 
 /* After a restart, the policy of a replica whose shard has left the map is unknown. */
-static bool covers_replica(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted)
+bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted)
 {
 	if (hosted == NULL || hosted == node->meta || driver_is_witness(hosted->driver))
 		return false;
@@ -117,32 +121,129 @@ static void await_moves(const struct node *node, struct erase_poll *poll)
 	for (size_t i = 0; i < node->table_size && poll->request.last_move != 0; i++) {
 		const struct hosted *hosted = node->table[i];
 
-		if (!covers_replica(node, poll, hosted))
+		if (!erase_poll_covers(node, poll, hosted))
 			continue;
-		const uint64_t move =
-			erase_awaited_move(node_map_in_force(node), &poll->request, hosted->policy, hosted->group);
+		const uint64_t move = erase_awaited_move(
+			node_map_in_force(node), &poll->request, poll->query.known, hosted->policy, hosted->group);
 		if (move != 0)
-			wait_for(poll, "operation ", move, " is still moving keys");
+			erase_poll_wait(poll, "operation ", move, " is still moving keys");
 	}
 }
 
+static void survey_replicas(const struct node *node, struct erase_poll *poll)
+{
+	for (size_t i = 0; i < node->table_size; i++) {
+		const struct hosted *hosted = node->table[i];
+
+		if (!erase_poll_covers(node, poll, hosted))
+			continue;
+		const uint64_t applied = driver_version_max(hosted->driver);
+		const uint64_t now = node->time.wall_us << BACKUP_VERSION_SHIFT;
+		const uint64_t latest =
+			applied > now ? applied : now; /* The leader's is that of the deletions at least. */
+
+		poll->answer.outcome.confirmation.replicas++;
+		poll->version = latest > poll->version ? latest : poll->version;
+		poll->has_home |= hosted->policy == poll->query.home;
+		poll->recovered |=
+			group_status(driver_group(hosted->driver), node->time.now_ns).term >= REBUILD_TERM_JUMP;
+	}
+}
+
+static void identify_search(const struct erase_poll *poll, uint8_t id[SHA256_SIZE])
+{
+	const uint64_t fields[] = { poll->answer.start.ns, poll->query.evidence, poll->query.subject.low,
+		poll->query.subject.high, poll->query.home };
+	struct sha256 sha256;
+
+	sha256_init(&sha256);
+	sha256_add(&sha256, bytes_of(fields, sizeof(fields)));
+	sha256_add(&sha256, poll->encoded);
+	sha256_add(&sha256, poll->query.known);
+	sha256_end(&sha256, id);
+}
+
+static void explain_presence(struct erase_poll *poll, const struct hosted *hosted, enum erase_presence presence)
+{
+	static const char *const texts[][2] = {
+		[ERASE_NOT_SEARCHED] = { "its replica of shard ",
+			" has not caught up with a leader and looked for the name" },
+		[ERASE_PRESENT] = { "shard ", " still has the name; stop whatever writes it, and repeat the erasure" },
+		[ERASE_IN_JOB] = { "shard ", " is still moving or erasing the subject" },
+		[ERASE_LOCKED] = { "a transaction in shard ", " has locked the name" },
+		[ERASE_LEFTOVER] = { "shard ",
+			" has rows of the name that do not belong there; run `domctl cluster check`" },
+		[ERASE_UNREADABLE] = { "it cannot read its replica of shard ", "" },
+	};
+
+	assert(presence != ERASE_ABSENT);
+	if (presence == ERASE_PRESENT) {
+		poll->answer.found_in = hosted->policy;
+		poll->reason[0] = '\0'; /* The client ends its round, and this is why. */
+	}
+	erase_poll_wait(poll, texts[presence][0], hosted->group, texts[presence][1]);
+}
+
+/* Returns when the replica was found to lack the name, or 0 if it was not. */
+static uint64_t search_replica(struct node *node, struct erase_poll *poll, struct hosted *hosted, const uint8_t *id)
+{
+	struct erase_finding *finding = erase_search(node, hosted, id, &poll->request, &poll->query);
+
+	if (finding == NULL) {
+		erase_poll_wait(poll, "too many erasures are waiting for shard ", hosted->group, "");
+		return 0;
+	}
+	if (finding->version == 0)
+		finding->version = poll->version;
+	if (finding->presence != ERASE_ABSENT) {
+		explain_presence(poll, hosted, finding->presence);
+		return 0;
+	}
+	if (finding->erased != 0 && poll->request.kind == ERASE_SUBJECT)
+		poll->answer.erased_in = hosted->policy;
+	if (!erase_exclude_vouch(node, poll, hosted, finding))
+		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
+	return finding->ended_ns;
+}
+
+static void erase_replica(struct node *node, struct erase_poll *poll, struct hosted *hosted, uint64_t before_ns)
+{
+	const enum erase_progress progress = erase_demand(node, hosted, before_ns);
+
+	if (progress == ERASE_CATCHING_UP)
+		erase_poll_wait(poll, "its replica of shard ", hosted->group, " has not caught up with a leader");
+	else if (progress == ERASE_REWRITING)
+		erase_poll_wait(poll, "it is still rewriting the files of shard ", hosted->group, "");
+}
+
+/* The pass follows the search. Otherwise a row that was deleted between the two would stay in the files. */
 static void erase_replicas(struct node *node, struct erase_poll *poll)
 {
+	const struct cluster_map *map = node_map_in_force(node);
+	const bool restoring = restore_fence_is_pending(node, poll->answer.start.ns);
+	const bool searches = !restoring && erase_search_is_possible(map, &poll->request, &poll->query);
+	uint8_t id[SHA256_SIZE];
+
+	if (restoring)
+		erase_poll_wait(poll, "a restore may still write the name", 0, "");
+	else if (!searches && poll->recovered && poll->request.kind == ERASE_SUBJECT &&
+		 map_feature(map, FEATURE_ERASE_EVIDENCE))
+		erase_poll_wait(poll,
+			"a home was recovered from a lost quorum, and this client is too old to have it searched", 0,
+			"; repeat the erasure with a current domctl or library");
+	identify_search(poll, id);
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 
-		if (!covers_replica(node, poll, hosted))
+		if (!erase_poll_covers(node, poll, hosted))
 			continue;
-		poll->answer.outcome.confirmation.replicas++;
 		if (hosted->doomed || hosted->policy == 0) {
-			wait_for(poll, "its replica of shard ", hosted->group, " is being removed");
+			erase_poll_wait(poll, "its replica of shard ", hosted->group, " is being removed");
 			continue;
 		}
-		const enum erase_progress progress = erase_demand(node, hosted, poll->answer.start.ns);
-		if (progress == ERASE_CATCHING_UP)
-			wait_for(poll, "its replica of shard ", hosted->group, " has not caught up with a leader");
-		else if (progress == ERASE_REWRITING)
-			wait_for(poll, "it is still rewriting the files of shard ", hosted->group, "");
+		const uint64_t before_ns = searches ? search_replica(node, poll, hosted, id) : poll->answer.start.ns;
+		if (before_ns != 0)
+			erase_replica(node, poll, hosted, before_ns);
 	}
 }
 
@@ -153,89 +254,8 @@ static void await_purges(const struct node *node, struct erase_poll *poll)
 
 		if (erasure_pending(node, owed) &&
 			(owed->policy == 0 || erase_request_policy(&poll->request, owed->policy) != NULL))
-			wait_for(poll, "it is still purging its former replica of shard ", owed->group, "");
+			erase_poll_wait(poll, "it is still purging its former replica of shard ", owed->group, "");
 	}
-}
-
-static bool is_about_keys(const struct erase_request *request)
-{
-	return request->kind == ERASE_KEY || request->kind == ERASE_PREFIX;
-}
-
-/* The leader's version is at least that of the deletions. False: a target's queue is full. */
-static bool queue_exclusion(struct node *node, const struct erase_poll *poll)
-{
-	uint64_t version = 0;
-
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (!covers_replica(node, poll, node->table[i]))
-			continue;
-		const uint64_t applied = driver_version_max(node->table[i]->driver);
-		const uint64_t now = node->time.wall_us << BACKUP_VERSION_SHIFT;
-		const uint64_t latest = applied > now ? applied : now;
-
-		version = latest > version ? latest : version;
-	}
-	return version == 0 ||
-	       exclusion_request_queue(node, &poll->request, poll->admin ? NULL : poll->writable, version);
-}
-
-static enum exclusion_outcome store_exclusion(struct node *node, const struct erase_poll *poll, uint64_t id)
-{
-	struct exclusion_target *target = exclusion_target_of(node, id);
-	enum exclusion_outcome worst = EXCLUSION_DONE;
-
-	if (is_about_keys(&poll->request))
-		return exclusion_rounds_ask(node, &target->stores, poll->answer.start.ns);
-	for (size_t i = 0; i < node->table_size; i++) {
-		if (!covers_replica(node, poll, node->table[i]))
-			continue;
-		const enum exclusion_outcome outcome =
-			exclusion_outbox_flush(node, node->table[i], target, poll->answer.start.ns);
-		worst = outcome > worst ? outcome : worst;
-	}
-	return worst;
-}
-
-/* Why a restore from the target could undo the erasure, or NULL. */
-static const char *find_problem(
-	struct node *node, const struct erase_poll *poll, uint64_t target, enum exclusion_outcome stored)
-{
-	const struct backup_state *state = &node_map_in_force(node)->backup;
-
-	if (stored != EXCLUSION_DONE)
-		return exclusion_target_of(node, target)->error.text;
-	for (uint32_t i = 0; !poll->admin && is_about_keys(&poll->request) && i < poll->request.policy_count; i++)
-		if (!poll->writable[i] && !poll->shared[i] &&
-			backup_stream_find(state, poll->request.policies[i].id, target) != NULL)
-			return "it has backups of a policy of the keys that this client may not write in full; repeat "
-			       "the erasure with an admin certificate";
-	return NULL;
-}
-
-/* A target that fails does not hold up the confirmation, which then says so. */
-static void report_backups(struct node *node, struct erase_poll *poll)
-{
-	const struct backup_state *state = &node_map_in_force(node)->backup;
-	const bool erased = poll->reason[0] == '\0';
-	struct packer packer;
-
-	if (poll->answer.outcome.confirmation.replicas == 0 || (!erased && !is_about_keys(&poll->request)))
-		return;
-	pack_init(&packer, poll->backups, sizeof(poll->backups));
-	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
-		if (!exclusion_request_concerns(node, &poll->request, at->id))
-			continue;
-		const enum exclusion_outcome stored = store_exclusion(node, poll, at->id);
-
-		poll->answer.awaits_targets |= stored != EXCLUSION_DONE;
-		if (stored == EXCLUSION_PENDING ||
-			(erased && !exclusion_request_report(node, &poll->request, at->id, poll->answer.start.ns,
-					   find_problem(node, poll, at->id, stored), &packer)))
-			wait_for(poll, "it is waiting for backup target ", 0, at->name);
-	}
-	assert(!packer.overflow);
-	poll->answer.outcome.confirmation.backups = pack_result(&packer);
 }
 
 static void sign(struct node *node, struct erase_poll *poll)
@@ -252,7 +272,7 @@ static void sign(struct node *node, struct erase_poll *poll)
 		!node->io.sign(node->io.arg,
 			erase_statement(poll->encoded, node->identity.node, confirmation, statement), poll->signature,
 			sizeof(poll->signature), &size)) {
-		wait_for(poll, "it cannot sign with its certificate", 0, "");
+		erase_poll_wait(poll, "it cannot sign with its certificate", 0, "");
 		return;
 	}
 	confirmation->signature = bytes_of(poll->signature, size);
@@ -265,24 +285,26 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 
 	if (!erase_request_matches(map, &poll->request) ||
 		erase_request_node(&poll->request, node->identity.node) == NULL) {
-		wait_for(poll, "the request does not match its cluster map of epoch ", map->epoch, "");
+		erase_poll_wait(poll, "the request does not match its cluster map of epoch ", map->epoch, "");
 		return;
 	}
 	erase_shards_of(map, &poll->request, &poll->shards);
 	await_moves(node, poll);
 	if (poll->reason[0] != '\0')
 		return;
-	const bool resumes = given.boot == node->boot && given.ns != 0 && given.ns <= node->time.now_ns;
-	if (!resumes && is_about_keys(&poll->request) && !queue_exclusion(node, poll)) {
-		wait_for(poll, "too many erasures are waiting for a backup target", 0, "");
+	survey_replicas(node, poll);
+	const bool resumes = given.boot == node->boot && given.ns != 0 && given.ns <= node->time.now_ns &&
+			     erase_exclude_is_queued(node, poll, given.ns);
+	if (!resumes && !erase_exclude(node, poll)) {
+		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
 		return;
 	}
 	poll->answer.start = resumes ? given : (struct erase_start){ node->boot, node->time.now_ns };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
 	if (!map_feature(map, FEATURE_RESTORE_FENCE) && node_restore_is_writing(node))
-		wait_for(poll, "it is running a restore; wait for it, or run `domctl restore cancel`", 0, "");
-	report_backups(node, poll);
+		erase_poll_wait(poll, "it is running a restore; wait for it, or run `domctl restore cancel`", 0, "");
+	erase_exclude_report(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);
 }
@@ -317,16 +339,18 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 	struct erase_start start;
 	char why[256];
 
-	if (erase_poll_decode(message->admin.body, &poll->encoded, &start, &poll->name) != STATUS_OK ||
+	if (erase_poll_decode(message->admin.body, &poll->encoded, &start, &poll->query) != STATUS_OK ||
 		erase_request_decode(poll->encoded, &poll->request) != STATUS_OK ||
 		!names_requester(&poll->request, who)) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"the erasure request is malformed; check whether the client is newer than the node");
 		return;
 	}
+	poll->answer.evidence = poll->query.evidence;
+	poll->named = erase_is_named(map, &poll->request, poll->query.known);
 	if (!node->running || map->epoch == 0 || map->epoch < poll->request.map_epoch) {
-		wait_for(poll, "it has not received the cluster map of epoch ", poll->request.map_epoch, "");
-	} else if (!map_feature(map, FEATURE_ERASE_ON_DEMAND)) {
+		erase_poll_wait(poll, "it has not received the cluster map of epoch ", poll->request.map_epoch, "");
+	} else if (!map_feature(map, poll->query.evidence ? FEATURE_ERASE_EVIDENCE : FEATURE_ERASE_ON_DEMAND)) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID, ERASE_NEEDS_LEVEL);
 		return;
 	} else if (!is_allowed(node, who, poll, why, sizeof(why))) {
@@ -337,6 +361,7 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 			"this certificate has no write right on the erased keys");
 		return;
 	} else {
+		narrow_for_gateway(node, who, poll);
 		work(node, poll, start);
 	}
 	send_answer(node, connection, message->request, poll);

@@ -1,6 +1,5 @@
 /* Answers ERASE_VERB: has the replicas that a request covers erase their deleted data, and signs a confirmation once
- * none of it is left in this node's files. Clients poll, and the node keeps no state per request. Runs on the event
- * loop. */
+ * they lack the name and none of that data is left in this node's files. Clients poll. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_CONFIRM_H
 #define DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_CONFIRM_H
 

@@ -1,5 +1,6 @@
 #include "server/node/compliance/erase_demand.h"
 
+#include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 
 enum {
@@ -121,7 +122,12 @@ uint64_t erase_demand_run(struct node *node)
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 
-		if (hosted == NULL || hosted->doomed || !is_pending(hosted))
+		if (hosted == NULL || hosted->doomed)
+			continue;
+		const uint64_t search_ns = erase_search_run(node, hosted);
+		if (search_ns < next_ns)
+			next_ns = search_ns;
+		if (!is_pending(hosted))
 			continue;
 		advance(node, hosted);
 		const bool recent = node->time.now_ns < hosted->demand.wanted_ns + (uint64_t)FAST_FOR_MS * MS_NS;
@@ -143,7 +149,7 @@ struct erase_backlog erase_backlog(const struct node *node)
 			continue;
 		const uint64_t deleted = driver_last_deletion(hosted->driver);
 		backlog.deletions += deleted != 0 && !cleaned_through(hosted, deleted);
-		backlog.demands += is_pending(hosted);
+		backlog.demands += is_pending(hosted) || erase_search_is_pending(hosted);
 	}
 	return backlog;
 }

@@ -11,13 +11,14 @@ struct node;
 
 /* Times are on the node's monotonic clock. */
 struct erase_demand {
-	uint64_t wanted_ns;	/* Everything that the shard deleted before this time is to be erased. */
-	uint64_t needed_ns;	/* The earliest time that the next pass must cover; at most wanted_ns. */
-	uint64_t erased_ns;	/* Everything that it deleted before this time has left the node's files. */
-	uint64_t asked_ns;	/* When the leader was last asked for its commit index. */
-	uint64_t rest_until_ns; /* No pass is planned earlier, so that requests cannot keep the disk busy. */
-	uint64_t pass_index;	/* The current pass must cover the log up to here; 0 if there is no pass. */
-	uint64_t pass_ns;	/* Everything committed before this time is at or below pass_index. */
+	uint64_t wanted_ns;		 /* Everything that the shard deleted before this time is to be erased. */
+	uint64_t needed_ns;		 /* The earliest time that the next pass must cover; at most wanted_ns. */
+	uint64_t erased_ns;		 /* Everything that it deleted before this time has left the node's files. */
+	uint64_t asked_ns;		 /* When the leader was last asked for its commit index. */
+	uint64_t rest_until_ns;		 /* No pass is planned earlier, so that requests cannot keep the disk busy. */
+	uint64_t pass_index;		 /* The current pass must cover the log up to here; 0 if there is no pass. */
+	uint64_t pass_ns;		 /* Everything committed before this time is at or below pass_index. */
+	struct erase_searches *searches; /* See erase_search.h. NULL while there is none. */
 };
 
 enum erase_progress {

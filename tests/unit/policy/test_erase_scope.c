@@ -130,14 +130,14 @@ static void a_rebind_adds_its_source_and_is_awaited(void **state)
 	add_rebind("other/");
 	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
 	assert_true(erase_plan_covers(&request, &newer));
-	assert_int_equal(erase_awaited_move(map, &newer, eu, eu_shard), 0);
+	assert_int_equal(erase_awaited_move(map, &newer, target.name, eu, eu_shard), 0);
 	map->operations[0].state = OPERATION_DONE;
 	struct map_operation *operation = add_rebind("cust/");
 	expect_us_node_needed();
 	assert_non_null(erase_request_policy(&newer, us));
-	assert_int_equal(erase_awaited_move(map, &newer, eu, eu_shard), operation->id);
+	assert_int_equal(erase_awaited_move(map, &newer, target.name, eu, eu_shard), operation->id);
 	operation->state = OPERATION_DONE;
-	assert_int_equal(erase_awaited_move(map, &newer, eu, eu_shard), 0);
+	assert_int_equal(erase_awaited_move(map, &newer, target.name, eu, eu_shard), 0);
 	expect_us_node_needed();
 }
 

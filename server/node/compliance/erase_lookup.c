@@ -1,0 +1,238 @@
+/* See erase_lookup.h. A subject's keys exist only beside its marker, which is written before them and replaced by a
+ * tombstone after the last is deleted (J5). So the marker stands for all of them. */
+#include "server/node/compliance/erase_lookup.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/large_key.h"
+#include "policy/erase_scope.h"
+#include "server/replica/group_driver.h"
+#include "wire/subject.h"
+
+enum { SLICE_ROWS_MAX = 32768, SLICE_BYTES_MAX = 8 << 20 };
+
+static struct map_binding binding_of(const struct erase_lookup *lookup)
+{
+	struct map_binding binding = { .subject = lookup->subject_by, .prefix_size = lookup->binding_size };
+
+	memcpy(binding.prefix, lookup->known->data, lookup->binding_size);
+	return binding;
+}
+
+/* False if the key is too short to have the erased prefix. */
+static bool hash_as(const struct erase_lookup *lookup, struct bytes key, struct hash128 *hash)
+{
+	if (key.size < lookup->prefix_size)
+		return false;
+	*hash = hash_keyed(lookup->prefix_size == 0 ? key : bytes_of(key.data, lookup->prefix_size), lookup->secret);
+	return true;
+}
+
+bool erase_lookup_matches(const void *arg, struct bytes key)
+{
+	const struct erase_lookup *lookup = arg;
+	struct subject subject;
+	struct hash128 hash;
+
+	key = key_owner(key);
+	if (!bytes_starts_with(key, buffer_bytes(lookup->known)))
+		return false;
+	if (erase_is_of_keys(lookup->kind))
+		return hash_as(lookup, key, &hash) && hash128_equal(hash, lookup->hash);
+	const struct map_binding binding = binding_of(lookup);
+
+	return subject_with_secret(lookup->secret, &binding, key, &subject) == SUBJECT_KEY_USER &&
+	       hash128_equal(subject.hash, lookup->subject);
+}
+
+/* A row that cannot be decoded counts. */
+static bool is_live(struct bytes row, uint64_t now_us)
+{
+	struct stored_value stored;
+
+	return stored_value_decode(row, &stored) != STATUS_OK || stored.expires_us == 0 || stored.expires_us > now_us;
+}
+
+static enum status note_found(struct erase_lookup *lookup, struct bytes key)
+{
+	if (lookup->found == NULL)
+		lookup->found = buffer_copy(key);
+	return lookup->found != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
+/* *row is NULL if there is none. */
+static enum status get_row(struct engine *engine, struct bytes key, struct buffer **row)
+{
+	*row = NULL;
+	const enum status status = engine_get(engine, ENGINE_SPACE_KEYS, key, row);
+
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+/* *present: the subject may have keys here. */
+static enum status read_marker(struct engine *engine, struct erase_lookup *lookup, struct bytes key, bool *present)
+{
+	struct subject_marker marker = { .state = SUBJECT_TOMBSTONE };
+	struct stored_value stored = { 0 };
+	struct buffer *row;
+	enum status status = get_row(engine, key, &row);
+
+	if (row != NULL && (status = stored_value_decode(buffer_bytes(row), &stored)) == STATUS_OK)
+		status = subject_marker_decode(stored.value, &marker);
+	buffer_unref(row);
+	*present = marker.state != SUBJECT_TOMBSTONE;
+	lookup->open = marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN;
+	lookup->erased = !*present && marker.peer == 0 ? stored.version : 0;
+	return status;
+}
+
+static enum status read_subject(struct engine *engine, struct erase_lookup *lookup, bool *present)
+{
+	const struct map_binding binding = binding_of(lookup);
+	const struct subject subject = { &binding, lookup->subject };
+	uint8_t memory[SUBJECT_ROW_KEY_MAX];
+	struct buffer *job;
+	enum status status = get_row(engine, subject_row_key(&subject, SUBJECT_ROW_JOB, memory), &job);
+	const struct bytes marker = subject_row_key(&subject, SUBJECT_ROW_MARKER, memory);
+
+	lookup->has_job = job != NULL;
+	buffer_unref(job);
+	if (status == STATUS_OK)
+		status = read_marker(engine, lookup, marker, present);
+	if (status == STATUS_OK && !erase_is_of_keys(lookup->kind) && (*present || lookup->has_job))
+		status = note_found(lookup, marker);
+	return status;
+}
+
+static enum status seek(struct engine *engine, struct erase_lookup *lookup, struct bytes prefix, uint64_t now_us)
+{
+	struct engine_iter *iter;
+	struct bytes key, row;
+	enum status status = engine_iter_open(engine, ENGINE_SPACE_KEYS, prefix, bytes_of(NULL, 0), &iter);
+
+	while (status == STATUS_OK && lookup->found == NULL &&
+		(status = engine_iter_next(iter, &key, &row)) == STATUS_OK)
+		if (erase_lookup_matches(lookup, key) && is_live(row, now_us))
+			status = note_found(lookup, key);
+	engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* The key's own row, and the internal rows of its large values. */
+static enum status read_key(struct engine *engine, struct erase_lookup *lookup, uint64_t now_us)
+{
+	const struct bytes key = buffer_bytes(lookup->known);
+	uint8_t internal[LARGE_KEY_SIZE];
+	struct buffer *row;
+	enum status status = get_row(engine, key, &row);
+
+	if (row != NULL && is_live(buffer_bytes(row), now_us))
+		status = note_found(lookup, key);
+	buffer_unref(row);
+	if (status != STATUS_OK || lookup->found != NULL)
+		return status;
+	(void)large_key_encode(&(struct large_key){ .owner = key }, internal);
+	return seek(engine, lookup, bytes_of(internal, LARGE_PREFIX_SIZE), now_us);
+}
+
+enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup, uint64_t now_us)
+{
+	bool present = true;
+
+	buffer_unref(lookup->found);
+	lookup->found = NULL;
+	lookup->needs_scan = false;
+	const enum status status =
+		lookup->subject_by != SUBJECT_NONE ? read_subject(engine, lookup, &present) : STATUS_OK;
+
+	if (status != STATUS_OK || !erase_is_of_keys(lookup->kind))
+		return status;
+	if (!lookup->named) {
+		lookup->needs_scan = present;
+		return STATUS_OK;
+	}
+	return lookup->kind == ERASE_KEY ? read_key(engine, lookup, now_us)
+					 : seek(engine, lookup, buffer_bytes(lookup->known), now_us);
+}
+
+/* --- scanning --- */
+
+static int compare_with(const struct erase_lookup *lookup, uint32_t prefix_size, uint64_t hash)
+{
+	if (lookup->prefix_size != prefix_size)
+		return lookup->prefix_size < prefix_size ? -1 : 1;
+	return (lookup->hash.low > hash) - (lookup->hash.low < hash);
+}
+
+static int compare(const void *a, const void *b)
+{
+	const struct erase_lookup *right = *(struct erase_lookup *const *)b;
+
+	return compare_with(*(struct erase_lookup *const *)a, right->prefix_size, right->hash.low);
+}
+
+struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count)
+{
+	qsort(lookups, count, sizeof(*lookups), compare);
+	struct bytes shared = buffer_bytes(lookups[0]->known);
+
+	for (size_t i = 1; i < count; i++)
+		while (!bytes_starts_with(buffer_bytes(lookups[i]->known), shared))
+			shared.size--;
+	return shared;
+}
+
+/* The position of the first lookup that does not sort before this prefix size and hash. */
+static size_t lower_bound(struct erase_lookup **lookups, size_t count, uint32_t prefix_size, uint64_t hash)
+{
+	size_t low = 0;
+
+	while (low < count) {
+		const size_t middle = low + (count - low) / 2;
+
+		if (compare_with(lookups[middle], prefix_size, hash) < 0)
+			low = middle + 1;
+		else
+			count = middle;
+	}
+	return low;
+}
+
+/* Hashes the key once for each distinct prefix size. */
+static enum status match_row(struct erase_lookup **lookups, size_t count, struct bytes key)
+{
+	enum status status = STATUS_OK;
+	struct hash128 hash;
+
+	for (size_t at = 0; at < count && hash_as(lookups[at], key_owner(key), &hash);) {
+		const uint32_t size = lookups[at]->prefix_size;
+
+		for (at = lower_bound(lookups, count, size, hash.low);
+			status == STATUS_OK && at < count && compare_with(lookups[at], size, hash.low) == 0; at++)
+			if (hash128_equal(lookups[at]->hash, hash))
+				status = note_found(lookups[at], key);
+		at = lower_bound(lookups, count, size + 1, 0);
+	}
+	return status;
+}
+
+enum status erase_lookup_scan(
+	struct engine_iter *iter, struct erase_lookup **lookups, size_t count, uint64_t now_us, struct buffer **last)
+{
+	struct bytes key = { 0 }, row;
+	size_t size = 0;
+
+	*last = NULL;
+	for (unsigned rows = 0; rows < SLICE_ROWS_MAX && size < SLICE_BYTES_MAX; rows++) {
+		enum status status = engine_iter_next(iter, &key, &row);
+
+		if (status == STATUS_OK && is_live(row, now_us))
+			status = match_row(lookups, count, key);
+		if (status != STATUS_OK)
+			return status == STATUS_END ? STATUS_OK : status;
+		size += key.size + row.size;
+	}
+	*last = buffer_copy(key);
+	return *last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+}

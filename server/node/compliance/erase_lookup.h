@@ -1,0 +1,42 @@
+/* Looks for an erased name in the rows of one engine: with point reads and seeks if the name or its subject's hash is
+ * known, and otherwise by hashing the keys under the known part of the name. Expired rows do not count. The functions
+ * that take an engine block. */
+#ifndef DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_LOOKUP_H
+#define DOMICILE_SERVER_NODE_COMPLIANCE_ERASE_LOOKUP_H
+
+#include "policy/erase_request.h"
+#include "policy/subject.h"
+#include "storage/engine/engine.h"
+
+struct erase_lookup {
+	uint8_t kind;	      /* enum erase_kind */
+	struct hash128 hash;  /* As in the request. */
+	uint32_t prefix_size; /* As in the request. */
+	struct buffer *known; /* The name begins with this. */
+	bool named;	      /* `known` is all of it. */
+	uint8_t secret[HASH_SECRET_SIZE];
+	/* Unless `subject_by` is SUBJECT_NONE, the name's subject. Its binding's prefix is the beginning of `known`. */
+	uint8_t subject_by;
+	uint16_t binding_size;
+	struct hash128 subject;
+
+	/* The results. */
+	struct buffer *found; /* The key of a row that belongs to the name, or NULL. The owner frees it. */
+	bool needs_scan;      /* Only erase_lookup_scan() can tell whether there is one. */
+	bool open;	      /* The subject's marker is OPEN or FROZEN. */
+	bool has_job;	      /* The subject has a job row. */
+	uint64_t erased;      /* The version of the tombstone that the subject's erasure left; 0 if there is none. */
+};
+
+/* Whether the key belongs to the name. `lookup` is a struct erase_lookup. */
+bool erase_lookup_matches(const void *lookup, struct bytes key);
+/* Replaces the results. */
+enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup, uint64_t now_us) MUST;
+
+/* One scan serves many lookups. This sorts them for it, and returns the prefix to scan, which borrows from one. */
+struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count);
+/* Reads a bounded number of rows. *last is the key to continue after, or NULL at the end; the caller frees it. */
+enum status erase_lookup_scan(struct engine_iter *iter, struct erase_lookup **lookups, size_t count, uint64_t now_us,
+	struct buffer **last) MUST;
+
+#endif

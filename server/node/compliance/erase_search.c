@@ -1,0 +1,400 @@
+/* See erase_search.h. A replica reads for one round at a time. A round takes every search for which the replica has
+ * caught up, does their point reads, and then one scan for all that need it, in slices. */
+#include "server/node/compliance/erase_search.h"
+
+#include <stdlib.h>
+
+#include "base/large_key.h"
+#include "policy/erase_scope.h"
+#include "server/node/compliance/erase_lookup.h"
+#include "server/node/node_internal.h"
+#include "server/replica/intents.h"
+
+#define MS_NS UINT64_C(1000000)
+
+enum {
+	SEARCHES_MAX = 16384,
+	POLL_MS = 10,
+	SLOW_POLL_MS = 500, /* Once the replica has been catching up for FAST_FOR_MS. */
+	FAST_FOR_MS = 5000,
+	ASK_AGAIN_MS = 100,
+	REPEAT_MS = 100,
+	REPEAT_PAUSES = 4, /* A search that found the name rests this many times as long as it read. */
+	IDLE_MS = 60000,
+};
+
+struct search {
+	struct list link;
+	uint8_t id[SHA256_SIZE];
+	uint64_t wanted_ns; /* It must see all that was committed before this time; 0 if it is not waiting to read. */
+	uint64_t polled_ns;
+	uint64_t repeat_ns; /* The earliest time at which a poll starts it again. */
+	bool reading;	    /* It is in the round. Only the round's job may then touch `lookup`. */
+	bool locked;
+	struct erase_finding finding;
+	struct erase_lookup lookup;
+};
+
+struct round {
+	struct node *node;
+	struct hosted *hosted;
+	struct engine *engine;
+	struct engine_iter *iter; /* Open while a job is out, even without a scan: it keeps the engine in place. */
+	uint64_t began_ns, now_us;
+	enum status status;
+	bool scanning; /* The point reads are done. */
+	struct bytes scope;
+	struct buffer *after; /* NULL before the first slice, and after the last. */
+	size_t count;	      /* Once it is scanning, of the lookups that need the scan. */
+	struct erase_lookup *lookups[];
+};
+
+struct erase_searches {
+	struct list all; /* The one that was polled last comes last. */
+	size_t count;
+	struct round *round;
+	uint64_t asked_ns; /* When the leader was last asked for its commit index. */
+};
+
+static void free_search(struct erase_searches *searches, struct search *search)
+{
+	list_remove(&search->link);
+	searches->count--;
+	buffer_unref(search->lookup.known);
+	buffer_unref(search->lookup.found);
+	free(search);
+}
+
+/* --- results --- */
+
+static enum erase_presence presence_of(
+	const struct node *node, const struct hosted *hosted, const struct search *search)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	const struct erase_lookup *lookup = &search->lookup;
+
+	if (lookup->found == NULL)
+		return search->locked ? ERASE_LOCKED : ERASE_ABSENT;
+	if (shard == NULL || !map_lives_in(map, shard, key_owner(buffer_bytes(lookup->found))))
+		return ERASE_LEFTOVER;
+	if (lookup->subject_by == SUBJECT_NONE)
+		return ERASE_PRESENT;
+	return lookup->has_job ? ERASE_IN_JOB : lookup->open ? ERASE_PRESENT : ERASE_LEFTOVER;
+}
+
+static void end_search(const struct round *round, struct search *search)
+{
+	struct node *node = round->node;
+	struct erase_finding *finding = &search->finding;
+
+	search->reading = false;
+	search->repeat_ns =
+		node->time.now_ns + REPEAT_MS * MS_NS + REPEAT_PAUSES * (node->time.now_ns - round->began_ns);
+	finding->presence = round->status == STATUS_OK ? presence_of(node, round->hosted, search) : ERASE_UNREADABLE;
+	finding->ended_ns = node->time.now_ns;
+	finding->subject_open = search->lookup.open;
+	finding->erased = search->lookup.erased;
+	if (finding->presence == ERASE_ABSENT) { /* It never reads again, and the name need not stay in memory. */
+		buffer_unref(search->lookup.known);
+		search->lookup.known = NULL;
+	}
+}
+
+/* The pass starts whatever was found, because a client that does not wait has stopped polling. */
+static void end_round(struct erase_searches *searches)
+{
+	struct round *round = searches->round;
+
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		if (LIST_ENTRY(at, struct search, link)->reading)
+			end_search(round, LIST_ENTRY(at, struct search, link));
+	}
+	(void)erase_demand(round->node, round->hosted, round->node->time.now_ns);
+	buffer_unref(round->after);
+	free(round);
+	searches->round = NULL;
+}
+
+/* --- reading --- */
+
+static enum status read_points(struct round *round)
+{
+	size_t scans = 0;
+
+	for (size_t i = 0; i < round->count; i++) {
+		const enum status status = erase_lookup_read(round->engine, round->lookups[i], round->now_us);
+
+		if (status != STATUS_OK)
+			return status;
+		if (round->lookups[i]->needs_scan)
+			round->lookups[scans++] = round->lookups[i];
+	}
+	round->count = scans;
+	round->scanning = true;
+	if (scans > 0)
+		round->scope = erase_lookup_plan_scan(round->lookups, scans);
+	return STATUS_OK;
+}
+
+static void read_rows(void *arg)
+{
+	struct round *round = arg;
+
+	if (!round->scanning) {
+		round->status = read_points(round);
+		return;
+	}
+	struct buffer *last;
+
+	round->status = erase_lookup_scan(round->iter, round->lookups, round->count, round->now_us, &last);
+	buffer_unref(round->after);
+	round->after = last;
+	if (round->after == NULL)
+		round->count = 0;
+}
+
+static void read_ended(void *arg)
+{
+	struct round *round = arg;
+	struct node *node = round->node;
+
+	engine_iter_close(round->iter);
+	round->iter = NULL;
+	round->hosted->reading--;
+	node->erasure.next_ns = node->time.now_ns;
+	node_touch(node, round->hosted);     /* The engine may have turned out to be damaged. */
+	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
+}
+
+static void start_read(struct round *round)
+{
+	struct node *node = round->node;
+	const struct bytes after = buffer_bytes(round->after);
+
+	round->engine = driver_engine(round->hosted->driver);
+	round->status = round->scope.size == 0
+				? engine_iter_open_bulk(round->engine, after, &round->iter)
+				: engine_iter_open(round->engine, ENGINE_SPACE_KEYS, round->scope, after, &round->iter);
+	if (round->status != STATUS_OK)
+		return;
+	round->status = STATUS_CANCELLED; /* Unless the job runs. */
+	round->hosted->reading++;
+	if (node->io.block != NULL) {
+		node->io.block(node->io.arg, read_rows, read_ended, round);
+	} else {
+		read_rows(round);
+		read_ended(round);
+	}
+}
+
+/* Locks are checked before the rows are read, so a transaction that commits meanwhile is seen in one of them. */
+static void begin_round(struct node *node, struct hosted *hosted, struct erase_searches *searches)
+{
+	const uint64_t fresh_ns = driver_fresh_ns(hosted->driver);
+	struct round *round = calloc(1, sizeof(*round) + searches->count * sizeof(*round->lookups));
+
+	if (round == NULL)
+		return;
+	round->node = node;
+	round->hosted = hosted;
+	round->began_ns = node->time.now_ns;
+	round->now_us = node->time.wall_us;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (search->wanted_ns == 0 || search->wanted_ns > fresh_ns)
+			continue;
+		search->wanted_ns = 0;
+		search->reading = true;
+		search->locked = driver_any_lock(hosted->driver, erase_lookup_matches, &search->lookup);
+		round->lookups[round->count++] = &search->lookup;
+	}
+	if (round->count > 0)
+		searches->round = round;
+	else
+		free(round);
+}
+
+static void run_rounds(struct node *node, struct hosted *hosted, struct erase_searches *searches, bool wanted)
+{
+	const bool readable =
+		driver_rows_whole(hosted->driver) && !engine_install_pending(driver_engine(hosted->driver));
+	const struct round *round = searches->round;
+
+	if (round != NULL && round->iter == NULL && (round->status != STATUS_OK || round->count == 0))
+		end_round(searches);
+	if (searches->round == NULL && wanted && readable)
+		begin_round(node, hosted, searches);
+	if (searches->round != NULL && searches->round->iter == NULL && readable)
+		start_read(searches->round);
+}
+
+static void catch_up(struct node *node, struct hosted *hosted, struct erase_searches *searches, uint64_t wanted_ns)
+{
+	if (driver_fresh_ns(hosted->driver) >= wanted_ns ||
+		(searches->asked_ns >= wanted_ns && node->time.now_ns < searches->asked_ns + ASK_AGAIN_MS * MS_NS))
+		return;
+	searches->asked_ns = node->time.now_ns;
+	driver_refresh(hosted->driver);
+	node_touch(node, hosted);
+}
+
+uint64_t erase_search_run(struct node *node, struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand.searches;
+	const uint64_t now_ns = node->time.now_ns;
+	uint64_t wanted_ns = 0;
+
+	if (searches == NULL)
+		return UINT64_MAX;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		struct search *search = LIST_ENTRY(at, struct search, link);
+
+		if (search->wanted_ns > wanted_ns)
+			wanted_ns = search->wanted_ns;
+		if (search->wanted_ns == 0 && !search->reading && now_ns >= search->polled_ns + IDLE_MS * MS_NS)
+			free_search(searches, search);
+	}
+	if (searches->count == 0) {
+		erase_search_drop(hosted);
+		return UINT64_MAX;
+	}
+	catch_up(node, hosted, searches, wanted_ns);
+	run_rounds(node, hosted, searches, wanted_ns != 0);
+	if (searches->round == NULL && wanted_ns == 0)
+		return now_ns + IDLE_MS * MS_NS;
+	return now_ns +
+	       (searches->round != NULL || now_ns < wanted_ns + FAST_FOR_MS * MS_NS ? POLL_MS : SLOW_POLL_MS) * MS_NS;
+}
+
+/* --- polls --- */
+
+/* The subject binding of the name, if the poll has the subject's hash. */
+static const struct map_binding *subject_binding_of(const struct cluster_map *map, const struct erase_query *query)
+{
+	const struct map_binding *binding = query->evidence ? map_binding_of(map, query->known) : NULL;
+
+	return binding != NULL && binding->subject != SUBJECT_NONE ? binding : NULL;
+}
+
+bool erase_search_is_possible(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+{
+	return erase_is_of_keys(request->kind) || subject_binding_of(map, query) != NULL;
+}
+
+/* A node that has the name works out the subject itself, since it may vouch for the client's right to it. */
+static struct erase_lookup lookup_of(
+	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
+{
+	const struct map_binding *binding = subject_binding_of(map, query);
+	struct subject subject = { binding, query->subject };
+	struct erase_lookup lookup = { .kind = request->kind,
+		.hash = request->name_hash,
+		.prefix_size = request->prefix_size,
+		.known = buffer_copy(query->known),
+		.named = erase_is_named(map, request, query->known) };
+
+	memcpy(lookup.secret, map->hash_secret, sizeof(lookup.secret));
+	if (lookup.named &&
+		!(request->kind == ERASE_KEY ? subject_of_key(map, query->known, &subject) == SUBJECT_KEY_USER
+					     : subject_of_prefix(map, query->known, &subject)))
+		subject.binding = NULL;
+	if (subject.binding != NULL) {
+		lookup.subject_by = subject.binding->subject;
+		lookup.binding_size = subject.binding->prefix_size;
+		lookup.subject = subject.hash;
+	}
+	return lookup;
+}
+
+static struct search *find(const struct erase_searches *searches, const uint8_t id[SHA256_SIZE])
+{
+	for (struct list *at = searches->all.prev; at != &searches->all; at = at->prev)
+		if (memcmp(LIST_ENTRY(at, struct search, link)->id, id, SHA256_SIZE) == 0)
+			return LIST_ENTRY(at, struct search, link);
+	return NULL;
+}
+
+/* A result that makes room is only searched for again. */
+static struct search *add(struct erase_searches *searches, const uint8_t id[SHA256_SIZE], struct erase_lookup lookup)
+{
+	if (searches->count == SEARCHES_MAX) {
+		struct search *oldest = LIST_ENTRY(searches->all.next, struct search, link);
+
+		if (oldest->wanted_ns == 0 && !oldest->reading)
+			free_search(searches, oldest);
+	}
+	struct search *search =
+		searches->count < SEARCHES_MAX && lookup.known != NULL ? calloc(1, sizeof(*search)) : NULL;
+
+	if (search == NULL) {
+		buffer_unref(lookup.known);
+		return NULL;
+	}
+	memcpy(search->id, id, SHA256_SIZE);
+	search->lookup = lookup;
+	list_init(&search->link);
+	searches->count++;
+	return search;
+}
+
+struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
+	const struct erase_request *request, const struct erase_query *query)
+{
+	struct erase_searches *searches = hosted->demand.searches;
+
+	if (searches == NULL) {
+		searches = hosted->demand.searches = calloc(1, sizeof(*searches));
+		if (searches == NULL)
+			return NULL;
+		list_init(&searches->all);
+	}
+	struct search *search = find(searches, id);
+
+	if (search == NULL && (search = add(searches, id, lookup_of(node_map_in_force(node), request, query))) == NULL)
+		return NULL;
+	list_remove(&search->link);
+	list_push_back(&searches->all, &search->link);
+	search->polled_ns = node->time.now_ns;
+	if (search->finding.presence != ERASE_ABSENT && search->wanted_ns == 0 && !search->reading &&
+		node->time.now_ns >= search->repeat_ns)
+		search->wanted_ns = node->erasure.next_ns = node->time.now_ns;
+	return &search->finding;
+}
+
+bool erase_search_is_pending(const struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand.searches;
+
+	if (searches == NULL)
+		return false;
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		if (LIST_ENTRY(at, struct search, link)->wanted_ns != 0)
+			return true;
+	}
+	return searches->round != NULL;
+}
+
+void erase_search_drop(struct hosted *hosted)
+{
+	struct erase_searches *searches = hosted->demand.searches;
+
+	if (searches == NULL)
+		return;
+	assert(searches->round == NULL || searches->round->iter == NULL);
+	if (searches->round != NULL)
+		buffer_unref(searches->round->after);
+	free(searches->round);
+	LIST_EACH_SAFE(at, &searches->all)
+	{
+		free_search(searches, LIST_ENTRY(at, struct search, link));
+	}
+	free(searches);
+	hosted->demand.searches = NULL;
+}
