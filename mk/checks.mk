@@ -141,6 +141,13 @@ sim: $(OUT)/tests/sim/sim
 	$(Q)$< $(if $(SEED),--seed $(SEED)) $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(SCENARIO),--scenario $(SCENARIO)) \
 	  $(if $(LEVEL1),--level1) $(if $(SUBJECTS),--subjects) $(if $(TXNS),--txns) $(if $(BACKUPS),--backups) $(if $(SIGNED),--signed)
 
+# --- the lifecycle model: an operator and an application against real processes -----------------------
+.PHONY: lifecycle
+lifecycle: $(BUILD)/sick.so $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
+	$(Q)tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
+	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
+	  $(if $(KEEP_GOING),--keep-going) $(if $(REPLAY),--replay '$(REPLAY)')
+
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install
 LIBDIR ?= lib
@@ -179,7 +186,7 @@ deb:
 VARIANTS := release debug asan ubsan tsan nofsync
 clean:
 	$(Q)rm -rf $(foreach b,$(BUILD) $(BUILD)/clang,$(addprefix $(b)/,$(VARIANTS)))
-	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision $(BUILD)/released-* $(BUILD)/rocksdb-* $(BUILD)/lint
+	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision $(BUILD)/released-* $(BUILD)/rocksdb-* $(BUILD)/lint $(BUILD)/lifecycle
 	$(Q)rmdir $(BUILD)/clang $(BUILD) 2>/dev/null || true
 
 # --- by night: what takes hours ---------------------------------------------------------------------
@@ -209,6 +216,7 @@ nightly:
 	$(Q)+ANALYZER_NODES=225000 $(MAKE) --no-print-directory lint
 	$(Q)+$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=900
 	$(Q)+CLUSTER_SECONDS=2400 ROUNDS=20 SECONDS_EACH=60 COMMANDS=1000000 REQUESTS=100000 POLICIES=120 $(MAKE) --no-print-directory cluster NIGHTLY=1
+	$(Q)+$(MAKE) --no-print-directory lifecycle RUNS=300 KEEP_GOING=1
 	$(Q)+SIGNED=1 $(MAKE) --no-print-directory cluster FILTER=lost_quorum
 	$(Q)+$(MAKE) --no-print-directory upgrade-from
 	$(Q)+$(MAKE) --no-print-directory check-kubernetes fresh

@@ -1,0 +1,121 @@
+"""What an operator does whatever the step: set up a cluster, change rules, and follow error messages (invariant 4)."""
+from collections.abc import Collection
+from typing import Any
+
+from application import USER
+from processes import CLUSTER, PLACES, Result, attempts
+from rules import Rules, as_file
+from violation import Invariant, Violation
+from world import Site, State, World
+
+# No quorum, unknown outcome, timed out, busy and cannot connect: the messages say to try again.
+TRANSIENT_EXITS = (5, 6, 7, 8, 11)
+# So do these: another operation is running, or a node has not yet seen the newest rules.
+TRANSIENT_CODES = ("DOM-P005", "DOM-R004", "DOM-V002", "DOM-V004", "DOM-V005", "DOM-O003", "DOM-E001", "DOM-A043")
+OWNERS = ("fra", "nyc")
+RIGHTS = {"": ["read", "write", "home"]}
+
+
+def is_transient(result: Result) -> bool:
+    return result.exit in TRANSIENT_EXITS or result.code in TRANSIENT_CODES
+
+
+def no_way_out(result: Result) -> Violation:
+    return Violation(Invariant.WAY_OUT, f"{result.verb} keeps failing with {result.code}", str(result))
+
+
+def persist(site: Site, *arguments: str, final: Collection[int] = (), certs: str = "certs") -> Result:
+    """Repeats a command while its error is transient, unless the exit code is in `final`."""
+    for _ in attempts():
+        result = site.cluster.domctl(*arguments, certs=certs)
+        if result.exit == 0 or result.exit in final or not is_transient(result):
+            return result
+    raise no_way_out(result)
+
+
+def insist(site: Site, *arguments: str, final: Collection[int] = (), certs: str = "certs") -> Result:
+    """Runs a command that must be possible, and does what its errors ask for."""
+    for _ in range(3):
+        result = persist(site, *arguments, final=final, certs=certs)
+        if result.exit == 0 or result.exit in final:
+            return result
+        if result.code == "DOM-O001":
+            approve_proposals(site)
+        elif arguments[:2] != ("cluster", "wait"):
+            settle(site)
+    raise no_way_out(result)
+
+
+def approve_proposals(site: Site) -> None:
+    for proposal in insist(site, "policy", "proposals").items:
+        for owner in proposal["waiting_for"] if proposal["state"] == "waiting" else []:
+            persist(site, "policy", "approve", proposal["id"], "--wait", certs=f"operator-{owner.split('/')[-1]}")
+
+
+def settle(site: Site) -> None:
+    """Waits until the cluster is healthy and idle, if it can be."""
+    if site.cluster.running == site.cluster.nodes:
+        insist(site, "cluster", "wait", "--until", "healthy" if site.state is State.RESTORING else "settled")
+
+
+def read_rules(site: Site) -> Rules:
+    return Rules.parse(insist(site, "policy", "list").items, insist(site, "binding", "list").items)
+
+
+def apply_rules(site: Site, change: dict[str, Any]) -> None:
+    path = site.cluster.directory / "policies.yaml"
+    path.write_text(as_file(change))
+    insist(site, "policy", "apply", str(path), "--wait")
+    for section, entries in change.items():
+        site.rules_file[section].update(entries)
+    site.model.adopt(read_rules(site))
+
+
+def create_secrets(site: Site) -> None:
+    """Creates what is kept outside every cluster: the targets' key, and the certificates of the owners."""
+    insist(site, "backup", "keygen", "backup.key")
+    issue = ("--ca-dir", "ca", "--cluster", CLUSTER, "--place")
+    for owner in OWNERS:
+        insist(site, "cert", "create-operator", *issue, PLACES[owner], "--name", owner, "--out", f"operator-{owner}")
+
+
+def add_target(world: World, name: str, place: str) -> None:
+    insist(world.site, "backup", "target", "add", name, f"file://{world.home}/target-{name}", "--place", place,
+           "--key-file", "backup.key", *(["--read-only"] if world.site.targets_read_only else []))
+    world.targets[name] = place
+
+
+def form_cluster(world: World, read_only: bool = False) -> None:
+    """Takes the newest site from nothing to a cluster with targets and signed rules, but no policies."""
+    site, cluster = world.site, world.site.cluster
+    cluster.add_nodes(["fra", "dub", "nyc", "fra"])
+    if world.clusters_ever == 1:
+        create_secrets(site)
+    formed = insist(site, "cluster", "up", str(cluster.topology), str(cluster.directory))
+    site.model.lineage.append(formed.items[0]["id"])
+    site.targets_read_only = read_only and world.programs.help_has("backup target", "--read-only")
+    for name, place in list(world.targets.items()):
+        add_target(world, name, place)
+    insist(site, "rules", "enable")
+
+
+def enable_access_control(site: Site) -> None:
+    path = site.cluster.directory / "access.yaml"
+    path.write_text(as_file({"enabled": True, "principals": {
+        "admin:operator": {"role": "admin"}, "client:operator": {"grants": RIGHTS}, f"redis:{USER}": {"grants": RIGHTS},
+    }}))
+    user = insist(site, "access", "user", "add", USER, "--generate", final=[16])
+    if user.exit != 0:
+        user = insist(site, "access", "user", "change", USER, "--generate")
+    site.application.password = user.items[0]["secret"]
+    insist(site, "access", "apply", str(path))
+    site.application.reconnect()
+
+
+def start_serving(world: World) -> None:
+    """Sets up the newest site as a cluster of its own, with every feature on."""
+    form_cluster(world)
+    enable_access_control(world.site)
+    apply_rules(world.site, world.site.rules_file)
+    settle(world.site)
+    world.site.state = State.SERVING

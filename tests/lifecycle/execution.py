@@ -1,0 +1,49 @@
+"""Runs one list of steps against new processes. Any list is valid, so that shrinking can drop any step."""
+from pathlib import Path
+
+from administration import start_serving
+from invariants import check_all
+from processes import Programs
+from rules import Features
+from steps import FEATURES, KINDS, WAY_BACK, WITHOUT_SCAN, Step
+from violation import Violation
+from world import State, World
+
+
+def perform(world: World, step: Step) -> None:
+    world.site.cluster.note(f"=== {step}")
+    KINDS[step.name].function(world, **step.arguments)
+    check_all(world, scans=step.name not in WITHOUT_SCAN)
+
+
+def prepare_for(world: World, step: Step) -> bool:
+    """Brings the world into a state in which the step can run. Returns false if the step has no purpose there."""
+    kind = KINDS[step.name]
+    if len(world.sites) == 1 and step.name == "end_second_cluster":
+        return False
+    if len(world.sites) > 1 and not kind.in_second_cluster:
+        perform(world, Step("end_second_cluster", {}))
+    if world.site.state not in kind.states and State.SERVING in kind.states:
+        perform(world, Step(WAY_BACK[world.site.state], {}))
+    return world.site.state in kind.states
+
+
+def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool) -> list[tuple[int, Violation]]:
+    """Returns each violation with the index of its step. The first step chooses the features."""
+    features = Features(**{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
+    world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
+    found: list[tuple[int, Violation]] = []
+    index = 0
+    try:
+        world.open_site()
+        start_serving(world)
+        for index, step in enumerate(steps[1:], 1):
+            if prepare_for(world, step):
+                perform(world, step)
+            found += [(index, violation) for violation in world.violations[len(found):]]
+    except Violation as violation:
+        found += [(index, other) for other in [*world.violations[len(found):], violation]]
+    finally:
+        while world.sites:
+            world.close_site()
+    return found

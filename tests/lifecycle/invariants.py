@@ -1,0 +1,147 @@
+"""Compares a cluster with its model after each step: reads, scans, and every file of every node."""
+import os
+import re
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from administration import insist
+from application import Refusal
+from model import CANARY_LETTERS, CANARY_SIZE, Value
+from processes import attempts
+from rules import KEYS, SUBJECTS, subject_of
+from violation import Invariant, Violation
+from world import State, World
+
+_MARK_LETTERS = bytes(byte in CANARY_LETTERS for byte in range(256))
+
+
+def canaries_in(data: bytes) -> Iterator[bytes]:
+    marks, run = data.translate(_MARK_LETTERS), b"\1" * CANARY_SIZE
+    at = marks.find(run)
+    while at >= 0:
+        yield data[at:at + CANARY_SIZE]
+        at = marks.find(run, at + 1)
+
+
+def files_under(directory: Path) -> Iterator[tuple[str, bytes]]:
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            try:
+                yield os.path.relpath(f"{folder}/{name}", directory), Path(folder, name).read_bytes()
+            except FileNotFoundError:
+                continue
+
+
+def check_files(world: World) -> None:
+    model = world.model
+    for node in world.site.cluster.nodes:
+        for path, data in files_under(node.directory):
+            for value in {model.by_canary[canary] for canary in canaries_in(data) if canary in model.by_canary}:
+                area = re.sub(r"^data/([^/]*).*", r"\1", path)
+                where = f"{value} is in {path} of {node.label}"
+                if value in model.erased:
+                    world.report(Invariant.ERASED, f"an erased value is in a file ({area})", where)
+                elif node.region not in model.allowed[value]:
+                    world.report(Invariant.RESIDENCY, f"a value is in a forbidden region ({area})",
+                                 f"{where}, but only allowed in {sorted(model.allowed[value])}")
+
+
+def read_homes(world: World) -> None:
+    """Waits until no subject is moving or being erased, and notes the homes."""
+    for subject in SUBJECTS if world.model.rules.has_subjects else ():
+        for _ in attempts():
+            home, state = world.site.application.home_of(subject)
+            if state not in ("moving", "erasing"):
+                break
+        else:
+            raise Violation(Invariant.WAY_OUT, f"a subject stays {state}", subject)
+        world.model.homes.pop(subject, None)
+        if home is not None:
+            world.model.homes[subject] = home
+
+
+def read_key(world: World, key: str) -> bytes | None:
+    regions = world.model.regions_of(key)
+    reply = world.site.application.call(regions, "GET", key)
+    if not isinstance(reply, Refusal):
+        return bytes(reply) if reply is not None else None
+    if reply.startswith("RESIDENCY"):
+        return None
+    region = min(regions or {"fra"})
+    read = insist(world.site, "key", "get", key, "--file", "value", "--as-region", region, final=[1, 3])
+    return (world.home / "value").read_bytes() if read.exit == 0 else None
+
+
+def check_value(world: World, key: str, data: bytes | None, how: str) -> Value | None:
+    """`data` is the start of the value, or None for an absent key."""
+    model = world.model
+    value = model.by_canary.get(data[:CANARY_SIZE]) if data is not None else None
+    step = model.changed_by.get(key, "setup")
+    if data is not None and (value is None or value.key != key):
+        raise Violation(Invariant.WHOLE, f"a value from another history after {step}", f"{key} is {data[:40]!r}")
+    if value in model.erased:
+        world.report(Invariant.ERASED, f"an erased value is {how} after {step}", str(value))
+    elif value not in model.permitted(key):
+        world.report(Invariant.WHOLE, f"a {'wrong value' if value else 'missing key'} is {how} after {step}",
+                     f"{key} is {value}, but must be one of {set(model.permitted(key))}")
+    return value
+
+
+def check_reads(world: World) -> None:
+    model = world.model
+    for key in KEYS:
+        data = read_key(world, key) if model.rules.bindings else None
+        value = check_value(world, key, data, "read")
+        if value is not None and value.data != data:
+            world.report(Invariant.WHOLE, "a value is damaged", f"{value} has {len(data or b'')} of {value.size} bytes")
+        if value is not None and value.ttl != "short" and world.site.restore is None and not model.in_doubt[key]:
+            left = world.site.application.call(model.regions_of(key), "PTTL", key)
+            if isinstance(left, int) and (left > 0) != (value.ttl == "long"):
+                world.report(Invariant.WHOLE, "a value has the wrong TTL", f"{value} has {left} ms, not {value.ttl}")
+        model.current[key] = frozenset({value})
+
+
+def check_scan(world: World) -> None:
+    """A scan finds a subject's keys without the directory, so it can see what reads do not."""
+    if not world.features.read_anywhere or world.site.state is State.EMPTY:
+        return
+    rows = insist(world.site, "key", "scan", "", "--value-format", "utf8").items
+    for key in KEYS:
+        found = [row for row in rows if row["key"] == key]
+        if len(found) > 1 and world.site.restore is None:
+            world.report(Invariant.WHOLE, "a scan lists a key twice", key)
+        if not found:
+            check_value(world, key, None, "scanned")
+        for row in found:
+            if row.get("value"):
+                check_value(world, key, row["value"].encode(), "scanned")
+
+
+def check_restored_bindings(world: World) -> None:
+    """A restore may place a key only as some earlier rules did, or refuse its writes."""
+    model = world.model
+    for key in KEYS:
+        policy = model.policy_of(key)
+        if policy is None or not model.rules.write_from.get(policy):
+            continue
+        is_placed = policy.startswith("home-") if subject_of(key) else model.regions_of(key) in model.placements[key]
+        if not is_placed:
+            world.report(Invariant.RESIDENCY, "a restore binds a prefix to other regions", f"{key} is under {policy}")
+
+
+def check_all(world: World, scans: bool = True) -> None:
+    read_homes(world)
+    check_reads(world)
+    if scans:
+        check_scan(world)
+    check_files(world)
+    world.model.follow_keys()
+    record_moment(world)
+
+
+def record_moment(world: World) -> None:
+    """`--to` has a resolution of 1 ms, so no write may be closer than that to the moment."""
+    time.sleep(0.003)
+    world.model.record_moment(time.time())
+    time.sleep(0.003)

@@ -1,0 +1,216 @@
+"""Starts and ends domiciled and domctl. Every process is a child of this one, and is ended by its handle."""
+import json
+import os
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from violation import Invariant, Violation
+
+CLUSTER = "acme"
+PLACES = {"fra": "eu/de/fra", "dub": "eu/ie/dub", "nyc": "us/nyc"}
+PORT, REDIS_PORT = 17470, 17479
+# Only a failing run waits this long, so it can be generous enough for an overloaded machine.
+PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
+
+_children: set["subprocess.Popen[bytes]"] = set()
+_children_lock = threading.Lock()
+
+
+def spawn(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+    with _children_lock:
+        child = subprocess.Popen(command, stdin=subprocess.DEVNULL, **options)
+        _children.add(child)
+    return child
+
+
+def reap(child: "subprocess.Popen[bytes]") -> None:
+    child.kill()
+    child.wait()
+    with _children_lock:
+        _children.discard(child)
+
+
+def end_all_children() -> None:
+    """For the exit on a signal: it keeps the lock, so that no thread starts another process."""
+    _children_lock.acquire()
+    for child in _children:
+        child.kill()
+    for child in _children:
+        child.wait()
+
+
+def attempts(seconds: float = PATIENCE_S) -> Iterator[None]:
+    """Paces a loop that waits for a condition. The last attempt starts after the time is up."""
+    deadline, pause = time.monotonic() + seconds, 0.05
+    while time.monotonic() < deadline:
+        yield
+        time.sleep(pause)
+        pause = min(pause * 1.6, 2)
+    yield
+
+
+@dataclass(frozen=True)
+class Programs:
+    directory: Path
+    clock_shim: Path
+
+    @cache
+    def help_has(self, command: str, word: str) -> bool:
+        """Lets the same model run against a release that lacks a newer command or flag."""
+        shown = subprocess.run([self.directory / "domctl", *command.split(), "--help"], capture_output=True, text=True)
+        return shown.returncode == 0 and word in shown.stdout.split()
+
+
+@dataclass(frozen=True)
+class Result:
+    """What one domctl command did."""
+    arguments: tuple[str, ...]
+    exit: int
+    output: bytes
+    messages: str
+
+    @property
+    def items(self) -> list[dict[str, Any]]:
+        return [item for line in self.output.splitlines() if line.startswith(b"{")
+                for item in json.loads(line).get("items", [])]
+
+    @property
+    def error(self) -> dict[str, Any]:
+        errors = [line for line in self.messages.splitlines() if line.startswith('{"kind":"Error"')]
+        return dict(json.loads(errors[-1])) if errors else {}
+
+    @property
+    def code(self) -> str:
+        return str(self.error.get("code", f"exit {self.exit}"))
+
+    @property
+    def verb(self) -> str:
+        return " ".join(self.arguments[:2])
+
+    def __str__(self) -> str:
+        return f"`domctl {' '.join(self.arguments)}` exits with {self.exit}: {self.messages.strip()[-900:]}"
+
+
+@dataclass
+class Node:
+    name: str
+    region: str
+    host: str
+    directory: Path
+    process: "subprocess.Popen[bytes] | None" = None
+
+    @property
+    def label(self) -> str:
+        return f"{self.region}/{self.name}/{self.name}"
+
+
+def reserve_network() -> tuple[str, socket.socket]:
+    """Returns a loopback /24 that is this cluster's for as long as the socket stays open."""
+    for number in range(1, 255):
+        holder = socket.socket()
+        try:
+            holder.bind((f"127.74.{number}.254", PORT))
+            return f"127.74.{number}", holder
+        except OSError:
+            holder.close()
+    raise RuntimeError(f"port {PORT} is in use on every address of 127.74.0.0/16")
+
+
+class Cluster:
+    """The processes and files of one cluster. All clusters of a run share the CAs and certificates in `home`."""
+
+    def __init__(self, programs: Programs, home: Path, name: str, shifts_clocks: bool) -> None:
+        self.programs = programs
+        self.home = home
+        self.directory = home / name
+        self.topology = self.directory / "cluster.yaml"
+        self.clock_flag = self.directory / "clock-ahead"
+        self.shifts_clocks = shifts_clocks
+        self.nodes: list[Node] = []
+        self.nodes_ever = 0
+        self.directory.mkdir()
+        for shared in ("ca", "certs"):
+            (home / shared).mkdir(mode=0o700, exist_ok=True)
+            (self.directory / shared).symlink_to(home / shared)
+        self.network, self.reservation = reserve_network()
+
+    @property
+    def running(self) -> list[Node]:
+        return [node for node in self.nodes if node.process is not None]
+
+    def add_nodes(self, regions: list[str]) -> None:
+        for region in regions:
+            self.nodes_ever += 1
+            name = f"n{self.nodes_ever}"
+            self.nodes.append(Node(name, region, f"{self.network}.{self.nodes_ever}", self.directory / "nodes" / name))
+        self.topology.write_text(json.dumps({
+            "cluster": CLUSTER,
+            "regions": {region: {"place": place} for region, place in PLACES.items()},
+            "settings": {"cache": "4MiB", "journal.segment": "4MiB", "heartbeat": "250ms"},
+            "nodes": {node.name: {"region": node.region, "zone": node.name, "address": f"{node.host}:{PORT}",
+                                  "settings": {"redis.listen": f"{node.host}:{REDIS_PORT}"}} for node in self.nodes},
+        }))
+        prepared = self.domctl("cluster", "prepare", str(self.topology), str(self.directory))
+        if prepared.exit != 0:
+            raise RuntimeError(str(prepared))
+        for node in self.nodes[-len(regions):]:
+            self.start(node)
+
+    def start(self, node: Node) -> None:
+        shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag)}
+        command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
+                   "--data", "data"]
+        with open(node.directory / "log", "ab") as log:
+            node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log,
+                                 env=shim if self.shifts_clocks else {})
+
+    def kill(self, node: Node) -> None:
+        if node.process is not None:
+            reap(node.process)
+        node.process = None
+
+    def wipe(self, node: Node) -> None:
+        self.kill(node)
+        shutil.rmtree(node.directory / "data", ignore_errors=True)
+
+    def close(self) -> None:
+        for node in self.nodes:
+            self.kill(node)
+        self.reservation.close()
+
+    def check_alive(self) -> None:
+        for node in self.nodes:
+            if node.process is not None and node.process.poll() is not None:
+                last = (node.directory / "log").read_text(errors="replace").splitlines()[-3:]
+                raise Violation(Invariant.WAY_OUT, "a node ended by itself",
+                                f"{node.label} ended with {node.process.returncode}: {last}")
+
+    def domctl(self, *arguments: str, certs: str = "certs") -> Result:
+        self.check_alive()
+        environment = {"DOMCTL_CERTS": str(self.home / certs), "DOMCTL_OUTPUT": "json",
+                       "DOMCTL_ENDPOINT": ",".join(f"{node.host}:{PORT}" for node in self.running)}
+        child = spawn([str(self.programs.directory / "domctl"), *arguments], cwd=self.home, env=environment,
+                      stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        try:
+            output, messages = child.communicate(timeout=2 * PATIENCE_S)
+        except subprocess.TimeoutExpired:
+            raise Violation(Invariant.WAY_OUT, f"{' '.join(arguments[:2])} never ends", " ".join(arguments)) from None
+        finally:
+            reap(child)
+        result = Result(arguments, child.returncode, output, messages.decode(errors="replace"))
+        self.note(f"{result} {output[:3000].decode(errors='replace').strip()}")
+        if result.exit < 0 or result.exit == 125:
+            raise Violation(Invariant.WAY_OUT, f"{result.verb} crashes", str(result))
+        return result
+
+    def note(self, text: str) -> None:
+        with open(self.home / "transcript", "a") as transcript:
+            transcript.write(f"{time.strftime('%T', time.gmtime())} {self.directory.name}: {text}\n")

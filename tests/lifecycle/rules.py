@@ -1,0 +1,85 @@
+"""The names that the application uses, and the policies and bindings that place them."""
+import json
+from dataclasses import dataclass, field
+from typing import Any
+
+from processes import PLACES
+
+PREFIXES = ("a/", "b/")
+SUBJECTS = ("cust/1", "cust/2")
+HOMES = ("home-eu", "home-us")
+# The policies that a prefix can be bound to, and where each starts.
+PLAIN_POLICIES = {"plain-1": "eu", "plain-2": "us", "plain-3": "eu"}
+TARGETS = {"eu": "eu/de", "us": "us"}
+KEYS = ("a/1", "a/2", "a/x/1", "b/1", "b/2", "other/1", "cust/1/p", "cust/1/q", "cust/2/p", "cust/2/q")
+
+Regions = frozenset[str]
+
+
+def subject_of(key: str) -> str | None:
+    return next((subject for subject in SUBJECTS if key.startswith(subject + "/")), None)
+
+
+def keys_under(prefix: str) -> list[str]:
+    return [key for key in KEYS if key.startswith(prefix)]
+
+
+def regions_in(selectors: list[str]) -> Regions:
+    return frozenset(region for region, place in PLACES.items()
+                     if any(selector == "*" or f"{place}/".startswith(f"{selector}/") for selector in selectors))
+
+
+@dataclass(frozen=True)
+class Features:
+    """What differs between the clusters of two seeds. Everything else is always on."""
+    owners: bool
+    read_anywhere: bool
+    write_anywhere: bool
+    own_directory: bool
+
+    def policy(self, place: str) -> dict[str, Any]:
+        """The three nodes in the EU all have a copy, so that one is left when two are lost."""
+        return {"store_in": [place], "copies": 1 if place == "us" else 3, "shards": 1,
+                "read_from": ["*" if self.read_anywhere else place],
+                "write_from": ["*" if self.write_anywhere else place]}
+
+    def first_rules(self) -> dict[str, Any]:
+        policies = {name: self.policy(place) for name, place in PLAIN_POLICIES.items()}
+        for home, place, owner in zip(HOMES, ("eu", "us"), ("fra", "nyc")):
+            policies[home] = self.policy(place) | {"access_log": True} | ({"owners": [owner]} if self.owners else {})
+        policies["catch-all"] = self.policy("*") | {"transit": "any"}
+        subjects = {"subject": "segment", "among": HOMES, "default": "home-us"}
+        if self.own_directory:
+            policies["directory"] = policies["catch-all"] | {"store_in": ["eu"]}
+            subjects["directory"] = "directory"
+        bindings = {"a/": "plain-1", "b/": "plain-2", "cust/": subjects, "": "catch-all"}
+        return {"policies": policies, "bindings": bindings}
+
+
+@dataclass(frozen=True)
+class Rules:
+    """The rules that a cluster has, as `policy list` and `binding list` show them."""
+    store_in: dict[str, Regions] = field(default_factory=dict)
+    write_from: dict[str, Regions] = field(default_factory=dict)
+    # A subject binding has the empty string for its policy.
+    bindings: dict[str, str] = field(default_factory=dict)
+
+    @staticmethod
+    def parse(policies: list[dict[str, Any]], bindings: list[dict[str, Any]]) -> "Rules":
+        return Rules({policy["name"]: regions_in(policy["store_in"]) for policy in policies},
+                     {policy["name"]: regions_in(policy["write_from"]) for policy in policies},
+                     {binding["prefix"]: "" if binding.get("among") else binding["policy"] for binding in bindings})
+
+    @property
+    def has_subjects(self) -> bool:
+        return self.bindings.get("cust/") == ""
+
+    def policy_of(self, key: str, homes: dict[str, str]) -> str | None:
+        prefixes = [prefix for prefix in self.bindings if key.startswith(prefix)]
+        if not prefixes:
+            return None
+        return self.bindings[max(prefixes, key=len)] or homes.get(subject_of(key) or "")
+
+
+def as_file(rules: dict[str, Any]) -> str:
+    return json.dumps(rules, indent=1)

@@ -1,0 +1,177 @@
+"""Steps that change the rules, the nodes and the clocks, or replace the cluster."""
+import time
+
+from administration import apply_rules, form_cluster, insist, persist, read_rules, settle, start_serving
+from invariants import check_all
+from processes import CLUSTER, Node, attempts
+from rules import PLAIN_POLICIES, regions_in
+from steps_backup import backup
+from steps_data import fill, put
+from violation import Invariant, Violation
+from world import Site, State, World
+
+
+def rebind(world: World, prefix: str, policy: str) -> None:
+    site, change = world.site, {"bindings": {prefix: policy}}
+    if policy in world.model.rules.store_in:
+        apply_rules(site, change)
+    elif site.state is State.NODE_DOWN:
+        return
+    else:
+        apply_rules(site, change | {"policies": {policy: world.features.policy(PLAIN_POLICIES[policy])}})
+    if world.model.rules.bindings.get(prefix) != policy:
+        world.report(Invariant.WHOLE, "a prefix was not rebound", f"{prefix} to {policy}")
+
+
+def change_policy(world: World, policy: str, place: str) -> None:
+    apply_rules(world.site, {"policies": {policy: world.features.policy(place)}})
+    settle(world.site)
+
+
+def delete_policy(world: World) -> None:
+    rules = world.model.rules
+    for policy in PLAIN_POLICIES:
+        if policy in rules.store_in and policy not in rules.bindings.values():
+            # Exit 1: an attempt with an unknown outcome has deleted it.
+            insist(world.site, "policy", "delete", policy, "--confirm", policy, final=[1])
+            world.site.rules_file["policies"].pop(policy, None)
+    world.model.adopt(read_rules(world.site))
+
+
+def node_at(world: World, index: str) -> Node:
+    return world.site.cluster.nodes[int(index)]
+
+
+def kill(world: World, node: str) -> None:
+    world.site.cluster.kill(node_at(world, node))
+    start_nodes(world)
+
+
+def stop_node(world: World) -> None:
+    """Stops a node in the region that has two, so that every group keeps its quorum."""
+    cluster = world.site.cluster
+    cluster.kill([node for node in cluster.nodes if node.region == "fra"][-1])
+    world.site.application.reconnect()
+    world.site.state = State.NODE_DOWN
+
+
+def start_nodes(world: World) -> None:
+    site = world.site
+    for node in site.cluster.nodes:
+        if node.process is None:
+            site.cluster.start(node)
+    site.application.reconnect()
+    if site.state is State.NODE_DOWN:
+        site.state = State.SERVING
+    settle(site)
+
+
+def replace(world: World, old: list[Node]) -> None:
+    site, cluster = world.site, world.site.cluster
+    cluster.add_nodes([node.region for node in old])
+    for _ in attempts():
+        alive = {item["place"].split("/")[-1] for item in insist(site, "node", "list").items if item["alive"]}
+        if all(node.name in alive for node in cluster.running):
+            break
+    else:
+        raise Violation(Invariant.WAY_OUT, "a new node does not join", f"only {sorted(alive)} are alive")
+    for node in old:
+        insist(site, "node", "drain", node.label, "--wait")
+    for node in old:
+        # A decommissioned node may end by itself, so it is no longer watched.
+        cluster.nodes.remove(node)
+        try:
+            insist(site, "node", "decommission", node.label, "--confirm", node.label, final=[1])
+        finally:
+            cluster.wipe(node)
+    site.application.reconnect()
+    settle(site)
+
+
+def drain(world: World, node: str) -> None:
+    replace(world, [node_at(world, node)])
+
+
+def lose_quorum(world: World) -> None:
+    """Loses two of the EU's three nodes. The survivor is the one that was down, and so has missed the last steps."""
+    site, cluster = world.site, world.site.cluster
+    survivor = next(node for node in cluster.nodes if node.process is None)
+    lost = [node for node in cluster.running if node.region != "nyc"]
+    for node in lost:
+        cluster.wipe(node)
+    cluster.start(survivor)
+    world.model.lose_quorum(regions_in(["eu"]))
+    confirm = ("--confirm", CLUSTER, "--fence", ",".join(node.label for node in lost))
+    # Until the survivor answers, and the others have noticed the loss, the commands refuse with 12 or 16.
+    for _ in attempts():
+        result = cluster.domctl("shard", "recover", "--all", *confirm)
+        if result.exit == 0 and any(item["recovered"] for item in result.items):
+            break
+        if "cluster recover" in result.messages:
+            cluster.domctl("cluster", "recover", *confirm)
+    else:
+        raise Violation(Invariant.WAY_OUT, f"shard recover keeps failing with {result.code}", str(result))
+    site.state = State.SERVING
+    replace(world, lost)
+    world.model.adopt(read_rules(site))
+    check_cluster(world)
+
+
+def check_cluster(world: World) -> None:
+    if world.programs.help_has("cluster check", "check"):
+        insist(world.site, "cluster", "check")
+    audit = persist(world.site, "audit", "verify")
+    if audit.exit == 14:
+        world.report(Invariant.RESIDENCY, "the ledgers have findings", f"{audit} {audit.output[:1500]!r}")
+
+
+def step_clocks(world: World, key: str) -> None:
+    """All clocks are 8 hours ahead until a write has a version from that time, and then right again."""
+    site = world.site
+    site.cluster.clock_flag.touch()
+    # Nodes may reject the step for longer than this. The run is then valid too, but tests less.
+    for _ in attempts(10):
+        put(world, key)
+        check_all(world, scans=False)
+        meta = site.application.call(world.model.regions_of(key), "DOM.META", key)
+        version = dict(zip(meta[::2], meta[1::2])).get(b"version", 0) if isinstance(meta, list) else 0
+        if (int(version) >> 12) / 1e6 > time.time() + 3600:
+            break
+    site.cluster.clock_flag.unlink()
+    settle(site)
+
+
+def open_successor(world: World, parent: Site, rules: str, read_only: bool) -> None:
+    site = world.open_site(parent)
+    form_cluster(world, read_only)
+    if rules == "first":
+        apply_rules(site, site.rules_file)
+        settle(site)
+
+
+def ensure_backup(world: World) -> None:
+    if not any(taken.policy is None for taken in world.model.backups):
+        backup(world)
+
+
+def total_loss(world: World, rules: str) -> None:
+    """With rules=first, the operator applies the policy file to the new cluster before the restore."""
+    ensure_backup(world)
+    open_successor(world, world.close_site(), rules, read_only=False)
+
+
+def start_drill(world: World, rules: str) -> None:
+    ensure_backup(world)
+    open_successor(world, world.site, rules, read_only=True)
+
+
+def start_staging(world: World) -> None:
+    """An unrelated cluster of the same name backs up other data into production's targets."""
+    world.open_site()
+    start_serving(world)
+    fill(world)
+    backup(world)
+
+
+def end_second_cluster(world: World) -> None:
+    world.close_site()

@@ -1,0 +1,151 @@
+"""Steps of the application: writes, subject moves and erasures."""
+from administration import insist, no_way_out, persist
+from application import Refusal
+from invariants import read_homes
+from model import Value
+from processes import PLACES, Result
+from rules import keys_under, subject_of
+from violation import Invariant
+from world import State, World
+
+SIZES = {"small": 40, "medium": 20_000, "large": 1_100_000}
+TTL_MS = {"short": 1500, "long": 1000 * 3600 * 1000}
+
+
+def writer_region(world: World, key: str) -> str:
+    return min(world.model.regions_of(key) or {"fra"}, key=list(PLACES).index)
+
+
+def give_home(world: World, key: str, home: str) -> bool:
+    """Makes sure that the key has a policy, if the rules can give it one."""
+    model, subject = world.model, subject_of(key)
+    if subject is not None and model.rules.has_subjects and subject not in model.homes:
+        # A running restore may be first, and then the subject has another home.
+        insist(world.site, "subject", "set", subject, home, "--as-region", "nyc" if home == "home-us" else "fra",
+               final=[16])
+        read_homes(world)
+    return bool(model.rules.write_from.get(model.policy_of(key) or ""))
+
+
+def note_write(world: World, key: str, value: Value | None, in_doubt: bool, step: str) -> None:
+    model = world.model
+    model.allow([value], model.policy_of(key))
+    model.expect(key, [value], step)
+    if in_doubt:
+        model.in_doubt[key] |= {value}
+    if value is not None and (model.policy_of(key) or "").startswith("home-"):
+        model.logged_writes[key] += 1
+
+
+def write_with_domctl(world: World, *arguments: str) -> bool:
+    """Returns whether an attempt had an unknown outcome."""
+    in_doubt = insist(world.site, *arguments, final=[6]).exit == 6
+    if in_doubt:
+        insist(world.site, *arguments)
+    return in_doubt
+
+
+def put(world: World, key: str, size: str = "small", ttl: str = "none", home: str = "home-eu") -> None:
+    if not give_home(world, key, home):
+        return
+    value, application = Value.new(key, SIZES[size], ttl), world.site.application
+    if size == "large":
+        (world.home / "value").write_bytes(value.data)
+        in_doubt = write_with_domctl(world, "key", "put", key, "@value", "--ttl", f"{TTL_MS.get(ttl, 0)}ms",
+                                     "--as-region", writer_region(world, key))
+    else:
+        expiry = ["PX", str(TTL_MS[ttl])] if ttl in TTL_MS else []
+        reply = application.call(world.model.regions_of(key), "SET", key, value.data, *expiry)
+        if isinstance(reply, Refusal):
+            return world.report(Invariant.WAY_OUT, "no region may write a key", f"{key}: {reply}")
+        in_doubt = application.left_in_doubt
+    note_write(world, key, value, in_doubt, "put")
+
+
+def fill(world: World, prefix: str = "", size: str = "small") -> None:
+    for key in keys_under(prefix):
+        put(world, key, size, home="home-us" if key.startswith("cust/2") else "home-eu")
+
+
+def delete(world: World, prefix: str) -> None:
+    for key in keys_under(prefix):
+        if world.model.policy_of(key) is not None:
+            if not isinstance(world.site.application.call(world.model.regions_of(key), "DEL", key), Refusal):
+                note_write(world, key, None, world.site.application.left_in_doubt, "delete")
+
+
+def transaction(world: World, first: str, second: str) -> None:
+    model = world.model
+    values = [Value.new(key, SIZES["small"]) for key in {first, second} if give_home(world, key, "home-eu")]
+    writers = set(PLACES).intersection(*(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
+    if values and writers:
+        puts = [word for value in values for word in ("--put", f"{value.key}={value.data.decode()}")]
+        in_doubt = write_with_domctl(world, "key", "txn", *puts, "--as-region", min(writers))
+        for value in values:
+            note_write(world, value.key, value, in_doubt, "transaction")
+
+
+def has_complete_receipt(world: World, result: Result) -> bool:
+    complete = any(item.get("complete") for item in result.items)
+    if result.exit == 0 and not complete:
+        world.report(Invariant.WHOLE, f"{result.verb} exits with 0 without a complete receipt", str(result))
+    return complete
+
+
+def move_subject(world: World, subject: str, receipt: str) -> None:
+    model, keys = world.model, keys_under(subject + "/")
+    if subject not in model.homes:
+        return
+    home = "home-us" if model.homes[subject] == "home-eu" else "home-eu"
+    model.allow(model.values_of(keys), home)
+    command = ("subject", "move", subject, home, "--as-region", writer_region(world, keys[0]))
+    # To wait, the client must be able to read the subject; and a receipt needs every node.
+    if receipt == "yes" and world.features.read_anywhere and world.site.state is State.SERVING:
+        if has_complete_receipt(world, insist(world.site, *command, "--receipt", "receipt.json")):
+            model.allowed.update(dict.fromkeys(model.values_of(keys), model.rules.store_in[home]))
+    else:
+        # Exit 3: an attempt with an unknown outcome has moved it out of this client's reach.
+        insist(world.site, *command, final=[3])
+    read_homes(world)
+    if model.homes.get(subject) != home:
+        world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
+
+
+def erase(world: World, keys: list[str], step: str, *command: str) -> None:
+    site, model = world.site, world.model
+    command += ("--as-region", writer_region(world, keys[0]), "--wait")
+    if site.state is State.NODE_DOWN:
+        result = persist(site, *command, "--timeout", "2s", final=[7, 15])
+        if result.exit == 7:
+            result = insist(site, *command[:-1], final=[15])
+            model.erase(keys, False, step)
+            return
+    else:
+        result = persist(site, *command, "--timeout", "30s")
+    if result.exit not in (0, 15):
+        # Until it is restored, a new cluster may have no rules for the name.
+        if site.state is State.EMPTY and not model.rules.write_from.get(model.policy_of(keys[0]) or ""):
+            return model.half_erased.update(model.values_of(keys))
+        raise no_way_out(result)
+    model.erase(keys, has_complete_receipt(world, result), step)
+
+
+def erase_key(world: World, key: str) -> None:
+    erase(world, [key], "erase_key", "key", "erase", key)
+
+
+def erase_prefix(world: World, prefix: str) -> None:
+    erase(world, keys_under(prefix), "erase_prefix", "key", "erase", "--prefix", prefix)
+
+
+def erase_subject(world: World, subject: str) -> None:
+    erase(world, keys_under(subject + "/"), "erase_subject", "subject", "erase", subject)
+
+
+def audit_access(world: World, key: str) -> None:
+    """An answer that is called complete has every acknowledged write, also those of lost nodes and clusters."""
+    result = insist(world.site, "audit", "access", key, "--only", "writes", final=[15])
+    puts = sum(record["action"] == "put" for item in result.items for record in item["records"])
+    if result.exit == 0 and puts < world.model.logged_writes[key]:
+        world.report(Invariant.WHOLE, "an access log with a hole is called complete",
+                     f"{key} has {puts} of {world.model.logged_writes[key]} writes")

@@ -1,0 +1,19 @@
+"""The four invariants, and the record of a broken one."""
+from enum import Enum
+
+
+class Invariant(Enum):
+    ERASED = "1: a name with a complete receipt is in no file, read, scan or later restore"
+    RESIDENCY = "2: canaries are only where the rules allow"
+    WHOLE = "3: exit 0 means the whole job was done, and a dry run predicts the real run"
+    WAY_OUT = "4: every state has a way out that the error message names"
+
+
+class Violation(Exception):
+    """`kind` has no names or numbers of one run, so that shrinking and the summary can compare it."""
+
+    def __init__(self, invariant: Invariant, kind: str, detail: str) -> None:
+        super().__init__(f"{kind}: {detail}")
+        self.invariant = invariant
+        self.kind = kind
+        self.detail = detail

@@ -1,0 +1,85 @@
+"""What a run consists of: production, perhaps a second cluster, and a model of each."""
+import copy
+from dataclasses import dataclass, field
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+from application import Application
+from model import Model, Values
+from processes import Cluster, Programs
+from rules import TARGETS, Features
+from violation import Invariant, Violation
+
+
+class State(Enum):
+    SERVING = "serving"
+    NODE_DOWN = "node down"
+    # A new cluster whose restore has not started.
+    EMPTY = "empty"
+    RESTORING = "restoring"
+
+
+@dataclass
+class RunningRestore:
+    id: str
+    arguments: list[str]
+    before: dict[str, Values]
+
+
+@dataclass
+class Site:
+    cluster: Cluster
+    model: Model
+    application: Application
+    # The operator's policy file, kept up to date outside the cluster.
+    rules_file: dict[str, Any]
+    state: State = State.EMPTY
+    restore: RunningRestore | None = None
+    targets_read_only: bool = False
+
+
+@dataclass
+class World:
+    programs: Programs
+    home: Path
+    features: Features
+    shifts_clocks: bool
+    keeps_going: bool
+    # Production first. Steps act on the last one.
+    sites: list[Site] = field(default_factory=list)
+    targets: dict[str, str] = field(default_factory=TARGETS.copy)
+    clusters_ever: int = 0
+    violations: list[Violation] = field(default_factory=list)
+
+    @property
+    def site(self) -> Site:
+        return self.sites[-1]
+
+    @property
+    def model(self) -> Model:
+        return self.site.model
+
+    def open_site(self, parent: Site | None = None) -> Site:
+        """`parent` is the site whose backups the new one will restore."""
+        self.clusters_ever += 1
+        cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}", self.shifts_clocks)
+        if parent is None:
+            self.sites.append(Site(cluster, Model(), Application(cluster, "none"), self.features.first_rules()))
+        else:
+            self.sites.append(Site(cluster, copy.deepcopy(parent.model),
+                                   Application(cluster, parent.application.password), copy.deepcopy(parent.rules_file)))
+            self.model.start_empty()
+        return self.site
+
+    def close_site(self) -> Site:
+        self.site.cluster.close()
+        return self.sites.pop()
+
+    def report(self, invariant: Invariant, kind: str, detail: str) -> None:
+        """For a violation after which the run can go on. The others are raised."""
+        violation = Violation(invariant, kind, detail)
+        if not self.keeps_going:
+            raise violation
+        if all(known.kind != kind for known in self.violations):
+            self.violations.append(violation)
