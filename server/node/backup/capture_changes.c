@@ -54,7 +54,7 @@ static bool find_limit(const struct capture_context *context, struct archive_pos
 static bool begin_segment(const struct capture_context *context)
 {
 	struct capture_changes *changes = &context->stream->changes;
-	uint32_t *slots = &context->all->segments[context->wanted->target % BACKUP_TARGETS_MAX];
+	uint32_t *slots = &context->all->segments[capture_slot_of(context->all, context->wanted->target)];
 
 	if (changes->trying_ns == 0)
 		changes->trying_ns = context->node->time.now_ns;

@@ -38,7 +38,8 @@ struct backup_capture {
 	uint64_t flush_version;	     /* Every shard is to be archived through this version. */
 	uint64_t watermark_ns;	     /* When the next watermarks are due. */
 	uint64_t rested_ns;	     /* No run is requested before this time. */
-	/* Uploads in progress, by target ID modulo the size. */
+	/* Uploads in progress, by capture_slot_of(). */
+	uint64_t slot_targets[BACKUP_TARGETS_MAX];
 	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX], chunks[BACKUP_TARGETS_MAX];
 	struct clock_pair reading;
 	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By position of the target. */
@@ -123,12 +124,6 @@ static inline struct hash_range capture_range_of(const struct map_shard *shard)
 	return (struct hash_range){ shard->hash_first, shard->hash_last };
 }
 
-/* Each target has its own, so that the uploads that hang in one do not stop the scans for another. */
-static inline uint32_t *capture_chunk_slots(struct backup_capture *all, uint64_t target)
-{
-	return &all->chunks[target % BACKUP_TARGETS_MAX];
-}
-
 /* capture.c. One command per shard is in flight; the caller repeats its call until the state shows the step. */
 void capture_propose(const struct capture_context *context, struct archive_step step);
 void capture_fail(const struct capture_context *context, struct capture_fault *fault, enum status status,
@@ -150,6 +145,8 @@ void capture_cut_seal(const struct capture_context *context);
 void capture_watermarks_run(struct node *node);
 void capture_clock_run(struct node *node);
 
+/* Where the target's uploads are counted. Each has its own limits, so that one that hangs does not stop another. */
+unsigned capture_slot_of(struct backup_capture *all, uint64_t target);
 /* Opens the stream's target for writing, if it complies with the policy. BUSY: try again soon. */
 enum status capture_target_open(struct node *node, const struct backup_stream *stream, struct backup_access **access,
 	struct backup_stream_id *id, struct backup_error *error) MUST;

@@ -264,7 +264,7 @@ static void begin_chunk(const struct capture_context *context)
 {
 	struct capture_scan *scan = &context->stream->scan;
 	const struct archive_scan *stored = &scan->stored;
-	uint32_t *slots = capture_chunk_slots(context->all, context->wanted->target);
+	uint32_t *slots = &context->all->chunks[capture_slot_of(context->all, context->wanted->target)];
 	struct chunk_job *job = *slots < SCANS_MAX ? calloc(1, sizeof(*job)) : NULL;
 
 	if (job == NULL)

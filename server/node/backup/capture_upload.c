@@ -35,9 +35,25 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 	return backup_access_open(node, target->name, id->policy, access, error);
 }
 
+unsigned capture_slot_of(struct backup_capture *all, uint64_t target)
+{
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
+		if (all->slot_targets[i] == target)
+			return i;
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		if (all->segments[i] + all->watermarks[i] + all->chunks[i] == 0) {
+			all->slot_targets[i] = target;
+			return i;
+		}
+	}
+	return target % BACKUP_TARGETS_MAX; /* Removed targets still hang in some. */
+}
+
 static bool is_chunk(const struct capture_upload *upload)
 {
-	return upload->slots == capture_chunk_slots(upload->node->backup->capture, upload->target);
+	struct backup_capture *all = upload->node->backup->capture;
+
+	return upload->slots == &all->chunks[capture_slot_of(all, upload->target)];
 }
 
 static struct backup_writer *take_writer(struct backup_capture *all, const struct capture_upload *upload)

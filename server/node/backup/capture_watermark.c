@@ -106,7 +106,7 @@ void capture_watermarks_run(struct node *node)
 	all->watermark_ns = node->time.now_ns + WATERMARK_PERIOD_MS * CAPTURE_MS_NS;
 	for (const struct backup_stream *stream = state->streams; stream < state->streams + state->stream_count;
 		stream++) {
-		const uint64_t slot = stream->target % BACKUP_TARGETS_MAX;
+		const unsigned slot = capture_slot_of(all, stream->target);
 		struct watermark *watermark =
 			stream->id != 0 && unfinished[slot] == 0 ? calloc(1, sizeof(*watermark)) : NULL;
 
