@@ -31,10 +31,13 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.progress", ADMIN | AUDITOR },
 	{ "backup.report", CLUSTER },
 	{ "backup.restore.clusters", ADMIN | AUDITOR },
+	{ "backup.restore.crl", ADMIN },
 	{ "backup.restore.points", ADMIN | AUDITOR },
 	{ "backup.restore.rules", ADMIN }, /* The answer has the credentials of that time. */
+	{ "backup.restore.settings", ADMIN },
 	{ "backup.restore.ticket", ADMIN | GATEWAY },
 	{ "backup.retention", CLUSTER },
+	{ "backup.settings", ADMIN | AUDITOR | OPERATOR },
 	{ "backup.task", ADMIN },
 	{ "change", ADMIN | OPERATOR },
 	{ "cluster.init", ADMIN },

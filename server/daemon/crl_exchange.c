@@ -15,6 +15,7 @@
 #include "server/daemon/listener.h"
 #include "server/daemon/peers.h"
 #include "server/daemon/server_internal.h"
+#include "server/node/backup/settings_archive.h"
 #include "storage/small_file.h"
 #include "wire/crl.h"
 #include "wire/revocations.h"
@@ -112,6 +113,19 @@ static void pack_file(const struct crl_exchange *exchange, struct packer *packer
 		pack_raw(packer, exchange->crls[i].ca, SHA256_SIZE);
 		pack_bytes(packer, buffer_bytes(exchange->crls[i].crl.der));
 	}
+}
+
+/* Lets the node archive the CRLs in its backup targets. */
+static void pass_to_node(const struct crl_exchange *exchange)
+{
+	struct backup_crl crls[CRLS_MAX];
+
+	for (unsigned i = 0; i < exchange->count; i++) {
+		crls[i].der = exchange->crls[i].crl.der;
+		memcpy(crls[i].id.ca, exchange->crls[i].ca, SHA256_SIZE);
+		snprintf(crls[i].id.number, sizeof(crls[i].id.number), "%s", exchange->crls[i].crl.summary.number);
+	}
+	node_backup_set_crls(server_node(exchange->server), crls, exchange->count);
 }
 
 static void store_start(struct crl_exchange *exchange);
@@ -232,6 +246,7 @@ static enum status install(struct crl_exchange *exchange, struct published_crl *
 	log_info("CRL received", LOG_S("number", slot->crl.summary.number), LOG_U("count", slot->crl.summary.revoked));
 	*fresh = held;
 	exchange->version++;
+	pass_to_node(exchange);
 	store_start(exchange);
 	return STATUS_OK;
 }
@@ -368,7 +383,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 
 	(void)fd;
 	(void)what;
-	announce(exchange); /* In case the disk is slow. */
+	pass_to_node(exchange); /* In case it has joined a cluster since. */
+	announce(exchange);	/* In case the disk is slow. */
 	store_start(exchange);
 	if (map->node_count > 0)
 		crl_exchange_peer_connected(exchange, map->nodes[exchange->next_peer++ % map->node_count].id);
@@ -414,6 +430,7 @@ bool crl_exchange_begin(struct crl_exchange *exchange)
 {
 	const struct timeval period = { .tv_sec = 1 };
 
+	pass_to_node(exchange);
 	exchange->timer = event_new(exchange->server->base, -1, EV_PERSIST, on_timer, exchange);
 	return exchange->timer != NULL && event_add(exchange->timer, &period) == 0;
 }

@@ -1,6 +1,7 @@
 /* Scenarios for backups. Besides the checks of backup_check.c, most require that the archive has no gap. */
 #include <string.h>
 
+#include "server/node/backup/settings_archive.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/rules.h"
 #include "tests/sim/backup_read.h"
@@ -252,6 +253,75 @@ static void play_skew(struct world *world)
 		(void)backups_complete(world, false);
 }
 
+/* Returns the rate limit in the EU target's newest settings, and sets how many CRLs they list. */
+static uint32_t archived_rate(struct world *world, uint32_t *crls)
+{
+	struct sim_target *target = &world->backups->targets[TARGET_EU];
+	struct backup_store *store = backup_memory_open(&target->memory);
+	struct settings_record record;
+	struct backup_error error;
+	struct cluster_map *map;
+	struct buffer *encoded;
+	uint32_t rate = 0;
+
+	*crls = 0;
+	if (backup_settings_get(store, &target->catalog, world_newest_map(world)->cluster, &encoded, &error) ==
+			STATUS_OK &&
+		settings_record_decode(buffer_bytes(encoded), &record) &&
+		backup_rules_decode(record.map, &map, &error) == STATUS_OK) {
+		rate = map->access.settings.rate;
+		*crls = record.crl_count;
+		backup_rules_free(map);
+	}
+	buffer_unref(encoded);
+	backup_store_close(store);
+	return rate;
+}
+
+static void lose_settings(struct world *world)
+{
+	struct backup_memory *memory = &world->backups->targets[TARGET_EU].memory;
+	struct backup_store *store = backup_memory_open(memory);
+	struct backup_error error;
+	struct backup_name name;
+
+	for (size_t i = memory->count; i-- > 0;) {
+		memcpy(name.text, memory->objects[i].name, sizeof(name.text));
+		if (strncmp(name.text, "settings/", 9) == 0 &&
+			backup_store_remove(store, name.text, &error) != STATUS_OK)
+			world_fail(world, "%s", error.text);
+	}
+	backup_store_close(store);
+}
+
+static void play_settings(struct world *world)
+{
+	const struct access_settings settings = { .rate = 1000000, .burst = 1000000 };
+	struct change change = { .kind = CHANGE_ACCESS };
+	struct backup_crl crl = { .id.number = "1", .der = buffer_copy(bytes_text("a CRL")) };
+	uint32_t crls;
+
+	(void)backups_complete(world, true);
+	set_target_down(world, 4000);
+	const struct access_table *table = &world_newest_map(world)->access;
+
+	change.access = access_change_to(table, settings, access_table_records(table));
+	found_change_async(world, &change);
+	story_wait_ms(world, 10000);
+	if (archived_rate(world, &crls) != settings.rate)
+		world_fail(world, "a change of the access table during an outage of the target was not archived");
+	for (unsigned i = 0; i < world->node_count; i++)
+		node_backup_set_crls(world->nodes[i].node, &crl, 1);
+	buffer_unref(crl.der);
+	story_wait_ms(world, 3000);
+	if (archived_rate(world, &crls) != settings.rate || crls != 1)
+		world_fail(world, "a CRL was not archived");
+	lose_settings(world);
+	(void)backups_complete(world, false);
+	if (archived_rate(world, &crls) != settings.rate || crls != 1)
+		world_fail(world, "a backup completed without the settings");
+}
+
 static const struct scenario scenarios[] = {
 	{ "backup-outage", "the target is down while logs are trimmed and all nodes restart; the archive has no gap",
 		short_logs, play_outage },
@@ -265,6 +335,8 @@ static const struct scenario scenarios[] = {
 	{ "backup-bindings", "keys change their policy during full and incremental backups", with_bindings,
 		play_bindings },
 	{ "backup-rules", "segments and watermarks wait for the rules that they name", backed_up, play_rules },
+	{ "backup-settings", "access rights and CRLs reach the target between backups, and with each one", backed_up,
+		play_settings },
 	{ "backup-erasure", "erasure leaves no gap while the target works, and meets its deadline when it does not",
 		erasing, play_erasure },
 	{ "backup-skew", "cuts respect real-time order although clocks differ by up to 0.8 s", lan, play_skew },

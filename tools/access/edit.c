@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "policy/access/admin_rules.h"
+#include "tools/cli/settings_wait.h"
 #include "tools/cli/autopilot_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -229,8 +230,10 @@ int access_edit(
 		usleep((useconds_t)(clock_boot_ns() / 1000 % (RETRY_MS * 1000))); /* Separates competing commands. */
 		code = session_refresh(session);
 	}
-	if (code == EXIT_OK && outcome->changed && !session->invocation->dry_run)
+	if (code == EXIT_OK && outcome->changed && !session->invocation->dry_run) {
 		await_nodes(session, outcome->answer.epoch);
+		settings_await_archive(session, outcome->answer.epoch);
+	}
 	return code;
 }
 

@@ -24,8 +24,8 @@ struct access_outcome {
 	bool changed;
 	struct change_answer answer;
 };
-/* Honours --dry-run, and waits briefly until the nodes have the change. `failure` is the headline of an error.
- * Afterwards session->map is the map from before the change. */
+/* Honours --dry-run, and waits briefly until the nodes and backup targets have the change. `failure` is the headline of
+ * an error. Afterwards session->map is the map from before the change. */
 int access_edit(
 	struct session *session, const char *failure, access_edit_fn *edit, void *arg, struct access_outcome *outcome);
 /* Prints a ChangeResult. */

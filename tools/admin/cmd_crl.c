@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/settings_record.h"
+#include "tools/admin/crls.h"
+#include "tools/cli/settings_wait.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
@@ -71,6 +74,27 @@ static void publish(struct publication *publication, const char *issuer, const s
 		dom_call_free(calls[i]);
 }
 
+int crl_publish(struct session *session, const char *issuer, const struct crl *crl)
+{
+	struct publication publication = { .session = session, .items = json_array() };
+	const json_t *item;
+	size_t i;
+
+	publish(&publication, issuer, crl);
+	json_array_foreach(publication.items, i, item)
+	{
+		if (!json_is_true(json_object_get(item, "enforced")))
+			fprintf(stderr, "warning: node %s has not confirmed the CRL of %s: %s\n",
+				json_string_value(json_object_get(item, "node")), issuer,
+				json_string_value(json_object_get(item, "why")));
+	}
+	json_decref(publication.items);
+	if (publication.refusal != EXIT_OK || publication.unconfirmed < session->map->node_count)
+		return publication.refusal;
+	return fail(session->invocation, "DOM-A043", "no node has confirmed the CRL", "run the command again", "%s",
+		issuer);
+}
+
 static int publish_all(struct session *session, const struct revocations *file)
 {
 	static const struct column columns[] = { { .title = "CA", .field = "ca" },
@@ -94,6 +118,8 @@ static int publish_all(struct session *session, const struct revocations *file)
 				fail(invocation, "DOM-D003", "cannot publish the CRL", NULL, "%s: %s", issuer, why);
 		crl_free(&crl);
 	}
+	if (json_array_size(publication.items) > 0 && publication.unconfirmed == 0)
+		settings_await_archive(session, 0);
 	if (json_array_size(publication.items) > 0)
 		output_items(
 			invocation, "CrlPublication", session_cluster(session), publication.items, columns, "node");
@@ -126,12 +152,12 @@ int run_cert_publish_crl(const struct invocation *invocation)
 	return code;
 }
 
-static const char *ca_name(const struct cluster_map *map, const uint8_t ca[SHA256_SIZE])
+const char *crl_ca_name(const struct cluster_map *map, const uint8_t ca[SHA256_SIZE])
 {
 	for (uint32_t i = 0; i < map->region_count; i++)
 		if (map_authority_counts(map, &map->regions[i], ca))
 			return map->regions[i].name;
-	return map_authority_counts(map, NULL, ca) ? "admin" : "(replaced)";
+	return map_authority_counts(map, NULL, ca) ? "admin" : NULL;
 }
 
 struct listing {
@@ -153,13 +179,52 @@ static void on_listed(void *arg, uint32_t position, struct bytes answer, const c
 		struct crl_summary summary;
 
 		crl_summary_decode(&unpacker, &summary);
-		if (!unpacker.bad)
-			json_array_append_new(listing->items, crl_item(node, ca_name(listing->map, ca.data), &summary));
+		if (unpacker.bad)
+			break;
+		const char *name = crl_ca_name(listing->map, ca.data);
+
+		json_array_append_new(listing->items, crl_item(node, name != NULL ? name : "(replaced)", &summary));
 	}
 	if (why == NULL && !unpacker.bad)
 		return;
 	listing->silent++;
 	snprintf(listing->why, sizeof(listing->why), "%.100s: %.150s", node, why != NULL ? why : "malformed reply");
+}
+
+struct newest_crl {
+	struct settings_crl id; /* Its number is empty until a CRL is found. */
+	struct crl_summary *summary;
+};
+
+static void keep_newest(void *arg, uint32_t position, struct bytes answer, const char *why)
+{
+	struct newest_crl *newest = arg;
+	struct unpacker unpacker;
+
+	(void)position;
+	unpack_init(&unpacker, answer);
+	while (why == NULL && !unpacker.bad && unpacker.at < unpacker.size) {
+		struct settings_crl id;
+		struct crl_summary summary;
+
+		unpack_little(&unpacker, id.ca, SHA256_SIZE);
+		crl_summary_decode(&unpacker, &summary);
+		snprintf(id.number, sizeof(id.number), "%s", summary.number);
+		if (!unpacker.bad && memcmp(id.ca, newest->id.ca, SHA256_SIZE) == 0 &&
+			settings_crl_compare(&id, &newest->id) > 0) {
+			newest->id = id;
+			*newest->summary = summary;
+		}
+	}
+}
+
+bool crl_newest_published(struct session *session, const uint8_t ca[SHA256_SIZE], struct crl_summary *newest)
+{
+	struct newest_crl found = { .summary = newest };
+
+	memcpy(found.id.ca, ca, SHA256_SIZE);
+	session_ask_each(session, CRL_VERB_LIST, session->invocation->timeout_ms, keep_newest, &found);
+	return found.id.number[0] != '\0';
 }
 
 int run_cert_list_crls(const struct invocation *invocation)

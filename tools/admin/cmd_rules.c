@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "tools/admin/signatures.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/signing.h"
@@ -154,15 +155,47 @@ static int await_nodes(struct session *session)
 	}
 }
 
+static int sign(struct session *session, struct change *change, struct change_answer *answer)
+{
+	int code = session_change(session, change, "the rules were not signed", answer);
+	if (code == EXIT_OK)
+		code = session_refresh_upto(session, answer->epoch);
+	if (code == EXIT_OK && change->state != 0 && !session->invocation->dry_run)
+		code = await_nodes(session);
+	return code;
+}
+
 static int submit(struct session *session, struct change *change, const char *what)
 {
 	struct change_answer answer;
-	int code = session_change(session, change, "the rules were not signed", &answer);
-	if (code == EXIT_OK)
-		code = session_refresh_upto(session, answer.epoch);
-	if (code == EXIT_OK && change->state != 0 && !session->invocation->dry_run)
-		code = await_nodes(session);
+	const int code = sign(session, change, &answer);
 	return code == EXIT_OK ? session_report_change(session, what, &answer) : code;
+}
+
+int rules_check_can_sign(struct session *session)
+{
+	const struct cluster_map *map = session->map;
+	if (!statement_of(session)->required)
+		return check_nodes_ready(session);
+	struct node_rules *nodes = signing_ask_nodes(session);
+	int code = EXIT_OK;
+	for (uint32_t i = 0; code == EXIT_OK && i < map->node_count; i++) {
+		if (signing_node_counts(map, i) && nodes[i].answered && nodes[i].agreement != RULES_AGREE &&
+			nodes[i].agreement != RULES_NODE_BEHIND)
+			code = fail(session->invocation, "DOM-V002", "the rules cannot be signed",
+				"see `domctl rules status`", "node %s is %s", map->nodes[i].place.text,
+				state_name(&nodes[i]));
+	}
+	free(nodes);
+	return code;
+}
+
+int rules_sign_from(struct session *session, uint64_t sequence)
+{
+	struct change change = { .kind = CHANGE_SIGNING, .state = 1, .generation = sequence };
+	struct change_answer answer;
+	const int code = rules_check_can_sign(session);
+	return code == EXIT_OK ? sign(session, &change, &answer) : code;
 }
 
 int run_rules_enable(const struct invocation *invocation)

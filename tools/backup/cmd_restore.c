@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "tools/backup/restore_plan.h"
+#include "tools/backup/restore_settings.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "wire/message.h"
@@ -84,6 +85,8 @@ static int restore(struct restore_plan *plan)
 	struct restore_reports reports = { 0 };
 	int code = run_jobs(plan, invocation->dry_run ? RESTORE_COMPARE : RESTORE_CHECK, true, &reports);
 
+	if (code == EXIT_OK)
+		code = restore_apply_settings(plan);
 	if (code == EXIT_OK && !invocation->dry_run)
 		code = restore_record_history(plan);
 	if (code == EXIT_OK && !invocation->dry_run)
@@ -92,6 +95,8 @@ static int restore(struct restore_plan *plan)
 	if (code == EXIT_OK && !invocation->dry_run)
 		code = run_jobs(plan, RESTORE_WRITE, waits, &reports);
 	restore_reports_clear(&reports);
+	if (code == EXIT_OK)
+		code = restore_apply_schedules(plan);
 	if (code == EXIT_OK && !invocation->quiet && (invocation->dry_run || !waits))
 		fputs(invocation->dry_run ? "dry run: nothing was changed\n"
 					  : "the restore continues; follow it with `domctl restore status --wait`\n",
@@ -116,18 +121,16 @@ int run_backup_restore(const struct invocation *invocation)
 		code = restore_choose_points(&plan);
 	}
 	if (code == EXIT_OK)
+		code = restore_check_settings(&plan);
+	if (code == EXIT_OK)
 		code = restore_check_rules(&plan);
-	if (code == EXIT_OK && plan.rules->access.settings.enabled && !plan.session.map->access.settings.enabled)
-		fputs("warning: the backup was made with access control on, but this cluster has it off, so every\n"
-		      "client can use the restored keys; a restore does not bring back rights (`domctl access "
-		      "apply`)\n",
-			stderr);
 	if (code == EXIT_OK)
 		code = restore(&plan);
 	if (code == EXIT_OK)
 		code = restore_check_omissions(&plan);
 	json_decref(plan.omissions);
 	session_close(&plan.session);
+	restore_settings_free(plan.settings);
 	free(plan.parts);
 	free(plan.rules);
 	free(plan.name.data);

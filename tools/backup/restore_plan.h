@@ -21,9 +21,10 @@ enum { RESTORE_NODE_FORBIDDEN = UINT8_MAX };
 
 struct restore_plan {
 	struct session session;
-	struct owned_bytes name;	/* Of --prefix or --subject. It is sent to no node. */
-	struct restore_request request; /* Common to all jobs, except for `mode` and `source`. */
-	struct cluster_map *rules;	/* The backup's; at the start of its own allocation. */
+	struct owned_bytes name;	   /* Of --prefix or --subject. It is sent to no node. */
+	struct restore_request request;	   /* Common to all jobs, except for `mode` and `source`. */
+	struct cluster_map *rules;	   /* The backup's; at the start of its own allocation. */
+	struct restore_settings *settings; /* See restore_settings.h. */
 	struct restore_part *parts;
 	uint32_t part_count;
 	json_t *omissions;			 /* See restore_omissions.h. */
@@ -52,6 +53,9 @@ void *restore_must(void *memory); /* Aborts if it is NULL. */
 /* Sends a verb that reads the source's target to a node that uses it. */
 int restore_ask_target(
 	struct restore_plan *plan, const char *verb, const struct restore_source *source, dom_call **call);
+/* The same with `more` after the source. It prints nothing, and returns NULL and `why` on failure. */
+dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
+	struct bytes more, char *why);
 struct bytes restore_answer_of(const dom_call *call);
 
 /* `points` are those of all clusters. `named` is the cluster of the backup that the operator named, or NULL. */

@@ -64,8 +64,8 @@ static dom_call *ask_node(
 }
 
 /* Asks up to two nodes, preferring those that answered and those inside the target's place. Returns as ask_node(). */
-static dom_call *ask_target(
-	const struct restore_plan *plan, const char *verb, const struct restore_source *source, char *why)
+dom_call *restore_try_target(const struct restore_plan *plan, const char *verb, const struct restore_source *source,
+	struct bytes more, char *why)
 {
 	const struct cluster_map *map = plan->session.map;
 	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
@@ -76,6 +76,7 @@ static dom_call *ask_target(
 
 	pack_init(&packer, body, sizeof(body));
 	restore_source_encode(source, &packer);
+	pack_raw(&packer, more.data, more.size);
 	if (strcmp(verb, RESTORE_VERB_POINTS) == 0)
 		pack_u8(&packer, RESTORE_DETAIL_TIMELINE);
 	if (strcmp(verb, RESTORE_VERB_RULES) == 0 && map_feature(map, FEATURE_LINEAGE))
@@ -107,7 +108,7 @@ int restore_ask_target(
 {
 	char why[RESTORE_CAUSE_MAX];
 
-	*call = ask_target(plan, verb, source, why);
+	*call = restore_try_target(plan, verb, source, bytes_of(NULL, 0), why);
 	return *call != NULL ? EXIT_OK : restore_fail_target(plan, source->target, why);
 }
 
@@ -148,7 +149,7 @@ static int list_target(struct choice *choice, const char *target, char unread[RE
 	char why[RESTORE_CAUSE_MAX];
 
 	snprintf(source.target, sizeof(source.target), "%s", target);
-	dom_call *call = ask_target(choice->plan, RESTORE_VERB_POINTS, &source, why);
+	dom_call *call = restore_try_target(choice->plan, RESTORE_VERB_POINTS, &source, bytes_of(NULL, 0), why);
 	if (call == NULL) {
 		snprintf(unread, RESTORE_CAUSE_MAX, "%s", why[0] != '\0' ? why : "no cause was given");
 		return EXIT_OK;

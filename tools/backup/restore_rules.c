@@ -9,6 +9,7 @@
 #include "policy/subject_binding.h"
 #include "tools/backup/restore_plan.h"
 #include "tools/backup/restore_bindings.h"
+#include "tools/backup/restore_settings.h"
 #include "tools/cli/errors.h"
 
 enum { AMONG_TEXT_MAX = SUBJECT_HOMES_MAX * POLICY_NAME_MAX, ACTIVE_WAIT_S = 600, POLL_US = 20000 };
@@ -183,10 +184,10 @@ static int try_missing(struct restore_plan *plan)
 	const struct invocation *invocation = plan->session.invocation;
 	struct missing *missing = find_missing(plan, NULL);
 	struct change *change = &missing->change;
-	int code = EXIT_OK;
 
 	change->dry_run = true;
-	if (change->policy_count + change->binding_count > 0) {
+	int code = restore_settings_waive_owners(plan, change);
+	if (code == EXIT_OK && change->policy_count + change->binding_count > 0) {
 		dom_call *call = restore_must(client_change(plan->session.client, change, invocation->timeout_ms));
 		const enum dom_status status = dom_call_wait(call);
 

@@ -35,17 +35,24 @@ static bool trusts_ca(void *arg, const uint8_t key[SIGNER_KEY_SIZE])
 	return signature_ca_is_admins(path, session->map->name, key);
 }
 
-bool signing_verify_map(const struct session *session, struct rules_verdict *verdict)
+bool signing_verify_archived(const struct session *session, const struct cluster_map *map, uint64_t sequence_min,
+	struct rules_verdict *verdict)
 {
 	static const struct map_limits no_room = { 0 };
 	const struct rules_verifier verifier = { .check = signature_check,
 		.arg = (void *)session,
 		.trusts_ca = trusts_ca,
-		.client = session->map->access.withheld };
+		.sequence_min = sequence_min,
+		.client = map->access.withheld };
 	struct cluster_map *nothing = cluster_map_init(must(calloc(1, cluster_map_size(&no_room))), &no_room);
-	const bool valid = rules_verify(nothing, session->map, &verifier, verdict);
+	const bool valid = rules_verify(nothing, map, &verifier, verdict);
 	free(nothing);
 	return valid;
+}
+
+bool signing_verify_map(const struct session *session, struct rules_verdict *verdict)
+{
+	return signing_verify_archived(session, session->map, 0, verdict);
 }
 
 struct survey {

@@ -12,6 +12,9 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 
 /* Checks the signature of session->map against the admin CAs in cas.pem. An unsigned map passes. */
 bool signing_verify_map(const struct session *session, struct rules_verdict *verdict) MUST;
+/* The same for a map from a backup. Unless `sequence_min` is 0, it must be signed, with at least that sequence. */
+bool signing_verify_archived(const struct session *session, const struct cluster_map *map, uint64_t sequence_min,
+	struct rules_verdict *verdict) MUST;
 
 struct node_rules {
 	bool answered;

@@ -33,6 +33,8 @@ FLAG(relocate, "relocate", 0, FLAG_SWITCH, NULL,
 	"allow places that the backup's policies did not; needs --confirm CLUSTER");
 FLAG(ignore_lost_erasures, "ignore-lost-erasures", 0, FLAG_SWITCH, NULL,
 	"go on if the target has lost records of erasures; needs --confirm CLUSTER");
+FLAG(restore_settings, "settings", 0, FLAG_TEXT, "MODE",
+	"keep: restore no settings; replace: discard this cluster's rights, with --confirm CLUSTER");
 FLAG(restore_rate, "rate", 0, FLAG_TEXT, "SIZE", "bytes per second for each policy (default: no limit)");
 FLAG(restore_wait, "wait", 0, FLAG_SWITCH, NULL, "wait until the restore has finished (default on a terminal)");
 FLAG(restore_detach, "detach", 0, FLAG_SWITCH, NULL, "return once the backup is verified and writing has begun");
@@ -180,12 +182,13 @@ static const struct command maintenance_commands[] = {
 		.detail = "Nodes first verify the whole backup; if it is damaged, nothing changes (exit 14). Missing\n"
 			  "policies and bindings are then created, and existing ones kept. Missing keys are written,\n"
 			  "and keys that differ are counted and kept unless you pass --overwrite. No key is deleted,\n"
-			  "and it is safe to repeat. See docs/operations/restore.md.",
+			  "and it is safe to repeat. Another cluster also gets the newest CRLs, access rights, signed\n"
+			  "rules and schedules. See docs/operations/restore.md.",
 		.example = "domctl backup restore --prefix orders/ --to '10m ago' --wait",
 		.flags = FLAGS(&flag_restore_target, &flag_restore_policy, &flag_restore_prefix, &flag_restore_subject,
 			&flag_restore_to, &flag_restore_history, &flag_overwrite, &flag_relocate,
-			&flag_ignore_lost_erasures, &flag_restore_rate, &flag_restore_wait, &flag_restore_detach,
-			&flag_key_format),
+			&flag_ignore_lost_erasures, &flag_restore_settings, &flag_restore_rate, &flag_restore_wait,
+			&flag_restore_detach, &flag_key_format),
 		.kind = "RestoreList",
 		.mutates = true,
 		.run = run_backup_restore },

@@ -19,6 +19,7 @@ struct commit_job {
 	struct backup_access *access;
 	struct backup_salt salt;
 	struct backup_manifest manifest;
+	struct backup_settings *settings; /* NULL below FEATURE_FULL_BACKUP. */
 	enum status status;
 	struct backup_error error;
 	uint64_t bytes;
@@ -28,6 +29,7 @@ static void free_job(struct commit_job *job)
 {
 	backup_access_close(job->access);
 	backup_manifest_clear(&job->manifest);
+	backup_settings_free(job->settings);
 	free(job);
 }
 
@@ -114,11 +116,22 @@ static bool begin_manifest(const struct node *node, uint64_t target, struct back
 	return true;
 }
 
+static bool capture_settings(struct node *node, struct commit_job *job)
+{
+	return !map_feature(node_map_in_force(node), FEATURE_FULL_BACKUP) ||
+	       (job->settings = backup_settings_capture(node)) != NULL;
+}
+
 static void write_manifest(void *arg)
 {
 	struct commit_job *job = arg;
 
-	job->status = backup_commit(job->access->store, &job->access->catalog, &job->salt, &job->manifest, &job->error);
+	if (job->settings != NULL)
+		job->status =
+			backup_settings_put(job->access->store, &job->access->catalog, job->settings, &job->error);
+	if (job->status == STATUS_OK)
+		job->status = backup_commit(
+			job->access->store, &job->access->catalog, &job->salt, &job->manifest, &job->error);
 	for (uint32_t i = 0; job->status == STATUS_OK && i < job->manifest.policy_count; i++)
 		job->bytes += job->manifest.policies[i].size;
 }
@@ -143,7 +156,8 @@ static void start_job(struct node *node, struct backup_commit_slot *slot, const 
 	job->node = node;
 	job->status = backup_access_open(node, target->name, NULL, &job->access, &job->error);
 	if (job->status == STATUS_BUSY ||
-		(job->status == STATUS_OK && !begin_manifest(node, target->id, &job->manifest))) {
+		(job->status == STATUS_OK &&
+			!(begin_manifest(node, target->id, &job->manifest) && capture_settings(node, job)))) {
 		free_job(job);
 		backup_wake(node, BACKUP_PART_CONTROL, node->time.now_ns + KEY_RETRY_MS * BACKUP_MS_NS);
 		return;

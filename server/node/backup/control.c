@@ -25,6 +25,7 @@ static void control_close(struct node *node)
 	backup_coordination_close(&control->coordination);
 	backup_commits_close(control);
 	backup_rules_archive_close(control->rules);
+	backup_settings_archive_close(&control->settings);
 	free(control->recorded);
 	free(control);
 	node->backup->control = NULL;
@@ -33,6 +34,7 @@ static void control_close(struct node *node)
 static void control_run(struct node *node)
 {
 	backup_rules_archive_run(node);
+	backup_settings_archive_run(node);
 	backup_reporting_run(node);
 	backup_coordination_run(node);
 	backup_commits_run(node);
@@ -80,9 +82,12 @@ static bool control_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	(void)who;
-	if (!bytes_equal(message->admin.verb, bytes_text("backup.progress")))
+	if (bytes_equal(message->admin.verb, bytes_text("backup.progress")))
+		backup_progress_requested(node, connection, message->request);
+	else if (bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)))
+		backup_settings_requested(node, connection, message->request);
+	else
 		return false;
-	backup_progress_requested(node, connection, message->request);
 	return true;
 }
 

@@ -7,6 +7,7 @@
 #include "policy/backup_coordinator.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/rules_archive.h"
+#include "server/node/backup/settings_archive.h"
 
 #define BACKUP_MS_NS UINT64_C(1000000)
 
@@ -36,6 +37,7 @@ struct backup_control {
 	struct backup_coordination coordination;
 	struct backup_commit_slot commits[BACKUP_TARGETS_MAX];
 	struct backup_rules_queue rules[BACKUP_TARGETS_MAX];
+	struct backup_settings_archive settings;
 	struct backup_recorded *recorded; /* Transfers that are in the ledger; see ledger.c. */
 	uint32_t recorded_count;
 };

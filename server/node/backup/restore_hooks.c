@@ -7,6 +7,11 @@
 #include "storage/backup/clusters.h"
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
+#include "storage/backup/settings.h"
+
+enum question { ASK_POINTS, ASK_RULES, ASK_CLUSTERS, ASK_SETTINGS, ASK_CRL, QUESTIONS };
+static const char *const verbs[QUESTIONS] = { RESTORE_VERB_POINTS, RESTORE_VERB_RULES, HISTORY_VERB, SETTINGS_VERB_READ,
+	SETTINGS_VERB_CRL };
 
 struct backup_restore {
 	bool writing; /* See node_restore_set_writing(). */
@@ -17,10 +22,11 @@ struct inquiry {
 	uint64_t connection, request;
 	struct backup_access *access;
 	struct restore_source source;
-	bool points, clusters;
+	enum question question;
 	uint8_t detail; /* enum restore_detail */
-	uint8_t level;	/* The newest feature level that the asker can decode. */
 	uint64_t now_us;
+	uint8_t level; /* The newest feature level that the asker can decode. */
+	uint8_t ca[SHA256_SIZE];
 	enum status status;
 	struct buffer *answer;
 	struct backup_error error;
@@ -32,12 +38,22 @@ static void inquiry_run(void *arg)
 	const struct backup_access *access = inquiry->access;
 	struct backup_manifest manifest = { 0 };
 
-	if (inquiry->clusters) {
+	if (inquiry->question == ASK_CLUSTERS) {
 		inquiry->status =
 			backup_list_clusters(access->store, &access->catalog, &inquiry->answer, &inquiry->error);
 		return;
 	}
-	if (inquiry->points) {
+	if (inquiry->question == ASK_SETTINGS) {
+		inquiry->status = backup_settings_get(
+			access->store, &access->catalog, inquiry->source.cluster, &inquiry->answer, &inquiry->error);
+		return;
+	}
+	if (inquiry->question == ASK_CRL) {
+		inquiry->status = backup_settings_get_crl(access->store, &access->catalog, inquiry->source.cluster,
+			inquiry->ca, &inquiry->answer, &inquiry->error);
+		return;
+	}
+	if (inquiry->question == ASK_POINTS) {
 		inquiry->status = backup_list_points(access->store, &access->catalog, inquiry->source.target,
 			inquiry->detail, inquiry->now_us, &inquiry->answer, &inquiry->error);
 		return;
@@ -80,12 +96,13 @@ static void inquiry_done(void *arg)
 static bool requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
-	const bool points = bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_POINTS));
-	const bool clusters = bytes_equal(message->admin.verb, bytes_text(HISTORY_VERB));
+	enum question question = 0;
 	struct unpacker unpacker;
 
 	(void)who;
-	if (!points && !clusters && !bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_RULES)))
+	while (question < QUESTIONS && !bytes_equal(message->admin.verb, bytes_text(verbs[question])))
+		question++;
+	if (question == QUESTIONS)
 		return false;
 	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
 	if (inquiry == NULL) {
@@ -95,11 +112,12 @@ static bool requested(
 	*inquiry = (struct inquiry){ .node = node, .connection = connection, .request = message->request };
 	unpack_init(&unpacker, message->admin.body);
 	restore_source_decode(&unpacker, &inquiry->source);
-	inquiry->points = points;
-	inquiry->clusters = clusters;
-	inquiry->detail = points ? unpack_u8(&unpacker) : RESTORE_DETAIL_NONE;
+	inquiry->question = question;
+	inquiry->detail = question == ASK_POINTS ? unpack_u8(&unpacker) : RESTORE_DETAIL_NONE;
 	inquiry->now_us = node->time.wall_us;
-	inquiry->level = points || unpack_end(&unpacker) ? FEATURE_BACKUP : unpack_u8(&unpacker);
+	if (question == ASK_CRL)
+		unpack_little(&unpacker, inquiry->ca, sizeof(inquiry->ca));
+	inquiry->level = question != ASK_RULES || unpack_end(&unpacker) ? FEATURE_BACKUP : unpack_u8(&unpacker);
 	inquiry->status =
 		unpack_end(&unpacker) && inquiry->level >= FEATURE_BACKUP
 			? backup_access_open(node, inquiry->source.target, NULL, &inquiry->access, &inquiry->error)

@@ -7,6 +7,7 @@
 #include "storage/backup/archive.h"
 #include "storage/backup/identity.h"
 #include "storage/backup/rules.h"
+#include "storage/backup/settings.h"
 #include "storage/backup/windows.h"
 
 /* Bytes above 127 become '?', because paths and servers' messages need not be UTF-8. */
@@ -263,6 +264,29 @@ static enum status check_residency(struct task_work *work, const struct backup_m
 	return status;
 }
 
+/* A restore of any backup into another cluster needs the settings of the cluster that made it. */
+static enum status verify_settings(struct task_work *work, const struct backup_manifest *manifests, size_t count)
+{
+	struct backup_verification *result = &work->verification;
+
+	for (size_t i = 0; i < count; i++) {
+		bool needed = backup_manifest_find(&manifests[i], work->request.policy) != NULL;
+
+		for (size_t j = i; needed && j-- > 0;)
+			needed = memcmp(manifests[i].cluster, manifests[j].cluster, BACKUP_CLUSTER_SIZE) != 0 ||
+				 backup_manifest_find(&manifests[j], work->request.policy) == NULL;
+		const enum status status = needed ? backup_settings_check(work->access->store, &work->access->catalog,
+							    manifests[i].cluster, &work->error)
+						  : STATUS_OK;
+
+		if (status != STATUS_OK && status != STATUS_CORRUPT)
+			return status;
+		if (status == STATUS_CORRUPT && result->problem_count++ < BACKUP_PROBLEMS_MAX)
+			result->problems[result->problem_count - 1] = work->error;
+	}
+	return STATUS_OK;
+}
+
 static enum status verify(struct task_work *work, const struct backup_listing *listing, FILE *out)
 {
 	struct backup_verification *result = &work->verification;
@@ -288,6 +312,8 @@ static enum status verify(struct task_work *work, const struct backup_listing *l
 	};
 	if (status == STATUS_OK)
 		status = backup_verify(&request, result, &work->error);
+	if (status == STATUS_OK)
+		status = verify_settings(work, manifests, count);
 	fprintf(out,
 		"{\"backups\":%" PRIu64 ",\"objects\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
 		",\"problem_count\":%" PRIu64 ",\"problems\":[",

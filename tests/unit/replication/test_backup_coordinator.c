@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "policy/backup_coordinator.h"
+#include "policy/restore_table.h"
 #include "tests/unit/replication/backup_cluster.h"
 
 enum { REPORTS = 32, NOTICE_US = 50000 };
@@ -286,6 +287,28 @@ static void test_schedules(void **state)
 	assert_refused(submit(map, repeated), STATUS_CONFLICT, "moved on");
 }
 
+static void test_the_first_scheduled_backup_waits_for_a_restore(void **state)
+{
+	(void)state;
+	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us");
+	struct restore_table *table = map->restores;
+
+	schedule.target.schedule.every_s = 60;
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	table->count = table->task_count = 1;
+	table->records[0] = (struct restore_record){ .request = { .id = 1, .mode = RESTORE_WRITE }, .task_count = 1 };
+	table->records[0].request.source.cluster[0] = (uint8_t)~map->cluster[0];
+	const struct backup_clock clock = { .wall_us = SECOND };
+	const uint8_t states[] = { RESTORE_QUEUED, RESTORE_FAILED, RESTORE_CANCELLED, RESTORE_COMPLETE };
+
+	for (size_t i = 0; i < sizeof(states); i++) {
+		struct backup_change next;
+
+		table->tasks[0].progress.state = states[i];
+		assert_int_equal(backup_coordinator_decide(coordinator, map, clock, &next), i >= 2);
+	}
+}
+
 static void test_reports_of_former_streams_do_not_fill_the_table(void **state)
 {
 	(void)state;
@@ -333,6 +356,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_gap_starts_a_full_backup_once_the_target_works, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_gap_makes_an_incremental_backup_full, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_first_scheduled_backup_waits_for_a_restore, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_schedules, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_reports_of_former_streams_do_not_fill_the_table, set_up, tear_down),

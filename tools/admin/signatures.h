@@ -1,0 +1,12 @@
+/* What `rules enable` shares with a restore. Both functions print their failure and return its exit code. */
+#ifndef DOMICILE_TOOLS_ADMIN_SIGNATURES_H
+#define DOMICILE_TOOLS_ADMIN_SIGNATURES_H
+
+#include "tools/cli/session.h"
+
+/* Fails unless the nodes would accept rules_sign_from(), and none of them contradicts session->map. */
+int rules_check_can_sign(struct session *session);
+/* Requires signatures from this sequence on, waits for the nodes, and refreshes session->map. */
+int rules_sign_from(struct session *session, uint64_t sequence);
+
+#endif
