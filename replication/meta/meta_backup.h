@@ -30,6 +30,7 @@ void meta_backup_remove_stream(struct backup_state *state, uint32_t position);
 /* A digest, for each policy slot, of which keys its policies own. The last one is for keys with an unknown owner. */
 struct backup_ownership {
 	bool taken;
+	uint32_t exact_count; /* Exact bindings in force. */
 	uint64_t digests[BACKUP_POLICY_SLOTS + 1];
 };
 void meta_backup_ownership(const struct cluster_map *map, struct backup_ownership *ownership);

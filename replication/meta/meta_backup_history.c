@@ -51,6 +51,7 @@ static void add_binding(
 	for (unsigned i = 0; binding->subject != SUBJECT_NONE && i < binding->among_count; i++)
 		owners = fold(owners, binding->among[i]);
 	add_to_owners(ownership, binding, owners);
+	ownership->exact_count += binding->exact;
 	if (!binding->exact)
 		add_to_owners(ownership, outer, keys);
 	/* Meta cannot see an exact key: neither the prefix that it leaves, nor a subject binding that overrides it. */
@@ -115,11 +116,14 @@ void meta_backup_history_after(struct cluster_map *map, const struct backup_owne
 		return;
 	meta_backup_ownership(map, &after);
 	meta_backup_changed_slots(before, &after, changed);
+	/* A key that gets an exact binding may come from any policy, but goes only to that binding's. */
+	const bool binds_keys = map_feature(map, FEATURE_ERASE_EVIDENCE) && after.exact_count > before->exact_count;
+
 	for (struct backup_target *target = state->targets; target < state->targets + state->target_count; target++) {
 		if (!holds_any(state, target, changed))
 			continue;
 		for (unsigned slot = 0; slot < BACKUP_POLICY_SLOTS; slot++) {
-			if (changed[slot])
+			if (binds_keys ? after.digests[slot] != before->digests[slot] : changed[slot])
 				backup_history_add(target, slot);
 		}
 	}

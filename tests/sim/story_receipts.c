@@ -28,11 +28,16 @@ enum disturbance {
 	SHARD_SPLIT,
 	REBIND_STALLED,
 	REBIND_PURGING,
+	WRITTEN_AGAIN,
 	DISTURBANCES
 };
 
+/* What the polls say about the canary. Without a search, the rules for rewriting files must hold by themselves. */
+enum poll_form { POLL_WITH_NAME, POLL_WITH_HASH, POLL_WITHOUT_SEARCH, POLL_FORMS };
+
 static struct {
 	uint8_t key[sizeof(PREFIX) - 1 + CANARY_SIZE];
+	enum poll_form form;
 	struct erase_target target;
 	struct erase_request request;
 	uint8_t encoded[4096];
@@ -195,6 +200,18 @@ static void plan(struct world *world)
 	run.number++;
 }
 
+static struct erase_query query_for(const struct world *world, uint64_t node)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	const uint64_t home = home_of(map, canary_key())->policy;
+
+	if (run.form != POLL_WITH_NAME || !map_feature(map, FEATURE_ERASE_EVIDENCE))
+		return (struct erase_query){ 0 };
+	return (struct erase_query){ .evidence = true,
+		.known = map_node_has_copy(map, home, node) ? canary_key() : bytes_text(PREFIX),
+		.home = home };
+}
+
 /* True if every node of the plan has confirmed. */
 static bool poll_nodes(struct world *world)
 {
@@ -204,7 +221,8 @@ static bool poll_nodes(struct world *world)
 	for (uint32_t i = 0; i < run.request.node_count; i++) {
 		const struct world_node *node = world_node_by_id(world, run.request.nodes[i].id);
 		struct message message = { .kind = MESSAGE_ADMIN, .request = run.number };
-		uint8_t body[sizeof(run.encoded) + 32];
+		const struct erase_query query = query_for(world, run.request.nodes[i].id);
+		uint8_t body[sizeof(run.encoded) + 128];
 		struct packer packer;
 
 		if (run.confirmed[node->slot])
@@ -213,8 +231,7 @@ static bool poll_nodes(struct world *world)
 		if (node->node == NULL)
 			continue;
 		pack_init(&packer, body, sizeof(body));
-		erase_poll_encode(bytes_of(run.encoded, run.encoded_size), run.starts[node->slot],
-			&(struct erase_query){ 0 }, &packer);
+		erase_poll_encode(bytes_of(run.encoded, run.encoded_size), run.starts[node->slot], &query, &packer);
 		message.admin.verb = bytes_text(ERASE_VERB);
 		message.admin.body = pack_result(&packer);
 		world_request(world, RECEIPT_CLIENT + node->slot, node->region, &world->admin, node->slot, &message);
@@ -235,7 +252,7 @@ static bool poll_for(struct world *world, unsigned for_ms)
 static void delete_canary(struct world *world)
 {
 	write_key(world, COMMAND_DELETE, canary_key());
-	run.target = (struct erase_target){ .kind = ERASE_KEY,
+	run.target = (struct erase_target){ .kind = run.form == POLL_WITHOUT_SEARCH ? ERASE_OLD_HOME : ERASE_KEY,
 		.name = canary_key(),
 		.shard_key = canary_key(),
 		.policy_count = 1,
@@ -365,6 +382,19 @@ static void strand_replica(struct world *world)
 	settle(world);
 }
 
+/* The canary comes back before the first poll, as from a restore. A follower that is cut off has seen it deleted. */
+static void write_again(struct world *world)
+{
+	story_wait_ms(world, 1000);
+	story_cut_regions(world, 1U << world->nodes[a_follower(world)].region);
+	write_key(world, COMMAND_PUT, canary_key());
+	poll_for(world, HOLD_MS);
+	story_whole_again(world);
+	if (poll_for(world, 4 * HOLD_MS))
+		world_fail(world, "every node confirmed the erasure of a key that exists");
+	delete_canary(world);
+}
+
 static void disturb_before_deletion(struct world *world, enum disturbance disturbance)
 {
 	const uint64_t shard = home_of(world_newest_map(world), canary_key())->id;
@@ -394,6 +424,8 @@ static void play_round(struct world *world, enum disturbance disturbance)
 
 	memcpy(delays_ns, world->delay_ns, sizeof(delays_ns));
 	world_log(world, "erasure with disturbance %u", disturbance);
+	run.form = (enum poll_form)(
+		(world->seed + disturbance) % (disturbance == WRITTEN_AGAIN ? POLL_WITHOUT_SEARCH : POLL_FORMS));
 	plant_canary(world);
 	disturb_before_deletion(world, disturbance);
 	delete_canary(world);
@@ -408,6 +440,8 @@ static void play_round(struct world *world, enum disturbance disturbance)
 		run.confirmed[follower] = false;
 		story_wait_ms(world, 300);
 		story_start(world, follower);
+	} else if (disturbance == WRITTEN_AGAIN) {
+		write_again(world);
 	}
 	finish_erasure(world);
 	slow_disks(world, false);

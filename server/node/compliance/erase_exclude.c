@@ -16,8 +16,9 @@ static const char read_only[] = "it is read-only, so it cannot take the exclusio
 static const char unchecked_key[] =
 	"it has backups of a policy that this client may not write in full, and no node could check the name; repeat "
 	"with a current client at feature level 3, or one that may write that policy";
-static const char other_homes[] = "it may have the subject in a home that this client may not write; erase the subject "
-				  "with `domctl subject erase --wait` and an admin certificate";
+static const char other_homes[] =
+	"it may have the subject in a home that this client may not write; repeat as a client "
+	"that may write every home, or run `domctl subject erase --wait` with an admin certificate";
 static const char old_client[] = "it has backups of another cluster, and this client is too old to exclude a subject "
 				 "from them; repeat the erasure with a current domctl or library";
 

@@ -141,6 +141,44 @@ static void a_rebind_adds_its_source_and_is_awaited(void **state)
 	expect_us_node_needed();
 }
 
+static bool plan_is_unchanged(void)
+{
+	assert_int_equal(erase_plan(map, &target, &newer), STATUS_OK);
+	return erase_plan_covers(&request, &newer);
+}
+
+static void a_rebind_of_other_keys_is_ignored(void **state)
+{
+	struct map_operation *exact = add_rebind("");
+	struct map_binding *binding = bind_prefix(map, "cust/", eu);
+
+	(void)state;
+	exact->exact = true;
+	assert_true(plan_is_unchanged());
+	request.last_move = exact->id; /* As after a later split. */
+	assert_int_equal(erase_awaited_move(map, &request, bytes_text(""), eu, eu_shard), 0);
+	binding->subject = SUBJECT_BY_SEGMENT;
+	binding->among[binding->among_count++] = eu;
+	target.kind = ERASE_SUBJECT;
+	assert_int_equal(erase_plan(map, &target, &request), STATUS_OK);
+	assert_int_equal(request.last_move, 0);
+	assert_int_equal(request.policy_count, 1);
+}
+
+static void a_closer_binding_shields_its_keys(void **state)
+{
+	struct map_operation *outer = add_rebind("");
+
+	(void)state;
+	bind_prefix(map, "cust/", eu);
+	assert_false(plan_is_unchanged()); /* The binding may be younger than the rebind to its policy. */
+	outer->binding_policy = us;
+	outer->sources[0] = eu;
+	assert_true(plan_is_unchanged());
+	add_rebind("cust/")->sources[0] = eu;
+	expect_us_node_needed();
+}
+
 static void a_rebind_links_only_the_policies_of_its_keys(void **state)
 {
 	const uint64_t third = add_policy("eu/ie");
@@ -208,6 +246,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(formerly_allowed_places_confirm, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_full_history_involves_every_node, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_rebind_adds_its_source_and_is_awaited, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_rebind_of_other_keys_is_ignored, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_closer_binding_shields_its_keys, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_rebind_links_only_the_policies_of_its_keys, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(every_home_of_a_subject_counts, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(splits_link_shards_in_both_directions, set_up, tear_down),

@@ -283,9 +283,8 @@ static bool may_hold(const struct cluster_map *map, const char *target, const ch
 	return backup_target_may_hold(map, map_policy_by_name(map, policy)->id, target_id(map, target));
 }
 
-static void bind_prefix(struct cluster_map *map, const char *prefix, const char *policy)
+static void rebind(struct cluster_map *map, struct change_binding binding)
 {
-	struct change_binding binding = binding_of(prefix, policy);
 	const uint64_t id = apply_rules(map, NULL, 0, &binding, 1).id;
 
 	for (unsigned round = 0; map_operation_find(map, id)->state == OPERATION_RUNNING; round++) {
@@ -301,6 +300,27 @@ static void bind_prefix(struct cluster_map *map, const char *prefix, const char 
 		assert_true(round < 200);
 		assert_int_equal(apply(map, &report).status, STATUS_OK);
 	}
+}
+
+static void bind_prefix(struct cluster_map *map, const char *prefix, const char *policy)
+{
+	rebind(map, binding_of(prefix, policy));
+}
+
+static void test_a_rebound_key_adds_only_its_new_policy(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct policy inner = policy_of("inner", "eu", 3, SPREAD_NODE);
+
+	map->feature_level = FEATURE_ERASE_EVIDENCE;
+	assert_int_equal(apply_rules(map, &inner, 1, NULL, 0).status, STATUS_OK);
+	create(map, "");
+	complete(map);
+	rebind(map, (struct change_binding){ .exact = true, .hash = { 1, 2 }, .policy = "inner" });
+	assert_true(may_hold(map, "us", "inner"));
+	assert_false(may_hold(map, "us", "eu"));
+	free(map);
 }
 
 static void test_a_history_for_other_bindings_is_not_believed(void **state)
@@ -447,6 +467,7 @@ int main(void)
 		cmocka_unit_test(test_tightening_stops_the_stream),
 		cmocka_unit_test(test_new_rules_discard_the_cut),
 		cmocka_unit_test(test_a_binding_switch_discards_the_cut),
+		cmocka_unit_test(test_a_rebound_key_adds_only_its_new_policy),
 		cmocka_unit_test(test_a_history_for_other_bindings_is_not_believed),
 		cmocka_unit_test(test_a_target_may_hold_keys_under_an_earlier_policy),
 		cmocka_unit_test(test_a_target_may_hold_a_tightened_policy),

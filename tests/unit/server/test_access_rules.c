@@ -358,6 +358,12 @@ static void test_only_a_writer_of_the_key_excludes_it_from_backups(void **state)
 	request.name_hash = hash_keyed(other, map->hash_secret);
 	assert_false(erase_rights_cover(map, &writer, &request, own, one));
 	assert_false(erase_rights_cover(map, &writer, &request, none, one));
+	const struct access_caller mover = access_caller_of(&map->access, bytes_text("client:mover")),
+				   owner = access_caller_of(&map->access, bytes_text("client:owner"));
+	assert_false(erase_rights_cover(map, &mover, &request, none, one));
+	request.kind = ERASE_SUBJECT;
+	assert_true(erase_rights_cover(map, &mover, &request, none, one));
+	assert_false(erase_rights_cover(map, &owner, &request, none, one)); /* The hash may be of another subject. */
 }
 
 /* --- admin verbs and changes --------------------------------------------------------------------------------- */

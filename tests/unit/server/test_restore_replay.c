@@ -34,6 +34,7 @@ static struct fixture {
 	struct backup_rect idle;
 	struct backup_manifest_policy policy;
 	struct cluster_map *rules;
+	const struct cluster_map *destination; /* For the exclusions; may be NULL. */
 	struct backup_error error;
 	char dir[64];
 	uint64_t uneven_end, started_us;
@@ -306,6 +307,7 @@ static const char *kept_at(uint64_t version)
 	assert_non_null(mkdtemp(dir));
 	text_init(&text, rows, sizeof(rows));
 	assert_int_equal(backup_exclusions_open(&options, dir, &set, &f.error), STATUS_OK);
+	backup_exclusions_set_destination(set, f.destination);
 	assert_int_equal(backup_replay_open(&options, &replay, &f.error), STATUS_OK);
 	while (backup_replay_next(replay, &row, &f.error) == STATUS_OK) {
 		assert_int_equal(backup_exclusions_judge(set, &row, &verdict, &f.error), STATUS_OK);
@@ -349,6 +351,52 @@ static void test_only_the_chosen_history_counts(void **state)
 	f.writer_cluster = 2;
 	exclude(EXCLUSION_KEY, "c", 300, "");
 	assert_string_equal(kept_at(CUT), "c ");
+}
+
+static void test_an_exclusion_counts_where_the_key_would_be_written(void **state)
+{
+	struct cluster_map *today = map_new();
+
+	(void)state;
+	today->policies[today->policy_count++] = (struct policy){ .name = "us", .id = 1 };
+	bind_prefix(today, "moved/", 1);
+	put(0, "moved/k", "0"), put(0, "stayed/k", "0");
+	end_piece(0, UINT64_MAX, START);
+	exclude(EXCLUSION_KEY, "moved/k", 300, "us");
+	exclude(EXCLUSION_KEY, "stayed/k", 300, "us");
+	f.destination = today;
+	assert_string_equal(kept_at(CUT), "stayed/k ");
+	free(today);
+}
+
+static void test_a_client_excludes_only_the_subjects_of_its_homes(void **state)
+{
+	(void)state;
+	put(0, "cust/1/k", "1");
+	mark(0, "cust/1", SUBJECT_OPEN);
+	end_piece(0, UINT64_MAX, START);
+	exclude(EXCLUSION_SUBJECT, "cust/1", 300, "us");
+	assert_string_equal(kept_at(CUT), "@ cust/1/k ");
+	exclude(EXCLUSION_MOVE, "cust/1", 400, "ap");
+	exclude(EXCLUSION_SUBJECT, "cust/1", 500, "eu");
+	assert_string_equal(kept_at(CUT), "@>ap cust/1/k>ap ");
+	exclude(EXCLUSION_SUBJECT, "cust/1", 600, "ap");
+	assert_string_equal(kept_at(CUT), "");
+}
+
+static void test_a_later_cluster_erases_whatever_the_clocks_said(void **state)
+{
+	(void)state;
+	put(0, "a", "0");
+	end_piece(0, UINT64_MAX, START);
+	f.writer_cluster = 1;
+	exclude(EXCLUSION_KEY, "a", CUT - 1, "");
+	assert_string_equal(kept_at(CUT), "");
+	lineage_add(&f.rules->lineage, &(struct ancestor){ .cluster = { 1 } });
+	assert_string_equal(kept_at(CUT), "a "); /* A descendant has written it again. */
+	f.rules->lineage.count = 0;
+	f.rules->cluster[0] = 1;
+	assert_string_equal(kept_at(CUT), "a ");
 }
 
 static void test_erased_subjects_stay_erased(void **state)
@@ -552,6 +600,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_clear_kills_older_rows, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_markers_decide_on_subjects, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_keys_stay_erased, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_an_exclusion_counts_where_the_key_would_be_written, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_client_excludes_only_the_subjects_of_its_homes, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_later_cluster_erases_whatever_the_clocks_said, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_subjects_stay_erased, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_exclusions_outlive_older_backups, set_up, tear_down),

@@ -3,12 +3,14 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
 #include "base/prng.h"
 #include "storage/backup/clock_marks.h"
 #include "storage/backup/commit.h"
+#include "storage/backup/holders.h"
 #include "storage/backup/object.h"
 #include "storage/backup/prune.h"
 #include "storage/backup/restore_point.h"
@@ -470,6 +472,44 @@ static void test_prune_collects_only_ended_backups(void **state)
 	assert_int_equal(verify(), 0);
 }
 
+/* The backups that may hold a key of policy "eu" that was erased at this second, separated by spaces. */
+static const char *holders_at(unsigned erased)
+{
+	static const struct cluster_map map = { .cluster = { 0xaa } };
+	static struct erase_request request = { .policy_count = 1 };
+	static char labels[128];
+	struct backup_leftovers leftovers;
+	struct backup_listing listing;
+	struct backup_holders holders;
+	size_t size = 0;
+
+	request.policies[0].name = bytes_text("eu");
+	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
+	assert_int_equal(backup_leftovers_load(store, &listing, &leftovers, &error), STATUS_OK);
+	backup_holders_find(&listing, &leftovers, &map, &(struct backup_target){ 0 }, &request, US(erased), &holders);
+	labels[0] = '\0';
+	for (uint32_t i = 0; i < holders.count; i++)
+		size += (size_t)snprintf(labels + size, sizeof(labels) - size, "%s ", holders.labels[i].text);
+	free(leftovers.at);
+	backup_listing_clear(&listing);
+	return labels;
+}
+
+static void test_a_receipt_counts_objects_without_a_manifest(void **state)
+{
+	(void)state;
+	segment(ALL, 3, 10);
+	assert_string_equal(holders_at(100), "aa000000-changes ");
+	back_up(20, 0);
+	chunk(30, LOWER, 25, START, 7);
+	chunk(30, UPPER, 27, START, 7);
+	assert_string_equal(holders_at(26), "aa000000-20 aa000000-30 ");
+	assert_string_equal(holders_at(24), "aa000000-20 ");
+	stream.cluster[0] = 0xbb; /* Its clocks may have run ahead. */
+	back_up(50, 0);
+	assert_string_equal(holders_at(24), "aa000000-20 bb000000-50 ");
+}
+
 static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
 {
 	(void)state;
@@ -685,6 +725,7 @@ int main(void)
 		TEST(test_verify_names_any_damaged_object),
 		TEST(test_prune_keeps_what_the_period_needs),
 		TEST(test_prune_collects_only_ended_backups),
+		TEST(test_a_receipt_counts_objects_without_a_manifest),
 		TEST(test_only_a_current_policy_keeps_its_newest_backup),
 		TEST(test_a_later_scan_replaces_the_middle_of_a_piece),
 		TEST(test_commit_while_an_idle_shard_wakes),

@@ -1,0 +1,419 @@
+/* What a node finds before it confirms an erasure, and which exclusion it queues. A server of one node is polled by its
+ * embedded client, which may not write policy "far". */
+#define _GNU_SOURCE
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/large_key.h"
+#include "client/embed.h"
+#include "client/purge.h"
+#include "policy/backup_change.h"
+#include "policy/erase_scope.h"
+#include "policy/subject.h"
+#include "server/daemon/own_client.h"
+#include "server/node/backup/exclusions.h"
+#include "server/node/node_internal.h"
+#include "server/replica/intents.h"
+#include "tests/unit/server/birth.h"
+#include "wire/txn.h"
+
+static struct {
+	struct erase_request request;
+	struct erase_query query;
+	struct erase_answer answer;
+	uint8_t reply[4096];
+	char reason[ERASE_REASON_MAX + 1];
+} asked;
+
+static const struct cluster_map *map(void)
+{
+	return node_map(server->node);
+}
+
+static uint64_t id_of(const char *policy)
+{
+	return map_policy_by_name(map(), policy)->id;
+}
+
+static struct hosted *replica_of(const char *policy)
+{
+	return node_hosted(server->node, map_shard_of(map(), id_of(policy), bytes_text("k"))->id);
+}
+
+static dom_client *own(void)
+{
+	if (server->own_client == NULL)
+		assert_int_equal(own_client_new(server, &server->own_client), STATUS_OK);
+	return own_client_handle(server->own_client);
+}
+
+static void change_map(const struct change *change)
+{
+	dom_client *admin = administrator();
+
+	if (map()->epoch == 0)
+		begin_cluster(admin);
+	assert_int_equal(outcome(client_change(admin, change, 5000)), DOM_OK);
+	dom_close(admin);
+}
+
+static int with_cluster(void **state)
+{
+	static struct policy policies[2] = { { .name = "near", .copies = 1 }, { .name = "far", .copies = 1 } };
+	struct change_binding bindings[3] = { { .prefix = "a/", .prefix_size = 2, .policy = "near" },
+		{ .prefix = "a/far/", .prefix_size = 6, .policy = "far" },
+		{ .prefix = "cust/",
+			.prefix_size = 5,
+			.policy = "near",
+			.subject = SUBJECT_BY_SEGMENT,
+			.among = bytes_text("near,far"),
+			.default_home = 1 } };
+	dom_client *client = own();
+
+	(void)state;
+	if (map()->epoch != 0)
+		return 0;
+	for (unsigned i = 0; i < 2; i++)
+		assert_true(selector_parse("*", &policies[i].store_in.at[policies[i].store_in.count++], NULL));
+	assert_true(selector_parse("us", &policies[1].write_from.at[policies[1].write_from.count++], NULL));
+	policy_complete(&policies[0], FIELD_STORE_IN | FIELD_COPIES);
+	policy_complete(&policies[1], FIELD_STORE_IN | FIELD_COPIES | FIELD_WRITE_FROM);
+	policies[0].shards = policies[1].shards = 1;
+	change_map(&(struct change){ .kind = CHANGE_APPLY,
+		.policies = policies,
+		.policy_count = 2,
+		.bindings = bindings,
+		.binding_count = 3 });
+	UNTIL(outcome(dom_put(client, text("a/kept"), text("v"), NULL)) == DOM_OK);
+	UNTIL(replica_of("far") != NULL && driver_leads(replica_of("far")->driver));
+	return 0;
+}
+
+/* Applies a command without a gateway's checks, as a lost quorum or a restore could have. */
+static void apply(const char *policy, struct command command)
+{
+	struct hosted *hosted = replica_of(policy);
+	const uint64_t applied = driver_applied(hosted->driver);
+
+	command.map_epoch = map()->epoch;
+	driver_propose(hosted->driver, &command, 0, 0, server->node->time);
+	node_touch(server->node, hosted);
+	node_turn(server->node);
+	UNTIL(driver_applied(hosted->driver) > applied);
+}
+
+static void apply_part(const char *policy, uint8_t kind, struct bytes key, struct command command)
+{
+	static uint8_t parts[TXN_PART_HEAD_MAX + LARGE_KEY_SIZE];
+	struct packer packer;
+
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(&(struct txn_part){ .kind = kind, .key = key }, &packer);
+	command.kind = COMMAND_TXN;
+	command.value = pack_result(&packer);
+	apply(policy, command);
+}
+
+/* Plans the erasure of a name in policy "near". A NULL `known` makes it the poll of a level 2 client. */
+static void begin_poll(enum erase_kind kind, const char *name, const char *known)
+{
+	static uint8_t serial;
+	const struct erase_target target = {
+		.kind = (uint8_t)kind, .name = bytes_text(name), .policy_count = 1, .policies = { id_of("near") }
+	};
+	struct subject subject;
+
+	memset(&asked, 0, sizeof(asked));
+	assert_int_equal(erase_plan(map(), &target, &asked.request), STATUS_OK);
+	asked.request.name_digest[0] = ++serial;
+	asked.request.requester_place = bytes_text(server->node->site.place.text);
+	(void)subject_of_key(map(), target.name, &subject);
+	if (known != NULL)
+		asked.query =
+			(struct erase_query){ .evidence = true, .known = bytes_text(known), .subject = subject.hash };
+}
+
+static void send_poll(void)
+{
+	uint8_t request[1024], body[2048];
+	struct packer inner, packer;
+
+	pack_init(&inner, request, sizeof(request));
+	erase_request_encode(&asked.request, &inner);
+	pack_init(&packer, body, sizeof(body));
+	erase_poll_encode(pack_result(&inner), asked.answer.start, &asked.query, &packer);
+	dom_call *call =
+		wait_for(client_admin(own(), server->node->identity.node, ERASE_VERB, pack_result(&packer), 30000));
+	assert_int_equal(dom_call_status(call), DOM_OK);
+	const dom_bytes reply = dom_call_value(call, 0);
+	assert_true(reply.size <= sizeof(asked.reply));
+	memcpy(asked.reply, reply.data, reply.size);
+	dom_call_free(call);
+	assert_int_equal(erase_answer_decode(bytes_of(asked.reply, reply.size), &asked.answer), STATUS_OK);
+	snprintf(asked.reason, sizeof(asked.reason), "%.*s", (int)asked.answer.outcome.reason.size,
+		asked.answer.outcome.confirmed ? "" : (const char *)asked.answer.outcome.reason.data);
+}
+
+/* Polls until the node has searched and rewritten its replicas, or has found the name. */
+static void settle(void)
+{
+	do
+		send_poll();
+	while (strstr(asked.reason, "caught up") != NULL || strstr(asked.reason, "rewriting") != NULL);
+}
+
+static void expect_refusal(enum erase_kind kind, const char *name, const char *known, const char *words)
+{
+	begin_poll(kind, name, known);
+	settle();
+	if (strstr(asked.reason, words) == NULL)
+		fail_msg("%s: '%s' lacks '%s'", name, asked.reason, words);
+}
+
+static void expect_confirmation(enum erase_kind kind, const char *name, const char *known)
+{
+	begin_poll(kind, name, known);
+	settle();
+	if (!asked.answer.outcome.confirmed)
+		fail_msg("%s: %s", name, asked.reason);
+}
+
+/* --- searching --- */
+
+static void a_name_that_exists_is_not_confirmed(void **state)
+{
+	(void)state;
+	expect_refusal(ERASE_KEY, "a/kept", "a/kept", "still has the name");
+	assert_int_equal(asked.answer.found_in, id_of("near"));
+	expect_refusal(ERASE_KEY, "a/kept", "a/", "still has the name");
+	expect_refusal(ERASE_KEY, "a/kept", NULL, "still has the name");
+	assert_false(asked.answer.evidence);
+	expect_refusal(ERASE_PREFIX, "a/k", "a/k", "still has the name");
+	expect_refusal(ERASE_PREFIX, "a/k", NULL, "still has the name");
+	expect_confirmation(ERASE_KEY, "a/kep", "a/kep");
+	expect_confirmation(ERASE_KEY, "a/kep", NULL);
+	expect_confirmation(ERASE_PREFIX, "a/kept/", NULL);
+}
+
+static void a_name_that_was_found_is_looked_for_again(void **state)
+{
+	(void)state;
+	assert_int_equal(outcome(dom_put(own(), text("a/late"), text("v"), NULL)), DOM_OK);
+	expect_refusal(ERASE_KEY, "a/late", NULL, "still has the name");
+	assert_int_equal(outcome(dom_delete(own(), text("a/late"), NULL)), DOM_OK);
+	while (!asked.answer.outcome.confirmed)
+		send_poll();
+	assert_int_equal(erase_backlog(server->node).deletions, 0);
+}
+
+static void a_chunk_counts_as_its_key(void **state)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+
+	(void)state;
+	apply_part("near", TXN_PUT,
+		large_key_encode(&(struct large_key){ bytes_text("a/large"), LARGE_ROW_CHUNK, 7, 0 }, key),
+		(struct command){ 0 });
+	expect_refusal(ERASE_KEY, "a/large", "a/large", "still has the name");
+	expect_refusal(ERASE_KEY, "a/large", NULL, "still has the name");
+}
+
+static void a_leftover_in_another_policy_is_found(void **state)
+{
+	(void)state;
+	apply_part("near", TXN_PUT, bytes_text("a/far/left"), (struct command){ 0 });
+	expect_refusal(ERASE_KEY, "a/far/left", "a/far/", "do not belong there");
+	assert_int_equal(asked.answer.found_in, 0);
+}
+
+/* The other participant does not exist, so nothing can decide the transaction. */
+static void a_prepared_write_counts(void **state)
+{
+	struct txn_step step = { .kind = TXN_STEP_PREPARE, .id = { 1, 2 }, .start_us = server->node->time.wall_us };
+	uint8_t list[2 * TXN_PARTICIPANT_SIZE], encoded[TXN_STEP_HEAD_MAX + sizeof(list)];
+	struct packer packer;
+
+	(void)state;
+	pack_init(&packer, list, sizeof(list));
+	txn_participant_pack(&(struct txn_participant){ replica_of("near")->group, 1 }, &packer);
+	txn_participant_pack(&(struct txn_participant){ UINT32_MAX, 1 }, &packer);
+	step.list = pack_result(&packer);
+	step.first_us = step.start_us;
+	pack_init(&packer, encoded, sizeof(encoded));
+	txn_step_encode(&step, &packer);
+	apply_part("near", TXN_PUT, bytes_text("a/intent"),
+		(struct command){ .client = 7, .sequence = 1, .txn_step = pack_result(&packer) });
+	assert_true(driver_key_has_intent(replica_of("near")->driver, bytes_text("a/intent"), UINT64_MAX));
+	expect_refusal(ERASE_KEY, "a/intent", "a/intent", "has locked the name");
+}
+
+static void a_subject_without_an_entry_is_erased_where_it_is_found(void **state)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+	struct buffer *row = NULL;
+
+	(void)state;
+	assert_int_equal(outcome(dom_put(own(), text("cust/lost/k"), text("v"), NULL)), DOM_OK);
+	assert_int_equal(subject_of_key(map(), bytes_text("cust/lost"), &subject), SUBJECT_KEY_USER);
+	apply_part("near", TXN_DELETE, subject_row_key(&subject, SUBJECT_ROW_ENTRY, key),
+		(struct command){ .guard.kind = GUARD_ENTRIES });
+	assert_int_equal(outcome(dom_subject_erase(own(), text("cust/lost"), NULL)), DOM_NOT_FOUND);
+	expect_refusal(ERASE_KEY, "cust/lost/k", "cust/", "still has the name");
+	dom_options options = DOM_OPTIONS;
+	options.timeout_ms = 60000;
+	assert_int_equal(outcome(dom_subject_receipt(own(), text("cust/lost"), NULL, &options)), DOM_OK);
+	assert_int_equal(engine_get(driver_engine(replica_of("near")->driver), ENGINE_SPACE_KEYS,
+				 bytes_text("cust/lost/k"), &row),
+		STATUS_NOT_FOUND);
+}
+
+/* The key comes back between its deletion and the search, as if a restore had written it. */
+static void a_key_that_comes_back_is_deleted_again(void **state)
+{
+	dom_options options = DOM_OPTIONS;
+	struct hosted *hosted = replica_of("near");
+	const uint64_t deleted = driver_last_deletion(hosted->driver);
+
+	(void)state;
+	options.timeout_ms = 60000;
+	assert_int_equal(outcome(dom_put(own(), text("a/back"), text("v"), NULL)), DOM_OK);
+	dom_call *call = dom_erase(own(), text("a/back"), 0, &options);
+	UNTIL(driver_last_deletion(hosted->driver) > deleted);
+	apply_part("near", TXN_PUT, bytes_text("a/back"), (struct command){ 0 });
+	assert_int_equal(dom_call_status(wait_for(call)), DOM_OK);
+	const dom_bytes receipt = dom_call_receipt(call);
+	assert_non_null(memmem(receipt.data, receipt.size, "\"keys_deleted\": 2,", 18));
+	dom_call_free(call);
+}
+
+/* --- exclusions --- */
+
+/* The node never gets the target's key, so its queue keeps what the polls add. */
+static void add_target(const char *name, bool read_only)
+{
+	static struct backup_change backup;
+	static struct backup_change_bytes storage;
+	static struct change change;
+
+	backup = (struct backup_change){ .action = BACKUP_ADD_TARGET,
+		.target = { .place.text = "eu", .read_only = read_only } };
+	snprintf(backup.target.name, sizeof(backup.target.name), "%s", name);
+	snprintf(backup.target.url, sizeof(backup.target.url), "file:///unused/%s", name);
+	backup_change_wrap(&backup, &storage, &change);
+	change_map(&change);
+}
+
+static int with_target(void **state)
+{
+	with_cluster(state);
+	if (map()->backup.target_count > 0)
+		return 0;
+	assert_int_equal(outcome(dom_put(own(), text("cust/erased/k"), text("v"), NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_put(own(), text("cust/here/k"), text("v"), NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_subject_erase(own(), text("cust/erased"), NULL)), DOM_OK);
+	assert_int_equal(outcome(client_wait_former_homes(own(), text("cust/erased"), "near", NULL)), DOM_OK);
+	add_target("main", false);
+	return 0;
+}
+
+static const struct exclusion_target *target_named(const char *name)
+{
+	return exclusion_target_of(server->node, backup_target_by_name(&map()->backup, name)->id);
+}
+
+/* The policies of the exclusions that the poll adds, with "*" for all. */
+static const char *queued_by_poll(const char *target_name)
+{
+	static char policies[128];
+	const struct exclusion_target *target = target_named(target_name);
+	const size_t before = target->queued;
+	struct text list;
+
+	settle();
+	text_init(&list, policies, sizeof(policies));
+	for (size_t i = before; i < target->queued; i++) {
+		text_add(&list, i > before ? " " : "");
+		text_add(&list, target->queue[i].policy[0] != '\0' ? target->queue[i].policy : "*");
+	}
+	return policies;
+}
+
+static void only_a_checked_name_is_excluded_from_every_policy(void **state)
+{
+	(void)state;
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	assert_string_equal(queued_by_poll("main"), "*");
+	begin_poll(ERASE_KEY, "a/1", NULL);
+	assert_string_equal(queued_by_poll("main"), "near");
+	begin_poll(ERASE_KEY, "a/far/1", "a/1"); /* The hash is of another key. */
+	assert_string_equal(queued_by_poll("main"), "near");
+	begin_poll(ERASE_KEY, "a/far/1", "a/far/1");
+	assert_string_equal(queued_by_poll("main"), "near");
+	begin_poll(ERASE_PREFIX, "a/f", "a/f");
+	assert_string_equal(queued_by_poll("main"), "near");
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	asked.query.waived = 1;
+	assert_string_equal(queued_by_poll("main"), "");
+}
+
+static void only_its_home_vouches_for_a_subject(void **state)
+{
+	static const struct {
+		enum erase_kind kind;
+		const char *name, *known, *home, *queued;
+	} cases[] = {
+		{ ERASE_SUBJECT, "cust/unknown", "cust/", "near", "near" },
+		{ ERASE_SUBJECT, "cust/erased", "cust/", "far", "near" },
+		{ ERASE_SUBJECT, "cust/erased", "cust/", "near", "near *" },
+		{ ERASE_KEY, "cust/unknown/k", "cust/unknown/k", "near", "near" },
+		{ ERASE_KEY, "cust/unknown/k", "cust/here/other", "near", "near" },
+		{ ERASE_KEY, "cust/here/other", "cust/here/other", "near", "near *" },
+	};
+	struct subject here;
+
+	(void)state;
+	assert_int_equal(subject_of_key(map(), bytes_text("cust/here"), &here), SUBJECT_KEY_USER);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		begin_poll(cases[i].kind, cases[i].name, cases[i].known);
+		asked.query.home = id_of(cases[i].home);
+		if (cases[i].kind == ERASE_KEY) /* Whatever the key is, the client claims that it is this subject's. */
+			asked.query.subject = here.hash;
+		assert_string_equal(queued_by_poll("main"), cases[i].queued);
+	}
+}
+
+static void a_target_that_is_added_meanwhile_gets_the_exclusion(void **state)
+{
+	(void)state;
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	settle();
+	add_target("later", false);
+	add_target("drill", true);
+	assert_string_equal(queued_by_poll("later"), "*");
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	send_poll();
+	assert_int_equal(target_named("drill")->queued, 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(a_name_that_exists_is_not_confirmed, with_cluster),
+		cmocka_unit_test_setup(a_name_that_was_found_is_looked_for_again, with_cluster),
+		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
+		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
+		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
+		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
+		cmocka_unit_test_setup(a_prepared_write_counts, with_cluster),
+		cmocka_unit_test_setup(only_a_checked_name_is_excluded_from_every_policy, with_target),
+		cmocka_unit_test_setup(only_its_home_vouches_for_a_subject, with_target),
+		cmocka_unit_test_setup(a_target_that_is_added_meanwhile_gets_the_exclusion, with_target),
+	};
+	return cmocka_run_group_tests(tests, set_up, tear_down);
+}
