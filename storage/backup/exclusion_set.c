@@ -112,9 +112,9 @@ static enum status load_object(
 		return STATUS_OK;
 	if (status != STATUS_OK)
 		return status;
+	order_after_backup(replay, &batch);
 	const bool counts = !batch.names_cluster || replay->obeys == NULL || replay->obeys(replay->arg, batch.cluster);
 
-	order_after_backup(replay, &batch);
 	for (uint32_t i = 0; counts && status == STATUS_OK && i < batch.count; i++)
 		status = add_item(set, batch.hash_secret, &batch.items[i]);
 	if (status == STATUS_OK)

@@ -261,7 +261,8 @@ enum status backup_prune(struct backup_store *store, const struct backup_key *ca
 		status = remove_manifests(&pruner);
 	if (status == STATUS_OK)
 		status = collect(&pruner, request->cluster);
-	if (status == STATUS_OK && !request->dry_run)
+	/* E12: another cluster's versions do not tell whether its backups are older than an exclusion. */
+	if (status == STATUS_OK && !request->dry_run && pruned->foreign == 0)
 		status = exclusions_prune(store, &pruner.listing, request->now_us, error);
 	if (status == STATUS_OK && !request->dry_run && request->now_us > UPLOAD_AGE_US)
 		status = backup_store_clean(store, request->now_us - UPLOAD_AGE_US, error);

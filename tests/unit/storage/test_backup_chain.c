@@ -10,6 +10,7 @@
 #include "base/prng.h"
 #include "storage/backup/clock_marks.h"
 #include "storage/backup/commit.h"
+#include "storage/backup/exclusion.h"
 #include "storage/backup/holders.h"
 #include "storage/backup/object.h"
 #include "storage/backup/prune.h"
@@ -559,6 +560,20 @@ static void test_other_clusters_go_only_by_id(void **state)
 	assert_true(exists(perhaps_running) && memory.count == own + 1 && verify() == 0);
 }
 
+static void test_another_clusters_backup_keeps_every_exclusion(void **state)
+{
+	const struct backup_name batch = put_object(exclusion_object_name((struct exclusion_object){ 1, 1 }, 0), 0);
+
+	(void)state;
+	stream.cluster[0] = 0xbb;
+	back_up(200000, 0);
+	assert_int_equal(prune((struct backup_prune){ .now_us = US(300000) }), STATUS_OK);
+	assert_true(exists(batch));
+	assert_int_equal(prune((struct backup_prune){ .label = "bb000000-200000", .now_us = US(300000) }), STATUS_OK);
+	assert_int_equal(prune((struct backup_prune){ .now_us = US(300000) }), STATUS_OK);
+	assert_false(exists(batch));
+}
+
 static enum status fail_nth(void *arg, enum backup_call call, const char *name)
 {
 	(void)call;
@@ -731,6 +746,7 @@ int main(void)
 		TEST(test_commit_while_an_idle_shard_wakes),
 		TEST(test_prune_by_id),
 		TEST(test_other_clusters_go_only_by_id),
+		TEST(test_another_clusters_backup_keeps_every_exclusion),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),
 		TEST(test_full_target_gets_no_manifest),
 		cmocka_unit_test_setup_teardown(test_an_archive_without_marks_shows_a_wrong_clock, set_up, tear_down),
