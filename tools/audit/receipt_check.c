@@ -146,7 +146,8 @@ static int report_unexcluded(const struct invocation *invocation, const struct r
 		return EXIT_OK;
 	char *name = form_encode(FORM_ESCAPE, target.target);
 	const int code = fail(invocation, "DOM-E001", "the receipt is valid, but the erasure is incomplete",
-		"repeat the erasure when the target is available", "backup target %s did not get the exclusion", name);
+		"see the `reason` of that target in the receipt, and erase again once that is resolved",
+		"backup target %s did not get the exclusion", name);
 	free(name);
 	return code;
 }
