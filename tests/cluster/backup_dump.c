@@ -1,11 +1,15 @@
 /* Writes the names and the decrypted contents of all objects in a backup target to standard output, for canary
  * searches. Fails if an object cannot be decrypted. S3 credentials come from AWS_ACCESS_KEY_ID and
- * AWS_SECRET_ACCESS_KEY. */
+ * AWS_SECRET_ACCESS_KEY.
+ *
+ * With --access-off, it instead adds newer settings in which access control is off, without a new signature. */
 #include <stdio.h>
 
 #include "storage/backup/identity.h"
 #include "storage/backup/names.h"
 #include "storage/backup/object.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/settings.h"
 #include "storage/backup/store_open.h"
 
 struct dump {
@@ -53,15 +57,53 @@ static enum status dump_object(void *arg, const struct backup_entry *entry, stru
 	return status;
 }
 
+static enum status note_cluster(void *cluster, const struct backup_entry *entry, struct backup_error *error)
+{
+	struct backup_parsed_name parsed;
+
+	(void)error;
+	backup_name_parse(entry->name, &parsed);
+	memcpy(cluster, parsed.stream.cluster, BACKUP_CLUSTER_SIZE);
+	return STATUS_OK;
+}
+
+static bool turn_access_off(const struct dump *dump, struct backup_error *error)
+{
+	const struct backup_key catalog = backup_key_catalog(&dump->master);
+	struct backup_settings settings = { 0 };
+	struct settings_record record;
+	struct cluster_map *map = NULL;
+	struct buffer *encoded = NULL;
+	bool done = backup_store_list(dump->store, BACKUP_MANIFESTS_PREFIX, note_cluster, settings.cluster, error) ==
+			    STATUS_OK &&
+		    backup_settings_get(dump->store, &catalog, settings.cluster, &encoded, error) == STATUS_OK &&
+		    settings_record_decode(buffer_bytes(encoded), &record) &&
+		    backup_rules_decode(record.map, &map, error) == STATUS_OK;
+
+	if (done) {
+		const struct access_change change = access_change_to(
+			&map->access, (struct access_settings){ 0 }, access_table_records(&map->access));
+
+		access_change_apply(&map->access, &change, ++map->epoch);
+		settings.epoch = map->epoch;
+		settings.map = backup_rules_encode(map);
+		done = backup_settings_put(dump->store, &catalog, &settings, error) == STATUS_OK;
+	}
+	buffer_unref(settings.map);
+	buffer_unref(encoded);
+	backup_rules_free(map);
+	return done;
+}
+
 int main(int argc, char **argv)
 {
 	const struct backup_credentials credentials = { .access_key = bytes_text(getenv("AWS_ACCESS_KEY_ID")),
 		.secret_key = bytes_text(getenv("AWS_SECRET_ACCESS_KEY")) };
-	struct backup_error error;
+	struct backup_error error = { "" };
 	char key[4096];
 
-	if (argc != 2) {
-		fputs("usage: backup_dump URL <KEY_FILE\n", stderr);
+	if (argc != 2 && (argc != 3 || strcmp(argv[2], "--access-off") != 0)) {
+		fputs("usage: backup_dump URL [--access-off] <KEY_FILE\n", stderr);
 		return 2;
 	}
 	const size_t size = fread(key, 1, sizeof(key), stdin);
@@ -69,7 +111,9 @@ int main(int argc, char **argv)
 	uint8_t salt[BACKUP_TARGET_SALT_SIZE] = { 0 };
 	const bool salted = dump.store != NULL && backup_target_salt_find(dump.store, salt, &error) == STATUS_OK;
 	dump.master = backup_key_master(bytes_of(key, size), salt);
-	const bool dumped = salted && backup_store_list(dump.store, "", dump_object, &dump, &error) == STATUS_OK;
+	const bool dumped =
+		salted && (argc == 3 ? turn_access_off(&dump, &error)
+				     : backup_store_list(dump.store, "", dump_object, &dump, &error) == STATUS_OK);
 	if (!dumped)
 		fprintf(stderr, "backup_dump: %s\n", error.text);
 	backup_store_close(dump.store);
