@@ -12,6 +12,9 @@
 #define RESTORE_VERB_START  "restore.start"	    /* A request -> nothing. */
 #define RESTORE_VERB_STATUS "restore.status"	    /* A restore's ID, or 0 for all -> jobs. */
 #define RESTORE_VERB_CANCEL "restore.cancel"	    /* The same. */
+/* At level 3 those jobs are the parts that the node speaks for (restore_table.h). With this byte after the ID, they are
+ * the node's own jobs. */
+enum { RESTORE_OWN_JOBS = 1 };
 
 enum { RESTORE_CAUSE_MAX = 640 };
 

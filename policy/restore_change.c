@@ -20,7 +20,7 @@ static bool has_request(uint8_t action)
 
 static bool has_task(uint8_t action)
 {
-	return action == RESTORE_ADOPT || action == RESTORE_REPORT;
+	return action == RESTORE_ADOPT || action == RESTORE_REPORT || action == RESTORE_RESUME;
 }
 
 void restore_change_wrap(const struct restore_change *restore, struct packer *packer, struct change *change)

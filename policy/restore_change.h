@@ -12,9 +12,10 @@ enum restore_action {
 	RESTORE_BEGIN_WRITES, /* request, a WRITE; signature. */
 	RESTORE_CANCEL,	      /* id, or 0 for every restore; task.progress.cause. */
 	/* A node's, in CHANGE_RESTORE_STEP. `node` is the sender. */
-	RESTORE_ADOPT,	       /* request, a WRITE; task, with its candidates and progress. */
-	RESTORE_REPORT,	       /* id; task, with its source, epoch and final progress. */
-	RESTORE_CLAIM_PRUNE,   /* id: the target; token. */
+	RESTORE_ADOPT,	     /* request, a WRITE; task, with its candidates and progress. */
+	RESTORE_REPORT,	     /* id; task, with its source, epoch and final progress. */
+	RESTORE_RESUME,	     /* The same, after a restart. The job gets a new epoch if it is still the assigned one. */
+	RESTORE_CLAIM_PRUNE, /* id: the target; token. */
 	RESTORE_RELEASE_PRUNE, /* token. */
 	/* Those of meta's leader, in CHANGE_RESTORE_STEP. `node` is 0. */
 	RESTORE_NODE_SILENT, /* id: a node. Its parts move if they can. */

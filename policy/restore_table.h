@@ -109,5 +109,9 @@ struct restore_text {
 };
 struct bytes restore_signed_text(const struct cluster_map *map, const struct restore_request *request,
 	const struct restore_task *tasks, uint32_t count, struct restore_text *text);
+/* R8: why a node must not start the record's parts on the word of this verified map; NULL if it may. */
+struct rules_verifier;
+const char *restore_record_refusal(const struct cluster_map *map, const struct restore_record *record,
+	const struct rules_verifier *verifier, uint64_t wall_us);
 
 #endif

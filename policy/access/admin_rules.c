@@ -30,6 +30,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.keys-wanted", CLUSTER },
 	{ "backup.progress", ADMIN | AUDITOR },
 	{ "backup.report", CLUSTER },
+	{ "backup.restore.alive", CLUSTER },
 	{ "backup.restore.clusters", ADMIN | AUDITOR },
 	{ "backup.restore.crl", ADMIN },
 	{ "backup.restore.points", ADMIN | AUDITOR },

@@ -71,6 +71,16 @@ static bool may_sign(const struct cluster_map *map, const struct rules_authority
 	return verifier->trusts_ca == NULL || verifier->trusts_ca(verifier->arg, signer->issuer_key);
 }
 
+bool rules_verify_text(const struct cluster_map *map, const struct signature *signature, struct bytes text,
+	const struct rules_verifier *verifier)
+{
+	struct signer_identity signer;
+	return verifier->check != NULL && verifier->check(signature, text, &signer) &&
+	       may_sign(map, &map->signed_rules.seal->statement.authority, verifier, &signer) &&
+	       (verifier->refuses_signer == NULL ||
+		       verifier->refuses_signer(verifier->arg, signature, &signer) == NULL);
+}
+
 /* Follows the changes of authority that the caller has missed, as far as each was signed under the one before. */
 static const struct rules_authority *current_authority(const struct rules_statement *known,
 	const struct cluster_map *map, const struct rules_verifier *verifier, bool ignore_expiry)

@@ -43,6 +43,10 @@ bool rules_verify(const struct cluster_map *before, const struct cluster_map *af
 /* Checks the signature of the map's statement and returns who made it. Says nothing about the signer's authority. */
 bool rules_signer(const struct cluster_map *map, signature_check_fn *check, struct signer_identity *signer) MUST;
 
+/* Whether `text` is signed by someone who may sign the next statement of this map, which the caller has verified. */
+bool rules_verify_text(const struct cluster_map *map, const struct signature *signature, struct bytes text,
+	const struct rules_verifier *verifier) MUST;
+
 /* For the files of this folder. rules_reject() joins the NULL-terminated texts and returns false. */
 bool rules_reject(struct rules_verdict *verdict, enum rules_fault fault, const char *const texts[]);
 #define RULES_REASON(...) ((const char *const[]){ __VA_ARGS__, NULL })

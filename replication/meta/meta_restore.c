@@ -209,10 +209,10 @@ static struct restore_record *extend(struct restore_table *table, const struct r
 
 /* --- an administrator's changes ----------------------------------------------------------------------------- */
 
-/* R6. A dry run reserves no backup, so it need not wait. */
+/* R6 */
 static bool check_no_prune(const struct step *step, const struct backup_target *target)
 {
-	for (uint32_t i = 0; target != NULL && !step->change->dry_run && i < step->table->claim_count; i++)
+	for (uint32_t i = 0; target != NULL && i < step->table->claim_count; i++)
 		if (step->table->claims[i].target == target->id)
 			return meta_refuse(step->result, STATUS_CONFLICT, 0, TEXTS(META_PRUNE_RUNS, target->name),
 				TEXTS("run the restore again when it has ended"));
@@ -400,18 +400,39 @@ static bool adopt(struct step *step)
 	return true;
 }
 
-/* R4: only the job that the map has assigned can end a part. Any other report is late or repeated. */
+/* R4: only the job that the map has assigned can speak for a part. Any other message is late or repeated. */
+static struct restore_task *task_of_sender(const struct step *step)
+{
+	const struct restore_record *record = restore_record_find(step->table, step->body.id);
+	const struct restore_task *found = restore_task_find(step->table, record, step->body.task.source.policy);
+
+	if (found == NULL || !is_running(found) || found->node != step->body.node ||
+		found->epoch != step->body.task.epoch)
+		return NULL;
+	return &step->table->tasks[found - step->table->tasks];
+}
+
+/* A node that has restarted may have an old map. The new epoch proves to it that the part is still its own. */
+static bool resume(struct step *step)
+{
+	struct restore_task *task = task_of_sender(step);
+
+	step->changed = task != NULL;
+	if (task != NULL && !step->change->dry_run)
+		assign(step->map, task, task->node);
+	return true;
+}
+
 static bool report(struct step *step)
 {
 	const struct restore_task *reported = &step->body.task;
 	const struct restore_record *record = restore_record_find(step->table, step->body.id);
-	const struct restore_task *found = restore_task_find(step->table, record, reported->source.policy);
+	struct restore_task *task = task_of_sender(step);
 
 	if (is_running(reported))
 		return refuse_malformed(step->result);
-	if (found == NULL || !is_running(found) || found->node != step->body.node || found->epoch != reported->epoch)
+	if (task == NULL)
 		return true;
-	struct restore_task *task = &step->table->tasks[found - step->table->tasks];
 	const bool verifies = record->request.mode == RESTORE_CHECK && reported->progress.state == RESTORE_COMPLETE;
 
 	step->changed = !verifies || !task->verified;
@@ -514,6 +535,8 @@ static bool dispatch(struct step *step)
 		return adopt(step);
 	case RESTORE_REPORT:
 		return report(step);
+	case RESTORE_RESUME:
+		return resume(step);
 	case RESTORE_CLAIM_PRUNE:
 		return claim_prune(step);
 	case RESTORE_RELEASE_PRUNE:

@@ -1,15 +1,14 @@
 /* See restore_run.h. A job's file has its request and its progress at the last checkpoint, and no user data.
- * If the job ended unsettled, what it wrote follows. */
+ * Version 2 appends the epoch of its assignment, which only a job at feature level 3 has. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "server/daemon/restore_run.h"
-#include "storage/backup/array.h"
 #include "storage/small_file.h"
 
 #define SUFFIX ".job"
 enum { NAME_SIZE = 32 + POLICY_NAME_MAX, CONTENT_MAX = 2048 };
-static const struct small_file job_format = { .magic = "DOMRESTO", .version = 1 };
+static const struct small_file job_format = { .magic = "DOMRESTO", .version = 2 };
 
 static void name_file(const struct restore_request *request, const char *suffix, char name[NAME_SIZE])
 {
@@ -21,6 +20,7 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 {
 	char name[NAME_SIZE], temporary_name[NAME_SIZE];
 	struct small_file format = job_format;
+	uint8_t content[CONTENT_MAX];
 	struct packer packer;
 
 	if (job->request.mode != RESTORE_WRITE)
@@ -29,34 +29,16 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 	name_file(&job->request, ".new", temporary_name);
 	format.name = name;
 	format.temporary_name = temporary_name;
-	const size_t capacity = CONTENT_MAX + job->written.count * sizeof(*job->written.versions);
-	pack_init(&packer, malloc(capacity), capacity);
-	if (packer.data == NULL)
-		return STATUS_NO_MEMORY;
+	pack_init(&packer, content, sizeof(content));
 	restore_request_encode(&job->request, &packer);
 	restore_progress_encode(progress, &packer);
-	if (job->unsettled && restore_has_ended(progress)) {
-		pack_u64(&packer, job->reached);
-		pack_u8(&packer, job->written.incomplete);
-		for (size_t i = 0; i < job->written.count; i++)
-			pack_u64(&packer, job->written.versions[i]);
-	}
+	const uint64_t epoch = job->epoch;
+	if (epoch != 0)
+		pack_u64(&packer, epoch);
+	else
+		format.version = 1;
 	assert(!packer.overflow);
-	const enum status status = small_file_store(&format, job->dir, pack_result(&packer));
-	free(packer.data);
-	return status;
-}
-
-static void decode_written(struct unpacker *unpacker, struct restore_job *job)
-{
-	job->unsettled = true;
-	job->reached = unpack_u64(unpacker);
-	job->written.incomplete = unpack_u8(unpacker) != 0;
-	while (!unpacker->bad && !unpack_end(unpacker)) {
-		const uint64_t version = unpack_u64(unpacker);
-
-		job->written.incomplete |= !BACKUP_APPEND(job->written.versions, job->written.count, version);
-	}
+	return small_file_store(&format, job->dir, pack_result(&packer));
 }
 
 enum status restore_file_load(const char *dir, const char *name, struct restore_job *job)
@@ -75,10 +57,16 @@ enum status restore_file_load(const char *dir, const char *name, struct restore_
 	unpack_init(&unpacker, buffer_bytes(content));
 	restore_request_decode(&unpacker, &job->request);
 	restore_progress_decode(&unpacker, &job->progress);
-	if (!unpack_end(&unpacker))
-		decode_written(&unpacker, job);
+	const size_t rest = unpacker.size - unpacker.at;
+	if (rest == sizeof(uint64_t))
+		job->epoch = unpack_u64(&unpacker);
+	else if (rest > sizeof(uint64_t)) /* An earlier release listed the writes that it had yet to check. */
+		snprintf(job->progress.cause, sizeof(job->progress.cause), "%s",
+			"it ended under an earlier release, and may have brought back keys that were erased while it "
+			"ran; "
+			"check those keys");
 	buffer_unref(content);
-	return unpack_end(&unpacker) ? STATUS_OK : STATUS_CORRUPT;
+	return unpacker.bad ? STATUS_CORRUPT : STATUS_OK;
 }
 
 enum status restore_file_remove(const struct restore_job *job)

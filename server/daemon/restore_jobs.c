@@ -1,54 +1,27 @@
 /* See restore_jobs.h. The directory restore/ exists only on a node that has run a job. A timer runs only while a job
- * is queued, running or unsettled. */
+ * is queued or running, or has something to tell meta. */
 #define _GNU_SOURCE /* pthread_timedjoin_np */
 #include "server/daemon/restore_jobs.h"
 
 #include <event2/event.h>
 #include <stdio.h>
 
-#include "base/list.h"
 #include "base/log.h"
-#include "server/daemon/listener.h"
 #include "server/daemon/own_client.h"
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore_queue.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/worker_thread.h"
 #include "server/node/backup/restore.h"
 #include "storage/backup/scratch.h"
 
 enum {
-	RUNNING_MAX = 3,
 	JOBS_MAX = 2 * MAP_POLICIES_MAX + 48,
 	TICK_MS = 20,
-	IDLE_TICK_MS = 500, /* While jobs only wait for their next attempt to settle. */
-	SETTLE_PAUSE_MIN_S = 2,
-	SETTLE_PAUSE_MAX_S = 600,
+	FOLLOW_MS = 250, /* Between passes over the map while meta has yet to take a step. */
 	KEY_WAIT_S =
 		60, /* How long a resumed job waits for the map and the keys, since its peers may be starting too. */
 	STOP_WAIT_S = 3,
 	CHECK_KEPT_S = 3600,
-	WRITE_KEPT_S = 7 * 24 * 3600,
-};
-
-struct job_entry {
-	struct list link;
-	struct restore_job job;
-	bool active; /* Queued or unsettled, or its thread has not been joined. */
-	bool ended;  /* Only settling may be left. */
-	int slot;    /* Its position in `running`; -1 if it has no thread. */
-	pthread_t thread;
-	uint64_t patient_until_ns;   /* Until then, a failure to open its target is retried. */
-	uint64_t settle_ns, pause_s; /* The next attempt to settle, and the pause before it. */
-};
-
-struct restore_jobs {
-	struct server *server;
-	char dir[DISK_PATH_MAX - 32];
-	struct list all; /* Oldest first. */
-	size_t count;
-	struct job_entry *running[RUNNING_MAX];
-	struct event *timer;
-	bool stopping;
 };
 
 static struct job_entry *entry_at(const struct restore_jobs *jobs, struct list *link)
@@ -57,7 +30,7 @@ static struct job_entry *entry_at(const struct restore_jobs *jobs, struct list *
 	return link == &jobs->all ? NULL : LIST_ENTRY(link, struct job_entry, link);
 }
 
-static struct job_entry *next_entry(const struct restore_jobs *jobs, const struct job_entry *entry)
+struct job_entry *restore_queue_next(const struct restore_jobs *jobs, const struct job_entry *entry)
 {
 	return entry_at(jobs, entry != NULL ? entry->link.next : jobs->all.next);
 }
@@ -67,6 +40,13 @@ static void wake(struct restore_jobs *jobs, unsigned delay_ms)
 	const struct timeval delay = { 0, (suseconds_t)delay_ms * 1000 };
 
 	event_add(jobs->timer, &delay);
+}
+
+static void set_writing(struct restore_jobs *jobs, bool writing)
+{
+	if (writing != jobs->writing)
+		node_restore_set_writing(server_node(jobs->server), writing);
+	jobs->writing = writing;
 }
 
 static struct job_entry *add(
@@ -81,25 +61,24 @@ static struct job_entry *add(
 	entry->job.place = jobs->server->config.place;
 	snprintf(entry->job.dir, sizeof(entry->job.dir), "%s", jobs->dir);
 	pthread_mutex_init(&entry->job.gate.lock, NULL);
-	entry->ended = restore_has_ended(progress);
-	entry->active = !entry->ended;
+	entry->active = !restore_has_ended(progress);
 	entry->slot = -1;
 	list_init(&entry->link);
 	list_push_back(&jobs->all, &entry->link);
 	jobs->count++;
 	if (entry->active && request->mode == RESTORE_WRITE)
-		node_restore_set_writing(server_node(jobs->server), true);
+		set_writing(jobs, true);
+	jobs->follow_ns = 0;
 	wake(jobs, 0);
 	return entry;
 }
 
-static void drop(struct restore_jobs *jobs, struct job_entry *entry)
+void restore_queue_drop(struct restore_jobs *jobs, struct job_entry *entry)
 {
 	list_remove(&entry->link);
 	jobs->count--;
 	backup_access_close(entry->job.access);
 	buffer_unref(entry->job.rehashes);
-	free(entry->job.written.versions);
 	pthread_mutex_destroy(&entry->job.gate.lock);
 	free(entry);
 }
@@ -121,38 +100,22 @@ static void log_end(const struct restore_job *job)
 
 /* --- the queue ---------------------------------------------------------------------------------------------- */
 
-/* E9: an unsettled job stays active for as long as its record is kept. */
 static void after_attempt(struct job_entry *entry)
 {
-	const struct node_time time = server_time();
-
 	backup_access_close(entry->job.access);
 	entry->job.access = NULL;
-	entry->ended = true;
-	entry->active =
-		entry->job.unsettled && time.wall_us < entry->job.progress.ended_us + UINT64_C(1000000) * WRITE_KEPT_S;
-	entry->pause_s = entry->pause_s == 0 ? SETTLE_PAUSE_MIN_S : entry->pause_s * 3 / 2;
-	entry->pause_s = entry->pause_s < SETTLE_PAUSE_MAX_S ? entry->pause_s : SETTLE_PAUSE_MAX_S;
-	entry->settle_ns = time.now_ns + UINT64_C(1000000000) * entry->pause_s;
-	if (!entry->active) {
-		free(entry->job.written.versions);
-		entry->job.written = (struct restore_written){ 0 };
-	}
+	entry->active = false;
+	entry->sent_ns = 0;
 }
 
-static void end_queued(struct job_entry *entry, enum status status, const char *cause)
+void restore_queue_end(struct job_entry *entry, enum status status, const char *cause)
 {
 	struct restore_progress *progress = &entry->job.progress;
 
-	if (entry->ended) {
-		after_attempt(entry);
-		return;
-	}
 	progress->state = status == STATUS_CANCELLED ? RESTORE_CANCELLED : RESTORE_FAILED;
 	progress->status = (uint8_t)status;
 	progress->ended_us = server_time().wall_us;
 	snprintf(progress->cause, sizeof(progress->cause), "%s", cause);
-	restore_job_warn(&entry->job, progress);
 	after_attempt(entry);
 	if (restore_file_store(&entry->job, progress) != STATUS_OK)
 		log_warn("cannot record the end of a queued restore", LOG_H("restore", entry->job.request.id));
@@ -170,26 +133,26 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	struct restore_job *job = &entry->job;
 	struct backup_error error;
 	const struct node_time time = server_time();
-	const enum status status = node_restore_begin(server_node(server), &job->request, time, &job->access, &error);
+	const enum status status = node_restore_begin(
+		server_node(server), &job->request, time, &entry->ledger_sequence, &job->access, &error);
 
 	server_after(server);
 	if (status == STATUS_BUSY || (status != STATUS_OK && time.now_ns < entry->patient_until_ns))
 		return;
 	if (status != STATUS_OK) {
-		end_queued(entry, status, error.text);
+		restore_queue_end(entry, status, error.text);
 		return;
 	}
 	name_scratch(jobs, slot, job->scratch);
 	job->gate.client = own_client_restorer(server, job->request.source.version);
-	job->gate.stop = false;
 	job->target = backup_target_by_name(&node_map(server->node)->backup, job->request.source.target)->id;
-	if (!entry->ended)
-		job->progress.state = RESTORE_RUNNING;
-	name_scratch(jobs, RUNNING_MAX + slot, job->exclusion_scratch);
+	job->progress.state = RESTORE_RUNNING;
+	name_scratch(jobs, RESTORE_THREADS_MAX + slot, job->exclusion_scratch);
 	if (disk_make_dir(job->scratch) != STATUS_OK || disk_make_dir(job->exclusion_scratch) != STATUS_OK) {
-		end_queued(entry, STATUS_IO, "cannot create scratch space in the node's data directory");
+		restore_queue_end(entry, STATUS_IO, "cannot create scratch space in the node's data directory");
 	} else if (job->gate.client == NULL || !worker_thread_start(&entry->thread, restore_run, job)) {
-		end_queued(entry, STATUS_NO_MEMORY, "cannot start a thread; check the node's memory and thread limits");
+		restore_queue_end(
+			entry, STATUS_NO_MEMORY, "cannot start a thread; check the node's memory and thread limits");
 	} else {
 		entry->slot = slot;
 		jobs->running[slot] = entry;
@@ -201,40 +164,63 @@ static void reap(struct restore_jobs *jobs, struct job_entry *entry)
 	if (entry == NULL || pthread_tryjoin_np(entry->thread, NULL) != 0)
 		return;
 	jobs->running[entry->slot] = NULL;
+	jobs->follow_ns = 0;
 	entry->slot = -1;
 	after_attempt(entry);
 	log_end(&entry->job);
 }
 
+/* From level 3 on, a WRITE starts only as a part of a record in the map. */
+static bool may_launch(const struct cluster_map *map, const struct job_entry *entry)
+{
+	if (entry->job.epoch != 0)
+		return entry->assigned && !entry->resuming;
+	return map->epoch != 0 && (entry->job.request.mode != RESTORE_WRITE || !map_feature(map, FEATURE_RESTORE_PLAN));
+}
+
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
 	struct restore_jobs *jobs = arg;
-	const bool ready = !jobs->stopping && node_map(jobs->server->node)->epoch != 0;
 	const uint64_t now_ns = server_time().now_ns;
-	bool active = false, waiting = false, writing = false;
+	bool active = false, writing = false;
 	int slot = 0;
 
 	(void)fd;
 	(void)what;
-	for (int i = 0; i < RUNNING_MAX; i++) {
+	if (jobs->stopping)
+		return;
+	for (int i = 0; i < RESTORE_THREADS_MAX; i++) {
 		reap(jobs, jobs->running[i]);
 	}
-	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
-		while (slot < RUNNING_MAX && jobs->running[slot] != NULL) {
+	if (now_ns >= jobs->follow_ns) {
+		const bool repeats =
+			map_feature(node_map(jobs->server->node), FEATURE_RESTORE_PLAN) && restore_follow_map(jobs);
+
+		jobs->follow_ns = repeats ? now_ns + UINT64_C(1000000) * FOLLOW_MS : UINT64_MAX;
+	}
+	for (struct job_entry *entry = NULL; (entry = restore_queue_next(jobs, entry)) != NULL;) {
+		while (slot < RESTORE_THREADS_MAX && jobs->running[slot] != NULL) {
 			slot++;
 		}
-		writing = writing || (!entry->ended && entry->job.request.mode == RESTORE_WRITE);
-		if (entry->active && now_ns < entry->settle_ns) {
-			waiting = true;
-			continue;
-		}
-		if (ready && entry->active && entry->slot < 0 && slot < RUNNING_MAX)
+		if (entry->active && entry->slot < 0 && slot < RESTORE_THREADS_MAX &&
+			may_launch(node_map(jobs->server->node), entry)) {
 			launch(jobs, entry, slot);
+			jobs->follow_ns = entry->active ? jobs->follow_ns : 0;
+		}
+		writing = writing || (entry->active && entry->job.request.mode == RESTORE_WRITE);
 		active = active || entry->active;
 	}
-	node_restore_set_writing(server_node(jobs->server), writing);
-	if (active || waiting)
-		wake(jobs, active ? TICK_MS : IDLE_TICK_MS);
+	set_writing(jobs, writing);
+	if (active || jobs->follow_ns != UINT64_MAX)
+		wake(jobs, TICK_MS);
+}
+
+void restore_jobs_map_changed(struct restore_jobs *jobs)
+{
+	if (jobs == NULL || jobs->count + node_map(jobs->server->node)->restores->count == 0)
+		return;
+	jobs->follow_ns = 0;
+	wake(jobs, 0);
 }
 
 /* Drops ended jobs that are old, or that keep a new one out. */
@@ -243,137 +229,65 @@ static void forget_ended(struct restore_jobs *jobs)
 	const uint64_t now_us = server_time().wall_us;
 
 	for (struct job_entry *entry = entry_at(jobs, jobs->all.next), *next; entry != NULL; entry = next) {
-		const uint64_t kept_s = entry->job.request.mode == RESTORE_WRITE ? WRITE_KEPT_S : CHECK_KEPT_S;
+		const uint64_t kept_s = entry->job.request.mode == RESTORE_WRITE ? RESTORE_KEPT_S : CHECK_KEPT_S;
 
 		next = entry_at(jobs, entry->link.next);
-		if (!entry->active &&
+		if (!entry->active && !entry->assigned &&
 			(jobs->count >= JOBS_MAX || entry->job.progress.ended_us + kept_s * 1000000 < now_us) &&
 			restore_file_remove(&entry->job) != STATUS_IO)
-			drop(jobs, entry);
+			restore_queue_drop(jobs, entry);
 	}
 }
 
-/* --- verbs -------------------------------------------------------------------------------------------------- */
-
-static enum status start(struct restore_jobs *jobs, struct bytes body, const char **why)
+struct job_entry *restore_queue_find(const struct restore_jobs *jobs, const struct restore_request *request)
 {
-	const struct restore_progress queued = { .state = RESTORE_QUEUED, .started_us = server_time().wall_us };
-	struct restore_request request;
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, body);
-	restore_request_decode(&unpacker, &request);
-	history_ids_decode(&unpacker, &request.ancestors);
-	*why = "the request is malformed; check that domctl and the node have the same version";
-	if (!unpack_end(&unpacker))
-		return STATUS_INVALID;
-	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
+	for (struct job_entry *entry = NULL; (entry = restore_queue_next(jobs, entry)) != NULL;) {
 		const struct restore_request *known = &entry->job.request;
 
-		if (known->id == request.id && known->mode == request.mode &&
-			strcmp(known->source.policy, request.source.policy) == 0)
-			return STATUS_OK;
+		if (known->id == request->id && known->mode == request->mode &&
+			strcmp(known->source.policy, request->source.policy) == 0)
+			return entry;
 	}
+	return NULL;
+}
+
+struct job_entry *restore_queue_add(struct restore_jobs *jobs, const struct restore_request *request, uint64_t epoch)
+{
+	const struct restore_progress queued = { .state = RESTORE_QUEUED, .started_us = server_time().wall_us };
+
 	forget_ended(jobs);
-	*why = "this node has too many restore jobs; wait for some, or run `domctl restore cancel`";
-	struct job_entry *entry = jobs->count < JOBS_MAX ? add(jobs, &request, &queued) : NULL;
-	if (entry == NULL)
-		return STATUS_BUSY;
-	*why = "cannot record the restore in the node's data directory; check its free space";
-	if (disk_make_dir(jobs->dir) == STATUS_OK && disk_sync_dir(jobs->server->config.data) == STATUS_OK &&
-		restore_file_store(&entry->job, &queued) == STATUS_OK)
-		return STATUS_OK;
-	drop(jobs, entry);
-	return STATUS_BUSY;
+	struct job_entry *entry = jobs->count < JOBS_MAX ? add(jobs, request, &queued) : NULL;
+	if (entry != NULL)
+		entry->job.epoch = epoch;
+	return entry;
 }
 
-static bool matches(const struct job_entry *entry, uint64_t id)
+bool restore_queue_store(const struct restore_jobs *jobs, const struct job_entry *entry)
 {
-	return id == 0 ? entry->job.request.mode == RESTORE_WRITE : entry->job.request.id == id;
+	assert(entry->slot < 0);
+	return disk_make_dir(jobs->dir) == STATUS_OK && disk_sync_dir(jobs->server->config.data) == STATUS_OK &&
+	       restore_file_store(&entry->job, &entry->job.progress) == STATUS_OK;
 }
 
-static void cancel(struct restore_jobs *jobs, uint64_t id)
+void restore_queue_cancel(struct job_entry *entry)
 {
-	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
-		if (entry->ended || !matches(entry, id))
-			continue;
-		entry->job.cancelled = true;
-		entry->job.gate.stop = true;
-		if (entry->slot < 0)
-			end_queued(entry, STATUS_CANCELLED, "it was cancelled");
-	}
+	entry->job.cancelled = true;
+	entry->job.gate.stop = true;
+	if (entry->active && entry->slot < 0)
+		restore_queue_end(entry, STATUS_CANCELLED, "it was cancelled");
 }
 
-static void encode_jobs(struct restore_jobs *jobs, uint64_t id, struct packer *packer)
+void restore_queue_be_patient(struct job_entry *entry)
 {
-	for (struct job_entry *entry = NULL; (entry = next_entry(jobs, entry)) != NULL;) {
-		if (!matches(entry, id))
-			continue;
-		restore_request_encode(&entry->job.request, packer);
-		pthread_mutex_lock(&entry->job.gate.lock);
-		restore_progress_encode(&entry->job.progress, packer);
-		pack_bytes(packer, buffer_bytes(entry->job.rehashes));
-		pthread_mutex_unlock(&entry->job.gate.lock);
-	}
+	entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
 }
 
-/* NULL: out of memory. The threads can lengthen the answer between two passes. */
-static struct buffer *describe(struct restore_jobs *jobs, uint64_t id)
+struct restore_progress restore_queue_progress(struct job_entry *entry)
 {
-	struct packer packer = { 0 };
-
-	for (;;) {
-		struct buffer *answer = buffer_new(packer.size + RESTORE_CAUSE_MAX);
-
-		if (answer == NULL)
-			return NULL;
-		pack_init(&packer, answer->data, answer->size);
-		encode_jobs(jobs, id, &packer);
-		if (!packer.overflow) {
-			answer->size = packer.size;
-			return answer;
-		}
-		buffer_unref(answer);
-	}
-}
-
-bool restore_jobs_requested(
-	struct restore_jobs *jobs, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	if (message->kind != MESSAGE_ADMIN)
-		return false;
-	const bool starts = bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_START));
-	const bool cancels = bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_CANCEL));
-	if (!starts && !cancels && !bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_STATUS)))
-		return false;
-	const struct cluster_map *map = node_map(jobs->server->node);
-	struct message reply = { .kind = MESSAGE_REPLY, .request = message->request, .reply.map_epoch = map->epoch };
-	struct buffer *answer = NULL;
-	struct unpacker unpacker;
-	const char *why = "the request is malformed";
-	enum status status = STATUS_INVALID;
-
-	unpack_init(&unpacker, message->admin.body);
-	const uint64_t id = unpack_u64(&unpacker);
-	if (who->role != PEER_ADMIN) {
-		status = STATUS_DENIED;
-		why = "only an administrator can restore a backup; use an admin certificate";
-	} else if (starts && (map->epoch == 0 || !map_feature(map, FEATURE_BACKUP))) {
-		why = "a restore needs feature level 2; run `domctl cluster upgrade finalize`";
-	} else if (starts) {
-		status = start(jobs, message->admin.body, &why);
-	} else if (unpack_end(&unpacker)) {
-		if (cancels)
-			cancel(jobs, id);
-		answer = describe(jobs, id);
-		status = answer != NULL ? STATUS_OK : STATUS_BUSY;
-		why = "this node is out of memory";
-	}
-	reply.reply.status = (uint32_t)status;
-	reply.reply.detail = status == STATUS_OK ? buffer_bytes(answer) : bytes_text(why);
-	listener_reply(jobs->server->listener, connection, &reply);
-	buffer_unref(answer);
-	return true;
+	pthread_mutex_lock(&entry->job.gate.lock);
+	const struct restore_progress progress = entry->job.progress;
+	pthread_mutex_unlock(&entry->job.gate.lock);
+	return progress;
 }
 
 /* --- start and stop ----------------------------------------------------------------------------------------- */
@@ -389,19 +303,14 @@ static bool load_file(void *arg, const char *name)
 		if (status != STATUS_NOT_FOUND)
 			log_warn("cannot load a restore job; run the restore again", LOG_S("file", name),
 				LOG_S("status", status_text(status)));
-		free(stored.written.versions);
 		return true;
 	}
-	entry->job.unsettled = stored.unsettled;
-	entry->job.written = stored.written;
-	entry->job.reached = stored.reached;
-	if (entry->ended) {
-		after_attempt(entry);
+	entry->job.epoch = stored.epoch;
+	if (!entry->active)
 		return true;
-	}
 	entry->job.progress.state = RESTORE_QUEUED;
-	restore_job_interrupted(&entry->job);
-	entry->patient_until_ns = server_time().now_ns + UINT64_C(1000000000) * KEY_WAIT_S;
+	entry->resuming = stored.epoch != 0;
+	restore_queue_be_patient(entry);
 	log_info("resuming a restore", LOG_H("restore", stored.request.id),
 		LOG_S("policy", stored.request.source.policy), LOG_U("rows", stored.progress.position));
 	return true;
@@ -423,7 +332,7 @@ struct restore_jobs *restore_jobs_new(struct server *server)
 		free(jobs);
 		return NULL;
 	}
-	for (int slot = 0; slot < 2 * RUNNING_MAX; slot++) {
+	for (int slot = 0; slot < 2 * RESTORE_THREADS_MAX; slot++) {
 		name_scratch(jobs, slot, scratch);
 		if (disk_kind(scratch, &kind) == STATUS_OK && backup_scratch_remove(scratch) != STATUS_OK)
 			log_warn("cannot remove a restore's scratch space", LOG_S("path", scratch));
@@ -432,12 +341,14 @@ struct restore_jobs *restore_jobs_new(struct server *server)
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		log_warn(
 			"cannot list the restore jobs", LOG_S("path", jobs->dir), LOG_S("status", status_text(status)));
+	forget_ended(jobs);
+	restore_jobs_map_changed(jobs);
 	return jobs;
 }
 
 void restore_jobs_stop(struct restore_jobs *jobs)
 {
-	for (int slot = 0; jobs != NULL && slot < RUNNING_MAX; slot++) {
+	for (int slot = 0; jobs != NULL && slot < RESTORE_THREADS_MAX; slot++) {
 		struct restore_job *job = jobs->running[slot] != NULL ? &jobs->running[slot]->job : NULL;
 
 		if (job == NULL)
@@ -465,7 +376,7 @@ void restore_jobs_free(struct restore_jobs *jobs)
 		struct job_entry *entry = LIST_ENTRY(at, struct job_entry, link);
 
 		if (entry->slot < 0 || pthread_timedjoin_np(entry->thread, NULL, &deadline) == 0)
-			drop(jobs, entry);
+			restore_queue_drop(jobs, entry);
 		else /* It hangs in its target, and keeps its memory until the process ends. */
 			list_remove(&entry->link);
 	}

@@ -1,5 +1,6 @@
-/* The restore jobs of this node: their admin verbs (policy/restore.h), their queue and their threads. Jobs that were
- * writing when the node stopped are resumed. Runs on the event loop. */
+/* The restore jobs of this node: their admin verbs (policy/restore.h), their queue and their threads. From feature
+ * level 3 on the map says which of them run. Jobs that were writing when the node stopped are resumed. Runs on the
+ * event loop. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_JOBS_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_JOBS_H
 
@@ -13,6 +14,7 @@ struct restore_jobs *restore_jobs_new(struct server *server) MUST; /* The node i
  * NULL. */
 void restore_jobs_stop(struct restore_jobs *jobs);
 void restore_jobs_free(struct restore_jobs *jobs);
+void restore_jobs_map_changed(struct restore_jobs *jobs); /* Accepts NULL. */
 /* False if the message is not one of these verbs. Otherwise it has been answered. */
 bool restore_jobs_requested(
 	struct restore_jobs *jobs, uint64_t connection, const struct peer_identity *who, const struct message *message);

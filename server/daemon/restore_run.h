@@ -21,6 +21,8 @@ struct restore_job {
 	struct restore_written written;
 	uint64_t reached; /* No later row of the replay was written. */
 
+	/* Of the map that assigned the job (struct restore_task). 0 if meta does not know it. Kept in its file. */
+	_Atomic uint64_t epoch;
 	struct restore_gate gate;
 	atomic_bool cancelled; /* By an administrator. A job that stops without it resumes at the next start. */
 	/* Guarded by gate.lock. */

@@ -117,6 +117,7 @@ static void apply_map(struct server *server)
 	web_judge_anew(server->web);
 	redis_access_changed(server->redis);
 	own_client_map_changed(server->own_client);
+	restore_jobs_map_changed(server->restores);
 	if (server->resources)
 		resources_update(server->resources);
 	server_notify_state(server);
@@ -761,6 +762,7 @@ void server_free(struct server *server)
 	own_client_free(server->own_client);
 	server->own_client = NULL;
 	restore_jobs_free(server->restores);
+	server->restores = NULL;
 	join_free(server->join);
 	reactors_free(server->reactors);
 	server->reactors = NULL;

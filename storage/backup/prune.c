@@ -1,6 +1,8 @@
 /* See storage/backup/prune.h. This file decides which manifests go. */
 #include "storage/backup/prune.h"
 
+#include <inttypes.h>
+
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
@@ -33,8 +35,26 @@ static bool is_doomed(const struct pruner *pruner, uint64_t id)
 	return false;
 }
 
+/* The ID of a restore that reads this backup of writers.cluster; 0 if there is none. */
+static uint64_t reader_of(const struct pruner *pruner, uint64_t id)
+{
+	const struct backup_pin *pins = pruner->writers.pins;
+
+	for (size_t i = 0; i < pruner->writers.pin_count; i++)
+		if (pins[i].backup == id && in_scope(pruner, pins[i].cluster))
+			return pins[i].restore;
+	return 0;
+}
+
 static enum status doom(struct pruner *pruner, uint64_t id)
 {
+	const uint64_t restore = reader_of(pruner, id);
+
+	if (restore != 0)
+		return backup_fail(pruner->error, STATUS_CONFLICT,
+			"restore %" PRIu64 " is reading backup %s; wait for it, or run `domctl restore cancel %" PRIu64
+			"`",
+			restore, backup_label_of(pruner->writers.cluster, id).text, restore);
 	return BACKUP_APPEND(pruner->doomed, pruner->doomed_count, id) ? STATUS_OK : backup_no_memory(pruner->error);
 }
 
@@ -94,7 +114,8 @@ static enum status doom_by_age(struct pruner *pruner)
 	for (size_t i = pruner->listing.count; i-- > 0 && status == STATUS_OK;) {
 		const struct backup_manifest *manifest = &pruner->listing.manifests[i];
 		bool keep = !in_scope(pruner, manifest->cluster) || backup_manifest_time_us(manifest) >= horizon_us ||
-			    manifest->id == request->running || manifest->id >= request->id_next || newest;
+			    manifest->id == request->running || manifest->id >= request->id_next || newest ||
+			    reader_of(pruner, manifest->id) != 0;
 
 		newest &= !in_scope(pruner, manifest->cluster);
 
@@ -193,8 +214,14 @@ static enum status check_undamaged(const struct pruner *pruner)
 static enum status remove_manifests(struct pruner *pruner)
 {
 	struct backup_pruned *pruned = pruner->pruned;
+	struct backup_prune_gate *gate = pruner->writers.dry_run ? NULL : pruner->writers.gate;
 
 	for (size_t i = 0; i < pruner->doomed_count; i++) {
+		if (gate && !gate->open) {
+			gate->refused = true;
+			return backup_fail(pruner->error, STATUS_CONFLICT,
+				"the prune lost contact with meta, so a restore may have started; run it again");
+		}
 		struct backup_name name = backup_name_manifest(pruner->writers.cluster, pruner->doomed[i]);
 		struct backup_label label = backup_label_of(pruner->writers.cluster, pruner->doomed[i]);
 		enum status status = pruner->writers.dry_run
@@ -207,6 +234,8 @@ static enum status remove_manifests(struct pruner *pruner)
 			return backup_no_memory(pruner->error);
 		pruned->objects++;
 	}
+	if (gate)
+		gate->passed = true;
 	if (pruner->doomed_count == 0 || pruner->writers.dry_run)
 		return STATUS_OK;
 	/* A backup that built on one of them may have finished meanwhile; see check_parents_remain() in commit.c. */

@@ -3,7 +3,24 @@
 #ifndef DOMICILE_STORAGE_BACKUP_PRUNE_H
 #define DOMICILE_STORAGE_BACKUP_PRUNE_H
 
+#include <stdatomic.h>
+
 #include "storage/backup/listing.h"
+
+/* A backup that a running restore reads. */
+struct backup_pin {
+	uint8_t cluster[BACKUP_CLUSTER_SIZE];
+	uint64_t backup;
+	uint64_t restore; /* ID. */
+};
+
+/* Keeps a prune from deleting a backup that a restore has chosen since the pins were read. The caller may use it from
+ * another thread while the prune runs. */
+struct backup_prune_gate {
+	atomic_bool open;    /* Set by the caller for as long as no new restore can start. */
+	atomic_bool refused; /* Set by the prune: it had a manifest to delete, and failed because the gate was shut. */
+	atomic_bool passed;  /* Set by the prune: it will delete no more manifests. */
+};
 
 struct backup_prune {
 	/* Deletes this backup, which may be another cluster's. NULL: deletes this cluster's by age. */
@@ -21,6 +38,9 @@ struct backup_prune {
 	/* The policies that exist and allow the target. The newest backup of any other one expires like the rest. */
 	char (*policies)[POLICY_NAME_MAX];
 	size_t policy_count;
+	struct backup_pin *pins; /* These backups stay, and so do those that they build on. */
+	size_t pin_count;
+	struct backup_prune_gate *gate; /* NULL: the cluster does not record restores. */
 };
 
 struct backup_pruned {
@@ -30,7 +50,8 @@ struct backup_pruned {
 	uint64_t objects, bytes; /* Removed. The bytes do not include manifests. */
 };
 
-/* CONFLICT: another backup builds on `label`. CORRUPT: a damaged manifest hides what is needed. Blocks. */
+/* CONFLICT: another backup builds on `label`, a restore reads it, or the gate is shut. CORRUPT: a damaged manifest
+ * hides what is needed. Blocks. */
 enum status backup_prune(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_prune *request, struct backup_pruned *pruned, struct backup_error *error) MUST;
 

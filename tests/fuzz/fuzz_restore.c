@@ -1,6 +1,9 @@
 /* The messages and job files of a restore: whatever decodes must encode to the same bytes. */
+#include <stdlib.h>
+
 #include "policy/restore_timeline.h"
 #include "policy/settings_record.h"
+#include "policy/restore_change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -29,6 +32,42 @@ static void try_settings(struct bytes bytes)
 	assert(bytes_equal(pack_result(&packer), bytes));
 }
 
+static uint8_t again[1 << 20];
+
+static void fuzz_table(struct bytes input)
+{
+	static const struct map_limits limits = { .policies = 4, .operations = 4 };
+	static void *memory;
+	struct unpacker unpacker;
+	struct packer packer;
+
+	memory = memory != NULL ? memory : calloc(1, restore_table_size(&limits));
+	struct restore_table *table = restore_table_init(memory, &limits);
+	unpack_init(&unpacker, input);
+	restore_table_decode(&unpacker, table);
+	if (unpacker.bad || table->count == 0) /* Restores that do not fit are left out. */
+		return;
+	pack_init(&packer, again, sizeof(again));
+	restore_table_encode(table, &packer, NULL);
+	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
+}
+
+static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)
+{
+	static struct change change;
+	struct restore_change restore;
+	struct packer packer;
+
+	change.kind = kind;
+	change.target_node = node;
+	change.backup = input;
+	if (input.size > sizeof(again) || !restore_change_unwrap(&change, &restore))
+		return;
+	pack_init(&packer, again, sizeof(again));
+	restore_change_wrap(&restore, &packer, &change);
+	assert(change.kind == kind && change.target_node == node && bytes_equal(change.backup, input));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	uint8_t encoded[8192];
@@ -44,5 +83,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ROUND_TRIP(history_cluster);
 	ROUND_TRIP(history_ids);
 	try_settings(bytes_of(data, size));
+	ROUND_TRIP(restore_task);
+	fuzz_table(bytes_of(data, size));
+	fuzz_change(bytes_of(data, size), CHANGE_RESTORE, 0);
+	fuzz_change(bytes_of(data, size), CHANGE_RESTORE_STEP, 0);
+	fuzz_change(bytes_of(data, size), CHANGE_RESTORE_STEP, 2);
 	return 0;
 }

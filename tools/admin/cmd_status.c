@@ -1,10 +1,12 @@
 /* tools/cmd_status.c: domctl status and cluster show, wait, init. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "policy/restore_table.h"
 #include "tools/admin/change_region.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -41,6 +43,20 @@ static void warn_of_certificates(const json_t *item)
 		printf("%scertificate%s %s expires in %lld day%s: issue a new one and send the node SIGHUP\n",
 			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), field_text(node, "label"), days,
 			days == 1 ? "" : "s");
+	}
+}
+
+static void show_restores(const struct restore_table *table)
+{
+	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
+		uint32_t ended = 0;
+
+		for (uint32_t i = 0; i < record->task_count; i++)
+			ended += restore_has_ended(&restore_tasks_of(table, record)[i].progress);
+		if (ended < record->task_count)
+			printf("restore     %" PRIu64 " is %s, %u of %u policies done; see `domctl restore status`\n",
+				record->request.id, record->request.mode == RESTORE_WRITE ? "writing" : "verifying",
+				ended, record->task_count);
 	}
 }
 
@@ -147,6 +163,7 @@ static void print_status(const struct session *session, const struct health *hea
 	suggest_recovery(health);
 	warn_of_certificates(item);
 	warn_of_backups(session->map);
+	show_restores(session->map->restores);
 	if (details) {
 		printf("\n");
 		output_table(stdout, json_object_get(item, "nodes"), nodes, false);

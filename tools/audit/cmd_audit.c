@@ -2,6 +2,7 @@
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
 #include "policy/ledger_backup.h"
+#include "policy/ledger_restore.h"
 #include "tools/audit/cmd_audit.h"
 
 #include <assert.h>
@@ -550,10 +551,13 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	uint64_t policy = policy_of(showing, record);
 	const char *name = audit_policy_name(chain, policy);
 	bool keys = record->kind == LEDGER_KEYS_SENT || record->kind == LEDGER_KEYS_TAKEN;
+	struct restore_source restored;
+	const bool absent_policy = ledger_restore_decode(record, &restored);
 	json_t *item;
 
 	(void)encoded;
-	if (showing->policy != NULL && (policy == 0 || strcmp(name, showing->policy) != 0))
+	name = absent_policy ? restored.policy : name;
+	if (showing->policy != NULL && ((policy == 0 && !absent_policy) || strcmp(name, showing->policy) != 0))
 		return;
 	if (showing->region != NULL && !in_region(&chain->place, showing->region) &&
 		!in_region(&record->place, showing->region))
@@ -578,6 +582,11 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	set(item, "last_index", record->last == 0 || keys ? json_null() : json_integer((json_int_t)record->last));
 	if (ledger_record_is_backup(record))
 		show_backup_record(item, record);
+	if (absent_policy) {
+		set(item, "event", json_string("backup-read"));
+		set(item, "policy", json_string(restored.policy));
+		set(item, "other", json_sprintf("target:%s", restored.target));
+	}
 	show_access_record(item, record);
 	show_rejection(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));

@@ -1,5 +1,8 @@
 /* domctl backup prune. */
+#include <inttypes.h>
+
 #include "base/units.h"
+#include "policy/restore_table.h"
 #include "tools/backup/inventory.h"
 #include "tools/backup/task_call.h"
 #include "tools/cli/errors.h"
@@ -85,6 +88,15 @@ static int prune_by_id(struct session *session, const char *id, json_t *results)
 	return code;
 }
 
+static void note_restores(const struct restore_table *table)
+{
+	for (uint32_t i = 0; i < table->count; i++)
+		if (!restore_record_ended(table, &table->records[i]))
+			fprintf(stderr,
+				"the backups that restore %" PRIu64 " is reading are kept, whatever their age\n",
+				table->records[i].request.id);
+}
+
 static void print_results(const struct invocation *invocation, json_t *results)
 {
 	static const struct column columns[] = { { .title = "TARGET", .field = "target" },
@@ -139,6 +151,8 @@ int run_backup_prune(const struct invocation *invocation)
 	if (json_array_size(results) > 0 &&
 		!output_machine(invocation, "BackupPrune", session_cluster(&session), results, "target"))
 		print_results(invocation, results);
+	if (code == EXIT_OK && invocation->argument_count == 0)
+		note_restores(session.map->restores);
 	json_decref(results);
 	session_close(&session);
 	return code;

@@ -71,6 +71,7 @@ static int run_jobs(struct restore_plan *plan, enum restore_mode mode, bool wait
 		code = restore_start_jobs(plan, mode);
 	if (code != EXIT_OK)
 		return code;
+	plan->writing = mode == RESTORE_WRITE;
 	restore_expect_jobs(plan, mode, reports);
 	code = waits ? restore_wait(&plan->session, reports) : EXIT_OK;
 	if (code == EXIT_OK && mode != RESTORE_CHECK)
@@ -129,6 +130,8 @@ int run_backup_restore(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = restore_check_omissions(&plan);
 	json_decref(plan.omissions);
+	if (code != EXIT_OK)
+		restore_withdraw(&plan);
 	session_close(&plan.session);
 	restore_settings_free(plan.settings);
 	free(plan.parts);
@@ -164,14 +167,17 @@ static int show_jobs(const struct invocation *invocation, bool cancels)
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code != EXIT_OK)
 		return code;
-	const unsigned silent = restore_ask_all(
-		&session, cancels && !invocation->dry_run ? RESTORE_VERB_CANCEL : RESTORE_VERB_STATUS, id, &reports);
+	unsigned silent;
+	code = restore_list(&session, id, cancels && !invocation->dry_run, &reports, &silent);
+	const bool follows = waits || (cancels && !invocation->dry_run);
+	if (follows && reports.recorded)
+		silent = 0; /* The record will have the outcome of every part. */
 	if (waits)
 		keep_newest(&reports);
-	if (reports.count == 0 && silent == 0 && (id != 0 || waits))
+	if (code == EXIT_OK && reports.count == 0 && silent == 0 && (id != 0 || waits))
 		code = fail(invocation, "DOM-M001", "no such restore", "`domctl restore status` lists them", "%s",
 			text != NULL ? text : "none was started in the last 7 days");
-	else if (waits || (cancels && !invocation->dry_run))
+	else if (code == EXIT_OK && follows)
 		code = restore_wait(&session, &reports);
 	if (code == EXIT_OK)
 		restore_print(&session, &reports);

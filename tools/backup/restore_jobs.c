@@ -33,20 +33,23 @@ void restore_reports_clear(struct restore_reports *reports)
 	*reports = (struct restore_reports){ 0 };
 }
 
-static struct restore_report *add_report(struct restore_reports *reports, uint64_t node)
+struct restore_report *restore_add_report(struct restore_reports *reports, uint64_t node)
 {
 	reports->at = restore_must(realloc(reports->at, (reports->count + 1) * sizeof(*reports->at)));
 	reports->at[reports->count] = (struct restore_report){ .node = node };
 	return &reports->at[reports->count++];
 }
 
-static dom_call *ask(const struct session *session, uint64_t node, const char *verb, uint64_t id, uint32_t timeout_ms)
+static dom_call *ask(const struct session *session, uint64_t node, const char *verb, uint64_t id, bool own_jobs)
 {
-	uint8_t body[sizeof(id)];
+	const uint32_t timeout_ms = own_jobs ? PROBE_TIMEOUT_MS : session->invocation->timeout_ms;
+	uint8_t body[sizeof(id) + 1];
 	struct packer packer;
 
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, id);
+	if (own_jobs)
+		pack_u8(&packer, RESTORE_OWN_JOBS);
 	return restore_must(client_admin(session->client, node, verb, pack_result(&packer), timeout_ms));
 }
 
@@ -68,7 +71,7 @@ static bool take_answer(dom_call *call, uint64_t node, enum restore_mode mode, s
 		report.rehashes = (struct owned_bytes){ restore_must(malloc(rehashes.size + 1)), rehashes.size };
 		if (rehashes.size > 0)
 			memcpy(report.rehashes.data, rehashes.data, rehashes.size);
-		*add_report(reports, node) = report;
+		*restore_add_report(reports, node) = report;
 	}
 	dom_call_free(call);
 	return answered && !unpacker.bad;
@@ -83,14 +86,15 @@ static int compare_reports(const void *left, const void *right)
 	return strcmp(a->request.source.policy, b->request.source.policy);
 }
 
-unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports)
+/* Below level 3, only the nodes know their jobs. Returns how many did not answer. */
+static unsigned ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports)
 {
 	const struct cluster_map *map = session->map;
 	dom_call *calls[MAP_NODES_MAX];
 	unsigned silent = 0;
 
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		calls[i] = ask(session, map->nodes[i].id, verb, id, session->invocation->timeout_ms);
+		calls[i] = ask(session, map->nodes[i].id, verb, id, false);
 	}
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		if (take_answer(calls[i], map->nodes[i].id, RESTORE_WRITE, reports))
@@ -98,8 +102,6 @@ unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id,
 		fprintf(stderr, "%s did not respond\n", map->nodes[i].place.text);
 		silent++;
 	}
-	if (reports->count > 0)
-		qsort(reports->at, reports->count, sizeof(*reports->at), compare_reports);
 	return silent;
 }
 
@@ -119,7 +121,7 @@ void restore_probe_nodes(struct restore_plan *plan)
 
 /* --- starting ----------------------------------------------------------------------------------------------- */
 
-static struct restore_request request_of(
+struct restore_request restore_request_of(
 	const struct restore_plan *plan, const struct restore_part *part, enum restore_mode mode)
 {
 	struct restore_request request = plan->request;
@@ -131,28 +133,47 @@ static struct restore_request request_of(
 }
 
 /* Among equally suitable nodes, successive parts take turns. */
-static uint64_t choose_node(const struct restore_plan *plan, uint32_t position)
+struct restore_task restore_task_of(const struct restore_plan *plan, uint32_t position)
 {
 	const struct cluster_map *map = plan->session.map;
-	const uint8_t *penalty = plan->parts[position].penalty;
-	uint32_t best[MAP_NODES_MAX] = { 0 }, count = 1;
+	const struct restore_part *part = &plan->parts[position];
+	struct restore_task task = { .source = part->source, .progress.state = RESTORE_QUEUED };
 
-	for (uint32_t i = 1; i < map->node_count; i++) {
-		count = penalty[i] < penalty[best[0]] ? 0 : count;
-		if (count == 0 || penalty[i] == penalty[best[0]])
-			best[count++] = i;
+	for (unsigned penalty = 0; penalty < RESTORE_NODE_FORBIDDEN; penalty++) {
+		uint64_t equals[MAP_NODES_MAX];
+		uint32_t count = 0;
+
+		for (uint32_t i = 0; i < map->node_count; i++)
+			if (part->penalty[i] == penalty)
+				equals[count++] = map->nodes[i].id;
+		for (uint32_t i = 0; i < count && task.candidate_count < RESTORE_CANDIDATES_MAX; i++)
+			task.candidates[task.candidate_count++] = equals[(position + i) % count];
 	}
-	return map->nodes[best[position % count]].id;
+	return task;
+}
+
+/* The node that meta would choose. */
+static uint64_t choose_node(const struct restore_plan *plan, uint32_t position)
+{
+	const struct restore_task task = restore_task_of(plan, position);
+	const uint64_t node = restore_choose_node(plan->session.map, &task, 0, true);
+
+	return node != 0 ? node : task.candidates[0];
 }
 
 int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 {
 	const struct invocation *invocation = plan->session.invocation;
-	int code = EXIT_OK;
 
+	if (mode != RESTORE_WRITE)
+		plan->recorded = map_feature(plan->session.map, FEATURE_RESTORE_PLAN);
+	int code = plan->recorded ? restore_submit(plan, mode) : EXIT_OK;
+
+	if (plan->recorded && mode != RESTORE_COMPARE)
+		return code; /* The nodes find their jobs in the map. */
 	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
 		struct restore_part *part = &plan->parts[i];
-		const struct restore_request request = request_of(plan, part, mode);
+		const struct restore_request request = restore_request_of(plan, part, mode);
 		uint8_t body[sizeof(request) + 64];
 		struct packer packer;
 		char what[200];
@@ -177,47 +198,98 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 void restore_expect_jobs(const struct restore_plan *plan, enum restore_mode mode, struct restore_reports *reports)
 {
 	reports->plan = plan;
+	reports->recorded = plan->recorded && mode != RESTORE_COMPARE;
 	for (uint32_t i = 0; i < plan->part_count; i++) {
-		struct restore_report *report = add_report(reports, plan->parts[i].node);
+		struct restore_report *report = restore_add_report(reports, plan->parts[i].node);
 
-		report->request = request_of(plan, &plan->parts[i], mode);
+		report->request = restore_request_of(plan, &plan->parts[i], mode);
 		report->progress.state = RESTORE_QUEUED;
 	}
 }
 
 /* --- waiting ------------------------------------------------------------------------------------------------ */
 
-/* Updates the reports that share this one's node and restore, and marks them. A job that its node no longer knows has
- * failed. */
+/* Only the record ends a recorded part. A CHECK also needs its node's answer, which has the rehashes. */
+static void take_job(struct restore_report *report, struct restore_report *job, bool recorded)
+{
+	const uint8_t state = job->progress.state;
+
+	if (recorded && state > RESTORE_COMPLETE)
+		return;
+	free(report->rehashes.data);
+	report->rehashes = job->rehashes;
+	job->rehashes.data = NULL;
+	report->progress = job->progress;
+	if (recorded && state == RESTORE_COMPLETE && !(report->request.mode == RESTORE_CHECK && report->verified)) {
+		report->progress.state = RESTORE_RUNNING;
+		report->progress.ended_us = 0;
+	}
+}
+
+/* Updates the reports that share this one's node and restore, and marks them. A job that neither the map nor its node
+ * knows has failed. */
 static bool update(const struct session *session, struct restore_reports *reports, size_t first, bool *asked)
 {
 	const uint64_t node = reports->at[first].node, id = reports->at[first].request.id;
 	struct restore_reports fresh = { 0 };
-	const bool answered = take_answer(ask(session, node, RESTORE_VERB_STATUS, id, session->invocation->timeout_ms),
-		node, reports->at[first].request.mode, &fresh);
+	const bool answered = take_answer(ask(session, node, RESTORE_VERB_STATUS, id, reports->recorded), node,
+		reports->at[first].request.mode, &fresh);
 
 	for (size_t i = first; i < reports->count; i++) {
 		struct restore_report *report = &reports->at[i];
 		size_t j = 0;
 
-		if (report->node != node || report->request.id != id)
+		if (report->node != node || report->request.id != id || restore_has_ended(&report->progress))
 			continue;
 		asked[i] = true;
 		while (j < fresh.count && compare_reports(&fresh.at[j], report) != 0) {
 			j++;
 		}
-		if (j < fresh.count) {
-			free(report->rehashes.data);
-			*report = fresh.at[j];
-			fresh.at[j].rehashes.data = NULL;
-		} else if (answered && !restore_has_ended(&report->progress)) {
+		if (j < fresh.count)
+			take_job(report, &fresh.at[j], reports->recorded);
+		else if (answered && !reports->recorded)
 			report->progress = (struct restore_progress){ .state = RESTORE_FAILED,
 				.status = STATUS_CLOSED,
 				.cause = "its node restarted and lost the job" };
-		}
 	}
 	restore_reports_clear(&fresh);
 	return answered;
+}
+
+/* Returns a node that did not answer, or 0. */
+static uint64_t update_all(struct session *session, struct restore_reports *reports)
+{
+	uint64_t silent = 0;
+
+	if (reports->recorded)
+		restore_read_records(session, reports);
+	bool *asked = restore_must(calloc(reports->count + 1, sizeof(*asked)));
+
+	for (size_t i = 0; i < reports->count; i++) {
+		if (!asked[i] && !restore_has_ended(&reports->at[i].progress) && !update(session, reports, i, asked))
+			silent = reports->at[i].node;
+	}
+	free(asked);
+	return silent;
+}
+
+int restore_list(struct session *session, uint64_t id, bool cancels, struct restore_reports *reports, unsigned *silent)
+{
+	const bool recorded = map_feature(session->map, FEATURE_RESTORE_PLAN);
+	int code = recorded && cancels ? restore_cancel_records(session, id) : EXIT_OK;
+
+	*silent = recorded ? 0 : ask_all(session, cancels ? RESTORE_VERB_CANCEL : RESTORE_VERB_STATUS, id, reports);
+	if (recorded && code == EXIT_OK)
+		code = restore_list_records(session, id, reports);
+	if (reports->count > 0)
+		qsort(reports->at, reports->count, sizeof(*reports->at), compare_reports);
+	const uint64_t node = recorded && code == EXIT_OK ? update_all(session, reports) : 0;
+
+	if (node != 0) {
+		fprintf(stderr, "node %" PRIu64 " did not respond, so the progress of its parts is unknown\n", node);
+		*silent = 1;
+	}
+	return code;
 }
 
 static void show_progress(const struct session *session, const struct restore_reports *reports, uint64_t *shown_ns)
@@ -263,29 +335,21 @@ int restore_wait(struct session *session, struct restore_reports *reports)
 {
 	const uint64_t start_ns = clock_boot_ns();
 	uint64_t shown_ns = start_ns, heard_ns = start_ns, silent = 0;
-	bool *asked = restore_must(malloc(reports->count + 1));
 
 	while (!is_over(reports) && clock_boot_ns() - heard_ns < UINT64_C(1000000000) * SILENCE_S) {
 		const uint64_t pause_us = POLL_MIN_US + (clock_boot_ns() - start_ns) / 1000 / 100;
 
 		usleep(pause_us < POLL_MAX_US ? (useconds_t)pause_us : POLL_MAX_US);
-		memset(asked, 0, reports->count);
-		silent = 0;
-		for (size_t i = 0; i < reports->count; i++) {
-			if (!asked[i] && !restore_has_ended(&reports->at[i].progress) &&
-				!update(session, reports, i, asked))
-				silent = reports->at[i].node;
-		}
+		silent = update_all(session, reports);
 		heard_ns = silent == 0 ? clock_boot_ns() : heard_ns;
 		show_progress(session, reports, &shown_ns);
 	}
-	free(asked);
 	if (on_terminal(stderr) && !session->invocation->quiet)
 		fputs("\r\033[K", stderr);
 	if (is_over(reports))
 		return EXIT_OK;
 	return fail(session->invocation, "DOM-B024", "a node that runs the restore is unreachable",
-		"restart the node, or run the restore again to continue on another",
+		"restart the node, or run `domctl restore cancel` and then the restore again",
 		"node %" PRIu64 " has not answered for %d s", silent, SILENCE_S);
 }
 
@@ -368,7 +432,8 @@ static int fail_job(const struct session *session, const struct restore_report *
 	const struct restore_progress *progress = &report->progress;
 	const char *policy = report->request.source.policy;
 
-	if (report->request.mode != RESTORE_WRITE && progress->state == RESTORE_FAILED)
+	if (report->request.mode != RESTORE_WRITE && progress->state == RESTORE_FAILED &&
+		progress->status != STATUS_CLOSED)
 		return fail(session->invocation, "DOM-B020",
 			"the backup cannot be read completely; nothing was restored",
 			"repair the target, or name an older backup from `domctl backup list`", "policy %s: %s", policy,
@@ -400,12 +465,15 @@ int restore_verdict(const struct session *session, const struct restore_reports 
 			paint(stderr, PAINT_WARN), differing,
 			reports->at[0].request.mode == RESTORE_WRITE ? "were" : "would be", paint(stderr, PAINT_OFF),
 			session_cluster(session));
+	const struct restore_report *worst = NULL; /* A failure may be the reason why other parts were cancelled. */
 	for (size_t i = 0; i < reports->count; i++) {
 		const struct restore_progress *progress = &reports->at[i].progress;
 
-		if (restore_has_ended(progress) &&
-			(progress->state != RESTORE_COMPLETE || progress->counts[RESTORE_REFUSED] > 0))
+		if (progress->state == RESTORE_FAILED)
 			return fail_job(session, &reports->at[i]);
+		if (worst == NULL && restore_has_ended(progress) &&
+			(progress->state != RESTORE_COMPLETE || progress->counts[RESTORE_REFUSED] > 0))
+			worst = &reports->at[i];
 	}
-	return EXIT_OK;
+	return worst != NULL ? fail_job(session, worst) : EXIT_OK;
 }

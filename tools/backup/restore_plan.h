@@ -1,19 +1,19 @@
 /* What `domctl backup restore` is going to do. restore_parts.c chooses the backup of each policy, restore_rules.c
- * compares its rules with today's, and restore_jobs.c talks to the nodes that do the work. Functions that return int
- * have printed their failure, and return its exit code. */
+ * compares its rules with today's, restore_operation.c records it in meta, and restore_jobs.c talks to the nodes that
+ * do the work. Functions that return int have printed their failure, and return its exit code. */
 #ifndef DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
 #define DOMICILE_TOOLS_BACKUP_RESTORE_PLAN_H
 
 #include <jansson.h>
 
-#include "policy/restore.h"
+#include "policy/restore_table.h"
 #include "tools/cli/form.h"
 #include "tools/cli/session.h"
 
 struct restore_part { /* One policy. */
 	struct restore_source source;
 	uint64_t as_of_us; /* Unix time of the state that it restores. */
-	uint64_t node;	   /* That runs its jobs; 0 until one has started. */
+	uint64_t node;	   /* That runs its jobs unless meta assigns them; 0 until one has started. */
 	/* By position in today's map: how unsuitable a node is for that. RESTORE_NODE_FORBIDDEN rules it out. */
 	uint8_t penalty[MAP_NODES_MAX];
 };
@@ -28,6 +28,8 @@ struct restore_plan {
 	struct restore_part *parts;
 	uint32_t part_count;
 	json_t *omissions;			 /* See restore_omissions.h. */
+	bool recorded;				 /* Meta has the plan, or would take it after a dry run. */
+	bool writing;				 /* The writes have started, so the restore continues without domctl. */
 	bool history_chosen;			 /* The next two fields are set. */
 	uint8_t source_cluster[LINEAGE_ID_SIZE]; /* That made the backups. */
 	struct lineage ancestors;		 /* What the restore adds to the map's lineage. */
@@ -39,11 +41,13 @@ struct restore_report { /* One job, as its node describes it. */
 	struct restore_request request;
 	struct restore_progress progress;
 	struct owned_bytes rehashes;
+	bool verified; /* Meta has recorded the success of its CHECK. */
 };
 struct restore_reports {
 	struct restore_report *at;
 	size_t count;
 	const struct restore_plan *plan; /* NULL unless this command has made it. */
+	bool recorded;			 /* They are parts of records in the map. */
 };
 
 enum { RESTORE_LABEL_MAX = 32 };
@@ -76,8 +80,9 @@ void restore_probe_nodes(struct restore_plan *plan); /* Sets `silent`. */
 /* Waits until the nodes have stored their pending exclusions in the parts' targets. */
 int restore_await_exclusions(const struct restore_plan *plan);
 int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode);
-/* Sends a STATUS or CANCEL to all nodes, and keeps the WRITE jobs. Returns how many nodes did not answer. */
-unsigned restore_ask_all(struct session *session, const char *verb, uint64_t id, struct restore_reports *reports);
+/* Lists the parts of a restore, or of all if `id` is 0, in order. *silent is the number of nodes that were asked and
+ * did not answer. */
+int restore_list(struct session *session, uint64_t id, bool cancels, struct restore_reports *reports, unsigned *silent);
 /* Reports for the parts' jobs of that mode, all queued. */
 void restore_expect_jobs(const struct restore_plan *plan, enum restore_mode mode, struct restore_reports *reports);
 /* Updates the reports until every job has ended, or a CHECK has failed. */
@@ -85,5 +90,18 @@ int restore_wait(struct session *session, struct restore_reports *reports);
 void restore_print(const struct session *session, const struct restore_reports *reports);
 int restore_verdict(const struct session *session, const struct restore_reports *reports);
 void restore_reports_clear(struct restore_reports *reports);
+
+/* Between restore_jobs.c and restore_operation.c. */
+struct restore_report *restore_add_report(struct restore_reports *reports, uint64_t node);
+struct restore_request restore_request_of(
+	const struct restore_plan *plan, const struct restore_part *part, enum restore_mode mode);
+struct restore_task restore_task_of(const struct restore_plan *plan, uint32_t position); /* With its candidates. */
+/* Records the plan for a CHECK, has meta judge it for a COMPARE, and starts its writes for a WRITE. */
+int restore_submit(struct restore_plan *plan, enum restore_mode mode);
+void restore_withdraw(const struct restore_plan *plan); /* Ends a recorded restore that is not going to write. */
+int restore_cancel_records(struct session *session, uint64_t id);
+int restore_list_records(struct session *session, uint64_t id, struct restore_reports *reports);
+/* Fetches the map, and gives the reports their nodes and the outcomes that it has. */
+void restore_read_records(struct session *session, struct restore_reports *reports);
 
 #endif

@@ -254,22 +254,29 @@ static bool compute_digest(struct attempt *attempt, uint8_t digest[SHA256_SIZE],
 	return result.status == STATUS_OK || give_up(attempt, "DOM-P005", "run the command again", result.flaw.reason);
 }
 
-static bool sign(struct attempt *attempt, struct change *change, struct signature_storage *storage)
+bool signing_sign_text(const struct session *session, struct bytes text, struct signature_storage *storage,
+	struct signature *signature, const char **why)
 {
-	const char *certs = attempt->session->invocation->certs, *why = "";
+	const char *certs = session->invocation->certs;
 	char certificate[PKI_PATH_MAX], key[PKI_PATH_MAX], cas[PKI_PATH_MAX];
 	struct tls_context *context = NULL;
-	struct rules_text text;
 	(void)snprintf(certificate, sizeof(certificate), "%s/admin.crt", certs);
 	(void)snprintf(key, sizeof(key), "%s/admin.key", certs);
 	(void)snprintf(cas, sizeof(cas), "%s/cas.pem", certs);
-	enum status status = tls_context_new(certificate, key, cas, &context, &why);
+	enum status status = tls_context_new(certificate, key, cas, &context, why);
 	if (status == STATUS_OK)
-		status = signature_make(context,
-			rules_signed_text(attempt->session->map->cluster, change->signed_digest, &text), storage,
-			&change->signature, &why);
+		status = signature_make(context, text, storage, signature, why);
 	tls_context_free(context);
-	return status == STATUS_OK ||
+	return status == STATUS_OK;
+}
+
+static bool sign(struct attempt *attempt, struct change *change, struct signature_storage *storage)
+{
+	const char *why = "";
+	struct rules_text text;
+	return signing_sign_text(attempt->session,
+		       rules_signed_text(attempt->session->map->cluster, change->signed_digest, &text), storage,
+		       &change->signature, &why) ||
 	       give_up(attempt, "DOM-V003", "use a cluster admin's admin.crt and admin.key, with their CA in cas.pem",
 		       why);
 }

@@ -5,6 +5,7 @@
 
 #include "policy/signed/report.h"
 #include "tools/cli/session.h"
+#include "wire/signature.h"
 
 /* Sends a change, signed if the cluster asks for that, and waits for the answer. It may refresh session->map. Returns
  * NULL, with the exit code in *code, after printing a failure of its own. */
@@ -27,5 +28,9 @@ struct node_rules {
 struct node_rules *signing_ask_nodes(struct session *session);
 /* False for nodes that are fenced or decommissioned, whose answers do not count. */
 bool signing_node_counts(const struct cluster_map *map, uint32_t position);
+
+/* Signs with the administrator's key. Prints nothing. The signature borrows from `storage`. */
+bool signing_sign_text(const struct session *session, struct bytes text, struct signature_storage *storage,
+	struct signature *signature, const char **why) MUST;
 
 #endif

@@ -2,16 +2,18 @@
 #ifndef DOMICILE_SERVER_BACKUP_LEDGER_H
 #define DOMICILE_SERVER_BACKUP_LEDGER_H
 
-#include "policy/backup.h"
+#include "policy/restore.h"
 
 struct node;
 
-enum backup_direction { BACKUP_TO_TARGET, BACKUP_FROM_TARGET };
+enum backup_direction { BACKUP_TO_TARGET };
 
-/* Call it before each object is written, and before a restore reads. It appends one record per policy version, target,
- * direction and `id`, which is the stream's ID or that of the restored backup. Proceed only on OK, which means that the
- * record is durable. BUSY: ask again in a few milliseconds. */
+/* Call it before each object is written. It appends one record per policy version, target and stream `id`. Proceed only
+ * on OK, which means that the record is durable. BUSY: ask again in a few milliseconds. */
 enum status backup_ledger_record(struct node *node, enum backup_direction direction, uint64_t policy,
 	const struct backup_target *target, uint64_t id) MUST;
+/* The same before a restore's job reads. `sequence` belongs to the job, and is 0 until the record is appended. */
+enum status backup_ledger_restore(struct node *node, const struct restore_source *source,
+	const struct backup_target *target, uint64_t *sequence) MUST;
 
 #endif

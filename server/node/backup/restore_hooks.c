@@ -1,8 +1,10 @@
 /* The node's part of a restore: the verbs with which domctl chooses what to restore (policy/restore.h), and the
  * start of a job. */
+#include "policy/signed/verify.h"
 #include "server/node/backup/backup.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/restore.h"
+#include "server/node/backup/restore_watch.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/clusters.h"
 #include "storage/backup/restore_point.h"
@@ -13,8 +15,11 @@ enum question { ASK_POINTS, ASK_RULES, ASK_CLUSTERS, ASK_SETTINGS, ASK_CRL, QUES
 static const char *const verbs[QUESTIONS] = { RESTORE_VERB_POINTS, RESTORE_VERB_RULES, HISTORY_VERB, SETTINGS_VERB_READ,
 	SETTINGS_VERB_CRL };
 
+#define MAP_PAUSE_NS UINT64_C(100000000) /* One run serves the maps that arrive within this time. */
+
 struct backup_restore {
 	bool writing; /* See node_restore_set_writing(). */
+	struct restore_watch watch;
 };
 
 struct inquiry {
@@ -144,9 +149,33 @@ static void restore_close(struct node *node)
 	node->backup->restore = NULL;
 }
 
+static void restore_run(struct node *node)
+{
+	restore_watch_run(node, &node->backup->restore->watch);
+}
+
+static void restore_map_changed(struct node *node)
+{
+	const struct restore_table *table = node_map_in_force(node)->restores;
+
+	if (table->count + table->claim_count > 0)
+		backup_wake(node, BACKUP_PART_RESTORE, node->time.now_ns + MAP_PAUSE_NS);
+}
+
+static bool from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	if (!bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_ALIVE)))
+		return false;
+	restore_watch_heard(node, &node->backup->restore->watch, from);
+	return true;
+}
+
 const struct backup_hooks backup_restore_hooks = {
 	.open = restore_open,
 	.close = restore_close,
+	.run = restore_run,
+	.map_changed = restore_map_changed,
+	.from_peer = from_peer,
 	.requested = requested,
 };
 
@@ -161,24 +190,56 @@ bool node_restore_is_writing(const struct node *node)
 	return node->backup != NULL && node->backup->restore->writing;
 }
 
-enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
+static enum status begin(struct node *node, const struct restore_request *request, uint64_t *ledger_sequence,
 	struct backup_access **access, struct backup_error *error)
 {
 	const struct restore_source *source = &request->source;
-
-	node_enter(node, time);
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct policy *policy = map_policy_by_name(map, source->policy);
 	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
-	enum status status = STATUS_OK;
-	if (request->mode == RESTORE_WRITE && policy != NULL && target != NULL)
-		status = backup_ledger_record(node, BACKUP_FROM_TARGET, policy->id, target, source->backup);
+	const char *refusal = restore_node_refusal(map, node->identity.node, source->policy);
+
 	if (map->epoch < request->map_epoch)
-		status = STATUS_BUSY;
-	if (status == STATUS_OK)
-		status = backup_access_open(node, source->target, source->policy, access, error);
-	else
-		backup_fail(error, status, "cannot record the restore in the ledger: %s", status_text(status));
+		return backup_fail(error, STATUS_BUSY, "waiting for the cluster map");
+	if (refusal != NULL)
+		return backup_fail(error, STATUS_RESIDENCY_REFUSED, "node %s %s", node->options.place.text, refusal);
+	const enum status status = request->mode == RESTORE_WRITE && target != NULL
+					   ? backup_ledger_restore(node, source, target, ledger_sequence)
+					   : STATUS_OK;
+	if (status != STATUS_OK)
+		return backup_fail(error, status, "cannot record the restore in the ledger: %s", status_text(status));
+	return backup_access_open(node, source->target, source->policy, access, error);
+}
+
+enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,
+	uint64_t *ledger_sequence, struct backup_access **access, struct backup_error *error)
+{
+	node_enter(node, time);
+	const enum status status = begin(node, request, ledger_sequence, access, error);
 	node_turn(node);
 	return status;
+}
+
+void node_restore_send(struct node *node, const struct restore_change *step, struct node_time time)
+{
+	node_enter(node, time);
+	restore_send_step(node, step);
+	node_turn(node);
+}
+
+static const char *refuses_signer(void *arg, const struct signature *signature, const struct signer_identity *signer)
+{
+	const struct node *node = arg;
+
+	if (node->io.signer_revoked != NULL && node->io.signer_revoked(node->io.arg, signature))
+		return "revoked";
+	return signer->expires_s < (int64_t)(node->time.wall_us / 1000000) - RESTORE_KEPT_S ? "expired" : NULL;
+}
+
+const char *node_restore_refusal(const struct node *node, const struct restore_record *record)
+{
+	const struct rules_verifier verifier = {
+		.check = node->io.check_signature, .arg = (void *)node, .refuses_signer = refuses_signer
+	};
+
+	return restore_record_refusal(node_map_in_force(node), record, &verifier, node->time.wall_us);
 }

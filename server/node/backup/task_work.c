@@ -375,5 +375,6 @@ void task_work_clear(struct task_work *work)
 	backup_access_close(work->access);
 	free(work->prune.streams);
 	free(work->prune.policies);
+	free(work->prune.pins);
 	free(work->json);
 }

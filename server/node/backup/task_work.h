@@ -17,6 +17,7 @@ struct task_work {
 	struct backup_verification verification;
 	struct backup_prune prune;
 	uint64_t now_us; /* Unix time at its start. */
+	struct backup_prune_gate gate;
 
 	enum status status;
 	struct backup_error error;

@@ -1,10 +1,14 @@
-/* See server/node/backup/tasks.h. A request is held until its task ends or HOLD_NS passes. */
+/* See server/node/backup/tasks.h. A request is held until its task ends or HOLD_NS passes.
+ *
+ * A prune that finds a backup to delete starts again under a claim in meta (R6 in docs/internals/restore.md). The map
+ * that shows the claim has every restore that can be running until the claim is released. */
 #include "server/node/backup/tasks.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/log.h"
+#include "server/node/backup/restore_watch.h"
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"
@@ -13,9 +17,11 @@
 #define HOLD_NS	     ((uint64_t)1000000000)
 #define FORGET_NS    (15 * HOLD_NS)
 #define KEY_RETRY_NS (HOLD_NS / 10)
+/* How long a prune waits for its claim, and how long it uses the claim without contact with meta. */
+#define CLAIM_NS (RESTORE_SILENT_S / 2 * HOLD_NS)
 
 enum { TASKS_MAX = 32 };
-enum task_state { TASK_AWAITS_KEY, TASK_RUNNING, TASK_ENDED };
+enum task_state { TASK_AWAITS_KEY, TASK_AWAITS_CLAIM, TASK_RUNNING, TASK_ENDED };
 
 struct task {
 	struct node *node;
@@ -26,6 +32,9 @@ struct task {
 	bool answered; /* The result was sent. */
 	uint64_t connection, request;
 	uint64_t asked_ns;
+	uint64_t claim;	     /* Token of a prune's claim; 0 if it needs none, or none any more. */
+	uint64_t claim_ns;   /* When it began to wait for the claim; later, when the claim was last known to hold. */
+	uint64_t claimed_ns; /* When it last asked meta for the claim. */
 	struct task_work work;
 };
 
@@ -98,17 +107,72 @@ static void run_work(void *arg)
 	task_work_run(&((struct task *)arg)->work);
 }
 
+static void await_claim(struct task *task)
+{
+	const struct backup_task request = task->work.request;
+
+	task_work_clear(&task->work);
+	task->work = (struct task_work){ .request = request };
+	task->state = TASK_AWAITS_CLAIM;
+	task->claim = task->node->io.random(task->node->io.arg) | 1;
+	task->claim_ns = task->node->time.now_ns;
+	backup_wake(task->node, BACKUP_PART_STORE, 0);
+}
+
+static void release_claim(struct task *task)
+{
+	if (task->claim != 0)
+		backup_wake(task->node, BACKUP_PART_RESTORE, 0);
+	task->claim = 0;
+}
+
+static bool has_claim(const struct task *task)
+{
+	return task->claim != 0 && prune_claim_find(node_map_in_force(task->node)->restores, task->node->identity.node,
+					   task->claim) != NULL;
+}
+
+bool backup_tasks_need_claim(const struct node *node, uint64_t token)
+{
+	for (unsigned i = 0; i < TASKS_MAX; i++)
+		if (node->backup->tasks->slots[i] && node->backup->tasks->slots[i]->claim == token)
+			return true;
+	return false;
+}
+
 static void task_done(void *arg)
 {
 	struct task *task = arg;
 
+	if (task->work.gate.refused && task->claim == 0) {
+		await_claim(task);
+		return;
+	}
+	release_claim(task);
 	task->state = TASK_ENDED;
 	if (task->held)
 		answer(task);
 	backup_wake(task->node, BACKUP_PART_STORE, 0);
 }
 
-/* Tells the prune what the cluster is still writing. */
+static void pin_backups(const struct restore_table *table, struct backup_prune *prune)
+{
+	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
+		const struct restore_task *parts = restore_tasks_of(table, record);
+
+		for (const struct restore_task *part = parts; part < parts + record->task_count; part++) {
+			if (restore_has_ended(&part->progress))
+				continue;
+			struct backup_pin *pin = &prune->pins[prune->pin_count++];
+
+			memcpy(pin->cluster, part->source.cluster, sizeof(pin->cluster));
+			pin->backup = part->source.backup;
+			pin->restore = record->request.id;
+		}
+	}
+}
+
+/* Tells the prune what the cluster is still writing and reading. */
 static enum status prepare_prune(struct task *task)
 {
 	const struct cluster_map *map = node_map_in_force(task->node);
@@ -125,9 +189,13 @@ static enum status prepare_prune(struct task *task)
 		.id_next = map->id_next,
 		.streams = calloc(state->stream_count + 1, sizeof(*prune->streams)),
 		.policies = calloc(map->policy_count + 1, sizeof(*prune->policies)),
+		.pins = calloc(map->restores->task_count + 1, sizeof(*prune->pins)),
+		.gate = map_feature(map, FEATURE_RESTORE_PLAN) ? &work->gate : NULL,
 	};
-	if (!prune->streams || !prune->policies)
+	if (!prune->streams || !prune->policies || !prune->pins)
 		return backup_no_memory(&work->error);
+	pin_backups(map->restores, prune);
+	work->gate.open = has_claim(task);
 	memcpy(prune->cluster, map->cluster, sizeof(prune->cluster));
 	const struct backup_target *target = backup_target_by_name(state, work->request.target);
 
@@ -334,6 +402,39 @@ static void end_retention(const struct task *task)
 			LOG_S("error", work->error.text));
 }
 
+static void ask_for_claim(struct task *task)
+{
+	struct node *node = task->node;
+	const struct backup_target *target =
+		backup_target_by_name(&node_map_in_force(node)->backup, task->work.request.target);
+
+	if (has_claim(task) || target == NULL) {
+		try_start(task, bytes_of(NULL, 0));
+	} else if (node->time.now_ns >= task->claim_ns + CLAIM_NS) {
+		task->work.status = backup_fail(&task->work.error, STATUS_QUORUM_UNAVAILABLE,
+			"cannot record the prune in meta, so no backup was deleted; check `domctl status` and try "
+			"again");
+		task_done(task);
+	} else if (task->claimed_ns == 0 || node->time.now_ns >= task->claimed_ns + HOLD_NS) {
+		task->claimed_ns = node->time.now_ns;
+		restore_send_step(node, &(struct restore_change){ RESTORE_CLAIM_PRUNE, node->identity.node,
+						.id = target->id, .token = task->claim });
+	}
+}
+
+/* Meta takes the claim from a node that it does not hear, so such a node stops deleting before that. */
+static void keep_claim(struct task *task)
+{
+	const uint64_t now_ns = task->node->time.now_ns;
+
+	if (outside_meta_leader(task->node) != 0)
+		task->claim_ns = now_ns;
+	if (task->work.gate.passed)
+		release_claim(task);
+	else if (!has_claim(task) || now_ns >= task->claim_ns + CLAIM_NS)
+		task->work.gate.open = false;
+}
+
 /* Returns when to look at the task again. */
 static uint64_t step(struct task **slot)
 {
@@ -343,8 +444,14 @@ static uint64_t step(struct task **slot)
 
 	if (task->state == TASK_AWAITS_KEY && !forgotten)
 		try_start(task, bytes_of(NULL, 0));
+	if (task->state == TASK_AWAITS_CLAIM && !forgotten)
+		ask_for_claim(task);
+	if (task->state == TASK_RUNNING && task->claim != 0)
+		keep_claim(task);
 	if (task->held && now_ns >= task->asked_ns + HOLD_NS)
 		answer(task);
+	if (task->claim != 0 && (task->state == TASK_RUNNING || !forgotten))
+		return now_ns + KEY_RETRY_NS;
 	if (task->state == TASK_RUNNING && (forgotten || task->automatic)) {
 		task->work.verification.stop = true;
 		return UINT64_MAX;

@@ -699,8 +699,9 @@ enum status node_ledger_append(struct node *node, const struct policy *rules, st
 {
 	if (node_map_in_force(node)->epoch != node->ledger->map_epoch)
 		node_ledger_map(node);
-	const struct recorded_policy *known = policy_find(node->ledger, rules->id, 0);
-	const enum status status = known != NULL && known->epoch == rules->epoch ? append(node, record) : STATUS_BUSY;
+	const struct recorded_policy *known = rules != NULL ? policy_find(node->ledger, rules->id, 0) : NULL;
+	const bool ready = rules == NULL || (known != NULL && known->epoch == rules->epoch);
+	const enum status status = ready ? append(node, record) : STATUS_BUSY;
 
 	if (status == STATUS_OK)
 		write_begin(node);

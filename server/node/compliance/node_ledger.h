@@ -85,7 +85,8 @@ enum status node_ledger_rebuilt(
 /* Before the first of them leave, or are taken. BUSY: not durable yet, ask again. Operation 0 stands for the moves of
  * subjects, and one record covers those of the next minute. */
 enum status node_ledger_keys(struct node *node, struct hosted *hosted, const struct keys_moved *moved) MUST;
-/* Appends a record that refers to these rules, and sets its sequence. BUSY: they are not in the ledger yet. */
+/* Appends a record that refers to these rules, which may be NULL, and sets its sequence. BUSY: they are not in the
+ * ledger yet. */
 enum status node_ledger_append(struct node *node, const struct policy *rules, struct ledger_record *record) MUST;
 void node_ledger_map(struct node *node); /* policies and regions that are new with the map in force */
 void node_ledger_certificate(struct node *node, struct bytes certificate);

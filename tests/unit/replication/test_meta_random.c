@@ -345,6 +345,8 @@ static void random_restore(struct prng *prng, const struct cluster_map *map, str
 		if (action == RESTORE_REPORT || (action > RESTORE_ACTION_LAST && !restore_record_waits(table, record)))
 			restore =
 				reporting(record, task, prng_chance(prng, 900000) ? RESTORE_COMPLETE : RESTORE_FAILED);
+		else if (action == RESTORE_RESUME)
+			restore = (struct restore_change){ action, task->node, record->request.id, .task = *task };
 		else if (action == RESTORE_CANCEL || action == RESTORE_EXPIRE)
 			restore = (struct restore_change){ action, .id = record->request.id };
 		else if (action == RESTORE_NODE_SILENT || action == RESTORE_NODE_DEAD)

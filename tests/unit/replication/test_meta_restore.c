@@ -156,6 +156,19 @@ static void test_only_the_assigned_job_ends_a_part(void **state)
 	assert_false(restore_has_ended(&part("eu")->progress));
 }
 
+static void test_a_restarted_node_resumes_only_its_own_part(void **state)
+{
+	(void)state;
+	write_plan(NODES(de, ie));
+	struct restore_change resumption = { RESTORE_RESUME, de, .id = ID, .task = *part("eu") };
+	accept(resumption);
+	assert_true(part("eu")->node == de && part("eu")->epoch > resumption.task.epoch);
+	resumption.task = *part("eu");
+	accept((struct restore_change){ RESTORE_NODE_SILENT, .id = de });
+	accept(resumption);
+	assert_int_equal(part("eu")->node, ie);
+}
+
 static void test_a_part_leaves_a_drained_node(void **state)
 {
 	(void)state;
@@ -246,24 +259,16 @@ static void test_only_a_verified_restore_expires(void **state)
 static void test_a_restore_waits_for_a_prune(void **state)
 {
 	const struct restore_task task = task_of("eu", "eu", NODES(de)), other = task_of("default", "us", NODES(de));
-	struct change change = restore_change_of(
-		&(struct restore_change){ RESTORE_CLAIM_PRUNE, ie, .token = 4, .id = target_id(map, "eu") });
-	const struct restore_change adoption = adopting(ID, de, &task);
-	struct meta_result result;
 
 	(void)state;
-	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	accept((struct restore_change){ RESTORE_CLAIM_PRUNE, ie, target_id(map, "eu"), .token = 4 });
 	accept(planning(ID + 1, &other, 1));
-	const struct restore_change blocked[] = { planning(ID, &task, 1), adoption };
-	for (unsigned i = 0; i < 2; i++) { /* Not with apply(), since a dry run does not wait. */
-		change = restore_change_of(&blocked[i]);
-		meta_apply(map, &change, &result);
-		assert_refused(result, STATUS_CONFLICT, META_PRUNE_RUNS);
-	}
+	assert_refused(step(planning(ID, &task, 1)), STATUS_CONFLICT, META_PRUNE_RUNS);
+	assert_refused(step(adopting(ID, de, &task)), STATUS_CONFLICT, META_PRUNE_RUNS);
 	accept((struct restore_change){ RESTORE_RELEASE_PRUNE, de, .token = 4 });
 	assert_int_equal(map->restores->claim_count, 1);
 	accept((struct restore_change){ RESTORE_RELEASE_PRUNE, ie, .token = 4 });
-	accept(blocked[0]);
+	accept(planning(ID, &task, 1));
 }
 
 static void test_a_running_restore_keeps_its_target_and_policy(void **state)
@@ -325,6 +330,7 @@ int main(void)
 		TEST(test_a_failed_verification_ends_every_part),
 		TEST(test_a_plan_is_checked_and_kept_whole),
 		TEST(test_only_the_assigned_job_ends_a_part),
+		TEST(test_a_restarted_node_resumes_only_its_own_part),
 		TEST(test_a_part_leaves_a_drained_node),
 		TEST(test_a_part_leaves_a_forbidden_node),
 		TEST(test_a_part_leaves_a_fenced_region),

@@ -13,6 +13,7 @@
 #include "tests/lib/toy_signature.h"
 #include "tests/unit/replication/meta_apply.h"
 #include "tests/unit/replication/meta_binding.h"
+#include "tests/unit/replication/restore_changes.h"
 
 enum { FIRST_CA = 0, SECOND_CA = 2 }; /* change_init() leaves the admin CA's key 0. */
 static struct toy_signer ops = { .ca = FIRST_CA, .certificate = "ops.admin.acme" };
@@ -123,6 +124,55 @@ static void test_only_changes_of_rules_need_a_signature(void **state)
 	assert_int_equal(submit(map, &change).status, STATUS_DENIED);
 	assert_int_equal(submit(map, &(struct change){ .kind = CHANGE_SIGNING }).status, STATUS_DENIED);
 	assert_int_equal(map->signed_rules.seal->statement.sequence, 1);
+	free(map);
+}
+
+static void sign_restore(const struct cluster_map *map, struct toy_signer *signer)
+{
+	struct restore_record *record = map->restores->records;
+	struct restore_text text;
+	struct packer packer;
+	const struct signature signature =
+		toy_sign(signer, restore_signed_text(map, &record->request, map->restores->tasks, 1, &text));
+	pack_init(&packer, record->signature, sizeof(record->signature));
+	signature_encode(&signature, &packer);
+	record->signature_size = (uint32_t)packer.size;
+}
+
+static bool may_restore(const struct cluster_map *map, uint64_t wall_us)
+{
+	const struct rules_verifier verifier = { .check = toy_check };
+	return restore_record_refusal(map, map->restores->records, &verifier, wall_us) == NULL;
+}
+
+static void test_a_restore_needs_an_administrators_signature(void **state)
+{
+	struct toy_signer stranger = { .ca = SECOND_CA, .certificate = "ops.admin.acme" };
+	struct toy_signer node = { .ca = FIRST_CA, .certificate = "n7@us/us-east-1.acme" };
+	struct cluster_map *map = ruled();
+	struct restore_table *table = map->restores;
+	struct restore_request *request = &table->records->request;
+	(void)state;
+	*table->tasks = task_of("eu", "eu", (const uint64_t[]){ 0 });
+	*table->records = (struct restore_record){ .request = { .id = 1, .mode = RESTORE_CHECK }, .task_count = 1 };
+	assert_true(may_restore(map, 2));
+	make(map, &ops, sign_again); /* It leaves the record, which the table does not count, where it is. */
+	assert_false(may_restore(map, 2));
+	sign_restore(map, &stranger);
+	assert_false(may_restore(map, 2));
+	sign_restore(map, &node);
+	assert_false(may_restore(map, 2));
+	sign_restore(map, &ops);
+	assert_true(may_restore(map, 2));
+	assert_false(may_restore(map, UINT64_C(1000000) * (RESTORE_KEPT_S + 1)));
+	uint8_t *const signed_bytes[] = { (uint8_t *)&request->overwrite, (uint8_t *)&request->relocate,
+		(uint8_t *)&request->skips_lost_exclusions, &request->mode, &request->selection.scope,
+		&request->ancestors.count, (uint8_t *)&table->tasks->source.backup, map->cluster };
+	for (size_t i = 0; i < sizeof(signed_bytes) / sizeof(signed_bytes[0]); i++) {
+		*signed_bytes[i] ^= 1;
+		assert_false(may_restore(map, 2));
+		*signed_bytes[i] ^= 1;
+	}
 	free(map);
 }
 
@@ -467,6 +517,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_only_changes_of_rules_need_a_signature),
+		cmocka_unit_test(test_a_restore_needs_an_administrators_signature),
 		cmocka_unit_test(test_level_1_cannot_be_signed),
 		cmocka_unit_test(test_two_administrators_at_once),
 		cmocka_unit_test(test_a_cancelled_move_cannot_be_replayed),

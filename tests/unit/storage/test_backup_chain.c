@@ -524,6 +524,35 @@ static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
 	assert_true(!has_backup(10) && has_backup(20) && has_backup(30) && memory.count == 8);
 }
 
+static void test_prune_keeps_what_a_restore_reads(void **state)
+{
+	struct backup_pin pins[] = { { { 0xaa }, 20, .restore = 77 }, { { 0xbb }, 30, .restore = 78 } };
+	(void)state;
+	two_chains();
+	assert_fails(prune((struct backup_prune){ .label = "20", .pins = pins, .pin_count = 2 }), STATUS_CONFLICT,
+		"restore cancel 77");
+	assert_int_equal(prune((struct backup_prune){ .now_us = US(1000), .keep_us = 1, .pins = pins, .pin_count = 2 }),
+		STATUS_OK);
+	assert_true(has_backup(10) && has_backup(20) && !has_backup(30));
+	assert_int_equal(verify(), 0);
+}
+
+static void test_prune_deletes_no_backup_at_a_shut_gate(void **state)
+{
+	struct backup_prune_gate gate = { 0 };
+	(void)state;
+	two_chains();
+	assert_int_equal(prune((struct backup_prune){ .gate = &gate }), STATUS_OK);
+	assert_int_equal(prune((struct backup_prune){ .label = "20", .dry_run = true, .gate = &gate }), STATUS_OK);
+	assert_false(gate.refused);
+	gate.passed = false;
+	assert_fails(prune((struct backup_prune){ .label = "20", .gate = &gate }), STATUS_CONFLICT, "run it again");
+	assert_true(gate.refused && !gate.passed && has_backup(20));
+	gate.open = true;
+	assert_int_equal(prune((struct backup_prune){ .label = "20", .gate = &gate }), STATUS_OK);
+	assert_true(gate.passed && !has_backup(20));
+}
+
 static void test_prune_by_id(void **state)
 {
 	(void)state;
@@ -744,6 +773,8 @@ int main(void)
 		TEST(test_only_a_current_policy_keeps_its_newest_backup),
 		TEST(test_a_later_scan_replaces_the_middle_of_a_piece),
 		TEST(test_commit_while_an_idle_shard_wakes),
+		TEST(test_prune_keeps_what_a_restore_reads),
+		TEST(test_prune_deletes_no_backup_at_a_shut_gate),
 		TEST(test_prune_by_id),
 		TEST(test_other_clusters_go_only_by_id),
 		TEST(test_another_clusters_backup_keeps_every_exclusion),
