@@ -1,6 +1,8 @@
 /* See client/restore.h. */
 #include "client/restore.h"
 
+#include <assert.h>
+
 #include "client/client_internal.h"
 
 dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
@@ -14,6 +16,8 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	call->version = request->version;
 	call->directory = request->directory;
 	call->expires_us = request->expires_us;
+	call->restore_ticket = request->ticket;
+	call->limit = request->hides_value;
 	if (request->operation != OPERATION_GET && request->expires_us == 0)
 		call->life_us = request->life_us != 0 ? request->life_us : LIFE_FOR_EVER;
 	return call_submit(call);
@@ -22,6 +26,14 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 struct bytes client_restore_value(const dom_call *read)
 {
 	return dom_call_rows(read) > 0 ? read->rows[0].value : bytes_of(NULL, 0);
+}
+
+uint64_t client_restore_home(const dom_call *call)
+{
+	const struct operation_machine *operation = &call->run.operation;
+
+	assert(call->status == DOM_POLICY_MISMATCH);
+	return operation->step != 0 ? operation->subject.checked_policy : 0;
 }
 
 void client_restore_raise(dom_client *client, uint64_t version)

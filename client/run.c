@@ -100,6 +100,17 @@ static void add_access_fields(const struct dom_call *call, struct message_reques
 	ask->erases = call->erases && ask->operation == OPERATION_SCAN && ask->key.size == call->key.size;
 }
 
+/* The ticket also goes with the directory entry that a write creates. */
+static void add_restore_fields(const struct run *run, struct message_request *ask)
+{
+	if (ask->restore_version == 0)
+		return;
+	if (operation_is_write(ask->operation))
+		ask->restore_ticket = run->call->restore_ticket;
+	else if (run->operation.step == 0 || ask->subject.id != 0)
+		ask->limit = run->call->limit;
+}
+
 /* False: it did not go out; *action is what to do now. */
 static bool send_attempt(struct run *run, struct operation_action *action, uint64_t now_ns)
 {
@@ -114,6 +125,7 @@ static bool send_attempt(struct run *run, struct operation_action *action, uint6
 	}
 	operation_message(&run->operation, action->node, now_ns, &message);
 	add_access_fields(run->call, &message.ask);
+	add_restore_fields(run, &message.ask);
 	const bool own_request = run->operation.step == 0 || message.ask.subject.id != 0;
 	if (run->call->session && own_request && !operation_is_write(message.ask.operation))
 		message.ask.session_index = session_index(run->call->session, message.ask.shard);

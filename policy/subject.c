@@ -172,15 +172,3 @@ bool subject_may_be_at(const struct cluster_map *map, const struct map_binding *
 	}
 	return false;
 }
-
-bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site)
-{
-	for (uint32_t i = 0; i < map->binding_count; i++) {
-		const struct map_binding *binding = &map->bindings[i];
-
-		if (binding->subject != SUBJECT_NONE && subject_may_live_in(binding, policy) &&
-			subject_may_be_at(map, binding, site))
-			return true;
-	}
-	return false;
-}

@@ -56,8 +56,6 @@ bool subject_may_live_in(const struct map_binding *binding, uint64_t policy);
 
 /* Whether the site may store one of the binding's homes. */
 bool subject_may_be_at(const struct cluster_map *map, const struct map_binding *binding, const struct site *site);
-/* Whether the site may store a policy from which subjects can move to this one. */
-bool subject_may_come_from(const struct cluster_map *map, uint64_t policy, const struct site *site);
 
 /* Where a key lies in its policy's ring: by its subject if it has one, otherwise hash_key(). */
 uint64_t map_key_hash(const struct cluster_map *map, struct bytes key);

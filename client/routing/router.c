@@ -126,12 +126,8 @@ static void compute_access(const struct router *router, struct half *half)
 		half->access[i].read = known && policy_may_read(policy, &site);
 		half->access[i].write = known && policy_may_write(policy, &site);
 		half->access[i].relay = !router->gateway || (known && policy_may_relay(policy, &site));
-		if (router->restore_version != 0 && known && policy_may_store(policy, &site))
-			half->access[i].read = half->access[i].write = true;
-		if (router->restore_version != 0 && known && subject_may_come_from(half->map, policy->id, &site)) {
-			half->access[i].read = half->access[i].read && half->access[i].relay;
-			half->access[i].write = half->access[i].relay = true;
-		}
+		if (router->restore_version != 0)
+			half->access[i].read = half->access[i].write = half->access[i].relay = true;
 	}
 }
 

@@ -31,8 +31,8 @@ struct router *router_init(void *memory, const struct map_limits *limits, const 
 /* We are a node that asks for clients of its own place: where bytes may not rest, a policy must let us relay them.
  * Before the first map. */
 void router_set_gateway(struct router *router);
-/* Makes this the router of a node's restores, or raises the version that they restore. It may then read and write
- * wherever its place may store, and sends writes to leaders. The first call must precede the first map. */
+/* Makes this the router of a node's restores, or raises the version that they restore. It then leaves all checks of its
+ * place to the nodes, and sends writes to leaders. The first call must precede the first map. */
 void router_set_restore(struct router *router, uint64_t version);
 uint64_t router_restore_version(const struct router *router); /* 0 unless it restores. */
 

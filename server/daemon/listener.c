@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "policy/erase_request.h"
+#include "policy/access/admin_rules.h"
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/long_polls.h"
@@ -483,7 +483,8 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	uint64_t size = request_size(message);
 	switch (message->kind) {
 	case MESSAGE_ADMIN:
-		if (incoming->who.role == PEER_NODE && !bytes_equal(message->admin.verb, bytes_text(ERASE_VERB))) {
+		if (incoming->who.role == PEER_NODE &&
+			(access_verb_callers(message->admin.verb) & ACCESS_BY_GATEWAY) == 0) {
 			send_status(incoming, message->request, STATUS_DENIED,
 				"a node certificate cannot run admin commands; use an administrator certificate");
 			return STATUS_OK;

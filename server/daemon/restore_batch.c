@@ -1,23 +1,23 @@
 /* Packs a restore's rows into batches, and starts their calls. A batch is a transaction that expects each of its keys
  * to be absent, or to have the version that was read. Runs on the restore's thread. */
 #include "base/clock.h"
-#include "client/restore.h"
 #include "server/daemon/restore_writer_internal.h"
+#include "storage/backup/array.h"
 #include "wire/large.h"
 
-/* NULL if there is no memory or no client. */
-static dom_call *start_call(
-	struct restore_writer *writer, const struct restore_route *route, struct restore_call request)
+dom_call *restore_start_call(
+	struct restore_writer *writer, const struct restore_route *route, uint64_t ticket, struct restore_call request)
 {
 	const struct policy *policy = map_policy_find(writer->map, route->policy);
-	const char *name = policy != NULL ? policy->name : "(deleted)";
 
 	if (route->entries)
 		request.directory = route->policy;
-	else if (route->shard != 0)
-		request.policy = name;
-	else if (request.operation != OPERATION_GET && !writer->removal.begun)
-		request.home = name;
+	else if (route->policy != 0)
+		request.policy = policy != NULL ? policy->name : "(deleted)";
+	if (route->shard == 0 && request.operation != OPERATION_GET)
+		request.home = request.policy;
+	if (request.operation != OPERATION_GET && map_feature(writer->map, FEATURE_RESTORE_FENCE))
+		request.ticket = ticket;
 	pthread_mutex_lock(&writer->gate->lock);
 	dom_call *call = writer->gate->client != NULL ? client_restore_call(writer->gate->client, &request) : NULL;
 	pthread_mutex_unlock(&writer->gate->lock);
@@ -29,13 +29,22 @@ enum dom_status restore_await(dom_call *call)
 	return call != NULL ? dom_call_wait(call) : DOM_NO_MEMORY;
 }
 
-bool restore_batch_next(struct unpacker *parts, struct restore_row *row)
+struct restore_cursor restore_batch_rows(const struct restore_batch *batch)
+{
+	struct restore_cursor cursor = { .batch = batch };
+
+	unpack_init(&cursor.parts, pack_result(&batch->parts));
+	return cursor;
+}
+
+bool restore_batch_next(struct restore_cursor *cursor, struct restore_row *row)
 {
 	struct txn_part expect, put;
 
-	if (!txn_part_next(parts, &expect) || !txn_part_next(parts, &put))
+	if (!txn_part_next(&cursor->parts, &expect) || !txn_part_next(&cursor->parts, &put))
 		return false;
-	*row = (struct restore_row){ put.key, put.value, put.expires_us, expect.version, 0, put.large };
+	*row = (struct restore_row){ put.key, put.value, put.expires_us, expect.version, put.large,
+		cursor->batch->histories[cursor->next++] };
 	return true;
 }
 
@@ -57,6 +66,8 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 		parts->data = data;
 		parts->capacity = capacity;
 	}
+	if (!BACKUP_APPEND(batch->histories, batch->count, row->history))
+		return false;
 	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = row->key, .version = row->expected }, parts);
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
 			      .key = row->key,
@@ -65,17 +76,17 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 			      .expires_us = row->expires_us,
 			      .large = row->large },
 		parts);
-	batch->count++;
 	return true;
 }
 
-struct restore_batch *restore_batch_new(const struct restore_route *route)
+struct restore_batch *restore_batch_new(const struct restore_route *route, uint64_t ticket)
 {
 	struct restore_batch *batch = calloc(1, sizeof(*batch));
 
 	if (batch != NULL) {
 		list_init(&batch->link);
 		batch->route = *route;
+		batch->ticket = ticket;
 	}
 	return batch;
 }
@@ -105,6 +116,7 @@ void restore_batch_free(struct restore_batch *batch)
 		return;
 	restore_batch_end_calls(batch);
 	free(batch->parts.data);
+	free(batch->histories);
 	free(batch);
 }
 
@@ -119,76 +131,53 @@ static void enqueue(struct restore_writer *writer, struct restore_batch *batch)
 	writer->sent_bytes += batch->parts.size;
 }
 
-static dom_call *start_large_write(
-	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row)
-{
-	struct buffer *parts = restore_large_parts(row);
-	const struct restore_call request = {
-		.operation = OPERATION_TXN, .value = buffer_bytes(parts), .life_us = LARGE_LEASE_US_MAX
-	};
-	dom_call *call = parts != NULL ? start_call(writer, route, request) : NULL;
-
-	buffer_unref(parts);
-	return call;
-}
-
 void restore_send_write(struct restore_writer *writer, struct restore_batch *batch)
 {
 	struct restore_call request = { .operation = OPERATION_TXN, .value = pack_result(&batch->parts) };
-	struct unpacker parts;
-	struct restore_row row;
+	struct restore_cursor rows = restore_batch_rows(batch);
+	struct restore_row row = { 0 };
+	struct buffer *chunk = NULL;
 
-	unpack_init(&parts, request.value);
-	const bool any = restore_batch_next(&parts, &row);
-	if (any && (key_is_internal(row.key) || (row.large && batch->replaces))) {
-		batch->write = start_large_write(writer, &batch->route, &row);
-		enqueue(writer, batch);
-		return;
-	}
-	/* A transaction names the key twice, which leaves no room for the largest values. */
-	if (any && (batch->parts.size > TXN_BYTES_MAX || batch->replaces))
-		request = (struct restore_call){ .operation = batch->replaces ? OPERATION_PUT : OPERATION_CAS,
+	assert(writer->request->mode == RESTORE_WRITE);
+	if (restore_batch_next(&rows, &row) && key_is_internal(row.key)) {
+		chunk = restore_large_parts(&row);
+		request.value = buffer_bytes(chunk);
+		request.life_us = LARGE_LEASE_US_MAX;
+	} else if (batch->parts.size > TXN_BYTES_MAX) { /* A transaction names the key twice, which leaves no room. */
+		request = (struct restore_call){ .operation = OPERATION_CAS,
 			.key = row.key,
 			.value = row.value,
 			.version = row.expected,
 			.expires_us = row.expires_us };
-	batch->write = start_call(writer, &batch->route, request);
+	}
+	if (chunk != NULL || !key_is_internal(row.key))
+		batch->write = restore_start_call(writer, &batch->route, batch->ticket, request);
+	buffer_unref(chunk);
 	enqueue(writer, batch);
 }
 
-/* Without memory it starts no call, which fails the batch. */
-void restore_send_deletes(struct restore_writer *writer, struct restore_batch *batch)
+static bool may_read(const struct restore_writer *writer, uint64_t policy_id)
 {
-	const size_t capacity = batch->parts.size + 2 * (size_t)TXN_PART_HEAD_MAX * batch->count;
-	struct packer deletes;
-	struct unpacker parts;
-	struct restore_row row;
+	const struct policy *policy = map_policy_find(writer->map, policy_id);
+	const struct map_node *node = map_node_find(writer->map, writer->gate->node);
+	struct site site;
 
-	pack_init(&deletes, malloc(capacity), capacity);
-	unpack_init(&parts, pack_result(&batch->parts));
-	while (deletes.data != NULL && restore_batch_next(&parts, &row)) {
-		txn_part_pack(
-			&(struct txn_part){ .kind = TXN_EXPECT, .key = row.key, .version = row.expected }, &deletes);
-		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = row.key }, &deletes);
-	}
-	if (deletes.data != NULL)
-		batch->write = start_call(writer, &batch->route,
-			(struct restore_call){ .operation = OPERATION_TXN, .value = pack_result(&deletes) });
-	free(deletes.data);
-	enqueue(writer, batch);
+	return policy != NULL && node != NULL && map_site(writer->map, &node->place, &site) &&
+	       (policy_may_store(policy, &site) || (policy_may_read(policy, &site) && policy_may_relay(policy, &site)));
 }
 
 /* Without memory it starts no call, which fails the batch. */
 void restore_send_reads(struct restore_writer *writer, struct restore_batch *batch)
 {
-	struct unpacker parts;
+	struct restore_cursor rows = restore_batch_rows(batch);
 	struct restore_row row;
 
+	batch->hides_values = !batch->route.entries && !may_read(writer, batch->route.policy);
 	batch->reads = calloc(batch->count, sizeof(*batch->reads));
-	unpack_init(&parts, pack_result(&batch->parts));
-	for (uint32_t i = 0; batch->reads != NULL && restore_batch_next(&parts, &row); i++) {
-		batch->reads[i] = start_call(
-			writer, &batch->route, (struct restore_call){ .operation = OPERATION_GET, .key = row.key });
+	for (uint32_t i = 0; batch->reads != NULL && restore_batch_next(&rows, &row); i++) {
+		batch->reads[i] = restore_start_call(writer, &batch->route, 0,
+			(struct restore_call){
+				.operation = OPERATION_GET, .key = row.key, .hides_value = batch->hides_values });
 	}
 	enqueue(writer, batch);
 }
@@ -201,7 +190,7 @@ void restore_send_open(struct restore_writer *writer, size_t slot)
 		return;
 	writer->open[slot] = NULL;
 	writer->open_bytes -= batch->parts.size;
-	if (writer->read_first || writer->removal.begun || writer->request->mode != RESTORE_WRITE)
+	if (writer->read_first || writer->request->mode != RESTORE_WRITE)
 		restore_send_reads(writer, batch);
 	else
 		restore_send_write(writer, batch);

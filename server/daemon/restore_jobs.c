@@ -145,6 +145,7 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	}
 	name_scratch(jobs, slot, job->scratch);
 	job->gate.client = own_client_restorer(server, job->request.source.version);
+	job->gate.node = node_id(server->node);
 	job->target = backup_target_by_name(&node_map(server->node)->backup, job->request.source.target)->id;
 	job->progress.state = RESTORE_RUNNING;
 	name_scratch(jobs, RESTORE_THREADS_MAX + slot, job->exclusion_scratch);

@@ -1,40 +1,73 @@
 /* The rows of large values in a restore. Chunks are written under a lease, and manifests only after all chunks, so that
- * a value becomes visible whole. See docs/internals/large-values.md. Runs on the restore's thread. */
+ * a value becomes visible whole. A backup also has the chunks of unfinished uploads, which may still be running. So
+ * only an upload whose manifest is restored is touched (L15). See docs/internals/large-values.md. Runs on the restore's
+ * thread. */
 #include "base/clock.h"
-#include "client/restore.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "wire/large.h"
 
-enum { LEASE_CALLS_MAX = 64 }; /* In flight. */
+enum { LEASE_CALLS_MAX = 64, LEASE_TICKETS_MAX = 3 }; /* Calls in flight, and attempts that the fence refuses. */
 #define RENEWAL_NS (LARGE_LEASE_US_MAX * 1000 / 4)
 
-/* A manifest that waits, an upload that has a lease, or a key that was refused. */
-struct held_row {
+/* An upload that the backup has a manifest or a chunk of. */
+struct upload {
 	struct list link;
-	uint64_t upload;
-	struct backup_row row; /* Of a manifest; it points into this struct. */
+	struct upload *next; /* In its bucket. */
+	uint64_t id;
+	struct bytes key;      /* Points into this struct. */
+	struct backup_row row; /* Its manifest, which points into this struct. The kind is 0 until that is met. */
+	bool deferred;	       /* A chunk came before the manifest, so its chunks wait for the second pass. */
+	bool leased, refused;
+	struct restore_route
+		route; /* Of its lease. A key without a subject has no policy here, and follows a rebind. */
 	uint8_t manifest[LARGE_MANIFEST_SIZE];
-	size_t key_size;
-	uint8_t key[];
+	uint8_t key_data[];
 };
 
-static struct held_row *hold(struct list *list, struct bytes key)
+static struct upload *find_upload(const struct restore_large *large, struct bytes key, uint64_t id)
 {
-	struct held_row *held = calloc(1, sizeof(*held) + key.size);
+	struct upload *upload = large->buckets[id % UPLOAD_BUCKETS];
 
-	if (held == NULL)
-		return NULL;
-	held->key_size = key.size;
-	memcpy(held->key, key.data, key.size);
-	list_init(&held->link);
-	list_push_back(list, &held->link);
-	return held;
+	while (upload != NULL && (upload->id != id || !bytes_equal(upload->key, key)))
+		upload = upload->next;
+	return upload;
 }
 
-static struct bytes key_of(const struct held_row *held)
+/* Adds it if it is new. NULL: out of memory. */
+static struct upload *take_upload(struct restore_large *large, struct bytes key, uint64_t id)
 {
-	return bytes_of(held->key, held->key_size);
+	struct upload *upload = find_upload(large, key, id);
+
+	if (upload != NULL || (upload = calloc(1, sizeof(*upload) + key.size)) == NULL)
+		return upload;
+	upload->id = id;
+	upload->key = bytes_of(memcpy(upload->key_data, key.data, key.size), key.size);
+	upload->next = large->buckets[id % UPLOAD_BUCKETS];
+	large->buckets[id % UPLOAD_BUCKETS] = upload;
+	list_init(&upload->link);
+	list_push_back(&large->uploads, &upload->link);
+	return upload;
 }
+
+static struct upload *next_upload(const struct restore_large *large, const struct upload *upload)
+{
+	struct list *link = upload != NULL ? upload->link.next : large->uploads.next;
+
+	return link != &large->uploads ? LIST_ENTRY(link, struct upload, link) : NULL;
+}
+
+/* For a chunk that has been routed. */
+static struct upload *upload_of_chunk(const struct restore_writer *writer, struct bytes key)
+{
+	struct large_key chunk;
+	struct upload *upload =
+		large_key_decode(key, &chunk) ? find_upload(&writer->large, chunk.owner, chunk.upload) : NULL;
+
+	assert(upload != NULL && upload->row.kind != 0);
+	return upload;
+}
+
+/* --- chunks and manifests ----------------------------------------------------------------------------------- */
 
 static enum status hold_manifest(struct restore_writer *writer, const struct backup_row *row)
 {
@@ -43,205 +76,202 @@ static enum status hold_manifest(struct restore_writer *writer, const struct bac
 	if (!large_manifest_decode(row->value, &manifest))
 		return backup_fail(writer->error, STATUS_UNSUPPORTED,
 			"a large value has a format that this version cannot read; upgrade the node");
-	struct held_row *held = hold(&writer->large.manifests, row->key);
-	if (held == NULL)
+	struct upload *upload = take_upload(&writer->large, row->key, manifest.upload);
+	if (upload == NULL)
 		return backup_no_memory(writer->error);
-	held->upload = manifest.upload;
-	held->row = *row;
-	held->row.key = key_of(held);
-	held->row.value = large_manifest_encode(&manifest, held->manifest);
+	upload->row = *row;
+	upload->row.key = upload->key;
+	upload->row.value = large_manifest_encode(&manifest, upload->manifest);
 	return STATUS_OK;
 }
 
-static dom_call *start_call(struct restore_gate *gate, const struct restore_call *request)
+enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row)
 {
-	pthread_mutex_lock(&gate->lock);
-	dom_call *call = gate->client != NULL ? client_restore_call(gate->client, request) : NULL;
-	pthread_mutex_unlock(&gate->lock);
-	return call;
+	struct large_key chunk;
+
+	if (row->large)
+		return hold_manifest(writer, row);
+	if (writer->request->mode != RESTORE_WRITE || !large_key_decode(row->key, &chunk) ||
+		chunk.row != LARGE_ROW_CHUNK)
+		return STATUS_OK;
+	struct upload *upload = take_upload(&writer->large, chunk.owner, chunk.upload);
+	if (upload == NULL)
+		return backup_no_memory(writer->error);
+	upload->deferred |= upload->row.kind == 0;
+	if (upload->row.kind == 0 || upload->refused || upload->deferred != writer->large.second_pass)
+		return STATUS_OK;
+	return restore_route_new(writer, row);
 }
 
-static bool is_refused(const struct restore_writer *writer, struct bytes key)
+bool restore_writer_wants_chunks(struct restore_writer *writer)
 {
-	for (struct list *link = writer->large.refused.prev; link != &writer->large.refused; link = link->prev)
-		if (bytes_equal(key_of(LIST_ENTRY(link, struct held_row, link)), key))
-			return true;
-	return false;
+	for (const struct upload *upload = NULL; (upload = next_upload(&writer->large, upload)) != NULL;)
+		writer->large.second_pass |= upload->deferred && upload->row.kind != 0;
+	return writer->large.second_pass;
+}
+
+void restore_large_note_lease(struct restore_writer *writer, struct bytes chunk, const struct restore_route *route)
+{
+	struct upload *upload = upload_of_chunk(writer, chunk);
+
+	upload->leased = true;
+	upload->route = (struct restore_route){ .policy = route->shard == 0 ? route->policy : 0 };
+}
+
+bool restore_large_give_up(struct restore_writer *writer, struct bytes chunk)
+{
+	struct upload *upload = upload_of_chunk(writer, chunk);
+	const bool first = !upload->refused;
+
+	upload->refused = true;
+	return first;
+}
+
+struct buffer *restore_large_parts(const struct restore_row *chunk)
+{
+	struct large_key key;
+	struct packer parts;
+	struct buffer *buffer =
+		large_key_decode(chunk->key, &key) ? buffer_new(LARGE_TXN_OVERHEAD + chunk->value.size) : NULL;
+
+	if (buffer == NULL)
+		return NULL;
+	pack_init(&parts, buffer->data, buffer->size);
+	large_pack_chunk(&parts, &(struct large_upload){ key.owner, key.upload, 0 }, key.index, chunk->value);
+	buffer->size = parts.size;
+	return buffer;
 }
 
 /* L12: a collection begins with the first chunk. It can follow an erasure, or the end of the lease. */
-static bool was_collected(const struct restore_writer *writer, const struct held_row *held)
+static bool was_collected(struct restore_writer *writer, const struct upload *upload)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	const struct restore_call request = { .operation = OPERATION_GET,
-		.key = large_key_encode(&(struct large_key){ key_of(held), LARGE_ROW_CHUNK, held->upload, 0 }, key) };
-	dom_call *call = start_call(writer->gate, &request);
+		.key = large_key_encode(&(struct large_key){ upload->key, LARGE_ROW_CHUNK, upload->id, 0 }, key),
+		.hides_value = true };
+	dom_call *call = restore_start_call(writer, &upload->route, 0, request);
 	const bool collected = restore_await(call) == DOM_NOT_FOUND;
 
 	dom_call_free(call);
 	return collected;
 }
 
-static enum status add_manifest(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
+/* False also if the exclusions cannot be read, which the next row to be routed reports. */
+static bool is_kept(struct restore_writer *writer, const struct upload *upload)
 {
-	if (writer->removal.begun)
-		return restore_route_new(writer, row, moved_to);
-	if (writer->large.taken == NULL)
-		return hold_manifest(writer, row);
-	if (is_refused(writer, row->key))
-		return STATUS_OK;
-	if (writer->request->mode != RESTORE_WRITE || !was_collected(writer, writer->large.taken))
-		return restore_route_new(writer, row, moved_to);
-	restore_count_refused(writer, 1, "the chunks of a large value were deleted meanwhile", "; restore it again");
-	return STATUS_OK;
+	struct backup_verdict verdict;
+
+	return backup_exclusions_judge(writer->exclusions, &upload->row, &verdict, writer->error) == STATUS_OK &&
+	       verdict.fate == BACKUP_FATE_KEPT;
 }
 
-/* The chunks of an upload mostly follow each other, and a lease may be deleted twice. */
-static bool note_lease(struct restore_writer *writer, const struct large_key *chunk)
+static enum status add_manifest(struct restore_writer *writer, const struct upload *upload)
 {
-	struct list *leases = &writer->large.leases;
-	const struct held_row *last = LIST_ENTRY(leases->prev, struct held_row, link);
+	if (writer->request->mode == RESTORE_WRITE && is_kept(writer, upload) &&
+		(!upload->leased || was_collected(writer, upload))) {
+		const enum status status = restore_renew_ticket(writer); /* An erasure would explain it. */
 
-	if (!list_empty(leases) && last->upload == chunk->upload && bytes_equal(key_of(last), chunk->owner))
-		return true;
-	struct held_row *held = hold(leases, chunk->owner);
-	if (held != NULL)
-		held->upload = chunk->upload;
-	return held != NULL;
+		if (status != STATUS_OK)
+			return status;
+		if (is_kept(writer, upload)) {
+			restore_count_refused(writer, &(struct restore_row){ .key = upload->key },
+				"the chunks of a large value were deleted meanwhile; restore it again");
+			return STATUS_OK;
+		}
+	}
+	return restore_route_new(writer, &upload->row);
 }
 
-enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
+enum status restore_writer_finish(struct restore_writer *writer)
 {
-	struct large_key chunk;
+	enum status status = restore_writer_flush(writer);
 
-	if (row->large)
-		return add_manifest(writer, row, moved_to);
-	if (writer->request->mode != RESTORE_WRITE || !large_key_decode(row->key, &chunk) ||
-		chunk.row != LARGE_ROW_CHUNK)
-		return STATUS_OK;
-	if (!note_lease(writer, &chunk))
-		return backup_no_memory(writer->error);
-	if (writer->removal.begun) /* The key was erased. Without its lease, the chunk is collected. */
-		return STATUS_OK;
-	uint64_t *refused = &writer->progress->counts[RESTORE_REFUSED];
-	const uint64_t before = *refused;
-	enum status status = restore_route_new(writer, row, moved_to);
-	bool first = true;
-	if (status == STATUS_OK && *refused != before)
-		status = restore_large_give_up(writer, chunk.owner, &first);
-	*refused -= !first; /* A key counts once. */
-	return status;
+	for (const struct upload *upload = NULL;
+		status == STATUS_OK && (upload = next_upload(&writer->large, upload)) != NULL;) {
+		if (upload->row.kind != 0 && !upload->refused)
+			status = add_manifest(writer, upload);
+		if (status == STATUS_OK)
+			status = restore_make_room(writer);
+	}
+	return status == STATUS_OK ? restore_writer_flush(writer) : status;
 }
 
-enum status restore_large_give_up(struct restore_writer *writer, struct bytes key, bool *first)
-{
-	*first = !is_refused(writer, key);
-	return !*first || hold(&writer->large.refused, key) != NULL ? STATUS_OK : backup_no_memory(writer->error);
-}
-
-bool restore_writer_take_manifest(struct restore_writer *writer, struct backup_row *row)
-{
-	struct restore_large *large = &writer->large;
-
-	free(large->taken);
-	large->taken = list_empty(&large->manifests)
-			       ? NULL
-			       : LIST_ENTRY(list_pop_front(&large->manifests), struct held_row, link);
-	if (large->taken != NULL)
-		*row = large->taken->row;
-	return large->taken != NULL;
-}
-
-struct buffer *restore_large_parts(const struct restore_row *row)
-{
-	struct large_key chunk;
-	struct packer parts;
-
-	struct buffer *buffer = buffer_new(LARGE_TXN_OVERHEAD + row->value.size);
-	if (buffer == NULL)
-		return NULL;
-	pack_init(&parts, buffer->data, buffer->size);
-	if (large_key_decode(row->key, &chunk))
-		large_pack_chunk(
-			&parts, &(struct large_upload){ chunk.owner, chunk.upload, 0 }, chunk.index, row->value);
-	else
-		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
-				      .ends = true,
-				      .expires_us = row->expires_us,
-				      .key = row->key,
-				      .value = row->value,
-				      .large = true },
-			&parts);
-	buffer->size = parts.size;
-	return buffer;
-}
+/* --- leases ------------------------------------------------------------------------------------------------- */
 
 typedef void lease_step_fn(struct packer *parts, const struct large_upload *upload);
 
-static dom_call *start_lease_step(struct restore_gate *gate, const struct held_row *held, lease_step_fn *step)
+static dom_call *start_lease_step(struct restore_writer *writer, const struct upload *upload, lease_step_fn *step)
 {
 	uint8_t memory[TXN_PART_HEAD_MAX + LARGE_KEY_SIZE];
 	struct packer parts;
 
 	pack_init(&parts, memory, sizeof(memory));
-	step(&parts, &(struct large_upload){ key_of(held), held->upload, 0 });
-	return start_call(gate,
-		&(struct restore_call){
+	step(&parts, &(struct large_upload){ upload->key, upload->id, 0 });
+	return restore_start_call(writer, &upload->route, writer->ticket,
+		(struct restore_call){
 			.operation = OPERATION_TXN, .value = pack_result(&parts), .life_us = LARGE_LEASE_US_MAX });
 }
 
-/* False: some were not answered. It gives up when a whole group is not. */
-static bool for_all_leases(struct restore_writer *writer, lease_step_fn *step)
+/* A lease has the key's name, so an erased key gets no step; its erasure removes the lease. ACCESS_DENIED: the fence
+ * refused some. BUSY: some were not answered. It gives up when a whole group is not. */
+static enum status step_leases(struct restore_writer *writer, lease_step_fn *step)
 {
-	const struct list *leases = &writer->large.leases;
-	bool complete = true;
+	const struct upload *upload = next_upload(&writer->large, NULL);
+	bool fenced = false, complete = true;
 
-	for (struct list *link = leases->next; link != leases;) {
+	while (upload != NULL) {
 		dom_call *calls[LEASE_CALLS_MAX];
 		unsigned count = 0, answered = 0;
 
-		for (; count < LEASE_CALLS_MAX && link != leases; link = link->next)
-			calls[count++] = start_lease_step(writer->gate, LIST_ENTRY(link, struct held_row, link), step);
+		for (; count < LEASE_CALLS_MAX && upload != NULL; upload = next_upload(&writer->large, upload))
+			if (upload->leased && is_kept(writer, upload))
+				calls[count++] = start_lease_step(writer, upload, step);
 		for (unsigned i = 0; i < count; i++) {
 			const enum dom_status status = restore_await(calls[i]);
 
-			answered += !dom_status_retryable(status) && !dom_status_maybe_applied(status);
+			fenced |= status == DOM_ACCESS_DENIED;
+			answered += status == DOM_POLICY_MISMATCH ||
+				    (!dom_status_retryable(status) && !dom_status_maybe_applied(status));
 			dom_call_free(calls[i]);
 		}
-		if (answered == 0)
-			return false;
+		if (answered == 0 && count > 0)
+			return STATUS_BUSY;
 		complete = complete && answered == count;
 	}
-	return complete;
+	return fenced ? STATUS_ACCESS_DENIED : complete ? STATUS_OK : STATUS_BUSY;
+}
+
+/* False: some leases were left as they are. */
+static bool for_all_leases(struct restore_writer *writer, lease_step_fn *step)
+{
+	const struct backup_error error = *writer->error; /* It may explain why the job ends. */
+	enum status status = step_leases(writer, step);
+
+	for (unsigned i = 1; status == STATUS_ACCESS_DENIED && i < LEASE_TICKETS_MAX; i++)
+		status = restore_renew_ticket(writer) == STATUS_OK ? step_leases(writer, step) : STATUS_BUSY;
+	*writer->error = error;
+	return status == STATUS_OK;
 }
 
 void restore_large_init(struct restore_large *large)
 {
 	*large = (struct restore_large){ .renewed_ns = clock_boot_ns() };
-	list_init(&large->manifests);
-	list_init(&large->leases);
-	list_init(&large->refused);
+	list_init(&large->uploads);
 }
 
 void restore_large_renew(struct restore_writer *writer)
 {
 	const uint64_t now_ns = clock_boot_ns();
 
-	if (now_ns - writer->large.renewed_ns >= RENEWAL_NS && !writer->removal.begun &&
-		for_all_leases(writer, large_pack_renewal))
+	if (now_ns - writer->large.renewed_ns >= RENEWAL_NS && for_all_leases(writer, large_pack_renewal))
 		writer->large.renewed_ns = now_ns;
 }
 
 void restore_large_end(struct restore_writer *writer)
 {
-	struct list *const lists[] = { &writer->large.manifests, &writer->large.leases, &writer->large.refused };
-
 	(void)for_all_leases(writer, large_pack_abort);
-	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-		LIST_EACH_SAFE(link, lists[i])
-		{
-			free(LIST_ENTRY(link, struct held_row, link));
-		}
+	LIST_EACH_SAFE(link, &writer->large.uploads)
+	{
+		free(LIST_ENTRY(link, struct upload, link));
 	}
-	free(writer->large.taken);
 }

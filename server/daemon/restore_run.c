@@ -2,14 +2,12 @@
  * resumes by skipping that many, and finds those that it wrote after the checkpoint unchanged. */
 #include "server/daemon/restore_run.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "base/log.h"
-#include "server/daemon/restore_flush.h"
 #include "server/node/backup/restore_formats.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_set.h"
@@ -25,9 +23,6 @@ enum {
 	REFRESH_MS = 100
 };
 
-static const char UNSETTLED[] = "; it may have brought back keys that were erased while it ran, and its node will "
-				"keep trying to delete them";
-
 struct run {
 	struct restore_job *job;
 	struct restore_progress progress; /* Ahead of the job's. */
@@ -36,9 +31,7 @@ struct run {
 	struct cluster_map *rules, *map;
 	struct backup_replay_options replay;
 	struct backup_exclusions *exclusions;
-	uint64_t refresh_ns;	 /* When to look for new exclusions. */
-	uint64_t known_erasures; /* Those that the job knew before its first write. */
-	uint64_t doubtful;	 /* Erased keys that the job may have written, and had to keep. */
+	uint64_t refresh_ns; /* When to look for new exclusions. */
 	struct restore_writer *writer;
 	uint64_t wall_us, checkpoint_ns;
 	uint64_t paced_ns;    /* When the bytes so far are paid for, at the request's rate. */
@@ -180,18 +173,6 @@ static bool screen_row(struct run *run, struct backup_row *row)
 	return true;
 }
 
-static enum status write_row(struct run *run, const struct backup_row *row)
-{
-	struct backup_verdict verdict;
-	const enum status status = backup_exclusions_judge(run->exclusions, row, &verdict, &run->error);
-
-	if (status != STATUS_OK)
-		return status;
-	run->progress.counts[RESTORE_EXCLUDED] +=
-		verdict.fate == BACKUP_FATE_ERASED && row->kind == BACKUP_ROW_KEY && !key_is_internal(row->key);
-	return verdict.fate == BACKUP_FATE_KEPT ? restore_writer_add(run->writer, row, verdict.home) : STATUS_OK;
-}
-
 /* Takes in the erasures that happen during the restore, in a small fraction of its time. */
 static enum status refresh_exclusions(struct run *run)
 {
@@ -245,143 +226,59 @@ static enum status pace(struct run *run, uint64_t position)
 	return now_ns - run->checkpoint_ns < UINT64_C(1000000) * CHECKPOINT_MS ? STATUS_OK : checkpoint(run, position);
 }
 
-static enum status remove_row(struct run *run, const struct backup_row *row)
+static enum status add_row(struct run *run, const struct backup_row *row, uint64_t position)
 {
-	struct backup_verdict verdict;
+	enum status status = restore_writer_add(run->writer, row);
 
-	if (row->kind != BACKUP_ROW_KEY ||
-		!restore_selects(&run->job->request.selection, run->rules, row->key, &row->subject))
-		return STATUS_OK;
-	const enum status status = backup_exclusions_judge(run->exclusions, row, &verdict, &run->error);
-
-	return status == STATUS_OK && verdict.fate == BACKUP_FATE_ERASED ? restore_writer_add(run->writer, row, "")
-									 : status;
+	run->unpaced += row->key.size + row->value.size;
+	if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
+		status = pace(run, position > run->progress.position ? position : run->progress.position);
+	return status == STATUS_OK && run->unpaced == 0 ? refresh_exclusions(run) : status;
 }
 
-static enum status remove_erased(struct run *run)
+/* One pass over the replay. The small rows up to position `skipped` need no more work. The leases of an earlier attempt
+ * are gone, so large values are written again. */
+static enum status add_rows(struct run *run, uint64_t skipped, bool only_chunks)
 {
-	struct restore_job *job = run->job;
 	struct backup_replay *replay = NULL;
 	struct backup_row row;
-	enum status status =
-		restore_writer_open(&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
+	enum status status = backup_replay_open(&run->replay, &replay, &run->error);
 
-	if (status == STATUS_OK) {
-		restore_writer_begin_removal(run->writer, &job->written);
-		status = backup_replay_open(&run->replay, &replay, &run->error);
-	}
-	for (uint64_t position = 1; status == STATUS_OK && position <= job->reached; position++) {
+	run->wall_us = clock_wall_us();
+	run->checkpoint_ns = clock_boot_ns();
+	for (uint64_t position = 1; status == STATUS_OK; position++) {
 		status = backup_replay_next(replay, &row, &run->error);
-		if (status == STATUS_OK)
-			status = remove_row(run, &row);
+		if (status != STATUS_OK)
+			break;
+		const bool wanted = key_is_internal(row.key) || (!only_chunks && (row.large || position > skipped));
+
+		if (wanted && screen_row(run, &row))
+			status = add_row(run, &row, position);
 	}
 	backup_replay_close(replay);
-	if (status == STATUS_OK || status == STATUS_END)
-		status = restore_writer_flush(run->writer);
-	if (status == STATUS_OK)
-		run->doubtful = restore_writer_doubtful(run->writer);
-	restore_writer_close(run->writer);
-	return status;
-}
-
-/* E8, E9: an erasure deletes its keys before its exclusion is stored, so the job may have written some of them again.
- * This runs however the writes have ended. */
-static enum status settle(struct run *run)
-{
-	struct restore_job *job = run->job;
-	const uint64_t done = run->progress.done;
-	struct backup_error flush_error;
-
-	pthread_mutex_lock(&job->gate.lock);
-	job->gate.stop = job->gate.client == NULL; /* A cancellation stops only the writes. */
-	pthread_mutex_unlock(&job->gate.lock);
-	const enum status flushed = restore_flush_exclusions(&job->gate, job->target, &flush_error);
-	if (job->gate.stop)
-		return backup_fail(&run->error, STATUS_CANCELLED, "the restore was cancelled");
-	enum status status = run->exclusions != NULL ? backup_exclusions_refresh(run->exclusions, &run->error)
-						     : open_exclusions(run);
-
-	if (status == STATUS_OK && backup_exclusions_erasures(run->exclusions) != run->known_erasures)
-		status = remove_erased(run);
-	run->progress.done = done;
-	if (status == STATUS_OK && flushed != STATUS_OK)
-		status = backup_fail(&run->error, flushed, "%s", flush_error.text);
-	job->unsettled = status != STATUS_OK;
-	return status;
-}
-
-/* Last, so that a large value becomes visible whole. It may have been erased since its chunks were written. */
-static enum status write_manifests(struct run *run)
-{
-	struct backup_row row;
-	enum status status = restore_writer_flush(run->writer);
-
-	while (status == STATUS_OK && restore_writer_take_manifest(run->writer, &row)) {
-		status = refresh_exclusions(run);
-		if (status == STATUS_OK)
-			status = write_row(run, &row);
-	}
-	return status == STATUS_OK ? restore_writer_flush(run->writer) : status;
+	return status == STATUS_END ? STATUS_OK : status;
 }
 
 static enum status write_rows(struct run *run)
 {
 	struct restore_job *job = run->job;
-	const uint64_t skipped = run->progress.position;
-	struct backup_replay *replay = NULL;
-	struct backup_row row;
-	enum status status = backup_replay_open(&run->replay, &replay, &run->error);
+	const struct restore_writer_options options = { .gate = &job->gate,
+		.request = &job->request,
+		.rules = run->rules,
+		.target = job->target,
+		.exclusions = run->exclusions,
+		.progress = &run->progress,
+		.error = &run->error };
+	enum status status = restore_writer_open(&options, &run->writer);
 
 	if (status == STATUS_OK)
-		status = open_exclusions(run);
-	if (status == STATUS_OK && !job->unsettled)
-		run->known_erasures = backup_exclusions_erasures(run->exclusions);
+		status = add_rows(run, run->progress.position, false);
+	if (status == STATUS_OK && restore_writer_wants_chunks(run->writer))
+		status = add_rows(run, 0, true);
 	if (status == STATUS_OK)
-		status = restore_writer_open(
-			&job->gate, &job->request, run->rules, &run->progress, &run->writer, &run->error);
-	run->wall_us = clock_wall_us();
-	run->checkpoint_ns = clock_boot_ns();
-	for (uint64_t position = 1; status == STATUS_OK; position++) {
-		status = backup_replay_next(replay, &row, &run->error);
-		/* The leases of an earlier attempt are gone, so large values are written again. */
-		if (status != STATUS_OK || (position <= skipped && !row.large && !key_is_internal(row.key)) ||
-			!screen_row(run, &row))
-			continue;
-		job->unsettled = job->request.mode == RESTORE_WRITE;
-		job->reached = position > job->reached ? position : job->reached;
-		status = write_row(run, &row);
-		run->unpaced += row.key.size + row.value.size;
-		if (status == STATUS_OK && run->unpaced >= PACE_BYTES)
-			status = pace(run, position > skipped ? position : skipped);
-		if (status == STATUS_OK && run->unpaced == 0)
-			status = refresh_exclusions(run);
-	}
-	if (status == STATUS_END)
-		status = write_manifests(run);
-	backup_replay_close(replay);
-	if (run->writer != NULL)
-		restore_writer_end_writes(run->writer, &job->written);
+		status = restore_writer_finish(run->writer);
 	restore_writer_close(run->writer);
 	return status;
-}
-
-void restore_job_interrupted(struct restore_job *job)
-{
-	job->unsettled = true;
-	job->written.incomplete = true;
-	job->reached = UINT64_MAX;
-}
-
-void restore_job_warn(const struct restore_job *job, struct restore_progress *progress)
-{
-	const char *warning = strstr(progress->cause, UNSETTLED);
-	const size_t size = warning != NULL ? (size_t)(warning - progress->cause)
-					    : strnlen(progress->cause, sizeof(progress->cause) - sizeof(UNSETTLED));
-
-	if (job->unsettled)
-		memcpy(progress->cause + size, UNSETTLED, sizeof(UNSETTLED));
-	else if (warning != NULL)
-		progress->cause[size] = '\0';
 }
 
 static void record_outcome(struct run *run, enum status status)
@@ -404,17 +301,8 @@ static void record_outcome(struct run *run, enum status status)
 
 static void finish(struct run *run)
 {
-	struct restore_progress *progress = &run->progress;
+	const enum status status = restore_file_store(run->job, &run->progress);
 
-	if (run->doubtful > 0) {
-		progress->state = RESTORE_FAILED;
-		progress->status = STATUS_CONFLICT;
-		snprintf(progress->cause, sizeof(progress->cause),
-			"it may have brought back %" PRIu64 " erased keys; repeat the erasures made since it started",
-			run->doubtful);
-	}
-	restore_job_warn(run->job, progress);
-	const enum status status = restore_file_store(run->job, progress);
 	if (status != STATUS_OK)
 		log_warn("cannot record the end of a restore; it will run again after a restart",
 			LOG_H("restore", run->job->request.id), LOG_S("status", status_text(status)));
@@ -423,34 +311,21 @@ static void finish(struct run *run)
 
 static enum status work(struct run *run)
 {
-	if (run->job->request.mode != RESTORE_CHECK)
-		return write_rows(run);
-	const enum status status = open_exclusions(run);
-	return status == STATUS_OK ? check(run) : status;
-}
-
-/* The first failure is the one that is reported. */
-static enum status settle_after(struct run *run, enum status status)
-{
-	const struct backup_error error = run->error;
-	const enum status settled = settle(run);
+	enum status status = prepare(run);
 
 	if (status == STATUS_OK)
-		return settled;
-	run->error = error;
-	return status;
+		status = open_exclusions(run);
+	if (status != STATUS_OK)
+		return status;
+	return run->job->request.mode == RESTORE_CHECK ? check(run) : write_rows(run);
 }
 
 void *restore_run(void *arg)
 {
 	struct restore_job *job = arg;
 	struct run run = { .job = job, .progress = job->progress };
-	const bool had_ended = restore_has_ended(&run.progress);
-	const enum status prepared = prepare(&run);
-	enum status status = prepared == STATUS_OK && !had_ended ? work(&run) : prepared;
+	const enum status status = work(&run);
 
-	if (prepared == STATUS_OK && job->unsettled)
-		status = settle_after(&run, status);
 	backup_exclusions_close(run.exclusions);
 	free(run.rehashed);
 	free(run.rehash.data);
@@ -459,8 +334,7 @@ void *restore_run(void *arg)
 	backup_manifest_clear(&run.manifest);
 	if (status != STATUS_OK && job->gate.stop && !job->cancelled)
 		return NULL; /* The node is stopping. */
-	if (!had_ended)
-		record_outcome(&run, status);
+	record_outcome(&run, status);
 	finish(&run);
 	return NULL;
 }

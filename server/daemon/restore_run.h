@@ -16,11 +16,6 @@ struct restore_job {
 	char scratch[DISK_PATH_MAX];
 	char exclusion_scratch[DISK_PATH_MAX];
 
-	/* The thread owns these while it runs. */
-	bool unsettled; /* The job may have written keys that were erased meanwhile, and has yet to check (E9). */
-	struct restore_written written;
-	uint64_t reached; /* No later row of the replay was written. */
-
 	/* Of the map that assigned the job (struct restore_task). 0 if meta does not know it. Kept in its file. */
 	_Atomic uint64_t epoch;
 	struct restore_gate gate;
@@ -30,16 +25,12 @@ struct restore_job {
 	struct buffer *rehashes; /* From a complete CHECK: encoded struct restore_rehash; may be NULL. */
 };
 
-/* The thread's function. Continues from job->progress. For a job that has ended, it only tries to settle. */
+/* The thread's function. Continues from job->progress. */
 void *restore_run(void *job);
-/* For a job that a restart has interrupted, and that therefore does not know what it wrote. */
-void restore_job_interrupted(struct restore_job *job);
-/* Adds a warning to the cause of a job that ends unsettled, or removes it. */
-void restore_job_warn(const struct restore_job *job, struct restore_progress *progress);
 
 /* The file of a WRITE job. These block. Storing a job of another mode does nothing. */
 enum status restore_file_store(const struct restore_job *job, const struct restore_progress *progress) MUST;
-/* Fills in a zeroed job; the caller frees job->written.versions. NOT_FOUND if the name is not that of a job's file. */
+/* Fills in a zeroed job. NOT_FOUND if the name is not that of a job's file. */
 enum status restore_file_load(const char *dir, const char *name, struct restore_job *job) MUST;
 enum status restore_file_remove(const struct restore_job *job) MUST;
 

@@ -2,7 +2,9 @@
 #include "server/daemon/restore_writer.h"
 
 #include "base/large_key.h"
+#include "base/random.h"
 #include "client/admin.h"
+#include "server/daemon/restore_ticket.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "storage/backup/rules.h"
 
@@ -16,7 +18,7 @@ enum status restore_cancelled(struct backup_error *error)
 enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **map, struct backup_error *error)
 {
 	pthread_mutex_lock(&gate->lock);
-	dom_call *call = gate->client != NULL ? client_map(gate->client, MAP_TIMEOUT_MS) : NULL;
+	dom_call *call = gate->client != NULL ? client_map_of(gate->client, gate->node, MAP_TIMEOUT_MS) : NULL;
 	pthread_mutex_unlock(&gate->lock);
 	if (call == NULL)
 		return gate->stop ? restore_cancelled(error) : backup_no_memory(error);
@@ -32,24 +34,44 @@ enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **ma
 	return status;
 }
 
-enum status restore_writer_open(struct restore_gate *gate, const struct restore_request *request,
-	const struct cluster_map *rules, struct restore_progress *progress, struct restore_writer **writer,
-	struct backup_error *error)
+enum status restore_renew_ticket(struct restore_writer *writer)
+{
+	uint64_t ticket = 0;
+	enum status status = STATUS_OK;
+
+	if (random_bytes(&ticket, sizeof(ticket)) != STATUS_OK)
+		return backup_fail(writer->error, STATUS_IO, "cannot get random bytes from the kernel");
+	ticket |= 1;
+	restore_send_all_open(writer); /* Rows under the new ticket do not join batches that would be refused. */
+	if (writer->request->mode == RESTORE_WRITE)
+		status = restore_ticket_take(writer->gate, writer->map, writer->target, ticket, writer->error);
+	if (status == STATUS_OK)
+		status = backup_exclusions_refresh(writer->exclusions, writer->error);
+	if (status == STATUS_OK)
+		writer->ticket = ticket;
+	return status;
+}
+
+enum status restore_writer_open(const struct restore_writer_options *options, struct restore_writer **writer)
 {
 	*writer = calloc(1, sizeof(**writer));
 	if (*writer == NULL)
-		return backup_no_memory(error);
-	**writer = (struct restore_writer){ .gate = gate,
-		.request = request,
-		.rules = rules,
-		.origin = map_policy_by_name(rules, request->source.policy),
-		.progress = progress,
-		.error = error,
-		.window = restore_window_new(request->rate) };
+		return backup_no_memory(options->error);
+	**writer = (struct restore_writer){ .gate = options->gate,
+		.request = options->request,
+		.rules = options->rules,
+		.origin = map_policy_by_name(options->rules, options->request->source.policy),
+		.target = options->target,
+		.exclusions = options->exclusions,
+		.progress = options->progress,
+		.error = options->error,
+		.window = restore_window_new(options->request->rate) };
 	assert((*writer)->origin != NULL);
 	list_init(&(*writer)->sent);
 	restore_large_init(&(*writer)->large);
-	return restore_refresh_map(*writer);
+	const enum status status = restore_refresh_map(*writer);
+
+	return status == STATUS_OK ? restore_renew_ticket(*writer) : status;
 }
 
 static bool is_full(const struct restore_writer *writer)
@@ -58,15 +80,22 @@ static bool is_full(const struct restore_writer *writer)
 	       writer->sent_count > BATCHES_IN_FLIGHT_MAX;
 }
 
-enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to)
+enum status restore_make_room(struct restore_writer *writer)
 {
-	const bool large = row->large || key_is_internal(row->key);
-	enum status status = (large ? restore_large_add : restore_route_new)(writer, row, moved_to);
+	enum status status = STATUS_OK;
 
 	while (status == STATUS_OK && is_full(writer)) {
 		status = restore_finish_oldest(writer);
 	}
 	return status;
+}
+
+enum status restore_writer_add(struct restore_writer *writer, const struct backup_row *row)
+{
+	const bool large = row->large || key_is_internal(row->key);
+	const enum status status = (large ? restore_large_add : restore_route_new)(writer, row);
+
+	return status == STATUS_OK ? restore_make_room(writer) : status;
 }
 
 enum status restore_writer_flush(struct restore_writer *writer)
@@ -83,27 +112,18 @@ enum status restore_writer_flush(struct restore_writer *writer)
 	return status;
 }
 
-uint64_t restore_writer_doubtful(const struct restore_writer *writer)
-{
-	return writer->removal.doubtful;
-}
-
 void restore_writer_close(struct restore_writer *writer)
 {
 	if (writer == NULL)
 		return;
-	LIST_EACH_SAFE(link, &writer->sent)
-	{
-		restore_batch_free(LIST_ENTRY(link, struct restore_batch, link));
-	}
+	restore_drop_sent(writer);
 	for (size_t slot = 0; slot < writer->open_count; slot++) {
 		restore_batch_free(writer->open[slot]);
+		writer->open[slot] = NULL;
 	}
 	restore_large_end(writer);
 	free(writer->open);
 	if (writer->map != NULL)
 		backup_rules_free(writer->map);
-	if (!writer->removal.begun)
-		free(writer->removal.versions);
 	free(writer);
 }

@@ -6,15 +6,23 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "client/restore.h"
 #include "server/daemon/restore_window.h"
 #include "server/daemon/restore_writer.h"
+
+/* What a row needs, besides its key and value, to be judged and routed again. */
+struct restore_history {
+	uint64_t version, home, left, destination; /* As in struct backup_row. */
+	uint64_t found_home;			   /* Today's ID of the home where an attempt met its subject, or 0. */
+	uint32_t refusals;			   /* Attempts that were refused. */
+};
 
 struct restore_row {
 	struct bytes key, value;
 	uint64_t expires_us;
 	uint64_t expected; /* The version that the write expects; 0: absent. */
-	uint64_t moved_to; /* Today's ID of the home that its subject has moved to; 0 if it has not. */
 	bool large;	   /* `value` is a manifest. */
+	struct restore_history history;
 };
 
 /* Rows with equal routes can share a transaction. */
@@ -23,37 +31,35 @@ struct restore_route {
 	uint64_t shard;	     /* 0 for the keys of a subject. */
 	struct hash128 hash; /* Of that subject. */
 	bool entries;
-	bool moved; /* The subject has moved to `policy` since the backup. */
 };
 
 struct restore_batch {
 	struct list link;
 	struct restore_route route;
-	struct packer parts; /* An EXPECT and a PUT for each row. Owns its data. */
+	uint64_t ticket;		   /* None of its rows was judged before the writer took this one. */
+	struct packer parts;		   /* An EXPECT and a PUT for each row. Owns its data. */
+	struct restore_history *histories; /* One for each row. Owned. */
 	uint32_t count;
-	uint32_t refusals;
-	bool blind;    /* Its one key is in a home that this node may not read. */
-	bool replaces; /* That key exists, and is being overwritten. */
+	bool hides_values; /* Its reads ask only whether the keys exist, since this node may not read the policy. */
 	uint64_t sent_ns;
 	dom_call *write;  /* Either this is open, */
 	dom_call **reads; /* or one read for each row. */
 };
 
-enum verdict { VERDICT_UNKNOWN, VERDICT_ALLOWED, VERDICT_FOREIGN };
-
-/* For taking back the keys that were erased during the restore. */
-struct restore_removal {
-	bool begun;
-	uint64_t *versions; /* Of the acknowledged writes; sorted once it has begun. */
-	size_t count;
-	bool incomplete; /* Other writes of the job may have taken effect. */
-	uint64_t doubtful;
+struct restore_cursor {
+	const struct restore_batch *batch;
+	struct unpacker parts;
+	uint32_t next;
 };
 
+enum verdict { VERDICT_UNKNOWN, VERDICT_ALLOWED, VERDICT_FOREIGN };
+
+enum { UPLOAD_BUCKETS = 4096 };
 struct restore_large {
-	struct list manifests, leases, refused; /* Of struct held_row. */
-	struct held_row *taken;			/* The manifest that is being written; NULL before the first. */
-	uint64_t renewed_ns;			/* No lease is older. */
+	struct list uploads;			/* Of struct upload, in the order in which they were met. */
+	struct upload *buckets[UPLOAD_BUCKETS]; /* The same by their IDs, which are random. */
+	bool second_pass;
+	uint64_t renewed_ns; /* No lease is older. */
 };
 
 struct restore_writer {
@@ -61,10 +67,14 @@ struct restore_writer {
 	const struct restore_request *request;
 	const struct cluster_map *rules;
 	const struct policy *origin; /* The restored policy, in the rules. */
+	uint64_t target;
+	struct backup_exclusions *exclusions;
 	struct restore_progress *progress;
 	struct backup_error *error;
+	uint64_t ticket; /* Random. The exclusions were loaded after it was taken. */
 	struct cluster_map *map;
 	bool same_secret;		    /* The map and the rules hash subjects alike. */
+	bool has_owners;		    /* The restored policy had owners in the rules, or has some today. */
 	uint8_t verdicts[MAP_POLICIES_MAX]; /* enum verdict, by position in the map. */
 	struct restore_batch **open;	    /* For each shard of the map its keys and its entries, then one subject. */
 	size_t open_count, open_bytes;
@@ -74,48 +84,68 @@ struct restore_writer {
 	uint64_t success_ns; /* When a batch last succeeded, or the writer was idle. */
 	uint64_t map_ns;     /* When the map was fetched. */
 	bool read_first;
-	struct restore_removal removal;
 	struct restore_large large;
 };
 
 /* restore_batch.c */
 enum dom_status restore_await(dom_call *call);
-bool restore_batch_next(struct unpacker *parts, struct restore_row *row);
+/* NULL if there is no memory or no client. A subject's request goes to the route's home or nowhere. */
+dom_call *restore_start_call(
+	struct restore_writer *writer, const struct restore_route *route, uint64_t ticket, struct restore_call request);
+struct restore_cursor restore_batch_rows(const struct restore_batch *batch);
+bool restore_batch_next(struct restore_cursor *cursor, struct restore_row *row);
 size_t restore_row_size(const struct restore_row *row);
 bool restore_batch_append(struct restore_batch *batch, const struct restore_row *row);
-struct restore_batch *restore_batch_new(const struct restore_route *route);
+struct restore_batch *restore_batch_new(const struct restore_route *route, uint64_t ticket);
 void restore_batch_end_calls(struct restore_batch *batch);
 void restore_batch_free(struct restore_batch *batch);
 void restore_send_write(struct restore_writer *writer, struct restore_batch *batch);
-void restore_send_deletes(struct restore_writer *writer, struct restore_batch *batch);
 void restore_send_reads(struct restore_writer *writer, struct restore_batch *batch);
 void restore_send_open(struct restore_writer *writer, size_t slot);
 void restore_send_all_open(struct restore_writer *writer);
 
 /* restore_route.c */
 enum status restore_refresh_map(struct restore_writer *writer);
-enum status restore_route_key(struct restore_writer *writer, const struct restore_row *row, uint32_t refusals);
-enum status restore_route_entry(struct restore_writer *writer, const struct restore_row *row, uint32_t refusals);
-enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
+/* Both judge the row by the exclusions, and put it into a batch or count why they do not. */
+enum status restore_route_new(struct restore_writer *writer, const struct backup_row *row);
+enum status restore_route_again(struct restore_writer *writer, const struct restore_row *row, bool entry);
+
+/* restore_home.c */
+/* The binding that a key of the backup has when it is written. In a dry run it may be one of the rules, which the real
+ * run would create first: then *planned is set. NULL if there is none. */
+const struct map_binding *restore_binding_of(const struct restore_writer *writer, struct bytes key, bool *planned);
+/* Whether the policy keeps the residency of the restored one, or the administrator has waived that. */
+bool restore_approves(struct restore_writer *writer, const struct policy *policy);
+/* The policy with this name, if the subject binding lists it. */
+const struct policy *restore_listed_home(
+	const struct restore_writer *writer, const struct map_binding *binding, bool planned, const char *name);
+/* Where a key goes. `moved_to` is from its verdict. NULL if it is refused, which has then been counted. */
+const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
+	bool planned, const struct restore_row *row, const char *moved_to);
 
 /* restore_large.c */
 void restore_large_init(struct restore_large *large);
 /* Takes a manifest or an internal row. */
-enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row, const char *moved_to);
-/* A chunk of the key was refused, so its manifest is dropped. *first: no other chunk was. */
-enum status restore_large_give_up(struct restore_writer *writer, struct bytes key, bool *first);
-void restore_large_renew(struct restore_writer *writer); /* Extends the leases if that is due. */
-/* The transaction that writes a chunk, or a manifest without a condition. NULL: out of memory. */
-struct buffer *restore_large_parts(const struct restore_row *row);
+enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row);
+/* The chunk was sent, so its upload has a lease there. */
+void restore_large_note_lease(struct restore_writer *writer, struct bytes chunk, const struct restore_route *route);
+/* The chunk was refused, so its manifest is dropped. Returns whether no other chunk of it was. */
+bool restore_large_give_up(struct restore_writer *writer, struct bytes chunk);
+void restore_large_renew(struct restore_writer *writer);	     /* Extends the leases if that is due. */
+struct buffer *restore_large_parts(const struct restore_row *chunk); /* Its transaction. NULL: out of memory. */
 /* Deletes the leases, as far as the cluster answers; the others expire. Frees what was held. */
 void restore_large_end(struct restore_writer *writer);
 
 /* restore_outcome.c */
-void restore_count_refused(struct restore_writer *writer, uint32_t count, const char *what, const char *why);
+/* `format` is the cause, as for printf(). */
+__attribute__((format(printf, 3, 4))) void restore_count_refused(
+	struct restore_writer *writer, const struct restore_row *row, const char *format, ...);
 void restore_count_written(struct restore_writer *writer, bool entry, const struct restore_row *row);
 enum status restore_finish_oldest(struct restore_writer *writer);
+void restore_drop_sent(struct restore_writer *writer); /* Waits for the batches that were sent, and retries none. */
 
 /* restore_writer.c */
-enum status restore_cancelled(struct backup_error *error);
+enum status restore_renew_ticket(struct restore_writer *writer); /* Also loads the new exclusions. */
+enum status restore_make_room(struct restore_writer *writer);	 /* Waits until the window has room. */
 
 #endif

@@ -28,7 +28,6 @@ struct backup_exclusions {
 	size_t loaded_count;
 	struct shape *shapes; /* Distinct. */
 	size_t shape_count;
-	uint64_t erasures;
 };
 
 static enum status scratch_failed(enum status status, struct backup_error *error)
@@ -79,7 +78,6 @@ static enum status add_item(struct backup_exclusions *set, const uint8_t *secret
 
 	if (of_keys && !later) /* Whatever has that name now was written after the erasure. */
 		return STATUS_OK;
-	set->erasures += item->kind != EXCLUSION_MOVE;
 	if (!add_shape(set, secret, item))
 		return STATUS_NO_MEMORY;
 	const enum status status = keep(set, item->kind, item->kind != EXCLUSION_MOVE ? item->policy : "", item);
@@ -159,16 +157,6 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 		*set = NULL;
 	}
 	return status;
-}
-
-uint64_t backup_exclusions_erasures(const struct backup_exclusions *set)
-{
-	return set->erasures;
-}
-
-void backup_exclusions_set_destination(struct backup_exclusions *set, const struct cluster_map *map)
-{
-	set->destination = map;
 }
 
 void backup_exclusions_close(struct backup_exclusions *set)

@@ -15,8 +15,7 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 void backup_exclusions_set_destination(struct backup_exclusions *set, const struct cluster_map *map);
 /* Adds those that were stored since. */
 enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error) MUST;
-uint64_t backup_exclusions_erasures(const struct backup_exclusions *set); /* How many it has loaded. */
-void backup_exclusions_close(struct backup_exclusions *set);		  /* Accepts NULL. */
+void backup_exclusions_close(struct backup_exclusions *set); /* Accepts NULL. */
 
 enum backup_fate {
 	BACKUP_FATE_KEPT,

@@ -67,7 +67,6 @@ struct restore_fence {
 	size_t shape_count;
 	struct admitted_write *writes;
 	size_t write_count;
-	unsigned jobs; /* That write, and run on this node. */
 };
 
 static struct restore_fence *fence_of(const struct node *node)
@@ -367,15 +366,7 @@ bool restore_fence_is_pending(struct node *node, uint64_t noted_ns)
 	for (size_t i = 0; i < fence->write_count; i++)
 		if (fence->writes[i].admitted_ns <= noted_ns)
 			return true;
-	return fence->jobs > 0 && !map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE);
-}
-
-void restore_fence_count_job(struct node *node, bool starts)
-{
-	struct restore_fence *fence = fence_of(node);
-
-	assert(starts || fence->jobs > 0);
-	fence->jobs = starts ? fence->jobs + 1 : fence->jobs - 1;
+	return false;
 }
 
 /* --- hooks -------------------------------------------------------------------------------------------------- */

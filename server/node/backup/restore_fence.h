@@ -19,11 +19,8 @@ struct hosted;
  * exclusion, also if no target gets that. Its version and policy are not used. Cheap without a ticket. */
 void restore_fence_note(struct node *node, const struct exclusion *item);
 /* Whether a restore may still write a name that this node noted at `noted_ns`: a write that it admitted up to then is
- * undecided, or it runs a job below level 3. The node must not look for the name, or confirm, until this is false. */
+ * undecided. The node must not look for the name, or confirm, until this is false. */
 bool restore_fence_is_pending(struct node *node, uint64_t noted_ns);
-
-/* For the daemon: a job that writes starts or ends on this node. */
-void restore_fence_count_job(struct node *node, bool starts);
 
 /* For the gateway. Proposes a restore's write like driver_propose(), or answers the pending request with ACCESS_DENIED
  * if its ticket does not admit it. */

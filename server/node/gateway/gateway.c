@@ -9,6 +9,8 @@
 
 #include "base/buffer.h"
 #include "base/text.h"
+#include "server/node/backup/restore_fence.h"
+#include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/subject_places.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
@@ -103,17 +105,6 @@ bool gateway_keys_fit(const struct cluster_map *map, const struct map_shard *sha
 	return keys_fit(map, shard, ask);
 }
 
-/* A former home may send a subject's keys to its present one, as in a move, but it may not read them there. */
-static bool restores_moved_subject(const struct cluster_map *map, const struct subject_route *route,
-	const struct peer_identity *who, const struct message_request *ask)
-{
-	struct site site;
-
-	return !reads(ask) && ask->operation != OPERATION_SUBJECT_JOB && ask->subject.id != 0 &&
-	       route->kind == ROUTE_SUBJECT && map_site(map, &who->place, &site) &&
-	       subject_may_be_at(map, route->subject.binding, &site);
-}
-
 /* The keys, judged by our own map. NULL: answered. */
 static const struct policy *judge_keys(struct node *node, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, bool as_reader, struct subject_route *route)
@@ -154,9 +145,7 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 			"only a node can restore keys, at feature level 2; run `domctl backup restore`");
 		return NULL;
 	}
-	if (ask->restore_version != 0 && residency_restorer(node, policy, &who->place))
-		return policy;
-	if (ask->restore_version != 0 && restores_moved_subject(map, route, who, ask))
+	if (ask->restore_version != 0 && restore_access_allows(node, policy, who, ask, route))
 		return policy;
 	if (subject_marker_read_by_writer(node, policy, who, ask, route))
 		return policy;
@@ -341,19 +330,22 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
 	pending->trace = ask->trace;
 	pending->restore_version = ask->restore_version;
+	pending->restore_ticket = ask->restore_ticket;
 	pending->yields = yields;
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
 	command_live(&command, ask, policy);
 	txn_track_write(node, pending, &command);
+	const uint64_t key_hash = ask->operation == OPERATION_TXN ? 0 : hash64(ask->key);
 	if (txn_step_resolves(pending->txn.step))
 		txn_propose_resolve(node, hosted, token, &command);
 	else if (route->kind != ROUTE_PLAIN)
 		subject_write(node, hosted, token, ask, route, &command);
+	else if (ask->restore_version != 0)
+		restore_fence_propose(node, hosted, &command, key_hash, token);
 	else
-		driver_propose(hosted->driver, &command, ask->operation == OPERATION_TXN ? 0 : hash64(ask->key), token,
-			node->time);
+		driver_propose(hosted->driver, &command, key_hash, token, node->time);
 	if (!hosted->queued) /* else its turn comes, and looks anew at all that this does */
 		node_touch(node, hosted);
 }

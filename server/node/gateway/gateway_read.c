@@ -18,6 +18,7 @@
 #include "base/hash.h"
 #include "base/large_key.h"
 #include "policy/access/key_filter.h"
+#include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/scan_page.h"
 #include "wire/txn.h"
@@ -92,6 +93,11 @@ static void answer_busy(struct node *node, struct pending *pending, enum busy re
 
 /* --- values ------------------------------------------------------------------------------------------------ */
 
+static bool hides_value(const struct pending *pending)
+{
+	return restore_hides_value(pending->operation, pending->restore_version, pending->limit);
+}
+
 /* The rules may have changed while the read waited. False: answered. */
 static bool still_allowed(struct node *node, struct pending *pending)
 {
@@ -105,7 +111,8 @@ static bool still_allowed(struct node *node, struct pending *pending)
 		return false;
 	}
 	policy = map_policy_find(node_map_in_force(node), pending->policy);
-	if (policy != NULL && pending->restore_version != 0 && residency_restorer(node, policy, &pending->place))
+	if (policy != NULL && pending->restore_version != 0 &&
+		(hides_value(pending) || residency_restorer(node, policy, &pending->place)))
 		return true;
 	if (policy != NULL &&
 		residency_reader(node, policy, &pending->place, pending->gateway, false, why, sizeof(why)))
@@ -167,6 +174,8 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 		status = stored_value_decode(buffer_bytes(row), &stored);
 	else if (status == STATUS_CORRUPT)
 		status = STATUS_BUSY; /* never told as an answer: another copy has it, and mends this one */
+	if (status == STATUS_OK && hides_value(pending))
+		stored = (struct stored_value){ .version = stored.version };
 	gateway_reply_begin(node, &reply, pending->request, status);
 	reply.reply.index = index;
 	reply.reply.more = pending->yields && status == STATUS_OK;
@@ -750,6 +759,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	hosted->load.reads++;
 	/* A transfer's reads take the long path, where sharing_note() tells them whether to yield. */
 	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG && !key_is_internal(ask->key) &&
+		!restore_hides_value(ask->operation, ask->restore_version, ask->limit) &&
 		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
 		answer_at_once(node, hosted, connection, who, message))
 		return;

@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "replication/group/hlc.h"
+#include "server/node/backup/restore_fence.h"
 #include "server/node/node_internal.h"
 #include "wire/txn.h"
 
@@ -33,11 +34,14 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 
 static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
+	const uint64_t key_hash = command->kind == COMMAND_TXN ? 0 : hash64(command->key);
 	struct command floored = *command;
 
 	floored.guard.version_floor = pending_find(node, token)->restore_version;
-	driver_propose(
-		hosted->driver, &floored, command->kind == COMMAND_TXN ? 0 : hash64(command->key), token, node->time);
+	if (floored.guard.version_floor != 0)
+		restore_fence_propose(node, hosted, &floored, key_hash, token);
+	else
+		driver_propose(hosted->driver, &floored, key_hash, token, node->time);
 }
 
 static void propose_guarded(

@@ -1,4 +1,5 @@
-/* A restore job that races with an erasure. The client's functions are replaced by a table of three keys. */
+/* A restore job that races with an erasure or an upload. The client's functions are replaced by a table of three keys
+ * and a model of the fence. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,6 +11,7 @@
 #include "client/admin.h"
 #include "client/restore.h"
 #include "server/daemon/restore_run.h"
+#include "server/node/backup/restore_fence.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/object.h"
@@ -18,7 +20,7 @@
 #include "tests/unit/replication/meta_apply.h"
 #include "wire/large.h"
 
-enum { KEYS = 3, CUT = 200, APPLICATION_VERSION = 9000 };
+enum { KEYS = 3, CUT = 200, APPLICATION_VERSION = 9000, RUNNING_UPLOAD = 2 };
 static const char *const names[KEYS] = { "a", "b", "c" };
 
 static struct fixture {
@@ -28,10 +30,14 @@ static struct fixture {
 	struct buffer *rules;
 	struct restore_job job;
 	uint64_t versions[KEYS], clock; /* Version 0: the key is absent. Every value is "old". */
-	void (*after_write)(void);	/* Runs once, after the first transaction. */
-	bool loses_answer;		/* Of the first transaction. */
+	void (*before_write)(void);	/* Runs once, before the first transaction. */
 	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
-	bool flush_fails;
+	enum dom_status flush_status;
+	uint64_t open_ticket;		/* The only one that admits a write. */
+	uint64_t silent_node;		/* It registers tickets, and answers nothing else in time. */
+	unsigned flushes, openings;
+	bool was_written[KEYS];
+	bool chunk_comes_first; /* In the backup, before its manifest. */
 	unsigned reads;
 	bool has_large_value; /* Of key c, with one chunk. */
 	bool chunk_is_gone;
@@ -61,7 +67,9 @@ static uint64_t *version_of(struct bytes key)
 static void note_large_write(const struct txn_part *part)
 {
 	char *end = f.large_writes + strnlen(f.large_writes, sizeof(f.large_writes) - 2);
+	struct large_key row;
 
+	assert_false(large_key_decode(part->key, &row) && row.upload == RUNNING_UPLOAD);
 	if (part->large)
 		*end = 'm';
 	else if (large_row_of(part->key) == LARGE_ROW_CHUNK)
@@ -70,31 +78,34 @@ static void note_large_write(const struct txn_part *part)
 		*end = 'r';
 }
 
-static dom_call *transact(struct bytes packed)
+static dom_call *transact(struct bytes packed, uint64_t ticket)
 {
 	struct unpacker parts;
 	struct txn_part part;
 
+	if (f.before_write != NULL)
+		f.before_write();
+	f.before_write = NULL;
+	if (ticket != f.open_ticket)
+		return answer(DOM_ACCESS_DENIED, 0, bytes_text(""));
 	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
 		if (part.kind == TXN_EXPECT && part.version != *version_of(part.key))
 			return answer(DOM_CONFLICT, 0, bytes_text(""));
-	const bool first = f.clock++ == CUT;
-
+	f.clock++;
 	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);) {
 		note_large_write(&part);
+		f.was_written[version_of(part.key) - f.versions] = true;
 		if (part.kind != TXN_EXPECT && !key_is_internal(part.key))
 			*version_of(part.key) = part.kind == TXN_PUT ? f.clock : 0;
 	}
-	if (first && f.after_write != NULL)
-		f.after_write();
-	return answer(first && f.loses_answer ? DOM_UNKNOWN_OUTCOME : DOM_OK, f.clock, bytes_text(""));
+	return answer(DOM_OK, f.clock, bytes_text(""));
 }
 
 dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
 {
 	(void)client;
 	if (request->operation == OPERATION_TXN)
-		return transact(request->value);
+		return transact(request->value, request->ticket);
 	if (key_is_internal(request->key))
 		return answer(f.chunk_is_gone ? DOM_NOT_FOUND : DOM_OK, 0, bytes_text(""));
 	const uint64_t version = *version_of(request->key);
@@ -103,19 +114,39 @@ dom_call *client_restore_call(dom_client *client, const struct restore_call *req
 	return answer(version != 0 ? DOM_OK : DOM_NOT_FOUND, version, bytes_text("old"));
 }
 
-dom_call *client_map(dom_client *client, uint32_t timeout_ms)
+uint64_t client_restore_home(const dom_call *call)
+{
+	return call->version;
+}
+
+dom_call *client_map_of(dom_client *client, uint64_t node, uint32_t timeout_ms)
 {
 	(void)client, (void)timeout_ms;
+	assert_int_equal(node, f.job.gate.node);
 	return answer(DOM_OK, 0, buffer_bytes(f.rules));
 }
 
 dom_call *client_admin(dom_client *client, uint64_t node, const char *verb, struct bytes body, uint32_t timeout_ms)
 {
-	(void)client, (void)node, (void)verb, (void)body, (void)timeout_ms;
+	struct unpacker unpacker;
+
+	(void)client, (void)timeout_ms;
+	if (strcmp(verb, RESTORE_VERB_TICKET) == 0) {
+		unpack_init(&unpacker, body);
+		const uint64_t ticket = unpack_u64(&unpacker);
+
+		if (unpack_u64(&unpacker) != 0) {
+			assert_int_not_equal(node, f.silent_node);
+			f.open_ticket = ticket;
+			f.openings++;
+		}
+		return answer(DOM_OK, 0, bytes_text("8 bytes."));
+	}
+	f.flushes++;
 	if (f.on_flush != NULL)
 		f.on_flush();
 	f.on_flush = NULL;
-	return answer(f.flush_fails ? DOM_INVALID : DOM_OK, 0, bytes_text(""));
+	return answer(node == f.silent_node ? DOM_TIMED_OUT : f.flush_status, 0, bytes_text(""));
 }
 
 enum dom_status dom_call_wait(dom_call *call)
@@ -178,20 +209,27 @@ void dom_call_free(dom_call *call)
 	free(call);
 }
 
+/* And a chunk of another upload, which was still running. */
 static void add_large_value(struct backup_writer *writer, struct bytes key)
 {
-	uint8_t manifest[LARGE_MANIFEST_SIZE], chunk[LARGE_KEY_SIZE];
-	struct backup_record record = { .kind = BACKUP_RECORD_PUT,
+	uint8_t value[LARGE_MANIFEST_SIZE], chunk_key[LARGE_KEY_SIZE];
+	const struct backup_record manifest = { .kind = BACKUP_RECORD_PUT,
 		.hash = hash_key(key),
 		.version = 1,
 		.key = key,
-		.value = large_manifest_encode(&(struct large_manifest){ 1, 1, LARGE_CHUNK_SIZE, 0 }, manifest),
+		.value = large_manifest_encode(&(struct large_manifest){ 1, 1, LARGE_CHUNK_SIZE, 0 }, value),
 		.large = true };
+	struct backup_record chunk = manifest;
 
-	backup_writer_add(writer, &record);
-	record.key = large_key_encode(&(struct large_key){ key, LARGE_ROW_CHUNK, 1, 0 }, chunk);
-	record.large = false;
-	backup_writer_add(writer, &record);
+	chunk.large = false;
+	if (!f.chunk_comes_first)
+		backup_writer_add(writer, &manifest);
+	for (uint64_t upload = 1; upload <= RUNNING_UPLOAD; upload++) {
+		chunk.key = large_key_encode(&(struct large_key){ key, LARGE_ROW_CHUNK, upload, 0 }, chunk_key);
+		backup_writer_add(writer, &chunk);
+	}
+	if (f.chunk_comes_first)
+		backup_writer_add(writer, &manifest);
 }
 
 static void back_up(void)
@@ -225,14 +263,20 @@ static void back_up(void)
 
 static int set_up(void **state)
 {
-	f = (struct fixture){ .map = ruled(), .clock = CUT, .has_large_value = *state != NULL };
+	f = (struct fixture){ .map = ruled(), .clock = CUT, .has_large_value = *state != NULL,
+ .chunk_comes_first = *state == &f.chunk_comes_first };
+	f.map->feature_level = FEATURE_NEWEST;
+	f.map->backup.targets[f.map->backup.target_count++] = (struct backup_target){
+		.id = 1, .name = "main", .url = "file:///main", .place = f.map->nodes[0].place, .revision = 1
+	};
 	f.rules = backup_rules_encode(f.map);
 	f.access.store = backup_memory_open(&f.memory);
 	back_up();
 	f.job = (struct restore_job){ .access = &f.access,
 		.place = f.map->nodes[0].place,
+		.target = f.map->backup.targets[0].id,
 		.dir = "/tmp/test_restore_run.XXXXXX",
-		.gate = { PTHREAD_MUTEX_INITIALIZER, (dom_client *)&f },
+		.gate = { PTHREAD_MUTEX_INITIALIZER, (dom_client *)&f, f.map->nodes[0].id },
 		.request = { .id = 1,
 			.mode = RESTORE_WRITE,
 			.source = { .target = "main", .policy = "default", .backup = 1, .version = CUT } } };
@@ -258,12 +302,10 @@ static int tear_down(void **state)
 	backup_memory_clear(&f.memory);
 	buffer_unref(f.rules);
 	free(f.map);
-	free(f.job.written.versions);
 	return restore_file_remove(&f.job) != STATUS_OK || remove_scratch(f.job.scratch) != 0 ||
 	       remove_scratch(f.job.exclusion_scratch) != 0 || remove(f.job.dir) != 0;
 }
 
-/* The keys were deleted before the job wrote them, and their exclusions arrive only now. */
 static void exclude_a_and_b(void)
 {
 	const struct backup_salt salts[EXCLUSION_COPIES] = { { { 2 } }, { { 3 } } };
@@ -286,76 +328,31 @@ static void run_to(enum restore_state expected)
 		fail_msg("the job ended in state %u: %s", f.job.progress.state, f.job.progress.cause);
 }
 
-static void test_a_late_exclusion_removes_its_keys(void **state)
+/* The nodes note the names, and hold the exclusions until they are asked to store them. */
+static void erase_a_and_b(void)
+{
+	f.open_ticket = 0;
+	f.on_flush = exclude_a_and_b;
+}
+
+static void test_keys_that_are_erased_meanwhile_are_never_written(void **state)
 {
 	(void)state;
-	f.after_write = exclude_a_and_b;
+	f.before_write = erase_a_and_b;
 	run_to(RESTORE_COMPLETE);
-	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
+	assert_true(!f.was_written[0] && !f.was_written[1] && f.versions[2] != 0);
 	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 2);
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], 1);
+	assert_int_equal(f.openings, 2 * f.map->node_count);
 }
 
 static void test_a_key_that_an_application_wrote_stays(void **state)
 {
 	(void)state;
 	f.versions[1] = APPLICATION_VERSION;
-	f.after_write = exclude_a_and_b;
+	f.before_write = erase_a_and_b;
 	run_to(RESTORE_COMPLETE);
 	assert_true(f.versions[0] == 0 && f.versions[1] == APPLICATION_VERSION);
-}
-
-static void test_known_exclusions_need_no_second_pass(void **state)
-{
-	(void)state;
-	exclude_a_and_b();
-	run_to(RESTORE_COMPLETE);
-	assert_true(f.versions[0] == 0 && f.versions[2] != 0 && f.reads == 0);
-}
-
-static void test_a_resumed_job_reports_keys_that_it_may_have_written(void **state)
-{
-	(void)state;
-	f.versions[0] = CUT;
-	restore_job_interrupted(&f.job);
-	exclude_a_and_b();
-	run_to(RESTORE_FAILED);
-	assert_non_null(strstr(f.job.progress.cause, "brought back 1 erased"));
-	assert_int_equal(f.versions[0], CUT);
-}
-
-static void test_a_lost_answer_is_reported_too(void **state)
-{
-	(void)state;
-	const struct map_shard *first = map_shard_of(f.map, map_policy_by_name(f.map, "default")->id, bytes_text("a"));
-
-	for (unsigned i = 1; i < KEYS; i++) /* So that the first transaction has key a. */
-		if (!map_shard_has(first, hash_key(bytes_text(names[i]))))
-			f.versions[i] = APPLICATION_VERSION;
-	f.after_write = exclude_a_and_b;
-	f.loses_answer = true;
-	run_to(RESTORE_FAILED);
-	assert_non_null(strstr(f.job.progress.cause, "repeat the erasures"));
-}
-
-static void cancel(void)
-{
-	f.job.cancelled = true;
-	f.job.gate.stop = true;
-}
-
-static void exclude_and_cancel(void)
-{
-	exclude_a_and_b();
-	cancel();
-}
-
-static void test_a_cancelled_job_removes_erased_keys(void **state)
-{
-	(void)state;
-	f.after_write = exclude_and_cancel;
-	run_to(RESTORE_CANCELLED);
-	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
-	assert_false(f.job.unsettled);
 }
 
 static void test_an_exclusion_that_a_node_still_holds_counts(void **state)
@@ -363,38 +360,50 @@ static void test_an_exclusion_that_a_node_still_holds_counts(void **state)
 	(void)state;
 	f.on_flush = exclude_a_and_b;
 	run_to(RESTORE_COMPLETE);
-	assert_true(f.versions[0] == 0 && f.versions[1] == 0 && f.versions[2] != 0);
+	assert_true(!f.was_written[0] && !f.was_written[1] && f.versions[2] != 0 && f.reads == 0);
 }
 
-static bool reload(void *arg, const char *name)
-{
-	(void)arg;
-	const enum status status = restore_file_load(f.job.dir, name, &f.job);
-
-	assert_true(status == STATUS_OK || status == STATUS_NOT_FOUND);
-	return true;
-}
-
-static void test_a_failed_job_settles_later_even_after_a_restart(void **state)
+static void test_a_node_that_has_not_stored_its_exclusions_gets_no_ticket(void **state)
 {
 	(void)state;
-	f.flush_fails = true;
-	run_to(RESTORE_FAILED);
-	assert_non_null(strstr(f.job.progress.cause, "keep trying"));
-	assert_true(f.versions[0] != 0);
+	f.silent_node = f.map->nodes[1].id;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.openings, f.map->node_count - 1);
+	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
+}
 
-	free(f.job.written.versions);
-	f.job.written = (struct restore_written){ 0 };
-	f.job.reached = 0;
-	f.job.unsettled = false;
-	assert_int_equal(disk_list(f.job.dir, reload, NULL), STATUS_OK);
-	f.flush_fails = false;
-	f.versions[1] = APPLICATION_VERSION;
-	exclude_a_and_b();
+static void test_a_target_that_takes_no_exclusions_stops_the_job(void **state)
+{
+	(void)state;
+	f.flush_status = DOM_INVALID;
 	run_to(RESTORE_FAILED);
-	assert_true(f.versions[0] == 0 && f.versions[1] == APPLICATION_VERSION && f.versions[2] != 0);
-	assert_false(f.job.unsettled);
-	assert_null(strstr(f.job.progress.cause, "keep trying"));
+	assert_non_null(strstr(f.job.progress.cause, "cannot store exclusions"));
+	assert_int_equal(f.clock, CUT);
+}
+
+static void publish_map(void)
+{
+	buffer_unref(f.rules);
+	f.rules = backup_rules_encode(f.map);
+}
+
+static void test_a_read_only_target_gets_no_flush(void **state)
+{
+	(void)state;
+	f.map->backup.targets[0].read_only = true;
+	publish_map();
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.flushes == 0 && f.job.progress.counts[RESTORE_WRITTEN] == KEYS);
+}
+
+static void test_level_2_has_no_tickets(void **state)
+{
+	(void)state;
+	f.map->feature_level = FEATURE_BACKUP;
+	publish_map();
+	f.on_flush = exclude_a_and_b;
+	run_to(RESTORE_COMPLETE);
+	assert_true(f.openings == 0 && !f.was_written[0] && f.versions[2] != 0);
 }
 
 static void update_index(uint64_t now)
@@ -460,7 +469,7 @@ static void test_a_new_index_does_not_hide_a_lost_one(void **state)
 static void test_a_large_value_is_restored_whole_even_after_a_checkpoint(void **state)
 {
 	(void)state;
-	f.job.progress.position = KEYS + 1;
+	f.job.progress.position = KEYS + 2;
 	run_to(RESTORE_COMPLETE);
 	assert_string_equal(f.large_writes, "cmr");
 	assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], 1);
@@ -475,25 +484,33 @@ static void test_a_large_value_without_its_chunks_is_refused(void **state)
 	assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], 1);
 }
 
+static void test_a_running_upload_is_left_alone(void **state)
+{
+	(void)state;
+	run_to(RESTORE_COMPLETE);
+	assert_string_equal(f.large_writes, "cmr");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_a_late_exclusion_removes_its_keys),
+		TEST(test_keys_that_are_erased_meanwhile_are_never_written),
 		TEST(test_a_key_that_an_application_wrote_stays),
-		TEST(test_known_exclusions_need_no_second_pass),
-		TEST(test_a_resumed_job_reports_keys_that_it_may_have_written),
-		TEST(test_a_lost_answer_is_reported_too),
-		TEST(test_a_cancelled_job_removes_erased_keys),
 		TEST(test_an_exclusion_that_a_node_still_holds_counts),
-		TEST(test_a_failed_job_settles_later_even_after_a_restart),
+		TEST(test_a_node_that_has_not_stored_its_exclusions_gets_no_ticket),
+		TEST(test_a_target_that_takes_no_exclusions_stops_the_job),
+		TEST(test_a_read_only_target_gets_no_flush),
+		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_deleted_exclusion_stops_the_job),
 		TEST(test_a_new_index_does_not_hide_a_lost_one),
 		cmocka_unit_test_prestate_setup_teardown(
 			test_a_large_value_without_its_chunks_is_refused, set_up, tear_down, &f),
 		cmocka_unit_test_prestate_setup_teardown(
 			test_a_large_value_is_restored_whole_even_after_a_checkpoint, set_up, tear_down, &f),
+		cmocka_unit_test_prestate_setup_teardown(
+			test_a_running_upload_is_left_alone, set_up, tear_down, &f.chunk_comes_first),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

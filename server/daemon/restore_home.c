@@ -1,0 +1,97 @@
+/* Decides which policy gets a key of a restore, and refuses those that the plan does not approve: rules W1 and W2 in
+ * docs/internals/restore.md. A dry run decides in the same way. Runs on the restore's thread. */
+#include "policy/subject_binding.h"
+#include "server/daemon/restore_writer_internal.h"
+
+/* domctl creates the bindings that another cluster lacks, but in the backup's own cluster only those whose keys would
+ * have none (tools/backup/restore_rules.c). */
+const struct map_binding *restore_binding_of(const struct restore_writer *writer, struct bytes key, bool *planned)
+{
+	const struct map_binding *now = map_binding_of(writer->map, key);
+	const struct map_binding *then =
+		writer->request->mode != RESTORE_WRITE ? map_binding_of(writer->rules, key) : NULL;
+	const bool own = memcmp(writer->map->cluster, writer->rules->cluster, sizeof(writer->map->cluster)) == 0;
+
+	*planned = then != NULL &&
+		   (now == NULL || (!own && !now->exact && (then->exact || then->prefix_size > now->prefix_size)));
+	return *planned ? then : now;
+}
+
+bool restore_approves(struct restore_writer *writer, const struct policy *policy)
+{
+	if (writer->request->relocate)
+		return true;
+	if (map_policy_find(writer->map, policy->id) != policy) /* It is planned. */
+		return policy == writer->origin || restore_foreign_node(writer->map, writer->origin, policy) == NULL;
+	uint8_t *verdict = &writer->verdicts[policy - writer->map->policies];
+
+	if (*verdict == VERDICT_UNKNOWN)
+		*verdict = restore_foreign_node(writer->map, writer->origin, policy) != NULL ? VERDICT_FOREIGN
+											     : VERDICT_ALLOWED;
+	return *verdict == VERDICT_ALLOWED;
+}
+
+const struct policy *restore_listed_home(
+	const struct restore_writer *writer, const struct map_binding *binding, bool planned, const char *name)
+{
+	const struct policy *now = map_policy_by_name(writer->map, name);
+	const struct policy *listed = planned ? map_policy_by_name(writer->rules, name) : now;
+
+	if (listed == NULL || !subject_may_live_in(binding, listed->id))
+		return NULL;
+	return now != NULL ? now : listed;
+}
+
+/* W2. The destination writes a move's exclusion, so a node there could forge one. Owners therefore count a move only
+ * if the marker in their own backup shows it. */
+static bool move_is_proven(const struct restore_writer *writer, const struct restore_row *row, const char *moved_to)
+{
+	const struct policy *left_for = map_policy_find(writer->rules, row->history.destination);
+
+	return !writer->has_owners || (left_for != NULL && strcmp(left_for->name, moved_to) == 0);
+}
+
+static const struct policy *choose_home(struct restore_writer *writer, const struct map_binding *binding, bool planned,
+	const struct restore_row *row, const char *moved_to)
+{
+	const bool moved = moved_to[0] != '\0';
+	const char *name = moved ? moved_to : writer->origin->name;
+	const struct policy *found = map_policy_find(writer->map, row->history.found_home);
+	const struct policy *home = restore_listed_home(writer, binding, planned, name);
+
+	if (found != NULL && restore_approves(writer, found))
+		return found;
+	if (home == NULL && !moved)
+		home = map_policy_find(writer->map, binding->default_home);
+	if (home == NULL)
+		restore_count_refused(writer, row, "%s %s; add it to the binding's among",
+			moved ? "a subject has moved since the backup to policy"
+			      : "a subject binding has no default home and does not list policy",
+			name);
+	else if (restore_approves(writer, home) || (moved && move_is_proven(writer, row, moved_to)))
+		return home;
+	else if (moved)
+		restore_count_refused(writer, row,
+			"a subject has moved since the backup from policy %s, which has owners, to policy %s; accept "
+			"that with --relocate",
+			writer->origin->name, name);
+	else
+		restore_count_refused(
+			writer, row, "without --relocate, keys cannot go to the wider policy %s", home->name);
+	return NULL;
+}
+
+const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
+	bool planned, const struct restore_row *row, const char *moved_to)
+{
+	if (binding->subject != SUBJECT_NONE)
+		return choose_home(writer, binding, planned, row, moved_to);
+	const struct policy *policy = planned ? map_policy_by_name(writer->map, writer->origin->name)
+					      : map_policy_find(writer->map, binding->policy);
+
+	policy = policy != NULL ? policy : writer->origin;
+	if (restore_approves(writer, policy))
+		return policy;
+	restore_count_refused(writer, row, "without --relocate, keys cannot go to the wider policy %s", policy->name);
+	return NULL;
+}

@@ -1,0 +1,48 @@
+/* See restore_access.h. A node that may store the policy may do anything. Other nodes never get a value or a name. */
+#include "server/node/gateway/restore_access.h"
+
+#include "policy/restore_table.h"
+
+/* Whether the reply says no more than that to a conditional write: a version, or the rows that locate a subject. */
+static bool reveals_no_data(const struct message_request *ask, const struct subject_route *route)
+{
+	if (ask->operation != OPERATION_GET)
+		return ask->operation >= OPERATION_PUT && ask->operation <= OPERATION_TXN && ask->txn_step.size == 0;
+	if (route->kind == ROUTE_PLAIN && route->subject.binding != NULL)
+		return subject_row_of(route->subject.binding, ask->key) == SUBJECT_ROW_MARKER;
+	return route->kind == ROUTE_ENTRIES || restore_hides_value(ask->operation, ask->restore_version, ask->limit);
+}
+
+/* Its keys may have been bound to any policy since the backup. */
+static bool writes_a_part(const struct cluster_map *map, const struct map_node *sender)
+{
+	const struct restore_table *table = map->restores;
+
+	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
+		const struct restore_task *tasks = restore_tasks_of(table, record);
+
+		for (uint32_t i = 0; record->request.mode == RESTORE_WRITE && i < record->task_count; i++)
+			if (tasks[i].node == sender->id && !restore_has_ended(&tasks[i].progress))
+				return true;
+	}
+	return false;
+}
+
+bool restore_access_allows(const struct node *node, const struct policy *policy, const struct peer_identity *who,
+	const struct message_request *ask, const struct subject_route *route)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct site site;
+
+	assert(who->role == PEER_NODE && ask->restore_version != 0);
+	if (residency_restorer(node, policy, &who->place))
+		return true;
+	if (!reveals_no_data(ask, route) || !map_site(map, &who->place, &site))
+		return false;
+	/* A former home may send a subject's keys to its present one, as in a move. */
+	if (route->subject.binding != NULL && subject_may_be_at(map, route->subject.binding, &site))
+		return true;
+	const struct map_node *sender = map_node_by_place(map, who->place.text);
+
+	return sender != NULL && !map_node_fenced(map, sender->id) && writes_a_part(map, sender);
+}
