@@ -9,6 +9,7 @@ void restore_reach_encode(const struct restore_reach *reach, struct packer *pack
 	restore_source_encode(&reach->source, packer);
 	pack_u64(packer, reach->taken_us);
 	pack_u64(packer, reach->changed);
+	pack_u64(packer, reach->changed_us);
 	pack_u8(packer, (uint8_t)((reach->newer ? FLAG_NEWER : 0) | (reach->uneven ? FLAG_UNEVEN : 0)));
 }
 
@@ -19,6 +20,7 @@ void restore_reach_decode(struct unpacker *unpacker, struct restore_reach *reach
 	restore_source_decode(unpacker, &reach->source);
 	reach->taken_us = unpack_u64(unpacker);
 	reach->changed = unpack_u64(unpacker);
+	reach->changed_us = unpack_u64(unpacker);
 	const uint8_t flags = unpack_u8(unpacker);
 
 	reach->newer = (flags & FLAG_NEWER) != 0;

@@ -16,6 +16,7 @@ struct restore_reach {
 	struct restore_source source; /* The point's. */
 	uint64_t taken_us;	      /* Unix time of the backup. It is before the cut if versions were ahead. */
 	uint64_t changed;	      /* The end of the last segment that has changes; 0 if there is none. */
+	uint64_t changed_us;	      /* Unix time at which the last such segment was stored; 0 if that is unknown. */
 	bool newer;		      /* Some changes were archived after the backup. */
 	/* `changed` is beyond the point's `through` only because versions were ahead, by different amounts in different
 	 * shards. A job accepts it as its version, and then restores each shard to the end of its archive. */

@@ -67,8 +67,14 @@ enum status backup_leftovers_load(struct backup_store *store, const struct backu
 		&(struct leftover_search){ .listing = listing, .found = leftovers }, error);
 }
 
-static bool is_earlier(const struct backup_manifest_policy *policy, uint64_t erased_us)
+/* If the versions of a base were ahead of the clock, only its manifest tells when it was scanned. */
+static bool is_earlier(
+	const struct backup_listing *listing, const struct backup_manifest_policy *policy, uint64_t erased_us)
 {
+	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++)
+		if (at->id == policy->base && memcmp(at->cluster, policy->stream.cluster, sizeof(at->cluster)) == 0 &&
+			backup_manifest_time_us(at) < backup_version_us(at->cut) && at->started_us < erased_us)
+			return true;
 	for (uint32_t i = 0; i < policy->piece_count; i++)
 		if (backup_version_us(policy->pieces[i].rect.after) < erased_us)
 			return true;
@@ -98,7 +104,7 @@ static uint64_t clean_base_us(const struct backup_listing *listing, const struct
 	for (size_t i = 0; i < listing->count; i++) {
 		const struct backup_manifest_policy *part = part_of(&listing->manifests[i], policy->name);
 
-		if (part != NULL && is_own(&listing->manifests[i], map) && !is_earlier(part, erased_us))
+		if (part != NULL && is_own(&listing->manifests[i], map) && !is_earlier(listing, part, erased_us))
 			return backup_version_us(part->base_cut);
 	}
 	if (schedule->every_s == 0 || (schedule->full_every_s == 0 && target->archive) ||
@@ -134,6 +140,7 @@ static bool is_running(const struct cluster_map *map, const struct backup_target
 }
 
 struct holder_search {
+	const struct backup_listing *listing;
 	const struct cluster_map *map;
 	const struct erase_request *request;
 	struct backup_holders *holders;
@@ -166,8 +173,8 @@ static void add_manifest(struct holder_search *search, const struct backup_manif
 	bool holds = false;
 
 	for (uint32_t i = 0; i < manifest->policy_count; i++)
-		holds |= take_stream(
-			search, &manifest->policies[i].stream, is_earlier(&manifest->policies[i], erased_us));
+		holds |= take_stream(search, &manifest->policies[i].stream,
+			is_earlier(search->listing, &manifest->policies[i], erased_us));
 	if (holds)
 		add(search->holders, manifest->cluster, manifest->id);
 	search->holders->foreign |= !is_own(manifest, search->map);
@@ -178,7 +185,7 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 	uint64_t erased_us, struct backup_holders *holders)
 {
 	const uint32_t keep_s = target->schedule.keep_s;
-	struct holder_search search = { .map = map, .request = request, .holders = holders };
+	struct holder_search search = { .listing = listing, .map = map, .request = request, .holders = holders };
 	bool running = false, finished = false;
 	uint64_t clean_us = erased_us;
 

@@ -25,6 +25,8 @@ static bool measure(
 
 		if (!backup_segment_has_changes(segment))
 			continue;
+		if (segment->stored_us > window->changed_us)
+			window->changed_us = segment->stored_us;
 		window->newer |= segment->rect.after >= window->manifest->cut;
 		if (segment->rect.through > window->changed)
 			window->changed = segment->rect.through;

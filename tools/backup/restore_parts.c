@@ -381,6 +381,16 @@ static int align_to_latest(struct choice *choice, struct timeline_end ends[], ui
 {
 	const struct timeline_end *highest = ends;
 
+	for (uint32_t i = 0; choice->timeline.reach_count == 0 && i < choice->plan->part_count; i++) {
+		const struct restore_point *point = ends[i].point;
+
+		if (timeline_doubt(&choice->timeline, point->source.policy, backup_cut_us(point->through)).through_us !=
+			0)
+			return fail(choice->invocation, "DOM-B021", "the last archived state cannot be found",
+				"upgrade the nodes, or name a backup from `domctl backup list`",
+				"a clock was wrong while policy %s was archived, and these nodes cannot allow for that",
+				point->source.policy);
+	}
 	*uneven = timeline_choose_latest(&choice->timeline, ends, choice->plan->part_count);
 	for (uint32_t i = 0; i < choice->plan->part_count; i++)
 		highest = ends[i].version > highest->version ? &ends[i] : highest;
@@ -440,10 +450,16 @@ static int check_other_version(struct choice *choice, const struct restore_sourc
 /* The Unix time of the state, or the latest that it can be. */
 static uint64_t time_of_end(const struct choice *choice, const struct timeline_end *end)
 {
-	const uint64_t wall_us = backup_cut_us(end->version);
+	const struct restore_reach reach = timeline_reach(&choice->timeline, end->point);
+	uint64_t wall_us = backup_cut_us(end->version);
 
 	if (end->version == end->point->source.version)
-		return timeline_reach(&choice->timeline, end->point).taken_us;
+		return reach.taken_us;
+	if (timeline_doubt(&choice->timeline, end->point->source.policy, wall_us).through_us != 0) {
+		const uint64_t last_us = reach.changed_us > reach.taken_us ? reach.changed_us : reach.taken_us;
+
+		wall_us = last_us < wall_us ? last_us : wall_us;
+	}
 	return wall_us < choice->timeline.now_us ? wall_us : choice->timeline.now_us;
 }
 

@@ -511,6 +511,15 @@ static void test_a_receipt_counts_objects_without_a_manifest(void **state)
 	assert_string_equal(holders_at(24), "aa000000-20 bb000000-50 ");
 }
 
+static void test_a_receipt_counts_a_base_whose_versions_are_ahead(void **state)
+{
+	(void)state;
+	memory.now_us = US(100);
+	back_up(4000, 0);
+	assert_string_equal(holders_at(200), "aa000000-4000 ");
+	assert_string_equal(holders_at(90), "");
+}
+
 static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
 {
 	(void)state;
@@ -784,6 +793,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_clock_mark_outlasts_a_copy_and_a_prune, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_only_an_unbroken_archive_of_a_wrong_clock_is_uneven, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_receipt_counts_a_base_whose_versions_are_ahead, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_retention_goes_by_the_clock, set_up, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
