@@ -1,11 +1,11 @@
-/* Fuzzes the readers of the access log. The input is read as records, as a checkpoint, and as a segment whose block
- * hashes are corrected first, so that the fuzzer gets past them. */
+/* Fuzzes the readers of the access log. The input is read as records, as a checkpoint, as an archive's index and
+ * request, and as a segment whose block hashes are corrected first, so that the fuzzer gets past them. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/access_log/archive.h"
 #include "policy/access_log/record.h"
-#include "policy/access_log/verify.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -42,6 +42,28 @@ static void read_body(struct bytes body)
 		assert(anchors.at <= body.size);
 }
 
+static void read_archive(struct bytes input)
+{
+	static struct log_index index, again;
+	static uint8_t encoded[sizeof(index)];
+	uint8_t digest[SHA256_SIZE], digest_again[SHA256_SIZE];
+	struct log_archive_request request;
+	struct packer packer;
+
+	pack_init(&packer, encoded, sizeof(encoded));
+	if (log_archive_request_decode(input, &request)) {
+		log_archive_request_encode(&request, &packer);
+		assert(bytes_equal(pack_result(&packer), input));
+	}
+	if (!log_index_decode(input, &index))
+		return;
+	pack_init(&packer, encoded, sizeof(encoded));
+	log_index_encode(&index, &packer);
+	if (!log_index_decode(pack_result(&packer), &again))
+		abort();
+	assert(bytes_equal(log_index_text(&index, digest), log_index_text(&again, digest_again)));
+}
+
 static void on_block(void *arg, const struct log_block *block)
 {
 	(void)arg;
@@ -73,6 +95,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (segment == NULL)
 		abort();
 	read_body(bytes_of(data, size));
+	read_archive(bytes_of(data, size));
 	memcpy(segment, data, size);
 	correct_hashes(segment, size);
 	log_verifier_init(&verifier, &anchor, 0);

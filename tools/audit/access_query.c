@@ -26,7 +26,7 @@ struct log_search {
 
 static json_t *policy_name(const struct access_query *query, uint64_t id)
 {
-	const struct policy *policy = map_policy_find(query->session->map, id);
+	const struct policy *policy = map_policy_find(query->map, id);
 
 	if (id == CHECKPOINT_LOG)
 		return json_null();
@@ -40,6 +40,7 @@ static json_t *add_problem(
 
 	set(item, "node", source != NULL ? json_string(source->place->text) : json_null());
 	set(item, "policy", policy_name(query, policy));
+	set(item, "ancestor", ancestor_label(query->ancestor));
 	json_array_append_new(list, item);
 	return item;
 }
@@ -52,12 +53,18 @@ static void add_finding(const struct log_search *search, const char *kind, const
 	set(item, "what", json_string(what));
 }
 
-static bool in_scope(const struct access_filter *filter, uint64_t policy)
+/* The time up to which the policy's gaps matter; 0 if they do not. */
+static uint64_t scope_end_us(const struct access_filter *filter, uint64_t policy)
 {
 	for (uint32_t i = 0; i < filter->scope_count; i++)
-		if (filter->scope[i] == policy)
-			return true;
-	return filter->scope_count == 0 || policy == CHECKPOINT_LOG;
+		if (filter->scope[i].id == policy)
+			return filter->scope[i].until_us;
+	return filter->scope_count == 0 || policy == CHECKPOINT_LOG ? UINT64_MAX : 0;
+}
+
+static bool in_scope(const struct access_filter *filter, uint64_t policy)
+{
+	return scope_end_us(filter, policy) != 0;
 }
 
 struct gap {
@@ -68,8 +75,13 @@ struct gap {
 static void add_gap(const struct log_search *search, struct gap gap)
 {
 	const struct access_filter *filter = &search->query->filter;
+	const uint64_t end_us = scope_end_us(filter, search->policy);
 
-	if (!in_scope(filter, search->policy) || gap.from_us > filter->until_us ||
+	if (end_us != UINT64_MAX && (gap.until_us == 0 || gap.until_us > end_us))
+		gap.until_us = end_us;
+	if (gap.until_us == 0 && search->query->ancestor != NULL)
+		gap.until_us = search->query->ancestor->restored_us;
+	if (gap.from_us >= end_us || gap.from_us > filter->until_us ||
 		(gap.until_us != 0 && gap.until_us < filter->since_us))
 		return;
 	json_t *item = add_problem(search->query, search->query->gaps, search->source, search->policy);
@@ -79,10 +91,12 @@ static void add_gap(const struct log_search *search, struct gap gap)
 	set(item, "what", json_string(gap.what));
 }
 
-/* Without --since, a query asks for what the policy promises to keep. */
+/* Without --since, a query asks for what the policy promises to keep. An ancestor's policy lives on under its name. */
 static bool is_expired(const struct access_query *query, uint64_t policy_id, uint32_t default_keep_s, uint64_t time_us)
 {
-	const struct policy *policy = map_policy_find(query->session->map, policy_id);
+	const struct policy *then = map_policy_find(query->map, policy_id);
+	const struct policy *now = then != NULL ? map_policy_by_name(query->session->map, then->name) : NULL;
+	const struct policy *policy = now != NULL && now->access_log_keep_s > 0 ? now : then;
 	const uint64_t keep_s =
 		policy != NULL && policy->access_log_keep_s > 0 ? policy->access_log_keep_s : default_keep_s;
 
@@ -141,7 +155,7 @@ static json_t *printable(struct bytes text)
 static json_t *record_item(const struct log_search *search, const struct log_record *record, bool anchored)
 {
 	const uint64_t forwarder = record->actor.forwarder;
-	const struct map_node *sender = map_node_find(search->query->session->map, forwarder);
+	const struct map_node *sender = map_node_find(search->query->map, forwarder);
 	json_t *item = json_object();
 
 	set(item, "time", json_time_us(record->time_ms * 1000));
@@ -159,6 +173,7 @@ static json_t *record_item(const struct log_search *search, const struct log_rec
 		: sender != NULL ? json_string(sender->place.text)
 				 : json_id(forwarder));
 	set(item, "signed", json_boolean(anchored));
+	set(item, "ancestor", ancestor_label(search->query->ancestor));
 	return item;
 }
 
@@ -247,6 +262,16 @@ static void on_segment(void *arg, struct bytes segment)
 		&search->verifier, segment, search->policy == CHECKPOINT_LOG ? on_checkpoint : on_records, search);
 }
 
+static enum log_verdict verdict_of(const struct log_search *search)
+{
+	const struct log_source *source = search->source;
+
+	if (source->archived == NULL)
+		return log_verifier_verdict(&search->verifier);
+	return log_archive_verdict(
+		&search->verifier, log_index_find(source->archived->index, search->policy), source->expired_us);
+}
+
 /* Returns false if the source cannot be read. */
 static bool verify_log(struct log_search *search, const struct log_anchor *anchor, uint64_t since_us)
 {
@@ -260,7 +285,7 @@ static bool verify_log(struct log_search *search, const struct log_anchor *ancho
 	log_verifier_init(&search->verifier, anchor, since_us);
 	if (!source_read(search->query->session, search->source, search->policy, since_us, on_segment, search))
 		return false;
-	const enum log_verdict verdict = log_verifier_verdict(&search->verifier);
+	const enum log_verdict verdict = verdict_of(search);
 	if (verdict != LOG_INTACT)
 		add_finding(search, findings[verdict][0], findings[verdict][1]);
 	if (search->malformed)
@@ -283,10 +308,38 @@ static void mark_unsigned(struct access_query *query, uint64_t first)
 			set(query->found[i].item, "signed", json_false());
 }
 
+static void note_trimmed(const struct log_search *search)
+{
+	const struct log_verifier *verifier = &search->verifier;
+	const struct log_header *last = &verifier->last.header;
+	const struct policy *policy = map_policy_find(search->query->map, search->policy);
+
+	if (verifier->has_hole && verdict_of(search) == LOG_INTACT)
+		add_gap(search, (struct gap){ "trimmed", "the log was trimmed while it was read; repeat the search", 0,
+					verifier->absent_until_us });
+	const bool handed_over =
+		last->handed_over && (policy == NULL || !may_store(search->query->map, policy, search->source));
+	if (verifier->absent_sequence != 0 && verifier->absent_sequence < last->base && !handed_over)
+		add_recorded_gap(search, GAP_TRIMMED, 0, verifier->absent_until_us);
+}
+
+/* In an intact archive, absent blocks were pruned, or trimmed before the node could upload them. */
+static void note_unarchived(struct log_search *search)
+{
+	const struct log_verifier *verifier = &search->verifier;
+	const struct log_anchor *end = &verifier->anchor;
+
+	if (verdict_of(search) != LOG_INTACT)
+		return;
+	search->verifier.last.header.keep_s = log_index_find(search->source->archived->index, search->policy)->keep_s;
+	if (verifier->last.after.sequence < end->at.sequence)
+		add_recorded_gap(search, GAP_TRIMMED, 0, end->time_us);
+	else if (verifier->absent_sequence != 0)
+		add_recorded_gap(search, GAP_TRIMMED, 0, verifier->absent_until_us);
+}
+
 static bool search_log(struct access_query *query, struct log_source *source, const struct log_anchor *anchor)
 {
-	const struct cluster_map *map = query->session->map;
-	const struct policy *policy = map_policy_find(map, anchor->policy);
 	struct log_search search = { .query = query, .source = source, .policy = anchor->policy };
 	const struct log_verifier *verifier = &search.verifier;
 
@@ -294,27 +347,54 @@ static bool search_log(struct access_query *query, struct log_source *source, co
 		return true;
 	const uint64_t first = query->matched;
 	const bool read = verify_log(&search, anchor, query->filter.since_us);
-	if (!read || verifier->has_hole || log_verifier_verdict(verifier) != LOG_INTACT)
+	if (!read || verifier->has_hole || verdict_of(&search) != LOG_INTACT)
 		mark_unsigned(query, first);
 	if (!read)
 		return false;
-	if (verifier->has_hole && log_verifier_verdict(verifier) == LOG_INTACT)
-		add_gap(&search, (struct gap){ "trimmed", "the log was trimmed while it was read; repeat the search", 0,
-					 verifier->absent_until_us });
+	if (source->archived != NULL)
+		note_unarchived(&search);
+	else
+		note_trimmed(&search);
 	const struct log_header *last = &verifier->last.header;
-	const bool handed_over = last->handed_over && (policy == NULL || !may_store(map, policy, source));
-	if (verifier->absent_sequence != 0 && verifier->absent_sequence < last->base && !handed_over)
-		add_recorded_gap(&search, GAP_TRIMMED, 0, verifier->absent_until_us);
 	if (source->directory != NULL && last->state == LOG_OPEN)
 		add_gap(&search,
 			(struct gap){ "copy", "the copy was not made after a clean shutdown", last->time_us, 0 });
 	if (search.first_us == 0)
 		return true;
+	query->starts = realloc(query->starts, (query->start_count + 1) * sizeof(*query->starts));
+	if (query->starts == NULL)
+		abort();
+	query->starts[query->start_count++] = (struct log_start){ anchor->policy, search.first_us };
 	json_t *item = add_problem(query, query->logs, source, anchor->policy);
 	set(item, "from", json_time_us(search.first_us));
 	set(item, "signed_until", json_time_us(anchor->time_us));
 	set(item, "records", json_integer((json_int_t)search.records));
+	set(item, "target", source->archived != NULL ? json_string(source->archived->target->name) : json_null());
 	return true;
+}
+
+static bool is_signed_in(
+	struct chain *chain, const struct log_search *search, struct bytes text, struct bytes signature)
+{
+	if (place_equal(&chain->place, search->source->place))
+		chain_judge(chain, &search->query->trusted);
+	for (uint32_t i = 0; i < chain->certificate_count; i++)
+		if (certificate_signed(chain->certificates[i].certificate, text, signature) == STATUS_OK)
+			return true;
+	return false;
+}
+
+static void note_altered(const struct log_search *search, uint64_t altered_us)
+{
+	if (altered_us == 0 || altered_us < search->query->filter.since_us)
+		return;
+	json_t *time = json_time_us(altered_us);
+	char what[128];
+
+	snprintf(what, sizeof(what), "at %s the node found that its earlier logs had been changed",
+		json_is_string(time) ? json_string_value(time) : "an invalid time");
+	json_decref(time);
+	add_finding(search, "altered", what);
 }
 
 static bool verify_signature(struct log_search *search)
@@ -324,16 +404,12 @@ static bool verify_signature(struct log_search *search)
 	const struct bytes signature = bytes_of(source->head.signature, source->head.signature_size);
 	uint8_t digest[SHA256_SIZE];
 	const struct bytes text =
-		log_head_text(query->session->map->cluster, source->node, source->incarnation, &source->head, digest);
+		log_head_text(query->map->cluster, source->node, source->incarnation, &source->head, digest);
 	struct chain chain;
-	bool valid = false;
 
 	chain_init(&chain);
 	const bool read = source_ledger(query->session, source, &chain);
-	if (read && place_equal(&chain.place, source->place))
-		chain_judge(&chain, &query->trusted);
-	for (uint32_t i = 0; i < chain.certificate_count && !valid; i++)
-		valid = certificate_signed(chain.certificates[i].certificate, text, signature) == STATUS_OK;
+	const bool valid = read && is_signed_in(&chain, search, text, signature);
 	if (read && !valid)
 		add_finding(
 			search, "signature", "the head in meta is not signed by a certificate in the node's ledger");
@@ -354,15 +430,7 @@ static bool verify_checkpoint(struct log_search *search)
 		return false;
 	if (search->checkpoint == NULL && json_array_size(search->query->findings) == findings)
 		add_finding(search, "missing", "the checkpoint that the signed head names is absent");
-	if (search->altered_us != 0 && search->altered_us >= search->query->filter.since_us) {
-		json_t *time = json_time_us(search->altered_us);
-		char what[128];
-
-		snprintf(what, sizeof(what), "at %s the node found that its earlier logs had been changed",
-			json_is_string(time) ? json_string_value(time) : "an invalid time");
-		json_decref(time);
-		add_finding(search, "altered", what);
-	}
+	note_altered(search, search->altered_us);
 	return verify_signature(search);
 }
 
@@ -403,63 +471,241 @@ static bool search_logs(struct log_search *node)
 	return read;
 }
 
-static bool may_have_records(
-	const struct access_query *query, const struct log_source *source, const struct policy *rules)
+/* Until when the node may have recorded under these rules, which applied from `since_us` to `until_us`. 0: never. */
+static uint64_t recording_end_us(const struct access_query *query, const struct log_source *source,
+	const struct policy *rules, uint64_t since_us, uint64_t until_us)
 {
-	return rules->access_log_keep_s > 0 && in_scope(&query->filter, rules->id) &&
-	       may_store(query->session->map, rules, source) &&
-	       (source->gone_us == 0 || !is_expired(query, rules->id, rules->access_log_keep_s, source->gone_us));
+	if (rules->access_log_keep_s == 0 || !may_store(query->map, rules, source))
+		return 0;
+	if (source->gone_us == 0)
+		return UINT64_MAX; /* It may not have learned of a change, or not have handed over its log. */
+	if (since_us > source->gone_us)
+		return 0;
+	return until_us < source->gone_us && source->archived != NULL ? until_us : source->gone_us;
 }
 
-/* Whether the answer depends on a node that cannot be read. */
-static bool is_needed(const struct access_query *query, const struct log_source *source)
+/* The same for all known versions of a policy. */
+static uint64_t policy_end_us(const struct access_query *query, const struct log_source *source, uint64_t id)
 {
-	const struct cluster_map *map = query->session->map;
-	bool needed = source->gone_us == 0 && source->head.at.sequence != 0 && query->filter.scope_count == 0;
+	const struct cluster_map *map = query->map;
+	const struct policy *policy = map_policy_find(map, id);
+	uint64_t end_us = policy != NULL ? recording_end_us(query, source, policy, policy->changed_us, UINT64_MAX) : 0;
 
-	if (source->gone_us != 0 && source->head.at.sequence == 0)
-		return false;
-	for (uint32_t i = 0; i < map->policy_count; i++)
-		needed |= may_have_records(query, source, &map->policies[i]);
-	for (uint32_t i = 0; i < map->version_count; i++)
-		needed |= may_have_records(query, source, &map->versions[i].rules);
-	return needed;
+	for (const struct policy_version *old = map->versions; old < map->versions + map->version_count; old++) {
+		const uint64_t old_us =
+			old->rules.id == id ? recording_end_us(query, source, &old->rules, old->since_us, old->until_us)
+					    : 0;
+
+		end_us = old_us > end_us ? old_us : end_us;
+	}
+	return end_us;
 }
 
 void access_query_search(struct access_query *query, struct log_source *source)
 {
 	struct log_search node = { .query = query, .source = source, .policy = CHECKPOINT_LOG };
 	const uint64_t first = query->matched;
+	const size_t logs = json_array_size(query->logs);
+	const bool read = (source->gone_us == 0 || source->directory != NULL) && search_logs(&node);
 
-	if (source->gone_us != 0 && source->directory == NULL) {
-		if (is_needed(query, source))
-			add_gap(&node, (struct gap){ "decommissioned", "pass a copy of its data directory with --copy",
-					       0, source->gone_us });
-	} else if (!search_logs(&node) && is_needed(query, source)) {
+	source->unread =
+		!read && source->directory == NULL && query->matched == first && json_array_size(query->logs) == logs;
+	if (!read && !source->unread)
 		add_gap(&node, (struct gap){ .reason = "unreachable", .what = source->why });
-	}
 	if (!node.signature_valid || node.verifier.rewritten)
 		mark_unsigned(query, first);
 	buffer_unref(node.checkpoint);
 }
 
+/* The target that has the node's log of the policy up to the latest time. NULL: none has it. */
+static const struct archived_node *best_copy(const struct archive *archive, uint64_t node, uint64_t policy)
+{
+	const struct archived_node *best = NULL;
+
+	for (const struct archived_node *copy = archive->nodes; copy < archive->nodes + archive->count; copy++) {
+		const struct archived_log *log =
+			copy->node == node && copy->index != NULL ? log_index_find(copy->index, policy) : NULL;
+
+		if (log != NULL && (best == NULL || log->through_us > log_index_find(best->index, policy)->through_us))
+			best = copy;
+	}
+	return best;
+}
+
+/* Returns false if the target cannot be read. */
+static bool verify_index(struct log_search *node)
+{
+	struct log_source *source = node->source;
+	const struct log_index *index = source->archived->index;
+	uint8_t digest[SHA256_SIZE];
+	struct chain chain;
+
+	chain_init(&chain);
+	const enum archive_result result = archive_ledger(source->archive, source->archived, &chain, source->why);
+
+	node->signature_valid = result == ARCHIVE_READ && is_signed_in(&chain, node, log_index_text(index, digest),
+								  bytes_of(index->signature, index->signature_size));
+	chain_free(&chain);
+	if (result == ARCHIVE_DAMAGED)
+		add_finding(node, "damaged", source->why);
+	else if (result == ARCHIVE_READ && !node->signature_valid)
+		add_finding(node, "signature", "the archive is not signed by a certificate in the node's ledger");
+	note_altered(node, index->altered_us);
+	return result != ARCHIVE_UNREADABLE;
+}
+
+/* Searches the logs of which source->archived is the best copy. */
+static void search_copy(struct access_query *query, struct log_source *source)
+{
+	struct log_search node = { .query = query, .source = source, .policy = CHECKPOINT_LOG };
+	const struct log_index *index = source->archived->index;
+	const uint64_t first = query->matched;
+	bool verified = false, readable = true;
+
+	for (const struct archived_log *log = index->logs; log < index->logs + index->count; log++) {
+		const struct log_search search = { query, source, .policy = log->end.policy };
+
+		if (best_copy(source->archive, source->node, search.policy) != source->archived ||
+			(query->filter.policy != 0 && query->filter.policy != search.policy))
+			continue;
+		if (!verified)
+			readable = verify_index(&node);
+		verified = true;
+		if (!readable || !search_log(query, source, &log->end))
+			add_gap(&search, (struct gap){ "unreachable", source->why, 0, log->through_us });
+	}
+	if (!node.signature_valid)
+		mark_unsigned(query, first);
+}
+
+/* Adds the gap between the end of the node's archived log, if it has one, and the end of its recording. */
+static void note_rest(
+	struct access_query *query, struct log_source *source, const struct policy *rules, const char *why)
+{
+	const struct log_search search = { query, source, .policy = rules->id };
+
+	source->archived = best_copy(source->archive, source->node, rules->id);
+	const uint64_t from_us =
+		source->archived != NULL ? log_index_find(source->archived->index, rules->id)->through_us : 0;
+	const uint64_t end_us = policy_end_us(query, source, rules->id);
+	const char *reason = source->gone_us == 0 ? "unreachable" : "decommissioned";
+
+	if (query->ancestor != NULL)
+		reason = "restored";
+	if (from_us == 0 && source->gone_us != 0 && source->archive->why[0] != '\0')
+		why = source->archive->why;
+	if (end_us == UINT64_MAX)
+		add_gap(&search, (struct gap){ reason, why, from_us, 0 });
+	else if (from_us < end_us && !is_expired(query, rules->id, rules->access_log_keep_s, end_us))
+		add_gap(&search, (struct gap){ reason, why, from_us, end_us });
+}
+
+/* The last version with a log of a policy that is deleted or has none now. */
+static bool is_last_with_log(const struct cluster_map *map, const struct policy_version *version)
+{
+	const struct policy *policy = map_policy_find(map, version->rules.id);
+
+	for (const struct policy_version *other = map->versions; other < map->versions + map->version_count; other++)
+		if (other->rules.id == version->rules.id && other->rules.access_log_keep_s > 0 &&
+			other->until_epoch > version->until_epoch)
+			return false;
+	return version->rules.access_log_keep_s > 0 && (policy == NULL || policy->access_log_keep_s == 0);
+}
+
+void access_query_search_archive(struct access_query *query, struct log_source *source, struct archive *archive)
+{
+	const struct cluster_map *map = query->map;
+	const struct log_search node = { .query = query, .source = source, .policy = CHECKPOINT_LOG };
+	char why[sizeof(source->why)];
+
+	snprintf(why, sizeof(why), "%s",
+		query->ancestor != NULL ? "the node had not archived these records"
+		: source->gone_us != 0	? "pass a copy of its data directory with --copy"
+					: source->why);
+	source->archive = archive;
+	for (const struct archived_node *copy = archive->nodes; copy < archive->nodes + archive->count; copy++) {
+		source->archived = copy;
+		if (copy->node == source->node && copy->index == NULL)
+			add_finding(&node, "damaged", copy->why);
+		else if (copy->node == source->node)
+			search_copy(query, source);
+	}
+	const size_t gaps = json_array_size(query->gaps);
+
+	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++)
+		if (policy->access_log_keep_s > 0)
+			note_rest(query, source, policy, why);
+	for (const struct policy_version *old = map->versions; old < map->versions + map->version_count; old++)
+		if (is_last_with_log(map, old))
+			note_rest(query, source, &old->rules, why);
+	/* It may have the log of a policy that the map has forgotten. */
+	if (source->gone_us == 0 && source->head.at.sequence != 0 && query->filter.scope_count == 0 &&
+		json_array_size(query->gaps) == gaps)
+		add_gap(&node, (struct gap){ "unreachable", why, archive_time_us(archive, source->node), 0 });
+	source->archived = NULL;
+}
+
+void access_query_note_gap(
+	struct access_query *query, const char *reason, const char *what, uint64_t from_us, uint64_t until_us)
+{
+	const struct log_search search = { .query = query, .policy = CHECKPOINT_LOG };
+	const struct cluster_map *map = query->session->map;
+	uint32_t keep_s = 0;
+
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		keep_s = map->policies[i].access_log_keep_s > keep_s ? map->policies[i].access_log_keep_s : keep_s;
+	if (from_us < until_us &&
+		!is_expired(query, CHECKPOINT_LOG, keep_s > 0 ? keep_s : ACCESS_LOG_KEEP_S_DEFAULT, until_us))
+		add_gap(&search, (struct gap){ reason, what, from_us, until_us });
+}
+
+/* Meta keeps only so many versions. Before the oldest, the log is known to have been on only since it has blocks. */
+static void note_forgotten(const struct log_search *search, const struct policy *policy)
+{
+	const struct access_query *query = search->query;
+	const struct cluster_map *map = query->map;
+	uint64_t known_us = policy->changed_us;
+	uint32_t count = 0;
+
+	for (const struct policy_version *old = map->versions; old < map->versions + map->version_count; old++) {
+		count += old->rules.id == policy->id;
+		if (old->rules.id == policy->id && old->since_us < known_us)
+			known_us = old->since_us;
+	}
+	if (count < POLICY_VERSIONS_MAX && map->version_count < MAP_VERSIONS_MAX)
+		return;
+	for (size_t i = 0; i < query->start_count; i++)
+		if (query->starts[i].policy == policy->id && query->starts[i].time_us < known_us)
+			known_us = query->starts[i].time_us;
+	if (known_us != 0 && !is_expired(query, policy->id, ACCESS_LOG_KEEP_S_DEFAULT, known_us))
+		add_gap(search,
+			(struct gap){ "off", "meta no longer knows whether the policy had a log", 0, known_us });
+}
+
+/* A search of all policies covers those that have a log now. */
 void access_query_note_unlogged(struct access_query *query)
 {
 	static const char what[] = "the policy had no access log; set access_log in it";
-	const struct cluster_map *map = query->session->map;
-	struct log_search search = { .query = query };
+	const struct cluster_map *map = query->map;
 
-	for (uint32_t i = 0; i < query->filter.scope_count; i++) {
-		const struct policy *policy = map_policy_find(map, query->filter.scope[i]);
+	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++) {
+		const struct log_search search = { .query = query, .policy = policy->id };
+		const struct policy *now = map_policy_by_name(query->session->map, policy->name);
+		const uint64_t end_us = scope_end_us(&query->filter, policy->id);
 
-		search.policy = query->filter.scope[i];
-		if (policy != NULL && policy->access_log_keep_s == 0)
+		if (end_us == 0 || (query->filter.scope_count == 0 && (now == NULL || now->access_log_keep_s == 0)))
+			continue;
+		if (end_us != UINT64_MAX && is_expired(query, policy->id, ACCESS_LOG_KEEP_S_DEFAULT, end_us))
+			continue;
+		if (policy->access_log_keep_s == 0)
 			add_gap(&search, (struct gap){ "off", what, policy->changed_us, 0 });
-		for (uint32_t j = 0; j < map->version_count && query->filter.since_us != 0; j++) {
-			const struct policy_version *version = &map->versions[j];
-
-			if (version->rules.id == search.policy && version->rules.access_log_keep_s == 0)
-				add_gap(&search, (struct gap){ "off", what, version->since_us, version->until_us });
-		}
+		for (const struct policy_version *old = map->versions; old < map->versions + map->version_count; old++)
+			if (old->rules.id == policy->id && old->rules.access_log_keep_s == 0 &&
+				!is_expired(query, policy->id, 0, old->until_us))
+				add_gap(&search, (struct gap){ "off", what, old->since_us, old->until_us });
+		note_forgotten(&search, policy);
 	}
+	free(query->starts);
+	query->starts = NULL;
+	query->start_count = 0;
 }

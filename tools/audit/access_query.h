@@ -3,7 +3,7 @@
 #define DOMICILE_TOOLS_AUDIT_ACCESS_QUERY_H
 
 #include "policy/access_log/record.h"
-#include "tools/audit/chain.h"
+#include "tools/audit/archive.h"
 
 enum access_class { CLASS_ALL, CLASS_READS, CLASS_WRITES, CLASS_REFUSALS };
 
@@ -15,11 +15,15 @@ struct access_filter {
 	uint64_t policy;	     /* 0: all logs are searched. */
 	uint64_t since_us, until_us; /* Inclusive; 0 and UINT64_MAX if not given. */
 	/* The policies whose gaps matter. None: all. */
-	uint64_t scope[SUBJECT_HOMES_MAX];
+	struct scoped_policy {
+		uint64_t id;
+		uint64_t until_us; /* When the key left it; UINT64_MAX if it has not. */
+	} scope[2 * SUBJECT_HOMES_MAX];
 	uint32_t scope_count;
 };
 
-/* A node, or a former one, whose logs are read over the network or from a copy of its data directory. */
+/* A node, or a former one, whose logs are read over the network, from a copy of its data directory, or from
+ * a backup target. */
 struct log_source {
 	uint64_t node, incarnation;
 	const struct place *place;
@@ -27,10 +31,18 @@ struct log_source {
 	struct ledger_head head; /* As meta keeps it. */
 	const char *directory;	 /* NULL: ask the node. */
 	char why[192];		 /* Why the last read failed. */
+	bool unread;		 /* Nothing could be read from the node or a copy. */
+	/* While its archive is read: */
+	struct archive *archive;
+	const struct archived_node *archived;
+	uint64_t expired_us; /* Blocks of the last log up to this time may have been pruned. */
 };
 
 struct access_query {
 	struct session *session;
+	/* These four are those of the cluster being searched: the session's, and then each of its ancestors. */
+	const struct cluster_map *map;
+	const struct ancestor *ancestor; /* NULL for the session's. */
 	struct trusted trusted;
 	struct access_filter filter;
 	uint64_t now_us;
@@ -42,6 +54,10 @@ struct access_query {
 		json_t *item;
 	} * found;
 	size_t found_count, found_capacity;
+	struct log_start {
+		uint64_t policy, time_us;
+	} * starts; /* Of the logs that were read in this cluster. access_query_note_unlogged() frees them. */
+	size_t start_count;
 	json_t *logs, *gaps, *findings; /* Arrays. */
 };
 
@@ -55,12 +71,19 @@ typedef void source_segment_fn(void *arg, struct bytes segment);
 bool source_read(struct session *session, struct log_source *source, uint64_t policy, uint64_t since_us,
 	source_segment_fn *fn, void *arg) MUST;
 bool source_ledger(struct session *session, struct log_source *source, struct chain *chain) MUST;
+int source_load_ledger(const struct invocation *invocation, const char *directory, struct chain *chain);
 /* Sets *incarnation to that of the node whose data directory this is a copy of. Returns an exit code. */
 int source_identify(const struct invocation *invocation, const char *directory, uint64_t *incarnation);
 
 /* access_query.c */
+/* Searches the node or its copy. If that is not possible it sets source->unread, and the next call has to follow. */
 void access_query_search(struct access_query *query, struct log_source *source);
-void access_query_note_unlogged(struct access_query *query);   /* Adds the periods in which the scope had no log. */
+/* Searches what the node has archived, and adds the rest of its time as gaps. */
+void access_query_search_archive(struct access_query *query, struct log_source *source, struct archive *archive);
+void access_query_note_unlogged(struct access_query *query); /* Adds the periods in which the scope had no log. */
+/* Adds a gap that concerns all nodes and policies of the cluster. `from_us` may be 0. */
+void access_query_note_gap(
+	struct access_query *query, const char *reason, const char *what, uint64_t from_us, uint64_t until_us);
 json_t *access_query_take_records(struct access_query *query); /* Oldest first. */
 
 #endif

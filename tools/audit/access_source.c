@@ -1,4 +1,4 @@
-/* Reads a node's access logs and ledger, from the node or from a copy of its data directory. */
+/* Reads a node's access logs and ledger, from the node, a copy of its data directory, or its archive. */
 #include <errno.h>
 #include <glob.h>
 #include <inttypes.h>
@@ -120,6 +120,10 @@ static bool read_files(struct log_source *source, uint64_t policy, source_segmen
 bool source_read(struct session *session, struct log_source *source, uint64_t policy, uint64_t since_us,
 	source_segment_fn *fn, void *arg)
 {
+	if (source->archived != NULL)
+		return archive_access_log(source->archive, source->archived,
+			log_index_find(source->archived->index, policy), since_us, fn, arg, &source->expired_us,
+			source->why);
 	if (source->directory != NULL)
 		return read_files(source, policy, fn, arg);
 	for (uint64_t sequence = 1; sequence != 0;) {
@@ -147,7 +151,7 @@ bool source_read(struct session *session, struct log_source *source, uint64_t po
 }
 
 /* The chain refers to the files by the directory's name. */
-static int load_ledger(const struct invocation *invocation, const char *directory, struct chain *chain)
+int source_load_ledger(const struct invocation *invocation, const char *directory, struct chain *chain)
 {
 	glob_t found = find_files(directory, "ledger/*.led");
 	int code = EXIT_OK;
@@ -165,7 +169,7 @@ bool source_ledger(struct session *session, struct log_source *source, struct ch
 	if (source->directory == NULL)
 		return chain_fetch(session, source->node, source->place->text, chain, source->why);
 	snprintf(source->why, sizeof(source->why), "its ledger files cannot be read");
-	return load_ledger(session->invocation, source->directory, chain) == EXIT_OK;
+	return source_load_ledger(session->invocation, source->directory, chain) == EXIT_OK;
 }
 
 int source_identify(const struct invocation *invocation, const char *directory, uint64_t *incarnation)
@@ -173,7 +177,7 @@ int source_identify(const struct invocation *invocation, const char *directory, 
 	struct chain chain;
 
 	chain_init(&chain);
-	int code = load_ledger(invocation, directory, &chain);
+	int code = source_load_ledger(invocation, directory, &chain);
 	*incarnation = chain.incarnation;
 	if (code == EXIT_OK && chain.incarnation == 0)
 		code = fail(invocation, "DOM-D003", "--copy is not a copy of a node's data directory",

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/units.h"
 #include "policy/access/principal.h"
 #include "policy/subject.h"
 #include "tools/audit/access_query.h"
@@ -12,7 +11,6 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
-#include "tools/transfer/timestamp.h"
 
 enum { LIMIT_DEFAULT = 1000 };
 
@@ -20,25 +18,6 @@ struct sources {
 	uint32_t count;
 	struct log_source at[AUDITED_MAX];
 };
-
-static int parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us)
-{
-	const char *text = flag_text(invocation, flag);
-	uint64_t ago_us;
-	int64_t ms;
-
-	if (text == NULL)
-		return EXIT_OK;
-	if (timestamp_parse(text, &ms))
-		*time_us = ms > 0 ? (uint64_t)ms * 1000 : 1;
-	else if (parse_duration_us(text, &ago_us))
-		*time_us = ago_us < now_us ? now_us - ago_us : 1;
-	else
-		return fail(invocation, "DOM-U003", "invalid time",
-			"give an RFC 3339 time such as 2027-01-31T08:00:00Z, or an age such as 24h", "--%s %s", flag,
-			text);
-	return EXIT_OK;
-}
 
 static int parse_filter(const struct invocation *invocation, struct access_query *query)
 {
@@ -57,9 +36,9 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 							     : CLASS_REFUSALS;
 	query->limit = flag_number(invocation, "limit", LIMIT_DEFAULT);
 	filter->until_us = UINT64_MAX;
-	int code = parse_time(invocation, "since", query->now_us, &filter->since_us);
+	int code = audit_parse_time(invocation, "since", query->now_us, &filter->since_us);
 	if (code == EXIT_OK)
-		code = parse_time(invocation, "until", query->now_us, &filter->until_us);
+		code = audit_parse_time(invocation, "until", query->now_us, &filter->until_us);
 	if (code == EXIT_OK && filter->since_us > filter->until_us)
 		return fail(invocation, "DOM-U003", "the time range is empty", "give a --since that is before --until",
 			"--since %s is after --until %s", flag_text(invocation, "since"),
@@ -67,36 +46,64 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 	return code;
 }
 
-static void scope_to_binding(struct access_filter *filter, const struct map_binding *binding)
+static void add_to_scope(struct access_filter *filter, uint64_t policy, uint64_t until_us)
 {
+	uint32_t at = 0;
+
+	while (at < filter->scope_count && filter->scope[at].id != policy)
+		at++;
+	if (at == sizeof(filter->scope) / sizeof(filter->scope[0]))
+		return;
+	if (at == filter->scope_count || filter->scope[at].until_us < until_us)
+		filter->scope[at] = (struct scoped_policy){ policy, until_us };
+	filter->scope_count += at == filter->scope_count;
+}
+
+/* The policies that can hold the key, and those that a binding change which the map remembers has moved it from. */
+static void scope_to_key(const struct cluster_map *map, struct bytes key, struct access_filter *filter)
+{
+	const struct map_binding *binding = map_binding_of(map, key);
+
+	filter->scope_count = 0;
 	if (binding == NULL)
 		return;
-	filter->scope[0] = binding->policy;
-	filter->scope_count = 1;
-	if (binding->subject != SUBJECT_NONE) {
-		memcpy(filter->scope, binding->among, sizeof(filter->scope));
-		filter->scope_count = binding->among_count;
+	if (binding->subject == SUBJECT_NONE)
+		add_to_scope(filter, binding->policy, UINT64_MAX);
+	for (unsigned i = 0; binding->subject != SUBJECT_NONE && i < binding->among_count; i++)
+		add_to_scope(filter, binding->among[i], UINT64_MAX);
+	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
+		if (at->kind != OPERATION_BINDING || at->state == OPERATION_FAILED || at->keys == 0 ||
+			!map_operation_has(map, at, key))
+			continue;
+		for (unsigned i = 0; i < at->source_count; i++)
+			add_to_scope(filter, at->sources[i], at->state == OPERATION_DONE ? at->ended_us : UINT64_MAX);
 	}
 }
 
-static int resolve_key(const struct session *session, const char *text, bool is_subject, struct access_filter *filter)
+/* Hashes and policy IDs differ between clusters, so this is done for each. A name that is no subject in an ancestor's
+ * map matches no record there. */
+static int resolve_key(struct access_query *query, const char *text, bool is_subject, struct access_filter *filter)
 {
-	const struct cluster_map *map = session->map;
+	const struct cluster_map *map = query->map;
 	struct owned_bytes key = { 0 };
 	struct subject subject;
-	int code = argument_key(session->invocation, text, &key);
+	int code = argument_key(query->session->invocation, text, &key);
 
 	if (code != EXIT_OK)
 		return code;
-	scope_to_binding(filter, map_binding_of(map, owned(&key)));
+	scope_to_key(map, owned(&key), filter);
 	if (!is_subject) {
 		filter->by_key = true;
 		filter->key = hash_keyed(owned(&key), map->hash_secret).low;
 	} else if (subject_of_key(map, owned(&key), &subject) == SUBJECT_KEY_USER) {
 		filter->by_subject = true;
 		filter->subject = subject.hash.low;
+	} else if (query->ancestor != NULL) {
+		filter->subject = UINT64_MAX; /* Only by chance is it a hash. */
+		access_query_note_gap(query, "restored", "the name was no subject in that cluster; search for its keys",
+			0, query->ancestor->restored_us);
 	} else {
-		code = fail(session->invocation, "DOM-U003", "--subject does not name a subject",
+		code = fail(query->session->invocation, "DOM-U003", "--subject does not name a subject",
 			"give a name under a subject binding (`domctl binding list`), or pass the key as an argument",
 			"--subject %s", text);
 	}
@@ -104,28 +111,27 @@ static int resolve_key(const struct session *session, const char *text, bool is_
 	return code;
 }
 
-static int resolve_filter(const struct session *session, struct access_filter *filter)
+static int resolve_filter(struct access_query *query)
 {
-	const struct invocation *invocation = session->invocation;
+	const struct invocation *invocation = query->session->invocation;
 	const char *subject = flag_text(invocation, "subject");
 	const char *name = flag_text(invocation, "policy");
+	struct access_filter *filter = &query->filter;
 	int code = EXIT_OK;
 
-	if (!map_feature(session->map, FEATURE_ACCESS_LOG))
-		return fail(invocation, "DOM-A042", "the cluster has no access logs",
-			"run `domctl cluster upgrade finalize`, then set access_log in a policy",
-			"they need feature level 2");
 	if (subject != NULL)
-		code = resolve_key(session, subject, true, filter);
+		code = resolve_key(query, subject, true, filter);
 	if (code == EXIT_OK && invocation->argument_count > 0)
-		code = resolve_key(session, invocation->arguments[0], false, filter);
+		code = resolve_key(query, invocation->arguments[0], false, filter);
 	if (code != EXIT_OK || name == NULL)
 		return code;
-	const struct policy *policy = session_policy(session, name);
-	if (policy == NULL)
+	const struct policy *policy =
+		query->ancestor == NULL ? session_policy(query->session, name) : map_policy_by_name(query->map, name);
+	if (policy == NULL && query->ancestor == NULL)
 		return EXIT_NOT_FOUND;
-	filter->policy = filter->scope[0] = policy->id;
-	filter->scope_count = 1;
+	filter->policy = policy != NULL ? policy->id : UINT64_MAX;
+	filter->scope_count = 0;
+	add_to_scope(filter, filter->policy, UINT64_MAX);
 	return EXIT_OK;
 }
 
@@ -218,7 +224,8 @@ static void print_tables(const struct invocation *invocation, const struct acces
 		{ .title = "ADDRESS", .field = "address" }, { .title = "KEY HASH", .field = "key_hash" },
 		{ .title = "POLICY", .field = "policy", .wide = true },
 		{ .title = "NODE", .field = "node", .wide = true },
-		{ .title = "SIGNED", .field = "signed", .wide = true }, { 0 } };
+		{ .title = "SIGNED", .field = "signed", .wide = true },
+		{ .title = "ANCESTOR", .field = "ancestor", .wide = true }, { 0 } };
 	static const struct column gap_columns[] = { { .title = "NODE", .field = "node" },
 		{ .title = "POLICY", .field = "policy" }, { .title = "REASON", .field = "reason" },
 		{ .title = "FROM", .field = "from" }, { .title = "UNTIL", .field = "until" },
@@ -291,28 +298,137 @@ static bool any_policy_logs(const struct cluster_map *map)
 	return false;
 }
 
+static void note_holes(struct access_query *query)
+{
+	access_query_note_gap(
+		query, "decommissioned", "meta forgets older removed nodes", 0, audit_forgotten_us(query->map));
+	access_query_note_unlogged(query);
+}
+
+static void search_nodes(struct access_query *query, struct sources *sources)
+{
+	struct archive archive = { .session = query->session, .cluster = query->map->cluster };
+	bool any_unread = false;
+
+	for (uint32_t i = 0; i < sources->count; i++) {
+		access_query_search(query, &sources->at[i]);
+		any_unread |= sources->at[i].unread;
+		if (i < query->map->node_count)
+			archive.silent[i] = sources->at[i].unread;
+	}
+	if (any_unread)
+		archive_load(&archive);
+	for (uint32_t i = 0; i < sources->count; i++)
+		if (sources->at[i].unread)
+			access_query_search_archive(query, &sources->at[i], &archive);
+	archive_free(&archive);
+}
+
+static int load_trusted(struct access_query *query)
+{
+	const char *cas = flag_text(query->session->invocation, "cas");
+
+	trusted_free(&query->trusted);
+	const int code = cas != NULL ? trusted_load(query->session->invocation, cas, &query->trusted) : EXIT_OK;
+
+	trusted_add_map(query->map, &query->trusted);
+	return code;
+}
+
+/* Nodes that have an archive although the newest map that could be read lacks them. */
+static void add_unlisted(const struct archive *archive, struct sources *sources)
+{
+	for (const struct archived_node *copy = archive->nodes; copy < archive->nodes + archive->count; copy++) {
+		uint32_t at = 0;
+
+		while (at < sources->count && sources->at[at].node != copy->node)
+			at++;
+		if (at == sources->count && at < AUDITED_MAX && copy->index != NULL)
+			sources->at[sources->count++] =
+				(struct log_source){ .node = copy->node, .place = &copy->index->place };
+	}
+}
+
+/* An ancestor may live on, as after a drill. What it did after the restore is not part of this cluster's history. */
+static int search_archived_cluster(struct access_query *query, struct sources *sources, struct archive *archive)
+{
+	const uint64_t restored_us = query->ancestor->restored_us;
+	int code = load_trusted(query);
+
+	if (code == EXIT_OK)
+		code = resolve_filter(query);
+	if (code != EXIT_OK)
+		return code;
+	if (query->filter.until_us > restored_us)
+		query->filter.until_us = restored_us;
+	list_sources(query->map, sources);
+	add_unlisted(archive, sources);
+	for (struct log_source *source = sources->at; source < sources->at + sources->count; source++) {
+		if (source->gone_us == 0 || source->gone_us > restored_us)
+			source->gone_us = restored_us;
+		access_query_search_archive(query, source, archive);
+	}
+	note_holes(query);
+	return EXIT_OK;
+}
+
+static int search_ancestor(struct access_query *query, struct sources *sources, const struct ancestor *ancestor)
+{
+	struct archive archive = { .session = query->session, .cluster = ancestor->cluster };
+	const struct access_filter filter = query->filter;
+	int code = EXIT_OK;
+
+	if (ancestor->restored_us < filter.since_us)
+		return EXIT_OK;
+	archive_load(&archive);
+	query->ancestor = ancestor;
+	if (archive.map != NULL) {
+		query->map = archive.map;
+		code = search_archived_cluster(query, sources, &archive);
+		access_query_note_gap(query, "restored", "nothing is known of the cluster after its last upload",
+			archive_time_us(&archive, 0), ancestor->restored_us);
+	} else {
+		access_query_note_gap(query, "restored",
+			archive.why[0] != '\0' ? archive.why : "no backup target has that cluster's logs", 0,
+			ancestor->restored_us);
+	}
+	query->ancestor = NULL;
+	query->map = query->session->map;
+	query->filter = filter;
+	archive_free(&archive);
+	return code;
+}
+
 static int search(const struct invocation *invocation, struct access_query *query)
 {
 	static struct sources sources;
-	struct session *session = query->session;
-	const char *cas = flag_text(invocation, "cas");
-	int code = cas != NULL ? trusted_load(invocation, cas, &query->trusted) : EXIT_OK;
+	const struct cluster_map *map = query->map = query->session->map;
 
-	list_sources(session->map, &sources);
-	trusted_add_map(session->map, &query->trusted);
+	if (!map_feature(map, FEATURE_ACCESS_LOG))
+		return fail(invocation, "DOM-A042", "the cluster has no access logs",
+			"run `domctl cluster upgrade finalize`, then set access_log in a policy",
+			"they need feature level 2");
+	int code = resolve_filter(query);
+
+	list_sources(map, &sources);
+	if (code == EXIT_OK)
+		code = load_trusted(query);
 	if (code == EXIT_OK)
 		code = assign_copies(invocation, &sources);
 	if (code == EXIT_OK)
-		code = fetch_heads(session, &sources);
+		code = fetch_heads(query->session, &sources);
 	if (code != EXIT_OK)
 		return code;
-	for (uint32_t i = 0; i < sources.count; i++)
-		access_query_search(query, &sources.at[i]);
-	if (!any_policy_logs(session->map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
+	search_nodes(query, &sources);
+	note_holes(query);
+	for (uint32_t i = 0; i < map->lineage.count && code == EXIT_OK; i++)
+		code = search_ancestor(query, &sources, &map->lineage.at[i]);
+	if (code != EXIT_OK)
+		return code;
+	if (!any_policy_logs(map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
 		return fail(invocation, "DOM-A042", "the cluster has no access logs",
 			"add `access_log: true` to a policy and run `domctl policy apply`",
 			"no policy sets access_log");
-	access_query_note_unlogged(query);
 	return report(invocation, query);
 }
 
@@ -328,8 +444,6 @@ int run_audit_access(const struct invocation *invocation)
 	query.gaps = json_array();
 	query.findings = json_array();
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
-	if (code == EXIT_OK)
-		code = resolve_filter(&session, &query.filter);
 	if (code == EXIT_OK)
 		code = search(invocation, &query);
 	trusted_free(&query.trusted);

@@ -10,10 +10,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
+#include "base/units.h"
+#include "tools/audit/access_query.h"
+#include "tools/audit/archive.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/audit/stays.h"
+#include "tools/transfer/timestamp.h"
 
 /* --- heads ------------------------------------------------------------------------------------------- */
 
@@ -194,7 +199,31 @@ int run_audit_heads(const struct invocation *invocation)
 
 /* --- ledgers ----------------------------------------------------------------------------------------- */
 
-static struct audited *audited_add(struct auditing *auditing)
+int audit_parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us)
+{
+	const char *text = flag_text(invocation, flag);
+	uint64_t ago_us;
+	int64_t ms;
+
+	if (text == NULL)
+		return EXIT_OK;
+	if (timestamp_parse(text, &ms))
+		*time_us = ms > 0 ? (uint64_t)ms * 1000 : 1;
+	else if (parse_duration_us(text, &ago_us))
+		*time_us = ago_us < now_us ? now_us - ago_us : 1;
+	else
+		return fail(invocation, "DOM-U003", "invalid time",
+			"give an RFC 3339 time such as 2027-01-31T08:00:00Z, or an age such as 24h", "--%s %s", flag,
+			text);
+	return EXIT_OK;
+}
+
+uint64_t audit_forgotten_us(const struct cluster_map *map)
+{
+	return map->former_count == MAP_FORMERS_MAX ? map->formers[0].gone_us : 0;
+}
+
+struct audited *auditing_add(struct auditing *auditing)
 {
 	struct audited *audited = &auditing->at[auditing->count];
 
@@ -225,7 +254,7 @@ static int load_files(const struct invocation *invocation, struct auditing *audi
 				"this file belongs to a ledger that was already fetched from its node",
 				"pass files only for decommissioned nodes; `domctl audit heads` lists them", "%s",
 				invocation->arguments[i]);
-		if (code == EXIT_OK && audited == NULL && (audited = audited_add(auditing)) == NULL)
+		if (code == EXIT_OK && audited == NULL && (audited = auditing_add(auditing)) == NULL)
 			code = fail(invocation, "DOM-U004", "too many ledgers for one audit", NULL,
 				"the limit is %d nodes", AUDITED_MAX);
 		if (code == EXIT_OK) {
@@ -233,10 +262,39 @@ static int load_files(const struct invocation *invocation, struct auditing *audi
 				abort();
 			one.files[0].bytes = NULL;
 			audited->read = true;
+			audited->has_gap = false;
 		}
 		chain_free(&one);
 		if (code != EXIT_OK)
 			return code;
+	}
+	return EXIT_OK;
+}
+
+/* --copy DIR stands in for a node that is unreachable or decommissioned. */
+static int load_copies(const struct invocation *invocation, struct auditing *auditing)
+{
+	for (int at = flag_next(invocation, "copy", -1); at >= 0; at = flag_next(invocation, "copy", at)) {
+		const char *directory = invocation->given[at].value;
+		struct audited *audited = auditing->at;
+		uint64_t incarnation;
+		int code = source_identify(invocation, directory, &incarnation);
+
+		if (code != EXIT_OK)
+			return code;
+		while (audited < auditing->at + auditing->count && audited->chain.incarnation != incarnation)
+			audited++;
+		if (audited == auditing->at + auditing->count || audited->read)
+			return fail(invocation, "DOM-D003", "--copy is not from a missing node of this cluster",
+				"pass the data directory of an unreachable or decommissioned node", "%s", directory);
+		chain_free(&audited->chain);
+		chain_init(&audited->chain);
+		code = source_load_ledger(invocation, directory, &audited->chain);
+		if (code != EXIT_OK)
+			return code;
+		audited->read = true;
+		audited->has_gap = false;
+		audited->why[0] = '\0';
 	}
 	return EXIT_OK;
 }
@@ -280,15 +338,19 @@ static int begin_with_cluster(const struct invocation *invocation, struct auditi
 		code = heads_fetch(&auditing->session, &auditing->heads);
 	if (code != EXIT_OK)
 		return code;
+	auditing->map = auditing->session.map;
+	auditing->forgotten_us = audit_forgotten_us(auditing->map);
 	trusted_add_map(auditing->session.map, &auditing->trusted);
 	for (uint32_t i = 0; i < auditing->session.map->node_count; i++) {
 		const struct map_node *node = &auditing->session.map->nodes[i];
-		struct audited *audited = audited_add(auditing);
+		struct audited *audited = auditing_add(auditing);
 
 		if (audited == NULL)
 			break;
 		audited->read =
 			chain_fetch(&auditing->session, node->id, node->place.text, &audited->chain, audited->why);
+		audited->node = node->id;
+		audited->has_gap = !audited->read;
 		if (audited->chain.incarnation == 0) {
 			audited->chain.incarnation = node->incarnation;
 			audited->chain.place = node->place;
@@ -296,16 +358,18 @@ static int begin_with_cluster(const struct invocation *invocation, struct auditi
 	}
 	for (uint32_t i = 0; i < auditing->heads.count; i++) {
 		const struct kept_head *kept = &auditing->heads.at[i];
-		struct audited *audited = kept->gone_us == 0 ? NULL : audited_add(auditing);
+		struct audited *audited = kept->gone_us == 0 ? NULL : auditing_add(auditing);
 
 		if (audited == NULL)
 			continue;
+		audited->node = kept->node;
+		audited->has_gap = true;
 		audited->gone_us = kept->gone_us;
 		audited->chain.incarnation = kept->incarnation;
 		audited->chain.place = kept->place;
 		snprintf(audited->why, sizeof(audited->why), "decommissioned: pass its ledger files to verify it");
 	}
-	return EXIT_OK;
+	return load_copies(invocation, auditing);
 }
 
 int auditing_begin(const struct invocation *invocation, struct auditing *auditing, enum audit_source source)
@@ -313,6 +377,9 @@ int auditing_begin(const struct invocation *invocation, struct auditing *auditin
 	int code;
 
 	memset(auditing, 0, sizeof(*auditing));
+	code = audit_parse_time(invocation, "since", clock_wall_us(), &auditing->since_us);
+	if (code != EXIT_OK)
+		return code;
 	if (source == AUDIT_FILES_OR_CLUSTER && invocation->argument_count > 0)
 		code = begin_with_files(invocation, auditing);
 	else
@@ -339,26 +406,75 @@ int auditing_begin(const struct invocation *invocation, struct auditing *auditin
 				chain_judge_head(&audited->chain, kept);
 		}
 	}
-	return code;
+	if (code != EXIT_OK || !auditing->online)
+		return code;
+	auditing_add_archived(auditing);
+	for (uint32_t i = 0; i < auditing->map->lineage.count; i++) {
+		const struct ancestor *ancestor = &auditing->map->lineage.at[i];
+
+		if (ancestor->restored_us <= auditing->since_us)
+			continue;
+		struct auditing *added = auditing_of_ancestor(auditing, ancestor);
+
+		added->next = auditing->next;
+		auditing->next = added;
+	}
+	return EXIT_OK;
 }
 
-void auditing_end(struct auditing *auditing)
+static void auditing_clear(struct auditing *auditing)
 {
 	for (uint32_t i = 0; i < auditing->count; i++)
 		chain_free(&auditing->at[i].chain);
 	trusted_free(&auditing->trusted);
 	trusted_free(&auditing->given);
+	free(auditing->archived_map);
+}
+
+void auditing_end(struct auditing *auditing)
+{
+	while (auditing->next != NULL) {
+		struct auditing *ancestor = auditing->next;
+
+		auditing->next = ancestor->next;
+		auditing_clear(ancestor);
+		free(ancestor);
+	}
+	auditing_clear(auditing);
 	if (auditing->online)
 		session_close(&auditing->session);
 }
 
-int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing)
+int auditing_report_gaps(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes)
+{
+	static const struct column columns[] = { { .title = "ANCESTOR", .field = "ancestor" },
+		{ .title = "NODE", .field = "node" }, { .title = "FROM", .field = "from" },
+		{ .title = "UNTIL", .field = "until" }, { .title = "WHY", .field = "why" }, { 0 } };
+	json_t *gaps = auditing_gaps(auditing, holes);
+	const size_t count = json_array_size(gaps);
+
+	if (count > 0 && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE)) {
+		fflush(stdout);
+		fputs("\nRecords may be missing:\n", stderr);
+		output_table(stderr, gaps, columns, false);
+	}
+	json_decref(gaps);
+	if (count == 0)
+		return EXIT_OK;
+	return fail(invocation, "DOM-L002", "the ledgers do not cover the whole time",
+		"add the backup targets that have their archives, or pass --since with a time after the gaps",
+		"%zu gap%s; `domctl audit verify -o json` has each node's", count, count == 1 ? "" : "s");
+}
+
+int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes)
 {
 	size_t findings = 0, unread = 0;
 
-	for (uint32_t i = 0; i < auditing->count; i++) {
-		findings += json_array_size(auditing->at[i].chain.findings);
-		unread += !auditing->at[i].read && auditing->at[i].gone_us == 0;
+	for (const struct auditing *each = auditing; each != NULL; each = each->next) {
+		for (uint32_t i = 0; i < each->count; i++) {
+			findings += json_array_size(each->at[i].chain.findings);
+			unread += each->at[i].has_gap && each->at[i].gone_us == 0;
+		}
 	}
 	if (findings > 0)
 		return fail(invocation, "DOM-L001", "the audit found problems",
@@ -369,7 +485,7 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 			"copy the ledger files from those nodes, then run `domctl audit verify DATA/ledger/*.led "
 			"--heads FILE`",
 			"%zu of %u nodes", unread, auditing->count);
-	return EXIT_OK;
+	return auditing_report_gaps(invocation, auditing, holes);
 }
 
 static void compare_with(struct chain *chain, const struct audit_policy *policy, const struct chain *other)
@@ -406,7 +522,7 @@ static void compare_rules(struct auditing *auditing)
 	}
 }
 
-static json_t *verify_item(const struct audited *audited)
+static json_t *verify_item(const struct auditing *auditing, const struct audited *audited)
 {
 	const struct chain *chain = &audited->chain;
 	json_t *item = json_object();
@@ -433,6 +549,12 @@ static json_t *verify_item(const struct audited *audited)
 	set(item, "to_leave", json_integer(elsewhere));
 	set(item, "finding_count", json_integer((json_int_t)json_array_size(chain->findings)));
 	set(item, "findings", json_incref(chain->findings));
+	set(item, "ancestor", ancestor_label(auditing->ancestor));
+	set(item, "archived", json_boolean(audited->head == &audited->archived));
+	set(item, "gap",
+		audited->has_gap ? json_pack("{soso}", "from", json_time_us(audited->gap_from_us), "until",
+					   json_time_us(audited->gone_us))
+				 : json_null());
 	return item;
 }
 
@@ -449,18 +571,20 @@ int run_audit_verify(const struct invocation *invocation)
 	json_t *items = json_array();
 	int code = auditing_begin(invocation, &auditing, AUDIT_FILES_OR_CLUSTER);
 
-	if (code == EXIT_OK)
-		compare_rules(&auditing);
-	for (uint32_t i = 0; i < auditing.count && code == EXIT_OK; i++)
-		json_array_append_new(items, verify_item(&auditing.at[i]));
+	for (struct auditing *each = &auditing; each != NULL && code == EXIT_OK; each = each->next) {
+		compare_rules(each);
+		for (uint32_t i = 0; i < each->count; i++)
+			json_array_append_new(items, verify_item(each, &each->at[i]));
+	}
 	if (code == EXIT_OK && !output_machine(invocation, "Audit",
 				       auditing.online ? session_cluster(&auditing.session) : NULL, items, "place")) {
 		output_table(stdout, items, columns, invocation->output == OUTPUT_WIDE);
-		for (uint32_t i = 0; i < auditing.count; i++)
-			chain_print_findings(stdout, auditing.at[i].chain.place.text, auditing.at[i].chain.findings);
+		for (const struct auditing *each = &auditing; each != NULL; each = each->next)
+			for (uint32_t i = 0; i < each->count; i++)
+				chain_print_findings(stdout, each->at[i].chain.place.text, each->at[i].chain.findings);
 	}
 	if (code == EXIT_OK)
-		code = auditing_verdict(invocation, &auditing);
+		code = auditing_verdict(invocation, &auditing, AUDIT_HOLES_OF_RESTORES);
 	json_decref(items);
 	auditing_end(&auditing);
 	return code;
@@ -472,6 +596,8 @@ struct showing {
 	json_t *items;
 	const char *policy, *region; /* NULL: all */
 	struct stays stays;	     /* of the node at hand: which policy a replica is of */
+	uint64_t since_us;
+	const struct ancestor *ancestor; /* Of the node at hand. */
 };
 
 static uint64_t policy_of(struct showing *showing, const struct ledger_record *record)
@@ -556,6 +682,8 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	json_t *item;
 
 	(void)encoded;
+	if (record->time_us < showing->since_us)
+		return;
 	name = absent_policy ? restored.policy : name;
 	if (showing->policy != NULL && ((policy == 0 && !absent_policy) || strcmp(name, showing->policy) != 0))
 		return;
@@ -590,6 +718,7 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 	show_access_record(item, record);
 	show_rejection(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));
+	set(item, "ancestor", ancestor_label(showing->ancestor));
 	json_array_append_new(showing->items, item);
 }
 
@@ -604,6 +733,7 @@ int run_audit_show(const struct invocation *invocation)
 		{ .title = "OTHER SHARD", .field = "other_shard", .right = true, .wide = true },
 		{ .title = "OPERATION", .field = "operation", .right = true, .wide = true },
 		{ .title = "UP TO", .field = "last_index", .right = true, .wide = true },
+		{ .title = "ANCESTOR", .field = "ancestor", .wide = true },
 		{ .title = "HASH", .field = "hash", .wide = true }, { 0 } };
 	static struct auditing auditing;
 	static struct showing showing;
@@ -612,10 +742,14 @@ int run_audit_show(const struct invocation *invocation)
 	showing.items = json_array();
 	showing.policy = flag_text(invocation, "policy");
 	showing.region = flag_text(invocation, "region");
-	for (uint32_t i = 0; i < auditing.count && code == EXIT_OK; i++) {
-		if (auditing.at[i].read)
-			chain_records(&auditing.at[i].chain, show_record, &showing);
-		stays_free(&showing.stays);
+	showing.since_us = auditing.since_us;
+	for (const struct auditing *each = &auditing; each != NULL && code == EXIT_OK; each = each->next) {
+		showing.ancestor = each->ancestor;
+		for (uint32_t i = 0; i < each->count; i++) {
+			if (each->at[i].read)
+				chain_records(&each->at[i].chain, show_record, &showing);
+			stays_free(&showing.stays);
+		}
 	}
 	if (code != EXIT_OK) {
 		json_decref(showing.items);
@@ -624,7 +758,7 @@ int run_audit_show(const struct invocation *invocation)
 			auditing.online ? session_cluster(&auditing.session) : NULL, showing.items, columns,
 			"sequence");
 		if (code == EXIT_OK)
-			code = auditing_verdict(invocation, &auditing);
+			code = auditing_verdict(invocation, &auditing, AUDIT_HOLES_ALL);
 	}
 	auditing_end(&auditing);
 	return code;

@@ -14,7 +14,11 @@ struct audited {
 	bool read;
 	uint64_t gone_us; /* of a node that was decommissioned: only files can tell; 0: it is in the cluster */
 	char why[192];
-	const struct kept_head *head; /* that meta keeps; NULL: none was told */
+	const struct kept_head *head; /* that meta keeps, or `archived`; NULL: none was told */
+	uint64_t node;		      /* 0 for files that match no known node. */
+	struct kept_head archived;    /* The archive's head, if the chain was read from there. */
+	bool has_gap;		      /* Records from gap_from_us (0: the start) to gone_us (0: now) are not at hand. */
+	uint64_t gap_from_us;
 };
 struct auditing {
 	bool online;
@@ -24,7 +28,15 @@ struct auditing {
 	struct heads heads;
 	uint32_t count;
 	struct audited at[AUDITED_MAX];
+	uint64_t since_us;		  /* Gaps that end before it do not count. */
+	uint64_t forgotten_us;		  /* Nodes that were removed before it may be unknown; 0 if none are. */
+	const struct cluster_map *map;	  /* NULL offline, and for an ancestor whose map is not archived. */
+	const struct ancestor *ancestor;  /* NULL for the cluster itself, the only one with `session`. */
+	struct cluster_map *archived_map; /* Owns an ancestor's `map`. */
+	struct auditing *next;		  /* The next ancestor. */
 };
+/* Which gaps make an answer incomplete. `audit verify` and a proof name each removed node that they leave out. */
+enum audit_holes { AUDIT_HOLES_ALL, AUDIT_HOLES_OF_RESTORES };
 enum audit_source {
 	AUDIT_FILES_OR_CLUSTER, /* the files that the arguments name, or without any the cluster */
 	AUDIT_CLUSTER_AND_FILES /* the second argument and those behind it: of nodes that have left it */
@@ -33,7 +45,18 @@ enum audit_source {
 int auditing_begin(const struct invocation *invocation, struct auditing *auditing, enum audit_source source);
 void auditing_end(struct auditing *auditing); /* also after a failure */
 /* After the answer: was anything found, or a node of the cluster not read? The exit code, and why. */
-int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing);
+int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes);
+int auditing_report_gaps(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes);
+struct audited *auditing_add(struct auditing *auditing);    /* NULL: it is full. */
+uint64_t audit_forgotten_us(const struct cluster_map *map); /* As auditing.forgotten_us. */
+/* Leaves *time_us alone if the flag is not given. Returns an exit code. */
+int audit_parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us);
+
+/* archived_ledgers.c */
+void auditing_add_archived(struct auditing *auditing); /* Reads and judges what it can of the unread ledgers. */
+struct auditing *auditing_of_ancestor(struct auditing *own, const struct ancestor *ancestor); /* From calloc(). */
+json_t *auditing_gaps(const struct auditing *own, enum audit_holes holes); /* Of nodes that are gone. A new array. */
+
 /* Whom to trust without a cluster: --cas, or cas.pem of --certs. */
 int audit_trust(const struct invocation *invocation, struct trusted *trusted);
 dom_call *audit_ask_voter(struct session *session, const char *verb, struct bytes body); /* Any voter of meta. */

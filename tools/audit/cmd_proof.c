@@ -94,7 +94,7 @@ static json_t *node_proof(const struct audited *audited, struct proving *proving
 	return item;
 }
 
-/* It was decommissioned, and its files are not at hand: whatever it recorded is not in the proof. */
+/* The node is gone, and what it recorded after `from_us` is not in the proof. */
 static json_t *absent_node(const struct audited *audited)
 {
 	json_t *item = json_object();
@@ -102,6 +102,7 @@ static json_t *absent_node(const struct audited *audited)
 	set(item, "place", json_string(audited->chain.place.text));
 	set(item, "incarnation", json_id(audited->chain.incarnation));
 	set(item, "gone_us", json_integer((json_int_t)audited->gone_us));
+	set(item, "from_us", json_integer((json_int_t)audited->gap_from_us));
 	return item;
 }
 
@@ -157,16 +158,16 @@ static int require_ledgers(const struct invocation *invocation, const struct aud
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		const struct audited *audited = &auditing->at[i];
 
-		if (audited->read && audited->chain.broken)
+		if (audited->chain.broken)
 			return fail(invocation, "DOM-L001",
 				"cannot build a proof from a ledger that fails verification",
 				"list the findings with `domctl audit verify`", "%s", audited->chain.place.text);
-		if (audited->gone_us == 0 && (!audited->read || audited->head == NULL))
+		if (audited->gone_us == 0 && (audited->has_gap || audited->head == NULL))
 			return fail(invocation, "DOM-L002", "a node's part of the proof is missing",
 				"make sure every node is reachable; a new node takes up to 15 s to publish its first "
 				"ledger head",
 				"%s: %s", audited->chain.place.text,
-				audited->read ? "meta has no ledger head for this node" : audited->why);
+				audited->has_gap ? audited->why : "meta has no ledger head for this node");
 	}
 	return EXIT_OK;
 }
@@ -186,34 +187,91 @@ static void report_findings(const struct proof_scope *scope, const struct auditi
 	}
 }
 
-static int export_proof(const struct invocation *invocation, const struct auditing *auditing,
-	const struct map_shard *shard, struct proving *proving)
+/* The part of a proof that is about one cluster. Nodes with gaps go into `absent`, which all parts share. */
+static json_t *cluster_proof(
+	const struct auditing *auditing, const struct map_shard *shard, struct proving *proving, json_t *absent)
 {
-	const struct cluster_map *map = auditing->session.map;
-	json_t *proof = json_object(), *nodes = json_array(), *absent = json_array();
-	int code;
+	const struct cluster_map *map = auditing->map;
+	json_t *proof = json_object(), *nodes = json_array();
 
 	proving->policy_count = 0;
 	prove_policy(proving, shard->policy);
-	for (uint32_t i = 0; i < auditing->count; i++) {
-		if (auditing->at[i].read && auditing->at[i].head != NULL)
-			json_array_append_new(nodes, node_proof(&auditing->at[i], proving));
-		else
-			json_array_append_new(absent, absent_node(&auditing->at[i]));
+	for (const struct audited *audited = auditing->at; audited < auditing->at + auditing->count; audited++) {
+		if (audited->read && audited->head != NULL)
+			json_array_append_new(nodes, node_proof(audited, proving));
+		if (audited->has_gap || audited->head == NULL)
+			json_array_append_new(absent, absent_node(audited));
 	}
-	set(proof, "kind", json_string("ResidencyProof"));
-	set(proof, "v", json_integer(PROOF_VERSION));
 	set(proof, "cluster", json_string(map->name));
 	set(proof, "cluster_id", audit_hex(map->cluster, sizeof(map->cluster)));
 	set(proof, "shard", json_id(shard->id));
 	set(proof, "policy", json_id(shard->policy));
 	set(proof, "nodes", nodes);
-	set(proof, "absent", absent);
-	code = write_proof(invocation, proof);
-	json_decref(proof);
-	if (code == EXIT_OK)
-		report_findings(&proving->scope, auditing);
+	return proof;
+}
+
+/* The shard that had the key by the ancestor's last archived map, or NULL. A subject's home has the same name there. */
+static const struct map_shard *ancestor_shard(const struct cluster_map *map, struct bytes key, const char *policy)
+{
+	const struct map_binding *binding = map != NULL ? map_binding_of(map, key) : NULL;
+
+	if (binding == NULL)
+		return NULL;
+	if (binding->subject == SUBJECT_NONE)
+		return map_shard_of(map, binding->policy, key);
+	const struct policy *home = map_policy_by_name(map, policy);
+
+	return home != NULL ? map_shard_of(map, home->id, key) : NULL;
+}
+
+/* Adds the ancestor's part to `parts`. Without a shard for the key, all its nodes are absent. */
+static int prove_ancestor(const struct invocation *invocation, struct auditing *ancestor, const struct map_shard *shard,
+	json_t *parts, json_t *absent)
+{
+	static struct proving proving;
+	const int code = require_ledgers(invocation, ancestor);
+
+	if (code == EXIT_OK && shard != NULL) {
+		proof_scope_build(&proving.scope, ancestor, shard->id);
+		json_array_append_new(parts, cluster_proof(ancestor, shard, &proving, absent));
+		report_findings(&proving.scope, ancestor);
+		proof_scope_free(&proving.scope);
+	}
+	for (uint32_t i = 0; i < ancestor->count && shard == NULL; i++) {
+		struct audited *audited = &ancestor->at[i];
+
+		audited->has_gap = true;
+		audited->gap_from_us = 0;
+		if (audited->read)
+			snprintf(audited->why, sizeof(audited->why), "restored: its last map has no shard for the key");
+		json_array_append_new(absent, absent_node(audited));
+	}
 	return code;
+}
+
+static int export_proof(const struct invocation *invocation, const struct auditing *auditing,
+	const struct map_shard *shard, struct bytes key, struct proving *proving)
+{
+	const char *policy = map_policy_find(auditing->map, shard->policy)->name;
+	json_t *proof = json_pack("{sssi}", "kind", "ResidencyProof", "v", PROOF_VERSION);
+	json_t *absent = json_array(), *ancestors = json_array();
+	json_t *own = cluster_proof(auditing, shard, proving, absent);
+	int code = EXIT_OK;
+
+	json_object_update(proof, own);
+	json_decref(own);
+	set(proof, "absent", absent);
+	set(proof, "ancestors", ancestors);
+	for (struct auditing *ancestor = auditing->next; ancestor != NULL && code == EXIT_OK; ancestor = ancestor->next)
+		code = prove_ancestor(
+			invocation, ancestor, ancestor_shard(ancestor->map, key, policy), ancestors, absent);
+	if (code == EXIT_OK)
+		code = write_proof(invocation, proof);
+	json_decref(proof);
+	if (code != EXIT_OK)
+		return code;
+	report_findings(&proving->scope, auditing);
+	return auditing_report_gaps(invocation, auditing, AUDIT_HOLES_OF_RESTORES);
 }
 
 /* If *may_wait is set on entry, it stays set when the proof has to wait for a node to sign a finding. */
@@ -242,7 +300,7 @@ static int prove(const struct invocation *invocation, struct auditing *auditing,
 	const struct audited *lagging = unsigned_finding(&proving.scope, auditing);
 	*may_wait = *may_wait && lagging != NULL && lagging->gone_us == 0;
 	if (lagging == NULL)
-		code = export_proof(invocation, auditing, shard, &proving);
+		code = export_proof(invocation, auditing, shard, key, &proving);
 	else if (!*may_wait)
 		code = fail(invocation, "DOM-L002", "a finding about the key's shard is not signed yet",
 			"check that the node can reach meta; for a decommissioned node, leave out its ledger", "%s",
@@ -282,7 +340,7 @@ struct checking {
 	uint64_t shard, policy;
 	json_t *items;
 	json_t *backups; /* One item for each place to which the policy was backed up. */
-	size_t findings;
+	size_t findings, nodes;
 	bool broken; /* Some node's records are not authentic. */
 };
 
@@ -381,7 +439,7 @@ static bool add_absent(struct checking *checking, const json_t *node)
 	item = json_object();
 	set(item, "place", json_string(place.text));
 	set(item, "replica", json_null());
-	set(item, "from", json_null());
+	set(item, "from", json_time_us(field_u64(node, "from_us")));
 	set(item, "until", json_null());
 	set(item, "purged", json_null());
 	set(item, "left_out", json_time_us(field_u64(node, "gone_us")));
@@ -422,6 +480,19 @@ static bool check_node(struct checking *checking, const json_t *node)
 	return good;
 }
 
+static bool check_cluster(struct checking *checking, const json_t *part)
+{
+	const json_t *nodes = json_object_get(part, "nodes");
+	bool good = audit_unhex(field_text(part, "cluster_id"), checking->cluster, sizeof(checking->cluster));
+
+	checking->shard = field_u64(part, "shard");
+	checking->policy = field_u64(part, "policy");
+	checking->nodes += json_array_size(nodes);
+	for (size_t i = 0; i < json_array_size(nodes) && good; i++)
+		good = check_node(checking, json_array_get(nodes, i));
+	return good;
+}
+
 /* The items of one node share its array of findings. */
 static void print_findings(const json_t *items)
 {
@@ -448,16 +519,14 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 	const json_t *nodes = json_object_get(proof, "nodes"), *absent = json_object_get(proof, "absent"), *node;
 	const char *first = "";
 	size_t at;
-	bool good = strcmp(field_text(proof, "kind"), "ResidencyProof") == 0 && json_array_size(nodes) > 0 &&
-		    audit_unhex(field_text(proof, "cluster_id"), checking->cluster, sizeof(checking->cluster));
+	bool good = strcmp(field_text(proof, "kind"), "ResidencyProof") == 0 && json_array_size(nodes) > 0;
 
 	if (good && field_u64(proof, "v") != PROOF_VERSION)
 		return fail(invocation, "DOM-D003", "unsupported proof version",
 			"check it with the domctl version that created it, or a newer one", "v %llu",
 			(unsigned long long)field_u64(proof, "v"));
-	checking->shard = field_u64(proof, "shard");
-	checking->policy = field_u64(proof, "policy");
-	json_array_foreach(nodes, at, node) good = good && check_node(checking, node);
+	good = good && check_cluster(checking, proof);
+	json_array_foreach(json_object_get(proof, "ancestors"), at, node) good = good && check_cluster(checking, node);
 	good = good && json_is_array(absent);
 	json_array_foreach(absent, at, node) good = good && add_absent(checking, node);
 	if (!good)
@@ -488,9 +557,10 @@ static int judge_proof(const struct invocation *invocation, const json_t *proof,
 			"`domctl help DOM-L001` explains each kind", "%zu finding%s, such as: %s", checking->findings,
 			checking->findings == 1 ? "" : "s", first);
 	if (json_array_size(absent) > 0)
-		return fail(invocation, "DOM-L002", "the proof is valid but omits decommissioned nodes",
+		return fail(invocation, "DOM-L002",
+			"the proof is valid but omits decommissioned nodes, or nodes that were lost before a restore",
 			"create it again with their ledger files: `domctl audit proof KEY LEDGER...`", "%zu of %zu",
-			json_array_size(absent), json_array_size(absent) + json_array_size(nodes));
+			json_array_size(absent), json_array_size(absent) + checking->nodes);
 	return EXIT_OK;
 }
 

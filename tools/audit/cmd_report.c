@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/units.h"
+#include "tools/audit/archive.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -109,8 +110,10 @@ static json_t *policy_row(
 	return row;
 }
 
-static void node_rows(const struct chain *chain, json_t *rows)
+/* The replicas of a node that is gone are not current copies, although its archive may end before their removal. */
+static void node_rows(const struct auditing *auditing, const struct audited *audited, json_t *rows)
 {
+	const struct chain *chain = &audited->chain;
 	struct collecting collecting = { .traffic = NULL };
 	uint32_t count;
 	const struct audit_policy *policies = audit_policies(chain->audit, &count);
@@ -119,8 +122,14 @@ static void node_rows(const struct chain *chain, json_t *rows)
 	for (uint32_t i = 0; i < count; i++) {
 		json_t *row = policy_row(chain, &policies[i], &collecting);
 
-		if (row != NULL)
-			json_array_append_new(rows, row);
+		if (row == NULL)
+			continue;
+		set(row, "ancestor", ancestor_label(auditing->ancestor));
+		if (audited->gone_us != 0) {
+			set(row, "copies", json_integer(0));
+			set(row, "to_leave", json_integer(0));
+		}
+		json_array_append_new(rows, row);
 	}
 	stays_free(&collecting.stays);
 	free(collecting.traffic);
@@ -184,13 +193,15 @@ static void cell(FILE *out, const json_t *row, const char *field)
 static void page_policy(FILE *out, const struct auditing *auditing, const json_t *rows, const char *name)
 {
 	static const char *const fields[] = { "place", "copies", "copies_ever", "to_leave", "to_purge", "purged",
-		"longest_purge_ms", "late", "from", "until", "snapshots_in", "snapshots_out", NULL };
-	const struct audit_policy *policy = newest(auditing, name);
+		"longest_purge_ms", "late", "from", "until", "snapshots_in", "snapshots_out", "ancestor", NULL };
+	const struct audit_policy *policy = NULL;
 	static char rules[POLICY_TEXT_MAX];
 	const json_t *row;
 	struct text text;
 	size_t at;
 
+	for (const struct auditing *each = auditing; each != NULL && policy == NULL; each = each->next)
+		policy = newest(each, name);
 	text_init(&text, rules, sizeof(rules));
 	if (policy != NULL)
 		policy_describe(&policy->rules, &text);
@@ -207,7 +218,8 @@ static void page_policy(FILE *out, const struct auditing *auditing, const json_t
 			format_duration(within, sizeof(within), (uint64_t)policy->rules.erase_within_s * 1000000));
 	}
 	fputs("</p><table><tr><th>node<th>current copies<th>total copies<th>awaiting removal<th>awaiting "
-	      "purge<th>purged<th>longest, ms<th>late<th>from<th>until<th>snapshots received<th>snapshots sent</tr>\n",
+	      "purge<th>purged<th>longest, ms<th>late<th>from<th>until<th>snapshots received<th>snapshots sent"
+	      "<th>earlier cluster</tr>\n",
 		out);
 	json_array_foreach(rows, at, row)
 	{
@@ -223,7 +235,12 @@ static void page_policy(FILE *out, const struct auditing *auditing, const json_t
 
 static void page_nodes(FILE *out, const struct auditing *auditing)
 {
-	fputs("<h2>Ledgers</h2><table><tr><th>node<th>records<th>signed up to<th>findings</tr>\n", out);
+	fputs("<h2>Ledgers", out);
+	if (auditing->ancestor != NULL) {
+		fputs(" of the earlier cluster ", out);
+		html(out, auditing->ancestor->name);
+	}
+	fputs("</h2><table><tr><th>node<th>records<th>signed up to<th>findings</tr>\n", out);
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		const struct audited *audited = &auditing->at[i];
 		const json_t *finding;
@@ -234,7 +251,9 @@ static void page_nodes(FILE *out, const struct auditing *auditing)
 		fprintf(out, "</td><td>%llu</td><td>%llu</td><td>", (unsigned long long)audited->chain.at.sequence,
 			(unsigned long long)(audited->head == NULL ? 0 : audited->head->head.at.sequence));
 		if (!audited->read)
-			fputs(audited->gone_us != 0 ? "not read: decommissioned" : "not read", out);
+			fputs(audited->gone_us != 0 && auditing->ancestor == NULL ? "not read: decommissioned"
+										  : "not read",
+				out);
 		json_array_foreach(audited->chain.findings, at, finding)
 		{
 			fputs(at == 0 ? "" : "<br>", out);
@@ -243,6 +262,24 @@ static void page_nodes(FILE *out, const struct auditing *auditing)
 		fputs("</td></tr>\n", out);
 	}
 	fputs("</table>\n", out);
+}
+
+static void page_gaps(FILE *out, const struct auditing *auditing)
+{
+	static const char *const fields[] = { "ancestor", "node", "from", "until", "why" };
+	json_t *gaps = auditing_gaps(auditing, AUDIT_HOLES_ALL);
+
+	if (json_array_size(gaps) > 0)
+		fputs("<h2>This report is incomplete</h2><p>No ledger covers these periods.</p>"
+		      "<table><tr><th>earlier cluster<th>node<th>from<th>until<th>why</tr>\n",
+			out);
+	for (size_t i = 0; i < json_array_size(gaps); i++) {
+		fputs("<tr>", out);
+		for (size_t j = 0; j < sizeof(fields) / sizeof(fields[0]); j++)
+			cell(out, json_array_get(gaps, i), fields[j]);
+		fputs(i + 1 < json_array_size(gaps) ? "</tr>\n" : "</tr></table>\n", out);
+	}
+	json_decref(gaps);
 }
 
 static bool write_page(const char *path, const struct auditing *auditing, const json_t *rows)
@@ -266,6 +303,7 @@ static bool write_page(const char *path, const struct auditing *auditing, const 
 	fputs(". This report is based on each node's own ledger and clock. A ledger proves who signed it and that it "
 	      "has not changed since. It does not prove that a machine is located where its certificate says.</p>\n",
 		out);
+	page_gaps(out, auditing);
 	json_array_foreach(rows, at, row)
 	{
 		bool first = true;
@@ -279,7 +317,8 @@ static bool write_page(const char *path, const struct auditing *auditing, const 
 		if (first)
 			page_policy(out, auditing, rows, field_text(row, "policy"));
 	}
-	page_nodes(out, auditing);
+	for (const struct auditing *each = auditing; each != NULL; each = each->next)
+		page_nodes(out, each);
 	json_decref(now);
 	bool written = !ferror(out);
 	return fclose(out) == 0 && written;
@@ -298,16 +337,17 @@ int run_report_residency(const struct invocation *invocation)
 		{ .title = "ERASE WITHIN S", .field = "erase_within_s", .right = true, .wide = true },
 		{ .title = "FROM", .field = "from" }, { .title = "UNTIL", .field = "until" },
 		{ .title = "SNAPSHOTS IN", .field = "snapshots_in", .right = true, .wide = true },
-		{ .title = "OUT", .field = "snapshots_out", .right = true, .wide = true }, { 0 } };
+		{ .title = "OUT", .field = "snapshots_out", .right = true, .wide = true },
+		{ .title = "ANCESTOR", .field = "ancestor", .wide = true }, { 0 } };
 	static struct auditing auditing;
 	const char *path = flag_text(invocation, "file");
 	json_t *rows = json_array();
 	int code = auditing_begin(invocation, &auditing, AUDIT_FILES_OR_CLUSTER);
 
-	for (uint32_t i = 0; i < auditing.count && code == EXIT_OK; i++) {
-		if (auditing.at[i].read)
-			node_rows(&auditing.at[i].chain, rows);
-	}
+	for (const struct auditing *each = &auditing; each != NULL && code == EXIT_OK; each = each->next)
+		for (uint32_t i = 0; i < each->count; i++)
+			if (each->at[i].read)
+				node_rows(each, &each->at[i], rows);
 	if (code == EXIT_OK && path != NULL && !write_page(path, &auditing, rows))
 		code = fail(invocation, "DOM-D003", "cannot write the report",
 			"check that the directory exists, is writable and has free space", "%s", path);
@@ -316,7 +356,7 @@ int run_report_residency(const struct invocation *invocation)
 			auditing.online ? session_cluster(&auditing.session) : NULL, json_incref(rows), columns,
 			"place");
 	if (code == EXIT_OK)
-		code = auditing_verdict(invocation, &auditing);
+		code = auditing_verdict(invocation, &auditing, AUDIT_HOLES_ALL);
 	json_decref(rows);
 	auditing_end(&auditing);
 	return code;

@@ -236,7 +236,8 @@ const struct error_code error_codes[] = {
 		"copy of the node's data directory with --copy. trimmed: raise keep or size in access_log.\n"
 		"crash: a node loses about the last 200 ms of records. overflow, backlog: a node could not\n"
 		"write or forward its records; see its log. off: the policy had no access_log. copy: the node\n"
-		"may have written more. Use --since and --until to ask about a period without gaps." },
+		"may have written more. restored: the earlier cluster had not archived these records, or no\n"
+		"target that has them was added. Use --since and --until to ask about a period without gaps." },
 	{ "DOM-A042", EXIT_CONFLICT, "the cluster has no access logs",
 		"Access is recorded only for policies that set access_log, which needs feature level 2." },
 	{ "DOM-A043", EXIT_PARTIAL, "a node did not answer about its revocation lists",
@@ -255,7 +256,9 @@ const struct error_code error_codes[] = {
 		"docs/concepts/erasure.md." },
 	{ "DOM-L002", EXIT_PARTIAL, "not every node's ledger was read",
 		"The ledgers that were read are valid. For an unreachable node, copy its DATA/ledger/*.led\n"
-		"and pass the files to `domctl audit verify` with --cas and --heads." },
+		"and pass the files to `domctl audit verify` with --cas and --heads, or the data directory with\n"
+		"--copy. After a restore, add the backup targets that have the earlier cluster's ledgers. The\n"
+		"time after a lost node's last upload stays a gap; --since asks about a later period." },
 	{ "DOM-S001", EXIT_CHECK, "degraded",
 		"A node is unreachable or unhealthy, a shard is under-replicated or has no leader, or a\n"
 		"residency counter is not 0. Run `domctl status details`." },

@@ -162,11 +162,12 @@ static bool value_fits(const struct flag *flag, const char *value)
 	}
 }
 
-/* origin: "--timeout" or "DOMCTL_TIMEOUT", for complaints. */
+/* origin: "--timeout" or "DOMCTL_TIMEOUT", for complaints. Commands may give one name different meanings, so the values
+ * of their flags are checked once the command is known. */
 static bool give(struct invocation *invocation, const struct flag *flag, const char *origin, const char *value,
 	struct complaint *complaint)
 {
-	if (flag->kind != FLAG_SWITCH && !value_fits(flag, value))
+	if (flag_among(global_flags, flag->name, strlen(flag->name)) != NULL && !value_fits(flag, value))
 		return refuse_value(complaint, flag, origin, value);
 	if (invocation->given_count == GIVEN_MAX)
 		return refuse(complaint, "DOM-U003", "too many flags", "", "pass at most 64");
@@ -339,10 +340,14 @@ static bool check_flags(const struct invocation *invocation, struct complaint *c
 {
 	for (uint32_t i = 0; i < invocation->given_count; i++) {
 		const char *name = invocation->given[i].flag->name;
+		const struct flag *own = flag_among(invocation->command->flags, name, strlen(name));
+		char origin[TEXT_WORD_MAX + 3];
 
-		if (flag_among(global_flags, name, strlen(name)) == NULL &&
-			flag_among(invocation->command->flags, name, strlen(name)) == NULL)
+		if (flag_among(global_flags, name, strlen(name)) == NULL && own == NULL)
 			return unknown_flag(complaint, invocation->command, name, strlen(name));
+		snprintf(origin, sizeof(origin), "--%s", name);
+		if (own != NULL && !value_fits(own, invocation->given[i].value))
+			return refuse_value(complaint, own, origin, invocation->given[i].value);
 	}
 	if (invocation->dry_run && invocation->command->only_does)
 		return refuse(complaint, "DOM-U002", "this command does not support --dry-run",

@@ -24,6 +24,8 @@ FLAG(accessed_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "only the keys of thi
 FLAG(accessor, "principal", 0, FLAG_TEXT, "PRINCIPAL", "only this principal, such as client:app1 or redis:alice");
 FLAG(access_class, "only", 0, FLAG_WORD, "reads|writes|refusals", "only records of this kind");
 FLAG(since, "since", 0, FLAG_TEXT, "TIME", "only records from this RFC 3339 time, or from this long ago (24h)");
+FLAG(gaps_since, "since", 0, FLAG_TEXT, "TIME",
+	"ignore gaps, and clusters restored from, before this time or age (24h)");
 FLAG(until_time, "until", 0, FLAG_TEXT, "TIME", "only records up to this time, written like --since");
 FLAG(record_limit, "limit", 0, FLAG_NUMBER, "N", "show the newest N records (default 1000)");
 FLAG(copy, "copy", 0, FLAG_TEXT, "DIR", "read a node's logs from this copy of its data directory; repeatable");
@@ -34,9 +36,9 @@ static const struct command compliance_commands[] = {
 		.arguments = "[KEY]",
 		.argument_max = 1,
 		.summary = "show who read, wrote or was refused a key",
-		.detail = "Reads and verifies the access logs of all nodes. Only policies with access_log have\n"
-			  "one. Exit 0: verified and complete; 14: a log was altered; 15: records may be missing,\n"
-			  "for example because a node did not respond.",
+		.detail = "Reads and verifies the access logs of all nodes, and the archived logs of nodes that are\n"
+			  "gone. Only policies with access_log have one. Exit 0: verified and complete; 14: a log\n"
+			  "was altered; 15: records may be missing, for example because a node did not respond.",
 		.example = "domctl audit access pat/eu/4711 --only reads --since 30d",
 		.flags = FLAGS(&flag_accessed_subject, &flag_accessor, &flag_access_class, &flag_since,
 			&flag_until_time, &flag_policy, &flag_record_limit, &flag_copy, &flag_cas, &flag_key_format),
@@ -56,7 +58,7 @@ static const struct command compliance_commands[] = {
 		.summary = "show ledger records of replicas, snapshots and policies",
 		.detail = "Reads from every node, or offline from the given files (DATA/ledger/*.led).",
 		.example = "domctl audit show --policy eu-health --region eu-west-1",
-		.flags = FLAGS(&flag_policy, &flag_region, &flag_cas, &flag_heads),
+		.flags = FLAGS(&flag_policy, &flag_region, &flag_since, &flag_copy, &flag_cas, &flag_heads),
 		.kind = "LedgerRecordList",
 		.run = run_audit_show },
 	{ .noun = "audit",
@@ -69,9 +71,9 @@ static const struct command compliance_commands[] = {
 			  "the policy active at the time. Reads from every node, or offline from the given\n"
 			  "files (DATA/ledger/*.led of one or more nodes) with the regions' CA certificates.\n"
 			  "Use files for decommissioned nodes. Exit 0: verified; 14: there are findings; 15: a\n"
-			  "node did not respond.",
+			  "node did not respond, or the archives do not cover the time before a restore.",
 		.example = "domctl audit verify /var/lib/domicile/ledger/*.led --cas cas.pem --heads heads.json",
-		.flags = FLAGS(&flag_cas, &flag_heads),
+		.flags = FLAGS(&flag_gaps_since, &flag_copy, &flag_cas, &flag_heads),
 		.kind = "Audit",
 		.run = run_audit_verify },
 
@@ -86,7 +88,8 @@ static const struct command compliance_commands[] = {
 			  "records, up to the signed head. It does not contain the key. It proves that these\n"
 			  "records exist; proving that none was omitted needs the full ledgers. Pass the\n"
 			  "ledgers of decommissioned nodes (DATA/ledger/*.led) as FILE, or the proof lists\n"
-			  "those nodes as omitted.",
+			  "those nodes as omitted. After a restore it includes the archived ledgers of the\n"
+			  "earlier cluster, and exits 15 if they end before the restore.",
 		.example = "domctl audit proof pat/eu/4711 --file proof.json",
 		.flags = FLAGS(&flag_file, &flag_key_format, &flag_assumed_home),
 		.run = run_audit_proof },
@@ -113,9 +116,9 @@ static const struct command compliance_commands[] = {
 		.complete = COMPLETE_FILE,
 		.summary = "report past and current replica locations for each policy",
 		.detail = "Reads the ledgers from every node, or from the given files (DATA/ledger/*.led).\n"
-			  "--file writes an HTML page.",
+			  "--file writes an HTML page. Exit 15: no ledger covers some period of a node.",
 		.example = "domctl report residency --file report.html",
-		.flags = FLAGS(&flag_file, &flag_cas, &flag_heads),
+		.flags = FLAGS(&flag_file, &flag_gaps_since, &flag_copy, &flag_cas, &flag_heads),
 		.kind = "ResidencyReport",
 		.run = run_report_residency },
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/access_log/archive.h"
 #include "policy/erase_request.h"
 #include "policy/settings_record.h"
 #include "server/node/backup/restore_fence.h"
@@ -133,7 +134,10 @@ bool node_backup_requested(
 						  bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_TICKET)));
 	const bool after_crl = /* A region's operator publishes CRLs too. */
 		bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)) && node_access_roles(node, who) != 0;
-	if (who->role != PEER_ADMIN && !restore_job && !after_crl) {
+	const bool reads_ledgers = node_access_may_inspect(node, who) &&
+				   (bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_CATALOG)) ||
+					   bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_LEDGER)));
+	if (who->role != PEER_ADMIN && !restore_job && !after_crl && !reads_ledgers) {
 		gateway_reply(node, connection, message->request, STATUS_DENIED,
 			"only an administrator can work with backups; use an admin certificate");
 		return true;

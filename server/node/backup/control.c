@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "server/node/backup/log_archiver.h"
 #include "server/node/node_internal.h"
 
 enum { TICK_PERIOD_MS = 500 };
@@ -10,7 +11,7 @@ enum { TICK_PERIOD_MS = 500 };
 static enum status control_open(struct node *node, const char **why)
 {
 	node->backup->control = calloc(1, sizeof(*node->backup->control));
-	if (node->backup->control != NULL)
+	if (node->backup->control != NULL && log_archiver_open(node))
 		return STATUS_OK;
 	*why = "out of memory";
 	return STATUS_NO_MEMORY;
@@ -26,6 +27,7 @@ static void control_close(struct node *node)
 	backup_commits_close(control);
 	backup_rules_archive_close(control->rules);
 	backup_settings_archive_close(&control->settings);
+	log_archiver_close(control->logs);
 	free(control->recorded);
 	free(control);
 	node->backup->control = NULL;
@@ -36,6 +38,7 @@ static void control_run(struct node *node)
 	backup_rules_archive_run(node);
 	backup_settings_archive_run(node);
 	backup_reporting_run(node);
+	log_archiver_run(node);
 	backup_coordination_run(node);
 	backup_commits_run(node);
 	if (node_map_in_force(node)->backup.target_count > 0)
@@ -60,6 +63,8 @@ static bool deliver(struct node *node, uint64_t from, struct bytes verb, struct 
 		backup_commit_received(node, from, body);
 	else if (bytes_equal(verb, bytes_text("backup.committed")))
 		backup_committed_received(node, from, body);
+	else if (bytes_equal(verb, bytes_text(LOG_ARCHIVE_VERB_REPORT)))
+		log_archiver_reported(node, from, body);
 	else
 		return false;
 	return true;
@@ -87,7 +92,7 @@ static bool control_requested(
 	else if (bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)))
 		backup_settings_requested(node, connection, message->request);
 	else
-		return false;
+		return log_archive_requested(node, connection, message);
 	return true;
 }
 

@@ -38,6 +38,7 @@ struct backup_control {
 	struct backup_commit_slot commits[BACKUP_TARGETS_MAX];
 	struct backup_rules_queue rules[BACKUP_TARGETS_MAX];
 	struct backup_settings_archive settings;
+	struct log_archiver *logs;	  /* See log_archiver.h. */
 	struct backup_recorded *recorded; /* Transfers that are in the ledger; see ledger.c. */
 	uint32_t recorded_count;
 };

@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/node/backup/control.h"
+#include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
 #include "server/node/node_internal.h"
 
@@ -187,7 +188,7 @@ void backup_coordination_run(struct node *node)
 	if (coordinator == NULL)
 		return;
 	prune_when_due(node, coordination);
-	if (node->map->backup.run.stage == BACKUP_COMMIT)
+	if (node->map->backup.run.stage == BACKUP_COMMIT && log_archiver_settled(node))
 		ask_for_manifests(node, coordination);
 	if (coordination->proposed_epoch == node->map->epoch &&
 		node->time.now_ns < coordination->proposed_ns + REPEAT_MS * BACKUP_MS_NS)

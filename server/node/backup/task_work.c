@@ -314,6 +314,8 @@ static enum status verify(struct task_work *work, const struct backup_listing *l
 		status = backup_verify(&request, result, &work->error);
 	if (status == STATUS_OK)
 		status = verify_settings(work, manifests, count);
+	if (status == STATUS_OK && request.archive)
+		status = log_archive_verify(&request, &work->logs, result, &work->error);
 	fprintf(out,
 		"{\"backups\":%" PRIu64 ",\"objects\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
 		",\"problem_count\":%" PRIu64 ",\"problems\":[",
@@ -332,6 +334,9 @@ static enum status prune(struct task_work *work, FILE *out)
 	enum status status =
 		backup_prune(work->access->store, &work->access->catalog, &work->prune, &pruned, &work->error);
 
+	if (status == STATUS_OK && work->prune.label == NULL)
+		status = log_archive_prune(work->access->store, &work->access->catalog, &work->logs,
+			work->prune.dry_run, &pruned, &work->error);
 	fputs("{\"deleted\":[", out);
 	for (size_t i = 0; i < pruned.deleted_count; i++)
 		fprintf(out, "%s\"%s\"", comma(i), pruned.deleted[i].text);

@@ -5,8 +5,7 @@
 #include "policy/backup_task.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/target_history.h"
-#include "storage/backup/prune.h"
-#include "storage/backup/verify.h"
+#include "storage/backup/log_upkeep.h"
 
 struct task_work {
 	struct backup_task request; /* Without its `secrets`. */
@@ -18,6 +17,7 @@ struct task_work {
 	struct backup_prune prune;
 	uint64_t now_us; /* Unix time at its start. */
 	struct backup_prune_gate gate;
+	struct log_retention logs; /* VERIFY, PRUNE. */
 
 	enum status status;
 	struct backup_error error;

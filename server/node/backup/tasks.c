@@ -241,6 +241,7 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 		backup_wipe(&secrets, sizeof(secrets));
 		return status;
 	}
+	log_retention_init(&work->logs, node_map_in_force(task->node), task->node->time.wall_us);
 	if (status == STATUS_OK)
 		status = backup_access_open(task->node, work->request.target,
 			kind == BACKUP_TASK_VERIFY ? work->request.policy : NULL, &work->access, &work->error);

@@ -13,6 +13,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/compliance/ledger_head.h"
 #include "server/node/node_internal.h"
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
@@ -900,15 +901,43 @@ void node_ledger_rolled_back(struct node *node)
 	write_begin(node);
 }
 
+static bool head_sign(struct node *node, struct ledger_head *head)
+{
+	const bool large = map_feature(node->map, FEATURE_EXTERNAL_PKI);
+	uint8_t bytes[LEDGER_HEAD_TEXT_MAX];
+	size_t size = 0;
+
+	*head = (struct ledger_head){ .at = ledger_durable(node->ledger->ledger), .time_us = node->time.wall_us };
+	if (!node->io.sign(node->io.arg,
+		    ledger_head_text(
+			    node->identity.cluster, node->identity.node, node->identity.incarnation, head, bytes),
+		    head->signature, large ? LEDGER_SIGNATURE_MAX : LEDGER_SIGNATURE_MAX_LEVEL_1, &size)) {
+		log_error("cannot sign the ledger head",
+			LOG_S("cure", large ? "check node.key"
+					    : "an RSA or P-521 key needs `domctl cluster upgrade finalize`"));
+		return false;
+	}
+	assert(size <= sizeof(head->signature));
+	head->signature_size = (uint16_t)size;
+	return true;
+}
+
+enum status node_ledger_head(struct node *node, struct ledger_head *head)
+{
+	if (node->io.sign == NULL || !certificate_record(node))
+		return STATUS_DENIED;
+	if (node_ledger_durable(node) < ledger_appended(node->ledger->ledger))
+		return STATUS_BUSY;
+	return head_sign(node, head) ? STATUS_OK : STATUS_DENIED;
+}
+
 static void head_tell(struct node *node)
 {
 	static const uint64_t period_ns = (uint64_t)HEAD_PERIOD_MS * 1000000;
 	const struct map_node *own = map_node_find(node_map_in_force(node), node->identity.node);
-	uint8_t bytes[LEDGER_HEAD_TEXT_MAX];
 	struct ledger_head *head;
 	struct change change;
 	uint64_t kept_us;
-	size_t size = 0;
 
 	if (node->io.sign == NULL || own == NULL || node->failed || outside_meta_leader(node) == 0 ||
 		!certificate_record(node))
@@ -926,20 +955,8 @@ static void head_tell(struct node *node)
 	head->at = ledger_durable(node->ledger->ledger);
 	if (head->at.sequence > node->ledger->head_max)
 		node->ledger->head_max = head->at.sequence;
-	head->time_us = node->time.wall_us;
-	const bool large = map_feature(node->map, FEATURE_EXTERNAL_PKI);
-	if (!node->io.sign(node->io.arg,
-		    ledger_head_text(
-			    node->identity.cluster, node->identity.node, node->identity.incarnation, head, bytes),
-		    head->signature, large ? LEDGER_SIGNATURE_MAX : LEDGER_SIGNATURE_MAX_LEVEL_1, &size)) {
-		log_error("cannot sign the ledger head",
-			LOG_S("cure", large ? "check node.key"
-					    : "an RSA or P-521 key needs `domctl cluster upgrade finalize`"));
-		return;
-	}
-	assert(size <= sizeof(head->signature));
-	head->signature_size = (uint16_t)size;
-	mover_send_change(node, &change);
+	if (head_sign(node, head))
+		mover_send_change(node, &change);
 }
 
 void node_ledger_tick(struct node *node)

@@ -108,6 +108,8 @@ static void flags_stand_anywhere(void **state)
 		assert_int_equal(flag_number(&invocation, "limit", 0), 3);
 		assert_string_equal(invocation.arguments[0], "p/");
 	}
+	assert_true(parse("--until 1h audit access")); /* Each command has its own meaning of the flag. */
+	assert_false(parse("--until 1h cluster wait"));
 }
 
 static void two_dashes_end_the_flags(void **state)

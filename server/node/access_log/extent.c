@@ -1,0 +1,33 @@
+/* See server/node/access_log/extent.h. */
+#include "server/node/access_log/extent.h"
+
+#include "server/node/access_log/internal.h"
+
+uint32_t access_log_count(const struct node *node)
+{
+	return node->access_logs != NULL ? node->access_logs->count : 0;
+}
+
+bool access_log_extent(const struct node *node, uint32_t position, struct log_extent *extent)
+{
+	assert(position < access_log_count(node));
+	const struct policy_log *log = node->access_logs->logs[position];
+
+	*extent = (struct log_extent){ .policy = log->policy,
+		.base = log->stored.base,
+		.last = log->stored.before.sequence + 1,
+		.through_us = log->chunk_count > 0 ? log->stored.time_us : node->time.wall_us,
+		.keep_s = log->keep_s };
+	if (log->dropped_ms != 0 && log->dropped_from_ms * 1000 < extent->through_us)
+		extent->through_us = log->dropped_from_ms * 1000; /* Their gap is not recorded yet. */
+	return log->stored.state != 0 && log->state != LOG_AWAY;
+}
+
+bool access_log_checked(const struct node *node, uint64_t *altered_us)
+{
+	*altered_us = 0;
+	if (access_log_count(node) == 0)
+		return true;
+	*altered_us = node->access_logs->anchoring.altered_us;
+	return node->access_logs->anchoring.stage == ANCHOR_CHECKED;
+}

@@ -1,0 +1,15 @@
+/* Tells the archive how far the node's access logs are durable. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_ACCESS_LOG_EXTENT_H
+#define DOMICILE_SERVER_NODE_ACCESS_LOG_EXTENT_H
+
+#include "storage/backup/log_upload.h"
+
+struct node;
+
+uint32_t access_log_count(const struct node *node);
+/* False if the log at this position has no block, or is being handed over to another node. */
+bool access_log_extent(const struct node *node, uint32_t position, struct log_extent *extent) MUST;
+/* False until the node has checked its logs against meta's head. *altered_us is as in a checkpoint. */
+bool access_log_checked(const struct node *node, uint64_t *altered_us) MUST;
+
+#endif

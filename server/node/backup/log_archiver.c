@@ -1,0 +1,142 @@
+/* Runs one pass for each target that takes logs, and makes a backup wait for the passes of reachable nodes. See
+ * log_archiver.h. */
+#include "server/node/backup/log_archiver.h"
+
+#include <stdlib.h>
+
+#include "policy/log_archive_rules.h"
+#include "server/node/backup/access.h"
+#include "server/node/backup/control.h"
+#include "server/node/health/probes.h"
+#include "server/node/node_internal.h"
+
+enum {
+	REPORT_PERIOD_MS = 400,
+	REPORT_FRESH_MS = 2000, /* A node that has been silent for longer counts as unreachable, */
+	FIRST_REPORT_MS = 5000, /* except this early in the stage, if it answers probes. */
+	WAIT_MAX_MS = BACKUP_STALL_S * 1000,
+};
+
+bool log_archiver_open(struct node *node)
+{
+	node->backup->control->logs = calloc(1, sizeof(struct log_archiver));
+	return node->backup->control->logs != NULL;
+}
+
+void log_archiver_close(struct log_archiver *archiver)
+{
+	for (unsigned i = 0; archiver != NULL && i < BACKUP_TARGETS_MAX; i++)
+		log_pass_free(archiver->passes[i]);
+	free(archiver);
+}
+
+/* NULL: out of memory. */
+static struct log_pass *pass_for(struct node *node, struct log_archiver *archiver, uint64_t target)
+{
+	struct log_pass **unused = NULL;
+
+	for (struct log_pass **slot = archiver->passes; slot < archiver->passes + BACKUP_TARGETS_MAX; slot++) {
+		if (*slot == NULL)
+			unused = slot;
+		else if (log_pass_target(*slot) == target)
+			return *slot;
+	}
+	assert(unused != NULL);
+	return *unused = log_pass_new(node, target);
+}
+
+static void forget_removed(const struct cluster_map *map, struct log_archiver *archiver)
+{
+	for (struct log_pass **slot = archiver->passes; slot < archiver->passes + BACKUP_TARGETS_MAX; slot++) {
+		if (*slot != NULL && backup_target_find(&map->backup, log_pass_target(*slot)) == NULL) {
+			log_pass_free(*slot);
+			*slot = NULL;
+		}
+	}
+}
+
+static void report(struct node *node, struct log_archiver *archiver, uint64_t epoch)
+{
+	uint8_t body[sizeof(epoch)];
+	struct packer packer;
+
+	if (epoch == archiver->reported_epoch &&
+		node->time.now_ns < archiver->reported_ns + REPORT_PERIOD_MS * BACKUP_MS_NS)
+		return;
+	archiver->reported_epoch = epoch;
+	archiver->reported_ns = node->time.now_ns;
+	pack_init(&packer, body, sizeof(body));
+	pack_u64(&packer, epoch);
+	backup_control_send(node, outside_meta_leader(node), LOG_ARCHIVE_VERB_REPORT, pack_result(&packer));
+}
+
+void log_archiver_run(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct backup_run *run = &map->backup.run;
+	struct log_archiver *archiver = node->backup->control->logs;
+	const uint64_t commit_epoch = run->stage == BACKUP_COMMIT ? run->stage_epoch : 0;
+	const uint32_t to_commit = commit_epoch != 0 ? backup_targets_to_commit(&map->backup) : 0;
+	bool uploaded = true;
+
+	if (!map_feature(map, FEATURE_FULL_BACKUP))
+		return;
+	forget_removed(map, archiver);
+	if (commit_epoch > archiver->commit_epoch) {
+		archiver->commit_epoch = commit_epoch;
+		archiver->commit_ns = node->time.now_ns;
+		archiver->commit_us = node->time.wall_us;
+	}
+	for (uint32_t i = 0; i < map->backup.target_count; i++) {
+		const struct backup_target *target = &map->backup.targets[i];
+		struct log_pass *pass = pass_for(node, archiver, target->id);
+
+		if (pass != NULL)
+			uploaded &= log_pass_run(pass, target, (to_commit >> i & 1) != 0 ? commit_epoch : 0);
+	}
+	if (run->id != 0)
+		report(node, archiver, uploaded ? commit_epoch : 0);
+}
+
+void log_archiver_reported(struct node *node, uint64_t from, struct bytes body)
+{
+	const struct map_node *sender = map_node_find(node->map, from);
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, body);
+	const uint64_t epoch = unpack_u64(&unpacker);
+
+	if (sender == NULL || !unpack_end(&unpacker)) {
+		node->dropped++;
+		return;
+	}
+	struct log_report *report = &node->backup->control->logs->reports[sender - node->map->nodes];
+
+	if (report->node != from || report->epoch < epoch)
+		*report = (struct log_report){ .node = from, .epoch = epoch };
+	report->heard_ns = node->time.now_ns;
+	if (epoch != 0 && from != node->identity.node)
+		backup_wake(node, BACKUP_PART_CONTROL, 0);
+}
+
+bool log_archiver_settled(const struct node *node)
+{
+	const struct log_archiver *archiver = node->backup->control->logs;
+	const struct cluster_map *map = node->map;
+	const uint64_t now_ns = node->time.now_ns;
+
+	if (!map_feature(map, FEATURE_FULL_BACKUP) || now_ns >= archiver->commit_ns + WAIT_MAX_MS * BACKUP_MS_NS)
+		return true;
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		const struct log_report *report = &archiver->reports[i];
+		const uint64_t peer = map->nodes[i].id;
+
+		if (report->node == peer && report->epoch == map->backup.run.stage_epoch)
+			continue;
+		if (report->node == peer && now_ns < report->heard_ns + REPORT_FRESH_MS * BACKUP_MS_NS)
+			return false;
+		if (now_ns < archiver->commit_ns + FIRST_REPORT_MS * BACKUP_MS_NS && probes_heard_from(node, peer))
+			return false;
+	}
+	return true;
+}

@@ -1,0 +1,222 @@
+/* Reads archived ledgers and access logs for domctl, which verifies them. A request is a log_archive_request. A reply
+ * is a u8 status and then the error as text, or with OK:
+ *
+ *	catalog  for each node: u64 ID, u8 whether its index can be read, and that or the error as bytes; then u64 0,
+ *	         and the newest map as bytes, which are empty if there is none
+ *	ledger   u64 sequence of the file's last record, then the file
+ *	access   runs of blocks as bytes; then empty bytes, u64 next sequence or 0, and u64 log_expiry.allowed_us */
+#include <stdlib.h>
+#include <string.h>
+
+#include "policy/log_archive_rules.h"
+#include "server/node/backup/access.h"
+#include "server/node/backup/control.h"
+#include "server/node/backup/log_archiver.h"
+#include "server/node/node_internal.h"
+#include "storage/backup/log_objects.h"
+
+enum {
+	READS_MAX = 4,
+	OBJECTS_PER_REPLY = 8,
+	REPLY_MAX = DETAIL_SIZE_MAX - 4096,
+};
+static_assert(OBJECTS_PER_REPLY * (LOG_FILE_MAX + 64) < REPLY_MAX, "the objects fit into a reply");
+
+struct archive_read {
+	struct node *node;
+	uint64_t connection, request;
+	enum status (*read)(struct archive_read *read);
+	struct log_archive_request wanted;
+	struct backup_access *access;
+	struct log_archive archive;
+	struct log_retention retention;
+	struct log_index index;
+	struct packer answer; /* Its memory is from malloc(), and mostly stays untouched. */
+	enum status status;
+	struct backup_error error;
+};
+
+static void pack_index(struct archive_read *read)
+{
+	struct packer counter;
+
+	pack_init(&counter, NULL, 0);
+	log_index_encode(&read->index, &counter);
+	pack_u32(&read->answer, (uint32_t)counter.size);
+	log_index_encode(&read->index, &read->answer);
+}
+
+/* Replaces *map with that of the node whose index was just read, if it is newer and can be read. */
+static enum status take_newer_map(struct archive_read *read, uint64_t *epoch, struct buffer **map)
+{
+	const struct log_archive *archive = &read->archive;
+	struct buffer *newer;
+
+	if (read->index.map_epoch <= *epoch)
+		return STATUS_OK;
+	const enum status status = backup_blob_get(
+		archive->store, log_name_map(archive, read->index.node).text, archive->catalog, &newer, archive->error);
+
+	if (status != STATUS_OK)
+		return log_object_is_bad(status) ? STATUS_OK : status;
+	buffer_unref(*map);
+	*map = newer;
+	*epoch = read->index.map_epoch;
+	return STATUS_OK;
+}
+
+static enum status read_catalog(struct archive_read *read)
+{
+	struct buffer *map = NULL;
+	uint64_t *nodes, epoch = 0;
+	size_t count;
+	enum status status = log_archive_nodes(&read->archive, true, &nodes, &count);
+
+	for (size_t i = 0; i < count && status == STATUS_OK; i++) {
+		status = log_index_get(&read->archive, nodes[i], &read->index);
+		pack_u64(&read->answer, nodes[i]);
+		pack_u8(&read->answer, status == STATUS_OK);
+		if (status == STATUS_OK) {
+			pack_index(read);
+			status = take_newer_map(read, &epoch, &map);
+		} else if (log_object_is_bad(status)) {
+			pack_text(&read->answer, read->error.text);
+			status = STATUS_OK;
+		}
+	}
+	pack_u64(&read->answer, 0);
+	pack_bytes(&read->answer, buffer_bytes(map));
+	buffer_unref(map);
+	free(nodes);
+	return status;
+}
+
+static enum status read_ledger(struct archive_read *read)
+{
+	struct ledger_position end;
+	struct buffer *file;
+	const enum status status =
+		log_ledger_get(&read->archive, read->wanted.node, read->wanted.sequence, &file, &end);
+
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
+	pack_u64(&read->answer, end.sequence);
+	pack_raw(&read->answer, file->data, file->size);
+	buffer_unref(file);
+	return STATUS_OK;
+}
+
+static void pack_blocks(void *answer, struct bytes blocks)
+{
+	pack_bytes(answer, blocks);
+}
+
+static enum status read_access(struct archive_read *read)
+{
+	const struct log_archive_request *wanted = &read->wanted;
+	enum status status = log_index_get(&read->archive, wanted->node, &read->index);
+
+	if (status != STATUS_OK)
+		return status;
+	const struct archived_log *log = log_index_find(&read->index, wanted->policy);
+
+	if (log == NULL || strcmp(log->policy, wanted->policy_name) != 0)
+		return backup_fail(&read->error, STATUS_NOT_FOUND, "the archive has no such access log");
+	const struct log_expiry expiry = log_retention_expiry(&read->retention, wanted->cluster, log);
+	struct log_reading reading = { wanted->node, log, &read->access->policy, wanted->since_us, expiry.due_us,
+		wanted->sequence, OBJECTS_PER_REPLY, pack_blocks, &read->answer };
+
+	status = log_archive_read(&read->archive, &reading);
+	pack_bytes(&read->answer, bytes_of(NULL, 0));
+	pack_u64(&read->answer, reading.sequence);
+	pack_u64(&read->answer, expiry.allowed_us);
+	return status;
+}
+
+static void run_read(void *arg)
+{
+	struct archive_read *read = arg;
+
+	pack_u8(&read->answer, STATUS_OK);
+	read->status = read->read(read);
+	if (read->status == STATUS_OK && read->answer.overflow)
+		read->status = backup_fail(&read->error, STATUS_TOO_LARGE, "the archive's catalog is too large");
+}
+
+static void finish_read(void *arg)
+{
+	struct archive_read *read = arg;
+	struct node *node = read->node;
+	struct message reply;
+
+	if (read->status != STATUS_OK) {
+		pack_init(&read->answer, read->answer.data, REPLY_MAX);
+		pack_u8(&read->answer, (uint8_t)read->status);
+		pack_raw(&read->answer, read->error.text, strlen(read->error.text));
+	}
+	gateway_reply_begin(node, &reply, read->request, STATUS_OK);
+	reply.reply.detail = pack_result(&read->answer);
+	node->io.reply(node->io.arg, read->connection, &reply);
+	node->backup->control->logs->reads--;
+	backup_access_close(read->access);
+	free(read->answer.data);
+	free(read);
+}
+
+static enum status open_archive(struct archive_read *read, struct bytes body)
+{
+	struct node *node = read->node;
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct log_archive_request *wanted = &read->wanted;
+	const char *policy = read->read == read_access ? wanted->policy_name : NULL;
+
+	if (!log_archive_request_decode(body, &read->wanted))
+		return backup_fail(&read->error, STATUS_INVALID, "the request is malformed");
+	const struct backup_target *target = backup_target_find(&map->backup, wanted->target);
+
+	if (target == NULL || (memcmp(wanted->cluster, map->cluster, sizeof(map->cluster)) != 0 &&
+				      lineage_find(&map->lineage, wanted->cluster) == NULL))
+		return backup_fail(&read->error, STATUS_STALE_MAP, "the node's map has no such target or ancestor");
+	if (policy != NULL && !log_archive_may_read(map, &node->options.place, policy, target))
+		return backup_fail(&read->error, STATUS_RESIDENCY_REFUSED,
+			"no node that answers may hold the data of policy %s", policy);
+	const enum status status = backup_access_open(node, target->name, policy, &read->access, &read->error);
+
+	if (status != STATUS_OK)
+		return status;
+	read->archive =
+		(struct log_archive){ read->access->store, &read->access->catalog, wanted->cluster, &read->error };
+	log_retention_init(&read->retention, map, node->time.wall_us);
+	return STATUS_OK;
+}
+
+bool log_archive_requested(struct node *node, uint64_t connection, const struct message *message)
+{
+	const bool catalog = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_CATALOG));
+	const bool ledger = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_LEDGER));
+	struct log_archiver *archiver = node->backup->control->logs;
+
+	if (!catalog && !ledger && !bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_ACCESS)))
+		return false;
+	struct archive_read *read = archiver->reads < READS_MAX ? calloc(1, sizeof(*read)) : NULL;
+	void *answer = read != NULL ? malloc(REPLY_MAX) : NULL;
+
+	if (answer == NULL) {
+		free(read);
+		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+			"too many reads of archived logs are pending on this node; retry shortly");
+		return true;
+	}
+	archiver->reads++;
+	read->node = node;
+	read->connection = connection;
+	read->request = message->request;
+	read->read = catalog ? read_catalog : ledger ? read_ledger : read_access;
+	pack_init(&read->answer, answer, REPLY_MAX);
+	read->status = open_archive(read, message->admin.body);
+	if (read->status == STATUS_OK)
+		backup_access_run(read->access, run_read, finish_read, read);
+	else
+		finish_read(read);
+	return true;
+}
