@@ -159,6 +159,11 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 	return status;
 }
 
+void backup_exclusions_set_destination(struct backup_exclusions *set, const struct cluster_map *map)
+{
+	set->destination = map;
+}
+
 void backup_exclusions_close(struct backup_exclusions *set)
 {
 	if (set == NULL)
