@@ -26,7 +26,7 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 		status = backup_rules_stored(node, target, error);
 	if (status != STATUS_OK)
 		return status;
-	status = backup_ledger_record(node, BACKUP_TO_TARGET, stream->policy, target, stream->id);
+	status = backup_ledger_record(node, stream->policy, target, stream->id);
 	if (status != STATUS_OK)
 		return backup_fail(error, status, "cannot record the transfer in the ledger: %s", status_name(status));
 	*id = (struct backup_stream_id){ .number = stream->id };

@@ -56,10 +56,8 @@ static struct ledger_record transfer_record(const struct node *node, enum ledger
 		.last = id };
 }
 
-enum status backup_ledger_record(struct node *node, enum backup_direction direction, uint64_t policy,
-	const struct backup_target *target, uint64_t id)
+enum status backup_ledger_record(struct node *node, uint64_t policy, const struct backup_target *target, uint64_t id)
 {
-	assert(direction == BACKUP_TO_TARGET);
 	const struct policy *rules = map_policy_find(node_map_in_force(node), policy);
 
 	if (rules == NULL || node->meta == NULL)

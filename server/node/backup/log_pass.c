@@ -227,7 +227,7 @@ static enum status plan_log(
 	if (pass->for_epoch != 0 && log->extent.through_us < node->backup->control->logs->commit_us && is_patient(pass))
 		return STATUS_BUSY;
 	memcpy(log->policy, map_policy_find(map, stream->policy)->name, sizeof(log->policy));
-	enum status status = backup_ledger_record(node, BACKUP_TO_TARGET, stream->policy, target, stream->id);
+	enum status status = backup_ledger_record(node, stream->policy, target, stream->id);
 
 	if (status != STATUS_OK)
 		return backup_fail(&pass->error, status, "cannot record the upload in the ledger");
