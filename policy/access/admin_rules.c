@@ -45,6 +45,8 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.settings", ADMIN | AUDITOR | OPERATOR },
 	{ "backup.task", ADMIN },
 	{ "change", ADMIN | OPERATOR },
+	{ "check.read", ADMIN },
+	{ "check.repair", ADMIN },
 	{ "cluster.init", ADMIN },
 	{ "crl.give", CLUSTER },
 	{ "crl.list", ADMIN | AUDITOR | OPERATOR },

@@ -2,6 +2,7 @@
  */
 #include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
+#include "server/node/recovery/check_verbs.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -413,6 +414,7 @@ void hosted_free(struct hosted *hosted)
 	subject_jobs_drop(hosted);
 	collector_drop(hosted);
 	erase_search_drop(hosted);
+	check_drop(hosted);
 	free(hosted->keys.at);
 	free(hosted);
 }

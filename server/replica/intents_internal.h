@@ -94,6 +94,8 @@ struct intents {
 	uint64_t ask_ns;	/* No query about open records is sent before this time, */
 	uint64_t collect_ns;	/* and none about closed ones before this one. */
 	uint64_t report_ns;	/* No warning about a stuck transaction is logged before this time. */
+	uint64_t *partial;	/* Versions of the transactions of which a rebuild may have lost a part. */
+	uint32_t partial_count;
 };
 
 /* intents_table.c. A function that takes a batch writes the matching rows; the batch is NULL while they are loaded. */

@@ -18,6 +18,7 @@ enum {
 	COMMIT_BYTES_MAX = 4 << 20, /* Of the pieces that one call commits. */
 	TOMBSTONES_MANY = 1 << 16,  /* With more, they are kept only for TOMBSTONE_SHORT_US. */
 	TOMBSTONE_SHORT_US = 5 * 1000 * 1000,
+	PARTIAL_MAX = 4096, /* Further ones are only logged. */
 	MS_NS = 1000 * 1000,
 };
 
@@ -185,6 +186,22 @@ static void commit_pieces(struct round *round, const struct txn_record *record, 
 	}
 }
 
+/* Returns false if the transaction is known already. */
+static bool note_partial(struct intents *intents, uint64_t version)
+{
+	for (uint32_t i = 0; i < intents->partial_count; i++)
+		if (intents->partial[i] == version)
+			return false;
+	uint64_t *grown = intents->partial_count < PARTIAL_MAX
+				  ? realloc(intents->partial, (intents->partial_count + 1) * sizeof(*grown))
+				  : NULL;
+	if (grown != NULL) {
+		intents->partial = grown;
+		grown[intents->partial_count++] = version;
+	}
+	return true;
+}
+
 static void count_decision(const struct round *round, struct txn_record *record, enum txn_decision decision)
 {
 	uint64_t survived, resumed;
@@ -194,7 +211,7 @@ static void count_decision(const struct round *round, struct txn_record *record,
 	record->decided = true;
 	++*(decision == TXN_DECIDE_COMMIT ? &round->recovered->committed : &round->recovered->aborted);
 	if (decision == TXN_DECIDE_ABORT && driver_lost_versions(round->driver, &survived, &resumed) &&
-		record->standing.version <= survived)
+		record->standing.version <= survived && note_partial(&round->driver->intents, record->standing.version))
 		log_warn("aborted a transaction that was prepared before this shard was recovered",
 			LOG_H("shard", round->driver->options.group), LOG_U("version", record->standing.version),
 			LOG_S("effect", "other shards may have committed their part of it"));
@@ -352,7 +369,7 @@ uint64_t driver_txn_maintain(
 /* --- queries ------------------------------------------------------------------------------------------------ */
 
 /* The asker has committed these transactions. */
-static void report_lost_commits(const struct driver *driver, struct bytes asked)
+static void report_lost_commits(struct driver *driver, struct bytes asked)
 {
 	uint64_t survived, resumed;
 	struct unpacker items;
@@ -362,7 +379,8 @@ static void report_lost_commits(const struct driver *driver, struct bytes asked)
 		return;
 	unpack_init(&items, asked);
 	while (txn_item_next(&items, &item))
-		if (item.value > survived && item.value < resumed && txn_record_find(driver, item.id) == NULL)
+		if (item.value > survived && item.value < resumed && txn_record_find(driver, item.id) == NULL &&
+			note_partial(&driver->intents, item.value))
 			log_warn("this shard's recovery may have lost its part of a committed transaction",
 				LOG_H("shard", driver->options.group), LOG_U("version", item.value));
 }
@@ -419,4 +437,52 @@ bool driver_txn_answered(struct driver *driver, uint64_t shard, struct bytes ans
 		urgent = urgent || (record->standing.held > 0 && item.state >= TXN_PREPARED);
 	}
 	return urgent;
+}
+
+/* --- for `domctl cluster check` ----------------------------------------------------------------------------- */
+
+/* A participant that has not given the answer for which the leader is waiting; 0 if it has not begun to ask. */
+static uint64_t awaited_shard(const struct txn_record *record)
+{
+	const uint8_t enough = record->standing.held > 0 ? TXN_PREPARED : TXN_RESOLVED;
+	struct txn_participant participant;
+	struct unpacker list;
+
+	unpack_init(&list, bytes_of(record->list, record->list_size));
+	for (uint32_t i = 0; record->votes != NULL && txn_participant_next(&list, &participant); i++)
+		if (record->votes[i].state < enough)
+			return participant.shard;
+	return 0;
+}
+
+static void check_records(struct list *records, uint64_t now_ns, struct check_txns *txns)
+{
+	LIST_EACH_SAFE(link, records)
+	{
+		const struct txn_record *record = LIST_ENTRY(link, struct txn_record, link);
+		const uint64_t version = record->standing.version;
+
+		if (record->standing.held == 0 && record->standing.outcome != TXN_COMMITTED)
+			continue;
+		if (txns->oldest == 0 || version < txns->oldest)
+			txns->oldest = version;
+		const uint64_t awaited = ms_since(record->touched_ns, now_ns) >= STUCK_MS ? awaited_shard(record) : 0;
+		if (awaited != 0 && (txns->stuck++ == 0 || version < txns->stuck_version)) {
+			txns->stuck_version = version;
+			txns->awaited = awaited;
+		}
+	}
+}
+
+void driver_check_txns(const struct driver *driver, uint64_t now_ns, struct check_txns *txns)
+{
+	const struct intents *intents = &driver->intents;
+
+	*txns = (struct check_txns){ .partial_count = intents->partial_count };
+	for (uint32_t i = 0; i < intents->partial_count && i < CHECK_PARTIAL_MAX; i++)
+		txns->partial[i] = intents->partial[i];
+	if (intents->table == NULL)
+		return;
+	check_records(&intents->table->open, now_ns, txns);
+	check_records(&intents->table->closed, now_ns, txns);
 }

@@ -199,4 +199,7 @@ void intents_end(struct driver *driver)
 	for (size_t i = 0; i < count; i++)
 		refuse(driver, &waiters[i], STATUS_NOT_LEADER);
 	free(waiters);
+	free(driver->intents.partial);
+	driver->intents.partial = NULL;
+	driver->intents.partial_count = 0;
 }

@@ -9,7 +9,8 @@
 #include "server/replica/group_driver_internal.h"
 #include "wire/rebuild.h"
 
-/* Two versions: the last one that survived the latest rebuild, and one above all that were lost. */
+/* Two versions: the last one that survived the latest rebuild, and one above all that were lost. With
+ * FEATURE_RECONCILE, a later rebuild appends the second version of the one before. */
 static const char LOST_ROW[] = "lost";
 
 bool driver_is_damaged(const struct driver *driver)
@@ -33,13 +34,17 @@ bool driver_can_rebuild(const struct driver *driver)
 	       driver_split_stage(driver, 0) == SPLIT_NONE;
 }
 
-static void put_lost_versions(const struct driver *driver, struct node_time time, struct engine_batch *batch)
+static void put_lost_versions(const struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time,
+	struct engine_batch *batch)
 {
-	uint8_t row[2 * sizeof(uint64_t)];
+	const uint64_t earlier = rebuild->reconciles ? driver_loss(driver).resumed : 0;
+	uint8_t row[3 * sizeof(uint64_t)];
 	struct packer packer;
 	pack_init(&packer, row, sizeof(row));
 	pack_u64(&packer, driver->version_max);
 	pack_u64(&packer, hlc_next(driver->version_max, time.wall_us));
+	if (earlier != 0)
+		pack_u64(&packer, earlier);
 	engine_batch_put(batch, ENGINE_SPACE_MARKS, bytes_text(LOST_ROW), pack_result(&packer));
 }
 
@@ -92,7 +97,7 @@ enum status driver_rebuild(struct driver *driver, const struct driver_rebuild *r
 	struct engine_batch *batch = engine_batch_new();
 	if (batch == NULL)
 		return STATUS_NO_MEMORY;
-	put_lost_versions(driver, time, batch);
+	put_lost_versions(driver, rebuild, time, batch);
 	put_state(driver, rebuild, batch);
 	status = engine_apply(driver->engine, batch, rebuild->base.index, rebuild->base.term);
 	engine_batch_free(batch);
@@ -118,17 +123,27 @@ uint32_t driver_recovery_stamp(const struct driver *driver)
 	return (uint32_t)(hash64(pack_result(&packer)) % UINT32_MAX);
 }
 
-bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed)
+struct shard_loss driver_loss(const struct driver *driver)
 {
+	struct shard_loss loss = { 0 };
 	struct buffer *row = NULL;
 	struct unpacker unpacker;
 	if (engine_get(driver->engine, ENGINE_SPACE_MARKS, bytes_text(LOST_ROW), &row) != STATUS_OK)
-		return false;
+		return loss;
 	unpack_init(&unpacker, buffer_bytes(row));
-	*survived = unpack_u64(&unpacker);
-	*resumed = unpack_u64(&unpacker);
+	loss.survived = unpack_u64(&unpacker);
+	loss.resumed = unpack_u64(&unpacker);
+	loss.earlier = unpack_u64(&unpacker);
 	buffer_unref(row);
-	return true;
+	return loss;
+}
+
+bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed)
+{
+	const struct shard_loss loss = driver_loss(driver);
+	*survived = loss.survived;
+	*resumed = loss.resumed;
+	return loss.resumed != 0;
 }
 
 bool driver_may_have_lost(const struct driver *driver, uint64_t version)

@@ -4,6 +4,7 @@
 #define DOMICILE_SERVER_REPLICA_REBUILD_H
 
 #include "server/replica/group_driver.h"
+#include "wire/check.h"
 
 /* The engine is corrupt or the log lacks entry bodies, so the replica cannot reach the end of its log by itself. */
 bool driver_is_damaged(const struct driver *driver);
@@ -17,6 +18,7 @@ struct driver_rebuild {
 	uint64_t map_epoch;	  /* Of the map that the new membership is based on. */
 	uint64_t version;	  /* New versions are above this one. */
 	struct bytes map;	  /* Meta only: the encoded map that replaces its state. */
+	bool reconciles;	  /* The cluster has FEATURE_RECONCILE. */
 };
 /* Discards the log, keeps the applied state, and restarts the log after `base`. Atomic across crashes. NO_SPACE and
  * NO_MEMORY leave the replica unchanged; other errors are fatal to it. */
@@ -29,5 +31,8 @@ uint32_t driver_recovery_stamp(const struct driver *driver);
 bool driver_may_have_lost(const struct driver *driver, uint64_t version);
 /* The versions between which that holds. False: there was no rebuild. */
 bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint64_t *resumed);
+struct shard_loss driver_loss(const struct driver *driver); /* The same, with what earlier rebuilds lost. */
+/* The transactions that wait here, and those that this process has found to be affected by the latest rebuild. */
+void driver_check_txns(const struct driver *driver, uint64_t now_ns, struct check_txns *txns);
 
 #endif

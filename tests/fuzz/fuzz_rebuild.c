@@ -1,9 +1,10 @@
-/* The bodies of the recovery verbs, and FENCES: whatever decodes must encode to the same bytes. A survey that decodes
- * must also be safe to plan with. */
+/* The bodies of the recovery and check verbs, and FENCES: whatever decodes must encode to the same bytes. A survey that
+ * decodes must also be safe to plan with. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "tools/recover/plan.h"
+#include "wire/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -38,8 +39,37 @@ static void check_survey(struct bytes input)
 	survey_clear(&survey);
 }
 
+static void check_check_bodies(struct bytes input)
+{
+	uint8_t *encoded = malloc(input.size + 1);
+	struct check_request request;
+	struct check_answer answer;
+	struct check_write write;
+	struct check_row row;
+	struct unpacker unpacker;
+	struct packer packer;
+	for (unsigned kind = 0; kind < 4 && encoded != NULL; kind++) {
+		unpack_init(&unpacker, input);
+		pack_init(&packer, encoded, input.size);
+		if (kind == 0) {
+			check_request_decode(&unpacker, &request);
+			check_request_encode(&request, &packer);
+		} else if (kind == 1) {
+			check_answer_decode(&unpacker, &answer);
+			check_answer_encode(&answer, &packer);
+		}
+		while (kind == 2 && check_row_next(&unpacker, &row))
+			check_row_encode(&row, &packer);
+		while (kind == 3 && check_write_next(&unpacker, &write))
+			check_write_encode(&write, &packer);
+		assert(!unpack_end(&unpacker) || bytes_equal(pack_result(&packer), input));
+	}
+	free(encoded);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+	check_check_bodies(bytes_of(data, size));
 	check_order(bytes_of(data, size));
 	check_survey(bytes_of(data, size));
 	return 0;

@@ -1,4 +1,5 @@
 /* See operator.h. */
+#define _GNU_SOURCE
 #include "tests/sim/operator.h"
 
 #include <stdio.h>
@@ -70,6 +71,8 @@ static void ask(void *arg, const struct node_set *nodes, const char *verb, struc
 		const struct message_reply *reply =
 			reaches(attempt, slot) ? found_request(world, slot, &world->admin, &request, WORLD_SECOND)
 					       : NULL;
+		if (reply != NULL && memmem(reply->detail.data, reply->detail.size, "seg/", strlen("seg/")) != NULL)
+			world_fail(world, "node %u has sent a name of subject_rig.h to domctl", slot);
 		if (reply == NULL)
 			answered(answered_arg, nodes->ids[i], STATUS_TIMED_OUT, bytes_text("no answer"));
 		else
@@ -145,6 +148,42 @@ enum status operator_plan(struct world *world, const struct operator_orders *ord
 	return run_attempt(&attempt, false, &planned);
 }
 
+void operator_check(struct world *world, uint64_t lost, struct check *check)
+{
+	static void *memory;
+	const size_t size = cluster_map_size(&map_limits_default);
+	const struct operator_orders orders = { .lost = lost };
+	struct attempt attempt = { .world = world, .orders = &orders };
+	free(memory);
+	if ((memory = calloc(1, size)) == NULL)
+		abort();
+	attempt.map = cluster_map_init(memory, &map_limits_default);
+	check->io = (struct recovery_io){ &attempt, ask, newest_map, change_map, pause_briefly };
+	check->ticket = world->now_ns;
+	if (!check_run(check))
+		world_fail(world, "the check fails: %s", check->why);
+	check->io.arg = NULL;
+	for (const struct check_line *line = check->lines; line < check->lines + check->line_count; line++)
+		world_log(world, "finding %u in state %u: %llu in shard %llx", line->kind, line->state,
+			(unsigned long long)line->count, (unsigned long long)line->shard);
+}
+
+/* The last step of `domctl shard recover`. */
+static bool reconcile(struct world *world, const struct operator_orders *orders)
+{
+	struct check check = { .repairs = true, .only_recovered = true };
+	if (orders->scope == META_GROUP || orders->skips_repair ||
+		!map_feature(world_newest_map(world), FEATURE_RECONCILE))
+		return true;
+	operator_check(world, orders->lost, &check);
+	for (const struct check_line *line = check.lines; line < check.lines + check.line_count; line++)
+		if (line->state != FINDING_REPAIRED && line->kind != FINDING_TRANSACTIONS_STUCK)
+			world_fail(world, "the recovery leaves finding %u in shard %llx", line->kind,
+				(unsigned long long)line->shard);
+	check_free(&check);
+	return world->failure[0] == '\0';
+}
+
 bool operator_recover(struct world *world, const struct operator_orders *orders)
 {
 	bool begun = false;
@@ -158,7 +197,7 @@ bool operator_recover(struct world *world, const struct operator_orders *orders)
 		const enum status status = run_attempt(&attempt, true, &planned);
 		/* An interrupted attempt may have got far enough. */
 		if (status == STATUS_OK || (begun && !planned && status == STATUS_CONFLICT))
-			return true;
+			return reconcile(world, orders);
 		begun |= planned;
 		story_wait_ms(world, 3000);
 	}

@@ -33,6 +33,7 @@ extern const struct stories stories_gone;
 extern const struct stories stories_accidents;
 extern const struct stories stories_lost_quorum;
 extern const struct stories stories_lost_subjects;
+extern const struct stories stories_reconcile;
 extern const struct stories stories_online;
 extern const struct stories stories_pause;
 extern const struct stories stories_backups;

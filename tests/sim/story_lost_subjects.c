@@ -15,8 +15,7 @@ static struct {
 	struct rig rig;
 	struct rig_subject subject;
 	uint64_t digest;
-	uint64_t group;			   /* That loses its quorum. */
-	unsigned leader, second, survivor; /* Its slots. */
+	struct rig_cast cast; /* Of the shard that loses its quorum. */
 	bool drops_open, only_first_batch;
 	uint64_t first_batch; /* Its number. */
 	uint32_t copied_generation, refused_generation;
@@ -47,9 +46,9 @@ static struct subject_marker marker_at(struct rig_leader replica)
 
 static struct rig_leader survivor(void)
 {
-	struct world_node *at = &play.world->nodes[play.survivor];
+	struct world_node *at = &play.world->nodes[play.cast.survivor];
 
-	return (struct rig_leader){ at, node_hosted(at->node, play.group) };
+	return (struct rig_leader){ at, node_hosted(at->node, play.cast.group) };
 }
 
 /* Runs until the home's leader has applied a marker in this state. */
@@ -100,26 +99,8 @@ static bool begin(struct world *world, unsigned home)
 	world->step_filter = filter_step;
 	story_wait_ms(world, 5000);
 	create_subject();
-	const struct rig_leader leader = rig_await_leader(&play.rig, &play.subject, home);
-	if (world->failure[0] != '\0')
+	if (!rig_cast_of(&play.rig, &play.subject, home, &play.cast))
 		return false;
-	const struct map_shard *shard = rig_shard(&play.rig, &play.subject, home);
-	play.group = shard->id;
-	play.leader = leader.at->slot;
-	for (unsigned i = 0; i < shard->replica_count; i++) {
-		const unsigned slot = story_slot_of(world, shard->replicas[i].node);
-
-		if (slot != play.leader) {
-			play.second = play.survivor;
-			play.survivor = slot;
-		}
-	}
-	if (world->nodes[play.second].region == leader.at->region) { /* Other policies need a node in each region. */
-		const unsigned neighbour = play.second;
-
-		play.second = play.survivor;
-		play.survivor = neighbour;
-	}
 	rig_propose_job(&play.rig, &play.subject, false);
 	return true;
 }
@@ -127,23 +108,23 @@ static bool begin(struct world *world, unsigned home)
 /* Until lag(), the leader commits only what the survivor has. */
 static void keep_in_step(void)
 {
-	story_cut(play.world, play.second, play.leader);
+	story_cut(play.world, play.cast.second, play.cast.leader);
 }
 
 static void lag(void)
 {
 	story_whole_again(play.world);
-	story_cut(play.world, play.leader, play.survivor);
-	story_cut(play.world, play.second, play.survivor);
+	story_cut(play.world, play.cast.leader, play.cast.survivor);
+	story_cut(play.world, play.cast.second, play.cast.survivor);
 }
 
 static bool lose_and_recover(void)
 {
 	const struct operator_orders orders = { .scope = RECOVER_ALL_SHARDS,
-		.lost = UINT64_C(1) << play.leader | UINT64_C(1) << play.second };
+		.lost = UINT64_C(1) << play.cast.leader | UINT64_C(1) << play.cast.second };
 
-	story_kill(play.world, play.leader, true);
-	story_kill(play.world, play.second, true);
+	story_kill(play.world, play.cast.leader, true);
+	story_kill(play.world, play.cast.second, true);
 	story_wait_ms(play.world, 4000);
 	story_whole_again(play.world);
 	play.drops_open = play.holds_open;
@@ -265,8 +246,8 @@ static void play_split(struct world *world)
 	if (!lose_and_recover() || !rig_init(&play.rig, world))
 		return;
 	operator_replace_fenced(world);
-	for (unsigned tries = 0; rig_shard(&play.rig, &play.subject, DESTINATION)->id == play.group; tries++) {
-		change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = play.group };
+	for (unsigned tries = 0; rig_shard(&play.rig, &play.subject, DESTINATION)->id == play.cast.group; tries++) {
+		change = (struct change){ .kind = CHANGE_SHARD_SPLIT, .shard = play.cast.group };
 		(void)found_change(world, &change, 10 * (uint64_t)WORLD_SECOND);
 		story_wait_ms(world, 10000);
 		if (tries == 20 || world->failure[0] != '\0') {
@@ -319,32 +300,21 @@ static void play_refused(struct world *world)
 	expect_end(false);
 	if (play.copied_generation <= play.refused_generation)
 		world_fail(world, "there was no second attempt");
-	story_kill(world, play.leader, true); /* A run counts only if it has a fault. */
-	story_start(world, play.leader);
-}
-
-static void ten_nodes(struct world_knobs *knobs)
-{
-	story_five_regions(knobs);
-	knobs->nodes_per_region = 2;
-	knobs->follow = knobs->outside = knobs->clock_jumps = knobs->clock_steps = false;
-	knobs->watched = knobs->local_reads = false;
-	knobs->disk_full = knobs->bit_flips = knobs->damages = false;
-	knobs->clients_per_region = 1;
-	knobs->support_us = 1000000;
-	knobs->heartbeat_us = 100000;
+	story_kill(world, play.cast.leader, true); /* A run counts only if it has a fault. */
+	story_start(world, play.cast.leader);
 }
 
 static const struct scenario scenarios[] = {
-	{ "quorum-subject-left", "a recovered source has forgotten that its subject left", ten_nodes, play_left },
-	{ "quorum-subject-erased", "the same, and the new home has erased the subject", ten_nodes, play_erased },
-	{ "quorum-subject-unopened", "the same, but the destination has not opened", ten_nodes, play_unopened },
-	{ "quorum-subject-partial", "a recovered destination lacks batches, and the source has left", ten_nodes,
+	{ "quorum-subject-left", "a recovered source has forgotten that its subject left", rig_knobs_apart, play_left },
+	{ "quorum-subject-erased", "the same, and the new home has erased the subject", rig_knobs_apart, play_erased },
+	{ "quorum-subject-unopened", "the same, but the destination has not opened", rig_knobs_apart, play_unopened },
+	{ "quorum-subject-partial", "a recovered destination lacks batches, and the source has left", rig_knobs_apart,
 		play_partial },
-	{ "quorum-subject-split", "the same, and its shard splits before the copy is opened", ten_nodes, play_split },
-	{ "quorum-subject-refused", "the job whose copy is refused makes the next attempt itself", ten_nodes,
+	{ "quorum-subject-split", "the same, and its shard splits before the copy is opened", rig_knobs_apart,
+		play_split },
+	{ "quorum-subject-refused", "the job whose copy is refused makes the next attempt itself", rig_knobs_apart,
 		play_refused },
-	{ "quorum-subject-mid-round", "a recovered destination lacks the first batch of a running round", ten_nodes,
-		play_mid_round },
+	{ "quorum-subject-mid-round", "a recovered destination lacks the first batch of a running round",
+		rig_knobs_apart, play_mid_round },
 };
 const struct stories stories_lost_subjects = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

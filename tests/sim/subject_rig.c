@@ -77,6 +77,18 @@ bool rig_init_apart(struct rig *rig, struct world *world)
 	return init(rig, world, true);
 }
 
+void rig_knobs_apart(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->nodes_per_region = 2;
+	knobs->follow = knobs->outside = knobs->clock_jumps = knobs->clock_steps = false;
+	knobs->watched = knobs->local_reads = false;
+	knobs->disk_full = knobs->bit_flips = knobs->damages = false;
+	knobs->clients_per_region = 1;
+	knobs->support_us = 1000000;
+	knobs->heartbeat_us = 100000;
+}
+
 struct bytes rig_key(const struct rig_subject *subject, unsigned index)
 {
 	static char key[48];
@@ -139,6 +151,32 @@ struct rig_leader rig_await_leader(const struct rig *rig, const struct rig_subje
 		story_wait_ms(rig->world, 10);
 	}
 	return leader;
+}
+
+bool rig_cast_of(const struct rig *rig, const struct rig_subject *subject, unsigned policy, struct rig_cast *cast)
+{
+	const struct rig_leader leader = rig_await_leader(rig, subject, policy);
+
+	if (rig->world->failure[0] != '\0')
+		return false;
+	const struct map_shard *shard = rig_shard(rig, subject, policy);
+	*cast = (struct rig_cast){ .group = shard->id, .leader = leader.at->slot };
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const unsigned slot = story_slot_of(rig->world, shard->replicas[i].node);
+
+		if (slot != cast->leader) {
+			cast->second = cast->survivor;
+			cast->survivor = slot;
+		}
+	}
+	if (rig->world->nodes[cast->second].region ==
+		leader.at->region) { /* Other policies need a node in each region. */
+		const unsigned neighbour = cast->second;
+
+		cast->second = cast->survivor;
+		cast->survivor = neighbour;
+	}
+	return true;
 }
 
 struct stored_value rig_row(struct rig_leader leader, struct bytes key)

@@ -26,9 +26,16 @@ struct rig_leader {
 	struct hosted *hosted;
 };
 
+/* The slots of a shard's replicas. The first two will be lost. */
+struct rig_cast {
+	uint64_t group;
+	unsigned leader, second, survivor;
+};
+
 bool rig_init(struct rig *rig, struct world *world);
 /* The same in five regions of two nodes. The homes share no node, and each shares at most one with the directory. */
 bool rig_init_apart(struct rig *rig, struct world *world);
+void rig_knobs_apart(struct world_knobs *knobs); /* A calm world for it. */
 /* Key 0 is the subject's name. The results of both last until the next call. */
 struct bytes rig_key(const struct rig_subject *subject, unsigned index);
 struct bytes rig_row_key(const struct rig *rig, const struct rig_subject *subject, enum subject_row row);
@@ -36,6 +43,8 @@ const struct map_shard *rig_shard(const struct rig *rig, const struct rig_subjec
 /* The leader of the subject's shard in a policy, if it has the newest map and has applied an entry of its term. */
 struct rig_leader rig_leader(const struct rig *rig, const struct rig_subject *subject, unsigned policy);
 struct rig_leader rig_await_leader(const struct rig *rig, const struct rig_subject *subject, unsigned policy);
+/* Of the subject's shard in a policy. False if the run has failed. */
+bool rig_cast_of(const struct rig *rig, const struct rig_subject *subject, unsigned policy, struct rig_cast *cast);
 /* A row at a leader; its version is 0 if it is absent. The value lasts until the next call. */
 struct stored_value rig_row(struct rig_leader leader, struct bytes key);
 /* The state is 0 if there is no marker. */

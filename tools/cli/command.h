@@ -132,6 +132,7 @@ int run_cluster_up(const struct invocation *invocation);
 int run_cluster_init(const struct invocation *invocation);
 int run_cluster_show(const struct invocation *invocation);
 int run_cluster_wait(const struct invocation *invocation);
+int run_cluster_check(const struct invocation *invocation);
 int run_cluster_recover(const struct invocation *invocation);
 int run_cluster_version(const struct invocation *invocation);
 int run_cluster_upgrade(const struct invocation *invocation);

@@ -285,6 +285,13 @@ const struct error_code error_codes[] = {
 	{ "DOM-S008", EXIT_CHECK, "the upgrade cannot be finalized yet",
 		"A node runs an older version or is unreachable, or this domctl is too old.\n"
 		"`domctl cluster upgrade status` lists them. See docs/operations/upgrade.md." },
+	{ "DOM-S020", EXIT_CHECK, "shards contradict each other",
+		"A recovery from a lost quorum has made a shard forget something that others depend on. Each\n"
+		"finding names the command that repairs it. See docs/operations/cluster-check.md." },
+	{ "DOM-S021", EXIT_PARTIAL, "the check or repair is not finished",
+		"A shard has no leader, a backup target cannot be read, a job from before a recovery is still\n"
+		"running, or a finding needs a decision. What was repaired stays so. Remove the cause, and run\n"
+		"`domctl cluster check --repair`." },
 	{ "DOM-B020", EXIT_CHECK, "the backup cannot be restored",
 		"Its target is unreachable, or an object is missing, truncated, altered or has another key.\n"
 		"The cluster was not changed. `domctl backup verify` checks the other backups." },

@@ -1,74 +1,14 @@
-/* domctl shard recover and domctl cluster recover: connects procedure.h to a cluster and asks for confirmation. */
+/* domctl shard recover and domctl cluster recover: asks for confirmation, runs procedure.h, and then reconciles. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
-#include "tools/cli/session.h"
-#include "tools/recover/call_status.h"
+#include "tools/recover/check_view.h"
+#include "tools/recover/cluster_io.h"
 #include "tools/recover/consent.h"
 #include "tools/recover/plan_view.h"
-
-enum {
-	SURVEY_TIMEOUT_MS = 5000, /* A node that is silent for this long counts as lost, unless a peer hears it. */
-	STEP_TIMEOUT_MS = 60000,  /* A rebuild flushes the replica's engine. */
-	RUN_TIMEOUT_MS = 600000,  /* Without --timeout. */
-	PAUSE_US = 100000,
-};
-
-struct cluster {
-	struct session session;
-	uint64_t deadline_ns;
-};
-
-static void ask_nodes(void *arg, const struct node_set *nodes, const char *verb, struct bytes body,
-	recovery_answer_fn *answered, void *answered_arg)
-{
-	const struct cluster *cluster = arg;
-	const uint32_t timeout_ms = strcmp(verb, REBUILD_VERB_REBUILD) == 0 ? STEP_TIMEOUT_MS : SURVEY_TIMEOUT_MS;
-	dom_call *calls[NODE_SET_MAX];
-	for (unsigned i = 0; i < nodes->count; i++) {
-		calls[i] = client_admin(cluster->session.client, nodes->ids[i], verb, body, timeout_ms);
-		if (calls[i] == NULL)
-			abort();
-	}
-	for (unsigned i = 0; i < nodes->count; i++) {
-		const enum dom_status status = dom_call_wait(calls[i]);
-		const dom_bytes value = status == DOM_OK ? dom_call_value(calls[i], 0) : (dom_bytes){ 0 };
-		answered(answered_arg, nodes->ids[i], status_of_answer(status, dom_call_served_by(calls[i])),
-			status == DOM_OK ? bytes_of(value.data, value.size) : bytes_text(dom_call_message(calls[i])));
-		dom_call_free(calls[i]);
-	}
-}
-
-static const struct cluster_map *fetch_map(void *arg, uint64_t epoch)
-{
-	struct session *session = &((struct cluster *)arg)->session;
-	if (session->map->epoch < epoch && session_refresh_upto(session, epoch) != EXIT_OK)
-		return NULL;
-	return session->map;
-}
-
-static enum status change_map(void *arg, struct change *change, char why[RECOVERY_TEXT_MAX])
-{
-	const struct session *session = &((struct cluster *)arg)->session;
-	dom_call *call = client_change(session->client, change, STEP_TIMEOUT_MS);
-	if (call == NULL)
-		abort();
-	const enum dom_status status = dom_call_wait(call);
-	snprintf(why, RECOVERY_TEXT_MAX, "%s", status == DOM_OK ? "" : dom_call_message(call));
-	dom_call_free(call);
-	return status_of(status);
-}
-
-static bool pause_briefly(void *arg)
-{
-	usleep(PAUSE_US);
-	return clock_boot_ns() < ((const struct cluster *)arg)->deadline_ns;
-}
 
 static int report_failure(const struct invocation *invocation, const struct recovery *recovery, const char *what)
 {
@@ -93,11 +33,73 @@ static int check_confirmation(const struct invocation *invocation, const struct 
 		"nothing was changed: %s", why);
 }
 
-/* Machine-readable output is one document, so it waits for the result. */
-static int show_and_run(const struct invocation *invocation, struct recovery *recovery, const char *name)
+static bool shows_text(const struct invocation *invocation)
 {
-	const bool text =
-		!invocation->quiet && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE);
+	return !invocation->quiet && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE);
+}
+
+static bool reconciles(const struct invocation *invocation, const struct recovery *recovery)
+{
+	return invocation->command->run == run_shard_recover && map_feature(recovery->map, FEATURE_RECONCILE);
+}
+
+/* Replaces the session's map. */
+static struct check reconcile(struct cluster *cluster, const struct recovery *recovery)
+{
+	struct check check = cluster_check_new(cluster);
+	check.repairs = check.only_recovered = true;
+	check.epoch_seen = survey_map_epoch(&recovery->survey);
+	(void)check_run(&check);
+	return check;
+}
+
+static bool has_unread_shards(const json_t *result)
+{
+	return json_array_size(json_object_get(result, "unread_shards")) > 0;
+}
+
+/* Shards that are still down are no failure, since they may be recovered one at a time. */
+static int report_reconciliation(const struct invocation *invocation, const struct check *check, json_t *view)
+{
+	static const char what[] = "the shards are recovered, but not reconciled";
+	if (check->status != STATUS_OK)
+		return fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair`", "%s", check->why);
+	json_t *result = check_view_new(check);
+	set(view, "check", result);
+	if (shows_text(invocation)) {
+		printf("\n");
+		check_view_print(result);
+	}
+	if (has_unread_shards(result) || (check_is_consistent(check) && check_is_complete(check)))
+		return EXIT_OK;
+	return fail(invocation, "DOM-S021", what,
+		"run `domctl cluster check --repair`, and the commands that it names for undecided findings", "%s",
+		check_is_consistent(check) ? "the check is incomplete" : "some findings need a decision");
+}
+
+/* A recovery that was interrupted after its last rebuild has only the reconciliation left. Returns false if that finds
+ * nothing to do either. */
+static bool resume(const struct invocation *invocation, struct cluster *cluster, struct recovery *recovery, int *code)
+{
+	json_t *view = plan_view_new(recovery), *items = json_array();
+	struct check check = reconcile(cluster, recovery);
+	const bool resumed = check.status == STATUS_OK && check.line_count > 0;
+	json_array_append_new(items, view);
+	if (resumed) {
+		set(view, "recovered", json_true());
+		*code = report_reconciliation(invocation, &check, view);
+		(void)output_machine(invocation, "RecoveryPlan", check.map->name, items, "recovered");
+	}
+	check_free(&check);
+	json_decref(items);
+	return resumed;
+}
+
+/* Machine-readable output is one document, so it waits for the result. */
+static int show_and_run(
+	const struct invocation *invocation, struct cluster *cluster, struct recovery *recovery, const char *name)
+{
+	const bool text = shows_text(invocation);
 	json_t *view = plan_view_new(recovery), *items = json_array();
 	json_array_append_new(items, view);
 	char *command = consent_command(recovery, name, flag_given(invocation, "all"));
@@ -120,20 +122,32 @@ static int show_and_run(const struct invocation *invocation, struct recovery *re
 			plan_view_print_result(view);
 		if (recovers_signed_meta)
 			fputs("the rules are signed: restart all clients, and check `domctl rules status`\n", stderr);
-		code = recovery->hopeless_count > 0 ? EXIT_PARTIAL : EXIT_OK;
+		fflush(stdout);
+		if (reconciles(invocation, recovery)) {
+			struct check check = reconcile(cluster, recovery);
+			code = report_reconciliation(invocation, &check, view);
+			check_free(&check);
+		}
+		code = recovery->hopeless_count > 0 ? EXIT_PARTIAL : code;
 	}
 	if (!text)
-		(void)output_machine(invocation, "RecoveryPlan", recovery->map->name, items, "recovered");
+		(void)output_machine(invocation, "RecoveryPlan", cluster->session.map->name, items, "recovered");
 	json_decref(items);
 	return code;
+}
+
+static bool may_resume(const struct invocation *invocation, const struct recovery *recovery, const char *shard_name)
+{
+	return recovery->has_quorum && reconciles(invocation, recovery) && !invocation->dry_run &&
+	       invocation->confirm != NULL &&
+	       strcmp(invocation->confirm, shard_name != NULL ? shard_name : recovery->map->name) == 0;
 }
 
 /* `shard_name` is NULL unless the scope is one shard. */
 static int recover(const struct invocation *invocation, uint64_t scope, const char *shard_name)
 {
-	const uint64_t timeout_ms = flag_given(invocation, "timeout") ? invocation->timeout_ms : RUN_TIMEOUT_MS;
 	struct cluster cluster;
-	struct recovery recovery = { .io = { &cluster, ask_nodes, fetch_map, change_map, pause_briefly },
+	struct recovery recovery = { .io = cluster_io(&cluster),
 		.starts_empty = scope != META_GROUP && flag_given(invocation, "start-empty") };
 	int code = session_open_with_map(&cluster.session, invocation, AS_ADMIN);
 	if (code != EXIT_OK)
@@ -142,10 +156,13 @@ static int recover(const struct invocation *invocation, uint64_t scope, const ch
 	if (shard_name != NULL && shard == NULL) {
 		code = EXIT_NOT_FOUND;
 	} else if (!recovery_plan(&recovery, shard != NULL ? shard->id : scope)) {
-		code = report_failure(invocation, &recovery, "the recovery is refused");
+		cluster_start_clock(&cluster, invocation);
+		if (!may_resume(invocation, &recovery, shard_name) || !resume(invocation, &cluster, &recovery, &code))
+			code = report_failure(invocation, &recovery, "the recovery is refused");
 	} else {
-		cluster.deadline_ns = clock_boot_ns() + timeout_ms * 1000000;
-		code = show_and_run(invocation, &recovery, shard_name != NULL ? shard_name : recovery.map->name);
+		cluster_start_clock(&cluster, invocation);
+		code = show_and_run(
+			invocation, &cluster, &recovery, shard_name != NULL ? shard_name : recovery.map->name);
 	}
 	recovery_free(&recovery);
 	session_close(&cluster.session);

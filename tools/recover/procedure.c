@@ -213,6 +213,7 @@ static bool plan_all_shards(struct recovery *recovery)
 		return fail_with(recovery, STATUS_QUORUM_UNAVAILABLE, no_copy_fix(recovery, RECOVER_ALL_SHARDS),
 			"no running node has a usable copy of the %zu shards without a quorum",
 			recovery->hopeless_count);
+	recovery->has_quorum = recovery->target_count == 0;
 	return recovery->target_count > 0 ||
 	       fail_with(recovery, STATUS_CONFLICT, "see `domctl doctor`", "every shard has a quorum");
 }
@@ -228,6 +229,7 @@ static bool plan_one_group(struct recovery *recovery, uint64_t group)
 		return fail_with(recovery, STATUS_CONFLICT, "recover the shard that is being split",
 			"%s is being split off and has no keys yet", group_name(group).text);
 	plan_group(&recovery->survey, recovery->map, group, &plan);
+	recovery->has_quorum = plan.verdict < GROUP_RECOVERABLE;
 	if (!check_recoverable(recovery, &plan))
 		return false;
 	add_target(recovery, &plan);

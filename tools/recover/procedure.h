@@ -43,6 +43,7 @@ struct recovery {
 	struct recovery_target *targets;
 	size_t hopeless_count; /* Requested groups without a quorum that have no usable copy either. */
 	/* After a failure: */
+	bool has_quorum; /* The plan found nothing to recover. */
 	enum status status;
 	char why[RECOVERY_TEXT_MAX];
 	const char *fix;

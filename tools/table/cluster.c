@@ -9,6 +9,11 @@ FLAG(tag, "tag", 0, FLAG_TEXT, "KEY=VALUE", "a tag that policies can select; rep
 FLAG(floor, "floor", 0, FLAG_SWITCH, NULL, "also show the speed-of-light minimum in fibre, and the ratio to it");
 FLAG(until, "until", 0, FLAG_WORD, "healthy|settled", "what to wait for (default healthy)");
 FLAG(leads_only, "leads-only", 0, FLAG_SWITCH, NULL, "transfer leadership but keep the replicas; use before a restart");
+FLAG(repair, "repair", 0, FLAG_SWITCH, NULL, "repair what the evidence decides");
+FLAG(keep_findings, "keep", 0, FLAG_TEXT, "FINDING",
+	"with --repair: keep the subjects of undecided findings; repeatable");
+FLAG(erase_findings, "erase", 0, FLAG_TEXT, "FINDING",
+	"with --repair: delete the data of undecided findings; repeatable");
 
 static const struct command cluster_commands[] = {
 	{ .noun = "cluster",
@@ -104,6 +109,18 @@ static const struct command cluster_commands[] = {
 		.kind = "RecoveryPlan",
 		.mutates = true,
 		.run = run_cluster_recover },
+	{ .noun = "cluster",
+		.verb = "check",
+		.summary = "find and repair inconsistencies between shards",
+		.detail = "Compares the subjects' directory with their homes, and looks for misplaced rows, undone\n"
+			  "erasures and stuck transactions, while the cluster serves. Only counts and hashes\n"
+			  "leave the nodes. --erase needs --confirm CLUSTER. Exit 14 if a finding is left, and\n"
+			  "otherwise 15 if something could not be checked. See docs/operations/cluster-check.md.",
+		.example = "domctl cluster check --repair",
+		.flags = FLAGS(&flag_repair, &flag_keep_findings, &flag_erase_findings),
+		.kind = "ClusterCheck",
+		.mutates = true,
+		.run = run_cluster_check },
 
 	{ .noun = "region",
 		.verb = "add",

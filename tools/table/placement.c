@@ -335,7 +335,8 @@ static const struct command placement_commands[] = {
 		.summary = "rebuild shards from the best survivor after they have lost their quorum",
 		.detail = "Shows the plan, and carries it out only with --confirm SHARD, or --confirm CLUSTER for\n"
 			  "--all. Acknowledged writes may be lost, and the shards' unreachable nodes are fenced\n"
-			  "for good. Exits 15 if other shards have no copy left. See docs/operations/lost-quorum.md.",
+			  "for good. It ends with the repairs of `cluster check`. Exits 15 if other shards have no\n"
+			  "copy left, or a finding needs a decision. See docs/operations/lost-quorum.md.",
 		.example = "domctl shard recover --all --confirm prod --fence fra/a/n1,ams/a/n1",
 		.flags = FLAGS(&flag_all_lost, &flag_fence_nodes, &flag_abandon_shards, &flag_start_empty),
 		.kind = "RecoveryPlan",

@@ -24,6 +24,7 @@
 #include "policy/signed/report.h"
 #include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
+#include "server/node/recovery/check_verbs.h"
 #include "server/node/recovery/rebuild_verbs.h"
 
 enum { POLICY_BYTES_MIN = 32, BINDING_BYTES_MIN = 8 }; /* Lower bounds of their encoded sizes. */
@@ -504,6 +505,8 @@ void admin_request(
 		erase_confirm_requested(node, connection, who, message);
 	} else if (rebuild_verb_known(verb)) {
 		rebuild_verb_requested(node, connection, who, message);
+	} else if (check_verb_known(verb)) {
+		check_verb_requested(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
 		cluster_init(node, connection, who, message);
 	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {

@@ -34,6 +34,8 @@ struct reader {
 	struct engine_iter *iter; /* Open even without a scan: it keeps the engine from being replaced. */
 	struct buffer *owner;	  /* See subject_read_internal_rows(); may be NULL. */
 	struct engine_iter *owner_iter;
+	void (*notify)(void *);
+	void *notify_arg;
 	bool scans, running, orphaned;
 };
 
@@ -94,6 +96,12 @@ void subject_read_internal_rows(struct subject_read *read, struct buffer *owner)
 	((struct reader *)read)->owner = buffer_ref(owner);
 }
 
+void subject_read_notify(struct subject_read *read, void (*done)(void *), void *arg)
+{
+	((struct reader *)read)->notify = done;
+	((struct reader *)read)->notify_arg = arg;
+}
+
 static int compare_hashes(const void *a, const void *b)
 {
 	const uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
@@ -148,11 +156,18 @@ static enum status complete_job_row(const struct reader *reader, struct found_ro
 	return status != STATUS_OK ? status : get_row(reader, buffer_bytes(found->key), &found->row);
 }
 
+static enum status keep_head(struct found_row *found, struct bytes row)
+{
+	found->row = buffer_copy(bytes_of(row.data, row.size < HEAD_SIZE ? row.size : HEAD_SIZE));
+	return found->row != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+}
+
 static enum status scan(struct reader *reader, struct engine_iter *iter)
 {
 	struct subject_read *read = &reader->read;
 	const uint32_t count_max = reader->kind == READ_JOBS	     ? JOB_ROWS_MAX
 				   : reader->kind == READ_EXCLUSIONS ? EXCLUSION_ROWS_MAX
+				   : reader->kind == READ_HEADS	     ? HEAD_ROWS_MAX
 								     : KEYS_MAX;
 	size_t stepped_bytes = 0, key_bytes = 0;
 	struct bytes key = { 0 }, value;
@@ -174,6 +189,8 @@ static enum status scan(struct reader *reader, struct engine_iter *iter)
 			status = complete_job_row(reader, &read->rows[read->count - 1]);
 		if (reader->kind == READ_EXCLUSIONS)
 			status = get_row(reader, key, &read->rows[read->count - 1].row);
+		if (reader->kind == READ_HEADS)
+			status = keep_head(&read->rows[read->count - 1], value);
 		if (status != STATUS_OK)
 			return status;
 	}
@@ -227,6 +244,8 @@ static void read_ended(void *arg)
 	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
 	if (reader->orphaned)
 		subject_read_free(&reader->read);
+	else if (reader->notify != NULL)
+		reader->notify(reader->notify_arg);
 }
 
 static enum status open_internal_rows(struct reader *reader, struct bytes after)

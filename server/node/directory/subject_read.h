@@ -15,8 +15,9 @@ enum subject_read_kind {
 	READ_KEYS,	 /* The named rows, then the keys under a prefix. */
 	READ_JOBS,	 /* The job rows under a prefix, with their markers. */
 	READ_EXCLUSIONS, /* At most EXCLUSION_ROWS_MAX outbox rows under a prefix. Wakes the exclusions too. */
+	READ_HEADS,	 /* At most HEAD_ROWS_MAX rows under a prefix, each cut to HEAD_SIZE bytes. */
 };
-enum { EXCLUSION_ROWS_MAX = 128 };
+enum { EXCLUSION_ROWS_MAX = 128, HEAD_ROWS_MAX = 512, HEAD_SIZE = 64 };
 
 struct found_row {
 	struct buffer *key;
@@ -41,6 +42,8 @@ bool subject_read_name(struct subject_read *read, struct bytes key) MUST;
 /* Restricts a READ_KEYS scan to the subjects whose hashes have one of these low halves. Takes over `hashes`. */
 void subject_read_filter(struct subject_read *read, const struct cluster_map *map, const struct map_binding *binding,
 	uint64_t *hashes, uint32_t count);
+/* Has `done` called when the read is done, unless it was freed. That may happen before subject_read_start() returns. */
+void subject_read_notify(struct subject_read *read, void (*done)(void *), void *arg);
 /* `prefix` is NULL if there is nothing to scan. The node's jobs are woken when the read is done. */
 void subject_read_start(struct subject_read *read, struct node *node, struct hosted *hosted, const struct bytes *prefix,
 	struct bytes after);

@@ -2,6 +2,7 @@
  * it, another forwards it and is its origin. Reads: server/gateway_read.c. The key is resolved again with this node's
  * own map: a client with an older map is told to refetch and nothing is stored under a rule it did not know. */
 #include "server/node/node_internal.h"
+#include "server/node/recovery/check_verbs.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -461,6 +462,11 @@ void gateway_proposed(struct node *node, struct hosted *hosted, uint64_t token, 
 	}
 	if (pending->kind == PENDING_SUBJECT_STEP) {
 		subject_step_proposed(node, hosted, pending, outcome);
+		pending_release(node, pending);
+		return;
+	}
+	if (pending->kind == PENDING_REPAIR) {
+		check_proposed(hosted, pending, outcome);
 		pending_release(node, pending);
 		return;
 	}

@@ -64,9 +64,10 @@ static struct buffer *rebuilt_map(struct node *node, const struct rebuild_order 
 static struct outcome record_and_rebuild(struct node *node, struct hosted *hosted, const struct rebuild_order *order)
 {
 	const uint64_t last = group_last_position(driver_group(hosted->driver)).index;
-	struct driver_rebuild rebuild = {
-		.base = order->base, .map_epoch = node_map_in_force(node)->epoch, .version = order->version
-	};
+	struct driver_rebuild rebuild = { .base = order->base,
+		.map_epoch = node_map_in_force(node)->epoch,
+		.version = order->version,
+		.reconciles = map_feature(node_map_in_force(node), FEATURE_RECONCILE) };
 	if (!driver_can_rebuild(hosted->driver))
 		return PENDING;
 	enum status status = node_ledger_rebuilt(node, hosted, last, order->base.index);

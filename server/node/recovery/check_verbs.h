@@ -1,0 +1,18 @@
+/* The node's side of `domctl cluster check` (wire/check.h, docs/internals/cluster-check.md). Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_RECOVERY_CHECK_VERBS_H
+#define DOMICILE_SERVER_NODE_RECOVERY_CHECK_VERBS_H
+
+#include "server/node/node.h"
+
+struct hosted;
+struct pending;
+struct driver_outcome;
+
+bool check_verb_known(struct bytes verb);
+void check_verb_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* The outcome of a PENDING_REPAIR. */
+void check_proposed(struct hosted *hosted, const struct pending *pending, const struct driver_outcome *outcome);
+void check_drop(struct hosted *hosted);
+
+#endif

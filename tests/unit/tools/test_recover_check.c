@@ -1,0 +1,186 @@
+/* What a check deletes and reports, with scripted leaders. A finished binding change has moved "k/" from the first
+ * shard to the second. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tools/recover/check.c"	   // NOLINT(bugprone-suspicious-include)
+#include "tools/recover/check_call.c"	   // NOLINT(bugprone-suspicious-include)
+#include "tools/recover/check_directory.c" // NOLINT(bugprone-suspicious-include)
+#include "tools/recover/check_pass.c"	   // NOLINT(bugprone-suspicious-include)
+#include "tools/recover/check_repair.c"	   // NOLINT(bugprone-suspicious-include)
+
+enum { SOURCE, DESTINATION, BEGAN_US = 20000000, ENDED_US = 21000000 };
+static const struct lost_period AROUND = { 10000000, 30000000 }, LATER = { 25000000, 30000000 };
+
+static struct map_node nodes[] = { { .id = 1 }, { .id = 2 } };
+static struct map_region region;
+static struct policy policies[2];
+static struct map_shard shards[2];
+static struct map_operation operation;
+static const struct cluster_map map = { .feature_level = FEATURE_RECONCILE,
+	.region_count = 1,
+	.regions = &region,
+	.node_count = 2,
+	.nodes = nodes,
+	.policy_count = 2,
+	.policies = policies,
+	.shard_count = 2,
+	.shards = shards,
+	.operation_count = 1,
+	.operations = &operation };
+
+static struct leader {
+	bool down;
+	struct check_answer answer;
+	uint64_t stuck_step; /* Added to the stuck transaction's version with every pass. */
+} leaders[2];
+
+static void ask_leader(void *arg, const struct node_set *asked, const char *verb, struct bytes body,
+	recovery_answer_fn *answered, void *answered_arg)
+{
+	struct leader *leader = &leaders[asked->ids[0] - 1];
+	struct check_answer answer = leader->answer;
+	struct check_request request;
+	struct unpacker unpacker;
+	struct packer packer;
+	uint8_t encoded[1024];
+
+	(void)arg;
+	unpack_init(&unpacker, body);
+	check_request_decode(&unpacker, &request);
+	assert_true(unpack_end(&unpacker));
+	assert_string_equal(verb, request.deletes != 0 ? CHECK_VERB_REPAIR : CHECK_VERB_READ);
+	for (unsigned fault = 0; fault < ROW_FAULTS; fault++) {
+		answer.deleted[fault] = request.deletes >> fault & 1 ? answer.rows[fault] : 0;
+		leader->answer.rows[fault] -= answer.deleted[fault];
+	}
+	answer.txns.stuck_version += request.pass * leader->stuck_step;
+	pack_init(&packer, encoded, sizeof(encoded));
+	check_answer_encode(&answer, &packer);
+	answered(answered_arg, asked->ids[0], leader->down ? STATUS_TIMED_OUT : STATUS_OK, pack_result(&packer));
+}
+
+static const struct cluster_map *the_map(void *arg, uint64_t epoch)
+{
+	(void)arg, (void)epoch;
+	return &map;
+}
+
+static bool no_pause(void *arg)
+{
+	(void)arg;
+	return true;
+}
+
+static void recover(unsigned shard, struct lost_period lost)
+{
+	leaders[shard].answer.loss = (struct shard_loss){ hlc_next(0, lost.from_us), hlc_next(0, lost.to_us), 0 };
+}
+
+static int begin(void **state)
+{
+	(void)state;
+	for (uint64_t i = 0; i < 2; i++) {
+		policies[i] = (struct policy){ .id = 3 + i };
+		shards[i] = (struct map_shard){ .id = 5 + i,
+			.policy = 3 + i,
+			.hash_last = UINT64_MAX,
+			.replica_count = 1,
+			.replicas = { { 7 + i, 1 + i, ROLE_VOTER } } };
+		leaders[i] = (struct leader){ .answer = { .state = CHECK_READY, .ended = true } };
+	}
+	operation = (struct map_operation){ .kind = OPERATION_BINDING,
+		.state = OPERATION_DONE,
+		.phase = PHASE_PURGE,
+		.started_us = BEGAN_US,
+		.ended_us = ENDED_US,
+		.source_count = 1,
+		.sources = { 3 },
+		.target_count = 1,
+		.targets = { 4 },
+		.prefix_size = 2,
+		.prefix = "k/" };
+	recover(SOURCE, AROUND);
+	return 0;
+}
+
+/* Repairs, and expects one finding. */
+static void expect_repair(enum finding_kind kind, enum finding_state state, bool complete)
+{
+	struct check check = { .io = { .ask = ask_leader, .map = the_map, .pause = no_pause }, .repairs = true };
+
+	assert_true(check_run(&check));
+	assert_int_equal(check.line_count, 1);
+	assert_int_equal(check.lines[0].kind, kind);
+	assert_int_equal(check.lines[0].state, state);
+	assert_int_equal(check_is_consistent(&check), state == FINDING_REPAIRED);
+	assert_int_equal(check_is_complete(&check), complete);
+	check_free(&check);
+}
+
+static void test_rows_stay_unless_their_destination_is_whole(void **state)
+{
+	(void)state;
+	leaders[SOURCE].answer.rows[ROWS_LEFT_BEHIND] = 2;
+	leaders[DESTINATION].down = true;
+	expect_repair(FINDING_ROWS_MISPLACED, FINDING_UNDECIDED, false);
+	leaders[DESTINATION].down = false;
+	recover(DESTINATION, AROUND);
+	expect_repair(FINDING_ROWS_MISPLACED, FINDING_UNDECIDED, true);
+	recover(DESTINATION, LATER);
+	expect_repair(FINDING_ROWS_MISPLACED, FINDING_REPAIRED, true);
+}
+
+static void test_a_target_cannot_have_owned_keys_deleted(void **state)
+{
+	(void)state;
+	leaders[SOURCE].answer.rows[ROWS_ERASED] = 1;
+	policies[SOURCE].owners.count = 1;
+	expect_repair(FINDING_KEYS_ERASED, FINDING_UNDECIDED, true);
+	policies[SOURCE].owners.count = 0;
+	expect_repair(FINDING_KEYS_ERASED, FINDING_REPAIRED, true);
+}
+
+static void test_a_finding_must_last(void **state)
+{
+	struct check check = { .io = { .ask = ask_leader, .map = the_map, .pause = no_pause } };
+
+	(void)state;
+	leaders[SOURCE].answer.txns = (struct check_txns){ .stuck = 1, .stuck_version = 1, .awaited = 6 };
+	expect_repair(FINDING_TRANSACTIONS_STUCK, FINDING_UNDECIDED, true);
+	leaders[SOURCE].stuck_step = 1;
+	assert_true(check_run(&check));
+	assert_int_equal(check.line_count, 0);
+	assert_false(check_is_complete(&check));
+	check_free(&check);
+}
+
+static void test_only_a_lost_purge_explains_a_stray_row(void **state)
+{
+	const struct bytes key = bytes_text("k/1");
+
+	(void)state;
+	assert_int_equal(stray_explain(&map, &shards[SOURCE], key, 1, AROUND), STRAY_LEFT_BEHIND);
+	assert_int_equal(stray_explain(&map, &shards[SOURCE], key, 1, LATER), STRAY_UNEXPLAINED);
+	assert_int_equal(stray_explain(&map, &shards[SOURCE], key, 1, (struct lost_period){ 0 }), STRAY_UNEXPLAINED);
+	assert_int_equal(stray_explain(&map, &shards[SOURCE], key, LATER.from_us, AROUND), STRAY_UNEXPLAINED);
+	assert_int_equal(stray_explain(&map, &shards[SOURCE], bytes_text("l/1"), 1, AROUND), STRAY_UNEXPLAINED);
+	assert_int_equal(stray_explain(&map, &shards[DESTINATION], key, 1, AROUND), STRAY_UNEXPLAINED);
+	operation.state = OPERATION_RUNNING;
+	assert_int_equal(stray_explain(&map, &shards[DESTINATION], key, 1, AROUND), STRAY_MOVING);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(test_rows_stay_unless_their_destination_is_whole, begin),
+		cmocka_unit_test_setup(test_a_target_cannot_have_owned_keys_deleted, begin),
+		cmocka_unit_test_setup(test_a_finding_must_last, begin),
+		cmocka_unit_test_setup(test_only_a_lost_purge_explains_a_stray_row, begin),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

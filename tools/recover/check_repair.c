@@ -1,0 +1,123 @@
+/* Carries out the repairs of confirmed findings, one shard at a time; see check_pass.h. Each write expects the versions
+ * that the finding rests on in that shard. One that fails is left to the next pass. */
+#include "tools/recover/check_pass.h"
+
+struct write_batch {
+	struct check *check;
+	struct checked_shard *shard;
+	struct finding *findings[CHECK_REPAIRS_MAX];
+	uint32_t count;
+	struct packer items;
+};
+
+static void send_writes(struct write_batch *batch)
+{
+	struct check_request request = { .step = CHECK_WRITE, .items = pack_result(&batch->items) };
+	struct check_answer answer = { 0 };
+	struct unpacker versions;
+
+	const bool answered = batch->count > 0 && check_call(batch->check, batch->shard, &request, &answer);
+	unpack_init(&versions, answered ? answer.items : bytes_of(NULL, 0));
+	for (uint32_t i = 0; i < batch->count; i++) {
+		batch->findings[i]->version = unpack_u64(&versions);
+		batch->findings[i]->job_version = 0;
+		batch->findings[i]->repaired = batch->findings[i]->version != 0;
+	}
+	batch->count = 0;
+	pack_init(&batch->items, batch->items.data, batch->items.capacity);
+}
+
+static void add_write(struct write_batch *batch, struct finding *finding)
+{
+	const struct subject_repair *repair = &finding->repair;
+	const bool of_marker = repair->action == REPAIR_OPEN || repair->action == REPAIR_RETIRE;
+	uint8_t key[SUBJECT_ROW_KEY_MAX], value[CHECK_VALUE_MAX];
+	struct check_write write = { .key = subject_row_key(&(struct subject){ finding->binding, finding->hash },
+					     of_marker ? SUBJECT_ROW_MARKER : SUBJECT_ROW_ENTRY, key),
+		.version = finding->version,
+		.job_version = finding->job_version,
+		.excludes = repair->excludes };
+
+	if (of_marker)
+		write.value = subject_marker_encode(&repair->marker, value);
+	else if (repair->action == REPAIR_WRITE_ENTRY)
+		write.value = subject_entry_encode(&repair->entry, value);
+	check_write_encode(&write, &batch->items);
+	batch->findings[batch->count++] = finding;
+	if (batch->count == CHECK_REPAIRS_MAX)
+		send_writes(batch);
+}
+
+static bool is_retired_in(const struct finding *finding, const struct checked_shard *shard)
+{
+	return finding->repair_shard == shard && finding->repair.action == REPAIR_RETIRE && finding->repaired;
+}
+
+static bool deletes_rows_in(const struct check *check, const struct finding *finding, const struct checked_shard *shard)
+{
+	return finding->shard == shard->shard->id && finding->binding == NULL &&
+	       finding->kind != FINDING_TRANSACTIONS_STUCK && (finding->certain || check->erases >> finding->kind & 1);
+}
+
+/* Returns true if no row of a retired subject is left. */
+static bool delete_rows(struct check *check, struct checked_shard *shard, struct findings *findings)
+{
+	struct finding *const end = findings->at + findings->count;
+	struct check_answer totals;
+	unsigned deletes = 0;
+
+	for (const struct finding *finding = findings->at; finding < end; finding++) {
+		deletes |= is_retired_in(finding, shard) ? 1U << ROWS_RETIRED : 0;
+		deletes |= deletes_rows_in(check, finding, shard) ? 1U << finding->hash.low : 0;
+	}
+	check->pass++; /* The scan starts again, and sees the retired markers. */
+	if (deletes == 0 || !check_scan_rows(check, shard, (uint8_t)deletes, &totals))
+		return false;
+	for (const struct finding *finding = findings->at; finding < end; finding++)
+		if (deletes_rows_in(check, finding, shard) && totals.deleted[finding->hash.low] > 0)
+			check_count(check, finding, FINDING_REPAIRED, totals.deleted[finding->hash.low]);
+	check->written_since += deletes >> ROWS_RETIRED & 1 ? totals.written_since : 0;
+	return totals.deleted[ROWS_RETIRED] == totals.rows[ROWS_RETIRED];
+}
+
+static void repair_shard(struct check *check, struct checked_shard *shard, struct findings *findings)
+{
+	static uint8_t packed[CHECK_REPAIRS_MAX * (SUBJECT_ROW_KEY_MAX + CHECK_VALUE_MAX + 32)];
+	struct finding *const end = findings->at + findings->count;
+	struct write_batch batch = { .check = check, .shard = shard };
+
+	pack_init(&batch.items, packed, sizeof(packed));
+	for (struct finding *finding = findings->at; finding < end; finding++)
+		if (finding->repair_shard == shard)
+			add_write(&batch, finding);
+	send_writes(&batch);
+	for (const struct finding *finding = findings->at; finding < end; finding++)
+		if (finding->repair_shard == shard && finding->repaired)
+			check_count(check, finding, FINDING_REPAIRED, 1);
+	if (!delete_rows(check, shard, findings)) /* K10: a tombstone lets the name be used again. */
+		return;
+	for (struct finding *finding = findings->at; finding < end; finding++) {
+		if (!is_retired_in(finding, shard))
+			continue;
+		finding->repair.marker.state = SUBJECT_TOMBSTONE;
+		finding->repair.excludes = false;
+		add_write(&batch, finding);
+	}
+	send_writes(&batch);
+}
+
+bool check_repair(struct check *check, struct findings *findings)
+{
+	bool attempted = false;
+
+	for (struct checked_shard *shard = check->shards; shard < check->shards + check->map->shard_count; shard++) {
+		bool due = false;
+
+		for (size_t i = 0; i < findings->count && !due; i++)
+			due = findings->at[i].repair_shard == shard || deletes_rows_in(check, &findings->at[i], shard);
+		if (due)
+			repair_shard(check, shard, findings);
+		attempted = attempted || due;
+	}
+	return attempted;
+}

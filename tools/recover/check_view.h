@@ -1,0 +1,13 @@
+/* Shows the result of a check, as text or as the item of JSON kind ClusterCheck. */
+#ifndef DOMICILE_TOOLS_RECOVER_CHECK_VIEW_H
+#define DOMICILE_TOOLS_RECOVER_CHECK_VIEW_H
+
+#include <jansson.h>
+
+#include "tools/recover/check.h"
+
+enum finding_kind finding_kind_named(struct bytes name); /* FINDING_KINDS if there is none. */
+json_t *check_view_new(const struct check *check);
+void check_view_print(const json_t *view);
+
+#endif

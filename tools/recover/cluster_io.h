@@ -1,0 +1,18 @@
+/* The callbacks of procedure.h for a real cluster. */
+#ifndef DOMICILE_TOOLS_RECOVER_CLUSTER_IO_H
+#define DOMICILE_TOOLS_RECOVER_CLUSTER_IO_H
+
+#include "tools/cli/session.h"
+#include "tools/recover/check.h"
+
+struct cluster {
+	struct session session;
+	uint64_t deadline_ns; /* Pauses end at this time. */
+};
+
+struct recovery_io cluster_io(struct cluster *cluster);
+/* Sets the deadline from --timeout, counted from now. */
+void cluster_start_clock(struct cluster *cluster, const struct invocation *invocation);
+struct check cluster_check_new(struct cluster *cluster);
+
+#endif

@@ -1,0 +1,109 @@
+/* Bodies of the admin verbs behind `domctl cluster check` (docs/internals/cluster-check.md). They need
+ * FEATURE_RECONCILE, and hold counts, versions and keyed hashes, but no key, value or name of an application. Pure;
+ * decoded values borrow from the bytes, and decoders report malformed input in unpacker->bad. */
+#ifndef DOMICILE_WIRE_CHECK_H
+#define DOMICILE_WIRE_CHECK_H
+
+#include "base/hash.h"
+#include "base/pack.h"
+
+/* Both go to a shard's leader, take a struct check_request and answer with a struct check_answer. Only the second may
+ * change anything. */
+#define CHECK_VERB_READ	  "check.read"
+#define CHECK_VERB_REPAIR "check.repair"
+
+enum {
+	CHECK_KEY_MAX = 512, /* Bytes of a subject's entry, marker or job key. */
+	CHECK_VALUE_MAX = 64,
+	CHECK_REPAIRS_MAX = 128,
+	CHECK_PARTIAL_MAX = 32,
+};
+
+enum check_step {
+	CHECK_SHARD = 1, /* Only the shard's state, which every answer has. */
+	CHECK_SUBJECTS,	 /* The reserved rows of one type after `key`. The items are struct check_row. */
+	CHECK_ROWS,	 /* Continues the pass's scan of all rows. */
+	CHECK_WRITE, /* The request's items are struct check_write, the answer's their new versions; 0 if refused. */
+};
+
+/* What the scan finds wrong with a row. */
+enum row_fault {
+	ROWS_LEFT_BEHIND, /* A finished move had removed it, and a recovery has brought it back. */
+	ROWS_MISPLACED,	  /* Its key lives in another shard, for no known reason. */
+	ROWS_RETIRED,	  /* Its subject's marker is LEFT or ERASING, and no job deletes the keys. */
+	ROWS_BURIED,	  /* Its subject's marker is a tombstone. */
+	ROWS_UNMARKED,	  /* Its subject has no marker. */
+	ROWS_ERASED,	  /* A backup target has an erasure of it that a recovery has undone. */
+	ROW_FAULTS,
+};
+
+struct check_request {
+	uint8_t step;	      /* enum check_step */
+	uint8_t deletes;      /* CHECK_ROWS: bits by enum row_fault. */
+	uint64_t shard;	      /* Its ID. */
+	uint64_t range_epoch; /* The shard's, in the asker's map. */
+	uint64_t ticket;      /* Random; tells concurrent checks apart. */
+	uint32_t pass;	      /* A pass sees every write that was acknowledged before its first request. */
+	struct bytes key, items;
+};
+
+/* Versions; all are 0 in a shard that was never recovered. */
+struct shard_loss {
+	uint64_t survived, resumed; /* The latest recovery may have lost the writes between these. */
+	uint64_t earlier;	    /* Earlier recoveries may have lost writes below this. */
+};
+
+struct check_txns {
+	uint64_t oldest; /* The lowest version of a piece or of a commit's record; 0 if there is none. */
+	uint32_t stuck;	 /* Transactions that have been waiting for another shard for too long. */
+	uint64_t stuck_version, awaited;     /* Of one of them, and the shard that it waits for. */
+	uint32_t partial_count;		     /* Transactions of which this shard's recovery may have lost a part. */
+	uint64_t partial[CHECK_PARTIAL_MAX]; /* The versions of the first ones. */
+};
+
+enum check_state {
+	CHECK_READY = 1, /* Otherwise only `map_epoch` and `leader` are valid. */
+	CHECK_WAIT,	 /* Ask this node again. */
+	CHECK_NOT_LEADER,
+	CHECK_OTHER_RANGE, /* The node's map and the asker's disagree about the shard. */
+};
+
+struct check_answer {
+	uint8_t state; /* enum check_state */
+	uint64_t map_epoch;
+	uint64_t leader; /* A node; 0 if unknown. */
+	struct shard_loss loss;
+	bool erasures_unread; /* A backup target that may know of lost erasures cannot be read. */
+	struct check_txns txns;
+	bool ended;		   /* CHECK_SUBJECTS, CHECK_ROWS: there are no more rows. */
+	uint64_t rows[ROW_FAULTS]; /* CHECK_ROWS: found in this pass so far. */
+	uint64_t deleted[ROW_FAULTS];
+	uint64_t written_since; /* The ROWS_RETIRED that were written after the shard's recovery. */
+	struct bytes items;
+};
+
+struct check_row {
+	struct hash128 subject;
+	uint64_t version;
+	bool erased;	    /* Of a marker: as ROWS_ERASED. */
+	struct bytes value; /* Empty for a job, whose value has the subject's name. */
+};
+
+/* Applied only if the row, and a marker's job row, have these versions; 0 means absent. It deletes that job row. */
+struct check_write {
+	struct bytes key, value; /* Of an entry or marker. An empty value deletes an entry. */
+	uint64_t version, job_version;
+	bool excludes; /* The backup targets are told that the subject is erased. */
+};
+
+void check_request_encode(const struct check_request *request, struct packer *packer);
+void check_request_decode(struct unpacker *unpacker, struct check_request *request);
+void check_answer_encode(const struct check_answer *answer, struct packer *packer);
+void check_answer_decode(struct unpacker *unpacker, struct check_answer *answer);
+void check_row_encode(const struct check_row *row, struct packer *packer);
+void check_write_encode(const struct check_write *write, struct packer *packer);
+/* False at the end of the items, or if they are malformed. */
+bool check_row_next(struct unpacker *items, struct check_row *row);
+bool check_write_next(struct unpacker *items, struct check_write *write);
+
+#endif
