@@ -16,8 +16,14 @@ bool access_log_extent(const struct node *node, uint32_t position, struct log_ex
 	*extent = (struct log_extent){ .policy = log->policy,
 		.base = log->stored.base,
 		.last = log->stored.before.sequence + 1,
-		.through_us = log->chunk_count > 0 ? log->stored.time_us : node->time.wall_us,
+		.through_us = node->time.wall_us,
 		.keep_s = log->keep_s };
+	if (log->chunk_count > 0) {
+		/* A buffered gap starts at the last block, whose time stays ahead after the clock was set back. */
+		const uint64_t begun_us = LIST_ENTRY(list_first(&log->chunks), struct log_chunk, link)->begun_us;
+
+		extent->through_us = begun_us < log->stored.time_us ? begun_us : log->stored.time_us;
+	}
 	if (log->dropped_ms != 0 && log->dropped_from_ms * 1000 < extent->through_us)
 		extent->through_us = log->dropped_from_ms * 1000; /* Their gap is not recorded yet. */
 	return log->stored.state != 0 && log->state != LOG_AWAY;

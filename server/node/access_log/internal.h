@@ -20,6 +20,7 @@ struct log_chunk {
 	struct log_encoder encoder;
 	bool sealed;		 /* It is being written or sent, or belongs to another node's message. */
 	uint64_t sender, number; /* The message to acknowledge once the chunk is durable; 0 if none. */
+	uint64_t begun_us;	 /* Unix time of its first record. */
 	uint8_t data[CHUNK_SIZE];
 };
 

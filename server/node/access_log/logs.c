@@ -184,6 +184,7 @@ void policy_log_append(struct node *node, struct policy_log *log, const struct l
 		return;
 	}
 	chunk->sealed = false;
+	chunk->begun_us = node->time.wall_us;
 	chunk->sender = chunk->number = 0;
 	log_encoder_init(&chunk->encoder, chunk->data, sizeof(chunk->data));
 	const bool added = log_encoder_add(&chunk->encoder, record);
