@@ -2,6 +2,7 @@
  * Version 2 appends the epoch of its assignment, which only a job at feature level 3 has. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "server/daemon/restore_run.h"
 #include "storage/small_file.h"
@@ -14,6 +15,15 @@ static void name_file(const struct restore_request *request, const char *suffix,
 {
 	snprintf(name, NAME_SIZE, "%016" PRIx64 "-%016" PRIx64 "%s", request->id,
 		hash64(bytes_text(request->source.policy)), suffix);
+}
+
+/* Releases of level 2 replay rows in another order, so a checkpoint in a file that they read or wrote means nothing. */
+static void drop_checkpoint(struct restore_progress *progress)
+{
+	if (restore_has_ended(progress))
+		return;
+	progress->position = 0;
+	memset(progress->counts, 0, sizeof(progress->counts));
 }
 
 enum status restore_file_store(const struct restore_job *job, const struct restore_progress *progress)
@@ -31,8 +41,11 @@ enum status restore_file_store(const struct restore_job *job, const struct resto
 	format.temporary_name = temporary_name;
 	pack_init(&packer, content, sizeof(content));
 	restore_request_encode(&job->request, &packer);
-	restore_progress_encode(progress, &packer);
 	const uint64_t epoch = job->epoch;
+	struct restore_progress stored = *progress;
+	if (epoch == 0)
+		drop_checkpoint(&stored);
+	restore_progress_encode(&stored, &packer);
 	if (epoch != 0)
 		pack_u64(&packer, epoch);
 	else
@@ -63,8 +76,9 @@ enum status restore_file_load(const char *dir, const char *name, struct restore_
 	else if (rest > sizeof(uint64_t)) /* An earlier release listed the writes that it had yet to check. */
 		snprintf(job->progress.cause, sizeof(job->progress.cause), "%s",
 			"it ended under an earlier release, and may have brought back keys that were erased while it "
-			"ran; "
-			"check those keys");
+			"ran; check those keys");
+	if (job->epoch == 0)
+		drop_checkpoint(&job->progress);
 	buffer_unref(content);
 	return unpacker.bad ? STATUS_CORRUPT : STATUS_OK;
 }

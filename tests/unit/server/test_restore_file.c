@@ -50,12 +50,27 @@ static void test_only_an_assigned_job_has_the_new_format(void **state)
 	assert_int_equal(small_file_load(&level_2, job.dir, &content), STATUS_OK);
 	buffer_unref(content);
 	assert_int_equal(restore_file_load(job.dir, name, &loaded), STATUS_OK);
-	assert_true(loaded.epoch == 0 && loaded.progress.position == 42);
+	assert_true(loaded.epoch == 0 && loaded.progress.position == 0);
 	job.epoch = 5;
 	assert_int_equal(restore_file_store(&job, &job.progress), STATUS_OK);
 	assert_int_equal(small_file_load(&level_2, job.dir, &content), STATUS_UNSUPPORTED);
 	assert_int_equal(restore_file_load(job.dir, name, &loaded), STATUS_OK);
 	assert_true(loaded.epoch == 5 && loaded.progress.position == 42);
+}
+
+static void test_a_checkpoint_of_level_2_is_not_used(void **state)
+{
+	uint8_t bytes[2048];
+	struct packer packer;
+
+	(void)state;
+	job.progress.counts[RESTORE_WRITTEN] = 40;
+	pack_init(&packer, bytes, sizeof(bytes));
+	restore_request_encode(&job.request, &packer);
+	restore_progress_encode(&job.progress, &packer);
+	assert_int_equal(small_file_store(&level_2, job.dir, pack_result(&packer)), STATUS_OK);
+	assert_int_equal(restore_file_load(job.dir, name, &loaded), STATUS_OK);
+	assert_true(loaded.progress.position == 0 && loaded.progress.counts[RESTORE_WRITTEN] == 0);
 }
 
 /* Level 2 appended a row count, a flag and any number of versions to a job that had writes left to check. */
@@ -81,6 +96,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_only_an_assigned_job_has_the_new_format, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_checkpoint_of_level_2_is_not_used, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_an_unsettled_job_of_level_2_loads_with_a_warning, set_up, tear_down),
 	};
