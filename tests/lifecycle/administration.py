@@ -1,10 +1,11 @@
 """What an operator does whatever the step: set up a cluster, change rules, and follow error messages (invariant 4)."""
+import json
 from collections.abc import Collection
 from typing import Any
 
 from application import USER
 from processes import CLUSTER, PLACES, Result, attempts
-from rules import Rules, as_file
+from rules import Rules
 from violation import Invariant, Violation
 from world import Site, State, World
 
@@ -64,10 +65,8 @@ def read_rules(site: Site) -> Rules:
 
 def apply_rules(site: Site, change: dict[str, Any]) -> None:
     path = site.cluster.directory / "policies.yaml"
-    path.write_text(as_file(change))
+    path.write_text(json.dumps(change))
     insist(site, "policy", "apply", str(path), "--wait")
-    for section, entries in change.items():
-        site.rules_file[section].update(entries)
     site.model.adopt(read_rules(site))
 
 
@@ -101,7 +100,7 @@ def form_cluster(world: World, read_only: bool = False) -> None:
 
 def enable_access_control(site: Site) -> None:
     path = site.cluster.directory / "access.yaml"
-    path.write_text(as_file({"enabled": True, "principals": {
+    path.write_text(json.dumps({"enabled": True, "principals": {
         "admin:operator": {"role": "admin"}, "client:operator": {"grants": RIGHTS}, f"redis:{USER}": {"grants": RIGHTS},
     }}))
     user = insist(site, "access", "user", "add", USER, "--generate", final=[16])
@@ -116,6 +115,6 @@ def start_serving(world: World) -> None:
     """Sets up the newest site as a cluster of its own, with every feature on."""
     form_cluster(world)
     enable_access_control(world.site)
-    apply_rules(world.site, world.site.rules_file)
+    apply_rules(world.site, world.features.policy_file())
     settle(world.site)
     world.site.state = State.SERVING

@@ -77,10 +77,13 @@ class Result:
     output: bytes
     messages: str
 
+    def listed(self, name: str) -> list[dict[str, Any]]:
+        return [entry for line in self.output.splitlines() if line.startswith(b"{")
+                for entry in json.loads(line).get(name, [])]
+
     @property
     def items(self) -> list[dict[str, Any]]:
-        return [item for line in self.output.splitlines() if line.startswith(b"{")
-                for item in json.loads(line).get("items", [])]
+        return self.listed("items")
 
     @property
     def error(self) -> dict[str, Any]:

@@ -1,5 +1,4 @@
 """The names that the application uses, and the policies and bindings that place them."""
-import json
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,6 +9,7 @@ SUBJECTS = ("cust/1", "cust/2")
 HOMES = ("home-eu", "home-us")
 # The policies that a prefix can be bound to, and where each starts.
 PLAIN_POLICIES = {"plain-1": "eu", "plain-2": "us", "plain-3": "eu"}
+POLICY_PLACES = ("eu", "us", "*")
 TARGETS = {"eu": "eu/de", "us": "us"}
 KEYS = ("a/1", "a/2", "a/x/1", "b/1", "b/2", "other/1", "cust/1/p", "cust/1/q", "cust/2/p", "cust/2/q")
 
@@ -43,8 +43,14 @@ class Features:
                 "read_from": ["*" if self.read_anywhere else place],
                 "write_from": ["*" if self.write_anywhere else place]}
 
-    def first_rules(self) -> dict[str, Any]:
-        policies = {name: self.policy(place) for name, place in PLAIN_POLICIES.items()}
+    def policy_file(self, kept: "Rules | None" = None) -> dict[str, Any]:
+        """The first rules, or the file that an operator has kept up to date with a lost cluster's."""
+        places, prefixes = PLAIN_POLICIES, {"a/": "plain-1", "b/": "plain-2"}
+        if kept is not None:
+            selectors = {regions_in([place]): place for place in POLICY_PLACES}
+            places = {name: selectors[kept.store_in[name]] for name in places if name in kept.store_in}
+            prefixes = {prefix: kept.bindings[prefix] for prefix in PREFIXES if kept.bindings.get(prefix) in places}
+        policies = {name: self.policy(place) for name, place in places.items()}
         for home, place, owner in zip(HOMES, ("eu", "us"), ("fra", "nyc")):
             policies[home] = self.policy(place) | {"access_log": True} | ({"owners": [owner]} if self.owners else {})
         policies["catch-all"] = self.policy("*") | {"transit": "any"}
@@ -52,8 +58,7 @@ class Features:
         if self.own_directory:
             policies["directory"] = policies["catch-all"] | {"store_in": ["eu"]}
             subjects["directory"] = "directory"
-        bindings = {"a/": "plain-1", "b/": "plain-2", "cust/": subjects, "": "catch-all"}
-        return {"policies": policies, "bindings": bindings}
+        return {"policies": policies, "bindings": prefixes | {"cust/": subjects, "": "catch-all"}}
 
 
 @dataclass(frozen=True)
@@ -79,7 +84,3 @@ class Rules:
         if not prefixes:
             return None
         return self.bindings[max(prefixes, key=len)] or homes.get(subject_of(key) or "")
-
-
-def as_file(rules: dict[str, Any]) -> str:
-    return json.dumps(rules, indent=1)

@@ -13,9 +13,10 @@ from violation import Invariant
 from world import RunningRestore, State, World
 
 COUNTS = ("written", "replaced", "unchanged", "differing", "excluded", "refused")
+ONLY_NEWER_CHANGES = ("after_backup", "incomplete_tail")
 # The archive reaches a moment some seconds later. Until then, and in a gap for ever, `--to` is refused.
 ARCHIVE_WAIT_S = 8
-SLOW_RESTORE_S = 4
+SECONDS_PER_SLOW_KEY = 4
 
 
 def backup(world: World, policy: str = "all", full: str = "no") -> None:
@@ -104,11 +105,18 @@ def narrow(scope: str, values: dict[str, Values]) -> tuple[list[str], dict[str, 
 
 
 def excuse_named_omissions(model: Model, source: Source, result: Result) -> Source:
-    """A restore owes nothing for a policy that a warning or an error names."""
-    text = result.messages.partition("warning")[2] if result.exit == 0 else result.messages
-    words = set(re.findall(r"[\w-]+", text))
+    """A restore owes nothing for a policy that it says it left out. Level 2 says that only in warnings."""
+    words = {omission["name"] for omission in result.listed("omitted") if omission["cause"] not in ONLY_NEWER_CHANGES}
+    words |= set(re.findall(r"warning: policy (\S+)", result.messages)) if b'"omitted"' not in result.output else set()
+    words |= {item["policy"] for item in result.items if result.exit != 0 and item["cause"]}
     named = [key for key in KEYS if any(moment.policies[key] in words for moment in model.history)]
     return replace(source, values=source.values | {key: model.values_between(key, 0) | ABSENT for key in named})
+
+
+def did_its_best(result: Result) -> bool:
+    """Exit 15 is also right if the targets lack something, provided that the restore names it."""
+    has_failure = any(item["cause"] for item in result.items)
+    return result.exit == 0 or (result.exit == 15 and bool(result.listed("omitted")) and not has_failure)
 
 
 def flags_asked_for(model: Model, failed: Result, arguments: list[str]) -> list[str]:
@@ -157,7 +165,7 @@ def begin(world: World, source: str, back: int, scope: str, overwrite: bool) -> 
     scope_flags, values = narrow(scope, values)
     arguments = [*selection, *scope_flags, *(["--overwrite"] if overwrite else []), "--confirm", CLUSTER]
     predicted = dry_run(world, arguments)
-    if predicted.exit != 0:
+    if not did_its_best(predicted):
         if not predicted.error.get("do"):
             world.report(Invariant.WAY_OUT, f"{predicted.code} names no way out", str(predicted))
         if source != "backup":
@@ -224,7 +232,7 @@ def restore(world: World, source: str = "newest", back: str = "0", overwrite: st
         return
     (arguments, predicted), before = begun, dict(model.current)
     result = first = persist(site, "backup", "restore", *arguments, "--wait")
-    if first.exit != 0 and predicted.exit == 0:
+    if first.exit not in (0, predicted.exit):
         # A job can fail because the machine is slow, so only a failure that repeats contradicts the dry run.
         asks_for_more = flags_asked_for(model, first, arguments)
         result = run_again(world, arguments, first)
@@ -251,7 +259,7 @@ def start_restore(world: World, back: str, overwrite: str) -> None:
     if begun is None or model.restoring is None:
         return
     largest = max(value.size if value else 0 for values in model.restoring.values.values() for value in values)
-    rate = max(1024, 2 * largest // SLOW_RESTORE_S)
+    rate = max(1024, largest // SECONDS_PER_SLOW_KEY)
     started = insist(site, "backup", "restore", *begun[0], "--rate", str(rate), "--detach")
     site.restore = RunningRestore(started.items[0]["id"], begun[0], dict(model.current))
     adopt_restored_rules(world)

@@ -34,7 +34,6 @@ def delete_policy(world: World) -> None:
         if policy in rules.store_in and policy not in rules.bindings.values():
             # Exit 1: an attempt with an unknown outcome has deleted it.
             insist(world.site, "policy", "delete", policy, "--confirm", policy, final=[1])
-            world.site.rules_file["policies"].pop(policy, None)
     world.model.adopt(read_rules(world.site))
 
 
@@ -145,7 +144,7 @@ def open_successor(world: World, parent: Site, rules: str, read_only: bool) -> N
     site = world.open_site(parent)
     form_cluster(world, read_only)
     if rules == "first":
-        apply_rules(site, site.rules_file)
+        apply_rules(site, world.features.policy_file(parent.model.rules))
         settle(site)
 
 

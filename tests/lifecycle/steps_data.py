@@ -8,7 +8,7 @@ from rules import keys_under, subject_of
 from violation import Invariant
 from world import State, World
 
-SIZES = {"small": 40, "medium": 20_000, "large": 1_100_000}
+SIZES = {"small": 40, "medium": 40_000, "large": 1_100_000}
 TTL_MS = {"short": 1500, "long": 1000 * 3600 * 1000}
 
 

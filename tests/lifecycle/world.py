@@ -3,7 +3,6 @@ import copy
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
-from typing import Any
 
 from application import Application
 from model import Model, Values
@@ -32,8 +31,6 @@ class Site:
     cluster: Cluster
     model: Model
     application: Application
-    # The operator's policy file, kept up to date outside the cluster.
-    rules_file: dict[str, Any]
     state: State = State.EMPTY
     restore: RunningRestore | None = None
     targets_read_only: bool = False
@@ -65,10 +62,10 @@ class World:
         self.clusters_ever += 1
         cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}", self.shifts_clocks)
         if parent is None:
-            self.sites.append(Site(cluster, Model(), Application(cluster, "none"), self.features.first_rules()))
+            self.sites.append(Site(cluster, Model(), Application(cluster, "none")))
         else:
             self.sites.append(Site(cluster, copy.deepcopy(parent.model),
-                                   Application(cluster, parent.application.password), copy.deepcopy(parent.rules_file)))
+                                   Application(cluster, parent.application.password)))
             self.model.start_empty()
         return self.site
 
