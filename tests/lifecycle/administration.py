@@ -1,5 +1,6 @@
 """What an operator does whatever the step: set up a cluster, change rules, and follow error messages (invariant 4)."""
 import json
+import shutil
 from collections.abc import Collection
 from typing import Any
 
@@ -71,8 +72,10 @@ def apply_rules(site: Site, change: dict[str, Any]) -> None:
 
 
 def create_secrets(site: Site) -> None:
-    """Creates what is kept outside every cluster: the targets' key, and the certificates of the owners."""
+    """Creates what is kept outside every cluster: the targets' key, and certificates that act in one role only."""
     insist(site, "backup", "keygen", "backup.key")
+    shutil.copytree(site.cluster.home / "certs", site.cluster.home / "administrator",
+                    ignore=shutil.ignore_patterns("client-*"))
     issue = ("--ca-dir", "ca", "--cluster", CLUSTER, "--place")
     for owner in OWNERS:
         insist(site, "cert", "create-operator", *issue, PLACES[owner], "--name", owner, "--out", f"operator-{owner}")
@@ -85,7 +88,7 @@ def add_target(world: World, name: str, place: str) -> None:
 
 
 def form_cluster(world: World, read_only: bool = False) -> None:
-    """Takes the newest site from nothing to a cluster with targets and signed rules, but no policies."""
+    """Takes the newest site from nothing to a cluster with targets, but no policies."""
     site, cluster = world.site, world.site.cluster
     cluster.add_nodes(["fra", "dub", "nyc", "fra"])
     if world.clusters_ever == 1:
@@ -95,7 +98,6 @@ def form_cluster(world: World, read_only: bool = False) -> None:
     site.targets_read_only = read_only and world.programs.help_has("backup target", "--read-only")
     for name, place in list(world.targets.items()):
         add_target(world, name, place)
-    insist(site, "rules", "enable")
 
 
 def enable_access_control(site: Site) -> None:
@@ -114,6 +116,7 @@ def enable_access_control(site: Site) -> None:
 def start_serving(world: World) -> None:
     """Sets up the newest site as a cluster of its own, with every feature on."""
     form_cluster(world)
+    insist(world.site, "rules", "enable")
     enable_access_control(world.site)
     apply_rules(world.site, world.features.policy_file())
     settle(world.site)

@@ -143,6 +143,9 @@ def step_clocks(world: World, key: str) -> None:
 def open_successor(world: World, parent: Site, rules: str, read_only: bool) -> None:
     site = world.open_site(parent)
     form_cluster(world, read_only)
+    # Policies with owners need signed rules, which a restore of level 2 does not turn on.
+    if rules == "first" or not world.programs.help_has("backup restore", "--settings"):
+        insist(site, "rules", "enable")
     if rules == "first":
         apply_rules(site, world.features.policy_file(parent.model.rules))
         settle(site)

@@ -3,7 +3,7 @@ from administration import insist, no_way_out, persist
 from application import Refusal
 from invariants import read_homes
 from model import Value
-from processes import PLACES, Result
+from processes import PLACES, Result, attempts
 from rules import keys_under, subject_of
 from violation import Invariant
 from world import State, World
@@ -85,6 +85,10 @@ def transaction(world: World, first: str, second: str) -> None:
             note_write(world, value.key, value, in_doubt, "transaction")
 
 
+def can_complete_receipts(world: World) -> bool:
+    return world.site.state is not State.NODE_DOWN and not world.site.targets_read_only
+
+
 def has_complete_receipt(world: World, result: Result) -> bool:
     complete = any(item.get("complete") for item in result.items)
     if result.exit == 0 and not complete:
@@ -99,8 +103,8 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
     home = "home-us" if model.homes[subject] == "home-eu" else "home-eu"
     model.allow(model.values_of(keys), home)
     command = ("subject", "move", subject, home, "--as-region", writer_region(world, keys[0]))
-    # To wait, the client must be able to read the subject; and a receipt needs every node.
-    if receipt == "yes" and world.features.read_anywhere and world.site.state is State.SERVING:
+    # To wait, the client must be able to read the subject.
+    if receipt == "yes" and world.features.read_anywhere and can_complete_receipts(world):
         if has_complete_receipt(world, insist(world.site, *command, "--receipt", "receipt.json")):
             model.allowed.update(dict.fromkeys(model.values_of(keys), model.rules.store_in[home]))
     else:
@@ -111,23 +115,38 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
         world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
 
 
+def erase_as_administrator(world: World, keys: list[str], command: tuple[str, ...]) -> tuple[list[str], Result]:
+    """The way out when a client may not write every home that a backup may have the subject in."""
+    subject = subject_of(keys[0])
+    if subject is not None:
+        keys, command = keys_under(subject + "/"), ("subject", "erase", subject)
+    return keys, persist(world.site, *command, "--wait", "--timeout", "30s", certs="administrator")
+
+
 def erase(world: World, keys: list[str], step: str, *command: str) -> None:
     site, model = world.site, world.model
-    command += ("--as-region", writer_region(world, keys[0]), "--wait")
-    if site.state is State.NODE_DOWN:
-        result = persist(site, *command, "--timeout", "2s", final=[7, 15])
-        if result.exit == 7:
-            result = insist(site, *command[:-1], final=[15])
-            model.erase(keys, False, step)
-            return
+    as_client = (*command, "--as-region", writer_region(world, keys[0]), "--wait", "--timeout")
+    if can_complete_receipts(world):
+        for _ in attempts():
+            result = persist(site, *as_client, "30s", final=[15])
+            if result.exit == 15 and "admin certificate" in result.messages:
+                model.erase(keys, False, step)
+                erased, second = erase_as_administrator(world, keys, command)
+                keys, result = (erased, second) if second.exit == 0 else (keys, result)
+                break
+            if result.exit != 15:
+                break
     else:
-        result = persist(site, *command, "--timeout", "30s")
-    if result.exit not in (0, 15):
+        result = persist(site, *as_client, "2s", final=[7, 15])
+        result = persist(site, *as_client, "20s", final=[15]) if result.exit == 7 else result
+    if result.exit == 0 or (result.exit == 15 and not can_complete_receipts(world)):
+        model.erase(keys, has_complete_receipt(world, result), step)
+    elif site.state is State.EMPTY and not model.rules.write_from.get(model.policy_of(keys[0]) or "") and (
+            subject_of(keys[0]) is None or not model.rules.has_subjects):
         # Until it is restored, a new cluster may have no rules for the name.
-        if site.state is State.EMPTY and not model.rules.write_from.get(model.policy_of(keys[0]) or ""):
-            return model.half_erased.update(model.values_of(keys))
+        model.half_erased.update(model.values_of(keys))
+    else:
         raise no_way_out(result)
-    model.erase(keys, has_complete_receipt(world, result), step)
 
 
 def erase_key(world: World, key: str) -> None:
