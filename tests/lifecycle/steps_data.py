@@ -110,9 +110,11 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
     else:
         # Exit 3: an attempt with an unknown outcome has moved it out of this client's reach.
         insist(world.site, *command, final=[3])
-    read_homes(world)
-    if model.homes.get(subject) != home:
-        world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
+    for _ in attempts():
+        read_homes(world)
+        if model.homes.get(subject) == home:
+            return
+    world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
 
 
 def erase_as_administrator(world: World, keys: list[str], command: tuple[str, ...]) -> tuple[list[str], Result]:
