@@ -118,10 +118,12 @@ static void lag(void)
 	story_cut(play.world, play.cast.second, play.cast.survivor);
 }
 
+/* With half of the seeds the job must succeed alone, and with the others beside the repair. */
 static bool lose_and_recover(void)
 {
 	const struct operator_orders orders = { .scope = RECOVER_ALL_SHARDS,
-		.lost = UINT64_C(1) << play.cast.leader | UINT64_C(1) << play.cast.second };
+		.lost = UINT64_C(1) << play.cast.leader | UINT64_C(1) << play.cast.second,
+		.skips_repair = play.world->seed % 4 == 1 || play.world->seed % 4 == 2 };
 
 	story_kill(play.world, play.cast.leader, true);
 	story_kill(play.world, play.cast.second, true);

@@ -230,11 +230,9 @@ static void lose(void)
 	story_whole_again(play.world);
 }
 
-static bool recover(bool skips_repair)
+static bool recover(void)
 {
-	const struct operator_orders orders = {
-		.scope = RECOVER_ALL_SHARDS, .lost = play.lost, .skips_repair = skips_repair
-	};
+	const struct operator_orders orders = { .scope = RECOVER_ALL_SHARDS, .lost = play.lost, .skips_repair = true };
 
 	return !failed() && operator_recover(play.world, &orders);
 }
@@ -305,7 +303,7 @@ static void play_directory(struct world *world)
 	run_job(&erased, true);
 	lose();
 	expect_unread_directory();
-	if (!recover(true))
+	if (!recover())
 		return;
 	EXPECT_FINDINGS(LOOK, { FINDING_ENTRY_MISSING, FINDING_REPAIRABLE, MANY_SUBJECTS },
 		{ FINDING_ENTRY_STALE, FINDING_REPAIRABLE, 1 }, { FINDING_ENTRY_OF_ERASED, FINDING_REPAIRABLE, 1 });
@@ -334,8 +332,11 @@ static void play_home(struct world *world)
 	run_job(&erased, true);
 	bind("plain/", "second");
 	lose();
-	if (!recover(false))
+	if (!recover())
 		return;
+	const struct check last_step = { .repairs = true, .only_recovered = true };
+	EXPECT_FINDINGS(last_step, { FINDING_TWO_HOMES, FINDING_REPAIRED, 1 },
+		{ FINDING_SUBJECT_ERASED, FINDING_REPAIRED, 1 }, { FINDING_ROWS_MISPLACED, FINDING_REPAIRED, 1 });
 	expect(state_at(&left, 0) == SUBJECT_TOMBSTONE && digest_at(&left, 0) == 0, "a subject stays in its old home");
 	expect(state_at(&left, 1) == SUBJECT_OPEN && digest_at(&left, 1) == digest, "a subject's new home is damaged");
 	expect(state_at(&erased, 0) == SUBJECT_TOMBSTONE && digest_at(&erased, 0) == 0 &&
@@ -389,7 +390,7 @@ static void play_undecided(struct world *world)
 	story_wait_ms(world, 5000);
 	expect(has_key(0, keys[0]) && has_key(1, keys[1]), "the transaction was to commit");
 	lose();
-	if (!recover(true))
+	if (!recover())
 		return;
 	const struct check_answer state = EXPECT_FINDINGS(REPAIR, { FINDING_SUBJECT_MISSING, FINDING_UNDECIDED, 1 },
 		{ FINDING_ROWS_MISPLACED, FINDING_UNDECIDED, 1 });
@@ -445,7 +446,7 @@ static void play_erasures(struct world *world)
 	exclude(EXCLUSION_KEY, "a/foreign", "first");
 	exclude(EXCLUSION_KEY, "a/after", "");
 	lose();
-	if (!recover(true))
+	if (!recover())
 		return;
 	put(1, "a/after");
 	struct check check = REPAIR;

@@ -1,4 +1,5 @@
 /* Reaches the shards' leaders; see check_pass.h. Every wait is bounded, so a shard that is down only goes unread. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,6 +122,7 @@ bool check_scan_rows(struct check *check, struct checked_shard *shard, uint8_t d
 
 struct checked_shard *check_shard_of(const struct check *check, const struct map_shard *shard)
 {
+	assert(shard != NULL);
 	return &check->shards[shard - check->map->shards];
 }
 

@@ -83,7 +83,7 @@ static bool resume(const struct invocation *invocation, struct cluster *cluster,
 {
 	json_t *view = plan_view_new(recovery), *items = json_array();
 	struct check check = reconcile(cluster, recovery);
-	const bool resumed = check.status == STATUS_OK && check.line_count > 0;
+	const bool resumed = check.status == STATUS_OK && (check.line_count > 0 || check.unsettled > 0);
 	json_array_append_new(items, view);
 	if (resumed) {
 		set(view, "recovered", json_true());

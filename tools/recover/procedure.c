@@ -215,7 +215,9 @@ static bool plan_all_shards(struct recovery *recovery)
 			recovery->hopeless_count);
 	recovery->has_quorum = recovery->target_count == 0;
 	return recovery->target_count > 0 ||
-	       fail_with(recovery, STATUS_CONFLICT, "see `domctl doctor`", "every shard has a quorum");
+	       fail_with(recovery, STATUS_CONFLICT,
+		       "see `domctl doctor`; after a recovery, `domctl cluster check` shows what it lost",
+		       "every shard has a quorum");
 }
 
 static bool plan_one_group(struct recovery *recovery, uint64_t group)
