@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "replication/group/hlc.h"
-#include "storage/backup/object.h"
+#include "storage/backup/log_objects.h"
 #include "tests/sim/backup_read.h"
 #include "tests/sim/load.h"
 
@@ -190,6 +190,34 @@ static struct comparison comparison_of(const struct stored_backup *backup)
 	return comparison;
 }
 
+/* Whatever crashed during an upload, each index that was stored has its ledger up to the signed head. */
+static void check_archived_ledgers(const struct stored_backup *backup)
+{
+	static struct log_index index;
+	struct backup_error error;
+	const struct log_archive archive = { backup->store, &backup->target->catalog, backup->manifest.cluster,
+		&error };
+	uint64_t *nodes;
+	size_t count;
+	enum status status = log_archive_nodes(&archive, true, &nodes, &count);
+
+	for (size_t i = 0; i < count && status == STATUS_OK; i++) {
+		struct ledger_position end = { 0 };
+
+		status = log_index_get(&archive, nodes[i], &index);
+		while (status == STATUS_OK && end.sequence < index.ledger.at.sequence) {
+			struct buffer *file;
+
+			status = log_ledger_get(&archive, nodes[i], end.sequence + 1, &file, &end);
+			buffer_unref(file);
+		}
+	}
+	free(nodes);
+	if (status != STATUS_OK)
+		world_fail(backup->world, "an archived ledger in target %s is damaged: %s", backup->target->name,
+			error.text);
+}
+
 static void check_backup(void *arg, const struct stored_backup *backup)
 {
 	struct world *world = arg;
@@ -207,6 +235,8 @@ static void check_backup(void *arg, const struct stored_backup *backup)
 			check_policy(&comparison, backup, policy,
 				cut - prng_below(&world->backups->prng, cut - policy->base_cut));
 	}
+	if (backup->latest && world->stats.rollbacks == 0) /* A rollback replaces files that were archived. */
+		check_archived_ledgers(backup);
 	world->stats.backups++;
 }
 

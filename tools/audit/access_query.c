@@ -533,10 +533,9 @@ static const struct archived_node *best_copy(const struct archive *archive, uint
 }
 
 /* Returns false if the target cannot be read. */
-static bool verify_index(struct log_search *node)
+static bool verify_index(struct log_search *node, const struct log_index *index)
 {
 	struct log_source *source = node->source;
-	const struct log_index *index = source->archived->index;
 	uint8_t digest[SHA256_SIZE];
 	struct chain chain;
 
@@ -569,7 +568,7 @@ static void search_copy(struct access_query *query, struct log_source *source)
 			(query->filter.policy != 0 && query->filter.policy != search.policy))
 			continue;
 		if (!verified)
-			readable = verify_index(&node);
+			readable = verify_index(&node, index);
 		verified = true;
 		if (!readable || !search_log(query, source, &log->end))
 			add_gap(&search, (struct gap){ "unreachable", source->why, 0, log->through_us });

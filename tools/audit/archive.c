@@ -194,7 +194,7 @@ enum archive_result archive_ledger(
 
 		if (copy == NULL)
 			abort();
-		if (file.size > 0)
+		if (file.data != NULL)
 			memcpy(copy, file.data, file.size);
 		dom_call_free(answer.call);
 		if (!chain_add(chain, copy, file.size, "an archived file"))

@@ -6,12 +6,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
 #include "tools/audit/access_query.c"
 #define add_finding chain_add_finding /* Both files have one. */
 #include "tools/audit/chain.c"
 #undef add_finding
 #include "tools/cli/errors.c"
 #include "tools/cli/output.c"
+/* NOLINTEND(bugprone-suspicious-include) */
 
 #include <cmocka.h> /* Last, because it makes a macro of `fail`. */
 
