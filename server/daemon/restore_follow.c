@@ -109,12 +109,14 @@ static void follow_entry(struct pass *pass, struct job_entry *entry)
 		entry->resuming = false;
 		set_epoch(entry, task->epoch);
 	}
-	entry->assigned = here && task->epoch == entry->job.epoch;
-	if (entry->active && (!entry->assigned || task->cancelling))
+	const bool assigned = here && task->epoch == entry->job.epoch;
+
+	entry->assigned = assigned;
+	if (entry->active && (!assigned || task->cancelling))
 		restore_queue_cancel(entry);
-	if (entry->assigned && !entry->active)
+	if (assigned && !entry->active)
 		report(pass, entry, task);
-	else if (entry->assigned && entry->resuming)
+	else if (assigned && entry->resuming)
 		add_step(pass, entry, RESTORE_RESUME);
 }
 

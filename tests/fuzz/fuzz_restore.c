@@ -3,6 +3,7 @@
 
 #include "policy/restore_timeline.h"
 #include "policy/settings_record.h"
+#include "policy/ledger_restore.h"
 #include "policy/restore_change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -52,6 +53,18 @@ static void fuzz_table(struct bytes input)
 	assert(bytes_equal(pack_result(&packer), bytes_of(input.data, unpacker.at)));
 }
 
+static void fuzz_ledger_record(struct bytes input)
+{
+	struct restore_source source = { 0 };
+	struct packer packer;
+
+	pack_init(&packer, again, sizeof(again));
+	struct ledger_record record = ledger_restore_record(&source, &packer);
+	record.body = input;
+	if (ledger_restore_decode(&record, &source))
+		assert(strlen(source.policy) < sizeof(source.policy) && strlen(source.target) < sizeof(source.target));
+}
+
 static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)
 {
 	static struct change change;
@@ -85,6 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_settings(bytes_of(data, size));
 	ROUND_TRIP(restore_task);
 	fuzz_table(bytes_of(data, size));
+	fuzz_ledger_record(bytes_of(data, size));
 	fuzz_change(bytes_of(data, size), CHANGE_RESTORE, 0);
 	fuzz_change(bytes_of(data, size), CHANGE_RESTORE_STEP, 0);
 	fuzz_change(bytes_of(data, size), CHANGE_RESTORE_STEP, 2);

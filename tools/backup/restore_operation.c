@@ -135,15 +135,27 @@ int restore_cancel_records(struct session *session, uint64_t id)
 
 /* --- reading ------------------------------------------------------------------------------------------------ */
 
-int restore_list_records(struct session *session, uint64_t id, struct restore_reports *reports)
+/* The endpoint may not have the newest restore yet. Meta's leader tells its epoch in the answer to a dry run, which
+ * only the admin role may ask for. */
+static int catch_up_with_meta(struct session *session)
 {
-	/* The endpoint may not have the newest restore yet. Meta's leader answers a dry run with its epoch. */
+	if (session->map->access.withheld)
+		return EXIT_OK;
 	dom_call *call = send_change(session, &(struct restore_change){ .action = RESTORE_CANCEL }, true);
 	const int code = dom_call_wait(call) == DOM_OK ? catch_up(session, call) : EXIT_OK;
+
+	if (dom_call_status(call) != DOM_OK)
+		fputs("warning: meta did not answer, so the list may be out of date\n", stderr);
+	dom_call_free(call);
+	return code;
+}
+
+int restore_list_records(struct session *session, uint64_t id, struct restore_reports *reports)
+{
+	const int code = catch_up_with_meta(session);
 	const uint64_t oldest_us = clock_wall_us() - UINT64_C(1000000) * RESTORE_KEPT_S;
 	const struct restore_table *table = session->map->restores;
 
-	dom_call_free(call);
 	reports->recorded = true;
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
 		const struct restore_task *tasks = restore_tasks_of(table, record);
