@@ -38,6 +38,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.restore.clusters", ADMIN | AUDITOR },
 	{ "backup.restore.crl", ADMIN },
 	{ "backup.restore.points", ADMIN | AUDITOR },
+	{ "backup.restore.roster", ADMIN },
 	{ "backup.restore.rules", ADMIN }, /* The answer has the credentials of that time. */
 	{ "backup.restore.settings", ADMIN },
 	{ "backup.restore.ticket", ADMIN | GATEWAY },

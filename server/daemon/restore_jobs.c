@@ -79,6 +79,7 @@ void restore_queue_drop(struct restore_jobs *jobs, struct job_entry *entry)
 	jobs->count--;
 	backup_access_close(entry->job.access);
 	buffer_unref(entry->job.rehashes);
+	free(entry->job.roster);
 	pthread_mutex_destroy(&entry->job.gate.lock);
 	free(entry);
 }
@@ -104,6 +105,8 @@ static void after_attempt(struct job_entry *entry)
 {
 	backup_access_close(entry->job.access);
 	entry->job.access = NULL;
+	free(entry->job.roster);
+	entry->job.roster = NULL;
 	entry->active = false;
 	entry->sent_ns = 0;
 }
@@ -145,13 +148,17 @@ static void launch(struct restore_jobs *jobs, struct job_entry *entry, int slot)
 	}
 	name_scratch(jobs, slot, job->scratch);
 	job->gate.client = own_client_restorer(server, job->request.source.version);
+	job->roster = malloc(sizeof(*job->roster));
+	if (job->roster != NULL)
+		node_restore_find_roster(server->node, job->request.id, job->roster);
 	job->gate.node = node_id(server->node);
 	job->target = backup_target_by_name(&node_map(server->node)->backup, job->request.source.target)->id;
 	job->progress.state = RESTORE_RUNNING;
 	name_scratch(jobs, RESTORE_THREADS_MAX + slot, job->exclusion_scratch);
 	if (disk_make_dir(job->scratch) != STATUS_OK || disk_make_dir(job->exclusion_scratch) != STATUS_OK) {
 		restore_queue_end(entry, STATUS_IO, "cannot create scratch space in the node's data directory");
-	} else if (job->gate.client == NULL || !worker_thread_start(&entry->thread, restore_run, job)) {
+	} else if (job->gate.client == NULL || job->roster == NULL ||
+		   !worker_thread_start(&entry->thread, restore_run, job)) {
 		restore_queue_end(
 			entry, STATUS_NO_MEMORY, "cannot start a thread; check the node's memory and thread limits");
 	} else {

@@ -86,6 +86,7 @@ static enum status prepare(struct run *run)
 		.version = source->version,
 		.started_us = run->progress.started_us,
 		.rules = run->rules,
+		.roster = job->roster,
 		.formats = &restore_formats,
 		.scratch = job->scratch,
 		.progress = on_progress,

@@ -2,6 +2,7 @@
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_RUN_H
 
+#include "policy/restore_roster.h"
 #include "server/daemon/restore_writer.h"
 #include "server/node/backup/access.h"
 #include "storage/disk.h"
@@ -10,9 +11,10 @@ struct restore_job {
 	/* The thread reads these, and nobody changes them while it runs. */
 	struct restore_request request;
 	struct backup_access *access;
-	struct place place;	 /* Of this node. */
-	uint64_t target;	 /* ID. */
-	char dir[DISK_PATH_MAX]; /* Of the job's file. */
+	struct restore_roster *roster; /* The parts of its restore. Owned, and may be NULL. */
+	struct place place;	       /* Of this node. */
+	uint64_t target;	       /* ID. */
+	char dir[DISK_PATH_MAX];       /* Of the job's file. */
 	char scratch[DISK_PATH_MAX];
 	char exclusion_scratch[DISK_PATH_MAX];
 

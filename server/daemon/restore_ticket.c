@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "client/admin.h"
 #include "policy/erase_request.h"
-#include "server/node/backup/restore_fence.h"
+#include "server/node/backup/restore.h"
 
 enum { CALL_TIMEOUT_MS = 2000, POLL_US = 5000, WAIT_S = 60, START_SIZE = 16 };
 

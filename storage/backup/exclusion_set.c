@@ -5,13 +5,14 @@
 
 #include <stdio.h>
 
+#include "policy/restore_roster.h"
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/scratch.h"
 
-/* Besides the kinds of exclusions, the scratch store has a subject's latest move up to the replay's version, and its
- * latest move to each home. */
-enum { EARLIER_MOVE = EXCLUSION_MOVE + 1, MOVE_TO, KEY_SIZE = 1 + 16 + POLICY_NAME_MAX };
+/* Besides the kinds of exclusions, the scratch store has a subject's latest move up to the replay's version, its latest
+ * move to each home, and its latest one between the replay's version and that of each later part of the restore. */
+enum { EARLIER_MOVE = EXCLUSION_MOVE + 1, MOVE_TO, MOVE_BEFORE_PART, KEY_SIZE = 1 + 16 + POLICY_NAME_MAX };
 
 /* One way in which exclusions hash a key: all of it, a prefix, or its subject. */
 struct shape {
@@ -71,6 +72,17 @@ static enum status keep(struct backup_exclusions *set, uint8_t kind, const char 
 							.value = bytes_text(item->policy) });
 }
 
+static enum status keep_for_later_parts(struct backup_exclusions *set, const struct exclusion *move)
+{
+	const struct restore_roster *roster = set->replay->roster;
+	enum status status = STATUS_OK;
+
+	for (uint32_t i = 0; status == STATUS_OK && roster != NULL && i < roster->count; i++)
+		if (move->version <= roster->parts[i].version)
+			status = keep(set, MOVE_BEFORE_PART, roster->parts[i].policy, move);
+	return status;
+}
+
 static enum status add_item(struct backup_exclusions *set, const uint8_t *secret, const struct exclusion *item)
 {
 	const bool later = item->version > set->replay->version;
@@ -80,11 +92,14 @@ static enum status add_item(struct backup_exclusions *set, const uint8_t *secret
 		return STATUS_OK;
 	if (!add_shape(set, secret, item))
 		return STATUS_NO_MEMORY;
-	const enum status status = keep(set, item->kind, item->kind != EXCLUSION_MOVE ? item->policy : "", item);
+	enum status status = keep(set, item->kind, item->kind != EXCLUSION_MOVE ? item->policy : "", item);
 
 	if (status != STATUS_OK || item->kind != EXCLUSION_MOVE)
 		return status;
-	return later ? keep(set, MOVE_TO, item->policy, item) : keep(set, EARLIER_MOVE, "", item);
+	if (!later)
+		return keep(set, EARLIER_MOVE, "", item);
+	status = keep(set, MOVE_TO, item->policy, item);
+	return status == STATUS_OK ? keep_for_later_parts(set, item) : status;
 }
 
 /* E12: two clusters' versions cannot be compared, since either's clocks may have run ahead. Unless the backup's cluster
@@ -183,6 +198,7 @@ struct findings {
 	enum status status;
 	uint64_t erased, moved, moved_earlier;
 	char home[POLICY_NAME_MAX];
+	bool has_later_copy; /* Another part of the restore has the subject as of a later version. */
 };
 
 static void look_up(struct findings *found, uint8_t kind, struct hash128 hash, const char *policy, uint64_t *latest)
@@ -271,15 +287,44 @@ static void find_subject_in_homes(struct findings *found, struct hash128 subject
 		found->erased = before_move;
 }
 
+/* W4: a later part has the subject if its last move up to that part's version went there. */
+static void find_later_copy(struct findings *found, struct hash128 subject)
+{
+	const struct backup_replay_options *replay = found->set->replay;
+	struct backup_record move;
+	uint8_t key[KEY_SIZE];
+
+	for (uint32_t i = 0; replay->roster != NULL && i < replay->roster->count; i++) {
+		const struct restore_roster_part *part = &replay->roster->parts[i];
+		const enum status status =
+			part->version > replay->version
+				? backup_scratch_get(found->set->scratch,
+					  key_of(MOVE_BEFORE_PART, subject, part->policy, key), &move)
+				: STATUS_NOT_FOUND;
+
+		if (status == STATUS_OK)
+			found->has_later_copy |= bytes_equal(move.value, bytes_text(part->policy));
+		else if (status != STATUS_NOT_FOUND)
+			found->status = status;
+	}
+}
+
 static void find_subject(struct findings *found, struct hash128 subject)
 {
 	look_up(found, EXCLUSION_SUBJECT, subject, "", &found->erased);
 	look_up(found, EXCLUSION_MOVE, subject, "", &found->moved);
-	if (found->row->left != 0)
+	if (found->row->left != 0) {
+		const struct policy *left_for = map_policy_find(found->set->replay->rules, found->row->destination);
+
 		look_up(found, EARLIER_MOVE, subject, "", &found->moved_earlier);
+		if (left_for != NULL)
+			find_key(found, left_for->name);
+	}
 	find_subject_in_homes(found, subject);
-	if (found->moved > found->set->replay->version)
+	if (found->moved > found->set->replay->version) {
 		find_key_in_later_homes(found, subject);
+		find_later_copy(found, subject);
+	}
 }
 
 /* E3: an exclusion for one policy counts if the key was backed up there, or would be written there. */
@@ -322,6 +367,18 @@ static bool predates(const struct backup_exclusions *set, const struct backup_ro
 	return version > set->replay->version || (row->kind == BACKUP_ROW_SUBJECT && version > row->version);
 }
 
+/* Whether the home that the row's subject has left for is restored as of a version before it arrived. */
+static bool destination_lacks(const struct backup_exclusions *set, const struct backup_row *row, uint64_t arrived)
+{
+	const struct restore_roster *roster = set->replay->roster;
+	const struct policy *destination = map_policy_find(set->replay->rules, row->destination);
+
+	for (uint32_t i = 0; roster != NULL && destination != NULL && i < roster->count; i++)
+		if (strcmp(roster->parts[i].policy, destination->name) == 0)
+			return roster->parts[i].version < arrived;
+	return false;
+}
+
 enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
 	struct backup_verdict *verdict, struct backup_error *error)
 {
@@ -333,7 +390,8 @@ enum status backup_exclusions_judge(struct backup_exclusions *set, const struct 
 	else
 		find_subject(&found, row->subject.hash);
 	*verdict = (struct backup_verdict){ .fate = BACKUP_FATE_KEPT };
-	if (found.moved_earlier > row->left) {
+	if (found.has_later_copy ||
+		(found.moved_earlier > row->left && !destination_lacks(set, row, found.moved_earlier))) {
 		verdict->fate = BACKUP_FATE_DUPLICATE;
 	} else if (predates(set, row, found.erased)) {
 		verdict->fate = BACKUP_FATE_ERASED;

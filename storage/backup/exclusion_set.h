@@ -20,7 +20,7 @@ void backup_exclusions_close(struct backup_exclusions *set); /* Accepts NULL. */
 enum backup_fate {
 	BACKUP_FATE_KEPT,
 	BACKUP_FATE_ERASED,
-	BACKUP_FATE_DUPLICATE, /* The subject's new home has the valid copy at this version. */
+	BACKUP_FATE_DUPLICATE, /* The subject's new home has the valid copy, at this version or a later one. */
 };
 struct backup_verdict {
 	enum backup_fate fate;

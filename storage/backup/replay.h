@@ -44,7 +44,8 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	const struct backup_key *catalog, *key; /* `key` is the policy's. */
 	const struct backup_manifest_policy *policy;
 	uint64_t version;
-	const struct cluster_map *rules; /* At `version`. */
+	const struct cluster_map *rules;     /* At `version`. */
+	const struct restore_roster *roster; /* Optional: the parts that are restored together with this one. */
 	const struct backup_formats *formats;
 	const char *scratch; /* An existing directory that no other open replay uses. */
 	/* Optional. Called every few thousand records, with the stored bytes that were read and that will be read in

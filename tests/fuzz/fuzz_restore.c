@@ -1,6 +1,7 @@
 /* The messages and job files of a restore: whatever decodes must encode to the same bytes. */
 #include <stdlib.h>
 
+#include "policy/restore_roster.h"
 #include "policy/restore_timeline.h"
 #include "policy/settings_record.h"
 #include "policy/ledger_restore.h"
@@ -83,7 +84,7 @@ static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	uint8_t encoded[8192];
+	uint8_t encoded[1 << 15];
 	struct unpacker unpacker;
 	struct packer packer;
 
@@ -97,6 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ROUND_TRIP(history_ids);
 	try_settings(bytes_of(data, size));
 	ROUND_TRIP(restore_task);
+	ROUND_TRIP(restore_roster);
 	fuzz_table(bytes_of(data, size));
 	fuzz_ledger_record(bytes_of(data, size));
 	fuzz_change(bytes_of(data, size), CHANGE_RESTORE, 0);

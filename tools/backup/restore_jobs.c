@@ -171,6 +171,10 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 
 	if (plan->recorded && mode != RESTORE_COMPARE)
 		return code; /* The nodes find their jobs in the map. */
+	for (uint32_t i = 0; i < plan->part_count; i++)
+		plan->parts[i].node = plan->parts[i].node != 0 ? plan->parts[i].node : choose_node(plan, i);
+	if (code == EXIT_OK && plan->recorded)
+		code = restore_announce_dry_run(plan);
 	for (uint32_t i = 0; code == EXIT_OK && i < plan->part_count; i++) {
 		struct restore_part *part = &plan->parts[i];
 		const struct restore_request request = restore_request_of(plan, part, mode);
@@ -182,7 +186,6 @@ int restore_start_jobs(struct restore_plan *plan, enum restore_mode mode)
 		restore_request_encode(&request, &packer);
 		if (mode != RESTORE_WRITE)
 			history_ids_encode(&request.ancestors, &packer);
-		part->node = part->node != 0 ? part->node : choose_node(plan, i);
 		dom_call *call = restore_must(client_admin(plan->session.client, part->node, RESTORE_VERB_START,
 			pack_result(&packer), invocation->timeout_ms));
 		snprintf(what, sizeof(what), "cannot start the restore of policy %s on node %" PRIu64 "%s",

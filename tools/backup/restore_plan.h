@@ -104,4 +104,7 @@ int restore_list_records(struct session *session, uint64_t id, struct restore_re
 /* Fetches the map, and gives the reports their nodes and the outcomes that it has. */
 void restore_read_records(struct session *session, struct restore_reports *reports);
 
+/* restore_roster.c. From level 3 on, once every part has its node. */
+int restore_announce_dry_run(const struct restore_plan *plan);
+
 #endif

@@ -3,12 +3,9 @@
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RESTORE_FENCE_H
 #define DOMICILE_SERVER_NODE_BACKUP_RESTORE_FENCE_H
 
+#include "server/node/backup/restore.h"
 #include "server/node/node.h"
 #include "storage/backup/exclusion.h"
-
-/* The body is a ticket and a registration, both u64. With registration 0 the node registers the ticket, and answers
- * with a new registration. With that one it opens the ticket for writes. */
-#define RESTORE_VERB_TICKET "backup.restore.ticket"
 
 enum { RESTORE_FENCE_NAMES_MAX = 1 << 14 }; /* One more noted name ends all of a node's tickets. */
 

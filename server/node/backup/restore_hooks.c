@@ -4,6 +4,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/restore.h"
+#include "server/node/backup/restore_rosters.h"
 #include "server/node/backup/restore_watch.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/clusters.h"
@@ -20,6 +21,7 @@ static const char *const verbs[QUESTIONS] = { RESTORE_VERB_POINTS, RESTORE_VERB_
 struct backup_restore {
 	bool writing; /* See node_restore_set_writing(). */
 	struct restore_watch watch;
+	struct restore_rosters rosters;
 };
 
 struct inquiry {
@@ -108,7 +110,7 @@ static bool requested(
 	while (question < QUESTIONS && !bytes_equal(message->admin.verb, bytes_text(verbs[question])))
 		question++;
 	if (question == QUESTIONS)
-		return false;
+		return restore_rosters_requested(node, connection, message);
 	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
 	if (inquiry == NULL) {
 		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
@@ -145,6 +147,8 @@ static enum status restore_open(struct node *node, const char **why)
 
 static void restore_close(struct node *node)
 {
+	if (node->backup->restore != NULL)
+		restore_rosters_clear(&node->backup->restore->rosters);
 	free(node->backup->restore);
 	node->backup->restore = NULL;
 }
@@ -178,6 +182,11 @@ const struct backup_hooks backup_restore_hooks = {
 	.from_peer = from_peer,
 	.requested = requested,
 };
+
+struct restore_rosters *node_restore_rosters(const struct node *node)
+{
+	return &node->backup->restore->rosters;
+}
 
 void node_restore_set_writing(struct node *node, bool writing)
 {

@@ -148,6 +148,11 @@ static const struct policy *judge_keys(struct node *node, uint64_t connection, c
 	}
 	if (ask->restore_version != 0 && restore_access_allows(node, policy, who, ask, route))
 		return policy;
+	if (ask->restore_version != 0 && behind) {
+		gateway_busy(node, connection, message->request, BUSY_BEHIND,
+			"this node has not received the record of the restore yet; retry shortly");
+		return NULL;
+	}
 	if (subject_marker_read_by_writer(node, policy, who, ask, route))
 		return policy;
 	if (!residency_reader(node, policy, &who->place, who->role == PEER_NODE, !as_reader, why, sizeof(why)) ||

@@ -1,7 +1,7 @@
 /* See restore_access.h. A node that may store the policy may do anything. Other nodes never get a value or a name. */
 #include "server/node/gateway/restore_access.h"
 
-#include "policy/restore_table.h"
+#include "server/node/backup/restore_rosters.h"
 
 /* Whether the reply says no more than that to a conditional write: a version, or the rows that locate a subject. */
 static bool reveals_no_data(const struct message_request *ask, const struct subject_route *route)
@@ -11,21 +11,6 @@ static bool reveals_no_data(const struct message_request *ask, const struct subj
 	if (route->kind == ROUTE_PLAIN && route->subject.binding != NULL)
 		return subject_row_of(route->subject.binding, ask->key) == SUBJECT_ROW_MARKER;
 	return route->kind == ROUTE_ENTRIES || restore_hides_value(ask->operation, ask->restore_version, ask->limit);
-}
-
-/* Its keys may have been bound to any policy since the backup. */
-static bool writes_a_part(const struct cluster_map *map, const struct map_node *sender)
-{
-	const struct restore_table *table = map->restores;
-
-	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
-		const struct restore_task *tasks = restore_tasks_of(table, record);
-
-		for (uint32_t i = 0; record->request.mode == RESTORE_WRITE && i < record->task_count; i++)
-			if (tasks[i].node == sender->id && !restore_has_ended(&tasks[i].progress))
-				return true;
-	}
-	return false;
 }
 
 bool restore_access_allows(const struct node *node, const struct policy *policy, const struct peer_identity *who,
@@ -42,7 +27,9 @@ bool restore_access_allows(const struct node *node, const struct policy *policy,
 	/* A former home may send a subject's keys to its present one, as in a move. */
 	if (route->subject.binding != NULL && subject_may_be_at(map, route->subject.binding, &site))
 		return true;
+	/* The keys of a part may have been bound to any policy since the backup. */
 	const struct map_node *sender = map_node_by_place(map, who->place.text);
 
-	return sender != NULL && !map_node_fenced(map, sender->id) && writes_a_part(map, sender);
+	return sender != NULL && !map_node_fenced(map, sender->id) &&
+	       restore_rosters_admit(node, sender, ask->operation != OPERATION_GET);
 }

@@ -10,6 +10,7 @@
 #include "client/restore.h"
 #include "server/daemon/own_client.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/backup/restore_rosters.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 
@@ -29,7 +30,8 @@ static int set_up_cluster(void **state)
 {
 	static struct policy policies[2] = { [1] = { .name = "sealed", .copies = 1 } };
 	struct policy *sealed = &policies[1];
-	struct change_binding bindings[] = { { .policy = "open" }, { .prefix = "k", .prefix_size = 1, .policy = "sealed" } };
+	struct change_binding bindings[] = { { .policy = "open" },
+		{ .prefix = "k", .prefix_size = 1, .policy = "sealed" } };
 	const struct change change = {
 		.kind = CHANGE_APPLY, .policies = policies, .policy_count = 2, .bindings = bindings, .binding_count = 2
 	};
@@ -70,8 +72,8 @@ static uint64_t send_ticket(uint64_t ticket, uint64_t registration)
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, ticket);
 	pack_u64(&packer, registration);
-	dom_call *call =
-		wait_for(client_admin(restorer(), node_id(server->node), RESTORE_VERB_TICKET, pack_result(&packer), 5000));
+	dom_call *call = wait_for(
+		client_admin(restorer(), node_id(server->node), RESTORE_VERB_TICKET, pack_result(&packer), 5000));
 	const dom_bytes answer = dom_call_status(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
 
 	unpack_init(&unpacker, bytes_of(answer.data, answer.size));
@@ -105,9 +107,10 @@ static enum dom_status restore(const char *key, uint64_t ticket)
 
 static void note(enum exclusion_kind kind, const char *name)
 {
-	restore_fence_note(server->node, &(struct exclusion){ .kind = (uint8_t)kind,
-						 .prefix_size = kind == EXCLUSION_PREFIX ? (uint32_t)strlen(name) : 0,
-						 .hash = hash_keyed(bytes_text(name), node_map(server->node)->hash_secret) });
+	restore_fence_note(
+		server->node, &(struct exclusion){ .kind = (uint8_t)kind,
+				      .prefix_size = kind == EXCLUSION_PREFIX ? (uint32_t)strlen(name) : 0,
+				      .hash = hash_keyed(bytes_text(name), node_map(server->node)->hash_secret) });
 }
 
 static void test_a_write_needs_an_open_ticket(void **state)
@@ -318,11 +321,34 @@ static void test_another_home_reads_neither_values_nor_names(void **state)
 	assert_int_equal(subject_of_key(node_map(server->node), key, &subject), SUBJECT_KEY_USER);
 	assert_int_equal(ask_from_afar(OPERATION_GET, key, 0), STATUS_RESIDENCY_REFUSED);
 	assert_int_equal(ask_from_afar(OPERATION_SUBJECT_JOB, key, 0), STATUS_RESIDENCY_REFUSED);
-	assert_int_equal(
-		ask_from_afar(OPERATION_GET, subject_row_key(&subject, SUBJECT_ROW_JOB, row), 1), STATUS_RESIDENCY_REFUSED);
+	assert_int_equal(ask_from_afar(OPERATION_GET, subject_row_key(&subject, SUBJECT_ROW_JOB, row), 1),
+		STATUS_RESIDENCY_REFUSED);
 	assert_int_not_equal(ask_from_afar(OPERATION_GET, key, 1), STATUS_RESIDENCY_REFUSED);
 	assert_int_not_equal(ask_from_afar(OPERATION_GET, subject_row_key(&subject, SUBJECT_ROW_MARKER, row), 0),
 		STATUS_RESIDENCY_REFUSED);
+}
+
+static void test_a_dry_run_lets_its_nodes_only_read(void **state)
+{
+	static struct restore_roster roster = { .id = 5, .count = 1, .parts = { { "open", 9 } } }, found;
+	const struct map_node *self = map_node_find(node_map_in_force(server->node), node_id(server->node));
+	uint8_t body[128];
+	struct packer packer;
+
+	(void)state;
+	assert_false(restore_rosters_admit(server->node, self, false));
+	roster.parts[0].node = self->id;
+	pack_init(&packer, body, sizeof(body));
+	restore_roster_encode(&roster, &packer);
+	assert_int_not_equal(
+		outcome(client_admin(restorer(), self->id, RESTORE_VERB_ROSTER, pack_result(&packer), 5000)), DOM_OK);
+	assert_int_equal(
+		outcome(client_admin(admin, ADMIN_ANY_NODE, RESTORE_VERB_ROSTER, pack_result(&packer), 5000)), DOM_OK);
+	self = map_node_find(node_map_in_force(server->node), node_id(server->node));
+	assert_true(restore_rosters_admit(server->node, self, false));
+	assert_false(restore_rosters_admit(server->node, self, true));
+	node_restore_find_roster(server->node, roster.id, &found);
+	assert_true(found.count == 1 && found.parts[0].version == 9);
 }
 
 /* Returns the ticket that admitted it. */
@@ -376,6 +402,7 @@ int main(void)
 		cmocka_unit_test(test_too_many_names_end_the_tickets),
 		cmocka_unit_test(test_an_erasure_waits_for_an_admitted_write),
 		cmocka_unit_test(test_a_read_can_hide_the_value),
+		cmocka_unit_test(test_a_dry_run_lets_its_nodes_only_read),
 		cmocka_unit_test(test_a_ticket_does_not_count_for_a_later_leadership),
 		cmocka_unit_test(test_a_node_restores_only_subjects_of_its_own_bindings),
 		cmocka_unit_test(test_another_home_reads_neither_values_nor_names),

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/prng.h"
+#include "policy/restore_roster.h"
 #include "server/node/backup/restore_formats.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/exclusion_set.h"
@@ -37,6 +38,7 @@ static struct fixture {
 	const struct cluster_map *destination; /* For the exclusions; may be NULL. */
 	struct backup_error error;
 	char dir[64];
+	struct restore_roster roster;
 	uint64_t uneven_end, started_us;
 	uint8_t writer_cluster; /* The first byte of the ID that exclusions name; 0: they name none. */
 } f;
@@ -162,6 +164,7 @@ static struct backup_replay_options options_at(uint64_t version)
 		.policy = &f.policy,
 		.version = version,
 		.rules = f.rules,
+		.roster = &f.roster,
 		.formats = &restore_formats,
 		.obeys = obeys_first_cluster,
 		.uneven_end = f.uneven_end,
@@ -440,6 +443,31 @@ static void test_a_moving_subject_counts_once(void **state)
 	exclude(EXCLUSION_MOVE, "cust/1", 700, "ap");
 	assert_string_equal(kept_at(399), "@>ap cust/1/k>ap ");
 	assert_string_equal(kept_at(400), "");
+	f.roster = (struct restore_roster){ .count = 1, .parts = { { "us", 399 } } };
+	assert_string_equal(kept_at(400), "@>ap cust/1/k>ap ");
+}
+
+static const char *kept_beside(const char *policy, uint64_t version)
+{
+	f.roster = (struct restore_roster){ .count = 2, .parts = { { "eu", CUT }, { .version = version } } };
+	snprintf(f.roster.parts[1].policy, sizeof(f.roster.parts[1].policy), "%s", policy);
+	return kept_at(CUT);
+}
+
+static void test_the_latest_copy_of_a_subject_wins(void **state)
+{
+	(void)state;
+	put(0, "cust/1/k", "1");
+	mark(0, "cust/1", SUBJECT_OPEN);
+	end_piece(0, UINT64_MAX, START);
+	exclude(EXCLUSION_MOVE, "cust/1", 400, "us");
+	exclude(EXCLUSION_MOVE, "cust/1", 600, "ap");
+	assert_string_equal(kept_beside("us", 399), "@>ap cust/1/k>ap ");
+	assert_string_equal(kept_beside("us", 400), "");
+	assert_string_equal(kept_beside("us", 599), "");
+	assert_string_equal(kept_beside("us", 600), "@>ap cust/1/k>ap ");
+	assert_string_equal(kept_beside("ap", 599), "@>ap cust/1/k>ap ");
+	assert_string_equal(kept_beside("ap", 600), "");
 }
 
 static size_t batches_after_prune(const struct backup_listing *listing, uint64_t now_us)
@@ -608,6 +636,7 @@ int main(void)
 			test_a_later_cluster_erases_whatever_the_clocks_said, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_subjects_stay_erased, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_latest_copy_of_a_subject_wins, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_exclusions_outlive_older_backups, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_changes_spill_to_disk, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_scratch_files_reveal_nothing, set_up, tear_down),

@@ -11,6 +11,7 @@
 #include "client/admin.h"
 #include "client/restore.h"
 #include "server/daemon/restore_run.h"
+#include "server/daemon/restore_writer_internal.h"
 #include "server/node/backup/restore_fence.h"
 #include "storage/backup/commit.h"
 #include "storage/backup/exclusion_index.h"
@@ -33,11 +34,12 @@ static struct fixture {
 	void (*before_write)(void);	/* Runs once, before the first transaction. */
 	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
 	enum dom_status flush_status;
-	uint64_t open_ticket;		/* The only one that admits a write. */
-	uint64_t silent_node;		/* It registers tickets, and answers nothing else in time. */
+	uint64_t open_ticket; /* The only one that admits a write. */
+	uint64_t silent_node; /* It registers tickets, and answers nothing else in time. */
 	unsigned flushes, openings;
 	bool was_written[KEYS];
-	bool chunk_comes_first; /* In the backup, before its manifest. */
+	const char *named_policy; /* By the last request. */
+	bool chunk_comes_first;	  /* In the backup, before its manifest. */
 	unsigned reads;
 	bool has_large_value; /* Of key c, with one chunk. */
 	bool chunk_is_gone;
@@ -104,6 +106,7 @@ static dom_call *transact(struct bytes packed, uint64_t ticket)
 dom_call *client_restore_call(dom_client *client, const struct restore_call *request)
 {
 	(void)client;
+	f.named_policy = request->policy;
 	if (request->operation == OPERATION_TXN)
 		return transact(request->value, request->ticket);
 	if (key_is_internal(request->key))
@@ -263,8 +266,10 @@ static void back_up(void)
 
 static int set_up(void **state)
 {
-	f = (struct fixture){ .map = ruled(), .clock = CUT, .has_large_value = *state != NULL,
- .chunk_comes_first = *state == &f.chunk_comes_first };
+	f = (struct fixture){ .map = ruled(),
+		.clock = CUT,
+		.has_large_value = *state != NULL,
+		.chunk_comes_first = *state == &f.chunk_comes_first };
 	f.map->feature_level = FEATURE_NEWEST;
 	f.map->backup.targets[f.map->backup.target_count++] = (struct backup_target){
 		.id = 1, .name = "main", .url = "file:///main", .place = f.map->nodes[0].place, .revision = 1
@@ -302,7 +307,7 @@ static int tear_down(void **state)
 	backup_memory_clear(&f.memory);
 	buffer_unref(f.rules);
 	free(f.map);
-	return restore_file_remove(&f.job) != STATUS_OK || remove_scratch(f.job.scratch) != 0 ||
+	return restore_file_remove(&f.job) == STATUS_IO || remove_scratch(f.job.scratch) != 0 ||
 	       remove_scratch(f.job.exclusion_scratch) != 0 || remove(f.job.dir) != 0;
 }
 
@@ -491,6 +496,78 @@ static void test_a_running_upload_is_left_alone(void **state)
 	assert_string_equal(f.large_writes, "cmr");
 }
 
+/* The home for a key that was backed up in policy eu, or "" if it is refused. Policy default also allows the US. */
+static const char *home_for(struct restore_history history, const char *moved_to, bool has_owners)
+{
+	const struct policy *eu = map_policy_by_name(f.map, "eu"), *wider = map_policy_by_name(f.map, "default");
+	const struct map_binding binding = {
+		.subject = SUBJECT_BY_KEY, .among = { eu->id, wider->id }, .among_count = 2
+	};
+	struct restore_writer writer = { .request = &f.job.request,
+		.rules = f.map,
+		.map = f.map,
+		.origin = eu,
+		.progress = &f.job.progress,
+		.has_owners = has_owners };
+	const struct restore_row row = { .key = bytes_text("a"), .history = history };
+	const struct policy *home = restore_choose_policy(&writer, &binding, false, &row, moved_to);
+
+	return home != NULL ? home->name : "";
+}
+
+static void test_a_subject_in_a_wider_home_needs_relocate(void **state)
+{
+	const struct restore_history found = { .found_home = map_policy_by_name(f.map, "default")->id };
+
+	(void)state;
+	assert_string_equal(home_for(found, "", false), "eu");
+	assert_string_equal(home_for(found, "default", false), "default");
+	f.job.request.relocate = true;
+	assert_string_equal(home_for(found, "", false), "default");
+}
+
+static void test_owners_follow_only_a_move_that_their_backup_shows(void **state)
+{
+	const struct restore_history left = { .left = 1, .destination = map_policy_by_name(f.map, "default")->id };
+
+	(void)state;
+	assert_string_equal(home_for(left, "default", true), "default");
+	assert_string_equal(home_for((struct restore_history){ 0 }, "default", true), "");
+	assert_non_null(strstr(f.job.progress.cause, "--relocate"));
+}
+
+static void test_a_request_for_a_subject_names_its_home(void **state)
+{
+	struct restore_writer writer = { .gate = &f.job.gate, .map = f.map };
+	const struct restore_route route = { .policy = map_policy_by_name(f.map, "eu")->id };
+
+	(void)state;
+	dom_call_free(restore_start_call(
+		&writer, &route, 0, (struct restore_call){ .operation = OPERATION_GET, .key = bytes_text("a") }));
+	assert_non_null(f.named_policy);
+	assert_string_equal(f.named_policy, "eu");
+}
+
+static void test_a_dry_run_refuses_what_the_restore_does(void **state)
+{
+	struct policy *then = (struct policy *)map_policy_by_name(f.map, "default");
+	const struct policy today = *then;
+
+	(void)state;
+	then->store_in = map_policy_by_name(f.map, "eu")->store_in;
+	publish_map();
+	back_up();
+	*then = today;
+	publish_map();
+	for (uint8_t mode = RESTORE_COMPARE; mode <= RESTORE_WRITE; mode++) {
+		f.job.request.mode = mode;
+		f.job.progress = (struct restore_progress){ 0 };
+		run_to(RESTORE_COMPLETE);
+		assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
+	}
+	assert_true(f.reads == 0 && f.clock == CUT);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -503,6 +580,10 @@ int main(void)
 		TEST(test_a_target_that_takes_no_exclusions_stops_the_job),
 		TEST(test_a_read_only_target_gets_no_flush),
 		TEST(test_level_2_has_no_tickets),
+		TEST(test_a_subject_in_a_wider_home_needs_relocate),
+		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
+		TEST(test_a_request_for_a_subject_names_its_home),
+		TEST(test_a_dry_run_refuses_what_the_restore_does),
 		TEST(test_a_deleted_exclusion_stops_the_job),
 		TEST(test_a_new_index_does_not_hide_a_lost_one),
 		cmocka_unit_test_prestate_setup_teardown(
