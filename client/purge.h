@@ -16,7 +16,8 @@ struct purge_options {
 	enum erase_kind kind;
 	struct bytes name;
 	struct bytes shard_key; /* If not empty, purge only the shard that this key hashes to in each policy. */
-	uint64_t home;		/* For a key or prefix of a subject: its home, whose nodes may learn the name; or 0. */
+	/* The subject's home now, or 0. Its nodes may learn a key or prefix, and do not look for a moved subject. */
+	uint64_t home;
 	const struct place *written_for; /* Whom a gateway acts for, or NULL. */
 	uint64_t deleted;		 /* How many keys the caller deleted, for the receipt. */
 	bool no_wait;			 /* End with DOM_OK once every node has started. */

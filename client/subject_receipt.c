@@ -45,6 +45,7 @@ static void start_purge(struct dom_call *call, struct subject_receipt *receipt)
 		.kind = home == NULL ? ERASE_SUBJECT : ERASE_OLD_HOME,
 		.name = name,
 		.shard_key = name,
+		.home = home != NULL ? home->id : 0,
 		.written_for = call->written_for,
 		.deleted = RECEIPT_UNCOUNTED,
 		.timeout_ms = composite_left_ms(call) };

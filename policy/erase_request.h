@@ -72,7 +72,8 @@ struct erase_query {
 	bool evidence;		/* The form of FEATURE_ERASE_EVIDENCE. */
 	struct bytes known;	/* The name, or as much of its beginning as the node may learn. */
 	struct hash128 subject; /* The hash of the name's subject, if `known` is under a subject binding. */
-	uint64_t home;		/* The policy whose nodes can check the client's right to the name; 0 if none can. */
+	uint64_t home;		/* The policy whose nodes can check the client's right to the name; 0 if none can. For
+				   ERASE_OLD_HOME, the new home. */
 	uint64_t waived;	/* Bit per policy of the request: a gateway's own client may not write it. */
 };
 

@@ -118,6 +118,13 @@ bool erase_covers_shard(
 	return listed != NULL && (listed->shard == 0 || shards->all || contains(shards->ids, shards->count, shard));
 }
 
+const struct map_binding *erase_query_binding(const struct cluster_map *map, const struct erase_query *query)
+{
+	const struct map_binding *binding = query->evidence ? map_binding_of(map, query->known) : NULL;
+
+	return binding != NULL && binding->subject != SUBJECT_NONE ? binding : NULL;
+}
+
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known)
 {
 	return erase_is_of_keys(request->kind) && known.size > 0 &&

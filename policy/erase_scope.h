@@ -49,6 +49,8 @@ static inline bool erase_is_of_keys(uint8_t kind)
 {
 	return kind == ERASE_KEY || kind == ERASE_PREFIX;
 }
+/* The subject binding of the name, or NULL if it has none or the query lacks the subject's hash. */
+const struct map_binding *erase_query_binding(const struct cluster_map *map, const struct erase_query *query);
 /* Whether `known` is the whole key or prefix of the request. */
 bool erase_is_named(const struct cluster_map *map, const struct erase_request *request, struct bytes known);
 

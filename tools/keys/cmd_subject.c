@@ -210,6 +210,7 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 		.kind = kind,
 		.name = owned(&command->name),
 		.shard_key = owned(&command->name),
+		.home = command->wanted != NULL ? command->wanted->id : 0,
 		.deleted = RECEIPT_UNCOUNTED,
 		.timeout_ms = erase_timeout_ms(command->invocation) };
 	struct session session;

@@ -12,7 +12,8 @@ static bool names_a_home(const struct erase_request *request, const struct map_b
 	return false;
 }
 
-bool exclusion_request_concerns(const struct node *node, const struct erase_request *request, uint64_t target)
+bool exclusion_request_concerns(const struct node *node, const struct erase_request *request,
+	const struct map_binding *binding, uint64_t target)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool of_subject = request->kind == ERASE_SUBJECT || request->kind == ERASE_OLD_HOME;
@@ -23,21 +24,10 @@ bool exclusion_request_concerns(const struct node *node, const struct erase_requ
 		if (backup_target_may_hold(map, request->policies[i].id, target))
 			return true;
 	for (uint32_t i = 0; of_subject && i < map->binding_count; i++)
-		if (names_a_home(request, &map->bindings[i]) &&
+		if ((binding != NULL ? binding == &map->bindings[i] : names_a_home(request, &map->bindings[i])) &&
 			backup_target_may_hold_subjects(map, &map->bindings[i], target))
 			return true;
 	return false;
-}
-
-bool exclusion_request_queue(struct node *node, const struct erase_request *request, const struct exclusion *item)
-{
-	const struct backup_state *state = &node_map_in_force(node)->backup;
-
-	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
-		if (!at->read_only && exclusion_request_concerns(node, request, at->id) &&
-			!exclusion_enqueue(node, exclusion_target_of(node, at->id), item))
-			return false;
-	return true;
 }
 
 static struct bytes shortened(const char *text)

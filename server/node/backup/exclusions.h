@@ -79,10 +79,10 @@ void exclusion_outboxes_run(struct node *node);
 void exclusion_outboxes_close(struct node *node);
 
 /* exclusion_receipt.c */
-/* Whether the target may hold what the request erases. If not, it gets no exclusion, and the receipt omits it. */
-bool exclusion_request_concerns(const struct node *node, const struct erase_request *request, uint64_t target);
-/* Queues the exclusion for every writable target that the request concerns. False if a queue is full. */
-bool exclusion_request_queue(struct node *node, const struct erase_request *request, const struct exclusion *item) MUST;
+/* Whether the target may hold what the request erases. If not, it gets no exclusion, and the receipt omits it.
+ * `binding` is that of an erased subject, or NULL if the client has not said. */
+bool exclusion_request_concerns(const struct node *node, const struct erase_request *request,
+	const struct map_binding *binding, uint64_t target);
 
 /* Why an exclusion that a target has stored may not keep a restore from undoing the erasure. NULL: it does. */
 struct exclusion_doubts {

@@ -241,7 +241,10 @@ static void erase_replicas(struct node *node, struct erase_poll *poll)
 			erase_poll_wait(poll, "its replica of shard ", hosted->group, " is being removed");
 			continue;
 		}
-		const uint64_t before_ns = searches ? search_replica(node, poll, hosted, id) : poll->answer.start.ns;
+		/* The plan of a moved subject includes its new home if a rebind involved that. */
+		const bool new_home = poll->request.kind == ERASE_OLD_HOME && hosted->policy == poll->query.home;
+		const uint64_t before_ns =
+			searches && !new_home ? search_replica(node, poll, hosted, id) : poll->answer.start.ns;
 		if (before_ns != 0)
 			erase_replica(node, poll, hosted, before_ns);
 	}

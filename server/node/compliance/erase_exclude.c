@@ -38,13 +38,31 @@ static struct exclusion exclusion_of(const struct node *node, const struct erase
 			.prefix_size = request->prefix_size,
 			.hash = request->name_hash,
 			.version = version };
-	const struct map_binding *binding = map_binding_of(node_map_in_force(node), poll->query.known);
+	const struct map_binding *binding = erase_query_binding(node_map_in_force(node), &poll->query);
 
 	return (struct exclusion){ .kind = EXCLUSION_SUBJECT,
 		.subject_by = binding->subject,
 		.prefix_size = binding->prefix_size,
 		.hash = poll->query.subject,
 		.version = version };
+}
+
+static bool concerns(const struct node *node, const struct erase_poll *poll, const struct backup_target *target)
+{
+	const struct map_binding *binding = erase_query_binding(node_map_in_force(node), &poll->query);
+
+	return exclusion_request_concerns(node, &poll->request, binding, target->id);
+}
+
+static bool queue(struct node *node, const struct erase_poll *poll, const struct exclusion *item)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (!at->read_only && concerns(node, poll, at) &&
+			!exclusion_enqueue(node, exclusion_target_of(node, at->id), item))
+			return false;
+	return true;
 }
 
 static bool may_write(const struct erase_poll *poll, uint64_t policy)
@@ -79,7 +97,7 @@ bool erase_exclude_is_queued(struct node *node, const struct erase_poll *poll, u
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
-		if (poll->version != 0 && exclusion_request_concerns(node, &poll->request, at->id) &&
+		if (poll->version != 0 && concerns(node, poll, at) &&
 			exclusion_target_of(node, at->id)->known_ns > queued_ns)
 			return false;
 	return true;
@@ -97,7 +115,7 @@ bool erase_exclude(struct node *node, const struct erase_poll *poll)
 	if (poll->version == 0)
 		return true;
 	if (counts_everywhere(node, poll))
-		return exclusion_request_queue(node, request, &item);
+		return queue(node, poll, &item);
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		const struct bytes name = request->policies[i].name;
 
@@ -105,7 +123,7 @@ bool erase_exclude(struct node *node, const struct erase_poll *poll)
 			continue;
 		assert(name.size > 0); /* Only a deleted policy has none, and that would mean all. */
 		snprintf(item.policy, sizeof(item.policy), "%.*s", (int)name.size, (const char *)name.data);
-		if (!exclusion_request_queue(node, request, &item))
+		if (!queue(node, poll, &item))
 			return false;
 	}
 	return true;
@@ -128,7 +146,7 @@ bool erase_exclude_vouch(
 		const struct exclusion item = exclusion_of(node, poll, version);
 
 		restore_fence_note(node, &item);
-		if (!exclusion_request_queue(node, &poll->request, &item))
+		if (!queue(node, poll, &item))
 			return false;
 		finding->vouched_ns = node->time.now_ns;
 	}
@@ -197,7 +215,7 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll)
 		return;
 	pack_init(&packer, poll->backups, sizeof(poll->backups));
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
-		if (!exclusion_request_concerns(node, &poll->request, at->id))
+		if (!concerns(node, poll, at))
 			continue;
 		struct exclusion_target *target = exclusion_target_of(node, at->id);
 		const enum exclusion_outcome stored = at->read_only ? EXCLUSION_DONE : store(node, poll, target);

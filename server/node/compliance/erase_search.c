@@ -273,25 +273,17 @@ uint64_t erase_search_run(struct node *node, struct hosted *hosted)
 
 /* --- polls --- */
 
-/* The subject binding of the name, if the poll has the subject's hash. */
-static const struct map_binding *subject_binding_of(const struct cluster_map *map, const struct erase_query *query)
-{
-	const struct map_binding *binding = query->evidence ? map_binding_of(map, query->known) : NULL;
-
-	return binding != NULL && binding->subject != SUBJECT_NONE ? binding : NULL;
-}
-
 bool erase_search_is_possible(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
 {
-	return erase_is_of_keys(request->kind) || subject_binding_of(map, query) != NULL;
+	return erase_is_of_keys(request->kind) || erase_query_binding(map, query) != NULL;
 }
 
 /* A node that has the name works out the subject itself, since it may vouch for the client's right to it. */
 static struct erase_lookup lookup_of(
 	const struct cluster_map *map, const struct erase_request *request, const struct erase_query *query)
 {
-	const struct map_binding *binding = subject_binding_of(map, query);
+	const struct map_binding *binding = erase_query_binding(map, query);
 	struct subject subject = { binding, query->subject };
 	struct erase_lookup lookup = { .kind = request->kind,
 		.hash = request->name_hash,

@@ -273,6 +273,17 @@ static void a_subject_without_an_entry_is_erased_where_it_is_found(void **state)
 		STATUS_NOT_FOUND);
 }
 
+static void a_moved_subject_may_exist_only_in_its_new_home(void **state)
+{
+	(void)state;
+	assert_int_equal(outcome(dom_put(own(), text("cust/moved/k"), text("v"), NULL)), DOM_OK);
+	expect_refusal(ERASE_OLD_HOME, "cust/moved", "cust/", "still has the name");
+	begin_poll(ERASE_OLD_HOME, "cust/moved", "cust/");
+	asked.query.home = id_of("near");
+	settle();
+	assert_true(asked.answer.outcome.confirmed);
+}
+
 /* The key comes back between its deletion and the search, as if a restore had written it. */
 static void a_key_that_comes_back_is_deleted_again(void **state)
 {
@@ -409,6 +420,7 @@ int main(void)
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
+		cmocka_unit_test_setup(a_moved_subject_may_exist_only_in_its_new_home, with_cluster),
 		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
 		cmocka_unit_test_setup(a_prepared_write_counts, with_cluster),
 		cmocka_unit_test_setup(only_a_checked_name_is_excluded_from_every_policy, with_target),
