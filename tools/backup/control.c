@@ -26,7 +26,7 @@ int backup_submit(
 int backup_submit_and_report(
 	struct session *session, const struct backup_change *backup, const char *what, const char *failure)
 {
-	struct change_answer answer;
+	struct change_answer answer = { 0 };
 	const int code = backup_submit(session, backup, failure, &answer);
 
 	if (code == EXIT_OK && backup->action != BACKUP_CANCEL)

@@ -176,8 +176,10 @@ static uint64_t common_version(struct timeline_end ends[], size_t count)
 {
 	uint64_t newest = 0, common = UINT64_MAX;
 
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; i < count; i++) {
+		assert(ends[i].point != NULL);
 		newest = ends[i].point->through > newest ? ends[i].point->through : newest;
+	}
 	for (size_t i = 0; i < count; i++) {
 		ends[i].stopped |= backup_cut_us(newest - ends[i].point->through) > TIMELINE_LAG_US;
 		if (!ends[i].stopped && ends[i].point->through < common)
