@@ -178,6 +178,28 @@ static bool is_of(const struct restore_point *point, const uint8_t cluster[16])
 	return memcmp(point->source.cluster, cluster, sizeof(point->source.cluster)) == 0;
 }
 
+/* After a partial restore, this cluster's own backups hide those that have the rest. */
+static void warn_of_ancestor(const struct choice *choice)
+{
+	const struct cluster_map *map = choice->plan->session.map;
+	char label[RESTORE_LABEL_MAX];
+
+	if (choice->backup != NULL || memcmp(choice->plan->source_cluster, map->cluster, sizeof(map->cluster)) != 0)
+		return;
+	for (uint32_t i = map->lineage.count; i-- > 0;) {
+		for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++) {
+			if (at->kind != RESTORE_POINT_HERE || !is_of(at, map->lineage.at[i].cluster) ||
+				!choice_wants_policy(choice, at->source.policy))
+				continue;
+			fprintf(stderr,
+				"note: using this cluster's own backups; to restore more from the cluster that it came "
+				"from, add --history %.8s\n",
+				restore_label(&at->source, label));
+			return;
+		}
+	}
+}
+
 /* Keeps the named points of the cluster whose history the restore continues. */
 static int keep_one_cluster(struct choice *choice)
 {
@@ -198,6 +220,7 @@ static int keep_one_cluster(struct choice *choice)
 
 		if (code != EXIT_OK)
 			return code;
+		warn_of_ancestor(choice);
 	}
 	for (size_t i = 0; i < choice->count; i++) {
 		if (is_named(choice, &choice->points[i]) && is_of(&choice->points[i], plan->source_cluster))

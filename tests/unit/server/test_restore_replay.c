@@ -568,7 +568,7 @@ static void test_scratch_files_reveal_nothing(void **state)
 	prng_seed(&prng, 1);
 	for (size_t i = 0; i < SIZE; i++)
 		value[i] = (uint8_t)prng_next(&prng);
-	memcpy(value + SIZE / 2, "canary-in-a-value", 17);
+	memcpy(value + SIZE / 2, "canary-in-a-value", sizeof("canary-in-a-value"));
 	end_piece(0, UINT64_MAX, START);
 	for (unsigned i = 0; i < KEYS; i++) {
 		snprintf(key, sizeof(key), "canary-in-a-key/%u", i);
