@@ -14,7 +14,7 @@ void stored_backup_rows(const struct stored_backup *backup, const struct backup_
 {
 	const struct backup_key key = backup_key_policy(&backup->target->master, policy->stream.policy);
 	const struct backup_replay_options options = { backup->store, &backup->target->catalog, &key, policy, version,
-		backup->rules, &restore_formats, .scratch = "/restore" };
+		backup->rules, .formats = &restore_formats, .scratch = "/restore" };
 	struct backup_replay *replay = NULL;
 	struct backup_exclusions *exclusions = NULL;
 	struct backup_verdict verdict;
