@@ -25,6 +25,8 @@ void node_restore_find_roster(const struct node *node, uint64_t id, struct resto
 
 /* The daemon says whether a job that writes is queued or running here. */
 void node_restore_set_writing(struct node *node, bool writing);
-bool node_restore_is_writing(const struct node *node);
+/* Whether there was such a job below level 3 at or after `since_ns`, which is not 0. It may have written an erased name
+ * after the replicas looked for it. */
+bool node_restore_ran_unfenced(struct node *node, uint64_t since_ns);
 
 #endif

@@ -19,7 +19,8 @@ static const char *const verbs[QUESTIONS] = { RESTORE_VERB_POINTS, RESTORE_VERB_
 #define MAP_PAUSE_NS UINT64_C(100000000) /* One run serves the maps that arrive within this time. */
 
 struct backup_restore {
-	bool writing; /* See node_restore_set_writing(). */
+	bool writing;	      /* See node_restore_set_writing(). */
+	uint64_t unfenced_ns; /* When a job was last known to write without the restore fence; 0 if none was. */
 	struct restore_watch watch;
 	struct restore_rosters rosters;
 };
@@ -188,15 +189,26 @@ struct restore_rosters *node_restore_rosters(const struct node *node)
 	return &node->backup->restore->rosters;
 }
 
-void node_restore_set_writing(struct node *node, bool writing)
+static void note_unfenced(struct node *node)
 {
-	if (node->backup != NULL)
-		node->backup->restore->writing = writing;
+	if (node->backup->restore->writing && !map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
+		node->backup->restore->unfenced_ns = node->time.now_ns;
 }
 
-bool node_restore_is_writing(const struct node *node)
+void node_restore_set_writing(struct node *node, bool writing)
 {
-	return node->backup != NULL && node->backup->restore->writing;
+	if (node->backup == NULL)
+		return;
+	note_unfenced(node);
+	node->backup->restore->writing = writing;
+}
+
+bool node_restore_ran_unfenced(struct node *node, uint64_t since_ns)
+{
+	if (node->backup == NULL)
+		return false;
+	note_unfenced(node);
+	return node->backup->restore->unfenced_ns >= since_ns;
 }
 
 static enum status begin(struct node *node, const struct restore_request *request, uint64_t *ledger_sequence,

@@ -305,8 +305,9 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	poll->answer.start = resumes ? given : (struct erase_start){ node->boot, node->time.now_ns };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
-	if (!map_feature(map, FEATURE_RESTORE_FENCE) && node_restore_is_writing(node))
-		erase_poll_wait(poll, "it is running a restore; wait for it, or run `domctl restore cancel`", 0, "");
+	if (node_restore_ran_unfenced(node, poll->answer.start.ns))
+		erase_poll_wait(poll, "it was running a restore, which may have written the name; ", 0,
+			"wait for its end or run `domctl restore cancel`, and then erase again");
 	erase_exclude_report(node, poll);
 	if (poll->reason[0] == '\0')
 		sign(node, poll);

@@ -17,6 +17,7 @@
 #include "policy/subject.h"
 #include "server/daemon/own_client.h"
 #include "server/node/backup/exclusions.h"
+#include "server/node/backup/restore.h"
 #include "server/node/node_internal.h"
 #include "server/replica/intents.h"
 #include "tests/unit/server/birth.h"
@@ -303,6 +304,27 @@ static void a_key_that_comes_back_is_deleted_again(void **state)
 	dom_call_free(call);
 }
 
+static void set_level(uint8_t level)
+{
+	((struct cluster_map *)map())->feature_level = level;
+}
+
+/* Level 2 has no fence, so the restore can write the key after the search. */
+static void an_erasure_that_overlapped_a_level_2_restore_is_not_confirmed(void **state)
+{
+	(void)state;
+	set_level(FEATURE_BACKUP);
+	node_restore_set_writing(server->node, true);
+	expect_refusal(ERASE_KEY, "a/restored", NULL, "running a restore");
+	apply_part("near", TXN_PUT, bytes_text("a/restored"), (struct command){ 0 });
+	node_restore_set_writing(server->node, false);
+	settle();
+	assert_false(asked.answer.outcome.confirmed);
+	assert_int_equal(outcome(dom_delete(own(), text("a/restored"), NULL)), DOM_OK);
+	expect_confirmation(ERASE_KEY, "a/restored", NULL);
+	set_level(FEATURE_NEWEST);
+}
+
 /* --- exclusions --- */
 
 /* The node never gets the target's key, so its queue keeps what the polls add. */
@@ -422,6 +444,7 @@ int main(void)
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
 		cmocka_unit_test_setup(a_moved_subject_may_exist_only_in_its_new_home, with_cluster),
 		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
+		cmocka_unit_test_setup(an_erasure_that_overlapped_a_level_2_restore_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_prepared_write_counts, with_cluster),
 		cmocka_unit_test_setup(only_a_checked_name_is_excluded_from_every_policy, with_target),
 		cmocka_unit_test_setup(only_its_home_vouches_for_a_subject, with_target),
