@@ -60,7 +60,8 @@ static void give_up(
 }
 
 /* The fence refuses with ACCESS_DENIED. A subject in another home needs a new ticket too, because the exclusion of its
- * move may not be loaded yet. */
+ * move may not be loaded yet. A new map may lead to nodes that an earlier erasure did not poll, so the exclusions are
+ * loaded after it (F6). */
 static enum status catch_up(struct restore_writer *writer, const struct restore_batch *batch, bool needs_ticket)
 {
 	enum status status = STATUS_OK;
@@ -68,6 +69,8 @@ static enum status catch_up(struct restore_writer *writer, const struct restore_
 	if (batch->sent_ns > writer->map_ns) {
 		usleep(RETRY_PAUSE_US);
 		status = restore_refresh_map(writer);
+		if (status == STATUS_OK)
+			status = backup_exclusions_refresh(writer->exclusions, writer->error);
 	}
 	return status == STATUS_OK && needs_ticket && batch->ticket == writer->ticket ? restore_renew_ticket(writer)
 										      : status;

@@ -13,7 +13,8 @@
  *  - Leader changes, new replicas, snapshots, splits and merges: a ticket counts only for the shards that the node led
  *    when it was registered, in that term and with that range. So the node has applied every later entry one by one,
  *    and has seen each erasure and move of a subject, which no client need poll for.
- *  - Moves of keys: an erasure polls every node, so the destination's leader has the note too.
+ *  - Moves of keys: an erasure polls the nodes of every policy that its map gives the name, so the destination's
+ *    leader has the note too. A job that follows a later rebind has loaded the exclusions after its new map.
  *  - Delays: a retry is checked like a first attempt. A node that stores its exclusions only after the job has given
  *    up on it is not told to open the ticket, and a registration is valid only for the entry that it was issued for. */
 #include "server/node/backup/restore_fence.h"

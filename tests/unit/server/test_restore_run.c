@@ -34,6 +34,7 @@ static struct fixture {
 	void (*before_write)(void);	/* Runs once, before the first transaction. */
 	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
 	enum dom_status flush_status;
+	bool rebound;	      /* Transactions meet another policy until the job fetches the map. */
 	uint64_t open_ticket; /* The only one that admits a write. */
 	uint64_t silent_node; /* It registers tickets, and answers nothing else in time. */
 	unsigned flushes, openings;
@@ -88,6 +89,8 @@ static dom_call *transact(struct bytes packed, uint64_t ticket)
 	if (f.before_write != NULL)
 		f.before_write();
 	f.before_write = NULL;
+	if (f.rebound)
+		return answer(DOM_POLICY_MISMATCH, 0, bytes_text(""));
 	if (ticket != f.open_ticket)
 		return answer(DOM_ACCESS_DENIED, 0, bytes_text(""));
 	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
@@ -126,6 +129,7 @@ dom_call *client_map_of(dom_client *client, uint64_t node, uint32_t timeout_ms)
 {
 	(void)client, (void)timeout_ms;
 	assert_int_equal(node, f.job.gate.node);
+	f.rebound = false;
 	return answer(DOM_OK, 0, buffer_bytes(f.rules));
 }
 
@@ -351,6 +355,21 @@ static void test_keys_that_are_erased_meanwhile_are_never_written(void **state)
 	assert_int_equal(f.openings, 2 * f.map->node_count);
 }
 
+/* The erasure did not poll the new policy's leader, so that one still takes the ticket. */
+static void erase_a_and_b_and_rebind(void)
+{
+	exclude_a_and_b();
+	f.rebound = true;
+}
+
+static void test_erased_keys_do_not_follow_a_later_rebind(void **state)
+{
+	(void)state;
+	f.before_write = erase_a_and_b_and_rebind;
+	run_to(RESTORE_COMPLETE);
+	assert_true(!f.was_written[0] && !f.was_written[1] && f.versions[2] != 0);
+}
+
 static void test_a_key_that_an_application_wrote_stays(void **state)
 {
 	(void)state;
@@ -574,6 +593,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_keys_that_are_erased_meanwhile_are_never_written),
+		TEST(test_erased_keys_do_not_follow_a_later_rebind),
 		TEST(test_a_key_that_an_application_wrote_stays),
 		TEST(test_an_exclusion_that_a_node_still_holds_counts),
 		TEST(test_a_node_that_has_not_stored_its_exclusions_gets_no_ticket),
