@@ -32,6 +32,7 @@ enum status restore_refresh_map(struct restore_writer *writer)
 	writer->open_count = count;
 	writer->map = map;
 	writer->map_ns = clock_boot_ns();
+	backup_exclusions_set_destination(writer->exclusions, map);
 	writer->same_secret = memcmp(map->hash_secret, writer->rules->hash_secret, sizeof(map->hash_secret)) == 0;
 	const struct policy *namesake = map_policy_by_name(map, writer->origin->name);
 	writer->has_owners = writer->origin->owners.count > 0 || (namesake != NULL && namesake->owners.count > 0);
@@ -160,8 +161,11 @@ static enum status route_subject(
 
 static enum status route(struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
 {
+	const struct policy *found = map_policy_find(writer->map, row->history.found_home);
+	const char *home = found != NULL && restore_approves(writer, found) ? found->name : NULL;
 	struct backup_verdict verdict;
-	const enum status status = backup_exclusions_judge(writer->exclusions, stored, &verdict, writer->error);
+	const enum status status =
+		backup_exclusions_judge_in(writer->exclusions, stored, home, &verdict, writer->error);
 
 	if (status != STATUS_OK)
 		return status;

@@ -115,12 +115,7 @@ static enum status open_exclusions(struct run *run)
 		return backup_fail(&run->error, status, "%s; --ignore-lost-erasures restores anyway", run->error.text);
 	if (status != STATUS_OK)
 		return status;
-	const enum status opened =
-		backup_exclusions_open(&run->replay, run->job->exclusion_scratch, &run->exclusions, &run->error);
-
-	if (opened == STATUS_OK)
-		backup_exclusions_set_destination(run->exclusions, run->map);
-	return opened;
+	return backup_exclusions_open(&run->replay, run->job->exclusion_scratch, &run->exclusions, &run->error);
 }
 
 /* --- checking ----------------------------------------------------------------------------------------------- */

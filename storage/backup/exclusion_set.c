@@ -382,8 +382,16 @@ static bool destination_lacks(const struct backup_exclusions *set, const struct 
 enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
 	struct backup_verdict *verdict, struct backup_error *error)
 {
+	return backup_exclusions_judge_in(set, row, NULL, verdict, error);
+}
+
+enum status backup_exclusions_judge_in(struct backup_exclusions *set, const struct backup_row *row, const char *home,
+	struct backup_verdict *verdict, struct backup_error *error)
+{
 	struct findings found = { .set = set, .row = row, .status = STATUS_OK };
 
+	if (home != NULL)
+		find_key(&found, home);
 	find_key_in_policies(&found);
 	if (row->kind == BACKUP_ROW_KEY)
 		find_subjects_of_key(&found);

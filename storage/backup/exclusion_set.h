@@ -28,5 +28,9 @@ struct backup_verdict {
 };
 enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
 	struct backup_verdict *verdict, struct backup_error *error) MUST;
+/* The same for a row whose subject turned out to live in policy `home`, whose key exclusions then count too.
+ * `home` may be NULL. */
+enum status backup_exclusions_judge_in(struct backup_exclusions *set, const struct backup_row *row, const char *home,
+	struct backup_verdict *verdict, struct backup_error *error) MUST;
 
 #endif

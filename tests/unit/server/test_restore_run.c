@@ -34,9 +34,10 @@ static struct fixture {
 	void (*before_write)(void);	/* Runs once, before the first transaction. */
 	void (*on_flush)(void);		/* Runs once, when a node is asked to store its exclusions. */
 	enum dom_status flush_status;
-	bool rebound;	      /* Transactions meet another policy until the job fetches the map. */
-	uint64_t open_ticket; /* The only one that admits a write. */
-	uint64_t silent_node; /* It registers tickets, and answers nothing else in time. */
+	char excluded_in[POLICY_NAME_MAX]; /* The policy that exclusions count for; empty means all. */
+	bool rebound;			   /* Transactions meet another policy until the job fetches the map. */
+	uint64_t open_ticket;		   /* The only one that admits a write. */
+	uint64_t silent_node;		   /* It registers tickets, and answers nothing else in time. */
 	unsigned flushes, openings;
 	bool was_written[KEYS];
 	const char *named_policy; /* By the last request. */
@@ -323,10 +324,12 @@ static void exclude_a_and_b(void)
 	struct backup_error error;
 
 	memcpy(batch.hash_secret, f.map->hash_secret, sizeof(batch.hash_secret));
-	for (unsigned i = 0; i < batch.count; i++)
+	for (unsigned i = 0; i < batch.count; i++) {
 		items[i] = (struct exclusion){ .kind = EXCLUSION_KEY,
 			.hash = hash_keyed(bytes_text(names[i]), batch.hash_secret),
 			.version = CUT + 1 };
+		memcpy(items[i].policy, f.excluded_in, sizeof(items[i].policy));
+	}
 	assert_int_equal(exclusion_batch_put(f.access.store, &f.access.catalog, salts, &batch, &error), STATUS_OK);
 }
 
@@ -555,6 +558,38 @@ static void test_owners_follow_only_a_move_that_their_backup_shows(void **state)
 	assert_non_null(strstr(f.job.progress.cause, "--relocate"));
 }
 
+/* A client of policy eu erased the key there. That must count before the home has vouched for all policies. */
+static void test_a_key_is_judged_by_the_home_where_its_subject_was_found(void **state)
+{
+	const struct backup_manifest_policy part = { .stream.policy = "default" };
+	const struct backup_replay_options replay = {
+		.store = f.access.store, .catalog = &f.access.catalog, .policy = &part, .version = CUT, .rules = f.map
+	};
+	struct backup_error error;
+	struct restore_writer_options options = { .gate = &f.job.gate,
+		.request = &f.job.request,
+		.rules = f.map,
+		.target = f.job.target,
+		.progress = &f.job.progress,
+		.error = &error };
+	struct restore_row row = { .key = bytes_text("a"), .value = bytes_text("old") };
+	struct restore_writer *writer;
+
+	(void)state;
+	strcpy(f.excluded_in, "eu");
+	exclude_a_and_b();
+	assert_int_equal(
+		backup_exclusions_open(&replay, f.job.exclusion_scratch, &options.exclusions, &error), STATUS_OK);
+	assert_int_equal(restore_writer_open(&options, &writer), STATUS_OK);
+	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
+	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 0);
+	row.history.found_home = map_policy_by_name(f.map, "eu")->id;
+	assert_int_equal(restore_route_again(writer, &row, false), STATUS_OK);
+	assert_int_equal(f.job.progress.counts[RESTORE_EXCLUDED], 1);
+	restore_writer_close(writer);
+	backup_exclusions_close(options.exclusions);
+}
+
 static void test_a_request_for_a_subject_names_its_home(void **state)
 {
 	struct restore_writer writer = { .gate = &f.job.gate, .map = f.map };
@@ -602,6 +637,7 @@ int main(void)
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
+		TEST(test_a_key_is_judged_by_the_home_where_its_subject_was_found),
 		TEST(test_a_request_for_a_subject_names_its_home),
 		TEST(test_a_dry_run_refuses_what_the_restore_does),
 		TEST(test_a_deleted_exclusion_stops_the_job),
