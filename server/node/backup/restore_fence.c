@@ -21,6 +21,7 @@
 
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
+#include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/array.h"
 #include "wire/txn.h"
@@ -331,6 +332,10 @@ void restore_fence_decided(struct node *node, uint64_t token, enum status status
 	for (size_t i = 0; fence != NULL && i < fence->write_count; i++) {
 		if (fence->writes[i].token != token || fence->writes[i].unknown_ns != 0)
 			continue;
+		/* Without tickets the write may be of an erased name. The erasure polls again after the job has ended.
+		 */
+		if (!map_feature(node_map_in_force(node), FEATURE_RESTORE_FENCE))
+			erase_search_outdate(node, node_hosted(node, fence->writes[i].group));
 		if (status_maybe_applied(status))
 			fence->writes[i].unknown_ns = node->time.now_ns;
 		else

@@ -2,6 +2,7 @@
  * tombstone after the last is deleted (J5). So the marker stands for all of them. */
 #include "server/node/compliance/erase_lookup.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,6 +17,7 @@ static struct map_binding binding_of(const struct erase_lookup *lookup)
 {
 	struct map_binding binding = { .subject = lookup->subject_by, .prefix_size = lookup->binding_size };
 
+	assert(lookup->known != NULL && lookup->known->size >= lookup->binding_size);
 	memcpy(binding.prefix, lookup->known->data, lookup->binding_size);
 	return binding;
 }

@@ -28,6 +28,7 @@ struct search {
 	uint8_t id[SHA256_SIZE];
 	uint64_t wanted_ns; /* It must see all that was committed before this time; 0 if it is not waiting to read. */
 	uint64_t polled_ns;
+	uint64_t began_ns;  /* Of its last round. */
 	uint64_t repeat_ns; /* The earliest time at which a poll starts it again. */
 	bool reading;	    /* It is in the round. Only the round's job may then touch `lookup`. */
 	bool locked;
@@ -53,7 +54,8 @@ struct erase_searches {
 	struct list all; /* The one that was polled last comes last. */
 	size_t count;
 	struct round *round;
-	uint64_t asked_ns; /* When the leader was last asked for its commit index. */
+	uint64_t asked_ns;    /* When the leader was last asked for its commit index. */
+	uint64_t outdated_ns; /* A round that began up to this time does not show that a name is absent. */
 };
 
 static void free_search(struct erase_searches *searches, struct search *search)
@@ -209,6 +211,7 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 			continue;
 		search->wanted_ns = 0;
 		search->reading = true;
+		search->began_ns = round->began_ns;
 		search->locked = driver_any_lock(hosted->driver, erase_lookup_matches, &search->lookup);
 		round->lookups[round->count++] = &search->lookup;
 	}
@@ -348,6 +351,10 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 	}
 	struct search *search = find(searches, id);
 
+	if (search != NULL && search->finding.presence == ERASE_ABSENT && search->began_ns <= searches->outdated_ns) {
+		free_search(searches, search);
+		search = NULL;
+	}
 	if (search == NULL && (search = add(searches, id, lookup_of(node_map_in_force(node), request, query))) == NULL)
 		return NULL;
 	list_remove(&search->link);
@@ -357,6 +364,12 @@ struct erase_finding *erase_search(struct node *node, struct hosted *hosted, con
 		node->time.now_ns >= search->repeat_ns)
 		search->wanted_ns = node->erasure.next_ns = node->time.now_ns;
 	return &search->finding;
+}
+
+void erase_search_outdate(const struct node *node, struct hosted *hosted)
+{
+	if (hosted != NULL && hosted->demand.searches != NULL)
+		hosted->demand.searches->outdated_ns = node->time.now_ns;
 }
 
 bool erase_search_is_pending(const struct hosted *hosted)

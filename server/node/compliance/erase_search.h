@@ -37,6 +37,8 @@ bool erase_search_is_possible(
 struct erase_finding *erase_search(struct node *node, struct hosted *hosted, const uint8_t id[SHA256_SIZE],
 	const struct erase_request *request, const struct erase_query *query);
 uint64_t erase_search_run(struct node *node, struct hosted *hosted); /* Returns when to call it again. */
+/* The replica may have got any name back, so polls search again. Accepts NULL. */
+void erase_search_outdate(const struct node *node, struct hosted *hosted);
 bool erase_search_is_pending(const struct hosted *hosted);
 void erase_search_drop(struct hosted *hosted);
 

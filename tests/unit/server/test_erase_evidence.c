@@ -18,6 +18,7 @@
 #include "server/daemon/own_client.h"
 #include "server/node/backup/exclusions.h"
 #include "server/node/backup/restore.h"
+#include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
 #include "server/replica/intents.h"
 #include "tests/unit/server/birth.h"
@@ -210,6 +211,16 @@ static void a_name_that_was_found_is_looked_for_again(void **state)
 	while (!asked.answer.outcome.confirmed)
 		send_poll();
 	assert_int_equal(erase_backlog(server->node).deletions, 0);
+}
+
+static void a_restore_without_tickets_outdates_a_search(void **state)
+{
+	(void)state;
+	expect_confirmation(ERASE_KEY, "a/restored", NULL);
+	apply_part("near", TXN_PUT, bytes_text("a/restored"), (struct command){ 0 });
+	erase_search_outdate(server->node, replica_of("near"));
+	settle();
+	assert_non_null(strstr(asked.reason, "still has the name"));
 }
 
 static void a_chunk_counts_as_its_key(void **state)
@@ -439,6 +450,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_name_that_exists_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_name_that_was_found_is_looked_for_again, with_cluster),
+		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
