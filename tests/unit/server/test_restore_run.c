@@ -613,8 +613,8 @@ static void test_a_dry_run_refuses_what_the_restore_does(void **state)
 	back_up();
 	*then = today;
 	publish_map();
-	for (uint8_t mode = RESTORE_COMPARE; mode <= RESTORE_WRITE; mode++) {
-		f.job.request.mode = mode;
+	for (int mode = RESTORE_COMPARE; mode <= RESTORE_WRITE; mode++) {
+		f.job.request.mode = (uint8_t)mode;
 		f.job.progress = (struct restore_progress){ 0 };
 		run_to(RESTORE_COMPLETE);
 		assert_int_equal(f.job.progress.counts[RESTORE_REFUSED], KEYS);
