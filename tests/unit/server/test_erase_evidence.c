@@ -216,8 +216,8 @@ static void a_name_that_was_found_is_looked_for_again(void **state)
 static void a_restore_without_tickets_outdates_a_search(void **state)
 {
 	(void)state;
-	expect_confirmation(ERASE_KEY, "a/restored", NULL);
-	apply_part("near", TXN_PUT, bytes_text("a/restored"), (struct command){ 0 });
+	expect_confirmation(ERASE_KEY, "a/outdated", NULL);
+	apply_part("near", TXN_PUT, bytes_text("a/outdated"), (struct command){ 0 });
 	erase_search_outdate(server->node, replica_of("near"));
 	settle();
 	assert_non_null(strstr(asked.reason, "still has the name"));
