@@ -15,8 +15,6 @@ void history_cluster_merge(struct history_cluster *cluster, const struct history
 		memcpy(cluster->name, more->name, sizeof(cluster->name));
 	for (uint32_t i = 0; i < more->lineage.count; i++)
 		lineage_add(&cluster->lineage, &more->lineage.at[i]);
-	if (cluster->first_cut == 0 || (more->first_cut != 0 && more->first_cut < cluster->first_cut))
-		cluster->first_cut = more->first_cut;
 	cluster->last_cut = higher(cluster->last_cut, more->last_cut);
 	cluster->last_exclusion = higher(cluster->last_exclusion, more->last_exclusion);
 }
@@ -26,7 +24,6 @@ void history_cluster_encode(const struct history_cluster *cluster, struct packer
 	pack_raw(packer, cluster->id, sizeof(cluster->id));
 	pack_text(packer, cluster->name);
 	lineage_encode(&cluster->lineage, packer);
-	pack_u64(packer, cluster->first_cut);
 	pack_u64(packer, cluster->last_cut);
 	pack_u64(packer, cluster->last_exclusion);
 }
@@ -37,7 +34,6 @@ void history_cluster_decode(struct unpacker *unpacker, struct history_cluster *c
 	unpack_little(unpacker, cluster->id, sizeof(cluster->id));
 	unpack_text(unpacker, cluster->name, sizeof(cluster->name));
 	lineage_decode(unpacker, &cluster->lineage);
-	cluster->first_cut = unpack_u64(unpacker);
 	cluster->last_cut = unpack_u64(unpacker);
 	cluster->last_exclusion = unpack_u64(unpacker);
 }
@@ -113,13 +109,14 @@ static enum history_outcome find_source(const struct history_question *question,
 	return candidates == 0 ? HISTORY_NO_BACKUP : HISTORY_UNCLEAR_BACKUPS;
 }
 
-/* H4: a cluster outside both lines has erased or moved keys that the source's backups may have. */
+/* H4: a cluster outside both lines has erased or moved keys. Its clock cannot show that this was before the
+ * source's backups. */
 static bool has_rival(const struct history_question *question, const struct history_cluster *source)
 {
 	const struct cluster_map *map = question->map;
 
 	for (const struct history_cluster *at = question->clusters; at < question->clusters + question->count; at++)
-		if (at->last_exclusion > source->first_cut && !in_line(source->id, &source->lineage, at->id) &&
+		if (at->last_exclusion != 0 && !in_line(source->id, &source->lineage, at->id) &&
 			!in_line(map->cluster, &map->lineage, at->id))
 			return true;
 	return false;

@@ -13,8 +13,8 @@ struct history_cluster {
 	uint8_t id[LINEAGE_ID_SIZE];
 	char name[LINEAGE_NAME_MAX];
 	struct lineage lineage;
-	uint64_t first_cut, last_cut; /* Of its backups; 0 if it has none. */
-	uint64_t last_exclusion;      /* A version; 0 if it has none. */
+	uint64_t last_cut;	 /* Of its newest backup; 0 if it has none. */
+	uint64_t last_exclusion; /* A version; 0 if it has none. */
 };
 void history_cluster_merge(struct history_cluster *cluster, const struct history_cluster *more);
 void history_cluster_encode(const struct history_cluster *cluster, struct packer *packer);

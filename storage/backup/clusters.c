@@ -63,7 +63,7 @@ static enum status add_backups(struct survey *survey)
 
 	for (size_t i = survey->listing.count; status == STATUS_OK && i-- > 0;) {
 		const struct backup_manifest *manifest = &survey->listing.manifests[i];
-		struct history_cluster seen = { .first_cut = manifest->cut, .last_cut = manifest->cut };
+		struct history_cluster seen = { .last_cut = manifest->cut };
 
 		memcpy(seen.id, manifest->cluster, sizeof(seen.id));
 		memcpy(seen.name, manifest->cluster_name, sizeof(seen.name));

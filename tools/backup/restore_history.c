@@ -46,7 +46,7 @@ static void add_points(struct clusters *clusters, const struct restore_point *po
 {
 	for (const struct restore_point *point = points; point < points + count; point++) {
 		const uint64_t cut = point->source.version > 0 ? point->source.version : 1;
-		struct history_cluster seen = { .first_cut = cut, .last_cut = cut };
+		struct history_cluster seen = { .last_cut = cut };
 
 		memcpy(seen.id, point->source.cluster, sizeof(seen.id));
 		add(clusters, &seen);

@@ -27,9 +27,8 @@ static int set_up(void **state)
 
 static struct history_cluster *cluster(uint8_t id, uint64_t backup_us, uint64_t erasure_us)
 {
-	f.clusters[f.question.count] = (struct history_cluster){
-		.id = { id }, .first_cut = AT(backup_us), .last_cut = AT(backup_us), .last_exclusion = AT(erasure_us)
-	};
+	f.clusters[f.question.count] =
+		(struct history_cluster){ .id = { id }, .last_cut = AT(backup_us), .last_exclusion = AT(erasure_us) };
 	return &f.clusters[f.question.count++];
 }
 
@@ -106,7 +105,9 @@ static void test_another_clusters_erasures_need_a_choice(void **state)
 	f.question.chosen = drill;
 	expect_clear(PRODUCTION, "23");
 	f.question.chosen = NULL;
-	drill->last_exclusion = AT(50); /* No backup is that old. */
+	drill->last_exclusion = AT(50); /* Production's clock may have been ahead. */
+	assert_int_equal(history_choose(&f.question, &f.answer), HISTORY_UNCLEAR_ERASURES);
+	drill->last_exclusion = 0;
 	expect_clear(PRODUCTION, "2");
 }
 
