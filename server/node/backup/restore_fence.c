@@ -90,6 +90,7 @@ static struct ticket *find_ticket(const struct restore_fence *fence, uint64_t id
 static void drop_ticket(struct restore_fence *fence, struct ticket *ticket)
 {
 	free(ticket->led);
+	ticket->led = NULL;
 	*ticket = fence->tickets[--fence->ticket_count];
 	if (fence->ticket_count > 0)
 		return;
