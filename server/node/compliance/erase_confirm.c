@@ -296,13 +296,15 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	if (poll->reason[0] != '\0')
 		return;
 	survey_replicas(node, poll);
-	const bool resumes = given.boot == node->boot && given.ns != 0 && given.ns <= node->time.now_ns &&
+	/* A node without a replica queues no exclusion, so it starts again if it gets one. */
+	const uint64_t boot = node->boot ^ (poll->version == 0);
+	const bool resumes = given.boot == boot && given.ns != 0 && given.ns <= node->time.now_ns &&
 			     erase_exclude_is_queued(node, poll, given.ns);
 	if (!resumes && !erase_exclude(node, poll)) {
 		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
 		return;
 	}
-	poll->answer.start = resumes ? given : (struct erase_start){ node->boot, node->time.now_ns };
+	poll->answer.start = resumes ? given : (struct erase_start){ boot, node->time.now_ns };
 	erase_replicas(node, poll);
 	await_purges(node, poll);
 	if (node_restore_ran_unfenced(node, poll->answer.start.ns))

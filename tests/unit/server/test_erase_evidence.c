@@ -445,6 +445,21 @@ static void a_target_that_is_added_meanwhile_gets_the_exclusion(void **state)
 	assert_int_equal(target_named("drill")->queued, 0);
 }
 
+static void a_node_that_gains_a_replica_queues_the_exclusion(void **state)
+{
+	struct hosted *replica = replica_of("near");
+
+	(void)state;
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	settle(); /* A target that is new to the node would also make it start again. */
+	begin_poll(ERASE_KEY, "a/1", "a/1");
+	replica->policy = id_of("far");
+	send_poll();
+	replica->policy = id_of("near");
+	assert_int_equal(asked.answer.outcome.confirmation.replicas, 0);
+	assert_string_equal(queued_by_poll("main"), "*");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -461,6 +476,7 @@ int main(void)
 		cmocka_unit_test_setup(only_a_checked_name_is_excluded_from_every_policy, with_target),
 		cmocka_unit_test_setup(only_its_home_vouches_for_a_subject, with_target),
 		cmocka_unit_test_setup(a_target_that_is_added_meanwhile_gets_the_exclusion, with_target),
+		cmocka_unit_test_setup(a_node_that_gains_a_replica_queues_the_exclusion, with_target),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
