@@ -5,6 +5,7 @@
 
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_internal.h"
+#include "replication/meta/meta_restore.h"
 
 bool meta_recover_supported(const struct cluster_map *map, struct meta_result *result)
 {
@@ -101,6 +102,7 @@ void meta_rebuild(struct cluster_map *map, const struct meta_rebuild *rebuild)
 	}
 	keep_one_host(map, survivor);
 	meta_replace_lost(map, count > 0 ? marked[0]->id : 0, rebuild->now_us);
+	meta_restore_observe(map, &(struct change){ .now_us = rebuild->now_us });
 	map->epoch++;
 	map_index_shards(map);
 }

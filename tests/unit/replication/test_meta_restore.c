@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "replication/meta/meta_lost.h"
 #include "replication/meta/meta_restore.h"
 #include "tests/unit/replication/backup_cluster.h"
 #include "tests/unit/replication/restore_changes.h"
@@ -214,6 +215,20 @@ static void test_a_part_leaves_a_fenced_region(void **state)
 	assert_int_equal(map->restores->claim_count, 0);
 }
 
+static void test_a_part_leaves_a_node_that_was_lost_with_meta(void **state)
+{
+	(void)state;
+	write_plan(NODES(de, ie));
+	meta_rebuild(map, &(struct meta_rebuild){ .survivor = ie,
+				  .lost = NODES(de, se),
+				  .lost_count = 2,
+				  .epoch = map->epoch + 100,
+				  .id_next = map->id_next + 100 });
+	assert_int_equal(part("eu")->node, ie);
+	assert_int_equal(part("default")->progress.state, RESTORE_FAILED);
+	meta_restore_check(map);
+}
+
 static void test_a_part_leaves_an_unreachable_node(void **state)
 {
 	(void)state;
@@ -334,6 +349,7 @@ int main(void)
 		TEST(test_a_part_leaves_a_drained_node),
 		TEST(test_a_part_leaves_a_forbidden_node),
 		TEST(test_a_part_leaves_a_fenced_region),
+		TEST(test_a_part_leaves_a_node_that_was_lost_with_meta),
 		TEST(test_a_part_leaves_an_unreachable_node),
 		TEST(test_cancelling_waits_for_the_writers),
 		TEST(test_only_a_verified_restore_expires),
