@@ -8,6 +8,7 @@
 #include "server/node/backup/restore.h"
 
 enum { REPEAT_MS = 1000, STEPS_PER_PASS_MAX = 16 };
+enum { WRITES_PER_PASS_MAX = 8 }; /* New WRITE jobs. Each blocks the event loop until its file is durable. */
 
 struct pass {
 	struct restore_jobs *jobs;
@@ -16,7 +17,7 @@ struct pass {
 	uint64_t now_ns;
 	/* Sent at the end, since sending can change the map. */
 	struct restore_change steps[STEPS_PER_PASS_MAX];
-	unsigned step_count;
+	unsigned step_count, write_count;
 	bool repeats;
 };
 
@@ -120,16 +121,17 @@ static void follow_entry(struct pass *pass, struct job_entry *entry)
 		add_step(pass, entry, RESTORE_RESUME);
 }
 
-/* Whether the part lacks a job. One of an earlier assignment makes room once its thread has ended. */
-static bool needs_job(struct restore_jobs *jobs, const struct restore_request *request, const struct restore_task *task)
+/* Whether the part lacks a job. One of another assignment makes room once its thread has ended. That can be a later
+ * assignment, if meta was rebuilt without it. */
+static bool needs_job(const struct pass *pass, const struct restore_request *request, const struct restore_task *task)
 {
-	struct job_entry *entry = restore_queue_find(jobs, request);
+	struct job_entry *entry = restore_queue_find(pass->jobs, request);
 
 	if (entry == NULL)
 		return true;
-	if (entry->active || entry->job.epoch >= task->epoch)
+	if (entry->active || entry->job.epoch == task->epoch || entry->job.epoch > pass->map->epoch)
 		return false;
-	restore_queue_drop(jobs, entry);
+	restore_queue_drop(pass->jobs, entry);
 	return true;
 }
 
@@ -144,9 +146,10 @@ static void follow_record(struct pass *pass, const struct restore_record *record
 			continue;
 		const struct restore_request request = restore_task_request(record, task);
 
-		if (!needs_job(pass->jobs, &request, task))
+		if (!needs_job(pass, &request, task))
 			continue;
-		struct job_entry *entry = restore_queue_add(pass->jobs, &request, task->epoch);
+		const bool waits = request.mode == RESTORE_WRITE && pass->write_count++ >= WRITES_PER_PASS_MAX;
+		struct job_entry *entry = waits ? NULL : restore_queue_add(pass->jobs, &request, task->epoch);
 
 		pass->repeats |= entry == NULL;
 		if (entry == NULL)
