@@ -225,6 +225,21 @@ static int load_rules(struct choice *choice, const struct restore_source *source
 	return code == EXIT_OK ? select_keys(choice) : code;
 }
 
+/* A target has the rules of a time only if its archive reaches that time, which that of the newest backup need not. */
+static const struct restore_point *point_with_rules(const struct choice *choice, const struct restore_point *point)
+{
+	const uint64_t version = choice->to_us << BACKUP_VERSION_SHIFT;
+
+	for (size_t i = 0; point->through < version && i < choice->count; i++) {
+		const struct restore_point *other = &choice->points[i];
+
+		if (other->kind == RESTORE_POINT_HERE && other->source.version <= version &&
+			version <= other->through && choice_wants_policy(choice, other->source.policy))
+			point = other;
+	}
+	return point;
+}
+
 /* For `latest` these are the last rules of any archive, until the versions are chosen. */
 static int load_first_rules(struct choice *choice)
 {
@@ -246,6 +261,8 @@ static int load_first_rules(struct choice *choice)
 			other == timeline_last(&choice->timeline, other->source.policy))
 			point = other;
 	}
+	if (choice->to_us != 0)
+		point = point_with_rules(choice, point);
 	struct restore_source source = point->source;
 	if (choice->to != NULL)
 		source.version = wants_latest(choice) ? point->through : choice->to_us << BACKUP_VERSION_SHIFT;
