@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "policy/restore_table.h"
+#include "policy/backup_summary.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -416,36 +416,13 @@ uint64_t backup_schedule_due_us(const struct backup_target *target, uint64_t wal
 	return target->scheduled_us + period_us;
 }
 
-/* A first backup of half a restore would take the place of the backup that has the rest. */
-static bool is_partly_restored(const struct cluster_map *map)
-{
-	const struct restore_table *table = map->restores;
-	bool partly = false;
-
-	for (uint32_t at = 0; at < table->count; at++) {
-		const struct restore_record *record = &table->records[at];
-		const struct restore_task *tasks = restore_tasks_of(table, record);
-
-		if (memcmp(record->request.source.cluster, map->cluster, sizeof(map->cluster)) == 0)
-			continue;
-		if (!restore_record_ended(table, record))
-			return true;
-		if (record->request.mode != RESTORE_WRITE)
-			continue;
-		partly = false;
-		for (uint32_t i = 0; i < record->task_count; i++)
-			partly |= tasks[i].progress.state == RESTORE_FAILED;
-	}
-	return partly;
-}
-
 /* The target that has waited longest goes first, so that a short interval cannot starve the others. */
 static bool decide_schedule(const struct cluster_map *map, uint64_t wall_us, struct backup_change *step)
 {
 	const struct backup_state *state = &map->backup;
 	uint64_t earliest_us = wall_us + 1;
 
-	if (state->stream_count == 0 && is_partly_restored(map))
+	if (backup_schedule_hold_of(map) != BACKUP_HOLD_NONE)
 		return false;
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		const struct backup_target *target = &state->targets[i];

@@ -1,7 +1,10 @@
 /* See backup_summary.h. */
 #include "policy/backup_summary.h"
 
+#include <string.h>
+
 #include "policy/clock_doubt.h"
+#include "policy/restore_table.h"
 
 uint64_t backup_time_us(const struct backup_state *state, uint64_t id, uint64_t cut)
 {
@@ -58,4 +61,28 @@ struct backup_summary backup_summary_of(const struct cluster_map *map, const str
 	}
 	summary.failures = failures_of(map, policy->id, &summary);
 	return summary;
+}
+
+enum backup_hold backup_schedule_hold_of(const struct cluster_map *map)
+{
+	const struct restore_table *table = map->restores;
+	bool partly = false;
+
+	for (uint32_t at = 0; map->backup.stream_count == 0 && at < table->count; at++) {
+		const struct restore_record *record = &table->records[at];
+		const struct restore_task *tasks = restore_tasks_of(table, record);
+
+		if (memcmp(record->request.source.cluster, map->cluster, sizeof(map->cluster)) == 0)
+			continue;
+		if (!restore_record_ended(table, record))
+			return BACKUP_HOLD_RESTORING;
+		if (record->request.mode != RESTORE_WRITE)
+			continue;
+		partly = false;
+		for (const struct restore_task *task = tasks; task < tasks + record->task_count; task++)
+			partly |= task->progress.state == RESTORE_FAILED ||
+				  (task->progress.state == RESTORE_COMPLETE &&
+					  task->progress.counts[RESTORE_REFUSED] > 0);
+	}
+	return partly ? BACKUP_HOLD_RESTORE_FAILED : BACKUP_HOLD_NONE;
 }

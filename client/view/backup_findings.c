@@ -154,6 +154,10 @@ void backup_findings_of_setup(const struct cluster_map *map, json_t *items)
 			advise_on_target(map, &map->backup.targets[i], items);
 	for (enum problem problem = 0; takes_backups(&map->backup) && problem < FAILING; problem++)
 		advise(map, 0, problem, items);
+	if (has_schedule(&map->backup) && backup_schedule_hold_of(map) == BACKUP_HOLD_RESTORE_FAILED)
+		add_advice(items, json_string("the schedules start no backup, because the last restore failed"),
+			"a first backup of this cluster would hide the backup that has the missing keys",
+			"run the restore again, or accept its result with `domctl backup create`");
 }
 
 void backup_findings_advise(const struct cluster_map *map, uint64_t now_us, json_t *items)

@@ -13,6 +13,7 @@
 #include "tools/admin/crls.h"
 #include "tools/admin/signatures.h"
 #include "tools/backup/control.h"
+#include "tools/backup/restore_omissions.h"
 #include "tools/cli/errors.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate.h"
@@ -358,7 +359,7 @@ static const char *schedule_obstacle(const struct restore_plan *plan, const stru
 		return "the target is read-only";
 	/* Its first backup would hide the one that has the rest. */
 	if (plan->request.selection.scope != RESTORE_ALL || flag_given(invocation, "policy") ||
-		flag_given(invocation, "target") ||
+		flag_given(invocation, "target") || omissions_first_requested(plan->omissions) != NULL ||
 		(invocation->argument_count > 0 && plan->part_count < plan->rules->policy_count))
 		return "this restore is partial";
 	in_use = !same_schedule(&target->schedule, &(struct backup_schedule){ 0 });

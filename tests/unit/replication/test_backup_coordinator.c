@@ -307,6 +307,8 @@ static void test_the_first_scheduled_backup_waits_for_a_restore(void **state)
 		table->tasks[0].progress.state = states[i];
 		assert_int_equal(backup_coordinator_decide(coordinator, map, clock, &next), i >= 2);
 	}
+	table->tasks[0].progress.counts[RESTORE_REFUSED] = 1;
+	assert_false(backup_coordinator_decide(coordinator, map, clock, &(struct backup_change){ 0 }));
 }
 
 static void test_reports_of_former_streams_do_not_fill_the_table(void **state)
