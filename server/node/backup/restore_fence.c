@@ -89,9 +89,10 @@ static struct ticket *find_ticket(const struct restore_fence *fence, uint64_t id
 /* The notes go with the last ticket. */
 static void drop_ticket(struct restore_fence *fence, struct ticket *ticket)
 {
+	const struct ticket *last = &fence->tickets[--fence->ticket_count];
+
 	free(ticket->led);
-	ticket->led = NULL;
-	*ticket = fence->tickets[--fence->ticket_count];
+	memmove(ticket, last, sizeof(*ticket));
 	if (fence->ticket_count > 0)
 		return;
 	free(fence->notes);
