@@ -406,7 +406,7 @@ static void play_undecided(struct world *world)
 	end();
 }
 
-static void exclude(enum exclusion_kind kind, const char *name, const char *policy)
+static void exclude_in(bool drill, enum exclusion_kind kind, const char *name, const char *policy)
 {
 	const struct cluster_map *map = world_newest_map(play.world);
 	struct sim_target *target = &play.world->backups->targets[TARGET_US];
@@ -421,10 +421,16 @@ static void exclude(enum exclusion_kind kind, const char *name, const char *poli
 
 	memcpy(item.policy, policy, strlen(policy));
 	exclusion_batch_set_cluster(&batch, map);
+	batch.cluster[0] ^= (uint8_t)drill;
 	if (exclusion_batch_put(store, &target->catalog, salts, &batch, &error) != STATUS_OK)
 		world_fail(play.world, "cannot store an exclusion: %s", error.text);
 	backup_store_close(store);
 	story_wait_ms(play.world, 1);
+}
+
+static void exclude(enum exclusion_kind kind, const char *name, const char *policy)
+{
+	exclude_in(false, kind, name, policy);
 }
 
 static void play_erasures(struct world *world)
@@ -445,6 +451,7 @@ static void play_erasures(struct world *world)
 	exclude(EXCLUSION_PREFIX, "a/under/", "");
 	exclude(EXCLUSION_KEY, "a/foreign", "first");
 	exclude(EXCLUSION_KEY, "a/after", "");
+	exclude_in(true, EXCLUSION_KEY, "a/key2", "");
 	lose();
 	if (!recover())
 		return;

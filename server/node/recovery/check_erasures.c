@@ -20,6 +20,7 @@ struct lost_erasure {
 
 struct erasure_filter {
 	struct shard_loss loss;
+	uint8_t cluster[LINEAGE_ID_SIZE];
 	uint8_t hash_secret[HASH_SECRET_SIZE];
 	char policy[POLICY_NAME_MAX];
 };
@@ -60,6 +61,7 @@ struct lost_erasures *lost_erasures_new(const struct check_session *session)
 		.policy = policy->id,
 		.filter.loss = session->loss,
 		.since_ns = session->node->time.now_ns };
+	memcpy(erasures->filter.cluster, map->cluster, LINEAGE_ID_SIZE);
 	memcpy(erasures->filter.hash_secret, map->hash_secret, HASH_SECRET_SIZE);
 	snprintf(erasures->filter.policy, sizeof(erasures->filter.policy), "%s", policy->name);
 	return erasures;
@@ -94,7 +96,9 @@ static enum status read_batch(struct target_read *read, struct exclusion_object 
 
 	if (status != STATUS_OK)
 		return status;
-	const bool ours = memcmp(batch.hash_secret, read->filter.hash_secret, HASH_SECRET_SIZE) == 0;
+	/* K9: a restored cluster has the hash secret of its ancestor, and both may be running. */
+	const bool ours = memcmp(batch.hash_secret, read->filter.hash_secret, HASH_SECRET_SIZE) == 0 &&
+			  (!batch.names_cluster || memcmp(batch.cluster, read->filter.cluster, LINEAGE_ID_SIZE) == 0);
 	for (uint32_t i = 0; ours && status == STATUS_OK && i < batch.count; i++) {
 		const struct exclusion *item = &batch.items[i];
 		const struct lost_erasure erasure = { item->hash, item->kind,
