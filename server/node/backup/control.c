@@ -86,13 +86,12 @@ static bool control_from_peer(struct node *node, uint64_t from, const struct mes
 static bool control_requested(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
-	(void)who;
 	if (bytes_equal(message->admin.verb, bytes_text("backup.progress")))
 		backup_progress_requested(node, connection, message->request);
 	else if (bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)))
 		backup_settings_requested(node, connection, message->request);
 	else
-		return log_archive_requested(node, connection, message);
+		return log_archive_requested(node, connection, who, message);
 	return true;
 }
 

@@ -10,6 +10,7 @@
 #define LOG_ARCHIVE_VERB_REPORT "backup.logs.report"
 
 struct node;
+struct peer_identity;
 
 struct log_archiver {
 	struct log_pass *passes[BACKUP_TARGETS_MAX]; /* NULL: the slot is free. */
@@ -39,6 +40,7 @@ uint64_t log_pass_target(const struct log_pass *pass);
 bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uint64_t commit_epoch);
 
 /* log_serve.c. False if the verb is not the archive's. */
-bool log_archive_requested(struct node *node, uint64_t connection, const struct message *message);
+bool log_archive_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 #endif

@@ -27,6 +27,7 @@ struct archive_read {
 	uint64_t connection, request;
 	enum status (*read)(struct archive_read *read);
 	struct log_archive_request wanted;
+	struct place region; /* Of an operator who asks. Its text is empty for anybody else. */
 	struct backup_access *access;
 	struct log_archive archive;
 	struct log_retention retention;
@@ -91,13 +92,27 @@ static enum status read_catalog(struct archive_read *read)
 	return status;
 }
 
+/* L8 */
+static enum status check_region(struct archive_read *read)
+{
+	if (read->region.text[0] == '\0')
+		return STATUS_OK;
+	const enum status status = log_index_get(&read->archive, read->wanted.node, &read->index);
+
+	if (status != STATUS_OK || place_within(&read->index.place, read->region.text))
+		return status;
+	return backup_fail(&read->error, STATUS_DENIED,
+		"an operator reads only the ledgers of its own region; use an admin certificate");
+}
+
 static enum status read_ledger(struct archive_read *read)
 {
 	struct ledger_position end;
 	struct buffer *file;
-	const enum status status =
-		log_ledger_get(&read->archive, read->wanted.node, read->wanted.sequence, &file, &end);
+	enum status status = check_region(read);
 
+	if (status == STATUS_OK)
+		status = log_ledger_get(&read->archive, read->wanted.node, read->wanted.sequence, &file, &end);
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
 	pack_u64(&read->answer, end.sequence);
@@ -190,7 +205,8 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 	return STATUS_OK;
 }
 
-bool log_archive_requested(struct node *node, uint64_t connection, const struct message *message)
+bool log_archive_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	const bool catalog = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_CATALOG));
 	const bool ledger = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_LEDGER));
@@ -211,6 +227,8 @@ bool log_archive_requested(struct node *node, uint64_t connection, const struct 
 	read->node = node;
 	read->connection = connection;
 	read->request = message->request;
+	if (node_access_roles(node, who) == ACCESS_ROLE_OPERATOR)
+		read->region = who->place;
 	read->read = catalog ? read_catalog : ledger ? read_ledger : read_access;
 	pack_init(&read->answer, answer, REPLY_MAX);
 	read->status = open_archive(read, message->admin.body);

@@ -1,4 +1,5 @@
-/* Meta's leader waits with a backup's manifests until the reachable nodes have archived their logs. */
+/* Meta's leader waits with a backup's manifests until the reachable nodes have archived their logs. A region's
+ * operator reads only its own archived ledgers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -9,8 +10,11 @@
 
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
+#include "server/node/backup/log_serve.c" // NOLINT(bugprone-suspicious-include)
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
+#include "storage/backup/log_upload.h"
+#include "storage/backup/store_memory.h"
 
 enum { STAGE_EPOCH = 20, FAST = 1, SLOW, DOWN };
 
@@ -83,12 +87,36 @@ static void test_it_gives_up_on_a_node_that_hangs(void **state)
 	assert_true(log_archiver_settled(&node));
 }
 
+/* The archive has an index but no ledger file, so a read that is allowed ends with CORRUPT. */
+static void test_an_operator_reads_only_its_regions_ledgers(void **state)
+{
+	static struct archive_read read = { .wanted = { .node = FAST, .sequence = 1 } };
+	static struct log_index index = { .node = FAST };
+	const struct backup_key catalog = { 0 };
+	struct backup_memory memory = { 0 };
+
+	(void)state;
+	read.archive = (struct log_archive){ backup_memory_open(&memory), &catalog, index.cluster, &read.error };
+	assert_true(place_parse("eu/de/a/n1", &index.place, NULL));
+	assert_int_equal(
+		log_upload_begin(&(struct log_uploader){ .archive = read.archive, .index = &index }), STATUS_OK);
+	assert_int_equal(read_ledger(&read), STATUS_CORRUPT);
+	assert_true(place_parse("eu/de", &read.region, NULL));
+	assert_int_equal(read_ledger(&read), STATUS_CORRUPT);
+	assert_true(place_parse("eu/fr", &read.region, NULL));
+	assert_int_equal(read_ledger(&read), STATUS_DENIED);
+	backup_store_close(read.archive.store);
+	backup_memory_clear(&memory);
+	read.archive = (struct log_archive){ 0 };
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_it_waits_for_a_node_that_is_uploading, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_it_does_not_wait_for_a_node_that_fell_silent, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_it_gives_up_on_a_node_that_hangs, set_up, tear_down),
+		cmocka_unit_test(test_an_operator_reads_only_its_regions_ledgers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
