@@ -153,6 +153,17 @@ bool check_is_complete(const struct check *check)
 	return check->unsettled == 0 && count_unread(check) == 0;
 }
 
+bool check_missed_target(const struct check *check, const struct recovery *recovery)
+{
+	for (size_t i = 0; i < recovery->target_count; i++) {
+		const struct map_shard *shard = map_shard_find(check->map, recovery->targets[i].group);
+
+		if (shard != NULL && !check_shard_of(check, shard)->read)
+			return true;
+	}
+	return false;
+}
+
 void check_free(struct check *check)
 {
 	free(check->shards);

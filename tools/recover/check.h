@@ -76,6 +76,8 @@ struct check {
 bool check_run(struct check *check);
 bool check_is_consistent(const struct check *check); /* No finding is left. */
 bool check_is_complete(const struct check *check);   /* Nothing was left out. */
+/* Whether a shard that the recovery has rebuilt could not be read. */
+bool check_missed_target(const struct check *check, const struct recovery *recovery);
 /* Whether the shard's recovery may have lost keys that the operation brought. */
 bool check_arrivals_lost(const struct checked_shard *shard, const struct map_operation *operation);
 void check_free(struct check *check);

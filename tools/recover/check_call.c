@@ -103,8 +103,10 @@ bool check_call(
 	for (unsigned pauses = 0; shard->read; pauses++) {
 		const enum check_state state = ask_once(check, shard, request, answer);
 
-		if (state == CHECK_READY)
+		if (state == CHECK_READY) { /* K11: a new leader has loaded the erasures by itself. */
+			shard->state.erasures_unread = shard->state.erasures_unread || answer->erasures_unread;
 			return true;
+		}
 		shard->read = is_worth_repeating(check, state, pauses) && check->io.pause(check->io.arg);
 	}
 	return false;

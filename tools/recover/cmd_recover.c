@@ -58,8 +58,9 @@ static bool has_unread_shards(const json_t *result)
 	return json_array_size(json_object_get(result, "unread_shards")) > 0;
 }
 
-/* Shards that are still down are no failure, since they may be recovered one at a time. */
-static int report_reconciliation(const struct invocation *invocation, const struct check *check, json_t *view)
+/* Other shards that are still down are no failure, since they may be recovered one at a time. */
+static int report_reconciliation(
+	const struct invocation *invocation, const struct recovery *recovery, const struct check *check, json_t *view)
 {
 	static const char what[] = "the shards are recovered, but not reconciled";
 	if (check->status != STATUS_OK)
@@ -70,6 +71,9 @@ static int report_reconciliation(const struct invocation *invocation, const stru
 		printf("\n");
 		check_view_print(result);
 	}
+	if (check_missed_target(check, recovery))
+		return fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair`",
+			"a recovered shard did not answer the check");
 	if (has_unread_shards(result) || (check_is_consistent(check) && check_is_complete(check)))
 		return EXIT_OK;
 	return fail(invocation, "DOM-S021", what,
@@ -87,7 +91,7 @@ static bool resume(const struct invocation *invocation, struct cluster *cluster,
 	json_array_append_new(items, view);
 	if (resumed) {
 		set(view, "recovered", json_true());
-		*code = report_reconciliation(invocation, &check, view);
+		*code = report_reconciliation(invocation, recovery, &check, view);
 		(void)output_machine(invocation, "RecoveryPlan", check.map->name, items, "recovered");
 	}
 	check_free(&check);
@@ -125,7 +129,7 @@ static int show_and_run(
 		fflush(stdout);
 		if (reconciles(invocation, recovery)) {
 			struct check check = reconcile(cluster, recovery);
-			code = report_reconciliation(invocation, &check, view);
+			code = report_reconciliation(invocation, recovery, &check, view);
 			check_free(&check);
 		}
 		code = recovery->hopeless_count > 0 ? EXIT_PARTIAL : code;

@@ -35,6 +35,7 @@ static const struct cluster_map map = { .feature_level = FEATURE_RECONCILE,
 
 static struct leader {
 	bool down;
+	bool target_fails_later; /* As if another node led the shard after the first request of a pass. */
 	struct check_answer answer;
 	uint64_t stuck_step; /* Added to the stuck transaction's version with every pass. */
 } leaders[2];
@@ -58,6 +59,7 @@ static void ask_leader(void *arg, const struct node_set *asked, const char *verb
 		answer.deleted[fault] = request.deletes >> fault & 1 ? answer.rows[fault] : 0;
 		leader->answer.rows[fault] -= answer.deleted[fault];
 	}
+	answer.erasures_unread = leader->target_fails_later && request.step != CHECK_SHARD;
 	answer.txns.stuck_version += request.pass * leader->stuck_step;
 	pack_init(&packer, encoded, sizeof(encoded));
 	check_answer_encode(&answer, &packer);
@@ -145,6 +147,33 @@ static void test_a_target_cannot_have_owned_keys_deleted(void **state)
 	expect_repair(FINDING_KEYS_ERASED, FINDING_REPAIRED, true);
 }
 
+static void test_a_later_leader_must_read_the_targets_too(void **state)
+{
+	struct check check = { .io = { .ask = ask_leader, .map = the_map, .pause = no_pause } };
+
+	(void)state;
+	leaders[SOURCE].target_fails_later = true;
+	assert_true(check_run(&check));
+	assert_false(check_is_complete(&check));
+	check_free(&check);
+}
+
+static void test_only_other_shards_may_be_down_after_a_recovery(void **state)
+{
+	struct check check = { .io = { .ask = ask_leader, .map = the_map, .pause = no_pause } };
+	struct recovery_target target = { .group = shards[SOURCE].id };
+	const struct recovery recovery = { .target_count = 1, .targets = &target };
+
+	(void)state;
+	leaders[DESTINATION].down = true;
+	assert_true(check_run(&check));
+	assert_false(check_missed_target(&check, &recovery));
+	leaders[SOURCE].down = true;
+	assert_true(check_run(&check));
+	assert_true(check_missed_target(&check, &recovery));
+	check_free(&check);
+}
+
 static void test_a_finding_must_last(void **state)
 {
 	struct check check = { .io = { .ask = ask_leader, .map = the_map, .pause = no_pause } };
@@ -179,6 +208,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(test_rows_stay_unless_their_destination_is_whole, begin),
 		cmocka_unit_test_setup(test_a_target_cannot_have_owned_keys_deleted, begin),
+		cmocka_unit_test_setup(test_a_later_leader_must_read_the_targets_too, begin),
+		cmocka_unit_test_setup(test_only_other_shards_may_be_down_after_a_recovery, begin),
 		cmocka_unit_test_setup(test_a_finding_must_last, begin),
 		cmocka_unit_test_setup(test_only_a_lost_purge_explains_a_stray_row, begin),
 	};
