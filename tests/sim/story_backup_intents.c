@@ -39,18 +39,6 @@ static struct rig_leader leader_of(const struct intents *intents)
 	return (struct rig_leader){ at, at != NULL ? node_hosted(at->node, intents->shard) : NULL };
 }
 
-static void propose(const struct intents *intents, struct command command)
-{
-	const struct rig_leader leader = leader_of(intents);
-
-	if (leader.at == NULL)
-		return;
-	command.map_epoch = node_map(leader.at->node)->epoch;
-	driver_propose(leader.hosted->driver, &command, 0, 0, node_now(leader.at));
-	node_touch(leader.at->node, leader.hosted);
-	node_kick(leader.at);
-}
-
 static void prepare(const struct intents *intents, unsigned number)
 {
 	const uint64_t now_us = world_wall_us(intents->world);
@@ -72,7 +60,7 @@ static void prepare(const struct intents *intents, unsigned number)
 		&(struct txn_part){ .kind = TXN_PUT, .key = key_of(intents->world, number), .value = bytes_text("v") },
 		&packer);
 	command.value = pack_result(&packer);
-	propose(intents, command);
+	rig_propose(leader_of(intents), command);
 }
 
 static void count_row(void *arg, const struct backup_row *row)
@@ -139,7 +127,7 @@ static void play_intents(struct world *world)
 	if (world->failure[0] == '\0' && intents.partial_states < 2)
 		world_fail(world, "too few backups were taken among the transactions: the run does not count");
 	for (unsigned i = 0; i < INTENTS; i++) {
-		propose(&intents, (struct command){ .kind = COMMAND_DELETE, .key = key_of(world, i) });
+		rig_propose(leader_of(&intents), (struct command){ .kind = COMMAND_DELETE, .key = key_of(world, i) });
 		story_wait_ms(world, 20); /* A burst could overflow the leader's queue. */
 	}
 	story_wait_ms(world, 2000);

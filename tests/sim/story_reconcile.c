@@ -159,18 +159,6 @@ static struct rig_leader plain_leader(unsigned policy)
 	return leader_of(&(struct rig_subject){ .kind = SUBJECT_BY_KEY }, policy); /* Each policy has one shard. */
 }
 
-static void propose(unsigned policy, struct command command)
-{
-	const struct rig_leader leader = plain_leader(policy);
-
-	if (leader.at == NULL)
-		return;
-	command.map_epoch = node_map(leader.at->node)->epoch;
-	driver_propose(leader.hosted->driver, &command, 0, 0, node_now(leader.at));
-	node_touch(leader.at->node, leader.hosted);
-	node_kick(leader.at);
-}
-
 static bool has_key(unsigned policy, const char *key)
 {
 	return rig_row(plain_leader(policy), bytes_text(key)).version != 0;
@@ -182,7 +170,7 @@ static void put(unsigned policy, const char *key)
 	unsigned tries = 0;
 
 	do
-		propose(policy,
+		rig_propose(plain_leader(policy),
 			(struct command){ .kind = COMMAND_PUT, .key = bytes_text(key), .value = bytes_text("v") });
 	while (try_again(&tries, "a key cannot be written") &&
 		rig_row(plain_leader(policy), bytes_text(key)).version == before);
@@ -369,7 +357,7 @@ static void prepare_transaction(const char *const keys[2])
 		pack_init(&packer, parts, sizeof(parts));
 		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text(keys[piece.piece]) }, &packer);
 		command.value = pack_result(&packer);
-		propose(piece.piece, command);
+		rig_propose(plain_leader(piece.piece), command);
 	}
 }
 

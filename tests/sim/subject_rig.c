@@ -216,6 +216,16 @@ uint64_t rig_digest(const struct rig_subject *subject, struct rig_leader leader)
 	return digest;
 }
 
+void rig_propose(struct rig_leader leader, struct command command)
+{
+	if (leader.at == NULL)
+		return;
+	command.map_epoch = node_map(leader.at->node)->epoch;
+	driver_propose(leader.hosted->driver, &command, 0, 0, node_now(leader.at));
+	node_touch(leader.at->node, leader.hosted);
+	node_kick(leader.at);
+}
+
 /* With `open_only`, the command is guarded by an OPEN marker. */
 static void propose_part(const struct rig *rig, const struct rig_subject *subject, unsigned policy,
 	const struct txn_part *part, bool open_only)
@@ -230,15 +240,12 @@ static void propose_part(const struct rig *rig, const struct rig_subject *subjec
 	const struct rig_leader leader = rig_leader(rig, subject, policy);
 	if (leader.at == NULL || (open_only && rig_marker(rig, subject, leader).state != SUBJECT_OPEN))
 		return;
-	command.map_epoch = node_map(leader.at->node)->epoch;
 	command.guard.kind = policy == RIG_DIRECTORY ? GUARD_ENTRIES : GUARD_CLIENT;
 	if (policy != RIG_DIRECTORY)
 		command.guard.marker = rig_row_key(rig, subject, SUBJECT_ROW_MARKER);
 	if (open_only)
 		command.guard.version = rig_row(leader, command.guard.marker).version;
-	driver_propose(leader.hosted->driver, &command, 0, 0, node_now(leader.at));
-	node_touch(leader.at->node, leader.hosted);
-	node_kick(leader.at);
+	rig_propose(leader, command);
 }
 
 void rig_propose_creation(const struct rig *rig, const struct rig_subject *subject)

@@ -52,6 +52,8 @@ struct subject_marker rig_marker(const struct rig *rig, const struct rig_subject
 /* A hash of the versions, expiry times and values of the subject's keys; 0 if it has none. */
 uint64_t rig_digest(const struct rig_subject *subject, struct rig_leader leader);
 
+/* Proposes once with the leader's map epoch, if there is a leader. */
+void rig_propose(struct rig_leader leader, struct command command);
 /* These propose once, if the home has a leader, and do not wait. */
 void rig_propose_creation(const struct rig *rig, const struct rig_subject *subject);
 /* Applied only if the marker is OPEN. A size of 0 deletes the key. */
