@@ -13,7 +13,8 @@ from world import Site, State, World
 # No quorum, unknown outcome, timed out, busy and cannot connect: the messages say to try again.
 TRANSIENT_EXITS = (5, 6, 7, 8, 11)
 # So do these: another operation is running, or a node has not yet seen the newest rules.
-TRANSIENT_CODES = ("DOM-P005", "DOM-R004", "DOM-V002", "DOM-V004", "DOM-V005", "DOM-O003", "DOM-E001", "DOM-A043")
+TRANSIENT_CODES = ("DOM-P005", "DOM-R004", "DOM-V002", "DOM-V004", "DOM-V005", "DOM-O003", "DOM-E001",
+                   "DOM-S021")
 OWNERS = ("fra", "nyc")
 RIGHTS = {"": ["read", "write", "home"]}
 

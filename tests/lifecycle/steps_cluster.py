@@ -1,10 +1,11 @@
 """Steps that change the rules, the nodes and the clocks, or replace the cluster."""
 import time
 
-from administration import apply_rules, form_cluster, insist, persist, read_rules, settle, start_serving
+from administration import apply_rules, form_cluster, insist, no_way_out, persist, read_rules, settle, start_serving
 from invariants import check_all
+from model import ABSENT
 from processes import CLUSTER, Node, attempts
-from rules import PLAIN_POLICIES, regions_in
+from rules import PLAIN_POLICIES, keys_under, regions_in
 from steps_backup import backup
 from steps_data import fill, put
 from violation import Invariant, Violation
@@ -91,6 +92,24 @@ def drain(world: World, node: str) -> None:
     replace(world, [node_at(world, node)])
 
 
+def decide_findings(world: World) -> None:
+    """Repairs until the check is clean. Where it leaves a choice, keeps what was not erased."""
+    model = world.model
+    choices: list[str] = []
+    for _ in attempts():
+        result = world.site.cluster.domctl("cluster", "check", "--repair", *choices, "--confirm", CLUSTER)
+        if result.exit == 0:
+            return
+        undecided = {finding["finding"]: finding["fix"] for item in result.items for finding in item["findings"]
+                     if finding["state"] == "undecided"}
+        choices = [word for name, fix in undecided.items()
+                   for word in ("--keep" if "--keep" in fix and "erased" not in name else "--erase", name)]
+        for key in keys_under("cust/") if "--erase" in choices else []:
+            model.expect(key, model.current[key] | ABSENT, "lose_quorum")
+            model.half_erased.update(model.values_of([key]))
+    raise no_way_out(result)
+
+
 def lose_quorum(world: World) -> None:
     """Loses two of the EU's three nodes. The survivor is the one that was down, and so has missed the last steps."""
     site, cluster = world.site, world.site.cluster
@@ -104,12 +123,14 @@ def lose_quorum(world: World) -> None:
     # Until the survivor answers, and the others have noticed the loss, the commands refuse with 12 or 16.
     for _ in attempts():
         result = cluster.domctl("shard", "recover", "--all", *confirm)
-        if result.exit == 0 and any(item["recovered"] for item in result.items):
+        if result.code == "DOM-S021" or (result.exit == 0 and any(item.get("recovered") for item in result.items)):
             break
         if "cluster recover" in result.messages:
             cluster.domctl("cluster", "recover", *confirm)
     else:
-        raise Violation(Invariant.WAY_OUT, f"shard recover keeps failing with {result.code}", str(result))
+        raise no_way_out(result)
+    if result.exit != 0:
+        decide_findings(world)
     site.state = State.SERVING
     replace(world, lost)
     world.model.adopt(read_rules(site))
@@ -118,7 +139,9 @@ def lose_quorum(world: World) -> None:
 
 def check_cluster(world: World) -> None:
     if world.programs.help_has("cluster check", "check"):
-        insist(world.site, "cluster", "check")
+        check = persist(world.site, "cluster", "check")
+        if check.exit != 0:
+            world.report(Invariant.WHOLE, "cluster check has findings", f"{check} {check.output[:1500]!r}")
     audit = persist(world.site, "audit", "verify")
     if audit.exit == 14:
         world.report(Invariant.RESIDENCY, "the ledgers have findings", f"{audit} {audit.output[:1500]!r}")
