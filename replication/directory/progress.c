@@ -176,6 +176,9 @@ void job_advance(struct job_progress *progress, const struct subject_marker *wri
 		progress->erases = false;
 	progress->phase = next_phase(progress);
 	progress->declined = false;
+	/* J16: the copy's deadline is compared with the destination's versions, which may be ahead. */
+	if (phase == JOB_PROBE && progress->claims_until_us < hlc_wall_us(version) + SUBJECT_CLAIM_US)
+		progress->claims_until_us = hlc_wall_us(version) + SUBJECT_CLAIM_US;
 }
 
 uint64_t job_step(const struct job_progress *progress, struct message_subject_step *step)

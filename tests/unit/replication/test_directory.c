@@ -235,6 +235,21 @@ static void test_a_move_leaves_with_the_generation_of_its_copy(void **state)
 	assert_int_equal(progress.marker.peer, DESTINATION);
 }
 
+static void test_a_copy_has_time_at_a_destination_whose_versions_are_ahead(void **state)
+{
+	const struct subject_marker open = marker_of(SUBJECT_OPEN, 1, 0);
+	const uint64_t destination_us = NOW_US + 100 * SUBJECT_CLAIM_US;
+	struct job_progress progress = job_resume(&open, false, DESTINATION, 0);
+	struct message_subject_step copy;
+
+	(void)state;
+	expect_phases(&progress, (enum job_phase[]){ JOB_PIN, JOB_DONE }, NOW_US);
+	expect_phases(&progress, (enum job_phase[]){ JOB_PROBE, JOB_DONE }, destination_us);
+	expect_phases(&progress, (enum job_phase[]){ JOB_BEGIN, JOB_DONE }, NOW_US);
+	assert_int_equal(job_step(&progress, &copy), DESTINATION);
+	assert_int_equal(copy.until_us, destination_us + SUBJECT_CLAIM_US);
+}
+
 static void test_a_new_leader_reopens_above_the_abandoned_copy(void **state)
 {
 	(void)state;
@@ -378,6 +393,7 @@ int main(void)
 		cmocka_unit_test(test_an_entry_that_lags_does_not_locate_the_subject_elsewhere),
 		cmocka_unit_test(test_a_job_waits_for_the_previous_home),
 		cmocka_unit_test(test_a_move_leaves_with_the_generation_of_its_copy),
+		cmocka_unit_test(test_a_copy_has_time_at_a_destination_whose_versions_are_ahead),
 		cmocka_unit_test(test_a_new_leader_reopens_above_the_abandoned_copy),
 		cmocka_unit_test(test_an_erasure_discards_the_copy_and_outlives_all_claims),
 		cmocka_unit_test(test_a_job_with_nothing_to_do_is_cancelled),
