@@ -19,6 +19,7 @@ PLACES = {"fra": "eu/de/fra", "dub": "eu/ie/dub", "nyc": "us/nyc"}
 PORT, REDIS_PORT = 17470, 17479
 # Only a failing run waits this long, so it can be generous enough for an overloaded machine.
 PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
+CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "300"))
 
 _children: set["subprocess.Popen[bytes]"] = set()
 _children_lock = threading.Lock()
@@ -168,7 +169,8 @@ class Cluster:
             self.start(node)
 
     def start(self, node: Node) -> None:
-        shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag)}
+        shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag),
+                "SICK_CLOCK_S": str(CLOCK_STEP_S)}
         command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
                    "--data", "data"]
         with open(node.directory / "log", "ab") as log:

@@ -4,7 +4,7 @@ import time
 from administration import apply_rules, form_cluster, insist, no_way_out, persist, read_rules, settle, start_serving
 from invariants import check_all
 from model import ABSENT
-from processes import CLUSTER, Node, attempts
+from processes import CLOCK_STEP_S, CLUSTER, Node, attempts
 from rules import PLAIN_POLICIES, keys_under, regions_in
 from steps_backup import backup
 from steps_data import fill, put
@@ -148,7 +148,7 @@ def check_cluster(world: World) -> None:
 
 
 def step_clocks(world: World, key: str) -> None:
-    """All clocks are 8 hours ahead until a write has a version from that time, and then right again."""
+    """All clocks are ahead until a write has a version from that time, and then right again."""
     site = world.site
     site.cluster.clock_flag.touch()
     # Nodes may reject the step for longer than this. The run is then valid too, but tests less.
@@ -157,7 +157,7 @@ def step_clocks(world: World, key: str) -> None:
         check_all(world, scans=False)
         meta = site.application.call(world.model.regions_of(key), "DOM.META", key)
         version = dict(zip(meta[::2], meta[1::2])).get(b"version", 0) if isinstance(meta, list) else 0
-        if (int(version) >> 12) / 1e6 > time.time() + 3600:
+        if (int(version) >> 12) / 1e6 > time.time() + CLOCK_STEP_S / 2:
             break
     site.cluster.clock_flag.unlink()
     settle(site)
