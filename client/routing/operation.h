@@ -127,18 +127,21 @@ struct subject_flow {
 	/* The newest place with a copy of the write that may be applied; no home if there is none. Until it is refused
 	 * for good, the write goes to no other home. */
 	struct subject_place bound;
-	struct subject_place candidate;	       /* Where the request will go, unless an owned home holds the subject. */
-	uint64_t wanted;		       /* The policy named by `home`, or the binding's default, or 0. */
-	uint64_t erasing_id;		       /* A marker said that the subject with this id is being erased. */
-	uint64_t job_id;		       /* With `task_sent`, the id of the subject that the job was sent for. */
-	uint64_t refused_shard, refused_index; /* Of the last NOT_HOME. A watch continues from there. */
-	uint64_t visited;		       /* The policy that a probe or job read addresses. */
-	uint64_t checked_policy;	       /* The policy whose rules were checked last. */
-	uint64_t stall_ns;     /* If the step has not succeeded by then, the home is searched for in another way. */
-	uint32_t unvisited;    /* Bit i: among[i] is still to be asked. */
-	uint32_t waited;       /* Bit i: a wait has asked among[i] for its job row. */
-	uint32_t owned_asked;  /* Bit i: among[i] has been asked on behalf of `candidate`. */
-	uint32_t polls, steps; /* Steps with a delay, and those without one since. */
+	struct subject_place candidate;		/* Where the request will go, unless an owned home holds the subject. */
+	uint64_t wanted;			/* The policy named by `home`, or the binding's default, or 0. */
+	uint64_t erasing_id;			/* A marker said that the subject with this id is being erased. */
+	uint64_t job_id;			/* With `task_sent`, the id of the subject that the job was sent for. */
+	uint64_t refused_shard, refused_index;	/* Of the last NOT_HOME. A watch continues from there. */
+	uint64_t refused_home, refused_version; /* The policy that sent it, and its shard's version or 0. */
+	/* C7: the version of the entry that this operation renewed, and one that its home had before that. */
+	uint64_t renewed_version, claim_floor;
+	uint64_t visited;	 /* The policy that a probe or job read addresses. */
+	uint64_t checked_policy; /* The policy whose rules were checked last. */
+	uint64_t stall_ns;	 /* If the step has not succeeded by then, the home is searched for in another way. */
+	uint32_t unvisited;	 /* Bit i: among[i] is still to be asked. */
+	uint32_t waited;	 /* Bit i: a wait has asked among[i] for its job row. */
+	uint32_t owned_asked;	 /* Bit i: among[i] has been asked on behalf of `candidate`. */
+	uint32_t polls, steps;	 /* Steps with a delay, and those without one since. */
 	uint32_t entry_writes, renewals, searches;
 	uint8_t resume;		  /* The step that the probes interrupted. */
 	bool confirmed;		  /* A strong read has shown `place` to be current. */

@@ -11,7 +11,7 @@
 
 enum {
 	FOLLOW_MS = 4,	  /* How often an operation looks whether another has written the entry. */
-	RENEWALS_MAX = 3, /* A fresh claim is refused only if clocks are minutes apart. */
+	RENEWALS_MAX = 3, /* A fresh claim is refused only if a clock jumps by minutes. */
 	REFUSED_ASKS_MAX = 3,
 	POLLS_PER_LOOKUP = 16, /* A marker that does not change may be left over from an aborted move. */
 };
@@ -404,7 +404,8 @@ struct subject_next subject_answered(
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
 	if (operation->step == STEP_CREATE)
 		place = (struct subject_place){ .home = flow->wanted, .id = reply->version, .generation = 1 };
-	place.entry_version = reply->version;
+	place.entry_version = flow->renewed_version = reply->version;
+	flow->claim_floor = flow->refused_home == place.home ? flow->refused_version : 0;
 	return go_to(operation, place, true, now_ns);
 }
 
@@ -514,6 +515,8 @@ struct subject_next subject_refused(
 	flow->confirmed = false;
 	flow->refused_shard = operation->target.shard;
 	flow->refused_index = reply->index;
+	flow->refused_home = flow->place.home;
+	flow->refused_version = reply->version;
 	subject_note_task(operation);
 	bind_or_release(operation, &marker, retry);
 	if (flow->bound.home != 0 && !retry)

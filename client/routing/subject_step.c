@@ -312,6 +312,15 @@ enum status subject_resolve(struct operation_machine *operation, struct router_t
 	return router_locate(operation->router, policy, flow->subject.hash.low, target, operation->text);
 }
 
+/* C7. A wrong clock may have left the home's versions ahead of the directory's. */
+static uint64_t claim_deadline_us(const struct subject_flow *flow)
+{
+	const uint64_t entry = flow->place.entry_version;
+	const uint64_t start = entry == flow->renewed_version && flow->claim_floor > entry ? flow->claim_floor : entry;
+
+	return (start >> 12) + SUBJECT_CLAIM_US;
+}
+
 void subject_message(const struct operation_machine *operation, struct message_request *ask)
 {
 	const struct subject_flow *flow = &operation->subject;
@@ -326,7 +335,7 @@ void subject_message(const struct operation_machine *operation, struct message_r
 		return;
 	ask->subject = (struct request_subject){ .id = flow->place.id, .generation = flow->place.generation };
 	if (operation_is_write(ask->operation) && flow->place.entry_version != 0)
-		ask->subject.claim_until_us = (flow->place.entry_version >> 12) + SUBJECT_CLAIM_US;
+		ask->subject.claim_until_us = claim_deadline_us(flow);
 	if (ask->operation == OPERATION_SUBJECT_JOB)
 		ask->client = ask->sequence = ask->low_water = 0;
 }

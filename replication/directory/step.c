@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "replication/group/hlc.h"
+
 enum { TOMBSTONE_MARGIN_US = 60 * 1000 * 1000 };
 
 static uint64_t later(uint64_t a_us, uint64_t b_us)
@@ -197,10 +199,12 @@ struct step_verdict step_at_destination(const struct message_subject_step *step,
 	return verdict_of(STEP_KEEP, STATUS_OK);
 }
 
-uint64_t step_marker_expiry_us(const struct subject_marker *marker, uint64_t now_us)
+uint64_t step_marker_expiry_us(const struct subject_marker *marker, uint64_t now_us, uint64_t version)
 {
 	if (marker->state != SUBJECT_TOMBSTONE)
 		return 0;
-	const uint64_t keep_until_us = later(marker->keep_until_us, now_us);
+	/* J8: a renewed claim may count from a version of this shard. */
+	const uint64_t keep_until_us =
+		later(later(marker->keep_until_us, now_us), hlc_wall_us(version) + SUBJECT_CLAIM_US);
 	return keep_until_us < LIFE_US_MAX - TOMBSTONE_MARGIN_US ? keep_until_us + TOMBSTONE_MARGIN_US : LIFE_US_MAX;
 }

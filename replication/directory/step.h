@@ -35,7 +35,7 @@ struct step_verdict step_recreate_entry(const struct message_subject_step *step,
 struct step_verdict step_at_destination(const struct message_subject_step *step, uint64_t sender,
 	const struct subject_marker *marker, uint32_t recoveries);
 
-/* When the marker's row expires; 0 for all but tombstones. */
-uint64_t step_marker_expiry_us(const struct subject_marker *marker, uint64_t now_us);
+/* When the marker's row expires; 0 for all but tombstones. `version` is the highest that the shard has applied. */
+uint64_t step_marker_expiry_us(const struct subject_marker *marker, uint64_t now_us, uint64_t version);
 
 #endif

@@ -19,7 +19,7 @@ PLACES = {"fra": "eu/de/fra", "dub": "eu/ie/dub", "nyc": "us/nyc"}
 PORT, REDIS_PORT = 17470, 17479
 # Only a failing run waits this long, so it can be generous enough for an overloaded machine.
 PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
-CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "300"))
+CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "3600"))
 
 _children: set["subprocess.Popen[bytes]"] = set()
 _children_lock = threading.Lock()

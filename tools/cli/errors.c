@@ -216,9 +216,9 @@ const struct error_code error_codes[] = {
 		"the token or a client certificate. Cross-origin browser requests are refused. See\n"
 		"docs/guides/http.md." },
 	{ "DOM-E001", EXIT_PARTIAL, "a node has not confirmed an erasure",
-		"The keys are deleted, but their bytes may still be on the nodes that the receipt marks as\n"
-		"unconfirmed. Each erases them within erase_within of learning of the deletion. Repeat the\n"
-		"erasure for a complete receipt once the nodes are reachable and any move has finished." },
+		"The receipt is incomplete, and says why: a node is unreachable or busy, the name was written\n"
+		"again, or a backup target lacks the exclusion. Remove that cause, and run the command again.\n"
+		"A node erases deleted bytes anyway, within erase_within of learning of the deletion." },
 	{ "DOM-E002", EXIT_CHECK, "the receipt is invalid",
 		"The receipt was modified, or a signer's CA is not among the trusted ones. After a CA\n"
 		"rotation, include the former CA in --cas." },

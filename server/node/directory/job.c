@@ -135,7 +135,8 @@ static void begin_command(struct job *job, const struct subject *subject)
 	pack_init(&parts, packed, sizeof(packed));
 	job->writes_marker = job_next_marker(&job->progress, node->time.wall_us, &job->written);
 	if (job->writes_marker)
-		subject_marker_pack(node, subject_row_key(subject, SUBJECT_ROW_MARKER, key), &job->written, &parts);
+		subject_marker_pack(node, job->runner->hosted, subject_row_key(subject, SUBJECT_ROW_MARKER, key),
+			&job->written, &parts);
 	if (phase == JOB_BEGIN_ERASE)
 		subject_outbox_pack(node, subject, SUBJECT_ROW_ERASED, &parts);
 	if (phase == JOB_BURY || phase == JOB_CANCEL)

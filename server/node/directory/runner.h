@@ -161,8 +161,8 @@ struct step_origin {
 /* Proposes a transaction; the outcome is sent as a MESSAGE_SUBJECT_REPLY. */
 void subject_propose(
 	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
-void subject_marker_pack(
-	const struct node *node, struct bytes key, const struct subject_marker *marker, struct packer *parts);
+void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,
+	const struct subject_marker *marker, struct packer *parts);
 /* Adds an outbox row (server/node/backup/exclusions.h) if the cluster has a backup target. */
 void subject_outbox_pack(
 	const struct node *node, const struct subject *subject, enum subject_row row, struct packer *parts);

@@ -72,10 +72,11 @@ void subject_step_proposed(struct node *node, const struct hosted *hosted, const
 	send_reply(node, pending->connection, &reply);
 }
 
-void subject_marker_pack(
-	const struct node *node, struct bytes key, const struct subject_marker *marker, struct packer *parts)
+void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,
+	const struct subject_marker *marker, struct packer *parts)
 {
-	const uint64_t expires_us = step_marker_expiry_us(marker, node->time.wall_us);
+	const uint64_t expires_us =
+		step_marker_expiry_us(marker, node->time.wall_us, driver_version_max(hosted->driver));
 	uint8_t value[SUBJECT_MARKER_SIZE];
 
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
@@ -223,7 +224,7 @@ static void pack_writes(const struct node *node, const struct message_subject_st
 				      .value = subject_entry_encode(&verdict->entry, value) },
 			parts);
 	else if (verdict->action == STEP_WRITE)
-		subject_marker_pack(node, step->key, &verdict->marker, parts);
+		subject_marker_pack(node, checked->hosted, step->key, &verdict->marker, parts);
 	if (verdict->marker.state == SUBJECT_OPEN)
 		subject_outbox_pack(node, &checked->subject, SUBJECT_ROW_ARRIVED, parts);
 	if (verdict->marker.state == SUBJECT_LEFT)

@@ -41,6 +41,9 @@ void marker_refuse(struct node *node, const struct hosted *hosted, struct pendin
 	gateway_reply_begin(node, &reply, pending->request, STATUS_NOT_HOME);
 	reply.reply.leader_node = driver_leader_node(hosted->driver);
 	reply.reply.index = index;
+	if (map_feature(
+		    node_map_in_force(node), FEATURE_TIME_MARKS)) /* C7: older leaders keep tombstones too briefly. */
+		reply.reply.version = driver_version_max(hosted->driver);
 	reply.reply.row_count = row->version != 0;
 	reply.reply.rows = &marker;
 	node->replies++;

@@ -111,8 +111,8 @@ static struct command_guard pack_entry(const struct check_write *write, struct p
 	return (struct command_guard){ .kind = GUARD_ENTRIES };
 }
 
-static struct command_guard pack_marker(
-	const struct node *node, const struct check_write *write, struct checked_write *checked, struct packer *parts)
+static struct command_guard pack_marker(const struct node *node, const struct hosted *hosted,
+	const struct check_write *write, struct checked_write *checked, struct packer *parts)
 {
 	struct subject_marker *marker = &checked->marker;
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
@@ -124,7 +124,7 @@ static struct command_guard pack_marker(
 	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = job, .version = write->job_version }, parts);
 	if (write->job_version != 0)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = job }, parts);
-	subject_marker_pack(node, write->key, marker, parts);
+	subject_marker_pack(node, hosted, write->key, marker, parts);
 	if (write->excludes)
 		subject_outbox_pack(node, &checked->subject, SUBJECT_ROW_ERASED, parts);
 	if (marker->state == SUBJECT_OPEN || marker->state == SUBJECT_TOMBSTONE)
@@ -143,8 +143,9 @@ static void propose_write(struct check_session *session, const struct check_writ
 	if (!check_write(session, write, &checked))
 		return;
 	pack_init(&parts, packed, sizeof(packed));
-	command.guard = checked.marker.state == 0 ? pack_entry(write, &parts)
-						  : pack_marker(session->node, write, &checked, &parts);
+	command.guard = checked.marker.state == 0
+				? pack_entry(write, &parts)
+				: pack_marker(session->node, session->hosted, write, &checked, &parts);
 	assert(!parts.overflow);
 	command.value = pack_result(&parts);
 	log_info("repairing a subject", LOG_H("group", session->hosted->group),

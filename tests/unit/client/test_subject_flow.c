@@ -289,6 +289,29 @@ static void test_expired_claim_is_renewed(void **state)
 	assert_int_equal(expect_request(&script, FIRST, ID, 1).subject.claim_until_us, 9 + SUBJECT_CLAIM_US);
 }
 
+static void test_a_renewed_claim_counts_from_a_home_that_is_ahead(void **state)
+{
+	enum { HOME_US = 5000 };
+	struct script script;
+
+	(void)state;
+	start_put(&script, "eu-open");
+	reply(&script, STATUS_NOT_FOUND, 0);
+	reply(&script, STATUS_OK, ID);
+	reply(&script, STATUS_NOT_HOME, HOME_US << 12);
+	expect_row(&script, OPERATION_CAS, SUBJECT_ROW_ENTRY, DIRECTORY);
+	reply(&script, STATUS_OK, LATER_ID);
+	assert_int_equal(expect_request(&script, FIRST, ID, 1).subject.claim_until_us, HOME_US + SUBJECT_CLAIM_US);
+
+	/* Another client's renewal may be older than the version that this one has seen. */
+	reply(&script, STATUS_NOT_HOME, 2 * HOME_US << 12);
+	expect_row(&script, OPERATION_CAS, SUBJECT_ROW_ENTRY, DIRECTORY);
+	reply(&script, STATUS_CONFLICT, 0);
+	expect_lookup(&script, READ_STRONG);
+	reply_entry(&script, FIRST, ID, 1);
+	assert_int_equal(expect_request(&script, FIRST, ID, 1).subject.claim_until_us, 5 + SUBJECT_CLAIM_US);
+}
+
 static void expect_without_subject(struct operation_spec spec, enum status status)
 {
 	struct script script;
@@ -877,6 +900,7 @@ int main(void)
 		TEST(test_concurrent_first_writes_create_once),
 		TEST(test_lost_race_adopts_the_winner),
 		TEST(test_expired_claim_is_renewed),
+		TEST(test_a_renewed_claim_counts_from_a_home_that_is_ahead),
 		TEST(test_subject_without_home),
 		TEST(test_refused_write_creates_nothing),
 		TEST(test_bad_input),

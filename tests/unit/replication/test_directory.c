@@ -112,8 +112,10 @@ static void test_a_discard_ends_with_a_tombstone(void **state)
 	assert_int_equal(left.marker.peer, SOURCE);
 	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &left.marker), STEP_REFUSE, STATUS_BUSY);
 	assert_verdict(buried, STEP_WRITE, STATUS_OK);
-	assert_true(step_marker_expiry_us(&buried.marker, NOW_US) > UNTIL_US);
-	assert_int_equal(step_marker_expiry_us(&left.marker, NOW_US), 0);
+	assert_true(step_marker_expiry_us(&buried.marker, NOW_US, 0) > UNTIL_US);
+	assert_true(
+		step_marker_expiry_us(&buried.marker, NOW_US, (uint64_t)UNTIL_US << 12) > UNTIL_US + SUBJECT_CLAIM_US);
+	assert_int_equal(step_marker_expiry_us(&left.marker, NOW_US, 0), 0);
 	assert_verdict(at_destination(SUBJECT_STEP_COPY, 3, 1, &buried.marker), STEP_REFUSE, STATUS_CONFLICT);
 	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &buried.marker), STEP_KEEP, STATUS_OK);
 	assert_verdict(at_destination(SUBJECT_STEP_DISCARD, 5, 0, &newer), STEP_KEEP, STATUS_OK);
@@ -279,7 +281,7 @@ static void test_an_erasure_discards_the_copy_and_outlives_all_claims(void **sta
 		directory_us);
 	assert_int_equal(progress.marker.peer, 0);
 	assert_true(progress.marker.generation > 3);
-	assert_true(step_marker_expiry_us(&progress.marker, NOW_US) > directory_us + SUBJECT_CLAIM_US);
+	assert_true(step_marker_expiry_us(&progress.marker, NOW_US, 0) > directory_us + SUBJECT_CLAIM_US);
 }
 
 static void test_a_job_with_nothing_to_do_is_cancelled(void **state)
