@@ -158,13 +158,18 @@ static const char *parse_s3(struct bytes text, struct backup_url *url)
 		return "credentials do not belong in the URL; pass them in a file or in the AWS_* variables";
 	struct bytes bucket = split(&path, '/');
 
-	if (bucket.size < 3 || !consists_of(bucket, LOWER_CASE DIGITS ".-") ||
+	if (bucket.size < 3 || !consists_of(bucket, LOWER_CASE DIGITS ".-_") ||
 		!copy(url->bucket, sizeof(url->bucket), bucket))
-		return "a bucket name has 3 to 63 lowercase letters, digits, dots or hyphens; give the server as "
-		       "?endpoint=https://HOST:PORT";
+		return "a bucket name has 3 to 63 lowercase letters, digits, dots, hyphens or underscores; give the "
+		       "server as ?endpoint=https://HOST:PORT";
 	const char *problem = parse_path(path, url);
 
-	return problem ? problem : parse_query(text, url);
+	if (!problem)
+		problem = parse_query(text, url);
+	if (!problem && url->host[0] == '\0' && contains(bucket, '_'))
+		return "a bucket name in Amazon S3 has no underscores; give another server as "
+		       "?endpoint=https://HOST:PORT";
+	return problem;
 }
 
 static const char *parse(struct bytes text, struct backup_url *url)
@@ -189,4 +194,45 @@ bool backup_url_parse(const char *text, struct backup_url *url, const char **why
 	memset(url, 0, sizeof(*url));
 	*why = parse(bytes_text(text), url);
 	return *why == NULL;
+}
+
+/* Amazon's European Sovereign Cloud and its regions in China have domains of their own. */
+static const char *amazon_domain(struct bytes region)
+{
+	if (skip(&region, "eusc-"))
+		return ".amazonaws.eu";
+	return skip(&region, "cn-") ? ".amazonaws.com.cn" : ".amazonaws.com";
+}
+
+static struct bytes without_suffix(const char *text, const char *suffix)
+{
+	const size_t size = strlen(text), cut = strlen(suffix);
+
+	return bytes_of(text, size >= cut && strcmp(text + size - cut, suffix) == 0 ? size - cut : size);
+}
+
+void backup_url_host(const struct backup_url *url, const char *region, char out[BACKUP_HOST_MAX])
+{
+	struct text host;
+
+	assert(url->s3);
+	text_init(&host, out, BACKUP_HOST_MAX);
+	if (url->virtual_host) {
+		text_add(&host, url->bucket);
+		text_add(&host, ".");
+	}
+	if (url->host[0] != '\0') {
+		text_add_bytes(&host, without_suffix(url->host, url->plain_http ? ":80" : ":443"));
+		return;
+	}
+	text_add(&host, "s3.");
+	text_add(&host, region);
+	text_add(&host, amazon_domain(bytes_text(region)));
+}
+
+bool backup_url_is_temporary(const struct backup_url *url)
+{
+	struct bytes path = bytes_text(url->path);
+
+	return !url->s3 && (skip(&path, "/tmp") || skip(&path, "/var/tmp")) && (path.size == 0 || skip(&path, "/"));
 }

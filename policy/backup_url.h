@@ -7,6 +7,8 @@
 
 #include "policy/backup.h"
 
+enum { BACKUP_HOST_MAX = 64 + 256 }; /* Bytes of a bucket, a dot, a host with its port, and the NUL. */
+
 struct backup_url {
 	bool s3;
 	/* The directory, or the prefix of the bucket's keys. It has no final slash; a prefix also has no first one. */
@@ -21,5 +23,9 @@ struct backup_url {
 /* On failure, *why says what is wrong and how to write it. It does not quote the URL, which may hold a secret. */
 bool backup_url_parse(const char *text, struct backup_url *url, const char **why) MUST;
 bool backup_region_valid(struct bytes region);
+/* The host of an s3:// target's requests, with the port unless it is the scheme's default. */
+void backup_url_host(const struct backup_url *url, const char *region, char out[BACKUP_HOST_MAX]);
+/* True for a directory in /tmp or /var/tmp. Symbolic links are not followed. */
+bool backup_url_is_temporary(const struct backup_url *url);
 
 #endif

@@ -34,7 +34,7 @@ void meta_backup_remove_stream(struct backup_state *state, uint32_t position)
 		(state->stream_count - position) * sizeof(*state->streams));
 }
 
-static bool check_fields(const struct backup_target *target, struct meta_result *result)
+static bool check_fields(const struct cluster_map *map, const struct backup_target *target, struct meta_result *result)
 {
 	struct backup_url url;
 	struct place place;
@@ -49,6 +49,11 @@ static bool check_fields(const struct backup_target *target, struct meta_result 
 	if (!backup_url_parse(target->url, &url, &why))
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("invalid target URL: ", why),
 			TEXTS("write file:///DIRECTORY or s3://BUCKET/PREFIX"));
+	/* A node of level 2 cannot parse such a URL. */
+	if (memchr(url.bucket, '_', strlen(url.bucket)) != NULL && !map_feature(map, FEATURE_LINEAGE))
+		return meta_refuse(result, STATUS_INVALID, 0,
+			TEXTS("a bucket name with an underscore requires feature level 3"),
+			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
 	return true;
 }
 
@@ -122,7 +127,7 @@ bool meta_backup_add_target(
 	if (wanted->read_only && !map_feature(map, FEATURE_LINEAGE))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("a read-only target requires feature level 3"),
 			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-	if (!check_fields(wanted, result) ||
+	if (!check_fields(map, wanted, result) ||
 		!(old ? check_same(old, wanted, result) : check_new(state, wanted, result)))
 		return false;
 	if (old != NULL && memcmp(old->fingerprint, wanted->fingerprint, sizeof(old->fingerprint)) != 0)

@@ -12,6 +12,7 @@
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
+#include "storage/backup/s3_request.h"
 #include "storage/backup/rules.h"
 
 enum {
@@ -320,6 +321,8 @@ void *restore_run(void *arg)
 {
 	struct restore_job *job = arg;
 	struct run run = { .job = job, .progress = job->progress };
+
+	s3_cancel_thread_on(&job->gate.stop);
 	const enum status status = work(&run);
 
 	backup_exclusions_close(run.exclusions);

@@ -1,4 +1,4 @@
-/* See storage/backup/s3_request.h. libcurl computes the SigV4 signature, from the payload hash that it is given. */
+/* See storage/backup/s3_request.h. */
 #include "storage/backup/s3_request.h"
 
 #include <curl/curl.h>
@@ -10,14 +10,16 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/sha256.h"
-
-#define RETRY_WINDOW_NS ((uint64_t)30 * 1000000000) /* No attempt starts later than this after the first. */
+#include "base/random.h"
+#include "storage/backup/s3_sign.h"
 
 enum {
-	CURL_OLDEST = 0x075700, /* 7.87.0 is the first to sign a given x-amz-content-sha256. */
-	ATTEMPTS_MAX = 5,
-	FIRST_PAUSE_MS = 100, /* It doubles with each attempt. */
+	CURL_OLDEST = 0x075700,	 /* 7.87.0; no older version is tested. */
+	RETRY_WINDOW_MS = 30000, /* No attempt starts later than this after the first. */
+	/* The same if the endpoint has never answered and fails at once, which suggests a wrong URL. */
+	FIRST_CONTACT_WINDOW_MS = 5000,
+	FIRST_PAUSE_MS = 100, /* The longest first pause. It doubles with each attempt. */
+	PAUSE_MAX_MS = 4000,
 	PAUSE_SLICE_MS = 50,
 	CONNECT_TIMEOUT_S = 10,
 	STALL_TIMEOUT_S = 20,
@@ -30,11 +32,14 @@ enum {
 struct s3_client {
 	const atomic_bool *cancelled;
 	char base[512]; /* The bucket's URL, without a final slash. */
+	char host[BACKUP_HOST_MAX];
+	size_t path_start; /* Where the path begins in a request's URL. */
 	char region[64];
 	char access_key[BACKUP_CREDENTIAL_MAX + 1], secret_key[BACKUP_CREDENTIAL_MAX + 1];
-	char token_header[BACKUP_CREDENTIAL_MAX + 32]; /* Empty without a session token. */
+	char session_token[BACKUP_CREDENTIAL_MAX + 1]; /* May be empty. */
 	struct curl_blob ca_bundle;
 	bool virtual_host;
+	atomic_bool has_answered; /* Some request has had an HTTP reply. */
 	pthread_mutex_t mutex;
 	CURL *idle[IDLE_HANDLES_MAX]; /* They keep their connections open. Under the mutex. */
 	uint32_t idle_count;
@@ -47,9 +52,25 @@ struct transfer {
 	CURL *curl;
 	struct curl_slist *headers;
 	size_t sent;
+	bool timed_out; /* The latest attempt did. */
 	char url[URL_MAX];
+	char path[URL_MAX]; /* The part of `url` between the host and the query. */
+	char sha256[S3_SHA256_HEX_SIZE];
+	char md5[S3_MD5_BASE64_SIZE]; /* Empty if it is not sent. */
 	char failure[CURL_ERROR_SIZE];
 };
+
+static _Thread_local const atomic_bool *thread_stop;
+
+void s3_cancel_thread_on(const atomic_bool *stop)
+{
+	thread_stop = stop;
+}
+
+static bool is_cancelled(const struct s3_client *client)
+{
+	return *client->cancelled || (thread_stop && *thread_stop);
+}
 
 void s3_escape(struct text *out, const char *value, bool keep_slashes)
 {
@@ -64,12 +85,11 @@ void s3_escape(struct text *out, const char *value, bool keep_slashes)
 	}
 }
 
-static void copy_setting(char *out, size_t capacity, const char *prefix, struct bytes value)
+static void copy_setting(char *out, size_t capacity, struct bytes value)
 {
 	struct text text;
 
 	text_init(&text, out, capacity);
-	text_add(&text, value.size > 0 ? prefix : "");
 	text_add_bytes(&text, value);
 }
 
@@ -77,17 +97,13 @@ static void set_location(struct s3_client *client, const struct backup_url *url,
 {
 	const char *scheme = url->plain_http ? "http" : "https";
 	struct bytes region = url->region[0] != '\0' ? bytes_text(url->region) : default_region;
-	char amazon[128];
 
-	copy_setting(client->region, sizeof(client->region), "", region.size > 0 ? region : bytes_text("us-east-1"));
-	snprintf(amazon, sizeof(amazon), "s3.%s.amazonaws.com", client->region);
-	const char *host = url->host[0] != '\0' ? url->host : amazon;
-
+	copy_setting(client->region, sizeof(client->region), region.size > 0 ? region : bytes_text("us-east-1"));
+	backup_url_host(url, client->region, client->host);
 	client->virtual_host = url->virtual_host;
-	if (url->virtual_host)
-		snprintf(client->base, sizeof(client->base), "%s://%s.%s", scheme, url->bucket, host);
-	else
-		snprintf(client->base, sizeof(client->base), "%s://%s/%s", scheme, host, url->bucket);
+	client->path_start = strlen(scheme) + strlen("://") + strlen(client->host);
+	snprintf(client->base, sizeof(client->base), "%s://%s%s%s", scheme, client->host, url->virtual_host ? "" : "/",
+		url->virtual_host ? "" : url->bucket);
 }
 
 struct s3_client *s3_client_new(const struct backup_url *url, const struct backup_credentials *credentials,
@@ -110,11 +126,10 @@ struct s3_client *s3_client_new(const struct backup_url *url, const struct backu
 	}
 	client->cancelled = cancelled;
 	set_location(client, url, credentials->region);
-	copy_setting(client->access_key, sizeof(client->access_key), "", credentials->access_key);
-	copy_setting(client->secret_key, sizeof(client->secret_key), "", credentials->secret_key);
-	copy_setting(client->token_header, sizeof(client->token_header),
-		"x-amz-security-token: ", credentials->session_token);
-	copy_setting(ca_bundle, credentials->ca_bundle.size + 1, "", credentials->ca_bundle);
+	copy_setting(client->access_key, sizeof(client->access_key), credentials->access_key);
+	copy_setting(client->secret_key, sizeof(client->secret_key), credentials->secret_key);
+	copy_setting(client->session_token, sizeof(client->session_token), credentials->session_token);
+	copy_setting(ca_bundle, credentials->ca_bundle.size + 1, credentials->ca_bundle);
 	client->ca_bundle = (struct curl_blob){ ca_bundle, credentials->ca_bundle.size, CURL_BLOB_COPY };
 	pthread_mutex_init(&client->mutex, NULL);
 	return client;
@@ -207,7 +222,7 @@ static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_o
 	(void)down;
 	(void)up_total;
 	(void)up;
-	return *((struct transfer *)arg)->client->cancelled;
+	return is_cancelled(((struct transfer *)arg)->client);
 }
 
 static bool add_header(struct transfer *transfer, const char *header)
@@ -219,16 +234,51 @@ static bool add_header(struct transfer *transfer, const char *header)
 	return headers != NULL;
 }
 
-static bool set_headers(struct transfer *transfer)
+/* A bucket with Object Lock refuses uploads without Content-MD5. Others work without it. */
+static void hash_body(struct transfer *transfer)
 {
-	uint8_t digest[SHA256_SIZE];
-	char hex[2 * SHA256_SIZE + 1], header[128];
+	const struct s3_request *request = transfer->request;
 
-	sha256_of(transfer->request->body, digest);
-	hex_encode(hex, sizeof(hex), bytes_of(digest, sizeof(digest)));
-	snprintf(header, sizeof(header), "x-amz-content-sha256: %s", hex);
-	return add_header(transfer, header) &&
-	       (transfer->client->token_header[0] == '\0' || add_header(transfer, transfer->client->token_header));
+	s3_sha256_hex(request->body, transfer->sha256);
+	if (strcmp(request->method, "PUT") != 0 || !s3_md5_base64(request->body, transfer->md5))
+		transfer->md5[0] = '\0';
+}
+
+/* Replaces the headers with ones that are signed for the current time. */
+static bool sign_headers(struct transfer *transfer)
+{
+	const struct s3_client *client = transfer->client;
+	const struct s3_signer signer = { client->access_key, client->secret_key, client->region };
+	char now[S3_TIME_SIZE], line[BACKUP_CREDENTIAL_MAX + 512];
+	struct s3_header headers[5];
+	struct s3_canonical canonical = {
+		.method = transfer->request->method,
+		.path = transfer->path,
+		.query = transfer->request->query ? transfer->request->query : "",
+		.headers = headers,
+		.time = now,
+		.payload_sha256 = transfer->sha256,
+	};
+	struct text authorization;
+
+	s3_format_time(clock_wall_us(), now);
+	if (transfer->md5[0] != '\0')
+		headers[canonical.header_count++] = (struct s3_header){ "content-md5", transfer->md5 };
+	headers[canonical.header_count++] = (struct s3_header){ "host", client->host };
+	headers[canonical.header_count++] = (struct s3_header){ "x-amz-content-sha256", transfer->sha256 };
+	headers[canonical.header_count++] = (struct s3_header){ "x-amz-date", now };
+	if (client->session_token[0] != '\0')
+		headers[canonical.header_count++] = (struct s3_header){ "x-amz-security-token", client->session_token };
+	curl_slist_free_all(transfer->headers);
+	transfer->headers = NULL;
+	for (size_t i = 0; i < canonical.header_count; i++) {
+		snprintf(line, sizeof(line), "%s: %s", headers[i].name, headers[i].value);
+		if (!add_header(transfer, line))
+			return false;
+	}
+	text_init(&authorization, line, sizeof(line));
+	text_add(&authorization, "Authorization: ");
+	return s3_sign(&signer, &canonical, &authorization) && add_header(transfer, line);
 }
 
 static void build_url(struct transfer *transfer)
@@ -240,6 +290,7 @@ static void build_url(struct transfer *transfer)
 	text_add(&url, transfer->client->base);
 	text_add(&url, request->key[0] != '\0' || transfer->client->virtual_host ? "/" : "");
 	s3_escape(&url, request->key, true);
+	copy_setting(transfer->path, sizeof(transfer->path), bytes_text(transfer->url + transfer->client->path_start));
 	text_add(&url, request->query ? "?" : "");
 	text_add(&url, request->query ? request->query : "");
 	assert(!text_full(&url));
@@ -250,12 +301,9 @@ static void build_url(struct transfer *transfer)
 static bool set_connection(struct transfer *transfer)
 {
 	struct s3_client *client = transfer->client;
-	char signing[128];
 
-	snprintf(signing, sizeof(signing), "aws:amz:%s:s3", client->region);
-	return SET(URL, transfer->url) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+	return SET(URL, transfer->url) && SET(PATH_AS_IS, 1L) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
 	       SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(USERAGENT, "domicile/" DOMICILE_VERSION) &&
-	       SET(AWS_SIGV4, signing) && SET(USERNAME, client->access_key) && SET(PASSWORD, client->secret_key) &&
 	       SET(CONNECTTIMEOUT, (long)CONNECT_TIMEOUT_S) && SET(LOW_SPEED_TIME, (long)STALL_TIMEOUT_S) &&
 	       SET(LOW_SPEED_LIMIT, (long)STALL_BYTES_PER_S) && SET(ERRORBUFFER, transfer->failure) &&
 	       SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, transfer) && SET(NOPROGRESS, 0L) &&
@@ -272,11 +320,11 @@ static bool set_request(struct transfer *transfer)
 	if (range)
 		snprintf(bytes, sizeof(bytes), "%" PRIu64 "-%" PRIu64, range->offset,
 			range->offset + range->capacity - 1);
-	return set_headers(transfer) && SET(HTTPHEADER, transfer->headers) && SET(UPLOAD, has_body) &&
-	       SET(CUSTOMREQUEST, request->method) && SET(INFILESIZE_LARGE, (curl_off_t)request->body.size) &&
-	       SET(READFUNCTION, on_send) && SET(READDATA, transfer) && SET(SEEKFUNCTION, on_seek) &&
-	       SET(SEEKDATA, transfer) && SET(WRITEFUNCTION, on_receive) && SET(WRITEDATA, transfer) &&
-	       SET(UPLOAD_BUFFERSIZE, 512L << 10) && SET(BUFFERSIZE, 256L << 10) && (!range || SET(RANGE, bytes));
+	return SET(UPLOAD, has_body) && SET(CUSTOMREQUEST, request->method) &&
+	       SET(INFILESIZE_LARGE, (curl_off_t)request->body.size) && SET(READFUNCTION, on_send) &&
+	       SET(READDATA, transfer) && SET(SEEKFUNCTION, on_seek) && SET(SEEKDATA, transfer) &&
+	       SET(WRITEFUNCTION, on_receive) && SET(WRITEDATA, transfer) && SET(UPLOAD_BUFFERSIZE, 512L << 10) &&
+	       SET(BUFFERSIZE, 256L << 10) && (!range || SET(RANGE, bytes));
 }
 
 /* The result of one attempt. */
@@ -288,7 +336,7 @@ struct verdict {
 
 static struct verdict judge_transport(const struct transfer *transfer, CURLcode code)
 {
-	if (*transfer->client->cancelled)
+	if (is_cancelled(transfer->client))
 		return (struct verdict){ STATUS_CANCELLED, false, "" };
 	if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE)
 		return (struct verdict){ STATUS_CANNOT_CONNECT, false,
@@ -353,13 +401,19 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 	transfer->sent = 0;
 	if (request->range)
 		request->range->size = 0;
+	if (!sign_headers(transfer) || !SET(HTTPHEADER, transfer->headers)) {
+		backup_fail(error, STATUS_IO, "the request could not be signed");
+		return (struct verdict){ STATUS_IO, false, "; check the node's memory and its OpenSSL configuration" };
+	}
 	CURLcode code = curl_easy_perform(transfer->curl);
 
+	transfer->timed_out = code == CURLE_OPERATION_TIMEDOUT;
 	if (code != CURLE_OK) {
 		backup_fail(error, STATUS_IO, "%s",
 			transfer->failure[0] != '\0' ? transfer->failure : curl_easy_strerror(code));
 		return judge_transport(transfer, code);
 	}
+	transfer->client->has_answered = true;
 	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &reply->http_status);
 	if (curl_easy_header(transfer->curl, "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK)
 		snprintf(reply->etag, sizeof(reply->etag), "%s", etag->value);
@@ -376,12 +430,38 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 	return judge_refusal(reply);
 }
 
-static bool pause_before_retry(const struct s3_client *client, uint32_t attempts)
+/* Exponential back-off. The pause is random within the upper half of its limit, so that requests which were throttled
+ * together do not return together. */
+static uint64_t choose_pause_ms(uint32_t attempts)
 {
-	for (uint32_t ms = 0; ms < (uint32_t)FIRST_PAUSE_MS << (attempts - 1) && !*client->cancelled;
-		ms += PAUSE_SLICE_MS)
-		usleep(PAUSE_SLICE_MS * 1000);
-	return !*client->cancelled;
+	uint32_t limit_ms = FIRST_PAUSE_MS, random;
+
+	for (uint32_t i = 1; i < attempts; i++)
+		limit_ms = 2 * limit_ms < PAUSE_MAX_MS ? 2 * limit_ms : PAUSE_MAX_MS;
+	return random_bytes(&random, sizeof(random)) == STATUS_OK ? limit_ms - random % (limit_ms / 2) : limit_ms;
+}
+
+/* False if there is to be no further attempt. The last pause is cut short to end with the window. */
+static bool pause_before_retry(const struct transfer *transfer, uint32_t attempts, uint64_t started_ns)
+{
+	const struct s3_client *client = transfer->client;
+	const uint64_t window_ms =
+		client->has_answered || transfer->timed_out ? RETRY_WINDOW_MS : FIRST_CONTACT_WINDOW_MS;
+	const uint64_t elapsed_ms = (clock_boot_ns() - started_ns) / 1000000;
+
+	if (transfer->request->no_retry || elapsed_ms >= window_ms)
+		return false;
+	uint64_t left_ms = choose_pause_ms(attempts);
+
+	if (left_ms > window_ms - elapsed_ms)
+		left_ms = window_ms - elapsed_ms;
+	while (left_ms > 0 && !is_cancelled(client)) {
+		const uint64_t slice_ms = left_ms < PAUSE_SLICE_MS ? left_ms : PAUSE_SLICE_MS;
+
+		usleep((useconds_t)(slice_ms * 1000));
+		left_ms -= slice_ms;
+	}
+	return !is_cancelled(client);
 }
 
 static enum status perform(struct transfer *transfer, struct backup_error *error)
@@ -393,13 +473,12 @@ static enum status perform(struct transfer *transfer, struct backup_error *error
 
 	do {
 		verdict = attempt(transfer, error);
-	} while (verdict.transient && ++attempts < ATTEMPTS_MAX && clock_boot_ns() - started_ns < RETRY_WINDOW_NS &&
-		 pause_before_retry(transfer->client, attempts));
+	} while (verdict.transient && pause_before_retry(transfer, ++attempts, started_ns));
 	if (verdict.status == STATUS_OK)
 		return STATUS_OK;
 	if (attempts > 1)
 		snprintf(retries, sizeof(retries), " in %" PRIu32 " attempts", attempts);
-	return backup_fail(error, *transfer->client->cancelled ? STATUS_CANCELLED : verdict.status,
+	return backup_fail(error, is_cancelled(transfer->client) ? STATUS_CANCELLED : verdict.status,
 		"cannot %s %s/%s%s: %s%s", transfer->request->action, transfer->client->base, transfer->request->key,
 		retries, error->text, verdict.fix);
 }
@@ -415,10 +494,11 @@ enum status s3_send(
 	if (!transfer.curl)
 		return backup_no_memory(error);
 	build_url(&transfer);
+	hash_body(&transfer);
 	enum status status =
 		set_connection(&transfer) && set_request(&transfer)
 			? perform(&transfer, error)
-			: backup_fail(error, STATUS_IO, "libcurl is out of memory, or was built without SigV4 or TLS");
+			: backup_fail(error, STATUS_IO, "libcurl is out of memory, or was built without TLS");
 
 	return_handle(client, transfer.curl);
 	curl_slist_free_all(transfer.headers);

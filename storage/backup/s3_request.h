@@ -14,12 +14,12 @@ struct s3_request {
 	const char *method;
 	const char *action; /* For messages: "write". */
 	const char *key;    /* Not escaped; empty for the bucket. */
-	/* Escaped, sorted by name, and with "=" after every name, because libcurl 7.88 signs it as it is. May be NULL.
-	 */
+	/* Escaped, sorted by name, and with "=" after every name, because it is signed as it is. May be NULL. */
 	const char *query;
 	struct bytes body;
 	struct backup_range *range; /* If set, the reply's body goes there. */
 	const char *root;	    /* If set, the reply must be XML with this root element. */
+	bool no_retry;
 };
 
 struct s3_reply {
@@ -37,6 +37,10 @@ struct s3_client *s3_client_new(const struct backup_url *url, const struct backu
 void s3_client_free(struct s3_client *client);
 enum status s3_send(struct s3_client *client, const struct s3_request *request, struct s3_reply *reply,
 	struct backup_error *error) MUST;
+
+/* The calling thread's requests also fail soon after *stop becomes true. This ends one job's retries on a client that
+ * it shares with others. NULL turns it off. */
+void s3_cancel_thread_on(const atomic_bool *stop);
 
 /* Appends the percent-encoded value. */
 void s3_escape(struct text *out, const char *value, bool keep_slashes);

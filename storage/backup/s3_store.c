@@ -61,14 +61,19 @@ static enum status send_request(struct backup_store *store, const struct s3_requ
 	return status;
 }
 
-static enum status abort_upload(struct backup_store *store, const char *key, const char *id, struct backup_error *error)
+static enum status abort_upload(
+	struct backup_store *store, const char *key, const char *id, bool no_retry, struct backup_error *error)
 {
 	struct query query = { "" };
 	struct s3_reply reply;
 
 	query_add(&query, "uploadId", id);
 	const struct s3_request request = {
-		.method = "DELETE", .action = "abort the upload of", .key = key, .query = query.text
+		.method = "DELETE",
+		.action = "abort the upload of",
+		.key = key,
+		.query = query.text,
+		.no_retry = no_retry,
 	};
 	enum status status = send_request(store, &request, &reply, error);
 
@@ -155,9 +160,10 @@ static enum status s3_put(struct backup_store *store, const char *name, struct b
 	if (status != STATUS_OK)
 		return status;
 	status = put_parts(store, key.text, reply.document.upload_id, data, error);
-	/* If this fails too, a later prune discards the upload. */
+	/* If this fails too, a later prune discards the upload. An outage is not waited out a second time. */
 	if (status != STATUS_OK && status != STATUS_CANCELLED)
-		(void)abort_upload(store, key.text, reply.document.upload_id, &ignored);
+		(void)abort_upload(
+			store, key.text, reply.document.upload_id, status == STATUS_CANNOT_CONNECT, &ignored);
 	return status;
 }
 
@@ -261,7 +267,7 @@ static bool visit_upload(void *arg, const struct s3_item *item)
 
 	backup_name_parse(name ? name : "", &parsed);
 	if (parsed.kind != BACKUP_OBJECT_OTHER && item->time_us != 0 && item->time_us < walk->before_us)
-		walk->status = abort_upload(walk->store, item->key, item->upload_id, walk->error);
+		walk->status = abort_upload(walk->store, item->key, item->upload_id, false, walk->error);
 	return walk->status == STATUS_OK;
 }
 

@@ -31,8 +31,9 @@ struct distribution {
 	uint32_t first_rank;   /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
-	bool was_used;	/* The target is not empty. */
-	bool is_shared; /* It has backups of another cluster. */
+	bool is_temporary; /* The target is a directory in /tmp or /var/tmp. */
+	bool was_used;	   /* The target is not empty. */
+	bool is_shared;	   /* It has backups of another cluster. */
 };
 
 static void release(struct buffer *secret)
@@ -207,6 +208,12 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 			     bytes_text(field_text(call.result, "salt")), &size) &&
 		     size > 0;
 
+	if (distribution->is_temporary && json_is_true(json_object_get(call.result, "systemd")) && !invocation->quiet)
+		fprintf(stderr,
+			"warning: node %s runs under systemd, and the packaged unit gives it a private /tmp and "
+			"/var/tmp;\n"
+			"backups there are deleted when the service stops, so choose another directory\n",
+			call.node->place.text);
 	json_decref(call.result);
 	if (!found && old)
 		return fail(invocation, "DOM-B010", FAILURE,
@@ -443,6 +450,7 @@ int backup_distribute_keys(
 
 	if (!backup_url_parse(target->url, &url, &why))
 		return fail(session->invocation, "DOM-U003", FAILURE, NULL, "invalid URL: %s", why);
+	distribution.is_temporary = backup_url_is_temporary(&url);
 	int code = read_key(&distribution, key_file);
 
 	if (code == EXIT_OK)

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include "storage/backup/archive.h"
 #include "storage/backup/identity.h"
@@ -103,6 +105,14 @@ static enum status put_stored_policies(struct task_work *work, FILE *out, bool *
 	return status;
 }
 
+/* Unlike systemd's other variables, this one tells a service from a process that only descends from one. */
+static bool is_systemd_service(void)
+{
+	const char *pid = getenv("SYSTEMD_EXEC_PID");
+
+	return pid != NULL && strtol(pid, NULL, 10) == getpid();
+}
+
 static enum status peek(struct task_work *work, FILE *out)
 {
 	uint8_t salt[BACKUP_TARGET_SALT_SIZE];
@@ -111,7 +121,7 @@ static enum status peek(struct task_work *work, FILE *out)
 
 	if (status == STATUS_OK)
 		hex_encode(hex, sizeof(hex), bytes_of(salt, sizeof(salt)));
-	fprintf(out, "{\"salt\":\"%s\"}", hex);
+	fprintf(out, "{\"salt\":\"%s\",\"systemd\":%s}", hex, is_systemd_service() ? "true" : "false");
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 

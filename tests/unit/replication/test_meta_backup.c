@@ -67,6 +67,20 @@ static void test_targets_are_validated(void **state)
 	free(map);
 }
 
+static void test_an_underscore_in_a_bucket_needs_level_3(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change change = adding("other", "eu/de");
+
+	strcpy(change.target.url, "s3://my_logs?endpoint=https://host");
+	map->feature_level = FEATURE_BACKUP;
+	assert_refused(submit(map, change), STATUS_INVALID, "level 3");
+	map->feature_level = FEATURE_LINEAGE;
+	assert_int_equal(submit(map, change).status, STATUS_OK);
+	free(map);
+}
+
 static void test_an_administrator_cannot_send_a_step(void **state)
 {
 	(void)state;
@@ -458,6 +472,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_all_of_a_place_must_comply),
 		cmocka_unit_test(test_targets_are_validated),
+		cmocka_unit_test(test_an_underscore_in_a_bucket_needs_level_3),
 		cmocka_unit_test(test_an_administrator_cannot_send_a_step),
 		cmocka_unit_test(test_a_policy_without_a_target_is_named),
 		cmocka_unit_test(test_full_then_incremental_across_targets),

@@ -1,4 +1,4 @@
-/* What every object store must do, and how the S3 store treats a failing server. tests/cluster/test_backup_targets sets
+/* What every object store must do, and how the S3 store treats a failing server. tests/cluster/test_backup_s3 sets
  * TEST_S3_URL to run the common part against a real one. */
 #define _GNU_SOURCE
 #include <setjmp.h>
@@ -15,15 +15,43 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/prng.h"
 #include "storage/backup/identity.h"
+#include "storage/backup/s3_request.h"
 #include "storage/backup/s3_store.h"
 #include "storage/backup/store_memory.h"
 #include "storage/backup/store_open.h"
 
 static struct backup_error error;
+
+/* These replace the clocks and the sleep. Against the mock, time passes only while the client pauses, and at no cost.
+ */
+static _Atomic uint64_t slept_ms;
+static atomic_bool *set_by_sleep; /* May be NULL. */
+
+uint64_t clock_boot_ns(void)
+{
+	return slept_ms * 1000000;
+}
+
+uint64_t clock_wall_us(void)
+{
+	const uint64_t start_of_2020_s = 1577836800;
+
+	return getenv("TEST_S3_URL") ? (uint64_t)time(NULL) * 1000000 : start_of_2020_s * 1000000 + slept_ms * 1000;
+}
+
+int usleep(useconds_t us) /* NOLINT(readability-inconsistent-declaration-parameter-name): libc's is reserved. */
+{
+	slept_ms += us / 1000;
+	if (set_by_sleep)
+		*set_by_sleep = true;
+	return getenv("TEST_S3_URL") ? nanosleep(&(struct timespec){ .tv_nsec = (long)us * 1000 }, NULL) : 0;
+}
 
 #define assert_ok(call)                                                                                                \
 	do {                                                                                                           \
@@ -242,14 +270,21 @@ static void test_identity_detects_another_key_or_directory(void **state)
 	backup_store_close(b);
 }
 
-/* A server on loopback that answers each connection with the next "STATUS BODY". An empty one drops the connection. */
+/* A server on loopback that answers each connection with the next "STATUS BODY". An empty one drops the connection.
+ * After the last, connections are refused. */
+enum { ARRIVALS_MAX = 32 };
 static struct {
 	int listener;
 	pthread_t thread;
 	const char *const *script;
-	char requests[16384];
+	char requests[32768];
+	uint64_t arrivals_ms[ARRIVALS_MAX];
+	size_t count;
+	uint64_t throttle_ms;	     /* Until then every request gets SlowDown, and the script waits. */
 	struct backup_store *cancel; /* If set, it is cancelled at the first request, which gets no answer. */
 } mock;
+
+#define S3_ERROR(status, code) (status " <Error><Code>" code "</Code><Message>why</Message></Error>")
 
 static void serve_one(int fd, const char *reply)
 {
@@ -280,12 +315,19 @@ static void *serve(void *unused)
 {
 	int fd;
 
-	while (*mock.script && (fd = accept(mock.listener, NULL, NULL)) >= 0)
-		serve_one(fd, *mock.script++);
+	while (*mock.script && (fd = accept(mock.listener, NULL, NULL)) >= 0) {
+		if (mock.count < ARRIVALS_MAX)
+			mock.arrivals_ms[mock.count++] = slept_ms;
+		const char *reply = slept_ms < mock.throttle_ms ? S3_ERROR("503", "SlowDown") : *mock.script++;
+
+		if (!*mock.script)
+			shutdown(mock.listener, SHUT_RDWR);
+		serve_one(fd, reply);
+	}
 	return unused;
 }
 
-static struct backup_store *mock_start(const char *const *script, bool hang)
+static struct backup_store *mock_start(const char *const *script, bool hang, uint64_t throttle_ms)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	const struct backup_credentials credentials = { bytes_text("id"), bytes_text("secret"), bytes_text("token"),
@@ -301,11 +343,15 @@ static struct backup_store *mock_start(const char *const *script, bool hang)
 
 	mock.script = script;
 	mock.requests[0] = '\0';
+	mock.count = 0;
+	mock.throttle_ms = throttle_ms;
+	slept_ms = 0;
 	mock.cancel = hang ? store : NULL;
 	assert_int_equal(pthread_create(&mock.thread, NULL, serve, NULL), 0);
 	return store;
 }
-#define MOCK(...) mock_start((const char *const[]){ __VA_ARGS__, NULL }, false)
+#define MOCK(...)	   mock_start((const char *const[]){ __VA_ARGS__, NULL }, false, 0)
+#define THROTTLED(ms, ...) mock_start((const char *const[]){ __VA_ARGS__, NULL }, false, ms)
 
 static void mock_end(struct backup_store *store, const char *expected_request)
 {
@@ -318,18 +364,80 @@ static void mock_end(struct backup_store *store, const char *expected_request)
 		fail_msg("no %s in %s", expected_request, mock.requests);
 }
 
-#define S3_ERROR(status, code) (status " <Error><Code>" code "</Code><Message>why</Message></Error>")
-
-static void test_s3_retries_transient_failures_a_few_times(void **state)
+static void test_s3_retries_transient_failures(void **state)
 {
-	struct backup_store *store = MOCK(S3_ERROR("503", "SlowDown"), "", "200 ");
+	struct backup_store *store = MOCK(S3_ERROR("503", "SlowDown"), "", "500 ", "429 ", "200 ");
 	(void)state;
 	assert_ok(put(store, "x", "abc"));
 	mock_end(store, "x-amz-content-sha256: ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 	assert_non_null(strstr(mock.requests, "/eu-1/s3/aws4_request"));
-	assert_non_null(strstr(mock.requests, "host;x-amz-content-sha256;x-amz-date;x-amz-security-token"));
-	store = MOCK("500 ", "500 ", "500 ", "500 ", "500 ");
-	assert_fails(put(store, "x", "abc"), STATUS_CANNOT_CONNECT, "in 5 attempts");
+	assert_non_null(
+		strstr(mock.requests, "=content-md5;host;x-amz-content-sha256;x-amz-date;x-amz-security-token,"));
+	assert_non_null(strstr(mock.requests, "content-md5: kAFQmDzST7DWlj99KOF/cg==\r\n"));
+}
+
+static void test_s3_outlasts_throttling(void **state)
+{
+	struct backup_store *store = THROTTLED(30000, "200 ");
+	bool jittered = false;
+	(void)state;
+	assert_ok(put(store, "x", "abc"));
+	mock_end(store, "x-amz-date: 20200101T000000Z");
+	assert_non_null(strstr(mock.requests, "x-amz-date: 20200101T000030Z"));
+	assert_in_range(mock.count, 13, 21);
+	/* The last pause is cut short. */
+	for (size_t i = 0; i + 2 < mock.count; i++) {
+		const uint64_t limit_ms = i < 6 ? UINT64_C(100) << i : 4000;
+		const uint64_t pause_ms = mock.arrivals_ms[i + 1] - mock.arrivals_ms[i];
+
+		assert_in_range(pause_ms, limit_ms / 2, limit_ms);
+		jittered |= pause_ms != limit_ms && pause_ms != limit_ms / 2;
+	}
+	assert_true(jittered);
+}
+
+static void test_s3_gives_up_after_30_s(void **state)
+{
+	struct backup_store *store = THROTTLED(30001, "200 ");
+	(void)state;
+	assert_fails(put(store, "x", "abc"), STATUS_CANNOT_CONNECT, "attempts: why (SlowDown, HTTP 503)");
+	assert_int_equal(slept_ms, 30000);
+	slept_ms++;
+	assert_ok(put(store, "x", "abc"));
+	/* The server is gone now. */
+	slept_ms = 0;
+	assert_fails(put(store, "x", "abc"), STATUS_CANNOT_CONNECT, "check the endpoint");
+	assert_int_equal(slept_ms, 30000);
+	mock_end(store, "PUT /bucket/p/x ");
+}
+
+static void test_s3_gives_up_sooner_on_an_endpoint_that_never_answered(void **state)
+{
+	struct backup_store *store = MOCK("");
+	(void)state;
+	assert_fails(put(store, "x", "abc"), STATUS_CANNOT_CONNECT, "check the endpoint");
+	assert_int_equal(slept_ms, 5000);
+	mock_end(store, "PUT /bucket/p/x ");
+}
+
+static void test_cancel_ends_the_retries(void **state)
+{
+	struct backup_store *store = MOCK("503 ", "200 ", "503 ");
+	static atomic_bool stop;
+	(void)state;
+	set_by_sleep = &stop;
+	s3_cancel_thread_on(&stop);
+	enum status status = put(store, "x", "abc");
+
+	s3_cancel_thread_on(NULL);
+	assert_int_equal(status, STATUS_CANCELLED);
+	assert_int_equal(slept_ms, 50);
+	assert_ok(put(store, "x", "abc"));
+	set_by_sleep = &store->cancelled;
+	status = put(store, "x", "abc");
+	set_by_sleep = NULL;
+	assert_int_equal(status, STATUS_CANCELLED);
+	assert_int_equal(slept_ms, 100);
 	mock_end(store, "PUT /bucket/p/x ");
 }
 
@@ -345,6 +453,7 @@ static void test_s3_explains_refusals(void **state)
 	assert_fails(get(store, "x", 0, 1), STATUS_IO, "is an S3 server");
 	assert_fails(get(store, "x", 4, 5), STATUS_IO, "HTTP 200");
 	assert_fails(backup_store_list(store, "", add_up, NULL, &error), STATUS_IO, "is an S3 server");
+	assert_int_equal(slept_ms, 0);
 	mock_end(store, "Range: bytes=4-8");
 }
 
@@ -371,6 +480,19 @@ static void test_s3_aborts_an_upload_that_fails_with_http_200(void **state)
 	(void)state;
 	assert_fails(backup_store_put(store, "x", bytes_of(data, S3_PART_SIZE + 1), &error), STATUS_IO, "InvalidPart");
 	mock_end(store, "DELETE /bucket/p/x?uploadId=u ");
+	assert_non_null(strstr(mock.requests, "content-md5: k7iFrf4NoInN9jSQT9WfcQ==\r\n")); /* The last part's. */
+	free(data);
+}
+
+static void test_s3_waits_out_an_outage_only_once_for_an_upload(void **state)
+{
+	struct backup_store *store =
+		MOCK("200 <InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>");
+	void *data = calloc(1, S3_PART_SIZE + 1);
+	(void)state;
+	assert_int_equal(backup_store_put(store, "x", bytes_of(data, S3_PART_SIZE + 1), &error), STATUS_CANNOT_CONNECT);
+	assert_int_equal(slept_ms, 30000);
+	mock_end(store, "POST /bucket/p/x?uploads= ");
 	free(data);
 }
 
@@ -392,7 +514,7 @@ static void test_s3_cleans_only_its_own_old_uploads(void **state)
 
 static void test_cancel_interrupts_a_hanging_server(void **state)
 {
-	struct backup_store *store = mock_start((const char *const[]){ "", NULL }, true);
+	struct backup_store *store = mock_start((const char *const[]){ "", NULL }, true, 0);
 	(void)state;
 	assert_fails(get(store, "x", 0, 1), STATUS_CANCELLED, "aborted");
 	mock_end(store, "GET /bucket/p/x ");
@@ -411,7 +533,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_only_old_uploads_are_cleaned, make_directory, remove_directory),
 		cmocka_unit_test_setup_teardown(
 			test_identity_detects_another_key_or_directory, make_directory, remove_directory),
-		cmocka_unit_test(test_s3_retries_transient_failures_a_few_times),
+		cmocka_unit_test(test_s3_retries_transient_failures),
+		cmocka_unit_test(test_s3_outlasts_throttling),
+		cmocka_unit_test(test_s3_gives_up_after_30_s),
+		cmocka_unit_test(test_s3_gives_up_sooner_on_an_endpoint_that_never_answered),
+		cmocka_unit_test(test_cancel_ends_the_retries),
+		cmocka_unit_test(test_s3_waits_out_an_outage_only_once_for_an_upload),
 		cmocka_unit_test(test_s3_explains_refusals),
 		cmocka_unit_test(test_s3_never_takes_part_of_a_listing_for_all),
 		cmocka_unit_test(test_s3_aborts_an_upload_that_fails_with_http_200),

@@ -33,6 +33,42 @@ static void test_urls(void **state)
 	assert_string_equal(url.path, "/mnt/my backups");
 }
 
+static void test_hosts(void **state)
+{
+	static const char *const cases[][3] = { { "s3://logs", "eu-central-1", "logs.s3.eu-central-1.amazonaws.com" },
+		{ "s3://logs", "eusc-de-east-1", "logs.s3.eusc-de-east-1.amazonaws.eu" },
+		{ "s3://logs.example", "cn-north-1", "s3.cn-north-1.amazonaws.com.cn" },
+		{ "s3://my_logs?endpoint=https://host:443", "cn-north-1", "host" },
+		{ "s3://logs?endpoint=http://host:443", "r", "host:443" },
+		{ "s3://logs?endpoint=http://[::1]:80", "r", "[::1]" },
+		{ "s3://logs?endpoint=http://host:8080&style=virtual", "r", "logs.host:8080" } };
+	char host[BACKUP_HOST_MAX];
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const struct backup_url url = parsed_url(cases[i][0]);
+
+		backup_url_host(&url, cases[i][1], host);
+		assert_string_equal(host, cases[i][2]);
+	}
+}
+
+static bool is_temporary(const char *text)
+{
+	const struct backup_url url = parsed_url(text);
+
+	return backup_url_is_temporary(&url);
+}
+
+static void test_temporary_directories(void **state)
+{
+	(void)state;
+	assert_true(is_temporary("file:///tmp"));
+	assert_true(is_temporary("file:///var//tmp/backups/"));
+	assert_false(is_temporary("file:///tmpfs/backups"));
+	assert_false(is_temporary("file:///mnt/tmp"));
+	assert_false(is_temporary("s3://logs/tmp"));
+}
+
 static void test_invalid_urls_are_explained(void **state)
 {
 	static const char *const cases[][2] = { { "/mnt/backups", "file:///DIRECTORY" },
@@ -41,7 +77,7 @@ static void test_invalid_urls_are_explained(void **state)
 		{ "s3://logs?secret=x", "credentials" }, { "s3://host:9000/logs", "endpoint=" },
 		{ "s3://logs?endpoint=host", "https://HOST" }, { "s3://logs?endpoint=https://a:b@host", "credentials" },
 		{ "s3://logs?endpoint=http://h:99999", "PORT" }, { "s3://logs?style=dns", "path or virtual" },
-		{ "s3://logs?region=", "region" } };
+		{ "s3://logs?region=", "region" }, { "s3://my_logs", "no underscores" } };
 	struct backup_url url;
 	const char *why;
 	(void)state;
@@ -90,6 +126,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_urls),
+		cmocka_unit_test(test_hosts),
+		cmocka_unit_test(test_temporary_directories),
 		cmocka_unit_test(test_invalid_urls_are_explained),
 		cmocka_unit_test(test_credentials_files),
 	};
