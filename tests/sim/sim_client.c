@@ -46,7 +46,7 @@ void client_process_init(struct client_process *client, struct world *world, uns
 	const char *why;
 
 	client->world = world;
-	client->region = region;
+	client->region = client->number = region;
 	client->who.role = PEER_CLIENT;
 	snprintf(client->who.name, sizeof(client->who.name), "app%u", region);
 	memset(client->who.issuer_spki_sha256, (int)region + 1, sizeof(client->who.issuer_spki_sha256));
@@ -68,7 +68,7 @@ void client_process_ask_map(struct client_process *client)
 		return;
 	client->map_asked_ns = client->world->now_ns;
 	message.map_request.epoch = router_epoch(client->shared.router);
-	world_request(client->world, client->region, client->region, &client->who,
+	world_request(client->world, client->number, client->region, &client->who,
 		draw(client, 2) == 0 ? client->region : (unsigned)draw(client, client->world->node_count), &message);
 }
 
@@ -92,6 +92,8 @@ static void send_attempt(struct client_operation *operation, const struct operat
 
 	operation_message(&operation->machine, action->node, world->now_ns, &message);
 	message.request = ++client->requests;
+	if (operation_is_write(message.ask.operation))
+		message.ask.restore_ticket = operation->restore_ticket;
 	operation->sends[action->attempt % CLIENT_SENDS].request = message.request;
 	operation->sends[action->attempt % CLIENT_SENDS].attempt = action->attempt;
 	operation->sends[action->attempt % CLIENT_SENDS].slot = slot;
@@ -103,7 +105,7 @@ static void send_attempt(struct client_operation *operation, const struct operat
 		"/%u%s%s",
 		client->region, message.request, slot, message.ask.shard, message.ask.operation, step.kind,
 		step.id.high >> 32, step.piece, message.ask.retry ? ", retry" : "", delay_ns > 0 ? ", late" : "");
-	world_request_late(world, client->region, client->region, &client->who, slot, &message, delay_ns);
+	world_request_late(world, client->number, client->region, &client->who, slot, &message, delay_ns);
 	client->stopped = client->sends_left > 0 && --client->sends_left == 0;
 }
 

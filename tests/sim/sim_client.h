@@ -17,7 +17,8 @@ struct client_operation {
 	struct client_process *client;
 	client_finished_fn *finished;
 	void *arg;
-	uint32_t piece; /* For `finished`. */
+	uint32_t piece;		 /* For `finished`. */
+	uint64_t restore_ticket; /* Sent with its writes; 0: none. */
 	bool running, fetching;
 	uint64_t timer_ns;
 	struct {
@@ -31,7 +32,8 @@ struct client_operation {
 
 struct client_process {
 	struct world *world;
-	unsigned region; /* Also its number on the network. */
+	unsigned region;
+	unsigned number; /* On the network; at first the same as `region`. */
 	struct peer_identity who;
 	struct coordinator_client shared;
 	struct lanes lanes;
