@@ -1,6 +1,5 @@
 """What an operator does whatever the step: set up a cluster, change rules, and follow error messages (invariant 4)."""
 import json
-import shutil
 from collections.abc import Collection
 from typing import Any
 
@@ -73,10 +72,8 @@ def apply_rules(site: Site, change: dict[str, Any]) -> None:
 
 
 def create_secrets(site: Site) -> None:
-    """Creates what is kept outside every cluster: the targets' key, and certificates that act in one role only."""
+    """Creates what is kept outside every cluster: the targets' key, and the certificates of the owners."""
     insist(site, "backup", "keygen", "backup.key")
-    shutil.copytree(site.cluster.home / "certs", site.cluster.home / "administrator",
-                    ignore=shutil.ignore_patterns("client-*"))
     issue = ("--ca-dir", "ca", "--cluster", CLUSTER, "--place")
     for owner in OWNERS:
         insist(site, "cert", "create-operator", *issue, PLACES[owner], "--name", owner, "--out", f"operator-{owner}")

@@ -121,7 +121,7 @@ def did_its_best(result: Result) -> bool:
 
 def flags_asked_for(model: Model, failed: Result, arguments: list[str]) -> list[str]:
     text = str(failed.error)
-    ancestors = [cluster for cluster in model.lineage if cluster[:8] in text]
+    ancestors = [cluster for cluster in model.lineage[:-1] if cluster[:8] in text]
     if "--history" in text and "--history" not in arguments and ancestors:
         return ["--history", ancestors[-1][:8]]
     return ["--relocate"] if "--relocate" in text and "--relocate" not in arguments else []

@@ -117,35 +117,24 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
     world.report(Invariant.WHOLE, "a subject did not move", f"{subject} is in {model.homes.get(subject)}")
 
 
-def erase_as_administrator(world: World, keys: list[str], command: tuple[str, ...]) -> tuple[list[str], Result]:
-    """The way out when a client may not write every home that a backup may have the subject in."""
-    subject = subject_of(keys[0])
-    if subject is not None:
-        keys, command = keys_under(subject + "/"), ("subject", "erase", subject)
-    return keys, persist(world.site, *command, "--wait", "--timeout", "30s", certs="administrator")
-
-
 def erase(world: World, keys: list[str], step: str, *command: str) -> None:
-    site, model = world.site, world.model
-    as_client = (*command, "--as-region", writer_region(world, keys[0]), "--wait", "--timeout")
+    site, model, subject = world.site, world.model, subject_of(keys[0])
+    command += ("--as-region", writer_region(world, keys[0]), "--wait", "--timeout")
     if can_complete_receipts(world):
-        for _ in attempts():
-            result = persist(site, *as_client, "30s", final=[15])
-            if result.exit == 15 and "admin certificate" in result.messages:
-                model.erase(keys, False, step)
-                erased, second = erase_as_administrator(world, keys, command)
-                keys, result = (erased, second) if second.exit == 0 else (keys, result)
-                break
-            if result.exit != 15:
-                break
+        result = persist(site, *command, "30s", final=[15])
+        if result.exit == 15 and subject is not None and "domctl subject erase" in result.messages:
+            # A backup may have the subject in a home that this client may not write. That command uses admin.crt too.
+            keys, command = keys_under(subject + "/"), ("subject", "erase", subject, *command[-4:])
+        if result.exit == 15:
+            result = persist(site, *command, "30s")
     else:
-        result = persist(site, *as_client, "2s", final=[7, 15])
-        result = persist(site, *as_client, "20s", final=[15]) if result.exit == 7 else result
-    if result.exit == 0 or (result.exit == 15 and not can_complete_receipts(world)):
+        result = persist(site, *command, "2s", final=[7, 15])
+        if result.exit == 7:
+            result = persist(site, *command, "20s", final=[15])
+    has_rules = model.rules.has_subjects if subject is not None else model.policy_of(keys[0]) is not None
+    if result.exit in (0, 15):
         model.erase(keys, has_complete_receipt(world, result), step)
-    elif site.state is State.EMPTY and not model.rules.write_from.get(model.policy_of(keys[0]) or "") and (
-            subject_of(keys[0]) is None or not model.rules.has_subjects):
-        # Until it is restored, a new cluster may have no rules for the name.
+    elif site.state is State.EMPTY and not has_rules:
         model.half_erased.update(model.values_of(keys))
     else:
         raise no_way_out(result)
