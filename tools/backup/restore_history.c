@@ -179,6 +179,27 @@ static void take_answer(struct restore_plan *plan, const struct clusters *cluste
 		memcpy(ids->ids[ids->count], plan->ancestors.at[ids->count].cluster, LINEAGE_ID_SIZE);
 }
 
+/* A new cluster's own erasures always count. Choosing it would only drop those of the others. */
+static void drop_own_without_backups(const struct cluster_map *map, struct clusters *clusters)
+{
+	struct history_cluster *own = find(clusters, map->cluster);
+
+	if (own != NULL && own->last_cut == 0 && map->lineage.count == 0)
+		*own = clusters->at[--clusters->count];
+}
+
+static void warn_of_ignored(const struct restore_plan *plan, const struct clusters *clusters)
+{
+	const struct cluster_map *map = plan->session.map;
+	char label[LABEL_SIZE];
+
+	for (const struct history_cluster *at = clusters->at; at < clusters->at + clusters->count; at++)
+		if (at->last_exclusion != 0 && memcmp(at->id, map->cluster, sizeof(map->cluster)) != 0 &&
+			lineage_find(&map->lineage, at->id) == NULL && lineage_find(&plan->ancestors, at->id) == NULL)
+			fprintf(stderr, "warning: cluster %s counts as a copy, so what it erased is restored\n",
+				label_of(at->id, label));
+}
+
 static int decide(struct restore_plan *plan, const struct clusters *clusters, const uint8_t *named)
 {
 	const struct invocation *invocation = plan->session.invocation;
@@ -197,6 +218,7 @@ static int decide(struct restore_plan *plan, const struct clusters *clusters, co
 	if (outcome != HISTORY_CLEAR)
 		return fail_unclear(invocation, clusters, outcome);
 	take_answer(plan, clusters, &answer);
+	warn_of_ignored(plan, clusters);
 	return EXIT_OK;
 }
 
@@ -215,6 +237,7 @@ int restore_choose_history(
 
 	if (!own && map_feature(map, FEATURE_LINEAGE))
 		code = add_targets(plan, points, count, &clusters);
+	drop_own_without_backups(map, &clusters);
 	if (code == EXIT_OK)
 		code = decide(plan, &clusters, named);
 	free(clusters.at);

@@ -18,7 +18,7 @@ static const char unchecked_key[] =
 	"with a current client at feature level 3, or one that may write that policy";
 static const char other_homes[] =
 	"it may have the subject in a home that this client may not write; repeat as a client "
-	"that may write every home, or run `domctl subject erase --wait` with an admin certificate";
+	"that may write every home, or run `domctl subject erase --wait` with an admin certificate in --certs too";
 static const char old_client[] = "it has backups of another cluster, and this client is too old to exclude a subject "
 				 "from them; repeat the erasure with a current domctl or library";
 
