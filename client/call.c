@@ -160,6 +160,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 {
 	struct dom_client *client = call->client;
 	assert(!call->done);
+	set_message(call, status, message); /* It may belong to a child, which is freed below. */
 	if (status == STATUS_RESIDENCY_REFUSED && client->own)
 		embed_classify_refusal(call);
 	if (status == STATUS_INVALID && (call->subject || call->home[0] != '\0'))
@@ -177,7 +178,6 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 		atomic_fetch_sub_explicit(&client->in_flight, 1, memory_order_relaxed);
 	list_remove(&call->link);
 	call->status = public_status(status);
-	set_message(call, status, message);
 	if (status == STATUS_RESIDENCY_REFUSED)
 		fetch_doubted(client);
 	if (call->watch)
