@@ -2,6 +2,8 @@
  *
  * A job runs from its own copy of the request, which either came from an administrator or passed R8 when the job was
  * created. Later maps can only stop it. */
+#include <stdio.h>
+
 #include "policy/backup_secrets.h"
 #include "server/daemon/restore_queue.h"
 #include "server/daemon/server_internal.h"
@@ -90,7 +92,7 @@ static void report(struct pass *pass, struct job_entry *entry, const struct rest
 
 	if (step != NULL && checks && cancelled) {
 		step->task.progress.state = RESTORE_CANCELLED;
-		strcpy(step->task.progress.cause, "it was cancelled");
+		snprintf(step->task.progress.cause, sizeof(step->task.progress.cause), "it was cancelled");
 	}
 }
 
