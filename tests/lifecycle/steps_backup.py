@@ -52,11 +52,15 @@ def schedule(world: World, target: str) -> None:
 def prune(world: World) -> None:
     """It may be refused while a restore needs a backup."""
     persist(world.site, "backup", "prune", "--keep", "1s", "--yes", final=[16])
-    listed = [item["id"] for item in insist(world.site, "backup", "list").items]
+    listed = insist(world.site, "backup", "list").items
     model = world.model
     if model.backups and not listed:
         world.report(Invariant.WHOLE, "prune deletes the newest backup", model.backups[-1].id)
-    model.backups = [taken for taken in model.backups if taken.id in listed]
+    # Each target is pruned by itself, so only some parts of a backup may be left.
+    parts = {(item["id"], item["target"]) for item in listed}
+    whole = {item["id"] for item in listed
+             if all((item["id"], other["target"]) in parts for other in item["elsewhere"])}
+    model.backups = [taken for taken in model.backups if taken.id in whole]
 
 
 def values_in_backup(model: Model, taken: Backup, key: str) -> Values:
