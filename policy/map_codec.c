@@ -672,8 +672,12 @@ void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *pac
 		end_piece(cutter, packer);
 	}
 	/* Fields added here form the last piece. */
-	if (map_feature(map, FEATURE_AUTOPILOT))
-		controller_state_encode(&map->controller, packer);
+	if (map_feature(map, FEATURE_AUTOPILOT)) {
+		struct controller_state controller = map->controller;
+		if (!map_feature(map, FEATURE_CAPACITY))
+			controller_forget_level3(&controller);
+		controller_state_encode(&controller, packer);
+	}
 	if (map_feature(map, FEATURE_BACKUP))
 		backup_state_encode(&map->backup, packer);
 	if (map_feature(map, FEATURE_ACCESS))

@@ -35,6 +35,8 @@ static const struct wording {
 		"busy shards take $v requests/s on the source and $l on the destination", UNIT_COUNT },
 	[DECISION_PAUSE] = { "pause", "pause", "requested by an operator", UNIT_COUNT },
 	[DECISION_RESUME] = { "resume", "resume", "requested by an operator", UNIT_COUNT },
+	[DECISION_ABANDON] = { "abandon", "move shard $s to $t instead of $f",
+		"the destination ran out of room: it has $l free, and the shard holds $v", UNIT_BYTES },
 };
 
 static const struct wording *wording_of(uint8_t kind)
@@ -44,7 +46,7 @@ static const struct wording *wording_of(uint8_t kind)
 	return &wordings[kind];
 }
 
-static void add_bytes(struct text *text, uint64_t bytes)
+void describe_bytes(struct text *text, uint64_t bytes)
 {
 	static const char units[][5] = { " B", " KiB", " MiB", " GiB", " TiB" };
 	unsigned unit = 0;
@@ -57,7 +59,7 @@ static void add_bytes(struct text *text, uint64_t bytes)
 static void add_amount(struct text *text, uint64_t amount, enum unit unit)
 {
 	if (unit == UNIT_BYTES)
-		add_bytes(text, amount);
+		describe_bytes(text, amount);
 	else
 		text_add_u64(text, unit == UNIT_US ? amount / 1000000 : amount);
 	if (unit == UNIT_US)
@@ -96,7 +98,8 @@ const char *decision_name(uint8_t kind)
 
 void decision_action(const struct cluster_map *map, const struct decision *decision, struct text *text)
 {
-	expand(map, decision, wording_of(decision->kind)->action, text);
+	const bool reverts = decision->kind == DECISION_ABANDON && decision->to == 0;
+	expand(map, decision, reverts ? "give up moving shard $s to $f" : wording_of(decision->kind)->action, text);
 }
 
 void decision_reason(const struct cluster_map *map, const struct decision *decision, struct text *text)

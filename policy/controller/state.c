@@ -78,6 +78,16 @@ void controller_record(struct controller_state *state, const struct decision *de
 	state->decisions[state->decision_count++] = *decision;
 }
 
+void controller_forget_level3(struct controller_state *state)
+{
+	uint16_t kept = 0;
+	for (unsigned i = 0; i < state->decision_count; i++) {
+		if (state->decisions[i].kind != DECISION_ABANDON)
+			state->decisions[kept++] = state->decisions[i];
+	}
+	state->decision_count = kept;
+}
+
 void decision_encode(const struct decision *decision, struct packer *packer)
 {
 	pack_u8(packer, decision->kind);

@@ -28,7 +28,10 @@ enum decision_kind {
 	DECISION_BALANCE_LOAD = 13,  /* As DECISION_BALANCE_BYTES, in requests per second. */
 	DECISION_PAUSE = 14,	     /* By an operator. */
 	DECISION_RESUME = 15,	     /* By an operator. */
-	DECISION_KIND_LAST = DECISION_RESUME,
+	/* Needs FEATURE_CAPACITY. shard; from: a destination without room; to: the node that takes its place, or 0 to
+	 * revert the operation; value: the shard's bytes; limit: free bytes on `from`. */
+	DECISION_ABANDON = 16,
+	DECISION_KIND_LAST = DECISION_ABANDON,
 };
 
 struct decision {
@@ -68,6 +71,7 @@ void controller_unmark_dead(struct controller_state *state, uint64_t node);
 void controller_pin(struct controller_state *state, uint64_t id, uint64_t now_us);
 bool controller_pinned(const struct controller_state *state, uint64_t id, uint64_t now_us);
 void controller_record(struct controller_state *state, const struct decision *decision);
+void controller_forget_level3(struct controller_state *state); /* Drops what a level 2 client cannot decode. */
 
 /* The decoders report malformed input in unpacker->bad. A decision's kind is for the caller to check. */
 void decision_encode(const struct decision *decision, struct packer *packer);

@@ -257,7 +257,9 @@ void autopilot_metrics(const struct node *node, struct metrics *metrics)
 	metrics_family(metrics, METRIC_AUTOPILOT_WAITING);
 	metrics_add(metrics, damaged, NULL);
 	metrics_family(metrics, METRIC_AUTOPILOT_DECISIONS);
-	for (unsigned kind = 1; kind < DECISION_PAUSE; kind++)
-		metrics_add(
-			metrics, (double)node->autopilot.decisions[kind], "kind", decision_name((uint8_t)kind), NULL);
+	for (unsigned kind = 1; kind <= DECISION_KIND_LAST; kind++) {
+		if (kind != DECISION_PAUSE && kind != DECISION_RESUME)
+			metrics_add(metrics, (double)node->autopilot.decisions[kind], "kind",
+				decision_name((uint8_t)kind), NULL);
+	}
 }
