@@ -139,6 +139,14 @@ static enum status guard_remove(struct backup_store *store, const char *name, st
 	return status == STATUS_OK ? backup_store_remove(store->wrapped, name, error) : status;
 }
 
+static enum status guard_remove_many(
+	struct backup_store *store, const char *const *names, size_t count, struct backup_error *error)
+{
+	enum status status = check(store, error);
+
+	return status == STATUS_OK ? backup_store_remove_many(store->wrapped, names, count, error) : status;
+}
+
 static enum status guard_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
 {
 	enum status status = check(store, error);
@@ -157,7 +165,7 @@ struct backup_store *backup_identity_guard(
 	struct backup_store *store, const struct backup_key *catalog, const uint8_t identity[BACKUP_IDENTITY_SIZE])
 {
 	static const struct backup_store_ops ops = { guard_put, guard_get, guard_list, guard_remove, guard_clean,
-		guard_close };
+		guard_close, guard_remove_many };
 	struct guard *guard = calloc(1, sizeof(*guard));
 
 	if (!guard) {

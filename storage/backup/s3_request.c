@@ -234,13 +234,14 @@ static bool add_header(struct transfer *transfer, const char *header)
 	return headers != NULL;
 }
 
-/* A bucket with Object Lock refuses uploads without Content-MD5. Others work without it. */
+/* A bucket with Object Lock refuses uploads without Content-MD5, and every bucket refuses such batch deletes. */
 static void hash_body(struct transfer *transfer)
 {
 	const struct s3_request *request = transfer->request;
 
 	s3_sha256_hex(request->body, transfer->sha256);
-	if (strcmp(request->method, "PUT") != 0 || !s3_md5_base64(request->body, transfer->md5))
+	if ((strcmp(request->method, "PUT") != 0 && request->body.size == 0) ||
+		!s3_md5_base64(request->body, transfer->md5))
 		transfer->md5[0] = '\0';
 }
 
@@ -394,7 +395,7 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 {
 	const struct s3_request *request = transfer->request;
 	struct s3_reply *reply = transfer->reply;
-	struct curl_header *etag;
+	struct curl_header *etag, *version;
 
 	free(reply->body);
 	memset(reply, 0, sizeof(*reply));
@@ -417,6 +418,8 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 	curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &reply->http_status);
 	if (curl_easy_header(transfer->curl, "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK)
 		snprintf(reply->etag, sizeof(reply->etag), "%s", etag->value);
+	reply->names_version =
+		curl_easy_header(transfer->curl, "x-amz-version-id", 0, CURLH_HEADER, -1, &version) == CURLHE_OK;
 	bool parsed =
 		reply->body && s3_xml_parse(bytes_of(reply->body, reply->body_size), &reply->document, NULL, NULL);
 

@@ -25,6 +25,7 @@ struct s3_request {
 struct s3_reply {
 	long http_status; /* 0: there was no reply. */
 	char etag[S3_ETAG_MAX];
+	bool names_version; /* It has the header x-amz-version-id. */
 	struct s3_document document;
 	char *body; /* The caller frees it, also after a failure. */
 	size_t body_size;

@@ -5,61 +5,7 @@
 #include <stdlib.h>
 
 #include "storage/backup/names.h"
-#include "storage/backup/s3_request.h"
-
-struct s3_store {
-	struct backup_store store;
-	struct s3_client *client;
-	char prefix[BACKUP_LOCATION_MAX + 1]; /* Empty, or ends with a slash. */
-};
-
-struct key {
-	char text[BACKUP_LOCATION_MAX + BACKUP_NAME_MAX];
-};
-
-struct query {
-	char text[S3_QUERY_MAX];
-};
-
-static struct s3_store *s3_of(struct backup_store *store)
-{
-	return (struct s3_store *)store;
-}
-
-static struct key key_of(struct backup_store *store, const char *name)
-{
-	struct key key;
-	struct text text;
-
-	text_init(&text, key.text, sizeof(key.text));
-	text_add(&text, s3_of(store)->prefix);
-	text_add(&text, name);
-	return key;
-}
-
-/* Call in order of name. */
-static void query_add(struct query *query, const char *name, const char *value)
-{
-	size_t size = strlen(query->text);
-	struct text text;
-
-	text_init(&text, query->text + size, sizeof(query->text) - size);
-	text_add(&text, size > 0 ? "&" : "");
-	text_add(&text, name);
-	text_add(&text, "=");
-	s3_escape(&text, value, false);
-}
-
-/* For requests whose reply's body is not needed. */
-static enum status send_request(struct backup_store *store, const struct s3_request *request, struct s3_reply *reply,
-	struct backup_error *error)
-{
-	enum status status = s3_send(s3_of(store)->client, request, reply, error);
-
-	free(reply->body);
-	reply->body = NULL;
-	return status;
-}
+#include "storage/backup/s3_store_internal.h"
 
 static enum status abort_upload(
 	struct backup_store *store, const char *key, const char *id, bool no_retry, struct backup_error *error)
@@ -178,16 +124,6 @@ static enum status s3_get(
 	return status == STATUS_NOT_FOUND ? backup_fail(error, status, "object %s is missing", name) : status;
 }
 
-static enum status s3_remove(struct backup_store *store, const char *name, struct backup_error *error)
-{
-	struct key key = key_of(store, name);
-	const struct s3_request request = { .method = "DELETE", .action = "remove", .key = key.text };
-	struct s3_reply reply;
-	enum status status = send_request(store, &request, &reply, error);
-
-	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-}
-
 struct walk {
 	struct backup_store *store;
 	struct key prefix;
@@ -300,7 +236,8 @@ static void s3_close(struct backup_store *store)
 struct backup_store *backup_s3_open(
 	const struct backup_url *url, const struct backup_credentials *credentials, struct backup_error *error)
 {
-	static const struct backup_store_ops ops = { s3_put, s3_get, s3_list, s3_remove, s3_clean, s3_close };
+	static const struct backup_store_ops ops = { s3_put, s3_get, s3_list, s3_remove, s3_clean, s3_close,
+		s3_remove_many };
 	struct s3_store *opened = calloc(1, sizeof(*opened));
 
 	if (!opened) {
@@ -313,6 +250,7 @@ struct backup_store *backup_s3_open(
 		return NULL;
 	}
 	opened->store.ops = &ops;
+	opened->store.versions = &s3_version_ops;
 	opened->store.read_size = 4 << 20;
 	snprintf(opened->prefix, sizeof(opened->prefix), "%s%s", url->path, url->path[0] != '\0' ? "/" : "");
 	return &opened->store;

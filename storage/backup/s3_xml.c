@@ -10,7 +10,8 @@
 #include "base/text.h"
 #include "base/units.h"
 
-enum { DEPTH_ROOT = 1, DEPTH_FIELD = 2, DEPTH_ITEM_FIELD = 3 };
+enum { DEPTH_ROOT = 1, DEPTH_FIELD = 2, DEPTH_ITEM_FIELD = 3, DEPTH_RETENTION = 4 };
+enum { DAYS_PER_YEAR = 366, RETENTION_PERIODS_MAX = 100000 };
 
 struct parse {
 	XML_Parser parser;
@@ -62,7 +63,7 @@ static void on_start(void *arg, const XML_Char *name, const XML_Char **attribute
 	if (parse->depth == DEPTH_ROOT)
 		copy_text(parse->document->root, sizeof(parse->document->root), name);
 	if (parse->depth == DEPTH_FIELD)
-		parse->item = (struct s3_item){ 0 };
+		parse->item = (struct s3_item){ .is_latest = true, .is_marker = is(name, "DeleteMarker") };
 }
 
 static void on_text(void *arg, const XML_Char *data, int size)
@@ -84,10 +85,36 @@ static void end_item_field(struct parse *parse, const char *name)
 		copy_whole(parse, parse->item.key);
 	else if (is(name, "UploadId"))
 		copy_whole(parse, parse->item.upload_id);
+	else if (is(name, "VersionId"))
+		copy_whole(parse, parse->item.version_id);
+	else if (is(name, "IsLatest"))
+		parse->item.is_latest = !is(parse->space, "false");
+	else if (is(name, "Code"))
+		copy_text(parse->item.code, sizeof(parse->item.code), parse->space);
+	else if (is(name, "Message"))
+		copy_text(parse->item.message, sizeof(parse->item.message), parse->space);
 	else if (is(name, "LastModified") || is(name, "Initiated"))
 		parse->item.time_us = time_of(parse->space);
 	else if (is(name, "Size") && !parse_u64(parse->space, &parse->item.size))
 		give_up(parse);
+}
+
+static void end_retention_field(struct parse *parse, const char *name)
+{
+	uint64_t periods;
+
+	if (!is(name, "Days") && !is(name, "Years"))
+		return;
+	if (!parse_u64(parse->space, &periods) || periods > RETENTION_PERIODS_MAX)
+		give_up(parse);
+	else
+		parse->document->retention_days += periods * (is(name, "Years") ? DAYS_PER_YEAR : 1);
+}
+
+static bool is_item(const char *name)
+{
+	return is(name, "Contents") || is(name, "Upload") || is(name, "Version") || is(name, "DeleteMarker") ||
+	       is(name, "Error");
 }
 
 static void end_field(struct parse *parse, const char *name)
@@ -104,8 +131,15 @@ static void end_field(struct parse *parse, const char *name)
 		copy_whole(parse, document->next_token);
 	else if (is(name, "IsTruncated"))
 		document->truncated = is(parse->space, "true");
-	else if ((is(name, "Contents") || is(name, "Upload")) && parse->visit &&
-		 !parse->visit(parse->arg, &parse->item))
+	else if (is(name, "NextKeyMarker"))
+		copy_whole(parse, document->next_key);
+	else if (is(name, "NextVersionIdMarker"))
+		copy_whole(parse, document->next_version_id);
+	else if (is(name, "Status") || is(name, "ObjectLockEnabled"))
+		copy_text(document->status, sizeof(document->status), parse->space);
+	else if (is(name, "RetainUntilDate"))
+		document->retain_until_us = time_of(parse->space);
+	else if (is_item(name) && parse->visit && !parse->visit(parse->arg, &parse->item))
 		give_up(parse);
 }
 
@@ -113,7 +147,9 @@ static void on_end(void *arg, const XML_Char *name)
 {
 	struct parse *parse = arg;
 
-	if (!parse->failed && parse->depth == DEPTH_ITEM_FIELD)
+	if (!parse->failed && parse->depth == DEPTH_RETENTION)
+		end_retention_field(parse, name);
+	else if (!parse->failed && parse->depth == DEPTH_ITEM_FIELD)
 		end_item_field(parse, name);
 	else if (!parse->failed && parse->depth == DEPTH_FIELD)
 		end_field(parse, name);

@@ -44,6 +44,18 @@ enum status backup_store_remove(struct backup_store *store, const char *name, st
 	return store->cancelled ? cancelled(error) : store->ops->remove(store, name, error);
 }
 
+enum status backup_store_remove_many(
+	struct backup_store *store, const char *const *names, size_t count, struct backup_error *error)
+{
+	enum status status = STATUS_OK;
+
+	if (count > 1 && store->ops->remove_many && !store->read_only && !store->cancelled)
+		return store->ops->remove_many(store, names, count, error);
+	for (size_t i = 0; i < count && status == STATUS_OK; i++)
+		status = backup_store_remove(store, names[i], error);
+	return status;
+}
+
 enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
 {
 	if (store->read_only)

@@ -29,6 +29,7 @@ struct backup_range {
 };
 
 struct backup_store;
+struct backup_version_ops;
 struct backup_store_ops {
 	enum status (*put)(struct backup_store *store, const char *name, struct bytes data, struct backup_error *error);
 	enum status (*get)(
@@ -38,14 +39,18 @@ struct backup_store_ops {
 	enum status (*remove)(struct backup_store *store, const char *name, struct backup_error *error);
 	enum status (*clean)(struct backup_store *store, uint64_t before_us, struct backup_error *error);
 	void (*close)(struct backup_store *store);
+	/* May be NULL; the objects are then removed one by one. */
+	enum status (*remove_many)(
+		struct backup_store *store, const char *const *names, size_t count, struct backup_error *error);
 };
 /* The first member of each implementation. */
 struct backup_store {
 	const struct backup_store_ops *ops;
 	size_t read_size; /* Bytes that a reader should ask for at a time. */
 	atomic_bool cancelled;
-	atomic_bool read_only;	      /* Puts, removals and cleaning fail with DENIED. */
-	struct backup_store *wrapped; /* The store that this one forwards to, or NULL. */
+	atomic_bool read_only;			   /* Puts, removals and cleaning fail with DENIED. */
+	struct backup_store *wrapped;		   /* The store that this one forwards to, or NULL. */
+	const struct backup_version_ops *versions; /* storage/backup/store_versions.h. NULL if it never keeps any. */
 };
 
 /* Creates or replaces the object atomically. It is durable on return. */
@@ -58,6 +63,10 @@ enum status backup_store_list(struct backup_store *store, const char *prefix, ba
 	struct backup_error *error) MUST;
 /* Also OK if there is no such object. */
 enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error) MUST;
+/* Removes any number of objects, in no particular order and with few requests. After a failure any of them may remain.
+ */
+enum status backup_store_remove_many(
+	struct backup_store *store, const char *const *names, size_t count, struct backup_error *error) MUST;
 /* Discards unfinished uploads that began before this Unix time. */
 enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error) MUST;
 /* Makes running and future calls fail with CANCELLED. Does not block. */

@@ -364,8 +364,8 @@ static void file_close(struct backup_store *store)
 
 struct backup_store *backup_file_open(const char *root)
 {
-	static const struct backup_store_ops ops = { file_put, file_get, file_list, file_remove, file_clean,
-		file_close };
+	static const struct backup_store_ops ops = { file_put, file_get, file_list, file_remove, file_clean, file_close,
+		NULL };
 	struct file_store *opened = calloc(1, sizeof(*opened));
 
 	if (!opened)

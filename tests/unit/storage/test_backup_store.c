@@ -147,6 +147,9 @@ static void check_store(struct backup_store *store, unsigned many)
 	}
 	assert_ok(backup_store_clean(store, UINT64_MAX, &error));
 	assert_lists(store, "data/many/", many, many);
+	assert_ok(backup_store_remove_many(
+		store, (const char *const[]){ "data/many/0", "data/absent", "data/many/3" }, 3, &error));
+	assert_lists(store, "data/many/", many - 2, many - 2);
 	backup_store_cancel(store);
 	assert_int_equal(put(store, "late", "x"), STATUS_CANCELLED);
 	backup_store_close(store);
@@ -512,6 +515,46 @@ static void test_s3_cleans_only_its_own_old_uploads(void **state)
 	mock_end(store, "?uploadId=old ");
 }
 
+#define NOT_DELETED(key, code) "200 <DeleteResult><Error><Key>" key "</Key><Code>" code "</Code></Error></DeleteResult>"
+
+static enum status remove_both(struct backup_store *store)
+{
+	return backup_store_remove_many(store, (const char *const[]){ "a", "b" }, 2, &error);
+}
+
+static void test_s3_deletes_a_thousand_objects_with_each_request(void **state)
+{
+	struct backup_store *store = MOCK("200 <DeleteResult/>", NOT_DELETED("p/x", "NoSuchKey"));
+	const char *names[2000];
+	(void)state;
+	for (size_t i = 0; i < 2000; i++)
+		names[i] = "x";
+	assert_ok(backup_store_remove_many(store, names, 2000, &error));
+	mock_end(store, "POST /bucket?delete= ");
+	assert_non_null(strstr(mock.requests, "content-md5: "));
+}
+
+static void test_s3_batch_fails_if_one_object_stays(void **state)
+{
+	struct backup_store *store = MOCK(NOT_DELETED("p/b", "AccessDenied"), NOT_DELETED("p/b", "InternalError"),
+		"204 ", NOT_DELETED("unknown", "AccessDenied"), S3_ERROR("403", "AccessDenied"));
+	(void)state;
+	assert_fails(remove_both(store), STATUS_DENIED, "cannot remove p/b");
+	assert_ok(remove_both(store));
+	assert_fails(remove_both(store), STATUS_DENIED, "/p/a");
+	mock_end(store, "DELETE /bucket/p/b ");
+}
+
+static void test_s3_deletes_one_by_one_without_batches(void **state)
+{
+	struct backup_store *store = MOCK(S3_ERROR("501", "NotImplemented"), "204 ", "204 ", "204 ", "204 ");
+	(void)state;
+	assert_ok(remove_both(store));
+	assert_ok(remove_both(store));
+	mock_end(store, "DELETE /bucket/p/b ");
+	assert_null(strstr(strstr(mock.requests, "POST") + 1, "POST"));
+}
+
 static void test_cancel_interrupts_a_hanging_server(void **state)
 {
 	struct backup_store *store = mock_start((const char *const[]){ "", NULL }, true, 0);
@@ -543,6 +586,9 @@ int main(void)
 		cmocka_unit_test(test_s3_never_takes_part_of_a_listing_for_all),
 		cmocka_unit_test(test_s3_aborts_an_upload_that_fails_with_http_200),
 		cmocka_unit_test(test_s3_cleans_only_its_own_old_uploads),
+		cmocka_unit_test(test_s3_deletes_a_thousand_objects_with_each_request),
+		cmocka_unit_test(test_s3_batch_fails_if_one_object_stays),
+		cmocka_unit_test(test_s3_deletes_one_by_one_without_batches),
 		cmocka_unit_test(test_cancel_interrupts_a_hanging_server),
 	};
 
