@@ -289,6 +289,35 @@ enum status disk_free_bytes(const char *dir, uint64_t *bytes)
 	return STATUS_OK;
 }
 
+enum status disk_total_bytes(const char *dir, uint64_t *bytes)
+{
+	struct statvfs st;
+	if (statvfs(dir, &st) != 0)
+		return status_of(errno);
+	*bytes = (uint64_t)st.f_blocks * (uint64_t)st.f_frsize;
+	return STATUS_OK;
+}
+
+/* The blocks lie beyond the end of the file, so that tools that read or copy the directory skip them. */
+enum status disk_reserve(const char *path, uint64_t size, uint64_t *held)
+{
+	enum { STAT_BLOCK = 512 };
+	struct disk_file *file;
+	struct stat st;
+	*held = 0;
+	enum status status = disk_open(path, size > 0 ? DISK_CREATE : 0, &file);
+	if (status != STATUS_OK)
+		return status;
+	if (size > 0 && fallocate(file->fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)size) != 0)
+		status = errno == EOPNOTSUPP ? disk_allocate(file, size) : status_of(errno);
+	if (fstat(file->fd, &st) == 0)
+		*held = (uint64_t)st.st_blocks * STAT_BLOCK;
+	if (status == STATUS_OK && *held < size)
+		*held = size; /* File systems that compress report less. */
+	disk_close(file);
+	return status;
+}
+
 enum status disk_file_birth(struct disk_file *file, uint64_t *inode, uint64_t *birth_ns)
 {
 	struct statx st;

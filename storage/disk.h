@@ -54,6 +54,10 @@ enum status disk_list(const char *dir, disk_list_fn *fn, void *arg) MUST;
 enum status disk_lock(const char *dir, struct disk_lock **lock) MUST;
 void disk_unlock(struct disk_lock *lock);
 enum status disk_free_bytes(const char *dir, uint64_t *bytes) MUST;
+enum status disk_total_bytes(const char *dir, uint64_t *bytes) MUST; /* The size of the file system. */
+/* Makes the file occupy at least `size` bytes without writing them, until it is removed. Creates it if `size` is not 0.
+ * Sets *held to what it occupies, also after a failure. */
+enum status disk_reserve(const char *path, uint64_t size, uint64_t *held) MUST;
 /* What a copy of the file does not share with it, and what stays when it is renamed or the machine restarts: its inode
  * number and the time of its birth (0 where the file system keeps none). */
 enum status disk_file_birth(struct disk_file *file, uint64_t *inode, uint64_t *birth_ns) MUST;

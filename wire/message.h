@@ -226,6 +226,7 @@ struct message_health_reply {
 	uint64_t confirmed_us;	    /* The wall time that it uses, if a majority has confirmed it; else 0. */
 	uint64_t current_epoch;	    /* From meta's leader: no newer map exists. 0 from other nodes. */
 	bool impaired;		    /* The answering node should neither lead nor hold read leases. */
+	bool disk_full;		    /* Level 3, only with `impaired`: it has no space for more data. */
 	uint8_t txn_room;	    /* enum txn_room */
 };
 

@@ -265,8 +265,9 @@ struct node {
 	uint64_t adopt_number;		/* of the last batch of keys sent */
 	struct map_feed map_feed;
 	struct map_gate gate;
-	uint64_t probe_ns; /* whether the journal's disk is still full is asked then; UINT64_MAX: it was not */
+	uint64_t probe_ns; /* Next check of a disk that is short of space; UINT64_MAX: it is not. */
 	bool disk_full;	   /* said in the log */
+	struct disk_space *disk_space;
 	struct residency_counters residency;
 	struct let_in let_in[2]; /* the last reader, the last writer */
 	struct node_erasure erasure;

@@ -67,6 +67,8 @@ struct driver_owner {
 	void (*watch)(void *arg, uint64_t node, bool watch); /* liveness: a member came or went */
 	/* Whether `node` has answered a probe since this node restarted, or need not. NULL: always. */
 	bool (*disk_checked)(void *arg, uint64_t node);
+	/* The enum disk_level (storage/disk_budget.h) of this node or a peer. NULL: all disks have space. */
+	uint8_t (*disk_level)(void *arg, uint64_t node);
 	/* Runs job(job_arg) where it may wait for the disk, later done(job_arg) on the driver's thread; afterwards the
 	 * driver's deadline has changed. The driver lives until then (driver_blocked). NULL: it waits itself. */
 	void (*block)(void *arg, struct driver *driver, void (*job)(void *), void (*done)(void *), void *job_arg);

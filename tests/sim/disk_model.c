@@ -10,6 +10,7 @@
 #include "storage/disk.h"
 
 enum { SECTOR = 512, PAGE = 16 << 10 };
+static const uint64_t UNLIMITED_SIZE = UINT64_C(1) << 40;
 
 struct undo {
 	struct undo *before;
@@ -21,6 +22,7 @@ struct undo {
 struct inode {
 	uint32_t refs;			/* names (current and durable) and open handles */
 	uint64_t number, size, written; /* written: the highest byte ever written */
+	uint64_t reserved;		/* Bytes held by disk_reserve. */
 	uint8_t **pages;		/* NULL, as those behind page_count: nothing but zeroes */
 	uint64_t page_count;
 	uint8_t *pressed; /* the pages one after the other, for who looks at files; NULL: not since the last write */
@@ -46,6 +48,7 @@ struct root { /* what belongs to one node: everything under its dir */
 	struct root *next;
 	char dir[256];
 	uint64_t generation, quota, used;
+	uint64_t size, foreign; /* Bytes of the disk (0: unlimited), and those that other programs occupy. */
 	bool skip_sync, fail_sync, locked;
 };
 
@@ -328,6 +331,44 @@ void disk_model_quota(const char *dir, uint64_t free_bytes)
 	root->quota = free_bytes == UINT64_MAX ? UINT64_MAX : root->used + free_bytes;
 }
 
+void disk_model_size(const char *dir, uint64_t bytes)
+{
+	root_of(dir)->size = bytes;
+}
+
+void disk_model_occupy(const char *dir, uint64_t bytes)
+{
+	root_of(dir)->foreign = bytes;
+}
+
+uint64_t disk_model_used(const char *dir)
+{
+	uint64_t used = 0;
+
+	for (const struct directory *directory = directories; directory != NULL; directory = directory->next) {
+		for (size_t i = 0; under(directory->path, dir) && i < directory->current.count; i++) {
+			const struct inode *inode = directory->current.at[i].inode;
+
+			used += inode == NULL ? 0 : inode->size + inode->reserved;
+		}
+	}
+	return used;
+}
+
+static uint64_t free_of(const struct root *root)
+{
+	uint64_t bytes = UNLIMITED_SIZE;
+
+	if (root->size != 0) {
+		const uint64_t taken = disk_model_used(root->dir) + root->foreign;
+
+		bytes = root->size > taken ? root->size - taken : 0;
+	}
+	if (root->quota <= root->used)
+		return 0;
+	return root->quota - root->used < bytes ? root->quota - root->used : bytes;
+}
+
 bool disk_model_flip(const char *dir, const char *part, struct prng *prng)
 {
 	for (struct directory *directory = directories; directory != NULL; directory = directory->next) {
@@ -549,7 +590,7 @@ static bool charge(struct root *root, const struct inode *inode, uint64_t end)
 {
 	if (end <= inode->size)
 		return true;
-	if (root->used + (end - inode->size) > root->quota)
+	if (end - inode->size > free_of(root))
 		return false;
 	root->used += end - inode->size;
 	return true;
@@ -690,12 +731,33 @@ void disk_unlock(struct disk_lock *lock)
 
 enum status disk_free_bytes(const char *dir, uint64_t *bytes)
 {
+	*bytes = free_of(root_of(dir));
+	return STATUS_OK;
+}
+
+enum status disk_total_bytes(const char *dir, uint64_t *bytes)
+{
 	const struct root *root = root_of(dir);
 
-	*bytes = root->quota == UINT64_MAX  ? UINT64_C(1) << 40
-		 : root->quota > root->used ? root->quota - root->used
-					    : 0;
+	*bytes = root->size != 0 ? root->size : UNLIMITED_SIZE;
 	return STATUS_OK;
+}
+
+enum status disk_reserve(const char *path, uint64_t size, uint64_t *held)
+{
+	struct disk_file *file;
+	enum status status = disk_open(path, size > 0 ? DISK_CREATE : 0, &file);
+
+	*held = 0;
+	if (status != STATUS_OK)
+		return status;
+	if (size > file->inode->reserved + free_of(file->root))
+		status = STATUS_NO_SPACE;
+	else if (size > file->inode->reserved)
+		file->inode->reserved = size;
+	*held = file->inode->reserved;
+	disk_close(file);
+	return status;
 }
 
 enum status disk_file_birth(struct disk_file *file, uint64_t *inode, uint64_t *birth_ns)

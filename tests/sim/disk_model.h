@@ -19,6 +19,10 @@ void disk_model_power_cut(const char *dir, struct prng *prng);
 void disk_model_skip_sync(const char *dir, bool skip);
 void disk_model_fail_sync(const char *dir, bool fail);	     /* disk_sync fails with IO */
 void disk_model_quota(const char *dir, uint64_t free_bytes); /* UINT64_MAX: none; below: growth says NO_SPACE */
+/* A quota does not give back what disk_reserve held, as if another program took it at once. A size does. */
+void disk_model_size(const char *dir, uint64_t bytes);	 /* 0: unlimited, reported as 1 TiB. Engines take no space. */
+void disk_model_occupy(const char *dir, uint64_t bytes); /* Other programs use so much of the size from now on. */
+uint64_t disk_model_used(const char *dir);		 /* Bytes of the files under dir. */
 /* Flips one bit of one synced, written byte of a file under dir whose name contains `part`. False: there is none. */
 bool disk_model_flip(const char *dir, const char *part, struct prng *prng);
 /* Of the files under dir whose name contains `part`. The content lasts until the file is written; pages that never were

@@ -101,7 +101,7 @@ struct engine_install {
 	struct list link; /* In the shelf's installs. */
 };
 
-enum { WRITE_BUFFER_SIZE = 4 << 10, DISK_UNLIMITED = 1 << 30, STALE_MAX = 4096 };
+enum { WRITE_BUFFER_SIZE = 4 << 10, DISK_SHORT = 8 << 20, STALE_MAX = 4096 };
 
 static struct list shelves;
 static size_t chunk_size_max; /* 0: whatever the caller asks for. */
@@ -761,7 +761,7 @@ static bool disk_short(const struct engine *engine, uint64_t except)
 {
 	uint64_t bytes;
 
-	return disk_free_bytes(engine->shared->shelf->dir, &bytes) == STATUS_OK && bytes < DISK_UNLIMITED &&
+	return disk_free_bytes(engine->shared->shelf->dir, &bytes) == STATUS_OK && bytes < DISK_SHORT &&
 	       engine->table->index % 4 != except;
 }
 
