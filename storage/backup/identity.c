@@ -124,12 +124,12 @@ static enum status guard_get(
 	return status == STATUS_OK ? backup_store_get(store->wrapped, name, range, error) : status;
 }
 
-static enum status guard_list(
-	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+static enum status guard_list(struct backup_store *store, const char *prefix, const char *after, backup_entry_fn *visit,
+	void *arg, struct backup_error *error)
 {
 	enum status status = check(store, error);
 
-	return status == STATUS_OK ? backup_store_list(store->wrapped, prefix, visit, arg, error) : status;
+	return status == STATUS_OK ? backup_store_list_after(store->wrapped, prefix, after, visit, arg, error) : status;
 }
 
 static enum status guard_remove(struct backup_store *store, const char *name, struct backup_error *error)

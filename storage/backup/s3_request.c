@@ -25,7 +25,7 @@ enum {
 	STALL_TIMEOUT_S = 20,
 	STALL_BYTES_PER_S = 100,
 	REPLY_SIZE_MAX = 16 << 20,
-	IDLE_HANDLES_MAX = 8,
+	IDLE_HANDLES_MAX = 32,
 	URL_MAX = 512 + 3 * (BACKUP_LOCATION_MAX + BACKUP_NAME_MAX) + S3_QUERY_MAX,
 };
 
@@ -67,9 +67,14 @@ void s3_cancel_thread_on(const atomic_bool *stop)
 	thread_stop = stop;
 }
 
+bool s3_thread_is_cancelled(void)
+{
+	return thread_stop && *thread_stop;
+}
+
 static bool is_cancelled(const struct s3_client *client)
 {
-	return *client->cancelled || (thread_stop && *thread_stop);
+	return *client->cancelled || s3_thread_is_cancelled();
 }
 
 void s3_escape(struct text *out, const char *value, bool keep_slashes)

@@ -165,8 +165,8 @@ static void walk_page(struct walk *walk, const struct s3_request *request, s3_it
 	free(reply->body);
 }
 
-static enum status s3_list(
-	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+static enum status s3_list(struct backup_store *store, const char *prefix, const char *after, backup_entry_fn *visit,
+	void *arg, struct backup_error *error)
 {
 	struct walk walk = {
 		.store = store, .prefix = key_of(store, prefix), .visit = visit, .arg = arg, .error = error
@@ -184,6 +184,8 @@ static enum status s3_list(
 			query_add(&query, "continuation-token", token);
 		query_add(&query, "list-type", "2");
 		query_add(&query, "prefix", walk.prefix.text);
+		if (token[0] == '\0' && after[0] != '\0')
+			query_add(&query, "start-after", key_of(store, after).text);
 		walk_page(&walk, &request, visit_object, &reply);
 		if (walk.status != STATUS_OK || !reply.document.truncated)
 			return walk.status;
@@ -252,6 +254,7 @@ struct backup_store *backup_s3_open(
 	opened->store.ops = &ops;
 	opened->store.versions = &s3_version_ops;
 	opened->store.read_size = 4 << 20;
+	opened->store.readers = 16;
 	snprintf(opened->prefix, sizeof(opened->prefix), "%s%s", url->path, url->path[0] != '\0' ? "/" : "");
 	return &opened->store;
 }

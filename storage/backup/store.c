@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "storage/backup/cache.h"
+
 static enum status cancelled(struct backup_error *error)
 {
 	return backup_fail(error, STATUS_CANCELLED, "the node is stopping, or the target was removed");
@@ -33,8 +35,14 @@ enum status backup_store_get(
 enum status backup_store_list(
 	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
 {
+	return backup_store_list_after(store, prefix, "", visit, arg, error);
+}
+
+enum status backup_store_list_after(struct backup_store *store, const char *prefix, const char *after,
+	backup_entry_fn *visit, void *arg, struct backup_error *error)
+{
 	assert(prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/');
-	return store->cancelled ? cancelled(error) : store->ops->list(store, prefix, visit, arg, error);
+	return store->cancelled ? cancelled(error) : store->ops->list(store, prefix, after, visit, arg, error);
 }
 
 enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error)
@@ -73,6 +81,8 @@ void backup_store_cancel(struct backup_store *store)
 
 void backup_store_close(struct backup_store *store)
 {
-	if (store)
-		store->ops->close(store);
+	if (!store)
+		return;
+	backup_cache_free(store->cache);
+	store->ops->close(store);
 }

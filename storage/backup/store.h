@@ -28,14 +28,15 @@ struct backup_range {
 	size_t size;	 /* Bytes read; less than `capacity` only at the end of the object. */
 };
 
+struct backup_cache;
 struct backup_store;
 struct backup_version_ops;
 struct backup_store_ops {
 	enum status (*put)(struct backup_store *store, const char *name, struct bytes data, struct backup_error *error);
 	enum status (*get)(
 		struct backup_store *store, const char *name, struct backup_range *range, struct backup_error *error);
-	enum status (*list)(struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg,
-		struct backup_error *error);
+	enum status (*list)(struct backup_store *store, const char *prefix, const char *after, backup_entry_fn *visit,
+		void *arg, struct backup_error *error);
 	enum status (*remove)(struct backup_store *store, const char *name, struct backup_error *error);
 	enum status (*clean)(struct backup_store *store, uint64_t before_us, struct backup_error *error);
 	void (*close)(struct backup_store *store);
@@ -46,7 +47,9 @@ struct backup_store_ops {
 /* The first member of each implementation. */
 struct backup_store {
 	const struct backup_store_ops *ops;
-	size_t read_size; /* Bytes that a reader should ask for at a time. */
+	size_t read_size;	    /* Bytes that a reader should ask for at a time. */
+	unsigned readers;	    /* Threads that may fetch ahead for one reader (storage/backup/fetch.h). */
+	struct backup_cache *cache; /* Owned; may be NULL. See storage/backup/cache.h. */
 	atomic_bool cancelled;
 	atomic_bool read_only;			   /* Puts, removals and cleaning fail with DENIED. */
 	struct backup_store *wrapped;		   /* The store that this one forwards to, or NULL. */
@@ -61,6 +64,9 @@ enum status backup_store_get(
 /* Visits the objects below `prefix`, which is empty or ends with a slash, at any depth and in no particular order. */
 enum status backup_store_list(struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg,
 	struct backup_error *error) MUST;
+/* The same for the names that sort after `after`, which may be empty. The others cost no requests. */
+enum status backup_store_list_after(struct backup_store *store, const char *prefix, const char *after,
+	backup_entry_fn *visit, void *arg, struct backup_error *error) MUST;
 /* Also OK if there is no such object. */
 enum status backup_store_remove(struct backup_store *store, const char *name, struct backup_error *error) MUST;
 /* Removes any number of objects, in no particular order and with few requests. After a failure any of them may remain.

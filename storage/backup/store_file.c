@@ -252,6 +252,7 @@ static enum status file_get(
 
 struct walk {
 	struct backup_store *store;
+	const char *after;
 	backup_entry_fn *visit;
 	void *arg;
 	struct backup_error *error;
@@ -282,7 +283,9 @@ static enum status walk_entry(const struct walk *walk, DIR *directory, const cha
 		.size = (uint64_t)about.st_size,
 		.modified_us = (uint64_t)about.st_mtim.tv_sec * 1000000 + (uint64_t)about.st_mtim.tv_nsec / 1000,
 	};
-	return S_ISREG(about.st_mode) ? walk->visit(walk->arg, &entry, walk->error) : STATUS_OK;
+	if (!S_ISREG(about.st_mode) || strcmp(name, walk->after) <= 0)
+		return STATUS_OK;
+	return walk->visit(walk->arg, &entry, walk->error);
 }
 
 static enum status walk_directory(const struct walk *walk, const char *prefix)
@@ -307,15 +310,15 @@ static enum status walk_directory(const struct walk *walk, const char *prefix)
 	return status;
 }
 
-static enum status file_list(
-	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+static enum status file_list(struct backup_store *store, const char *prefix, const char *after, backup_entry_fn *visit,
+	void *arg, struct backup_error *error)
 {
 	struct path path = path_of(store, prefix);
 	/* The salt of a target that lost its identity is in its manifests. */
 	bool has_manifests = strcmp(prefix, BACKUP_MANIFESTS_PREFIX) == 0 && access(path.text, F_OK) == 0;
 	enum status status = has_manifests ? STATUS_OK : check_mounted(store, error);
 
-	return status != STATUS_OK ? status : walk_directory(&(struct walk){ store, visit, arg, error }, prefix);
+	return status != STATUS_OK ? status : walk_directory(&(struct walk){ store, after, visit, arg, error }, prefix);
 }
 
 static enum status file_remove(struct backup_store *store, const char *name, struct backup_error *error)
@@ -354,7 +357,7 @@ static enum status remove_old_upload(void *arg, const struct backup_entry *entry
 
 static enum status file_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error)
 {
-	return file_list(store, UPLOADS, remove_old_upload, &(struct cleaning){ store, before_us }, error);
+	return file_list(store, UPLOADS, "", remove_old_upload, &(struct cleaning){ store, before_us }, error);
 }
 
 static void file_close(struct backup_store *store)
@@ -372,6 +375,7 @@ struct backup_store *backup_file_open(const char *root)
 		return NULL;
 	opened->store.ops = &ops;
 	opened->store.read_size = 1 << 20;
+	opened->store.readers = 2;
 	snprintf(opened->root, sizeof(opened->root), "%s", root);
 	return &opened->store;
 }

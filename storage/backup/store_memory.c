@@ -107,8 +107,8 @@ static enum status memory_get(
 	return STATUS_OK;
 }
 
-static enum status memory_list(
-	struct backup_store *store, const char *prefix, backup_entry_fn *visit, void *arg, struct backup_error *error)
+static enum status memory_list(struct backup_store *store, const char *prefix, const char *after,
+	backup_entry_fn *visit, void *arg, struct backup_error *error)
 {
 	const struct backup_memory *memory = memory_of(store);
 	enum status status = inject(memory, BACKUP_CALL_LIST, prefix, error);
@@ -118,6 +118,8 @@ static enum status memory_list(
 
 		if (!bytes_starts_with(bytes_text(object->name), bytes_text(prefix)))
 			break;
+		if (strcmp(object->name, after) <= 0)
+			continue;
 		status = visit(
 			arg, &(struct backup_entry){ object->name, object->content->size, object->modified_us }, error);
 	}
