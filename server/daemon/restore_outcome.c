@@ -89,6 +89,8 @@ static enum status retry(
 		return restore_cancelled(writer->error);
 	if (why == DOM_NO_MEMORY)
 		return backup_no_memory(writer->error);
+	if (writer->gate->resumed_ns > writer->success_ns) /* Nothing was written while the target was unreachable. */
+		writer->success_ns = writer->gate->resumed_ns;
 	if (!refused && clock_boot_ns() - writer->success_ns > UINT64_C(1000000000) * STALL_S)
 		return backup_fail(writer->error, STATUS_QUORUM_UNAVAILABLE, "no write has succeeded for %d s: %s",
 			STALL_S, dom_call_message(call));

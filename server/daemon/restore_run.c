@@ -8,11 +8,11 @@
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "base/log.h"
+#include "server/daemon/restore_outage.h"
 #include "server/node/backup/restore_formats.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
-#include "storage/backup/s3_request.h"
 #include "storage/backup/rules.h"
 
 enum {
@@ -26,6 +26,7 @@ enum {
 
 struct run {
 	struct restore_job *job;
+	struct backup_store *store;	  /* Waits out the target's outages. */
 	struct restore_progress progress; /* Ahead of the job's. */
 	struct backup_error error;
 	struct backup_manifest manifest;
@@ -71,8 +72,7 @@ static enum status prepare(struct run *run)
 	struct restore_job *job = run->job;
 	const struct restore_source *source = &job->request.source;
 	struct site site;
-	enum status status =
-		backup_load_source(job->access->store, &job->access->catalog, source, &run->manifest, &run->error);
+	enum status status = backup_load_source(run->store, &job->access->catalog, source, &run->manifest, &run->error);
 
 	if (status == STATUS_OK)
 		status = backup_rules_decode(buffer_bytes(run->manifest.rules), &run->rules, &run->error);
@@ -80,7 +80,7 @@ static enum status prepare(struct run *run)
 		status = restore_fetch_map(&job->gate, &run->map, &run->error);
 	if (status != STATUS_OK)
 		return status;
-	run->replay = (struct backup_replay_options){ .store = job->access->store,
+	run->replay = (struct backup_replay_options){ .store = run->store,
 		.catalog = &job->access->catalog,
 		.key = &job->access->policy,
 		.policy = backup_manifest_find(&run->manifest, source->policy),
@@ -322,10 +322,11 @@ void *restore_run(void *arg)
 	struct restore_job *job = arg;
 	struct run run = { .job = job, .progress = job->progress };
 
-	s3_cancel_thread_on(&job->gate.stop);
-	const enum status status = work(&run);
+	run.store = restore_outage_store_open(job);
+	const enum status status = run.store != NULL ? work(&run) : backup_no_memory(&run.error);
 
 	backup_exclusions_close(run.exclusions);
+	backup_store_close(run.store);
 	free(run.rehashed);
 	free(run.rehash.data);
 	backup_rules_free(run.map);

@@ -24,7 +24,9 @@ struct restore_job {
 	atomic_bool cancelled; /* By an administrator. A job that stops without it resumes at the next start. */
 	/* Guarded by gate.lock. */
 	struct restore_progress progress;
-	struct buffer *rehashes; /* From a complete CHECK: encoded struct restore_rehash; may be NULL. */
+	struct buffer *rehashes;    /* From a complete CHECK: encoded struct restore_rehash; may be NULL. */
+	uint32_t waiting_calls;	    /* Reads that wait for the target. */
+	struct backup_error outage; /* The latest failure of one of them. */
 };
 
 /* The thread's function. Continues from job->progress. */

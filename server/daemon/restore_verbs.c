@@ -2,6 +2,7 @@
  * has. From level 3 on they serve dry runs, live progress and a domctl of level 2. See restore_queue.h. */
 #include "policy/restore_table.h"
 #include "server/daemon/listener.h"
+#include "server/daemon/restore_outage.h"
 #include "server/daemon/restore_queue.h"
 #include "server/daemon/server_internal.h"
 
@@ -58,8 +59,11 @@ static void encode_part(struct restore_jobs *jobs, const struct restore_record *
 
 	request.mode = RESTORE_WRITE;
 	struct job_entry *entry = restore_has_ended(&progress) ? NULL : restore_queue_find(jobs, &request);
-	if (entry != NULL && entry->assigned)
-		progress = restore_queue_progress(entry);
+	if (entry != NULL && entry->assigned) {
+		pthread_mutex_lock(&entry->job.gate.lock);
+		progress = restore_outage_progress(&entry->job);
+		pthread_mutex_unlock(&entry->job.gate.lock);
+	}
 	if (restore_has_ended(&progress) && !restore_has_ended(&task->progress)) { /* Only the record ends a part. */
 		progress.state = RESTORE_RUNNING;
 		progress.ended_us = 0;
@@ -101,7 +105,9 @@ static void encode_jobs(struct restore_jobs *jobs, struct query query, struct pa
 			continue;
 		restore_request_encode(&entry->job.request, packer);
 		pthread_mutex_lock(&entry->job.gate.lock);
-		restore_progress_encode(&entry->job.progress, packer);
+		const struct restore_progress progress = restore_outage_progress(&entry->job);
+
+		restore_progress_encode(&progress, packer);
 		pack_bytes(packer, buffer_bytes(entry->job.rehashes));
 		pthread_mutex_unlock(&entry->job.gate.lock);
 	}

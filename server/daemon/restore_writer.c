@@ -34,7 +34,7 @@ enum status restore_fetch_map(struct restore_gate *gate, struct cluster_map **ma
 	return status;
 }
 
-enum status restore_renew_ticket(struct restore_writer *writer)
+static enum status take_ticket(struct restore_writer *writer)
 {
 	uint64_t ticket = 0;
 	enum status status = STATUS_OK;
@@ -49,6 +49,26 @@ enum status restore_renew_ticket(struct restore_writer *writer)
 		status = backup_exclusions_refresh(writer->exclusions, writer->error);
 	if (status == STATUS_OK)
 		writer->ticket = ticket;
+	return status;
+}
+
+/* During an outage the nodes cannot store their exclusions. A read waits for its end, and the first attempt may have
+ * missed that by a moment. */
+enum status restore_renew_ticket(struct restore_writer *writer)
+{
+	enum status status = take_ticket(writer);
+
+	for (bool first = true; status == STATUS_IO; first = false) {
+		const uint64_t resumed_ns = writer->gate->resumed_ns;
+		struct backup_error error;
+		const enum status read = backup_exclusions_refresh(writer->exclusions, &error);
+
+		if (read != STATUS_OK)
+			return backup_fail(writer->error, read, "%s", error.text);
+		if (!first && writer->gate->resumed_ns == resumed_ns)
+			break;
+		status = take_ticket(writer);
+	}
 	return status;
 }
 

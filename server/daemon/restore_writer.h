@@ -14,8 +14,9 @@
 struct restore_gate {
 	pthread_mutex_t lock; /* Held while a call is started. */
 	dom_client *client;
-	uint64_t node;	  /* ID of the client's node. */
-	atomic_bool stop; /* The job is cancelled, or the node is stopping. */
+	uint64_t node;		     /* ID of the client's node. */
+	atomic_bool stop;	     /* The job is cancelled, or the node is stopping. */
+	_Atomic uint64_t resumed_ns; /* When a read last stopped waiting for the target; 0: none has waited. */
 };
 
 struct restore_writer;

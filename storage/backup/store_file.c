@@ -61,6 +61,10 @@ static enum status fail(struct backup_error *error, int number, const char *acti
 	} else if (number == EACCES || number == EPERM || number == EROFS) {
 		status = STATUS_DENIED;
 		fix = "; give the user that runs domiciled access to the directory";
+	} else if (number == ESTALE || number == ETIMEDOUT || number == ENOTCONN || number == EHOSTDOWN ||
+		   number == EHOSTUNREACH) {
+		status = STATUS_CANNOT_CONNECT;
+		fix = "; check the file server and the mount";
 	}
 	return backup_fail(error, status, "cannot %s %s: %s%s", action, path->text,
 		strerror_r(number, buffer, sizeof(buffer)), fix);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "policy/restore_waiting.h"
 #include "tools/backup/restore_plan.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -295,6 +296,33 @@ int restore_list(struct session *session, uint64_t id, bool cancels, struct rest
 	return code;
 }
 
+static void show_waiting(const struct restore_reports *reports)
+{
+	for (size_t i = 0; i < reports->count; i++) {
+		const struct restore_report *at = &reports->at[i];
+
+		if (restore_is_waiting(&at->progress))
+			fprintf(stderr,
+				"policy %s is %s\nit continues when the target answers; `domctl restore cancel %" PRIu64
+				"` ends it\n",
+				at->request.source.policy, at->progress.cause, at->request.id);
+	}
+}
+
+/* Explains each outage once. Returns whether there is one. */
+static bool show_new_outage(const struct session *session, const struct restore_reports *reports, bool shown)
+{
+	bool waiting = false;
+
+	for (size_t i = 0; i < reports->count; i++)
+		waiting |= restore_is_waiting(&reports->at[i].progress);
+	if (waiting && !shown && !session->invocation->quiet) {
+		fputs(on_terminal(stderr) ? "\r\033[K" : "", stderr);
+		show_waiting(reports);
+	}
+	return waiting;
+}
+
 static void show_progress(const struct session *session, const struct restore_reports *reports, uint64_t *shown_ns)
 {
 	static const char *const doing[] = {
@@ -338,6 +366,7 @@ int restore_wait(struct session *session, struct restore_reports *reports)
 {
 	const uint64_t start_ns = clock_boot_ns();
 	uint64_t shown_ns = start_ns, heard_ns = start_ns, silent = 0;
+	bool waiting = false;
 
 	while (!is_over(reports) && clock_boot_ns() - heard_ns < UINT64_C(1000000000) * SILENCE_S) {
 		const uint64_t pause_us = POLL_MIN_US + (clock_boot_ns() - start_ns) / 1000 / 100;
@@ -345,6 +374,7 @@ int restore_wait(struct session *session, struct restore_reports *reports)
 		usleep(pause_us < POLL_MAX_US ? (useconds_t)pause_us : POLL_MAX_US);
 		silent = update_all(session, reports);
 		heard_ns = silent == 0 ? clock_boot_ns() : heard_ns;
+		waiting = show_new_outage(session, reports, waiting);
 		show_progress(session, reports, &shown_ns);
 	}
 	if (on_terminal(stderr) && !session->invocation->quiet)
@@ -428,6 +458,8 @@ void restore_print(const struct session *session, const struct restore_reports *
 		output_json_with("RestoreList", session_cluster(session), items, "omitted", reports->plan->omissions);
 	else
 		output_items(session->invocation, "RestoreList", session_cluster(session), items, columns, "id");
+	if (session->invocation->output != OUTPUT_JSON && !session->invocation->quiet)
+		show_waiting(reports);
 }
 
 static int fail_job(const struct session *session, const struct restore_report *report)

@@ -5,12 +5,13 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "client/admin.h"
 #include "client/restore.h"
-#include "server/daemon/restore_run.h"
+#include "server/daemon/restore_outage.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "server/node/backup/restore_fence.h"
 #include "storage/backup/commit.h"
@@ -43,7 +44,10 @@ static struct fixture {
 	const char *named_policy; /* By the last request. */
 	bool chunk_comes_first;	  /* In the backup, before its manifest. */
 	unsigned reads;
-	bool has_large_value; /* Of key c, with one chunk. */
+	unsigned calls, outage_from, outage_calls; /* Of the store. */
+	bool cancels_in_outage;
+	char cause[RESTORE_CAUSE_MAX]; /* As it was shown at the last failed call. */
+	bool has_large_value;	       /* Of key c, with one chunk. */
 	bool chunk_is_gone;
 	char large_writes[8]; /* In order: c for a chunk, m for the manifest, r for the release of a lease. */
 } f;
@@ -408,6 +412,111 @@ static void test_a_target_that_takes_no_exclusions_stops_the_job(void **state)
 	assert_int_equal(f.clock, CUT);
 }
 
+static enum status fail_in_outage(void *arg, enum backup_call call, const char *name)
+{
+	(void)arg, (void)call, (void)name;
+	if (++f.calls < f.outage_from || f.outage_calls == 0) {
+		f.flush_status = DOM_OK;
+		return STATUS_OK;
+	}
+	f.outage_calls--;
+	pthread_mutex_lock(&f.job.gate.lock);
+	memcpy(f.cause, restore_outage_progress(&f.job).cause, sizeof(f.cause));
+	pthread_mutex_unlock(&f.job.gate.lock);
+	f.job.gate.stop = f.job.cancelled = f.cancels_in_outage;
+	return STATUS_CANNOT_CONNECT;
+}
+
+/* Makes the job's pauses free. */
+int usleep(useconds_t us) /* NOLINT(readability-inconsistent-declaration-parameter-name): libc's is reserved. */
+{
+	(void)us;
+	return 0;
+}
+
+static void test_a_job_waits_out_an_outage_at_any_call(void **state)
+{
+	(void)state;
+	f.memory.fault = fail_in_outage;
+	for (f.outage_from = 1; f.outage_calls == 0; f.outage_from++) {
+		memset(f.versions, 0, sizeof(f.versions));
+		f.job.progress = (struct restore_progress){ 0 };
+		f.calls = 0;
+		f.outage_calls = 3;
+		run_to(RESTORE_COMPLETE);
+		assert_int_equal(f.job.progress.counts[RESTORE_WRITTEN], KEYS);
+		assert_string_equal(restore_outage_progress(&f.job).cause, "");
+	}
+	assert_true(f.outage_from > 4);
+	assert_non_null(strstr(f.cause, "waiting for target main: "));
+}
+
+static void test_a_job_that_waits_can_be_cancelled(void **state)
+{
+	(void)state;
+	f.memory.fault = fail_in_outage;
+	f.outage_calls = 100;
+	f.cancels_in_outage = true;
+	run_to(RESTORE_CANCELLED);
+	assert_int_equal(f.outage_calls, 99);
+}
+
+static void test_a_check_does_not_wait_for_a_target_that_it_never_reached(void **state)
+{
+	(void)state;
+	f.memory.fault = fail_in_outage;
+	f.outage_calls = 2;
+	f.job.request.mode = RESTORE_CHECK;
+	run_to(RESTORE_FAILED);
+}
+
+static void begin_outage(void)
+{
+	f.flush_status = DOM_INVALID;
+	f.outage_calls = 2;
+}
+
+static void test_a_ticket_waits_until_the_nodes_can_store_their_exclusions(void **state)
+{
+	(void)state;
+	f.memory.fault = fail_in_outage;
+	f.on_flush = begin_outage;
+	run_to(RESTORE_COMPLETE);
+	assert_int_equal(f.outage_calls, 0);
+}
+
+static enum status count_entry(void *arg, const struct backup_entry *entry, struct backup_error *error)
+{
+	(void)entry, (void)error;
+	++*(size_t *)arg;
+	return STATUS_OK;
+}
+
+/* Fails after it has shown every object. */
+static enum status list_and_fail(struct backup_store *store, const char *prefix, const char *after,
+	backup_entry_fn *visit, void *arg, struct backup_error *error)
+{
+	const enum status status = backup_store_list_after(store->wrapped, prefix, after, visit, arg, error);
+
+	return f.calls++ < 2 ? backup_fail(error, STATUS_CANNOT_CONNECT, "down") : status;
+}
+
+static void test_a_repeated_listing_shows_each_object_once(void **state)
+{
+	struct backup_store failing = { .ops = &(struct backup_store_ops){ .list = list_and_fail },
+		.wrapped = f.access.store };
+	struct backup_error error;
+	size_t count = 0;
+
+	(void)state;
+	f.job.access = &(struct backup_access){ .store = &failing };
+	struct backup_store *store = restore_outage_store_open(&f.job);
+
+	assert_int_equal(backup_store_list(store, "", count_entry, &count, &error), STATUS_OK);
+	assert_true(f.calls == 3 && count == f.memory.count);
+	backup_store_close(store);
+}
+
 static void publish_map(void)
 {
 	buffer_unref(f.rules);
@@ -633,6 +742,11 @@ int main(void)
 		TEST(test_an_exclusion_that_a_node_still_holds_counts),
 		TEST(test_a_node_that_has_not_stored_its_exclusions_gets_no_ticket),
 		TEST(test_a_target_that_takes_no_exclusions_stops_the_job),
+		TEST(test_a_job_waits_out_an_outage_at_any_call),
+		TEST(test_a_job_that_waits_can_be_cancelled),
+		TEST(test_a_check_does_not_wait_for_a_target_that_it_never_reached),
+		TEST(test_a_ticket_waits_until_the_nodes_can_store_their_exclusions),
+		TEST(test_a_repeated_listing_shows_each_object_once),
 		TEST(test_a_read_only_target_gets_no_flush),
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
