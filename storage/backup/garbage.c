@@ -48,7 +48,7 @@ static void select_stream(struct collector *collector, const struct backup_strea
 	}
 }
 
-static bool has_chunk(const struct backup_manifest_policy *policy, const struct backup_chunk *chunk)
+bool backup_policy_has_chunk(const struct backup_manifest_policy *policy, const struct backup_chunk *chunk)
 {
 	for (uint32_t i = 0; i < policy->piece_count && policy->base == chunk->base; i++) {
 		const struct backup_piece *piece = &policy->pieces[i];
@@ -68,7 +68,7 @@ static bool is_needed(struct collector *collector, const struct backup_parsed_na
 	select_stream(collector, &name->stream);
 	if (name->kind == BACKUP_OBJECT_CHUNK) {
 		for (size_t i = 0; i < collector->user_count; i++)
-			if (has_chunk(collector->users[i], &name->chunk))
+			if (backup_policy_has_chunk(collector->users[i], &name->chunk))
 				return true;
 		return name->chunk.base == writers->running || name->chunk.base >= writers->id_next;
 	}

@@ -6,22 +6,27 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/old_versions.h"
 
-enum { SECOND_US = 1000000, PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
+enum { SECOND_US = 1000000, DAY_S = 86400, PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
 
 struct leftover_search {
 	const struct backup_listing *listing;
 	struct backup_leftovers *found;
 	struct backup_leftover listed; /* The last one that turned out to have a manifest. */
+	bool is_old;		       /* The object that is being added is an old version. */
+	struct backup_lock_sample current, old;
 };
 
 static bool is_same(const struct backup_leftover *a, const struct backup_leftover *b)
 {
-	return a->backup == b->backup && backup_stream_id_equal(&a->stream, &b->stream);
+	return a->backup == b->backup && a->is_old == b->is_old && backup_stream_id_equal(&a->stream, &b->stream);
 }
 
 static bool has_manifest(const struct backup_listing *listing, const struct backup_leftover *object)
 {
+	if (object->is_old && object->backup == 0) /* They may be older than every base that is left. */
+		return false;
 	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++) {
 		const struct backup_manifest_policy *part = backup_manifest_find(at, object->stream.policy);
 
@@ -43,7 +48,7 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 		return STATUS_OK;
 	const bool chunk = name.kind == BACKUP_OBJECT_CHUNK;
 	const struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0,
-		chunk ? name.chunk.rect.after : name.segment.after };
+		chunk ? name.chunk.rect.after : name.segment.after, search->is_old };
 
 	if (is_same(&object, &search->listed) || has_manifest(search->listing, &object)) {
 		search->listed = object;
@@ -59,12 +64,64 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 	return BACKUP_APPEND(found->at, found->count, object) ? STATUS_OK : backup_no_memory(error);
 }
 
+static enum status add_version(void *arg, const struct backup_version *version, struct backup_error *error)
+{
+	struct leftover_search *search = arg;
+	struct backup_parsed_name name;
+
+	backup_name_parse(version->object.name, &name);
+	if (version->is_marker || name.kind == BACKUP_OBJECT_OTHER || name.kind == BACKUP_OBJECT_WATERMARK)
+		return STATUS_OK;
+	search->is_old = !version->is_latest;
+	backup_lock_sample_add(search->is_old ? &search->old : &search->current, version);
+	return add_object(search, &version->object, error);
+}
+
+static enum status find_locks(struct backup_store *store, struct leftover_search *search, struct backup_error *error)
+{
+	uint64_t first_us, current_us = 0, old_us = 0;
+	enum status status = backup_lock_sample_read(store, &search->current, &first_us, &current_us, error);
+
+	if (status == STATUS_OK)
+		status = backup_lock_sample_read(store, &search->old, &first_us, &old_us, error);
+	search->found->locked_until_us = current_us > old_us ? current_us : old_us;
+	if (status == STATUS_DENIED)
+		search->found->locked_until_us = BACKUP_LOCKED_INDEFINITELY;
+	return status == STATUS_DENIED ? STATUS_OK : status;
+}
+
+uint64_t backup_leftovers_digest(const struct backup_listing *listing)
+{
+	uint64_t digest = listing->count;
+
+	for (size_t i = 0; i < listing->count; i++)
+		digest += listing->manifests[i].cut;
+	return digest;
+}
+
+bool backup_leftovers_await_prune(const struct backup_leftovers *leftovers)
+{
+	for (size_t i = 0; i < leftovers->count; i++)
+		if (leftovers->at[i].is_old && leftovers->at[i].backup != 0)
+			return backup_bucket_frees_at_once(&leftovers->bucket);
+	return false;
+}
+
 enum status backup_leftovers_load(struct backup_store *store, const struct backup_listing *listing,
 	struct backup_leftovers *leftovers, struct backup_error *error)
 {
-	*leftovers = (struct backup_leftovers){ 0 };
-	return backup_store_list(store, BACKUP_DATA_PREFIX, add_object,
-		&(struct leftover_search){ .listing = listing, .found = leftovers }, error);
+	struct leftover_search search = { .listing = listing, .found = leftovers };
+
+	*leftovers = (struct backup_leftovers){ .manifests = backup_leftovers_digest(listing) };
+	enum status status = backup_bucket_describe(store, false, &leftovers->bucket, error);
+
+	if (status != STATUS_OK)
+		return status;
+	if (!leftovers->bucket.may_list)
+		return backup_store_list(store, BACKUP_DATA_PREFIX, add_object, &search, error);
+	status = backup_versions_list(store, BACKUP_DATA_PREFIX, add_version, &search, error);
+	return status == STATUS_OK && leftovers->bucket.lock != BACKUP_LOCK_OFF ? find_locks(store, &search, error)
+										: status;
 }
 
 /* If the versions of a base were ahead of the clock, only its manifest tells when it was scanned. */
@@ -118,12 +175,14 @@ static uint64_t clean_base_us(const struct backup_listing *listing, const struct
 }
 
 /* The policies of one backup are found separately, so a label can come again. */
-static void add(struct backup_holders *holders, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
+static void add(struct backup_holders *holders, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id, bool is_old)
 {
 	struct backup_label label = backup_label_of(cluster, id);
 
 	if (id == 0)
 		snprintf(strchr(label.text, '-'), sizeof("-changes"), "-changes");
+	if (is_old)
+		strncat(label.text, "-versions", sizeof(label.text) - 1 - strlen(label.text));
 	for (uint32_t i = 0; i < holders->count && i < ERASE_BACKUPS_NAMED_MAX; i++)
 		if (strcmp(holders->labels[i].text, label.text) == 0)
 			return;
@@ -176,8 +235,21 @@ static void add_manifest(struct holder_search *search, const struct backup_manif
 		holds |= take_stream(search, &manifest->policies[i].stream,
 			is_earlier(search->listing, &manifest->policies[i], erased_us));
 	if (holds)
-		add(search->holders, manifest->cluster, manifest->id);
+		add(search->holders, manifest->cluster, manifest->id, false);
 	search->holders->foreign |= !is_own(manifest, search->map);
+}
+
+/* From when the bucket lets a prune delete what was written until `written_us`; UINT64_MAX if that is unknown. */
+static uint64_t deletable_us(const struct backup_leftovers *leftovers, uint64_t written_us)
+{
+	const struct backup_bucket *bucket = &leftovers->bucket;
+	const uint64_t default_us = written_us + bucket->lock_days * DAY_S * SECOND_US;
+
+	if (!bucket->versioned)
+		return 0;
+	if (!bucket->may_list || !bucket->may_delete || bucket->lock == BACKUP_LOCK_UNKNOWN)
+		return UINT64_MAX;
+	return leftovers->locked_until_us > default_us ? leftovers->locked_until_us : default_us;
 }
 
 void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
@@ -195,12 +267,12 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		finished |= is_own(at, map) && at->id == map->backup.run.id;
 	}
 	for (size_t i = 0; i < listing->damaged_count; i++)
-		add(holders, listing->damaged[i].cluster, listing->damaged[i].id);
+		add(holders, listing->damaged[i].cluster, listing->damaged[i].id, false);
 	for (size_t i = 0; i < leftovers->count; i++) {
 		const struct backup_leftover *left = &leftovers->at[i];
 
 		if (take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
-			add(holders, left->stream.cluster, left->backup);
+			add(holders, left->stream.cluster, left->backup, left->is_old);
 	}
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		if (!finished && is_running(map, target, request->policies[i].id))
@@ -211,11 +283,16 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		clean_us = at_us > clean_us ? at_us : clean_us;
 	}
 	if (running)
-		add(holders, map->cluster, map->backup.run.id);
+		add(holders, map->cluster, map->backup.run.id, false);
 	const uint32_t lag_s =
 		keep_s / PRUNES_PER_PERIOD < PRUNE_PERIOD_MAX_S ? keep_s / PRUNES_PER_PERIOD : PRUNE_PERIOD_MAX_S;
 
-	if (holders->count > 0 && clean_us != UINT64_MAX && keep_s != 0 && listing->damaged_count == 0 &&
-		!search.undated)
-		holders->until_us = clean_us + ((uint64_t)keep_s + lag_s) * SECOND_US;
+	if (holders->count == 0 || clean_us == UINT64_MAX || keep_s == 0 || listing->damaged_count > 0 ||
+		search.undated)
+		return;
+	const uint64_t expiry_us = clean_us + (uint64_t)keep_s * SECOND_US,
+		       unlocked_us = deletable_us(leftovers, clean_us);
+
+	if (unlocked_us != UINT64_MAX)
+		holders->until_us = (unlocked_us > expiry_us ? unlocked_us : expiry_us) + (uint64_t)lag_s * SECOND_US;
 }

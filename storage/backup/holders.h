@@ -5,18 +5,28 @@
 #include "policy/erase_backups.h"
 #include "policy/erase_request.h"
 #include "storage/backup/listing.h"
+#include "storage/backup/store_versions.h"
 
 /* Objects of one policy that no manifest accounts for: the chunks of a backup that failed, was cancelled or is still
- * running, or the archived changes of a stream without a backup. */
+ * running, or the archived changes of a stream without a backup. In a versioned bucket, also those that were removed
+ * but remain as old versions. */
 struct backup_leftover {
 	struct backup_stream_id stream;
 	uint64_t backup; /* The ID of the backup that scanned; 0 for changes. */
 	uint64_t after;	 /* The lowest version at which one of them begins. */
+	bool is_old;	 /* They are old versions. */
 };
 struct backup_leftovers {
 	struct backup_leftover *at; /* The caller frees it, also after a failure. */
 	size_t count;
+	uint64_t manifests; /* A digest of the listing that they were found with. */
+	struct backup_bucket bucket;
+	uint64_t locked_until_us; /* When the last Object Lock on data ends; BACKUP_LOCKED_INDEFINITELY if unknown. */
 };
+/* Leftovers that were found with another digest lack what a prune has left since. */
+uint64_t backup_leftovers_digest(const struct backup_listing *listing);
+/* Whether they have old versions of a backup that any prune deletes, without a change to the digest. */
+bool backup_leftovers_await_prune(const struct backup_leftovers *leftovers);
 /* Lists all of the target's data. Blocks. */
 enum status backup_leftovers_load(struct backup_store *store, const struct backup_listing *listing,
 	struct backup_leftovers *leftovers, struct backup_error *error) MUST;

@@ -61,7 +61,8 @@ static enum status find_lock(struct backup_store *store, struct backup_bucket *b
 }
 
 /* Deleting a version that does not exist needs the same right as any other, and changes nothing. */
-static enum status find_rights(struct backup_store *store, struct backup_bucket *bucket, struct backup_error *error)
+static enum status find_rights(
+	struct backup_store *store, bool read_only, struct backup_bucket *bucket, struct backup_error *error)
 {
 	struct backup_removal absent = { .name = ABSENT_NAME, .id = "null" };
 	struct query query = { "" };
@@ -75,19 +76,22 @@ static enum status find_rights(struct backup_store *store, struct backup_bucket 
 	bucket->may_list = status == STATUS_OK;
 	if (status != STATUS_OK && !is_declined(status, &reply))
 		return status;
+	if (read_only)
+		return STATUS_OK;
 	status = s3_remove_versions(store, &absent, 1, error);
 	bucket->may_delete = status == STATUS_OK && !absent.refused;
 	return status == STATUS_IO || status == STATUS_DENIED ? STATUS_OK : status;
 }
 
-static enum status describe(struct backup_store *store, struct backup_bucket *bucket, struct backup_error *error)
+static enum status describe(
+	struct backup_store *store, bool read_only, struct backup_bucket *bucket, struct backup_error *error)
 {
 	*bucket = (struct backup_bucket){ 0 };
 	enum status status = find_versioning(store, bucket, error);
 
 	if (status == STATUS_OK && bucket->versioned)
 		status = find_lock(store, bucket, error);
-	return status == STATUS_OK && bucket->versioned ? find_rights(store, bucket, error) : status;
+	return status == STATUS_OK && bucket->versioned ? find_rights(store, read_only, bucket, error) : status;
 }
 
 struct page {

@@ -35,8 +35,10 @@ struct backup_removal {
 #define BACKUP_LOCKED_INDEFINITELY UINT64_MAX /* By a legal hold. */
 
 struct backup_version_ops {
-	/* Missing rights and features are results, not failures. */
-	enum status (*describe)(struct backup_store *store, struct backup_bucket *bucket, struct backup_error *error);
+	/* Missing rights and features are results, not failures. With `read_only` it sends no request that could write.
+	 */
+	enum status (*describe)(
+		struct backup_store *store, bool read_only, struct backup_bucket *bucket, struct backup_error *error);
 	/* Visits all versions of one name together, the latest first. The callback may delete those that it has seen.
 	 */
 	enum status (*list)(struct backup_store *store, const char *prefix, backup_version_fn *visit, void *arg,

@@ -169,6 +169,8 @@ static bool visit_item(void *arg, const struct s3_item *item)
 static void fuzz_xml(struct bytes input)
 {
 	char xml[] = "<R><Contents><Key>a</Key><Size>1</Size><Initiated>2020-01-01T00:00:00Z</Initiated></Contents>"
+		     "<DeleteMarker><Key>a</Key><VersionId>v</VersionId><IsLatest>false</IsLatest></DeleteMarker>"
+		     "<Rule><DefaultRetention><Years>1</Years></DefaultRetention></Rule><Status>ON</Status>"
 		     "<Code>c</Code><IsTruncated>true</IsTruncated><UploadId>u</UploadId></R>";
 	struct s3_document document;
 	bool changed = mix(xml, strlen(xml), input);

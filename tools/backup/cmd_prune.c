@@ -5,6 +5,7 @@
 #include "policy/restore_table.h"
 #include "tools/backup/inventory.h"
 #include "tools/backup/task_call.h"
+#include "tools/backup/versioning.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
@@ -109,6 +110,8 @@ static void print_results(const struct invocation *invocation, json_t *results)
 		set(json_array_get(results, i), "size",
 			inventory_size_text(field_u64(json_array_get(results, i), "bytes")));
 	output_table(stdout, results, columns, false);
+	for (size_t i = 0; i < json_array_size(results); i++)
+		versioning_print_pruned(json_array_get(results, i));
 	for (size_t i = 0; i < json_array_size(results) && invocation->argument_count == 0; i++) {
 		const json_t *result = json_array_get(results, i);
 

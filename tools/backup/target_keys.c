@@ -12,6 +12,7 @@
 #include "policy/backup_users.h"
 #include "tools/backup/credentials.h"
 #include "tools/backup/task_call.h"
+#include "tools/backup/versioning.h"
 #include "tools/cli/errors.h"
 
 #define FAILURE "the target was not added"
@@ -148,7 +149,9 @@ static const struct map_node *node_at(const struct distribution *distribution, u
 static void start_probe(const struct distribution *distribution, uint32_t rank, uint8_t kind, struct task_call *call)
 {
 	struct buffer *secrets = encode(&distribution->secrets);
-	struct backup_task task = { .kind = kind, .secrets = buffer_bytes(secrets) };
+	struct backup_task task = {
+		.kind = kind, .dry_run = distribution->target->read_only, .secrets = buffer_bytes(secrets)
+	};
 
 	memcpy(task.salt, distribution->salt, sizeof(task.salt));
 	task_call_start(call, distribution->session, node_at(distribution, rank), &task);
@@ -256,6 +259,8 @@ static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDEN
 	take_absent_policies(distribution, json_object_get(call.result, "policies"));
 	if (distribution->was_used)
 		take_history(distribution->target, call.result);
+	if (!distribution->session->invocation->quiet)
+		versioning_print_findings(distribution->target, json_object_get(call.result, "versioning"));
 	distribution->is_shared = json_is_true(json_object_get(call.result, "shared"));
 	json_decref(call.result);
 	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);

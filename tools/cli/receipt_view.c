@@ -43,7 +43,7 @@ static void print_target(const json_t *target)
 									: "exclusion NOT stored; ",
 		stdout);
 	if (!json_is_array(ids)) {
-		puts("its backups could not be listed");
+		printf("its backups could not be listed: %s\n", field_text(target, "reason"));
 		return;
 	}
 	if (count == 0) {
@@ -56,7 +56,9 @@ static void print_target(const json_t *target)
 	else if (field_u64(target, "keep_s") == 0)
 		fputs("until deleted by hand (no retention is set):", stdout);
 	else
-		fputs("with no end date yet (take a full backup, or delete them):", stdout);
+		fputs("with no end date yet (take a full backup, or delete them; a prune tells if the bucket keeps "
+		      "them):",
+			stdout);
 	for (size_t i = 0; i < json_array_size(ids); i++)
 		printf(" %s", json_string_value(json_array_get(ids, i)));
 	puts(count > json_array_size(ids) ? " ..." : "");

@@ -75,6 +75,14 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 	entry.excluded = problem == NULL;
 	if (!entry.excluded || !entry.listed)
 		entry.problem = shortened(entry.listed || doubts->always != NULL ? problem : state->error.text);
+	if (entry.listed && state->leftovers.bucket.versioned && !state->leftovers.bucket.may_list) {
+		entry.listed = false;
+		entry.count = 0;
+		if (entry.excluded)
+			entry.problem =
+				bytes_text("the bucket is versioned and its old versions cannot be listed, so deleted "
+					   "backups may remain; allow s3:ListBucketVersions");
+	}
 	erase_backups_encode(&entry, packer);
 	return true;
 }

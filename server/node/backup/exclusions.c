@@ -26,7 +26,8 @@ struct exclusion_job {
 	struct exclusion_batch batch; /* Its count may be 0. */
 	bool drains;		      /* The batch is all that was queued. */
 	bool lists, lists_leftovers, indexes;
-	uint64_t last_result; /* The ID of the latest backup that had ended when it began. */
+	uint64_t last_result;	  /* The ID of the latest backup that had ended when it began. */
+	uint64_t known_manifests; /* The digest in the target's leftovers. */
 	struct backup_leftovers leftovers;
 	struct backup_salt index_salt;
 	uint64_t version; /* Of the time at which it began. */
@@ -129,6 +130,7 @@ static void work(void *arg)
 					   : STATUS_OK;
 	if (job->lists && job->stored == STATUS_OK)
 		job->listed = backup_listing_load(store, catalog, &job->listing, &job->error);
+	job->lists_leftovers |= job->lists && backup_leftovers_digest(&job->listing) != job->known_manifests;
 	if (job->lists_leftovers && job->listed == STATUS_OK)
 		job->listed = backup_leftovers_load(store, &job->listing, &job->leftovers, &job->error);
 	if (job->indexes && job->stored == STATUS_OK)
@@ -150,7 +152,7 @@ static void note_index(const struct exclusion_job *job, struct exclusion_target 
 }
 
 /* Finding them means listing every object, so the result is used for a multiple of the time that it took. New ones
- * come only from a backup that is running or has ended since. */
+ * come only from a backup that is running or has ended since, or from a prune, which changes the manifests. */
 static void take_leftovers(struct exclusion_job *job, struct exclusion_target *target)
 {
 	const uint64_t now_ns = job->node->time.now_ns;
@@ -160,6 +162,8 @@ static void take_leftovers(struct exclusion_job *job, struct exclusion_target *t
 	job->leftovers = (struct backup_leftovers){ 0 };
 	target->leftovers_result = job->last_result;
 	target->leftovers_until_ns = now_ns + LEFTOVER_PAUSES * (now_ns - job->began_ns);
+	if (backup_leftovers_await_prune(&target->leftovers))
+		target->leftovers_until_ns = now_ns;
 }
 
 static void take_result(struct exclusion_job *job, struct exclusion_target *target)
@@ -219,6 +223,7 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 	*job = (struct exclusion_job){ .node = node,
 		.target = target,
 		.began_ns = node->time.now_ns,
+		.known_manifests = target->leftovers.manifests,
 		.batch = { .items = items, .count = (uint32_t)count },
 		.drains = count == target->queued,
 		.lists = is_wanted(&target->listings),

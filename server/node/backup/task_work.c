@@ -8,6 +8,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/identity.h"
+#include "storage/backup/old_versions.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/settings.h"
 #include "storage/backup/windows.h"
@@ -136,6 +137,28 @@ static void put_history(struct task_work *work, FILE *out)
 		meta_backup_ownership_digest(&work->history.today));
 }
 
+static const char *boolean(bool value)
+{
+	return value ? "true" : "false";
+}
+
+/* With a CLAIM, `dry_run` says that the target is read-only. */
+static enum status put_bucket(struct task_work *work, FILE *out)
+{
+	static const char *const locks[] = {
+		[BACKUP_LOCK_OFF] = "off", [BACKUP_LOCK_ON] = "on", [BACKUP_LOCK_UNKNOWN] = "unknown"
+	};
+	struct backup_bucket bucket;
+	const enum status status =
+		backup_bucket_describe(work->access->store, work->request.dry_run, &bucket, &work->error);
+
+	if (bucket.versioned)
+		fprintf(out,
+			",\"versioning\":{\"may_list\":%s,\"may_delete\":%s,\"lock\":\"%s\",\"lock_days\":%" PRIu64 "}",
+			boolean(bucket.may_list), boolean(bucket.may_delete), locks[bucket.lock], bucket.lock_days);
+	return status;
+}
+
 static enum status probe(struct task_work *work, FILE *out)
 {
 	const struct backup_access *access = work->access;
@@ -157,6 +180,8 @@ static enum status probe(struct task_work *work, FILE *out)
 	fprintf(out, "],\"shared\":%s", shared ? "true" : "false");
 	if (status == STATUS_OK && claim)
 		put_history(work, out);
+	if (status == STATUS_OK && claim)
+		status = put_bucket(work, out);
 	fputs("}", out);
 	return status;
 }
@@ -338,8 +363,39 @@ static enum status verify(struct task_work *work, const struct backup_listing *l
 	return status;
 }
 
+static void put_old_versions(FILE *out, const struct backup_old_versions *old)
+{
+	static const char *const reasons[] = { [BACKUP_OBSTACLE_NONE] = "null",
+		[BACKUP_OBSTACLE_CANNOT_LIST] = "\"cannot_list\"",
+		[BACKUP_OBSTACLE_CANNOT_DELETE] = "\"cannot_delete\"",
+		[BACKUP_OBSTACLE_OBJECT_LOCK] = "\"object_lock\"",
+		[BACKUP_OBSTACLE_LEGAL_HOLD] = "\"legal_hold\"",
+		[BACKUP_OBSTACLE_UNKNOWN] = "\"unknown\"" };
+
+	fprintf(out, ",\"old_versions\":{\"removed\":%" PRIu64 ",\"spared\":%" PRIu64 ",\"reason\":%s", old->removed,
+		old->spared, reasons[old->obstacle]);
+	if (old->obstacle == BACKUP_OBSTACLE_CANNOT_LIST)
+		fputs(",\"remaining\":null,\"remaining_bytes\":null", out);
+	else
+		fprintf(out, ",\"remaining\":%" PRIu64 ",\"remaining_bytes\":%" PRIu64, old->remaining,
+			old->remaining_bytes);
+	if (old->until_us == 0)
+		fputs(",\"held_until\":null}", out);
+	else
+		fprintf(out, ",\"held_until\":\"%s\"}", time_of_us(old->until_us).text);
+}
+
+/* In a versioned bucket, removing an object frees nothing. A dry run has not yet turned any into an old version. */
+static uint64_t freed_bytes(const struct backup_pruned *pruned, const struct backup_old_versions *old, bool dry_run)
+{
+	const bool counts = !old->bucket.versioned || (dry_run && backup_bucket_frees_at_once(&old->bucket));
+
+	return old->removed_bytes + (counts ? pruned->bytes : 0);
+}
+
 static enum status prune(struct task_work *work, FILE *out)
 {
+	struct backup_old_versions old = { 0 };
 	struct backup_pruned pruned;
 	enum status status =
 		backup_prune(work->access->store, &work->access->catalog, &work->prune, &pruned, &work->error);
@@ -347,12 +403,18 @@ static enum status prune(struct task_work *work, FILE *out)
 	if (status == STATUS_OK && work->prune.label == NULL)
 		status = log_archive_prune(work->access->store, &work->access->catalog, &work->logs,
 			work->prune.dry_run, &pruned, &work->error);
+	if (status == STATUS_OK)
+		status = backup_old_versions_prune(
+			work->access->store, &work->access->catalog, &work->prune, &old, &work->error);
 	fputs("{\"deleted\":[", out);
 	for (size_t i = 0; i < pruned.deleted_count; i++)
 		fprintf(out, "%s\"%s\"", comma(i), pruned.deleted[i].text);
-	fprintf(out, "],\"kept\":%zu,\"other_clusters\":%zu,\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64 "}",
-		pruned.kept, pruned.foreign, pruned.objects, pruned.bytes);
-	work->pruned_objects = pruned.objects;
+	fprintf(out, "],\"kept\":%zu,\"other_clusters\":%zu,\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64, pruned.kept,
+		pruned.foreign, pruned.objects, freed_bytes(&pruned, &old, work->prune.dry_run));
+	if (old.bucket.versioned)
+		put_old_versions(out, &old);
+	fputs("}", out);
+	work->pruned_objects = pruned.objects + old.removed;
 	free(pruned.deleted);
 	return status;
 }

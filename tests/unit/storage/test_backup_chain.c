@@ -12,13 +12,16 @@
 #include "storage/backup/commit.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/holders.h"
+#include "storage/backup/identity.h"
 #include "storage/backup/object.h"
+#include "storage/backup/old_versions.h"
 #include "storage/backup/prune.h"
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/store_memory.h"
 #include "storage/backup/verify.h"
 #include "storage/backup/windows.h"
+#include "tests/unit/storage/versioned_store.h"
 
 #define US(seconds)	 ((uint64_t)(seconds)*1000000)
 #define VERSION(seconds) (US(seconds) << 12)
@@ -39,7 +42,8 @@ static struct backup_verification verified;
 static struct backup_pruned pruned;
 static uint64_t store_lag_us; /* How far memory.now_us is behind the nodes' clocks. */
 static uint64_t live_stream;
-static uint64_t epoch; /* Of the latest rules. */
+static uint64_t held_until_us; /* Set by holders_at(). */
+static uint64_t epoch;	       /* Of the latest rules. */
 
 static int set_up(void **state)
 {
@@ -476,6 +480,7 @@ static void test_prune_collects_only_ended_backups(void **state)
 /* The backups that may hold a key of policy "eu" that was erased at this second, separated by spaces. */
 static const char *holders_at(unsigned erased)
 {
+	static const struct backup_target target = { .schedule.keep_s = 800 };
 	static const struct cluster_map map = { .cluster = { 0xaa } };
 	static struct erase_request request = { .policy_count = 1 };
 	static char labels[128];
@@ -487,7 +492,8 @@ static const char *holders_at(unsigned erased)
 	request.policies[0].name = bytes_text("eu");
 	assert_int_equal(backup_listing_load(store, &catalog, &listing, &error), STATUS_OK);
 	assert_int_equal(backup_leftovers_load(store, &listing, &leftovers, &error), STATUS_OK);
-	backup_holders_find(&listing, &leftovers, &map, &(struct backup_target){ 0 }, &request, US(erased), &holders);
+	backup_holders_find(&listing, &leftovers, &map, &target, &request, US(erased), &holders);
+	held_until_us = holders.until_us;
 	labels[0] = '\0';
 	for (uint32_t i = 0; i < holders.count; i++)
 		size += (size_t)snprintf(labels + size, sizeof(labels) - size, "%s ", holders.labels[i].text);
@@ -518,6 +524,114 @@ static void test_a_receipt_counts_a_base_whose_versions_are_ahead(void **state)
 	back_up(4000, 0);
 	assert_string_equal(holders_at(200), "aa000000-4000 ");
 	assert_string_equal(holders_at(90), "");
+}
+
+static struct backup_old_versions old;
+
+/* Backup 20 is pruned from a versioned bucket, and backup 40 stays. Returns the name of the first one's chunk. */
+static struct backup_name prune_with_versions(uint64_t lock_until_us)
+{
+	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 1 };
+
+	store = versioned_open(store);
+	versioned.lock_until_us = lock_until_us;
+	versioned.bucket.lock = lock_until_us != 0 ? BACKUP_LOCK_ON : BACKUP_LOCK_OFF;
+	assert_int_equal(backup_identity_claim(store, &catalog, &salt, identity, &error), STATUS_OK);
+	const struct backup_name name = chunk(20, ALL, 15, START, END);
+
+	back_up(20, 0);
+	back_up(40, 0);
+	assert_int_equal(prune_before(999), STATUS_OK);
+	assert_false(exists(name));
+	return name;
+}
+
+static enum status prune_old_versions(bool dry_run)
+{
+	return backup_old_versions_prune(
+		store, &catalog, &(struct backup_prune){ .now_us = US(1000), .dry_run = dry_run }, &old, &error);
+}
+
+static void test_a_prune_deletes_only_its_own_old_versions(void **state)
+{
+	const struct backup_name name = prune_with_versions(0);
+	(void)state;
+	for (unsigned i = 0; i < BACKUP_BATCH_MAX + 5; i++) {
+		watermark(ALL, 40, 41);
+		erase(chunk(30, ALL, 25, i + 1, END));
+	}
+	versioned_add("data/holiday.mp4", 1, false);
+	versioned_add("data/holiday.mp4", 0, true);
+	assert_int_equal(prune_old_versions(true), STATUS_OK);
+	const uint64_t predicted = old.removed_bytes;
+
+	assert_int_equal(versioned_count(name.text), 3);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_true(old.removed_bytes == predicted && old.remaining == 0 && old.obstacle == BACKUP_OBSTACLE_NONE);
+	assert_int_equal(versioned_count(""), memory.count + 2);
+	assert_int_equal(versioned_count("data/holiday.mp4"), 2);
+}
+
+static void test_a_locked_version_keeps_its_delete_marker(void **state)
+{
+	const struct backup_name name = prune_with_versions(US(5000));
+	(void)state;
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_int_equal(old.remaining, 6); /* With both copies of the exclusion index. */
+	assert_true(old.removed_bytes == 0 && old.obstacle == BACKUP_OBSTACLE_OBJECT_LOCK);
+	assert_int_equal(old.until_us, US(5000));
+	assert_int_equal(versioned_count(name.text), 3);
+	versioned_find(name.text, "1")->locked_until_us = US(999);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_true(old.obstacle == BACKUP_OBSTACLE_UNKNOWN && old.until_us == 0);
+	versioned_find(name.text, "1")->locked_until_us = BACKUP_LOCKED_INDEFINITELY;
+	for (unsigned i = 0; i < 2 * BACKUP_LOCK_SAMPLES; i++)
+		watermark(ALL, 40, 41);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_true(old.obstacle == BACKUP_OBSTACLE_LEGAL_HOLD && old.until_us == 0);
+}
+
+static void test_versions_that_could_repair_a_backup_stay(void **state)
+{
+	(void)state;
+	prune_with_versions(0);
+	const struct backup_name needed[] = { chunk(40, ALL, 35, START, END), segment(ALL, 30, 40) };
+
+	erase(needed[0]);
+	erase(needed[1]);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_true(old.spared == 4 && versioned_count(needed[0].text) == 3 && versioned_count(needed[1].text) == 3);
+	erase(backup_name_manifest(stream.cluster, 40));
+	erase((struct backup_name){ BACKUP_IDENTITY_NAME });
+	assert_fails(prune_old_versions(false), STATUS_CONFLICT, "identity object was deleted");
+	assert_int_equal(versioned_count(needed[0].text), 3);
+}
+
+static void test_a_suspended_bucket_keeps_the_version_that_a_write_replaces(void **state)
+{
+	const struct backup_name name = backup_name_watermark(&stream, 1);
+	(void)state;
+	prune_with_versions(0);
+	versioned.bucket.suspended = true;
+	watermark(ALL, 40, 41);
+	strcpy(versioned.versions[versioned.count - 1].id, "null");
+	watermark(ALL, 40, 42);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_int_equal(versioned_count(name.text), 2);
+}
+
+static void test_a_receipt_counts_old_versions_and_their_locks(void **state)
+{
+	(void)state;
+	prune_with_versions(US(5000));
+	assert_string_equal(holders_at(25), "aa000000-20-versions aa000000-changes-versions ");
+	assert_int_equal(held_until_us, US(5000 + 100));
+	versioned.bucket.lock_days = 1;
+	holders_at(25);
+	assert_int_equal(held_until_us, US(40 + 86400 + 100));
+	versioned.bucket.may_delete = false;
+	holders_at(25);
+	assert_int_equal(held_until_us, 0);
 }
 
 static void test_only_a_current_policy_keeps_its_newest_backup(void **state)
@@ -789,6 +903,11 @@ int main(void)
 		TEST(test_another_clusters_backup_keeps_every_exclusion),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),
 		TEST(test_full_target_gets_no_manifest),
+		TEST(test_a_prune_deletes_only_its_own_old_versions),
+		TEST(test_a_locked_version_keeps_its_delete_marker),
+		TEST(test_versions_that_could_repair_a_backup_stay),
+		TEST(test_a_suspended_bucket_keeps_the_version_that_a_write_replaces),
+		TEST(test_a_receipt_counts_old_versions_and_their_locks),
 		cmocka_unit_test_setup_teardown(test_an_archive_without_marks_shows_a_wrong_clock, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_clock_mark_outlasts_a_copy_and_a_prune, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
