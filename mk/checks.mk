@@ -146,7 +146,7 @@ sim: $(OUT)/tests/sim/sim
 lifecycle: $(BUILD)/sick.so $(if $(BIN),,$(OUT)/bin/domiciled $(OUT)/bin/domctl)
 	$(Q)tests/lifecycle/run --bin $(or $(BIN),$(OUT)/bin) --clock-shim $< --keep $(BUILD)/lifecycle $(if $(SEED),--seed $(SEED)) \
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
-	  $(if $(KEEP_GOING),--keep-going) $(if $(REPLAY),--replay '$(REPLAY)')
+	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(REPLAY),--replay '$(REPLAY)')
 
 # --- installation ----------------------------------------------------------------------------------
 INSTALL ?= install

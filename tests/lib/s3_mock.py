@@ -100,6 +100,7 @@ class Bucket:
         self.page_size = 1000
         self.denied: set[str] = set()  # Operations, and "DeleteObjectVersion", that get AccessDenied.
         self.versions: dict[str, list[Version]] = {}  # Oldest first. Change it only through put() and delete().
+        self.freed_bytes = 0  # By deletions.
         self._keys: list[str] = []  # Sorted.
         self._uploads: dict[str, tuple[str, float, dict[int, bytes]]] = {}
         self._ids = itertools.count(1)
@@ -125,6 +126,7 @@ class Bucket:
                 if version.legal_hold or version.retain_until > time.time():
                     raise Refusal(403, "AccessDenied", "Access Denied because object protected by object lock.")
                 versions.remove(version)
+                self.freed_bytes += len(version.data or b"")
                 if not versions:
                     del self.versions[key], self._keys[bisect.bisect_left(self._keys, key)]
             return None

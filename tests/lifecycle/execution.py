@@ -2,6 +2,7 @@
 from pathlib import Path
 
 from administration import start_serving
+from buckets import Bucket
 from invariants import check_all
 from processes import Programs
 from rules import Features
@@ -35,6 +36,8 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
     found: list[tuple[int, Violation]] = []
     index = 0
     try:
+        if (targets := steps[0].arguments.get("targets", "directory")) != "directory":
+            world.bucket = Bucket(targets, home)
         world.open_site()
         start_serving(world)
         for index, step in enumerate(steps[1:], 1):
@@ -46,4 +49,6 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
     finally:
         while world.sites:
             world.close_site()
+        if world.bucket:
+            world.bucket.s3.close()
     return found

@@ -47,6 +47,13 @@ def check_files(world: World) -> None:
                                  f"{where}, but only allowed in {sorted(model.allowed[value])}")
 
 
+def check_bucket(world: World) -> None:
+    """Everything in a target is encrypted, so no object or old version shows a value, erased or not."""
+    for (key, _), data in (world.bucket.contents() if world.bucket else {}).items():
+        for canary in set(canaries_in(data)) & world.model.by_canary.keys():
+            world.report(Invariant.RESIDENCY, "a value is in a bucket", f"{world.model.by_canary[canary]} is in {key}")
+
+
 def read_homes(world: World) -> None:
     """Waits until no subject is moving or being erased, and notes the homes."""
     for subject in SUBJECTS if world.model.rules.has_subjects else ():
@@ -136,6 +143,7 @@ def check_all(world: World, scans: bool = True) -> None:
     if scans:
         check_scan(world)
     check_files(world)
+    check_bucket(world)
     world.model.follow_keys()
     record_moment(world)
 

@@ -51,7 +51,10 @@ def schedule(world: World, target: str) -> None:
 
 def prune(world: World) -> None:
     """It may be refused while a restore needs a backup."""
-    persist(world.site, "backup", "prune", "--keep", "1s", "--yes", final=[16])
+    freed_before = world.bucket.s3.freed_bytes if world.bucket else 0
+    result = persist(world.site, "backup", "prune", "--keep", "1s", "--yes", final=[16])
+    if world.bucket:
+        world.report_all(world.bucket.check_prune(freed_before, result))
     listed = insist(world.site, "backup", "list").items
     model = world.model
     if model.backups and not listed:
@@ -277,6 +280,8 @@ def finish_restore(world: World) -> None:
     """If the restore has failed, running it again is the way out."""
     site = world.site
     assert site.restore is not None
+    if world.bucket:
+        world.bucket.start_outage()
     result = persist(site, "restore", "status", site.restore.id, "--wait")
     if result.exit != 0:
         result = run_again(world, site.restore.arguments, result)

@@ -120,6 +120,7 @@ def move_subject(world: World, subject: str, receipt: str) -> None:
 def erase(world: World, keys: list[str], step: str, *command: str) -> None:
     site, model, subject = world.site, world.model, subject_of(keys[0])
     command += ("--as-region", writer_region(world, keys[0]), "--wait", "--timeout")
+    scans = world.bucket.scans() if world.bucket else set()
     if can_complete_receipts(world):
         result = persist(site, *command, "30s", final=[15])
         if result.exit == 15 and subject is not None and "domctl subject erase" in result.messages:
@@ -131,6 +132,9 @@ def erase(world: World, keys: list[str], step: str, *command: str) -> None:
         result = persist(site, *command, "2s", final=[7, 15])
         if result.exit == 7:
             result = persist(site, *command, "20s", final=[15])
+    # A backup that was taken while the clocks were ahead can seem later than the erasure.
+    if world.bucket and not world.shifts_clocks:
+        world.report_all(world.bucket.check_receipt(scans, result))
     has_rules = model.rules.has_subjects if subject is not None else model.policy_of(keys[0]) is not None
     if result.exit in (0, 15):
         model.erase(keys, has_complete_receipt(world, result), step)

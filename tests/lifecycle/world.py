@@ -5,6 +5,7 @@ from enum import Enum
 from pathlib import Path
 
 from application import Application
+from buckets import Bucket, Finding
 from model import Model, Values
 from processes import Cluster, Programs
 from rules import TARGETS, Features
@@ -46,6 +47,8 @@ class World:
     # Production first. Steps act on the last one.
     sites: list[Site] = field(default_factory=list)
     targets: dict[str, str] = field(default_factory=TARGETS.copy)
+    # Holds the targets, unless they are directories.
+    bucket: Bucket | None = None
     clusters_ever: int = 0
     violations: list[Violation] = field(default_factory=list)
 
@@ -72,6 +75,10 @@ class World:
     def close_site(self) -> Site:
         self.site.cluster.close()
         return self.sites.pop()
+
+    def report_all(self, findings: list[Finding]) -> None:
+        for finding in findings:
+            self.report(*finding)
 
     def report(self, invariant: Invariant, kind: str, detail: str) -> None:
         """For a violation after which the run can go on. The others are raised."""
