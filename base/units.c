@@ -78,15 +78,13 @@ static int lower_case(char c)
 	return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c;
 }
 
-/* Reads a unit in any letter case and advances *text. A lone "M" is refused: it could mean months. */
+/* Reads a unit in any letter case and advances *text. */
 static const struct unit *read_unit(const char **text, const struct unit *units, size_t count)
 {
 	const char *word = *text;
 	size_t size = 0;
 	while (lower_case(word[size]) >= 'a' && lower_case(word[size]) <= 'z')
 		size++;
-	if (size == 1 && word[0] == 'M')
-		return NULL;
 	*text += size;
 	for (size_t i = 0; i < count; i++) {
 		size_t same = 0;
@@ -134,14 +132,19 @@ bool parse_size(const char *text, uint64_t *out)
 bool parse_duration_us(const char *text, uint64_t *out)
 {
 	uint64_t total = 0, previous_scale = UINT64_MAX;
+	bool capital_m = false, hours_or_seconds = false;
 	for (bool more = strcmp(text, "0") != 0; more; text += *text == ' ') {
 		uint64_t part = 0;
 		const struct unit *unit = read_quantity(&text, durations, DURATIONS, &part);
 		if (!unit || unit->scale >= previous_scale || __builtin_add_overflow(total, part, &total))
 			return false;
 		previous_scale = unit->scale;
+		capital_m |= text[-1] == 'M';
+		hours_or_seconds |= unit->scale == UINT64_C(3600000000) || unit->scale == 1000000;
 		more = *text != '\0';
 	}
+	if (capital_m && !hours_or_seconds) /* "6M" could be months, but "1H30M" could not. */
+		return false;
 	*out = total;
 	return true;
 }

@@ -121,8 +121,9 @@ const struct error_code error_codes[] = {
 		"Each is reported with its line, and all other rows were imported. Correct the file and\n"
 		"import it again; rows that are already imported are not changed." },
 	{ "DOM-K007", EXIT_CONNECT, "the Redis source cannot be read",
-		"It is unreachable, refused the login or a command, or is part of a Redis Cluster. The import\n"
-		"needs INFO or HELLO, SELECT, SCAN, TYPE, GET and PTTL. Keys that were already copied stay." },
+		"It is unreachable, refused the login or a command, is part of a Redis Cluster, is too close to\n"
+		"its maxmemory, or evicted keys. The import uses INFO, SELECT, SCAN, STRLEN, TYPE, GET and PTTL,\n"
+		"and for large strings GETRANGE, WATCH, MULTI and EXEC. Keys that were already copied stay." },
 	{ "DOM-M001", EXIT_NOT_FOUND, "not found in the cluster",
 		"No region, node, policy, binding, shard or operation has this name. `domctl NOUN list` shows\n"
 		"those that exist." },

@@ -11,7 +11,7 @@ FLAG(table_format, "format", 0, FLAG_WORD, "jsonl|csv", "file format (default: b
 FLAG(existing, "existing", 0, FLAG_WORD, "fail|skip|overwrite",
 	"what to do with a row whose key exists with other data (default fail)");
 FLAG(add_prefix, "add-prefix", 0, FLAG_TEXT, "PREFIX", "put this in front of every key");
-FLAG(from_redis, "from", 0, FLAG_TEXT, "URL", "copy from redis[s]://[USER:PASSWORD@]HOST[:PORT][/DB] instead of FILE");
+FLAG(from_redis, "from", 0, FLAG_TEXT, "URL", "copy from redis[s]://[USER[:PASSWORD]@]HOST[:PORT][/DB], not FILE");
 FLAG(match, "match", 0, FLAG_TEXT, "PATTERN", "copy only the Redis keys that match this glob pattern");
 FLAG(redis_ca, "redis-ca", 0, FLAG_TEXT, "FILE", "CA certificates for rediss:// (default: the system's)");
 FLAG(redis_cert, "redis-cert", 0, FLAG_TEXT, "FILE", "PEM file with a client certificate and its key, for rediss://");

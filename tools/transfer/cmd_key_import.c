@@ -134,12 +134,23 @@ static int import_redis(struct load *load, const struct redis_url *url)
 	struct redis_source source = { .match = match ? match : "*", .one_node = flag_given(invocation, "one-node") };
 	struct loader *loader = loader_new(load);
 	struct key_row row;
+	uint64_t large = 0;
 
 	load->source = url->shown;
 	redis_source_open(&source, &options);
-	while (load->stopped == DOM_OK && redis_source_next(&source, &row))
+	if (!redis_link_failed(&source.link) && !source.memory.counts_evictions)
+		fprintf(stderr,
+			"warning: %s does not report evictions, so they would go unnoticed; allow this user INFO\n",
+			url->shown);
+	while (load->stopped == DOM_OK && redis_source_next(&source, &row)) {
 		loader_add(loader, &row);
+		large += row.whole_size != 0;
+	}
 	loader_finish(loader);
+	if (large > 0 && !invocation->quiet && prints_for_people(invocation))
+		fprintf(stderr,
+			"%s: strings over 1 MiB: %llu; read them with domctl, HTTP or the C library, not with GET\n",
+			url->shown, (unsigned long long)large);
 	const bool failed = redis_link_failed(&source.link);
 	if (load->rows > 0 || !failed)
 		print_summary(load, source.other_types);
@@ -179,7 +190,7 @@ static int choose_source(const struct invocation *invocation, const char **path,
 
 		if (flaw != NULL)
 			return fail(invocation, "DOM-U003", "the Redis URL is invalid",
-				"write redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS", "%s", flaw);
+				"write redis://[USER[:PASSWORD]@]HOST[:PORT][/DB], or rediss:// for TLS", "%s", flaw);
 		code = refuse_flag(invocation, "format", "a file");
 	}
 	if (code != EXIT_OK || url->tls)

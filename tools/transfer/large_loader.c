@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "wire/message.h"
+
 struct large_loader {
 	struct load *load;
 	struct key_row row; /* The first, without its value. Its key is in `key`. */
@@ -136,6 +138,17 @@ static void compare(struct large_loader *loader, struct bytes part)
 	}
 }
 
+/* In slices, because the client copies what it is given. */
+static void write_part(struct large_loader *loader, struct bytes part)
+{
+	for (size_t at = 0; at < part.size && !has_failed(loader); at += VALUE_SIZE_MAX) {
+		const size_t size = part.size - at < VALUE_SIZE_MAX ? part.size - at : VALUE_SIZE_MAX;
+
+		check(loader,
+			await(dom_upload_write(loader->upload, (dom_bytes){ (const uint8_t *)part.data + at, size })));
+	}
+}
+
 void large_loader_add(struct large_loader *loader, const struct key_row *row)
 {
 	if (row->error[0] != '\0')
@@ -150,7 +163,7 @@ void large_loader_add(struct large_loader *loader, const struct key_row *row)
 	if (loader->download != NULL)
 		compare(loader, row->value);
 	if (loader->upload != NULL)
-		check(loader, await(dom_upload_write(loader->upload, (dom_bytes){ row->value.data, row->value.size })));
+		write_part(loader, row->value);
 	loader->offset += row->value.size;
 }
 

@@ -92,7 +92,7 @@ static void check_write_access(const struct load *load, struct key_row *row, con
 		key_row_reject(row, "'%s' cannot be written: %s", key_row_show(row->key, shown), judgement.reason);
 }
 
-static void check_sizes(const struct load *load, struct key_row *row)
+static void check_key_size(const struct load *load, struct key_row *row)
 {
 	char shown[KEY_ROW_SHOWN_MAX];
 
@@ -101,9 +101,6 @@ static void check_sizes(const struct load *load, struct key_row *row)
 	else if (load->prefix.size + row->key.size > KEY_SIZE_MAX)
 		key_row_reject(row, "the key '%.40s...' has %zu bytes, and the limit is %d",
 			key_row_show(row->key, shown), load->prefix.size + row->key.size, KEY_SIZE_MAX);
-	else if (row->value.size > VALUE_SIZE_MAX)
-		key_row_reject(row, "the value of '%s' has %zu bytes, and the limit is %d",
-			key_row_show(row->key, shown), row->value.size, VALUE_SIZE_MAX);
 }
 
 static uint8_t *append_bytes(uint8_t *to, struct bytes bytes)
@@ -304,7 +301,8 @@ static void start_large_value(struct loader *loader, const struct key_row *row)
 
 	while (loader->oldest < loader->next)
 		finish_oldest(loader);
-	copy_row(loader->load, row, &first);
+	first.row.value = bytes_of(NULL, 0);
+	copy_row(loader->load, &first.row, &first);
 	const struct policy *home = check_home(loader->load, &first.row);
 	if (loader->dry_run)
 		check_write_access(loader->load, &first.row, home);
@@ -317,7 +315,9 @@ void loader_add(struct loader *loader, struct key_row *row)
 {
 	struct load *load = loader->load;
 
-	check_sizes(load, row);
+	check_key_size(load, row);
+	if (row->whole_size == 0 && row->value.size > VALUE_SIZE_MAX)
+		row->whole_size = row->value.size;
 	if (loader->large != NULL && large_loader_continues(loader->large, row)) {
 		large_loader_add(loader->large, row);
 		return;

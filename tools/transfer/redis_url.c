@@ -31,6 +31,7 @@ static bool parse_credentials(const char *at, const char *end, struct redis_url 
 {
 	const char *colon = memchr(at, ':', (size_t)(end - at));
 
+	url->lone_word = colon == NULL && at < end;
 	return (colon == NULL || percent_decode(at, colon, url->user)) &&
 	       percent_decode(colon ? colon + 1 : at, end, url->password);
 }

@@ -1,4 +1,4 @@
-/* Parses redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB]. As in redis-cli, a lone word before the @ is the password. */
+/* Parses redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB]. */
 #ifndef DOMICILE_TOOLS_TRANSFER_REDIS_URL_H
 #define DOMICILE_TOOLS_TRANSFER_REDIS_URL_H
 
@@ -13,7 +13,8 @@ struct redis_url {
 	uint16_t port;
 	uint32_t database;
 	char user[REDIS_CREDENTIAL_MAX], password[REDIS_CREDENTIAL_MAX]; /* Percent-decoded; empty if not given. */
-	char shown[REDIS_HOST_MAX + 32];				 /* The URL without credentials. */
+	bool lone_word;			 /* There is no colon before the @, so `password` may be a user instead. */
+	char shown[REDIS_HOST_MAX + 32]; /* The URL without credentials. */
 };
 
 bool redis_url_has_scheme(const char *text);

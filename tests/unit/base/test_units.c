@@ -78,6 +78,8 @@ static void test_durations(void **state)
 		{ "10us", 10 },
 		{ "1h30m", UINT64_C(5400000000) },
 		{ "1m 30S", 90000000 },
+		{ "1H30M", UINT64_C(5400000000) },
+		{ "1M 30S", 90000000 },
 		{ "1.05s", 1050000 },
 		{ "2 days", UINT64_C(172800000000) },
 		{ "250ms", 250000 },
@@ -87,8 +89,8 @@ static void test_durations(void **state)
 		{ "2d", UINT64_C(172800000000) },
 	};
 	/* a bare number has no unit to be right about */
-	static const char *const bad[] = { "", "30", "00", "s", "-1s", "1h30", "30m1h", "1s1s", "1s ", "6M", "0.5us",
-		"213503982d24h", "99999999999999d", "18446744073709551616us", "64B" };
+	static const char *const bad[] = { "", "30", "00", "s", "-1s", "1h30", "30m1h", "1s1s", "1s ", "6M", "6 M",
+		"1d6M", "6mo", "0.5us", "213503982d24h", "99999999999999d", "18446744073709551616us", "64B" };
 	uint64_t value = 0;
 	for (size_t i = 0; i < MANY(good); i++) {
 		assert_true(parse_duration_us(good[i].text, &value));
