@@ -46,7 +46,8 @@ FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credent
 	$(addprefix storage/backup/,archive.c cipher.c coverage.c error.c manifest.c names.c object_reader.c object_writer.c \
 	record.c s3_xml.c store.c store_memory.c)
 FUZZ_LIBS_backup_store := $(LIBS_base) $(call PKG,liblz4) $(call PKG,expat) -lm
-FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c tools/keys/table_reader.c tools/keys/line_reader.c base/text.c
+FUZZ_SOURCES_table   := tests/fuzz/fuzz_table.c $(wildcard tools/keys/table_*.c) tools/keys/csv_row.c tools/keys/line_reader.c \
+	base/text.c base/hash.c
 FUZZ_LIBS_table      := $(LIBS_tools)
 FUZZERS += access_log
 FUZZ_SOURCES_access_log := tests/fuzz/fuzz_access_log.c $(call sources,policy/access_log) policy/ledger_record.c policy/place.c $(FUZZ_BASE)
@@ -78,7 +79,7 @@ FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_
 FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)
 FUZZERS += key_file
 FUZZ_SOURCES_key_file := tests/fuzz/fuzz_key_file.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) base/units.c \
-	base/clock.c $(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c)
+	base/clock.c $(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c redis_memory.c)
 FUZZ_LIBS_key_file   := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c

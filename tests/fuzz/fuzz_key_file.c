@@ -1,10 +1,11 @@
-/* Fuzzes the readers of key files, times and Redis URLs. The input is also split into a key and a value, which must
- * survive both formats without a CSV cell that starts a formula. */
+/* Fuzzes the readers of key files, times, Redis URLs and INFO. The input is also split into a key and a value, which
+ * must survive both formats without a CSV cell that starts a formula. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "tools/transfer/key_reader.h"
 #include "tools/transfer/key_writer.h"
+#include "tools/transfer/redis_memory.h"
 #include "tools/transfer/redis_url.h"
 #include "tools/transfer/timestamp.h"
 
@@ -61,11 +62,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct key_row row = { .key = bytes_of(data + 1, key_size),
 		.value = bytes_of(data + 1 + key_size, size - 1 - key_size) };
 	char *text = calloc(1, size + 1);
+	struct redis_memory memory = { 0 };
 	struct redis_url url;
 
 	if (text == NULL)
 		abort();
 	memcpy(text, data, size);
+	redis_memory_update(&memory, text);
+	assert(memory.evicted == 0 && memory.reply_bytes <= REDIS_REPLY_BYTES_MAX);
 	if (redis_url_parse(text, &url) == NULL)
 		assert(url.host[0] != '\0' && strchr(url.shown, '@') == NULL);
 	if (!timestamp_parse(text, &row.expires_at_ms) || row.expires_at_ms < 0 || row.expires_at_ms > INT64_C(1) << 52)

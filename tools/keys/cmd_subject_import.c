@@ -20,7 +20,10 @@
 enum { BATCH_ROWS = 4096, BATCHES = 4, SHOWN_MAX = 160, REASON_MAX = 512 };
 
 static const struct table_layout layout = {
-	.column_count = 2, .columns = { { "subject", NULL }, { "policy", "home" } }, .row_size_max = 1 << 20
+	.column_count = 2,
+	.columns = { { .name = "subject" }, { .name = "policy", .alias = "home" } },
+	.row_size_max = 1 << 20,
+	.holds_names = true,
 };
 
 struct import_row {
@@ -83,9 +86,21 @@ static bool is_whole_name(const struct subject *subject, struct bytes name)
 	return subject_name(subject->binding, name, memory).size == name.size;
 }
 
+/* domctl prints names with escapes, and other programs write them literally. */
+static bool may_be_escaped(const char *text)
+{
+	struct owned_bytes decoded = { 0 };
+	const char *why;
+	const bool valid = strchr(text, '\\') != NULL && form_decode(FORM_ESCAPE, text, &decoded, &why);
+
+	free(decoded.data);
+	return valid;
+}
+
 static const struct map_binding *read_subject(const struct import *import, const char *text, struct import_row *row)
 {
-	const enum form form = form_of(import->invocation, "key-format");
+	const bool form_given = flag_text(import->invocation, "key-format") != NULL;
+	const enum form form = form_given ? form_of(import->invocation, "key-format") : FORM_UTF8;
 	const bool maybe_header = import->rows_read == 1 && table_is_headerless_csv(import->reader);
 	enum subject_match match;
 	struct subject subject;
@@ -96,7 +111,14 @@ static const struct map_binding *read_subject(const struct import *import, const
 	if (text[0] == '\0')
 		refuse(row, "the subject is empty");
 	else if (has_stray_characters(text))
-		refuse(row, "'%s' has stray spaces or invisible characters; remove them, or write them as \\xNN",
+		refuse(row,
+			"'%s' has stray spaces or invisible characters; remove them, or write them as \\xNN and pass "
+			"--key-format escape",
+			shown);
+	else if (!form_given && may_be_escaped(text))
+		refuse(row,
+			"the backslashes in '%s' could be text or escapes; pass --key-format utf8 or --key-format "
+			"escape",
 			shown);
 	else if (!form_decode(form, text, &row->name, &why))
 		refuse(row, "'%s' cannot be decoded: %s; see --key-format", shown, why);
@@ -133,6 +155,17 @@ static void read_home(
 	refuse(row, "policy '%s' is not among %s", shown, homes);
 }
 
+static bool has_both_texts(const struct table_row *read, struct import_row *row)
+{
+	for (unsigned i = 0; i < layout.column_count && row->error == NULL; i++) {
+		if (read->values[i] == NULL)
+			refuse(row, "the line needs an object with the string \"%s\"", layout.columns[i].name);
+		else if (strlen(read->values[i]) != read->sizes[i])
+			refuse(row, "the %s contains a NUL character; remove it", layout.columns[i].name);
+	}
+	return row->error == NULL;
+}
+
 /* --- batches -------------------------------------------------------------------------------------------- */
 
 /* Returns false at the end of the file. */
@@ -150,7 +183,7 @@ static bool start_batch(struct import *import, struct import_batch *batch)
 		import->rows_read++;
 		if (read.error != NULL)
 			refuse(row, "%s", read.error);
-		else if ((binding = read_subject(import, read.values[0], row)) != NULL)
+		else if (has_both_texts(&read, row) && (binding = read_subject(import, read.values[0], row)) != NULL)
 			read_home(import->session.map, binding, read.values[1], row);
 		if (row->error == NULL)
 			homes[valid++] = (dom_subject_home){ { row->name.data, row->name.size }, row->home->name };
@@ -239,6 +272,7 @@ static void print_summary(struct import *import)
 
 	set(item, "imported", json_integer((json_int_t)import->imported));
 	set(item, "failed", json_integer((json_int_t)import->progress.bad_rows));
+	set(item, "ignored_columns", json_incref(table_ignored_columns(import->reader)));
 	set(item, "seconds", json_real(seconds));
 	set(item, "dry_run", json_boolean(import->invocation->dry_run));
 	set(item, "errors", json_incref(import->progress.errors));
@@ -271,6 +305,7 @@ static int import_file(struct import *import, FILE *file)
 	if (import->rows_read == 0 && !ferror(file))
 		return fail(invocation, "DOM-P001", "the file has no subjects", "write rows such as cust/42,de", "%s",
 			invocation->arguments[0]);
+	progress_ignored_columns(&import->progress, invocation->arguments[0], table_ignored_columns(import->reader));
 	print_summary(import);
 	if (ferror(file))
 		return cannot_read(invocation, EIO);

@@ -63,6 +63,27 @@ void progress_bad_row(struct progress *progress, const char *source, uint64_t li
 		fprintf(stderr, "%s:%llu: %s\n", source, (unsigned long long)line, reason);
 }
 
+void progress_ignored_columns(struct progress *progress, const char *source, json_t *columns)
+{
+	json_int_t previous = 0;
+	const char *name;
+	json_t *line;
+
+	if (progress->invocation->quiet || !prints_for_people(progress->invocation) || json_object_size(columns) == 0)
+		return;
+	progress_clear(progress);
+	json_object_foreach(columns, name, line)
+	{
+		if (json_integer_value(line) == previous)
+			fprintf(stderr, ", %s", name);
+		else
+			fprintf(stderr, "%s%s:%lld: ignored columns: %s", previous > 0 ? "\n" : "", source,
+				(long long)json_integer_value(line), name);
+		previous = json_integer_value(line);
+	}
+	fputc('\n', stderr);
+}
+
 double progress_seconds(const struct progress *progress)
 {
 	return (double)(clock_boot_ns() - progress->started_ns) / 1e9;

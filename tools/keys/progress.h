@@ -21,6 +21,8 @@ void progress_show(struct progress *progress, uint64_t done); /* Cheap unless an
 void progress_clear(struct progress *progress);		      /* Before printing anything else. */
 /* `line` is 0 if the source has no lines. */
 void progress_bad_row(struct progress *progress, const char *source, uint64_t line, const char *reason);
+/* `columns` maps names to lines, as from table_ignored_columns(). */
+void progress_ignored_columns(struct progress *progress, const char *source, json_t *columns);
 double progress_seconds(const struct progress *progress);
 void progress_end(struct progress *progress);
 

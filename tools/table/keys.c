@@ -8,6 +8,8 @@ FLAG(limit, "limit", 0, FLAG_NUMBER, "N", "maximum number of rows (default 1000)
 FLAG(changes, "limit", 0, FLAG_NUMBER, "N", "stop after N changes; with --from, at the end of that batch");
 FLAG(from_file, "from", 0, FLAG_TEXT, "FILE", "resume from the cursor in this file, and keep it updated");
 FLAG(table_format, "format", 0, FLAG_WORD, "jsonl|csv", "file format (default: by extension or content, else jsonl)");
+FLAG(subject_format, "key-format", 0, FLAG_WORD, "escape|utf8|hex|base64",
+	"encoding of the names (default utf8, but a name that could have escapes is refused)");
 FLAG(existing, "existing", 0, FLAG_WORD, "fail|skip|overwrite",
 	"what to do with a row whose key exists with other data (default fail)");
 FLAG(add_prefix, "add-prefix", 0, FLAG_TEXT, "PREFIX", "put this in front of every key");
@@ -175,7 +177,7 @@ static const struct command keys_commands[] = {
 			  "rows are reported by line and the others are imported (exit 15). Existing keys are kept\n"
 			  "unless you pass --existing overwrite, so it is safe to repeat. Expired rows are skipped.\n"
 			  "--from copies Redis strings with their TTLs, and reports keys of other types as bad rows.\n"
-			  "The Redis password may be in REDISCLI_AUTH.",
+			  "It fails if Redis evicts a key meanwhile. The Redis password may be in REDISCLI_AUTH.",
 		.example = "domctl key import patients.csv",
 		.flags = FLAGS(&flag_table_format, &flag_existing, &flag_add_prefix, &flag_home, &flag_from_redis,
 			&flag_match, &flag_redis_ca, &flag_redis_cert, &flag_one_node),
@@ -291,7 +293,7 @@ static const struct command keys_commands[] = {
 			  "(exit 15). No subject is moved, so it is safe to repeat. --dry-run checks the rows\n"
 			  "against the bindings, but not against existing homes.",
 		.example = "domctl subject import customers.csv",
-		.flags = FLAGS(&flag_key_format),
+		.flags = FLAGS(&flag_subject_format),
 		.kind = "SubjectImport",
 		.mutates = true,
 		.run = run_subject_import },

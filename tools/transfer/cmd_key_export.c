@@ -249,7 +249,7 @@ static int choose_format(struct key_export *export)
 	const char *extension = export->path ? strrchr(export->path, '.') : NULL;
 
 	export->format = key_file_format(flag_text(export->invocation, "format"), export->path);
-	if (export->format != TABLE_DETECT)
+	if (export->format == TABLE_CSV || export->format == TABLE_JSON_LINES)
 		return EXIT_OK;
 	export->format = TABLE_JSON_LINES;
 	for (size_t i = 0; extension != NULL && i < sizeof(others) / sizeof(others[0]); i++)

@@ -35,8 +35,8 @@ static void print_summary_line(const struct load *load, json_t *other_types)
 	printf("%s   %.1f s\n", json_object_size(other_types) > 0 ? ")" : "", progress_seconds(load->progress));
 }
 
-/* `other_types` is NULL for a file. */
-static void print_summary(const struct load *load, json_t *other_types)
+/* `other_types` is NULL for a file, and `ignored_columns` for Redis. */
+static void print_summary(const struct load *load, json_t *other_types, json_t *ignored_columns)
 {
 	const struct invocation *invocation = load->session->invocation;
 	json_t *items = json_array(), *item = json_object();
@@ -47,6 +47,7 @@ static void print_summary(const struct load *load, json_t *other_types)
 	set(item, "expired", json_integer((json_int_t)load->expired));
 	set(item, "failed", json_integer((json_int_t)load->progress->bad_rows));
 	set(item, "other_types", other_types ? json_incref(other_types) : json_object());
+	set(item, "ignored_columns", ignored_columns ? json_incref(ignored_columns) : json_object());
 	set(item, "seconds", json_real(progress_seconds(load->progress)));
 	set(item, "dry_run", json_boolean(invocation->dry_run));
 	set(item, "errors", json_incref(load->progress->errors));
@@ -91,8 +92,10 @@ static void print_notes(const struct load *load, const struct table_reader *tabl
 	if (table_is_headerless_csv(table) && load->imported > 0)
 		fprintf(stderr, "%s: no header names key and value, so the first row was taken as data\n",
 			load->source);
-	if (table_ignored_columns(table)[0] != '\0')
-		fprintf(stderr, "%s: ignored columns: %s\n", load->source, table_ignored_columns(table));
+	if (table_is_headerless_csv(table) && table_drops_padding(table) && load->imported > 0)
+		fprintf(stderr, "%s: the rows are written like `key, value`, so spaces around cells were dropped\n",
+			load->source);
+	progress_ignored_columns(load->progress, load->source, table_ignored_columns(table));
 }
 
 static int import_file(struct load *load, const char *path)
@@ -113,7 +116,7 @@ static int import_file(struct load *load, const char *path)
 	if (!ferror(file))
 		print_notes(load, reader.table);
 	if (load->rows > 0 || !ferror(file))
-		print_summary(load, NULL);
+		print_summary(load, NULL, table_ignored_columns(reader.table));
 	const int code = ferror(file) ? unreadable_file(load, open_error) : report_outcome(load);
 	key_reader_close(&reader);
 	if (file != stdin)
@@ -153,7 +156,7 @@ static int import_redis(struct load *load, const struct redis_url *url)
 			url->shown, (unsigned long long)large);
 	const bool failed = redis_link_failed(&source.link);
 	if (load->rows > 0 || !failed)
-		print_summary(load, source.other_types);
+		print_summary(load, source.other_types, NULL);
 	const int code = failed ? fail(invocation, "DOM-K007", "cannot read from Redis", source.link.fix, "%s: %s",
 					  url->shown, source.link.error)
 				: report_outcome(load);

@@ -16,12 +16,11 @@ enum { WORD_MAX = 128 };
 static const struct table_layout key_layout = {
 	.column_count = COLUMN_COUNT,
 	.optional_count = COLUMN_COUNT - 2,
-	.columns = { { "key", NULL }, { "value", NULL }, { "key_b64", NULL }, { "value_b64", NULL },
-		{ "escaped", NULL }, { "expires_at", "expires" }, { "ttl", NULL }, { "home", NULL },
-		{ "large_part", NULL } },
+	.columns = { { .name = "key" }, { .name = "value", .takes_json = true }, { .name = "key_b64" },
+		{ .name = "value_b64" }, { .name = "escaped" }, { .name = "expires_at", .alias = "expires" },
+		{ .name = "ttl" }, { .name = "home" }, { .name = "large_part" } },
 	/* JSON may take six bytes for one, and `key scan` adds base64. */
 	.row_size_max = 8 * (size_t)VALUE_SIZE_MAX,
-	.verbatim = true,
 };
 
 enum table_format key_file_format(const char *name, const char *path)
@@ -32,24 +31,32 @@ enum table_format key_file_format(const char *name, const char *path)
 		name = extension ? extension + 1 : "";
 	if (strcasecmp(name, "jsonl") == 0 || strcasecmp(name, "ndjson") == 0 || strcasecmp(name, "json") == 0)
 		return TABLE_JSON_LINES;
+	if (strcasecmp(name, "tsv") == 0 || strcasecmp(name, "tab") == 0)
+		return TABLE_TSV;
 	return strcasecmp(name, "csv") == 0 ? TABLE_CSV : TABLE_DETECT;
 }
 
-/* A cell that holds a setting, trimmed and in lower case. Returns false if it is empty or absent. */
+/* A cell that holds a setting, trimmed. Returns false if it is absent, empty, or a database's NULL. */
 static bool read_word(const struct table_row *cells, enum column column, char word[WORD_MAX])
 {
-	size_t size = 0;
+	const char *text = cells->values[column];
+	size_t size = 0, end = cells->sizes[column];
 
-	for (size_t i = 0; i < cells->sizes[column] && size + 1 < WORD_MAX; i++) {
-		const unsigned char byte = (unsigned char)cells->values[column][i];
+	while (end > 0 && isspace((unsigned char)text[end - 1]))
+		end--;
+	for (size_t i = 0; i < end; i++) {
+		const unsigned char byte = (unsigned char)text[i];
 
-		if (size > 0 || !isspace(byte))
-			word[size++] = (char)(isspace(byte) ? ' ' : isprint(byte) ? tolower(byte) : '?');
+		if (size == WORD_MAX - 1)
+			word[size - 1] = '?'; /* What is cut short must not be valid. */
+		else if (size > 0 || !isspace(byte))
+			word[size++] = (char)(isspace(byte) ? ' ' : isprint(byte) ? byte : '?');
 	}
-	while (size > 0 && word[size - 1] == ' ')
-		size--;
 	word[size] = '\0';
-	return size > 0;
+	/* A policy may be named null. */
+	if (strcmp(word, "\\N") == 0 || (column == HOME ? strcmp(word, "NULL") : strcasecmp(word, "NULL")) == 0)
+		word[0] = '\0';
+	return word[0] != '\0';
 }
 
 static struct bytes without_apostrophe(struct bytes text)
@@ -82,7 +89,7 @@ static struct bytes read_bytes(
 	const char *name = key_layout.columns[column].name;
 	size_t size = 0;
 
-	if (text.data == NULL && cells->values[encoded] == NULL)
+	if (text.data == NULL && (cells->values[encoded] == NULL || cells->is_null[encoded]))
 		key_row_reject(row, "the line needs an object with the string \"%s\"", name);
 	if (cells->sizes[encoded] == 0)
 		return escaped ? without_apostrophe(text) : text;
@@ -101,8 +108,8 @@ static struct bytes read_bytes(
 static void read_key_and_value(struct key_reader *reader, const struct table_row *cells, struct key_row *row)
 {
 	char escaped[WORD_MAX];
-	const bool any = read_word(cells, ESCAPED, escaped), both = strcmp(escaped, "both") == 0;
-	const bool key = both || strcmp(escaped, "key") == 0, value = both || strcmp(escaped, "value") == 0;
+	const bool any = read_word(cells, ESCAPED, escaped), both = strcasecmp(escaped, "both") == 0;
+	const bool key = both || strcasecmp(escaped, "key") == 0, value = both || strcasecmp(escaped, "value") == 0;
 
 	if (any && !key && !value)
 		key_row_reject(row, "escaped is '%s'; write key, value or both, or leave it empty", escaped);
@@ -123,9 +130,8 @@ static void read_expiry(const struct table_row *cells, struct key_row *row)
 			row->ttl_ms = ttl_us == 0 ? DOM_TTL_NONE : ttl_us / 1000;
 		else
 			key_row_reject(row,
-				"ttl '%s' is not a duration; add a unit, as in 90s or 30d, or write 0 for no expiry",
-				ttl);
-	} else if (has_time && strcmp(time, "never") != 0) {
+				"ttl '%s' is not a duration; write it like 90s, 6min or 180d, or 0 for no expiry", ttl);
+	} else if (has_time && strcasecmp(time, "never") != 0 && strcasecmp(time, "infinity") != 0) {
 		if (!timestamp_parse(time, &row->expires_at_ms))
 			key_row_reject(row,
 				"expires_at '%s' is not a time with a zone; write it like 2031-05-17T09:30:00Z",
@@ -147,7 +153,9 @@ static void read_home(struct key_reader *reader, const struct table_row *cells, 
 		key_row_reject(row, "home '%s' is too long to be a policy's name", home);
 		return;
 	}
-	row->home = memcpy(reader->home, home, strlen(home) + 1);
+	for (size_t i = 0; i <= strlen(home); i++)
+		reader->home[i] = (char)tolower((unsigned char)home[i]);
+	row->home = reader->home;
 }
 
 static void read_part(const struct table_row *cells, struct key_row *row)

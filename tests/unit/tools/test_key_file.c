@@ -7,7 +7,11 @@
 #include <cmocka.h>
 
 /* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
+#include "tools/keys/csv_row.c"
 #include "tools/keys/line_reader.c"
+#include "tools/keys/table_csv.c"
+#include "tools/keys/table_dialect.c"
+#include "tools/keys/table_json.c"
 #include "tools/keys/table_reader.c"
 #include "tools/transfer/key_reader.c"
 #include "tools/transfer/key_row.c"
@@ -40,7 +44,7 @@ static void describe_row(FILE *out, const struct key_row *row)
 	fprintf(out, "%s%s|", row->home ? " in " : "", row->home ? row->home : "");
 }
 
-static void assert_rows(const char *text, const char *expected)
+static void assert_rows_as(enum table_format format, const char *text, const char *expected)
 {
 	static char described[4096];
 	char *copy = strdup(text);
@@ -49,7 +53,7 @@ static void assert_rows(const char *text, const char *expected)
 	struct key_row row;
 
 	described[0] = '\0';
-	key_reader_open(&reader, file, TABLE_DETECT);
+	key_reader_open(&reader, file, format);
 	while (key_reader_next(&reader, &row))
 		describe_row(out, &row);
 	key_reader_close(&reader);
@@ -58,6 +62,8 @@ static void assert_rows(const char *text, const char *expected)
 	free(copy);
 	assert_string_equal(described, expected);
 }
+
+#define assert_rows(text, expected) assert_rows_as(TABLE_DETECT, text, expected)
 
 static void assert_written(enum table_format format, const char *key, const char *value, const char *expected)
 {
@@ -128,7 +134,55 @@ static void test_csv_as_people_write_it(void **state)
 	assert_rows("key, value\na , \"1, 2\"\n", "2:a=1, 2|");
 	assert_rows("Stock\r\nNote;VALUE ;Expires At;Key\r\nx;\"1\r\n2\";;a\r\n;;;\r\n", "3:a=1\\x0d\\x0a2 never|");
 	assert_rows("key,value,ttl,home\na,1,90s, DE\nb,2,0\nc,3\n", "2:a=1 ttl 90000 in de|3:b=2 never|4:c=3|");
-	assert_rows("key,value\na,1\nvalue,key\n2,b\n", "2:a=1|4:b=2|");
+	assert_rows("nail,5\" nail\n\"a\"\"\",b\"\n", "1:nail=5\" nail|2:a\"=b\"|");
+	assert_rows("k\t{\"a\":1,\"b\":2}\n", "1:k={\"a\":1,\"b\":2}|");
+	assert_rows("key,value,expires_at,ttl,home\na,NULL,NULL,\\N,NULL\nb,1,null,1H30M,null\nc,1,infinity,,\n",
+		"2:a=NULL never|3:b=1 ttl 5400000 in null|4:c=1 never|");
+}
+
+static void test_months_are_not_minutes(void **state)
+{
+	(void)state;
+	assert_rows("key,value,ttl\na,1,6M\nb,1,6m\nc,1,6 MIN\n",
+		"2:!ttl '6M' is not a du|3:b=1 ttl 360000|4:c=1 ttl 360000|");
+}
+
+static void test_a_later_header_must_be_unmistakable(void **state)
+{
+	(void)state;
+	assert_rows("key,value\na,1\nvalue,key\n2,b\n", "2:a=1|3:!this row could be da|");
+	assert_rows("key,value\na,1\n\xef\xbb\xbfkey,value\nb,2\n", "2:a=1|3:!this row could be da|4:b=2|");
+	assert_rows("a,1\nvalue,key\nb,2\n", "1:!the row is above the|2:!this row could be da|");
+	assert_rows("key,value,ttl\nvalue,key,\nttl,value,key\n0,1,a\n", "2:value=key|4:a=1 never|");
+	assert_rows("key,value,note\na,1,x\nkey,value,note\nb,2,y\n", "2:a=1|4:b=2|");
+}
+
+static void test_the_delimiter_is_not_guessed(void **state)
+{
+	static const char names[] = "u/1\tSmith, John\nu/2\tDoe, Jane\n", refused[] = "1:!the delimiter could |";
+
+	(void)state;
+	assert_rows(names, refused);
+	assert_rows("p/1;1,50\np/2;2,75\n", refused);
+	assert_rows("Prices, May\np/1;1,50\np/2;2,75\n", refused);
+	assert_rows("u/1\tSmith, John\t30\n", refused);
+	assert_rows_as(key_file_format(NULL, "names.tsv"), names, "1:u/1=Smith, John|2:u/2=Doe, Jane|");
+	assert_rows("key;value\np/1;1,50\n", "2:p/1=1,50|");
+	assert_rows("p/1;1,50\np/2;2\n", "1:p/1=1,50|2:p/2=2|");
+	assert_rows("a,\"x;y\"\n", "1:a=x;y|");
+	assert_rows("\"a;b\",x\n", "1:a;b=x|");
+	assert_rows("a,x;\nb,y;\n", "1:a=x;|2:b=y;|");
+	assert_rows("a,\"x;1\ny;2\nz;3\"\n", "1:a=x;1\\x0ay;2\\x0az;3|");
+	assert_rows("a,x;y\nb,z\n", "1:a=x;y|2:b=z|");
+}
+
+static void test_spaces_are_dropped_only_as_layout(void **state)
+{
+	(void)state;
+	assert_rows("\"Smith, John\",x\npin,  12 \n", "1:Smith, John=x|2:pin=  12 |");
+	assert_rows("a, 1\nb, \"2 \"\nc,\n", "1:a=1|2:b=2 |3:c=|");
+	assert_rows("pin,  12 \nb,x\n", "1:!only some rows have |");
+	assert_rows("key,value\na, \"x\"\n", "2:!the value has spaces|");
 }
 
 static void test_doubtful_csv_is_refused(void **state)
@@ -151,7 +205,12 @@ static void test_json_lines(void **state)
 	assert_rows(
 		"{\"key\":\"a\",\"value\":\"\\u0000\",\"expires_at\":\"1970-01-01T00:00:00Z\"}\n", "1:a=\\x00 at 1|");
 	assert_rows("{\"key\":\"a\"}\n{\"key\":\"a\",\"value\":1}\n{\"key\":\"a\",\"value\":null}\n[]\n",
-		"1:!the line needs an ob|2:!\"value\" is not a str|3:!\"value\" is not a str|4:!the line needs an ob|");
+		"1:!the line needs an ob|2:a=1|3:!\"value\" is null; wri|4:!the line needs an ob|");
+	assert_rows("{\"x\":[\":\\\",\",{}],\"key\":42,\"value\": 19.90 ,\"ttl\":0}\n"
+		    "\xef\xbb\xbf{\"key\":\"a\",\"value\":{\"n\": [12345678901234567890123, \"}\"]} }\n",
+		"1:42=19.90 never|2:a={\"n\": [12345678901234567890123, \"}\"]}|");
+	assert_rows("{\"key\":{},\"value\":true}\n{\"key\":\"a\",\"value_b64\":null}\n",
+		"1:!\"key\" is not a strin|2:!the line needs an ob|");
 	/* As `key scan -o jsonl` writes it. */
 	assert_rows("{\"key\":\"\\\\xff\",\"key_b64\":\"/w==\",\"value\":\"\",\"value_b64\":\"\",\"version\":\"7\"}\n",
 		"1:\\xff=|");
@@ -188,6 +247,7 @@ static void test_redis_urls(void **state)
 	assert_null(redis_url_parse("redis://secret@cache/", &url));
 	assert_string_equal(url.shown, "redis://cache:6379/0");
 	assert_string_equal(url.password, "secret");
+	assert_true(url.lone_word);
 	for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
 		assert_non_null(redis_url_parse(invalid[i], &url));
 }
@@ -198,6 +258,10 @@ int main(void)
 		cmocka_unit_test(test_round_trip),
 		cmocka_unit_test(test_text_is_readable_and_no_formula),
 		cmocka_unit_test(test_csv_as_people_write_it),
+		cmocka_unit_test(test_months_are_not_minutes),
+		cmocka_unit_test(test_a_later_header_must_be_unmistakable),
+		cmocka_unit_test(test_the_delimiter_is_not_guessed),
+		cmocka_unit_test(test_spaces_are_dropped_only_as_layout),
 		cmocka_unit_test(test_doubtful_csv_is_refused),
 		cmocka_unit_test(test_json_lines),
 		cmocka_unit_test(test_times),
