@@ -6,13 +6,13 @@
 /* The sample as one delimiter reads it. Counts are of lines, since delimiters disagree on where quoted cells end. */
 struct reading {
 	char delimiter;
-	uint64_t header_line; /* Of the first header, or 0. */
-	unsigned split;	      /* Lines of rows that have enough cells. */
-	unsigned strict;      /* Those of them without a bare quote. */
-	unsigned filled;      /* Those of them with enough cells that are not empty. */
-	bool uniform;	      /* Those rows all have the same width. */
-	bool first_padded;    /* The header, or else the first of those rows, is written like "a, b". */
-	bool any_unpadded;    /* One of those rows is written like "a,b". */
+	uint64_t header_line;	 /* Of the first header, or 0. */
+	unsigned split;		 /* Lines of rows that have enough cells. */
+	unsigned strict;	 /* Those of them without a bare quote. */
+	unsigned filled;	 /* Those of them with enough cells that are not empty. */
+	bool uniform;		 /* Those rows all have the same width. */
+	bool first_padded;	 /* The header, or else the first of those rows, is written like "a, b". */
+	bool spaces_may_be_data; /* One of those rows is written like "a,b", or ends its second cell with a space. */
 	size_t first_cell_sizes[SAMPLE_LINES]; /* By line of such a row, plus 1; otherwise 0. */
 };
 
@@ -25,6 +25,7 @@ static void count_row(const struct table_reader *reader, const struct table_row 
 {
 	const struct csv_row *cells = &reader->csv.row;
 	const unsigned lines = reader->sample_next + 1 - (unsigned)row->line;
+	const struct csv_cell *second = &cells->cells[1];
 	const bool padded = is_second_cell_padded(cells);
 
 	if (reading->split == 0)
@@ -33,7 +34,9 @@ static void count_row(const struct table_reader *reader, const struct table_row 
 		reading->header_line = row->line;
 		reading->first_padded = padded;
 	}
-	reading->any_unpadded |= !padded && cells->cells[1].size > 0;
+	if (second->size > 0)
+		reading->spaces_may_be_data |=
+			!padded || (!second->quoted && csv_row_text(cells, 1)[second->size - 1] == ' ');
 	reading->split += lines;
 	reading->strict += cells->has_bare_quote ? 0 : lines;
 	reading->filled += table_csv_filled_cells(reader, 0) >= table_required_count(reader->layout) ? lines : 0;
@@ -146,9 +149,8 @@ void table_csv_detect(struct table_reader *reader)
 	reader->csv.row.delimiter = reading.delimiter;
 	reader->csv.header_line = reading.header_line;
 	reader->csv.padded = reader->layout->holds_names || reading.first_padded;
-	if (!reader->layout->holds_names && reading.header_line == 0 && reading.first_padded && reading.any_unpadded &&
-		reader->unreadable == NULL)
-		reader->unreadable =
-			"only some rows have a space after the delimiter, so no row was read; add a header, "
-			"with such a space to drop them or without one to keep them";
+	if (!reader->layout->holds_names && reading.header_line == 0 && reading.first_padded &&
+		reading.spaces_may_be_data && reader->unreadable == NULL)
+		reader->unreadable = "the spaces after delimiters could be data or layout, so no row was read; add a "
+				     "header, with such a space to drop them or without one to keep them";
 }

@@ -181,7 +181,8 @@ static void test_spaces_are_dropped_only_as_layout(void **state)
 	(void)state;
 	assert_rows("\"Smith, John\",x\npin,  12 \n", "1:Smith, John=x|2:pin=  12 |");
 	assert_rows("a, 1\nb, \"2 \"\nc,\n", "1:a=1|2:b=2 |3:c=|");
-	assert_rows("pin,  12 \nb,x\n", "1:!only some rows have |");
+	assert_rows("pin,  12 \nb,x\n", "1:!the spaces after del|");
+	assert_rows("pin,  12 \n", "1:!the spaces after del|");
 	assert_rows("key,value\na, \"x\"\n", "2:!the value has spaces|");
 }
 
