@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import steps_backup as backups
 import steps_cluster as clusters
 import steps_data as data
+import steps_import as imports
 from rules import HOMES, KEYS, PLAIN_POLICIES, POLICY_PLACES, PREFIXES, SUBJECTS, TARGETS
 from world import State
 
@@ -37,6 +38,8 @@ KINDS = {
     "put": Kind(data.put, 2, {"key": KEYS, "size": ("small",) * 5 + ("medium", "large"), "home": HOMES,
                               "ttl": ("none",) * 5 + ("long", "long", "short")}, ANY_STATE, in_second_cluster=True),
     "fill": Kind(data.fill, 2, {"prefix": ("", "", "cust/")}, NOT_EMPTY),
+    "import_keys": Kind(imports.import_keys, 1, {"prefix": PREFIXES, "form": ("csv", "tsv", "jsonl"),
+                                                 "size": ("small", "small", "large")}),
     "delete": Kind(data.delete, 1, {"prefix": ("", "", "cust/", "a/", "b/1")}, NOT_EMPTY, None, True),
     "transaction": Kind(data.transaction, 2, {"first": KEYS, "second": KEYS}, NOT_EMPTY),
     "move_subject": Kind(data.move_subject, 3, {"subject": SUBJECTS, "receipt": YES_NO}, NOT_EMPTY, None, True),
