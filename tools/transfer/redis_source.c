@@ -46,7 +46,7 @@ static bool expect_reply(struct redis_source *source, const redisReply *reply, i
 		return true;
 	if (is_error(reply, "NOAUTH"))
 		redis_link_fail(&source->link, check_password, "the server requires a password");
-	else if (is_error(reply, ""))
+	else if (reply != NULL && reply->type == REDIS_REPLY_ERROR)
 		redis_link_fail(&source->link, "see `domctl help DOM-K007` for what the server must allow",
 			"%s failed: %s", command, key_row_show(bytes_of_reply(reply), shown));
 	else
