@@ -37,7 +37,7 @@ FUZZ_SOURCES_backup_state := tests/fuzz/fuzz_backup_state.c $(call sources,polic
 FUZZ_LIBS_backup_state := $(FUZZ_LIBS_ledger)
 FUZZ_SOURCES_map     := tests/fuzz/fuzz_map.c $(call sources,policy) $(call sources,replication/meta) $(FUZZ_BASE)
 FUZZ_LIBS_map        := $(LIBS_base) -lm
-FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c preconditions.c range.c) base/units.c base/text.c
+FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c ignored.c preconditions.c range.c) base/units.c base/text.c
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c server/redis/script/source.c \
 	$(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)

@@ -8,6 +8,7 @@
  * The id of the last event of an answer is where the watch is then; a browser that was cut off shows it by itself
  * (Last-Event-ID), and goes on there. The next answer is asked for when most of the last one has been taken: a slow
  * reader holds one answer here and costs the cluster nothing. */
+#include <assert.h>
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +22,9 @@
 #include "wire/message.h"
 
 enum { FOLLOWERS_MAX = 32, UNSENT_MAX = 64 << 10, LOOK_MS = 50, TOKEN_MAX = 5 << 10 };
+/* A resumed watch has nothing to report until a key changes. Its status line waits only this long for a refusal. */
+enum { RESUME_WAIT_MS = 300 };
+static_assert(3 * KEY_SIZE_MAX + TOKEN_MAX / 3 * 4 + (8 << 10) < HTTP_HEAD_MAX, "any watch can be resumed");
 
 struct follower {
 	struct http *http;
@@ -114,10 +118,10 @@ static void tell(struct follower *follower)
 
 		set(data, "begins", follower->placed ? json_false() : json_true());
 		send_event(follower, "gap", data, rows == 0 ? id : "");
+		follower->placed = true;
 	} else if (rows == 0) {
 		send_text(follower, ":\n\n"); /* nothing has changed: is it still there? */
 	}
-	follower->placed = true;
 	for (size_t row = 0; row < rows; row++)
 		send_change(follower, row, row + 1 == rows ? id : "");
 	free(place);
@@ -148,7 +152,7 @@ static void on_done(dom_call *call, void *arg)
 		if (barred != NULL)
 			kv_refuse_by_rule(follower->http, follower->visit, barred);
 		else
-			kv_refuse(follower->http, follower->visit, call, buffer_bytes(follower->prefix), false);
+			kv_refuse_prefix(follower->http, follower->visit, call, buffer_bytes(follower->prefix));
 		follower_free(follower);
 		return;
 	}
@@ -187,6 +191,8 @@ static void ask(struct follower *follower)
 	dom_options options = DOM_OPTIONS;
 
 	options.actor = &visit_visitor(follower->visit)->actor;
+	if (follower->placed && !follower->streams)
+		options.timeout_ms = RESUME_WAIT_MS;
 	follower->call = dom_watch_next(follower->watch, &options);
 	if (follower->call == NULL)
 		event_add(follower->look, &later);

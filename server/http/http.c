@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "server/http/http_internal.h"
+#include "server/http/ignored.h"
 #include "client/view/json.h"
 #include "wire/message.h"
 
@@ -13,7 +14,9 @@ struct route {
 	enum route_rule rule;
 	uint8_t methods; /* GET includes HEAD */
 	void (*show)(struct http *http, struct visit *visit, const struct http_request *request);
+	struct route_inputs inputs;
 };
+#define PRECONDITIONS "If-Match,If-None-Match"
 
 /* --- answers --------------------------------------------------------------------------------------------- */
 
@@ -80,19 +83,21 @@ static void show_metrics(struct http *http, struct visit *visit, const struct ht
 }
 
 static const struct route routes[] = {
-	{ "/metrics", ROUTE_PUBLIC, HTTP_GET, show_metrics },
-	{ "/livez", ROUTE_PUBLIC, HTTP_GET, health_live },
-	{ "/readyz", ROUTE_PUBLIC, HTTP_GET, health_ready },
-	{ "/healthz", ROUTE_PUBLIC, HTTP_GET, health_live },
-	{ "/v1/explain", ROUTE_EXPLAIN, HTTP_GET, pages_explain },
-	{ "/v1/watch", ROUTE_VIEWER, HTTP_GET, watch_begin },
-	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin },
-	{ HTTP_KV_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve },
-	{ HTTP_SUBJECTS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve },
-	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve },
-	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve },
-	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show },
-	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show },
+	{ "/metrics", ROUTE_PUBLIC, HTTP_GET, show_metrics, { 0 } },
+	{ "/livez", ROUTE_PUBLIC, HTTP_GET, health_live, { .parameters = "verbose", .repeatable = "exclude" } },
+	{ "/readyz", ROUTE_PUBLIC, HTTP_GET, health_ready,
+		{ .parameters = "verbose,policy", .repeatable = "exclude" } },
+	{ "/healthz", ROUTE_PUBLIC, HTTP_GET, health_live, { .parameters = "verbose", .repeatable = "exclude" } },
+	{ "/v1/explain", ROUTE_EXPLAIN, HTTP_GET, pages_explain, { .parameters = "key,op,from" } },
+	{ "/v1/watch", ROUTE_VIEWER, HTTP_GET, watch_begin, { 0 } },
+	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin, { 0 } },
+	{ HTTP_KV_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve, { .fields = PRECONDITIONS } },
+	{ HTTP_SUBJECTS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve,
+		{ .parameters = "home,move,wait,receipt" } },
+	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { .fields = "Dom-Home" } },
+	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { 0 } },
+	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show, { 0 } },
+	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show, { .fields = PRECONDITIONS } },
 };
 
 const char *http_route_path(size_t index)
@@ -119,6 +124,17 @@ static const char *allowed_methods(const struct route *route)
 	return (route->methods & HTTP_PUT) ? "GET, HEAD, PUT, DELETE" : "GET, HEAD";
 }
 
+static void warn_of_ignored(struct visit *visit, const struct http_request *request, const struct route *route)
+{
+	struct route_inputs inputs = route->inputs;
+	char warning[IGNORED_TEXT_MAX];
+
+	if (route->show == kv_serve && request->method != HTTP_DELETE)
+		inputs.fields = request->method == HTTP_PUT ? PRECONDITIONS ",Dom-Home" : PRECONDITIONS ",Dom-Read";
+	if (ignored_describe(request, &inputs, warning))
+		visit_field(visit, "Dom-Warning", warning);
+}
+
 static void on_begun(void *arg, struct visit *visit, const struct http_request *request, size_t *body_max)
 {
 	struct http *http = arg;
@@ -134,6 +150,7 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 	}
 	if (!auth_admit(http, visit, request, route->rule))
 		return;
+	warn_of_ignored(visit, request, route);
 	if (request->method == HTTP_POST)
 		*body_max = DOM_TXN_BYTES_MAX;
 	if (request->method != HTTP_PUT)

@@ -68,6 +68,8 @@ void kv_serve(struct http *http, struct visit *visit, const struct http_request 
 bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key);
 /* As the call ended, which was not well: the rule, where it was one. */
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write);
+/* The same for a call that reads all keys with a prefix. */
+void kv_refuse_prefix(struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix);
 /* What the place in the visitor's certificate may not read of the keys with this prefix; valid until the next call.
  * NULL: nothing, or it has shown none. */
 struct judgement;

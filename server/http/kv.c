@@ -167,22 +167,46 @@ static void refuse_with(struct http *http, struct visit *visit, enum dom_status 
 	http_refuse(http, visit, outcome->http, outcome->code, outcome->what, why, outcome->cure);
 }
 
+static void refuse_for_residency(struct http *http, struct visit *visit, const dom_call *call, struct bytes key,
+	bool write, const struct judgement *judgement)
+{
+	kv_count_refusal(http, call);
+	log_refusal(http, visit, call, key, write);
+	if (judgement->code != NULL && !has_subject(http, key))
+		kv_refuse_by_rule(http, visit, judgement);
+	else if (client_embed_refusal(call) == CLIENT_REFUSAL_TRANSIT) /* /v1/explain does not cover transit. */
+		http_refuse(http, visit, 403, "DOM-R005", "refused by a residency rule", dom_call_message(call),
+			"use a node that may store the keys, or set `transit: any` in the policy");
+	else
+		refuse_with(http, visit, DOM_RESIDENCY_REFUSED, dom_call_message(call));
+}
+
 void kv_refuse(struct http *http, struct visit *visit, const dom_call *call, struct bytes key, bool write)
 {
-	const struct cluster_map *map = http->sources.map(http->sources.arg);
-	const enum dom_status status = dom_call_status(call);
 	static struct judgement judgement;
 
-	if (status == DOM_RESIDENCY_REFUSED) {
-		kv_count_refusal(http, call);
-		log_refusal(http, visit, call, key, write);
-		judge(map, key, &http->place, write, &judgement);
-		if (judgement.code != NULL && !has_subject(http, key)) {
-			kv_refuse_by_rule(http, visit, &judgement);
-			return;
-		}
+	if (dom_call_status(call) != DOM_RESIDENCY_REFUSED) {
+		refuse_with(http, visit, dom_call_status(call), dom_call_message(call));
+		return;
 	}
-	refuse_with(http, visit, status, dom_call_message(call));
+	judge(http->sources.map(http->sources.arg), key, &http->place, write, &judgement);
+	refuse_for_residency(http, visit, call, key, write, &judgement);
+}
+
+void kv_refuse_prefix(struct http *http, struct visit *visit, const dom_call *call, struct bytes prefix)
+{
+	const struct cluster_map *map = http->sources.map(http->sources.arg);
+	static struct judgement judgement;
+	uint64_t policies[MAP_POLICIES_MAX];
+
+	/* A prefix that no binding covers is refused like such a key. */
+	if (dom_call_status(call) != DOM_RESIDENCY_REFUSED ||
+		map_policies_under(map, prefix, policies, MAP_POLICIES_MAX) == 0) {
+		kv_refuse(http, visit, call, prefix, false);
+		return;
+	}
+	judge_prefix(map, prefix, &http->place, &judgement);
+	refuse_for_residency(http, visit, call, prefix, false, &judgement);
 }
 
 /* NULL for version 0, which means that the key does not exist. */

@@ -314,12 +314,21 @@ bool http_decode(struct bytes text, bool query, uint8_t *out, size_t capacity, s
 	return true;
 }
 
+bool http_query_next(struct bytes *query, struct bytes *name, struct bytes *value)
+{
+	if (query->size == 0)
+		return false;
+	*value = word_of(query, '&');
+	*name = word_of(value, '=');
+	return true;
+}
+
 bool http_parameter_next(struct bytes *query, const char *name, uint8_t *out, size_t capacity, size_t *size)
 {
-	*size = 0;
-	while (query->size > 0) {
-		struct bytes value = word_of(query, '&'), key = word_of(&value, '=');
+	struct bytes key, value;
 
+	*size = 0;
+	while (http_query_next(query, &key, &value)) {
 		if (bytes_equal(key, bytes_text(name)))
 			return http_decode(value, true, out, capacity, size);
 	}
@@ -328,12 +337,10 @@ bool http_parameter_next(struct bytes *query, const char *name, uint8_t *out, si
 
 bool http_parameter_given(const struct http_request *request, const char *name)
 {
-	struct bytes query = request->query;
+	struct bytes query = request->query, key, value;
 
-	while (query.size > 0) {
-		struct bytes value = word_of(&query, '&');
-
-		if (bytes_equal(word_of(&value, '='), bytes_text(name)))
+	while (http_query_next(&query, &key, &value)) {
+		if (bytes_equal(key, bytes_text(name)))
 			return true;
 	}
 	return false;

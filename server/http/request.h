@@ -11,7 +11,8 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
-enum { HTTP_HEAD_MAX = 8192, HTTP_FIELDS_MAX = 64 };
+/* A head has room for a percent-encoded key (12 KiB), a Last-Event-ID (7 KiB) and 8 KiB of other fields. */
+enum { HTTP_HEAD_MAX = 32 << 10, HTTP_FIELDS_MAX = 64 };
 
 enum http_method { /* bits, so that a route can name several */
 	HTTP_GET = 1,
@@ -50,6 +51,8 @@ int http_hex_digit(char c);				     /* -1 if it is not one. */
 bool http_lists(struct bytes field, const char *word);
 /* Percent signs and, in a query, plus signs, read. False: malformed, or longer than capacity. */
 bool http_decode(struct bytes text, bool query, uint8_t *out, size_t capacity, size_t *size) MUST;
+/* Removes the first parameter from `query`. Its name and value are not decoded. False: the query is empty. */
+bool http_query_next(struct bytes *query, struct bytes *name, struct bytes *value) MUST;
 /* The next parameter of this name in a query, of which the rest stays; one without a value is empty. False: there is
  * none, or it does not decode. */
 bool http_parameter_next(struct bytes *query, const char *name, uint8_t *out, size_t capacity, size_t *size) MUST;

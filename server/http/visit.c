@@ -26,13 +26,13 @@
 
 enum {
 	VISITS_MAX = 256,
-	ACCEPT_BUDGET = 32,	  /* connections a turn */
-	INPUT_MAX = 16384,	  /* read of one, but for a body that was let in */
-	OUTPUT_MAX = 40 << 20,	  /* on its way to all */
-	ALWAYS_MAX = 4 << 10,	  /* an answer that goes out in any case */
-	BODIES_MAX = 16 << 20,	  /* being read of all */
-	HANDSHAKE_MAX = 32 << 10, /* read of one until TLS stands */
-	PIECE_SIZE = 8 << 10,	  /* goes through TLS at a time */
+	ACCEPT_BUDGET = 32,	   /* connections a turn */
+	INPUT_MAX = HTTP_HEAD_MAX, /* read of one, but for a body that was let in */
+	OUTPUT_MAX = 40 << 20,	   /* on its way to all */
+	ALWAYS_MAX = 4 << 10,	   /* an answer that goes out in any case */
+	BODIES_MAX = 16 << 20,	   /* being read of all */
+	HANDSHAKE_MAX = 32 << 10,  /* read of one until TLS stands */
+	PIECE_SIZE = 8 << 10,	   /* goes through TLS at a time */
 	SEALED_MAX =
 		128 << 10, /* waits for the socket; only one that makes TLS answer, and does not read, gets there */
 	STREAMED_PIECE_SIZE = 256 << 10,
@@ -532,7 +532,7 @@ static bool read_head(struct visit *visit, struct http_request *request)
 	visit->scanned = size;
 	if (visit->head_size == 0) {
 		if (size == HTTP_HEAD_MAX)
-			refuse(visit, 431, "the request line and header fields exceed 8 KiB");
+			refuse(visit, 431, "the request line and header fields exceed 32 KiB");
 		return false;
 	}
 	unsigned refused = http_request_parse(bytes_of(data, visit->head_size), request, &why);

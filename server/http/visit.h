@@ -10,7 +10,7 @@
  *
  * Every state ends: a head within 10 s of its first byte, a body within 30 s, an answer within 60 s, a stream after an
  * hour, or when nothing is taken for 30 s. Bounds: 256 connections, of which the one that has been reading longest
- * makes room; 16 KiB read of each, and more only for a body that was let in; 40 MiB of answers on their way, all
+ * makes room; 32 KiB read of each, and more only for a body that was let in; 40 MiB of answers on their way, all
  * together.
  *
  * With TLS the handshake is part of READING: it has the 10 s in which the first byte of a head must come, and 32 KiB.

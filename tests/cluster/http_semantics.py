@@ -1,5 +1,6 @@
 """Framing and conditional requests; run by test_http_semantics."""
 import http.client
+import json
 import os
 import socket
 import time
@@ -7,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from email.utils import parsedate_to_datetime
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 URL = urlsplit(os.environ["DEMO_HTTP"])
 AUTH = "Bearer " + os.environ["DEMO_HTTP_TOKEN"]
@@ -23,6 +24,16 @@ def exchange(text):
     with connect() as peer, peer.makefile("rb") as reader:
         peer.sendall(text.encode())
         return reader.read().decode()
+
+
+def next_event(stream: http.client.HTTPResponse) -> dict[str, str]:
+    """Returns the fields of the next server-sent event, skipping comments."""
+    event: dict[str, str] = {}
+    while (line := stream.readline().decode()) != "\n" or "event" not in event:
+        assert line, "the stream has ended"
+        name, _, value = line.rstrip("\n").partition(": ")
+        event[name] = value
+    return event
 
 
 class Semantics(unittest.TestCase):
@@ -44,6 +55,64 @@ class Semantics(unittest.TestCase):
     def head(self, *fields, auth=AUTH, version="1.1"):
         return "\r\n".join([f"PUT {self.path} HTTP/{version}", "Host: a",
                             "Authorization: " + auth, *fields, "\r\n"])
+
+    def watch(self, fields: dict[str, str]) -> http.client.HTTPResponse:
+        c = http.client.HTTPConnection(URL.netloc, timeout=30)
+        c.request("GET", self.path.replace("/kv/", "/changes/"),
+                  headers={"Authorization": AUTH, **fields})
+        response = c.getresponse()
+        self.addCleanup(response.close)
+        self.assertEqual(response.status, 200)
+        return response
+
+    def test_ignored_input_is_named(self) -> None:
+        key = self.path
+        for method, path, fields, ignored in [
+            ("PUT", key + "?ttl=1s", [], "?ttl"),
+            ("PUT", key, ["Content-Encoding: gzip"], "Content-Encoding"),
+            ("PUT", key, ["Dom-TTL: 1", "dom-read: x"], "Dom-TTL, dom-read"),
+            ("PUT", key + "?", ["Content-Encoding: Identity"], None),
+            ("GET", key, ["Dom-Read: strong", 'If-None-Match: "1"'], None),
+            ("POST", "/v1/txn", ["If-Match: *", "Dom-Home: a"], "If-Match"),
+            ("GET", "/v1/explain?key=a&op=get&from=lan-a&key=b", [], "?key"),
+            ("GET", "/readyz?verbose&policy=a&exclude=a&exclude=b", [], None),
+            ("GET", "/v1/subjects/a?home&move&wait&receipt", [], None),
+        ]:
+            self.path = path
+            warning = self.send(method, *fields).headers["Dom-Warning"]
+            self.assertEqual(warning, ignored and "ignored: " + ignored, path)
+
+    def test_the_longest_key_fits_when_encoded(self) -> None:
+        key = quote("\u00e9" * 2048)
+        self.path = "/v1/kv/" + key
+        start = next_event(self.watch({}))["id"]
+        self.assertEqual(self.send("PUT", body=b"v").status, 204)
+        self.assertEqual(self.send("GET", "Cookie: " + "c" * 8000).body, b"v")
+        resumed = self.watch({"Last-Event-ID": start})
+        self.assertEqual(next_event(resumed)["event"], "put")
+        self.path = "/v1/explain?key=" + key
+        self.assertEqual(self.send("GET").status, 200)
+
+    def test_event_values_are_unambiguous(self) -> None:
+        stream = self.watch({})
+        self.assertEqual(next_event(stream)["event"], "gap")
+        for value, shown, escaped in [
+            (b"x\n\ty", "x\n\ty", None), (rb"x\x0ay", r"x\x0ay", None),
+            (b"\xff", r"\xff", True), (rb"\xff", r"\xff", None),
+            (b"\0\\", r"\x00\\", True), (b"", "", None),
+        ]:
+            self.send("PUT", body=value)
+            data = json.loads(next_event(stream)["data"])
+            self.assertEqual(data["value"], shown)
+            self.assertEqual(data.get("value_escaped"), escaped)
+
+    def test_a_resumed_stream_starts_before_the_first_change(self) -> None:
+        start = next_event(self.watch({}))["id"]
+        began = time.monotonic()
+        stream = self.watch({"Last-Event-ID": start})
+        self.assertLess(time.monotonic() - began, 9)  # A poll lasts 10 s.
+        self.send("PUT", body=b"v")
+        self.assertEqual(next_event(stream)["event"], "put")
 
     def test_content_range_leaves_the_value(self):
         self.send("PUT", body=b"whole")

@@ -12,3 +12,4 @@ bindings:
   "board/": board
   "stays/": stays
   "roams/": roams
+  "people/": { subject: segment, among: [stays, roams] }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "server/http/chunked.h"
+#include "server/http/ignored.h"
 #include "server/http/preconditions.h"
 #include "server/http/range.h"
 #include "server/http/request.h"
@@ -80,6 +81,17 @@ static void check_preconditions(struct bytes list)
 	(void)preconditions_first_version(&request);
 }
 
+static void check_warning(const struct http_request *request)
+{
+	const struct route_inputs inputs = { .parameters = "key,op", .repeatable = "x", .fields = "Dom-Read" };
+	char warning[IGNORED_TEXT_MAX];
+	const bool warns = ignored_describe(request, &inputs, warning);
+
+	assert(warns == (warning[0] != '\0') && strlen(warning) < IGNORED_TEXT_MAX - 1);
+	for (const char *at = warning; *at != '\0'; at++)
+		assert(*at >= ' ' && *at <= '~' && strchr("\"\\<;", *at) == NULL);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	size_t head = http_head_size(bytes_of(data, size), 0), decoded;
@@ -108,6 +120,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		}
 		(void)!http_decode(request.path, false, out, sizeof(out), &decoded);
 		(void)!http_parameter(&request, "key", out, sizeof(out), &decoded);
+		check_warning(&request);
 		(void)http_lists(http_field(&request, "Accept"), "text/html");
 	}
 	free(copy);

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "server/http/ignored.h"
 #include "server/http/request.h"
 
 static unsigned parse(const char *head, struct http_request *request)
@@ -128,6 +129,26 @@ static void too_many_fields_are_refused(void **state)
 	assert_int_equal(parse(head, &request), 431);
 }
 
+static void check_warning(const char *query, const char *expected)
+{
+	const struct route_inputs inputs = { .parameters = "key,op", .repeatable = "exclude" };
+	const struct http_request request = { .query = bytes_text(query) };
+	char warning[IGNORED_TEXT_MAX];
+
+	assert_int_equal(ignored_describe(&request, &inputs, warning), *expected != '\0');
+	assert_string_equal(warning, expected);
+}
+
+static void ignored_parameters_are_named_as_plain_text(void **state)
+{
+	(void)state;
+	check_warning("key=a&&op&exclude=a&exclude=b&", "");
+	check_warning("ttl=secret&Key&ke&op&op&=a", "ignored: ?ttl, ?Key, ?ke, ?op, ?");
+	check_warning("a%0d%0aX:y&<b>,\"\r", "ignored: ?a%0d%0aX%3Ay, ?%3Cb%3E%2C%22%0D");
+	check_warning("a&b&c&d&e&f&g&h&i&j", "ignored: ?a, ?b, ?c, ?d, ?e, ?f, ?g, ?h, ...");
+	check_warning(";;;;;;;;;;;;;;;;;", "ignored: ?%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B%3B...");
+}
+
 /* However it is cut on its way. */
 static void the_end_of_a_head_is_found_once(void **state)
 {
@@ -188,6 +209,7 @@ int main(void)
 		cmocka_unit_test(connections_are_kept_as_the_versions_say),
 		cmocka_unit_test(what_is_doubtful_is_refused),
 		cmocka_unit_test(too_many_fields_are_refused),
+		cmocka_unit_test(ignored_parameters_are_named_as_plain_text),
 		cmocka_unit_test(the_end_of_a_head_is_found_once),
 		cmocka_unit_test(bytes_are_decoded_or_refused),
 	};

@@ -239,7 +239,7 @@ static void a_stream_says_how_much_is_not_taken(void **state)
 
 static void the_loop_rests_while_a_full_input_waits(void **state)
 {
-	static char text[20000] = "GET /later HTTP/1.1\r\nHost: h\r\n\r\n";
+	static char text[HTTP_HEAD_MAX + 4000] = "GET /later HTTP/1.1\r\nHost: h\r\n\r\n";
 	int fd;
 
 	(void)state;
