@@ -40,8 +40,10 @@ FUZZ_LIBS_map        := $(LIBS_base) -lm
 FUZZ_SOURCES_http    := tests/fuzz/fuzz_http.c $(addprefix server/http/,request.c chunked.c ignored.c preconditions.c range.c) base/units.c base/text.c
 FUZZ_LIBS_http       :=
 FUZZ_SOURCES_redis   := tests/fuzz/fuzz_redis.c server/redis/script/source.c \
+	$(addprefix server/redis/script/worker/,msgpack.c numbers.c struct.c) \
 	$(call sources,server/redis/resp) $(call sources,server/redis/types) $(FUZZ_BASE)
-FUZZ_LIBS_redis      := $(LIBS_base) -lm
+FUZZ_LIBS_redis      := $(LIBS_base) $(call PKG,lua5.1) -lm
+FUZZ_FLAGS += $(CFLAGS_server_redis_script_worker)
 FUZZ_SOURCES_backup_store := tests/fuzz/fuzz_backup_store.c tools/backup/credentials.c $(call sources,policy) $(FUZZ_BASE) \
 	$(addprefix storage/backup/,archive.c cipher.c coverage.c error.c manifest.c names.c object_reader.c object_writer.c \
 	record.c s3_xml.c store.c store_memory.c)

@@ -42,14 +42,18 @@ ANSWER(echo)
 	write_bulk(reply, arguments[1]);
 }
 
-ANSWER(time)
+void write_time(struct writer *reply, int64_t us)
 {
 	char text[NUMBER_SIZE_MAX];
-	int64_t us = (int64_t)redis_wall_us(caller->redis);
-	UNUSED;
 	write_array(reply, 2);
 	write_bulk(reply, bytes_of(text, number_write(text, us / 1000000)));
 	write_bulk(reply, bytes_of(text, number_write(text, us % 1000000)));
+}
+
+ANSWER(time)
+{
+	UNUSED;
+	write_time(reply, (int64_t)redis_wall_us(caller->redis));
 }
 
 ANSWER(quit)

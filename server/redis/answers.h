@@ -7,6 +7,7 @@
 /* answers.c */
 answer_fn answer_echo, answer_function, answer_ping, answer_quit, answer_readonly, answer_readwrite, answer_reset,
 	answer_select, answer_time, answer_wait, answer_dom_read, answer_dom_trace;
+void write_time(struct writer *reply, int64_t us); /* The reply to TIME. */
 /* answers_client.c */
 answer_fn answer_client, answer_hello;
 /* Of CLIENT: asked before it is carried out or queued. False: the error is written. */

@@ -2,11 +2,13 @@
  * matter. Each request is then run as a command on two keys, whichever its name's first byte picks: a value stays
  * within its bound, and there is one answer. */
 #include <assert.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "server/redis/resp/reader.h"
 #include "server/redis/script/source.h"
+#include "server/redis/script/worker/sandbox.h"
 #include "server/redis/types/value.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -92,6 +94,49 @@ static void parse_script_header(struct bytes source)
 	writer_free(&error);
 }
 
+/* The input as MessagePack, and as a struct format followed by a NUL and data. What unpacks must pack again. */
+static const char binary_formats[] =
+	"local input, pcall, format, data = ... "
+	"local function repack(pack, ok, ...) if ok then pcall(pack, ...) end end "
+	"repack(cmsgpack.pack, pcall(cmsgpack.unpack, input)) "
+	"pcall(cmsgpack.unpack_limit, input, 2, #format) "
+	"pcall(struct.size, format) "
+	"pcall(struct.unpack, format, data, #format) "
+	"repack(function(...) struct.pack(format, ...) end, pcall(struct.unpack, format, data))";
+
+static int try_call(lua_State *lua)
+{
+	lua_pushboolean(lua, lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0) == 0);
+	lua_insert(lua, 1);
+	return lua_gettop(lua);
+}
+
+static void parse_binary_formats(const char *data, size_t size)
+{
+	const size_t format_size = strnlen(data, size), skipped = format_size + (format_size < size);
+	lua_State *lua = luaL_newstate();
+	msgpack_open(lua);
+	struct_open(lua);
+	if (luaL_loadstring(lua, binary_formats) != 0)
+		abort();
+	lua_pushlstring(lua, data, size);
+	lua_pushcfunction(lua, try_call);
+	lua_pushlstring(lua, data, format_size);
+	lua_pushlstring(lua, data + skipped, size - skipped);
+	const int status = lua_pcall(lua, 4, 0, 0);
+	assert(status == 0 || strstr(lua_tostring(lua, -1), "stack overflow")); /* From passing on too many results. */
+	lua_close(lua);
+}
+
+static void print_number(const uint8_t *data)
+{
+	char text[LUA_NUMBER_TEXT_MAX];
+	double value;
+	memcpy(&value, data, sizeof(value));
+	const double parsed = strtod(numbers_print(value, text), NULL);
+	assert(parsed == value || isnan(value));
+}
+
 static void fill_reader(struct reader *reader, struct bytes input)
 {
 	size_t room;
@@ -130,6 +175,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	value_init(&store[1]);
 	reader_init(&reader);
 	parse_script_header(bytes_of(data, size));
+	parse_binary_formats((const char *)data, size);
+	if (size >= sizeof(double))
+		print_number(data);
 	if (size > 1)
 		parse_like_a_reactor(bytes_of(data + 1, size - 1));
 	for (enum reader_result result; (result = reader_next(&reader, false)) != READER_ERROR;) {

@@ -51,16 +51,19 @@ static void select_database(struct request *request, struct bytes argument, stru
 	}
 }
 
-static void call_keyless(struct request *request, const struct command *command, const struct bytes *arguments,
+static void call_keyless(struct execution *execution, const struct command *command, const struct bytes *arguments,
 	uint32_t count, struct writer *reply)
 {
+	struct request *request = execution->request;
 	/* The real connection may have closed. These commands look only at the gateway. */
 	struct caller stand_in = { .redis = request->redis, .user = request->user, .protocol = reply->protocol };
 	answer_fn *const answer = command->answer;
 
 	if (answer == answer_select)
 		select_database(request, arguments[1], reply);
-	else if (answer == answer_time || answer == answer_ping || answer == answer_echo || answer == answer_info)
+	else if (answer == answer_time)
+		write_time(reply, execution->started_us);
+	else if (answer == answer_ping || answer == answer_echo || answer == answer_info)
 		answer(&stand_in, arguments, count, reply);
 	else
 		write_error(reply, "ERR This Redis command is not allowed from script");
@@ -82,7 +85,7 @@ bool execution_call(struct execution *execution, const struct bytes *arguments, 
 		return true;
 	}
 	if (!command->run) {
-		call_keyless(request, command, arguments, count, reply);
+		call_keyless(execution, command, arguments, count, reply);
 		return true;
 	}
 	if (request->key_count <= SCRIPT_PIPELINED_KEYS_MAX && !execution->used_undeclared_key)

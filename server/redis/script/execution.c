@@ -186,6 +186,7 @@ enum script_result execution_start(struct execution *execution, struct request *
 	execution->holder = holder;
 	execution->reply = reply;
 	execution->cost = 0;
+	execution->started_us = (int64_t)redis_wall_us(execution->request->redis);
 	execution->log_count = 0;
 	script_pool_submit(scripts->pool, &execution->job);
 	return SCRIPT_RUNNING;

@@ -32,6 +32,7 @@ struct execution {
 	struct request *holder;
 	struct writer *reply;
 	uint64_t cost;
+	int64_t started_us; /* Wall clock. TIME returns it throughout the run. */
 	bool used_undeclared_key;
 	bool fetching;	     /* Between whole_fetch() and its callback. */
 	enum script_end end; /* How the job ended, if that was during a fetch. */

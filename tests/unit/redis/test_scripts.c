@@ -345,10 +345,9 @@ static void only_the_listed_globals_exist(void **state)
 	ask(client,
 		EVAL("local t={} for k in pairs(_G) do t[#t+1]=k end table.sort(t) return {ok=table.concat(t,' ')}",
 			"0"),
-		"+ARGV KEYS _G _VERSION assert bit cjson collectgarbage coroutine error gcinfo getmetatable ipairs "
-		"loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string table "
-		"tonumber "
-		"tostring type unpack xpcall|");
+		"+ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable "
+		"ipairs loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string "
+		"struct table tonumber tostring type unpack xpcall|");
 	ask(client, EVAL("return {loadstring(string.dump(function() end))==nil,(pcall(unpack,{},-2^31,2^31-1))}", "0"),
 		"*2|:1|$-1|");
 	ask(client, "EVAL \"\\x1bLuaQ\" 0\r\n", "-ERR Error compiling script (new function): bytecode is not allowed|");
@@ -357,14 +356,80 @@ static void only_the_listed_globals_exist(void **state)
 static void no_state_outlives_a_run(void **state)
 {
 	(void)state;
+	ask(client, EVAL("KEYS.g=1 cjson.encode_number_precision(1) redis.setresp(3) math.randomseed(7)", "0"), "$-1|");
 	ask(client,
-		EVAL("rawset(_G,'g',1) getmetatable('').__index.len=nil cjson.encode_number_precision(1) "
-		     "redis.setresp(3) redis.call=nil",
+		EVAL("local first=math.random() math.randomseed(7) "
+		     "return {KEYS.g==nil,first~=math.random(),cjson.encode(1.25),redis.call('get','k')==false}",
 			"0"),
-		"$-1|");
-	ask(client, EVAL("return {rawget(_G,'g')==nil,('ab'):len(),cjson.encode(1.25),redis.call('get','k')}", "0"),
-		"*4|:1|:2|$4|1.25|$-1|");
+		"*4|:1|:1|$4|1.25|:1|");
 	assert_int_equal(redis_script_stats(redis).worker_starts, 1);
+}
+
+/* --- as in Redis 7.2. tests/redis/cases-7.2 has more, which needs Valkey. ------------------------------------ */
+
+static void numbers_are_printed_in_their_shortest_form(void **state)
+{
+	(void)state;
+	ask(client,
+		EVAL("local t={19.99,-0.1,1e17,2^63,5e18,1e-6,1.5e-7,1/3,12345.6789012,5e-324,-1/0} "
+		     "for i,n in ipairs(t) do t[i]=redis.call('echo',n) end return {{ok=table.concat(t,' "
+		     "')},{double=0.1}}",
+			"0"),
+		"*2|+19.99 -0.1 100000000000000000 9223372036854776000 5e+18 0.000001 1.5e-7 0.3333333333333333 "
+		"1.23456789012e+4 5e-324 -inf|$3|0.1|");
+}
+
+static void a_seed_gives_the_random_numbers_of_redis(void **state)
+{
+	(void)state;
+	ask(client, EVAL("math.randomseed(7) return {math.random()*1e9,math.random(100),math.random(5,1e6)}", "0"),
+		"*3|:266444196|:69|:265494|");
+}
+
+static void time_stands_still_in_a_script(void **state)
+{
+	(void)state;
+	ask(client,
+		EVAL("local function now() return table.concat(redis.call('time'),' ') end "
+		     "local first=now() for i=1,100 do if now()~=first then return 0 end end return 1",
+			"0"),
+		":1|");
+}
+
+static void globals_and_libraries_are_read_only(void **state)
+{
+	(void)state;
+	ask(client,
+		EVAL("for code in ARGV[1]:gmatch('%S+') do local _,why=pcall(loadstring(code)) "
+		     "if not tostring(why):find('modify a readonly table') then return code end end return 1",
+			"0 \"x=1 redis=1 KEYS=1 _G.type=1 redis.call=1 string.x=1 rawset(_G,1,1) setmetatable(math,{}) "
+			"table.insert(cjson,1) getmetatable(_G).__index=1 getmetatable('').__index.len=1\""),
+		":1|");
+}
+
+static void binary_formats_are_those_of_redis(void **state)
+{
+	(void)state;
+	ask(client,
+		EVAL("local s=cmsgpack.pack({-129,1.5,{a=true}},200)..struct.pack('>!2bi2<Hs',1,-2,3,'a') "
+		     "return {{ok=s:gsub('.',function(c) return bit.tohex(c:byte(),2) end)},"
+		     "cmsgpack.unpack(s:sub(1,13))[1],struct.unpack('>i2',s,18)}",
+			"0"),
+		"*4|+93d1ff7fca3fc0000081a161c3ccc80100fffe03006100|:-129|:-2|:20|");
+}
+
+static void binary_formats_obey_the_limits(void **state)
+{
+	(void)state;
+	ask(client, EVAL("local t={('x'):rep(1e6)} for i=2,9 do t[i]=t end pcall(cmsgpack.pack,t)", "0"), MEMORY_LIMIT);
+	ask(client, EVAL("pcall(cmsgpack.unpack,struct.pack('>BI',221,2e6)..string.char(144):rep(2e6))", "0"),
+		MEMORY_LIMIT);
+	ask(client,
+		EVAL("return {select(2,pcall(cmsgpack.unpack,string.char(145):rep(1e6))),"
+		     "select(2,pcall(cmsgpack.unpack,struct.pack('>BI',221,-1))),"
+		     "(pcall(struct.unpack,'Bc0',string.char(2,0)))}",
+			"0"),
+		"*3|$47|stack overflow (the input is nested too deeply)|$23|Missing bytes in input.|$-1|");
 }
 
 static void a_confined_process_can_reach_nothing(void **state)
@@ -486,6 +551,12 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(scripts_can_be_disabled, set_up_disabled, close_port),
 		WITH_PORT(only_the_listed_globals_exist),
 		WITH_PORT(no_state_outlives_a_run),
+		WITH_PORT(numbers_are_printed_in_their_shortest_form),
+		WITH_PORT(a_seed_gives_the_random_numbers_of_redis),
+		WITH_PORT(time_stands_still_in_a_script),
+		WITH_PORT(globals_and_libraries_are_read_only),
+		WITH_PORT(binary_formats_are_those_of_redis),
+		WITH_PORT(binary_formats_obey_the_limits),
 		cmocka_unit_test(a_confined_process_can_reach_nothing),
 		WITH_PORT(each_call_needs_its_rights),
 		WITH_PORT(each_key_of_each_call_costs_one_token),

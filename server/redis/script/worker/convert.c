@@ -134,11 +134,12 @@ static void write_scalar(struct writer *out, char type, const char *text)
 
 static void write_double(struct writer *out, double value)
 {
-	char text[32] = "nan";
+	char text[LUA_NUMBER_TEXT_MAX];
 
-	if (!isnan(value))
-		snprintf(text, sizeof(text), "%.17g", value);
-	write_scalar(out, ',', text);
+	if (value == 0 && signbit(value))
+		write_scalar(out, ',', "-0");
+	else
+		write_scalar(out, ',', isnan(value) ? "nan" : numbers_print(value, text));
 }
 
 /* The table at the top is the value of `verbatim_string`. False if it lacks a field. */

@@ -1,6 +1,4 @@
 /* The `redis` table of a script. Error texts are those of Redis, since scripts and clients match them. */
-#include <stdio.h>
-
 #include "base/text.h"
 #include "server/redis/script/source.h"
 #include "server/redis/script/worker/sandbox.h"
@@ -44,7 +42,7 @@ static bool ask_node(lua_State *lua, enum script_message kind)
 	struct sandbox *sandbox = sandbox_of(lua);
 	const char *error = check_arguments(lua);
 	const int count = lua_gettop(lua);
-	char digits[32];
+	char digits[LUA_NUMBER_TEXT_MAX];
 
 	if (error) {
 		push_error(lua, error);
@@ -54,12 +52,10 @@ static bool ask_node(lua_State *lua, enum script_message kind)
 	if (kind == MESSAGE_SCRIPT_CALL)
 		script_message_add_number(&sandbox->output, sandbox->call_protocol);
 	for (int i = 1; i <= count; i++) {
-		if (lua_type(lua, i) == LUA_TNUMBER) { /* Lua's own conversion keeps only 14 digits. */
-			snprintf(digits, sizeof(digits), "%.17g", lua_tonumber(lua, i));
-			write_text(&sandbox->output, digits);
-		} else {
+		if (lua_type(lua, i) == LUA_TNUMBER) /* Lua's own conversion keeps only 14 digits. */
+			write_text(&sandbox->output, numbers_print(lua_tonumber(lua, i), digits));
+		else
 			write_bulk(&sandbox->output, convert_bytes_at(lua, i));
-		}
 	}
 	lua_settop(lua, 0);
 	struct bytes reply = worker_ask(sandbox);

@@ -48,8 +48,7 @@ bool sandbox_compile(lua_State *lua, struct bytes source, const char *chunk_name
 
 /* --- replacements for standard functions --------------------------------------------------------------------- */
 
-/* Calls the function that the running one replaces, with the same arguments. */
-static int call_original(lua_State *lua)
+int sandbox_call_original(lua_State *lua)
 {
 	return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
@@ -75,7 +74,7 @@ static int bounded_unpack(lua_State *lua)
 
 	if (last - first >= LUAI_MAXCSTACK || (last >= first && last == INT_MAX))
 		return luaL_error(lua, "too many results to unpack");
-	return call_original(lua);
+	return sandbox_call_original(lua);
 }
 
 /* The original negates INT_MIN and overruns its buffer (CVE-2024-31449). Widths beyond 8 mean 8. */
@@ -86,33 +85,22 @@ static int bounded_tohex(lua_State *lua)
 		lua_pushnumber(lua, width < -8 ? -8 : width <= 8 ? width : 8);
 		lua_replace(lua, 2);
 	}
-	return call_original(lua);
+	return sandbox_call_original(lua);
 }
 
 /* As in Redis, an error from redis.call() is caught as a string. */
 static int pcall_with_text(lua_State *lua)
 {
-	const int count = call_original(lua);
+	const int count = sandbox_call_original(lua);
 
 	if (!lua_toboolean(lua, -count) && lua_istable(lua, -1) && convert_get_field(lua, "err", LUA_TSTRING))
 		lua_replace(lua, -2);
 	return count;
 }
 
-static int refuse_global_read(lua_State *lua)
-{
-	return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'",
-		lua_isstring(lua, 2) ? lua_tostring(lua, 2) : "?");
-}
-
-static int refuse_global_write(lua_State *lua)
-{
-	return luaL_error(lua, "Attempt to modify a readonly table");
-}
-
 /* --- the state ----------------------------------------------------------------------------------------------- */
 
-static void replace(lua_State *lua, const char *table, const char *name, lua_CFunction function)
+void sandbox_replace(lua_State *lua, const char *table, const char *name, lua_CFunction function)
 {
 	lua_getglobal(lua, table);
 	lua_getfield(lua, -1, name);
@@ -136,21 +124,21 @@ static void open_libraries(lua_State *lua)
 	lua_pushcfunction(lua, luaopen_cjson);
 	lua_call(lua, 0, 1);
 	lua_setglobal(lua, "cjson");
+	msgpack_open(lua);
+	struct_open(lua);
+	numbers_open(lua);
 	for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++) {
 		lua_pushnil(lua);
 		lua_setglobal(lua, removed[i]);
 	}
 	lua_register(lua, "loadstring", load_text);
-	replace(lua, "_G", "unpack", bounded_unpack);
-	replace(lua, "_G", "pcall", pcall_with_text);
-	replace(lua, "bit", "tohex", bounded_tohex);
+	sandbox_replace(lua, "_G", "unpack", bounded_unpack);
+	sandbox_replace(lua, "_G", "pcall", pcall_with_text);
+	sandbox_replace(lua, "bit", "tohex", bounded_tohex);
 }
 
 void sandbox_open(struct sandbox *sandbox)
 {
-	static const luaL_Reg guards[] = { { "__index", refuse_global_read }, { "__newindex", refuse_global_write },
-		{ NULL, NULL } };
-
 	assert(sandbox->memory == 0);
 	sandbox->call_protocol = RESP2;
 	sandbox->log_lines = 0;
@@ -158,9 +146,7 @@ void sandbox_open(struct sandbox *sandbox)
 	lua_gc(lua, LUA_GCSTOP, 0); /* There is no garbage until sandbox_compile(), which starts it again. */
 	open_libraries(lua);
 	redis_api_open(lua);
-	lua_newtable(lua);
-	luaL_register(lua, NULL, guards);
-	lua_setmetatable(lua, LUA_GLOBALSINDEX);
+	readonly_protect(lua);
 }
 
 void sandbox_close(struct sandbox *sandbox)

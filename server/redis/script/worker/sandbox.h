@@ -6,6 +6,7 @@
 #include <lua.h>
 #include <setjmp.h>
 
+#include "base/text.h"
 #include "server/redis/script/protocol.h"
 
 struct sandbox {
@@ -25,6 +26,34 @@ void sandbox_close(struct sandbox *sandbox);
 struct sandbox *sandbox_of(lua_State *lua);
 /* Pushes the function and returns true, or pushes the error message. Refuses bytecode. */
 bool sandbox_compile(lua_State *lua, struct bytes source, const char *chunk_name);
+/* Replaces table.name by `function`, which may end with sandbox_call_original(). The original must need no upvalues. */
+void sandbox_replace(lua_State *lua, const char *table, const char *name, lua_CFunction function);
+int sandbox_call_original(lua_State *lua); /* With the arguments that are on the stack. */
+
+/* --- readonly.c ---------------------------------------------------------------------------------------------- */
+
+void readonly_protect(lua_State *lua); /* Makes the globals, and the tables among them, read-only. */
+void readonly_set_global(lua_State *lua, const char *name); /* After that: pops a value and makes it a global. */
+
+/* --- numbers.c ----------------------------------------------------------------------------------------------- */
+
+enum { LUA_NUMBER_TEXT_MAX = 40 };
+/* Returns `out`: an integer up to 2^62 in full, any other number with the fewest digits that identify it. */
+const char *numbers_print(double value, char out[LUA_NUMBER_TEXT_MAX]);
+void numbers_open(lua_State *lua); /* Replaces math.random by one that draws from lrand48(). */
+
+/* --- msgpack.c and struct.c ---------------------------------------------------------------------------------- */
+
+union float_bits {
+	float value;
+	uint32_t bits;
+};
+union double_bits {
+	double value;
+	uint64_t bits;
+};
+void msgpack_open(lua_State *lua); /* Sets the global `cmsgpack`. */
+void struct_open(lua_State *lua);  /* Sets the global `struct`. */
 
 /* --- worker.c ------------------------------------------------------------------------------------------------ */
 

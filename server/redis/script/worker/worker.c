@@ -81,13 +81,12 @@ static int64_t number_at(const struct reader *message, uint32_t field)
 
 static void set_array(lua_State *lua, const char *name, const struct bytes *items, uint32_t count)
 {
-	lua_pushstring(lua, name);
 	lua_createtable(lua, (int)count, 0);
 	for (uint32_t i = 0; i < count; i++) {
 		lua_pushlstring(lua, items[i].data, items[i].size);
 		lua_rawseti(lua, -2, (int)i + 1);
 	}
-	lua_rawset(lua, LUA_GLOBALSINDEX);
+	readonly_set_global(lua, name);
 }
 
 /* The error handler of a run. Turns any error into the text of its reply. Its upvalue is the script's SHA-1. */
@@ -133,7 +132,7 @@ static enum script_message run(struct sandbox *sandbox, struct writer *reply)
 	lua_State *lua = sandbox->lua;
 
 	reply->protocol = (uint8_t)number_at(message, RUN_PROTOCOL);
-	srand((unsigned)number_at(message, RUN_SEED)); /* math.random() calls rand(). */
+	srand48(number_at(message, RUN_SEED)); /* For math.random(). */
 	set_array(lua, "KEYS", fields + RUN_KEYS, key_count);
 	set_array(lua, "ARGV", fields + RUN_KEYS + key_count, message->count - RUN_KEYS - key_count);
 	lua_pushlstring(lua, fields[RUN_SHA].data, fields[RUN_SHA].size);
