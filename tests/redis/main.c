@@ -8,6 +8,7 @@
  *     --cases FILE                            scripts as in tests/redis/script.h, an empty line between them, first
  *     --lie COMMAND                           the judged server's answers are altered: is it found?
  *     --untagged                              keys have no hash tag, so commands span shards
+ *     --valkey                                the reference is Valkey; see tests/redis/valkey.h
  *     --differences                           where answers may differ, and why
  *
  * Exit: 0 alike; 1 different; 2 usage, or a server is not to be reached. */
@@ -22,11 +23,13 @@
 #include "tests/redis/expiry.h"
 #include "tests/redis/grammar.h"
 #include "tests/redis/shrink.h"
+#include "tests/redis/valkey.h"
 
 enum { CLIENTS_MAX = 64, SHOWN_MAX = 40, COMMAND_SIZE_MAX = 32, CASE_LINE_MAX = 1 << 16, ANSWER_SHOWN_MAX = 400 };
 
 struct contest {
 	const char *addresses[2][SIDES], *lie; /* as a player has them */
+	bool valkey;
 	uint64_t seed, commands;
 	uint32_t first_script, last_script;
 	_Atomic uint32_t next_script;
@@ -108,6 +111,7 @@ static struct player *player_new(const struct contest *contest)
 	assert(player);
 	memcpy(player->addresses, contest->addresses, sizeof(player->addresses));
 	player->lie = contest->lie;
+	player->valkey = contest->valkey;
 	return player;
 }
 
@@ -191,7 +195,7 @@ int main(int argc, char **argv)
 		{ "commands", required_argument, NULL, 'c' }, { "clients", required_argument, NULL, 'n' },
 		{ "script", required_argument, NULL, 'o' }, { "cases", required_argument, NULL, 'f' },
 		{ "lie", required_argument, NULL, 'l' }, { "differences", no_argument, NULL, 'd' },
-		{ "untagged", no_argument, NULL, 'u' }, { 0 } };
+		{ "untagged", no_argument, NULL, 'u' }, { "valkey", no_argument, NULL, 'v' }, { 0 } };
 	static struct contest contest = {
 		.seed = 1, .commands = 200000, .last_script = UINT32_MAX / 4, .lock = PTHREAD_MUTEX_INITIALIZER
 	};
@@ -221,9 +225,13 @@ int main(int argc, char **argv)
 		case 'u':
 			script_use_untagged_keys();
 			break;
+		case 'v':
+			contest.valkey = true;
+			break;
 		case 'd':
 			for (size_t i = 0; i < difference_count; i++)
 				printf("%-12s %s\n", differences[i].command, differences[i].reason);
+			valkey_changes_print(stdout);
 			return 0;
 		default:
 			return usage();

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/redis/valkey.h"
+
 const struct difference differences[] = {
 	{ "",
 		"errors end before words that the client sent, which may be keys; a key has at least one byte, others "
@@ -58,9 +60,16 @@ void finding_free(struct finding *finding)
 
 /* --- one answer --------------------------------------------------------------------------------------- */
 
+static bool valkey_explains(struct player *player, const struct step *step, struct bytes expected, struct bytes got)
+{
+	const struct valkey_change *change = player->valkey ? valkey_change_find(step, expected, got) : NULL;
+	player->diverged |= change && change->diverges;
+	return change != NULL;
+}
+
 /* What EXEC gives is compared command by command. */
 static bool same_results(
-	const struct player *player, const struct script *script, bool other, struct bytes expected, struct bytes got)
+	struct player *player, const struct script *script, bool other, struct bytes expected, struct bytes got)
 {
 	struct bytes(*results)[REPLY_ELEMENTS_MAX] = malloc(SIDES * sizeof(*results));
 	assert(results);
@@ -69,7 +78,8 @@ static bool same_results(
 		    count == reply_elements(got, results[JUDGED]);
 	for (size_t i = 0; same && i < count; i++) {
 		const struct step *step = &script->steps[player->queued[other][i]];
-		same = reply_alike(results[REFERENCE][i], results[JUDGED][i], likeness_of(step));
+		same = reply_alike(results[REFERENCE][i], results[JUDGED][i], likeness_of(step)) ||
+		       valkey_explains(player, step, results[REFERENCE][i], results[JUDGED][i]);
 	}
 	free(results);
 	return same;
@@ -87,6 +97,8 @@ static bool answers_alike(
 		player->queued[step->other][(*queued_count)++] = at;
 	else if (step_is(step, "EXEC") && !same && expected.size > 0 && got.size > 0)
 		same = same_results(player, script, step->other, expected, got);
+	else if (!same)
+		same = valkey_explains(player, step, expected, got);
 	if (step_is(step, "MULTI") && !reply_is_error(expected))
 		*queued_count = 0;
 	return same;
@@ -173,7 +185,7 @@ static bool play_batch(struct player *player, const struct script *script, uint6
 		finding->step = first;
 		return reply_alike(finding->answers[REFERENCE], finding->answers[JUDGED], LIKE_SCAN);
 	}
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = 0; i < count && !player->diverged; i++) {
 		char lie[32];
 		struct bytes expected = line_answer(lines[REFERENCE], i),
 			     got = tell_lie(player, &steps[i], line_answer(lines[JUDGED], i), lie);
@@ -190,10 +202,11 @@ enum outcome play(struct player *player, const struct script *script, struct fin
 	uint64_t tag = script_tag();
 	enum outcome outcome = ALIKE;
 	player->queued_count[0] = player->queued_count[1] = 0;
+	player->diverged = false;
 	for (size_t i = 0; i < 2 * SIDES; i++)
 		if (!line_open(&player->lines[i / SIDES][i % SIDES], player->addresses[i / SIDES][i % SIDES]))
 			outcome = UNREACHABLE;
-	for (size_t first = 0, count; outcome == ALIKE && first < script->count; first += count) {
+	for (size_t first = 0, count; outcome == ALIKE && !player->diverged && first < script->count; first += count) {
 		count = batch_of(script, first);
 		*finding = (struct finding){ 0 };
 		if (!play_batch(player, script, tag, first, count, finding))

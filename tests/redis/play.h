@@ -20,6 +20,8 @@ struct player {
 	const char *addresses[2][SIDES]; /* for the first client and for the other one */
 	const char *lie;	     /* a command: the judged server's numbers above 20 in answer to it are one less */
 	struct line lines[2][SIDES]; /* of the first client and of the other one */
+	bool valkey;		     /* The reference is Valkey: the changes of valkey.h are accepted. */
+	bool diverged;		     /* Such a change has ended the script. */
 	size_t queued[2][STEPS_MAX], queued_count[2];
 	char out[SCRIPT_WIRE_MAX];
 };
