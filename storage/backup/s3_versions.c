@@ -114,7 +114,7 @@ static bool add_version(void *arg, const struct s3_item *item)
 {
 	struct page *page = arg;
 
-	if (!bytes_starts_with(bytes_text(item->key), bytes_text(page->prefix)))
+	if (strncmp(item->key, page->prefix, strlen(page->prefix)) != 0)
 		return true;
 	const char *name = item->key + strlen(s3_of(page->store)->prefix);
 	const size_t name_size = strlen(name) + 1, id_size = strlen(item->version_id) + 1;

@@ -67,5 +67,5 @@ class Bucket:
             prefix = item["target"] + "/"
             hidden = {key for key, _ in self.contents(prefix) if CHUNK.match(key)} - set(self.s3.objects(prefix))
             if hidden and not item.get("old_versions", {}).get("held_until"):
-                findings.append((Invariant.WHOLE, "a prune leaves old versions without a date", f"{min(hidden)}: {item}"))
+                findings.append((Invariant.WHOLE, "a prune leaves versions without a date", f"{min(hidden)}: {item}"))
         return findings
