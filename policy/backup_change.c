@@ -5,7 +5,9 @@
 
 static uint8_t kind_of(uint8_t action)
 {
-	return action <= BACKUP_CANCEL || action == BACKUP_ADD_ANCESTORS ? CHANGE_BACKUP : CHANGE_BACKUP_STEP;
+	return action <= BACKUP_CANCEL || action == BACKUP_ADD_ANCESTORS || action == BACKUP_ROTATE_KEY
+		       ? CHANGE_BACKUP
+		       : CHANGE_BACKUP_STEP;
 }
 
 void backup_change_wrap(const struct backup_change *backup, struct backup_change_bytes *storage, struct change *change)

@@ -23,7 +23,9 @@ enum backup_action {
 	BACKUP_FAIL = 12,	   /* cause; target.id if objects are missing there, else 0. */
 	BACKUP_RESCAN = 13,	   /* From SEAL back to SCAN. */
 	BACKUP_ADD_ANCESTORS = 14, /* An administrator's, at level 3. ancestors: without their times. */
-	BACKUP_ACTION_LAST = BACKUP_ADD_ANCESTORS,
+	BACKUP_ROTATE_KEY =
+		15, /* An administrator's, at level 3. target: its id and revision now, the new fingerprint. */
+	BACKUP_ACTION_LAST = BACKUP_ROTATE_KEY,
 };
 
 struct backup_change {

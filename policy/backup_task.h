@@ -17,6 +17,11 @@ enum backup_task_kind {
 	BACKUP_TASK_LIST,
 	BACKUP_TASK_VERIFY,
 	BACKUP_TASK_PRUNE,
+	/* Level 3, for the catalog key in `secrets` (storage/backup/key_history.h). */
+	BACKUP_TASK_GET_HISTORY,
+	BACKUP_TASK_PUT_HISTORY,
+	BACKUP_TASK_FENCE, /* Encrypts the identity object with that key, which must be the one in the map. */
+	BACKUP_TASK_LAST = BACKUP_TASK_FENCE,
 };
 
 struct backup_task {
@@ -28,8 +33,16 @@ struct backup_task {
 	char policy[POLICY_NAME_MAX];	       /* VERIFY */
 	uint64_t keep_us;		       /* PRUNE: how far back restores must stay possible; 0: no limit. */
 	uint8_t salt[BACKUP_TARGET_SALT_SIZE]; /* CLAIM: the one that the keys were derived with. */
-	struct bytes secrets;		       /* Up to CLAIM: encoded (policy/backup_secrets.h). */
+	struct bytes secrets;		       /* If backup_task_has_secrets(): encoded (policy/backup_secrets.h). */
+	uint32_t history_size;		       /* PUT_HISTORY */
+	uint8_t history[BACKUP_HISTORY_MAX];
 };
+
+/* Whether the task brings its own keys. The others use the node's. */
+static inline bool backup_task_has_secrets(uint8_t kind)
+{
+	return kind <= BACKUP_TASK_CLAIM || (kind >= BACKUP_TASK_GET_HISTORY && kind <= BACKUP_TASK_FENCE);
+}
 
 void backup_task_encode(const struct backup_task *task, struct packer *packer);
 bool backup_task_decode(struct bytes bytes, struct backup_task *task) MUST;

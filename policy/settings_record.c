@@ -77,7 +77,8 @@ bool settings_record_add(struct settings_record *record, const struct settings_c
 
 uint64_t settings_digest(const struct cluster_map *map)
 {
-	uint8_t bytes[2 * sizeof(uint64_t) + BACKUP_TARGETS_MAX * (sizeof(uint64_t) + sizeof(struct backup_schedule))];
+	uint8_t bytes[2 * sizeof(uint64_t) + BACKUP_TARGETS_MAX * (sizeof(uint64_t) + BACKUP_TARGET_FINGERPRINT_SIZE +
+									  sizeof(struct backup_schedule))];
 	struct packer packer;
 
 	pack_init(&packer, bytes, sizeof(bytes));
@@ -87,6 +88,7 @@ uint64_t settings_digest(const struct cluster_map *map)
 		const struct backup_target *target = &map->backup.targets[i];
 
 		pack_u64(&packer, target->id);
+		pack_raw(&packer, target->fingerprint, sizeof(target->fingerprint));
 		pack_u32(&packer, target->schedule.every_s);
 		pack_u32(&packer, target->schedule.full_every_s);
 		pack_u32(&packer, target->schedule.keep_s);

@@ -44,6 +44,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "backup.restore.ticket", ADMIN | GATEWAY },
 	{ "backup.retention", CLUSTER },
 	{ "backup.settings", ADMIN | AUDITOR | OPERATOR },
+	{ "backup.switched", ADMIN },
 	{ "backup.task", ADMIN },
 	{ "change", ADMIN | OPERATOR },
 	{ "check.read", ADMIN },

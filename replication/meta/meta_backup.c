@@ -276,6 +276,8 @@ bool meta_apply_backup(struct cluster_map *map, const struct change *change, str
 		return meta_backup_add_target(map, &backup.target, change->dry_run, result);
 	case BACKUP_REMOVE_TARGET:
 		return meta_backup_remove_target(map, backup.target.name, change->dry_run, result);
+	case BACKUP_ROTATE_KEY:
+		return meta_backup_rotate_key(map, &backup.target, change->dry_run, result);
 	case BACKUP_SET_SCHEDULE:
 		return meta_backup_set_schedule(map, &backup.target, change->dry_run, result);
 	case BACKUP_CREATE:

@@ -18,6 +18,8 @@ bool meta_backup_check_writable(const struct backup_target *target, struct meta_
 bool meta_backup_add_target(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
+bool meta_backup_rotate_key(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_set_schedule(
 	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
 /* Refuses the change if it returns NULL. */

@@ -132,7 +132,7 @@ bool meta_backup_add_target(
 		return false;
 	if (old != NULL && memcmp(old->fingerprint, wanted->fingerprint, sizeof(old->fingerprint)) != 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("target ", old->name, " has another key"),
-			TEXTS("pass the key file that it was added with; a new key needs a new target"));
+			TEXTS("pass its current key file; `domctl backup rotate-key` changes the key"));
 	if (dry_run)
 		return true;
 	if (old != NULL) {
@@ -177,6 +177,29 @@ bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool d
 	memmove(target, target + 1, (state->target_count - position) * sizeof(*target));
 	if (state->target_count == 0)
 		state->rules_digest = state->rules_epoch = state->rules_us = 0;
+	return true;
+}
+
+/* A running restore keeps the keys that it began with, and could not read what is written under the new one. */
+bool meta_backup_rotate_key(
+	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+{
+	if (!map_feature(map, FEATURE_TARGET_SECRETS))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("rotating a key requires feature level 3"),
+			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
+	struct backup_target *target = meta_backup_target(map, wanted->name, result);
+
+	if (target == NULL || !meta_restore_check_unused(map, wanted->name, NULL, result))
+		return false;
+	/* The new key includes the generations of this revision, and perhaps not those of a later one. */
+	if (target->id != wanted->id || target->revision != wanted->revision)
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("target ", target->name, " was changed during the rotation"),
+			TEXTS("repeat the command"));
+	if (dry_run)
+		return true;
+	memcpy(target->fingerprint, wanted->fingerprint, sizeof(target->fingerprint));
+	target->revision++;
 	return true;
 }
 

@@ -1,6 +1,7 @@
 /* See storage/backup/identity.h. */
 #include "storage/backup/identity.h"
 
+#include "base/clock.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
 
@@ -79,39 +80,94 @@ enum status backup_identity_claim(struct backup_store *store, const struct backu
 	return status;
 }
 
+/* Also says whether the object has the current generation of the key. CONFLICT if it has none of them. */
+static enum status read_identity(struct backup_store *store, const struct backup_key *catalog,
+	uint8_t identity[BACKUP_IDENTITY_SIZE], bool *is_fenced, struct backup_error *error)
+{
+	struct backup_key current = backup_key_generation(catalog, 0);
+	enum status status = backup_identity_get(store, &current, identity, error);
+	struct backup_salt salt;
+
+	backup_wipe(&current, sizeof(current));
+	*is_fenced = status == STATUS_OK;
+	if (status == STATUS_DENIED && catalog->other_count > 0)
+		status = backup_identity_get(store, catalog, identity, error);
+	/* The store denies access with the same status. */
+	if (status != STATUS_DENIED || backup_object_salt(store, BACKUP_IDENTITY_NAME, &salt, error) != STATUS_OK)
+		return status;
+	return backup_fail(error, STATUS_CONFLICT,
+		"the target has another key than this node; if another cluster rotated it, run `domctl backup "
+		"rotate-key` here with the new key file");
+}
+
+/* The salt stays, because it holds the target's. With another key it selects another object key. */
+static enum status put_fence(struct backup_store *store, const struct backup_key *catalog,
+	const uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error)
+{
+	struct backup_salt salt;
+	const enum status status = backup_object_salt(store, BACKUP_IDENTITY_NAME, &salt, error);
+
+	if (status != STATUS_OK)
+		return status;
+	return backup_blob_put(
+		store, BACKUP_IDENTITY_NAME, catalog, &salt, bytes_of(identity, BACKUP_IDENTITY_SIZE), error);
+}
+
+enum status backup_identity_fence(
+	struct backup_store *store, const struct backup_key *catalog, struct backup_error *error)
+{
+	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	bool is_fenced;
+	const enum status status = read_identity(store, catalog, identity, &is_fenced, error);
+
+	return status != STATUS_OK || is_fenced ? status : put_fence(store, catalog, identity, error);
+}
+
 struct guard {
 	struct backup_store store;
 	struct backup_key catalog;
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
+	uint64_t recheck_ns;
 	atomic_bool checked;
+	_Atomic uint64_t writable_until_ns; /* On CLOCK_BOOTTIME. */
 };
 
-static enum status check(struct backup_store *store, struct backup_error *error)
+static enum status inspect(struct guard *guard, bool to_write, struct backup_error *error)
 {
-	struct guard *guard = (struct guard *)store;
+	const uint64_t began_ns = clock_boot_ns();
 	uint8_t found[BACKUP_IDENTITY_SIZE];
+	bool is_fenced;
+	enum status status = read_identity(guard->store.wrapped, &guard->catalog, found, &is_fenced, error);
 
-	if (guard->checked)
-		return STATUS_OK;
-	enum status status = backup_identity_get(store->wrapped, &guard->catalog, found, error);
-
+	if (status == STATUS_OK && memcmp(found, guard->identity, sizeof(found)) != 0)
+		return backup_fail(error, STATUS_CONFLICT,
+			"the URL leads this node to a different target than the one that was added; fix the mount, or "
+			"run `domctl backup target add` again");
+	if (status == STATUS_OK && to_write && !is_fenced)
+		status = put_fence(guard->store.wrapped, &guard->catalog, found, error);
 	/* To the caller, these two would be about the object that it asked for. */
 	if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
 		return STATUS_CONFLICT;
 	if (status != STATUS_OK)
 		return status;
-	if (memcmp(found, guard->identity, sizeof(found)) != 0)
-		return backup_fail(error, STATUS_CONFLICT,
-			"the URL leads this node to a different target than the one that was added; fix the mount, or "
-			"run `domctl backup target add` again");
 	guard->checked = true;
+	if (to_write || is_fenced)
+		guard->writable_until_ns = began_ns + guard->recheck_ns;
 	return STATUS_OK;
+}
+
+static enum status check(struct backup_store *store, struct backup_error *error)
+{
+	struct guard *guard = (struct guard *)store;
+
+	return guard->checked ? STATUS_OK : inspect(guard, false, error);
 }
 
 static enum status guard_put(
 	struct backup_store *store, const char *name, struct bytes data, struct backup_error *error)
 {
-	enum status status = check(store, error);
+	struct guard *guard = (struct guard *)store;
+	enum status status = clock_boot_ns() < guard->writable_until_ns ? STATUS_OK : inspect(guard, true, error);
 
 	return status == STATUS_OK ? backup_store_put(store->wrapped, name, data, error) : status;
 }
@@ -161,8 +217,8 @@ static void guard_close(struct backup_store *store)
 	free(store);
 }
 
-struct backup_store *backup_identity_guard(
-	struct backup_store *store, const struct backup_key *catalog, const uint8_t identity[BACKUP_IDENTITY_SIZE])
+struct backup_store *backup_identity_guard(struct backup_store *store, const struct backup_key *catalog,
+	const uint8_t identity[BACKUP_IDENTITY_SIZE], uint64_t recheck_ns)
 {
 	static const struct backup_store_ops ops = { guard_put, guard_get, guard_list, guard_remove, guard_clean,
 		guard_close, guard_remove_many };
@@ -176,6 +232,7 @@ struct backup_store *backup_identity_guard(
 	guard->store.read_size = store->read_size;
 	guard->store.wrapped = store;
 	guard->catalog = *catalog;
+	guard->recheck_ns = recheck_ns;
 	memcpy(guard->identity, identity, sizeof(guard->identity));
 	return &guard->store;
 }

@@ -1,5 +1,5 @@
 /* A target's identity object: random bytes under the catalog key. It reveals a wrong key, and a path that leads to
- * different directories on different nodes. */
+ * different directories on different nodes. After a rotation it stops the writers that have the old key. */
 #ifndef DOMICILE_STORAGE_BACKUP_IDENTITY_H
 #define DOMICILE_STORAGE_BACKUP_IDENTITY_H
 
@@ -18,9 +18,15 @@ enum status backup_identity_get(struct backup_store *store, const struct backup_
 enum status backup_identity_claim(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_salt *salt, uint8_t identity[BACKUP_IDENTITY_SIZE], struct backup_error *error) MUST;
 
-/* Wraps a store so that its calls fail with CONFLICT until it has shown this identity. Takes over `store`, also when it
- * returns NULL for lack of memory. */
+/* Encrypts the identity with the current generation of the key, if it has an earlier one. That is the fence of a
+ * rotation: whoever has only earlier generations cannot show the identity any more. Blocks. */
+enum status backup_identity_fence(
+	struct backup_store *store, const struct backup_key *catalog, struct backup_error *error) MUST;
+
+/* Wraps a store so that its calls fail with CONFLICT until it has shown this identity. A write also needs the fence of
+ * `catalog`, which it sets if need be, and a check that began less than `recheck_ns` ago. Takes over `store`, also when
+ * it returns NULL for lack of memory. */
 struct backup_store *backup_identity_guard(struct backup_store *store, const struct backup_key *catalog,
-	const uint8_t identity[BACKUP_IDENTITY_SIZE]) MUST;
+	const uint8_t identity[BACKUP_IDENTITY_SIZE], uint64_t recheck_ns) MUST;
 
 #endif

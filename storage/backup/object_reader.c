@@ -65,7 +65,8 @@ static enum status require(struct backup_reader *reader, size_t size, struct bac
 		reader->name, reader->fetched, reader->size);
 }
 
-static enum status read_header(struct backup_reader *reader, const struct backup_key *key, struct backup_error *error)
+/* `key` is one generation. */
+static enum status open_header(struct backup_reader *reader, const struct backup_key *key, struct backup_error *error)
 {
 	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 	struct object_associated associated;
@@ -103,6 +104,20 @@ static enum status read_header(struct backup_reader *reader, const struct backup
 			"object %s is altered or was renamed: its header fails authentication", reader->name);
 	reader->start = OBJECT_HEADER_SIZE;
 	return STATUS_OK;
+}
+
+/* Uses the generation that the header names, or else the current one. */
+static enum status read_header(struct backup_reader *reader, const struct backup_key *key, struct backup_error *error)
+{
+	uint32_t generation = 0;
+
+	if (key->other_count == 0 || !backup_key_find(key, reader->window.data + OBJECT_FINGERPRINT_AT, &generation))
+		return open_header(reader, key, error);
+	struct backup_key named = backup_key_generation(key, generation);
+	const enum status status = open_header(reader, &named, error);
+
+	backup_wipe(&named, sizeof(named));
+	return status;
 }
 
 enum status backup_reader_open(struct backup_store *store, const char *name, const struct backup_key *key,

@@ -13,7 +13,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const struct backup_key key = { { 1 } };
+static const struct backup_key key = { .bytes = { 1 } };
 static const struct backup_salt salt = { { 2 } };
 static const struct backup_stream_id stream = { { 3 }, "eu", 4 };
 static struct backup_error error;

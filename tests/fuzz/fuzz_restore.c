@@ -4,6 +4,7 @@
 #include "policy/restore_roster.h"
 #include "policy/restore_timeline.h"
 #include "policy/settings_record.h"
+#include "policy/ledger_key.h"
 #include "policy/ledger_restore.h"
 #include "policy/restore_change.h"
 
@@ -64,6 +65,13 @@ static void fuzz_ledger_record(struct bytes input)
 	record.body = input;
 	if (ledger_restore_decode(&record, &source))
 		assert(strlen(source.policy) < sizeof(source.policy) && strlen(source.target) < sizeof(source.target));
+	struct ledger_key key;
+
+	pack_init(&packer, again, sizeof(again));
+	record = ledger_key_record(&(struct backup_target){ 0 }, &packer);
+	record.body = input;
+	if (ledger_key_decode(&record, &key))
+		assert(strlen(key.target) < sizeof(key.target) && strlen(key.fingerprint) < sizeof(key.fingerprint));
 }
 
 static void fuzz_change(struct bytes input, uint8_t kind, uint64_t node)

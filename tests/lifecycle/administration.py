@@ -83,7 +83,7 @@ def add_target(world: World, name: str, place: str) -> None:
     location = ([world.bucket.s3.url(name), "--credentials-file", str(world.bucket.credentials)] if world.bucket
                 else [f"file://{world.home}/target-{name}"])
     insist(world.site, "backup", "target", "add", name, *location, "--place", place,
-           "--key-file", "backup.key", *(["--read-only"] if world.site.targets_read_only else []))
+           "--key-file", world.key_file(name), *(["--read-only"] if world.site.targets_read_only else []))
     world.targets[name] = place
 
 

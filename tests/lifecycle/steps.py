@@ -6,6 +6,7 @@ import steps_backup as backups
 import steps_cluster as clusters
 import steps_data as data
 import steps_import as imports
+import steps_keys as keys
 from rules import HOMES, KEYS, PLAIN_POLICIES, POLICY_PLACES, PREFIXES, SUBJECTS, TARGETS
 from world import State
 
@@ -63,6 +64,7 @@ KINDS = {
     "end_second_cluster": Kind(clusters.end_second_cluster, 0, {}, ANY_STATE, SERVING, True),
     "backup": Kind(backups.backup, 2, {"policy": ("all",) * 6 + POLICIES, "full": YES_NO}, (SERVING, RESTORING)),
     "schedule": Kind(backups.schedule, 1, {"target": tuple(TARGETS)}),
+    "rotate_key": Kind(keys.rotate_key, 3, {"target": tuple(TARGETS)}, (SERVING, NODE_DOWN), SERVING),
     "prune": Kind(backups.prune, 2, {}, (SERVING, RESTORING)),
     "restore": Kind(backups.restore, 3, SOURCE, (SERVING, EMPTY), SERVING, True),
     "restore_part": Kind(backups.restore, 2, SOURCE | {"scope": (*PREFIXES, *SUBJECTS, *TARGETS, "plain-1")},

@@ -49,6 +49,8 @@ class World:
     targets: dict[str, str] = field(default_factory=TARGETS.copy)
     # Holds the targets, unless they are directories.
     bucket: Bucket | None = None
+    # The key files of the targets whose key has been rotated.
+    key_files: dict[str, str] = field(default_factory=dict)
     clusters_ever: int = 0
     violations: list[Violation] = field(default_factory=list)
 
@@ -59,6 +61,9 @@ class World:
     @property
     def model(self) -> Model:
         return self.site.model
+
+    def key_file(self, target: str) -> str:
+        return self.key_files.get(target, "backup.key")
 
     def open_site(self, parent: Site | None = None) -> Site:
         """`parent` is the site whose backups the new one will restore."""

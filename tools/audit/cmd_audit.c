@@ -2,6 +2,7 @@
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
 #include "policy/ledger_backup.h"
+#include "policy/ledger_key.h"
 #include "policy/ledger_restore.h"
 #include "tools/audit/cmd_audit.h"
 
@@ -670,6 +671,16 @@ static void show_rejection(json_t *item, const struct ledger_record *record)
 	set(item, "other", json_string(reason));
 }
 
+static void show_key_rotation(json_t *item, const struct ledger_record *record)
+{
+	struct ledger_key key;
+
+	if (!ledger_key_decode(record, &key))
+		return;
+	set(item, "event", json_string("backup-key-rotated"));
+	set(item, "other", json_sprintf("target:%s key:%s", key.target, key.fingerprint));
+}
+
 static void show_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
 	const struct ledger_position *behind)
 {
@@ -715,6 +726,7 @@ static void show_record(void *arg, const struct chain *chain, const struct ledge
 		set(item, "policy", json_string(restored.policy));
 		set(item, "other", json_sprintf("target:%s", restored.target));
 	}
+	show_key_rotation(item, record);
 	show_access_record(item, record);
 	show_rejection(item, record);
 	set(item, "hash", audit_hex(behind->hash, SHA256_SIZE));

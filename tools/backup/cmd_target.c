@@ -48,19 +48,6 @@ static int read_target(const struct session *session, struct backup_target *targ
 	return code;
 }
 
-/* Nothing is sent to the nodes or the target for a change that meta would refuse. */
-static int check_with_meta(const struct session *session, const struct backup_change *backup)
-{
-	static struct invocation dry_run;
-	struct session trial = *session;
-	struct change_answer answer;
-
-	dry_run = *session->invocation;
-	dry_run.dry_run = true;
-	trial.invocation = &dry_run;
-	return backup_submit(&trial, backup, "the target was not added", &answer);
-}
-
 static int add_target(struct session *session)
 {
 	const struct invocation *invocation = session->invocation;
@@ -68,7 +55,7 @@ static int add_target(struct session *session)
 	int code = read_target(session, &backup.target);
 
 	if (code == EXIT_OK)
-		code = check_with_meta(session, &backup);
+		code = backup_check_with_meta(session, &backup, "the target was not added");
 	if (code == EXIT_OK && !invocation->dry_run)
 		code = backup_distribute_keys(session, &backup.target, flag_text(invocation, "key-file"),
 			flag_text(invocation, "credentials-file"));

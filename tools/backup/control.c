@@ -23,6 +23,18 @@ int backup_submit(
 	return session_change(session, &change, failure, answer);
 }
 
+int backup_check_with_meta(const struct session *session, const struct backup_change *backup, const char *failure)
+{
+	static struct invocation dry_run;
+	struct session trial = *session;
+	struct change_answer answer;
+
+	dry_run = *session->invocation;
+	dry_run.dry_run = true;
+	trial.invocation = &dry_run;
+	return backup_submit(&trial, backup, failure, &answer);
+}
+
 int backup_submit_and_report(
 	struct session *session, const struct backup_change *backup, const char *what, const char *failure)
 {

@@ -8,6 +8,8 @@
 
 int backup_submit(
 	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer);
+/* A dry run of the change, so that nothing is sent to the nodes or the target for one that meta would refuse. */
+int backup_check_with_meta(const struct session *session, const struct backup_change *backup, const char *failure);
 /* Submits the change and prints a ChangeResult that says `what`. */
 int backup_submit_and_report(
 	struct session *session, const struct backup_change *backup, const char *what, const char *failure);

@@ -1,5 +1,5 @@
-/* See tools/backup/target_keys.h. No node stores anything until the nodes nearest to the target have all read the same
- * identity from it. */
+/* See tools/backup/target_keys.h and distribution.h. No node stores anything until the nodes nearest to the target have
+ * all read the same identity from it. */
 #include "tools/backup/target_keys.h"
 
 #include <errno.h>
@@ -11,31 +11,11 @@
 #include "policy/backup_url.h"
 #include "policy/backup_users.h"
 #include "tools/backup/credentials.h"
-#include "tools/backup/task_call.h"
+#include "tools/backup/distribution.h"
 #include "tools/backup/versioning.h"
 #include "tools/cli/errors.h"
 
-#define FAILURE "the target was not added"
-
 enum { KEY_FILE_MIN = 32, SECRET_FILE_MAX = 64 << 10, KEYS_TIMEOUT_MS = 10000 };
-
-struct distribution {
-	struct session *session;
-	struct backup_target *target;
-	struct buffer *key_file;
-	uint8_t salt[BACKUP_TARGET_SALT_SIZE];
-	struct backup_secrets secrets; /* Without the master key and policy keys. */
-	struct backup_key master;
-	struct buffer *credentials_text, *ca_bundle; /* The secrets borrow from these. */
-	uint32_t order[MAP_NODES_MAX];		     /* Nodes, nearest first. */
-	uint32_t nearest_count;
-	uint32_t first_rank;   /* The first node in `order` that answers. */
-	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
-	uint32_t absent_count;
-	bool is_temporary; /* The target is a directory in /tmp or /var/tmp. */
-	bool was_used;	   /* The target is not empty. */
-	bool is_shared;	   /* It has backups of another cluster. */
-};
 
 static void release(struct buffer *secret)
 {
@@ -44,9 +24,10 @@ static void release(struct buffer *secret)
 	buffer_unref(secret);
 }
 
-static int read_file(
-	const struct invocation *invocation, const char *path, bool is_secret, size_t size_max, struct buffer **content)
+static int read_file(const struct distribution *distribution, const char *path, bool is_secret, size_t size_max,
+	struct buffer **content)
 {
+	const struct invocation *invocation = distribution->session->invocation;
 	FILE *file = fopen(path, "re");
 	struct stat about;
 
@@ -60,25 +41,26 @@ static int read_file(
 	if (file)
 		fclose(file);
 	if (failed)
-		return fail(invocation, "DOM-D003", FAILURE, NULL, "cannot read %s: %s", path, strerror(error));
+		return fail(invocation, "DOM-D003", distribution->failure, NULL, "cannot read %s: %s", path,
+			strerror(error));
 	if ((*content)->size > size_max)
-		return fail(invocation, "DOM-D003", FAILURE, "check that it is the right file",
+		return fail(invocation, "DOM-D003", distribution->failure, "check that it is the right file",
 			"%s is larger than %zu bytes", path, size_max);
 	if (is_secret && S_ISREG(about.st_mode) && !secret_kept(&about))
-		return fail(
-			invocation, "DOM-D003", FAILURE, "restrict it with chmod 600", "other users can read %s", path);
+		return fail(invocation, "DOM-D003", distribution->failure, "restrict it with chmod 600",
+			"other users can read %s", path);
 	return EXIT_OK;
 }
 
-static int read_key(struct distribution *distribution, const char *path)
+int distribution_read_key(const struct distribution *distribution, const char *path, struct buffer **key_file)
 {
 	const struct invocation *invocation = distribution->session->invocation;
-	int code = read_file(invocation, path, true, SECRET_FILE_MAX, &distribution->key_file);
+	int code = read_file(distribution, path, true, SECRET_FILE_MAX, key_file);
 
-	if (code == EXIT_OK && distribution->key_file->size < KEY_FILE_MIN)
-		return fail(invocation, "DOM-D003", FAILURE, "create a key with `domctl backup keygen FILE`",
-			"%s has %zu bytes, and a key needs at least %d", path, distribution->key_file->size,
-			KEY_FILE_MIN);
+	if (code == EXIT_OK && (*key_file)->size < KEY_FILE_MIN)
+		return fail(invocation, "DOM-D003", distribution->failure,
+			"create a key with `domctl backup keygen FILE`",
+			"%s has %zu bytes, and a key needs at least %d", path, (*key_file)->size, KEY_FILE_MIN);
 	return code;
 }
 
@@ -88,10 +70,11 @@ static int read_ca_bundle(struct distribution *distribution, struct bytes name)
 	char path[4096];
 
 	snprintf(path, sizeof(path), "%.*s", (int)name.size, (const char *)name.data);
-	int code = read_file(invocation, path, false, BACKUP_CA_BUNDLE_MAX, &distribution->ca_bundle);
+	int code = read_file(distribution, path, false, BACKUP_CA_BUNDLE_MAX, &distribution->ca_bundle);
 
 	if (code == EXIT_OK && distribution->ca_bundle->size == 0)
-		return fail(invocation, "DOM-D003", FAILURE, "name a file with PEM certificates", "%s is empty", path);
+		return fail(invocation, "DOM-D003", distribution->failure, "name a file with PEM certificates",
+			"%s is empty", path);
 	distribution->secrets.credentials.ca_bundle = buffer_bytes(distribution->ca_bundle);
 	return code;
 }
@@ -105,9 +88,10 @@ static int read_credentials(struct distribution *distribution, const struct back
 
 	if (!url->s3)
 		return !path ? EXIT_OK
-			     : fail(invocation, "DOM-U002", FAILURE, "leave out --credentials-file",
+			     : fail(invocation, "DOM-U002", distribution->failure, "leave out --credentials-file",
 				       "a file:// target has no credentials");
-	int code = path ? read_file(invocation, path, true, SECRET_FILE_MAX, &distribution->credentials_text) : EXIT_OK;
+	int code =
+		path ? read_file(distribution, path, true, SECRET_FILE_MAX, &distribution->credentials_text) : EXIT_OK;
 
 	if (code != EXIT_OK)
 		return code;
@@ -115,12 +99,13 @@ static int read_credentials(struct distribution *distribution, const struct back
 	if (path ? !s3_settings_parse(
 			   buffer_bytes(distribution->credentials_text), getenv("AWS_PROFILE"), &settings, &problem)
 		 : !s3_settings_from_environment(&settings, &problem))
-		return fail(invocation, path ? "DOM-P001" : "DOM-U003", FAILURE,
+		return fail(invocation, path ? "DOM-P001" : "DOM-U003", distribution->failure,
 			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in --credentials-file",
 			"%s: %s", path ? path : "S3 credentials", why);
 	/* Otherwise data that is meant for a private server would go to Amazon. */
 	if (settings.endpoint.size > 0 && url->host[0] == '\0')
-		return fail(invocation, "DOM-U003", FAILURE, "append ?endpoint=https://HOST:PORT to the URL",
+		return fail(invocation, "DOM-U003", distribution->failure,
+			"append ?endpoint=https://HOST:PORT to the URL",
 			"AWS_ENDPOINT_URL is set, but only the target's URL can name its server");
 	distribution->secrets.credentials = settings.credentials;
 	return settings.ca_path.size > 0 ? read_ca_bundle(distribution, settings.ca_path) : EXIT_OK;
@@ -146,16 +131,32 @@ static const struct map_node *node_at(const struct distribution *distribution, u
 	return &distribution->session->map->nodes[distribution->order[rank]];
 }
 
-static void start_probe(const struct distribution *distribution, uint32_t rank, uint8_t kind, struct task_call *call)
+static void start_task(
+	const struct distribution *distribution, uint32_t rank, struct backup_task *task, struct task_call *call)
 {
 	struct buffer *secrets = encode(&distribution->secrets);
-	struct backup_task task = {
-		.kind = kind, .dry_run = distribution->target->read_only, .secrets = buffer_bytes(secrets)
-	};
 
-	memcpy(task.salt, distribution->salt, sizeof(task.salt));
-	task_call_start(call, distribution->session, node_at(distribution, rank), &task);
+	task->secrets = buffer_bytes(secrets);
+	memcpy(task->salt, distribution->salt, sizeof(task->salt));
+	task_call_start(call, distribution->session, node_at(distribution, rank), task);
+	task->secrets = bytes_of(NULL, 0);
 	release(secrets);
+}
+
+static void start_probe(const struct distribution *distribution, uint32_t rank, uint8_t kind, struct task_call *call)
+{
+	start_task(distribution, rank,
+		&(struct backup_task){ .kind = kind, .dry_run = distribution->target->read_only }, call);
+}
+
+int distribution_ask(struct distribution *distribution, struct backup_task *task, struct task_call *call)
+{
+	do {
+		start_task(distribution, distribution->first_rank, task, call);
+		task_call_finish(call);
+	} while ((call->node_silent || call->status == STATUS_STALE_MAP) &&
+		 ++distribution->first_rank < distribution->nearest_count);
+	return call->status == STATUS_OK ? EXIT_OK : task_fail(call, distribution->failure);
 }
 
 static void finish_probe(struct task_call *call, uint8_t identity[BACKUP_IDENTITY_SIZE])
@@ -193,20 +194,17 @@ static void take_absent_policies(struct distribution *distribution, const json_t
 	}
 }
 
-/* Reads the target's salt through the first of the nearest nodes that answers, or makes one for an empty target. */
-static int derive_keys(struct distribution *distribution, const struct backup_target *old)
+int distribution_find_salt(struct distribution *distribution)
 {
 	const struct invocation *invocation = distribution->session->invocation;
-	struct backup_target *target = distribution->target;
+	const struct backup_target *target = distribution->target;
+	const struct backup_target *old = backup_target_by_name(&distribution->session->map->backup, target->name);
 	struct task_call call;
 	size_t size = 0;
+	const int code = distribution_ask(distribution, &(struct backup_task){ .kind = BACKUP_TASK_PEEK }, &call);
 
-	do {
-		start_probe(distribution, distribution->first_rank, BACKUP_TASK_PEEK, &call);
-		task_call_finish(&call);
-	} while (call.node_silent && ++distribution->first_rank < distribution->nearest_count);
-	if (call.status != STATUS_OK)
-		return task_fail(&call, FAILURE);
+	if (code != EXIT_OK)
+		return code;
 	bool found = hex_decode(distribution->salt, sizeof(distribution->salt),
 			     bytes_text(field_text(call.result, "salt")), &size) &&
 		     size > 0;
@@ -219,22 +217,61 @@ static int derive_keys(struct distribution *distribution, const struct backup_ta
 			call.node->place.text);
 	json_decref(call.result);
 	if (!found && old)
-		return fail(invocation, "DOM-B010", FAILURE,
+		return fail(invocation, "DOM-B010", distribution->failure,
 			"mount it; or, if it was wiped, remove the target and add it again",
 			"target %s exists, but node %s finds it empty", target->name, call.node->place.text);
 	if (!found && target->read_only)
-		return fail(invocation, "DOM-B010", FAILURE, "check the URL, and mount the directory if it is one",
+		return fail(invocation, "DOM-B010", distribution->failure,
+			"check the URL, and mount the directory if it is one",
 			"node %s finds target %s empty, and --read-only needs one with backups", call.node->place.text,
 			target->name);
 	distribution->was_used = found;
 	if (!found && random_bytes(distribution->salt, sizeof(distribution->salt)) != STATUS_OK)
 		abort();
-	distribution->master = backup_key_master(buffer_bytes(distribution->key_file), distribution->salt);
+	return EXIT_OK;
+}
+
+int distribution_load_key(struct distribution *distribution, const struct buffer *key_file, struct backup_key *master)
+{
+	uint8_t history[BACKUP_HISTORY_MAX];
+	struct task_call call;
+	size_t size = 0;
+
+	*master = backup_key_master(buffer_bytes(key_file), distribution->salt);
+	if (!distribution->was_used || !map_feature(distribution->session->map, FEATURE_TARGET_SECRETS))
+		return EXIT_OK;
+	distribution->secrets.catalog = backup_key_catalog(master);
+	int code = distribution_ask(distribution, &(struct backup_task){ .kind = BACKUP_TASK_GET_HISTORY }, &call);
+
+	if (code == EXIT_OK &&
+		(!hex_decode(history, sizeof(history), bytes_text(field_text(call.result, "history")), &size) ||
+			(size > 0 && !backup_key_unwrap_history(master, bytes_of(history, size)))))
+		code = fail(distribution->session->invocation, "DOM-B011", distribution->failure,
+			"copy the objects under keys/ and keys-copy/ back from a copy of the target",
+			"the earlier keys in target %s are altered", distribution->target->name);
+	json_decref(call.result);
+	return code;
+}
+
+void distribution_use_master(struct distribution *distribution)
+{
 	distribution->secrets.catalog = backup_key_catalog(&distribution->master);
-	backup_key_fingerprint(&distribution->secrets.catalog, target->fingerprint);
+	backup_key_fingerprint(&distribution->secrets.catalog, distribution->target->fingerprint);
+}
+
+static int derive_keys(struct distribution *distribution, const struct backup_target *old)
+{
+	const struct backup_target *target = distribution->target;
+	int code = distribution_find_salt(distribution);
+
+	if (code == EXIT_OK)
+		code = distribution_load_key(distribution, distribution->key_file, &distribution->master);
+	if (code != EXIT_OK)
+		return code;
+	distribution_use_master(distribution);
 	if (old && memcmp(old->fingerprint, target->fingerprint, sizeof(old->fingerprint)) != 0)
-		return fail(invocation, "DOM-B012", FAILURE,
-			"use its original key file, or add a target with another name and URL",
+		return fail(distribution->session->invocation, "DOM-B012", distribution->failure,
+			"use its current key file; `domctl backup rotate-key` changes the key",
 			"target %s exists and has a different key", target->name);
 	return EXIT_OK;
 }
@@ -249,8 +286,7 @@ static void take_history(struct backup_target *target, const json_t *result)
 		memset(target->history, UINT8_MAX, sizeof(target->history));
 }
 
-/* Creates the identity, or reads it. */
-static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
+int distribution_claim(struct distribution *distribution, uint8_t identity[BACKUP_IDENTITY_SIZE])
 {
 	struct task_call call;
 
@@ -263,11 +299,10 @@ static int claim(struct distribution *distribution, uint8_t identity[BACKUP_IDEN
 		versioning_print_findings(distribution->target, json_object_get(call.result, "versioning"));
 	distribution->is_shared = json_is_true(json_object_get(call.result, "shared"));
 	json_decref(call.result);
-	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
+	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, distribution->failure);
 }
 
-/* A claim would write a missing identity. */
-static int check_identity(struct distribution *distribution)
+int distribution_check_identity(struct distribution *distribution)
 {
 	uint8_t identity[BACKUP_IDENTITY_SIZE];
 	struct task_call call;
@@ -275,7 +310,7 @@ static int check_identity(struct distribution *distribution)
 	start_probe(distribution, distribution->first_rank, BACKUP_TASK_PROBE, &call);
 	finish_probe(&call, identity);
 	json_decref(call.result);
-	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, FAILURE);
+	return call.status == STATUS_OK ? EXIT_OK : task_fail(&call, distribution->failure);
 }
 
 /* A distant node needs the target only if it stores a policy that allows it, and may use another target for that. */
@@ -317,7 +352,7 @@ static int probe_all(const struct distribution *distribution, const uint8_t iden
 		if (call->status == STATUS_OK || call->node_silent || code != EXIT_OK)
 			continue;
 		if (rank < distribution->nearest_count)
-			code = task_fail(call, FAILURE);
+			code = task_fail(call, distribution->failure);
 		else
 			fprintf(stderr, "warning: backups of shards that %s leads cannot go to this target: %s\n",
 				call->node->place.text, call->error);
@@ -376,7 +411,7 @@ static bool gets_keys(const struct distribution *distribution, const struct map_
 	return backup_target_used_by(map, old != NULL ? old : distribution->target, node);
 }
 
-static int install_all(const struct distribution *distribution)
+int distribution_install(const struct distribution *distribution)
 {
 	const struct invocation *invocation = distribution->session->invocation;
 	uint32_t count = distribution->session->map->node_count, nearest_installed = 0;
@@ -397,7 +432,7 @@ static int install_all(const struct distribution *distribution)
 		dom_call_free(calls[rank]);
 	}
 	if (nearest_installed == 0)
-		return fail(invocation, "DOM-B010", FAILURE, NULL, "no node near %s stored the keys",
+		return fail(invocation, "DOM-B010", distribution->failure, NULL, "no node near %s stored the keys",
 			distribution->target->place.text);
 	if (!backup_may_hold_master(&node_at(distribution, 0)->place, &distribution->target->place) &&
 		!invocation->quiet)
@@ -408,34 +443,53 @@ static int install_all(const struct distribution *distribution)
 	return EXIT_OK;
 }
 
-static int distribute(struct distribution *distribution)
+void distribution_begin(struct distribution *distribution)
 {
 	const struct cluster_map *map = distribution->session->map;
 	const struct backup_target *target = distribution->target;
-	const struct backup_target *old = backup_target_by_name(&map->backup, target->name);
 	struct backup_secrets *secrets = &distribution->secrets;
-	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 0 };
 
 	memcpy(secrets->target, target->name, sizeof(secrets->target));
 	memcpy(secrets->url, target->url, sizeof(secrets->url));
-	secrets->revision = old ? old->revision + 1 : 1;
 	secrets->epoch = map->epoch;
 	nodes_by_nearness(map, &target->place, distribution->order);
+	distribution->first_rank = distribution->nearest_count = 0;
 	while (distribution->nearest_count < map->node_count &&
 		backup_nearness(&node_at(distribution, distribution->nearest_count)->place, &target->place) ==
 			backup_nearness(&node_at(distribution, 0)->place, &target->place))
 		distribution->nearest_count++;
+}
+
+void distribution_end(struct distribution *distribution)
+{
+	release(distribution->key_file);
+	release(distribution->old_key_file);
+	release(distribution->credentials_text);
+	buffer_unref(distribution->ca_bundle);
+	free(distribution->absent);
+	backup_wipe(distribution, sizeof(*distribution));
+}
+
+static int distribute(struct distribution *distribution)
+{
+	const struct backup_target *target = distribution->target;
+	const struct backup_target *old = backup_target_by_name(&distribution->session->map->backup, target->name);
+	struct backup_secrets *secrets = &distribution->secrets;
+	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 0 };
+
+	distribution_begin(distribution);
+	secrets->revision = old ? old->revision + 1 : 1;
 	int code = derive_keys(distribution, old);
 
 	if (code == EXIT_OK && target->read_only)
-		code = check_identity(distribution);
+		code = distribution_check_identity(distribution);
 	if (code == EXIT_OK)
-		code = claim(distribution, identity);
+		code = distribution_claim(distribution, identity);
 	if (code == EXIT_OK)
 		code = probe_all(distribution, identity);
 	memcpy(secrets->identity, identity, sizeof(identity));
 	if (code == EXIT_OK)
-		code = install_all(distribution);
+		code = distribution_install(distribution);
 	if (code == EXIT_OK && old == NULL && distribution->is_shared && !target->read_only &&
 		!distribution->session->invocation->quiet)
 		fprintf(stderr,
@@ -449,23 +503,21 @@ static int distribute(struct distribution *distribution)
 int backup_distribute_keys(
 	struct session *session, struct backup_target *target, const char *key_file, const char *credentials_file)
 {
-	struct distribution distribution = { .session = session, .target = target };
+	struct distribution distribution = {
+		.session = session, .target = target, .failure = "the target was not added"
+	};
 	struct backup_url url;
 	const char *why;
 
 	if (!backup_url_parse(target->url, &url, &why))
-		return fail(session->invocation, "DOM-U003", FAILURE, NULL, "invalid URL: %s", why);
+		return fail(session->invocation, "DOM-U003", distribution.failure, NULL, "invalid URL: %s", why);
 	distribution.is_temporary = backup_url_is_temporary(&url);
-	int code = read_key(&distribution, key_file);
+	int code = distribution_read_key(&distribution, key_file, &distribution.key_file);
 
 	if (code == EXIT_OK)
 		code = read_credentials(&distribution, &url, credentials_file);
 	if (code == EXIT_OK)
 		code = distribute(&distribution);
-	release(distribution.key_file);
-	release(distribution.credentials_text);
-	buffer_unref(distribution.ca_bundle);
-	free(distribution.absent);
-	backup_wipe(&distribution, sizeof(distribution));
+	distribution_end(&distribution);
 	return code;
 }

@@ -111,6 +111,7 @@ int run_rules_status(const struct invocation *invocation);
 int run_rules_sign(const struct invocation *invocation);
 int run_rules_disable(const struct invocation *invocation);
 int run_backup_target(const struct invocation *invocation);
+int run_backup_rotate_key(const struct invocation *invocation);
 int run_backup_keygen(const struct invocation *invocation);
 int run_backup_create(const struct invocation *invocation);
 int run_backup_status(const struct invocation *invocation);

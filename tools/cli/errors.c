@@ -331,8 +331,11 @@ const struct error_code error_codes[] = {
 		"Objects are truncated, altered or missing. Copy them back from a copy of the target, or run\n"
 		"`domctl backup create --full` and delete the damaged backup with `domctl backup prune ID`." },
 	{ "DOM-B012", EXIT_CONNECT, "wrong key or credentials for a backup target",
-		"The key file is not the one that the target was created with, a node lacks a key, or the\n"
+		"The key file is not the target's current one, a node lacks a key, or the\n"
 		"target denies access. Run `domctl backup target add` with the right key and credentials." },
+	{ "DOM-B015", EXIT_PARTIAL, "a key rotation is not finished",
+		"The target has the new key, but a node has not confirmed that it stopped using the old one.\n"
+		"Start or remove that node, and repeat `domctl backup rotate-key`. Keep the new key file." },
 	{ "DOM-X001", EXIT_BUG, "internal error",
 		"This is a bug. Please report it with the command line and its output." },
 };

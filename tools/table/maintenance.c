@@ -7,6 +7,9 @@ FLAG(target_key, "key-file", 0, FLAG_TEXT, "FILE", "the master key, from `backup
 FLAG(target_credentials, "credentials-file", 0, FLAG_TEXT, "FILE", "S3 credentials (default: the AWS_ variables)");
 FLAG(target_archive, "archive", 0, FLAG_WORD, "on|off", "archive changes between backups (default on)");
 FLAG(target_read_only, "read-only", 0, FLAG_SWITCH, NULL, "only restore from the target, as in a drill");
+FLAG(rotate_key, "key-file", 0, FLAG_TEXT, "FILE", "the new master key, from `backup keygen`");
+FLAG(rotate_old_key, "old-key-file", 0, FLAG_TEXT, "FILE",
+	"the current one; not needed if the target has the new key already");
 FLAG(create_target, "target", 0, FLAG_TEXT, "NAME", "write to this target (default: a compliant one for each policy)");
 FLAG(create_policy, "policy", 0, FLAG_TEXT, "POLICY", "back up only this policy; repeatable");
 FLAG(create_full, "full", 0, FLAG_SWITCH, NULL, "scan all data even if an incremental backup is possible");
@@ -92,6 +95,20 @@ static const struct command maintenance_commands[] = {
 		.kind = "BackupTargetList",
 		.mutates = true,
 		.run = run_backup_target },
+	{ .noun = "backup",
+		.verb = "rotate-key",
+		.arguments = "TARGET",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "change a backup target's master key",
+		.detail = "The new key file opens all backups, and the old one nothing that is written afterwards.\n"
+			  "Exits 0 once every node has switched, and 15 if one has not within --timeout. Repeat\n"
+			  "the command to finish a rotation, or to follow one that another cluster made.",
+		.example = "domctl backup rotate-key eu --key-file eu-2.key --old-key-file eu.key",
+		.flags = FLAGS(&flag_rotate_key, &flag_rotate_old_key),
+		.kind = "ChangeResult",
+		.mutates = true,
+		.run = run_backup_rotate_key },
 	{ .noun = "backup",
 		.verb = "create",
 		.summary = "back up all policies, or some, at one point in time",

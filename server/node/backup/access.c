@@ -58,10 +58,26 @@ static enum status make_handle(struct backup_link *link, const struct backup_key
 
 	if (!handle)
 		return backup_no_memory(error);
-	*handle = (struct handle){ { link->store, *catalog, *policy }, link };
+	*handle = (struct handle){ { link->store, *catalog, *policy, catalog->other_count > 0 }, link };
 	link->refs++;
 	*access = &handle->access;
 	return STATUS_OK;
+}
+
+/* Nodes learn of a rotation at different times, so this one may have to read what others wrote with the new key. */
+static void add_successors(const struct keyring *keyring, const struct backup_target *target, const char *policy,
+	struct backup_access *access)
+{
+	struct backup_key key;
+
+	for (const struct keyring_entry *entry = keyring->entries; entry < keyring->entries + keyring->count; entry++) {
+		if (!keyring_is_successor(entry, target))
+			continue;
+		backup_key_extend(&access->catalog, &entry->secrets.catalog);
+		if (policy && keyring_policy_key(&entry->secrets, policy, &key))
+			backup_key_extend(&access->policy, &key);
+	}
+	backup_wipe(&key, sizeof(key));
 }
 
 bool backup_access_needed(const struct node *node, const struct backup_target *target)
@@ -97,6 +113,8 @@ enum status backup_access_open(struct node *node, const char *target, const char
 	enum status status =
 		entry->link ? make_handle(entry->link, &entry->secrets.catalog, &key, access, error) : STATUS_IO;
 
+	if (status == STATUS_OK)
+		add_successors(&node->backup->targets->keyring, listed, policy, *access);
 	backup_wipe(&key, sizeof(key));
 	return status;
 }
@@ -109,6 +127,7 @@ enum status backup_access_probe(struct node *node, const struct backup_secrets *
 	*access = NULL;
 	if (!link)
 		return STATUS_IO;
+	link->target[0] = '\0';
 	enum status status = make_handle(link, &secrets->catalog, &(struct backup_key){ 0 }, access, error);
 
 	backup_link_unref(link);

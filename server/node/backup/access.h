@@ -13,6 +13,7 @@ struct backup_access {
 	struct backup_store *store;
 	struct backup_key catalog;
 	struct backup_key policy; /* Zero if it was opened without a policy. */
+	bool rotated;		  /* The target has had another key. */
 };
 
 /* Opens a target of the map, with the key of `policy` unless that is NULL. Does not block, and is cheap enough to call
@@ -22,9 +23,9 @@ struct backup_access {
  * DENIED: no peer has supplied it for some seconds; a later call asks again. */
 enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
 	struct backup_error *error) MUST;
-/* Accepts NULL. Not while a job uses it; that job's `done` may call it. */
 /* Whether this node is meant to have the target's credentials (policy/backup_users.h). */
 bool backup_access_needed(const struct node *node, const struct backup_target *target);
+/* Accepts NULL. Not while a job uses it; that job's `done` may call it. A rotation of the key waits for this. */
 void backup_access_close(struct backup_access *access);
 
 /* Runs job(arg) on a thread that is reserved for targets, and later done(arg) on the event loop. Every call on a store

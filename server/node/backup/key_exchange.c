@@ -76,6 +76,7 @@ static void update(struct node *node, const struct backup_target *target, const 
 		return;
 	draft.secrets.has_master = master->has_master && backup_may_hold_master(&node->options.place, &target->place);
 	draft.secrets.master = master->master;
+	assert(backup_key_equal(&own->catalog, &other->catalog));
 	draft_merge(&draft, node, own->policy_keys);
 	draft_merge(&draft, node, other->policy_keys);
 	bool changed = !entry || draft.secrets.revision != own->revision ||
@@ -90,7 +91,7 @@ static void update(struct node *node, const struct backup_target *target, const 
 static bool belongs_to(const struct backup_secrets *secrets, const struct backup_target *target)
 {
 	struct backup_key catalog = secrets->has_master ? backup_key_catalog(&secrets->master) : secrets->catalog;
-	bool consistent = memcmp(&catalog, &secrets->catalog, sizeof(catalog)) == 0;
+	bool consistent = backup_key_equal(&catalog, &secrets->catalog) && !secrets->inherits;
 	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 
 	backup_key_fingerprint(&catalog, fingerprint);
@@ -131,8 +132,11 @@ void key_exchange_received(struct node *node, uint64_t from, struct bytes body)
 
 	if (peer && backup_secrets_decode(body, &secrets)) {
 		const struct backup_target *target = backup_target_by_name(&map->backup, secrets.target);
+		const struct keyring_entry *entry =
+			target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
 
-		if (target && belongs_to(&secrets, target))
+		if (target && belongs_to(&secrets, target) &&
+			(!entry || backup_key_equal(&entry->secrets.catalog, &secrets.catalog)))
 			take_offer(node, peer, target, &secrets);
 	}
 	backup_wipe(&secrets, sizeof(secrets));
@@ -257,6 +261,9 @@ static bool check_targets(struct node *node, bool may_ask)
 		/* An older map must not take away what newer rules allow. */
 		if (entry && target->revision >= entry->secrets.revision && map->epoch >= entry->secrets.epoch)
 			update(node, target, entry, &entry->secrets);
+		for (entry = keyring->entries; entry < keyring->entries + keyring->count; entry++)
+			if (keyring_is_successor(entry, target) && map->epoch >= entry->secrets.epoch)
+				update(node, target, entry, &entry->secrets);
 		if (!backup_access_needed(node, target) || is_complete(node, target, keyring_find(keyring, target)))
 			continue;
 		missing = true;

@@ -123,7 +123,7 @@ static bool same_store(const struct backup_secrets *a, const struct backup_secre
 {
 	const struct backup_credentials *x = &a->credentials, *y = &b->credentials;
 
-	return memcmp(a->identity, b->identity, sizeof(a->identity)) == 0 &&
+	return memcmp(a->identity, b->identity, sizeof(a->identity)) == 0 && x->from_node == y->from_node &&
 	       bytes_equal(x->access_key, y->access_key) && bytes_equal(x->secret_key, y->secret_key) &&
 	       bytes_equal(x->session_token, y->session_token) && bytes_equal(x->region, y->region) &&
 	       bytes_equal(x->ca_bundle, y->ca_bundle);
@@ -156,6 +156,32 @@ enum status keyring_put(struct keyring *keyring, const struct backup_secrets *se
 	return save(keyring);
 }
 
+static bool has_other_key(const struct keyring_entry *entry, const struct backup_target *target)
+{
+	return entry_is(entry, target->name, target->url, entry->fingerprint) &&
+	       !entry_is(entry, target->name, target->url, target->fingerprint);
+}
+
+bool keyring_is_successor(const struct keyring_entry *entry, const struct backup_target *target)
+{
+	return has_other_key(entry, target) && entry->secrets.revision > target->revision &&
+	       backup_key_find(&entry->secrets.catalog, target->fingerprint, NULL);
+}
+
+bool keyring_is_replaced(
+	const struct keyring_entry *entry, const struct cluster_map *map, const struct backup_target *target)
+{
+	return has_other_key(entry, target) && map_feature(map, FEATURE_TARGET_SECRETS) &&
+	       map->epoch >= entry->secrets.epoch && target->revision >= entry->secrets.revision;
+}
+
+/* A successor may wait for the owners' consent, and a replaced key waits for the ledger. */
+static bool is_awaited(
+	const struct keyring_entry *entry, const struct cluster_map *map, const struct backup_target *target)
+{
+	return keyring_is_successor(entry, target) || (keyring_is_replaced(entry, map, target) && !entry->retired);
+}
+
 uint64_t keyring_forget_removed(struct keyring *keyring, const struct cluster_map *map, uint64_t now_ns)
 {
 	uint64_t next_ns = UINT64_MAX;
@@ -165,12 +191,12 @@ uint64_t keyring_forget_removed(struct keyring *keyring, const struct cluster_ma
 		struct keyring_entry *entry = &keyring->entries[i];
 		const struct backup_target *target = backup_target_by_name(&map->backup, entry->secrets.target);
 
-		if (map->epoch < entry->secrets.epoch)
+		if (map->epoch < entry->secrets.epoch || (target && is_awaited(entry, map, target)))
 			continue;
 		if (target && entry_is(entry, target->name, target->url, target->fingerprint)) {
 			if (target->revision >= entry->secrets.revision)
 				entry->grace_ns = 0;
-		} else if (now_ns >= entry->grace_ns) {
+		} else if (now_ns >= entry->grace_ns || entry->retired) {
 			entry_clear(entry);
 			*entry = keyring->entries[--keyring->count];
 			backup_wipe(&keyring->entries[keyring->count], sizeof(*entry));

@@ -13,6 +13,8 @@ struct keyring_entry {
 	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 	uint64_t grace_ns;	  /* Until then it is kept even if the map lacks the target. */
 	struct backup_link *link; /* The open store; NULL until it is first used. */
+	uint64_t ledger_sequence; /* Of the record that its key was replaced; 0: none. */
+	bool retired;		  /* Its key was replaced, and it may be deleted. */
 };
 
 enum { KEYRING_ENTRIES_MAX = 2 * BACKUP_TARGETS_MAX };
@@ -29,7 +31,13 @@ void keyring_clear(struct keyring *keyring);
 struct keyring_entry *keyring_find(struct keyring *keyring, const struct backup_target *target);
 /* Adds or replaces an entry, and saves the file. `secrets` may borrow from the entry that it replaces. */
 enum status keyring_put(struct keyring *keyring, const struct backup_secrets *secrets, uint64_t now_ns) MUST;
-/* Deletes the entries of removed targets. Returns when to call it again if the map does not change. */
+/* Whether the entry has the new key of a rotation that the map does not have yet. */
+bool keyring_is_successor(const struct keyring_entry *entry, const struct backup_target *target);
+/* Whether the entry is the target's, but has a key that the target does not have any more and will not get. */
+bool keyring_is_replaced(
+	const struct keyring_entry *entry, const struct cluster_map *map, const struct backup_target *target);
+/* Deletes the retired entries and those of removed targets. Returns when to call it again if the map does not change.
+ */
 uint64_t keyring_forget_removed(struct keyring *keyring, const struct cluster_map *map, uint64_t now_ns);
 
 bool keyring_policy_key(const struct backup_secrets *secrets, const char *policy, struct backup_key *key);

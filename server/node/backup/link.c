@@ -7,6 +7,9 @@
 #include "server/node/node_internal.h"
 #include "storage/backup/identity.h"
 
+/* A node that misses a rotation, because it is cut off from meta, stops writing after this time. */
+#define RECHECK_NS ((uint64_t)60 * 1000000000)
+
 enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
 
 struct link_job {
@@ -33,7 +36,7 @@ struct backup_link *backup_link_open(
 	if (!store)
 		return NULL;
 	if (memcmp(secrets->identity, unchecked, sizeof(unchecked)) != 0)
-		store = backup_identity_guard(store, &secrets->catalog, secrets->identity);
+		store = backup_identity_guard(store, &secrets->catalog, secrets->identity, RECHECK_NS);
 	struct backup_link *link = store ? calloc(1, sizeof(*link)) : NULL;
 
 	if (!link) {
@@ -42,6 +45,8 @@ struct backup_link *backup_link_open(
 		return NULL;
 	}
 	*link = (struct backup_link){ .node = node, .store = store, .refs = 1 };
+	memcpy(link->target, secrets->target, sizeof(link->target));
+	backup_key_fingerprint(&secrets->catalog, link->fingerprint);
 	list_init(&link->link);
 	list_init(&link->waiting);
 	list_push_back(&targets->links, &link->link);

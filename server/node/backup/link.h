@@ -13,6 +13,9 @@ struct backup_link {
 	struct list link; /* In backup_targets.links. */
 	struct node *node;
 	struct backup_store *store;
+	/* The target and the key that its holders write with. The name is empty for a probe. */
+	char target[BACKUP_TARGET_NAME_MAX];
+	uint8_t fingerprint[BACKUP_FINGERPRINT_SIZE];
 	uint32_t refs;
 	uint32_t running; /* Jobs that were handed to a thread. */
 	struct list waiting;

@@ -40,6 +40,7 @@ static void store_close(struct node *node)
 
 static void store_run(struct node *node)
 {
+	key_rotation_run(node);
 	key_exchange_run(node);
 	backup_tasks_run(node);
 }
@@ -71,13 +72,23 @@ static bool store_from_peer(struct node *node, uint64_t from, const struct messa
 static void install_requested(struct node *node, uint64_t connection, const struct message *message)
 {
 	struct backup_secrets secrets;
-	struct backup_error error = { "cannot decode the keys; use the same version of domctl and domiciled" };
-	bool installed = backup_secrets_decode(message->admin.body, &secrets) &&
-			 backup_access_install(node, &secrets, &error) == STATUS_OK;
+	struct backup_error error;
+	enum status status = key_rotation_accept(node, message->admin.body, true, &secrets, &error);
 
+	secrets.inherits = false;
+	if (status == STATUS_OK)
+		status = backup_access_install(node, &secrets, &error);
 	backup_wipe(&secrets, sizeof(secrets));
-	gateway_reply(node, connection, message->request, installed ? STATUS_OK : STATUS_INVALID,
-		installed ? "" : error.text);
+	gateway_reply(node, connection, message->request, status == STATUS_OK ? STATUS_OK : STATUS_INVALID,
+		status == STATUS_OK ? "" : error.text);
+}
+
+static void switch_requested(struct node *node, uint64_t connection, const struct message *message)
+{
+	const char *obstacle = key_rotation_obstacle(node, message->admin.body);
+
+	gateway_reply(
+		node, connection, message->request, obstacle ? STATUS_CONFLICT : STATUS_OK, obstacle ? obstacle : "");
 }
 
 static bool store_requested(
@@ -86,6 +97,8 @@ static bool store_requested(
 	(void)who;
 	if (is_verb(message, BACKUP_VERB_KEYS))
 		install_requested(node, connection, message);
+	else if (is_verb(message, BACKUP_VERB_SWITCHED))
+		switch_requested(node, connection, message);
 	else if (is_verb(message, BACKUP_VERB_TASK))
 		backup_task_requested(node, connection, message);
 	else

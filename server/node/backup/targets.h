@@ -38,4 +38,13 @@ void key_exchange_ask_soon(struct node *node);
 void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body);
 void key_exchange_received(struct node *node, uint64_t from, struct bytes body);
 
+/* key_rotation.c. A node's part in the rotation of a master key (docs/internals/backup-keys.md). */
+void key_rotation_run(struct node *node);
+/* Decodes and completes secrets from an administrator. With `whole`, a new key must have every generation of the key
+ * that this node has. The result may borrow from the keyring. */
+enum status key_rotation_accept(struct node *node, struct bytes encoded, bool whole, struct backup_secrets *secrets,
+	struct backup_error *error) MUST;
+/* BACKUP_VERB_SWITCHED. Returns what the node is still waiting for, or NULL. */
+const char *key_rotation_obstacle(struct node *node, struct bytes body);
+
 #endif

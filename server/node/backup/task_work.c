@@ -8,6 +8,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/identity.h"
+#include "storage/backup/key_history.h"
 #include "storage/backup/old_versions.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/settings.h"
@@ -159,6 +160,50 @@ static enum status put_bucket(struct task_work *work, FILE *out)
 	return status;
 }
 
+static enum status get_key_history(struct task_work *work, FILE *out)
+{
+	char hex[2 * BACKUP_HISTORY_MAX + 1] = "";
+	struct buffer *history;
+	enum status status = key_history_get(work->access->store, &work->access->catalog, &history, &work->error);
+
+	if (status == STATUS_OK && history->size > BACKUP_HISTORY_MAX)
+		status = backup_fail(
+			&work->error, STATUS_UNSUPPORTED, "the target has too many earlier keys for this version");
+	if (status == STATUS_OK)
+		hex_encode(hex, sizeof(hex), buffer_bytes(history));
+	buffer_unref(history);
+	fprintf(out, "{\"history\":\"%s\"}", hex);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+static enum status write_rotation(struct task_work *work, FILE *out)
+{
+	const struct backup_salt *const salts[KEY_HISTORY_COPIES] = { &work->salt, &work->nonce };
+	const struct backup_access *access = work->access;
+
+	fputs("{}", out);
+	if (work->request.kind == BACKUP_TASK_FENCE)
+		return backup_identity_fence(access->store, &access->catalog, &work->error);
+	return key_history_put(access->store, &access->catalog, salts,
+		bytes_of(work->request.history, work->request.history_size), &work->error);
+}
+
+/* A domctl that does not read the history would give the nodes a key without its earlier generations. */
+static enum status check_generations(struct task_work *work)
+{
+	struct buffer *history = NULL;
+	const enum status status = work->access->rotated ? STATUS_NOT_FOUND
+							 : key_history_get(work->access->store, &work->access->catalog,
+								   &history, &work->error);
+
+	buffer_unref(history);
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	return backup_fail(&work->error, STATUS_CONFLICT,
+		"the target's key was rotated, so adding it needs feature level 3 and a domctl that has `backup "
+		"rotate-key`");
+}
+
 static enum status probe(struct task_work *work, FILE *out)
 {
 	const struct backup_access *access = work->access;
@@ -173,6 +218,8 @@ static enum status probe(struct task_work *work, FILE *out)
 		claim ? backup_identity_claim(access->store, &access->catalog, &work->salt, identity, &work->error)
 		      : backup_identity_get(access->store, &access->catalog, identity, &work->error);
 
+	if (status == STATUS_OK && claim)
+		status = check_generations(work);
 	hex_encode(hex, sizeof(hex), bytes_of(identity, sizeof(identity)));
 	fprintf(out, "{\"identity\":\"%s\",\"policies\":[", hex);
 	if (status == STATUS_OK && claim)
@@ -299,11 +346,19 @@ static enum status check_residency(struct task_work *work, const struct backup_m
 	return status;
 }
 
-/* A restore of any backup into another cluster needs the settings of the cluster that made it. */
-static enum status verify_settings(struct task_work *work, const struct backup_manifest *manifests, size_t count)
+/* Turns damage into a problem of the verification. */
+static enum status note_damage(struct task_work *work, enum status status)
 {
 	struct backup_verification *result = &work->verification;
 
+	if (status == STATUS_CORRUPT && result->problem_count++ < BACKUP_PROBLEMS_MAX)
+		result->problems[result->problem_count - 1] = work->error;
+	return status == STATUS_CORRUPT ? STATUS_OK : status;
+}
+
+/* A restore of any backup into another cluster needs the settings of the cluster that made it. */
+static enum status verify_settings(struct task_work *work, const struct backup_manifest *manifests, size_t count)
+{
 	for (size_t i = 0; i < count; i++) {
 		bool needed = backup_manifest_find(&manifests[i], work->request.policy) != NULL;
 
@@ -314,10 +369,8 @@ static enum status verify_settings(struct task_work *work, const struct backup_m
 							    manifests[i].cluster, &work->error)
 						  : STATUS_OK;
 
-		if (status != STATUS_OK && status != STATUS_CORRUPT)
+		if (note_damage(work, status) != STATUS_OK)
 			return status;
-		if (status == STATUS_CORRUPT && result->problem_count++ < BACKUP_PROBLEMS_MAX)
-			result->problems[result->problem_count - 1] = work->error;
 	}
 	return STATUS_OK;
 }
@@ -349,6 +402,9 @@ static enum status verify(struct task_work *work, const struct backup_listing *l
 		status = backup_verify(&request, result, &work->error);
 	if (status == STATUS_OK)
 		status = verify_settings(work, manifests, count);
+	if (status == STATUS_OK && work->access->rotated)
+		status =
+			note_damage(work, key_history_check(work->access->store, &work->access->catalog, &work->error));
 	if (status == STATUS_OK && request.archive)
 		status = log_archive_verify(&request, &work->logs, result, &work->error);
 	fprintf(out,
@@ -428,6 +484,10 @@ static enum status dispatch(struct task_work *work, FILE *out)
 		return peek(work, out);
 	if (kind == BACKUP_TASK_PROBE || kind == BACKUP_TASK_CLAIM)
 		return probe(work, out);
+	if (kind == BACKUP_TASK_GET_HISTORY)
+		return get_key_history(work, out);
+	if (kind == BACKUP_TASK_PUT_HISTORY || kind == BACKUP_TASK_FENCE)
+		return write_rotation(work, out);
 	if (kind == BACKUP_TASK_PRUNE)
 		return prune(work, out);
 	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);

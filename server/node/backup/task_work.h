@@ -10,9 +10,10 @@
 struct task_work {
 	struct backup_task request; /* Without its `secrets`. */
 	struct backup_access *access;
-	struct backup_salt salt, nonce; /* CLAIM: for the identity object, and its content. */
-	struct target_history history;	/* CLAIM. */
-	struct site site;		/* VERIFY: this node's. */
+	struct backup_salt salt,
+		nonce; /* CLAIM: for the identity object, and its content. PUT_HISTORY: for the copies. */
+	struct target_history history; /* CLAIM. */
+	struct site site;	       /* VERIFY: this node's. */
 	struct backup_verification verification;
 	struct backup_prune prune;
 	uint64_t now_us; /* Unix time at its start. */

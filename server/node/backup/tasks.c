@@ -149,6 +149,8 @@ static void task_done(void *arg)
 		return;
 	}
 	release_claim(task);
+	backup_access_close(task->work.access);
+	task->work.access = NULL;
 	task->state = TASK_ENDED;
 	if (task->held)
 		answer(task);
@@ -224,23 +226,35 @@ static enum status prepare_verify(struct task *task)
 		work->request.policy, place->text);
 }
 
+static enum status prepare_probe(struct task *task, struct bytes encoded_secrets)
+{
+	const struct cluster_map *map = node_map_in_force(task->node);
+	struct task_work *work = &task->work;
+	const uint8_t kind = work->request.kind;
+	struct backup_secrets secrets;
+	enum status status = key_rotation_accept(task->node, encoded_secrets,
+		kind != BACKUP_TASK_PEEK && kind != BACKUP_TASK_GET_HISTORY, &secrets, &work->error);
+
+	work->salt = backup_access_salt(task->node);
+	work->nonce = backup_access_salt(task->node);
+	target_history_begin(map, &work->history);
+	memset(secrets.identity, 0, sizeof(secrets.identity)); /* The task reads it, perhaps with another key. */
+	if (status == STATUS_OK)
+		status = backup_access_probe(task->node, &secrets, &work->access, &work->error);
+	if (status == STATUS_OK && secrets.inherits)
+		work->access->store->read_only = backup_target_by_name(&map->backup, secrets.target)->read_only;
+	backup_wipe(&secrets, sizeof(secrets));
+	return status;
+}
+
 static enum status prepare(struct task *task, struct bytes encoded_secrets)
 {
 	struct task_work *work = &task->work;
 	uint8_t kind = work->request.kind;
-	struct backup_secrets secrets;
 	enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task) : STATUS_OK;
 
-	if (kind <= BACKUP_TASK_CLAIM) {
-		work->salt = backup_access_salt(task->node);
-		work->nonce = backup_access_salt(task->node);
-		target_history_begin(node_map_in_force(task->node), &work->history);
-		status = backup_secrets_decode(encoded_secrets, &secrets)
-				 ? backup_access_probe(task->node, &secrets, &work->access, &work->error)
-				 : backup_fail(&work->error, STATUS_INVALID, "cannot decode the target's credentials");
-		backup_wipe(&secrets, sizeof(secrets));
-		return status;
-	}
+	if (backup_task_has_secrets(kind))
+		return prepare_probe(task, encoded_secrets);
 	log_retention_init(&work->logs, node_map_in_force(task->node), task->node->time.wall_us);
 	if (status == STATUS_OK)
 		status = backup_access_open(task->node, work->request.target,

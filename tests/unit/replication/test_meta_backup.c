@@ -81,6 +81,25 @@ static void test_an_underscore_in_a_bucket_needs_level_3(void **state)
 	free(map);
 }
 
+static void test_a_rotation_applies_only_to_the_revision_that_it_saw(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	const struct backup_target *target = backup_target_by_name(&map->backup, "eu");
+	struct backup_change first = { .action = BACKUP_ROTATE_KEY, .target = *target }, second = first;
+
+	first.target.fingerprint[0] = 1;
+	second.target.fingerprint[0] = 2;
+	map->feature_level = FEATURE_BACKUP;
+	assert_refused(submit(map, first), STATUS_CONFLICT, "level 3");
+	map->feature_level = FEATURE_TARGET_SECRETS;
+	assert_int_equal(submit(map, first).status, STATUS_OK);
+	assert_refused(submit(map, second), STATUS_CONFLICT, "was changed");
+	assert_int_equal(target->fingerprint[0], 1);
+	assert_int_equal(target->revision, 2);
+	free(map);
+}
+
 static void test_an_administrator_cannot_send_a_step(void **state)
 {
 	(void)state;
@@ -473,6 +492,7 @@ int main(void)
 		cmocka_unit_test(test_all_of_a_place_must_comply),
 		cmocka_unit_test(test_targets_are_validated),
 		cmocka_unit_test(test_an_underscore_in_a_bucket_needs_level_3),
+		cmocka_unit_test(test_a_rotation_applies_only_to_the_revision_that_it_saw),
 		cmocka_unit_test(test_an_administrator_cannot_send_a_step),
 		cmocka_unit_test(test_a_policy_without_a_target_is_named),
 		cmocka_unit_test(test_full_then_incremental_across_targets),

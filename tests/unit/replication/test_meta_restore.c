@@ -296,6 +296,7 @@ static void test_a_running_restore_keeps_its_target_and_policy(void **state)
 	assert_int_equal(apply_rules(map, &spare, 1, NULL, 0).status, STATUS_OK);
 	accept(planning(ID, &task, 1));
 	assert_refused(submit(map, naming(BACKUP_REMOVE_TARGET, "eu")), STATUS_CONFLICT, "restore 77");
+	assert_refused(submit(map, naming(BACKUP_ROTATE_KEY, "eu")), STATUS_CONFLICT, "restore 77");
 	assert_refused(apply(map, &deletion), STATUS_CONFLICT, "restore 77");
 	assert_int_equal(submit(map, naming(BACKUP_REMOVE_TARGET, "us")).status, STATUS_OK);
 	accept((struct restore_change){ RESTORE_CANCEL, .id = ID });

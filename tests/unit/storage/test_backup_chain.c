@@ -32,7 +32,7 @@
 #define START		 BACKUP_CURSOR_START
 #define END		 BACKUP_CURSOR_END
 
-static const struct backup_key catalog = { { 1 } }, key = { { 2 } };
+static const struct backup_key catalog = { .bytes = { 1 } }, key = { .bytes = { 2 } };
 static const struct backup_salt salt = { { 3 } };
 static struct backup_memory memory;
 static struct backup_store *store;

@@ -11,7 +11,7 @@
 #include "storage/backup/object_format.h"
 #include "storage/backup/store_memory.h"
 
-static const struct backup_key key = { { 7 } };
+static const struct backup_key key = { .bytes = { 7 } };
 static struct backup_memory memory;
 static struct backup_store *store;
 static struct backup_error error;
@@ -155,7 +155,8 @@ static void test_wrong_key_and_wrong_name(void **state)
 {
 	struct buffer *object = write_object(1, bytes_text("v"));
 	(void)state;
-	assert_int_equal(read_object("object", &(struct backup_key){ { 8 } }, 1, bytes_text("v")), STATUS_DENIED);
+	assert_int_equal(
+		read_object("object", &(struct backup_key){ .bytes = { 8 } }, 1, bytes_text("v")), STATUS_DENIED);
 	assert_non_null(strstr(error.text, "different key"));
 	put("renamed", buffer_bytes(object));
 	assert_int_equal(read_object("renamed", &key, 1, bytes_text("v")), STATUS_CORRUPT);

@@ -255,7 +255,7 @@ static void test_only_old_uploads_are_cleaned(void **state)
 
 static void test_identity_detects_another_key_or_directory(void **state)
 {
-	struct backup_key key = { { 1 } }, other_key = { { 2 } };
+	struct backup_key key = { .bytes = { 1 } }, other_key = { .bytes = { 2 } };
 	uint8_t first[BACKUP_IDENTITY_SIZE] = { 1 }, second[BACKUP_IDENTITY_SIZE] = { 2 };
 	struct backup_store *a = open_directory("a"), *b = open_directory("b");
 	(void)state;
@@ -265,8 +265,8 @@ static void test_identity_detects_another_key_or_directory(void **state)
 		STATUS_DENIED, "different key");
 	assert_ok(backup_identity_claim(a, &key, &(struct backup_salt){ { 4 } }, second, &error));
 	assert_memory_equal(first, second, sizeof(first));
-	a = backup_identity_guard(a, &key, first);
-	b = backup_identity_guard(b, &key, first);
+	a = backup_identity_guard(a, &key, first, 0);
+	b = backup_identity_guard(b, &key, first, 0);
 	assert_ok(put(a, "data/x", "x"));
 	assert_fails(put(b, "data/x", "x"), STATUS_CONFLICT, "different target");
 	backup_store_close(a);
@@ -333,8 +333,10 @@ static void *serve(void *unused)
 static struct backup_store *mock_start(const char *const *script, bool hang, uint64_t throttle_ms)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
-	const struct backup_credentials credentials = { bytes_text("id"), bytes_text("secret"), bytes_text("token"),
-		bytes_text("eu-1"), { 0 } };
+	const struct backup_credentials credentials = { .access_key = bytes_text("id"),
+		.secret_key = bytes_text("secret"),
+		.session_token = bytes_text("token"),
+		.region = bytes_text("eu-1") };
 	socklen_t size = sizeof(address);
 	char url[128];
 

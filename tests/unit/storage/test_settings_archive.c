@@ -12,7 +12,7 @@
 #include "storage/backup/settings.h"
 #include "storage/backup/store_memory.h"
 
-static const struct backup_key catalog = { { 1 } };
+static const struct backup_key catalog = { .bytes = { 1 } };
 static const struct backup_salt salt = { { 3 } };
 static const uint8_t cluster[BACKUP_CLUSTER_SIZE] = { 0xaa }, ca[SHA256_SIZE] = { 0xca };
 static struct backup_memory memory;

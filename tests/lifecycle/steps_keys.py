@@ -1,0 +1,24 @@
+"""The step that rotates a target's master key. Later clusters get only the newest key file."""
+from administration import insist
+from steps_cluster import start_nodes
+from violation import Invariant
+from world import State, World
+
+UNFINISHED = 15
+
+
+def rotate_key(world: World, target: str) -> None:
+    """While a node is down the rotation stays unfinished, and the way out is to start the node and repeat it."""
+    site = world.site
+    if not world.programs.help_has("backup", "rotate-key"):
+        return
+    old = world.key_file(target)
+    new = f"{target}-{old}"
+    command = ("backup", "rotate-key", target, "--key-file", new, "--old-key-file", old)
+    insist(site, "backup", "keygen", new)
+    if site.state is State.NODE_DOWN:
+        if insist(site, *command, "--timeout", "3s", final=[UNFINISHED]).exit == 0:
+            world.report(Invariant.WHOLE, "a rotation is complete while a node is down", target)
+        start_nodes(world)
+    insist(site, *command)
+    world.key_files[target] = new
