@@ -422,9 +422,8 @@ static bool set_slow_factor(struct setter *setter, const struct yaml_node *node)
 	return true;
 }
 
-static bool set_trace_collector(struct setter *setter, const struct yaml_node *node)
+static bool set_optional_url(struct setter *setter, const struct yaml_node *node, char out[CONFIG_PATH_MAX])
 {
-	char *out = setter->config->trace_collector;
 	out[0] = '\0';
 	if (is_off(node))
 		return true;
@@ -434,6 +433,42 @@ static bool set_trace_collector(struct setter *setter, const struct yaml_node *n
 	const size_t host_at = strlen(scheme);
 	return (strncmp(out, scheme, host_at) == 0 && strcspn(out + host_at, "/:?#@") > 0) ||
 	       schema_mistake(&setter->reader, node, "an address", "write http://host:port or https://host:port");
+}
+
+static_assert((int)S3_SOURCE_TEXT_MAX == (int)CONFIG_PATH_MAX, "the setters of paths fill these");
+
+static bool set_s3_credential_process(struct setter *setter, const struct yaml_node *node)
+{
+	return schema_text(&setter->reader, node, "a command", setter->config->s3.process, S3_SOURCE_TEXT_MAX);
+}
+
+static bool set_s3_token_file(struct setter *setter, const struct yaml_node *node)
+{
+	return set_optional_file(setter, node, setter->config->s3.token_file);
+}
+
+static bool set_s3_role_arn(struct setter *setter, const struct yaml_node *node)
+{
+	char *out = setter->config->s3.role_arn;
+
+	return schema_text(&setter->reader, node, "an ARN", out, S3_SOURCE_TEXT_MAX) &&
+	       (strncmp(out, "arn:", strlen("arn:")) == 0 ||
+		       schema_mistake(&setter->reader, node, "an ARN", "write arn:aws:iam::ACCOUNT:role/NAME"));
+}
+
+static bool set_s3_sts_endpoint(struct setter *setter, const struct yaml_node *node)
+{
+	return set_optional_url(setter, node, setter->config->s3.sts_endpoint);
+}
+
+static bool set_s3_sts_ca(struct setter *setter, const struct yaml_node *node)
+{
+	return set_optional_file(setter, node, setter->config->s3.sts_ca);
+}
+
+static bool set_trace_collector(struct setter *setter, const struct yaml_node *node)
+{
+	return set_optional_url(setter, node, setter->config->trace_collector);
 }
 
 static bool set_trace_ca(struct setter *setter, const struct yaml_node *node)
@@ -505,6 +540,12 @@ static const struct server_config_key keys[] = {
 	{ "autopilot.merge_size", "size", "16MiB", "combined size below which two adjacent shards are merged" },
 	{ "autopilot.balance_gap", "size", "32MiB", "smallest difference between two nodes that is balanced" },
 	{ "autopilot.moves", "number", "4", "replicas that may be moving to one node at a time" },
+	{ "s3.credential_process", "command", "", "shell command that prints S3 credentials, for --node-credentials" },
+	{ "s3.web_identity_token_file", "file", "",
+		"token that STS exchanges for S3 credentials, if there is no command" },
+	{ "s3.role_arn", "name", "", "role to assume with the web identity token" },
+	{ "s3.sts_endpoint", "address", "", "http:// or https:// URL of STS; defaults to Amazon's in AWS_REGION" },
+	{ "s3.sts_ca", "file", "", "CA certificates (PEM) that verify STS, instead of the system's" },
 	{ "slow.above", "duration", "100ms", "minimum duration of an operation in the slow log, or off" },
 	{ "slow.factor", "number", "2", "minimum ratio of actual to expected latency in the slow log" },
 	{ "trace.collector", "address", "off", "http:// or https:// URL of an OTLP trace collector, or off" },
@@ -552,6 +593,11 @@ static bool (*const setters[])(struct setter *setter, const struct yaml_node *no
 	set_autopilot_merge_size,
 	set_autopilot_balance_gap,
 	set_autopilot_moves,
+	set_s3_credential_process,
+	set_s3_token_file,
+	set_s3_role_arn,
+	set_s3_sts_endpoint,
+	set_s3_sts_ca,
 	set_slow_above,
 	set_slow_factor,
 	set_trace_collector,

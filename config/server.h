@@ -10,6 +10,7 @@
 #include "config/errors.h"
 #include "policy/controller/settings.h"
 #include "policy/map.h"
+#include "policy/s3_source.h"
 
 enum { CONFIG_PATH_MAX = 1024, CONFIG_JOIN_MAX = 16, CONFIG_DATABASES_MAX = 64, CONFIG_PREFIX_MAX = 64 };
 
@@ -48,6 +49,7 @@ struct server_config {
 	uint64_t move_rate; /* Bytes per second. */
 	uint64_t min_rules_sequence;
 	struct controller_settings autopilot;
+	struct s3_source s3;
 	uint64_t slow_us; /* 0: off */
 	uint32_t slow_factor;
 	char trace_collector[CONFIG_PATH_MAX]; /* "": off */

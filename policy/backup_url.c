@@ -197,7 +197,7 @@ bool backup_url_parse(const char *text, struct backup_url *url, const char **why
 }
 
 /* Amazon's European Sovereign Cloud and its regions in China have domains of their own. */
-static const char *amazon_domain(struct bytes region)
+const char *backup_amazon_domain(struct bytes region)
 {
 	if (skip(&region, "eusc-"))
 		return ".amazonaws.eu";
@@ -227,7 +227,7 @@ void backup_url_host(const struct backup_url *url, const char *region, char out[
 	}
 	text_add(&host, "s3.");
 	text_add(&host, region);
-	text_add(&host, amazon_domain(bytes_text(region)));
+	text_add(&host, backup_amazon_domain(bytes_text(region)));
 }
 
 bool backup_url_is_temporary(const struct backup_url *url)

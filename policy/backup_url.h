@@ -23,6 +23,7 @@ struct backup_url {
 /* On failure, *why says what is wrong and how to write it. It does not quote the URL, which may hold a secret. */
 bool backup_url_parse(const char *text, struct backup_url *url, const char **why) MUST;
 bool backup_region_valid(struct bytes region);
+const char *backup_amazon_domain(struct bytes region); /* Such as ".amazonaws.com". */
 /* The host of an s3:// target's requests, with the port unless it is the scheme's default. */
 void backup_url_host(const struct backup_url *url, const char *region, char out[BACKUP_HOST_MAX]);
 /* True for a directory in /tmp or /var/tmp. Symbolic links are not followed. */

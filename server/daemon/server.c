@@ -300,8 +300,10 @@ static void io_transfer(void *arg, void (*job)(void *), void (*done)(void *), vo
 static struct backup_store *io_open_store(
 	void *arg, const char *url, const struct backup_credentials *credentials, struct backup_error *error)
 {
-	(void)arg;
-	return backup_store_open(url, credentials, error);
+	struct backup_credentials own = *credentials;
+
+	own.source = &((const struct server *)arg)->config.s3;
+	return backup_store_open(url, &own, error);
 }
 
 static uint64_t io_random(void *arg)

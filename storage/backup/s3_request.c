@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "storage/backup/s3_renewal.h"
 #include "storage/backup/s3_sign.h"
 
 enum {
@@ -26,6 +27,7 @@ enum {
 	STALL_BYTES_PER_S = 100,
 	REPLY_SIZE_MAX = 16 << 20,
 	IDLE_HANDLES_MAX = 32,
+	RENEWALS_MAX = 2, /* For one request whose credentials the bucket rejects. */
 	URL_MAX = 512 + 3 * (BACKUP_LOCATION_MAX + BACKUP_NAME_MAX) + S3_QUERY_MAX,
 };
 
@@ -35,8 +37,8 @@ struct s3_client {
 	char host[BACKUP_HOST_MAX];
 	size_t path_start; /* Where the path begins in a request's URL. */
 	char region[64];
-	char access_key[BACKUP_CREDENTIAL_MAX + 1], secret_key[BACKUP_CREDENTIAL_MAX + 1];
-	char session_token[BACKUP_CREDENTIAL_MAX + 1]; /* May be empty. */
+	struct s3_keys keys;	    /* Those of the target, if `renewal` is NULL. */
+	struct s3_renewal *renewal; /* For the node's own credentials. */
 	struct curl_blob ca_bundle;
 	bool virtual_host;
 	atomic_bool has_answered; /* Some request has had an HTTP reply. */
@@ -51,6 +53,7 @@ struct transfer {
 	struct s3_reply *reply;
 	CURL *curl;
 	struct curl_slist *headers;
+	struct s3_keys own_keys; /* With a renewal: those of the latest attempt. */
 	size_t sent;
 	bool timed_out; /* The latest attempt did. */
 	char url[URL_MAX];
@@ -75,6 +78,11 @@ bool s3_thread_is_cancelled(void)
 static bool is_cancelled(const struct s3_client *client)
 {
 	return *client->cancelled || s3_thread_is_cancelled();
+}
+
+static bool is_client_cancelled(const void *client)
+{
+	return is_cancelled(client);
 }
 
 void s3_escape(struct text *out, const char *value, bool keep_slashes)
@@ -122,18 +130,22 @@ struct s3_client *s3_client_new(const struct backup_url *url, const struct backu
 	}
 	struct s3_client *client = calloc(1, sizeof(*client));
 	void *ca_bundle = malloc(credentials->ca_bundle.size + 1);
+	struct s3_renewal *renewal = credentials->from_node ? s3_renewal_new(credentials->source) : NULL;
 
-	if (!client || !ca_bundle || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+	if (!client || !ca_bundle || (credentials->from_node && !renewal) ||
+		curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
 		free(client);
 		free(ca_bundle);
+		s3_renewal_free(renewal);
 		backup_no_memory(error);
 		return NULL;
 	}
 	client->cancelled = cancelled;
+	client->renewal = renewal;
 	set_location(client, url, credentials->region);
-	copy_setting(client->access_key, sizeof(client->access_key), credentials->access_key);
-	copy_setting(client->secret_key, sizeof(client->secret_key), credentials->secret_key);
-	copy_setting(client->session_token, sizeof(client->session_token), credentials->session_token);
+	copy_setting(client->keys.access_key, sizeof(client->keys.access_key), credentials->access_key);
+	copy_setting(client->keys.secret_key, sizeof(client->keys.secret_key), credentials->secret_key);
+	copy_setting(client->keys.session_token, sizeof(client->keys.session_token), credentials->session_token);
 	copy_setting(ca_bundle, credentials->ca_bundle.size + 1, credentials->ca_bundle);
 	client->ca_bundle = (struct curl_blob){ ca_bundle, credentials->ca_bundle.size, CURL_BLOB_COPY };
 	pthread_mutex_init(&client->mutex, NULL);
@@ -146,6 +158,7 @@ void s3_client_free(struct s3_client *client)
 		curl_easy_cleanup(client->idle[--client->idle_count]);
 	pthread_mutex_destroy(&client->mutex);
 	free(client->ca_bundle.data);
+	s3_renewal_free(client->renewal);
 	backup_wipe(client, sizeof(*client));
 	free(client);
 	curl_global_cleanup();
@@ -254,7 +267,8 @@ static void hash_body(struct transfer *transfer)
 static bool sign_headers(struct transfer *transfer)
 {
 	const struct s3_client *client = transfer->client;
-	const struct s3_signer signer = { client->access_key, client->secret_key, client->region };
+	const struct s3_keys *keys = client->renewal ? &transfer->own_keys : &client->keys;
+	const struct s3_signer signer = { keys->access_key, keys->secret_key, client->region };
 	char now[S3_TIME_SIZE], line[BACKUP_CREDENTIAL_MAX + 512];
 	struct s3_header headers[5];
 	struct s3_canonical canonical = {
@@ -273,8 +287,8 @@ static bool sign_headers(struct transfer *transfer)
 	headers[canonical.header_count++] = (struct s3_header){ "host", client->host };
 	headers[canonical.header_count++] = (struct s3_header){ "x-amz-content-sha256", transfer->sha256 };
 	headers[canonical.header_count++] = (struct s3_header){ "x-amz-date", now };
-	if (client->session_token[0] != '\0')
-		headers[canonical.header_count++] = (struct s3_header){ "x-amz-security-token", client->session_token };
+	if (keys->session_token[0] != '\0')
+		headers[canonical.header_count++] = (struct s3_header){ "x-amz-security-token", keys->session_token };
 	curl_slist_free_all(transfer->headers);
 	transfer->headers = NULL;
 	for (size_t i = 0; i < canonical.header_count; i++) {
@@ -365,7 +379,9 @@ static struct verdict judge_refusal(const struct s3_reply *reply)
 		{ "PermanentRedirect", { STATUS_CANNOT_CONNECT, false, region_fix } },
 		{ "AuthorizationHeaderMalformed", { STATUS_CANNOT_CONNECT, false, region_fix } },
 		{ "RequestTimeTooSkewed", { STATUS_DENIED, false, "; correct this node's clock" } },
-		{ "ExpiredToken", { STATUS_DENIED, false, "; add the target again with fresh credentials" } },
+		{ "ExpiredToken",
+			{ STATUS_DENIED, false,
+				"; add the target again with fresh credentials, or with --node-credentials" } },
 		{ "QuotaExceeded", { STATUS_NO_SPACE, false, space_fix } },
 		{ "RequestTimeout", { STATUS_CANNOT_CONNECT, true, "" } },
 		{ "InternalError", { STATUS_CANNOT_CONNECT, true, "" } },
@@ -396,7 +412,7 @@ static bool is_success(const struct s3_request *request, const struct s3_reply *
 	return status / 100 == 2 && (!request->root || (parsed && strcmp(reply->document.root, request->root) == 0));
 }
 
-static struct verdict attempt(struct transfer *transfer, struct backup_error *error)
+static struct verdict exchange(struct transfer *transfer, struct backup_error *error)
 {
 	const struct s3_request *request = transfer->request;
 	struct s3_reply *reply = transfer->reply;
@@ -436,6 +452,40 @@ static struct verdict attempt(struct transfer *transfer, struct backup_error *er
 		backup_fail(error, STATUS_IO, "%s (%s, HTTP %ld)", reply->document.message, reply->document.code,
 			reply->http_status);
 	return judge_refusal(reply);
+}
+
+static bool rejects_credentials(const struct s3_reply *reply)
+{
+	static const char *const codes[] = { "ExpiredToken", "TokenRefreshRequired", "InvalidToken",
+		"InvalidAccessKeyId" };
+
+	for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+		if (strcmp(reply->document.code, codes[i]) == 0)
+			return true;
+	return false;
+}
+
+/* A request that is rejected for its credentials has had no effect, so any request may be repeated with new ones. */
+static struct verdict attempt(struct transfer *transfer, struct backup_error *error)
+{
+	struct s3_renewal *renewal = transfer->client->renewal;
+	const struct s3_stop stop = { is_client_cancelled, transfer->client };
+
+	if (!renewal)
+		return exchange(transfer, error);
+	for (uint32_t renewals = 0; renewals <= RENEWALS_MAX; renewals++) {
+		const enum status status = s3_renewal_get(renewal, stop, &transfer->own_keys, error);
+
+		if (status != STATUS_OK)
+			return (struct verdict){ status, status == STATUS_CANNOT_CONNECT, "" };
+		const struct verdict verdict = exchange(transfer, error);
+
+		if (!rejects_credentials(transfer->reply))
+			return verdict;
+		s3_renewal_reject(renewal, &transfer->own_keys);
+	}
+	return (struct verdict){ STATUS_DENIED, false,
+		"; the bucket also rejects renewed credentials, so check this node's source of them" };
 }
 
 /* Exponential back-off. The pause is random within the upper half of its limit, so that requests which were throttled
@@ -510,5 +560,7 @@ enum status s3_send(
 
 	return_handle(client, transfer.curl);
 	curl_slist_free_all(transfer.headers);
+	if (client->renewal)
+		backup_wipe(&transfer.own_keys, sizeof(transfer.own_keys));
 	return status;
 }

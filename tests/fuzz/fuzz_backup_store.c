@@ -7,6 +7,7 @@
 #include "policy/backup_url.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/object.h"
+#include "storage/backup/s3_keys.h"
 #include "storage/backup/s3_xml.h"
 #include "storage/backup/store_memory.h"
 #include "tools/backup/credentials.h"
@@ -160,6 +161,34 @@ static void fuzz_credentials(struct bytes input)
 	(void)!backup_secrets_decode(input, &secrets);
 }
 
+static void fuzz_renewed_credentials(struct bytes input)
+{
+	char json[] = "{\"Version\":1,\"AccessKeyId\":\"a\",\"SecretAccessKey\":\"b\",\"Expiration\":\"2020-01-01T00:"
+		      "00:00.5+01:00\"}";
+	char xml[] = "<R><AccessKeyId>a</AccessKeyId><SecretAccessKey>b</SecretAccessKey><Code>c</Code></R>";
+	static struct s3_keys keys;
+	struct sts_error refusal;
+	struct bytes token;
+
+	if (!s3_keys_from_json(input, &keys) || !s3_keys_from_sts(input, &keys, &refusal))
+		assert(keys.access_key[0] != '\0' && !strpbrk(keys.access_key, " \r\n") &&
+			!strpbrk(keys.session_token, " \r\n"));
+	if (!s3_token_from_file(input, &token))
+		assert(token.size > 0 && !memchr(token.data, '\0', token.size));
+	bool changed = mix(json, strlen(json), input);
+
+	assert(!s3_keys_from_json(bytes_of(json, sizeof(json) - 1), &keys) || changed);
+	changed = mix(xml, strlen(xml), input);
+	assert(!s3_keys_from_sts(bytes_of(xml, sizeof(xml) - 1), &keys, &refusal) || changed);
+}
+
+static void fuzz_key_history(struct bytes input)
+{
+	struct backup_key master = key;
+
+	assert(backup_key_unwrap_history(&master, input) == (master.other_count > 0));
+}
+
 static bool visit_item(void *arg, const struct s3_item *item)
 {
 	(void)arg;
@@ -181,8 +210,8 @@ static void fuzz_xml(struct bytes input)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static void (*const parsers[])(
-		struct bytes) = { fuzz_object, fuzz_manifest, fuzz_names, fuzz_urls, fuzz_credentials, fuzz_xml };
+	static void (*const parsers[])(struct bytes) = { fuzz_object, fuzz_manifest, fuzz_names, fuzz_urls,
+		fuzz_credentials, fuzz_xml, fuzz_renewed_credentials, fuzz_key_history };
 
 	if (size > 0)
 		parsers[data[0] % (sizeof(parsers) / sizeof(parsers[0]))](bytes_of(data + 1, size - 1));

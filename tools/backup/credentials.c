@@ -19,6 +19,8 @@ static const struct {
 	{ "AWS_REGION", offsetof(struct s3_settings, credentials.region) },
 	{ "AWS_DEFAULT_REGION", offsetof(struct s3_settings, credentials.region) },
 	{ "AWS_CA_BUNDLE", offsetof(struct s3_settings, ca_path) },
+	{ "AWS_CREDENTIAL_PROCESS", offsetof(struct s3_settings, process) },
+	{ "AWS_WEB_IDENTITY_TOKEN_FILE", offsetof(struct s3_settings, token_file) },
 	{ "AWS_ENDPOINT_URL_S3", offsetof(struct s3_settings, endpoint) },
 	{ "AWS_ENDPOINT_URL", offsetof(struct s3_settings, endpoint) },
 };
@@ -48,10 +50,20 @@ static bool is_token(struct bytes value)
 	return value.size <= BACKUP_CREDENTIAL_MAX;
 }
 
+static bool check_region(struct bytes region, struct text *problem)
+{
+	return region.size == 0 || backup_region_valid(region) ||
+	       complain(problem, 0, "the region must be a name such as eu-central-1");
+}
+
 static bool check(const struct s3_settings *settings, struct text *problem)
 {
 	const struct backup_credentials *credentials = &settings->credentials;
 
+	if (credentials->access_key.size == 0 && settings->process.size + settings->token_file.size > 0)
+		return complain(problem, 0,
+			"a credential process or web identity token belongs in each node's configuration, with "
+			"--node-credentials here");
 	if (credentials->access_key.size == 0)
 		return complain(problem, 0, "AWS_ACCESS_KEY_ID is not set");
 	if (credentials->secret_key.size == 0)
@@ -59,18 +71,29 @@ static bool check(const struct s3_settings *settings, struct text *problem)
 	if (!is_token(credentials->access_key) || !is_token(credentials->secret_key) ||
 		!is_token(credentials->session_token))
 		return complain(problem, 0, "a key or token is too long, or has a space or a non-ASCII character");
-	if (credentials->region.size > 0 && !backup_region_valid(credentials->region))
-		return complain(problem, 0, "the region must be a name such as eu-central-1");
-	return true;
+	return check_region(credentials->region, problem);
 }
 
-bool s3_settings_from_environment(struct s3_settings *settings, struct text *problem)
+static void read_environment(struct s3_settings *settings)
 {
 	*settings = (struct s3_settings){ 0 };
 	for (size_t i = 0; i < FIELD_COUNT; i++)
 		if (field_at(settings, i)->size == 0)
 			*field_at(settings, i) = bytes_text(getenv(fields[i].variable));
+}
+
+bool s3_settings_from_environment(struct s3_settings *settings, struct text *problem)
+{
+	read_environment(settings);
 	return check(settings, problem);
+}
+
+bool s3_settings_for_nodes(struct s3_settings *settings, struct text *problem)
+{
+	read_environment(settings);
+	settings->credentials =
+		(struct backup_credentials){ .region = settings->credentials.region, .from_node = true };
+	return check_region(settings->credentials.region, problem);
 }
 
 static struct bytes trim(const char *start, const char *end)

@@ -79,29 +79,64 @@ static int read_ca_bundle(struct distribution *distribution, struct bytes name)
 	return code;
 }
 
-static int read_credentials(struct distribution *distribution, const struct backup_url *url, const char *path)
+static int read_settings(struct distribution *distribution, const char *path, struct s3_settings *settings)
 {
 	const struct invocation *invocation = distribution->session->invocation;
-	struct s3_settings settings;
+	const int code =
+		path ? read_file(distribution, path, true, SECRET_FILE_MAX, &distribution->credentials_text) : EXIT_OK;
 	struct text problem;
 	char why[256];
-
-	if (!url->s3)
-		return !path ? EXIT_OK
-			     : fail(invocation, "DOM-U002", distribution->failure, "leave out --credentials-file",
-				       "a file:// target has no credentials");
-	int code =
-		path ? read_file(distribution, path, true, SECRET_FILE_MAX, &distribution->credentials_text) : EXIT_OK;
 
 	if (code != EXIT_OK)
 		return code;
 	text_init(&problem, why, sizeof(why));
-	if (path ? !s3_settings_parse(
-			   buffer_bytes(distribution->credentials_text), getenv("AWS_PROFILE"), &settings, &problem)
-		 : !s3_settings_from_environment(&settings, &problem))
-		return fail(invocation, path ? "DOM-P001" : "DOM-U003", distribution->failure,
-			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in --credentials-file",
-			"%s: %s", path ? path : "S3 credentials", why);
+	if (path ? s3_settings_parse(
+			   buffer_bytes(distribution->credentials_text), getenv("AWS_PROFILE"), settings, &problem)
+		 : s3_settings_from_environment(settings, &problem))
+		return EXIT_OK;
+	return fail(invocation, path ? "DOM-P001" : "DOM-U003", distribution->failure,
+		"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in --credentials-file; or use "
+		"--node-credentials",
+		"%s: %s", path ? path : "S3 credentials", why);
+}
+
+static int read_settings_for_nodes(
+	const struct distribution *distribution, const char *path, struct s3_settings *settings)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	struct text problem;
+	char why[256];
+
+	if (path)
+		return fail(invocation, "DOM-U002", distribution->failure, "leave out one of them",
+			"--node-credentials and --credentials-file exclude each other");
+	if (!map_feature(distribution->session->map, FEATURE_TARGET_SECRETS))
+		return fail(invocation, "DOM-P005", distribution->failure,
+			"upgrade every node, then run `domctl cluster upgrade finalize`",
+			"--node-credentials requires feature level 3");
+	text_init(&problem, why, sizeof(why));
+	if (s3_settings_for_nodes(settings, &problem))
+		return EXIT_OK;
+	return fail(invocation, "DOM-U003", distribution->failure, "correct or unset AWS_REGION", "%s", why);
+}
+
+static int read_credentials(struct distribution *distribution, const struct backup_url *url, const char *path)
+{
+	const struct invocation *invocation = distribution->session->invocation;
+	const bool from_node = flag_given(invocation, "node-credentials");
+	struct s3_settings settings = { 0 };
+
+	if (!url->s3)
+		return !path && !from_node
+			       ? EXIT_OK
+			       : fail(invocation, "DOM-U002", distribution->failure,
+					 path ? "leave out --credentials-file" : "leave out --node-credentials",
+					 "a file:// target has no credentials");
+	const int code = from_node ? read_settings_for_nodes(distribution, path, &settings)
+				   : read_settings(distribution, path, &settings);
+
+	if (code != EXIT_OK)
+		return code;
 	/* Otherwise data that is meant for a private server would go to Amazon. */
 	if (settings.endpoint.size > 0 && url->host[0] == '\0')
 		return fail(invocation, "DOM-U003", distribution->failure,

@@ -5,6 +5,8 @@ FLAG(target_place, "place", 0, FLAG_TEXT, "PLACE",
 	"where the target keeps its data, such as eu/de; or a region's name");
 FLAG(target_key, "key-file", 0, FLAG_TEXT, "FILE", "the master key, from `backup keygen`");
 FLAG(target_credentials, "credentials-file", 0, FLAG_TEXT, "FILE", "S3 credentials (default: the AWS_ variables)");
+FLAG(target_node_credentials, "node-credentials", 0, FLAG_SWITCH, NULL,
+	"each node obtains and renews S3 credentials as its configuration says");
 FLAG(target_archive, "archive", 0, FLAG_WORD, "on|off", "archive changes between backups (default on)");
 FLAG(target_read_only, "read-only", 0, FLAG_SWITCH, NULL, "only restore from the target, as in a drill");
 FLAG(rotate_key, "key-file", 0, FLAG_TEXT, "FILE", "the new master key, from `backup keygen`");
@@ -90,8 +92,8 @@ static const struct command maintenance_commands[] = {
 			  "share, or s3://BUCKET/PREFIX. Repeat it to change the credentials or --archive.\n"
 			  "remove stops archiving and deletes no backup. The JSON kind of both is ChangeResult.",
 		.example = "domctl backup target add eu file:///mnt/backups --place eu/de --key-file eu.key",
-		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials, &flag_target_archive,
-			&flag_target_read_only),
+		.flags = FLAGS(&flag_target_place, &flag_target_key, &flag_target_credentials,
+			&flag_target_node_credentials, &flag_target_archive, &flag_target_read_only),
 		.kind = "BackupTargetList",
 		.mutates = true,
 		.run = run_backup_target },

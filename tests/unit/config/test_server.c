@@ -3,6 +3,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -228,17 +229,18 @@ static void test_every_key_has_flag_and_variable(void **state)
 	(void)state;
 	uint32_t count;
 	const struct server_config_key *keys = server_config_keys(&count);
-	assert_int_equal(count, 45);
+	assert_int_equal(count, 50);
 	for (uint32_t i = 0; i < count; i++) {
 		char flag[128], variable[128] = "DOMICILED_";
 		assert_true(keys[i].what[0] != 0);
 		snprintf(flag, sizeof(flag), "--%s=~", keys[i].name);
 		size_t size = strlen(variable);
 		for (const char *c = keys[i].name; *c; c++)
-			variable[size++] = *c == '.' || *c == '_' ? '_' : (char)(*c - 'a' + 'A');
+			variable[size++] = *c == '.' ? '_' : (char)toupper(*c);
 		strcpy(variable + size, "=/");
 		char *arguments[] = { flag, NULL }, *environment[] = { variable, NULL };
-		bool text = strcmp(keys[i].type, "directory") == 0 || strcmp(keys[i].type, "file") == 0;
+		bool text = strcmp(keys[i].type, "directory") == 0 || strcmp(keys[i].type, "file") == 0 ||
+			    strcmp(keys[i].type, "command") == 0;
 		assert_int_equal(load(SMALLEST, arguments, NULL), text);
 		assert_int_equal(load(SMALLEST, NULL, environment), text);
 		if (text)

@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "base/prng.h"
+#include "policy/s3_source.h"
 #include "storage/backup/identity.h"
 #include "storage/backup/s3_request.h"
 #include "storage/backup/s3_store.h"
@@ -283,8 +284,9 @@ static struct {
 	char requests[32768];
 	uint64_t arrivals_ms[ARRIVALS_MAX];
 	size_t count;
-	uint64_t throttle_ms;	     /* Until then every request gets SlowDown, and the script waits. */
-	struct backup_store *cancel; /* If set, it is cancelled at the first request, which gets no answer. */
+	uint64_t throttle_ms;		/* Until then every request gets SlowDown, and the script waits. */
+	struct backup_store *cancel;	/* If set, it is cancelled at the first request, which gets no answer. */
+	const struct s3_source *source; /* If set, the store uses the node's credentials. */
 } mock;
 
 #define S3_ERROR(status, code) (status " <Error><Code>" code "</Code><Message>why</Message></Error>")
@@ -336,7 +338,9 @@ static struct backup_store *mock_start(const char *const *script, bool hang, uin
 	const struct backup_credentials credentials = { .access_key = bytes_text("id"),
 		.secret_key = bytes_text("secret"),
 		.session_token = bytes_text("token"),
-		.region = bytes_text("eu-1") };
+		.region = bytes_text("eu-1"),
+		.from_node = mock.source != NULL,
+		.source = mock.source };
 	socklen_t size = sizeof(address);
 	char url[128];
 
@@ -379,6 +383,25 @@ static void test_s3_retries_transient_failures(void **state)
 	assert_non_null(
 		strstr(mock.requests, "=content-md5;host;x-amz-content-sha256;x-amz-date;x-amz-security-token,"));
 	assert_non_null(strstr(mock.requests, "content-md5: kAFQmDzST7DWlj99KOF/cg==\r\n"));
+}
+
+static void test_s3_renews_rejected_credentials(void **state)
+{
+	static const struct s3_source source = {
+		.process = "printf '{\"Version\": 1, \"AccessKeyId\": \"id%s\", \"SecretAccessKey\": \"s\"}' $$"
+	};
+	(void)state;
+	mock.source = &source;
+	struct backup_store *store = MOCK(S3_ERROR("400", "ExpiredToken"), "200 ", S3_ERROR("400", "ExpiredToken"),
+		S3_ERROR("400", "InvalidToken"), S3_ERROR("403", "InvalidAccessKeyId"));
+
+	mock.source = NULL;
+	assert_ok(put(store, "x", "abc"));
+	assert_fails(put(store, "x", "abc"), STATUS_DENIED, "also rejects renewed credentials");
+	mock_end(store, "Credential=id");
+	const char *first = strstr(mock.requests, "Credential="), *second = strstr(first + 1, "Credential=");
+
+	assert_memory_not_equal(first, second, strcspn(first, "/") + 1);
 }
 
 static void test_s3_outlasts_throttling(void **state)
@@ -579,6 +602,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_identity_detects_another_key_or_directory, make_directory, remove_directory),
 		cmocka_unit_test(test_s3_retries_transient_failures),
+		cmocka_unit_test(test_s3_renews_rejected_credentials),
 		cmocka_unit_test(test_s3_outlasts_throttling),
 		cmocka_unit_test(test_s3_gives_up_after_30_s),
 		cmocka_unit_test(test_s3_gives_up_sooner_on_an_endpoint_that_never_answered),
