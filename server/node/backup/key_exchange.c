@@ -205,8 +205,9 @@ static void ask_peers(struct node *node, const struct backup_target *target)
 	}
 }
 
-static bool is_complete(const struct node *node, const struct backup_target *target, const struct keyring_entry *entry)
+bool key_exchange_is_complete(const struct node *node, const struct backup_target *target)
 {
+	const struct keyring_entry *entry = keyring_find(&node->backup->targets->keyring, target);
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct place *place = &node->options.place;
 	struct backup_key key;
@@ -264,7 +265,7 @@ static bool check_targets(struct node *node, bool may_ask)
 		for (entry = keyring->entries; entry < keyring->entries + keyring->count; entry++)
 			if (keyring_is_successor(entry, target) && map->epoch >= entry->secrets.epoch)
 				update(node, target, entry, &entry->secrets);
-		if (!backup_access_needed(node, target) || is_complete(node, target, keyring_find(keyring, target)))
+		if (!backup_access_needed(node, target) || key_exchange_is_complete(node, target))
 			continue;
 		missing = true;
 		if (may_ask)

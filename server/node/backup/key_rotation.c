@@ -104,7 +104,7 @@ const char *key_rotation_obstacle(struct node *node, struct bytes body)
 			memcmp(link->fingerprint, fingerprint, sizeof(fingerprint)) != 0)
 			return "a transfer that began with the old key is still running";
 	}
-	if (backup_access_needed(node, target) && !keyring_find(&targets->keyring, target))
-		return "it has not received the new key";
+	if (backup_access_needed(node, target) && !key_exchange_is_complete(node, target))
+		return "it has not received all of its new keys";
 	return NULL;
 }

@@ -34,6 +34,7 @@ enum status backup_access_probe(struct node *node, const struct backup_secrets *
 
 /* key_exchange.c. A node holds the keys of the policies that its place may store, and gets missing ones from peers. */
 void key_exchange_run(struct node *node);
+bool key_exchange_is_complete(const struct node *node, const struct backup_target *target); /* It has them all. */
 void key_exchange_ask_soon(struct node *node);
 void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body);
 void key_exchange_received(struct node *node, uint64_t from, struct bytes body);
