@@ -296,7 +296,7 @@ static void any_node_message(struct random_source *source, struct message *messa
 		break;
 	case MESSAGE_HEALTH_REPLY:
 		message->health_reply = (struct message_health_reply){ any_health(source), any_health(source),
-			any_health(source).held, any64(source), any64(source), any64(source), any_flag(source),
+			any_health(source).held, any64(source), any64(source), any64(source), any_flag(source), false,
 			(uint8_t)(any64(source) % 4) };
 		break;
 	case MESSAGE_REQUEST:
