@@ -45,6 +45,41 @@ bool reach_enters(const struct policy *policy, const struct map_region *region)
 	return false;
 }
 
+region_set reach_regions(const struct cluster_map *map, const struct policy *policy, enum reach reach)
+{
+	region_set regions = 0;
+
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		struct site site = map->regions[i].site;
+		unsigned cursor = 0;
+
+		do {
+			if (reach_at(policy, &site) & reach)
+				regions |= (region_set)1 << i;
+		} while (reach_next_named_place(policy, &map->regions[i], &cursor, &site.place));
+	}
+	return regions;
+}
+
+bool policy_is_closed(const struct cluster_map *map, const struct policy *policy)
+{
+	return policy->owners.count > 0 && reach_regions(map, policy, REACH_READ) == 0;
+}
+
+bool policy_only_closes(const struct cluster_map *map, const struct policy *next)
+{
+	const struct policy *now = map_policy_by_name(map, next->name);
+
+	if (now == NULL || !map_feature(map, FEATURE_LOCAL_HOMES) || !policy_is_closed(map, next))
+		return false;
+	struct policy reopened = *next;
+
+	reopened.read_from = now->read_from;
+	reopened.write_from = now->write_from;
+	reopened.transit = now->transit;
+	return policy_equal(now, &reopened);
+}
+
 bool regions_overlap(const struct map_region *a, const struct map_region *b)
 {
 	return place_within(&a->site.place, b->site.place.text) || place_within(&b->site.place, a->site.place.text);

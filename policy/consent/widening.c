@@ -215,6 +215,13 @@ static struct policy_list list_of(const struct cluster_map *map, const struct ho
 	return list;
 }
 
+/* A9: no subject can leave a closed home, so the other homes are no concern of its owners. */
+static bool becomes_closed(const struct search *search, const struct policy *owned)
+{
+	return map_feature(search->new, FEATURE_LOCAL_HOMES) &&
+	       policy_is_closed(search->new, map_policy_find(search->new, owned->id));
+}
+
 /* A subject can already move to any of its binding's homes, so together they are what an owner has accepted. */
 static void check_homes(struct search *search, const struct homes *from, const struct homes *to)
 {
@@ -232,6 +239,8 @@ static void check_homes(struct search *search, const struct homes *from, const s
 
 		for (unsigned j = 0; j < flow.holders.count; j++)
 			stays |= flow.holders.at[j]->id == owned->id;
+		if (stays && becomes_closed(search, owned))
+			continue; /* The policy itself has been compared. */
 		if (stays)
 			flow.allowed = before;
 		check_flow(&flow);

@@ -82,7 +82,8 @@ static bool refuse_as_waiting(
 	region_set_describe(map, missing, &text);
 	proposal_id_text(id, id_text);
 	return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS(META_AWAITS_OWNERS, names, " as proposal ", id_text),
-		TEXTS("an operator of each must run `domctl policy approve ", id_text, "`"));
+		TEXTS("an operator of each must run `domctl policy approve ", id_text,
+			"`; if an owner is lost for good, see `domctl help DOM-O001`"));
 }
 
 static bool store_proposal(

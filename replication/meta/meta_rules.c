@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/consent/reach.h"
 #include "replication/meta/meta_autopilot.h"
 #include "replication/meta/meta_batch.h"
 #include "replication/meta/meta_subjects.h"
@@ -239,7 +240,7 @@ static bool judge_policy(const struct trial *trial, uint32_t at, struct growth *
 	const struct policy *now = map_policy_by_name(trial->map, policy->name);
 	if (now && policy_equal(now, policy))
 		return true;
-	if (!meta_policy_fits_beside_dead(trial->map, policy) &&
+	if (!policy_only_closes(trial->map, policy) && !meta_policy_fits_beside_dead(trial->map, policy) &&
 		(!meta_policy_placeable(trial->map, policy, result) || !judge_witnesses(trial, policy)))
 		return false;
 	const uint64_t busy = now ? meta_policy_busy(trial->map, now->id) : 0;
@@ -827,6 +828,7 @@ static void commit_policies(struct trial *trial)
 			continue;
 		struct policy *policy = now ? &map->policies[now - map->policies] : &map->policies[map->policy_count++];
 		uint64_t id = now ? now->id : map->id_next++;
+		const bool stays = policy_only_closes(map, from);
 		assert(map->policy_count <= map->policy_max);
 		if (now)
 			version_keep(trial, now);
@@ -835,10 +837,10 @@ static void commit_policies(struct trial *trial)
 		policy->epoch = map->epoch + 1;
 		policy->changed_us = trial->change->now_us;
 		policy->line = 0;
-		if (now)
-			shards_move(trial, policy);
-		else
+		if (!now)
 			shards_create(map, policy);
+		else if (!stays)
+			shards_move(trial, policy);
 	}
 }
 

@@ -19,6 +19,8 @@ const struct map_binding *restore_binding_of(const struct restore_writer *writer
 
 bool restore_approves(struct restore_writer *writer, const struct policy *policy)
 {
+	if (writer->closed != 0 && policy->id != writer->closed && policy != writer->origin) /* A11 */
+		return false;
 	if (writer->request->relocate)
 		return true;
 	if (map_policy_find(writer->map, policy->id) != policy) /* It is planned. */
@@ -51,6 +53,14 @@ static bool move_is_proven(const struct restore_writer *writer, const struct res
 	return !writer->has_owners || (left_for != NULL && strcmp(left_for->name, moved_to) == 0);
 }
 
+void restore_refuse_closed(struct restore_writer *writer, const struct restore_row *row, const struct policy *policy)
+{
+	restore_count_refused(writer, row,
+		"policy %s is closed, so its keys cannot go to policy %s; give it a read_from, which its owners must "
+		"approve",
+		writer->origin->name, policy->name);
+}
+
 static const struct policy *choose_home(struct restore_writer *writer, const struct map_binding *binding, bool planned,
 	const struct restore_row *row, const char *moved_to)
 {
@@ -70,6 +80,8 @@ static const struct policy *choose_home(struct restore_writer *writer, const str
 			name);
 	else if (restore_approves(writer, home) || (moved && move_is_proven(writer, row, moved_to)))
 		return home;
+	else if (writer->closed != 0)
+		restore_refuse_closed(writer, row, home);
 	else if (moved)
 		restore_count_refused(writer, row,
 			"a subject has moved since the backup from policy %s, which has owners, to policy %s; accept "
@@ -92,6 +104,10 @@ const struct policy *restore_choose_policy(struct restore_writer *writer, const 
 	policy = policy != NULL ? policy : writer->origin;
 	if (restore_approves(writer, policy))
 		return policy;
-	restore_count_refused(writer, row, "without --relocate, keys cannot go to the wider policy %s", policy->name);
+	if (writer->closed != 0)
+		restore_refuse_closed(writer, row, policy);
+	else
+		restore_count_refused(
+			writer, row, "without --relocate, keys cannot go to the wider policy %s", policy->name);
 	return NULL;
 }

@@ -52,6 +52,8 @@ static void give_up(
 
 	if (found == NULL || restore_approves(writer, found))
 		restore_count_refused(writer, row, "%s", dom_call_message(call));
+	else if (writer->closed != 0)
+		restore_refuse_closed(writer, row, found);
 	else
 		restore_count_refused(writer, row,
 			"a subject of policy %s now has its home in policy %s, which allows other places; move it back "

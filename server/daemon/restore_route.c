@@ -1,5 +1,6 @@
 /* Judges each row of a restore by the exclusions, and chooses its batch by today's map. A row passes through here again
  * whenever its batch fails. Runs on the restore's thread. */
+#include "policy/consent/reach.h"
 #include "base/clock.h"
 #include "base/large_key.h"
 #include "client/routing/router.h"
@@ -36,6 +37,7 @@ enum status restore_refresh_map(struct restore_writer *writer)
 	writer->same_secret = memcmp(map->hash_secret, writer->rules->hash_secret, sizeof(map->hash_secret)) == 0;
 	const struct policy *namesake = map_policy_by_name(map, writer->origin->name);
 	writer->has_owners = writer->origin->owners.count > 0 || (namesake != NULL && namesake->owners.count > 0);
+	writer->closed = namesake != NULL && policy_is_closed(map, namesake) ? namesake->id : 0;
 	memset(writer->verdicts, VERDICT_UNKNOWN, sizeof(writer->verdicts));
 	return STATUS_OK;
 }

@@ -75,6 +75,7 @@ struct restore_writer {
 	struct cluster_map *map;
 	bool same_secret;		    /* The map and the rules hash subjects alike. */
 	bool has_owners;		    /* The restored policy had owners in the rules, or has some today. */
+	uint64_t closed;		    /* The ID that the restored policy has today if it is closed, or 0. */
 	uint8_t verdicts[MAP_POLICIES_MAX]; /* enum verdict, by position in the map. */
 	struct restore_batch **open;	    /* For each shard of the map its keys and its entries, then one subject. */
 	size_t open_count, open_bytes;
@@ -116,6 +117,8 @@ enum status restore_route_again(struct restore_writer *writer, const struct rest
 const struct map_binding *restore_binding_of(const struct restore_writer *writer, struct bytes key, bool *planned);
 /* Whether the policy keeps the residency of the restored one, or the administrator has waived that. */
 bool restore_approves(struct restore_writer *writer, const struct policy *policy);
+/* Counts a row that cannot go to `policy` because the restored policy is closed. */
+void restore_refuse_closed(struct restore_writer *writer, const struct restore_row *row, const struct policy *policy);
 /* The policy with this name, if the subject binding lists it. */
 const struct policy *restore_listed_home(
 	const struct restore_writer *writer, const struct map_binding *binding, bool planned, const char *name);

@@ -99,8 +99,11 @@ void nodes_by_nearness(const struct cluster_map *map, const struct place *place,
 
 	for (unsigned nearness = PLACE_DEPTH_MAX + 1; nearness-- > 0;)
 		for (uint32_t i = 0; i < map->node_count; i++)
-			if (backup_nearness(&map->nodes[i].place, place) == nearness)
+			if (!map->nodes[i].lost && backup_nearness(&map->nodes[i].place, place) == nearness)
 				order[count++] = i;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (map->nodes[i].lost) /* A recovery has fenced it for good, so it will never answer. */
+			order[count++] = i;
 	assert(count == map->node_count);
 }
 

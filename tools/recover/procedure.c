@@ -134,14 +134,17 @@ static bool survey_again(struct recovery *recovery)
 
 /* --- the plan --- */
 
-/* Its markers and directory entries would contradict those of other policies. */
-static bool stores_subjects(const struct cluster_map *map, uint64_t group)
+/* An empty directory would let clients create its subjects again. An empty home leaves entries without a marker, which
+ * the cluster check of level 3 reports and repairs. */
+static bool needs_its_rows(const struct cluster_map *map, uint64_t group)
 {
 	const uint64_t policy = map_shard_find(map, group)->policy;
 	for (uint32_t i = 0; i < map->binding_count; i++) {
 		const struct map_binding *binding = &map->bindings[i];
-		if (binding->subject != SUBJECT_NONE &&
-			(binding->directory == policy || subject_may_live_in(binding, policy)))
+		if (binding->subject == SUBJECT_NONE)
+			continue;
+		if (binding->directory == policy ||
+			(subject_may_live_in(binding, policy) && !map_feature(map, FEATURE_RECONCILE)))
 			return true;
 	}
 	return false;
@@ -151,15 +154,15 @@ static bool stores_subjects(const struct cluster_map *map, uint64_t group)
 static bool may_start_empty(const struct recovery *recovery, const struct group_plan *plan)
 {
 	return recovery->starts_empty && plan->verdict == GROUP_HAS_NO_COPY && plan->group != META_GROUP &&
-	       !stores_subjects(recovery->map, plan->group);
+	       !needs_its_rows(recovery->map, plan->group);
 }
 
 static const char *no_copy_fix(const struct recovery *recovery, uint64_t group)
 {
 	if (group == META_GROUP)
 		return "start a node that has a copy, or restore a backup";
-	return recovery->starts_empty ? "a shard with subjects or their directory cannot start empty; start a node "
-					"that has a copy, or restore a backup into a new cluster"
+	return recovery->starts_empty ? "a subject directory cannot start empty, nor can a home below feature level 3; "
+					"start a node that has a copy, or restore a backup into a new cluster"
 				      : NO_COPY_FIX;
 }
 

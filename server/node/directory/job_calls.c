@@ -1,5 +1,6 @@
 /* Delivers the calls of a job's phase. A step is sent until it is acknowledged, and a command in the job's own shard is
  * proposed until it enters the log. Either fails if the job makes no progress for too long. */
+#include "policy/consent/reach.h"
 #include "server/node/directory/runner.h"
 #include "server/node/placement/rebind.h"
 #include "wire/txn.h"
@@ -116,6 +117,8 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 	struct message_subject_step *step, uint8_t key[SUBJECT_ROW_KEY_MAX])
 {
 	const struct hosted *hosted = job->runner->hosted;
+	const struct cluster_map *map = node_map_in_force(job->runner->node);
+	const struct policy *source = map_policy_find(map, hosted->policy);
 	const uint64_t home = job_step(&job->progress, step);
 
 	step->source = hosted->group;
@@ -128,8 +131,9 @@ static const struct map_shard *address_step(const struct job *job, const struct 
 		step->data = buffer_bytes(job->name);
 	if (home != 0 && !subject_may_live_in(subject->binding, home))
 		return NULL;
-	return map_shard_of(
-		node_map_in_force(job->runner->node), home != 0 ? home : subject->binding->directory, step->key);
+	if (step->kind == SUBJECT_STEP_COPY && (source == NULL || policy_is_closed(map, source))) /* A10 */
+		return NULL;
+	return map_shard_of(map, home != 0 ? home : subject->binding->directory, step->key);
 }
 
 static void send_step(struct job *job, struct job_call *call, const struct subject *subject)

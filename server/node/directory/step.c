@@ -1,5 +1,6 @@
 /* Takes one step of a subject's job at the directory or a destination: checks the request against this node's map,
  * reads the entry or marker, and proposes what replication/directory/step.h decides. */
+#include "policy/consent/reach.h"
 #include "replication/directory/step.h"
 
 #include "replication/group/hlc.h"
@@ -152,6 +153,9 @@ static enum status check_route(
 	if (!subject_may_live_in(binding, source->policy) ||
 		!(for_directory ? shard->policy == binding->directory : subject_may_live_in(binding, shard->policy)))
 		return STATUS_RESIDENCY_REFUSED;
+	/* A10: the source may not have heard that it is closed. */
+	if (step->kind == SUBJECT_STEP_COPY && policy_is_closed(map, map_policy_find(map, source->policy)))
+		return STATUS_BUSY;
 	checked->sender = source->policy;
 	return check_data(map, &checked->subject, step);
 }

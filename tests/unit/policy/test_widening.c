@@ -535,6 +535,37 @@ static void test_shorter_access_log_needs_approval(void **state)
 		holdings_digest(new_map, region_places[0], HOLDINGS_NOW, after);
 		assert_int_equal(memcmp(before, after, SHA256_SIZE) == 0, i == 0);
 	}
+	old_map->policies[0].access_log_keep_s = old_map->policies[0].access_log_mib = 0;
+}
+
+/* Policy 0 is stored in Paris, which owns it. Policy 1, the other home, grows from the EU to everywhere. */
+static void test_a_closed_home_has_no_say_in_the_others(void **state)
+{
+	const struct rules open = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 }, { true, false, 1, 0 } },
+		.policies = { { 9, COUNT(lists), 9, 9, 2, false }, { 1, COUNT(lists), 1, 1, 0, false } },
+		.bindings = { { SUBJECTS | 3, SUBJECTS | 3 } } };
+	struct rules wider = open;
+
+	(void)state;
+	wider.policies[1].store = 3;
+	struct rules closed = wider, changed;
+
+	closed.policies[0].read = COUNT(lists);
+	assert_int_equal(found_by_product(&open, &closed), 2);
+	new_map->feature_level = FEATURE_LOCAL_HOMES;
+	assert_int_equal(found_by_product(&open, &wider), 2);
+	assert_int_equal(found_by_product(&open, &closed), 0);
+	assert_int_equal(found_by_product(&closed, &wider), 2);
+	changed = closed;
+	changed.policies[0].store = 1;
+	assert_int_equal(found_by_product(&closed, &changed), 2);
+	changed = closed;
+	changed.policies[0].owners = 0;
+	assert_int_equal(found_by_product(&closed, &changed), 2);
+	changed = closed;
+	changed.bindings[0].before = changed.bindings[0].after = 2;
+	assert_int_equal(found_by_product(&closed, &changed), 2);
+	new_map->feature_level = 0;
 }
 
 static int set_up(void **state)
@@ -566,6 +597,7 @@ int main(void)
 		cmocka_unit_test(test_descriptions),
 		cmocka_unit_test(test_enclosing_region_brings_its_ca),
 		cmocka_unit_test(test_shorter_access_log_needs_approval),
+		cmocka_unit_test(test_a_closed_home_has_no_say_in_the_others),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -639,7 +639,8 @@ static const char *home_for(struct restore_history history, const char *moved_to
 		.map = f.map,
 		.origin = eu,
 		.progress = &f.job.progress,
-		.has_owners = has_owners };
+		.has_owners = has_owners,
+		.closed = has_owners && eu->read_from.count == 0 ? eu->id : 0 };
 	const struct restore_row row = { .key = bytes_text("a"), .history = history };
 	const struct policy *home = restore_choose_policy(&writer, &binding, false, &row, moved_to);
 
@@ -665,6 +666,19 @@ static void test_owners_follow_only_a_move_that_their_backup_shows(void **state)
 	assert_string_equal(home_for(left, "default", true), "default");
 	assert_string_equal(home_for((struct restore_history){ 0 }, "default", true), "");
 	assert_non_null(strstr(f.job.progress.cause, "--relocate"));
+}
+
+static void test_keys_of_a_closed_policy_are_not_relocated(void **state)
+{
+	const struct restore_history found = { .found_home = map_policy_by_name(f.map, "default")->id };
+
+	(void)state;
+	f.job.request.relocate = true;
+	assert_string_equal(home_for(found, "", true), "default");
+	f.map->policies[map_policy_by_name(f.map, "eu") - f.map->policies].read_from.count = 0;
+	assert_string_equal(home_for(found, "", true), "eu");
+	assert_string_equal(home_for(found, "default", true), "");
+	assert_non_null(strstr(f.job.progress.cause, "is closed"));
 }
 
 /* A client of policy eu erased the key there. That must count before the home has vouched for all policies. */
@@ -751,6 +765,7 @@ int main(void)
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
+		TEST(test_keys_of_a_closed_policy_are_not_relocated),
 		TEST(test_a_key_is_judged_by_the_home_where_its_subject_was_found),
 		TEST(test_a_request_for_a_subject_names_its_home),
 		TEST(test_a_dry_run_refuses_what_the_restore_does),
