@@ -151,6 +151,7 @@ struct subject_flow {
 	bool strong;		  /* A replica was behind, so reads are strong from now on. */
 	bool task_sent;		  /* The task's write may have been applied. */
 	bool lost_directory;	  /* The directory's policy refuses this client. */
+	bool owned_skipped;	  /* An owned home was passed over, so this operation caches no home. */
 	bool jobs_hidden;	  /* A policy refused to show its job row. */
 	/* The rest is not zeroed. */
 	struct operation_spec asked; /* The caller's. */

@@ -90,17 +90,28 @@ static struct subject_next adopt(
 static struct subject_next ask_owned_homes(struct operation_machine *operation, uint64_t now_ns)
 {
 	struct subject_flow *flow = &operation->subject;
-	const uint64_t owned = subject_next_owned_home(operation, flow->candidate.home);
 
-	/* These tasks send no key, and a wait must see the source of a move. They only leave the cache alone. */
-	if (owned != 0 && subject_task_inspects(operation))
-		return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
-	if (owned != 0) {
+	for (uint64_t owned; (owned = subject_next_owned_home(operation, flow->candidate.home)) != 0;) {
+		/* These tasks send no key, and a wait must see the source of a move. They only leave the cache alone.
+		 */
+		if (subject_task_inspects(operation))
+			return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
 		flow->visited = owned;
-		return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
+		if (!subject_skips_owned_unasked(operation, now_ns))
+			return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
+		flow->owned_skipped = true;
 	}
-	remember(operation, &flow->candidate);
+	if (!flow->owned_skipped) /* O6 */
+		remember(operation, &flow->candidate);
 	return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
+}
+
+static struct subject_next owned_home_is_silent(struct operation_machine *operation, uint64_t now_ns)
+{
+	subject_note_owned(operation, false, now_ns);
+	operation->subject.owned_skipped = true;
+	operation->refused = STATUS_OK;
+	return ask_owned_homes(operation, now_ns);
 }
 
 /* O3: a home is cached or sent a key only after the other owned homes have disclaimed the subject. */
@@ -125,6 +136,7 @@ static struct subject_next owned_home_answered(
 	struct subject_flow *flow = &operation->subject;
 	struct subject_marker marker = { 0 };
 
+	subject_note_owned(operation, true, now_ns);
 	if (reply->status == STATUS_OK && subject_marker_decode(reply->rows[0].value, &marker) != STATUS_OK)
 		return end(operation, STATUS_INVALID, "cannot decode the subject's marker; upgrade the client");
 	if (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN) {
@@ -593,6 +605,8 @@ static struct subject_next stalled(struct operation_machine *operation, uint64_t
 
 	if (operation->step == STEP_PROBE)
 		return probe_next(operation, now_ns);
+	if (operation->step == STEP_ASK_OWNED)
+		return owned_home_is_silent(operation, now_ns);
 	if (operation->step == STEP_JOB)
 		return subject_task_job(operation, NULL, now_ns);
 	if (operation->step != STEP_REQUEST)
@@ -612,7 +626,10 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 && is_write(flow) &&
 		distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
 		return true;
-	if (now_ns < flow->stall_ns || operation->step == STEP_ASK_OWNED) /* Nobody else can answer for that home. */
+	if (operation->step == STEP_ASK_OWNED)
+		return (now_ns >= flow->stall_ns || distance_us(operation, flow->visited, now_ns) == UINT32_MAX) &&
+		       subject_may_skip_owned(operation);
+	if (now_ns < flow->stall_ns)
 		return false;
 	if (operation->step == STEP_JOB)
 		return !subject_task_waits(flow);

@@ -4,7 +4,7 @@
  *
  *   subject_step.c  builds and addresses each step
  *   subject_flow.c  finds the home, and sends the caller's request there
- *   subject_owned.c which owned homes to ask first
+ *   subject_owned.c which owned homes to ask first, and which may stay silent
  *   subject_task.c  set, get and wait */
 #ifndef DOMICILE_CLIENT_SUBJECT_FLOW_H
 #define DOMICILE_CLIENT_SUBJECT_FLOW_H
@@ -74,6 +74,12 @@ const char *subject_policy_name(const struct operation_machine *operation, uint6
 uint64_t subject_next_owned_home(struct operation_machine *operation, uint64_t candidate);
 /* Whether this client may read the marker in an owned home. Write access is enough. */
 enum status subject_may_ask(const struct operation_machine *operation, uint64_t home, char why[ROUTER_WHY_MAX]) MUST;
+/* These three concern the owned home in `visited`. O5: whether the request may go to `candidate` without its answer. */
+bool subject_may_skip_owned(const struct operation_machine *operation) MUST;
+/* Tells the client's other operations whether it has answered or stayed silent. */
+void subject_note_owned(struct operation_machine *operation, bool answered, uint64_t now_ns);
+/* True if it was silent a moment ago and may be skipped. Otherwise this operation must ask it. */
+bool subject_skips_owned_unasked(struct operation_machine *operation, uint64_t now_ns) MUST;
 
 /* Tasks that send no request to the home, in subject_task.c. */
 bool subject_task_inspects(const struct operation_machine *operation);

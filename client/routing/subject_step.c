@@ -368,8 +368,8 @@ static void blame_directory(struct operation_machine *operation, enum status sta
 	if (operation->step == STEP_ASK_OWNED) {
 		subject_end(operation, status,
 			(const char *[]){ "policy ", subject_policy_name(operation, flow->visited),
-				" has owners and must confirm that it is not the subject's home, but did not answer in "
-				"time; check its shards with domctl status",
+				" has owners and must confirm that it is not the subject's home, but did not answer; "
+				"see domctl status, or docs/operations/lost-owner.md",
 				NULL });
 		return;
 	}

@@ -176,6 +176,11 @@ static struct subject_verdict judge_two_homes(const struct subject_rows *rows, u
 		return verdict_of(FAULT_TWO_HOMES, older, NO_REPAIR,
 			leave(rows, older, rows->homes[newer].policy, other->generation),
 			erase_if(forgot && old->generation < other->generation));
+	/* K13: an owned home that forgot nothing never gave the subject up. The other was created while it was silent.
+	 */
+	if (!believes(rows, older, newer) && !predates_loss(&rows->homes[older]))
+		return verdict_of(
+			FAULT_TWO_HOMES, newer, NO_REPAIR, leave(rows, newer, rows->homes[older].policy, 0), UNDECIDED);
 	/* If the directory lost the entry, a client may have created the name again without any erasure. */
 	return verdict_of(FAULT_TWO_HOMES, older, NO_REPAIR, erase_at(rows, older),
 		erase_if(forgot && entry_was_removed(rows, old->id)));

@@ -7,6 +7,7 @@ import steps_cluster as clusters
 import steps_data as data
 import steps_import as imports
 import steps_keys as keys
+import steps_owners as owners
 from rules import HOMES, KEYS, PLAIN_POLICIES, POLICY_PLACES, PREFIXES, SUBJECTS, TARGETS
 from world import State
 
@@ -55,6 +56,7 @@ KINDS = {
     "drain": Kind(clusters.drain, 2, {"node": NODES}, (SERVING, RESTORING)),
     "step_clocks": Kind(clusters.step_clocks, 2, {"key": ("a/1", "b/1", "cust/1/p")}),
     "check_cluster": Kind(clusters.check_cluster, 1, {}),
+    "owner_down": Kind(owners.owner_down, 2, {"created": SUBJECTS}),
     "stop_node": Kind(clusters.stop_node, 4, {}, leads_to=NODE_DOWN),
     "start_nodes": Kind(clusters.start_nodes, 1, {}, (NODE_DOWN,), SERVING),
     "lose_quorum": Kind(clusters.lose_quorum, 4, {}, (NODE_DOWN,), SERVING),

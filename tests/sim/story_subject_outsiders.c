@@ -1,5 +1,6 @@
 /* Scenarios: nodes outside an owned home's places try to draw a subject out of it, as a gateway, as a host of the
- * directory and of another home, by answering a job's steps, and as a witness. */
+ * directory and of another home, by answering a job's steps, and as a witness. In two more, the owned
+ * home is down or closed. */
 #include <stdio.h>
 #include <string.h>
 
@@ -21,7 +22,12 @@ static struct {
 	struct operation_action action;
 	bool acted;	      /* `action` has not been carried out yet. */
 	uint64_t requests;    /* Operations started, times ATTEMPTS_MAX. */
+	bool may_leave;	      /* The operation's key may go to another home than HOME. */
 	uint64_t lost_number; /* Of the last step that was dropped. */
+	struct message copy;  /* The first COPY step that was dropped, and the bytes that it borrows. */
+	uint8_t copy_key[SUBJECT_ROW_KEY_MAX], copy_data[1024];
+	uint64_t copy_from;
+	unsigned copies_sent;
 } play;
 
 static struct world_node *node_in(unsigned region)
@@ -121,8 +127,10 @@ static void send_attempt(const struct peer_identity *who)
 
 	operation_message(&play.machine, play.action.node, play.world->now_ns, &message);
 	message.request = play.requests + play.action.attempt;
-	if (message.ask.subject.id != 0 && message.ask.policy != play.rig.policies[HOME])
+	if (message.ask.subject.id != 0 && message.ask.policy != play.rig.policies[HOME] && !play.may_leave)
 		world_fail(play.world, "a client in %s sends a key out of its owned home", who->place.text);
+	if (to->node == NULL)
+		return;
 	to->node->io.reply = catch_reply;
 	node_requested(to->node, CONNECTION, who, &message, node_now(to));
 	node_kick(to);
@@ -136,16 +144,15 @@ static struct router *new_router(const char *place)
 	void *memory = calloc(1, router_size(&limits));
 	struct router *router = memory != NULL ? router_init(memory, &limits, place) : NULL;
 
-	if (router == NULL || router_learn_map(router, node_map_bytes(leader_of(HOME).at->node)) != STATUS_OK)
+	if (router == NULL || router_learn_map(router, node_map_bytes(leader_of(RIG_DIRECTORY).at->node)) != STATUS_OK)
 		abort();
 	return router;
 }
 
-/* A new client, with nothing in its cache, writes one key of the subject. */
-static void write_from(unsigned region, unsigned key)
+/* The client of `router`, which is in `region`, writes one key of the subject. `spec` has its options. */
+static enum status write_with(struct router *router, unsigned region, unsigned key, struct operation_spec spec)
 {
 	struct peer_identity who = node_in(region)->who;
-	struct router *router = new_router(world_places[region]);
 	struct lane lane;
 	struct lanes lanes;
 	char name[48];
@@ -153,13 +160,12 @@ static void write_from(unsigned region, unsigned key)
 	who.role = PEER_CLIENT;
 	snprintf(who.place.text, sizeof(who.place.text), "%s", world_places[region]);
 	snprintf(name, sizeof(name), "%s", (const char *)rig_key(&play.subject, key).data);
-	struct operation_spec spec = { .operation = OPERATION_PUT,
-		.key = bytes_text(name),
-		.value = bytes_text("private"),
-		.lanes = &lanes,
-		.deadline_ns = play.world->now_ns + WAIT_MS * MS_NS };
-
-	lanes_init(&lanes, &lane, 1, 1000 + key);
+	spec.operation = OPERATION_PUT;
+	spec.key = bytes_text(name);
+	spec.value = bytes_text("private");
+	spec.lanes = &lanes;
+	spec.deadline_ns = play.world->now_ns + WAIT_MS * MS_NS;
+	lanes_init(&lanes, &lane, 1, 1000 + play.requests);
 	if (!lanes_take(&lanes, &spec.ticket))
 		abort();
 	play.requests += ATTEMPTS_MAX;
@@ -177,11 +183,33 @@ static void write_from(unsigned region, unsigned key)
 			story_wait_ms(play.world, 1);
 		}
 	}
-	if (play.action.status != STATUS_OK || rig_row(leader_of(HOME), bytes_text(name)).version == 0)
+	play.action.kind = OPERATION_FINISHED;
+	return play.action.status;
+}
+
+static void expect_stored(enum status status, unsigned region, unsigned key, unsigned home)
+{
+	story_wait_ms(play.world, 1000); /* The origin can acknowledge a write before the leader applies it. */
+	const struct rig_leader leader = leader_of(home);
+
+	if (status != STATUS_OK || rig_row(leader, rig_key(&play.subject, key)).version == 0)
 		world_fail(play.world, "a write from %s did not reach the home: %s", world_places[region],
 			play.machine.text);
-	play.action.kind = OPERATION_FINISHED;
+}
+
+/* The same by a new client, with nothing in its cache. */
+static enum status write_anew(unsigned region, unsigned key, struct operation_spec spec)
+{
+	struct router *router = new_router(world_places[region]);
+	const enum status status = write_with(router, region, key, spec);
+
 	free(router);
+	return status;
+}
+
+static void write_from(unsigned region, unsigned key)
+{
+	expect_stored(write_anew(region, key, (struct operation_spec){ 0 }), region, key, HOME);
 }
 
 /* The directory names another home for the subject, and that home has a marker to match. */
@@ -239,14 +267,21 @@ static void acknowledge_lost_copies(void)
 		world_fail(play.world, "a move that a node of the home asked for did not complete");
 }
 
-static void play_outsiders(struct world *world)
+static bool begin(struct world *world)
 {
 	memset(&play, 0, sizeof(play));
 	play.world = world;
 	play.reply = world->nodes[0].node->io.reply;
 	if (!rig_init_apart(&play.rig, world) || !own_home())
-		return;
+		return false;
 	create_subject(1);
+	return world->failure[0] == '\0';
+}
+
+static void play_outsiders(struct world *world)
+{
+	if (!begin(world))
+		return;
 	expect_job(SINGAPORE, play.rig.policies[ABROAD], STATUS_RESIDENCY_REFUSED);
 	expect_job(SINGAPORE, 0, STATUS_RESIDENCY_REFUSED);
 	forge_entry();
@@ -258,6 +293,138 @@ static void play_outsiders(struct world *world)
 		return;
 	create_subject(2);
 	acknowledge_lost_copies();
+	world->stats.faults++;
+}
+
+/* --- an owned home that is down --- */
+
+static void set_home_running(bool running)
+{
+	for (unsigned slot = 0; slot < play.world->node_count; slot++) {
+		if (play.world->nodes[slot].region > GERMANY)
+			continue;
+		if (running)
+			story_start(play.world, slot);
+		else
+			story_kill(play.world, slot, false);
+	}
+	story_wait_ms(play.world, 12000);
+}
+
+static void expect_waits(unsigned region, const struct place *on_behalf_of)
+{
+	const enum status status = write_anew(region, 2, (struct operation_spec){ .written_for = on_behalf_of });
+
+	if (status == STATUS_OK || strstr(play.machine.text, "policy first has owners") == NULL)
+		world_fail(play.world, "a write from %s did not wait for the owned home: %s: %s", world_places[region],
+			status_name(status), play.machine.text);
+}
+
+/* Sweden is in ABROAD's places. Its clients create a subject there and find it again. */
+static void use_own_home(void)
+{
+	struct router *router = new_router(world_places[SWEDEN]);
+	const struct operation_spec spec = { .home = "second" };
+
+	play.subject.number = 2;
+	expect_stored(write_anew(SWEDEN, 0, spec), SWEDEN, 0, ABROAD);
+	expect_stored(write_with(router, SWEDEN, 1, spec), SWEDEN, 1, ABROAD);
+	play.subject.number = 3;
+	expect_stored(write_with(router, SWEDEN, 0, spec), SWEDEN, 0, ABROAD);
+	play.subject.number = 1;
+	free(router);
+}
+
+static void play_home_down(struct world *world)
+{
+	if (!begin(world))
+		return;
+	forge_entry();
+	set_home_running(false);
+	expect_waits(GERMANY, NULL);
+	expect_waits(SINGAPORE, NULL);
+	expect_waits(SWEDEN, &node_in(GERMANY)->who.place);
+	play.may_leave = true;
+	use_own_home();
+	/* The lie works on a client in Sweden, whose data stays in its own home, and only while HOME is down. */
+	struct router *router = new_router(world_places[SWEDEN]);
+
+	expect_stored(write_with(router, SWEDEN, 0, (struct operation_spec){ 0 }), SWEDEN, 0, ABROAD);
+	play.may_leave = false;
+	set_home_running(true);
+	expect_stored(write_with(router, SWEDEN, 2, (struct operation_spec){ 0 }), SWEDEN, 2, HOME);
+	free(router);
+}
+
+/* --- an owned home that is closed --- */
+
+static bool hold_copy_step(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	(void)world;
+	if (step->kind != SUBJECT_STEP_COPY)
+		return true;
+	if (play.copies_sent++ == 0 && play.copy_from == 0) {
+		assert(step->data.size <= sizeof(play.copy_data));
+		play.copy_from = from;
+		play.copy = (struct message){ .kind = MESSAGE_SUBJECT_STEP, .subject_step = *step };
+		play.copy.subject_step.key.data = memcpy(play.copy_key, step->key.data, step->key.size);
+		play.copy.subject_step.data.data = memcpy(play.copy_data, step->data.data, step->data.size);
+	}
+	return false;
+}
+
+static void expect_change(struct policy *policy, enum status expected, const char *what)
+{
+	static struct change change;
+
+	change = (struct change){ .kind = CHANGE_APPLY, .policies = policy, .policy_count = 1 };
+	const enum status status = found_change(play.world, &change, 30 * (uint64_t)WORLD_SECOND);
+
+	if (status != expected)
+		world_fail(play.world, "%s got %s: %s", what, status_name(status), found_detail());
+	story_wait_ms(play.world, 3000);
+}
+
+/* As if the source had not heard that it is closed. The first delivery only starts a ledger record. */
+static void deliver_held_copy(void)
+{
+	for (unsigned i = 0; i < 4; i++) {
+		const struct rig_leader to = leader_of(ABROAD);
+
+		subject_step_received(to.at->node, play.copy_from, &play.copy.subject_step);
+		node_kick(to.at);
+		story_wait_ms(play.world, 200);
+		if (rig_digest(&play.subject, leader_of(ABROAD)) != 0)
+			world_fail(play.world, "a home took keys from a closed one");
+	}
+}
+
+static void play_home_closed(struct world *world)
+{
+	static struct policy open, closed, wider;
+
+	if (!begin(world))
+		return;
+	closed = open = *map_policy_find(world_newest_map(world), play.rig.policies[HOME]);
+	closed.read_from.count = closed.write_from.count = 0;
+	wider = *map_policy_find(world_newest_map(world), play.rig.policies[ABROAD]);
+	select_places(&wider.store_in, (const char *[]){ "us", "eu/se", "ap", NULL });
+	expect_change(&wider, STATUS_CONFLICT, "widening the other home");
+	world->step_filter = hold_copy_step;
+	expect_job(IRELAND, play.rig.policies[ABROAD], STATUS_OK);
+	story_wait_ms(world, 2000);
+	if (play.copies_sent == 0)
+		world_fail(world, "the move has not begun");
+	expect_change(&closed, STATUS_OK, "closing the home");
+	if (world->failure[0] == '\0') /* The attempt has not been abandoned yet. */
+		deliver_held_copy();
+	expect_change(&wider, STATUS_OK, "widening the other home of a closed one");
+	play.copies_sent = 0;
+	story_wait_ms(world, 20000);
+	if (play.copies_sent != 0)
+		world_fail(world, "a closed home sends its keys to another");
+	world->step_filter = NULL;
+	expect_change(&open, STATUS_CONFLICT, "opening the home again");
 	world->stats.faults++;
 }
 
@@ -326,6 +493,10 @@ static const struct scenario scenarios[] = {
 	{ "subject-outsiders",
 		"nodes outside an owned home ask for a move, forge its directory entry and answer its steps",
 		five_calm_regions, play_outsiders },
+	{ "owned-home-down", "clients use their own home while an owned one is down and the directory lies",
+		five_calm_regions, play_home_down },
+	{ "owned-home-closed", "an administrator closes an owned home during a move, and widens the destination",
+		five_calm_regions, play_home_closed },
 	{ "witness-poses", "a witness abroad sends entries as if it led", calm_with_witness, play_posing_witness },
 };
 const struct stories stories_subject_outsiders = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

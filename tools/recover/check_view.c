@@ -19,7 +19,7 @@ static const struct {
 		"delete the entries" },
 	[FINDING_SUBJECT_MISSING] = { "subject-missing", "subjects whose keys this home has lost, or has only in part",
 		"serve what is left, and then restore a backup", "erase them" },
-	[FINDING_TWO_HOMES] = { "two-homes", "subjects that are open here and in a later home", NULL,
+	[FINDING_TWO_HOMES] = { "two-homes", "subjects that are open here and in another home", NULL,
 		"delete their keys here" },
 	[FINDING_SUBJECT_ERASED] = { "subject-erased", "erased subjects that are back",
 		"keep those that only lack their entry", "erase them again" },

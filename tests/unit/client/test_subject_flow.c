@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "client/routing/operation.h"
+#include "client/routing/subject_flow.h"
 #include "tests/unit/client/subject_world.h"
 #include "wire/txn.h"
 
@@ -807,6 +807,8 @@ static void own(unsigned policies_from_first)
 	for (uint32_t i = 0; i < map->policy_count; i++) {
 		if (map->policies[i].id >= FIRST && map->policies[i].id < FIRST + policies_from_first)
 			map->policies[i].owners = selectors("eu/ie/eu-west-1");
+		if (map->policies[i].id == FIRST) /* SECOND then stores in more places. */
+			map->policies[i].store_in = selectors("eu/ie");
 	}
 	assert_int_equal(world_learn(world.router, map), STATUS_OK);
 	free(map);
@@ -878,6 +880,42 @@ static void test_silent_owned_home_is_not_skipped(void **state)
 	assert_non_null(strstr(script.machine.text, "policy eu-open has owners"));
 }
 
+/* Lets FIRST's replicas answer that they have no quorum, and returns how long the request waits for them. */
+static uint64_t wait_for_first(struct script *script)
+{
+	const uint64_t began_ns = world.now_ns;
+
+	start_misdirected_put(script);
+	while (sent(script).policy == FIRST)
+		reply(script, STATUS_QUORUM_UNAVAILABLE, 0);
+	expect_request(script, SECOND, LATER_ID, 1);
+	reply(script, STATUS_OK, 77);
+	expect_end(script, STATUS_OK);
+	lanes_init(&world.lanes, world.memory, 4, 5);
+	return world.now_ns - began_ns;
+}
+
+static void test_one_request_per_period_waits_for_a_silent_home(void **state)
+{
+	struct cluster_map *map = subject_world_map((const uint64_t[]){ FIRST, SECOND }, 2);
+	struct script script, trial;
+
+	(void)state;
+	map->epoch++;
+	map->policies[map_policy_find(map, FIRST) - map->policies].owners = selectors("eu/ie/eu-west-1");
+	assert_int_equal(world_learn(world.router, map), STATUS_OK);
+	free(map);
+	assert_in_range(wait_for_first(&script), 1000 * MS, 2000 * MS);
+	assert_int_equal(wait_for_first(&script), 0);
+	world.now_ns += 2000 * MS;
+	start_misdirected_put(&trial);
+	assert_int_equal(wait_for_first(&script), 0);
+	answer_as_owned(&trial, FIRST, SUBJECT_LEFT);
+	subject_cached(&trial.machine, false)->place.home = 0;
+	start_misdirected_put(&script);
+	answer_as_owned(&script, FIRST, 0);
+}
+
 static void test_owned_homes_must_agree(void **state)
 {
 	struct script script;
@@ -925,6 +963,7 @@ int main(void)
 		TEST(test_owned_home_overrules_the_directory),
 		TEST(test_owned_home_is_asked_once),
 		TEST(test_silent_owned_home_is_not_skipped),
+		TEST(test_one_request_per_period_waits_for_a_silent_home),
 		TEST(test_owned_homes_must_agree),
 	};
 

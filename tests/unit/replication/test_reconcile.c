@@ -181,6 +181,23 @@ static void test_a_name_that_was_created_again(void **state)
 	expect(&rows, FAULT_TWO_HOMES, REPAIR_NONE);
 }
 
+static void test_a_name_that_was_created_while_its_owned_home_was_down(void **state)
+{
+	struct subject_rows rows = no_rows();
+
+	(void)state;
+	own(&rows, A);
+	set_marker(&rows, A, SUBJECT_OPEN, OLD, 1);
+	set_marker(&rows, B, SUBJECT_OPEN, NEW, 1);
+	set_entry(&rows, NEW, 1, B, false);
+	const struct subject_repair repair = expect(&rows, FAULT_TWO_HOMES, REPAIR_NONE).erase;
+	assert_int_equal(repair.home, B);
+	assert_false(repair.excludes);
+	rows.homes[B].marker = repair.marker;
+	rows.homes[B].marker.state = SUBJECT_TOMBSTONE;
+	assert_int_equal(expect(&rows, FAULT_ENTRY_MISSING, REPAIR_NONE).keep.entry.home, POLICY_A);
+}
+
 static void test_an_only_copy_is_left_to_the_operator(void **state)
 {
 	struct subject_rows rows = no_rows();
@@ -274,6 +291,7 @@ int main(void)
 		cmocka_unit_test(test_the_exclusion_of_a_former_home_spares_the_present_one),
 		cmocka_unit_test(test_an_outsider_cannot_draw_an_entry_from_an_owned_home),
 		cmocka_unit_test(test_a_name_that_was_created_again),
+		cmocka_unit_test(test_a_name_that_was_created_while_its_owned_home_was_down),
 		cmocka_unit_test(test_an_only_copy_is_left_to_the_operator),
 		cmocka_unit_test(test_every_state_has_a_way_out),
 	};

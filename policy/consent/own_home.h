@@ -1,0 +1,12 @@
+/* Decides whether a client may use a subject's home although an owned home has not answered: rule O5 in
+ * docs/internals/subjects.md. It reads only signed parts of the map, and compares whole regions. Pure. */
+#ifndef DOMICILE_POLICY_CONSENT_OWN_HOME_H
+#define DOMICILE_POLICY_CONSENT_OWN_HOME_H
+
+#include "policy/map.h"
+
+/* `home` and `silent` are homes of `binding`. `caller` is where the request comes from. */
+bool home_is_usable_without(const struct cluster_map *map, const struct map_binding *binding, const struct policy *home,
+	const struct policy *silent, const struct place *caller) MUST;
+
+#endif
