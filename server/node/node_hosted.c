@@ -234,7 +234,9 @@ static void on_decided(void *arg, const struct command *command, const struct dr
 
 	if (outcome->status == STATUS_OK)
 		restore_fence_applied(node, command);
-	fairness_note(&node->fairness, command, outcome->status, outcome->part, node->time.now_ns);
+	node->fairness.all_clients = map_feature(node_map_in_force(node), FEATURE_WATCH_TURNS);
+	fairness_note(&node->fairness, command,
+		(struct fairness_result){ outcome->status, outcome->part, outcome->version }, node->time.now_ns);
 }
 
 static bool on_holds_write(void *arg, const struct command *command, uint64_t since_ns)

@@ -2,20 +2,26 @@
 #include "server/node/gateway/fairness.h"
 
 #include "base/hash.h"
+#include "replication/group/hlc.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
 
 #define MS UINT64_C(1000000)
 static const uint64_t starved_after_ns = 50 * MS; /* Conflicts within one data centre resolve sooner by themselves. */
+/* Library clients in one data centre may be many, and polling for turns would slow them all down. */
+static const uint64_t nearby_starved_after_ns = 1000 * MS;
 static const uint64_t silence_max_ns = 2000 * MS;
 static const uint64_t turn_slack_ns = 50 * MS;
-/* Writes that were under way still arrive for a WAN round trip, however many attempts fit into that. */
-static const uint64_t exclusive_min_ns = 1000 * MS;
+static const uint64_t turn_max_ns = 3000 * MS;
+static const uint64_t remembered_ns = 4000 * MS;
 static const uint64_t hold_max_ns = 2000 * MS;
 
 enum {
-	EXCLUSIVE_LOSSES = 2, /* From this value of `turn_losses`, an overtaken front end's turn is exclusive. */
-	TURN_LOSSES_MAX = 3,  /* It may be losing to writes that never wait. */
+	DISTANT_US =
+		30000,	 /* The key was so much newer than the version expected. Above the clients' polling interval. */
+	YIELDS = 4,	 /* Trades throughput for the share of distant clients, which is about 1 / (YIELDS + 1). */
+	REST_FACTOR = 2, /* After an unused turn, the client has none for so many times its length. */
+	TIMEOUT_MS_MIN = 500,
 };
 
 /* Iterates over the expectations of a CAS, a transaction or a PREPARE. */
@@ -59,28 +65,80 @@ static bool is_live(const struct losing_streak *streak, uint64_t key_hash, uint6
 	return streak->key_hash == key_hash && now_ns < streak->expires_ns;
 }
 
-/* The client's streak on the key, or else a free slot, or else NULL. */
-static struct losing_streak *slot_for(struct fairness *fairness, uint64_t key_hash, uint64_t client, uint64_t now_ns)
+static bool takes_turns(const struct fairness *fairness, const struct command *command)
 {
-	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS], *unused = NULL;
-
-	for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
-		if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].client == client)
-			return &bucket[i];
-		if (now_ns >= bucket[i].expires_ns)
-			unused = &bucket[i];
-	}
-	return unused;
+	return command->front_end || fairness->all_clients;
 }
 
-/* The position in its bucket of the client that has been starved on the key for longest, or -1. */
+/* Such a write waits by fairness_must_wait(), unless the turn is its own. */
+static bool takes_turns_on(const struct fairness *fairness, const struct command *command, struct bytes key)
+{
+	struct txn_part expectation;
+
+	if (!takes_turns(fairness, command))
+		return false;
+	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);)
+		if (bytes_equal(expectation.key, key))
+			return true;
+	return false;
+}
+
+/* A transaction across shards states since when it has been trying, so that all its shards put it in the same order.
+ * UINT64_MAX for any other write. */
+static uint64_t stated_rank_us(const struct command *command)
+{
+	struct txn_step step;
+
+	if (txn_step_kind(command->txn_step) != TXN_STEP_PREPARE || !txn_step_decode(command->txn_step, &step))
+		return UINT64_MAX;
+	return step.first_us;
+}
+
+/* --- the line of a key --------------------------------------------------------------------------------------- */
+
+static struct losing_streak *streak_of(struct fairness *fairness, uint64_t key_hash, uint64_t client, uint64_t now_ns)
+{
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
+		if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].client == client)
+			return &bucket[i];
+	return NULL;
+}
+
+/* A distant client may take the slot of a served or nearby one, which would otherwise crowd it out. NULL: none. */
+static struct losing_streak *free_slot(struct fairness *fairness, uint64_t key_hash, bool distant, uint64_t now_ns)
+{
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS], *evicted = NULL;
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+		if (now_ns >= bucket[i].expires_ns)
+			return &bucket[i];
+		if (bucket[i].state == STREAK_SERVED || (bucket[i].state == STREAK_LOSING && !bucket[i].distant))
+			evicted = &bucket[i];
+	}
+	return distant ? evicted : NULL;
+}
+
+static bool is_in_line(const struct losing_streak *streak, uint64_t key_hash, uint64_t now_ns)
+{
+	return is_live(streak, key_hash, now_ns) && streak->state == STREAK_STARVED && streak->yields == 0 &&
+	       now_ns < streak->blocks_until_ns;
+}
+
+static bool goes_before(const struct losing_streak *streak, uint64_t rank_us, uint64_t client)
+{
+	return streak->rank_us != rank_us ? streak->rank_us < rank_us : streak->client < client;
+}
+
+/* The position in its bucket of the client that has been losing the key for longest, or -1. */
 static int first_way(const struct losing_streak *bucket, uint64_t key_hash, uint64_t now_ns)
 {
 	int first = -1;
 
 	for (int i = 0; i < FAIRNESS_WAYS; i++)
-		if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].turn_losses > 0 &&
-			(first < 0 || bucket[i].first_ns < bucket[first].first_ns))
+		if (is_in_line(&bucket[i], key_hash, now_ns) &&
+			(first < 0 || goes_before(&bucket[i], bucket[first].rank_us, bucket[first].client)))
 			first = i;
 	return first;
 }
@@ -93,72 +151,187 @@ static struct losing_streak *first_in_line(struct fairness *fairness, uint64_t k
 	return first >= 0 ? &bucket[first] : NULL;
 }
 
-static void note_success(struct fairness *fairness, uint64_t client, struct bytes key, uint64_t now_ns)
+/* Gives the client time for one more attempt, within the limit of a turn. */
+static void renew_turn(struct losing_streak *streak, uint64_t now_ns)
 {
-	const uint64_t key_hash = hash64(key);
-	struct losing_streak *streak = slot_for(fairness, key_hash, client, now_ns);
+	const uint64_t wanted_ns = 2 * streak->attempt_ns + turn_slack_ns;
 
-	if (!streak || now_ns >= streak->expires_ns)
-		return;
-	const bool had_turn = streak == first_in_line(fairness, key_hash, now_ns);
-	streak->expires_ns = 0;
-	struct losing_streak *next = had_turn ? first_in_line(fairness, key_hash, now_ns) : NULL;
-	if (next) {
-		next->expires_ns = now_ns + next->turn_ns;
-		fairness->expires_ns = now_ns + silence_max_ns;
-	}
+	assert(streak->state == STREAK_STARVED && streak->yields == 0);
+	if (streak->turn_began_ns == 0)
+		streak->turn_began_ns = now_ns;
+	streak->blocks_until_ns = now_ns + (wanted_ns < silence_max_ns ? wanted_ns : silence_max_ns);
+	if (streak->blocks_until_ns > streak->turn_began_ns + turn_max_ns)
+		streak->blocks_until_ns = streak->turn_began_ns + turn_max_ns;
 }
 
-/* A conflict names only the first key that changed. With a turn on that alone, the client would lose on the next. */
-static void extend_to_other_keys(
-	struct fairness *fairness, const struct command *command, const struct losing_streak *streak, uint64_t now_ns)
+/* Starts the turn of the first in line. The others are silent because they wait, so their time does not run. */
+static void assign_turn(struct fairness *fairness, uint64_t key_hash, uint64_t now_ns)
+{
+	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
+	struct losing_streak *first = first_in_line(fairness, key_hash, now_ns);
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+		if (&bucket[i] == first || !is_in_line(&bucket[i], key_hash, now_ns) || bucket[i].turn_began_ns == 0)
+			continue;
+		bucket[i].turn_began_ns = bucket[i].exclusive_ns = 0;
+		bucket[i].blocks_until_ns = bucket[i].last_ns + silence_max_ns;
+	}
+	if (first && first->turn_began_ns == 0)
+		renew_turn(first, now_ns);
+}
+
+static bool turn_ran_out(const struct losing_streak *streak, uint64_t now_ns)
+{
+	return streak->state == STREAK_STARVED && streak->turn_began_ns != 0 && now_ns >= streak->blocks_until_ns;
+}
+
+static void remember(struct fairness *fairness, struct losing_streak *streak, uint64_t now_ns)
+{
+	streak->last_ns = now_ns;
+	streak->expires_ns = (streak->eligible_ns > now_ns ? streak->eligible_ns : now_ns) + remembered_ns;
+	if (fairness->expires_ns < streak->expires_ns)
+		fairness->expires_ns = streak->expires_ns;
+}
+
+/* --- conflicts ----------------------------------------------------------------------------------------------- */
+
+/* The client's turn on any key that the command expects, or NULL. */
+static struct losing_streak *turn_of(struct fairness *fairness, const struct command *command, uint64_t now_ns)
 {
 	struct txn_part expectation;
 
 	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
+		struct losing_streak *first = first_in_line(fairness, hash64(expectation.key), now_ns);
+		if (first && first->client == command->client && first->turn_began_ns != 0)
+			return first;
+	}
+	return NULL;
+}
+
+/* Returns the client's streak on that key, which now has the same turn; NULL without a free slot. */
+static struct losing_streak *extend_turn(
+	struct fairness *fairness, const struct losing_streak *turn, uint64_t key_hash, uint64_t now_ns)
+{
+	struct losing_streak *other = streak_of(fairness, key_hash, turn->client, now_ns);
+	const uint64_t newest = other ? other->newest : 0;
+
+	if (other == turn)
+		return other;
+	if (!other && !(other = free_slot(fairness, key_hash, true, now_ns)))
+		return NULL;
+	*other = *turn;
+	other->key_hash = key_hash;
+	other->newest = newest;
+	other->expected = 0;
+	return other;
+}
+
+/* A conflict names only the first key that changed. With a turn on that alone, the client would lose on the next. */
+static void lose_during_turn(struct fairness *fairness, const struct command *command, struct losing_streak *turn,
+	uint64_t failed_hash, uint64_t now_ns)
+{
+	struct txn_part expectation;
+
+	if (turn->overtaken && turn->exclusive_ns == 0 && takes_turns(fairness, command))
+		turn->exclusive_ns = now_ns;
+	renew_turn(turn, now_ns);
+	remember(fairness, turn, now_ns);
+	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
 		const uint64_t key_hash = hash64(expectation.key);
-		struct losing_streak *other = slot_for(fairness, key_hash, command->client, now_ns);
-		if (!other || other == streak)
-			continue;
-		*other = *streak;
-		other->key_hash = key_hash;
-		other->expected = UINT64_MAX;
+		if ((key_hash == failed_hash || turn->exclusive_ns != 0 ||
+			    streak_of(fairness, key_hash, turn->client, now_ns)) &&
+			extend_turn(fairness, turn, key_hash, now_ns))
+			assign_turn(fairness, key_hash, now_ns);
 	}
 }
 
-static bool turn_is_used_up(const struct losing_streak *streak, uint64_t now_ns)
+static void start_losing(struct losing_streak *streak, uint64_t rank_us, uint64_t eligible_ns)
 {
-	return streak->turn_losses >= TURN_LOSSES_MAX &&
-	       (streak->exclusive_ns == 0 || now_ns - streak->exclusive_ns >= exclusive_min_ns);
+	streak->state = STREAK_LOSING;
+	streak->rank_us = rank_us;
+	streak->eligible_ns = eligible_ns;
+	streak->turn_began_ns = streak->exclusive_ns = 0;
+	streak->overtaken = false;
 }
 
-static void note_conflict(
-	struct fairness *fairness, const struct command *command, const struct txn_part *failed, uint64_t now_ns)
+/* A client that expects the same version again is polling, as for a lock, and a turn would not help it. */
+static bool has_starved(
+	const struct losing_streak *streak, const struct command *command, uint64_t expected, uint64_t now_ns)
 {
-	const uint64_t key_hash = hash64(failed->key), client = command->client;
-	struct losing_streak *streak = slot_for(fairness, key_hash, client, now_ns);
+	const uint64_t after_ns = command->front_end || streak->distant ? starved_after_ns : nearby_starved_after_ns;
+
+	return expected != streak->expected && now_ns >= streak->eligible_ns + after_ns;
+}
+
+static void lose_again(struct losing_streak *streak, const struct command *command, uint64_t expected, uint64_t rank_us,
+	uint64_t now_ns)
+{
+	if (turn_ran_out(streak, now_ns)) {
+		const uint64_t length_ns = streak->blocks_until_ns - streak->turn_began_ns;
+		start_losing(streak, rank_us, streak->blocks_until_ns + REST_FACTOR * length_ns);
+	} else if (streak->state == STREAK_SERVED) {
+		start_losing(streak, rank_us, now_ns);
+		if (streak->distant && expected != 0) /* It has shown before that it needs a turn. */
+			streak->state = STREAK_STARVED;
+	}
+	if (streak->state == STREAK_LOSING && has_starved(streak, command, expected, now_ns))
+		streak->state = STREAK_STARVED;
+	streak->blocks_until_ns = now_ns + silence_max_ns;
+}
+
+static void note_conflict(struct fairness *fairness, const struct command *command, const struct txn_part *failed,
+	uint64_t current, uint64_t now_ns)
+{
+	const uint64_t key_hash = hash64(failed->key), stated_us = stated_rank_us(command);
+	const uint64_t newest = current > failed->version ? current : failed->version;
+	const uint64_t rank_us = stated_us != UINT64_MAX ? stated_us : hlc_wall_us(newest);
+	/* An absent key has no version to tell by. */
+	const bool distant = current == 0 || hlc_wall_us(current) >= hlc_wall_us(failed->version) + DISTANT_US;
+	struct losing_streak *streak = streak_of(fairness, key_hash, command->client, now_ns);
+	struct losing_streak *turn = turn_of(fairness, command, now_ns);
+
+	if (streak && now_ns - streak->last_ns > streak->attempt_ns)
+		streak->attempt_ns = now_ns - streak->last_ns;
+	if (turn) {
+		lose_during_turn(fairness, command, turn, key_hash, now_ns);
+		streak = streak_of(fairness, key_hash, command->client, now_ns);
+	} else if (streak) {
+		streak->distant = distant;
+		lose_again(streak, command, failed->version, rank_us, now_ns);
+	} else if ((streak = free_slot(fairness, key_hash, distant, now_ns))) {
+		*streak = (struct losing_streak){ .key_hash = key_hash, .client = command->client, .distant = distant };
+		start_losing(streak, rank_us, now_ns);
+	}
+	if (!streak)
+		return;
+	if (stated_us != UINT64_MAX)
+		streak->rank_us = stated_us;
+	if (current > streak->newest)
+		streak->newest = current;
+	streak->expected = failed->version;
+	remember(fairness, streak, now_ns);
+	assign_turn(fairness, key_hash, now_ns);
+}
+
+/* --- successes ----------------------------------------------------------------------------------------------- */
+
+static void note_success(struct fairness *fairness, uint64_t client, struct bytes key, uint64_t now_ns)
+{
+	const uint64_t key_hash = hash64(key);
+	struct losing_streak *streak = streak_of(fairness, key_hash, client, now_ns);
 
 	if (!streak)
 		return;
-	/* A client that expects the same version again is polling, as for a lock, and a turn would not help it. */
-	if (now_ns >= streak->expires_ns || streak->expected == failed->version || turn_is_used_up(streak, now_ns)) {
-		*streak = (struct losing_streak){ .key_hash = key_hash, .client = client, .first_ns = now_ns };
-	} else if (now_ns - streak->first_ns >= starved_after_ns) {
-		const uint64_t turn_ns = 2 * (now_ns - streak->last_ns) + turn_slack_ns;
-		streak->turn_ns = turn_ns < silence_max_ns ? turn_ns : silence_max_ns;
-		if (streak->turn_losses < TURN_LOSSES_MAX)
-			streak->turn_losses++;
-		if (command->front_end && streak->overtaken && streak->turn_losses >= EXCLUSIVE_LOSSES &&
-			streak->exclusive_ns == 0)
-			streak->exclusive_ns = now_ns;
+	if (streak->state == STREAK_LOSING && streak->eligible_ns <= now_ns) {
+		streak->expires_ns = 0;
+	} else if (streak->state == STREAK_STARVED) {
+		streak->state = STREAK_SERVED;
+		streak->turn_began_ns = streak->exclusive_ns = 0;
+		streak->attempt_ns -= streak->attempt_ns / 4; /* It may have included waiting for others. */
+		remember(fairness, streak, now_ns);
 	}
-	streak->expected = failed->version;
-	streak->last_ns = now_ns;
-	streak->expires_ns = fairness->expires_ns = now_ns + silence_max_ns;
-	if (streak == first_in_line(fairness, key_hash, now_ns)) /* The others are silent because they wait. */
-		streak->expires_ns = now_ns + streak->turn_ns;
-	if (streak->exclusive_ns != 0)
-		extend_to_other_keys(fairness, command, streak, now_ns);
+	streak->yields = YIELDS;
+	assign_turn(fairness, key_hash, now_ns);
 }
 
 /* The transaction may still lose in another shard, and then needs this shard's turn again. */
@@ -168,39 +341,32 @@ static void note_prepared(struct fairness *fairness, const struct command *comma
 
 	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
 		struct losing_streak *first = first_in_line(fairness, hash64(expectation.key), now_ns);
-		if (!first || first->client != command->client || first->exclusive_ns == 0 ||
-			now_ns - first->exclusive_ns >= hold_max_ns)
-			continue;
-		first->expires_ns = now_ns + first->turn_ns;
-		fairness->expires_ns = now_ns + silence_max_ns;
+		if (first && first->client == command->client)
+			renew_turn(first, now_ns);
 	}
 }
 
-/* A front end's write that expects the key waits by fairness_must_wait(), unless the turn is its own. */
-static bool takes_turns(const struct command *command, struct bytes key)
-{
-	struct txn_part expectation;
-
-	if (!command->front_end)
-		return false;
-	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);)
-		if (bytes_equal(expectation.key, key))
-			return true;
-	return false;
-}
-
-static void note_written(struct fairness *fairness, const struct command *command, struct bytes key, uint64_t now_ns)
+static void note_written(
+	struct fairness *fairness, const struct command *command, struct bytes key, uint64_t version, uint64_t now_ns)
 {
 	const uint64_t key_hash = hash64(key);
 	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
 
-	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
-		if (is_live(&bucket[i], key_hash, now_ns) && !bucket[i].overtaken)
-			bucket[i].overtaken = !takes_turns(command, key);
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+		struct losing_streak *streak = &bucket[i];
+		if (!is_live(streak, key_hash, now_ns))
+			continue;
+		const bool in_turn = takes_turns_on(fairness, command, key);
+		streak->newest = version;
+		streak->overtaken = streak->overtaken || !in_turn;
+		if (streak->yields > 0 && (streak->client != command->client || !in_turn))
+			streak->yields--;
+	}
+	assign_turn(fairness, key_hash, now_ns);
 }
 
 /* A PREPARE is no success yet. If it ended the streak, shards would disagree on whose turn it is. */
-static void note_applied(struct fairness *fairness, const struct command *command, uint64_t now_ns)
+static void note_applied(struct fairness *fairness, const struct command *command, uint64_t version, uint64_t now_ns)
 {
 	struct unpacker parts;
 	struct txn_part part;
@@ -212,47 +378,58 @@ static void note_applied(struct fairness *fairness, const struct command *comman
 	if (command->kind == COMMAND_CAS)
 		note_success(fairness, command->client, command->key, now_ns);
 	if (command->kind != COMMAND_TXN) {
-		note_written(fairness, command, command->key, now_ns);
+		note_written(fairness, command, command->key, version, now_ns);
 		return;
 	}
 	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);) {
 		if (part.kind == TXN_EXPECT)
 			note_success(fairness, command->client, part.key, now_ns);
 		else
-			note_written(fairness, command, part.key, now_ns);
+			note_written(fairness, command, part.key, version, now_ns);
 	}
 }
 
 void fairness_note(
-	struct fairness *fairness, const struct command *command, enum status status, uint32_t part, uint64_t now_ns)
+	struct fairness *fairness, const struct command *command, struct fairness_result result, uint64_t now_ns)
 {
 	struct txn_part failed = { .key = command->key, .version = command->version };
 
-	if (status == STATUS_OK && now_ns < fairness->expires_ns)
-		note_applied(fairness, command, now_ns);
-	else if (status == STATUS_CONFLICT && is_conditional(command) &&
-		 (command->kind == COMMAND_CAS || txn_part_at(command->value, part, &failed)))
-		note_conflict(fairness, command, &failed, now_ns);
+	if (result.status == STATUS_OK && now_ns < fairness->expires_ns)
+		note_applied(fairness, command, result.version, now_ns);
+	else if (result.status == STATUS_CONFLICT && is_conditional(command) &&
+		 (command->kind == COMMAND_CAS || txn_part_at(command->value, result.part, &failed)))
+		note_conflict(fairness, command, &failed, result.version, now_ns);
 }
 
-bool fairness_must_wait(const struct fairness *fairness, const struct command *command, uint64_t now_ns)
+/* --- who waits ----------------------------------------------------------------------------------------------- */
+
+bool fairness_must_wait(
+	const struct fairness *fairness, const struct command *command, uint32_t timeout_ms, uint64_t now_ns)
 {
-	uint64_t own_since_ns = UINT64_MAX, others_since_ns = UINT64_MAX;
+	const struct losing_streak *other = NULL;
 	struct txn_part expectation;
 
-	if (now_ns >= fairness->expires_ns || !is_conditional(command))
+	if (now_ns >= fairness->expires_ns || !is_conditional(command) || timeout_ms < TIMEOUT_MS_MIN)
 		return false;
+	uint64_t rank_us = stated_rank_us(command);
 	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
 		const uint64_t key_hash = hash64(expectation.key);
 		const struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
 		for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
-			uint64_t *since_ns = bucket[i].client == command->client ? &own_since_ns : &others_since_ns;
-			if (is_live(&bucket[i], key_hash, now_ns) && bucket[i].turn_losses > 0 &&
-				bucket[i].first_ns < *since_ns)
-				*since_ns = bucket[i].first_ns;
+			const struct losing_streak *streak = &bucket[i];
+			/* Its conflict cannot disturb the turn, and is what puts its client in line. */
+			if (is_live(streak, key_hash, now_ns) && expectation.version != 0 &&
+				expectation.version < streak->newest)
+				return false;
+			if (!is_in_line(streak, key_hash, now_ns))
+				continue;
+			if (streak->client == command->client)
+				rank_us = streak->rank_us < rank_us ? streak->rank_us : rank_us;
+			else if (!other || goes_before(streak, other->rank_us, other->client))
+				other = streak;
 		}
 	}
-	return others_since_ns < own_since_ns;
+	return other && goes_before(other, rank_us, command->client);
 }
 
 static bool key_is_taken(const struct fairness *fairness, const struct command *command, struct bytes key,
@@ -263,7 +440,7 @@ static bool key_is_taken(const struct fairness *fairness, const struct command *
 	const int first = first_way(bucket, key_hash, now_ns);
 
 	return first >= 0 && bucket[first].exclusive_ns != 0 && bucket[first].exclusive_ns <= since_ns &&
-	       !takes_turns(command, key);
+	       !takes_turns_on(fairness, command, key);
 }
 
 static bool writes_taken_key(

@@ -1,8 +1,8 @@
 /* Lets a distant client win a hot key. Its conditional writes are stale by the time they reach the leader, for as long
  * as a nearer client keeps updating the key. Failed writes are in the log, so every replica can see who is starved and
- * make the others wait. At first only front ends' conditional writes wait. If a front end loses to others, its turn
- * becomes exclusive, and every write waits. This only delays requests: safety does not depend on it. See
- * docs/internals/scripts.md.
+ * make the others wait. At first only conditional writes wait. If the client loses to other writes, its turn becomes
+ * exclusive, and every write waits. This only delays requests: safety does not depend on it. See
+ * docs/internals/turns.md.
  *
  * No clock or allocation. A zeroed struct is empty. */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_FAIRNESS_H
@@ -10,30 +10,54 @@
 
 #include "wire/command.h"
 
-enum { FAIRNESS_BUCKETS = 64, FAIRNESS_WAYS = 16 };
+enum { FAIRNESS_BUCKETS = 32, FAIRNESS_WAYS = 32 };
 
-/* One client's consecutive conflicts on one key. */
+enum streak_state {
+	STREAK_LOSING, /* It has no claim to a turn yet. */
+	STREAK_STARVED,
+	STREAK_SERVED, /* It was starved, and has won since. */
+};
+
+/* One client's conflicts on one key. A client is a library handle or a node's front ends, so it may have several
+ * attempts in progress. */
 struct losing_streak {
 	uint64_t key_hash, client;
-	uint64_t expected; /* The version that its last write expected. */
-	uint64_t first_ns, last_ns;
-	uint64_t turn_ns;      /* How long it needs for one attempt, with a margin. */
-	uint64_t expires_ns;   /* From then on the slot is free. */
-	uint64_t exclusive_ns; /* When its turn became exclusive; 0 if it has not. */
-	bool overtaken;	       /* A write that does not take turns has changed the key during the streak. */
-	uint8_t turn_losses;   /* 0 unless it is starved; then 1 + the conflicts since. */
+	uint64_t expected;	  /* The newest version that it has expected. */
+	uint64_t newest;	  /* The key has had this version, so no lower one can match again. */
+	uint64_t rank_us;	  /* Unix time since which it has been losing. The lowest goes first. */
+	uint64_t eligible_ns;	  /* Its time as a loser counts from here. In the future after an unused turn. */
+	uint64_t last_ns;	  /* Its last conflict or success. */
+	uint64_t attempt_ns;	  /* The longest time between two of them: an estimate of one attempt. */
+	uint64_t turn_began_ns;	  /* 0 unless it is first in line, or was until its turn ran out. */
+	uint64_t blocks_until_ns; /* While it is starved, others wait for it until then. */
+	uint64_t exclusive_ns;	  /* When its turn became exclusive; 0 if it has not. */
+	uint64_t expires_ns;	  /* From then on the slot is free. */
+	uint8_t state;		  /* enum streak_state */
+	uint8_t yields;		  /* Commits that others may still make before its next turn. */
+	bool distant;		  /* It has lost by more than a round trip within a data centre. */
+	bool overtaken;		  /* A write that does not take turns has changed the key during the streak. */
 };
 
 struct fairness {
+	bool all_clients;    /* The C library takes turns too, and not only front ends. Set by the owner. */
 	uint64_t expires_ns; /* No streak lasts longer. */
 	struct losing_streak streaks[FAIRNESS_BUCKETS][FAIRNESS_WAYS];
 };
 
-/* For each applied entry. `part` is the expectation that failed, if `status` is CONFLICT. */
+/* What applying a log entry has resulted in. */
+struct fairness_result {
+	enum status status;
+	uint32_t part;	  /* CONFLICT: the expectation that failed. */
+	uint64_t version; /* OK: of the write. CONFLICT: the key's current one, or 0. */
+};
+
+/* For each applied entry. */
 void fairness_note(
-	struct fairness *fairness, const struct command *command, enum status status, uint32_t part, uint64_t now_ns);
-/* Whether the command expects a key on which another client has been starved for longer than its own. */
-bool fairness_must_wait(const struct fairness *fairness, const struct command *command, uint64_t now_ns);
+	struct fairness *fairness, const struct command *command, struct fairness_result result, uint64_t now_ns);
+/* Whether the command expects a key on which another client has been starved for longer than its own. It never waits if
+ * it is certain to fail, or with less than 0.5 s of its timeout left. */
+bool fairness_must_wait(
+	const struct fairness *fairness, const struct command *command, uint32_t timeout_ms, uint64_t now_ns);
 /* Whether a write without a step, which arrived at `since_ns`, is to be held back for an exclusive turn. Turns that
  * begin later do not count, so that the write cannot starve in its turn. */
 bool fairness_holds(const struct fairness *fairness, const struct command *command, uint64_t since_ns, uint64_t now_ns);

@@ -311,10 +311,11 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
 		return;
 	}
-	if ((who->role == PEER_NODE && fairness_must_wait(&node->fairness, &command, node->time.now_ns)) ||
+	const bool takes_turns = who->role == PEER_NODE || node->fairness.all_clients;
+	if ((takes_turns && fairness_must_wait(&node->fairness, &command, ask->timeout_ms, node->time.now_ns)) ||
 		fairness_refuses_prepare(&node->fairness, &command, node->time.now_ns)) {
 		reply_wait_for_turn(node, connection, message->request, BUSY_CONTENTION,
-			"other nodes have waited longer to update this key; retry shortly");
+			"other clients have waited longer to update this key; retry shortly");
 		return;
 	}
 	if (!txn_has_room(node, hosted, &command)) {

@@ -1,4 +1,4 @@
-/* Who must wait for whom on a hot key. tests/cluster/test_redis_scripts shows the effect between regions. */
+/* Who must wait for whom on a hot key. The simulator's scenario txn-turns shows the effect between regions. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,10 +6,11 @@
 
 #include <cmocka.h>
 
+#include "replication/group/hlc.h"
 #include "server/node/gateway/fairness.h"
 #include "tests/unit/server/txn_parts.h"
 
-enum { NEAR = 1, FAR, FARTHER, MS = 1000000 };
+enum { NEAR = 1, FAR, FARTHER, MS = 1000000, TIMEOUT_MS = 10000, LAG_MS = 70 };
 
 static struct fairness fairness;
 
@@ -20,6 +21,16 @@ static int set_up(void **state)
 	return 0;
 }
 
+static uint64_t version_at(uint64_t ms)
+{
+	return hlc_next(0, ms * 1000);
+}
+
+static void note(const struct command *command, enum status status, uint32_t part, uint64_t at_ms)
+{
+	fairness_note(&fairness, command, (struct fairness_result){ status, part, version_at(at_ms) }, at_ms * MS);
+}
+
 static struct command cas(uint64_t client, const char *key, uint64_t version)
 {
 	return (struct command){ .kind = COMMAND_CAS, .client = client, .key = bytes_text(key), .version = version };
@@ -28,14 +39,14 @@ static struct command cas(uint64_t client, const char *key, uint64_t version)
 /* The client expected a version that it had not expected before. */
 static void applied(uint64_t client, enum status status, uint64_t at_ms)
 {
-	const struct command command = cas(client, "hot", at_ms);
-	fairness_note(&fairness, &command, status, 0, at_ms * MS);
+	const struct command command = cas(client, "hot", version_at(at_ms - LAG_MS));
+	note(&command, status, 0, at_ms);
 }
 
 static bool waits(uint64_t client, const char *key, uint64_t at_ms)
 {
-	const struct command command = cas(client, key, 1);
-	return fairness_must_wait(&fairness, &command, at_ms * MS);
+	const struct command command = cas(client, key, version_at(at_ms));
+	return fairness_must_wait(&fairness, &command, TIMEOUT_MS, at_ms * MS);
 }
 
 static void the_longest_starved_goes_first(void **state)
@@ -65,7 +76,7 @@ static void quick_conflicts_and_polling_earn_no_turn(void **state)
 	for (uint64_t ms = 100; ms < 140; ms++)
 		applied(FAR, STATUS_CONFLICT, ms);
 	for (uint64_t ms = 200; ms < 1000; ms += 100) {
-		fairness_note(&fairness, &poll, STATUS_CONFLICT, 0, ms * MS);
+		note(&poll, STATUS_CONFLICT, 0, ms);
 		assert_false(waits(NEAR, "hot", ms));
 	}
 }
@@ -77,11 +88,66 @@ static void a_turn_ends_without_success(void **state)
 	applied(FAR, STATUS_CONFLICT, 200);
 	assert_true(waits(NEAR, "hot", 440));
 	assert_false(waits(NEAR, "hot", 450));
-	for (uint64_t ms = 1000; ms <= 1300; ms += 100)
+	for (uint64_t ms = 10000; ms < 20000; ms += 100) { /* A turn of 3 s, none for twice as long, and the next. */
 		applied(FAR, STATUS_CONFLICT, ms);
+		assert_int_equal(waits(NEAR, "hot", ms), (ms >= 10100 && ms < 13100) || ms >= 19200);
+	}
+}
+
+static void others_commit_between_two_turns(void **state)
+{
+	(void)state;
+	fairness.all_clients = true;
+	applied(FAR, STATUS_CONFLICT, 100);
+	applied(FAR, STATUS_CONFLICT, 300);
+	applied(FAR, STATUS_OK, 500);
+	applied(FAR, STATUS_CONFLICT, 510); /* One is enough now. */
+	for (uint64_t ms = 520; ms < 560; ms += 10) {
+		assert_false(waits(NEAR, "hot", ms));
+		applied(NEAR, STATUS_OK, ms);
+	}
+	assert_true(waits(NEAR, "hot", 560));
+}
+
+/* Several connections of one node have watched the same version. */
+static void simultaneous_losses_do_not_end_a_turn(void **state)
+{
+	(void)state;
+	applied(FAR, STATUS_CONFLICT, 100);
+	for (unsigned i = 0; i < 10; i++)
+		applied(FAR, STATUS_CONFLICT, 500);
 	assert_true(waits(NEAR, "hot", 1300));
-	applied(FAR, STATUS_CONFLICT, 1400);
-	assert_false(waits(NEAR, "hot", 1400));
+}
+
+static void a_write_that_must_fail_or_hurry_does_not_wait(void **state)
+{
+	const struct command stale = cas(NEAR, "hot", version_at(199)), current = cas(NEAR, "hot", version_at(200));
+
+	(void)state;
+	applied(FAR, STATUS_CONFLICT, 100);
+	applied(FAR, STATUS_CONFLICT, 200);
+	assert_true(fairness_must_wait(&fairness, &current, 500, UINT64_C(210) * MS));
+	assert_false(fairness_must_wait(&fairness, &current, 499, UINT64_C(210) * MS));
+	assert_false(fairness_must_wait(&fairness, &stale, TIMEOUT_MS, UINT64_C(210) * MS));
+}
+
+static void nearby_library_clients_starve_later_and_leave_room(void **state)
+{
+	(void)state;
+	for (uint64_t ms = 100; ms <= 1100; ms += 100) {
+		assert_false(waits(NEAR, "hot", ms));
+		for (uint64_t client = 100; client < 100 + FAIRNESS_WAYS; client++) {
+			const struct command lost = cas(client, "hot", version_at(ms - 2));
+			note(&lost, STATUS_CONFLICT, 0, ms);
+		}
+		if (ms == 1000)
+			applied(FAR, STATUS_CONFLICT, ms);
+	}
+	assert_true(waits(NEAR, "hot", 1100));
+	applied(FAR, STATUS_CONFLICT, 1200);
+	for (uint64_t client = 100; client < 100 + FAIRNESS_WAYS; client++)
+		applied(client, STATUS_OK, 1210);
+	assert_true(waits(NEAR, "hot", 1220));
 }
 
 static void a_transaction_counts_for_the_key_that_failed(void **state)
@@ -96,24 +162,26 @@ static void a_transaction_counts_for_the_key_that_failed(void **state)
 		txn_part_pack(
 			&(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_text("cold"), .version = 1 }, &parts);
 		txn_part_pack(
-			&(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_text("hot"), .version = ms }, &parts);
+			&(struct txn_part){
+				.kind = TXN_EXPECT, .key = bytes_text("hot"), .version = version_at(ms - LAG_MS) },
+			&parts);
 		command.value = pack_result(&parts);
-		fairness_note(&fairness, &command, STATUS_CONFLICT, 1, ms * MS);
+		note(&command, STATUS_CONFLICT, 1, ms);
 	}
 	assert_false(waits(NEAR, "cold", 210));
-	command.client = NEAR;
-	assert_true(fairness_must_wait(&fairness, &command, UINT64_C(210) * MS));
+	assert_true(waits(NEAR, "hot", 210));
 }
 
 /* A front end's script on the keys "hot" and "warm", which fails on the first. */
 static void script_applied(enum status status, struct bytes step, uint64_t at_ms)
 {
-	struct command command = TXN(expecting("hot", at_ms), expecting("warm", 1), putting("hot", "v"));
+	struct command command =
+		TXN(expecting("hot", version_at(at_ms - LAG_MS)), expecting("warm", 1), putting("hot", "v"));
 
 	command.client = FAR;
 	command.front_end = true;
 	command.txn_step = step;
-	fairness_note(&fairness, &command, status, 0, at_ms * MS);
+	note(&command, status, 0, at_ms);
 }
 
 static void script_loses(uint64_t first_ms, uint64_t last_ms)
@@ -123,7 +191,7 @@ static void script_loses(uint64_t first_ms, uint64_t last_ms)
 
 		set.client = FAR; /* The same node's combined SETs are no success of the script. */
 		set.front_end = true;
-		fairness_note(&fairness, &set, STATUS_OK, 0, ms * MS);
+		note(&set, STATUS_OK, 0, ms);
 		script_applied(STATUS_CONFLICT, bytes_of(NULL, 0), ms);
 	}
 }
@@ -167,33 +235,44 @@ static void only_a_front_end_that_loses_to_plain_writes_holds_them(void **state)
 
 	(void)state;
 	for (uint64_t ms = 100; ms <= 400; ms += 100) {
-		fairness_note(&fairness, &other, STATUS_OK, 0, ms * MS);
+		note(&other, STATUS_OK, 0, ms);
 		applied(FARTHER, STATUS_CONFLICT, ms);
 	}
 	assert_false(put_is_held("hot", 410, 410));
 	other.front_end = true;
 	for (uint64_t ms = 1100; ms <= 1400; ms += 100) {
-		fairness_note(&fairness, &other, STATUS_OK, 0, ms * MS);
+		note(&other, STATUS_OK, 0, ms);
 		script_applied(STATUS_CONFLICT, bytes_of(NULL, 0), ms);
 	}
 	assert_false(put_is_held("hot", 1410, 1410));
 }
 
+static void library_clients_hold_plain_writes_from_level_3(void **state)
+{
+	const struct command put = { .kind = COMMAND_PUT, .client = NEAR, .key = bytes_text("hot") };
+
+	(void)state;
+	fairness.all_clients = true;
+	for (uint64_t ms = 100; ms <= 300; ms += 100) {
+		note(&put, STATUS_OK, 0, ms);
+		applied(FAR, STATUS_CONFLICT, ms);
+	}
+	assert_true(put_is_held("hot", 310, 310));
+}
+
 static void plain_writes_wait_for_a_bounded_time(void **state)
 {
 	(void)state;
-	script_loses(1100, 2200);
-	assert_true(put_is_held("hot", 1310, 2440));
-	assert_false(put_is_held("hot", 1310, 2450));
-	script_loses(2300, 2300);
-	assert_false(put_is_held("hot", 1310, 2300));
-	script_loses(5100, 5300);
-	for (uint64_t ms = 5400; ms <= 7200; ms += 100) /* It keeps losing in another shard. */
+	script_loses(1100, 3300);
+	assert_true(put_is_held("hot", 1310, 3300));
+	assert_false(put_is_held("hot", 1310, 3310));
+	assert_true(put_is_held("hot", 3310, 3540));
+	assert_false(put_is_held("hot", 3310, 3550));
+	script_loses(15100, 15300);
+	for (uint64_t ms = 15400; ms <= 18100; ms += 100) /* It keeps losing in another shard. */
 		script_applied(STATUS_OK, prepare_step(0), ms);
-	assert_true(put_is_held("hot", 5310, 7300));
-	assert_false(put_is_held("hot", 5310, 7310));
-	script_applied(STATUS_OK, prepare_step(0), 7400);
-	assert_false(put_is_held("hot", 7450, 7450));
+	assert_true(put_is_held("hot", 18100, 18190));
+	assert_false(put_is_held("hot", 18100, 18200));
 }
 
 static void a_prepare_is_refused_instead_of_held(void **state)
@@ -215,6 +294,11 @@ int main(void)
 		cmocka_unit_test_setup(the_longest_starved_goes_first, set_up),
 		cmocka_unit_test_setup(quick_conflicts_and_polling_earn_no_turn, set_up),
 		cmocka_unit_test_setup(a_turn_ends_without_success, set_up),
+		cmocka_unit_test_setup(others_commit_between_two_turns, set_up),
+		cmocka_unit_test_setup(simultaneous_losses_do_not_end_a_turn, set_up),
+		cmocka_unit_test_setup(a_write_that_must_fail_or_hurry_does_not_wait, set_up),
+		cmocka_unit_test_setup(nearby_library_clients_starve_later_and_leave_room, set_up),
+		cmocka_unit_test_setup(library_clients_hold_plain_writes_from_level_3, set_up),
 		cmocka_unit_test_setup(a_transaction_counts_for_the_key_that_failed, set_up),
 		cmocka_unit_test_setup(plain_writes_wait_for_a_front_end_that_keeps_losing, set_up),
 		cmocka_unit_test_setup(only_a_front_end_that_loses_to_plain_writes_holds_them, set_up),
