@@ -98,6 +98,7 @@ void call_unref(struct dom_call *call)
 	if (call->rows != &call->row)
 		free(call->rows);
 	free(call->owned);
+	free(call->absences);
 	free(call->written_for);
 	free(call);
 }

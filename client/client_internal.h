@@ -178,10 +178,12 @@ struct dom_call {
 	struct coordination *coordination; /* Only in the internal call of client/coordination.h. */
 	uint64_t refused_policy;	   /* COORDINATED: as in struct coordinator_outcome. */
 	uint32_t part_count;		   /* In `value`, if a coordinator may run the call; otherwise 0. */
-	struct place *written_for;	   /* its own; NULL: nobody else */
-	struct subject_call *subject;	   /* Results of a dom_subject_* call; otherwise NULL. */
-	uint64_t directory;		   /* If not 0, the keys are directory entries in the policy with this ID. */
-	uint64_t restore_ticket;	   /* As in a request. */
+	struct key_absence *absences;	   /* Owned. As in struct coordinator_spec. */
+	uint32_t absence_count;
+	struct place *written_for;    /* its own; NULL: nobody else */
+	struct subject_call *subject; /* Results of a dom_subject_* call; otherwise NULL. */
+	uint64_t directory;	      /* If not 0, the keys are directory entries in the policy with this ID. */
+	uint64_t restore_ticket;      /* As in a request. */
 	uint64_t timeout_ns;
 	uint8_t kind, operation, level;
 	uint8_t task; /* enum subject_task */

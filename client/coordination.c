@@ -173,7 +173,9 @@ void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 						       .trace = call->trace },
 		.part_count = call->part_count,
 		.keep = reads ? keep_row : NULL,
-		.arg = coordination };
+		.arg = coordination,
+		.absences = call->absences,
+		.absence_count = call->absence_count };
 	*coordination = (struct coordination){ .caller = call };
 	atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
 	list_init(&coordination->runs);

@@ -1,6 +1,7 @@
 /* dom_get_many: packs the keys as the parts of a read, for client/coordination.h. */
 #include <stdlib.h>
 
+#include "client/absence.h"
 #include "client/client_internal.h"
 #include "wire/txn.h"
 
@@ -49,7 +50,15 @@ static bool attach_keys(struct dom_call *call, const dom_bytes *keys, size_t cou
 	return true;
 }
 
-dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+static bool attach_absences(struct dom_call *call)
+{
+	call->absence_count = call->part_count;
+	call->absences = calloc(call->part_count + 1, sizeof(*call->absences));
+	return call->absences != NULL;
+}
+
+static dom_call *read_keys(
+	dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options, bool absences)
 {
 	static const struct bytes none;
 	struct dom_call *call = client_call(client, OPERATION_GET, none, none, none, options);
@@ -63,7 +72,23 @@ dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, 
 	const enum dom_status status = check_keys(keys, count, &why);
 	if (status != DOM_OK)
 		call_refuse(call, status, why);
-	else if (!attach_keys(call, keys, count))
+	else if (!attach_keys(call, keys, count) || (absences && !attach_absences(call)))
 		call_refuse(call, DOM_NO_MEMORY, NULL);
 	return call_submit(call);
+}
+
+dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+{
+	return read_keys(client, keys, count, options, false);
+}
+
+dom_call *client_read_absences(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+{
+	return read_keys(client, keys, count, options, true);
+}
+
+const struct key_absence *client_call_absence(const dom_call *call, size_t row)
+{
+	assert(call->status == DOM_OK && row < call->absence_count);
+	return &call->absences[row];
 }

@@ -3,6 +3,7 @@
  * goes wrong while it is put together is remembered, and ends the call. One thread at a time. */
 #include <stdlib.h>
 
+#include "client/absence.h"
 #include "client/client_internal.h"
 #include "client/txn.h"
 
@@ -13,7 +14,9 @@ struct dom_txn {
 	struct dom_client *client;
 	struct packer parts; /* owns its data */
 	struct txn_sum sum;
-	struct txn_sum entry;	/* The same as `sum` until that exceeds one log entry. */
+	struct txn_sum entry;	      /* The same as `sum` until that exceeds one log entry. */
+	struct key_absence *absences; /* For the first parts, which `sum` leaves out. */
+	uint32_t absence_count;
 	enum dom_status status; /* not OK: why it cannot be committed, and */
 	const char *flaw;	/* the same for people */
 };
@@ -30,6 +33,7 @@ void dom_txn_free(dom_txn *txn)
 {
 	if (!txn)
 		return;
+	free(txn->absences);
 	free(txn->parts.data);
 	free(txn);
 }
@@ -90,6 +94,21 @@ void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version)
 		txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = bytes_of(key.data, key.size), .version = version });
 }
 
+void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_absence *since)
+{
+	assert(txn->sum.expected + txn->sum.written == 0 && txn->absence_count < DOM_TXN_KEYS_MAX);
+	assert(absence_is_known(since) && !since->keyless);
+	struct key_absence *grown = realloc(txn->absences, (txn->absence_count + 1) * sizeof(*grown));
+	if (!grown) {
+		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
+		return;
+	}
+	txn->absences = grown;
+	grown[txn->absence_count++] = *since;
+	client_txn_add(txn, &(struct txn_part){ .kind = TXN_EXPECT, .key = key });
+	txn->sum.expected = 0;
+}
+
 void dom_txn_put(dom_txn *txn, dom_bytes key, dom_bytes value)
 {
 	client_txn_add(txn, &(struct txn_part){ .kind = TXN_PUT,
@@ -119,16 +138,21 @@ static dom_call *commit(dom_txn *txn, const dom_options *options, bool separable
 {
 	static const struct bytes none;
 	assert(!separable || txn->sum.expected == 0);
-	if (txn->status == DOM_OK && txn->parts.size == 0)
+	if (txn->status == DOM_OK && txn->sum.expected + txn->sum.written == 0)
 		refuse(txn, DOM_INVALID, "the transaction is empty");
-	const uint32_t part_count = txn->sum.expected + txn->sum.written;
-	const bool fits_entry = txn->entry.expected + txn->entry.written == part_count;
+	const uint32_t part_count = txn->absence_count + txn->sum.expected + txn->sum.written;
+	const bool fits_entry = txn->absence_count == 0 && txn->entry.expected + txn->entry.written == part_count;
 	if (txn->status == DOM_OK && separable && !fits_entry)
 		refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;
 	struct dom_call *call = client_call(txn->client, OPERATION_TXN, none, parts, none, options);
 	if (call && txn->status != DOM_OK)
 		call_refuse(call, txn->status, txn->flaw);
+	if (call) {
+		call->absences = txn->absences;
+		call->absence_count = txn->absence_count;
+		txn->absences = NULL;
+	}
 	dom_txn_free(txn);
 	if (!call)
 		return NULL;

@@ -1,5 +1,6 @@
 /* The coordinator's interface to its driver, and what commits and reads share: the queue of steps, attempts and
  * back-off. See client/routing/coordinator.h. */
+#include "base/hash.h"
 #include "base/sha256.h"
 #include "base/text.h"
 #include "client/routing/coordinator_internal.h"
@@ -7,6 +8,7 @@
 enum {
 	RESOLVE_MS = 5000, /* By then the shards have resolved the piece themselves. */
 	LOCK_MS = 2000,	   /* Shards keep a read's locks no longer. */
+	LOSS_KEPT_MS = 4000,
 	BACK_OFF_US_MIN = 500,
 	BACK_OFF_US_MAX = 200000,
 	BACK_OFF_DOUBLINGS_MAX = 8,
@@ -25,13 +27,43 @@ size_t coordinator_size(uint32_t part_count)
 	       participants_max(part_count) * (sizeof(struct txn_participant) + TXN_PARTICIPANT_SIZE);
 }
 
+static struct coordinator_loss *loss_of(const struct coordinator *coordinator)
+{
+	return &coordinator->client->losses[coordinator->key_hash % COORDINATOR_LOSSES];
+}
+
+void coordinator_note_loss(struct coordinator *coordinator, uint64_t now_ns)
+{
+	*loss_of(coordinator) = (struct coordinator_loss){ coordinator->key_hash, coordinator->first_ns, now_ns };
+}
+
+void coordinator_note_win(struct coordinator *coordinator)
+{
+	if (loss_of(coordinator)->key_hash == coordinator->key_hash)
+		*loss_of(coordinator) = (struct coordinator_loss){ 0 };
+}
+
+static void inherit_age(struct coordinator *coordinator, uint64_t now_ns)
+{
+	struct txn_part first;
+
+	if (coordinator_reads(coordinator) || !txn_part_at(coordinator->spec.request.value, 0, &first))
+		return;
+	coordinator->key_hash = hash64(first.key);
+	const struct coordinator_loss *loss = loss_of(coordinator);
+	if (loss->key_hash == coordinator->key_hash && now_ns < loss->last_ns + LOSS_KEPT_MS * MS_NS)
+		coordinator->first_ns = loss->first_ns;
+}
+
 struct coordinator *coordinator_init(void *memory, const struct coordinator_spec *spec,
 	struct coordinator_client *client, uint64_t now_ns, uint64_t wall_us)
 {
 	struct coordinator *coordinator = memory;
 
-	assert(spec->part_count <= 2 * COORDINATOR_KEYS_MAX);
+	assert(spec->part_count <= 2 * COORDINATOR_KEYS_MAX + spec->absence_count);
 	assert((spec->request.operation == OPERATION_GET_MANY) == (spec->keep != NULL));
+	assert(spec->absence_count == 0 ||
+		(spec->keep ? spec->absence_count == spec->part_count : spec->absence_count < spec->part_count));
 	*coordinator = (struct coordinator){ .spec = *spec,
 		.client = client,
 		.wall_offset_us = wall_us - now_ns / 1000,
@@ -41,6 +73,7 @@ struct coordinator *coordinator_init(void *memory, const struct coordinator_spec
 	coordinator->pieces = (struct piece *)(coordinator->members + spec->part_count);
 	coordinator->participants = (struct txn_participant *)(coordinator->pieces + spec->part_count);
 	coordinator->list = (uint8_t *)(coordinator->participants + participants_max(spec->part_count));
+	inherit_age(coordinator, now_ns);
 	return coordinator;
 }
 
@@ -212,7 +245,8 @@ static void finish_step(
 	if (step == PIECE_LOCK && result->reply && result->status == STATUS_TXN_ABORTED)
 		coordinator_correct_clock(coordinator, result->reply, now_ns);
 	else if (step == PIECE_READ && !coordinator->failed)
-		snapshot_ended(coordinator, piece, result);
+		(coordinator->phase == PHASE_READING_ABSENT ? absence_ended : snapshot_ended)(
+			coordinator, piece, result);
 	else if (step == PIECE_WHOLE || step == PIECE_LOCATE || step == PIECE_PREPARE)
 		commit_ended(coordinator, piece, step, result, now_ns);
 	if (coordinator->failed && piece->held && piece->step == PIECE_IDLE)
@@ -278,7 +312,7 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		.policy = piece->at_entry ? piece->directory : 0,
 		.trace = request->trace };
 	if (piece->step == PIECE_READ) {
-		spec->limit = coordinator->phase == PHASE_CHECKING;
+		spec->limit = coordinator->phase != PHASE_READING; /* Without values. */
 	} else {
 		spec->operation = OPERATION_TXN;
 		spec->lanes = coordinator->client->lanes;

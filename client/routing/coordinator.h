@@ -6,6 +6,7 @@
  *   coordinator_plan.c    splits the keys into pieces, and builds each request
  *   coordinator_commit.c  locates subjects, prepares, and resolves
  *   coordinator_read.c    reads twice, under shared locks if that keeps failing
+ *   coordinator_absence.c reads and checks the evidence that keys have stayed absent
  *
  * The driver calls coordinator_next() until it returns WAIT or DONE: at the start, after each coordinator_ended(), and
  * at `until_ns`. The outcome comes before DONE, because the pieces are resolved after the caller has its answer.
@@ -13,12 +14,20 @@
 #ifndef DOMICILE_CLIENT_ROUTING_COORDINATOR_H
 #define DOMICILE_CLIENT_ROUTING_COORDINATOR_H
 
+#include "client/routing/absence.h"
 #include "client/routing/operation.h"
 
 enum {
 	COORDINATOR_KEYS_MAX = 10000, /* Expected, and as many written. */
 	COORDINATOR_BYTES_MAX = 16 << 20,
 	COORDINATOR_OPEN_MAX = 512, /* Operations at a time. */
+	COORDINATOR_LOSSES = 64,
+};
+
+/* A transaction that the caller repeats after a conflict keeps its age, which is its place in line on a hot key. */
+struct coordinator_loss {
+	uint64_t key_hash; /* Of its first key. */
+	uint64_t first_ns, last_ns;
 };
 
 /* Shared by all coordinators of one client. Set the first three fields and zero the rest. */
@@ -28,6 +37,7 @@ struct coordinator_client {
 	uint8_t secret[16]; /* Random. Transaction IDs are derived from it. */
 	uint64_t attempts;  /* IDs derived so far. */
 	int64_t skew_us;    /* The shards' clocks minus ours, if that is large enough to abort transactions. */
+	struct coordinator_loss losses[COORDINATOR_LOSSES];
 };
 
 struct coordinator_spec {
@@ -39,6 +49,11 @@ struct coordinator_spec {
 	 * borrowed, has no key, and replaces the one from an earlier attempt. False: out of memory. */
 	bool (*keep)(void *arg, uint32_t position, const struct reply_row *row);
 	void *arg;
+	/* One for each of the first `absence_count` parts, which expect version 0. Borrowed until the outcome.
+	 * GET_MANY: these are all the parts, and they are filled in instead of calling `keep`.
+	 * TXN: some part follows them, and it is a CONFLICT unless each absence continues until the commit. */
+	struct key_absence *absences;
+	uint32_t absence_count;
 };
 
 struct coordinator_outcome {

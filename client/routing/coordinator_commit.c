@@ -29,6 +29,15 @@ static void succeed(struct coordinator *coordinator)
 {
 	coordinator->outcome.version = coordinator->version;
 	coordinator_decide(coordinator, STATUS_OK, "");
+	coordinator_note_win(coordinator);
+}
+
+static void queue_some(struct coordinator *coordinator, enum coordinator_phase phase, enum piece_step step)
+{
+	coordinator->phase = (uint8_t)phase;
+	for (uint32_t i = 0; i < coordinator->piece_count; i++)
+		if (coordinator->members[coordinator->pieces[i].first].of_absence == (phase != PHASE_PREPARING))
+			coordinator_queue(coordinator, &coordinator->pieces[i], step);
 }
 
 void commit_advance(struct coordinator *coordinator)
@@ -36,7 +45,14 @@ void commit_advance(struct coordinator *coordinator)
 	assert(!coordinator->failed);
 	if (coordinator->phase == PHASE_LOCATING) {
 		if (plan_participants(coordinator))
-			coordinator_queue_all(coordinator, PHASE_PREPARING, PIECE_PREPARE);
+			queue_some(coordinator, PHASE_LOCKING_ABSENT, PIECE_PREPARE);
+	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->in_doubt) {
+		/* The other pieces have not been sent, so it cannot commit. */
+		coordinator_fail_attempt(coordinator, "a shard did not answer until the timeout; nothing was changed");
+	} else if (coordinator->phase == PHASE_LOCKING_ABSENT) {
+		queue_some(coordinator, PHASE_READING_ABSENT, PIECE_READ);
+	} else if (coordinator->phase == PHASE_READING_ABSENT) {
+		queue_some(coordinator, PHASE_PREPARING, PIECE_PREPARE);
 	} else if (coordinator->in_doubt) {
 		coordinator_decide(coordinator, STATUS_UNKNOWN_OUTCOME,
 			"a shard did not answer: the transaction is applied either completely or not at all; read its "
@@ -48,7 +64,7 @@ void commit_advance(struct coordinator *coordinator)
 }
 
 static void report_conflict(
-	struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result)
+	struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result, uint64_t now_ns)
 {
 	const struct message_reply *reply = result->reply;
 	const struct piece_member *member = &coordinator->members[piece->first];
@@ -61,6 +77,8 @@ static void report_conflict(
 	if (coordinator_decide(coordinator, STATUS_CONFLICT, "")) {
 		coordinator->outcome.key = member->part.key;
 		coordinator->outcome.version = reply && reply->row_count == 1 ? reply->rows[0].version : 0;
+		if (member->part.version != 0) /* Otherwise it may be polling for a lock. */
+			coordinator_note_loss(coordinator, now_ns);
 	}
 	coordinator_fail_attempt(coordinator, "");
 }
@@ -115,7 +133,7 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 	} else if (erased || (status == STATUS_CONFLICT && piece->at_entry)) {
 		coordinator_fail_attempt(coordinator, subject_changed);
 	} else if (status == STATUS_CONFLICT) {
-		report_conflict(coordinator, piece, result);
+		report_conflict(coordinator, piece, result, now_ns);
 	} else if (step == PIECE_LOCATE && status == STATUS_STALE_MAP && result->operation->step == STEP_REQUEST) {
 		piece->shard = result->operation->target.shard;
 	} else if (status != STATUS_OK && status != STATUS_UNKNOWN_OUTCOME) {

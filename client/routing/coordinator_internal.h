@@ -15,6 +15,7 @@ struct piece_member {
 	uint64_t shard;		/* 0 if the key has a subject. */
 	struct hash128 subject; /* Zero if it has none. */
 	uint64_t read_index;	/* The log index at which the first round read the key. */
+	bool of_absence;	/* The spec has an absence for it. Such members have pieces of their own. */
 };
 
 /* What a piece's operation does. */
@@ -27,11 +28,6 @@ enum piece_step {
 	PIECE_COMMIT,
 	PIECE_ABORT,
 	PIECE_READ, /* In either round. */
-};
-
-/* Where a read was served. Log indexes are comparable only between equal sources. */
-struct read_source {
-	uint64_t shard, map_epoch, subject_id, generation;
 };
 
 struct piece {
@@ -58,6 +54,8 @@ struct piece {
 enum coordinator_phase {
 	PHASE_BACKING_OFF,
 	PHASE_LOCATING,
+	PHASE_LOCKING_ABSENT, /* Prepares only the pieces with absences. */
+	PHASE_READING_ABSENT,
 	PHASE_PREPARING,
 	PHASE_LOCKING,
 	PHASE_READING,
@@ -70,6 +68,7 @@ struct coordinator {
 	struct coordinator_outcome outcome; /* Until `decided`, why the last attempt failed. */
 	uint64_t wall_offset_us;	    /* Unix time minus the driver's clock. */
 	uint64_t first_ns;		    /* When the first attempt began. */
+	uint64_t key_hash;		    /* Of the first part. */
 	uint64_t retry_ns;		    /* When the next one does. */
 	uint32_t attempts;
 	bool decided, reported, cancelled;
@@ -119,6 +118,10 @@ void coordinator_fail_attempt(struct coordinator *coordinator, const char *why);
 void coordinator_refused(struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result);
 void coordinator_correct_clock(struct coordinator *coordinator, const struct message_reply *aborted, uint64_t now_ns);
 
+/* The caller is expected to repeat the transaction. */
+void coordinator_note_loss(struct coordinator *coordinator, uint64_t now_ns);
+void coordinator_note_win(struct coordinator *coordinator);
+
 /* coordinator_plan.c. Both return false if they have failed the attempt. */
 bool plan_pieces(struct coordinator *coordinator) MUST;
 bool plan_participants(struct coordinator *coordinator) MUST;
@@ -134,5 +137,11 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 void snapshot_begin(struct coordinator *coordinator);
 void snapshot_advance(struct coordinator *coordinator);
 void snapshot_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);
+struct read_source read_source_of(const struct piece_result *result);
+/* Fails the call unless the reply has between 1 and `asked` rows, and says whether more are left. */
+bool check_row_count(struct coordinator *coordinator, const struct piece_result *result, uint32_t asked) MUST;
+
+/* coordinator_absence.c: for a PIECE_READ in PHASE_READING_ABSENT. */
+void absence_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);
 
 #endif

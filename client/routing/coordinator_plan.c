@@ -9,6 +9,8 @@ static int compare_u64(uint64_t a, uint64_t b)
 
 static int compare_places(const struct piece_member *a, const struct piece_member *b)
 {
+	if (a->of_absence != b->of_absence)
+		return a->of_absence ? -1 : 1;
 	if (a->shard != b->shard)
 		return compare_u64(a->shard, b->shard);
 	return a->subject.low != b->subject.low ? compare_u64(a->subject.low, b->subject.low)
@@ -89,6 +91,7 @@ static bool place_members(struct coordinator *coordinator)
 		assert(coordinator->member_count < coordinator->spec.part_count);
 		struct piece_member *member = &coordinator->members[coordinator->member_count];
 		*member = (struct piece_member){ .part = part, .position = coordinator->member_count++ };
+		member->of_absence = member->position < coordinator->spec.absence_count;
 		const enum status status = place_member(coordinator, member, why);
 		if (status == STATUS_OK)
 			continue;
@@ -109,7 +112,7 @@ static void drop_repeats(struct coordinator *coordinator)
 	for (uint32_t i = 0; i < coordinator->member_count; i++) {
 		const struct txn_part *part = &members[i].part;
 		const struct txn_part *next = i + 1 < coordinator->member_count ? &members[i + 1].part : NULL;
-		if (!next || !bytes_equal(part->key, next->key) ||
+		if (!next || !bytes_equal(part->key, next->key) || members[i].of_absence ||
 			(part->kind == TXN_EXPECT && (next->kind != TXN_EXPECT || next->version != part->version)))
 			members[kept++] = members[i];
 	}
@@ -233,7 +236,7 @@ static void pack_parts(const struct coordinator *coordinator, const struct piece
 		pack_entry_key(members, piece, packer);
 	else if (piece->step == PIECE_COMMIT || piece->step == PIECE_ABORT)
 		pack_key(members->part.key, packer);
-	else if (coordinator_reads(coordinator))
+	else if (coordinator_reads(coordinator) || piece->step == PIECE_READ)
 		for (uint32_t i = piece->rows_read; i < piece->count; i++)
 			pack_key(members[i].part.key, packer);
 	else

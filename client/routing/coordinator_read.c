@@ -17,7 +17,9 @@ void snapshot_begin(struct coordinator *coordinator)
 {
 	coordinator->bytes_read = 0;
 	coordinator->snapshot = coordinator->piece_count <= 1;
-	if (coordinator->attempts > ATTEMPTS_WITHOUT_LOCKS)
+	if (coordinator->spec.absence_count > 0)
+		coordinator_queue_all(coordinator, PHASE_READING_ABSENT, PIECE_READ);
+	else if (coordinator->attempts > ATTEMPTS_WITHOUT_LOCKS)
 		coordinator_queue_all(coordinator, PHASE_LOCKING, PIECE_LOCK);
 	else
 		coordinator_queue_all(coordinator, PHASE_READING, PIECE_READ);
@@ -66,14 +68,30 @@ static bool is_unchanged(const struct reply_row *row, uint64_t version, uint64_t
 	return row->version == version && (version != 0 || row->expires_us <= index);
 }
 
-/* Remembers the source of the piece's first reply. False: this reply has another. */
-static bool same_source(struct piece *piece, const struct piece_result *result)
+struct read_source read_source_of(const struct piece_result *result)
 {
 	const struct operation_machine *operation = result->operation;
-	const struct read_source source = { .shard = result->shard,
+
+	return (struct read_source){ .shard = result->shard,
 		.map_epoch = result->reply->map_epoch,
 		.subject_id = operation->step != 0 ? operation->subject.place.id : 0,
 		.generation = operation->step != 0 ? operation->subject.place.generation : 0 };
+}
+
+bool check_row_count(struct coordinator *coordinator, const struct piece_result *result, uint32_t asked)
+{
+	const struct message_reply *reply = result->reply;
+
+	if (reply->row_count > 0 && reply->row_count <= asked && reply->more == (reply->row_count < asked))
+		return true;
+	finish(coordinator, STATUS_INVALID, "the node's reply has the wrong number of rows");
+	return false;
+}
+
+/* Remembers the source of the piece's first reply. False: this reply has another. */
+static bool same_source(struct piece *piece, const struct piece_result *result)
+{
+	const struct read_source source = read_source_of(result);
 
 	if (piece->source.shard == 0)
 		piece->source = source;
@@ -139,7 +157,6 @@ static void entry_read(struct coordinator *coordinator, struct piece *piece, con
 
 void snapshot_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
 {
-	const struct message_reply *reply = result->reply;
 	const bool at_entry = piece->at_entry;
 	const uint32_t asked = at_entry ? 1 : piece->count - piece->rows_read;
 
@@ -148,8 +165,8 @@ void snapshot_ended(struct coordinator *coordinator, struct piece *piece, const 
 		found_keyless(coordinator, piece, result);
 	else if (result->status != STATUS_OK)
 		coordinator_refused(coordinator, piece, result);
-	else if (reply->row_count == 0 || reply->row_count > asked || reply->more != (reply->row_count < asked))
-		finish(coordinator, STATUS_INVALID, "the node's reply has the wrong number of rows");
+	else if (!check_row_count(coordinator, result, asked))
+		return;
 	else if (at_entry)
 		entry_read(coordinator, piece, result);
 	else if (piece->keyless)

@@ -47,7 +47,7 @@ void caller_free(struct caller *caller)
 		request_wake(request);
 	}
 	multi_close(caller);
-	multi_unwatch(caller);
+	watches_clear(&caller->watches);
 	list_remove(&caller->of_redis);
 	list_remove(&caller->dirty);
 	list_remove(&caller->waiting);
@@ -408,7 +408,7 @@ static bool take_requests(struct caller *caller)
 static void count_buffers(struct caller *caller)
 {
 	size_t in = caller->reader.capacity, out = caller->output.capacity;
-	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0) + caller->watched_size;
+	size_t size = (in > READER_ROOM_MIN ? in : 0) + (out > OUTPUT_KEPT ? out : 0) + caller->watches.size;
 	if (caller->relay && !caller->output.failed) /* Else it is about to be freed. */
 		size += relay_memory(caller->relay);
 	caller->redis->buffers += size - caller->buffered;
@@ -427,7 +427,7 @@ static void send_away(struct caller *caller)
 		reader_free(&caller->reader);
 		caller->reader.error = "OOM this node is receiving too many large requests; retry shortly";
 	}
-	multi_unwatch(caller);
+	watches_clear(&caller->watches);
 	count_buffers(caller);
 	redis_dirty(caller);
 }
@@ -592,7 +592,7 @@ void caller_accept(struct redis *redis, int fd, const char *address)
 void caller_reset(struct caller *caller)
 {
 	multi_close(caller);
-	multi_unwatch(caller);
+	watches_clear(&caller->watches);
 	caller->protocol = caller->output.protocol = RESP2;
 	const bool had_user = caller->user != NULL;
 	login_reset(caller);

@@ -358,12 +358,12 @@ static void write_value(struct line *line)
 	if (value->exists) {
 		call = line->stored ? dom_cas(client, key, value->version, bytes, &options)
 				    : dom_put(client, key, bytes, &options);
-	} else if (!line->stored) {
-		call = dom_delete(client, key, &options);
-	} else {
+	} else { /* Unlike dom_delete(), this counts for WATCH even if the key was both set and deleted in this batch.
+		  */
 		dom_txn *txn = dom_txn_new(client);
 		if (txn) {
-			dom_txn_expect(txn, key, value->version);
+			if (line->stored)
+				dom_txn_expect(txn, key, value->version);
 			dom_txn_delete(txn, key);
 			call = dom_txn_commit(txn, &options);
 		}
@@ -472,7 +472,7 @@ void line_written(struct line *line, const dom_call *call)
 	enum dom_status status = dom_call_status(call);
 	call_over(line);
 	tell_writers(line, call);
-	if (status == DOM_OK || (status == DOM_NOT_FOUND && !line->value.exists)) {
+	if (status == DOM_OK) {
 		uint64_t version = dom_call_version(call, 0);
 		answer_steps(line, line->running);
 		keep_value(line, version);

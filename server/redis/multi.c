@@ -55,16 +55,6 @@ static void make_room(struct redis *redis)
 	multi_refuse(largest);
 }
 
-void multi_unwatch(struct caller *caller)
-{
-	for (uint32_t i = 0; i < caller->watched_count; i++)
-		free((void *)caller->watched[i].key.data);
-	free(caller->watched);
-	caller->watched = NULL;
-	caller->watched_count = 0;
-	caller->watched_size = 0;
-}
-
 void answer_multi(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)
 {
 	(void)arguments, (void)count;
@@ -130,52 +120,15 @@ void answer_discard(struct caller *caller, const struct bytes *arguments, uint32
 		return;
 	}
 	multi_close(caller);
-	multi_unwatch(caller);
+	watches_clear(&caller->watches);
 	write_state(reply, "OK");
 }
 
 void answer_unwatch(struct caller *caller, const struct bytes *arguments, uint32_t count, struct writer *reply)
 {
 	(void)arguments, (void)count;
-	multi_unwatch(caller);
+	watches_clear(&caller->watches);
 	write_state(reply, "OK");
-}
-
-/* A key that is watched already keeps its first version: what EXEC compares began then. Past the first
- * keys a duplicate is cheaper than the search, and as correct. */
-static bool watch(struct caller *caller, struct bytes key, uint64_t version)
-{
-	for (uint32_t i = 0; i < caller->watched_count && i < KEYS_TOGETHER_MAX; i++)
-		if (bytes_equal(caller->watched[i].key, key))
-			return true;
-	struct watched *watched = realloc(caller->watched, (caller->watched_count + 1) * sizeof(*caller->watched));
-	uint8_t *copy = malloc(key.size + 1);
-	if (watched)
-		caller->watched = watched;
-	if (!watched || !copy) {
-		free(copy);
-		return false;
-	}
-	if (key.size > 0)
-		memcpy(copy, key.data, key.size);
-	watched[caller->watched_count++] = (struct watched){ bytes_of(copy, key.size), version };
-	caller->watched_size += sizeof(*watched) + key.size;
-	return true;
-}
-
-void multi_watch(struct request *request)
-{
-	struct caller *caller = request->caller;
-	bool fine = true;
-	for (uint32_t i = 0; i < request->step_count && fine && caller; i++)
-		fine = caller->watched_count < redis_txn_keys_max(request->redis) &&
-		       watch(caller, request->arguments[i + 1], (uint64_t)request->steps[i].sum);
-	if (fine)
-		write_state(&request->reply, "OK");
-	else if (redis_has_transactions(request->redis))
-		write_error(&request->reply, "ERR at most 10000 keys can be watched");
-	else
-		write_error(&request->reply, "ERR at most 256 keys can be watched");
 }
 
 /* By the rules of now, not of when it was queued. */
@@ -211,7 +164,7 @@ void task_exec(struct request *request)
 		else
 			whole_begin(request, multi);
 		multi_close(caller);
-		multi_unwatch(caller);
+		watches_clear(&caller->watches);
 	}
 }
 

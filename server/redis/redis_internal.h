@@ -7,7 +7,7 @@
  *   combine.c      puts of several lines, written as one
  *   whole.c        commands on several keys at one point: RENAME, MSET, EXEC
  *   view.c         the private copy of the keys on which they run
- *   multi.c        MULTI, WATCH, and what is queued between
+ *   multi.c        MULTI, and what is queued until EXEC;  watch.c  WATCH
  *   scan.c         SCAN, KEYS and others that go through all keys;  cursors.c  where SCAN goes on
  *   answers*.c     commands that need no store;  meta.c  DOM.META and its like
  *   users.c        AUTH, and what a user may
@@ -30,6 +30,7 @@
 #include "server/redis/socket.h"
 #include "server/redis/types/value.h"
 #include "server/redis/version.h"
+#include "server/redis/watch.h"
 #include "server/redis/whole.h"
 
 struct event;
@@ -188,11 +189,6 @@ void step_failed(struct step *step, const char *error); /* a request has one ans
 
 /* --- callers: caller.c --------------------------------------------------------------------------------------- */
 
-struct watched {
-	struct bytes key; /* its own memory */
-	uint64_t version;
-};
-
 enum silence { SILENCE_NONE, SILENCE_NEXT, SILENCE_ALL }; /* CLIENT REPLY SKIP, OFF */
 
 struct caller {
@@ -224,11 +220,9 @@ struct caller {
 	uint32_t copies; /* the fewest that one of these writes has for certain */
 	uint8_t protocol, silence;
 	struct multi *multi; /* NULL: none is open */
-	struct watched *watched;
-	uint32_t watched_count;
-	size_t watched_size; /* Bytes that `watched` and its keys take. */
-	dom_options read;    /* level of reads */
-	char *traceparent;   /* its own, until the next request takes it; NULL: none */
+	struct watches watches;
+	dom_options read;  /* level of reads */
+	char *traceparent; /* its own, until the next request takes it; NULL: none */
 	const struct command *last;
 	char name[NAME_SIZE_MAX], library[NAME_SIZE_MAX], library_version[NAME_SIZE_MAX], address[64];
 };
@@ -276,10 +270,8 @@ void multi_queue(struct caller *caller, const struct command *command, const str
 /* EXEC on keys of several shards: each command by itself, those on one key in their order. */
 void multi_apart(struct request *exec, struct list *queue, uint32_t count);
 void multi_part_done(struct request *exec);
-void multi_refuse(struct caller *caller);  /* forgets what is queued, and what will be until EXEC */
-void multi_close(struct caller *caller);   /* forgets what is queued */
-void multi_watch(struct request *request); /* WATCH has read its keys' versions */
-void multi_unwatch(struct caller *caller);
+void multi_refuse(struct caller *caller); /* forgets what is queued, and what will be until EXEC */
+void multi_close(struct caller *caller);  /* forgets what is queued */
 
 /* --- all keys of a database: scan.c -------------------------------------------------------------------------- */
 

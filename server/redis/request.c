@@ -313,8 +313,6 @@ static void put_together(struct request *request)
 		sum += request->steps[i].sum;
 	if (request->command->kind == COMMAND_COUNT) {
 		write_number(reply, sum);
-	} else if (request->command->run == run_watch) {
-		multi_watch(request);
 	} else if (request->command->kind == COMMAND_EACH) {
 		write_array(reply, request->step_count);
 		for (uint32_t i = 0; i < request->step_count; i++) {
@@ -358,6 +356,10 @@ static void step_end(struct step *step)
 	step_leave(step);
 	if (--request->open > 0)
 		return;
+	if (!request->failed && request->command->run == run_watch) {
+		watches_add(request);
+		return;
+	}
 	if (!request->failed)
 		put_together(request);
 	if (request->failed && request->has_effect && !request->reply.failed)

@@ -10,6 +10,9 @@
  *
  * Requests that are next in all these queues *ride* along: they run on the same view and share the commit.
  *
+ * An EXEC that finds a watched key changed has nothing to commit, so the replicas would never see it lose. It sends its
+ * expectations all the same, which puts this node in line for a turn (docs/internals/turns.md).
+ *
  * A run that changes nothing has no commit to validate it, so its reads must form a snapshot. They do if:
  *  - this node answered all of them from memory without returning to the event loop. It applied nothing and renewed no
  *    lease in between, so each would have returned the same at the time of the first;
@@ -30,7 +33,9 @@ enum {
 	READS_OPEN_MAX = 256,	/* Per request. */
 	RIDERS_MAX = 1024,
 	CONFLICTS_NS_MIN = 1000000000, /* Quick attempts go on until a turn on a hot key can have taken effect. */
-	BOARDING_NS_MAX = 50000000,    /* After this much running time, further scripts wait for the next commit. */
+	LOSS_TIMEOUT_MS = 2000,
+	DISTANT_WATCH_NS = 20000000, /* A client that gets from WATCH to EXEC faster needs no turn. */
+	BOARDING_NS_MAX = 50000000,  /* After this much running time, further scripts wait for the next commit. */
 };
 
 static const char cross_slot[] = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -41,13 +46,17 @@ struct whole {
 	struct view view;   /* Its first step_count keys are those of the request's steps. */
 	struct list queue;  /* The commands of an EXEC, in order. */
 	struct list riders; /* Requests that have run on this view and share its commit. */
-	struct watched *watched;
-	uint32_t queued, watched_count;
+	struct watches watches;
+	uint32_t queued;
 	uint64_t begun;		 /* redis->commands when the request arrived. */
 	uint64_t retry_until_ns; /* Set at the first conflict. */
 	uint32_t conflicts;
 	bool exec;
-	bool unqueued; /* It reads without waiting for its turn; see may_skip_queues(). */
+	bool aborted;	  /* In this run, a watched key of the holder has changed. */
+	bool loss_logged; /* A commit has ended in a conflict. */
+	bool commits;	  /* What follows the read of absent watched keys. */
+	bool any_ran;	  /* In this run, some request was not aborted. */
+	bool unqueued;	  /* It reads without waiting for its turn; see may_skip_queues(). */
 
 	uint64_t read_since; /* redis->commands when the oldest read in the view began. */
 	dom_call *snapshot;  /* A finished dom_get_many() that the view borrows from, or NULL. */
@@ -94,9 +103,7 @@ void whole_free(struct whole *whole)
 	dom_call_free(whole->snapshot);
 	for (struct list *link; (link = list_first(&whole->queue));)
 		request_free(LIST_ENTRY(link, struct request, of_caller));
-	for (uint32_t i = 0; i < whole->watched_count; i++)
-		free((void *)whole->watched[i].key.data);
-	free(whole->watched);
+	watches_clear(&whole->watches);
 	free(whole);
 }
 
@@ -181,8 +188,8 @@ static const char *add_keys(struct request *request)
 {
 	struct whole *whole = request->whole;
 	const char *error = add_keys_of(request, request, false);
-	for (uint32_t i = 0; i < whole->watched_count && !error; i++)
-		error = add_key(request, whole->watched[i].key, true, false);
+	for (uint32_t i = 0; i < whole->watches.count && !error; i++)
+		error = add_key(request, whole->watches.at[i].key, true, false);
 	for (struct list *link = whole->queue.next; link != &whole->queue && !error; link = link->next)
 		error = add_keys_of(request, LIST_ENTRY(link, struct request, of_caller), false);
 	return error;
@@ -194,16 +201,14 @@ static void take_over(struct whole *whole, struct caller *caller, struct multi *
 		list_push_back(&whole->queue, link);
 	whole->exec = true;
 	whole->queued = multi->count;
-	whole->watched = caller->watched;
-	whole->watched_count = caller->watched_count;
-	caller->watched = NULL;
-	caller->watched_count = 0;
+	whole->watches = caller->watches;
+	caller->watches = (struct watches){ 0 };
 }
 
 /* An upper bound: a key that is named twice counts twice. */
 static uint32_t count_keys(const struct request *request, const struct multi *multi)
 {
-	uint64_t count = multi ? request->caller->watched_count : request->key_count;
+	uint64_t count = multi ? request->caller->watches.count : request->key_count;
 	for (struct list *link = multi ? multi->queue.next : NULL; link && link != &multi->queue; link = link->next)
 		count += LIST_ENTRY(link, struct request, of_caller)->key_count;
 	return count < DOM_TXN_KEYS_MAX ? (uint32_t)count : DOM_TXN_KEYS_MAX;
@@ -229,7 +234,7 @@ static bool must_split(const struct request *request, const char *error)
 {
 	const struct whole *whole = request->whole;
 	const struct view *view = &whole->view;
-	if (!whole->exec || !request->redis->mset_split || whole->watched_count > 0)
+	if (!whole->exec || !request->redis->mset_split || whole->watches.count > 0)
 		return false;
 	for (uint32_t i = 1; i < view->count; i++)
 		if (!dom_keys_together(
@@ -372,6 +377,9 @@ static void on_committed(dom_call *call, void *arg)
 	if (status == DOM_OK) {
 		finish(request, NULL);
 	} else if (status == DOM_CONFLICT && may_retry(whole)) {
+		if (dom_call_rows(call) > 0)
+			watches_note_conflict(&whole->watches, own_bytes(dom_call_key(call, 0)));
+		whole->loss_logged = true;
 		read_again(request, false);
 	} else if (is_of_one(status) && !list_empty(&whole->riders)) { /* Any of them may be the cause. */
 		whole->riders_max = 0;
@@ -382,21 +390,113 @@ static void on_committed(dom_call *call, void *arg)
 	dom_call_free(call);
 }
 
-static void commit(struct request *request, bool writes)
+/* `call` is NULL without memory. */
+static void await(struct request *request, dom_call *call, dom_done_fn *done)
 {
-	const dom_options options = writes ? write_options(request) : traced(request->redis->strong, request);
-	dom_txn *txn = dom_txn_new(request->redis->client);
-	if (txn) {
-		tolerate_overwrites(request);
-		view_add_to(&request->whole->view, txn);
-		request->call = dom_txn_commit(txn, &options);
-	}
-	if (!request->call) {
+	if (!call) {
 		finish(request, no_memory);
 		return;
 	}
+	request->call = call;
 	request->redis->calls++;
-	dom_call_on_done(request->call, on_committed, request);
+	dom_call_on_done(call, done, request);
+}
+
+static void send_commit(struct request *request)
+{
+	const struct whole *whole = request->whole;
+	const dom_options options =
+		view_is_changed(&whole->view) ? write_options(request) : traced(request->redis->strong, request);
+	dom_txn *txn = dom_txn_new(request->redis->client);
+	if (txn) {
+		if (!whole->aborted)
+			watches_expect_absences(&whole->watches, txn);
+		tolerate_overwrites(request);
+		view_add_to(&whole->view, txn);
+	}
+	await(request, txn ? dom_txn_commit(txn, &options) : NULL, on_committed);
+}
+
+static void on_absences_read(dom_call *call, void *arg)
+{
+	struct request *request = arg;
+	struct whole *whole = request->whole;
+	request->call = NULL;
+	redis_call_over(request->redis);
+	if (dom_call_status(call) != DOM_OK)
+		finish(request, store_error(request, call, whole->error));
+	else if (!watches_verify_absences(&whole->watches, call))
+		run(request);
+	else if (whole->commits)
+		send_commit(request);
+	else
+		finish(request, NULL);
+	dom_call_free(call);
+}
+
+/* Ends a run with a commit, or without one if its reads are a snapshot. */
+static void conclude(struct request *request, bool commits)
+{
+	struct whole *whole = request->whole;
+	whole->commits = commits;
+	if (!whole->aborted && watches_need_read(&whole->watches, commits))
+		await(request, watches_read_absences(&whole->watches, request), on_absences_read);
+	else if (commits)
+		send_commit(request);
+	else
+		finish(request, NULL);
+}
+
+static bool may_write(const struct request *request)
+{
+	const struct list *queue = &request->whole->queue;
+	bool writes = request->command->script || (request->command->flags & COMMAND_WRITES);
+	for (const struct list *link = queue->next; link != queue && !writes; link = link->next) {
+		const struct command *command = LIST_ENTRY(link, struct request, of_caller)->command;
+		writes = command->script || (command->flags & COMMAND_WRITES);
+	}
+	return writes;
+}
+
+/* The EXECs have failed whatever the result. */
+static void on_loss_logged(dom_call *call, void *arg)
+{
+	struct request *request = arg;
+	request->call = NULL;
+	redis_call_over(request->redis);
+	finish(request, NULL);
+	dom_call_free(call);
+}
+
+/* A refusal would be counted and logged, though the client has not asked for that write. */
+static bool may_write_watched(const struct request *request)
+{
+	const struct watches *watches = &request->whole->watches;
+	char why[STORE_ERROR_MAX];
+	for (uint32_t i = 0; i < watches->count; i++) {
+		const struct bytes key = watches->at[i].key;
+		if (!rights_held(request, ACCESS_WRITE, key) || !user_may(request, key, true, why) ||
+			client_embed_check(request->redis->client, key, true, why) != CLIENT_REFUSAL_NONE)
+			return false;
+	}
+	return true;
+}
+
+/* The reply waits for the log entry, so that the client's next attempt begins within its turn. */
+static void finish_aborted(struct request *request)
+{
+	const struct whole *whole = request->whole;
+	if (whole->loss_logged || clock_boot_ns() - whole->watches.began_ns < DISTANT_WATCH_NS || !may_write(request) ||
+		!may_write_watched(request)) {
+		finish(request, NULL);
+		return;
+	}
+	dom_options options = write_options(request);
+	dom_txn *txn = dom_txn_new(request->redis->client);
+	options.timeout_ms = LOSS_TIMEOUT_MS;
+	if (txn)
+		watches_expect_versions(&whole->watches, txn);
+	await(request, txn ? dom_txn_commit(txn, &options) : NULL, on_loss_logged);
 }
 
 static bool can_read_snapshot(const struct request *request)
@@ -419,12 +519,12 @@ static void validate_reads(struct request *request)
 	const bool exempt = (request->command->flags & COMMAND_SNAPSHOT) != 0;
 	if (read < 2 || whole->is_snapshot || exempt || (repeated && !absent)) {
 		unboard_since(request, whole->read_since); /* Later arrivals need later reads. */
-		finish(request, NULL);
+		conclude(request, false);
 	} else if (whole->conflicts < CONFLICTS_MAX && (can_read_snapshot(request) || !absent)) {
 		whole->conflicts++;
 		read_again(request, true);
 	} else {
-		commit(request, false);
+		conclude(request, true);
 	}
 }
 
@@ -490,12 +590,32 @@ static bool is_rider(const struct request *holder, const struct request *command
 	return command != holder && command->whole != NULL;
 }
 
+static enum script_result run_riding_exec(struct whole *whole, struct request *exec)
+{
+	const struct list *queue = &exec->whole->queue;
+	enum view_result result = VIEW_DONE;
+	if (!watches_hold(&exec->whole->watches, &whole->view)) {
+		write_null_array(&exec->reply);
+		return SCRIPT_DONE;
+	}
+	whole->any_ran = true;
+	write_array(&exec->reply, exec->whole->queued);
+	for (const struct list *link = queue->next;
+		link != queue && result == VIEW_DONE && exec->reply.size <= exec->redis->answer_max; link = link->next)
+		result = view_run(
+			&whole->view, LIST_ENTRY(link, struct request, of_caller), whole->now_ms, &exec->reply);
+	return result_of(whole, result);
+}
+
 static enum script_result run_command(struct request *holder, struct request *command)
 {
 	struct whole *whole = holder->whole;
 	struct writer *reply = is_rider(holder, command) ? &command->reply : &holder->reply;
 	whole->running = command;
 	whole->reply_start = holder->reply.size;
+	if (is_rider(holder, command) && command->whole->exec)
+		return run_riding_exec(whole, command);
+	whole->any_ran = true;
 	if (command->command->script)
 		return command->command->script(holder, command, reply);
 	if (command->command->kind != COMMAND_CONNECTION)
@@ -505,11 +625,22 @@ static enum script_result run_command(struct request *holder, struct request *co
 	return SCRIPT_DONE;
 }
 
+/* A rider may be undone and run again, and the commit checks only the holder's absent keys. */
+static bool exec_may_ride(const struct whole *exec)
+{
+	for (const struct list *link = exec->queue.next; link != &exec->queue; link = link->next) {
+		const struct command *command = LIST_ENTRY(link, struct request, of_caller)->command;
+		if (command->script || command->kind == COMMAND_CONNECTION)
+			return false;
+	}
+	return !watches_have_absences(&exec->watches);
+}
+
 static bool may_ride(const struct request *holder, const struct request *next)
 {
 	const struct view *view = &holder->whole->view;
-	if (!next->whole || next->whole->exec || next->whole->unqueued || (next->command->flags & COMMAND_SNAPSHOT) ||
-		!same_place(request_place(next), request_place(holder)))
+	if (!next->whole || (next->whole->exec && !exec_may_ride(next->whole)) || next->whole->unqueued ||
+		(next->command->flags & COMMAND_SNAPSHOT) || !same_place(request_place(next), request_place(holder)))
 		return false;
 	/* A script's keys are not all known in advance, and each may be in the access log. */
 	if (next->command->script && next->user != holder->user)
@@ -559,7 +690,7 @@ static struct request *next_command(struct request *holder, const struct request
 	struct whole *whole = holder->whole;
 	if (!whole->exec && !previous)
 		return holder;
-	if (whole->exec && (!previous || !is_rider(holder, previous))) {
+	if (whole->exec && !whole->aborted && (!previous || !is_rider(holder, previous))) {
 		struct list *link = previous ? previous->of_caller.next : whole->queue.next;
 		if (link != &whole->queue)
 			return LIST_ENTRY(link, struct request, of_caller);
@@ -646,7 +777,9 @@ static void run_after(struct request *holder, const struct request *previous)
 			return;
 	}
 	if (view_is_changed(&holder->whole->view))
-		commit(holder, true);
+		conclude(holder, true);
+	else if (!holder->whole->any_ran)
+		finish_aborted(holder);
 	else
 		validate_reads(holder);
 }
@@ -656,14 +789,6 @@ void whole_script_done(struct request *holder, enum script_result result)
 	assert(result != SCRIPT_RUNNING);
 	if (accept_result(holder, result))
 		run_after(holder, holder->whole->running);
-}
-
-static bool watches_hold(const struct whole *whole)
-{
-	for (uint32_t i = 0; i < whole->watched_count; i++)
-		if (view_find(&whole->view, whole->watched[i].key)->stored.version != whole->watched[i].version)
-			return false;
-	return true;
 }
 
 /* Runs all commands from the start, on what has been read. */
@@ -679,16 +804,15 @@ static void run(struct request *request)
 	whole->rider_count = 0;
 	view_rewind(&whole->view);
 	writer_clear(&request->reply);
-	if (!watches_hold(whole)) {
-		write_null_array(&request->reply);
-		finish(request, NULL);
-		return;
-	}
+	whole->aborted = !watches_hold(&whole->watches, &whole->view);
+	whole->any_ran = !whole->aborted;
 	for (uint32_t i = 0; i < request->step_count && !whole->unqueued; i++)
 		request->steps[i].line->aboard = &request->steps[i].of_line;
 	whole->now_ms = now_ms(request->redis);
 	whole->boarding_end_ns = clock_boot_ns() + BOARDING_NS_MAX;
-	if (whole->exec)
+	if (whole->aborted)
+		write_null_array(&request->reply);
+	else if (whole->exec)
 		write_array(&request->reply, whole->queued);
 	run_after(request, NULL);
 }
@@ -863,14 +987,9 @@ static void read_snapshot(struct request *request, uint32_t count)
 		if (!options.read_for)
 			options.read_for = request_read_for(request, view->keys[i].name);
 	}
-	request->call = names ? dom_get_many(request->redis->client, names, count, &options) : NULL;
+	dom_call *call = names ? dom_get_many(request->redis->client, names, count, &options) : NULL;
 	free(names);
-	if (!request->call) {
-		finish(request, no_memory);
-		return;
-	}
-	request->redis->calls++;
-	dom_call_on_done(request->call, on_snapshot, request);
+	await(request, call, on_snapshot);
 }
 
 /* Reads every needed key from this node's memory. False, with nothing read, if that fails for any of them. */
@@ -931,12 +1050,6 @@ static void read_again(struct request *request, bool snapshot)
 
 void whole_start(struct request *request)
 {
-	const struct whole *whole = request->whole;
-	bool writes = request->command->script || (request->command->flags & COMMAND_WRITES);
-	for (const struct list *link = whole->queue.next; link != &whole->queue && !writes; link = link->next) {
-		const struct command *command = LIST_ENTRY(link, struct request, of_caller)->command;
-		writes = command->script || (command->flags & COMMAND_WRITES);
-	}
 	list_remove(&request->of_holding);
-	read_again(request, !writes);
+	read_again(request, !may_write(request));
 }

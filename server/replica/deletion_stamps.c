@@ -6,12 +6,25 @@
 #include "base/hash.h"
 #include "server/replica/group_driver_internal.h"
 
+/* A slot tells its last deleted key from the others, so a key is blamed only after two others have been deleted. */
 enum { SLOTS = 2048 };
+enum { WORD_HASH, WORD_LAST, WORD_OTHERS, SLOT_WORDS };
+
+static uint64_t *slot_of(const struct deletion_stamps *stamps, uint64_t hash)
+{
+	return &stamps->slots[hash % SLOTS * SLOT_WORDS];
+}
 
 void deletion_stamps_note(struct deletion_stamps *stamps, struct bytes key)
 {
-	if (stamps->slots != NULL)
-		stamps->slots[hash64(key) % SLOTS] = stamps->index;
+	if (stamps->slots == NULL)
+		return;
+	const uint64_t hash = hash64(key);
+	uint64_t *slot = slot_of(stamps, hash);
+	if (slot[WORD_HASH] != hash)
+		slot[WORD_OTHERS] = slot[WORD_LAST];
+	slot[WORD_HASH] = hash;
+	slot[WORD_LAST] = stamps->index;
 }
 
 void deletion_stamps_clear(struct deletion_stamps *stamps)
@@ -24,11 +37,15 @@ void deletion_stamps_clear(struct deletion_stamps *stamps)
 uint64_t driver_absent_since(struct driver *driver, struct bytes key)
 {
 	struct deletion_stamps *stamps = &driver->deletions;
+	uint64_t index = driver->last_deletion;
 
-	if (stamps->slots == NULL && (stamps->slots = malloc(SLOTS * sizeof(*stamps->slots))) != NULL)
-		for (size_t i = 0; i < SLOTS; i++)
-			stamps->slots[i] = driver->last_deletion;
-	uint64_t index = stamps->slots != NULL ? stamps->slots[hash64(key) % SLOTS] : driver->last_deletion;
+	if (stamps->slots == NULL && (stamps->slots = calloc(SLOTS, SLOT_WORDS * sizeof(*stamps->slots))) != NULL)
+		for (uint64_t i = 0; i < SLOTS; i++)
+			slot_of(stamps, i)[WORD_LAST] = slot_of(stamps, i)[WORD_OTHERS] = index;
+	if (stamps->slots != NULL) {
+		const uint64_t hash = hash64(key), *slot = slot_of(stamps, hash);
+		index = slot[slot[WORD_HASH] == hash ? WORD_LAST : WORD_OTHERS];
+	}
 	for (const struct txn_lock *lock = txn_lock_first(driver, key); lock != NULL; lock = txn_lock_next(lock))
 		if (lock->piece->index < index)
 			index = lock->piece->index;

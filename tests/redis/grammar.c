@@ -294,21 +294,25 @@ static void spoil(struct prng *prng, struct script *script, struct step *step)
 	}
 }
 
-/* Before the last step, a WATCH: what is watched is there (play.c says why). */
-static void write_watched(struct script *script)
+/* After the last step, a WATCH: the key is set and deleted again, by either client. */
+static void come_and_go(struct prng *prng, struct script *script, bool with_other)
 {
-	struct step *written = &script->steps[script->count - 1], *watch = &script->steps[script->count++];
-	*watch = *written;
-	written->words[0] = bytes_text("SET");
-	written->words[2] = bytes_text("watched");
-	written->word_count = 3;
+	const struct step *watch = &script->steps[script->count - 1];
+	struct step *put = &script->steps[script->count++], *removal = &script->steps[script->count++];
+	*put = *watch;
+	put->other = with_other && prng_chance(prng, 500000);
+	*removal = *put;
+	put->words[0] = bytes_text("SET");
+	put->words[2] = bytes_text("passing");
+	put->word_count = 3;
+	removal->words[0] = bytes_text("DEL");
 }
 
 void grammar_script(struct prng *prng, struct script *script)
 {
 	struct line_text text;
 	bool queueing[2] = { false }, with_other = prng_chance(prng, 250000);
-	size_t count = STEPS_MIN + prng_below(prng, STEPS_MAX - STEPS_MIN - 3);
+	size_t count = STEPS_MIN + prng_below(prng, STEPS_MAX - STEPS_MIN - 4);
 
 	script->count = script->room_used = 0;
 	script->pipeline = 1 + (uint32_t)prng_below(prng, PIPELINE_MAX);
@@ -322,8 +326,8 @@ void grammar_script(struct prng *prng, struct script *script)
 			break; /* no room is left */
 		struct step *step = &script->steps[script->count - 1];
 		step->other = other;
-		if (step_is(step, "WATCH"))
-			write_watched(script);
+		if (step_is(step, "WATCH") && prng_chance(prng, 200000))
+			come_and_go(prng, script, with_other);
 		else if (prng_chance(prng, 30000))
 			spoil(prng, script, step);
 		step->in_line = step->word_count <= INLINE_WORDS_MAX && prng_chance(prng, 30000);

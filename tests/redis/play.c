@@ -21,8 +21,6 @@ const struct difference differences[] = {
 		"KEYS, SCAN, DBSIZE and RANDOMKEY go through all shards, and are refused in a transaction: never sent "
 		"there",
 		LIKE_BYTES },
-	{ "WATCH", "a key that was not there, came and went has not changed: only what is there is watched",
-		LIKE_BYTES },
 	{ "PEXPIREAT", "a date after the year 146,000 is kept as that year: none is sent", LIKE_BYTES },
 	{ "LCS", "refuses what takes more than 16 MiB: long values are never compared", LIKE_BYTES },
 	{ "TIME", "the clock goes on", LIKE_KIND },

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "client/absence.h"
 #include "client/domicile.h"
 #include "client/embed.h"
 
@@ -25,9 +26,11 @@ struct store_row {
 	uint8_t *value; /* NULL: absent */
 	uint64_t version;
 	int64_t expires_ms;
-	bool large; /* Reads end as TOO_LARGE. */
+	bool large;		    /* Reads end as TOO_LARGE. */
+	uint64_t deleted;	    /* The store's version when it was last deleted. */
+	struct key_absence absence; /* In an answer. */
 };
-enum store_verb { STORE_GET, STORE_PUT, STORE_DELETE, STORE_EXPECT };
+enum store_verb { STORE_GET, STORE_PUT, STORE_DELETE, STORE_EXPECT, STORE_EXPECT_ABSENCE };
 struct store_part {
 	enum store_verb verb;
 	char key[STORE_KEY_MAX];
@@ -45,6 +48,7 @@ struct dom_call {
 	dom_txn *txn;
 	dom_done_fn *fn;
 	void *arg;
+	bool single; /* From dom_get() or dom_delete(), which may not find their key. */
 	bool freed, applied, scan, many, more, for_refused_place;
 	enum dom_status status;
 	uint64_t version;
@@ -105,6 +109,7 @@ static void store_unset(struct store_row *row)
 {
 	free(row->value);
 	row->value = NULL;
+	row->deleted = store.version;
 	row->version = 0;
 	row->large = false;
 	row->size = 0;
@@ -119,6 +124,10 @@ static void store_answer(dom_call *call, const struct store_row *row)
 	assert(call->rows);
 	struct store_row *copy = &call->rows[call->row_count++];
 	*copy = *row;
+	if (!row->value)
+		copy->absence = (struct key_absence){
+			.source.shard = 1, .index = store.version, .deleted_index = row->deleted
+		};
 	copy->value = malloc(row->size + 1);
 	assert(copy->value);
 	if (row->value)
@@ -152,7 +161,9 @@ static bool store_holds(dom_call *call)
 	for (size_t i = 0; i < call->txn->count; i++) {
 		const struct store_part *part = &call->txn->parts[i];
 		const struct store_row *row = store_row(part->key, part->key_size);
-		if (part->verb == STORE_EXPECT && part->version != row->version) {
+		if ((part->verb == STORE_EXPECT && part->version != row->version) ||
+			(part->verb == STORE_EXPECT_ABSENCE && (row->value || row->deleted > part->version))) {
+			store_answer(call, row);
 			call->version = row->version;
 			return false;
 		}
@@ -175,16 +186,16 @@ static void store_apply(dom_call *call)
 	for (size_t i = 0; i < call->txn->count; i++) {
 		const struct store_part *part = &call->txn->parts[i];
 		struct store_row *row = store_row(part->key, part->key_size);
-		bool alone = call->txn->count == 1;
+		bool alone = call->single;
 		if (part->verb == STORE_GET && (row->value || call->many))
 			store_answer(call, row);
 		else if (part->verb == STORE_PUT)
 			store_set(row, part->value, part->size, part->expires_ms);
-		else if (alone && !row->value && part->verb != STORE_EXPECT)
+		else if (alone && !row->value)
 			call->status = DOM_NOT_FOUND;
 		if (part->verb == STORE_GET && row->large)
 			call->status = DOM_TOO_LARGE;
-		if (part->verb == STORE_DELETE)
+		if (part->verb == STORE_DELETE && call->status == DOM_OK)
 			store_unset(row);
 	}
 }
@@ -347,6 +358,7 @@ dom_call *dom_get(dom_client *client, dom_bytes key, const dom_options *options)
 	store.gets++;
 	store_part(txn, STORE_GET, key, (dom_bytes){ NULL, 0 }, 0, 0);
 	dom_call *call = store_call(txn, options);
+	call->single = true;
 	if (store_refusal(call) == DOM_OK && prng_chance(&store.prng, store.at_once)) {
 		store_apply(call);
 		list_remove(&call->open);
@@ -365,6 +377,22 @@ dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, 
 	dom_call *call = store_call(txn, options);
 	call->many = true;
 	return call;
+}
+
+dom_call *client_read_absences(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+{
+	return dom_get_many(client, keys, count, options);
+}
+
+const struct key_absence *client_call_absence(const dom_call *call, size_t row)
+{
+	return &call->rows[row].absence;
+}
+
+void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_absence *since)
+{
+	store_part(
+		txn, STORE_EXPECT_ABSENCE, (dom_bytes){ key.data, key.size }, (dom_bytes){ NULL, 0 }, since->index, 0);
 }
 
 enum client_refusal client_embed_check(const dom_client *client, struct bytes key, bool write, char *why)
@@ -405,7 +433,9 @@ dom_call *dom_delete(dom_client *client, dom_bytes key, const dom_options *optio
 {
 	dom_txn *txn = dom_txn_new(client);
 	dom_txn_delete(txn, key);
-	return dom_txn_commit(txn, options);
+	dom_call *call = dom_txn_commit(txn, options);
+	call->single = true;
+	return call;
 }
 
 dom_call *dom_cas(dom_client *client, dom_bytes key, uint64_t version, dom_bytes value, const dom_options *options)

@@ -440,6 +440,88 @@ static dom_call *the_open_call(void)
 	return LIST_ENTRY(store.open.next, dom_call, open);
 }
 
+static void others_come_and_go(const char *key)
+{
+	others_set(key, "10");
+	store.version++;
+	store_unset(store_row(key, strlen(key)));
+}
+
+static void test_watch_of_absent_key(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	store.transactions = true;
+	expect(fd, "WATCH k\r\n", "+OK|");
+	others_come_and_go("other");
+	expect(fd, "MULTI\r\nINCR n\r\nEXEC\r\n", "+OK|+QUEUED|*1|:1|");
+	expect(fd, "WATCH k\r\n", "+OK|");
+	others_come_and_go("k");
+	expect(fd, "WATCH k\r\nMULTI\r\nINCR n\r\nEXEC\r\n", "+OK|+OK|+QUEUED|*-1|");
+	expect(fd, "WATCH k\r\n", "+OK|");
+	others_come_and_go("k");
+	expect(fd, "MULTI\r\nGET n\r\nEXEC\r\n", "+OK|+QUEUED|*-1|");
+	expect(fd, "WATCH k\r\nMULTI\r\nGET n\r\nEXEC\r\n", "+OK|+OK|+QUEUED|*1|$1|1|");
+	/* These two become one write. */
+	expect(fd, "WATCH k\r\n", "+OK|");
+	expect(fd, "SET k 1\r\nDEL k\r\n", "+OK|:1|");
+	expect(fd, "MULTI\r\nINCR n\r\nEXEC\r\n", "+OK|+QUEUED|*-1|");
+	/* While the commit is on its way. */
+	expect(fd, "WATCH k\r\nMULTI\r\nSET k 1\r\n", "+OK|+OK|+QUEUED|");
+	say(fd, "EXEC\r\n");
+	store_end(the_open_call());
+	assert_int_equal(the_open_call()->txn->parts[0].verb, STORE_EXPECT_ABSENCE);
+	others_come_and_go("k");
+	expect(fd, "", "*-1|");
+	close(fd);
+}
+
+/* The replicas learn of a loss only from the log. */
+static void test_failed_exec_asks_for_a_turn(void **state)
+{
+	(void)state;
+	const int fd = dial();
+	store.transactions = true;
+	for (unsigned writes = 0; writes <= 1; writes++) {
+		others_set("k", "1");
+		expect(fd, "WATCH k\r\nMULTI\r\n", "+OK|+OK|");
+		others_set("k", "2");
+		poll(NULL, 0, 25); /* As long as a distant client takes, at least. */
+		store.writes = 0;
+		expect(fd, writes ? "SET k 3\r\nEXEC\r\nGET k\r\n" : "GET k\r\nEXEC\r\nGET k\r\n", "+QUEUED|*-1|$1|2|");
+		assert_int_equal(store.writes, writes);
+	}
+	close(fd);
+}
+
+static void test_execs_share_a_commit(void **state)
+{
+	(void)state;
+	static const char *const answers[] = { "*2|:2|:1|", "*2|:3|:2|", "*-1|", "*2|:4|:3|" };
+	int fds[4];
+	store.transactions = true;
+	others_set("a", "1");
+	for (unsigned i = 0; i < 4; i++) {
+		fds[i] = dial();
+		if (i % 2 == 0)
+			expect(fds[i], "WATCH a\r\n", "+OK|");
+		expect(fds[i], "MULTI\r\nINCR a\r\n", "+OK|+QUEUED|");
+	}
+	store.writes = 0;
+	for (unsigned i = 0; i < 4; i++) {
+		char heard[16] = "";
+		say(fds[i], "INCR b\r\nEXEC\r\n");
+		for (uint64_t until_ns = 0; heard[0] == '\0' && in_time(&until_ns); hear(fds[i], heard, sizeof(heard)))
+			turn(); /* The store does not answer meanwhile. */
+		assert_string_equal(heard, "+QUEUED|");
+	}
+	for (unsigned i = 0; i < 4; i++) {
+		expect(fds[i], "", answers[i]);
+		close(fds[i]);
+	}
+	assert_int_equal(store.writes, 1);
+}
+
 static void test_what_others_write(void **state)
 {
 	(void)state;
@@ -945,6 +1027,9 @@ int main(void)
 		TEST(test_sums_by_mget),
 		TEST(test_mset_split),
 		TEST(test_what_others_write),
+		TEST(test_watch_of_absent_key),
+		TEST(test_failed_exec_asks_for_a_turn),
+		TEST(test_execs_share_a_commit),
 		TEST(test_who_rides_along),
 		TEST(test_linearizable),
 		TEST(test_sums),

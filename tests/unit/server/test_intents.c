@@ -688,6 +688,17 @@ static void test_a_trickle_of_pieces_does_not_hold_locks_for_ever(void **state)
 	assert_int_equal(counts().pieces, 0);
 }
 
+/* Deletes the next key that shares the slot of `key`, and returns the log index. */
+static uint64_t delete_twin(struct bytes key, unsigned *number)
+{
+	char twin[16];
+
+	do
+		snprintf(twin, sizeof(twin), "%u", (*number)++);
+	while ((hash64(bytes_text(twin)) ^ hash64(key)) % 4096 != 0);
+	return outcome_at(leader(), TXN(deleting(twin))).index;
+}
+
 static void test_absence_is_dated(void **state)
 {
 	(void)state;
@@ -701,13 +712,13 @@ static void test_absence_is_dated(void **state)
 	const uint64_t index = outcome_at(leader(), TXN(deleting("a"))).index;
 	assert_int_equal(driver_absent_since(driver, key), index);
 
-	/* Under a lock, keys that share its slot no longer matter. */
+	/* One other key of its slot does not matter, and under a lock none does. */
 	reader.kind = TXN_STEP_LOCK;
 	const uint64_t locked = outcome_at(leader(), piece_of(reader, 1, TXN(expecting("a", 0)))).index;
-	char twin[16] = "";
-	for (unsigned i = 0; (hash64(bytes_text(twin)) ^ hash64(key)) % 4096 != 0; i++)
-		snprintf(twin, sizeof(twin), "%u", i);
-	const uint64_t later = outcome_at(leader(), TXN(deleting(twin))).index;
+	unsigned number = 0;
+	const uint64_t later = delete_twin(key, &number);
+	assert_int_equal(driver_absent_since(driver, key), index);
+	delete_twin(key, &number);
 	assert_int_equal(driver_absent_since(driver, key), locked);
 	resolve(reader, 0);
 	assert_int_equal(driver_absent_since(driver, key), later);
