@@ -17,6 +17,7 @@ static const struct subcommand {
 	{ "subjects", "[flags]", "compare a subject binding with a prefix binding", bench_subjects },
 	{ "transfers", "[flags]", "measure two-key transactions per second", bench_transfers },
 	{ "commit", "[flags]", "compare a two-shard commit with single writes", bench_commit },
+	{ "hot", "[flags]", "increment two keys in optimistic transactions", bench_hot },
 	{ "large", "[flags]", "stream a large value beside small operations", bench_large },
 	{ "geo", "MAP", "measure client latency in every region of a map", bench_geo },
 	{ "floors", "MAP", "compute the lowest possible latencies for a map", bench_floors },

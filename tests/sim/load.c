@@ -8,6 +8,7 @@
 #include "base/buffer.h"
 #include "client/routing/operation.h"
 #include "tests/sim/checkers.h"
+#include "tests/sim/contenders.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story_receipts.h"
 #include "tests/sim/watchers.h"
@@ -343,6 +344,10 @@ static void replied(struct world *world, unsigned number, const struct message *
 		receipts_replied(world, number, message);
 		return;
 	}
+	if (number >= CONTENDER_CLIENT) {
+		contenders_replied(number, message);
+		return;
+	}
 	if (number >= WATCH_CLIENT) {
 		watchers_replied(world, number, message);
 		return;
@@ -390,6 +395,7 @@ static void replied(struct world *world, unsigned number, const struct message *
 static void lost(struct world *world, unsigned number, unsigned slot, uint64_t undelivered)
 {
 	watchers_lost(world, number, slot);
+	contenders_lost(number, slot, undelivered);
 	for (unsigned c = 0; c < world->load_state->count; c++) {
 		struct sim_client *client = &world->load_state->clients[c];
 

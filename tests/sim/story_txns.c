@@ -2,6 +2,7 @@
 #include "tests/sim/story.h"
 
 #include "tests/sim/checkers.h"
+#include "tests/sim/contenders.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/ranges.h"
 
@@ -135,6 +136,83 @@ static void play_crossed(struct world *world)
 	expect_txns(world, 100);
 }
 
+/* --- hot keys ------------------------------------------------------------------------------------------------ */
+
+enum { EUROPE = 0, AMERICA = 2, ASIA = 4, SHARE_PERCENT_MIN = 10 };
+
+static void hot_keys(struct world_knobs *knobs)
+{
+	story_five_regions(knobs);
+	knobs->wide = true;
+	knobs->support_us = 1500000;
+	knobs->heartbeat_us = 150000;
+	knobs->clients_per_region = 1;
+	knobs->value_size_max = 0;
+	knobs->cold = 0;
+}
+
+static void share_hot_keys(struct world *world, bool together)
+{
+	static const unsigned regions[] = { EUROPE, AMERICA, ASIA };
+
+	contenders_begin(world, "shared", together);
+	for (unsigned i = 0; i < 9; i++)
+		contenders_add(regions[i % 3], CONTENDER_COUNTS, false);
+	story_wait_ms(world, 30000);
+	const struct contender_tally tally = contenders_end();
+	world_log(world, "hot keys: commits %u, %u and %u", tally.commits[EUROPE], tally.commits[AMERICA],
+		tally.commits[ASIA]);
+	for (unsigned i = 0; i < 3; i++)
+		if (tally.commits[regions[i]] * 100 <= tally.total * SHARE_PERCENT_MIN)
+			world_fail(world, "%s has made %u of %u commits on hot keys", world_region_names[regions[i]],
+				tally.commits[regions[i]], tally.total);
+}
+
+static void waste_turns(struct world *world, bool together)
+{
+	contenders_begin(world, "wasted", together);
+	contenders_add(EUROPE, CONTENDER_COUNTS, false);
+	contenders_add(ASIA, CONTENDER_NEVER_WINS, false);
+	story_wait_ms(world, 20000);
+	const struct contender_tally tally = contenders_end();
+	world_log(world, "hot keys: %u commits next to unused turns", tally.total);
+	/* A turn of 3 s in each shard, 2 s for the locks of a read across shards, and the round trips of one attempt.
+	 */
+	if (tally.pause_max_ns > (together ? 3 + 2 : 2 * 3 + 2 + 2) * (uint64_t)WORLD_SECOND)
+		world_fail(world, "a client that never commits has blocked a key for %.1f s",
+			(double)tally.pause_max_ns / 1e9);
+}
+
+static void play_turns(struct world *world)
+{
+	const bool together = prng_below(&world->faults, 2) == 0;
+
+	story_wait_ms(world, 3000);
+	share_hot_keys(world, together);
+	waste_turns(world, together);
+	story_kill(world, 0, false);
+	story_start(world, 0);
+}
+
+/* Replicas forget when keys were deleted as they restart, and log indexes change their meaning as shards split. */
+static void play_absent(struct world *world)
+{
+	contenders_begin(world, "absent", prng_below(&world->faults, 2) == 0);
+	for (unsigned region = 0; region < world->knobs.regions; region++)
+		contenders_add(region, CONTENDER_WATCHES, true);
+	for (unsigned round = 0; round < 16 && world->failure[0] == '\0'; round++) {
+		if (round % 4 == 3)
+			ranges_change(world);
+		story_disturb(world, round % world->node_count, (round + 1) % world->node_count);
+		story_wait_ms(world, 1000);
+	}
+	const struct contender_tally tally = contenders_end();
+	world_log(world, "hot keys: %u absences held, %u did not", tally.absences_held, tally.absences_broken);
+	if (tally.absences_held == 0 || tally.absences_broken == 0)
+		world_fail(world, "%u absences held and %u did not: the run does not count", tally.absences_held,
+			tally.absences_broken);
+}
+
 static const struct scenario scenarios[] = {
 	{ "txn", "two keys are written at once, while leads go round, nodes crash and values end", pairs_that_end,
 		play_txns },
@@ -145,5 +223,9 @@ static const struct scenario scenarios[] = {
 		pairs_split, play_retried },
 	{ "txn-crossed", "all of it at once: values end, shards split and merge, keys change their policy, nodes crash",
 		pairs_crossed, play_crossed },
+	{ "txn-turns", "three regions share two hot keys, and a client takes turns without ever committing", hot_keys,
+		play_turns },
+	{ "txn-absent", "transactions depend on a key staying absent, while it comes and goes", pairs_split,
+		play_absent },
 };
 const struct stories stories_txns = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
