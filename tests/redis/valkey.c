@@ -19,6 +19,7 @@ static const struct valkey_change changes[] = {
 	{ " 1", "", "invalid cursor", false, "SCAN accepts a space before the cursor" },
 	{ "GETKEYS", "Invalid number of arguments", "wrong number of arguments", false,
 		"COMMAND has another error text" },
+	{ "SETNAME", "+OK", "cannot contain spaces", true, "a client name is checked only up to a NUL" },
 	{ NULL, "+OK", "unbalanced quotes", true, "an inline command may go on after a closing quote" },
 };
 
