@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "policy/restore_waiting.h"
 #include "storage/backup/array.h"
-#include "storage/backup/s3_request.h"
 #include "wire/large.h"
 
 enum { FIRST_PAUSE_MS = 250, PAUSE_MAX_MS = 4000, PAUSE_SLICE_MS = 50, HOUR_S = 3600 };
@@ -89,7 +88,7 @@ static struct wait begin_call(struct backup_store *store)
 {
 	struct outage_store *own = (struct outage_store *)store;
 
-	s3_cancel_thread_on(&own->job->gate.stop);
+	backup_cancel_thread_on(&own->job->gate.stop);
 	return (struct wait){ .store = own };
 }
 
@@ -168,6 +167,7 @@ struct backup_store *restore_outage_store_open(struct restore_job *job)
 		return NULL;
 	own->store.ops = &ops;
 	own->store.read_size = job->access->store->read_size;
+	own->store.readers = job->access->store->readers;
 	own->store.read_only = true;
 	own->job = job;
 	own->was_reached = job->request.mode == RESTORE_WRITE;

@@ -8,7 +8,8 @@
 #include "storage/backup/array.h"
 #include "storage/backup/object_format.h"
 
-enum { WATERMARK_VERSION = 1 };
+enum { WATERMARK_VERSION = 1, LOAD_ATTEMPTS = 8 };
+#define LOOK_BACK (UINT64_C(600000000) << BACKUP_VERSION_SHIFT) /* Ten minutes of versions. */
 
 enum status backup_watermark_put(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_salt *salt, const struct backup_stream_id *stream, uint64_t node, uint64_t epoch,
@@ -74,6 +75,7 @@ static enum status load_watermark(struct backup_store *store, const struct backu
 
 struct loading {
 	struct backup_archive *archive;
+	uint64_t since;	 /* Bundles that end before this version are left out. */
 	uint64_t *nodes; /* Those with a watermark. */
 	size_t node_count;
 };
@@ -83,10 +85,14 @@ static enum status add_entry(void *arg, const struct backup_entry *entry, struct
 	struct loading *loading = arg;
 	struct backup_archive *archive = loading->archive;
 	struct backup_parsed_name name;
-	bool added = true;
+	bool added;
 
 	backup_name_parse(entry->name, &name);
-	struct backup_segment segment = { name.segment, entry->size, name.epoch, entry->modified_us };
+	const struct backup_segment segment = { .rect = name.segment,
+		.size = entry->size,
+		.epoch = name.epoch,
+		.stored_us = entry->modified_us,
+		.has_changes = entry->size > OBJECT_HEADER_SIZE };
 
 	if (name.kind == BACKUP_OBJECT_SEGMENT)
 		added = BACKUP_APPEND(archive->segments, archive->segment_count, segment);
@@ -94,6 +100,8 @@ static enum status add_entry(void *arg, const struct backup_entry *entry, struct
 		added = BACKUP_APPEND(loading->nodes, loading->node_count, name.node);
 	else if (name.kind == BACKUP_OBJECT_CLOCK_MARK)
 		added = BACKUP_APPEND(archive->marks, archive->mark_count, name.doubt);
+	else
+		added = backup_bundle_set_add(&archive->bundles, &name, entry, loading->since);
 	return added ? STATUS_OK : backup_no_memory(error);
 }
 
@@ -109,11 +117,75 @@ static int compare_segments(const void *a, const void *b)
 	return x->first != y->first ? BACKUP_ORDER(x->first, y->first) : BACKUP_ORDER(x->last, y->last);
 }
 
-enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
-	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error)
+/* A damaged bundle covers nothing, but its name shows that the archive has changes up to its end. */
+static bool add_damaged(struct backup_archive *archive)
+{
+	for (size_t i = 0; i < archive->bundles.count; i++) {
+		const struct backup_bundle *bundle = &archive->bundles.at[i].bundle;
+		const struct backup_segment trace = { .rect = { 0, UINT64_MAX, bundle->through, bundle->through },
+			.stored_us = bundle->stored_us,
+			.bundle = 1 + i,
+			.has_changes = true };
+
+		if (archive->bundles.at[i].damaged && bundle->after < bundle->through &&
+			!BACKUP_APPEND(archive->segments, archive->segment_count, trace))
+			return false;
+	}
+	return true;
+}
+
+static bool add_idle(struct backup_archive *archive, const struct backup_segment *claim)
+{
+	const size_t epochs = archive->idle_epoch_count;
+
+	if ((epochs == 0 || archive->idle_epochs[epochs - 1] != claim->epoch) &&
+		!BACKUP_APPEND(archive->idle_epochs, archive->idle_epoch_count, claim->epoch))
+		return false;
+	return backup_rects_contain(archive->covered, archive->covered_count, &claim->rect) ||
+	       BACKUP_APPEND(archive->idle, archive->idle_count, claim->rect);
+}
+
+static bool add_bundled(struct backup_archive *archive, const struct backup_segments *bundled)
+{
+	bool added = add_damaged(archive);
+
+	for (size_t i = 0; added && i < bundled->count; i++)
+		added = bundled->at[i].idle || BACKUP_APPEND(archive->segments, archive->segment_count, bundled->at[i]);
+	if (!added || (archive->covered = calloc(archive->segment_count + 1, sizeof(*archive->covered))) == NULL)
+		return false;
+	backup_sort(archive->segments, archive->segment_count, sizeof(*archive->segments), compare_segments);
+	for (size_t i = 0; i < archive->segment_count; i++)
+		archive->covered[i] = archive->segments[i].rect;
+	archive->covered_count = backup_rects_join(archive->covered, archive->segment_count);
+	for (size_t i = 0; added && i < bundled->count; i++)
+		added = !bundled->at[i].idle || add_idle(archive, &bundled->at[i]);
+	return added;
+}
+
+static enum status load_bundles(struct backup_store *store, const struct backup_key *catalog,
+	struct backup_archive *archive, struct backup_error *error)
+{
+	const struct backup_stream_access access = { store, catalog, NULL, &archive->id };
+	struct backup_segments bundled = { 0 };
+
+	backup_bundle_set_sort(&archive->bundles);
+	enum status status =
+		backup_bundle_set_read_indexes(&access, &archive->bundles, &bundled, &archive->damage, error);
+
+	if (status == STATUS_OK)
+		status = backup_bundle_set_read_heads(
+			&access, &archive->bundles, NULL, &bundled, &archive->damage, error);
+	if (status == STATUS_OK && !add_bundled(archive, &bundled))
+		status = backup_no_memory(error);
+	free(bundled.at);
+	return status;
+}
+
+static enum status load_once(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_stream_id *id, uint64_t since, struct backup_archive *archive, struct backup_error *error)
 {
 	struct backup_name watermarks = backup_prefix_watermarks(id), segments = backup_prefix_changes(id);
-	struct loading loading = { .archive = archive };
+	struct loading loading = { .archive = archive, .since = since };
 
 	*archive = (struct backup_archive){ .id = *id };
 	enum status status = backup_store_list(store, watermarks.text, add_entry, &loading, error);
@@ -122,18 +194,68 @@ enum status backup_archive_load(struct backup_store *store, const struct backup_
 		status = load_watermark(store, catalog, loading.nodes[i], archive, error);
 	/* A segment is stored before the watermark that it supersedes is replaced, so this order misses neither. */
 	if (status == STATUS_OK)
-		status = backup_store_list(store, segments.text, add_entry, &loading, error);
+		status = backup_store_list_after(store, segments.text,
+			since != 0 ? backup_segments_from(id, since).text : "", add_entry, &loading, error);
+	if (status == STATUS_OK)
+		status = load_bundles(store, catalog, archive, error);
 	free(loading.nodes);
 	if (status != STATUS_OK)
 		backup_archive_clear(archive);
-	else
-		backup_sort(archive->segments, archive->segment_count, sizeof(*archive->segments), compare_segments);
 	return status;
+}
+
+/* A listed bundle can be merged or pruned before its head is read. */
+static enum status load_since(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_stream_id *id, uint64_t since, struct backup_archive *archive, struct backup_error *error)
+{
+	enum status status = STATUS_NOT_FOUND;
+
+	for (unsigned attempt = 0; attempt < LOAD_ATTEMPTS && status == STATUS_NOT_FOUND; attempt++)
+		status = load_once(store, catalog, id, since, archive, error);
+	if (status == STATUS_NOT_FOUND)
+		return backup_fail(
+			error, STATUS_IO, "the target lists an object that it does not return: %s", error->text);
+	return status;
+}
+
+enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error)
+{
+	return load_since(store, catalog, id, 0, archive, error);
+}
+
+/* Segments are named by their start, so one that spans the start of a piece may be before the position. Then there is a
+ * hole, and only the whole listing can tell whether it is real. */
+enum status backup_archive_load_for(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_manifest_policy *policy, uint64_t version, struct backup_archive *archive,
+	struct backup_error *error)
+{
+	const uint64_t start = backup_base_start(policy), since = start > LOOK_BACK ? start - LOOK_BACK : 0;
+	enum status status = load_since(store, catalog, &policy->stream, since, archive, error);
+	struct backup_rect hole;
+
+	if (status != STATUS_OK || since == 0 ||
+		(backup_archive_hole(archive, policy, &hole) == STATUS_OK && hole.after >= version))
+		return status;
+	backup_archive_clear(archive);
+	return load_since(store, catalog, &policy->stream, 0, archive, error);
+}
+
+uint64_t backup_base_start(const struct backup_manifest_policy *policy)
+{
+	uint64_t start = UINT64_MAX;
+
+	for (uint32_t i = 0; i < policy->piece_count; i++)
+		if (policy->pieces[i].rect.after < start)
+			start = policy->pieces[i].rect.after;
+	return start;
 }
 
 void backup_archive_clear(struct backup_archive *archive)
 {
 	free(archive->segments);
+	free(archive->covered);
+	backup_bundle_set_clear(&archive->bundles);
 	free(archive->idle);
 	free(archive->idle_epochs);
 	free(archive->marks);
@@ -143,13 +265,13 @@ void backup_archive_clear(struct backup_archive *archive)
 static enum status find_hole(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
 	bool inner, struct backup_rect *hole)
 {
-	size_t have_count = archive->segment_count + archive->idle_count + policy->idle_count;
+	size_t have_count = archive->covered_count + archive->idle_count + policy->idle_count;
 	struct backup_rect *rects = calloc(have_count + policy->piece_count, sizeof(*rects)), *next = rects;
 
 	if (!rects)
 		return STATUS_NO_MEMORY;
-	for (size_t i = 0; i < archive->segment_count; i++)
-		*next++ = archive->segments[i].rect;
+	for (size_t i = 0; i < archive->covered_count; i++)
+		*next++ = archive->covered[i];
 	for (size_t i = 0; i < archive->idle_count; i++)
 		*next++ = archive->idle[i];
 	for (size_t i = 0; i < policy->idle_count; i++)
@@ -179,11 +301,6 @@ enum status backup_archive_is_unbroken(
 	return status;
 }
 
-bool backup_segment_has_changes(const struct backup_segment *segment)
-{
-	return segment->size > OBJECT_HEADER_SIZE;
-}
-
 struct backup_time backup_time_of(uint64_t version)
 {
 	struct backup_time time = { "" };
@@ -210,10 +327,10 @@ enum status backup_archive_check(const struct backup_archive *archive, const str
 		return STATUS_OK;
 	return backup_fail(error, STATUS_NOT_FOUND,
 		"policy %s: the changes from %s to %s are missing for hashes %016" PRIx64 "-%016" PRIx64
-		" (no segment continues from version %016" PRIx64 ")",
+		" (no segment continues from version %016" PRIx64 ")%s%s",
 		policy->stream.policy, backup_time_of(hole.after).text,
-		backup_time_of(hole.through < version ? hole.through : version).text, hole.first, hole.last,
-		hole.after);
+		backup_time_of(hole.through < version ? hole.through : version).text, hole.first, hole.last, hole.after,
+		archive->damage.text[0] != '\0' ? "; " : "", archive->damage.text);
 }
 
 bool backup_segment_needed(

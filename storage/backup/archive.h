@@ -2,26 +2,23 @@
 #ifndef DOMICILE_STORAGE_BACKUP_ARCHIVE_H
 #define DOMICILE_STORAGE_BACKUP_ARCHIVE_H
 
+#include "storage/backup/bundle_set.h"
 #include "storage/backup/manifest.h"
-
-struct backup_segment {
-	struct backup_rect rect;
-	uint64_t size;	    /* Stored bytes. */
-	uint64_t epoch;	    /* See backup_name_segment(). */
-	uint64_t stored_us; /* Unix time by the store's clock; 0 if it is unknown. */
-};
 
 struct backup_archive {
 	struct backup_stream_id id;
 	struct backup_segment *segments; /* Sorted by `after`. They may overlap. */
 	size_t segment_count;
-	struct backup_rect *idle; /* From all watermarks. */
+	struct backup_rect *covered; /* The segments' rectangles, with those of one hash range joined. */
+	size_t covered_count;
+	struct backup_bundle_set bundles;
+	struct backup_rect *idle; /* From all watermarks, and from bundles unless segments cover them. */
 	size_t idle_count;
-	uint64_t *idle_epochs; /* Of the rules that each watermark names. */
+	uint64_t *idle_epochs; /* Of the rules that watermarks and bundles name for them. */
 	size_t idle_epoch_count;
 	struct clock_doubt *marks; /* From all clock marks. */
 	size_t mark_count;
-	struct backup_error damage; /* Why a watermark was ignored; empty if none was. */
+	struct backup_error damage; /* Why a watermark, bundle or index was ignored; empty if none was. */
 };
 
 /* Replaces a node's watermark: rectangles in which nothing changed. What the old one said is forgotten, so a shard's
@@ -33,7 +30,14 @@ enum status backup_watermark_put(struct backup_store *store, const struct backup
 /* Blocks. Leaves the archive empty on failure. */
 enum status backup_archive_load(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_stream_id *id, struct backup_archive *archive, struct backup_error *error) MUST;
+/* The same, but it may leave out what a restore of `version` from this base does not need. */
+enum status backup_archive_load_for(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_manifest_policy *policy, uint64_t version, struct backup_archive *archive,
+	struct backup_error *error) MUST;
 void backup_archive_clear(struct backup_archive *archive);
+
+/* The lowest start of its pieces. A restore from this base needs no change up to that version. */
+uint64_t backup_base_start(const struct backup_manifest_policy *policy);
 
 /* The first hole after the policy's base. Versions from policy->base_cut to hole->after can be restored. */
 enum status backup_archive_hole(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
@@ -41,7 +45,6 @@ enum status backup_archive_hole(const struct backup_archive *archive, const stru
 /* Sets *unbroken if each hash is covered from its piece to the last thing archived for it, wherever that ends. */
 enum status backup_archive_is_unbroken(
 	const struct backup_archive *archive, const struct backup_manifest_policy *policy, bool *unbroken) MUST;
-bool backup_segment_has_changes(const struct backup_segment *segment);
 /* OK if the state at `version` can be restored from this base. Otherwise NOT_FOUND, and the error names the hole. */
 enum status backup_archive_check(const struct backup_archive *archive, const struct backup_manifest_policy *policy,
 	uint64_t version, struct backup_error *error) MUST;
@@ -49,12 +52,7 @@ enum status backup_archive_check(const struct backup_archive *archive, const str
 bool backup_segment_needed(
 	const struct backup_rect *segment, const struct backup_manifest_policy *policy, uint64_t version);
 
-/* The Unix time in a version; see replication/group/hlc.h. */
-static inline uint64_t backup_version_us(uint64_t version)
-{
-	return version >> 12;
-}
-/* That time in UTC, for messages. */
+/* The time of a version in UTC, for messages. */
 struct backup_time {
 	char text[40];
 };

@@ -81,8 +81,10 @@ static bool add_sightings(const struct backup_archive *archive, const struct bac
 		const struct backup_segment *segment = &archive->segments[i];
 		const bool dated = segment->stored_us != 0 && segment->stored_us + lag_us < now_us;
 		const uint64_t seen_us = dated ? segment->stored_us + lag_us : now_us;
+		const uint64_t span_us =
+			segment->joined ? backup_version_us(segment->rect.through - segment->rect.after) : 0;
 
-		added = add_sighting(doubts, segment->rect.through, seen_us, seen_us);
+		added = add_sighting(doubts, segment->rect.through, seen_us, seen_us > span_us ? seen_us - span_us : 0);
 	}
 	for (size_t i = 0; added && i < archive->idle_count; i++)
 		added = add_sighting(
@@ -105,7 +107,7 @@ static uint64_t earliest_start_us(const struct backup_archive *archive, const st
 	for (size_t i = 0; i < archive->segment_count; i++) {
 		const struct backup_rect *rect = &archive->segments[i].rect;
 
-		if (clock_doubt_has(doubt, backup_version_us(rect->through)) &&
+		if (!archive->segments[i].joined && clock_doubt_has(doubt, backup_version_us(rect->through)) &&
 			backup_version_us(rect->after) < from_us)
 			from_us = backup_version_us(rect->after) + 1;
 	}

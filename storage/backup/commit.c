@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "storage/backup/archive.h"
-#include "storage/backup/array.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/object.h"
 #include "storage/backup/pieces.h"
@@ -47,33 +46,7 @@ static enum status inherit(struct commit *commit, struct backup_manifest_policy 
 	return backup_pieces_check(commit->store, policy, commit->error);
 }
 
-static int compare_idle(const void *a, const void *b)
-{
-	const struct backup_rect *x = a, *y = b;
-
-	if (x->first != y->first)
-		return BACKUP_ORDER(x->first, y->first);
-	return x->last != y->last ? BACKUP_ORDER(x->last, y->last) : BACKUP_ORDER(x->after, y->after);
-}
-
-/* Joins rectangles of one range that touch, so that a chain's manifests do not grow while its shards are idle. */
-static uint32_t join_idle(struct backup_rect *idle, uint32_t count)
-{
-	uint32_t kept = 0;
-
-	backup_sort(idle, count, sizeof(*idle), compare_idle);
-	for (uint32_t i = 0; i < count; i++) {
-		struct backup_rect *last = kept > 0 ? &idle[kept - 1] : NULL;
-
-		if (!last || last->first != idle[i].first || last->last != idle[i].last ||
-			idle[i].after > last->through)
-			idle[kept++] = idle[i];
-		else if (idle[i].through > last->through)
-			last->through = idle[i].through;
-	}
-	return kept;
-}
-
+/* They are joined, so that a chain's manifests do not grow while its shards are idle. */
 static bool keep_idle(struct backup_manifest_policy *policy, const struct backup_archive *archive, uint64_t cut)
 {
 	struct backup_rect *idle =
@@ -85,7 +58,7 @@ static bool keep_idle(struct backup_manifest_policy *policy, const struct backup
 	for (size_t i = 0; i < archive->idle_count; i++)
 		if (backup_segment_needed(&archive->idle[i], policy, cut))
 			idle[policy->idle_count++] = archive->idle[i];
-	policy->idle_count = join_idle(idle, policy->idle_count);
+	policy->idle_count = (uint32_t)backup_rects_join(idle, policy->idle_count);
 	return true;
 }
 
@@ -115,7 +88,7 @@ static enum status complete_policy(struct commit *commit, struct backup_manifest
 						 : backup_pieces_find(commit->store, policy, commit->error);
 
 	if (status == STATUS_OK)
-		status = backup_archive_load(commit->store, commit->catalog, &policy->stream, &archive, commit->error);
+		status = backup_archive_load_for(commit->store, commit->catalog, policy, cut, &archive, commit->error);
 	if (status != STATUS_OK)
 		return status;
 	status = keep_idle(policy, &archive, cut) ? backup_archive_check(&archive, policy, cut, commit->error)

@@ -31,6 +31,49 @@ struct backup_rect backup_rect_decode(struct unpacker *unpacker)
 	return rect;
 }
 
+static int by_range(const void *a, const void *b)
+{
+	const struct backup_rect *x = a, *y = b;
+
+	if (x->first != y->first)
+		return BACKUP_ORDER(x->first, y->first);
+	return x->last != y->last ? BACKUP_ORDER(x->last, y->last) : BACKUP_ORDER(x->after, y->after);
+}
+
+static bool begins_within(const struct backup_rect *rect, const struct backup_rect *earlier)
+{
+	return rect->first == earlier->first && rect->last == earlier->last && rect->after <= earlier->through;
+}
+
+size_t backup_rects_join(struct backup_rect *rects, size_t count)
+{
+	size_t kept = 0;
+
+	backup_sort(rects, count, sizeof(*rects), by_range);
+	for (size_t i = 0; i < count; i++) {
+		if (kept == 0 || !begins_within(&rects[i], &rects[kept - 1]))
+			rects[kept++] = rects[i];
+		else if (rects[i].through > rects[kept - 1].through)
+			rects[kept - 1].through = rects[i].through;
+	}
+	return kept;
+}
+
+bool backup_rects_contain(const struct backup_rect *joined, size_t count, const struct backup_rect *rect)
+{
+	size_t low = 0, high = count;
+
+	while (low < high) {
+		const size_t middle = low + (high - low) / 2;
+
+		if (by_range(&joined[middle], rect) <= 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low > 0 && begins_within(rect, &joined[low - 1]) && rect->through <= joined[low - 1].through;
+}
+
 static int by_first(const void *a, const void *b)
 {
 	return BACKUP_ORDER(((const struct strip *)a)->first, ((const struct strip *)b)->first);

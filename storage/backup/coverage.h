@@ -26,6 +26,11 @@ enum { BACKUP_RECT_SIZE = 32 }; /* Encoded bytes. */
 void backup_rect_encode(const struct backup_rect *rect, struct packer *packer);
 struct backup_rect backup_rect_decode(struct unpacker *unpacker); /* An invalid one makes the unpacker bad. */
 
+/* Sorts them by hash range, and joins those of one range that touch. Returns how many are left. */
+size_t backup_rects_join(struct backup_rect *rects, size_t count);
+/* Whether one of them has the hash range of `rect` and all of its versions. They come from backup_rects_join(). */
+bool backup_rects_contain(const struct backup_rect *joined, size_t count, const struct backup_rect *rect);
+
 /* Finds the earliest hole that `have` leaves in the hash ranges of `need`, each taken from its `after` onwards.
  * hole->after is the highest version up to which all of them are covered. hole->through is where coverage resumes, or
  * UINT64_MAX. `need` must not be empty. Sorts `have`. Fails only with NO_MEMORY. */

@@ -6,9 +6,17 @@
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 
+enum { REMOVE_BATCH = 1000 };
+
 struct doomed {
 	struct backup_name name;
 	uint64_t size;
+};
+
+/* A bundle from the time of a base's scan, which only its head can show to be needed. */
+struct undecided {
+	struct backup_stream_id stream;
+	struct backup_bundle bundle;
 };
 
 struct collector {
@@ -22,6 +30,8 @@ struct collector {
 	uint64_t oldest_rules; /* The stamp of the archived rules that were active then. */
 	struct doomed *doomed;
 	size_t doomed_count;
+	struct undecided *undecided;
+	size_t undecided_count;
 };
 
 bool backup_stream_is_live(const struct backup_prune *writers, uint64_t number)
@@ -61,6 +71,14 @@ bool backup_policy_has_chunk(const struct backup_manifest_policy *policy, const 
 	return false;
 }
 
+static bool users_need(const struct collector *collector, const struct backup_rect *segment)
+{
+	for (size_t i = 0; i < collector->user_count; i++)
+		if (backup_segment_needed(segment, collector->users[i], UINT64_MAX))
+			return true;
+	return false;
+}
+
 static bool is_needed(struct collector *collector, const struct backup_parsed_name *name)
 {
 	const struct backup_prune *writers = collector->writers;
@@ -75,25 +93,90 @@ static bool is_needed(struct collector *collector, const struct backup_parsed_na
 	/* A later base of a stream needs no segment that an earlier one does not. Without a base, any may be needed. */
 	if (collector->user_count == 0)
 		return backup_stream_is_live(writers, name->stream.number);
-	for (size_t i = 0; i < collector->user_count && name->kind == BACKUP_OBJECT_SEGMENT; i++)
-		if (backup_segment_needed(&name->segment, collector->users[i], UINT64_MAX))
-			return true;
-	return name->kind == BACKUP_OBJECT_WATERMARK || name->kind == BACKUP_OBJECT_CLOCK_MARK;
+	return name->kind == BACKUP_OBJECT_WATERMARK || name->kind == BACKUP_OBJECT_CLOCK_MARK ||
+	       users_need(collector, &name->segment);
+}
+
+static bool is_undecided(const struct collector *collector, const struct backup_parsed_name *name)
+{
+	if (name->kind != BACKUP_OBJECT_BUNDLE || collector->user_count == 0)
+		return false;
+	for (size_t i = 0; i < collector->user_count; i++)
+		if (name->bundle.through > collector->users[i]->base_cut)
+			return false;
+	return true;
+}
+
+static enum status doom(struct collector *collector, const char *name, uint64_t size, struct backup_error *error)
+{
+	struct doomed doomed = { .size = size };
+
+	snprintf(doomed.name.text, sizeof(doomed.name.text), "%s", name);
+	return BACKUP_APPEND(collector->doomed, collector->doomed_count, doomed) ? STATUS_OK : backup_no_memory(error);
 }
 
 static enum status judge(void *arg, const struct backup_entry *entry, struct backup_error *error)
 {
 	struct collector *collector = arg;
 	struct backup_parsed_name name;
-	struct doomed doomed = { .size = entry->size };
 
 	backup_name_parse(entry->name, &name);
-	if (name.kind == BACKUP_OBJECT_OTHER || name.kind == BACKUP_OBJECT_MANIFEST ||
-		(name.kind == BACKUP_OBJECT_RULES ? name.stamp >= collector->oldest_rules
-						  : is_needed(collector, &name)))
+	if (name.kind == BACKUP_OBJECT_OTHER || name.kind == BACKUP_OBJECT_MANIFEST)
 		return STATUS_OK;
-	snprintf(doomed.name.text, sizeof(doomed.name.text), "%s", entry->name);
-	return BACKUP_APPEND(collector->doomed, collector->doomed_count, doomed) ? STATUS_OK : backup_no_memory(error);
+	if (name.kind == BACKUP_OBJECT_RULES ? name.stamp < collector->oldest_rules : !is_needed(collector, &name))
+		return doom(collector, entry->name, entry->size, error);
+	struct undecided undecided = { name.stream, name.bundle };
+
+	undecided.bundle.size = entry->size;
+	if (!is_undecided(collector, &name) ||
+		BACKUP_APPEND(collector->undecided, collector->undecided_count, undecided))
+		return STATUS_OK;
+	return backup_no_memory(error);
+}
+
+static void describe_head(const void *arg, size_t position, struct backup_wanted *wanted)
+{
+	const struct undecided *undecided = &((const struct collector *)arg)->undecided[position];
+
+	*wanted = backup_bundle_wanted(&undecided->stream, &undecided->bundle, true);
+}
+
+/* Idle claims up to a base's cut are in its manifest. A bundle with a damaged head stays. */
+static enum status judge_head(struct collector *collector, const struct backup_stream_access *access,
+	const struct backup_bundle *bundle, struct bytes head, struct backup_error *error)
+{
+	struct backup_segments segments = { 0 };
+	const enum status status = backup_bundle_read_head(access, bundle, head, &segments, error);
+	bool needed = status != STATUS_OK;
+
+	select_stream(collector, access->stream);
+	for (size_t i = 0; i < segments.count; i++)
+		needed |= !segments.at[i].idle && users_need(collector, &segments.at[i].rect);
+	free(segments.at);
+	if (!needed)
+		return doom(collector, backup_name_bundle(access->stream, bundle).text, bundle->size, error);
+	return status == STATUS_NO_MEMORY ? status : STATUS_OK;
+}
+
+static enum status judge_undecided(struct backup_store *store, const struct backup_key *catalog,
+	struct collector *collector, struct backup_error *error)
+{
+	struct backup_fetch *fetch = backup_fetch_start(store, collector->undecided_count, describe_head, collector);
+	enum status status = fetch != NULL ? STATUS_OK : backup_no_memory(error);
+
+	for (size_t i = 0; i < collector->undecided_count && status == STATUS_OK; i++) {
+		const struct undecided *at = &collector->undecided[i];
+		const struct backup_stream_access access = { store, catalog, NULL, &at->stream };
+		struct bytes head;
+
+		status = backup_fetch_next(fetch, &head, error);
+		if (status == STATUS_OK)
+			status = judge_head(collector, &access, &at->bundle, head, error);
+		else if (status == STATUS_NOT_FOUND)
+			status = STATUS_OK;
+	}
+	backup_fetch_close(fetch);
+	return status;
 }
 
 static enum status find_oldest_rules(void *arg, const struct backup_entry *entry, struct backup_error *error)
@@ -126,9 +209,29 @@ static enum status find_garbage(struct backup_store *store, struct collector *co
 	return status == STATUS_OK ? backup_store_list(store, rules.text, judge, collector, error) : status;
 }
 
-enum status backup_collect_garbage(struct backup_store *store, const struct backup_prune *writers,
-	const struct backup_manifest *const *kept, size_t kept_count, struct backup_pruned *pruned,
-	struct backup_error *error)
+static enum status remove_doomed(struct backup_store *store, const struct collector *collector,
+	struct backup_pruned *pruned, struct backup_error *error)
+{
+	enum status status = STATUS_OK;
+
+	for (size_t next = 0; next < collector->doomed_count && status == STATUS_OK;) {
+		const char *names[REMOVE_BATCH];
+		size_t count = 0;
+
+		for (; next < collector->doomed_count && count < REMOVE_BATCH; next++) {
+			names[count++] = collector->doomed[next].name.text;
+			pruned->objects++;
+			pruned->bytes += collector->doomed[next].size;
+		}
+		if (!collector->writers->dry_run)
+			status = backup_store_remove_many(store, names, count, error);
+	}
+	return status;
+}
+
+enum status backup_collect_garbage(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *writers, const struct backup_manifest *const *kept, size_t kept_count,
+	struct backup_pruned *pruned, struct backup_error *error)
 {
 	struct collector collector = {
 		.writers = writers,
@@ -138,12 +241,11 @@ enum status backup_collect_garbage(struct backup_store *store, const struct back
 	};
 	enum status status = collector.users ? find_garbage(store, &collector, error) : backup_no_memory(error);
 
-	for (size_t i = 0; i < collector.doomed_count && status == STATUS_OK; i++) {
-		if (!writers->dry_run)
-			status = backup_store_remove(store, collector.doomed[i].name.text, error);
-		pruned->objects++;
-		pruned->bytes += collector.doomed[i].size;
-	}
+	if (status == STATUS_OK)
+		status = judge_undecided(store, catalog, &collector, error);
+	if (status == STATUS_OK)
+		status = remove_doomed(store, &collector, pruned, error);
+	free(collector.undecided);
 	free(collector.doomed);
 	free(collector.users);
 	return status;

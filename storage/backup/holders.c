@@ -20,7 +20,8 @@ struct leftover_search {
 
 static bool is_same(const struct backup_leftover *a, const struct backup_leftover *b)
 {
-	return a->backup == b->backup && a->is_old == b->is_old && backup_stream_id_equal(&a->stream, &b->stream);
+	return a->backup == b->backup && a->is_old == b->is_old && a->outlived == b->outlived &&
+	       backup_stream_id_equal(&a->stream, &b->stream);
 }
 
 static bool has_manifest(const struct backup_listing *listing, const struct backup_leftover *object)
@@ -37,6 +38,18 @@ static bool has_manifest(const struct backup_listing *listing, const struct back
 	return false;
 }
 
+static bool precedes_bases(const struct backup_listing *listing, const struct backup_leftover *object)
+{
+	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++) {
+		const struct backup_manifest_policy *part = backup_manifest_find(at, object->stream.policy);
+
+		if (part != NULL && backup_stream_id_equal(&part->stream, &object->stream) &&
+			backup_base_start(part) <= object->after)
+			return false;
+	}
+	return true;
+}
+
 static enum status add_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
 {
 	struct leftover_search *search = arg;
@@ -44,15 +57,20 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 	struct backup_parsed_name name;
 
 	backup_name_parse(entry->name, &name);
-	if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT)
+	const bool bundle = name.kind == BACKUP_OBJECT_BUNDLE && name.bundle.after < name.bundle.through;
+
+	if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT && !bundle)
 		return STATUS_OK;
 	const bool chunk = name.kind == BACKUP_OBJECT_CHUNK;
-	const struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0,
-		chunk ? name.chunk.rect.after : name.segment.after, search->is_old };
+	struct backup_leftover object = { name.stream, chunk ? name.chunk.base : 0,
+		chunk ? name.chunk.rect.after : name.segment.after, search->is_old, false };
 
 	if (is_same(&object, &search->listed) || has_manifest(search->listing, &object)) {
 		search->listed = object;
-		return STATUS_OK;
+		object.outlived =
+			bundle && name.bundle.first < name.bundle.last && precedes_bases(search->listing, &object);
+		if (!object.outlived)
+			return STATUS_OK;
 	}
 	for (size_t i = 0; i < found->count; i++) {
 		if (!is_same(&found->at[i], &object))
@@ -268,10 +286,13 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 	}
 	for (size_t i = 0; i < listing->damaged_count; i++)
 		add(holders, listing->damaged[i].cluster, listing->damaged[i].id, false);
+	const bool in_backups = holders->count > 0; /* Those account for their archived changes too. */
+
 	for (size_t i = 0; i < leftovers->count; i++) {
 		const struct backup_leftover *left = &leftovers->at[i];
 
-		if (take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
+		if (!(left->outlived && in_backups) &&
+			take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
 			add(holders, left->stream.cluster, left->backup, left->is_old);
 	}
 	for (uint32_t i = 0; i < request->policy_count; i++) {

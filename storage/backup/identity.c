@@ -230,6 +230,8 @@ struct backup_store *backup_identity_guard(struct backup_store *store, const str
 	}
 	guard->store.ops = &ops;
 	guard->store.read_size = store->read_size;
+	guard->store.readers = store->readers;
+	guard->store.fan_in = store->fan_in;
 	guard->store.wrapped = store;
 	guard->catalog = *catalog;
 	guard->recheck_ns = recheck_ns;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "storage/backup/array.h"
+#include "storage/backup/fetch.h"
 
 struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
 {
@@ -17,7 +18,7 @@ struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], 
 
 struct found_name {
 	struct backup_parsed_name name;
-	uint64_t stored_us;
+	uint64_t size, stored_us;
 };
 
 struct found_names {
@@ -28,7 +29,7 @@ struct found_names {
 static enum status add_name(void *arg, const struct backup_entry *entry, struct backup_error *error)
 {
 	struct found_names *found = arg;
-	struct found_name one = { .stored_us = entry->modified_us };
+	struct found_name one = { .size = entry->size, .stored_us = entry->modified_us };
 
 	backup_name_parse(entry->name, &one.name);
 	if (one.name.kind != BACKUP_OBJECT_MANIFEST || BACKUP_APPEND(found->names, found->count, one))
@@ -36,13 +37,28 @@ static enum status add_name(void *arg, const struct backup_entry *entry, struct 
 	return backup_no_memory(error);
 }
 
-static enum status load_manifest(struct backup_store *store, const struct backup_key *catalog,
+static void describe(const void *arg, size_t position, struct backup_wanted *wanted)
+{
+	const struct found_name *found = &((const struct found_names *)arg)->names[position];
+
+	*wanted = (struct backup_wanted){ .name = backup_name_manifest(found->name.stream.cluster, found->name.backup),
+		.size = found->size,
+		.cached = true,
+		.tag = found->stored_us ^ found->size << 32 };
+}
+
+static enum status load_manifest(struct backup_fetch *fetch, const struct backup_key *catalog,
 	const struct found_name *found, struct backup_listing *listing, struct backup_error *error)
 {
 	const struct backup_parsed_name *name = &found->name;
 	struct backup_manifest manifest;
-	enum status status = backup_manifest_get(store, catalog, name->stream.cluster, name->backup, &manifest, error);
+	struct backup_view view;
+	struct bytes object;
+	enum status status = backup_fetch_next(fetch, &object, error);
 
+	if (status == STATUS_OK)
+		status = backup_manifest_get(
+			backup_view_of(&view, object), catalog, name->stream.cluster, name->backup, &manifest, error);
 	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED) {
 		struct backup_damaged damaged = { .id = name->backup, .error = *error };
 
@@ -73,10 +89,14 @@ enum status backup_listing_load(struct backup_store *store, const struct backup_
 {
 	struct found_names found = { 0 };
 	enum status status = backup_store_list(store, BACKUP_MANIFESTS_PREFIX, add_name, &found, error);
+	struct backup_fetch *fetch = NULL;
 
 	*listing = (struct backup_listing){ 0 };
+	if (status == STATUS_OK && (fetch = backup_fetch_start(store, found.count, describe, &found)) == NULL)
+		status = backup_no_memory(error);
 	for (size_t i = 0; i < found.count && status == STATUS_OK; i++)
-		status = load_manifest(store, catalog, &found.names[i], listing, error);
+		status = load_manifest(fetch, catalog, &found.names[i], listing, error);
+	backup_fetch_close(fetch);
 	free(found.names);
 	if (status != STATUS_OK)
 		backup_listing_clear(listing);

@@ -98,6 +98,31 @@ struct backup_name backup_name_segment(
 	return extend(backup_prefix_changes(stream), "#-#-#-#-#", numbers);
 }
 
+struct backup_name backup_name_bundle(const struct backup_stream_id *stream, const struct backup_bundle *bundle)
+{
+	const uint64_t numbers[] = { bundle->through, bundle->after, bundle->node, bundle->series, bundle->first,
+		bundle->last, bundle->head_size };
+
+	assert(bundle->after <= bundle->through && bundle->first <= bundle->last);
+	return extend(backup_prefix_changes(stream), "shared-#-#-#-#-#-#-#", numbers);
+}
+
+struct backup_name backup_name_index(const struct backup_stream_id *stream, const struct backup_bundle *index)
+{
+	return extend(
+		backup_prefix_changes(stream), "shared-index-#-#", (const uint64_t[]){ index->through, index->series });
+}
+
+struct backup_name backup_segments_from(const struct backup_stream_id *stream, uint64_t version)
+{
+	return extend(backup_prefix_changes(stream), "#", &version);
+}
+
+struct backup_name backup_bundles_from(const struct backup_stream_id *stream, uint64_t version)
+{
+	return extend(backup_prefix_changes(stream), "shared-#", &version);
+}
+
 struct backup_name backup_name_watermark(const struct backup_stream_id *stream, uint64_t node)
 {
 	return extend(backup_prefix_watermarks(stream), "#", &node);
@@ -195,6 +220,16 @@ static enum backup_object_kind parse_data(const char *text, struct backup_parsed
 		parsed->epoch = n[4];
 		parsed->segment = (struct backup_rect){ n[2], n[3], n[0], n[1] };
 		return backup_rect_valid(&parsed->segment) ? BACKUP_OBJECT_SEGMENT : BACKUP_OBJECT_OTHER;
+	}
+	if (matches(text, "changes/shared-#-#-#-#-#-#-#", n)) {
+		parsed->bundle = (struct backup_bundle){ n[1], n[0], n[2], n[3], n[4], n[5], n[6], 0, 0 };
+		parsed->segment = (struct backup_rect){ 0, UINT64_MAX, n[1], n[0] };
+		return n[1] <= n[0] && n[4] <= n[5] && n[5] < UINT64_MAX ? BACKUP_OBJECT_BUNDLE : BACKUP_OBJECT_OTHER;
+	}
+	if (matches(text, "changes/shared-index-#-#", n)) {
+		parsed->bundle = (struct backup_bundle){ .through = n[0], .series = n[1] };
+		parsed->segment = (struct backup_rect){ 0, UINT64_MAX, 0, n[0] };
+		return BACKUP_OBJECT_INDEX;
 	}
 	if (matches(text, "base-#/#-#-#-#-#-#-#", n)) {
 		parsed->chunk = (struct backup_chunk){ n[0], n[3], { n[1], n[2], n[4], n[5] }, n[6], n[7], 0 };

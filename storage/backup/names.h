@@ -38,6 +38,24 @@ struct backup_chunk {
 #define BACKUP_CURSOR_START ((uint64_t)0)
 #define BACKUP_CURSOR_END   UINT64_MAX
 
+/* An object with the segments of many shards (bundle.h). A node numbers those that it writes within a series, and never
+ * uses a number twice. A merged bundle holds all of those numbered `first` to `last`. */
+struct backup_bundle {
+	uint64_t after;	  /* Below the stamps of its records; equal to `through` if it has none. */
+	uint64_t through; /* The highest of its segments. */
+	uint64_t node, series, first, last;
+	uint64_t head_size;
+	uint64_t size, stored_us; /* As in struct backup_entry. Not in the name. */
+};
+
+struct backup_name backup_name_bundle(const struct backup_stream_id *stream, const struct backup_bundle *bundle);
+/* An index has only `through`, the highest of its bundles, and `series`, a digest of their positions. */
+struct backup_name backup_name_index(const struct backup_stream_id *stream, const struct backup_bundle *index);
+/* Positions for listings of backup_prefix_changes(). After the first come the segments that begin at `version` or
+ * later, and then all bundles. After the second come the bundles that end at `version` or later. Indexes are last. */
+struct backup_name backup_segments_from(const struct backup_stream_id *stream, uint64_t version);
+struct backup_name backup_bundles_from(const struct backup_stream_id *stream, uint64_t version);
+
 struct backup_name backup_name_chunk(const struct backup_stream_id *stream, const struct backup_chunk *chunk);
 /* `epoch` is that of the rules which its writer had archived; 0 if the target archives none. */
 struct backup_name backup_name_segment(
@@ -67,13 +85,16 @@ enum backup_object_kind {
 	BACKUP_OBJECT_CLOCK_MARK,
 	BACKUP_OBJECT_MANIFEST,
 	BACKUP_OBJECT_RULES,
+	BACKUP_OBJECT_BUNDLE,
+	BACKUP_OBJECT_INDEX,
 };
 /* Only the fields that the kind's name has are set. */
 struct backup_parsed_name {
 	enum backup_object_kind kind;
 	struct backup_stream_id stream; /* Manifests and rules have only its `cluster`. */
 	struct backup_chunk chunk;
-	struct backup_rect segment;
+	struct backup_rect segment; /* Of a bundle: all hashes, and its `after` and `through`. */
+	struct backup_bundle bundle;
 	struct clock_doubt doubt;
 	uint64_t node, backup, stamp, epoch, previous;
 };

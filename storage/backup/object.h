@@ -23,6 +23,8 @@ void backup_writer_begin(struct backup_writer *writer, const struct backup_key *
 void backup_writer_add(struct backup_writer *writer, const struct backup_record *record);
 /* Bytes added so far, before compression. */
 uint64_t backup_writer_size(const struct backup_writer *writer);
+/* Ends the current block. Returns the size that the object has if nothing more is added. */
+uint64_t backup_writer_flush(struct backup_writer *writer);
 /* Call once per object. *object is for backup_store_put() under `name`, and is valid until the next begin or free. */
 enum status backup_writer_finish(
 	struct backup_writer *writer, const char *name, struct bytes *object, struct backup_error *error) MUST;

@@ -118,6 +118,12 @@ uint64_t backup_writer_size(const struct backup_writer *writer)
 	return writer->sealed_size + writer->block_size;
 }
 
+uint64_t backup_writer_flush(struct backup_writer *writer)
+{
+	flush_records(writer);
+	return writer->object_size;
+}
+
 enum status backup_writer_finish(
 	struct backup_writer *writer, const char *name, struct bytes *object, struct backup_error *error)
 {

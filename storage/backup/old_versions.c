@@ -115,6 +115,8 @@ static bool policy_needs(
 		return false;
 	if (parsed->kind == BACKUP_OBJECT_CHUNK)
 		return backup_policy_has_chunk(policy, &parsed->chunk);
+	if (parsed->kind == BACKUP_OBJECT_BUNDLE)
+		return parsed->bundle.through > policy->base_cut || parsed->bundle.after >= backup_base_start(policy);
 	return parsed->kind == BACKUP_OBJECT_SEGMENT && backup_segment_needed(&parsed->segment, policy, UINT64_MAX);
 }
 
@@ -152,6 +154,8 @@ struct sweep {
 	struct pending markers;
 	struct backup_removal removals[BACKUP_BATCH_MAX];
 	struct backup_lock_sample refused;
+	struct backup_stream_id stream; /* The one whose current bundles are in `bundles`. */
+	struct backup_bundle_set bundles;
 };
 
 static enum status push(struct pending *pending, const struct backup_version *version, struct backup_error *error)
@@ -230,6 +234,22 @@ static enum status flush_all(struct sweep *sweep, struct backup_error *error)
 	return status;
 }
 
+/* A bundle that was merged is not needed for a repair. */
+static enum status check_merged(
+	struct sweep *sweep, const struct backup_parsed_name *parsed, bool *merged, struct backup_error *error)
+{
+	const struct backup_stream_access access = { .store = sweep->store, .stream = &sweep->stream };
+	enum status status = STATUS_OK;
+
+	if (!backup_stream_id_equal(&sweep->stream, &parsed->stream)) {
+		sweep->stream = parsed->stream;
+		backup_bundle_set_clear(&sweep->bundles);
+		status = backup_bundle_set_list(&access, 0, &sweep->bundles, error);
+	}
+	*merged = backup_bundle_set_successor(&sweep->bundles, &parsed->bundle) != NULL;
+	return status;
+}
+
 static enum status visit(void *arg, const struct backup_version *version, struct backup_error *error)
 {
 	struct sweep *sweep = arg;
@@ -256,7 +276,11 @@ static enum status visit(void *arg, const struct backup_version *version, struct
 	/* The next write would make this ID that of the latest version, and replaces this one anyway. */
 	if (sweep->result->bucket.suspended && !sweep->is_hidden && strcmp(version->id, "null") == 0)
 		return STATUS_OK;
-	if (!version->is_marker && could_repair(&sweep->listing, name, &parsed)) {
+	bool merged = false;
+
+	if (parsed.kind == BACKUP_OBJECT_BUNDLE && (status = check_merged(sweep, &parsed, &merged, error)) != STATUS_OK)
+		return status;
+	if (!version->is_marker && !merged && could_repair(&sweep->listing, name, &parsed)) {
 		sweep->result->spared++;
 		keep_marker(sweep, name);
 		return STATUS_OK;
@@ -333,6 +357,7 @@ enum status backup_old_versions_prune(struct backup_store *store, const struct b
 	drop(&sweep->old, 0, sweep->old.count);
 	drop(&sweep->markers, 0, sweep->markers.count);
 	backup_listing_clear(&sweep->listing);
+	backup_bundle_set_clear(&sweep->bundles);
 	free(sweep);
 	return status;
 }

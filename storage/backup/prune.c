@@ -266,7 +266,7 @@ static enum status collect(struct pruner *pruner, const uint8_t own_cluster[BACK
 
 	if (status == STATUS_OK)
 		status = backup_collect_garbage(
-			pruner->store, &pruner->writers, kept, count, pruner->pruned, pruner->error);
+			pruner->store, pruner->catalog, &pruner->writers, kept, count, pruner->pruned, pruner->error);
 	else if (pruner->writers.label)
 		status = STATUS_OK; /* The backup is deleted, and its objects go once no manifest is damaged. */
 	free(kept);

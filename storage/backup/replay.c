@@ -4,8 +4,8 @@
 
 #include "base/large_key.h"
 #include "policy/subject_binding.h"
-#include "storage/backup/archive.h"
-#include "storage/backup/object.h"
+#include "storage/backup/array.h"
+#include "storage/backup/change_reader.h"
 #include "storage/backup/scratch.h"
 
 enum { PROGRESS_RECORDS = 2048 };
@@ -15,6 +15,11 @@ struct clear {
 	uint64_t first, last; /* The hashes of the segment that had it. */
 	uint64_t stamp;	      /* Of the latest step. */
 	struct buffer *selection;
+};
+
+struct base_chunk {
+	const struct backup_rect *piece;
+	const struct backup_chunk *chunk;
 };
 
 enum { INDEX_OF_MARKER, INDEX_OF_KEY }; /* The first byte of an index in the scratch store. */
@@ -28,12 +33,16 @@ struct backup_replay {
 	struct backup_scratch *scratch;
 	struct clear *clears;
 	size_t clear_count;
-	struct backup_reader *reader; /* The open object, or NULL. */
-	uint64_t reader_size;	      /* Its stored bytes. */
+	struct backup_change_reader *changes;
+	uint64_t changes_size; /* Stored bytes of its open object. */
+	struct base_chunk *chunks;
+	size_t chunk_count, chunk;  /* `chunk` is the open or next one. */
+	struct backup_fetch *fetch; /* Of the chunks; NULL between passes over the base. */
+	struct backup_view view;
+	struct backup_reader *reader; /* The open chunk, or NULL. */
 	uint64_t done, total, records;
 	enum phase phase;
 	uint32_t binding;	/* SUBJECTS: the position of the next binding to walk. */
-	uint32_t piece, chunk;	/* The open or next chunk of the base. */
 	struct subject checked; /* The subject whose marker was read last. */
 	bool checked_counts;
 	uint64_t checked_version, checked_destination; /* Of that marker, if it counts. */
@@ -57,61 +66,77 @@ static enum status tick(struct backup_replay *replay, struct backup_error *error
 	return backup_fail(error, STATUS_CANCELLED, "the restore was cancelled");
 }
 
-static enum status open_object(
-	struct backup_replay *replay, const struct backup_name *name, uint64_t size, struct backup_error *error)
+static void describe_chunk(const void *arg, size_t position, struct backup_wanted *wanted)
 {
-	assert(replay->reader == NULL);
-	replay->reader_size = size;
-	replay->records = 0;
-	return backup_reader_open(replay->options.store, name->text, replay->options.key, &replay->reader, error);
+	const struct backup_replay *replay = arg;
+	const struct backup_chunk *chunk = replay->chunks[position].chunk;
+
+	*wanted = (struct backup_wanted){ .name = backup_name_chunk(&replay->options.policy->stream, chunk),
+		.size = chunk->size };
 }
 
-/* Closes the object at its END. */
-static enum status read_object(struct backup_replay *replay, struct backup_record *record, struct backup_error *error)
+static enum status open_chunk(struct backup_replay *replay, struct backup_error *error)
 {
-	enum status status = tick(replay, error);
+	struct backup_wanted wanted;
+	struct bytes object;
 
-	if (status == STATUS_OK)
-		status = backup_reader_next(replay->reader, record, error);
-	if (status == STATUS_END) {
-		backup_reader_close(replay->reader);
-		replay->reader = NULL;
-		replay->done += replay->reader_size;
-	}
-	return status;
+	if (replay->fetch == NULL)
+		replay->fetch = backup_fetch_start(replay->options.store, replay->chunk_count, describe_chunk, replay);
+	const enum status status =
+		replay->fetch != NULL ? backup_fetch_next(replay->fetch, &object, error) : backup_no_memory(error);
+
+	if (status != STATUS_OK)
+		return status;
+	replay->records = 0;
+	describe_chunk(replay, replay->chunk, &wanted);
+	return backup_reader_open(
+		backup_view_of(&replay->view, object), wanted.name.text, replay->options.key, &replay->reader, error);
 }
 
 /* The next row of the base, stamped. After END, the next call starts again. */
 static enum status read_base(struct backup_replay *replay, struct backup_record *record, struct backup_error *error)
 {
-	const struct backup_manifest_policy *policy = replay->options.policy;
+	while (replay->chunk < replay->chunk_count) {
+		const struct base_chunk *at = &replay->chunks[replay->chunk];
+		enum status status = replay->reader == NULL ? open_chunk(replay, error) : STATUS_OK;
 
-	while (replay->piece < policy->piece_count) {
-		const struct backup_piece *piece = &policy->pieces[replay->piece];
-		enum status status = STATUS_OK;
-
-		if (replay->chunk == piece->chunk_count) {
-			replay->piece++;
-			replay->chunk = 0;
-			continue;
-		}
-		if (replay->reader == NULL) {
-			const struct backup_chunk *chunk = &piece->chunks[replay->chunk];
-			const struct backup_name name = backup_name_chunk(&policy->stream, chunk);
-
-			status = open_object(replay, &name, chunk->size, error);
-		}
 		if (status == STATUS_OK)
-			status = read_object(replay, record, error);
+			status = tick(replay, error);
+		if (status == STATUS_OK)
+			status = backup_reader_next(replay->reader, record, error);
 		if (status == STATUS_END) {
+			backup_reader_close(replay->reader);
+			replay->reader = NULL;
+			replay->done += at->chunk->size;
 			replay->chunk++;
-		} else if (status != STATUS_OK || hash_within(record->hash, piece->rect.first, piece->rect.last)) {
-			record->stamp = piece->rect.after;
+		} else if (status != STATUS_OK || hash_within(record->hash, at->piece->first, at->piece->last)) {
+			record->stamp = at->piece->after;
 			return status;
 		}
 	}
-	replay->piece = 0;
+	backup_fetch_close(replay->fetch);
+	replay->fetch = NULL;
+	replay->chunk = 0;
 	return STATUS_END;
+}
+
+/* The next archived change; END after the last. *bounds has the hashes that a CLEAR applies to. */
+static enum status read_change(struct backup_replay *replay, struct backup_record *record, struct backup_rect *bounds,
+	struct backup_error *error)
+{
+	for (;;) {
+		enum status status = tick(replay, error);
+
+		if (status == STATUS_OK)
+			status = backup_change_reader_next(replay->changes, record, bounds, error);
+		if (status != STATUS_END)
+			return status;
+		replay->done += replay->changes_size;
+		replay->records = 0;
+		status = backup_change_reader_open_next(replay->changes, &replay->changes_size, error);
+		if (status != STATUS_OK)
+			return status;
+	}
 }
 
 static uint64_t last_stamp(const struct backup_replay_options *options)
@@ -120,18 +145,11 @@ static uint64_t last_stamp(const struct backup_replay_options *options)
 	return options->uneven_end != 0 ? options->uneven_end : options->version;
 }
 
-static bool is_needed(const struct backup_replay *replay, const struct backup_segment *segment)
+static bool is_needed(const void *arg, const struct backup_rect *segment)
 {
-	return backup_segment_needed(&segment->rect, replay->options.policy, last_stamp(&replay->options));
-}
+	const struct backup_replay_options *options = arg;
 
-static enum status open_segment(
-	struct backup_replay *replay, const struct backup_segment *segment, struct backup_error *error)
-{
-	const struct backup_name name =
-		backup_name_segment(&replay->options.policy->stream, &segment->rect, segment->epoch);
-
-	return open_object(replay, &name, segment->size, error);
+	return backup_segment_needed(segment, options->policy, last_stamp(options));
 }
 
 /* Checks coverage, and adds up the bytes for `base_passes` over the base and one over the changes. */
@@ -139,26 +157,36 @@ static enum status begin(struct backup_replay *replay, unsigned base_passes, str
 {
 	const struct backup_replay_options *options = &replay->options;
 	const struct backup_manifest_policy *policy = options->policy;
-	enum status status =
-		backup_archive_load(options->store, options->catalog, &policy->stream, &replay->archive, error);
+	const struct backup_stream_access access = { options->store, options->catalog, options->key, &policy->stream };
+	enum status status = backup_archive_load_for(
+		options->store, options->catalog, policy, last_stamp(options), &replay->archive, error);
 
 	if (status == STATUS_OK)
 		status = backup_archive_check(&replay->archive, policy, options->version, error);
-	for (uint32_t i = 0; i < policy->piece_count; i++) {
-		for (uint32_t j = 0; j < policy->pieces[i].chunk_count; j++) {
-			replay->total += base_passes * policy->pieces[i].chunks[j].size;
+	if (status != STATUS_OK)
+		return status;
+	for (const struct backup_piece *piece = policy->pieces; piece < policy->pieces + policy->piece_count; piece++) {
+		for (uint32_t i = 0; i < piece->chunk_count; i++) {
+			const struct base_chunk chunk = { &piece->rect, &piece->chunks[i] };
+
+			if (!BACKUP_APPEND(replay->chunks, replay->chunk_count, chunk))
+				return backup_no_memory(error);
+			replay->total += base_passes * chunk.chunk->size;
 		}
 	}
-	for (size_t i = 0; i < replay->archive.segment_count; i++) {
-		if (is_needed(replay, &replay->archive.segments[i]))
-			replay->total += replay->archive.segments[i].size;
-	}
-	return status;
+	replay->changes = backup_change_reader_new(&access, &replay->archive, is_needed, options);
+	if (replay->changes == NULL)
+		return backup_no_memory(error);
+	replay->total += backup_change_reader_size(replay->changes);
+	return STATUS_OK;
 }
 
 static void release(struct backup_replay *replay)
 {
 	backup_reader_close(replay->reader);
+	backup_fetch_close(replay->fetch);
+	free(replay->chunks);
+	backup_change_reader_free(replay->changes);
 	backup_scratch_free(replay->scratch);
 	backup_archive_clear(&replay->archive);
 	for (size_t i = 0; i < replay->clear_count; i++) {
@@ -172,17 +200,15 @@ enum status backup_replay_verify(
 {
 	struct backup_replay replay = { .options = *options };
 	struct backup_record record;
+	struct backup_rect bounds;
 	enum status status = begin(&replay, 1, error);
 
 	while (status == STATUS_OK && (status = read_base(&replay, &record, error)) == STATUS_OK) {
 		if (visit != NULL)
 			visit(options->arg, &record);
 	}
-	for (size_t i = 0; status == STATUS_END && i < replay.archive.segment_count; i++) {
-		if (!is_needed(&replay, &replay.archive.segments[i]))
-			continue;
-		status = open_segment(&replay, &replay.archive.segments[i], error);
-		while (status == STATUS_OK && (status = read_object(&replay, &record, error)) == STATUS_OK) {
+	if (status == STATUS_END) {
+		while ((status = read_change(&replay, &record, &bounds, error)) == STATUS_OK) {
 			if (visit != NULL && record.kind == BACKUP_RECORD_PUT)
 				visit(options->arg, &record);
 		}
@@ -259,18 +285,17 @@ static enum status add_clear(
 	return STATUS_OK;
 }
 
-static enum status load_segment(
-	struct backup_replay *replay, const struct backup_segment *segment, struct backup_error *error)
+static enum status load_changes(struct backup_replay *replay, struct backup_error *error)
 {
 	struct backup_record record;
-	enum status status = open_segment(replay, segment, error), kept = STATUS_OK;
+	struct backup_rect bounds;
+	enum status status = STATUS_OK, kept = STATUS_OK;
 
-	while (status == STATUS_OK && kept == STATUS_OK &&
-		(status = read_object(replay, &record, error)) == STATUS_OK) {
+	while (kept == STATUS_OK && (status = read_change(replay, &record, &bounds, error)) == STATUS_OK) {
 		if (record.stamp > last_stamp(&replay->options))
 			continue;
 		if (record.kind == BACKUP_RECORD_CLEAR)
-			kept = add_clear(replay, &segment->rect, &record);
+			kept = add_clear(replay, &bounds, &record);
 		else if (record.stamp > piece_start(replay->options.policy, record.hash))
 			kept = backup_scratch_put(replay->scratch, &record);
 	}
@@ -331,10 +356,8 @@ static enum status load(struct backup_replay *replay, struct backup_error *error
 	backup_scratch_index_by(replay->scratch, index_of, replay->options.rules);
 	const bool home = is_home(replay);
 	enum status status = begin(replay, home ? 2 : 1, error);
-	for (size_t i = 0; status == STATUS_OK && i < replay->archive.segment_count; i++) {
-		if (is_needed(replay, &replay->archive.segments[i]))
-			status = load_segment(replay, &replay->archive.segments[i], error);
-	}
+	if (status == STATUS_OK)
+		status = load_changes(replay, error);
 	return status == STATUS_OK && home ? load_markers(replay, error) : status;
 }
 

@@ -21,7 +21,7 @@ enum status backup_load_source(struct backup_store *store, const struct backup_k
 	const struct backup_manifest_policy *policy = backup_manifest_find(manifest, source->policy);
 
 	if (policy != NULL)
-		status = backup_archive_load(store, catalog, &policy->stream, &archive, error);
+		status = backup_archive_load_for(store, catalog, policy, source->version, &archive, error);
 	if (status == STATUS_OK)
 		status = backup_rules_find(store, catalog, manifest, &archive, source->version, &rules, error);
 	if (rules != NULL) {
@@ -35,7 +35,7 @@ enum status backup_load_source(struct backup_store *store, const struct backup_k
 static bool ends_changes(const struct backup_archive *archive, uint64_t version)
 {
 	for (size_t i = 0; i < archive->segment_count; i++)
-		if (archive->segments[i].rect.through == version && backup_segment_has_changes(&archive->segments[i]))
+		if (archive->segments[i].rect.through == version && archive->segments[i].has_changes)
 			return true;
 	return false;
 }
@@ -48,8 +48,8 @@ enum status backup_allow_uneven_end(struct backup_replay_options *options, uint6
 
 	if (options->version == cut)
 		return STATUS_OK;
-	enum status status =
-		backup_archive_load(options->store, options->catalog, &options->policy->stream, &archive, error);
+	enum status status = backup_archive_load_for(
+		options->store, options->catalog, options->policy, options->version, &archive, error);
 
 	if (status == STATUS_OK && ends_changes(&archive, options->version) &&
 		(backup_archive_hole(&archive, options->policy, &hole) != STATUS_OK ||

@@ -63,21 +63,9 @@ struct transfer {
 	char failure[CURL_ERROR_SIZE];
 };
 
-static _Thread_local const atomic_bool *thread_stop;
-
-void s3_cancel_thread_on(const atomic_bool *stop)
-{
-	thread_stop = stop;
-}
-
-bool s3_thread_is_cancelled(void)
-{
-	return thread_stop && *thread_stop;
-}
-
 static bool is_cancelled(const struct s3_client *client)
 {
-	return *client->cancelled || s3_thread_is_cancelled();
+	return *client->cancelled || backup_thread_is_cancelled();
 }
 
 static bool is_client_cancelled(const void *client)

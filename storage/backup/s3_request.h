@@ -39,11 +39,6 @@ void s3_client_free(struct s3_client *client);
 enum status s3_send(struct s3_client *client, const struct s3_request *request, struct s3_reply *reply,
 	struct backup_error *error) MUST;
 
-/* The calling thread's requests also fail soon after *stop becomes true. This ends one job's retries on a client that
- * it shares with others. NULL turns it off. */
-void s3_cancel_thread_on(const atomic_bool *stop);
-bool s3_thread_is_cancelled(void);
-
 /* Appends the percent-encoded value. */
 void s3_escape(struct text *out, const char *value, bool keep_slashes);
 

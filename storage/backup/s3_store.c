@@ -255,6 +255,7 @@ struct backup_store *backup_s3_open(
 	opened->store.versions = &s3_version_ops;
 	opened->store.read_size = 4 << 20;
 	opened->store.readers = 16;
+	opened->store.fan_in = 64;
 	snprintf(opened->prefix, sizeof(opened->prefix), "%s%s", url->path, url->path[0] != '\0' ? "/" : "");
 	return &opened->store;
 }

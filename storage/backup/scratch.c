@@ -16,16 +16,18 @@ enum {
 	WRITE_BUFFER_SIZE = 16 << 20,
 	BATCH_SIZE = 1 << 20,
 	FILTER_BITS = 1 << 24,
+	BATCH_SLOTS = 1 << 16,
 	NONCE_SIZE = 8,
 	HEAD_SIZE = 2 + 4 * 8 + 4,
 };
 
 struct backup_scratch {
 	char dir[DISK_PATH_MAX];
-	struct engine_shared *shared; /* NULL before the first put, like the next three. */
+	struct engine_shared *shared; /* NULL before the first put, like the next four. */
 	struct engine *engine;
 	struct engine_batch *batch;
 	uint8_t *filter;
+	uint64_t *batch_stamps; /* By a hash of the key: the highest stamp that the batch may have for it. */
 	uint64_t commits;
 	backup_scratch_index_fn *index;
 	const void *index_arg;
@@ -101,6 +103,7 @@ void backup_scratch_free(struct backup_scratch *scratch)
 		engine_shared_close(scratch->shared);
 	}
 	free(scratch->filter);
+	free(scratch->batch_stamps);
 	free(scratch);
 }
 
@@ -120,8 +123,10 @@ static enum status create(struct backup_scratch *scratch)
 	assert(scratch->batch == NULL);
 	scratch->batch = engine_batch_new();
 	scratch->filter = calloc(FILTER_BITS / 8, 1);
+	scratch->batch_stamps = calloc(BATCH_SLOTS, sizeof(*scratch->batch_stamps));
 	scratch->cipher = new_cipher();
-	if (scratch->batch == NULL || scratch->filter == NULL || scratch->cipher == NULL)
+	if (scratch->batch == NULL || scratch->filter == NULL || scratch->batch_stamps == NULL ||
+		scratch->cipher == NULL)
 		return STATUS_NO_MEMORY;
 	const enum status status = open_shared(scratch->dir, &scratch->shared);
 	return status == STATUS_OK ? engine_open(scratch->shared, ENGINE_ID, true, &scratch->engine) : status;
@@ -232,6 +237,7 @@ enum status backup_scratch_commit(struct backup_scratch *scratch)
 
 	if (scratch->engine == NULL)
 		return STATUS_OK;
+	memset(scratch->batch_stamps, 0, BATCH_SLOTS * sizeof(*scratch->batch_stamps));
 	const enum status status = engine_apply(scratch->engine, scratch->batch, ++scratch->commits, 1);
 	return status == STATUS_OK && engine_flush_wanted(scratch->engine) ? engine_flush(scratch->engine, &flushed)
 									   : status;
@@ -245,6 +251,11 @@ enum status backup_scratch_put(struct backup_scratch *scratch, const struct back
 
 	if (status != STATUS_OK)
 		return status;
+	uint64_t *batch_stamp = &scratch->batch_stamps[hash64(record->key) % BATCH_SLOTS];
+
+	if (*batch_stamp > record->stamp && (status = backup_scratch_commit(scratch)) != STATUS_OK)
+		return status; /* A get does not see the batch. */
+	*batch_stamp = record->stamp;
 	status = backup_scratch_get(scratch, record->key, &known);
 	if (status == STATUS_OK ? known.stamp > record->stamp : status != STATUS_NOT_FOUND)
 		return status;

@@ -19,7 +19,7 @@ void backup_scratch_free(struct backup_scratch *scratch); /* Removes its files. 
 /* Removes the files that a crash left in `dir`. */
 enum status backup_scratch_remove(const char *dir) MUST;
 
-/* Keeps a PUT or DELETE unless the key has one with a higher stamp. Between two commits, stamps must not fall. */
+/* Keeps a PUT or DELETE unless the key has one with a higher stamp. */
 enum status backup_scratch_put(struct backup_scratch *scratch, const struct backup_record *record) MUST;
 enum status backup_scratch_commit(struct backup_scratch *scratch) MUST; /* Makes the puts visible. */
 /* NOT_FOUND. The record is valid until the next get. */

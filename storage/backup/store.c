@@ -5,6 +5,8 @@
 
 #include "storage/backup/cache.h"
 
+static _Thread_local const atomic_bool *thread_stop;
+
 static enum status cancelled(struct backup_error *error)
 {
 	return backup_fail(error, STATUS_CANCELLED, "the node is stopping, or the target was removed");
@@ -77,6 +79,16 @@ void backup_store_cancel(struct backup_store *store)
 {
 	for (; store; store = store->wrapped)
 		store->cancelled = true;
+}
+
+void backup_cancel_thread_on(const atomic_bool *stop)
+{
+	thread_stop = stop;
+}
+
+bool backup_thread_is_cancelled(void)
+{
+	return thread_stop && *thread_stop;
 }
 
 void backup_store_close(struct backup_store *store)

@@ -47,8 +47,9 @@ struct backup_store_ops {
 /* The first member of each implementation. */
 struct backup_store {
 	const struct backup_store_ops *ops;
-	size_t read_size;	    /* Bytes that a reader should ask for at a time. */
-	unsigned readers;	    /* Threads that may fetch ahead for one reader (storage/backup/fetch.h). */
+	size_t read_size; /* Bytes that a reader should ask for at a time. */
+	unsigned readers; /* Threads that may fetch ahead for one reader (storage/backup/fetch.h). */
+	unsigned fan_in;  /* Bundles that are merged at a time (storage/backup/merge.h); more if requests cost money. */
 	struct backup_cache *cache; /* Owned; may be NULL. See storage/backup/cache.h. */
 	atomic_bool cancelled;
 	atomic_bool read_only;			   /* Puts, removals and cleaning fail with DENIED. */
@@ -77,6 +78,9 @@ enum status backup_store_remove_many(
 enum status backup_store_clean(struct backup_store *store, uint64_t before_us, struct backup_error *error) MUST;
 /* Makes running and future calls fail with CANCELLED. Does not block. */
 void backup_store_cancel(struct backup_store *store);
+/* While *stop is true, the calling thread's requests to any store that waits fail with CANCELLED. NULL undoes it. */
+void backup_cancel_thread_on(const atomic_bool *stop);
+bool backup_thread_is_cancelled(void);
 void backup_store_close(struct backup_store *store); /* Accepts NULL. No call may be running. */
 
 #endif

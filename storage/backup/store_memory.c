@@ -161,6 +161,7 @@ struct backup_store *backup_memory_open(struct backup_memory *memory)
 		return NULL;
 	opened->store.ops = &ops;
 	opened->store.read_size = 64 << 10;
+	opened->store.fan_in = 4;
 	opened->memory = memory;
 	return &opened->store;
 }

@@ -3,6 +3,7 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/change_reader.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/listing.h"
 #include "storage/backup/object.h"
@@ -33,35 +34,37 @@ static enum status note(const struct verifier *verifier, enum status status)
 	return STATUS_OK;
 }
 
-static bool fits(const struct backup_record *record, const struct backup_rect *rect, bool is_segment)
+static enum status check_wanted(const struct verifier *verifier)
 {
-	if (!is_segment)
-		return record->kind == BACKUP_RECORD_PUT;
-	return record->stamp > rect->after && record->stamp <= rect->through;
+	if (verifier->result->stop)
+		return backup_fail(verifier->error, STATUS_CANCELLED, "the verification was cancelled");
+	return STATUS_OK;
 }
 
-static enum status read_object(
-	const struct verifier *verifier, const char *name, const struct backup_segment *expected, bool is_segment)
+static enum status count_object(const struct verifier *verifier, uint64_t size, enum status status)
 {
-	struct backup_verification *result = verifier->result;
+	verifier->result->objects++;
+	verifier->result->bytes += size;
+	return status == STATUS_END ? STATUS_OK : note(verifier, status);
+}
+
+static enum status read_chunk(const struct verifier *verifier, const char *name, uint64_t size)
+{
 	struct backup_reader *reader;
 	struct backup_record record;
+	enum status status = check_wanted(verifier);
 
-	if (result->stop)
-		return backup_fail(verifier->error, STATUS_CANCELLED, "the verification was cancelled");
-	enum status status =
-		backup_reader_open(verifier->request->store, name, verifier->request->key, &reader, verifier->error);
-
+	if (status != STATUS_OK)
+		return status;
+	status = backup_reader_open(verifier->request->store, name, verifier->request->key, &reader, verifier->error);
 	while (status == STATUS_OK && (status = backup_reader_next(reader, &record, verifier->error)) == STATUS_OK) {
-		result->records++;
-		if (!fits(&record, &expected->rect, is_segment))
+		verifier->result->records++;
+		if (record.kind != BACKUP_RECORD_PUT)
 			status = backup_fail(
 				verifier->error, STATUS_CORRUPT, "object %s has a record that its name excludes", name);
 	}
 	backup_reader_close(reader);
-	result->objects++;
-	result->bytes += expected->size;
-	return status == STATUS_END ? STATUS_OK : note(verifier, status);
+	return count_object(verifier, size, status);
 }
 
 static enum status read_base(const struct verifier *verifier, const struct backup_manifest_policy *policy)
@@ -71,10 +74,8 @@ static enum status read_base(const struct verifier *verifier, const struct backu
 	for (uint32_t i = 0; i < policy->piece_count; i++) {
 		for (uint32_t j = 0; j < policy->pieces[i].chunk_count && status == STATUS_OK; j++) {
 			const struct backup_chunk *chunk = &policy->pieces[i].chunks[j];
-			struct backup_name name = backup_name_chunk(&policy->stream, chunk);
 
-			status = read_object(verifier, name.text,
-				&(struct backup_segment){ .rect = chunk->rect, .size = chunk->size }, false);
+			status = read_chunk(verifier, backup_name_chunk(&policy->stream, chunk).text, chunk->size);
 		}
 	}
 	return status;
@@ -92,14 +93,42 @@ static enum status check_coverage(
 	return note(verifier, status);
 }
 
-static bool is_needed(const struct verifier *verifier, const struct checked_backup *members, size_t count,
-	const struct backup_rect *segment)
+struct checked_stream {
+	const struct checked_backup *members;
+	size_t count;
+	bool to_end; /* Changes after the last backup are checked too. */
+};
+
+static bool is_needed(const void *arg, const struct backup_rect *segment)
 {
-	for (size_t i = 0; i < count; i++)
-		if (backup_segment_needed(segment, members[i].policy,
-			    verifier->request->archive ? UINT64_MAX : members[i].manifest->cut))
+	const struct checked_stream *stream = arg;
+
+	for (const struct checked_backup *at = stream->members; at < stream->members + stream->count; at++)
+		if (backup_segment_needed(segment, at->policy, stream->to_end ? UINT64_MAX : at->manifest->cut))
 			return true;
 	return false;
+}
+
+static enum status read_changes(
+	const struct verifier *verifier, const struct backup_archive *archive, const struct checked_stream *stream)
+{
+	const struct backup_verify *request = verifier->request;
+	const struct backup_stream_access access = { request->store, request->catalog, request->key, &archive->id };
+	struct backup_change_reader *reader = backup_change_reader_new(&access, archive, is_needed, stream);
+	enum status status = reader != NULL ? STATUS_OK : backup_no_memory(verifier->error);
+	struct backup_record record;
+	struct backup_rect bounds;
+	uint64_t size;
+
+	while (status == STATUS_OK && (status = check_wanted(verifier)) == STATUS_OK &&
+		(status = backup_change_reader_open_next(reader, &size, verifier->error)) != STATUS_END) {
+		while (status == STATUS_OK &&
+			(status = backup_change_reader_next(reader, &record, &bounds, verifier->error)) == STATUS_OK)
+			verifier->result->records++;
+		status = count_object(verifier, size, status);
+	}
+	backup_change_reader_free(reader);
+	return status == STATUS_END ? STATUS_OK : status;
 }
 
 static enum status verify_stream(const struct verifier *verifier, const struct checked_backup *members, size_t count)
@@ -120,13 +149,8 @@ static enum status verify_stream(const struct verifier *verifier, const struct c
 		if (status == STATUS_OK)
 			status = check_coverage(verifier, &archive, &members[i]);
 	}
-	for (size_t i = 0; i < archive.segment_count && status == STATUS_OK; i++) {
-		const struct backup_segment *segment = &archive.segments[i];
-		struct backup_name name = backup_name_segment(&archive.id, &segment->rect, segment->epoch);
-
-		if (is_needed(verifier, members, count, &segment->rect))
-			status = read_object(verifier, name.text, segment, true);
-	}
+	if (status == STATUS_OK)
+		status = read_changes(verifier, &archive, &(struct checked_stream){ members, count, request->archive });
 	backup_archive_clear(&archive);
 	return status;
 }

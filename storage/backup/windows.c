@@ -12,25 +12,38 @@ static int compare_windows(const void *a, const void *b)
 	return order != 0 ? order : BACKUP_ORDER(x->manifest, y->manifest);
 }
 
-static bool measure(
-	const struct backup_archive *archive, const struct backup_doubts *doubts, struct backup_window *window)
+/* The highest values among the segments that have changes. */
+struct last_changes {
+	uint64_t after, through, stored_us;
+};
+
+static struct last_changes last_changes_of(const struct backup_archive *archive)
+{
+	struct last_changes last = { 0 };
+
+	for (size_t i = 0; i < archive->segment_count; i++) {
+		const struct backup_segment *segment = &archive->segments[i];
+
+		if (!segment->has_changes)
+			continue;
+		last.after = segment->rect.after; /* They are sorted by it. */
+		last.through = segment->rect.through > last.through ? segment->rect.through : last.through;
+		last.stored_us = segment->stored_us > last.stored_us ? segment->stored_us : last.stored_us;
+	}
+	return last;
+}
+
+static bool measure(const struct backup_archive *archive, const struct last_changes *last,
+	const struct backup_doubts *doubts, struct backup_window *window)
 {
 	struct backup_rect hole;
 
 	if (backup_archive_hole(archive, window->policy, &hole) != STATUS_OK)
 		return false;
 	window->through = hole.after;
-	for (size_t i = 0; i < archive->segment_count; i++) {
-		const struct backup_segment *segment = &archive->segments[i];
-
-		if (!backup_segment_has_changes(segment))
-			continue;
-		if (segment->stored_us > window->changed_us)
-			window->changed_us = segment->stored_us;
-		window->newer |= segment->rect.after >= window->manifest->cut;
-		if (segment->rect.through > window->changed)
-			window->changed = segment->rect.through;
-	}
+	window->changed = last->through;
+	window->changed_us = last->stored_us;
+	window->newer = last->through != 0 && last->after >= window->manifest->cut;
 	if (window->through < window->manifest->cut || window->changed <= window->through ||
 		backup_doubt_at(doubts, backup_version_us(window->changed)) == NULL)
 		return true;
@@ -41,6 +54,7 @@ static bool measure(
 static bool measure_stream(const struct backup_archive *archive, const struct backup_listing *listing, uint64_t now_us,
 	struct backup_windows *windows, size_t *next)
 {
+	const struct last_changes last = last_changes_of(archive);
 	struct backup_doubts doubts;
 	struct restore_doubt doubt;
 	bool done = backup_doubts_find(archive, listing, now_us, &doubts);
@@ -53,7 +67,7 @@ static bool measure_stream(const struct backup_archive *archive, const struct ba
 	}
 	while (done && *next < windows->count &&
 		backup_stream_id_equal(&archive->id, &windows->at[*next].policy->stream))
-		done = measure(archive, &doubts, &windows->at[(*next)++]);
+		done = measure(archive, &last, &doubts, &windows->at[(*next)++]);
 	free(doubts.at);
 	return done;
 }

@@ -22,8 +22,8 @@ struct backup_windows {
 	size_t doubt_count;
 };
 
-/* The windows borrow from the listing, and are empty after a failure. Judges by the segments' names, without reading
- * them. `now_us` is the wall clock. Blocks. */
+/* The windows borrow from the listing, and are empty after a failure. Judges by the names of objects and the heads of
+ * bundles, without reading records. `now_us` is the wall clock. Blocks. */
 enum status backup_windows_find(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_listing *listing, uint64_t now_us, struct backup_windows *windows,
 	struct backup_error *error) MUST;

@@ -5,9 +5,8 @@
  * With --access-off, it instead adds newer settings in which access control is off, without a new signature. */
 #include <stdio.h>
 
+#include "storage/backup/bundle.h"
 #include "storage/backup/identity.h"
-#include "storage/backup/names.h"
-#include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/settings.h"
 #include "storage/backup/store_open.h"
@@ -25,12 +24,11 @@ static void print(struct bytes bytes)
 }
 
 static enum status dump_records(
-	const struct dump *dump, const char *name, const char *policy, struct backup_error *error)
+	struct backup_store *store, const char *name, const struct backup_key *key, struct backup_error *error)
 {
-	const struct backup_key key = backup_key_policy(&dump->master, policy);
 	struct backup_reader *reader = NULL;
 	struct backup_record record;
-	enum status status = backup_reader_open(dump->store, name, &key, &reader, error);
+	enum status status = backup_reader_open(store, name, key, &reader, error);
 
 	while (status == STATUS_OK && (status = backup_reader_next(reader, &record, error)) == STATUS_OK) {
 		print(record.key);
@@ -38,6 +36,27 @@ static enum status dump_records(
 	}
 	backup_reader_close(reader);
 	return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* One that is gone was merged into another. The listing had that too, since a node deletes them much later. */
+static enum status dump_bundle(const struct dump *dump, const struct backup_parsed_name *name, uint64_t size,
+	const struct backup_key *catalog, const struct backup_key *key, struct backup_error *error)
+{
+	const struct backup_wanted wanted = { backup_name_bundle(&name->stream, &name->bundle), .size = size };
+	const size_t head = name->bundle.head_size;
+	struct backup_view view;
+	struct buffer *object;
+	enum status status = backup_fetch_one(dump->store, &wanted, &object, error);
+
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	assert(head <= object->size);
+	status = dump_records(backup_view_of(&view, bytes_of(object->data, head)), wanted.name.text, catalog, error);
+	if (status == STATUS_OK)
+		status = dump_records(backup_view_of(&view, bytes_of(object->data + head, object->size - head)),
+			wanted.name.text, key, error);
+	buffer_unref(object);
+	return status;
 }
 
 static enum status dump_object(void *arg, const struct backup_entry *entry, struct backup_error *error)
@@ -49,8 +68,12 @@ static enum status dump_object(void *arg, const struct backup_entry *entry, stru
 
 	print(bytes_text(entry->name));
 	backup_name_parse(entry->name, &parsed);
+	const struct backup_key key = backup_key_policy(&dump->master, parsed.stream.policy);
+
 	if (parsed.kind == BACKUP_OBJECT_CHUNK || parsed.kind == BACKUP_OBJECT_SEGMENT)
-		return dump_records(dump, entry->name, parsed.stream.policy, error);
+		return dump_records(dump->store, entry->name, &key, error);
+	if (parsed.kind == BACKUP_OBJECT_BUNDLE)
+		return dump_bundle(dump, &parsed, entry->size, &catalog, &key, error);
 	const enum status status = backup_blob_get(dump->store, entry->name, &catalog, &content, error);
 	print(buffer_bytes(content));
 	buffer_unref(content);

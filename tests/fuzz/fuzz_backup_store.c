@@ -66,6 +66,39 @@ static void fuzz_object(struct bytes input)
 	backup_memory_clear(&memory);
 }
 
+/* As a table of segments, which a merge joins, and as the content of an authentic index. */
+static void fuzz_bundles(struct bytes input)
+{
+	struct backup_memory memory = { 0 };
+	struct backup_store *store = backup_memory_open(&memory);
+	const struct backup_stream_access access = { store, &key, &key, &stream };
+	const struct backup_new_segment empty = { .segment.rect = { 0, UINT64_MAX, 1, 2 } };
+	struct backup_bundle bundle = { 0 };
+	struct backup_segments table = { 0 };
+	struct backup_archive archive;
+
+	if (backup_table_decode(&(struct backup_record){ .kind = BACKUP_RECORD_PUT, .value = input }, &table) ==
+		STATUS_OK) {
+		const size_t count = table.count;
+
+		backup_segments_join(&table);
+		assert(table.count <= count && (table.count > 0 || count == 0));
+		for (size_t i = 0; i < table.count; i++)
+			assert(backup_rect_valid(&table.at[i].rect));
+	}
+	free(table.at);
+	enum status status = backup_bundle_put(&access, &salt, &bundle, &empty, 1, &error);
+
+	if (status == STATUS_OK)
+		status = backup_blob_put(store, backup_name_index(&stream, &bundle).text, &key, &salt, input, &error);
+	if (status == STATUS_OK)
+		status = backup_archive_load(store, &key, &stream, &archive, &error);
+	assert(status == STATUS_OK);
+	backup_archive_clear(&archive);
+	backup_store_close(store);
+	backup_memory_clear(&memory);
+}
+
 static void fuzz_manifest(struct bytes input)
 {
 	struct backup_chunk chunk = { .rect = { 0, UINT64_MAX, 1, 2 }, .to = BACKUP_CURSOR_END };
@@ -109,6 +142,10 @@ static struct backup_name name_of(const struct backup_parsed_name *parsed)
 		return backup_name_watermark(&parsed->stream, parsed->node);
 	case BACKUP_OBJECT_CLOCK_MARK:
 		return backup_name_clock_mark(&parsed->stream, parsed->doubt);
+	case BACKUP_OBJECT_BUNDLE:
+		return backup_name_bundle(&parsed->stream, &parsed->bundle);
+	case BACKUP_OBJECT_INDEX:
+		return backup_name_index(&parsed->stream, &parsed->bundle);
 	case BACKUP_OBJECT_MANIFEST:
 		return backup_name_manifest(parsed->stream.cluster, parsed->backup);
 	default:
@@ -118,7 +155,7 @@ static struct backup_name name_of(const struct backup_parsed_name *parsed)
 
 static void fuzz_names(struct bytes input)
 {
-	for (int kind = BACKUP_OBJECT_CHUNK; kind <= BACKUP_OBJECT_RULES; kind++) {
+	for (int kind = BACKUP_OBJECT_CHUNK; kind <= BACKUP_OBJECT_INDEX; kind++) {
 		struct backup_parsed_name parsed = { .kind = (enum backup_object_kind)kind, .stream = stream };
 		struct backup_name name = name_of(&parsed);
 
@@ -211,7 +248,7 @@ static void fuzz_xml(struct bytes input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static void (*const parsers[])(struct bytes) = { fuzz_object, fuzz_manifest, fuzz_names, fuzz_urls,
-		fuzz_credentials, fuzz_xml, fuzz_renewed_credentials, fuzz_key_history };
+		fuzz_credentials, fuzz_xml, fuzz_renewed_credentials, fuzz_key_history, fuzz_bundles };
 
 	if (size > 0)
 		parsers[data[0] % (sizeof(parsers) / sizeof(parsers[0]))](bytes_of(data + 1, size - 1));

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "replication/group/hlc.h"
+#include "storage/backup/bundle.h"
 #include "storage/backup/log_objects.h"
 #include "tests/sim/backup_read.h"
 #include "tests/sim/load.h"
@@ -256,10 +257,17 @@ static void check_abroad(struct world *world)
 		struct backup_error error;
 
 		backup_name_parse(object, &name);
-		if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT)
+		if (name.kind != BACKUP_OBJECT_CHUNK && name.kind != BACKUP_OBJECT_SEGMENT &&
+			name.kind != BACKUP_OBJECT_BUNDLE)
 			continue;
 		const struct backup_key key = backup_key_policy(&target->master, name.stream.policy);
-		enum status status = backup_reader_open(store, object, &key, &reader, &error);
+		const struct backup_stream_access access = { store, NULL, &key, &name.stream };
+		struct backup_view view;
+		enum status status =
+			name.kind != BACKUP_OBJECT_BUNDLE
+				? backup_reader_open(store, object, &key, &reader, &error)
+				: backup_bundle_open_body(&access, &name.bundle,
+					  buffer_bytes(target->memory.objects[i].content), &view, &reader, &error);
 		while (status == STATUS_OK && (status = backup_reader_next(reader, &record, &error)) == STATUS_OK)
 			if (bytes_starts_with(record.key, bytes_text("eu/")))
 				status = STATUS_RESIDENCY_REFUSED;

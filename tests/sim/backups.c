@@ -17,7 +17,7 @@ static struct sim_backups *current; /* For the fault callback. */
 
 static enum status inject_fault(void *arg, enum backup_call call, const char *name)
 {
-	const struct sim_target *target = arg;
+	struct sim_target *target = arg;
 	struct world *world = current->world;
 
 	if (world->healing)
@@ -26,6 +26,7 @@ static enum status inject_fault(void *arg, enum backup_call call, const char *na
 		return STATUS_CANNOT_CONNECT;
 	if (target->refuses_rules && call == BACKUP_CALL_PUT && strncmp(name, "rules/", strlen("rules/")) == 0)
 		return STATUS_CANNOT_CONNECT;
+	target->puts += call == BACKUP_CALL_PUT_DONE;
 	if (call == BACKUP_CALL_PUT_DONE)
 		world_log(world, "target %s has %s", target->name, name);
 	return STATUS_OK;

@@ -12,6 +12,7 @@ struct sim_target {
 	const char *name;
 	struct backup_key master, catalog;
 	struct backup_memory memory;
+	uint64_t puts;
 	uint64_t down_until_ns; /* Every call fails until then. */
 	bool refuses_rules;
 	uint32_t fault_ppm; /* Of calls that fail at other times. */

@@ -140,18 +140,87 @@ static void play_moves(struct world *world)
 /* Idle shards write no log entries and no segments, and yet a recent time can be restored. */
 static void play_idle(struct world *world)
 {
+	const struct sim_target *target = &world->backups->targets[TARGET_EU];
+
 	(void)backups_complete(world, true);
 	story_wait_ms(world, 20000);
 	world->silent = ~0U;
 	story_wait_ms(world, 8000);
 	const uint64_t committed = checkers_committed(world);
-	const size_t objects = world->backups->targets[TARGET_EU].memory.count;
+	const size_t objects = target->memory.count;
 	story_wait_ms(world, 15000);
-	if (world->backups->targets[TARGET_EU].memory.count != objects || checkers_committed(world) > committed + 20)
+	if (target->memory.count != objects || checkers_committed(world) > committed + 20)
 		world_fail(world, "idle shards wrote objects or log entries");
+	backups_check_time(world, world_wall_us(world) - 8000000);
+	story_wait_ms(world, 30000);
+	const uint64_t puts = target->puts;
+
+	story_wait_ms(world, 60000);
+	/* The minute may include one of the rare watermarks of each node and policy. */
+	if (target->puts - puts > world->node_count * world_newest_map(world)->backup.stream_count)
+		world_fail(world, "an idle cluster wrote %llu objects", (unsigned long long)(target->puts - puts));
+	/* One region's writes wake every node, also those that lead none of the shards that it writes. */
+	const uint64_t before = checkers_committed(world);
+
+	for (unsigned round = 0; round < 40 && checkers_committed(world) < before + 2; round++) {
+		world->silent = ~(1U << round % 3);
+		story_wait_ms(world, 100);
+		world->silent = ~0U;
+		story_wait_ms(world, 400);
+	}
+	story_wait_ms(world, 12000);
 	backups_check_time(world, world_wall_us(world) - 8000000);
 	world->silent = 0;
 	world->stats.faults++;
+}
+
+static size_t count_bundles(const struct world *world, uint64_t *span)
+{
+	const struct backup_memory *memory = &world->backups->targets[TARGET_EU].memory;
+	struct backup_parsed_name name;
+	size_t count = 0;
+
+	for (size_t i = 0; i < memory->count; i++) {
+		backup_name_parse(memory->objects[i].name, &name);
+		count += name.kind == BACKUP_OBJECT_BUNDLE;
+		if (name.bundle.last - name.bundle.first > *span)
+			*span = name.bundle.last - name.bundle.first;
+	}
+	return count;
+}
+
+/* No merged bundle may keep changes from before a full backup together with changes that it needs. */
+static void check_series_ended(void *arg, const struct stored_backup *backup)
+{
+	const struct backup_memory *memory = &backup->target->memory;
+	struct backup_parsed_name name;
+
+	for (size_t i = 0; backup->latest && i < memory->count; i++) {
+		backup_name_parse(memory->objects[i].name, &name);
+		if (name.kind == BACKUP_OBJECT_BUNDLE && name.bundle.through > backup->manifest.cut &&
+			backup_version_us(name.bundle.after) + 4000000 < *(const uint64_t *)arg)
+			world_fail(backup->world, "%s spans the start of a full backup", memory->objects[i].name);
+	}
+}
+
+static void play_bundles(struct world *world)
+{
+	uint64_t span = 0;
+
+	(void)backups_complete(world, true);
+	story_wait_ms(world, 24000);
+	uint64_t started_us = world_wall_us(world);
+	const struct backup_result full = backups_complete(world, true);
+
+	story_wait_ms(world, 50000);
+	if (count_bundles(world, &span) == 0 || span < 15)
+		world_fail(world, "no bundle was merged twice");
+	stored_backups_each(world, check_series_ended, &started_us);
+	world->backups->targets[TARGET_EU].fault_ppm = 50000;
+	world->stats.faults++;
+	story_wait_ms(world, 30000);
+	world->backups->targets[TARGET_EU].fault_ppm = 0;
+	expect_no_gap(world, full);
 }
 
 /* Slow scans, so that leaders and ranges change under them. */
@@ -330,7 +399,10 @@ static const struct scenario scenarios[] = {
 	{ "backup-dead", "a merge goes on although the target stays down, and a full backup follows", with_ranges,
 		play_dead_target },
 	{ "backup-moves", "replicas move and start from snapshots; the archive has no gap", short_logs, play_moves },
-	{ "backup-idle", "watermarks keep idle shards restorable", backed_up, play_idle },
+	{ "backup-idle", "watermarks keep idle shards restorable, and are rare in an idle cluster", backed_up,
+		play_idle },
+	{ "backup-bundles", "bundles are merged, also while the target fails, and never across a full backup", lan,
+		play_bundles },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },
 	{ "backup-bindings", "keys change their policy during full and incremental backups", with_bindings,
 		play_bindings },

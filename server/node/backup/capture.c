@@ -194,6 +194,9 @@ static bool is_merge_source(const struct cluster_map *map, uint64_t shard)
 
 static void run_stream(struct capture_context context)
 {
+	context.writer = capture_writer_of(context.node, context.wanted);
+	if (context.writer == NULL)
+		return;
 	context.applied = archive_stream_find(context.marks, context.wanted->id);
 	if (context.applied == NULL) {
 		start_stream(&context);
@@ -273,6 +276,7 @@ void capture_plan(struct node *node, struct hosted *hosted)
 	}
 	hosted->capture->hosted = hosted;
 	hosted->capture->term = term_of(node, hosted);
+	node->backup->capture->active_ns = node->time.now_ns;
 	list_init(&hosted->capture->link);
 	list_push_back(&node->backup->capture->shards, &hosted->capture->link);
 	capture_wake(node);
@@ -323,10 +327,11 @@ static void run(struct node *node)
 		backup_writer_free(all->spare);
 		all->spare = NULL;
 	}
+	capture_writers_run(node);
 	if (list_empty(&all->shards))
 		return;
 	capture_clock_run(node);
-	capture_watermarks_run(node);
+	capture_announce_activity(node);
 	backup_wake(node, BACKUP_PART_CAPTURE, node->time.now_ns + PERIOD_MS * CAPTURE_MS_NS);
 }
 
@@ -392,19 +397,32 @@ static enum status open_capture(struct node *node, const char **why)
 		return STATUS_NO_MEMORY;
 	}
 	list_init(&node->backup->capture->shards);
+	list_init(&node->backup->capture->writers);
 	return STATUS_OK;
 }
 
 static void close_capture(struct node *node)
 {
-	if (node->backup->capture != NULL)
+	if (node->backup->capture != NULL) {
+		capture_writers_close(node->backup->capture);
 		backup_writer_free(node->backup->capture->spare);
+	}
 	free(node->backup->capture);
 	node->backup->capture = NULL;
 }
 
+static bool from_peer(struct node *node, uint64_t from, const struct message *message)
+{
+	(void)from;
+	if (!bytes_equal(message->admin.verb, bytes_text(CAPTURE_VERB_ACTIVE)))
+		return false;
+	node->backup->capture->active_ns = node->time.now_ns;
+	return true;
+}
+
 static void map_changed(struct node *node)
 {
+	node->backup->capture->active_ns = node->time.now_ns;
 	if (!list_empty(&node->backup->capture->shards))
 		capture_wake(node);
 }
@@ -451,6 +469,9 @@ static bool requested(
 	return true;
 }
 
-const struct backup_hooks backup_capture_hooks = {
-	.open = open_capture, .close = close_capture, .run = run, .map_changed = map_changed, .requested = requested
-};
+const struct backup_hooks backup_capture_hooks = { .open = open_capture,
+	.close = close_capture,
+	.run = run,
+	.map_changed = map_changed,
+	.from_peer = from_peer,
+	.requested = requested };

@@ -6,7 +6,7 @@
 enum {
 	SEGMENT_PERIOD_MS = 2000,
 	SEGMENT_BYTES = 4 << 20,
-	SEGMENTS_MAX = 8,    /* In progress on a node, per target. */
+	SEGMENTS_MAX = 8,    /* Being read or stored alone on a node, per target. */
 	SLICE_ENTRIES = 512, /* Read in one event-loop iteration. */
 	SLICE_BYTES = 256 << 10,
 };
@@ -68,11 +68,14 @@ static bool begin_segment(const struct capture_context *context)
 	return changes->upload != NULL;
 }
 
-static void send_segment(struct capture_upload *upload, struct hash_range range, uint64_t after, uint64_t through)
+static void send_segment(
+	const struct capture_context *context, struct hash_range range, uint64_t after, uint64_t through)
 {
-	const struct backup_rect rect = { range.first, range.last, after, through };
+	struct capture_upload *upload = context->stream->changes.upload;
 
-	capture_upload_start(upload, backup_name_segment(&upload->stream, &rect, upload->rules_epoch));
+	upload->rect = (struct backup_rect){ range.first, range.last, after, through };
+	if (!capture_bundle_take(context, upload))
+		capture_upload_start(upload);
 }
 
 /* After a merge, an empty segment connects the source's last segment with this shard's next one. */
@@ -94,7 +97,7 @@ static void pass_resize(const struct capture_context *context, const struct arch
 	else
 		gained.first = old.last + 1;
 	changes->end.range = resize->range;
-	send_segment(changes->upload, gained, resize->since, resize->version);
+	send_segment(context, gained, resize->since, resize->version);
 }
 
 /* The work on a segment in one event-loop iteration. */
@@ -111,7 +114,7 @@ static void add_record(void *arg, const struct backup_record *record)
 	const struct capture_changes *changes = &slice->context->stream->changes;
 
 	if (record->stamp > changes->stored.version && record->stamp <= slice->through)
-		backup_writer_add(changes->upload->writer, record);
+		capture_upload_add(changes->upload, record);
 }
 
 static void give_up_segment(const struct capture_context *context, enum status status)
@@ -157,7 +160,7 @@ static bool read_to_end(struct slice *slice)
 
 	(void)find_limit(slice->context, &limit);
 	slice->through = limit.version;
-	while (backup_writer_size(changes->upload->writer) < SEGMENT_BYTES) {
+	while (changes->upload->records_size < SEGMENT_BYTES) {
 		const uint64_t index = driver_next_change(slice->context->driver, changes->end.index);
 		struct entry entry;
 
@@ -196,7 +199,7 @@ static void fill_segment(const struct capture_context *context)
 			return;
 		changes->late_index = index;
 	}
-	send_segment(changes->upload, changes->stored.range, changes->stored.version, changes->end.version);
+	send_segment(context, changes->stored.range, changes->stored.version, changes->end.version);
 }
 
 static void finish_segment(const struct capture_context *context)
@@ -207,7 +210,7 @@ static void finish_segment(const struct capture_context *context)
 	if (upload->status == STATUS_OK) {
 		changes->stored = changes->end;
 		changes->trying_ns = 0;
-		if (backup_writer_size(upload->writer) < SEGMENT_BYTES) /* Otherwise there is a backlog. */
+		if (upload->records_size < SEGMENT_BYTES) /* Otherwise there is a backlog. */
 			changes->pending_ns = 0;
 		capture_succeed(context->node, &changes->fault);
 	} else {
@@ -239,7 +242,7 @@ static bool segment_is_due(const struct capture_context *context)
 		return true;
 	return changes->pending_ns != 0 &&
 	       (context->node->time.now_ns - changes->pending_ns >= segment_period_ms(context) * CAPTURE_MS_NS ||
-		       driver_archive_is_urgent(context->driver));
+		       context->writer->gathering || driver_archive_is_urgent(context->driver));
 }
 
 static void start_when_due(const struct capture_context *context)
@@ -262,6 +265,8 @@ void capture_changes_run(const struct capture_context *context)
 		finish_segment(context);
 	if (changes->pending_ns == 0 && driver_next_change(context->driver, changes->stored.index) != UINT64_MAX)
 		changes->pending_ns = now_ns;
+	if (changes->pending_ns != 0)
+		context->all->changed_ns = context->all->active_ns = now_ns;
 	if (changes->upload == NULL && capture_may_try(context->node, &changes->fault))
 		start_when_due(context);
 	if (changes->upload != NULL && !changes->upload->running && !changes->upload->done)

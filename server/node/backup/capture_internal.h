@@ -4,6 +4,8 @@
  *   capture_changes.c    segments
  *   capture_scan.c       the chunks of a base
  *   capture_cut.c        the hold and the seal at a cut
+ *   capture_bundle.c     the objects that a node's shards share
+ *   capture_merge.c      rounds of merging those
  *   capture_watermark.c  idle shards
  *   capture_clock.c      clock marks
  *   capture_upload.c     one object on its way to a target */
@@ -14,8 +16,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/node_internal.h"
 #include "server/replica/archive_log.h"
-#include "storage/backup/names.h"
-#include "storage/backup/object.h"
+#include "storage/backup/bundle.h"
 
 #define CAPTURE_MS_NS UINT64_C(1000000)
 enum { CAPTURE_RETRY_MS = 500 };
@@ -29,18 +30,46 @@ struct capture_clock {
 	uint64_t due_ns;  /* When the shards' versions are next compared with the clock. */
 };
 
+/* What this node's shards of one stream have in common. */
+struct stream_writer {
+	struct list link;
+	uint64_t stream; /* Its ID. */
+
+	struct capture_upload **queue; /* Finished segments that wait for the next bundle. */
+	size_t queued;
+	uint64_t queued_bytes;
+	bool gathering;			       /* For this run, every shard with changes adds a segment. */
+	bool sending;			       /* A bundle is on its way. */
+	uint64_t series, next_number;	       /* Of the next bundle. Series 0: it begins a new one. */
+	uint64_t announced_base, scanned_base; /* The last full backup that the map named, and that scanned here. */
+
+	uint64_t claim_ns;    /* When the last watermark, or bundle with idle claims, was begun. */
+	uint64_t all_idle_ns; /* The same for the last stored watermark that had every shard. */
+	uint64_t all_idle_us; /* The wall clock then. */
+	uint32_t watermarks;  /* In progress. */
+
+	uint32_t unmerged; /* Small bundles stored since the last round of merging. */
+	unsigned fan_in;   /* The target's; 0 before the first bundle. */
+	bool merging, merge_unfinished;
+	uint64_t merged_ns, thorough_ns; /* When the last round began, and the last one that saw all bundles. */
+};
+
 struct backup_capture {
-	struct list shards; /* Of struct shard_capture. The one that has waited longest for a slot comes first. */
-	struct list served; /* During a run: those that took a slot, and go to the back. */
+	struct list writers; /* Of struct stream_writer. */
+	struct list shards;  /* Of struct shard_capture. The one that has waited longest for a slot comes first. */
+	struct list served;  /* During a run: those that took a slot, and go to the back. */
 	struct backup_writer *spare; /* While a backup runs. Fresh memory costs as much as encrypting it. */
 	uint64_t paced_ns;	     /* The rate limit allows no read before this time. */
 	struct map_copy *map;	     /* The latest one that a scan uses, or NULL. */
 	uint64_t flush_version;	     /* Every shard is to be archived through this version. */
-	uint64_t watermark_ns;	     /* When the next watermarks are due. */
+	uint64_t changed_ns;	     /* When a shard led here last had changes to archive. */
+	uint64_t active_ns;	     /* The same for the whole cluster, as far as this node knows. */
+	uint64_t announced_ns;	     /* When the other nodes were last told of `changed_ns`. */
 	uint64_t rested_ns;	     /* No run is requested before this time. */
 	/* Uploads in progress, by capture_slot_of(). */
 	uint64_t slot_targets[BACKUP_TARGETS_MAX];
 	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX], chunks[BACKUP_TARGETS_MAX];
+	uint32_t bundled[BACKUP_TARGETS_MAX]; /* Segments that a stream_writer has taken over. */
 	struct clock_pair reading;
 	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By position of the target. */
 };
@@ -49,9 +78,14 @@ struct backup_capture {
 struct capture_upload {
 	struct node *node;
 	struct backup_access *access;
-	struct backup_writer *writer;
 	struct backup_stream_id stream;
+	struct backup_salt salt;
+	struct backup_writer *writer; /* Of a chunk, like its name. */
 	struct backup_name name;
+	struct backup_rect rect; /* Of a segment, like the encoded records. */
+	uint8_t *records;
+	size_t records_size, records_capacity;
+	bool records_lost; /* For lack of memory. */
 	uint64_t policy, target;
 	uint64_t rules_epoch;
 	uint32_t *slots; /* Counts it until it is freed. */
@@ -117,11 +151,18 @@ struct capture_context {
 	const struct backup_stream *wanted;
 	const struct archive_stream *applied;
 	struct stream_capture *stream;
+	struct stream_writer *writer;
 };
 
 static inline struct hash_range capture_range_of(const struct map_shard *shard)
 {
 	return (struct hash_range){ shard->hash_first, shard->hash_last };
+}
+
+static inline struct backup_stream_access capture_stream_access(
+	const struct backup_access *access, const struct backup_stream_id *stream)
+{
+	return (struct backup_stream_access){ access->store, &access->catalog, &access->policy, stream };
 }
 
 /* capture.c. One command per shard is in flight; the caller repeats its call until the state shows the step. */
@@ -142,7 +183,22 @@ uint64_t capture_cut_wanted(const struct capture_context *context);
 void capture_cut_hold(const struct capture_context *context); /* Needs no stream in the context. */
 void capture_cut_seal(const struct capture_context *context);
 
-void capture_watermarks_run(struct node *node);
+/* Finds or creates the stream's writer. NULL: out of memory. */
+struct stream_writer *capture_writer_of(struct node *node, const struct backup_stream *stream);
+/* Takes over a finished segment for the next bundle, unless it should be an object of its own. */
+bool capture_bundle_take(const struct capture_context *context, struct capture_upload *segment);
+void capture_bundle_note_scan(const struct capture_context *context);
+void capture_writers_run(struct node *node); /* Ends a run. */
+void capture_writers_close(struct backup_capture *all);
+
+void capture_merge_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer);
+
+/* Appends a claim for each idle shard of the stream that is led here. False if out of memory. */
+bool capture_idle_claims(
+	struct node *node, const struct backup_stream *stream, struct backup_new_segment **claims, size_t *count) MUST;
+void capture_watermark_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer);
+#define CAPTURE_VERB_ACTIVE "backup.active"
+void capture_announce_activity(struct node *node);
 void capture_clock_run(struct node *node);
 
 /* Where the target's uploads are counted. Each has its own limits, so that one that hangs does not stop another. */
@@ -153,8 +209,12 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 /* Returns NULL after recording the cause in `fault`. */
 struct capture_upload *capture_upload_new(
 	const struct capture_context *context, uint32_t *slots, struct capture_fault *fault);
-/* Capture is woken when the upload is done. */
-void capture_upload_start(struct capture_upload *upload, struct backup_name name);
+void capture_upload_add(struct capture_upload *segment, const struct backup_record *record);
+struct backup_new_segment capture_upload_segment(const struct capture_upload *segment);
+/* Stores a chunk under its `name`, or a segment with its `rect`. Capture is woken when the upload is done. */
+void capture_upload_start(struct capture_upload *upload);
+/* Ends a running upload whose `status` is set. */
+void capture_upload_finish(struct capture_upload *upload);
 void capture_upload_free(struct capture_upload *upload); /* Accepts NULL, and an upload that is running. */
 
 #endif

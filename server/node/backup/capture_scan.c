@@ -282,6 +282,7 @@ static void begin_chunk(const struct capture_context *context)
 		.rect = { stored->range.first, stored->range.last, .after = driver_settled_version(context->driver) },
 		.from = stored->cursor };
 	scan->chunk = job;
+	capture_bundle_note_scan(context);
 }
 
 static void finish_chunk(const struct capture_context *context, const struct chunk_job *job)
@@ -325,7 +326,8 @@ static bool advance_chunk(const struct capture_context *context, struct chunk_jo
 		scan->stored.bytes = 0;
 	} else if (job->ended || job->bytes >= chunk_goal(context->map->backup.run.rate)) {
 		job->chunk.to = job->ended ? BACKUP_CURSOR_END : cursor_of(context->map, buffer_bytes(job->last));
-		capture_upload_start(job->upload, backup_name_chunk(&job->upload->stream, &job->chunk));
+		job->upload->name = backup_name_chunk(&job->upload->stream, &job->chunk);
+		capture_upload_start(job->upload);
 		return true;
 	} else {
 		if (may_read)

@@ -41,7 +41,7 @@ unsigned capture_slot_of(struct backup_capture *all, uint64_t target)
 		if (all->slot_targets[i] == target)
 			return i;
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
-		if (all->segments[i] + all->watermarks[i] + all->chunks[i] == 0) {
+		if (all->segments[i] + all->watermarks[i] + all->chunks[i] + all->bundled[i] == 0) {
 			all->slot_targets[i] = target;
 			return i;
 		}
@@ -56,22 +56,20 @@ static bool is_chunk(const struct capture_upload *upload)
 	return upload->slots == &all->chunks[capture_slot_of(all, upload->target)];
 }
 
-static struct backup_writer *take_writer(struct backup_capture *all, const struct capture_upload *upload)
+static struct backup_writer *take_writer(struct backup_capture *all)
 {
 	struct backup_writer *writer = all->spare;
 
-	if (writer == NULL || !is_chunk(upload))
-		return backup_writer_new();
 	all->spare = NULL;
-	return writer;
+	return writer != NULL ? writer : backup_writer_new();
 }
 
-static void return_writer(struct backup_capture *all, const struct capture_upload *upload)
+static void return_writer(struct backup_capture *all, struct backup_writer *writer)
 {
-	if (all->spare == NULL && is_chunk(upload))
-		all->spare = upload->writer;
+	if (all->spare == NULL)
+		all->spare = writer;
 	else
-		backup_writer_free(upload->writer);
+		backup_writer_free(writer);
 }
 
 struct capture_upload *capture_upload_new(
@@ -91,7 +89,7 @@ struct capture_upload *capture_upload_new(
 	++*slots;
 	enum status status =
 		capture_target_open(context->node, context->wanted, &upload->access, &upload->stream, &error);
-	if (status == STATUS_OK && (upload->writer = take_writer(context->all, upload)) == NULL)
+	if (status == STATUS_OK && is_chunk(upload) && (upload->writer = take_writer(context->all)) == NULL)
 		status = backup_no_memory(&error);
 	if (status != STATUS_OK) {
 		capture_upload_free(upload);
@@ -99,12 +97,40 @@ struct capture_upload *capture_upload_new(
 		return NULL;
 	}
 	upload->rules_epoch = backup_rules_epoch(context->node, upload->target);
-	const struct backup_salt salt = backup_access_salt(context->node);
-	backup_writer_begin(upload->writer, &upload->access->policy, &salt);
+	upload->salt = backup_access_salt(context->node);
+	if (upload->writer != NULL)
+		backup_writer_begin(upload->writer, &upload->access->policy, &upload->salt);
 	return upload;
 }
 
-static void put(void *arg)
+void capture_upload_add(struct capture_upload *segment, const struct backup_record *record)
+{
+	const size_t room = BACKUP_RECORD_HEAD_MAX + record->key.size + record->value.size;
+	struct packer packer;
+
+	if (segment->records_size + room > segment->records_capacity) {
+		const size_t capacity = 2 * segment->records_size + room;
+		uint8_t *grown = realloc(segment->records, capacity);
+
+		segment->records_lost |= grown == NULL;
+		if (grown == NULL)
+			return;
+		segment->records = grown;
+		segment->records_capacity = capacity;
+	}
+	pack_init(&packer, segment->records + segment->records_size, room);
+	backup_record_encode(record, &packer);
+	segment->records_size += packer.size;
+}
+
+struct backup_new_segment capture_upload_segment(const struct capture_upload *segment)
+{
+	assert(segment->writer == NULL && !segment->records_lost);
+	return (struct backup_new_segment){ { .rect = segment->rect, .epoch = segment->rules_epoch },
+		bytes_of(segment->records, segment->records_size) };
+}
+
+static void put_chunk(void *arg)
 {
 	struct capture_upload *upload = arg;
 	struct bytes object;
@@ -114,30 +140,44 @@ static void put(void *arg)
 		upload->status = backup_store_put(upload->access->store, upload->name.text, object, &upload->error);
 }
 
-static void put_done(void *arg)
+static void put_segment(void *arg)
 {
 	struct capture_upload *upload = arg;
-	struct node *node = upload->node;
+	const struct backup_stream_access access = capture_stream_access(upload->access, &upload->stream);
+	const struct backup_new_segment segment = capture_upload_segment(upload);
 
+	upload->status = backup_segment_put(&access, &upload->salt, &segment, &upload->error);
+}
+
+void capture_upload_finish(struct capture_upload *upload)
+{
 	upload->running = false;
 	upload->done = true;
 	if (upload->abandoned)
 		capture_upload_free(upload);
+}
+
+static void put_done(void *arg)
+{
+	struct node *node = ((struct capture_upload *)arg)->node;
+
+	capture_upload_finish(arg);
 	capture_wake(node);
 	node->io.flush_wanted(node->io.arg); /* Makes the event loop look at the deadline again. */
 }
 
-void capture_upload_start(struct capture_upload *upload, struct backup_name name)
+void capture_upload_start(struct capture_upload *upload)
 {
-	upload->name = name;
-	upload->status = check_place(node_map_in_force(upload->node), upload->policy, upload->target, &upload->error);
+	upload->status = upload->records_lost ? backup_no_memory(&upload->error)
+					      : check_place(node_map_in_force(upload->node), upload->policy,
+							upload->target, &upload->error);
 	if (upload->status != STATUS_OK) {
 		put_done(upload);
 		return;
 	}
 	upload->status = backup_fail(&upload->error, STATUS_CANCELLED, "the node is stopping");
 	upload->running = true;
-	backup_access_run(upload->access, put, put_done, upload);
+	backup_access_run(upload->access, upload->writer != NULL ? put_chunk : put_segment, put_done, upload);
 }
 
 void capture_upload_free(struct capture_upload *upload)
@@ -149,7 +189,8 @@ void capture_upload_free(struct capture_upload *upload)
 		return;
 	}
 	--*upload->slots;
-	return_writer(upload->node->backup->capture, upload);
+	return_writer(upload->node->backup->capture, upload->writer);
+	free(upload->records);
 	backup_access_close(upload->access);
 	free(upload);
 }

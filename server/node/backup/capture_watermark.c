@@ -11,35 +11,49 @@
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 
-enum { WATERMARK_PERIOD_MS = 5000, MARGIN_US = 2 * CLOCK_TOLERANCE_US };
+enum {
+	WATERMARK_PERIOD_MS = 5000,
+	ANNOUNCE_FOR_MS = 12000, /* After the last change, in case a message is lost. */
+	AWAKE_MS = 15000,	 /* After the last sign of a change. Then the cluster is idle. */
+	IDLE_PERIOD_US = 600000000,
+	MARGIN_US = 2 * CLOCK_TOLERANCE_US,
+};
+
+struct claims {
+	struct backup_rect *idle;
+	size_t count;
+	bool all_fresh; /* Every shard's claim was extended to the present. */
+};
 
 struct watermark {
+	struct stream_writer *writer;
 	uint32_t *uploads;
 	uint64_t node_id, rules_epoch;
 	struct backup_access *access;
 	struct backup_stream_id stream;
 	struct backup_salt salt;
-	struct backup_rect *idle;
-	size_t count;
+	struct claims claims;
+	struct node_time time;
+	enum status status;
 };
 
 static void watermark_free(struct watermark *watermark)
 {
 	backup_access_close(watermark->access);
-	free(watermark->idle);
+	free(watermark->claims.idle);
 	free(watermark);
 }
 
 /* A failure only leaves the restorable time behind, until the next period. */
 static void put(void *arg)
 {
-	const struct watermark *watermark = arg;
+	struct watermark *watermark = arg;
 	struct backup_error error;
-	const enum status status = backup_watermark_put(watermark->access->store, &watermark->access->catalog,
-		&watermark->salt, &watermark->stream, watermark->node_id, watermark->rules_epoch, watermark->idle,
-		watermark->count, &error);
 
-	if (status != STATUS_OK)
+	watermark->status = backup_watermark_put(watermark->access->store, &watermark->access->catalog,
+		&watermark->salt, &watermark->stream, watermark->node_id, watermark->rules_epoch,
+		watermark->claims.idle, watermark->claims.count, &error);
+	if (watermark->status != STATUS_OK)
 		log_debug("cannot store a backup watermark", LOG_S("cause", error.text));
 }
 
@@ -48,11 +62,16 @@ static void put_done(void *arg)
 	struct watermark *watermark = arg;
 
 	--*watermark->uploads;
+	watermark->writer->watermarks--;
+	if (watermark->status == STATUS_OK && watermark->claims.all_fresh) {
+		watermark->writer->all_idle_ns = watermark->time.now_ns;
+		watermark->writer->all_idle_us = watermark->time.wall_us;
+	}
 	watermark_free(watermark);
 }
 
 /* The lease shows that no other leader has written since. */
-static void extend_idle(struct node *node, struct driver *driver, struct capture_changes *changes)
+static bool extend_idle(struct node *node, struct driver *driver, struct capture_changes *changes)
 {
 	const struct archive_marks *marks = driver_archive(driver);
 	const struct archive_position *stored = &changes->stored;
@@ -61,21 +80,23 @@ static void extend_idle(struct node *node, struct driver *driver, struct capture
 	if (marks == NULL || marks->open.index != 0 || stored->index < marks->forgotten || through <= stored->version ||
 		(marks->resize_count > 0 && marks->resizes[marks->resize_count - 1].index > stored->index) ||
 		!hash_range_equal(stored->range, marks->range))
-		return;
+		return false;
 	if (driver_next_change(driver, stored->index) != UINT64_MAX || driver_oldest_intent(driver) <= through ||
 		!driver_rows_whole(driver) ||
 		group_last_position(driver_group(driver)).index != driver_applied(driver) ||
 		!driver_may_read(driver, node->time.now_ns))
-		return;
+		return false;
 	driver_raise_versions(driver, through);
 	changes->idle = (struct backup_rect){ stored->range.first, stored->range.last, stored->version, through };
+	return true;
 }
 
-static bool collect(struct node *node, const struct backup_stream *stream, struct watermark *watermark)
+static bool collect(struct node *node, const struct backup_stream *stream, bool only_fresh, struct claims *claims)
 {
 	uint32_t count;
 	const struct map_shard *shards = map_shards_of(node_map_in_force(node), stream->policy, &count);
 
+	claims->all_fresh = true;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct hosted *hosted = node_hosted(node, shards[i].id);
 
@@ -84,44 +105,82 @@ static bool collect(struct node *node, const struct backup_stream *stream, struc
 
 			if (own->id != stream->id)
 				continue;
-			extend_idle(node, hosted->driver, &own->changes);
-			if (own->changes.idle.through != 0 &&
-				!BACKUP_APPEND(watermark->idle, watermark->count, own->changes.idle))
+			const bool fresh = extend_idle(node, hosted->driver, &own->changes);
+
+			claims->all_fresh &= fresh;
+			if ((only_fresh ? fresh : own->changes.idle.through != 0) &&
+				!BACKUP_APPEND(claims->idle, claims->count, own->changes.idle))
 				return false;
 		}
 	}
-	return watermark->count > 0;
+	return true;
 }
 
-void capture_watermarks_run(struct node *node)
+bool capture_idle_claims(
+	struct node *node, const struct backup_stream *stream, struct backup_new_segment **claims, size_t *count)
 {
-	const struct backup_state *state = &node_map_in_force(node)->backup;
+	struct backup_new_segment claim = { .segment = {
+						    .epoch = backup_rules_epoch(node, stream->target), .idle = true } };
+	struct claims found = { 0 };
+	bool added = collect(node, stream, true, &found);
+
+	for (size_t i = 0; added && i < found.count; i++) {
+		claim.segment.rect = found.idle[i];
+		added = BACKUP_APPEND(*claims, *count, claim);
+	}
+	free(found.idle);
+	return added;
+}
+
+/* Only the versions that every shard has claimed can be restored. So any node's changes keep all nodes claiming. */
+void capture_announce_activity(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
 	struct backup_capture *all = node->backup->capture;
-	uint32_t unfinished[BACKUP_TARGETS_MAX];
+	const uint64_t now_ns = node->time.now_ns;
+
+	if (!map_feature(map, FEATURE_BUNDLES) || all->changed_ns == 0 ||
+		now_ns - all->changed_ns > ANNOUNCE_FOR_MS * CAPTURE_MS_NS ||
+		(all->announced_ns != 0 && now_ns - all->announced_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS))
+		return;
+	all->announced_ns = now_ns;
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (map->nodes[i].id != node_id(node))
+			backup_send(node, map->nodes[i].id, CAPTURE_VERB_ACTIVE, bytes_of(NULL, 0));
+}
+
+/* In an idle cluster all nodes claim at the same times, so that no policy seems to lag behind another. */
+static bool is_due(const struct node *node, const struct stream_writer *writer)
+{
+	if (writer->claim_ns != 0 && node->time.now_ns - writer->claim_ns < WATERMARK_PERIOD_MS * CAPTURE_MS_NS)
+		return false;
+	return !map_feature(node_map_in_force(node), FEATURE_BUNDLES) ||
+	       writer->all_idle_ns < node->backup->capture->active_ns + AWAKE_MS * CAPTURE_MS_NS ||
+	       writer->all_idle_us / IDLE_PERIOD_US != node->time.wall_us / IDLE_PERIOD_US;
+}
+
+void capture_watermark_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer)
+{
+	struct backup_capture *all = node->backup->capture;
+	struct watermark *watermark =
+		writer->watermarks == 0 && is_due(node, writer) ? calloc(1, sizeof(*watermark)) : NULL;
 	struct backup_error error;
 
-	if (node->time.now_ns < all->watermark_ns)
+	if (watermark == NULL)
 		return;
-	memcpy(unfinished, all->watermarks, sizeof(unfinished));
-	all->watermark_ns = node->time.now_ns + WATERMARK_PERIOD_MS * CAPTURE_MS_NS;
-	for (const struct backup_stream *stream = state->streams; stream < state->streams + state->stream_count;
-		stream++) {
-		const unsigned slot = capture_slot_of(all, stream->target);
-		struct watermark *watermark =
-			stream->id != 0 && unfinished[slot] == 0 ? calloc(1, sizeof(*watermark)) : NULL;
-
-		if (watermark == NULL)
-			continue;
-		if (!collect(node, stream, watermark) || capture_target_open(node, stream, &watermark->access,
-								 &watermark->stream, &error) != STATUS_OK) {
-			watermark_free(watermark);
-			continue;
-		}
-		watermark->uploads = &all->watermarks[slot];
-		watermark->node_id = node->identity.node;
-		watermark->rules_epoch = backup_rules_epoch(node, stream->target);
-		watermark->salt = backup_access_salt(node);
-		++*watermark->uploads;
-		backup_access_run(watermark->access, put, put_done, watermark);
+	writer->claim_ns = node->time.now_ns;
+	if (!collect(node, stream, false, &watermark->claims) || watermark->claims.count == 0 ||
+		capture_target_open(node, stream, &watermark->access, &watermark->stream, &error) != STATUS_OK) {
+		watermark_free(watermark);
+		return;
 	}
+	watermark->writer = writer;
+	watermark->time = node->time;
+	watermark->uploads = &all->watermarks[capture_slot_of(all, stream->target)];
+	watermark->node_id = node->identity.node;
+	watermark->rules_epoch = backup_rules_epoch(node, stream->target);
+	watermark->salt = backup_access_salt(node);
+	++*watermark->uploads;
+	writer->watermarks++;
+	backup_access_run(watermark->access, put, put_done, watermark);
 }

@@ -5,12 +5,15 @@
 
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
+#include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
 
 /* A node that misses a rotation, because it is cut off from meta, stops writing after this time. */
 #define RECHECK_NS ((uint64_t)60 * 1000000000)
 
 enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
+
+enum { CACHE_BYTES = 64 << 20 };
 
 struct link_job {
 	struct list link;
@@ -44,6 +47,7 @@ struct backup_link *backup_link_open(
 		backup_no_memory(error);
 		return NULL;
 	}
+	store->cache = backup_cache_new(CACHE_BYTES); /* Without one, there are only more requests. */
 	*link = (struct backup_link){ .node = node, .store = store, .refs = 1 };
 	memcpy(link->target, secrets->target, sizeof(link->target));
 	backup_key_fingerprint(&secrets->catalog, link->fingerprint);

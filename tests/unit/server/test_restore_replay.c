@@ -13,9 +13,9 @@
 #include "base/prng.h"
 #include "policy/restore_roster.h"
 #include "server/node/backup/restore_formats.h"
+#include "storage/backup/bundle.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/exclusion_set.h"
-#include "storage/backup/object.h"
 #include "storage/backup/store_memory.h"
 #include "tests/unit/policy/policies.h"
 #include "wire/command_sweep.h"
@@ -247,6 +247,65 @@ static void test_a_clear_kills_older_rows(void **state)
 	end_segment(START, 400);
 	assert_string_equal(state_at(299), "p/base=0 q=0 p/changed=1 ");
 	assert_string_equal(state_at(400), "q=0 p/back=2 ");
+}
+
+static struct backup_new_segment part_of(struct backup_rect rect, struct backup_record record, uint8_t space[256])
+{
+	struct packer packer;
+
+	pack_init(&packer, space, 256);
+	record.hash = record.kind == BACKUP_RECORD_PUT ? map_key_hash(f.rules, record.key) : 0;
+	backup_record_encode(&record, &packer);
+	return (struct backup_new_segment){ .segment.rect = rect, .records = pack_result(&packer) };
+}
+
+static void put_bundle(const struct backup_new_segment *parts, size_t count)
+{
+	const struct backup_stream_access access = { f.store, &f.key, &f.key, &f.policy.stream };
+
+	assert_int_equal(
+		backup_bundle_put(&access, &f.salt, &(struct backup_bundle){ 0 }, parts, count, &f.error), STATUS_OK);
+}
+
+static void test_a_clear_in_a_bundle_is_of_one_shard(void **state)
+{
+	const struct sweep_step step = {
+		.phase_epoch = 1, .budget = 1, .hash_last = UINT64_MAX, .prefix = { "p/", 2 }
+	};
+	const uint64_t hash = map_key_hash(f.rules, bytes_text("p/a"));
+	uint8_t encoded[SWEEP_STEP_SIZE_MAX], space[256];
+	struct packer packer;
+
+	(void)state;
+	pack_init(&packer, encoded, sizeof(encoded));
+	sweep_step_encode(&step, &packer);
+	put(0, "p/a", "0"), put(0, "p/b", "0");
+	end_piece(0, UINT64_MAX, START);
+	const struct backup_new_segment part = part_of((struct backup_rect){ hash, hash, START, 400 },
+		(struct backup_record){ .kind = BACKUP_RECORD_CLEAR, .stamp = 300, .value = pack_result(&packer) },
+		space);
+
+	put_bundle(&part, 1);
+	assert_string_equal(state_at(400), "p/b=0 ");
+}
+
+/* After a split, the child's segment may come before its parent's. */
+static void test_the_order_within_a_bundle_does_not_matter(void **state)
+{
+	struct backup_record record = {
+		.kind = BACKUP_RECORD_PUT, .stamp = 350, .key = { "a", 1 }, .value = { "new", 3 }
+	};
+	struct backup_new_segment parts[2];
+	uint8_t spaces[2][256];
+
+	(void)state;
+	end_piece(0, UINT64_MAX, START);
+	parts[0] = part_of((struct backup_rect){ 0, UINT64_MAX, 300, 400 }, record, spaces[0]);
+	record.stamp = 250;
+	record.value = bytes_text("old");
+	parts[1] = part_of((struct backup_rect){ 0, UINT64_MAX, START, 300 }, record, spaces[1]);
+	put_bundle(parts, 2);
+	assert_string_equal(state_at(400), "a=new ");
 }
 
 static void test_markers_decide_on_subjects(void **state)
@@ -626,6 +685,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_changes_overlay_the_base, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_piece_counts_only_for_its_range, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_clear_kills_older_rows, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_clear_in_a_bundle_is_of_one_shard, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_order_within_a_bundle_does_not_matter, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_markers_decide_on_subjects, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_keys_stay_erased, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

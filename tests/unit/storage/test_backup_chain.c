@@ -13,7 +13,7 @@
 #include "storage/backup/exclusion.h"
 #include "storage/backup/holders.h"
 #include "storage/backup/identity.h"
-#include "storage/backup/object.h"
+#include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
 #include "storage/backup/prune.h"
 #include "storage/backup/restore_point.h"
@@ -878,6 +878,99 @@ static void test_retention_goes_by_the_clock(void **state)
 	free(pruned.deleted);
 }
 
+/* One segment with a change at its end, and an idle claim for the upper half of the ring. */
+static struct backup_name bundle(uint64_t series, uint64_t number, unsigned after, unsigned through, unsigned idle)
+{
+	const struct backup_stream_access access = { store, &catalog, &key, &stream };
+	struct backup_bundle id = { .node = 1, .series = series, .first = number, .last = number };
+	uint8_t space[64];
+	struct packer packer;
+
+	pack_init(&packer, space, sizeof(space));
+	backup_record_encode(&(struct backup_record){ .kind = BACKUP_RECORD_PUT, .stamp = VERSION(through) }, &packer);
+	const struct backup_new_segment parts[] = {
+		{ { .rect = { LOWER, VERSION(after), VERSION(through) } }, pack_result(&packer) },
+		{ .segment = { .rect = { UPPER, 0, VERSION(idle) }, .idle = true } },
+	};
+
+	assert_int_equal(backup_bundle_put(&access, &salt, &id, parts, 2, &error), STATUS_OK);
+	return backup_name_bundle(&stream, &id);
+}
+
+static void merge_all(void)
+{
+	const struct backup_merge merge = { { store, &catalog, &key, &stream }, .node = 1, .now_us = US(1000) };
+	struct backup_merged merged;
+
+	for (int round = 0; round < 2; round++)
+		assert_int_equal(backup_merge_round(&merge, &merged, &error), STATUS_OK);
+}
+
+static void test_prune_judges_a_bundle_by_its_segments(void **state)
+{
+	(void)state;
+	chunk(10, ALL, 5, START, END);
+	bundle(1, 0, 0, 10, 10);
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	/* The upper half is scanned first, and the lower one after its change at second 25. */
+	chunk(30, UPPER, 20, START, END);
+	chunk(30, LOWER, 26, START, END);
+	const struct backup_name before = bundle(1, 1, 10, 25, 25), during = bundle(3, 0, 25, 28, 28);
+	const struct backup_name sealing = bundle(3, 1, 28, 31, 31);
+
+	assert_int_equal(commit(30, 0, 30), STATUS_OK);
+	assert_int_equal(prune_before(500), STATUS_OK);
+	assert_true(!has_backup(10) && !exists(before) && exists(during) && exists(sealing));
+	assert_int_equal(verify(), 0);
+}
+
+static void test_a_receipt_counts_a_merged_bundle_that_outlived_its_backup(void **state)
+{
+	(void)state;
+	chunk(10, ALL, 5, START, END);
+	bundle(1, 0, 0, 10, 10);
+	assert_int_equal(commit(10, 0, 10), STATUS_OK);
+	chunk(30, ALL, 20, START, END);
+	bundle(1, 1, 10, 31, 31);
+	assert_int_equal(commit(30, 0, 30), STATUS_OK);
+	merge_all();
+	assert_string_equal(holders_at(15), "aa000000-10 ");
+	assert_int_equal(prune_before(500), STATUS_OK);
+	assert_string_equal(holders_at(15), "aa000000-changes ");
+	assert_string_equal(holders_at(8), "");
+}
+
+static enum status count_lists(void *lists, enum backup_call call, const char *name)
+{
+	*(unsigned *)lists += call == BACKUP_CALL_LIST && strstr(name, "/changes/") != NULL;
+	return STATUS_OK;
+}
+
+static void test_a_backup_lists_from_its_base(void **state)
+{
+	struct backup_manifest manifest;
+	struct backup_archive archive;
+	unsigned lists = 0;
+
+	(void)state;
+	for (unsigned at = 10; at < 5000; at += 10)
+		segment(ALL, at - 10, at);
+	back_up(5000, 0);
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, 5000, &manifest, &error), STATUS_OK);
+	assert_int_equal(
+		backup_archive_load_for(store, &catalog, manifest.policies, manifest.cut, &archive, &error), STATUS_OK);
+	assert_in_range(archive.segment_count, 1, 70);
+	backup_archive_clear(&archive);
+	backup_manifest_clear(&manifest);
+	/* The segment of a shard that was idle for long begins before the position. */
+	chunk(9000, ALL, 8995, START, END);
+	segment(ALL, 5000, 9000);
+	memory.fault = count_lists;
+	memory.fault_arg = &lists;
+	assert_int_equal(commit(9000, 0, 9000), STATUS_OK);
+	assert_int_equal(lists, 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -908,6 +1001,9 @@ int main(void)
 		TEST(test_versions_that_could_repair_a_backup_stay),
 		TEST(test_a_suspended_bucket_keeps_the_version_that_a_write_replaces),
 		TEST(test_a_receipt_counts_old_versions_and_their_locks),
+		TEST(test_prune_judges_a_bundle_by_its_segments),
+		TEST(test_a_receipt_counts_a_merged_bundle_that_outlived_its_backup),
+		TEST(test_a_backup_lists_from_its_base),
 		cmocka_unit_test_setup_teardown(test_an_archive_without_marks_shows_a_wrong_clock, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_clock_mark_outlasts_a_copy_and_a_prune, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

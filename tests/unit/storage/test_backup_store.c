@@ -454,10 +454,10 @@ static void test_cancel_ends_the_retries(void **state)
 	static atomic_bool stop;
 	(void)state;
 	set_by_sleep = &stop;
-	s3_cancel_thread_on(&stop);
+	backup_cancel_thread_on(&stop);
 	enum status status = put(store, "x", "abc");
 
-	s3_cancel_thread_on(NULL);
+	backup_cancel_thread_on(NULL);
 	assert_int_equal(status, STATUS_CANCELLED);
 	assert_int_equal(slept_ms, 50);
 	assert_ok(put(store, "x", "abc"));
