@@ -1,7 +1,7 @@
 /* See restore_timeline.h. */
 #include "policy/restore_timeline.h"
 
-enum { FLAG_NEWER = 1, FLAG_UNEVEN = 2 };
+enum { FLAG_NEWER = 1, FLAG_UNEVEN = 2, FLAG_DAMAGED = 4 };
 
 void restore_reach_encode(const struct restore_reach *reach, struct packer *packer)
 {
@@ -10,7 +10,8 @@ void restore_reach_encode(const struct restore_reach *reach, struct packer *pack
 	pack_u64(packer, reach->taken_us);
 	pack_u64(packer, reach->changed);
 	pack_u64(packer, reach->changed_us);
-	pack_u8(packer, (uint8_t)((reach->newer ? FLAG_NEWER : 0) | (reach->uneven ? FLAG_UNEVEN : 0)));
+	pack_u8(packer, (uint8_t)((reach->newer ? FLAG_NEWER : 0) | (reach->uneven ? FLAG_UNEVEN : 0) |
+				  (reach->damaged ? FLAG_DAMAGED : 0)));
 }
 
 void restore_reach_decode(struct unpacker *unpacker, struct restore_reach *reach)
@@ -25,7 +26,8 @@ void restore_reach_decode(struct unpacker *unpacker, struct restore_reach *reach
 
 	reach->newer = (flags & FLAG_NEWER) != 0;
 	reach->uneven = (flags & FLAG_UNEVEN) != 0;
-	if (kind != RESTORE_RECORD_REACH || flags > (FLAG_NEWER | FLAG_UNEVEN))
+	reach->damaged = (flags & FLAG_DAMAGED) != 0;
+	if (kind != RESTORE_RECORD_REACH || flags > (FLAG_NEWER | FLAG_UNEVEN | FLAG_DAMAGED))
 		unpacker->bad = true;
 }
 

@@ -59,11 +59,15 @@ static void end_wait(const struct wait *wait)
 	pthread_mutex_unlock(&job->gate.lock);
 }
 
+/* A thread that fetches ahead is cancelled when its reader gives up. */
+static bool is_cancelled(const struct outage_store *store)
+{
+	return store->job->gate.stop || store->store.cancelled || backup_thread_is_cancelled();
+}
+
 /* Pauses and returns true if the call is to be repeated. Otherwise *status is the call's result. */
 static bool waits_out(struct wait *wait, enum status *status, struct backup_error *error)
 {
-	const struct restore_gate *gate = &wait->store->job->gate;
-
 	if (*status == STATUS_OK)
 		wait->store->was_reached = true;
 	if (*status != STATUS_CANNOT_CONNECT || !wait->store->was_reached)
@@ -76,20 +80,16 @@ static bool waits_out(struct wait *wait, enum status *status, struct backup_erro
 			(unsigned)(WAIT_MAX_S / HOUR_S), error->text);
 		return false;
 	}
-	for (uint32_t ms = 0; ms < wait->pause_ms && !gate->stop && !wait->store->store.cancelled; ms += PAUSE_SLICE_MS)
+	for (uint32_t ms = 0; ms < wait->pause_ms && !is_cancelled(wait->store); ms += PAUSE_SLICE_MS)
 		usleep(PAUSE_SLICE_MS * 1000);
-	if (gate->stop || wait->store->store.cancelled)
+	if (is_cancelled(wait->store))
 		*status = restore_cancelled(error);
 	return *status != STATUS_CANCELLED;
 }
 
-/* The calling thread belongs to the job, so cancelling the job may end its requests. */
 static struct wait begin_call(struct backup_store *store)
 {
-	struct outage_store *own = (struct outage_store *)store;
-
-	backup_cancel_thread_on(&own->job->gate.stop);
-	return (struct wait){ .store = own };
+	return (struct wait){ .store = (struct outage_store *)store };
 }
 
 static enum status outage_get(

@@ -322,6 +322,7 @@ void *restore_run(void *arg)
 	struct restore_job *job = arg;
 	struct run run = { .job = job, .progress = job->progress };
 
+	backup_cancel_thread_on(&job->gate.stop);
 	run.store = restore_outage_store_open(job);
 	const enum status status = run.store != NULL ? work(&run) : backup_no_memory(&run.error);
 

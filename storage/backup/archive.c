@@ -134,10 +134,14 @@ static bool add_damaged(struct backup_archive *archive)
 	return true;
 }
 
+/* A claim by a clock that was ahead does not bind the shard's next leader. */
 static bool add_idle(struct backup_archive *archive, const struct backup_segment *claim)
 {
 	const size_t epochs = archive->idle_epoch_count;
 
+	for (size_t i = 0; i < archive->mark_count; i++)
+		if (clock_doubt_has(&archive->marks[i], backup_version_us(claim->rect.through)))
+			return true;
 	if ((epochs == 0 || archive->idle_epochs[epochs - 1] != claim->epoch) &&
 		!BACKUP_APPEND(archive->idle_epochs, archive->idle_epoch_count, claim->epoch))
 		return false;

@@ -213,8 +213,10 @@ enum status backup_bundle_read_head(const struct backup_stream_access *access, c
 			backup_fail(
 				error, status, "cannot read the head of object %s: %s", name.text, status_text(status));
 	backup_reader_close(reader);
-	if (status != STATUS_END)
+	if (status != STATUS_END) {
 		segments->count = before;
+		backup_cache_forget(access->store->cache, name.text); /* It may be repaired. */
+	}
 	for (size_t i = before; i < segments->count; i++)
 		if (segments->at[i].stored_us == 0)
 			segments->at[i].stored_us = bundle->stored_us;

@@ -39,12 +39,21 @@ static void evict(struct backup_cache *cache, struct cache_entry *entry)
 	entry->start = NULL;
 }
 
+void backup_cache_clear(struct backup_cache *cache)
+{
+	if (cache == NULL)
+		return;
+	pthread_mutex_lock(&cache->mutex);
+	for (size_t i = 0; i < SLOTS; i++)
+		evict(cache, &cache->entries[i]);
+	pthread_mutex_unlock(&cache->mutex);
+}
+
 void backup_cache_free(struct backup_cache *cache)
 {
 	if (cache == NULL)
 		return;
-	for (size_t i = 0; i < SLOTS; i++)
-		evict(cache, &cache->entries[i]);
+	backup_cache_clear(cache);
 	pthread_mutex_destroy(&cache->mutex);
 	free(cache);
 }

@@ -14,5 +14,6 @@ void backup_cache_add(struct backup_cache *cache, const char *name, uint64_t tag
 /* A new reference to at least the first `size` bytes, or NULL. */
 struct buffer *backup_cache_find(struct backup_cache *cache, const char *name, uint64_t tag, size_t size);
 void backup_cache_forget(struct backup_cache *cache, const char *name);
+void backup_cache_clear(struct backup_cache *cache);
 
 #endif

@@ -6,9 +6,12 @@
 
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
+#include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
 
 enum { SECOND_US = 1000000, DAY_S = 86400, PRUNE_PERIOD_MAX_S = 3600, PRUNES_PER_PERIOD = 8 };
+
+#define MERGE_DELAY_US (2 * BACKUP_SERIES_ABANDONED_US) /* Until then, a merge may store old changes anew. */
 
 struct leftover_search {
 	const struct backup_listing *listing;
@@ -67,8 +70,7 @@ static enum status add_object(void *arg, const struct backup_entry *entry, struc
 
 	if (is_same(&object, &search->listed) || has_manifest(search->listing, &object)) {
 		search->listed = object;
-		object.outlived =
-			bundle && name.bundle.first < name.bundle.last && precedes_bases(search->listing, &object);
+		object.outlived = bundle && precedes_bases(search->listing, &object);
 		if (!object.outlived)
 			return STATUS_OK;
 	}
@@ -291,9 +293,11 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 	for (size_t i = 0; i < leftovers->count; i++) {
 		const struct backup_leftover *left = &leftovers->at[i];
 
-		if (!(left->outlived && in_backups) &&
-			take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
-			add(holders, left->stream.cluster, left->backup, left->is_old);
+		if ((left->outlived && in_backups) ||
+			!take_stream(&search, &left->stream, backup_version_us(left->after) < erased_us))
+			continue;
+		add(holders, left->stream.cluster, left->backup, left->is_old);
+		search.undated |= left->outlived;
 	}
 	for (uint32_t i = 0; i < request->policy_count; i++) {
 		if (!finished && is_running(map, target, request->policies[i].id))
@@ -312,7 +316,7 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		search.undated)
 		return;
 	const uint64_t expiry_us = clean_us + (uint64_t)keep_s * SECOND_US,
-		       unlocked_us = deletable_us(leftovers, clean_us);
+		       unlocked_us = deletable_us(leftovers, clean_us + MERGE_DELAY_US);
 
 	if (unlocked_us != UINT64_MAX)
 		holders->until_us = (unlocked_us > expiry_us ? unlocked_us : expiry_us) + (uint64_t)lag_s * SECOND_US;

@@ -15,8 +15,8 @@ struct backup_leftover {
 	uint64_t backup; /* The ID of the backup that scanned; 0 for changes. */
 	uint64_t after;	 /* The lowest version at which one of them begins. */
 	bool is_old;	 /* They are old versions. */
-	bool outlived; /* They are merged bundles with changes from before every base, which stay for their later ones.
-			*/
+	bool outlived;	 /* They are bundles with changes from before every base, which stay for their later ones.
+			  */
 };
 struct backup_leftovers {
 	struct backup_leftover *at; /* The caller frees it, also after a failure. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "storage/backup/array.h"
+#include "storage/backup/cache.h"
 #include "storage/backup/fetch.h"
 
 struct backup_label backup_label_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
@@ -47,8 +48,9 @@ static void describe(const void *arg, size_t position, struct backup_wanted *wan
 		.tag = found->stored_us ^ found->size << 32 };
 }
 
-static enum status load_manifest(struct backup_fetch *fetch, const struct backup_key *catalog,
-	const struct found_name *found, struct backup_listing *listing, struct backup_error *error)
+static enum status load_manifest(struct backup_store *store, struct backup_fetch *fetch,
+	const struct backup_key *catalog, const struct found_name *found, struct backup_listing *listing,
+	struct backup_error *error)
 {
 	const struct backup_parsed_name *name = &found->name;
 	struct backup_manifest manifest;
@@ -62,6 +64,7 @@ static enum status load_manifest(struct backup_fetch *fetch, const struct backup
 	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED) {
 		struct backup_damaged damaged = { .id = name->backup, .error = *error };
 
+		backup_cache_forget(store->cache, backup_name_manifest(name->stream.cluster, name->backup).text);
 		memcpy(damaged.cluster, name->stream.cluster, sizeof(damaged.cluster));
 		return BACKUP_APPEND(listing->damaged, listing->damaged_count, damaged) ? STATUS_OK
 											: backup_no_memory(error);
@@ -95,7 +98,7 @@ enum status backup_listing_load(struct backup_store *store, const struct backup_
 	if (status == STATUS_OK && (fetch = backup_fetch_start(store, found.count, describe, &found)) == NULL)
 		status = backup_no_memory(error);
 	for (size_t i = 0; i < found.count && status == STATUS_OK; i++)
-		status = load_manifest(fetch, catalog, &found.names[i], listing, error);
+		status = load_manifest(store, fetch, catalog, &found.names[i], listing, error);
 	backup_fetch_close(fetch);
 	free(found.names);
 	if (status != STATUS_OK)

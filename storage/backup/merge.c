@@ -119,8 +119,9 @@ static enum status merge_run(struct round *round, size_t count, size_t *bad)
 		if (source->after < source->through && source->after < merged.after)
 			merged.after = source->after;
 		status = backup_fetch_next(fetch, &object, round->error);
-		if (status == STATUS_OK)
-			status = copy_bundle(round, source, object, &segments, body);
+		if (status == STATUS_OK &&
+			(status = copy_bundle(round, source, object, &segments, body)) == STATUS_DENIED)
+			status = STATUS_CORRUPT; /* It has no key of this target. */
 		if (status == STATUS_CORRUPT || status == STATUS_NOT_FOUND)
 			*bad = i;
 	}

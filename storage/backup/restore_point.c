@@ -93,7 +93,7 @@ static void put_window(const struct answer *answer, const struct backup_window *
 	struct restore_point point =
 		point_of(RESTORE_POINT_HERE, answer->target, window->policy->stream.policy, window->manifest);
 	const struct restore_reach reach = { point.source, backup_manifest_time_us(window->manifest), window->changed,
-		window->changed_us, window->newer, window->uneven };
+		window->changed_us, window->newer, window->uneven, window->damaged };
 
 	if (window->through > point.through)
 		point.through = window->through;

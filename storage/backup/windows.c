@@ -15,6 +15,7 @@ static int compare_windows(const void *a, const void *b)
 /* The highest values among the segments that have changes. */
 struct last_changes {
 	uint64_t after, through, stored_us;
+	uint64_t damaged; /* The end of one that is unreadable. */
 };
 
 static struct last_changes last_changes_of(const struct backup_archive *archive)
@@ -26,6 +27,8 @@ static struct last_changes last_changes_of(const struct backup_archive *archive)
 
 		if (!segment->has_changes)
 			continue;
+		if (segment->bundle != 0 && archive->bundles.at[segment->bundle - 1].damaged)
+			last.damaged = segment->rect.through;
 		last.after = segment->rect.after; /* They are sorted by it. */
 		last.through = segment->rect.through > last.through ? segment->rect.through : last.through;
 		last.stored_us = segment->stored_us > last.stored_us ? segment->stored_us : last.stored_us;
@@ -43,6 +46,7 @@ static bool measure(const struct backup_archive *archive, const struct last_chan
 	window->through = hole.after;
 	window->changed = last->through;
 	window->changed_us = last->stored_us;
+	window->damaged = last->damaged > window->through;
 	window->newer = last->through != 0 && last->after >= window->manifest->cut;
 	if (window->through < window->manifest->cut || window->changed <= window->through ||
 		backup_doubt_at(doubts, backup_version_us(window->changed)) == NULL)

@@ -12,7 +12,7 @@ struct backup_window {
 	const struct backup_manifest_policy *policy;
 	uint64_t through;
 	uint64_t changed, changed_us; /* These and the flags are those of struct restore_reach. */
-	bool newer, uneven;
+	bool newer, uneven, damaged;
 };
 
 struct backup_windows {

@@ -213,6 +213,7 @@ void capture_writers_run(struct node *node)
 		}
 		cancel_queue(writer);
 		writer->gathering = false;
+		writer->series = 0; /* It may miss a full backup. */
 		if (!writer->sending && !writer->merging && writer->watermarks == 0)
 			free_writer(writer);
 	}

@@ -51,7 +51,7 @@ struct stream_writer {
 	uint32_t unmerged; /* Small bundles stored since the last round of merging. */
 	unsigned fan_in;   /* The target's; 0 before the first bundle. */
 	bool merging, merge_unfinished;
-	uint64_t merged_ns, thorough_ns; /* When the last round began, and the last one that saw all bundles. */
+	uint64_t merged_ns, thorough_ns; /* When the last round ended, and the last one that saw all bundles began. */
 };
 
 struct backup_capture {
@@ -69,6 +69,7 @@ struct backup_capture {
 	/* Uploads in progress, by capture_slot_of(). */
 	uint64_t slot_targets[BACKUP_TARGETS_MAX];
 	uint32_t segments[BACKUP_TARGETS_MAX], watermarks[BACKUP_TARGETS_MAX], chunks[BACKUP_TARGETS_MAX];
+	uint32_t merges[BACKUP_TARGETS_MAX];
 	uint32_t bundled[BACKUP_TARGETS_MAX]; /* Segments that a stream_writer has taken over. */
 	struct clock_pair reading;
 	struct capture_clock clocks[BACKUP_TARGETS_MAX]; /* By position of the target. */

@@ -12,7 +12,9 @@
 #define BUSY_NS_PER_ITEM (SECOND_NS / 2) /* However fast bundles come, a round waits this long for each. */
 
 struct merge_job {
+	struct node *node;
 	struct stream_writer *writer;
+	uint32_t *rounds;
 	struct backup_access *access;
 	struct backup_stream_id stream;
 	struct backup_merge merge;
@@ -35,7 +37,9 @@ static void merge_done(void *arg)
 	if (job->status != STATUS_OK && job->status != STATUS_CANCELLED)
 		log_warn("cannot merge archived changes", LOG_S("policy", job->stream.policy),
 			LOG_S("cause", job->error.text));
+	--*job->rounds;
 	job->writer->merging = false;
+	job->writer->merged_ns = job->node->time.now_ns;
 	job->writer->merge_unfinished = job->merged.unfinished;
 	backup_access_close(job->access);
 	free(job);
@@ -66,9 +70,14 @@ static bool is_due(const struct stream_writer *writer, uint64_t now_ns)
 
 void capture_merge_run(struct node *node, const struct backup_stream *stream, struct stream_writer *writer)
 {
+	struct backup_capture *all = node->backup->capture;
 	const uint64_t now_ns = node->time.now_ns;
 
 	if (writer->merging || !is_due(writer, now_ns) || !map_feature(node_map_in_force(node), FEATURE_BUNDLES))
+		return;
+	uint32_t *rounds = &all->merges[capture_slot_of(all, stream->target)];
+
+	if (*rounds > 0) /* The target's other threads stay free for new changes. */
 		return;
 	struct merge_job *job = calloc(1, sizeof(*job));
 
@@ -77,7 +86,10 @@ void capture_merge_run(struct node *node, const struct backup_stream *stream, st
 		free(job);
 		return;
 	}
+	job->node = node;
 	job->writer = writer;
+	job->rounds = rounds;
+	++*rounds;
 	job->merge = (struct backup_merge){ .access = capture_stream_access(job->access, &job->stream),
 		.salt = backup_access_salt(node),
 		.node = node->identity.node,

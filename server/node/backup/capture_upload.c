@@ -41,7 +41,7 @@ unsigned capture_slot_of(struct backup_capture *all, uint64_t target)
 		if (all->slot_targets[i] == target)
 			return i;
 	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
-		if (all->segments[i] + all->watermarks[i] + all->chunks[i] + all->bundled[i] == 0) {
+		if (all->segments[i] + all->watermarks[i] + all->chunks[i] + all->bundled[i] + all->merges[i] == 0) {
 			all->slot_targets[i] = target;
 			return i;
 		}

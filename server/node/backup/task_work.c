@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "storage/backup/archive.h"
+#include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
 #include "storage/backup/key_history.h"
 #include "storage/backup/old_versions.h"
@@ -490,6 +491,8 @@ static enum status dispatch(struct task_work *work, FILE *out)
 		return write_rotation(work, out);
 	if (kind == BACKUP_TASK_PRUNE)
 		return prune(work, out);
+	if (kind != BACKUP_TASK_LIST) /* A verification is about the stored bytes. */
+		backup_cache_clear(work->access->store->cache);
 	enum status status = backup_listing_load(work->access->store, &work->access->catalog, &listing, &work->error);
 
 	if (status == STATUS_OK)

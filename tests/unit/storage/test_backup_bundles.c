@@ -336,6 +336,19 @@ static void test_a_merge_keeps_the_evidence_of_a_wrong_clock(void **state)
 	assert_in_range(after.through_us, before.through_us, before.through_us + US(1)); /* It is rounded up. */
 }
 
+static void test_an_idle_claim_of_a_wrong_clock_covers_nothing(void **state)
+{
+	const struct clock_doubt doubt = { US(START + 10), US(START + 1001), false };
+
+	(void)state;
+	write_bundle(0, 10, 15);
+	write_bundle(0, 1000, 0);
+	assert_int_equal(reach(), 1000);
+	assert_int_equal(
+		backup_clock_mark_put(f.access.store, &catalog, new_salt(), &stream, doubt, &f.error), STATUS_OK);
+	assert_int_equal(reach(), 10);
+}
+
 /* A store in which every read waits until several are in progress. */
 struct slow_store {
 	struct backup_store store;
@@ -419,6 +432,7 @@ int main(void)
 		TEST(test_only_the_caretaker_merges_an_abandoned_series),
 		TEST(test_an_index_saves_requests_and_proves_nothing),
 		TEST(test_a_merge_keeps_the_evidence_of_a_wrong_clock),
+		TEST(test_an_idle_claim_of_a_wrong_clock_covers_nothing),
 		TEST(test_a_fetch_overlaps_requests_and_keeps_their_order),
 		TEST(test_the_cache_is_bounded_and_checks_tags),
 	};

@@ -628,7 +628,7 @@ static void test_a_receipt_counts_old_versions_and_their_locks(void **state)
 	assert_int_equal(held_until_us, US(5000 + 100));
 	versioned.bucket.lock_days = 1;
 	holders_at(25);
-	assert_int_equal(held_until_us, US(40 + 86400 + 100));
+	assert_int_equal(held_until_us, US(40 + 12 * 3600 + 86400 + 100));
 	versioned.bucket.may_delete = false;
 	holders_at(25);
 	assert_int_equal(held_until_us, 0);
@@ -937,6 +937,7 @@ static void test_a_receipt_counts_a_merged_bundle_that_outlived_its_backup(void 
 	assert_string_equal(holders_at(15), "aa000000-10 ");
 	assert_int_equal(prune_before(500), STATUS_OK);
 	assert_string_equal(holders_at(15), "aa000000-changes ");
+	assert_int_equal(held_until_us, 0);
 	assert_string_equal(holders_at(8), "");
 }
 
