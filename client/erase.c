@@ -109,7 +109,9 @@ static void start_purge(struct dom_call *call, struct erase *erase)
 		erase->phase = ERASE_PURGING;
 }
 
-/* While a subject moves, its other home has a live copy of the key, which no purge would remove. */
+/* While a subject moves, its other home has a live copy of the key, which no purge would remove. Afterwards the former
+ * home still has the job, whose name may be the key. From level 3 that home's nodes wait for it, since there may be no
+ * place that may read both homes. */
 static void await_move(struct dom_call *call, struct erase *erase)
 {
 	dom_options options = DOM_OPTIONS;
@@ -123,7 +125,11 @@ static void await_move(struct dom_call *call, struct erase *erase)
 	options.timeout_ms = composite_left_ms(call);
 	options.actor = &call->actor;
 	composite_drop(call, SLOT_MAIN);
-	if (composite_adopt(call, SLOT_MAIN, client_wait_former_homes(call->client, public_key(call), NULL, &options)))
+	dom_call *wait = map_feature(router_map(call->client->router), FEATURE_ERASE_EVIDENCE)
+				 ? dom_subject_wait(call->client, public_key(call), &options)
+				 : client_wait_former_homes(call->client, public_key(call), NULL, &options);
+
+	if (composite_adopt(call, SLOT_MAIN, wait))
 		erase->phase = ERASE_AWAITING_MOVE;
 }
 
@@ -152,7 +158,7 @@ static void move_ended(struct dom_call *call, struct erase *erase)
 	else if (dom_call_subject_state(wait) == DOM_SUBJECT_UNKNOWN)
 		fail(call, erase, DOM_RESIDENCY_REFUSED,
 			"this client cannot see whether the subject is moving; erase from a place that may read its "
-			"homes");
+			"home");
 	else
 		start_purge(call, erase);
 }

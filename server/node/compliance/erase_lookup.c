@@ -102,7 +102,7 @@ static enum status read_subject(struct engine *engine, struct erase_lookup *look
 	buffer_unref(job);
 	if (status == STATUS_OK)
 		status = read_marker(engine, lookup, marker, present);
-	if (status == STATUS_OK && !erase_is_of_keys(lookup->kind) && (*present || lookup->has_job))
+	if (status == STATUS_OK && (lookup->has_job || (*present && !erase_is_of_keys(lookup->kind))))
 		status = note_found(lookup, marker);
 	return status;
 }
@@ -148,7 +148,7 @@ enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup
 	const enum status status =
 		lookup->subject_by != SUBJECT_NONE ? read_subject(engine, lookup, &present) : STATUS_OK;
 
-	if (status != STATUS_OK || !erase_is_of_keys(lookup->kind))
+	if (status != STATUS_OK || lookup->found != NULL || !erase_is_of_keys(lookup->kind))
 		return status;
 	if (!lookup->named) {
 		lookup->needs_scan = present;

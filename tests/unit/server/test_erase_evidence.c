@@ -243,6 +243,18 @@ static void a_leftover_in_another_policy_is_found(void **state)
 	assert_int_equal(asked.answer.found_in, 0);
 }
 
+/* No runner can decode this job, so it stays. */
+static void a_job_of_its_subject_delays_the_erasure_of_a_key(void **state)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct subject subject;
+
+	(void)state;
+	assert_int_equal(subject_of_key(map(), bytes_text("cust/left/k"), &subject), SUBJECT_KEY_USER);
+	apply_part("near", TXN_PUT, subject_row_key(&subject, SUBJECT_ROW_JOB, key), (struct command){ 0 });
+	expect_refusal(ERASE_KEY, "cust/left/k", "cust/", "still moving");
+}
+
 /* The other participant does not exist, so nothing can decide the transaction. */
 static void a_prepared_write_counts(void **state)
 {
@@ -468,6 +480,7 @@ int main(void)
 		cmocka_unit_test_setup(a_restore_without_tickets_outdates_a_search, with_cluster),
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
+		cmocka_unit_test_setup(a_job_of_its_subject_delays_the_erasure_of_a_key, with_cluster),
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
 		cmocka_unit_test_setup(a_moved_subject_may_exist_only_in_its_new_home, with_cluster),
 		cmocka_unit_test_setup(a_key_that_comes_back_is_deleted_again, with_cluster),
