@@ -263,7 +263,8 @@ static void add_manifest(struct holder_search *search, const struct backup_manif
 static uint64_t deletable_us(const struct backup_leftovers *leftovers, uint64_t written_us)
 {
 	const struct backup_bucket *bucket = &leftovers->bucket;
-	const uint64_t default_us = written_us + bucket->lock_days * DAY_S * SECOND_US;
+	const uint64_t default_us =
+		bucket->lock_days != 0 ? written_us + MERGE_DELAY_US + bucket->lock_days * DAY_S * SECOND_US : 0;
 
 	if (!bucket->versioned)
 		return 0;
@@ -316,7 +317,7 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		search.undated)
 		return;
 	const uint64_t expiry_us = clean_us + (uint64_t)keep_s * SECOND_US,
-		       unlocked_us = deletable_us(leftovers, clean_us + MERGE_DELAY_US);
+		       unlocked_us = deletable_us(leftovers, clean_us);
 
 	if (unlocked_us != UINT64_MAX)
 		holders->until_us = (unlocked_us > expiry_us ? unlocked_us : expiry_us) + (uint64_t)lag_s * SECOND_US;
