@@ -1,6 +1,8 @@
 """The scenarios of test_backup_credentials: a node renews its credentials against mocks of S3 and STS on loopback.
 
-usage: backup_credentials.py NODE_DIRECTORY COMMAND..., where COMMAND restarts the node with the variables that follow it.
+usage: backup_credentials.py NODE_DIRECTORY COMMAND...
+
+COMMAND restarts the node with the variables that are appended to it.
 """
 import contextlib
 import http.server
