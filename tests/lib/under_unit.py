@@ -3,7 +3,9 @@
 
 usage: under_unit.py UNIT PROGRAM [ARGUMENT...]
 
-It applies SystemCallFilter (with EPERM), MemoryDenyWriteExecute and RestrictNamespaces' refusal of clone3.
+It applies SystemCallFilter, MemoryDenyWriteExecute and RestrictNamespaces' refusal of clone3. A call that the filter
+denies kills the process, where systemd returns EPERM, so that a test notices calls whose errors are ignored. For paths
+that no test runs, it first checks the C library functions that the program imports.
 """
 import ctypes
 import errno
@@ -13,7 +15,11 @@ import os
 import subprocess
 import sys
 
-ALLOW, ERRNO, MASKED_EQ = 0x7FFF0000, 0x50000, 7
+ALLOW, ERRNO, KILL_PROCESS, MASKED_EQ = 0x7FFF0000, 0x50000, 0x80000000, 7
+# Functions of the C library whose system call has another name.
+WRAPPERS = {"pthread_setschedparam": "sched_setscheduler", "pthread_attr_setschedpolicy": "sched_setscheduler",
+            "pthread_setschedprio": "sched_setparam", "pthread_setaffinity_np": "sched_setaffinity",
+            "nice": "setpriority", "setrlimit": "prlimit64", "setrlimit64": "prlimit64", "prlimit": "prlimit64"}
 
 
 class Comparison(ctypes.Structure):
@@ -32,11 +38,18 @@ def expand(names):
     return set().union(*(expand(groups()[name]) if name.startswith("@") else {name} for name in names))
 
 
+def denied_imports(program: str, allowed: set[str]) -> list[str]:
+    listing = subprocess.run(["nm", "-Du", program], capture_output=True, text=True, check=True).stdout
+    functions = {line.split()[-1].partition("@")[0] for line in listing.splitlines()}
+    calls = {WRAPPERS.get(function, function) for function in functions}
+    return sorted(calls & expand(["@privileged", "@resources"]) - allowed)
+
+
 def load(default, rules):
     """Each rule is an action, a system call, and bits that must be set in its third argument."""
     library = ctypes.CDLL("libseccomp.so.2")
     library.seccomp_init.restype = ctypes.c_void_p
-    context = ctypes.c_void_p(library.seccomp_init(default))
+    context = ctypes.c_void_p(library.seccomp_init(ctypes.c_uint32(default)))
     for action, name, bits in rules:
         number = library.seccomp_syscall_resolve_name(name.encode())
         comparison = ctypes.byref(Comparison(2, MASKED_EQ, bits, bits))
@@ -52,6 +65,8 @@ allowed = expand(["@default"])
 for value in (value for name, value in settings if name == "SystemCallFilter"):
     calls = expand(value.lstrip("~").split())
     allowed = allowed - calls if value.startswith("~") else allowed | calls
+if denied := denied_imports(sys.argv[2], allowed):
+    sys.exit(f"{sys.argv[1]} denies system calls that the program makes: {' '.join(denied)}")
 refusals = []
 if ("MemoryDenyWriteExecute", "yes") in settings:
     refusals.append((ERRNO | errno.EPERM, "mmap", mmap.PROT_WRITE | mmap.PROT_EXEC))
@@ -59,5 +74,5 @@ if ("MemoryDenyWriteExecute", "yes") in settings:
 if ("RestrictNamespaces", "yes") in settings:
     refusals.append((ERRNO | errno.ENOSYS, "clone3", 0))
 load(ALLOW, refusals)
-load(ERRNO | errno.EPERM, [(ALLOW, name, 0) for name in allowed])
+load(KILL_PROCESS, [(ALLOW, name, 0) for name in allowed])
 os.execv(sys.argv[2], sys.argv[2:])
