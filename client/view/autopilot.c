@@ -15,8 +15,8 @@ static const struct {
 	[WAIT_PAUSED] = { "paused", "the autopilot is paused", "domctl autopilot resume" },
 	[WAIT_HOLDING] = { "holding", "too many nodes are unreachable at once",
 		"restore the nodes; if they are lost for good, run domctl node drain or domctl region fence" },
-	[WAIT_QUEUED] = { "queued", "waiting for a reachable destination with a free slot",
-		"check that the other nodes are up, or raise autopilot.moves" },
+	[WAIT_QUEUED] = { "queued", "waiting for a reachable destination with a free slot and enough disk space",
+		"check that the other nodes are up and have disk space (domctl doctor), or raise autopilot.moves" },
 };
 
 static json_t *id_or_null(uint64_t id)

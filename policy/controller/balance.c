@@ -1,8 +1,8 @@
 /* Moves copies from full or busy nodes to empty or idle ones.
  *
  * Why this ends: a move for load strictly lowers the sum of the nodes' squared rates. A move for bytes strictly lowers
- * the sum of their squared sizes, and never raises the first sum. A move must also close a gap by a margin, so that
- * noise in the measurements does not reverse it. */
+ * the sum of their squared sizes, each divided by the node's capacity, and never raises the first sum. A move must also
+ * close a gap by a margin, so that noise in the measurements does not reverse it. */
 #include "policy/controller/internal.h"
 
 enum {
@@ -17,6 +17,7 @@ enum {
 struct candidate_move {
 	uint8_t kind; /* 0: none. */
 	double gain;
+	uint64_t gap; /* Bytes between the nodes, weighed by their capacities. */
 	uint32_t shard;
 	unsigned replica;
 	uint16_t from, to;
@@ -42,26 +43,29 @@ static bool fits(uint64_t amount, uint64_t gap, uint64_t from, unsigned percent)
 }
 
 /* What moving a copy would achieve by the numbers alone: a kind of move, DECISION_SPLIT_BALANCE, or 0. */
-static uint8_t benefit(const struct controller *controller, const struct shard_record *record,
-	const struct node_totals *from, const struct node_totals *to, double *gain)
+static uint8_t benefit(
+	const struct controller *controller, const struct shard_record *record, struct candidate_move *move)
 {
 	const struct controller_settings *settings = &controller->settings;
+	const struct node_totals *from = &controller->totals[move->from], *to = &controller->totals[move->to];
+	const struct weighed sizes = controller_weigh(controller, move->from, from->bytes, move->to, to->bytes);
 	const uint64_t rate = record->warm ? record->rate : 0, bytes = record->bytes;
 	const uint64_t rate_gap = gap_between(from->rate, to->rate, RATE_GAP_PERCENT, settings->split_rate / 5);
-	const uint64_t gap = gap_between(from->bytes, to->bytes, BYTES_GAP_PERCENT, settings->balance_gap);
+	const uint64_t gap = gap_between(sizes.first, sizes.second, BYTES_GAP_PERCENT, settings->balance_gap);
+	move->gap = gap;
 	if (rate > 0 && fits(rate, rate_gap, from->rate, RATE_GAP_PERCENT)) {
-		*gain = (double)rate * (double)(rate_gap - rate);
+		move->gain = (double)rate * (double)(rate_gap - rate);
 		return DECISION_BALANCE_LOAD;
 	}
 	const bool negligible = bytes * from->replicas * 16 < from->bytes; /* Beside the average replica there. */
 	if (gap == 0 || negligible || (rate > 0 && to->rate + rate > from->rate))
 		return 0;
-	if (fits(bytes, gap, from->bytes, BYTES_GAP_PERCENT)) {
-		*gain = (double)bytes * (double)(gap - bytes);
+	if (fits(bytes, gap, sizes.first, BYTES_GAP_PERCENT)) {
+		move->gain = (double)bytes * (double)(gap - bytes);
 		return DECISION_BALANCE_BYTES;
 	}
-	*gain = (double)gap / (double)bytes;
-	const bool worthwhile = gap * 100 > from->bytes * SPLIT_GAP_PERCENT && bytes >= 2 * settings->merge_size;
+	move->gain = (double)gap / (double)bytes;
+	const bool worthwhile = gap * 100 > sizes.first * SPLIT_GAP_PERCENT && bytes >= 2 * settings->merge_size;
 	return worthwhile ? DECISION_SPLIT_BALANCE : 0;
 }
 
@@ -81,12 +85,14 @@ static void examine_replica(struct controller *controller, uint32_t at, unsigned
 	for (uint16_t to = 0; to < controller->node_count; to++) {
 		const struct node_totals *totals = &controller->totals[to];
 		struct candidate_move move = { .shard = at, .replica = replica, .from = from, .to = to };
-		move.kind = benefit(controller, record, &controller->totals[from], totals, &move.gain);
-		if (move.kind == 0 || totals->uncertain || !controller_may_receive(controller, to))
+		move.kind = benefit(controller, record, &move);
+		if (move.kind == 0 || totals->uncertain || !controller_healthy(controller, to))
+			continue;
+		const bool split = move.kind == DECISION_SPLIT_BALANCE;
+		if (!controller_has_room(controller, to, record->footprint / (split ? 2 : 1), MOVE_OPTIONAL))
 			continue;
 		if (nodes[from].region != nodes[to].region)
 			move.gain /= 4; /* It crosses the WAN and changes the shard's latencies. */
-		const bool split = move.kind == DECISION_SPLIT_BALANCE;
 		struct candidate_move *best = split ? &search->split : &search->move;
 		if (!outranks(&move, best) || replacer_check(&controller->replacer, replica, to) != REPLACE_AS_GOOD)
 			continue;
@@ -132,13 +138,12 @@ static void split_to_balance(struct controller *controller, const struct candida
 	if (map->shard_count > WINDOW || controller->moves > 0 || controller->resizes > 0 ||
 		controller->shards[split->shard].indivisible || !controller_may_split(controller, split->shard))
 		return;
-	controller_emit(controller,
-		(struct decision){ .kind = DECISION_SPLIT_BALANCE,
-			.shard = map->shards[split->shard].id,
-			.from = map->nodes[split->from].id,
-			.to = map->nodes[split->to].id,
-			.value = controller->shards[split->shard].bytes,
-			.limit = controller->totals[split->from].bytes - controller->totals[split->to].bytes });
+	controller_emit(controller, (struct decision){ .kind = DECISION_SPLIT_BALANCE,
+					    .shard = map->shards[split->shard].id,
+					    .from = map->nodes[split->from].id,
+					    .to = map->nodes[split->to].id,
+					    .value = controller->shards[split->shard].bytes,
+					    .limit = split->gap });
 }
 
 void controller_balance(struct controller *controller)

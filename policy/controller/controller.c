@@ -39,8 +39,8 @@ static struct controller_settings with_defaults(const struct controller_settings
 size_t controller_size(uint32_t shard_max)
 {
 	/* The index has fewer than four slots per shard, and at least one. */
-	return sizeof(struct controller) + 2 * (size_t)shard_max * sizeof(struct shard_record) +
-	       (4 * (size_t)shard_max + 1) * sizeof(uint32_t);
+	return sizeof(struct controller) + MAP_NODES_MAX * sizeof(struct node_record) +
+	       2 * (size_t)shard_max * sizeof(struct shard_record) + (4 * (size_t)shard_max + 1) * sizeof(uint32_t);
 }
 
 struct controller *controller_init(
@@ -54,7 +54,8 @@ struct controller *controller_init(
 	controller->tick_us = min_u64(controller->poll_us, TICK_MAX_US);
 	controller->started_us = controller->now_us = now_us;
 	controller->shard_max = shard_max;
-	controller->shards = (struct shard_record *)(controller + 1);
+	controller->nodes = (struct node_record *)(controller + 1);
+	controller->shards = (struct shard_record *)(controller->nodes + MAP_NODES_MAX);
 	controller->spare_shards = controller->shards + shard_max;
 	controller->index = (uint32_t *)(controller->spare_shards + shard_max);
 	return controller;
@@ -99,11 +100,14 @@ void controller_emit_move(
 		source->rate -= rate;
 		destination->bytes += record->bytes;
 		destination->rate += rate;
+		if (!shard_has_member(&controller->map->shards[shard], controller->map->nodes[to].id))
+			controller_promise(controller, to, record->footprint);
 	}
 	source->replicas--;
 	destination->replicas++;
 	destination->arriving++;
-	destination->placing++;
+	destination->repairing += decision.kind == DECISION_REPAIR;
+	controller->repairs += decision.kind == DECISION_REPAIR;
 	controller->moves++;
 	decision.shard = record->id;
 	decision.from = leaving->node;
@@ -116,14 +120,9 @@ static bool is_steady(const struct controller *controller, uint16_t node)
 	return controller->nodes[node].steady_us >= STEADY_POLLS * controller->poll_us;
 }
 
-static bool is_healthy(const struct controller *controller, uint16_t node)
+bool controller_healthy(const struct controller *controller, uint16_t node)
 {
 	return controller->replacer.usable[node] && is_steady(controller, node);
-}
-
-bool controller_may_receive(const struct controller *controller, uint16_t node)
-{
-	return is_healthy(controller, node) && !controller->nodes[node].disk_full;
 }
 
 bool controller_cooled(const struct controller *controller, uint64_t since_us)
@@ -139,7 +138,7 @@ bool controller_at_rest(const struct controller *controller, uint32_t shard)
 		!controller_has_leader(controller, record) || !controller_cooled(controller, record->resized_us))
 		return false;
 	for (unsigned i = 0; i < entry->wanted_count; i++) {
-		if (!is_healthy(controller, node_position(controller->map, entry->wanted[i].node)))
+		if (!controller_healthy(controller, node_position(controller->map, entry->wanted[i].node)))
 			return false;
 	}
 	return !controller_pinned(&controller->map->controller, entry->id, controller->wall_us);
@@ -147,11 +146,13 @@ bool controller_at_rest(const struct controller *controller, uint32_t shard)
 
 /* --- totals --- */
 
-/* A move that cannot advance, for want of a leader or of its destination, takes no slot from those that can. */
+/* A move that cannot advance, for want of a leader or of its destination, takes no slot from those that can. Only
+ * repairs take slots from repairs. */
 static void count_move(struct controller *controller, const struct map_shard *shard, const struct shard_record *record)
 {
 	const struct map_operation *operation = map_operation_find(controller->map, shard->operation);
 	const bool own = operation && operation->kind == OPERATION_PLACE;
+	const bool repair = own && shard_is_repairing(controller->map, shard);
 	bool advances = controller_has_leader(controller, record);
 	for (unsigned i = 0; advances && i < shard->wanted_count; i++) {
 		const struct map_replica *there =
@@ -160,17 +161,18 @@ static void count_move(struct controller *controller, const struct map_shard *sh
 		if (there && there->role != ROLE_LEARNER)
 			continue;
 		controller->totals[node].arriving++;
-		controller->totals[node].placing += own;
+		controller->totals[node].repairing += repair;
 		advances = controller_reachable(controller, node);
 	}
 	controller->moves += own && advances;
+	controller->repairs += repair && advances;
 }
 
 static void count_totals(struct controller *controller)
 {
 	const struct cluster_map *map = controller->map;
 	memset(controller->totals, 0, sizeof(controller->totals));
-	controller->moves = controller->resizes = 0;
+	controller->moves = controller->repairs = controller->resizes = 0;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		const struct map_shard *shard = &map->shards[i];
 		const struct shard_record *record = &controller->shards[i];
@@ -247,14 +249,17 @@ void controller_decide(
 	controller->batch = batch;
 	replacer_init(&controller->replacer, map);
 	count_totals(controller);
+	controller_count_room(controller);
 	decide_liveness(controller);
 	if (decide_hold(controller) || map->controller.paused || batch->count > 0)
 		return;
 	if (autopilot_operation_room(map, wall_us) < CONTROLLER_BATCH_MAX)
 		return;
+	controller_abandon(controller);
 	controller_repair(controller);
 	if (batch->count > 0)
 		return;
 	controller_resize(controller);
-	controller_balance(controller);
+	if (controller->repairs == 0)
+		controller_balance(controller);
 }

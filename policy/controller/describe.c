@@ -30,7 +30,7 @@ static const struct wording {
 	[DECISION_MERGE] = { "merge", "merge shard $s into shard $o",
 		"together they hold $v; autopilot.merge_size is $l", UNIT_BYTES },
 	[DECISION_BALANCE_BYTES] = { "balance_bytes", "move shard $s from $f to $t",
-		"the source holds $v and the destination $l", UNIT_BYTES },
+		"the source holds $v and the destination $l, a smaller share of its disk", UNIT_BYTES },
 	[DECISION_BALANCE_LOAD] = { "balance_load", "move shard $s from $f to $t",
 		"busy shards take $v requests/s on the source and $l on the destination", UNIT_COUNT },
 	[DECISION_PAUSE] = { "pause", "pause", "requested by an operator", UNIT_COUNT },

@@ -1,6 +1,6 @@
-/* A node's answer to a poll by the placement controller: the nodes that it hears, and the load of its replicas. It goes
- * straight to meta's leader and never enters the log. It costs 8 bytes per node and 17 per replica, and idle followers
- * are left out. */
+/* A node's answer to a poll by the placement controller: its disk, the nodes that it hears, and the load of its
+ * replicas. It goes straight to meta's leader and never enters the log. It costs 8 bytes per node and 17 per replica,
+ * and idle followers are left out. */
 #ifndef DOMICILE_POLICY_CONTROLLER_LOAD_REPORT_H
 #define DOMICILE_POLICY_CONTROLLER_LOAD_REPORT_H
 
@@ -15,13 +15,22 @@ struct shard_load {
 	uint32_t rate;	   /* Per second: reads served by this replica and, at the leader, log entries applied. */
 };
 
+struct disk_report {
+	bool full;		/* The sender has no room for writes. */
+	bool measured;		/* The sizes below are present; needs FEATURE_CAPACITY. */
+	uint64_t free_bytes;	/* In the data directory's file system. */
+	uint64_t data_bytes;	/* Of all its replicas. */
+	uint64_t learner_bytes; /* The part of data_bytes in copies that are still joining their shards. */
+};
+
 /* A report is one header, then any number of shard loads. */
-size_t load_report_size(size_t heard_count, size_t shard_count);
-void load_report_begin(struct packer *packer, bool disk_full, const uint64_t heard[], uint16_t heard_count);
+size_t load_report_size(bool disk_measured, size_t heard_count, size_t shard_count);
+void load_report_begin(
+	struct packer *packer, const struct disk_report *disk, const uint64_t heard[], uint16_t heard_count);
 void load_report_add(struct packer *packer, const struct shard_load *load);
 
 struct load_report {
-	bool disk_full; /* The sender has no room for another replica. */
+	struct disk_report disk;
 	struct unpacker heard, shards;
 };
 bool load_report_open(struct bytes bytes, struct load_report *report); /* False: malformed. Borrows the bytes. */

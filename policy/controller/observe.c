@@ -9,34 +9,27 @@ enum { BLOATED_COOLDOWNS = 12 }; /* A size that stays bloated for this long is t
 
 /* --- nodes --- */
 
-static struct node_record *find_node(struct controller *controller, uint64_t node)
+struct node_record *controller_node(const struct controller *controller, uint64_t id)
 {
 	uint32_t low = 0, high = controller->node_count;
 	while (low < high) {
 		const uint32_t middle = (low + high) / 2;
-		if (controller->nodes[middle].id < node)
+		if (controller->nodes[middle].id < id)
 			low = middle + 1;
 		else
 			high = middle;
 	}
-	return low < controller->node_count && controller->nodes[low].id == node ? &controller->nodes[low] : NULL;
+	return low < controller->node_count && controller->nodes[low].id == id ? &controller->nodes[low] : NULL;
 }
 
 void controller_heard(struct controller *controller, uint64_t node, bool direct)
 {
-	struct node_record *record = find_node(controller, node);
+	struct node_record *record = controller_node(controller, node);
 	if (!record)
 		return;
 	record->silent_us = 0;
 	if (direct)
 		record->missed_us = 0;
-}
-
-void controller_disk_reported(struct controller *controller, uint64_t node, bool full)
-{
-	struct node_record *record = find_node(controller, node);
-	if (record)
-		record->disk_full = full;
 }
 
 bool controller_reachable(const struct controller *controller, uint16_t node)
@@ -184,6 +177,7 @@ void controller_measured(
 	record->round_rate += load->rate;
 	if (load->leader) {
 		record->led_us = controller->now_us;
+		record->footprint = (uint64_t)load->size_kib << 10;
 		take_size(controller, record, load);
 	}
 }

@@ -24,6 +24,15 @@ static void repair_votes(struct controller *controller)
 	}
 }
 
+static bool may_receive(const struct controller *controller, unsigned replica, uint16_t to)
+{
+	const struct map_shard *shard = controller->replacer.shard;
+	const uint64_t bytes =
+		shard->wanted[replica].role == ROLE_WITNESS ? 0 : controller_footprint(controller, shard->id);
+	return controller_healthy(controller, to) && (shard_has_member(shard, controller->map->nodes[to].id) ||
+							     controller_has_room(controller, to, bytes, MOVE_REQUIRED));
+}
+
 /* Higher is better, and 0 is forbidden: first a node that already has the data, then one that keeps the shard as widely
  * spread, then one in the same region, which keeps its latencies. */
 static unsigned rank_of(struct controller *controller, unsigned replica, uint16_t to)
@@ -32,7 +41,7 @@ static unsigned rank_of(struct controller *controller, unsigned replica, uint16_
 	const struct map_shard *shard = replacer->shard;
 	const struct map_node *nodes = controller->map->nodes;
 	const enum replace_verdict verdict =
-		controller_may_receive(controller, to) ? replacer_check(replacer, replica, to) : REPLACE_FORBIDDEN;
+		may_receive(controller, replica, to) ? replacer_check(replacer, replica, to) : REPLACE_FORBIDDEN;
 	if (verdict == REPLACE_FORBIDDEN)
 		return 0;
 	const bool member = map_replica_on(shard->replicas, shard->member_count, nodes[to].id) != NULL;
@@ -40,13 +49,17 @@ static unsigned rank_of(struct controller *controller, unsigned replica, uint16_
 	return 1u + 4u * member + 2u * (verdict == REPLACE_AS_GOOD) + near;
 }
 
-static bool emptier(const struct node_totals *a, const struct node_totals *b)
+/* Whether `node` would be less full than `other` if each received the selected shard. */
+static bool emptier(const struct controller *controller, uint16_t node, uint16_t other)
 {
-	return a->bytes != b->bytes ? a->bytes < b->bytes : a->replicas < b->replicas;
+	const struct node_totals *a = &controller->totals[node], *b = &controller->totals[other];
+	const uint64_t bytes = controller_footprint(controller, controller->replacer.shard->id);
+	const struct weighed sizes = controller_weigh(controller, node, a->bytes + bytes, other, b->bytes + bytes);
+	return sizes.first != sizes.second ? sizes.first < sizes.second : a->replicas < b->replicas;
 }
 
 /* The emptiest node of the best rank. If all of those are busy, the shard waits for one of them. */
-static uint16_t choose_destination(struct controller *controller, unsigned replica)
+uint16_t controller_choose_node(struct controller *controller, unsigned replica, uint32_t slots)
 {
 	uint16_t best = NODE_NONE;
 	unsigned best_rank = 1;
@@ -56,8 +69,8 @@ static uint16_t choose_destination(struct controller *controller, unsigned repli
 			best_rank = rank;
 			best = NODE_NONE;
 		}
-		if (rank == best_rank && controller->totals[to].placing < controller->settings.moves &&
-			(best == NODE_NONE || emptier(&controller->totals[to], &controller->totals[best])))
+		if (rank == best_rank && controller->totals[to].repairing < slots &&
+			(best == NODE_NONE || emptier(controller, to, best)))
 			best = to;
 	}
 	return best;
@@ -71,8 +84,9 @@ static void repair_shard(struct controller *controller, uint32_t at)
 		return; /* Without a leader its membership cannot change. */
 	replacer_select(&controller->replacer, shard);
 	for (unsigned i = 0; i < shard->wanted_count; i++) {
-		const uint16_t to =
-			is_lost(controller, shard->wanted[i].node) ? choose_destination(controller, i) : NODE_NONE;
+		if (!is_lost(controller, shard->wanted[i].node))
+			continue;
+		const uint16_t to = controller_choose_node(controller, i, controller->settings.moves);
 		if (to != NODE_NONE) {
 			controller_emit_move(controller, at, i, to, (struct decision){ .kind = DECISION_REPAIR });
 			return;
@@ -84,11 +98,11 @@ void controller_repair(struct controller *controller)
 {
 	const struct cluster_map *map = controller->map;
 	unsigned examined = 0;
-	if (map->controller.dead_count == 0)
+	if (map->controller.dead_count == 0 || controller_batch_full(controller))
 		return;
 	repair_votes(controller);
 	for (uint32_t i = 0; i < map->shard_count && examined < SHARDS_PER_TICK; i++) {
-		if (controller_batch_full(controller) || controller->moves >= CONTROLLER_MOVES_MAX)
+		if (controller_batch_full(controller) || controller->repairs >= CONTROLLER_MOVES_MAX)
 			return;
 		controller->repair_cursor = (controller->repair_cursor + 1) % map->shard_count;
 		if (!shard_on_dead_node(map, &map->shards[controller->repair_cursor]))

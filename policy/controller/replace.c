@@ -170,6 +170,28 @@ bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *s
 	return false;
 }
 
+bool shard_has_member(const struct map_shard *shard, uint64_t node)
+{
+	const struct map_replica *there = map_replica_on(shard->replicas, shard->member_count, node);
+	return there && there->role != ROLE_LEARNER;
+}
+
+bool shard_copy_arrives(const struct map_shard *shard, const struct map_replica *wanted)
+{
+	return wanted->role != ROLE_WITNESS && !shard_has_member(shard, wanted->node);
+}
+
+bool shard_is_repairing(const struct cluster_map *map, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->member_count; i++) {
+		const uint64_t node = shard->replicas[i].node;
+		if (shard->replicas[i].role != ROLE_LEARNER && controller_dead(&map->controller, node) &&
+			!map_replica_on(shard->wanted, shard->wanted_count, node))
+			return true;
+	}
+	return false;
+}
+
 /* Counts in the order in which meta_operation_begin() evicts. The wall clock may have stepped back. */
 uint32_t autopilot_operation_room(const struct cluster_map *map, uint64_t wall_us)
 {

@@ -46,6 +46,10 @@ struct placement shard_placement_with(const struct map_shard *shard, uint64_t fr
 /* The shard could take the placement of `other` without a node changing between copy and witness. */
 bool shard_may_colocate(const struct map_shard *shard, const struct map_shard *other);
 bool shard_on_dead_node(const struct cluster_map *map, const struct map_shard *shard); /* By its wanted replicas. */
+bool shard_is_repairing(const struct cluster_map *map, const struct map_shard *shard); /* A dead member is leaving. */
+bool shard_has_member(const struct map_shard *shard, uint64_t node); /* A voter or a witness, as last reported. */
+/* `wanted`, one of the shard's wanted replicas, is a copy that has yet to become a voter. */
+bool shard_copy_arrives(const struct map_shard *shard, const struct map_replica *wanted);
 
 /* How many operations the autopilot may start before one would evict an operation that failed in the last 10 s. A
  * waiting domctl takes a missing operation for a success, so it must get to see a failure. UINT32_MAX: no limit. */

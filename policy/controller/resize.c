@@ -70,14 +70,14 @@ static bool on_same_nodes(const struct map_shard *a, const struct map_shard *b)
 	return true;
 }
 
-/* The shard may move to the nodes of its neighbour `other`. */
+/* The shard may move to the nodes of its neighbour `other`, where the merge then copies it once more. */
 static bool may_colocate(const struct controller *controller, uint32_t at, const struct map_shard *other)
 {
 	const struct map_shard *shard = &controller->map->shards[at];
 	for (unsigned i = 0; i < other->wanted_count; i++) {
 		const uint16_t node = node_position(controller->map, other->wanted[i].node);
 		if (controller->totals[node].arriving >= controller->settings.moves ||
-			controller->nodes[node].disk_full)
+			!controller_has_room(controller, node, 2 * controller->shards[at].footprint, MOVE_REQUIRED))
 			return false;
 	}
 	return controller->moves < CONTROLLER_MOVES_MAX &&

@@ -83,7 +83,8 @@ static bool start_move(struct cluster_map *map, const struct change *change, str
 	const struct placement *placement, struct meta_result *result)
 {
 	const bool repair = change->decision.kind == DECISION_REPAIR;
-	if (shard->operation != 0 && (!repair || !meta_shard_turns(shard)))
+	const bool redirects = repair || change->decision.kind == DECISION_ABANDON;
+	if (shard->operation != 0 && (!redirects || !meta_shard_turns(shard)))
 		return refuse(result, "the shard is already moving");
 	if (shard->operation == 0 && meta_operations_free(map) == 0)
 		return refuse(result, "too many operations are running");
@@ -122,6 +123,21 @@ static bool apply_replace(
 		return refuse(result, "the destination cannot hold the replica");
 	const struct placement placement = shard_placement_with(shard, decision->from, decision->to);
 	return start_move(map, change, shard, &placement, result);
+}
+
+static bool apply_abandon(
+	struct cluster_map *map, const struct change *change, struct map_shard *shard, struct meta_result *result)
+{
+	const struct decision *decision = &change->decision;
+	const struct map_replica *stuck = map_replica_on(shard->wanted, shard->wanted_count, decision->from);
+	if (shard->operation == 0 || !stuck || !shard_copy_arrives(shard, stuck))
+		return refuse(result, "the shard is not moving to that node");
+	if (decision->to != 0)
+		return apply_replace(map, change, shard, result);
+	if (!meta_abandon(map, shard, decision->from, change->dry_run))
+		return refuse(result, "the shard cannot go back");
+	result->id = shard->operation;
+	return true;
 }
 
 /* The other shard's placement satisfies the policy that both share. */
@@ -171,6 +187,8 @@ static bool apply_to_shard(struct cluster_map *map, const struct change *change,
 	case DECISION_BALANCE_BYTES:
 	case DECISION_BALANCE_LOAD:
 		return apply_replace(map, change, shard, result);
+	case DECISION_ABANDON:
+		return apply_abandon(map, change, shard, result);
 	case DECISION_COLOCATE:
 	case DECISION_MERGE:
 		return apply_merge(map, change, shard, result);
@@ -191,7 +209,8 @@ static bool apply_decision(
 		return apply_liveness(map, change, result);
 	if (record->kind == DECISION_HOLD || record->kind == DECISION_RELEASE)
 		return apply_hold(map, change, result);
-	if (record->kind < DECISION_REPLACE_VOTER || record->kind > DECISION_BALANCE_LOAD)
+	const bool abandons = record->kind == DECISION_ABANDON && map_feature(map, FEATURE_CAPACITY);
+	if (!abandons && (record->kind < DECISION_REPLACE_VOTER || record->kind > DECISION_BALANCE_LOAD))
 		return meta_refuse(result, STATUS_INVALID, 0,
 			TEXTS("unknown autopilot decision ", meta_number(record->kind).text),
 			TEXTS("upgrade this node"));

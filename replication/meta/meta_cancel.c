@@ -47,7 +47,20 @@ static bool returns(const struct cluster_map *map, const struct map_shard *shard
 	return meta_shard_turns(shard) && placement_before(map, shard, placement);
 }
 
-static void go_back(struct cluster_map *map, struct map_operation *operation)
+/* The same, but a dead member may stay. The controller repairs it again once a node has room. */
+static bool returns_beside_dead(
+	const struct cluster_map *map, const struct map_shard *shard, struct placement *placement)
+{
+	if (map->controller.dead_count == 0)
+		return returns(map, shard, placement);
+	struct cluster_map all_alive = *map;
+	all_alive.controller.dead_count = 0;
+	return returns(&all_alive, shard, placement);
+}
+
+typedef bool return_rule(const struct cluster_map *map, const struct map_shard *shard, struct placement *placement);
+
+static void go_back(struct cluster_map *map, struct map_operation *operation, return_rule *rule)
 {
 	struct placement placement;
 	struct map_loads loads;
@@ -58,7 +71,7 @@ static void go_back(struct cluster_map *map, struct map_operation *operation)
 		struct map_shard *shard = &map->shards[i];
 		if (shard->operation != operation->id)
 			continue;
-		const bool may = returns(map, shard, &placement);
+		const bool may = rule(map, shard, &placement);
 		if (may)
 			meta_shard_want(map, shard, &placement);
 		back += may;
@@ -92,14 +105,37 @@ static bool cancel_place(
 				TEXTS("let it finish: domctl operation wait ", meta_number(operation->id).text,
 					"; or drain the destination node"));
 	if (!dry_run)
-		go_back(map, operation);
+		go_back(map, operation, returns);
 	return true;
+}
+
+static_assert((int)NODE_ACTIVE == (int)REGION_ACTIVE, "drained_state() serves both");
+
+/* The state of the node or region that the operation drains. NULL if there is none, or if it is no longer draining. */
+static uint8_t *drained_state(struct cluster_map *map, const struct map_operation *operation)
+{
+	if (operation->kind != OPERATION_DRAIN)
+		return NULL;
+	if (operation->node == 0) {
+		struct map_region *region = &map->regions[operation->region];
+		return region->state == REGION_DRAINING ? &region->state : NULL;
+	}
+	struct map_node *node = meta_node(map, operation->node);
+	return node && node->state == NODE_DRAINING ? &node->state : NULL;
+}
+
+static void undrain(struct cluster_map *map, const struct map_operation *operation)
+{
+	uint8_t *state = drained_state(map, operation);
+	if (!state)
+		return;
+	*state = NODE_ACTIVE;
+	meta_voters_choose(map);
 }
 
 static bool cancel_drain(
 	struct cluster_map *map, struct map_operation *operation, bool dry_run, struct meta_result *result)
 {
-	struct map_node *node = meta_node(map, operation->node);
 	struct map_region *region = operation->node == 0 ? &map->regions[operation->region] : NULL;
 	if (region && region->state == REGION_FENCED)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
@@ -107,14 +143,37 @@ static bool cancel_drain(
 			TEXTS("if it has recovered, readmit it first: domctl region readmit ", region->name));
 	if (dry_run)
 		return true;
-	const bool changes = region ? region->state == REGION_DRAINING : node && node->state == NODE_DRAINING;
-	if (changes && region)
-		region->state = REGION_ACTIVE;
-	else if (changes)
-		node->state = NODE_ACTIVE;
-	if (changes)
-		meta_voters_choose(map);
-	go_back(map, operation);
+	undrain(map, operation);
+	go_back(map, operation, returns);
+	return true;
+}
+
+static bool may_abandon(struct cluster_map *map, const struct map_operation *operation, const struct map_shard *shard)
+{
+	struct placement placement;
+	uint8_t *state = drained_state(map, operation);
+	const uint8_t before = state ? *state : 0;
+	if (state)
+		*state = NODE_ACTIVE;
+	const bool may = operation->kind != OPERATION_POLICY && returns_beside_dead(map, shard, &placement);
+	if (state)
+		*state = before;
+	return may;
+}
+
+bool meta_abandon(struct cluster_map *map, const struct map_shard *shard, uint64_t full_node, bool dry_run)
+{
+	struct map_operation *operation = meta_operation(map, shard->operation);
+	assert(operation);
+	if (!may_abandon(map, operation, shard))
+		return false;
+	if (dry_run)
+		return true;
+	const size_t said = strlen(operation->text);
+	meta_join(operation->text + said, sizeof(operation->text) - said,
+		TEXTS("; ", map_node_find(map, full_node)->place.text, " ran out of disk space"));
+	undrain(map, operation);
+	go_back(map, operation, returns_beside_dead);
 	return true;
 }
 
@@ -183,7 +242,7 @@ bool meta_apply_cancel(struct cluster_map *map, const struct change *change, str
 		return cancel_place(map, operation, change->dry_run, result);
 	case OPERATION_REBALANCE: /* what may not go back goes on: nobody asked for a place */
 		if (!change->dry_run)
-			go_back(map, operation);
+			go_back(map, operation, returns);
 		return true;
 	case OPERATION_DRAIN:
 		return cancel_drain(map, operation, change->dry_run, result);

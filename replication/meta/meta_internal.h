@@ -90,6 +90,8 @@ bool meta_rebind_cancel(struct cluster_map *map, struct map_operation *operation
 
 /* meta_cancel.c */
 bool meta_apply_cancel(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
+/* Cancels the operation that moves the shard, because `full_node` has no room. False: the shard cannot go back. */
+bool meta_abandon(struct cluster_map *map, const struct map_shard *shard, uint64_t full_node, bool dry_run);
 
 /* meta_split.c */
 bool meta_apply_shard_split(struct cluster_map *map, const struct change *change, struct meta_result *result);

@@ -18,7 +18,7 @@ static void fuzz_report(struct bytes input)
 		heard++;
 	while (load_report_next_shard(&report, &load))
 		shards++;
-	assert(load_report_size(heard, shards) == input.size);
+	assert(load_report_size(report.disk.measured, heard, shards) == input.size);
 }
 
 static void fuzz_state(struct bytes input)

@@ -4,6 +4,7 @@
 
 #include "policy/controller/replace.h"
 #include "server/node/node_internal.h"
+#include "tests/sim/disk_model.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/found.h"
 #include "tests/sim/story.h"
@@ -243,6 +244,90 @@ static void play_faults(struct world *world)
 	story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, 1);
 }
 
+/* A change that moves a copy to the other node of its region, which is no meta voter. Returns that node's slot. */
+static unsigned plan_local_move(struct world *world, struct change *place)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		const struct map_shard *shard = &map->shards[i];
+
+		for (unsigned slot = 0; story_of_world(map, shard) && slot < world->node_count; slot++) {
+			const struct map_node *to = story_in_map(world, slot);
+
+			if (to->meta_voter || map_replica_on(shard->wanted, shard->wanted_count, to->id) != NULL)
+				continue;
+			*place = (struct change){
+				.kind = CHANGE_SHARD_PLACE, .shard = shard->id, .replica_count = shard->wanted_count
+			};
+			memcpy(place->replicas, shard->wanted, sizeof(place->replicas));
+			for (unsigned j = 0; j < shard->wanted_count; j++) {
+				if (map_node_find(map, shard->wanted[j].node)->region == to->region) {
+					place->replicas[j] = place->replicas[0];
+					place->replicas[0] = (struct map_replica){ .node = to->id, .role = ROLE_VOTER };
+					return slot;
+				}
+			}
+		}
+	}
+	world_fail(world, "no copy can move within its region");
+	return 0;
+}
+
+static bool is_at_rest(const struct world *world, unsigned slot)
+{
+	const struct cluster_map *map = world_newest_map(world);
+
+	(void)slot;
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		if (map->shards[i].operation != 0)
+			return false;
+	}
+	return true;
+}
+
+/* A move to a small disk is refused. Then the disk fills up during that move, and on odd seeds another node of the same
+ * shard dies, whose repair must not wait for it. */
+static void play_capacity(struct world *world)
+{
+	static struct change place;
+
+	story_wait_ms(world, 5000);
+	const unsigned small = plan_local_move(world, &place), victim = story_slot_of(world, place.replicas[1].node);
+	const char *dir = world->nodes[small].dir;
+
+	world->stats.faults++;
+	disk_model_quota(dir, 8 << 20);
+	story_wait_ms(world, 3000);
+	if (found_change(world, &place, 10 * (uint64_t)WORLD_SECOND) != STATUS_CONFLICT ||
+		strstr(found_detail(), "not enough disk space") == NULL)
+		world_fail(world, "a move to a disk without room was not refused: %s", found_detail());
+	disk_model_quota(dir, UINT64_MAX);
+	story_wait_ms(world, 3000);
+	/* While it is cut off, meta's leader keeps its last report, and no copy reaches it. */
+	for (unsigned i = 0; i < world->node_count; i++)
+		story_cut(world, i, small);
+	if (found_change(world, &place, 10 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "a move to a disk with room was refused: %s", found_detail());
+	disk_model_quota(dir, 0);
+	if (world->seed % 2 == 1) {
+		story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, 1);
+		story_whole_again(world);
+		story_kill(world, victim, true);
+		await(world, is_dead, victim, "marked dead");
+		story_insist(world, CHANGE_AUTOPILOT_PAUSE, 0, 0);
+		await(world, is_replaced, victim, "replaced beside a stuck move");
+	}
+	story_whole_again(world);
+	await(world, is_at_rest, small, "rid of a move that cannot finish");
+	const struct map_shard *shard = map_shard_find(world_newest_map(world), place.shard);
+
+	if (count_decisions(world, DECISION_ABANDON) == 0 ||
+		map_replica_on(shard->replicas, shard->replica_count, place.replicas[0].node) != NULL)
+		world_fail(world, "the move to the full disk was not abandoned");
+	disk_model_quota(dir, UINT64_MAX);
+}
+
 static const struct scenario scenarios[] = {
 	{ "autopilot-faults", "repairs, splits and balancing amid random faults", eager, play_faults },
 	{ "autopilot-dead", "a node is lost: its replicas and vote are replaced, and it is used again on return",
@@ -252,6 +337,8 @@ static const struct scenario scenarios[] = {
 	{ "autopilot-vouched", "a node that only meta's leader cannot hear is not dead", eight_nodes, play_vouched },
 	{ "autopilot-mass", "three of eight nodes vanish: repairs wait until two return", eight_nodes,
 		play_mass_failure },
+	{ "autopilot-capacity", "a move to a full disk is refused or abandoned, and blocks no repair", eight_nodes,
+		play_capacity },
 	{ "autopilot-growth", "each region gets a second node, and bytes level within 20%", growing, play_growth },
 };
 const struct stories stories_autopilot = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

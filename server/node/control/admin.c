@@ -149,7 +149,6 @@ static void propose(
 	pending->request = request;
 	pending->group = META_GROUP;
 	change->now_us = node->time.wall_us;
-	admin_name_away(node, change);
 	driver_propose_change(node->meta->driver, change, token, node->time);
 	node_touch(node, node->meta);
 }
@@ -198,6 +197,8 @@ static void admin_change(
 		return;
 	}
 	node_access_principal(node, who, change.access.changed_by);
+	if (!change.dry_run)
+		admin_name_away(node, &change);
 	if (!node_access_may_change(node, who, &change)) {
 		refuse(node, connection, message->request, STATUS_DENIED,
 			"this certificate may not make that change; use an admin certificate");
@@ -208,7 +209,7 @@ static void admin_change(
 	} else if (change.kind == CHANGE_AUTHORITY &&
 		   (status = attest_authority(node->map, who, &change, &why)) != STATUS_OK) {
 		refuse(node, connection, message->request, status, why);
-	} else if (!meta_prepare(node->map, &change, &result)) {
+	} else if (!meta_prepare(node->map, &change, &result) || !autopilot_check_room(node, &change, &result)) {
 		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
 	} else if (change.dry_run) {
 		/* Judged by the leader's own map; nothing enters the log. */

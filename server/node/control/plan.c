@@ -51,7 +51,7 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 		change->dry_run = false;
 		change->now_us = node->time.wall_us;
 		admin_name_away(node, change);
-		if (meta_prepare(map, change, &result))
+		if (meta_prepare(map, change, &result) && autopilot_check_room(node, change, &result))
 			meta_apply(map, change, &result);
 		if (result.status == STATUS_OK)
 			done = answer_map(node, connection, request, map);

@@ -8,9 +8,11 @@
 #include "policy/controller/controller.h"
 #include "policy/controller/describe.h"
 #include "policy/controller/replace.h"
+#include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node_internal.h"
 #include "server/replica/upload_tracker.h"
+#include "storage/disk.h"
 
 /* Rates are never taken over a shorter time, which polls that were delayed and arrive together would give. */
 enum { RATE_INTERVAL_MIN_MS = 200 };
@@ -45,12 +47,35 @@ static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 	return load;
 }
 
+static struct disk_report measure_disk(struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct disk_report disk = { .full = node_condition_active(node, CONDITION_DISK_FULL) };
+
+	disk.measured = map_feature(map, FEATURE_CAPACITY) &&
+			disk_free_bytes(node->options.data, &disk.free_bytes) == STATUS_OK;
+	for (size_t i = 0; disk.measured && i < node->table_size; i++) {
+		struct hosted *hosted = node->table[i];
+
+		if (hosted == NULL || hosted == node->meta || hosted->doomed)
+			continue;
+		const struct map_shard *shard = map_shard_find(map, hosted->group);
+		const uint64_t bytes = engine_size(driver_engine(hosted->driver));
+
+		disk.data_bytes += bytes;
+		if (shard != NULL && !shard_has_member(shard, node->identity.node))
+			disk.learner_bytes += bytes;
+	}
+	return disk;
+}
+
 /* NULL: out of memory. */
 static struct buffer *make_report(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const uint64_t elapsed_ms = (node->time.now_ns - node->autopilot.reported_ns) / 1000000;
-	struct buffer *report = buffer_new(load_report_size(map->node_count, node->hosted_count));
+	const struct disk_report disk = measure_disk(node);
+	struct buffer *report = buffer_new(load_report_size(disk.measured, map->node_count, node->hosted_count));
 	uint64_t heard[MAP_NODES_MAX];
 	uint16_t heard_count = 0;
 	struct packer packer;
@@ -62,7 +87,7 @@ static struct buffer *make_report(struct node *node)
 			heard[heard_count++] = map->nodes[i].id;
 	}
 	pack_init(&packer, report->data, report->size);
-	load_report_begin(&packer, node_condition_active(node, CONDITION_DISK_FULL), heard, heard_count);
+	load_report_begin(&packer, &disk, heard, heard_count);
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 
@@ -90,7 +115,7 @@ static void take_report(struct node *node, uint64_t from, struct bytes body)
 		node->dropped++;
 		return;
 	}
-	controller_disk_reported(controller, from, report.disk_full);
+	controller_disk_reported(controller, from, &report.disk);
 	controller_heard(controller, from, true);
 	while (load_report_next_heard(&report, &heard))
 		controller_heard(controller, heard, false);
@@ -234,6 +259,28 @@ void autopilot_expired(struct node *node)
 		autopilot_close(node);
 	if (autopilot->controller != NULL || start(node, status.term))
 		tick(node, status.last);
+}
+
+bool autopilot_check_room(struct node *node, struct change *change, struct meta_result *result)
+{
+	const struct controller *controller = node->autopilot.controller;
+
+	if (controller == NULL || !map_feature(node->map, FEATURE_CAPACITY) ||
+		!meta_room_in_doubt(controller, node->map, change))
+		return true;
+	void *memory = calloc(1, cluster_map_size(&map_limits_default));
+
+	if (memory == NULL) {
+		*result = (struct meta_result){ .status = STATUS_BUSY,
+			.epoch = node->map->epoch,
+			.flaw = { .reason = "meta's leader is out of memory", .cure = "try again" } };
+		return false;
+	}
+	const bool fits =
+		meta_check_room(controller, node->map, cluster_map_init(memory, &map_limits_default), change, result);
+
+	free(memory);
+	return fits;
 }
 
 uint64_t autopilot_deadline(const struct node *node)

@@ -22,11 +22,15 @@ struct model {
 	struct controller_settings settings;
 	struct prng prng;
 	uint64_t now_us;
-	unsigned noise_percent;		       /* Of every measurement. */
-	bool indivisible;		       /* Reported by every shard. */
-	uint64_t bloated_size;		       /* If not 0, every shard reports this size, as bloated. */
-	bool down[MODEL_NODES];		       /* By position in the map. */
-	bool full[MODEL_NODES];		       /* Disks, by position in the map. */
+	unsigned noise_percent;	    /* Of every measurement. */
+	bool indivisible;	    /* Reported by every shard. */
+	uint64_t bloated_size;	    /* If not 0, every shard reports this size, as bloated. */
+	bool down[MODEL_NODES];	    /* By position in the map. */
+	bool full[MODEL_NODES];	    /* Disks, by position in the map. */
+	uint64_t disk[MODEL_NODES]; /* Bytes for replicas, by position. 0: unlimited, and no size is reported. */
+	bool ever_full;		    /* Some node has had more copies than its disk holds. */
+	bool frozen;		    /* No move ends. */
+	bool hides_arrivals;	    /* Reports leave out arriving copies, as they do during a snapshot. */
 	unsigned made[DECISION_KIND_LAST + 1]; /* Decisions, by kind. */
 	unsigned decisions, moving_max;
 	/* By position of the policy: running sums over equal slices of the hash space. */
@@ -110,6 +114,32 @@ static inline uint64_t model_on_node(const struct model *model, bool rate, unsig
 	return total;
 }
 
+/* Arriving copies take their space at once, as far as there is any. */
+static inline struct disk_report model_disk(const struct model *model, unsigned node, bool with_arrivals)
+{
+	const uint64_t size = model->disk[node], id = model->map->nodes[node].id;
+	struct disk_report disk = { .full = model->full[node], .measured = size != 0 };
+	if (!disk.measured)
+		return disk;
+	const uint64_t held = model_on_node(model, false, node);
+	disk.data_bytes = held;
+	for (uint32_t i = 0; with_arrivals && i < model->map->shard_count; i++) {
+		const struct map_shard *shard = &model->map->shards[i];
+		const struct map_replica *wanted = map_replica_on(shard->wanted, shard->wanted_count, id);
+		disk.data_bytes += wanted && shard_copy_arrives(shard, wanted) ? model_sum(model, false, shard) : 0;
+	}
+	disk.full |= disk.data_bytes > size;
+	disk.data_bytes = disk.data_bytes > size ? size : disk.data_bytes;
+	disk.learner_bytes = disk.data_bytes > held ? disk.data_bytes - held : 0;
+	disk.free_bytes = size - disk.data_bytes;
+	return disk;
+}
+
+static inline bool model_fits(const struct model *model, uint64_t node)
+{
+	return !model_disk(model, node_position(model->map, node), true).full;
+}
+
 static inline bool model_up(const struct model *model, uint64_t node)
 {
 	return !model->down[node_position(model->map, node)];
@@ -141,7 +171,9 @@ static inline void model_report(struct model *model)
 		if (model->down[i])
 			continue;
 		controller_heard(model->controller, map->nodes[i].id, true);
-		controller_disk_reported(model->controller, map->nodes[i].id, model->full[i]);
+		const struct disk_report disk = model_disk(model, i, !model->hides_arrivals);
+		model->ever_full |= disk.full;
+		controller_disk_reported(model->controller, map->nodes[i].id, &disk);
 	}
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		struct shard_load load = { .shard = map->shards[i].id, .leader = true };
@@ -175,10 +207,11 @@ static inline void model_end_operations(struct model *model)
 		const struct map_shard *shard = &map->shards[i];
 		bool arrives = shard->operation != 0 && model_leader(model, shard) != 0;
 		for (unsigned j = 0; arrives && j < shard->wanted_count; j++)
-			arrives = model_up(model, shard->wanted[j].node) ||
-				  map_replica_on(shard->replicas, shard->member_count, shard->wanted[j].node);
+			arrives =
+				(model_up(model, shard->wanted[j].node) && model_fits(model, shard->wanted[j].node)) ||
+				map_replica_on(shard->replicas, shard->member_count, shard->wanted[j].node);
 		moving += arrives;
-		if (arrives && prng_below(&model->prng, OPERATION_SECONDS) == 0) {
+		if (arrives && !model->frozen && prng_below(&model->prng, OPERATION_SECONDS) == 0) {
 			const struct change report = report_of(shard, shard->membership_index + 1);
 			meta_apply(map, &report, &result);
 			assert_int_equal(result.status, STATUS_OK);
@@ -212,7 +245,7 @@ static inline void model_apply(struct model *model, const struct decision *decis
 		fail_msg("decision %u was refused: %s", decision->kind, result.flaw.reason);
 	meta_check(model->map);
 	const struct map_shard *shard = map_shard_find(model->map, decision->shard);
-	if (shard && shard->operation != 0)
+	if (shard && shard->operation != 0 && (decision->kind != DECISION_ABANDON || decision->to != 0))
 		model_check_policy(model, shard);
 	assert_null(controller_dead(&model->map->controller, decision->to));
 	model->made[decision->kind]++;

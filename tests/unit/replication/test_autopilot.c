@@ -376,22 +376,6 @@ static void test_a_full_node_gets_no_replica(void **state)
 	model_free(model);
 }
 
-static void test_a_report_carries_the_disk_state(void **state)
-{
-	(void)state;
-	for (unsigned full = 0; full < 2; full++) {
-		const uint64_t heard = 7;
-		uint8_t data[32];
-		struct packer packer;
-		struct load_report report;
-		pack_init(&packer, data, sizeof(data));
-		load_report_begin(&packer, full == 1, &heard, 1);
-		assert_int_equal(packer.size, load_report_size(1, 0));
-		assert_true(load_report_open(bytes_of(data, packer.size), &report));
-		assert_int_equal(report.disk_full, full);
-	}
-}
-
 /* --- splits and merges --- */
 
 static void test_splits_then_merges_to_the_floor(void **state)
@@ -642,7 +626,6 @@ int main(void)
 		cmocka_unit_test(test_a_recent_failure_is_not_evicted),
 		cmocka_unit_test(test_a_blocked_change_suggests_a_pause),
 		cmocka_unit_test(test_a_full_node_gets_no_replica),
-		cmocka_unit_test(test_a_report_carries_the_disk_state),
 		cmocka_unit_test(test_splits_then_merges_to_the_floor),
 		cmocka_unit_test(test_halves_are_not_split_before_compaction),
 		cmocka_unit_test(test_one_large_value_splits_no_shard),

@@ -1,0 +1,194 @@
+/* See meta_room.h. Pure. */
+#include "replication/meta/meta_room.h"
+
+#include "policy/controller/describe.h"
+#include "policy/controller/replace.h"
+#include "replication/meta/meta_internal.h"
+
+enum { ROUNDS_MAX = 4 }; /* Placements tried for one change. Each copies the map. */
+
+/* By position in map->nodes. */
+struct arrivals {
+	uint32_t copies[MAP_NODES_MAX];
+	uint64_t bytes[MAP_NODES_MAX];
+};
+
+struct room_check {
+	const struct controller *controller;
+	const struct cluster_map *map;
+	uint64_t room[MAP_NODES_MAX]; /* Bytes that each node can take beside the running moves. */
+	struct arrivals added;	      /* By the change. */
+};
+
+/* The copies that are on their way in `map` and were not in `before`, which may be NULL. */
+static void count_arrivals(const struct controller *controller, const struct cluster_map *map,
+	const struct cluster_map *before, struct arrivals *arrivals)
+{
+	*arrivals = (struct arrivals){ 0 };
+	for (uint32_t i = 0; i < map->shard_count; i++) {
+		const struct map_shard *shard = &map->shards[i];
+		const struct map_shard *old =
+			before && shard->operation != 0 ? map_shard_find(before, shard->id) : NULL;
+		for (unsigned j = 0; shard->operation != 0 && j < shard->wanted_count; j++) {
+			const uint64_t node = shard->wanted[j].node;
+			if (!shard_copy_arrives(shard, &shard->wanted[j]) ||
+				(old && map_replica_on(old->wanted, old->wanted_count, node)))
+				continue;
+			arrivals->copies[node_position(map, node)]++;
+			arrivals->bytes[node_position(map, node)] += controller_footprint(controller, shard->id);
+		}
+	}
+}
+
+static void begin(struct room_check *check, const struct controller *controller, const struct cluster_map *map)
+{
+	struct arrivals running;
+	*check = (struct room_check){ .controller = controller, .map = map };
+	count_arrivals(controller, map, NULL, &running);
+	for (uint16_t i = 0; i < map->node_count; i++)
+		check->room[i] = controller_room(controller, map->nodes[i].id, running.bytes[i]);
+}
+
+/* Meta chooses the destinations, and reads change->away from its log. */
+static bool is_steerable(const struct change *change)
+{
+	return change->kind == CHANGE_NODE_STATE || change->kind == CHANGE_REGION_STATE ||
+	       change->kind == CHANGE_REBALANCE;
+}
+
+bool meta_room_in_doubt(const struct controller *controller, const struct cluster_map *map, const struct change *change)
+{
+	struct room_check check;
+	uint64_t bytes = 0;
+	if (change->kind == CHANGE_SHARD_PLACE || change->kind == CHANGE_SHARD_MERGE) {
+		bytes = controller_footprint(
+			controller, change->kind == CHANGE_SHARD_PLACE ? change->shard : change->merged);
+	} else if (is_steerable(change) || change->kind == CHANGE_APPLY) {
+		for (uint32_t i = 0; i < map->shard_count; i++)
+			bytes += controller_footprint(controller, map->shards[i].id);
+	} else {
+		return false;
+	}
+	begin(&check, controller, map);
+	for (uint16_t i = 0; i < map->node_count; i++) {
+		if (check.room[i] <= bytes)
+			return true;
+	}
+	return false;
+}
+
+/* A merge copies the keys of one shard into the replicas of the other. */
+static void count_merge(struct room_check *check, const struct change *change)
+{
+	const struct map_shard *kept = map_shard_find(check->map, change->shard);
+	for (unsigned i = 0; i < kept->wanted_count; i++) {
+		const uint16_t node = node_position(check->map, kept->wanted[i].node);
+		check->added.copies[node] = kept->wanted[i].role != ROLE_WITNESS;
+		check->added.bytes[node] = controller_footprint(check->controller, change->merged);
+	}
+}
+
+/* False if meta refuses the change for another reason. */
+static bool try_change(struct room_check *check, struct cluster_map *draft, const struct change *change)
+{
+	struct change real = *change;
+	struct meta_result result;
+	const bool copied = cluster_map_copy(check->map, draft);
+	assert(copied);
+	real.dry_run = false;
+	meta_apply(draft, &real, &result);
+	if (result.status != STATUS_OK)
+		return false;
+	assert(draft->node_count == check->map->node_count);
+	count_arrivals(check->controller, draft, check->map, &check->added);
+	if (change->kind == CHANGE_SHARD_MERGE)
+		count_merge(check, change);
+	return true;
+}
+
+static bool is_short(const struct room_check *check, uint16_t node)
+{
+	return check->added.copies[node] > 0 && check->added.bytes[node] >= check->room[node];
+}
+
+static uint16_t first_short(const struct room_check *check)
+{
+	for (uint16_t i = 0; i < check->map->node_count; i++) {
+		if (is_short(check, i))
+			return i;
+	}
+	return NODE_NONE;
+}
+
+static bool is_away(const struct change *change, uint64_t node)
+{
+	for (unsigned i = 0; i < change->away_count; i++) {
+		if (change->away[i] == node)
+			return true;
+	}
+	return false;
+}
+
+/* False if every node that is short is avoided already. */
+static bool avoid_short_nodes(const struct room_check *check, struct change *change)
+{
+	const uint16_t before = change->away_count;
+	for (uint16_t i = 0; i < check->map->node_count && change->away_count < MAP_NODES_MAX; i++) {
+		if (is_short(check, i) && !is_away(change, check->map->nodes[i].id))
+			change->away[change->away_count++] = check->map->nodes[i].id;
+	}
+	return change->away_count > before;
+}
+
+/* Looks for a placement that fits, given the first one in `check` and `draft`. Meta cannot tell a node that is avoided
+ * for its disk from an unreachable one, so the result must neither use an unreachable node nor change meta's voters. */
+static bool steer(struct room_check *check, struct cluster_map *draft, struct change *change)
+{
+	struct change steered = *change;
+	bool votes[MAP_NODES_MAX];
+	for (uint16_t i = 0; i < draft->node_count; i++)
+		votes[i] = draft->nodes[i].meta_voter;
+	for (unsigned round = 1; first_short(check) != NODE_NONE; round++) {
+		if (round == ROUNDS_MAX || !avoid_short_nodes(check, &steered) || !try_change(check, draft, &steered))
+			return false;
+	}
+	for (uint16_t i = 0; i < draft->node_count; i++) {
+		const struct map_node *node = &draft->nodes[i];
+		if (node->meta_voter != votes[i] || (check->added.copies[i] > 0 && is_away(change, node->id)))
+			return false;
+	}
+	if (is_steerable(change))
+		*change = steered;
+	return true;
+}
+
+static bool refuse(const struct room_check *check, uint16_t node, struct meta_result *result)
+{
+	char needed[32], room[32];
+	struct text text;
+	text_init(&text, needed, sizeof(needed));
+	describe_bytes(&text, check->added.bytes[node]);
+	text_init(&text, room, sizeof(room));
+	describe_bytes(&text, check->room[node]);
+	return meta_refuse(result, STATUS_CONFLICT, 0,
+		TEXTS("not enough disk space on ", check->map->nodes[node].place.text, ": it would receive ", needed,
+			", and has room for ", room, " beside its reserve and the running moves"),
+		TEXTS("free disk space there, add a node, or first move some shards to other nodes with `domctl shard "
+		      "place`"));
+}
+
+bool meta_check_room(const struct controller *controller, const struct cluster_map *map, struct cluster_map *draft,
+	struct change *change, struct meta_result *result)
+{
+	struct room_check first;
+	begin(&first, controller, map);
+	if (!try_change(&first, draft, change) || first_short(&first) == NODE_NONE)
+		return true;
+	/* A policy change cannot be steered. If another placement fits, the controller redirects the moves to it. */
+	struct room_check other = first;
+	if ((is_steerable(change) || change->kind == CHANGE_APPLY) && steer(&other, draft, change))
+		return true;
+	if (change->kind == CHANGE_REGION_STATE && change->state == REGION_FENCED)
+		return true; /* A lost region must be fenced whether or not its copies can be replaced. */
+	return refuse(&first, first_short(&first), result);
+}
