@@ -41,6 +41,14 @@ static void note(struct ask *ask, enum status status, struct bytes text)
 	text_add_bytes(&why, text);
 }
 
+/* If one node was asked and its certificate was refused, that says more than `general`. */
+static void note_unreachable(struct dom_call *call, const char *general)
+{
+	struct ask *ask = call->ask;
+	const char *refusal = ask->kind != ASK_CHANGE ? endpoint_bad_certificate(call->client, ask->node) : NULL;
+	note(ask, STATUS_CANNOT_CONNECT, bytes_text(refusal ? refusal : general));
+}
+
 static void end_unanswered(struct dom_call *call, enum status status)
 {
 	struct ask *ask = call->ask;
@@ -127,7 +135,7 @@ static void ask_again(struct dom_call *call)
 	}
 	if (!slot) {
 		if (ask->refused == STATUS_OK)
-			note(ask, STATUS_CANNOT_CONNECT, bytes_text("no connection to a node that could answer"));
+			note_unreachable(call, "no connection to a node that could answer");
 		pause_ask(call, ASK_PAUSE_MS * MS_NS);
 		return;
 	}
@@ -156,7 +164,7 @@ void ask_lost(struct run *run, bool delivered)
 	ask->open_ns = 0;
 	if (delivered)
 		ask->maybe_proposed = true;
-	note(ask, STATUS_CANNOT_CONNECT, bytes_text("the connection to the node was lost"));
+	note_unreachable(call, "the connection to the node was lost");
 	if (ask->maybe_proposed && !ask->repeatable)
 		end_unanswered(call, STATUS_CANNOT_CONNECT);
 	else if (ask->kind == ASK_CHANGE || ask->node == ADMIN_ANY_NODE)

@@ -88,6 +88,7 @@ struct endpoint {
 	char address[ADDRESS_SIZE_MAX];
 	uint8_t issuer_spki_sha256[32];
 	char refusal[160];	       /* what the node said as it refused us at the door; "": nothing */
+	char bad_certificate[128];     /* Why the last connection's certificate was refused; "" if it was not. */
 	struct connection *connection; /* NULL when DOWN, and of our own node */
 	uint8_t state;
 	bool own; /* the node that this client lives in: READY always */
@@ -100,6 +101,7 @@ struct endpoint {
 
 /* The endpoint of a node, dialled when it is down. NULL: not in the map, no address for us, or it failed just now. */
 struct endpoint *endpoint_of_node(struct dom_client *client, uint64_t node);
+const char *endpoint_bad_certificate(struct dom_client *client, uint64_t node); /* The reason, or NULL. */
 struct endpoint *endpoint_of_address(struct dom_client *client, const char *address);
 struct endpoint *endpoint_any(struct dom_client *client, const struct endpoint *but); /* READY; NULL: none */
 /* Queues the message under a new request id. NULL: not queued; *status BUSY or CLOSED. */

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "wire/certificate_fault.h"
 #include "wire/frame.h"
 
 enum {
@@ -377,6 +378,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 	memcpy(theirs.text, who->place, strlen(who->place) + 1);
 	connection_set_compress(connection, ours && !place_within(&theirs, ours->site.place.text));
 	endpoint->established = true;
+	endpoint->bad_certificate[0] = '\0';
 	return STATUS_OK;
 }
 
@@ -525,6 +527,12 @@ static void lost(struct endpoint *endpoint)
 	fail_slots(endpoint, delivered);
 }
 
+const char *endpoint_bad_certificate(struct dom_client *client, uint64_t node)
+{
+	const struct endpoint *endpoint = node != 0 ? find_node(client, node) : NULL;
+	return endpoint && endpoint->bad_certificate[0] != '\0' ? endpoint->bad_certificate : NULL;
+}
+
 static void on_closed(struct connection *connection, void *arg, enum status status, const char *why)
 {
 	struct endpoint *endpoint = arg;
@@ -539,6 +547,10 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 			text_add(&text, ": ");
 			text_add(&text, endpoint->refusal[0] ? endpoint->refusal : why ? why : "closed");
 		}
+		const bool refused = why && certificate_fault_of(why) != CERTIFICATE_FAULT_NONE;
+		struct text reason;
+		text_init(&reason, endpoint->bad_certificate, sizeof(endpoint->bad_certificate));
+		text_add(&reason, refused ? why : "");
 		lost(endpoint);
 		if (!client->resolved)
 			fetch_next_bootstrap(client);

@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "base/operator_name.h"
+#include "wire/pem.h"
 
 enum { DNS_SIZE_MAX = 253, LABEL_SIZE_MAX = 63, LABELS_MAX = 12, PLACE_LABELS_MAX = 8, PLACE_LABELS_MIN_NODE = 3 };
 
@@ -363,7 +364,7 @@ enum status certificate_pem_to_der(struct bytes pem, uint8_t *der, size_t capaci
 	ERR_clear_error();
 	if (pem.size == 0 || pem.size > INT32_MAX)
 		return status;
-	BIO *bio = BIO_new_mem_buf(pem.data, (int)pem.size);
+	BIO *bio = pem_open_text(pem);
 	X509 *certificate = bio ? PEM_read_bio_X509(bio, NULL, NULL, NULL) : NULL;
 	int need = certificate ? i2d_X509(certificate, NULL) : 0;
 	if (need > 0 && (size_t)need > capacity)

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "wire/certificate_fault.h"
 #include "wire/frame.h"
 #include "wire/resolve.h"
 
@@ -80,8 +81,6 @@ struct connection {
 
 /* A message lives until the next decode on its thread, and callbacks do not nest. */
 static _Thread_local struct codec_scratch scratch;
-
-static const char certificate_ended[] = "the peer's certificate has expired";
 
 static void on_readable(evutil_socket_t fd, short what, void *arg);
 static void on_writable(evutil_socket_t fd, short what, void *arg);
@@ -318,7 +317,7 @@ static void flush(struct connection *connection)
 	struct array *out = &connection->out;
 	size_t budget = WRITE_BUDGET;
 	if (expired(connection))
-		fail(connection, STATUS_DENIED, certificate_ended);
+		fail(connection, STATUS_DENIED, TLS_CERTIFICATE_EXPIRED);
 	while (connection->state == HANDSHAKE || connection->state == OPEN) {
 		if (connection->state == OPEN && array_size(out) > 0) {
 			struct bytes plain = bytes_of(out->data + out->begin, array_size(out));
@@ -553,7 +552,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 	uint8_t wire[SOCKET_READ_SIZE];
 	(void)what;
 	if (expired(connection)) {
-		fail(connection, STATUS_DENIED, certificate_ended);
+		fail(connection, STATUS_DENIED, TLS_CERTIFICATE_EXPIRED);
 		return;
 	}
 	for (size_t budget = READ_BUDGET; connection->reading && budget >= sizeof(wire); budget -= sizeof(wire)) {

@@ -61,10 +61,11 @@ static const char *flaw_of(struct crl *crl)
 {
 	AUTHORITY_KEYID *key = X509_CRL_get_ext_d2i(crl->list, NID_authority_key_identifier, NULL, NULL);
 	const bool has_key = key != NULL && key->keyid != NULL;
+	const char *why;
 
 	AUTHORITY_KEYID_free(key);
-	if (X509_CRL_get_ext_by_critical(crl->list, 1, -1) >= 0)
-		return "the CRL has a critical extension; issue a full CRL, not a delta or partitioned one";
+	if (!revocations_usable(crl->list, &why))
+		return why;
 	if (!has_key)
 		return "the CRL has no authorityKeyIdentifier; with OpenSSL, add it in crl_extensions";
 	if (!read_number(crl->list, crl->summary.number))
@@ -128,6 +129,11 @@ bool crl_find_signer(const struct crl *crl, X509_STORE *store, uint8_t spki_sha2
 	sk_X509_pop_free(cas, X509_free);
 	ERR_clear_error();
 	return found;
+}
+
+bool crl_needs_level3(const struct crl *crl)
+{
+	return X509_CRL_get_ext_by_critical(crl->list, 1, -1) >= 0;
 }
 
 int crl_compare(const struct crl *a, const struct crl *b)

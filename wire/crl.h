@@ -36,6 +36,8 @@ void crl_free(struct crl *crl);
 
 /* Finds the CA in the store that has signed the CRL and may do so, and returns the hash of its key. */
 bool crl_find_signer(const struct crl *crl, struct x509_store_st *store, uint8_t spki_sha256[SHA256_SIZE]) MUST;
+/* It has a critical issuing distribution point, which a level 2 node cannot decode. */
+bool crl_needs_level3(const struct crl *crl);
 /* Compares the CRL numbers, like strcmp. */
 int crl_compare(const struct crl *a, const struct crl *b);
 

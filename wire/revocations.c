@@ -2,16 +2,18 @@
 #include "wire/revocations.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <time.h>
 
-enum { LISTS_MAX = 256, FILE_SIZE_MAX = 16 * 1024 * 1024 };
+#include "wire/pem.h"
+
+enum { LISTS_MAX = 256 };
 
 struct revocations {
 	_Atomic unsigned refs;
@@ -22,7 +24,7 @@ struct revocations {
 
 static void say(const char **why, const X509_CRL *list, const char *what)
 {
-	static _Thread_local char text[240];
+	static _Thread_local char text[256];
 	char name[120] = "?";
 	X509_NAME_get_text_by_NID(X509_CRL_get_issuer(list), NID_commonName, name, (int)sizeof(name));
 	snprintf(text, sizeof(text), "the CRL of '%s' %s", name, what);
@@ -92,15 +94,80 @@ static bool same_authority(const X509_CRL *a, const X509_CRL *b)
 	return !differ;
 }
 
+/* The encoded issuing distribution point (RFC 5280, section 5.2.5), or NULL. */
+static const ASN1_OCTET_STRING *scope_of(const X509_CRL *list)
+{
+	const int at = X509_CRL_get_ext_by_NID(list, NID_issuing_distribution_point, -1);
+	return at < 0 ? NULL : X509_EXTENSION_get_data(X509_CRL_get_ext(list, at));
+}
+
+static bool same_scope(const X509_CRL *a, const X509_CRL *b)
+{
+	const ASN1_OCTET_STRING *left = scope_of(a), *right = scope_of(b);
+	return left && right ? ASN1_OCTET_STRING_cmp(left, right) == 0 : left == right;
+}
+
+/* Only leaves are checked for revocation, so a list of only those is complete. */
+static const char *scope_flaw(const X509_CRL *list)
+{
+	ISSUING_DIST_POINT *point = X509_CRL_get_ext_d2i(list, NID_issuing_distribution_point, NULL, NULL);
+	const char *flaw = NULL;
+	if (!point)
+		flaw = "has a malformed issuing distribution point; issue it again";
+	else if (point->onlyCA || point->onlyattr)
+		flaw = "does not cover node and client certificates; issue a full CRL";
+	else if (point->onlysomereasons)
+		flaw = "covers only some revocation reasons; issue a full CRL";
+	else if (point->indirectCRL)
+		flaw = "is an indirect CRL; have each CA issue its own";
+	ISSUING_DIST_POINT_free(point);
+	return flaw;
+}
+
+bool revocations_usable(const X509_CRL *list, const char **why)
+{
+	for (int at = -1; (at = X509_CRL_get_ext_by_critical(list, 1, at)) >= 0;) {
+		const int kind = OBJ_obj2nid(X509_EXTENSION_get_object(X509_CRL_get_ext(list, at)));
+		const char *flaw = kind == NID_issuing_distribution_point ? scope_flaw(list)
+				   : kind == NID_delta_crl		  ? "is a delta CRL; issue a full CRL"
+							   : "has an unsupported critical extension; issue it without";
+		if (flaw) {
+			say(why, list, flaw);
+			return false;
+		}
+	}
+	return true;
+}
+
+/* One part of a partitioned CRL looks like a full CRL with a distribution point. It shows when a second part comes. */
+bool revocations_may_replace(X509_CRL *old, X509_CRL *fresh, const char **why)
+{
+	const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(old);
+	if (!scope_of(fresh) || same_scope(old, fresh))
+		return true;
+	for (int i = 0; i < sk_X509_REVOKED_num(entries); i++) {
+		X509_REVOKED *found;
+		if (X509_CRL_get0_by_serial(
+			    fresh, &found, X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))) != 1) {
+			say(why, fresh,
+				"has another distribution point and omits revoked certificates, so it may be partial; "
+				"issue a full CRL without one");
+			return false;
+		}
+	}
+	return true;
+}
+
 static enum status add(struct revocations *made, X509_CRL *list, const char **why)
 {
-	if (X509_CRL_get_ext_by_critical(list, 1, -1) >= 0) { /* of some certificates only, or since another list */
-		say(why, list, "has an unsupported extension; create a full CRL (domctl cert revoke)");
+	if (!revocations_usable(list, why))
 		return STATUS_INVALID;
-	}
 	for (unsigned i = 0; i < made->count; i++)
 		if (same_authority(made->lists[i], list)) {
-			say(why, list, "appears twice; keep only the newer one");
+			say(why, list,
+				same_scope(made->lists[i], list)
+					? "appears twice; keep only the newer one"
+					: "appears twice, with different distribution points; issue one full CRL");
 			return STATUS_INVALID;
 		}
 	if (made->count == LISTS_MAX) {
@@ -118,33 +185,27 @@ enum status revocations_read(const char *file, struct revocations **out, const c
 	*out = NULL;
 	*why = "";
 	ERR_clear_error();
-	FILE *from = fopen(file, "re");
+	BIO *from = pem_open(file);
 	if (!from) {
-		*why = "it cannot be read";
-		return STATUS_NOT_FOUND;
-	}
-	struct stat stat;
-	if (fstat(fileno(from), &stat) != 0 || stat.st_size > FILE_SIZE_MAX) {
-		fclose(from);
-		*why = "it is larger than 16 MiB";
-		return STATUS_TOO_LARGE;
+		*why = errno == EFBIG ? "it is larger than 16 MiB" : "it cannot be read";
+		return errno == EFBIG ? STATUS_TOO_LARGE : STATUS_NOT_FOUND;
 	}
 	struct revocations *made = calloc(1, sizeof(*made));
 	if (!made) {
-		fclose(from);
+		BIO_free(from);
 		*why = "out of memory";
 		return STATUS_NO_MEMORY;
 	}
 	made->refs = 1;
 	while (status == STATUS_OK) {
-		X509_CRL *list = PEM_read_X509_CRL(from, NULL, NULL, NULL);
+		X509_CRL *list = PEM_read_bio_X509_CRL(from, NULL, NULL, NULL);
 		if (!list)
 			break;
 		status = add(made, list, why);
 		X509_CRL_free(list);
 	}
-	bool whole = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE && !ferror(from);
-	fclose(from);
+	bool whole = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+	BIO_free(from);
 	ERR_clear_error();
 	if (status == STATUS_OK && (!whole || made->count == 0)) {
 		*why = whole ? "the file contains no CRL" : "a CRL in the file is damaged or truncated";
@@ -241,6 +302,8 @@ enum status revocations_follow(const struct revocations *old, const struct revoc
 		} else if (is_older(fresh->lists[at], old->lists[i])) {
 			say(why, old->lists[i], "is older than the active one");
 			status = STATUS_CONFLICT;
+		} else if (!revocations_may_replace(old->lists[i], fresh->lists[at], why)) {
+			status = STATUS_CONFLICT;
 		}
 	}
 	ERR_clear_error();
@@ -268,7 +331,7 @@ STACK_OF(X509_CRL) * revocations_of(const struct revocations *revocations, const
 	STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
 	for (unsigned i = 0; lists && revocations && i < revocations->count; i++) {
 		X509_CRL *list = revocations->lists[i];
-		if (X509_NAME_cmp(X509_CRL_get_issuer(list), name) != 0)
+		if (X509_NAME_cmp(X509_CRL_get_issuer(list), name) != 0 || scope_of(list))
 			continue;
 		if (is_published(revocations, i)) { /* Any CA can copy another's name and key identifier. */
 			ERR_set_mark();

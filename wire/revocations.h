@@ -24,6 +24,10 @@ void revocations_unref(struct revocations *revocations);
 enum status revocations_extend(
 	struct revocations *base, struct X509_crl_st *const *lists, unsigned count, struct revocations **out) MUST;
 struct X509_crl_st *revocations_at(const struct revocations *revocations, unsigned index); /* NULL after the last. */
+/* False for a list that is partial by its own account, such as a delta CRL, or has an unknown critical extension. */
+bool revocations_usable(const struct X509_crl_st *list, const char **why) MUST;
+/* For two lists of one CA. False if `fresh` names another distribution point and omits an entry of `old`. */
+bool revocations_may_replace(struct X509_crl_st *old, struct X509_crl_st *fresh, const char **why) MUST;
 /* Whether this CA has signed the list, and has the cRLSign key usage. */
 bool revocations_signed_by(struct X509_crl_st *list, struct x509_st *authority);
 
@@ -37,7 +41,7 @@ enum status revocations_follow(const struct revocations *old, const struct revoc
 /* Is the certificate in a list that its issuer has signed? */
 bool revocations_hold(const struct revocations *revocations, struct x509_st *certificate, struct x509_st *issuer);
 /* The lists under an authority's name, each with a reference of its own, for OpenSSL; of the published ones, only
- * those that `issuer` signed. NULL: no memory. */
+ * those that `issuer` signed. Those with a distribution point are left to revocations_hold(). NULL: no memory. */
 struct stack_st_X509_CRL *revocations_of(
 	const struct revocations *revocations, const struct X509_name_st *name, struct x509_st *issuer);
 int64_t revocations_due_s(

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "wire/certificate.h"
+#include "wire/pem.h"
 #include "wire/revocations.h"
 #include "wire/tls.h"
 
@@ -74,7 +75,7 @@ enum status signature_make(const struct tls_context *context, struct bytes text,
 
 bool signature_ca_is_admins(const char *ca_file, const char *cluster, const uint8_t key[SIGNER_KEY_SIZE])
 {
-	BIO *file = BIO_new_file(ca_file, "r");
+	BIO *file = pem_open(ca_file);
 	bool found = false;
 	while (file != NULL && !found) {
 		X509 *ca = PEM_read_bio_X509(file, NULL, NULL, NULL);

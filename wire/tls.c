@@ -21,6 +21,8 @@
 
 #include "base/clock.h"
 #include "wire/certificate.h"
+#include "wire/certificate_fault.h"
+#include "wire/pem.h"
 #include "wire/revocations.h"
 #include "wire/trust.h"
 
@@ -204,10 +206,34 @@ static int on_verified(int passed, X509_STORE_CTX *check)
 	}
 }
 
+static int store_index; /* of a store's context among its ex_data; negative: none was to be had */
+static pthread_once_t store_index_once = PTHREAD_ONCE_INIT;
+
+static void make_store_index(void)
+{
+	store_index = X509_STORE_get_ex_new_index(0, NULL, NULL, NULL, NULL);
+}
+
+/* OpenSSL consults one CRL of the issuer, and none whose distribution point the certificate does not name. A
+ * certificate is revoked if any of them lists it. */
+static bool verify_chain(X509_STORE_CTX *check)
+{
+	if (!trust_verify(check))
+		return false;
+	pthread_once(&store_index_once, make_store_index);
+	const struct tls_context *context =
+		store_index < 0 ? NULL : X509_STORE_get_ex_data(X509_STORE_CTX_get0_store(check), store_index);
+	X509 *issuer = sk_X509_value(X509_STORE_CTX_get0_chain(check), 1);
+	if (!context || !issuer || !revocations_hold(context->revocations, X509_STORE_CTX_get0_cert(check), issuer))
+		return true;
+	X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REVOKED);
+	return false;
+}
+
 static int verify_peer(X509_STORE_CTX *check, void *arg)
 {
 	(void)arg;
-	return trust_verify(check);
+	return verify_chain(check);
 }
 
 static bool set_profile(SSL_CTX *ssl, bool guests)
@@ -238,11 +264,11 @@ static bool set_profile(SSL_CTX *ssl, bool guests)
 static enum status load_files(
 	SSL_CTX *ssl, const char *cert_file, const char *key_file, const char *ca_file, const char **why)
 {
-	if (SSL_CTX_use_certificate_chain_file(ssl, cert_file) != 1) {
-		*why = "the certificate cannot be read";
+	if (!pem_use_chain(ssl, cert_file)) {
+		*why = "the certificate cannot be read, or is not valid PEM";
 		return STATUS_NOT_FOUND;
 	}
-	if (SSL_CTX_use_PrivateKey_file(ssl, key_file, SSL_FILETYPE_PEM) != 1) {
+	if (!pem_use_key(ssl, key_file)) {
 		bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH;
 		*why = mismatch ? "the private key does not match the certificate" : "the private key cannot be read";
 		return mismatch ? STATUS_INVALID : STATUS_NOT_FOUND;
@@ -251,8 +277,8 @@ static enum status load_files(
 		*why = "the private key does not match the certificate";
 		return STATUS_INVALID;
 	}
-	if (ca_file && SSL_CTX_load_verify_file(ssl, ca_file) != 1) {
-		*why = "the CA certificates cannot be read";
+	if (ca_file && !pem_load_cas(SSL_CTX_get_cert_store(ssl), ca_file)) {
+		*why = "the CA certificates cannot be read, or are not valid PEM";
 		return STATUS_NOT_FOUND;
 	}
 	return STATUS_OK;
@@ -331,14 +357,6 @@ enum status tls_context_trust(struct tls_context *context, struct bytes ca_der)
 	return added ? STATUS_OK : whole ? STATUS_NO_MEMORY : STATUS_INVALID;
 }
 
-static int store_index; /* of a store's context among its ex_data; negative: none was to be had */
-static pthread_once_t store_index_once = PTHREAD_ONCE_INIT;
-
-static void make_store_index(void)
-{
-	store_index = X509_STORE_get_ex_new_index(0, NULL, NULL, NULL, NULL);
-}
-
 /* Looked up anew for each check, so that a context's lists can be others from one moment to the next. */
 static STACK_OF(X509_CRL) * lists_of(const X509_STORE_CTX *check, const X509_NAME *name)
 {
@@ -401,7 +419,7 @@ enum status tls_context_check(const struct tls_context *context, X509 **issuer, 
 	}
 	X509_STORE_CTX_set_depth(check, VERIFY_DEPTH);
 	X509_STORE_CTX_set_verify_cb(check, on_verified);
-	if (!trust_verify(check)) {
+	if (!verify_chain(check)) {
 		snprintf(text, sizeof(text), "%s", trust_error_text(X509_STORE_CTX_get_error(check)));
 		*why = text;
 		goto done;
@@ -535,7 +553,7 @@ static enum status judge(struct tls *tls, int result)
 	if (kind == SSL_ERROR_SSL && is_alert(error))
 		fail(tls, STATUS_DENIED, "the peer refused: ", reason);
 	else if (kind == SSL_ERROR_SSL && !tls->established && verified != X509_V_OK)
-		fail(tls, STATUS_DENIED, "certificate refused: ", trust_error_text(verified));
+		fail(tls, STATUS_DENIED, TLS_CERTIFICATE_REFUSED, trust_error_text(verified));
 	else if (ERR_GET_REASON(error) == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
 		fail(tls, STATUS_DENIED, "", "the peer presented no certificate");
 	else if (ERR_GET_REASON(error) == SSL_R_NO_APPLICATION_PROTOCOL)

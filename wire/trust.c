@@ -4,6 +4,8 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 
+#include "wire/certificate_fault.h"
+
 /* Removes the last component of a place. False if nothing is left. */
 static bool place_to_parent(char *place)
 {
@@ -78,6 +80,20 @@ const char *trust_error_text(long error)
 	if (error == X509_V_ERR_CERT_UNTRUSTED)
 		return "its direct issuer is not in cas.pem; a root or parent CA is not enough";
 	return X509_verify_cert_error_string(error);
+}
+
+enum certificate_fault certificate_fault_of(const char *why)
+{
+	const char *refusal = strstr(why, TLS_CERTIFICATE_REFUSED);
+	if (strstr(why, TLS_CERTIFICATE_EXPIRED))
+		return CERTIFICATE_FAULT_EXPIRED;
+	if (!refusal)
+		return CERTIFICATE_FAULT_NONE;
+	if (strstr(refusal, trust_error_text(X509_V_ERR_CERT_HAS_EXPIRED)))
+		return CERTIFICATE_FAULT_EXPIRED;
+	if (strstr(refusal, trust_error_text(X509_V_ERR_CERT_NOT_YET_VALID)))
+		return CERTIFICATE_FAULT_NOT_YET_VALID;
+	return CERTIFICATE_FAULT_OTHER;
 }
 
 bool trust_admin_issuer(

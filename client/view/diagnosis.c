@@ -173,6 +173,14 @@ static const char *const node_fixes[] = {
 	[NODE_HEALTH_WIPED] = "if its data volume is not mounted, mount it and restart the node; if the data is lost, "
 			      "add a node under a new name, then run `domctl node drain NODE` and `domctl node "
 			      "decommission NODE` for the old one",
+	[NODE_HEALTH_CERT_EXPIRED] =
+		"issue a new one with `domctl cert create-node` and send the node SIGHUP; its data is intact. If its "
+		"CA has expired, renew that first; `domctl cert verify` checks both",
+	[NODE_HEALTH_CERT_NOT_YET_VALID] =
+		"check the clocks of this machine, the node and the machine that issued the certificate; then wait, or "
+		"issue a new one with `domctl cert create-node` and send the node SIGHUP",
+	[NODE_HEALTH_CERT_REFUSED] = "check its node.crt with `domctl cert verify`, and that cas.pem has its CA; if "
+				     "need be, issue a new one with `domctl cert create-node` and send the node SIGHUP",
 };
 
 /* A region of which nothing answers is one thing that is wrong, whatever it has of nodes. */

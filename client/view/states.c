@@ -6,6 +6,7 @@
 
 #include "client/view/conditions.h"
 #include "client/view/json.h"
+#include "wire/certificate_fault.h"
 #include "wire/message.h"
 
 static bool is_member(const struct replica_status *replica)
@@ -75,10 +76,17 @@ void statuses_mark_isolated(struct statuses *statuses)
 
 enum node_health node_health_of(const struct node_status *status)
 {
+	static const enum node_health unanswered[] = {
+		[CERTIFICATE_FAULT_NONE] = NODE_HEALTH_DOWN,
+		[CERTIFICATE_FAULT_EXPIRED] = NODE_HEALTH_CERT_EXPIRED,
+		[CERTIFICATE_FAULT_NOT_YET_VALID] = NODE_HEALTH_CERT_NOT_YET_VALID,
+		[CERTIFICATE_FAULT_OTHER] = NODE_HEALTH_CERT_REFUSED,
+	};
+
 	if (status == NULL)
 		return NODE_HEALTH_DOWN;
 	if (status->json == NULL)
-		return status->wiped ? NODE_HEALTH_WIPED : NODE_HEALTH_DOWN;
+		return status->wiped ? NODE_HEALTH_WIPED : unanswered[certificate_fault_of(status->why)];
 	return status->isolated ? NODE_HEALTH_ISOLATED : NODE_HEALTH_ALIVE;
 }
 
@@ -90,6 +98,10 @@ static const struct {
 	[NODE_HEALTH_DOWN] = { "DOWN", "is unreachable", REPLICA_HEALTH_DOWN },
 	[NODE_HEALTH_ISOLATED] = { "ISOLATED", "is isolated from its peers", REPLICA_HEALTH_ISOLATED },
 	[NODE_HEALTH_WIPED] = { "WIPED", "was wiped", REPLICA_HEALTH_WIPED },
+	[NODE_HEALTH_CERT_EXPIRED] = { "CERT_EXPIRED", "has an expired certificate", REPLICA_HEALTH_DOWN },
+	[NODE_HEALTH_CERT_NOT_YET_VALID] = { "CERT_NOT_YET_VALID", "has a certificate that is not yet valid",
+		REPLICA_HEALTH_DOWN },
+	[NODE_HEALTH_CERT_REFUSED] = { "CERT_REFUSED", "has a certificate that is not accepted", REPLICA_HEALTH_DOWN },
 };
 
 const char *node_health_phrase(enum node_health health)

@@ -10,6 +10,10 @@ enum node_health {
 	NODE_HEALTH_DOWN,     /* Did not respond. */
 	NODE_HEALTH_ISOLATED, /* Responded, but most of its peers have no contact with it. */
 	NODE_HEALTH_WIPED,    /* Responded without an identity: its data directory is empty. */
+	/* It accepts connections, but its certificate was refused. */
+	NODE_HEALTH_CERT_EXPIRED,
+	NODE_HEALTH_CERT_NOT_YET_VALID,
+	NODE_HEALTH_CERT_REFUSED,
 };
 
 enum replica_health {

@@ -16,7 +16,7 @@ function Days({ days }) {
 }
 function State({ node }) {
 	const { health, why, conditions } = node.told ?? node;
-	if (!node.alive) return html`<span class="refused" title=${why}><${Bad} /> ${health.toLowerCase()}</span>`;
+	if (!node.alive) return html`<span class="refused" title=${why}><${Bad} /> ${health.toLowerCase().replaceAll('_', ' ')}</span>`;
 	if (conditions.length > 0) return html`<span class="warn">${conditions.map(({ name }) => name).join(', ')}</span>`;
 	return html`<${Good} /> alive`;
 }

@@ -234,6 +234,15 @@ static enum status install(struct crl_exchange *exchange, struct published_crl *
 		*why = text;
 		return STATUS_CONFLICT;
 	}
+	/* Peers accept what another node has accepted, or they would never agree. */
+	if (!from_peer && memcmp(held.ca, fresh->ca, SHA256_SIZE) == 0 &&
+		!revocations_may_replace(held.crl.list, fresh->crl.list, why))
+		return STATUS_CONFLICT;
+	if (!from_peer && crl_needs_level3(&fresh->crl) && !map_feature(map_of(exchange), FEATURE_FULL_BACKUP)) {
+		*why = "a CRL with an issuing distribution point needs feature level 3; run `domctl cluster upgrade "
+		       "finalize`, or use the `crl` setting";
+		return STATUS_UNSUPPORTED;
+	}
 	const bool added = slot == &exchange->crls[exchange->count];
 	*slot = *fresh;
 	exchange->count += added;

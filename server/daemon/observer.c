@@ -88,7 +88,9 @@ static void end_round(struct observer *observer)
 		if (observer->told_ns[i] != 0 && ms_since(observer->told_ns[i]) < SILENT_MS)
 			continue;
 		node_status_drop(&statuses->at[i]);
-		snprintf(statuses->at[i].why, sizeof(statuses->at[i].why), "it does not respond to this node");
+		const char *refusal = peers_bad_certificate(observer->server->peers, statuses->at[i].node);
+		snprintf(statuses->at[i].why, sizeof(statuses->at[i].why), "%s",
+			refusal ? refusal : "it does not respond to this node");
 		if (peers_is_wiped(observer->server->peers, statuses->at[i].node))
 			node_status_mark_wiped(&statuses->at[i]);
 	}

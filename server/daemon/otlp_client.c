@@ -8,12 +8,14 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/units.h"
 #include "server/daemon/otlp_settings.h"
 #include "server/daemon/server_internal.h"
 #include "server/daemon/worker_thread.h"
+#include "wire/pem.h"
 
 enum { REQUEST_TIMEOUT_S = 10, CANCEL_TIMEOUT_S = 2, RESPONSE_MAX = 4096 };
 
@@ -47,6 +49,26 @@ static int on_progress(void *arg, curl_off_t to_receive, curl_off_t received, cu
 }
 
 /* Spans and credentials go only to the configured host: proxy variables are ignored and redirects are not followed. */
+/* Where the file needs no repair libcurl reads it itself, and so notices when it is replaced. */
+static bool trust_only(CURL *curl, const char *ca_file)
+{
+	struct buffer *text = pem_read_file(ca_file);
+	struct stat file;
+
+	if (text == NULL)
+		return false;
+	struct curl_blob blob = { text->data, text->size, CURL_BLOB_COPY };
+	const bool intact = stat(ca_file, &file) == 0 && (size_t)file.st_size == text->size;
+	const CURLcode code = intact ? curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file)
+				     : curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, &blob);
+
+	curl_easy_setopt(curl, CURLOPT_CAPATH, NULL); /* Otherwise the system's CAs stay trusted too. */
+	if (!intact)
+		curl_easy_setopt(curl, CURLOPT_CAINFO, NULL);
+	buffer_unref(text);
+	return code == CURLE_OK;
+}
+
 static bool configure(struct otlp_client *client, const char *ca_file)
 {
 	CURL *curl = client->curl;
@@ -61,11 +83,8 @@ static bool configure(struct otlp_client *client, const char *ca_file)
 	curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
 	curl_easy_setopt(curl, CURLOPT_XFERINFODATA, client);
 	curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-	if (ca_file[0] != '\0') {
-		curl_easy_setopt(curl, CURLOPT_CAPATH, NULL); /* Otherwise the system's CAs stay trusted too. */
-		if (curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file) != CURLE_OK)
-			return false;
-	}
+	if (ca_file[0] != '\0' && !trust_only(curl, ca_file))
+		return false;
 	return curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK &&
 	       curl_easy_setopt(curl, CURLOPT_URL, client->settings.url) == CURLE_OK;
 }

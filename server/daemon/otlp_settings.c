@@ -11,6 +11,7 @@
 
 #include "base/secret.h"
 #include "server/daemon/server_internal.h"
+#include "wire/pem.h"
 
 enum { EXIT_INVALID = 10, HEADERS_FILE_MAX = 16 << 10 };
 
@@ -67,14 +68,14 @@ static bool check_ca(const struct server_config *config, struct server_failure *
 		return true;
 	if (!uses_tls(config))
 		return invalid(failure, "trace.ca", path, "requires an https:// URL in trace.collector");
-	FILE *file = fopen(path, "re");
+	BIO *file = pem_open(path);
 	if (!file)
 		return invalid(failure, "trace.ca", path, strerror(errno));
-	X509 *certificate = PEM_read_X509_AUX(file, NULL, NULL, NULL);
+	X509 *certificate = PEM_read_bio_X509_AUX(file, NULL, NULL, NULL);
 	bool found = certificate != NULL;
 	X509_free(certificate);
 	ERR_clear_error();
-	fclose(file);
+	BIO_free(file);
 	return found || invalid(failure, "trace.ca", path, "contains no PEM certificate");
 }
 

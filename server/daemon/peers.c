@@ -18,6 +18,7 @@
 #include "server/daemon/bulk_link.h"
 #include "server/daemon/crl_exchange.h"
 #include "server/daemon/server_internal.h"
+#include "wire/certificate_fault.h"
 #include "wire/frame.h"
 
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MAX_MS = 1000 };
@@ -34,7 +35,9 @@ struct peer {
 	bool up, kept, down_logged;
 	uint32_t attempts; /* since it was last up */
 	uint32_t backoff_ms;
-	uint64_t wiped_until_ns; /* Its last HELLO had no node id; reported until this time. */
+	uint64_t wiped_until_ns;   /* Its last HELLO had no node id; reported until this time. */
+	char bad_certificate[128]; /* Why its certificate was refused; reported until bad_certificate_until_ns. */
+	uint64_t bad_certificate_until_ns;
 	struct event *timer;
 	bool accepts_bulk;     /* According to its HELLO on the main connection. */
 	struct bulk_link bulk; /* Has a connection only while the main one is up. */
@@ -230,6 +233,11 @@ static void on_closed(struct connection *connection, void *arg, enum status stat
 			LOG_S("why", why));
 	traffic_add(&peer->peers->server->traffic, &peer->place, connection);
 	bulk_drop(peer);
+	if (certificate_fault_of(why) != CERTIFICATE_FAULT_NONE &&
+		strcmp(connection_address(connection), peer->address) == 0) {
+		snprintf(peer->bad_certificate, sizeof(peer->bad_certificate), "%s", why);
+		peer->bad_certificate_until_ns = server_time().now_ns + (uint64_t)WIPED_VALID_MS * 1000000;
+	}
 	peer->down_logged = true;
 	peer->connection = NULL;
 	peer->up = false;
@@ -389,6 +397,13 @@ bool peers_is_wiped(const struct peers *peers, uint64_t node)
 {
 	const struct peer *peer = peer_find(peers, node);
 	return peer && server_time().now_ns < peer->wiped_until_ns;
+}
+
+const char *peers_bad_certificate(const struct peers *peers, uint64_t node)
+{
+	const struct peer *peer = peer_find(peers, node);
+	return peer && !peer->up && server_time().now_ns < peer->bad_certificate_until_ns ? peer->bad_certificate
+											  : NULL;
 }
 
 void peers_judge_anew(struct peers *peers)

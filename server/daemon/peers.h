@@ -21,6 +21,7 @@ void peers_map_changed(struct peers *peers, const struct cluster_map *map);
 void peers_heard(struct peers *peers, uint64_t node);
 /* Whether the node recently greeted us without an id, which means that its data directory is empty. */
 bool peers_is_wiped(const struct peers *peers, uint64_t node);
+const char *peers_bad_certificate(const struct peers *peers, uint64_t node); /* Why it was just refused, or NULL. */
 /* Closes those whose certificate is revoked by now; they are dialled again and again, since it may be renewed. */
 void peers_judge_anew(struct peers *peers);
 /* Dropped when there is no connection or its queue is full. */

@@ -1,5 +1,5 @@
-/* Fuzzes the decoder of published CRLs and of their summaries. Random bytes are rarely valid DER, so the input is also
- * applied, as pairs of offset and value, to a valid CRL. */
+/* Fuzzes the decoder of published CRLs and of their summaries, and the repair of PEM text. Random bytes are rarely
+ * valid DER, so the input is also applied, as pairs of offset and value, to a valid CRL. */
 #include <assert.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 
 #include "base/pack.h"
 #include "wire/crl.h"
+#include "wire/pem.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -51,10 +52,21 @@ static bool decode(struct bytes der)
 	/* crl_compare() relies on plain decimals without leading zeros. */
 	assert(number[0] != '\0' && number[strspn(number, "0123456789")] == '\0');
 	assert(number[0] != '0' || number[1] == '\0');
-	assert(X509_CRL_get_ext_by_critical(crl.list, 1, -1) < 0);
+	for (int at = -1; (at = X509_CRL_get_ext_by_critical(crl.list, 1, at)) >= 0;)
+		assert(OBJ_obj2nid(X509_EXTENSION_get_object(X509_CRL_get_ext(crl.list, at))) ==
+			NID_issuing_distribution_point);
 	check_summary(&crl.summary);
 	crl_free(&crl);
 	return true;
+}
+
+static void check_pem(struct bytes text)
+{
+	struct buffer *lines = pem_normalize(text);
+
+	assert(lines->size == 0 || lines->data[lines->size - 1] == '\n');
+	assert(memchr(lines->data, '\r', lines->size) == NULL && memchr(lines->data, '\0', lines->size) == NULL);
+	buffer_unref(lines);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -64,6 +76,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct unpacker unpacker;
 
 	(void)decode(bytes_of(data, size));
+	check_pem(bytes_of(data, size));
 	memcpy(edited, valid, sizeof(valid));
 	for (size_t i = 0; i + 1 < size; i += 2)
 		edited[data[i] % sizeof(edited)] = data[i + 1];

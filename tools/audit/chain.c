@@ -13,6 +13,7 @@
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "wire/certificate.h"
+#include "wire/pem.h"
 
 enum { WHY_SIZE = 192 };
 
@@ -20,15 +21,14 @@ enum { WHY_SIZE = 192 };
 
 int trusted_load(const struct invocation *invocation, const char *path, struct trusted *trusted)
 {
-	FILE *file = fopen(path, "re");
+	BIO *file = pem_open(path);
 	const char *problem = file == NULL ? strerror(errno) : "no PEM certificate found";
 	X509 *ca;
 
 	memset(trusted, 0, sizeof(*trusted));
-	while (file != NULL && trusted->count < TRUSTED_MAX && (ca = PEM_read_X509(file, NULL, NULL, NULL)) != NULL)
+	while (file != NULL && trusted->count < TRUSTED_MAX && (ca = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL)
 		trusted->at[trusted->count++].certificate = ca;
-	if (file != NULL)
-		fclose(file);
+	BIO_free(file);
 	if (trusted->count > 0)
 		return EXIT_OK;
 	return fail(invocation, "DOM-D003", "cannot read the CA certificates", "pass --cas a file of PEM certificates",

@@ -17,6 +17,7 @@
 #include "tools/cli/errors.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate.h"
+#include "wire/pem.h"
 
 enum {
 	DIFFERENCES_SHOWN = 20,
@@ -47,13 +48,10 @@ static bool revokes_own_certificate(const struct session *session, const struct 
 	X509_REVOKED *entry;
 
 	snprintf(path, sizeof(path), "%s/admin.crt", session->invocation->certs);
-	FILE *file = fopen(path, "re");
-	X509 *own = file != NULL ? PEM_read_X509(file, NULL, NULL, NULL) : NULL;
+	X509 *own = pem_load_certificate(path);
 	const bool revoked = own != NULL && X509_CRL_get0_by_cert(crl->list, &entry, own) == 1;
 
 	X509_free(own);
-	if (file != NULL)
-		fclose(file);
 	return revoked;
 }
 

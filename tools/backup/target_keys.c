@@ -14,6 +14,7 @@
 #include "tools/backup/distribution.h"
 #include "tools/backup/versioning.h"
 #include "tools/cli/errors.h"
+#include "wire/pem.h"
 
 enum { KEY_FILE_MIN = 32, SECRET_FILE_MAX = 64 << 10, KEYS_TIMEOUT_MS = 10000 };
 
@@ -75,6 +76,16 @@ static int read_ca_bundle(struct distribution *distribution, struct bytes name)
 	if (code == EXIT_OK && distribution->ca_bundle->size == 0)
 		return fail(invocation, "DOM-D003", distribution->failure, "name a file with PEM certificates",
 			"%s is empty", path);
+	if (code != EXIT_OK)
+		return code;
+	struct buffer *raw = distribution->ca_bundle;
+
+	if ((distribution->ca_bundle = pem_normalize(buffer_bytes(raw))) == NULL)
+		abort();
+	buffer_unref(raw);
+	if (distribution->ca_bundle->size > BACKUP_CA_BUNDLE_MAX)
+		return fail(invocation, "DOM-D003", distribution->failure, "keep only the CA of the S3 endpoint in it",
+			"%s is too large", path);
 	distribution->secrets.credentials.ca_bundle = buffer_bytes(distribution->ca_bundle);
 	return code;
 }

@@ -17,6 +17,7 @@
 #include "tools/cli/output.h"
 #include "tools/cli/owners.h"
 #include "tools/pki/pki.h"
+#include "wire/certificate_fault.h"
 
 enum { BAR_WIDTH = 24, REFRESHES_MAX = 50, WAIT_STEP_MS = 100, CHANGE_BYTES_MAX = 4 << 20 };
 
@@ -128,6 +129,20 @@ static bool endpoints_valid(const char *text)
 	}
 }
 
+static const char *connect_fix(const char *why)
+{
+	if (strstr(why, "alert certificate revoked") != NULL)
+		return "this certificate is revoked; ask for a new one";
+	if (strstr(why, "alert certificate expired") != NULL)
+		return "this certificate has expired; ask for a new one";
+	if (certificate_fault_of(why) == CERTIFICATE_FAULT_EXPIRED)
+		return "the node's certificate or its CA has expired; issue a new one and send the node SIGHUP";
+	if (certificate_fault_of(why) == CERTIFICATE_FAULT_NOT_YET_VALID)
+		return "the node's certificate is not yet valid; check the clocks of this machine and of the one that "
+		       "issued it";
+	return "check the address, that the node is running, and that cas.pem has its region's CA";
+}
+
 static int connect_session(
 	struct session *session, const struct invocation *invocation, enum session_as as, bool required)
 {
@@ -171,11 +186,8 @@ static int connect_session(
 	if (status == DOM_OK || (status == DOM_CANNOT_CONNECT && !required))
 		return EXIT_OK;
 	snprintf(what, sizeof(what), "cannot reach the cluster at %.100s", invocation->endpoint);
-	return fail(invocation, error_code_of(status, false), what,
-		strstr(dom_connect_message(), "alert certificate revoked") != NULL
-			? "this certificate is revoked; ask for a new one"
-			: "check the address, that the node is running, and that cas.pem has its region's CA",
-		"%s", dom_connect_message());
+	return fail(invocation, error_code_of(status, false), what, connect_fix(dom_connect_message()), "%s",
+		dom_connect_message());
 }
 
 int session_open(struct session *session, const struct invocation *invocation, enum session_as as)

@@ -21,6 +21,7 @@
 #include "base/operator_name.h"
 #include "base/secret.h"
 #include "policy/place.h"
+#include "wire/pem.h"
 #include "wire/trust.h"
 
 enum { SERIAL_SIZE = 16, CONSTRAINT_SIZE = 320, AUTHORITIES_MAX = 128 };
@@ -145,23 +146,12 @@ static enum status write_pair(const char *dir, const char *name, const struct pk
 	return status;
 }
 
-X509 *pki_load_certificate(const char *path)
-{
-	FILE *file = fopen(path, "re");
-	X509 *certificate = file ? PEM_read_X509(file, NULL, NULL, NULL) : NULL;
-	if (file)
-		fclose(file);
-	ERR_clear_error();
-	return certificate;
-}
-
 static EVP_PKEY *load_key(const char *path)
 {
 	static char no_password[] = "";
-	FILE *file = fopen(path, "re");
-	EVP_PKEY *key = file ? PEM_read_PrivateKey(file, NULL, NULL, no_password) : NULL;
-	if (file)
-		fclose(file);
+	BIO *file = pem_open(path);
+	EVP_PKEY *key = file ? PEM_read_bio_PrivateKey(file, NULL, NULL, no_password) : NULL;
+	BIO_free(file);
 	ERR_clear_error();
 	return key;
 }
@@ -331,7 +321,7 @@ enum status pki_load_authority(const char *dir, const char *file, const char *su
 	const char *reason;
 	if (!pki_path_of(path, dir, file, ".crt", why) || !pki_path_of(key_path, dir, file, ".key", why))
 		return STATUS_INVALID;
-	ca->certificate = pki_load_certificate(path);
+	ca->certificate = pem_load_certificate(path);
 	ca->key = load_key(key_path);
 	if (!ca->certificate || !ca->key) {
 		struct text at;
@@ -464,7 +454,7 @@ static unsigned copy_authorities(const char *dir, FILE *to, struct text *why)
 		char path[PKI_PATH_MAX];
 		if (!pki_path_of(path, dir, names[i]->d_name, "", why))
 			break;
-		X509 *certificate = pki_load_certificate(path);
+		X509 *certificate = pem_load_certificate(path);
 		if (certificate && PEM_write_X509(to, certificate) == 1)
 			copied++;
 		X509_free(certificate);
@@ -547,7 +537,7 @@ enum status pki_read(const char *file, struct pki_info *info, struct text *why)
 {
 	memset(info, 0, sizeof(*info));
 	snprintf(info->file, sizeof(info->file), "%s", file);
-	X509 *certificate = pki_load_certificate(file);
+	X509 *certificate = pem_load_certificate(file);
 	if (!certificate) {
 		pki_explain(why, file, access(file, R_OK) == 0 ? " contains no certificate" : " cannot be read", "");
 		return access(file, R_OK) == 0 ? STATUS_INVALID : STATUS_NOT_FOUND;
@@ -624,8 +614,8 @@ static enum status verify_chain(X509 *certificate, const char *cas, struct text 
 	enum status status = STATUS_DENIED;
 	X509_STORE *store = X509_STORE_new();
 	X509_STORE_CTX *check = X509_STORE_CTX_new();
-	if (!store || !check || X509_STORE_load_file(store, cas) != 1) {
-		pki_explain(why, cas, " cannot be read", "");
+	if (!store || !check || !pem_load_cas(store, cas)) {
+		pki_explain(why, cas, " cannot be read, or is not valid PEM", "");
 		status = STATUS_NOT_FOUND;
 	} else if (X509_STORE_CTX_init(check, store, certificate, NULL) != 1) {
 		status = STATUS_NO_MEMORY;
@@ -667,7 +657,7 @@ enum status pki_verify(const char *file, const char *key, const char *cas, struc
 	enum status status = pki_read(file, &info, why);
 	if (status != STATUS_OK)
 		return status == STATUS_INVALID ? STATUS_DENIED : status;
-	X509 *certificate = pki_load_certificate(file);
+	X509 *certificate = pem_load_certificate(file);
 	if (!certificate)
 		return STATUS_NOT_FOUND;
 	status = verify_chain(certificate, cas, why);

@@ -30,7 +30,6 @@ enum status pki_finish(FILE *file, const char *path, bool written, struct text *
 /* The file `fresh` takes the place of `path` when status is OK, else it is removed. */
 enum status pki_put(const char *fresh, const char *path, enum status status, struct text *why) MUST;
 enum status pki_write_key(const char *path, EVP_PKEY *key, struct text *why) MUST;
-X509 *pki_load_certificate(const char *path);
 void pki_free_names(struct dirent **names, int count);
 
 bool pki_days_valid(uint32_t *days, uint32_t fallback, struct text *why) MUST;

@@ -6,6 +6,7 @@
 
 #include "policy/ledger_record.h"
 #include "tools/pki/pki_internal.h"
+#include "wire/pem.h"
 
 enum { SECURITY_BITS_MIN = 112 }; /* RSA 2048. */
 
@@ -77,13 +78,13 @@ static bool key_supported(const EVP_PKEY *key)
 enum status pki_sign_request(const char *dir, const char *out, const struct certificate_name *name, uint32_t days,
 	const char *request_file, struct text *why)
 {
-	FILE *file = fopen(request_file, "re");
+	BIO *file = pem_open(request_file);
 	if (!file) {
 		pki_explain(why, request_file, " cannot be read", "");
 		return STATUS_NOT_FOUND;
 	}
-	X509_REQ *request = PEM_read_X509_REQ(file, NULL, NULL, NULL);
-	fclose(file);
+	X509_REQ *request = PEM_read_bio_X509_REQ(file, NULL, NULL, NULL);
+	BIO_free(file);
 	EVP_PKEY *key = request ? X509_REQ_get0_pubkey(request) : NULL;
 	enum status status = STATUS_INVALID;
 	if (!key)

@@ -12,6 +12,8 @@
 
 #include "tools/pki/pki_internal.h"
 
+#include "wire/pem.h"
+
 struct revoking {
 	const char *dir;
 	char file[80]; /* ca-REGION */
@@ -57,7 +59,7 @@ static enum status choose_by_file(struct revoking *revoking, const char *file, s
 	status = choose_authority(revoking, region.text, why);
 	if (status != STATUS_OK)
 		return status;
-	X509 *certificate = pki_load_certificate(file);
+	X509 *certificate = pem_load_certificate(file);
 	bool signed_by = certificate && X509_verify(certificate, X509_get0_pubkey(revoking->ca.certificate)) == 1;
 	if (signed_by)
 		revoking->serial = ASN1_INTEGER_dup(X509_get0_serialNumber(certificate));
@@ -89,12 +91,11 @@ static enum status load_old_list(struct revoking *revoking, struct text *why)
 	char path[PKI_PATH_MAX];
 	if (!pki_path_of(path, revoking->dir, revoking->file, ".crl", why))
 		return STATUS_INVALID;
-	FILE *file = fopen(path, "re");
+	BIO *file = pem_open(path);
 	if (!file && errno == ENOENT)
 		return STATUS_OK;
-	revoking->old = file ? PEM_read_X509_CRL(file, NULL, NULL, NULL) : NULL;
-	if (file)
-		fclose(file);
+	revoking->old = file ? PEM_read_bio_X509_CRL(file, NULL, NULL, NULL) : NULL;
+	BIO_free(file);
 	bool own = revoking->old && X509_CRL_verify(revoking->old, X509_get0_pubkey(revoking->ca.certificate)) == 1;
 	ERR_clear_error();
 	if (!own)
@@ -222,10 +223,9 @@ static enum status write_lists(const char *dir, const char *out, struct text *wh
 	bool whole = count > 0;
 	for (int i = 0; whole && i < count; i++) {
 		whole = pki_path_of(from, dir, names[i]->d_name, "", why);
-		FILE *list_file = whole ? fopen(from, "re") : NULL;
-		X509_CRL *list = list_file ? PEM_read_X509_CRL(list_file, NULL, NULL, NULL) : NULL;
-		if (list_file)
-			fclose(list_file);
+		BIO *list_file = whole ? pem_open(from) : NULL;
+		X509_CRL *list = list_file ? PEM_read_bio_X509_CRL(list_file, NULL, NULL, NULL) : NULL;
+		BIO_free(list_file);
 		whole = list && PEM_write_X509_CRL(file, list) == 1;
 		if (!whole)
 			pki_explain(why, from, " cannot be read or copied ", "");

@@ -8,6 +8,8 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
+#include "wire/pem.h"
+
 enum { IO_BYTES = 65536 };
 
 static const char check_address[] = "check the address, and use rediss:// if and only if the server has TLS";
@@ -50,12 +52,11 @@ static SSL_CTX *tls_settings(struct redis_link *link, const struct redis_link_op
 	SSL_CTX_set_verify(settings, SSL_VERIFY_PEER, NULL);
 	if (options->ca_file == NULL)
 		(void)SSL_CTX_set_default_verify_paths(settings);
-	else if (SSL_CTX_load_verify_locations(settings, options->ca_file, NULL) != 1)
+	else if (!pem_load_cas(SSL_CTX_get_cert_store(settings), options->ca_file))
 		redis_link_fail(
 			link, "give --redis-ca a readable PEM file", "no CA certificate in %s", options->ca_file);
 	if (options->cert_file != NULL &&
-		(SSL_CTX_use_certificate_chain_file(settings, options->cert_file) != 1 ||
-			SSL_CTX_use_PrivateKey_file(settings, options->cert_file, SSL_FILETYPE_PEM) != 1))
+		(!pem_use_chain(settings, options->cert_file) || !pem_use_key(settings, options->cert_file)))
 		redis_link_fail(link, "give --redis-cert one PEM file with both: cat client.crt client.key",
 			"no certificate with its key in %s", options->cert_file);
 	return settings;

@@ -11,6 +11,7 @@
 #include "tools/pki/pki.c"
 #include "tools/pki/pki_request.c"
 #include "tools/pki/pki_revoke.c"
+#include "wire/pem.h"
 #include "wire/revocations.h"
 #include "wire/tls.h"
 
@@ -212,7 +213,7 @@ static void certificates_are_listed_shown_and_verified(void **state)
 
 static bool is_named(const struct revocations *lists, const char *file, const char *authority)
 {
-	X509 *leaf = pki_load_certificate(under(file)), *ca = pki_load_certificate(under(authority));
+	X509 *leaf = pem_load_certificate(under(file)), *ca = pem_load_certificate(under(authority));
 	assert_non_null(leaf);
 	assert_non_null(ca);
 	bool named = revocations_hold(lists, leaf, ca);

@@ -66,6 +66,12 @@ static int set_up(void **state)
 	return 0;
 }
 
+static json_t *rediagnose(void)
+{
+	health_of(&map, &statuses, &health);
+	return diagnosis_items(&map, &statuses, &health, NOW_US, 100);
+}
+
 static json_t *diagnose(const char *const said[NODES])
 {
 	statuses_free(&statuses);
@@ -77,8 +83,7 @@ static json_t *diagnose(const char *const said[NODES])
 			node_status_take(&statuses.at[i], bytes_text(said[i]));
 	}
 	statuses_mark_isolated(&statuses);
-	health_of(&map, &statuses, &health);
-	return diagnosis_items(&map, &statuses, &health, NOW_US, 100);
+	return rediagnose();
 }
 
 static const char *urgency(const json_t *items, size_t at)
@@ -261,6 +266,34 @@ static void only_healthy_replicas_count_as_copies(void **state)
 	}
 }
 
+static void a_refused_certificate_is_named(void **state)
+{
+	static const struct {
+		const char *why, *node, *finding;
+	} cases[] = {
+		{ "certificate refused: certificate has expired", "CERT_EXPIRED", "n3 has an expired certificate" },
+		{ "the peer's certificate has expired", "CERT_EXPIRED", "n3 has an expired certificate" },
+		{ "certificate refused: certificate is not yet valid", "CERT_NOT_YET_VALID", "not yet valid" },
+		{ "certificate refused: certificate revoked", "CERT_REFUSED", "not accepted" },
+		{ "the peer refused: sslv3 alert certificate expired", "DOWN", "n3 is unreachable" }, /* Ours has. */
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		json_decref(diagnose_third(NULL, 50, NOT_THIRD, NOT_THIRD));
+		snprintf(statuses.at[2].why, sizeof(statuses.at[2].why), "%s", cases[i].why);
+		json_t *items = rediagnose(), *node = node_item(&map, &statuses, &nodes[2]);
+		const char *fix = field_text(json_array_get(items, 0), "do");
+
+		assert_string_equal(field_text(node, "health"), cases[i].node);
+		assert_string_equal(field_text(node, "state"), "DOWN");
+		assert_says(items, 0, "what", cases[i].finding);
+		assert_int_equal(strstr(fix, "decommission") != NULL, strcmp(cases[i].node, "DOWN") == 0);
+		json_decref(node);
+		json_decref(items);
+	}
+}
+
 static void each_condition_has_a_verdict_and_a_fix(void **state)
 {
 	static const struct {
@@ -324,6 +357,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(only_healthy_replicas_count_as_copies, set_up),
+		cmocka_unit_test_setup(a_refused_certificate_is_named, set_up),
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
 		cmocka_unit_test_setup(a_cluster_without_writable_keys_is_reported, set_up),
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),

@@ -13,6 +13,8 @@
 #include "wire/revocations.h"
 #include "wire/tls.h"
 
+#define POINT(name) "critical,onlyuser:TRUE,fullname:URI:https://ca.invalid/" name
+
 static struct cast cast;
 
 static int set_up(void **state)
@@ -91,8 +93,16 @@ static void files_that_are_no_lists_are_named(void **state)
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1 });
 	list_write(&cast.eu, "list", "a", &(struct list_form){ .number = 2 });
 	check_unread(STATUS_INVALID, "the CRL of 'ca-eu' appears twice");
-	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1, .extension = "critical,onlyuser:TRUE" });
-	check_unread(STATUS_INVALID, "unsupported extension");
+	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1, .extension = "critical,onlyCA:TRUE" });
+	check_unread(STATUS_INVALID, "does not cover node and client certificates");
+	list_write(&cast.eu, "list", "w",
+		&(struct list_form){ .number = 1, .extension = "critical,onlysomereasons:keyCompromise" });
+	check_unread(STATUS_INVALID, "only some revocation reasons");
+	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1, .extension = "critical,indirectCRL:TRUE" });
+	check_unread(STATUS_INVALID, "indirect CRL");
+	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1, .extension = POINT("1") });
+	list_write(&cast.eu, "list", "a", &(struct list_form){ .number = 2, .extension = POINT("2") });
+	check_unread(STATUS_INVALID, "different distribution points");
 	list_write(&cast.eu, "list", "w", &(struct list_form){ .number = 1 });
 	edit("truncate -s 16777217 list.pem");
 	check_unread(STATUS_TOO_LARGE, "larger than 16 MiB");
@@ -195,6 +205,51 @@ static void who_is_named_stays_out_and_nobody_else(void **state)
 	assert_true(lets_in(door, "us-n2"));
 	assert_true(lets_in(door, "app")); /* its authority has no list */
 	tls_context_free(door);
+}
+
+/* The certificates name no distribution point, so OpenSSL would not apply such a list to them. */
+static void a_list_with_a_distribution_point_is_enforced(void **state)
+{
+	(void)state;
+	struct revocations *both;
+	leaf_write(&cast.us, "us-n2", &(struct leaf_form){ .names = "DNS:n2.a.us-east-1.us.place.acme" });
+	struct revocations *plain = list_of(&cast.us, &(struct list_form){ .number = 1 });
+	struct revocations *scoped =
+		list_of(&cast.us, &(struct list_form){ .number = 2, .revoked = { "us-n1" }, .extension = POINT("1") });
+	X509_CRL *published = revocations_at(scoped, 0);
+	assert_int_equal(revocations_extend(plain, &published, 1, &both), STATUS_OK);
+	for (unsigned i = 0; i < 2; i++) {
+		struct tls_context *door = context_of("eu-n1", i == 0 ? scoped : both);
+		assert_false(lets_in(door, "us-n1"));
+		assert_true(lets_in(door, "us-n2"));
+		tls_context_free(door);
+	}
+	revocations_unref(plain);
+	revocations_unref(scoped);
+	revocations_unref(both);
+}
+
+static void another_partition_does_not_replace_a_list(void **state)
+{
+	(void)state;
+	static const struct {
+		struct list_form fresh;
+		enum status status;
+	} cases[] = {
+		{ { .number = 2, .extension = POINT("2") }, STATUS_CONFLICT },
+		{ { .number = 2, .extension = POINT("2"), .revoked = { "eu-n1" } }, STATUS_OK },
+		{ { .number = 2, .extension = POINT("1") }, STATUS_OK },
+		{ { .number = 2 }, STATUS_OK },
+	};
+	struct revocations *old =
+		list_of(&cast.eu, &(struct list_form){ .number = 1, .revoked = { "eu-n1" }, .extension = POINT("1") });
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct revocations *fresh = list_of(&cast.eu, &cases[i].fresh);
+		const char *why;
+		assert_int_equal(revocations_follow(old, fresh, &why), cases[i].status);
+		revocations_unref(fresh);
+	}
+	revocations_unref(old);
 }
 
 /* In both directions of time a list says no to whom it names, and to nobody else. */
@@ -319,6 +374,8 @@ int main(void)
 		cmocka_unit_test(files_that_are_no_lists_are_named),
 		cmocka_unit_test(an_older_or_missing_list_does_not_follow),
 		cmocka_unit_test(who_is_named_stays_out_and_nobody_else),
+		cmocka_unit_test(a_list_with_a_distribution_point_is_enforced),
+		cmocka_unit_test(another_partition_does_not_replace_a_list),
 		cmocka_unit_test(a_list_past_its_time_still_counts),
 		cmocka_unit_test(lists_change_under_a_context_and_its_connections),
 		cmocka_unit_test(only_the_authority_itself_revokes),
