@@ -102,11 +102,11 @@ static void test_balancing_leaves_headroom(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	model->disk[0] = 3400 * MIB;
-	const unsigned small = add_disk(model, 0, 'b', 600 * MIB);
+	model->disk[0] = 3210 * MIB;
+	const unsigned small = add_disk(model, 0, 'b', 500 * MIB);
 	model_run(model, 3 * HOUR);
 	assert_true(model_on_node(model, false, small) > 0);
-	assert_true(model_on_node(model, false, small) <= 450 * MIB);
+	assert_true(model_on_node(model, false, small) <= 375 * MIB);
 	assert_int_equal(model_run(model, HOUR), 0);
 	model_free(model);
 }
@@ -133,7 +133,7 @@ static void test_space_is_not_promised_twice(void **state)
 	struct model *model = three_nodes();
 	const unsigned small = add_disk(model, 0, 'b', 700 * MIB);
 	model_run(model, 60);
-	model->frozen = true;
+	model->frozen = model->hides_arrivals = true;
 	assert_int_equal(submit(model, place_on(model, 0, 0, small)).status, STATUS_OK);
 	assert_refused(submit(model, place_on(model, 1, 0, small)), STATUS_CONFLICT, "not enough disk space");
 	model_run(model, 12);
@@ -361,9 +361,12 @@ static void test_a_drain_is_not_steered_to_an_unreachable_node(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	add_disk(model, 0, 'b', 300 * MIB);
-	const unsigned away = add_disk(model, 0, 'c', 100 * GIB);
-	struct change drain = drain_of(model, 0);
+	const unsigned drained = add_disk(model, 0, 'b', 100 * GIB), away = add_disk(model, 0, 'c', 100 * GIB);
+	struct change drain = drain_of(model, drained);
+	add_disk(model, 0, 'd', 300 * MIB);
+	assert_int_equal(submit(model, place_on(model, 0, 0, drained)).status, STATUS_OK);
+	settle(model->map);
+	model->disk[0] = 2900 * MIB;
 	model_run(model, 60);
 	drain.away[drain.away_count++] = id_of(model, away);
 	assert_refused(submit(model, drain), STATUS_CONFLICT, "not enough disk space");
