@@ -203,6 +203,26 @@ static void check_series_ended(void *arg, const struct stored_backup *backup)
 	}
 }
 
+static void check_numbers_unique(struct world *world)
+{
+	const struct backup_memory *memory = &world->backups->targets[TARGET_EU].memory;
+	struct backup_bundle_set set = { 0 };
+	struct backup_parsed_name name;
+
+	for (size_t i = 0; i < memory->count; i++) {
+		backup_name_parse(memory->objects[i].name, &name);
+		if (name.bundle.first == name.bundle.last &&
+			!backup_bundle_set_add(&set, &name, &(struct backup_entry){ 0 }, 0))
+			abort();
+	}
+	backup_bundle_set_sort(&set);
+	for (size_t i = 1; i < set.count; i++)
+		if (set.at[i].bundle.series == set.at[i - 1].bundle.series &&
+			set.at[i].bundle.first == set.at[i - 1].bundle.first)
+			world_fail(world, "two bundles have the same number");
+	backup_bundle_set_clear(&set);
+}
+
 static void play_bundles(struct world *world)
 {
 	uint64_t span = 0;
@@ -216,9 +236,12 @@ static void play_bundles(struct world *world)
 	if (count_bundles(world, &span) == 0 || span < 15)
 		world_fail(world, "no bundle was merged twice");
 	stored_backups_each(world, check_series_ended, &started_us);
-	world->backups->targets[TARGET_EU].fault_ppm = 50000;
+	world->backups->targets[TARGET_EU].fault_ppm = 100000;
 	world->stats.faults++;
-	story_wait_ms(world, 30000);
+	for (unsigned round = 0; round < 5; round++) {
+		story_wait_ms(world, 6000);
+		check_numbers_unique(world);
+	}
 	world->backups->targets[TARGET_EU].fault_ppm = 0;
 	expect_no_gap(world, full);
 }
