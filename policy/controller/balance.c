@@ -60,7 +60,8 @@ static uint8_t benefit(
 	const bool negligible = bytes * from->replicas * 16 < from->bytes; /* Beside the average replica there. */
 	if (gap == 0 || negligible || (rate > 0 && to->rate + rate > from->rate))
 		return 0;
-	if (fits(bytes, gap, sizes.first, BYTES_GAP_PERCENT)) {
+	if (fits(bytes, gap, sizes.first, BYTES_GAP_PERCENT) &&
+		controller_has_room(controller, move->to, record->footprint, MOVE_OPTIONAL)) {
 		move->gain = (double)bytes * (double)(gap - bytes);
 		return DECISION_BALANCE_BYTES;
 	}

@@ -145,7 +145,7 @@ static bool avoid_short_nodes(const struct room_check *check, struct change *cha
 static bool steer(struct room_check *check, struct cluster_map *draft, struct change *change)
 {
 	struct change steered = *change;
-	bool votes[MAP_NODES_MAX];
+	bool votes[MAP_NODES_MAX] = { false };
 	for (uint16_t i = 0; i < draft->node_count; i++)
 		votes[i] = draft->nodes[i].meta_voter;
 	for (unsigned round = 1; first_short(check) != NODE_NONE; round++) {
