@@ -146,13 +146,13 @@ static bool steer(struct room_check *check, struct cluster_map *draft, struct ch
 {
 	struct change steered = *change;
 	bool votes[MAP_NODES_MAX] = { false };
-	for (uint16_t i = 0; i < draft->node_count; i++)
+	for (uint32_t i = 0; i < draft->node_count; i++)
 		votes[i] = draft->nodes[i].meta_voter;
 	for (unsigned round = 1; first_short(check) != NODE_NONE; round++) {
 		if (round == ROUNDS_MAX || !avoid_short_nodes(check, &steered) || !try_change(check, draft, &steered))
 			return false;
 	}
-	for (uint16_t i = 0; i < draft->node_count; i++) {
+	for (uint32_t i = 0; i < draft->node_count; i++) {
 		const struct map_node *node = &draft->nodes[i];
 		if (node->meta_voter != votes[i] || (check->added.copies[i] > 0 && is_away(change, node->id)))
 			return false;
