@@ -10,7 +10,6 @@
 static const uint64_t starved_after_ns = 50 * MS; /* Conflicts within one data centre resolve sooner by themselves. */
 /* Library clients in one data centre may be many, and polling for turns would slow them all down. */
 static const uint64_t nearby_starved_after_ns = 1000 * MS;
-static const uint64_t silence_max_ns = 2000 * MS;
 static const uint64_t turn_slack_ns = 50 * MS;
 static const uint64_t turn_max_ns = 3000 * MS;
 static const uint64_t remembered_ns = 4000 * MS;
@@ -154,12 +153,10 @@ static struct losing_streak *first_in_line(struct fairness *fairness, uint64_t k
 /* Gives the client time for one more attempt, within the limit of a turn. */
 static void renew_turn(struct losing_streak *streak, uint64_t now_ns)
 {
-	const uint64_t wanted_ns = 2 * streak->attempt_ns + turn_slack_ns;
-
 	assert(streak->state == STREAK_STARVED && streak->yields == 0);
 	if (streak->turn_began_ns == 0)
 		streak->turn_began_ns = now_ns;
-	streak->blocks_until_ns = now_ns + (wanted_ns < silence_max_ns ? wanted_ns : silence_max_ns);
+	streak->blocks_until_ns = now_ns + 2 * streak->attempt_ns + turn_slack_ns;
 	if (streak->blocks_until_ns > streak->turn_began_ns + turn_max_ns)
 		streak->blocks_until_ns = streak->turn_began_ns + turn_max_ns;
 }
@@ -174,7 +171,7 @@ static void assign_turn(struct fairness *fairness, uint64_t key_hash, uint64_t n
 		if (&bucket[i] == first || !is_in_line(&bucket[i], key_hash, now_ns) || bucket[i].turn_began_ns == 0)
 			continue;
 		bucket[i].turn_began_ns = bucket[i].exclusive_ns = 0;
-		bucket[i].blocks_until_ns = bucket[i].last_ns + silence_max_ns;
+		bucket[i].blocks_until_ns = bucket[i].last_ns + turn_max_ns;
 	}
 	if (first && first->turn_began_ns == 0)
 		renew_turn(first, now_ns);
@@ -276,7 +273,7 @@ static void lose_again(struct losing_streak *streak, const struct command *comma
 	}
 	if (streak->state == STREAK_LOSING && has_starved(streak, command, expected, now_ns))
 		streak->state = STREAK_STARVED;
-	streak->blocks_until_ns = now_ns + silence_max_ns;
+	streak->blocks_until_ns = now_ns + turn_max_ns;
 }
 
 static void note_conflict(struct fairness *fairness, const struct command *command, const struct txn_part *failed,

@@ -39,7 +39,8 @@ static struct rig {
 	bool done;
 	uint32_t part_count;
 	struct packer parts;
-	uint64_t versions[4]; /* Of a read's rows. */
+	struct key_absence absence; /* Of the first part, if it is known. */
+	uint64_t versions[4];	    /* Of a read's rows. */
 } rig;
 
 static struct cluster_map *new_map(void)
@@ -156,6 +157,8 @@ static void start_for(enum operation operation, const struct place *written_for)
 						       .written_for = written_for,
 						       .deadline_ns = rig.now_ns + 10000 * MS },
 		.part_count = rig.part_count,
+		.absences = &rig.absence,
+		.absence_count = absence_is_known(&rig.absence),
 		.keep = operation == OPERATION_GET_MANY ? keep : NULL };
 
 	rig.coordinator =
@@ -303,6 +306,80 @@ static void a_conflict_aborts_each_piece_after_its_prepare(void **state)
 	assert_int_equal(rig.outcome->version, 4);
 	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_OK, 70);
 	answer(EU_OPEN, TXN_STEP_ABORT, STATUS_OK, 0);
+	assert_true(rig.done);
+}
+
+static void a_repeated_transaction_keeps_its_age(void **state)
+{
+	const struct reply_row row = { .key = bytes_text(EU), .version = 4 };
+
+	(void)state;
+	start_transfer();
+	for (unsigned round = 0; round < 2; round++) {
+		answer_with(at(EU_ONLY, TXN_STEP_PREPARE),
+			(struct message_reply){ .status = round == 0 ? STATUS_CONFLICT : STATUS_OK,
+				.row_count = round == 0,
+				.rows = &row });
+		answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_OK, 70);
+		answer(EU_OPEN, round == 0 ? TXN_STEP_ABORT : TXN_STEP_COMMIT, STATUS_OK, 0);
+		if (round == 1)
+			answer(EU_ONLY, TXN_STEP_COMMIT, STATUS_OK, 0);
+		free(rig.coordinator);
+		rig.outcome = NULL;
+		rig.now_ns += 300 * MS;
+		start_for(OPERATION_TXN, NULL);
+		const struct txn_step *step = &at(EU_OPEN, TXN_STEP_PREPARE)->step;
+		assert_int_equal(step->start_us - step->first_us, round == 0 ? 300000 : 0);
+	}
+}
+
+/* EU was absent at index 5 of its shard. Nothing but its lock may be sent yet. */
+static void start_after_absence(void)
+{
+	struct router_target target;
+	char why[ROUTER_WHY_MAX];
+
+	assert_int_equal(router_resolve(rig.client.router, bytes_text(EU), false, NULL, &target, why), STATUS_OK);
+	rig.absence = (struct key_absence){ .source = { .shard = target.shard, .map_epoch = 7 }, .index = 5 };
+	expect(EU, 0);
+	put(OPEN, "110");
+	start_for(OPERATION_TXN, NULL);
+	at(EU_ONLY, TXN_STEP_PREPARE);
+	assert_int_equal(open_count(), 1);
+}
+
+static void an_absence_is_checked_between_lock_and_writes(void **state)
+{
+	(void)state;
+	start_after_absence();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	assert_int_equal(open_count(), 1);
+	answer_row(EU_ONLY, 0, 9, 5);
+	assert_null(rig.outcome);
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_OK, 70);
+	assert_outcome(STATUS_OK);
+	assert_int_equal(at(EU_ONLY, TXN_STEP_COMMIT)->step.version, 90);
+}
+
+static void a_broken_absence_prepares_no_write(void **state)
+{
+	(void)state;
+	start_after_absence();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	answer_row(EU_ONLY, 0, 9, 6);
+	assert_outcome(STATUS_CONFLICT);
+	assert_true(bytes_equal(rig.outcome->key, bytes_text(EU)));
+	answer(EU_ONLY, TXN_STEP_ABORT, STATUS_OK, 0);
+	assert_true(rig.done);
+}
+
+static void an_unknown_lock_of_an_absence_changes_nothing(void **state)
+{
+	(void)state;
+	start_after_absence();
+	time_out(at(EU_ONLY, TXN_STEP_PREPARE));
+	assert_outcome(STATUS_BUSY);
+	answer(EU_ONLY, TXN_STEP_ABORT, STATUS_OK, 0);
 	assert_true(rig.done);
 }
 
@@ -673,6 +750,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(commits_when_every_piece_is_prepared),
 		TEST(a_conflict_aborts_each_piece_after_its_prepare),
+		TEST(a_repeated_transaction_keeps_its_age),
+		TEST(an_absence_is_checked_between_lock_and_writes),
+		TEST(a_broken_absence_prepares_no_write),
+		TEST(an_unknown_lock_of_an_absence_changes_nothing),
 		TEST(an_unknown_piece_is_left_to_the_shards),
 		TEST(a_refusal_settles_an_unknown_piece),
 		TEST(a_fence_restarts_the_attempt),
