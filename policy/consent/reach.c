@@ -61,6 +61,18 @@ region_set reach_regions(const struct cluster_map *map, const struct policy *pol
 	return regions;
 }
 
+bool policy_serves_region(const struct policy *policy, const struct map_region *region)
+{
+	struct site site = region->site;
+	unsigned cursor = 0;
+
+	do {
+		if (policy_may_read(policy, &site) || policy_may_write(policy, &site))
+			return true;
+	} while (reach_next_named_place(policy, region, &cursor, &site.place));
+	return false;
+}
+
 bool policy_is_closed(const struct cluster_map *map, const struct policy *policy)
 {
 	return policy->owners.count > 0 && reach_regions(map, policy, REACH_READ) == 0;

@@ -22,9 +22,11 @@ bool reach_next_named_place(
 bool reach_enters(const struct policy *policy, const struct map_region *region);
 /* The regions with a place that the policy reaches in this way. */
 region_set reach_regions(const struct cluster_map *map, const struct policy *policy, enum reach reach);
+/* Whether a client at any place in the region may read or write the policy's keys. */
+bool policy_serves_region(const struct policy *policy, const struct map_region *region);
 
 /* Whether the policy has owners and no place may read it. Its data then goes to no other policy by a move or a restore,
- * and letting any place read it again needs the owners' approval. Rules A9 to A11 in docs/internals/consent.md. */
+ * and letting any place read it again needs the owners' approval. Rules A9 to A13 in docs/internals/consent.md. */
 bool policy_is_closed(const struct cluster_map *map, const struct policy *policy);
 /* Whether `next` closes the map's policy of its name, and changes only read_from, write_from and transit. That moves no
  * replica, so it is possible when the policy's nodes are lost. */

@@ -215,11 +215,70 @@ static struct policy_list list_of(const struct cluster_map *map, const struct ho
 	return list;
 }
 
-/* A9: no subject can leave a closed home, so the other homes are no concern of its owners. */
-static bool becomes_closed(const struct search *search, const struct policy *owned)
+static bool shares_owner(const struct policy *a, const struct policy *b)
 {
-	return map_feature(search->new, FEATURE_LOCAL_HOMES) &&
-	       policy_is_closed(search->new, map_policy_find(search->new, owned->id));
+	for (unsigned i = 0; i < a->owners.count; i++) {
+		if (policy_is_owned_by(b, a->owners.at[i].text))
+			return true;
+	}
+	return false;
+}
+
+/* Whether `home` has clients in a region that stores or owns `owned`. */
+static bool serves_regions_of(const struct cluster_map *map, const struct policy *home, const struct policy *owned)
+{
+	const region_set stores = reach_regions(map, owned, REACH_STORE);
+
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		const struct map_region *region = &map->regions[i];
+
+		if ((stores >> i & 1 || policy_is_owned_by(owned, region->site.place.text)) &&
+			policy_serves_region(home, region))
+			return true;
+	}
+	return false;
+}
+
+/* A9: those of a binding's homes in which the owners of one of them have a say. No subject can leave a closed home,
+ * but clients no longer ask it either, so any home that serves them can get their requests and pass the keys on. */
+static struct policy_list homes_that_count(const struct cluster_map *map, const struct policy_list *homes, uint64_t id)
+{
+	const struct policy *owned = map_policy_find(map, id);
+	struct policy_list counted = { .count = 0 };
+
+	if (!map_feature(map, FEATURE_LOCAL_HOMES) || !policy_is_closed(map, owned))
+		return *homes;
+	for (unsigned i = 0; i < homes->count; i++) {
+		if (homes->at[i] != owned && serves_regions_of(map, homes->at[i], owned))
+			return *homes;
+		if (shares_owner(owned, homes->at[i]))
+			counted.at[counted.count++] = homes->at[i];
+	}
+	return counted;
+}
+
+static const struct policy *first_not_owned_by(const struct policy_list *policies, const char *owner)
+{
+	for (unsigned i = 0; i < policies->count; i++) {
+		if (!policy_is_owned_by(policies->at[i], owner))
+			return policies->at[i];
+	}
+	return NULL;
+}
+
+/* A12: A9 can take a home out of an owner's sight, so the first home that it does not own needs its approval, however
+ * narrow that home is. check_owner() covers a single holder. */
+static void check_foreign_homes(const struct flow *flow)
+{
+	if (!map_feature(flow->search->old, FEATURE_LOCAL_HOMES) || flow->holders.count < 2)
+		return;
+	for (unsigned i = 0; i < flow->owned->owners.count; i++) {
+		const char *owner = flow->owned->owners.at[i].text;
+		const struct policy *foreign = first_not_owned_by(&flow->holders, owner);
+
+		if (foreign != NULL && first_not_owned_by(&flow->allowed, owner) == NULL)
+			report(flow, WIDENS_OWNER, foreign, owner);
+	}
 }
 
 /* A subject can already move to any of its binding's homes, so together they are what an owner has accepted. */
@@ -239,10 +298,14 @@ static void check_homes(struct search *search, const struct homes *from, const s
 
 		for (unsigned j = 0; j < flow.holders.count; j++)
 			stays |= flow.holders.at[j]->id == owned->id;
-		if (stays && becomes_closed(search, owned))
-			continue; /* The policy itself has been compared. */
 		if (stays)
 			flow.allowed = before;
+		check_foreign_homes(&flow);
+		if (stays) {
+			/* A home that did not count may have changed without approval. */
+			flow.allowed = homes_that_count(search->old, &before, owned->id);
+			flow.holders = homes_that_count(search->new, &flow.holders, owned->id);
+		}
 		check_flow(&flow);
 	}
 }

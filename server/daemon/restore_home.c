@@ -1,5 +1,6 @@
 /* Decides which policy gets a key of a restore, and refuses those that the plan does not approve: rules W1 and W2 in
  * docs/internals/restore.md. A dry run decides in the same way. Runs on the restore's thread. */
+#include "policy/consent/reach.h"
 #include "policy/subject_binding.h"
 #include "server/daemon/restore_writer_internal.h"
 
@@ -93,11 +94,50 @@ static const struct policy *choose_home(struct restore_writer *writer, const str
 	return NULL;
 }
 
+/* A13. The owners of a closed home may never have seen the binding's other homes, unless they own them too. Returns a
+ * closed home that `home` is hidden behind in this way from an owner of the restored policy, or NULL. */
+static const struct policy *closed_home_hiding(
+	const struct restore_writer *writer, const struct map_binding *binding, const struct policy *home)
+{
+	for (unsigned i = 0; writer->has_owners && i < binding->among_count; i++) {
+		const struct policy *listed = map_policy_find(writer->map, binding->among[i]);
+
+		if (listed == NULL || !policy_is_closed(writer->map, listed))
+			continue;
+		const struct policy *namesake = map_policy_by_name(writer->map, writer->origin->name);
+
+		for (unsigned j = 0; j < listed->owners.count; j++) {
+			const char *owner = listed->owners.at[j].text;
+
+			if (!policy_is_owned_by(home, owner) &&
+				(policy_is_owned_by(writer->origin, owner) ||
+					(namesake != NULL && policy_is_owned_by(namesake, owner))))
+				return listed;
+		}
+	}
+	return NULL;
+}
+
+static const struct policy *choose_accepted_home(struct restore_writer *writer, const struct map_binding *binding,
+	bool planned, const struct restore_row *row, const char *moved_to)
+{
+	const struct policy *home = choose_home(writer, binding, planned, row, moved_to);
+	const struct policy *closed = home != NULL && !planned ? closed_home_hiding(writer, binding, home) : NULL;
+
+	if (closed == NULL)
+		return home;
+	restore_count_refused(writer, row,
+		"home %s is closed, so keys of its owners cannot go to policy %s; give it a read_from, which they must "
+		"approve",
+		closed->name, home->name);
+	return NULL;
+}
+
 const struct policy *restore_choose_policy(struct restore_writer *writer, const struct map_binding *binding,
 	bool planned, const struct restore_row *row, const char *moved_to)
 {
 	if (binding->subject != SUBJECT_NONE)
-		return choose_home(writer, binding, planned, row, moved_to);
+		return choose_accepted_home(writer, binding, planned, row, moved_to);
 	const struct policy *policy = planned ? map_policy_by_name(writer->map, writer->origin->name)
 					      : map_policy_find(writer->map, binding->policy);
 

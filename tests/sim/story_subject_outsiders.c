@@ -409,6 +409,7 @@ static void play_home_closed(struct world *world)
 	closed.read_from.count = closed.write_from.count = 0;
 	wider = *map_policy_find(world_newest_map(world), play.rig.policies[ABROAD]);
 	select_places(&wider.store_in, (const char *[]){ "us", "eu/se", "ap", NULL });
+	wider.read_from = wider.write_from = wider.store_in;
 	expect_change(&wider, STATUS_CONFLICT, "widening the other home");
 	world->step_filter = hold_copy_step;
 	expect_job(IRELAND, play.rig.policies[ABROAD], STATUS_OK);

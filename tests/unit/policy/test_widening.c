@@ -538,34 +538,139 @@ static void test_shorter_access_log_needs_approval(void **state)
 	old_map->policies[0].access_log_keep_s = old_map->policies[0].access_log_mib = 0;
 }
 
-/* Policy 0 is stored in Paris, which owns it. Policy 1, the other home, grows from the EU to everywhere. */
+/* --- closed homes --- */
+
+enum { FRANKFURT = 0, EU = 1, US = 4, PARIS = 9, NOWHERE = COUNT(lists) }; /* Positions in `lists`. */
+enum { BY_PARIS = 2 };
+
+/* Policy 0 is stored in Paris, which owns it. Policy 1 is the other home. Policy 2 is an unbound copy of policy 0. */
+static const struct rules two_homes = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 },
+						{ true, false, 1, 0 } },
+	.policies = { { PARIS, NOWHERE, PARIS, EU, BY_PARIS, false },
+		{ FRANKFURT, NOWHERE, FRANKFURT, FRANKFURT, 0, false },
+		{ PARIS, NOWHERE, PARIS, EU, BY_PARIS, false } },
+	.bindings = { { SUBJECTS | 3, SUBJECTS | 3 } } };
+
+static struct rules with_closed(struct rules rules, unsigned policy)
+{
+	rules.policies[policy].read = rules.policies[policy].write = NOWHERE;
+	return rules;
+}
+
+static struct rules with_other_home_in_us(struct rules rules)
+{
+	rules.policies[1].store = US;
+	return rules;
+}
+
+static struct rules with_binding(struct rules rules, unsigned at, unsigned value)
+{
+	rules.bindings[at].before = rules.bindings[at].after = value;
+	return rules;
+}
+
+static unsigned approvers(struct rules old, struct rules new)
+{
+	return found_by_product(&old, &new);
+}
+
+static int at_level_3(void **state)
+{
+	(void)state;
+	old_map->feature_level = new_map->feature_level = FEATURE_LOCAL_HOMES;
+	return 0;
+}
+
+static int at_no_level(void **state)
+{
+	(void)state;
+	old_map->feature_level = new_map->feature_level = 0;
+	return 0;
+}
+
 static void test_a_closed_home_has_no_say_in_the_others(void **state)
 {
-	const struct rules open = { .regions = { { true, false, 1, 0 }, { true, false, 1, 0 }, { true, false, 1, 0 } },
-		.policies = { { 9, COUNT(lists), 9, 9, 2, false }, { 1, COUNT(lists), 1, 1, 0, false } },
-		.bindings = { { SUBJECTS | 3, SUBJECTS | 3 } } };
-	struct rules wider = open;
+	const struct rules wider = with_other_home_in_us(two_homes), closed = with_closed(wider, 0);
+	struct rules changed = closed;
 
-	(void)state;
-	wider.policies[1].store = 3;
-	struct rules closed = wider, changed;
-
-	closed.policies[0].read = COUNT(lists);
-	assert_int_equal(found_by_product(&open, &closed), 2);
-	new_map->feature_level = FEATURE_LOCAL_HOMES;
-	assert_int_equal(found_by_product(&open, &wider), 2);
-	assert_int_equal(found_by_product(&open, &closed), 0);
-	assert_int_equal(found_by_product(&closed, &wider), 2);
-	changed = closed;
-	changed.policies[0].store = 1;
-	assert_int_equal(found_by_product(&closed, &changed), 2);
+	assert_int_equal(approvers(two_homes, wider), BY_PARIS);
+	assert_int_equal(approvers(two_homes, closed), 0);
+	assert_int_equal(approvers(with_closed(two_homes, 0), closed), 0);
+	assert_int_equal(approvers(closed, wider), BY_PARIS);
+	changed.policies[0].store = EU;
+	assert_int_equal(approvers(closed, changed), BY_PARIS);
 	changed = closed;
 	changed.policies[0].owners = 0;
-	assert_int_equal(found_by_product(&closed, &changed), 2);
+	assert_int_equal(approvers(closed, changed), BY_PARIS);
+	assert_int_equal(approvers(closed, with_binding(closed, 0, 2)), BY_PARIS);
+	at_no_level(state);
+	assert_int_equal(approvers(two_homes, closed), BY_PARIS);
+}
+
+static void test_closing_sends_no_client_abroad(void **state)
+{
+	const struct rules closed = with_closed(with_other_home_in_us(two_homes), 0);
+	struct rules changed = closed, before = two_homes;
+
+	(void)state;
+	changed.policies[1].write = PARIS;
+	assert_int_equal(approvers(two_homes, changed), BY_PARIS);
+	assert_int_equal(approvers(closed, changed), BY_PARIS); /* In two steps. */
 	changed = closed;
-	changed.bindings[0].before = changed.bindings[0].after = 2;
-	assert_int_equal(found_by_product(&closed, &changed), 2);
-	new_map->feature_level = 0;
+	changed.policies[1].read = PARIS; /* A read carries the key. */
+	assert_int_equal(approvers(closed, changed), BY_PARIS);
+
+	/* Subjects of a home that serves Paris can move on to one that does not. */
+	before.policies[2].owners = 0;
+	before = with_binding(with_closed(before, 0), 0, SUBJECTS | 7);
+	assert_int_equal(approvers(before, with_other_home_in_us(before)), BY_PARIS);
+
+	/* Frankfurt stores the closed home without owning it, and Paris owns it without storing it. */
+	before = with_closed(two_homes, 0);
+	before.policies[0].store = FRANKFURT;
+	assert_int_equal(approvers(before, with_other_home_in_us(before)), BY_PARIS);
+	before.policies[1].read = before.policies[1].write = PARIS;
+	assert_int_equal(approvers(before, with_other_home_in_us(before)), BY_PARIS);
+}
+
+static void test_a_home_with_the_same_owner_always_counts(void **state)
+{
+	const struct rules closed = with_closed(with_closed(with_other_home_in_us(two_homes), 0), 1);
+	struct rules changed = closed;
+
+	(void)state;
+	changed.policies[1].owners = BY_PARIS;
+	assert_int_equal(approvers(closed, changed), BY_PARIS);
+}
+
+static void test_the_first_foreign_home_needs_approval(void **state)
+{
+	const struct rules plain = with_closed(with_binding(two_homes, 0, 1), 2);
+	const struct rules cloned = with_binding(plain, 1, SUBJECTS | 4);
+	struct rules alone = with_binding(two_homes, 0, SUBJECTS | 1);
+
+	assert_int_equal(approvers(plain, cloned), 0);
+	assert_int_equal(approvers(cloned, with_other_home_in_us(with_binding(cloned, 1, SUBJECTS | 6))), BY_PARIS);
+	assert_int_equal(approvers(alone, with_other_home_in_us(with_closed(two_homes, 0))), BY_PARIS);
+	assert_int_equal(approvers(alone, with_binding(alone, 0, SUBJECTS | 5)), 0);
+	alone.policies[2].owners = 0;
+	const struct rules joined = with_binding(alone, 0, SUBJECTS | 5);
+
+	expect_lines(&alone, &joined, "p0, prefix \"\": is no longer owned by eu/fr/par, under policy p2\n");
+	at_no_level(state);
+	assert_int_equal(approvers(alone, joined), 0);
+}
+
+static void test_reopening_shows_the_other_homes(void **state)
+{
+	const struct rules open = with_other_home_in_us(two_homes), closed = with_closed(open, 0);
+
+	(void)state;
+	expect_lines(&closed, &open,
+		"p0: may be read from eu/fr/par\n"
+		"p0, prefix \"\": may be read from eu/de/fra, under policy p1\n"
+		"p0, prefix \"\": may be read from eu/fr/par\n"
+		"p0, prefix \"\": may be stored in us/iad, under policy p1\n");
 }
 
 static int set_up(void **state)
@@ -597,7 +702,11 @@ int main(void)
 		cmocka_unit_test(test_descriptions),
 		cmocka_unit_test(test_enclosing_region_brings_its_ca),
 		cmocka_unit_test(test_shorter_access_log_needs_approval),
-		cmocka_unit_test(test_a_closed_home_has_no_say_in_the_others),
+		cmocka_unit_test_setup_teardown(test_a_closed_home_has_no_say_in_the_others, at_level_3, at_no_level),
+		cmocka_unit_test_setup_teardown(test_closing_sends_no_client_abroad, at_level_3, at_no_level),
+		cmocka_unit_test_setup_teardown(test_a_home_with_the_same_owner_always_counts, at_level_3, at_no_level),
+		cmocka_unit_test_setup_teardown(test_the_first_foreign_home_needs_approval, at_level_3, at_no_level),
+		cmocka_unit_test_setup_teardown(test_reopening_shows_the_other_homes, at_level_3, at_no_level),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

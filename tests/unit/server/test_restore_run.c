@@ -681,6 +681,43 @@ static void test_keys_of_a_closed_policy_are_not_relocated(void **state)
 	assert_non_null(strstr(f.job.progress.cause, "is closed"));
 }
 
+/* The backup's policy is not closed, but its keys are now under a binding that lists a closed policy of its owner. */
+static void test_a_closed_home_hides_no_destination_from_its_owner(void **state)
+{
+	struct policy *closed = &f.map->policies[map_policy_by_name(f.map, "eu") - f.map->policies];
+	struct policy *wider = &f.map->policies[map_policy_by_name(f.map, "default") - f.map->policies];
+	const struct map_binding binding = { .subject = SUBJECT_BY_KEY,
+		.among = { closed->id, wider->id },
+		.among_count = 2,
+		.default_home = wider->id };
+	static struct policy origin;
+	struct restore_writer writer = { .request = &f.job.request,
+		.rules = f.map,
+		.map = f.map,
+		.origin = &origin,
+		.progress = &f.job.progress,
+		.has_owners = true };
+	const struct restore_row row = { .key = bytes_text("a") };
+
+	(void)state;
+	f.job.request.relocate = true;
+	closed->owners.count = 1;
+	assert_true(selector_parse(f.map->regions[0].site.place.text, &closed->owners.at[0], NULL));
+	origin = *closed;
+	strcpy(origin.name, "original");
+	assert_ptr_equal(restore_choose_policy(&writer, &binding, false, &row, ""), wider);
+	closed->read_from.count = 0;
+	assert_null(restore_choose_policy(&writer, &binding, false, &row, ""));
+	assert_non_null(strstr(f.job.progress.cause, "home eu is closed"));
+	memcpy(origin.name, wider->name, sizeof(origin.name)); /* The policy was deleted, and another got its name. */
+	assert_null(restore_choose_policy(&writer, &binding, false, &row, ""));
+	wider->owners = closed->owners;
+	assert_ptr_equal(restore_choose_policy(&writer, &binding, false, &row, ""), wider);
+	assert_true(selector_parse(f.map->regions[1].site.place.text, &wider->owners.at[0], NULL));
+	origin.owners = wider->owners; /* Another owner still restores its own home. */
+	assert_ptr_equal(restore_choose_policy(&writer, &binding, false, &row, ""), wider);
+}
+
 /* A client of policy eu erased the key there. That must count before the home has vouched for all policies. */
 static void test_a_key_is_judged_by_the_home_where_its_subject_was_found(void **state)
 {
@@ -766,6 +803,7 @@ int main(void)
 		TEST(test_a_subject_in_a_wider_home_needs_relocate),
 		TEST(test_owners_follow_only_a_move_that_their_backup_shows),
 		TEST(test_keys_of_a_closed_policy_are_not_relocated),
+		TEST(test_a_closed_home_hides_no_destination_from_its_owner),
 		TEST(test_a_key_is_judged_by_the_home_where_its_subject_was_found),
 		TEST(test_a_request_for_a_subject_names_its_home),
 		TEST(test_a_dry_run_refuses_what_the_restore_does),
