@@ -534,21 +534,32 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 	free(other);
 }
 
+/* A kind of change that the runs have not met with both answers, or 0. */
+static unsigned uncovered_kind(const unsigned *accepted, const unsigned *refused)
+{
+	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {
+		if (kind != CHANGE_NODE_ADDRESSES && (accepted[kind] == 0 || refused[kind] == 0))
+			return kind;
+	}
+	return 0;
+}
+
 static void test_random_runs(void **state)
 {
 	(void)state;
 	unsigned accepted[CHANGE_KIND_LAST + 1] = { 0 }, refused[CHANGE_KIND_LAST + 1] = { 0 };
 	unsigned levelled = 0;
-	const char *runs = getenv("META_RUNS");
-	for (uint64_t seed = 1; seed <= (runs ? strtoull(runs, NULL, 10) : 80); seed++)
+	const char *setting = getenv("META_RUNS");
+	const uint64_t runs = setting ? strtoull(setting, NULL, 10) : 80;
+	for (uint64_t seed = 1; seed <= runs; seed++)
 		run_random(seed, accepted, refused, &levelled);
-	/* The runs must have met both answers of what they are made of, or they show nothing. */
-	for (unsigned kind = CHANGE_REGION_ADD; kind <= CHANGE_KIND_LAST; kind++) {
-		if (kind == CHANGE_NODE_ADDRESSES)
-			continue;
-		if (accepted[kind] == 0 || refused[kind] == 0)
-			fail_msg("kind %u: %u accepted, %u refused", kind, accepted[kind], refused[kind]);
-	}
+	/* The runs must have met both answers of what they are made of, or they show nothing. Any new kind of change
+	 * shifts the random sequence, so rare ones get up to 60 more runs, at the levels that have them all. */
+	for (uint64_t extra = 1; extra <= 60 && uncovered_kind(accepted, refused) != 0; extra++)
+		run_random(3 * (runs + extra), accepted, refused, &levelled);
+	const unsigned kind = uncovered_kind(accepted, refused);
+	if (kind != 0)
+		fail_msg("kind %u: %u accepted, %u refused", kind, accepted[kind], refused[kind]);
 	assert_true(levelled > 0);
 }
 
