@@ -2,6 +2,8 @@
 #include "wire/codec_internal.h"
 #include "wire/command_txn.h"
 
+enum { HEALTHY, IMPAIRED, IMPAIRED_DISK_FULL /* Level 3. */ };
+
 void health_encode(const struct message_health *health, struct packer *packer)
 {
 	pack_u64(packer, health->boot);
@@ -24,7 +26,7 @@ void health_reply_encode(const struct message_health_reply *reply, struct packer
 	pack_u64(packer, reply->system_us);
 	pack_u64(packer, reply->confirmed_us);
 	pack_u64(packer, reply->current_epoch);
-	pack_flag(packer, reply->impaired);
+	pack_u8(packer, !reply->impaired ? HEALTHY : reply->disk_full ? IMPAIRED_DISK_FULL : IMPAIRED);
 	if (reply->txn_room != TXN_ROOM_ALL)
 		pack_u8(packer, reply->txn_room);
 }
@@ -37,7 +39,10 @@ void health_reply_decode(struct unpacker *unpacker, struct message_health_reply 
 	reply->system_us = unpack_u64(unpacker);
 	reply->confirmed_us = unpack_u64(unpacker);
 	reply->current_epoch = unpack_u64(unpacker);
-	reply->impaired = unpack_flag(unpacker);
+	const uint8_t state = unpack_u8(unpacker);
+	unpacker->bad = unpacker->bad || state > IMPAIRED_DISK_FULL;
+	reply->impaired = state != HEALTHY;
+	reply->disk_full = state == IMPAIRED_DISK_FULL;
 	reply->txn_room = TXN_ROOM_ALL;
 	if (!unpack_end(unpacker)) {
 		reply->txn_room = unpack_u8(unpacker);

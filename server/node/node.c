@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/health/disk_space.h"
 
 /* --- maps -----------------------------------------------------------------------------------------------------------
  */
@@ -548,8 +549,6 @@ void node_peer_disconnected(struct node *node, uint64_t peer, struct node_time t
 	node_turn(node);
 }
 
-enum { DISK_PROBE_MS = 500 };
-
 void node_expired(struct node *node, struct node_time time)
 {
 	node_enter(node, time);
@@ -564,6 +563,7 @@ void node_expired(struct node *node, struct node_time time)
 	autopilot_expired(node);
 	if (node->tick_ns <= time.now_ns) {
 		node->tick_ns = time.now_ns + (uint64_t)TICK_MS * 1000000;
+		disk_space_check(node);
 		rtt_tick(node);
 		lag_tick(node);
 		map_gate_tick(node);
@@ -583,7 +583,7 @@ void node_expired(struct node *node, struct node_time time)
 		node_touch(node, hosted);
 	}
 	if (node->probe_ns <= time.now_ns) {
-		node->probe_ns = time.now_ns + (uint64_t)DISK_PROBE_MS * 1000000;
+		disk_space_check(node);
 		journal_probe(node->journal);
 		node->io.flush_wanted(node->io.arg);
 	}
@@ -648,7 +648,6 @@ void node_journal_judged(struct node *node)
 	if (!full && node->disk_full)
 		log_info("the journal's disk has free space again");
 	node->disk_full = full;
-	node->probe_ns = full ? node->time.now_ns + (uint64_t)DISK_PROBE_MS * 1000000 : UINT64_MAX;
 }
 
 void node_flush_end(struct node *node, struct journal_flush *flush, enum status status, struct node_time time)
@@ -659,8 +658,10 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 	node_enter(node, time);
 	node_journal_judged(node);
 	fitness_flush_ended(node);
-	if (ended == STATUS_NO_SPACE)
+	if (ended == STATUS_NO_SPACE) {
+		disk_space_flushed(node);
 		return;
+	}
 	if (ended != STATUS_OK) {
 		node->failed = true;
 		node->io.fatal(node->io.arg, ended, "the journal could not be synced");
@@ -677,6 +678,7 @@ void node_flush_end(struct node *node, struct journal_flush *flush, enum status 
 			list_remove(link);
 		node_touch(node, hosted);
 	}
+	disk_space_flushed(node);
 	node_turn(node);
 }
 

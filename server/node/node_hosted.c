@@ -1,6 +1,7 @@
 /* server/node_hosted.c: the replicas of a node: a table by group, their options and callbacks, one made, one removed.
  */
 #include "server/node/compliance/erase_search.h"
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 #include "server/node/recovery/check_verbs.h"
 
@@ -334,6 +335,15 @@ static void host_members_watch(struct node *node, uint64_t peer, bool watch)
 	}
 }
 
+static uint8_t on_disk_level(void *arg, uint64_t member)
+{
+	const struct node *node = arg;
+
+	if (member == node->identity.node)
+		return (uint8_t)disk_space_level(node);
+	return probes_disk_full(node, member) ? DISK_FULL : DISK_HAS_SPACE;
+}
+
 const struct driver_owner hosted_callbacks = {
 	.send = on_send,
 	.proposed = on_proposed,
@@ -351,6 +361,7 @@ const struct driver_owner hosted_callbacks = {
 	.fatal = on_fatal,
 	.watch = on_watch,
 	.disk_checked = on_disk_checked,
+	.disk_level = on_disk_level,
 	.block = on_block,
 };
 

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "replication/group/hlc.h"
+#include "server/node/health/disk_space.h"
 #include "storage/engine/engine_checkpoint.h"
 #include "storage/engine/engine_writer.h"
 #include "wire/codec.h"
@@ -277,7 +278,10 @@ enum status node_begin(struct node *node, const char **why)
 		return status;
 	node->running = true;
 	node_journal_judged(node);
-	return start_replicas(node, why);
+	status = start_replicas(node, why);
+	if (status == STATUS_OK)
+		disk_space_check(node);
+	return status;
 }
 
 /* The identity of a directory: found, or made. Another's is refused before anything in it is touched. */
@@ -424,6 +428,8 @@ enum status node_open(const struct node_options *options, const struct node_io *
 	}
 	status = take_identity(node, why);
 	if (status == STATUS_OK)
+		status = disk_space_open(node);
+	if (status == STATUS_OK)
 		status = map_gate_open(node, why);
 	if (status == STATUS_OK && node->identity.node != 0)
 		status = node_begin(node, why);
@@ -469,6 +475,7 @@ void node_close(struct node *node)
 		engine_shared_close(node->engines);
 	if (node->lock != NULL)
 		identity_unlock(node->lock);
+	disk_space_close(node);
 	map_gate_close(node);
 	map_feed_free(&node->map_feed);
 	map_feed_free(&node->access.public_feed);

@@ -16,6 +16,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "server/replica/disk_pressure.h"
+
 enum {
 	FORWARD_PATIENCE = 6, /* elections' times until a forward that nobody speaks of is given up */
 	FORWARDS_MAX = 4,     /* of one write, to leaders that came after another */
@@ -322,7 +324,7 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	status = driver_room_for_proposal(driver);
 	if (status != STATUS_OK)
 		return status;
-	struct buffer *body = buffer_copy(bytes);
+	struct buffer *body = driver_lacks_space_for(driver, &command) ? NULL : buffer_copy(bytes);
 	if (!body)
 		return STATUS_BUSY;
 	struct entry entry = { .kind = ENTRY_COMMAND,

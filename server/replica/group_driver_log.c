@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "policy/quorum.h"
+#include "server/replica/disk_pressure.h"
 
 /* Nothing more is begun while the journal has no room: a write that the group has ordered cannot be refused any more.
  * What one event can append is far below the margin that is left. */
@@ -38,6 +39,8 @@ bool driver_append_busy(const struct driver *driver, const struct message_append
 		bodies += append->bodies[index - append->first].size;
 	size = bodies + (append->last - append->first + 1) * RECORD_BYTES;
 	if (driver_journal_overloaded(driver) || (bodies > 0 && engine_full(driver->engine)))
+		return true;
+	if (bodies > 0 && driver_lacks_space_for_append(driver, append))
 		return true;
 	return journal_full(driver->options.journal) && size > (bodies > 0 ? room / 2 : room);
 }
@@ -356,7 +359,7 @@ void driver_log_tail_trim(struct driver *driver)
 }
 
 /* Entries up to the engine's flushed index are kept from there on: for followers that lack them, and a few always. */
-static uint64_t keep_from(const struct driver *driver, uint64_t flushed)
+static uint64_t keep_from(const struct driver *driver, uint64_t flushed, uint64_t always)
 {
 	uint64_t keep = KEEP_ENTRIES;
 	if (driver->applied_count > 0) {
@@ -366,7 +369,7 @@ static uint64_t keep_from(const struct driver *driver, uint64_t flushed)
 	}
 	/* Some are kept at any rate: for who is behind today, by who may lead tomorrow; and for who follows the keys'
 	 * changes and was away for a moment. */
-	uint64_t few = keep < KEEP_ENTRIES_ALWAYS ? keep : KEEP_ENTRIES_ALWAYS;
+	uint64_t few = keep < always ? keep : always;
 	uint64_t most = flushed > few ? flushed - few : 0, least = flushed > keep ? flushed - keep : 0;
 	/* Any replica may have to resume a move from its checkpoint. */
 	uint64_t move = move_marks_log_needed(&driver->move_marks, flushed > 4 * keep ? flushed - 4 * keep : 0);
@@ -410,7 +413,7 @@ void driver_log_trim(struct driver *driver, struct node_time time)
 	driver_erase_settle(driver, time);
 	if (driver->failed || engine_flushed(driver->engine) < driver->trimmed + trim_step(driver))
 		return;
-	uint64_t upto = keep_from(driver, engine_flushed(driver->engine));
+	uint64_t upto = keep_from(driver, engine_flushed(driver->engine), KEEP_ENTRIES_ALWAYS);
 	if (upto >= driver->trimmed + trim_step(driver))
 		journal_cut_below(driver, upto, time);
 }
@@ -423,6 +426,23 @@ void driver_log_trim_to(struct driver *driver, uint64_t flushed, uint64_t keep, 
 	upto = log_retention_limit(driver, upto);
 	if (upto > driver->trimmed)
 		journal_cut_below(driver, upto, time);
+}
+
+uint64_t driver_log_unwanted(const struct driver *driver)
+{
+	return keep_from(driver, engine_flushed(driver->engine), 0);
+}
+
+void driver_log_drop(struct driver *driver, uint64_t index, struct node_time time)
+{
+	if (index > driver->trimmed) {
+		journal_cut_below(driver, index, time);
+		return;
+	}
+	/* After a start the log begins where the engine says; the journal may have more. */
+	enum status status = journal_trim(driver->options.journal, driver->options.group, index);
+	if (status != STATUS_OK && status != STATUS_BUSY)
+		driver_fail(driver, status, "the journal could not be trimmed");
 }
 
 enum status driver_log_repair(struct driver *driver, const struct entry *entry, struct bytes body)

@@ -6,6 +6,8 @@
 
 #include <assert.h>
 
+#include "server/replica/disk_pressure.h"
+
 enum {
 	ROUNDS_UNPACED = 8,	   /* ReadIndex rounds that may start back to back. */
 	ROUNDS_PER_RTT = 16,	   /* Beyond those, so many start per round trip to the leader. */
@@ -72,6 +74,8 @@ void driver_propose(
 	bool forwardable = command_is_write(command->kind) && command->client != 0 && command->guard.version_floor == 0;
 	if (status == STATUS_OK && !driver->leads && !forwardable)
 		status = STATUS_NOT_LEADER;
+	if (status == STATUS_OK && driver->leads && driver_lacks_space_for(driver, command))
+		status = STATUS_BUSY;
 	if (status == STATUS_OK && command->kind == COMMAND_FENCE && driver->fence_count >= FENCES_MAX &&
 		!driver_fence_of(driver, command->operation))
 		status = STATUS_BUSY;

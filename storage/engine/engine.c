@@ -360,9 +360,14 @@ static enum status reopen(struct engine *engine)
 
 enum status engine_reopen(struct engine *engine)
 {
+	enum { OPEN_BYTES = 512 << 10 }; /* RocksDB writes a new MANIFEST and its options. */
+	uint64_t free_bytes;
 	assert(!engine->flushing);
 	pthread_rwlock_wrlock(&engine->swap);
 	enum status status = engine->users > 0 ? STATUS_BUSY : engine_usable(engine);
+	if (status == STATUS_OK && disk_free_bytes(engine->shared->dir, &free_bytes) == STATUS_OK &&
+		free_bytes < OPEN_BYTES)
+		status = STATUS_BUSY; /* The open would fail, and the old instance can still be read. */
 	if (status == STATUS_OK)
 		status = reopen(engine);
 	pthread_rwlock_unlock(&engine->swap);

@@ -13,10 +13,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "storage/disk_budget.h"
+
 enum {
 	NAME_SIZE = 40, /* "MANIFEST-000012", "000012.sst" */
 	ID_DIGITS = 16,
-	ROOM_MAX = 512 << 20, /* bytes that one step of a compaction may write before it deletes */
 	JOB_POLL_NS = 10 * 1000 * 1000,
 };
 
@@ -97,7 +98,8 @@ bool engine_room_to_compact(struct engine *engine)
 		rocksdb_property_int(engine->db, "rocksdb.cur-size-all-mem-tables", &memtable) != 0)
 		return false;
 	tables += engine_blobs_size(engine);
-	return !engine_disk_short(engine->shared, (tables < ROOM_MAX ? tables : ROOM_MAX) + 2 * memtable);
+	return !engine_disk_short(
+		engine->shared, (tables < DISK_COMPACTION_MAX ? tables : DISK_COMPACTION_MAX) + 2 * memtable);
 }
 
 enum status engine_compact_begin(struct engine *engine)

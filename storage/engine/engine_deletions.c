@@ -1,5 +1,7 @@
 /* Decides when enough was deleted to be worth a compaction. The threshold is a share of the engine's size, so the cost
  * per deleted byte is constant. The count is in memory and belongs to the writer; erasure does not depend on it. */
+#include "storage/engine/engine_deletions.h"
+
 #include "storage/engine/engine_internal.h"
 
 enum { BYTES_STEP = 256 << 10, SHARE_DIVISOR = 4 };
@@ -36,6 +38,11 @@ void engine_deletions_compacted(struct engine *engine)
 {
 	engine->deleted -= engine->deleted_at_begin;
 	engine->reclaim_due = worth_compacting(engine);
+}
+
+bool engine_has_deletions(const struct engine *engine)
+{
+	return engine->deleted > 0 || engine->reclaim_due;
 }
 
 bool engine_reclaim_due(const struct engine *engine)

@@ -144,7 +144,7 @@ enum status engine_flush_begin(struct engine *engine)
 	measure(engine);
 	uint64_t size = engine->memtable;
 	pthread_mutex_unlock(&engine->shared->lock);
-	if (engine_disk_short(engine->shared, 2 * size))
+	if (engine_disk_short(engine->shared, size + size / 8)) /* A table is smaller than its memtable. */
 		return STATUS_NO_SPACE;
 	engine->users++; /* no install takes the instance away */
 	engine->flush_index = engine->applied_index;

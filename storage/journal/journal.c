@@ -35,6 +35,7 @@ static enum status take_options(struct journal *journal, const struct journal_op
 	journal->flush_next = options->first_flush != 0 ? options->first_flush : 1;
 	journal->segment_size = or_default(options->segment_size, 64 << 20);
 	journal->reserve = journal->segment_size / 4 < RESERVE_MAX ? journal->segment_size / 4 : RESERVE_MAX;
+	journal->roll_size = journal->segment_size;
 	journal->segments_kept = (uint32_t)or_default(options->segments_kept, 4);
 	journal->pending_size_max = or_default(options->pending_size_max, 64 << 20);
 	journal->index_size_max = or_default(options->index_size_max, 256 << 20);

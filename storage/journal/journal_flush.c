@@ -259,7 +259,8 @@ static enum status plan(struct journal *journal, struct journal_flush *flush)
 	uint64_t room = active ? lower(room_before_reserve(journal, active->end), journal->flush_size_max) : 0;
 	size_t count = records_that_fit(journal, room);
 	uint64_t least = flush->probe ? lower(journal->reserve, journal->flush_size_max) : RECORD_HEADER_SIZE;
-	if (!active || journal->roll_wanted || (pending > 0 && count == 0) || room < least) {
+	bool large_enough = active && active->end >= journal->roll_size && !journal->full;
+	if (!active || journal->roll_wanted || large_enough || (pending > 0 && count == 0) || room < least) {
 		plan_roll(journal, flush);
 		room = room_before_reserve(journal, JOURNAL_DATA_BEGIN);
 		count = records_that_fit(journal, lower(room, journal->flush_size_max));
@@ -511,6 +512,9 @@ static enum status allocate(struct journal_flush *flush, uint64_t end)
 	if (status == STATUS_OK)
 		flush->target.allocated = size;
 	flush->full = status == STATUS_NO_SPACE;
+	/* After an open there is no earlier reserve to fall back on, so whatever the file got has to serve. */
+	if (flush->full && flush->roll && !flush->active.file && disk_size(flush->target.file, &size) == STATUS_OK)
+		flush->target.allocated = size;
 	return flush->full && end <= flush->target.allocated ? STATUS_OK : status;
 }
 
@@ -625,7 +629,7 @@ enum status journal_flush_run(struct journal_flush *flush)
 
 /* --- end ----------------------------------------------------------------------------------------- */
 
-static void drop_segment(struct journal *journal, uint64_t sequence, bool keep_file)
+void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_file)
 {
 	struct segment *segment = journal_segment(journal, sequence);
 	assert(segment);
@@ -645,7 +649,7 @@ static void take_name(struct journal *journal, const struct journal_flush *flush
 		return;
 	const struct segment *named = flush->fell_back ? &flush->unused : &flush->target;
 	if (flush->spare != 0 && named->file)
-		drop_segment(journal, flush->spare, true);
+		journal_segment_drop(journal, flush->spare, true);
 	journal->prepared = named->file ? *named : (struct segment){ 0 };
 }
 
@@ -737,7 +741,7 @@ static void forget_free(struct journal *journal, const struct journal_flush *flu
 			index_segment_forget(&journal->index, sequence);
 	}
 	for (size_t i = 0; i < flush->removal_done; i++)
-		drop_segment(journal, flush->removals[i], false);
+		journal_segment_drop(journal, flush->removals[i], false);
 	uint64_t lowest = journal->segment_count > 0 ? journal->segments[0].sequence : UINT64_MAX;
 	size_t kept = 0;
 	for (size_t i = 0; i < journal->tombstone_count; i++) {

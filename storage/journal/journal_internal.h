@@ -3,6 +3,7 @@
  *   journal.c          appends, tickets, reading back, trimming
  *   journal_erase.c    what must leave the disk, and a look whether it did
  *   journal_flush.c    a flush: begun and ended on the journal's thread, run on any
+ *   journal_limit.c    keeps the files within a size
  *   journal_recover.c  what a directory holds at open
  *   journal_index.c    where what is still needed stands;  journal_record.c  bytes
  *
@@ -53,6 +54,7 @@ struct journal {
 	uint8_t cluster[JOURNAL_CLUSTER_SIZE];
 	uint64_t incarnation, segment_size, reserve, pending_size_max, index_size_max, flush_size_max;
 	uint32_t segments_kept;
+	uint64_t roll_size; /* A segment that has this many bytes is ended early; see journal_set_limit. */
 
 	struct journal_index index;
 	struct pending *ring; /* slot = ticket & (capacity - 1) */
@@ -97,6 +99,8 @@ enum status journal_push(
 enum status journal_push_state(struct journal *journal, struct group_log *log, uint8_t type) MUST;
 enum status journal_segment_push(struct journal *journal, struct segment segment) MUST;
 struct segment *journal_segment(const struct journal *journal, uint64_t sequence); /* NULL */
+/* Forgets a segment that was unlinked, or (keep_file) renamed. */
+void journal_segment_drop(struct journal *journal, uint64_t sequence, bool keep_file);
 enum status tombstone_push(struct journal *journal, struct tombstone tombstone) MUST;
 /* The record at offset, with a reference to its unpacked body (NULL: empty). CORRUPT. */
 enum status journal_read_record(const struct journal *journal, struct disk_file *file, uint64_t sequence,

@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "storage/disk.h"
 #include "storage/engine/engine_checkpoint.h"
+#include "storage/engine/engine_deletions.h"
 #include "storage/engine/engine_writer.h"
 #include "storage/engine/engine.h"
 #include "storage/engine/engine_snapshot.h"
@@ -1027,6 +1028,11 @@ uint64_t engine_size_after(struct engine *engine, struct bytes prefix, struct by
 void engine_batch_frees(struct engine_batch *batch, size_t size)
 {
 	(void)batch, (void)size;
+}
+
+bool engine_has_deletions(const struct engine *engine)
+{
+	return engine_reclaim_due(engine);
 }
 
 bool engine_reclaim_due(const struct engine *engine)

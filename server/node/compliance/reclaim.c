@@ -1,8 +1,10 @@
 /* A failed compaction leaves the engine due, so it is retried after the other replicas. */
 #include "server/node/compliance/reclaim.h"
 
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 #include "server/replica/sweep.h"
+#include "storage/engine/engine_deletions.h"
 
 static const uint64_t DELAY_NS = 5000000000; /* Lets a burst of deletions share one compaction. */
 static const uint64_t PAUSE_NS = 200000000;  /* Between jobs, at least. */
@@ -60,13 +62,15 @@ static bool start_next_job(struct node *node)
 uint64_t reclaim_run(struct node *node)
 {
 	struct reclaim *reclaim = &node->erasure.reclaim;
+	const bool full = disk_space_level(node) != DISK_HAS_SPACE;
 	bool queued = false;
 
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 		if (hosted == NULL)
 			continue;
-		hosted->clean.reclaim_queued = engine_reclaim_due(driver_engine(hosted->driver));
+		const struct engine *engine = driver_engine(hosted->driver);
+		hosted->clean.reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
 		queued = queued || hosted->clean.reclaim_queued;
 	}
 	if (reclaim->hosted != NULL || node->io.block == NULL)

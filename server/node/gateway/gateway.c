@@ -13,6 +13,7 @@
 #include "server/node/backup/restore_fence.h"
 #include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/subject_places.h"
+#include "server/replica/disk_pressure.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/large.h"
 
@@ -295,6 +296,11 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	if (residency_evacuates(node, hosted)) {
 		gateway_busy(node, connection, message->request, BUSY_MOVING,
 			"the shard is moving to places that its policy allows; retry after the move");
+		return;
+	}
+	if (ask->operation != OPERATION_SUBJECT_JOB && driver_lacks_space_for(hosted->driver, &command)) {
+		gateway_busy(node, connection, message->request, BUSY_GROUP,
+			"the disk is full; delete keys, free space or add a node");
 		return;
 	}
 	const bool yields = sharing_note(node, hosted, ask); /* A refused chunk is not other traffic either. */

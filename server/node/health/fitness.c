@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 
 static const uint64_t NS_PER_MS = 1000000;
@@ -80,7 +81,8 @@ static bool check_divergence(struct node *node, struct replica_counts counts)
 static bool check_disk(struct node *node, struct replica_counts counts)
 {
 	char detail[CONDITION_DETAIL_MAX];
-	const bool full = node->disk_full || counts.full > 0, slow = node->time.now_ns < node->fitness.slow_until_ns;
+	const bool full = disk_space_level(node) != DISK_HAS_SPACE || counts.full > 0;
+	const bool slow = node->time.now_ns < node->fitness.slow_until_ns;
 	snprintf(detail, sizeof(detail), "journal syncs take %" PRIu64 " ms", node->fitness.slow_flush_ms);
 	node_condition_set(node, CONDITION_DISK_SLOW, slow ? detail : NULL);
 	node_condition_set(node, CONDITION_DISK_FULL, full ? "no space left in the data directory" : NULL);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 
 enum { PERIOD_MAX_US = 500000 };
@@ -14,13 +15,15 @@ struct probed_peer {
 	bool answered;		 /* It has answered a probe of this process. */
 	uint8_t txn_room;	 /* enum txn_room, from its latest reply. */
 	uint64_t txn_room_until_ns;
+	uint64_t disk_full_until_ns; /* Its disk counts as full until then. */
 	struct peer_clock clock;
 	struct message_health last_probe; /* The latest probe received from it; `boot` is 0 before the first. */
 };
 
 struct probes {
 	bool restarted;
-	uint64_t next_ns; /* When the next round is due. */
+	uint64_t next_ns;	     /* When the next round is due. */
+	uint64_t disk_full_until_ns; /* No peer's disk counts as full after this. */
 	uint32_t count;
 	struct probed_peer peers[MAP_NODES_MAX];
 };
@@ -114,6 +117,16 @@ enum txn_room probes_txn_room(const struct node *node, uint64_t peer)
 	return TXN_ROOM_ALL;
 }
 
+bool probes_disk_full(const struct node *node, uint64_t peer)
+{
+	const struct probes *probes = node->probes;
+	for (uint32_t i = 0; node->time.now_ns < probes->disk_full_until_ns && i < probes->count; i++) {
+		if (probes->peers[i].node == peer)
+			return node->time.now_ns < probes->peers[i].disk_full_until_ns;
+	}
+	return false;
+}
+
 /* Returns whether this node's clock rate differs from that of at least half of the nodes. */
 static bool compare_clocks(struct node *node)
 {
@@ -168,6 +181,8 @@ static void send_reply(struct node *node, uint64_t peer, const struct message_he
 		.impaired = fitness_impaired(node) || node->resigning,
 		.txn_room = (uint8_t)txn_memory_room(node->txns.memory.held, node->options.memory_size),
 	};
+	message.health_reply.disk_full = message.health_reply.impaired && disk_space_level(node) != DISK_HAS_SPACE &&
+					 map_feature(node_map_in_force(node), FEATURE_CAPACITY);
 	node->io.send(node->io.arg, peer, &message);
 }
 
@@ -196,6 +211,9 @@ static void take_reply(struct node *node, uint64_t from, const struct message_he
 {
 	struct probed_peer *peer = peer_entry(node->probes, from);
 	const bool first = !peer->answered;
+	peer->disk_full_until_ns = reply->disk_full ? node->time.now_ns + (uint64_t)node->options.support_us * 1000 : 0;
+	if (reply->disk_full)
+		node->probes->disk_full_until_ns = peer->disk_full_until_ns;
 	disk_loss_replied(node, from, reply);
 	peer_clock_sample(&peer->clock, reply, node->time.now_ns, node->options.drift_ppm);
 	peer->answered = true;

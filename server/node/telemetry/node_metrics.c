@@ -1,6 +1,8 @@
 /* server/node_metrics.c: a node's own families of metrics: of its replicas, its clients, its peers, its disk. Whole
  * families: server/shell_metrics.c adds others. */
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
+#include "storage/journal/journal_limit.h"
 
 #include <string.h>
 
@@ -242,11 +244,11 @@ static void disk(const struct node *node, struct metrics *metrics)
 
 	journal_stats(node->journal, &stats);
 	metrics_family(metrics, METRIC_JOURNAL_BYTES);
-	metrics_add(metrics, (double)(stats.segments * node->options.journal_segment_size), NULL);
+	metrics_add(metrics, (double)journal_size(node->journal), NULL);
 	metrics_family(metrics, METRIC_JOURNAL_RECORDS);
 	metrics_add(metrics, (double)stats.records, NULL);
 	metrics_family(metrics, METRIC_JOURNAL_FULL);
-	metrics_add(metrics, journal_full(node->journal), NULL);
+	metrics_add(metrics, disk_space_level(node) != DISK_HAS_SPACE, NULL);
 	metrics_family(metrics, METRIC_ENGINE_CACHE);
 	metrics_add(metrics, (double)memory.cache, NULL);
 	metrics_family(metrics, METRIC_ENGINE_MEMTABLES);

@@ -1,0 +1,193 @@
+/* See disk_space.h. */
+#include "server/node/health/disk_space.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/node/node_internal.h"
+#include "server/replica/disk_pressure.h"
+#include "storage/disk.h"
+#include "storage/engine/engine_deletions.h"
+#include "storage/journal/journal_limit.h"
+
+static const char RESERVE[] = "RESERVE", START_RESERVE[] = "RESERVE.start";
+static const uint64_t BUSY_PERIOD_NS = 50000000;   /* Between checks while the journal is being written. */
+static const uint64_t SHORT_PERIOD_NS = 500000000; /* Between checks while the disk or the journal is over a limit. */
+static const uint64_t AMPLE_BYTES = UINT64_C(4) * DISK_COMPACTION_MAX;
+enum { FLUSHES_MAX = 16, FLUSHES_MAX_WHEN_FULL = 1 }; /* Flushes that run together may together lack space. */
+
+struct disk_space {
+	uint64_t reserve, start_reserve; /* Bytes that the files hold. */
+	enum disk_level level;
+	bool journal_full; /* At the last check. */
+	uint64_t checked_ns;
+	size_t next_slot; /* Of the node's table: where the next round of flushes begins. */
+};
+
+static void reserve_path(const struct node *node, const char *name, char path[DISK_PATH_MAX])
+{
+	snprintf(path, DISK_PATH_MAX, "%s/%s", node->data, name);
+}
+
+/* After a failure, *held differs from `size` and the next check tries again. */
+static void reserve_resize(const struct node *node, const char *name, uint64_t size, uint64_t *held)
+{
+	char path[DISK_PATH_MAX];
+
+	if (size == *held)
+		return;
+	reserve_path(node, name, path);
+	if (size > 0) {
+		(void)!disk_reserve(path, size, held);
+		return;
+	}
+	const enum status status = disk_remove(path);
+	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
+		*held = 0;
+	(void)!disk_sync_dir(node->data); /* Some file systems reuse the blocks only after this. */
+}
+
+static uint64_t reserve_held(const struct node *node, const char *name)
+{
+	char path[DISK_PATH_MAX];
+	uint64_t held;
+
+	reserve_path(node, name, path);
+	return disk_reserve(path, 0, &held) == STATUS_OK ? held : 0;
+}
+
+/* A file system that reports no size counts as unlimited; a failed write still shows that it is full. */
+static struct disk_usage measure_disk(const struct node *node)
+{
+	const struct disk_space *space = node->disk_space;
+	struct disk_usage usage = { .segment_size = node->options.journal_segment_size,
+		.reserve = space->reserve,
+		.start_reserve = space->start_reserve,
+		.was = space->level };
+
+	if (disk_total_bytes(node->data, &usage.size) != STATUS_OK || usage.size == 0 ||
+		disk_free_bytes(node->data, &usage.free) != STATUS_OK)
+		usage.size = usage.free = UINT64_MAX / 4;
+	return usage;
+}
+
+static struct disk_usage measure(const struct node *node)
+{
+	struct disk_usage usage = measure_disk(node);
+
+	usage.journal = journal_size(node->journal);
+	usage.journal_full = journal_full(node->journal);
+	usage.memtables = engine_shared_memory(node->engines).memtables;
+	if (usage.free > AMPLE_BYTES + usage.memtables) { /* Saves asking thousands of engines. */
+		usage.largest_engine = DISK_COMPACTION_MAX;
+		return usage;
+	}
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL)
+			continue;
+		struct engine *engine = driver_engine(node->table[i]->driver);
+		const uint64_t size = engine_size(engine);
+
+		usage.largest_engine = size > usage.largest_engine ? size : usage.largest_engine;
+		usage.has_deletions |= engine_has_deletions(engine) || !driver_erased(node->table[i]->driver);
+	}
+	return usage;
+}
+
+enum status disk_space_open(struct node *node)
+{
+	struct disk_space *space = node->disk_space = calloc(1, sizeof(*space));
+
+	if (space == NULL)
+		return STATUS_NO_MEMORY;
+	space->reserve = reserve_held(node, RESERVE);
+	space->start_reserve = reserve_held(node, START_RESERVE);
+	const struct disk_usage usage = measure_disk(node);
+	if (disk_budget(&usage).level == DISK_EXHAUSTED)
+		reserve_resize(node, RESERVE, 0, &space->reserve);
+	/* Always, because a quota may be used up although the file system reports free space. */
+	reserve_resize(node, START_RESERVE, 0, &space->start_reserve);
+	return STATUS_OK;
+}
+
+void disk_space_close(struct node *node)
+{
+	free(node->disk_space);
+	node->disk_space = NULL;
+}
+
+static void shed_logs(struct node *node, const struct disk_budget *budget)
+{
+	struct disk_space *space = node->disk_space;
+	const unsigned flushes_max = budget->level == DISK_HAS_SPACE ? FLUSHES_MAX : FLUSHES_MAX_WHEN_FULL;
+	const size_t first = space->next_slot;
+	unsigned flushes = 0;
+
+	for (size_t i = 0; i < node->table_size && !node->failed; i++) {
+		const size_t slot = (first + i) % node->table_size;
+		struct hosted *hosted = node->table[slot];
+
+		if (hosted == NULL)
+			continue;
+		if (driver_shed_log(hosted->driver, budget, flushes < flushes_max, node->time) && flushes++ == 0)
+			space->next_slot = slot;
+		node_touch(node, hosted);
+	}
+	if (flushes > 0)
+		node->probe_ns = node->time.now_ns + BUSY_PERIOD_NS;
+}
+
+static void set_level(struct node *node, enum disk_level level, uint64_t free_bytes)
+{
+	struct disk_space *space = node->disk_space;
+
+	if (level != DISK_HAS_SPACE && space->level == DISK_HAS_SPACE)
+		log_warn("the disk is full", LOG_U("free_bytes", free_bytes),
+			LOG_S("effect", "writes that add data are refused; reads and deletes continue"));
+	if (level == DISK_HAS_SPACE && space->level != DISK_HAS_SPACE)
+		log_info("the disk has free space again", LOG_U("free_bytes", free_bytes));
+	space->level = level;
+}
+
+void disk_space_check(struct node *node)
+{
+	struct disk_space *space = node->disk_space;
+	struct disk_usage usage = measure(node);
+	struct disk_budget budget = disk_budget(&usage);
+
+	if (budget.reserve == 0 && space->reserve > 0) {
+		reserve_resize(node, RESERVE, 0, &space->reserve);
+		usage = measure(node);
+		budget = disk_budget(&usage);
+	}
+	reserve_resize(node, START_RESERVE, budget.start_reserve, &space->start_reserve);
+	reserve_resize(node, RESERVE, budget.reserve, &space->reserve);
+	set_level(node, budget.level, usage.free);
+	space->journal_full = usage.journal_full;
+	space->checked_ns = node->time.now_ns;
+
+	const bool over_limit = journal_set_limit(node->journal, budget.journal_limit);
+	node->probe_ns =
+		over_limit || budget.level != DISK_HAS_SPACE ? node->time.now_ns + SHORT_PERIOD_NS : UINT64_MAX;
+	if (over_limit) {
+		shed_logs(node, &budget);
+		node->io.flush_wanted(node->io.arg);
+	}
+	if (budget.level != DISK_HAS_SPACE && usage.has_deletions)
+		node->erasure.next_ns = node->time.now_ns; /* See reclaim_run(). */
+}
+
+void disk_space_flushed(struct node *node)
+{
+	const struct disk_space *space = node->disk_space;
+
+	if (node->time.now_ns - space->checked_ns >= BUSY_PERIOD_NS ||
+		journal_full(node->journal) != space->journal_full)
+		disk_space_check(node);
+}
+
+enum disk_level disk_space_level(const struct node *node)
+{
+	return node->disk_space->level;
+}

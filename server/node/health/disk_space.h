@@ -1,0 +1,23 @@
+/* Watches the free space of the data directory and carries out storage/disk_budget.h: it holds and gives up the reserve
+ * files, and keeps the journal within its limits. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_NODE_HEALTH_DISK_SPACE_H
+#define DOMICILE_SERVER_NODE_HEALTH_DISK_SPACE_H
+
+#include "base/status.h"
+#include "storage/disk_budget.h"
+
+struct node;
+
+/* Frees space for the files that a start writes. Call it with the directory locked, before any of them. */
+enum status disk_space_open(struct node *node) MUST;
+void disk_space_close(struct node *node);
+
+/* Measures the disk and acts on it. Sets node->probe_ns if the next call should not wait for the tick. */
+void disk_space_check(struct node *node);
+/* The same after a journal flush, unless the last check is recent and still holds. */
+void disk_space_flushed(struct node *node);
+enum disk_level disk_space_level(const struct node *node);
+/* What the peer last reported, at level 3. In probes.c. */
+bool probes_disk_full(const struct node *node, uint64_t peer);
+
+#endif

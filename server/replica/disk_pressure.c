@@ -1,0 +1,144 @@
+/* See disk_pressure.h. */
+#include "server/replica/disk_pressure.h"
+
+#include <assert.h>
+
+#include "base/log.h"
+#include "policy/quorum.h"
+#include "server/replica/group_driver_internal.h"
+#include "storage/journal/journal_limit.h"
+#include "wire/txn.h"
+
+/* --- giving up log ------------------------------------------------------------------------------------------ */
+
+/* A follower then needs a snapshot, a move copies its keys again, and a backup's archive reports a gap. */
+static void release_retention(struct driver *driver, uint64_t index)
+{
+	if (log_retention_limit(driver, index) < index)
+		log_warn("no longer keeping the log for a replica or backup target",
+			LOG_H("group", driver->options.group),
+			LOG_S("why", "the journal has used its share of the disk"));
+	log_retention_release_below(driver, index);
+	if (driver->archive.released < index)
+		driver->archive.released = index;
+}
+
+bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bool may_flush, struct node_time time)
+{
+	const struct journal *journal = driver->options.journal;
+	const uint64_t old = journal_last_beyond(journal, driver->options.group, budget->journal_limit);
+
+	if (old == 0 || driver->failed || !driver->started || driver->reseed.running || driver_replacing_engine(driver))
+		return false;
+	driver->now_ns = time.now_ns;
+	const uint64_t flushed = engine_flushed(driver->engine);
+	const uint64_t oldest = journal_last_beyond(journal, driver->options.group, budget->retention_limit);
+	const uint64_t forced = oldest < flushed ? oldest : flushed, unwanted = driver_log_unwanted(driver);
+	uint64_t index = old < unwanted ? old : unwanted;
+
+	assert(oldest <= old);
+	if (index < forced) {
+		release_retention(driver, forced);
+		index = forced;
+	}
+	driver_log_drop(driver, index, time);
+	if (driver->failed || flushed >= old || flushed == driver->applied)
+		return false;
+	if (may_flush && !driver->flush.running) {
+		driver->flush_due = true;
+		driver_flush_when_due(driver, time);
+	}
+	return driver->flush.running;
+}
+
+/* --- refusing data ------------------------------------------------------------------------------------------ */
+
+/* The small rows that a node writes without a session do not count: an erasure needs them. Nor does the COMMIT of a
+ * prepared transaction, which holds locks. */
+static bool adds_data(const struct command *command)
+{
+	const uint8_t step = txn_step_kind(command->txn_step);
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (command->kind != COMMAND_TXN)
+		return command->kind == COMMAND_PUT || command->kind == COMMAND_CAS || command->kind == COMMAND_ADOPT ||
+		       command->kind == COMMAND_IMPORT;
+	if (step != 0 && step != TXN_STEP_PREPARE)
+		return false;
+	unpack_init(&parts, command->value);
+	while (txn_part_next(&parts, &part))
+		if (part.kind == TXN_PUT && (command->client != 0 || part.version != 0))
+			return true;
+	return false;
+}
+
+static enum disk_level level_of(const struct driver *driver, uint64_t node)
+{
+	const struct driver_owner *owner = driver->owner;
+
+	return owner->disk_level ? owner->disk_level(owner->arg, node) : DISK_HAS_SPACE;
+}
+
+static bool is_alive(const struct driver *driver, uint64_t node)
+{
+	return node == driver->options.node || liveness_alive(driver->options.liveness, node, driver->now_ns);
+}
+
+/* An entry that no quorum can store would block the deletes behind it. */
+static bool group_is_full(const struct driver *driver)
+{
+	const struct membership *membership = group_membership(driver->group);
+	member_set full = 0, usable = 0;
+
+	for (unsigned i = 0; i < membership->count; i++) {
+		const struct member *member = &membership->at[i];
+
+		if (level_of(driver, member->node) == DISK_HAS_SPACE || member_is_witness(member))
+			continue;
+		if (member->replica == driver->leader)
+			return true;
+		full |= 1u << i;
+	}
+	if (full == 0)
+		return false;
+	for (unsigned i = 0; i < membership->count; i++)
+		usable |= (member_set)is_alive(driver, membership->at[i].node) << i;
+	return !quorum_commits(membership, usable & ~full);
+}
+
+bool driver_lacks_space_for(const struct driver *driver, const struct command *command)
+{
+	return group_is_full(driver) && adds_data(command);
+}
+
+/* Below level 2, nodes do not tell each other that they are impaired. */
+static bool others_can_commit(const struct driver *driver)
+{
+	const struct membership *membership = group_membership(driver->group);
+	member_set healthy = 0;
+
+	for (unsigned i = 0; i < membership->count; i++) {
+		const uint64_t node = membership->at[i].node;
+
+		if (node != driver->options.node && is_alive(driver, node) &&
+			!liveness_impaired(driver->options.liveness, node))
+			healthy |= 1u << i;
+	}
+	return driver->options.recovery_enabled && membership->count > 0 && quorum_commits(membership, healthy);
+}
+
+/* A follower that the quorum needs takes everything, because reads and deletes wait behind it. */
+bool driver_lacks_space_for_append(const struct driver *driver, const struct message_append *append)
+{
+	struct command command;
+
+	if (driver_is_meta(driver) || level_of(driver, driver->options.node) != DISK_EXHAUSTED ||
+		!others_can_commit(driver))
+		return false;
+	for (uint64_t i = 0; append->first + i <= append->last; i++)
+		if (append->entries[i].kind == ENTRY_COMMAND &&
+			command_decode(append->bodies[i], &command) == STATUS_OK && adds_data(&command))
+			return true;
+	return false;
+}

@@ -1,0 +1,23 @@
+/* What a replica does when disks are short of space: it gives up old log, and refuses commands that add data, so that
+ * deletes can still commit. Affects liveness only. Runs on the event loop. */
+#ifndef DOMICILE_SERVER_REPLICA_DISK_PRESSURE_H
+#define DOMICILE_SERVER_REPLICA_DISK_PRESSURE_H
+
+#include "server/replica/group_driver.h"
+#include "storage/disk_budget.h"
+
+/* Trims the entries that keep the journal above the budget's limits, as far as the engine has flushed them. If
+ * `may_flush`, has the rest flushed for a later call. Returns whether it waits for a flush that is running. */
+bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bool may_flush, struct node_time time);
+
+/* Whether the command adds data, and either the leader's disk is full or no quorum has space. */
+bool driver_lacks_space_for(const struct driver *driver, const struct command *command);
+
+/* Whether a follower should drop this append to keep its last free space. */
+bool driver_lacks_space_for_append(const struct driver *driver, const struct message_append *append);
+
+/* In group_driver_log.c. */
+uint64_t driver_log_unwanted(const struct driver *driver); /* The last flushed entry that nobody waits for. */
+void driver_log_drop(struct driver *driver, uint64_t index, struct node_time time); /* `index` is flushed. */
+
+#endif

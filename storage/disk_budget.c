@@ -1,0 +1,67 @@
+/* See disk_budget.h. */
+#include "storage/disk_budget.h"
+
+#include <assert.h>
+
+enum {
+	MARGIN_MIN = 24 << 20, /* Enough to flush a memtable and begin a journal segment. */
+	MARGIN_MAX = 64 << 20,
+	START_RESERVE_MAX = 16 << 20,
+	JOURNAL_BYTES = 512 << 20, /* On a large disk; or JOURNAL_SEGMENTS, if that is more. */
+	JOURNAL_SEGMENTS = 8,
+};
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : 0;
+}
+
+/* The reserve is given up as late as possible, because a program that is still filling the disk would take it. */
+static uint64_t reserve_for(const struct disk_usage *usage, enum disk_level level, uint64_t margin, uint64_t needed)
+{
+	if (level == DISK_HAS_SPACE)
+		return larger(margin, usage->reserve);
+	if (level == DISK_EXHAUSTED || (usage->has_deletions && usage->free < needed - margin / 2))
+		return 0;
+	return usage->reserve;
+}
+
+struct disk_budget disk_budget(const struct disk_usage *usage)
+{
+	const uint64_t margin = smaller(larger(usage->size / 16, smaller(MARGIN_MIN, usage->size / 6)), MARGIN_MAX);
+	const uint64_t needed = margin + smaller(usage->largest_engine, DISK_COMPACTION_MAX);
+	const uint64_t owed = minus(margin, usage->reserve) + usage->memtables;
+	const uint64_t hysteresis = usage->was == DISK_HAS_SPACE ? 0 : margin / 4;
+	struct disk_budget budget = { .level = DISK_HAS_SPACE };
+
+	if (usage->journal_full || usage->free < margin / 2)
+		budget.level = DISK_EXHAUSTED;
+	else if (usage->free < needed + owed + hysteresis)
+		budget.level = DISK_FULL;
+	budget.reserve = reserve_for(usage, budget.level, margin, needed);
+
+	/* After a start on a full disk, half of what is left is for the next start. */
+	const uint64_t start_wanted = smaller(usage->size / 32, START_RESERVE_MAX);
+	budget.start_reserve =
+		larger(smaller(start_wanted, (usage->free + usage->start_reserve) / 2), usage->start_reserve);
+
+	/* Half of the spare space, so that the journal shrinks before it could make the disk count as full. */
+	const uint64_t spare = minus(usage->free + usage->journal, needed + owed);
+	if (budget.level != DISK_EXHAUSTED)
+		budget.retention_limit = larger(smaller(usage->size / 4, spare / 2), margin);
+	budget.journal_limit =
+		smaller(budget.retention_limit / 2, larger(JOURNAL_BYTES, JOURNAL_SEGMENTS * usage->segment_size));
+	assert(budget.retention_limit <= usage->size / 4);
+	assert(budget.journal_limit <= budget.retention_limit);
+	return budget;
+}

@@ -1,0 +1,37 @@
+/* Divides a node's disk between data, the journal and reserves (docs/internals/storage.md#disk-space). Pure.
+ * All sizes are in bytes. */
+#ifndef DOMICILE_STORAGE_DISK_BUDGET_H
+#define DOMICILE_STORAGE_DISK_BUDGET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { DISK_COMPACTION_MAX = 512 << 20 }; /* What one step of a compaction may write before it deletes. */
+
+enum disk_level {
+	DISK_HAS_SPACE,
+	DISK_FULL,	/* What is left is for deletes, flushes and compactions. */
+	DISK_EXHAUSTED, /* That is nearly used up too. */
+};
+
+struct disk_usage {
+	uint64_t size, free; /* Of the file system. */
+	uint64_t journal, segment_size;
+	uint64_t reserve, start_reserve; /* What the two reserve files hold. */
+	uint64_t largest_engine;
+	uint64_t memtables;  /* Of all engines; flushes will write about as much. */
+	bool journal_full;   /* The journal got ENOSPC, whatever `free` says. */
+	bool has_deletions;  /* A compaction would free space. */
+	enum disk_level was; /* The previous level. */
+};
+
+struct disk_budget {
+	enum disk_level level;
+	uint64_t journal_limit;		 /* Above it, replicas flush and drop the log that nobody waits for. */
+	uint64_t retention_limit;	 /* Above it, they drop that log too. At least journal_limit. */
+	uint64_t reserve, start_reserve; /* What the reserve files should hold. Either 0, or no less than now. */
+};
+
+struct disk_budget disk_budget(const struct disk_usage *usage);
+
+#endif
