@@ -20,6 +20,7 @@ PORT, REDIS_PORT = 17470, 17479
 # Only a failing run waits this long, so it can be generous enough for an overloaded machine.
 PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
 CLOCK_STEP_S = int(os.environ.get("CLOCK_STEP", "3600"))
+DISK_BYTES = 192 << 20
 
 _children: set["subprocess.Popen[bytes]"] = set()
 _children_lock = threading.Lock()
@@ -170,7 +171,8 @@ class Cluster:
 
     def start(self, node: Node) -> None:
         shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag),
-                "SICK_CLOCK_S": str(CLOCK_STEP_S)}
+                "SICK_CLOCK_S": str(CLOCK_STEP_S), "SICK_DATA": str(node.directory.resolve() / "data"),
+                "SICK_DISK_BYTES": str(DISK_BYTES), "SICK_OCCUPIED": str(node.directory.resolve() / "occupied")}
         command = [str(self.programs.directory / "domiciled"), "--config", "domiciled.yaml", "--certs", "certs",
                    "--data", "data"]
         with open(node.directory / "log", "ab") as log:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import steps_backup as backups
 import steps_cluster as clusters
 import steps_data as data
+import steps_disk as disks
 import steps_import as imports
 import steps_keys as keys
 import steps_owners as owners
@@ -55,6 +56,7 @@ KINDS = {
     "kill": Kind(clusters.kill, 2, {"node": NODES}, (SERVING, RESTORING)),
     "drain": Kind(clusters.drain, 2, {"node": NODES}, (SERVING, RESTORING)),
     "step_clocks": Kind(clusters.step_clocks, 2, {"key": ("a/1", "b/1", "cust/1/p")}),
+    "fill_disks": Kind(disks.fill_disks, 2, {"nodes": ("one", "all"), "restart": YES_NO, "key": ("a/1", "b/1")}),
     "check_cluster": Kind(clusters.check_cluster, 1, {}),
     "owner_down": Kind(owners.owner_down, 2, {"created": SUBJECTS}),
     "stop_node": Kind(clusters.stop_node, 4, {}, leads_to=NODE_DOWN),

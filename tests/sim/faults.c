@@ -61,6 +61,16 @@ static void on_disk_well(struct world *world, void *arg, uint64_t slot, struct b
 	(void)bytes;
 	world->nodes[slot].slow_disk = false;
 	disk_model_quota(world->nodes[slot].dir, UINT64_MAX);
+	disk_model_size(world->nodes[slot].dir, 0);
+}
+
+/* The disk has `free_bytes` left. Under a quota, the node gains nothing by giving up its reserves. */
+static void fill_disk(const char *dir, uint64_t free_bytes)
+{
+	if (free_bytes % 2 == 0)
+		disk_model_quota(dir, free_bytes);
+	else
+		disk_model_size(dir, disk_model_used(dir) + free_bytes);
 }
 
 static void crash_region(struct world *world, unsigned region, bool power)
@@ -289,7 +299,7 @@ static void one_fault(struct world *world)
 		if (knobs->disk_slow)
 			world->nodes[slot].slow_disk = true;
 		if (knobs->disk_full && prng_below(&world->faults, 2) == 0)
-			disk_model_quota(world->nodes[slot].dir, prng_below(&world->faults, 4096));
+			fill_disk(world->nodes[slot].dir, prng_below(&world->faults, 4096));
 		world_at(world, world->now_ns + ms(prng_below(&world->faults, 5000)), on_disk_well, NULL, slot, NULL);
 		break;
 	case 7:

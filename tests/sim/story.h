@@ -10,6 +10,7 @@ struct stories {
 	unsigned count;
 };
 extern const struct stories stories_autopilot;
+extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;
 extern const struct stories stories_witness;
 extern const struct stories stories_moves;

@@ -929,6 +929,8 @@ void world_heal(struct world *world)
 		if (world->knobs.clock_jumps || world->knobs.clock_steps)
 			world->nodes[i].wall_error_us = 0;
 		disk_model_quota(world->nodes[i].dir, UINT64_MAX);
+		if (world->knobs.disk_full)
+			disk_model_size(world->nodes[i].dir, 0);
 		disk_model_fail_sync(world->nodes[i].dir, false);
 		engine_model_fail(world->nodes[i].dir, 0);
 	}

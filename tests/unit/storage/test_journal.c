@@ -15,6 +15,7 @@
 #include "base/prng.h"
 #include "storage/disk.h"
 #include "storage/journal/journal.h"
+#include "storage/journal/journal_limit.h"
 #include "storage/journal/journal_record.h"
 
 enum { GROUPS = 8, ENTRIES = 4096, CORRUPT_MAX = 64 };
@@ -875,6 +876,49 @@ static void full_disk_waits(void **state)
 	journal_close(journal);
 }
 
+/* Group 2 has only a vote, which is in the oldest segment. Group 1 trims just what the journal names. */
+static void limit_bounds_the_files(void **state)
+{
+	(void)state;
+	const uint64_t limit = 4 * JOURNAL_SEGMENT_SIZE_MIN;
+	struct journal *journal = open_journal();
+	uint64_t last = 0;
+	assert_int_equal(journal_append_state(journal, 2, 5, 9), STATUS_OK);
+	assert_int_equal(journal_append_state(journal, 1, 1, 0), STATUS_OK);
+	while (journal_size(journal) < 2 * limit) {
+		for (unsigned i = 0; i < 50; i++)
+			append(journal, 1, ++last, 1);
+		flush_all(journal);
+	}
+	assert_true(journal_set_limit(journal, limit));
+	const uint64_t beyond = journal_last_beyond(journal, 1, limit);
+	assert_in_range(beyond, 1, last - 1);
+	assert_int_equal(journal_last_beyond(journal, 1, 4 * limit), 0);
+	assert_int_equal(journal_last_beyond(journal, 2, limit), 0);
+	assert_int_equal(journal_trim(journal, 1, beyond), STATUS_OK);
+	flush_all(journal);
+	for (unsigned round = 0; journal_set_limit(journal, limit); round++) {
+		assert_true(round < 5);
+		flush_all(journal);
+	}
+	assert_true(journal_size(journal) <= limit);
+
+	assert_int_equal(journal_trim(journal, 1, journal_last_beyond(journal, 1, 0)), STATUS_OK);
+	for (unsigned round = 0; journal_set_limit(journal, 0); round++) {
+		assert_true(round < 5);
+		flush_all(journal);
+	}
+	assert_true(journal_size(journal) <= JOURNAL_SEGMENT_SIZE_MIN);
+	journal_close(journal);
+	journal = open_journal();
+	struct journal_state found;
+	assert_int_equal(journal_read_state(journal, 2, &found), STATUS_OK);
+	assert_int_equal(found.vote, 9);
+	assert_int_equal(seen.group[1].last, last);
+	assert_int_equal(seen.corrupt_count, 0);
+	journal_close(journal);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -892,6 +936,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(damaged_headers, setup_in_memory, teardown),
 		cmocka_unit_test_setup_teardown(failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(full_disk_waits, setup, teardown),
+		cmocka_unit_test_setup_teardown(limit_bounds_the_files, setup_in_memory, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

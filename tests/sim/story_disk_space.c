@@ -1,0 +1,165 @@
+/* Scenarios: disks that are small, or that another program fills. */
+#include "tests/sim/story.h"
+
+#include "server/node/health/disk_space.h"
+#include "server/node/node_internal.h"
+#include "storage/journal/journal_limit.h"
+#include "tests/sim/backups.h"
+#include "tests/sim/disk_model.h"
+#include "tests/sim/load.h"
+
+enum { MIB = 1 << 20, SMALL_DISK = 24 * MIB, LARGE_DISK = 256 * MIB };
+enum { EU_FIRST = 0, EU_SECOND = 1, EU_THIRD = 3 }; /* The nodes that hold every shard of the policy `eu-only`. */
+
+static void plain(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->follow = knobs->outside = knobs->clock_jumps = knobs->clock_steps = false;
+	knobs->wide = knobs->watched = knobs->txns = knobs->backups = false;
+	knobs->support_us = 1000000;
+	knobs->heartbeat_us = 100000;
+	knobs->clients_per_region = 3;
+}
+
+static void backed_up(struct world_knobs *knobs)
+{
+	plain(knobs);
+	knobs->backups = true;
+	knobs->keys = 15;
+	knobs->value_size_max = 0;
+}
+
+static void fill(struct world *world, unsigned slot)
+{
+	disk_model_occupy(world->nodes[slot].dir, LARGE_DISK - disk_model_used(world->nodes[slot].dir));
+	world->stats.faults++;
+}
+
+static void restart_all(struct world *world, uint64_t disk_size, bool filled)
+{
+	for (unsigned i = 0; i < world->node_count; i++) {
+		story_kill(world, i, false);
+		disk_model_size(world->nodes[i].dir, disk_size);
+		if (filled)
+			fill(world, i);
+	}
+	for (unsigned i = 0; i < world->node_count; i++) {
+		story_start(world, i);
+		if (!world_node_up(world, i))
+			world_fail(world, "node %u does not start", i);
+	}
+}
+
+/* Of the EU's keys. A delete of an absent key commits too. */
+static unsigned committed_since(const struct world *world, uint64_t since_ns, enum operation operation)
+{
+	size_t count;
+	const struct load_record *history = load_history(world, &count);
+	unsigned found = 0;
+
+	for (const struct load_record *record = history; record < history + count; record++)
+		found += record->invoked_ns >= since_ns && record->done && record->operation == operation &&
+			 record->key >= world->knobs.keys &&
+			 (record->status == STATUS_OK || record->status == STATUS_NOT_FOUND);
+	return found;
+}
+
+/* Clients wait for each refused put until it times out, so deletes are rare. */
+static void expect_only_deletes(struct world *world)
+{
+	story_wait_ms(world, 7000);
+	const uint64_t since_ns = world->now_ns;
+
+	story_wait_ms(world, 10000);
+	for (unsigned i = 0; i < 300 && committed_since(world, since_ns, OPERATION_DELETE) == 0; i++)
+		story_wait_ms(world, 1000);
+	if (committed_since(world, since_ns, OPERATION_DELETE) == 0)
+		world_fail(world, "no delete commits while disks are full");
+	if (committed_since(world, since_ns, OPERATION_PUT) > 0)
+		world_fail(world, "a put commits while disks are full");
+}
+
+static void expect_writes_after_freeing(struct world *world)
+{
+	for (unsigned i = 0; i < world->node_count; i++)
+		disk_model_occupy(world->nodes[i].dir, 0);
+	const uint64_t since_ns = world->now_ns;
+
+	story_wait_ms(world, 10000);
+	if (committed_since(world, since_ns, OPERATION_PUT) == 0)
+		world_fail(world, "writes do not resume");
+	for (unsigned i = 0; i < world->node_count; i++)
+		if (world_node_up(world, i) && node_condition_active(world->nodes[i].node, CONDITION_DISK_FULL))
+			world_fail(world, "node %u still reports a full disk", i);
+}
+
+/* The second start finds that the other program has also taken the reserve. */
+static void play_filled(struct world *world)
+{
+	restart_all(world, LARGE_DISK, false);
+	story_wait_ms(world, 3000);
+	for (unsigned round = 0; round < 2 && world->failure[0] == '\0'; round++) {
+		restart_all(world, LARGE_DISK, true);
+		expect_only_deletes(world);
+	}
+	expect_writes_after_freeing(world);
+}
+
+static void play_filled_followers(struct world *world)
+{
+	restart_all(world, LARGE_DISK, false);
+	story_wait_ms(world, 3000);
+	fill(world, EU_SECOND);
+	fill(world, EU_THIRD);
+	expect_only_deletes(world);
+	expect_writes_after_freeing(world);
+}
+
+static uint64_t flushes_of(const struct world *world, unsigned slot)
+{
+	return world_node_up(world, slot) ? journal_flushes(world->nodes[slot].node->journal) : UINT64_MAX;
+}
+
+/* Each flush takes at least a block of the journal. Neither a follower nor a backup target takes the log meanwhile. */
+static void play_small(struct world *world)
+{
+	for (unsigned i = 0; i < world->node_count; i++) { /* Gives up the reserves of the unlimited disk. */
+		story_kill(world, i, false);
+		disk_model_size(world->nodes[i].dir, SMALL_DISK);
+		story_start(world, i);
+	}
+	const struct backup_result first = backups_complete(world, true);
+	const uint64_t goal = flushes_of(world, EU_FIRST) + SMALL_DISK / 2 / 4096;
+
+	world->backups->targets[TARGET_EU].down_until_ns = UINT64_MAX;
+	story_kill(world, EU_THIRD, false);
+	for (unsigned i = 0; i < 3000 && flushes_of(world, EU_FIRST) < goal && world->failure[0] == '\0'; i++) {
+		const struct node *node = world->nodes[EU_FIRST].node;
+
+		if (journal_size(node->journal) > SMALL_DISK / 4 + MIB || disk_space_level(node) != DISK_HAS_SPACE)
+			world_fail(
+				world, "the journal has %llu bytes", (unsigned long long)journal_size(node->journal));
+		story_wait_ms(world, 100);
+	}
+	if (flushes_of(world, EU_FIRST) < goal)
+		world_fail(world, "too little was written: the run does not count");
+	world->backups->targets[TARGET_EU].down_until_ns = 0;
+	story_start(world, EU_THIRD);
+	story_wait_ms(world, 10000);
+	(void)backups_complete(world, false);
+	const struct backup_state *state = &world_newest_map(world)->backup;
+	bool renewed = false;
+	for (uint32_t i = 0; i < state->stream_count; i++)
+		renewed |= state->streams[i].base != first.id;
+	if (!renewed)
+		world_fail(world, "log that was not archived is gone, and no full backup followed");
+}
+
+static const struct scenario scenarios[] = {
+	{ "small-disks", "the log outgrows the disks while a follower and a backup target are down", backed_up,
+		play_small },
+	{ "filled-disks", "all nodes start on disks that another program has filled, twice", plain, play_filled },
+	{ "filled-followers", "another program fills the disks of two copies out of three", plain,
+		play_filled_followers },
+};
+const struct stories stories_disk_space = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };
