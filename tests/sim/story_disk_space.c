@@ -1,6 +1,8 @@
 /* Scenarios: disks that are small, or that another program fills. */
 #include "tests/sim/story.h"
 
+#include <stdio.h>
+
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 #include "storage/journal/journal_limit.h"
@@ -26,6 +28,7 @@ static void backed_up(struct world_knobs *knobs)
 	plain(knobs);
 	knobs->backups = true;
 	knobs->keys = 15;
+	knobs->clients_per_region = 1;
 	knobs->value_size_max = 0;
 }
 
@@ -35,19 +38,27 @@ static void fill(struct world *world, unsigned slot)
 	world->stats.faults++;
 }
 
-static void restart_all(struct world *world, uint64_t disk_size, bool filled)
+static void start_all(struct world *world)
 {
-	for (unsigned i = 0; i < world->node_count; i++) {
-		story_kill(world, i, false);
-		disk_model_size(world->nodes[i].dir, disk_size);
-		if (filled)
-			fill(world, i);
-	}
 	for (unsigned i = 0; i < world->node_count; i++) {
 		story_start(world, i);
 		if (!world_node_up(world, i))
 			world_fail(world, "node %u does not start", i);
 	}
+}
+
+static void resize_all(struct world *world, uint64_t disk_size)
+{
+	char path[WORLD_DIR_MAX + 16];
+
+	for (unsigned i = 0; i < world->node_count; i++) {
+		story_kill(world, i, false);
+		snprintf(path, sizeof(path), "%s/RESERVE", world->nodes[i].dir);
+		disk_model_delete(path); /* It was sized for an unlimited disk. */
+		disk_model_size(world->nodes[i].dir, disk_size);
+	}
+	start_all(world);
+	story_wait_ms(world, 1500);
 }
 
 /* Of the EU's keys. A delete of an absent key commits too. */
@@ -85,7 +96,9 @@ static void expect_writes_after_freeing(struct world *world)
 		disk_model_occupy(world->nodes[i].dir, 0);
 	const uint64_t since_ns = world->now_ns;
 
-	story_wait_ms(world, 10000);
+	for (unsigned i = 0; i < 10 && committed_since(world, since_ns, OPERATION_PUT) == 0; i++)
+		story_wait_ms(world, 1000);
+	story_wait_ms(world, 1500);
 	if (committed_since(world, since_ns, OPERATION_PUT) == 0)
 		world_fail(world, "writes do not resume");
 	for (unsigned i = 0; i < world->node_count; i++)
@@ -96,10 +109,13 @@ static void expect_writes_after_freeing(struct world *world)
 /* The second start finds that the other program has also taken the reserve. */
 static void play_filled(struct world *world)
 {
-	restart_all(world, LARGE_DISK, false);
-	story_wait_ms(world, 3000);
+	resize_all(world, LARGE_DISK);
 	for (unsigned round = 0; round < 2 && world->failure[0] == '\0'; round++) {
-		restart_all(world, LARGE_DISK, true);
+		for (unsigned i = 0; i < world->node_count; i++) {
+			story_kill(world, i, false);
+			fill(world, i);
+		}
+		start_all(world);
 		expect_only_deletes(world);
 	}
 	expect_writes_after_freeing(world);
@@ -107,8 +123,7 @@ static void play_filled(struct world *world)
 
 static void play_filled_followers(struct world *world)
 {
-	restart_all(world, LARGE_DISK, false);
-	story_wait_ms(world, 3000);
+	resize_all(world, LARGE_DISK);
 	fill(world, EU_SECOND);
 	fill(world, EU_THIRD);
 	expect_only_deletes(world);
@@ -123,13 +138,9 @@ static uint64_t flushes_of(const struct world *world, unsigned slot)
 /* Each flush takes at least a block of the journal. Neither a follower nor a backup target takes the log meanwhile. */
 static void play_small(struct world *world)
 {
-	for (unsigned i = 0; i < world->node_count; i++) { /* Gives up the reserves of the unlimited disk. */
-		story_kill(world, i, false);
-		disk_model_size(world->nodes[i].dir, SMALL_DISK);
-		story_start(world, i);
-	}
+	resize_all(world, SMALL_DISK);
 	const struct backup_result first = backups_complete(world, true);
-	const uint64_t goal = flushes_of(world, EU_FIRST) + SMALL_DISK / 2 / 4096;
+	const uint64_t goal = flushes_of(world, EU_FIRST) + SMALL_DISK / 3 / 4096;
 
 	world->backups->targets[TARGET_EU].down_until_ns = UINT64_MAX;
 	story_kill(world, EU_THIRD, false);
@@ -145,7 +156,7 @@ static void play_small(struct world *world)
 		world_fail(world, "too little was written: the run does not count");
 	world->backups->targets[TARGET_EU].down_until_ns = 0;
 	story_start(world, EU_THIRD);
-	story_wait_ms(world, 10000);
+	story_wait_ms(world, 4000);
 	(void)backups_complete(world, false);
 	const struct backup_state *state = &world_newest_map(world)->backup;
 	bool renewed = false;

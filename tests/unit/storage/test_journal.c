@@ -886,8 +886,7 @@ static void limit_bounds_the_files(void **state)
 	assert_int_equal(journal_append_state(journal, 2, 5, 9), STATUS_OK);
 	assert_int_equal(journal_append_state(journal, 1, 1, 0), STATUS_OK);
 	while (journal_size(journal) < 2 * limit) {
-		for (unsigned i = 0; i < 50; i++)
-			append(journal, 1, ++last, 1);
+		append(journal, 1, ++last, 1);
 		flush_all(journal);
 	}
 	assert_true(journal_set_limit(journal, limit));
