@@ -181,6 +181,11 @@ enum status disk_allocate(struct disk_file *file, uint64_t size)
 	return status;
 }
 
+enum status disk_truncate(struct disk_file *file, uint64_t size)
+{
+	return ftruncate(file->fd, (off_t)size) == 0 ? STATUS_OK : status_of(errno);
+}
+
 enum status disk_rename(const char *from, const char *to)
 {
 	return rename(from, to) == 0 ? STATUS_OK : status_of(errno);

@@ -7,6 +7,7 @@ enum {
 	MARGIN_MIN = 24 << 20, /* Enough to flush a memtable and begin a journal segment. */
 	MARGIN_MAX = 64 << 20,
 	START_RESERVE_MAX = 16 << 20,
+	FREE_MIN = 256 << 10,	   /* For small files, which the start reserve must not displace. */
 	JOURNAL_BYTES = 512 << 20, /* On a large disk; or JOURNAL_SEGMENTS, if that is more. */
 	JOURNAL_SEGMENTS = 8,
 };
@@ -50,10 +51,10 @@ struct disk_budget disk_budget(const struct disk_usage *usage)
 		budget.level = DISK_FULL;
 	budget.reserve = reserve_for(usage, budget.level, margin, needed);
 
-	/* After a start on a full disk, half of what is left is for the next start. */
+	/* After a start on a full disk, the next start comes before anything else. */
 	const uint64_t start_wanted = smaller(usage->size / 32, START_RESERVE_MAX);
-	budget.start_reserve =
-		larger(smaller(start_wanted, (usage->free + usage->start_reserve) / 2), usage->start_reserve);
+	budget.start_reserve = larger(
+		smaller(start_wanted, minus(usage->free + usage->start_reserve, FREE_MIN)), usage->start_reserve);
 
 	/* Half of the spare space, so that the journal shrinks before it could make the disk count as full. */
 	const uint64_t spare = minus(usage->free + usage->journal, needed + owed);

@@ -98,6 +98,7 @@ static enum status recover_finished(void *arg, uint64_t flushes)
 
 	recovery->status =
 		disk_loss_check(recovery->node, flushes, recovery->orphan, recovery->orphans, &recovery->refusal);
+	disk_space_opened(recovery->node);
 	return recovery->status;
 }
 

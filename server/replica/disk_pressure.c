@@ -7,6 +7,7 @@
 #include "policy/quorum.h"
 #include "server/replica/group_driver_internal.h"
 #include "storage/journal/journal_limit.h"
+#include "wire/large.h"
 #include "wire/txn.h"
 
 /* --- giving up log ------------------------------------------------------------------------------------------ */
@@ -53,8 +54,8 @@ bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bo
 
 /* --- refusing data ------------------------------------------------------------------------------------------ */
 
-/* The small rows that a node writes without a session do not count: an erasure needs them. Nor does the COMMIT of a
- * prepared transaction, which holds locks. */
+/* An erasure needs the small rows that a node writes without a session, and the client's LARGE_ERASURE row, so they do
+ * not count. Nor does the COMMIT of a prepared transaction, which holds locks. */
 static bool adds_data(const struct command *command)
 {
 	const uint8_t step = txn_step_kind(command->txn_step);
@@ -68,7 +69,7 @@ static bool adds_data(const struct command *command)
 		return false;
 	unpack_init(&parts, command->value);
 	while (txn_part_next(&parts, &part))
-		if (part.kind == TXN_PUT && (command->client != 0 || part.version != 0))
+		if (part.kind == TXN_PUT && (command->client != 0 || part.version != 0) && !large_is_erasure(part.key))
 			return true;
 	return false;
 }

@@ -360,7 +360,7 @@ static enum status reopen(struct engine *engine)
 
 enum status engine_reopen(struct engine *engine)
 {
-	enum { OPEN_BYTES = 512 << 10 }; /* RocksDB writes a new MANIFEST and its options. */
+	enum { OPEN_BYTES = 48 << 10 }; /* RocksDB writes a new MANIFEST and its options. */
 	uint64_t free_bytes;
 	assert(!engine->flushing);
 	pthread_rwlock_wrlock(&engine->swap);

@@ -62,6 +62,8 @@ enum status journal_open(
 		status = journal_recover(journal, recovery ? recovery : &nobody);
 	if (status == STATUS_OK && recovery && recovery->finished)
 		status = recovery->finished(recovery->arg, journal_flushes(journal));
+	if (status == STATUS_OK)
+		status = journal_release_tails(journal);
 	/* A segment of our own from here on: what was cut can never be taken for something again. */
 	struct journal_flush *flush;
 	uint64_t ticket;

@@ -107,6 +107,8 @@ enum status journal_read_record(const struct journal *journal, struct disk_file 
 	uint64_t offset, struct record *record, struct buffer **body) MUST;
 /* What was pending up to journal->durable is in the active segment now. */
 void journal_bury(struct journal *journal);
+/* At open, on a disk that is short of space: gives back what is allocated behind the last batches. */
+enum status journal_release_tails(struct journal *journal) MUST;
 enum status journal_recover(struct journal *journal, const struct journal_recovery *recovery) MUST;
 
 #endif

@@ -63,6 +63,29 @@ static void unlink_free(struct journal *journal, uint64_t limit)
 	}
 }
 
+/* Every open begins a segment. Without this, each would abandon a reserve and need the space for another. The block
+ * behind the last batch stays, because it holds the ACKED record. */
+enum status journal_release_tails(struct journal *journal)
+{
+	uint64_t free_bytes;
+	if (disk_free_bytes(journal->dir, &free_bytes) != STATUS_OK || free_bytes > OVERSIZE_MIN)
+		return STATUS_OK;
+	unlink_free(journal, 0);
+	for (size_t i = 0; i < journal->segment_count; i++) {
+		struct segment *segment = &journal->segments[i];
+		const uint64_t size = align_up(segment->end, JOURNAL_BLOCK) + JOURNAL_BLOCK;
+		if (segment->sequence < journal->needed || segment->end < JOURNAL_DATA_BEGIN ||
+			size >= segment->allocated)
+			continue;
+		const enum status status = disk_truncate(segment->file, size);
+		if (status == STATUS_OK)
+			segment->allocated = size;
+		else if (status != STATUS_NO_SPACE)
+			return status;
+	}
+	return STATUS_OK;
+}
+
 /* Only a flush declares segments free, so one state is also written if they are empty and nothing else is pending. */
 static void rewrite_states(struct journal *journal, uint64_t first)
 {

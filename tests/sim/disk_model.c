@@ -633,6 +633,27 @@ enum status disk_allocate(struct disk_file *file, uint64_t size)
 	return STATUS_OK;
 }
 
+/* Durable at once. */
+enum status disk_truncate(struct disk_file *file, uint64_t size)
+{
+	struct inode *inode = file->inode;
+
+	assert(size <= inode->size);
+	if (dead(file))
+		return STATUS_OK;
+	undo_clear(inode);
+	pressed_forget(inode);
+	for (; inode->page_count * PAGE >= size + PAGE; inode->page_count--)
+		free(inode->pages[inode->page_count - 1]);
+	uint8_t *last = page_of(inode, size, false);
+	if (last != NULL)
+		memset(last + size % PAGE, 0, PAGE - size % PAGE);
+	file->root->used -= file->root->used < inode->size - size ? file->root->used : inode->size - size;
+	inode->size = size;
+	inode->written = inode->written < size ? inode->written : size;
+	return STATUS_OK;
+}
+
 enum status disk_rename(const char *from, const char *to)
 {
 	char parent[DISK_PATH_MAX];

@@ -111,6 +111,13 @@ enum status disk_space_open(struct node *node)
 	return STATUS_OK;
 }
 
+void disk_space_opened(struct node *node)
+{
+	const struct disk_usage usage = measure_disk(node);
+
+	reserve_resize(node, START_RESERVE, disk_budget(&usage).start_reserve, &node->disk_space->start_reserve);
+}
+
 void disk_space_close(struct node *node)
 {
 	free(node->disk_space);

@@ -10,6 +10,8 @@ struct node;
 
 /* Frees space for the files that a start writes. Call it with the directory locked, before any of them. */
 enum status disk_space_open(struct node *node) MUST;
+/* Takes that space back, for the next start, before the journal can use it up. */
+void disk_space_opened(struct node *node);
 void disk_space_close(struct node *node);
 
 /* Measures the disk and acts on it. Sets node->probe_ns if the next call should not wait for the tick. */

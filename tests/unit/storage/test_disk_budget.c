@@ -63,6 +63,10 @@ static void test_the_reserve_is_given_up_only_when_needed(void **state)
 	assert_int_equal(disk_budget(&usage).start_reserve, 16 * MIB);
 	assert_int_equal(disk_budget(&usage).retention_limit, 0);
 
+	usage = small_disk(3);
+	usage.start_reserve = 0; /* During a start. */
+	assert_int_equal(disk_budget(&usage).start_reserve, 3 * MIB - MIB / 4);
+
 	usage = small_disk(500);
 	usage.journal_full = true; /* A quota. */
 	assert_int_equal(disk_budget(&usage).level, DISK_EXHAUSTED);
