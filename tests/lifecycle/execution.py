@@ -32,8 +32,8 @@ def prepare_for(world: World, step: Step) -> bool:
 def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool) -> list[tuple[int, Violation]]:
     """Returns each violation with the index of its step. The first step chooses the features."""
     features = Features(**{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
-    needs_shim = any(step.name in ("step_clocks", "fill_disks") for step in steps)
-    world = World(programs, home, features, needs_shim, keeps_going)
+    world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
+    world.fills_disks = any(step.name == "fill_disks" for step in steps)
     found: list[tuple[int, Violation]] = []
     index = 0
     try:

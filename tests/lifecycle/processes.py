@@ -132,13 +132,13 @@ def reserve_network() -> tuple[str, socket.socket]:
 class Cluster:
     """The processes and files of one cluster. All clusters of a run share the CAs and certificates in `home`."""
 
-    def __init__(self, programs: Programs, home: Path, name: str, shifts_clocks: bool) -> None:
+    def __init__(self, programs: Programs, home: Path, name: str, uses_shim: bool) -> None:
         self.programs = programs
         self.home = home
         self.directory = home / name
         self.topology = self.directory / "cluster.yaml"
         self.clock_flag = self.directory / "clock-ahead"
-        self.shifts_clocks = shifts_clocks
+        self.uses_shim = shifts_clocks
         self.nodes: list[Node] = []
         self.nodes_ever = 0
         self.directory.mkdir()
@@ -177,7 +177,7 @@ class Cluster:
                    "--data", "data"]
         with open(node.directory / "log", "ab") as log:
             node.process = spawn(command, cwd=node.directory, stdout=log, stderr=log,
-                                 env=shim if self.shifts_clocks else {})
+                                 env=shim if self.uses_shim else {})
 
     def kill(self, node: Node) -> None:
         if node.process is not None:

@@ -52,6 +52,7 @@ class World:
     # The key files of the targets whose key has been rotated.
     key_files: dict[str, str] = field(default_factory=dict)
     clusters_ever: int = 0
+    fills_disks: bool = False
     violations: list[Violation] = field(default_factory=list)
 
     @property
@@ -68,7 +69,8 @@ class World:
     def open_site(self, parent: Site | None = None) -> Site:
         """`parent` is the site whose backups the new one will restore."""
         self.clusters_ever += 1
-        cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}", self.shifts_clocks)
+        cluster = Cluster(self.programs, self.home, f"cluster-{self.clusters_ever}",
+                          self.shifts_clocks or self.fills_disks)
         if parent is None:
             self.sites.append(Site(cluster, Model(), Application(cluster, "none")))
         else:
