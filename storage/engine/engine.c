@@ -358,16 +358,26 @@ static enum status reopen(struct engine *engine)
 	return STATUS_OK;
 }
 
+/* An open writes a MANIFEST, options and a log, and a RocksDB with assertions aborts if it cannot. Only an allocation
+ * shows whether a quota leaves the space. A file that a crash leaves here goes with the engine's directory. */
+static bool has_space_to_open(const struct engine *engine)
+{
+	enum { OPEN_BYTES = 48 << 10 };
+	char path[ENGINE_PATH_MAX];
+	uint64_t held;
+	engine_path(engine->shared, engine->id, "/SPACE", path);
+	const enum status status = disk_reserve(path, OPEN_BYTES, &held);
+	(void)!disk_remove(path);
+	return status != STATUS_NO_SPACE;
+}
+
 enum status engine_reopen(struct engine *engine)
 {
-	enum { OPEN_BYTES = 48 << 10 }; /* RocksDB writes a new MANIFEST and its options. */
-	uint64_t free_bytes;
 	assert(!engine->flushing);
 	pthread_rwlock_wrlock(&engine->swap);
 	enum status status = engine->users > 0 ? STATUS_BUSY : engine_usable(engine);
-	if (status == STATUS_OK && disk_free_bytes(engine->shared->dir, &free_bytes) == STATUS_OK &&
-		free_bytes < OPEN_BYTES)
-		status = STATUS_BUSY; /* The open would fail, and the old instance can still be read. */
+	if (status == STATUS_OK && !has_space_to_open(engine))
+		status = STATUS_BUSY; /* The old instance can still be read. */
 	if (status == STATUS_OK)
 		status = reopen(engine);
 	pthread_rwlock_unlock(&engine->swap);

@@ -51,7 +51,7 @@ enum status engine_failed(struct engine *engine, char *message)
 		status = io_error_record(strstr(message, "open files in system") ? ENFILE : EMFILE);
 	else if (strncmp(message, "Corruption", 10) == 0 || strstr(message, "Corruption:"))
 		status = STATUS_CORRUPT;
-	else if (strstr(message, "No space left"))
+	else if (strstr(message, "No space left") || strstr(message, "quota exceeded"))
 		status = STATUS_NO_SPACE;
 	else
 		status = io_error_record(EIO);

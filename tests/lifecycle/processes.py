@@ -138,7 +138,7 @@ class Cluster:
         self.directory = home / name
         self.topology = self.directory / "cluster.yaml"
         self.clock_flag = self.directory / "clock-ahead"
-        self.uses_shim = shifts_clocks
+        self.uses_shim = uses_shim
         self.nodes: list[Node] = []
         self.nodes_ever = 0
         self.directory.mkdir()

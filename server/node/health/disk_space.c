@@ -128,6 +128,7 @@ static void shed_logs(struct node *node, const struct disk_budget *budget)
 {
 	struct disk_space *space = node->disk_space;
 	const unsigned flushes_max = budget->level == DISK_HAS_SPACE ? FLUSHES_MAX : FLUSHES_MAX_WHEN_FULL;
+	const bool has_space = !space->journal_full; /* Under a quota, an engine would find out only by failing. */
 	const size_t first = space->next_slot;
 	unsigned flushes = 0;
 
@@ -137,7 +138,8 @@ static void shed_logs(struct node *node, const struct disk_budget *budget)
 
 		if (hosted == NULL)
 			continue;
-		if (driver_shed_log(hosted->driver, budget, flushes < flushes_max, node->time) && flushes++ == 0)
+		if (driver_shed_log(hosted->driver, budget, has_space && flushes < flushes_max, node->time) &&
+			flushes++ == 0)
 			space->next_slot = slot;
 		node_touch(node, hosted);
 	}
