@@ -86,7 +86,7 @@ static bool is_alive(const struct driver *driver, uint64_t node)
 	return node == driver->options.node || liveness_alive(driver->options.liveness, node, driver->now_ns);
 }
 
-/* An entry that no quorum can store would block the deletes behind it. */
+/* An entry that no quorum can store would block the deletes behind it. Only the leader knows whom it reaches. */
 static bool group_is_full(const struct driver *driver)
 {
 	const struct membership *membership = group_membership(driver->group);
@@ -104,7 +104,7 @@ static bool group_is_full(const struct driver *driver)
 	if (full == 0)
 		return false;
 	for (unsigned i = 0; i < membership->count; i++)
-		usable |= (member_set)is_alive(driver, membership->at[i].node) << i;
+		usable |= (member_set)(!driver->leads || is_alive(driver, membership->at[i].node)) << i;
 	return !quorum_commits(membership, usable & ~full);
 }
 
