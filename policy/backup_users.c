@@ -4,14 +4,18 @@
 #include "policy/backup_secrets.h"
 #include "policy/subject.h"
 
+bool backup_node_is_trusted(const struct cluster_map *map, const struct map_node *node)
+{
+	return node->state != NODE_GONE && !map_node_fenced(map, node->id);
+}
+
 /* These list and prune it. */
 static bool is_nearest(const struct cluster_map *map, const struct backup_target *target, const struct map_node *node)
 {
 	const unsigned nearness = backup_nearness(&node->place, &target->place);
 
 	for (const struct map_node *other = map->nodes; other < map->nodes + map->node_count; other++)
-		if (other->state != NODE_GONE && !other->lost &&
-			backup_nearness(&other->place, &target->place) > nearness)
+		if (backup_nearness(&other->place, &target->place) > nearness && backup_node_is_trusted(map, other))
 			return false;
 	return true;
 }
@@ -42,6 +46,8 @@ static bool gets_exclusions(const struct cluster_map *map, const struct backup_t
 bool backup_target_used_by(
 	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node)
 {
+	if (!backup_node_is_trusted(map, node))
+		return false;
 	if (is_nearest(map, target, node))
 		return true;
 	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++)

@@ -4,8 +4,11 @@
 
 #include "policy/map.h"
 
-/* True for the nodes nearest to the target, and for those that may store, or still have, a policy whose keys or
- * subjects the target may hold. The target need not be in the map yet. */
+/* False for a node that is decommissioned, lost or in a fenced region. Such a node is sent no secret. */
+bool backup_node_is_trusted(const struct cluster_map *map, const struct map_node *node);
+
+/* True for the trusted nodes nearest to the target, and for those that may store, or still have, a policy whose
+ * keys or subjects the target may hold. The target need not be in the map yet. */
 bool backup_target_used_by(
 	const struct cluster_map *map, const struct backup_target *target, const struct map_node *node);
 

@@ -4,17 +4,20 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "storage/backup/s3_fetch.h"
 
 #define BY_HAND "; run it as the node's user to see its messages"
 
-enum { POLL_MS = 20 };
+enum { POLL_MS = 20, KILL_WAIT_MS = 1000 };
 
 struct child {
 	pid_t pid; /* Also its process group. 0 once it has been reaped. */
@@ -124,6 +127,46 @@ static enum status take_result(const struct child *child, struct s3_keys *keys, 
 		       : STATUS_OK;
 }
 
+static void *reap(void *pid)
+{
+	while (waitpid(*(pid_t *)pid, NULL, 0) < 0 && errno == EINTR)
+		continue;
+	free(pid);
+	return NULL;
+}
+
+/* Without memory or a thread, the process stays a zombie until the node ends. */
+static void reap_in_background(pid_t pid)
+{
+	pid_t *copy = malloc(sizeof(*copy));
+	pthread_t thread;
+
+	if (!copy)
+		return;
+	*copy = pid;
+	if (pthread_create(&thread, NULL, reap, copy) == 0)
+		pthread_detach(thread);
+	else
+		free(copy);
+}
+
+/* A process outlives SIGKILL if it hangs on a dead mount, or has changed its user. */
+static void end_child(pid_t pid)
+{
+	const uint64_t deadline_ns = clock_boot_ns() + (uint64_t)KILL_WAIT_MS * 1000000;
+
+	kill(-pid, SIGKILL);
+	while (waitpid(pid, NULL, WNOHANG) == 0) {
+		if (clock_boot_ns() >= deadline_ns) {
+			log_warn("s3.credential_process cannot be killed and is left running",
+				LOG_U("pid", (uint64_t)pid));
+			reap_in_background(pid);
+			return;
+		}
+		poll(NULL, 0, POLL_MS);
+	}
+}
+
 enum status s3_fetch_from_process(
 	const struct s3_source *source, struct s3_stop stop, struct s3_keys *keys, struct backup_error *error)
 {
@@ -134,11 +177,8 @@ enum status s3_fetch_from_process(
 		status = await_exit(&child, stop, error);
 	if (status == STATUS_OK)
 		status = take_result(&child, keys, error);
-	if (child.pid != 0) {
-		kill(-child.pid, SIGKILL);
-		while (waitpid(child.pid, NULL, 0) < 0 && errno == EINTR)
-			continue;
-	}
+	if (child.pid != 0)
+		end_child(child.pid);
 	if (child.pipe >= 0)
 		close(child.pipe);
 	backup_wipe(child.output, child.size);

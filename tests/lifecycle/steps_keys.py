@@ -1,5 +1,5 @@
 """The step that rotates a target's master key. Later clusters get only the newest key file."""
-from administration import insist
+from administration import insist, no_way_out, settle
 from steps_cluster import start_nodes
 from violation import Invariant
 from world import State, World
@@ -20,5 +20,12 @@ def rotate_key(world: World, target: str) -> None:
         if insist(site, *command, "--timeout", "3s", final=[UNFINISHED]).exit == 0:
             world.report(Invariant.WHOLE, "a rotation is complete while a node is down", target)
         start_nodes(world)
-    insist(site, *command)
+    for _ in range(3):
+        # The timeout declines the two minutes' wait for fenced nodes and other clusters. The key is switched anyway.
+        result = insist(site, *command, "--timeout", "30s", final=[UNFINISHED])
+        if result.exit == 0 or result.code == "DOM-B016":
+            break
+        settle(site)
+    else:
+        raise no_way_out(result)
     world.key_files[target] = new

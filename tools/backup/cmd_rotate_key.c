@@ -4,8 +4,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "policy/backup_users.h"
 #include "tools/backup/control.h"
 #include "tools/backup/distribution.h"
+#include "tools/backup/fence_wait.h"
+#include "tools/backup/trust_check.h"
 #include "tools/cli/errors.h"
 
 enum { ASK_TIMEOUT_MS = 3000, POLL_US = 100000, OBSTACLE_MAX = 256 };
@@ -107,12 +110,6 @@ static int write_to_target(struct rotation *rotation, uint8_t kind)
 	return code;
 }
 
-/* Meta does not listen to the others any more, and the fence stops them. */
-static bool must_confirm(const struct cluster_map *map, const struct map_node *node)
-{
-	return node->state != NODE_GONE && !map_node_fenced(map, node->id);
-}
-
 /* The nodes that have not confirmed the new key, and what the first of them is waiting for. */
 struct laggards {
 	bool confirmed[MAP_NODES_MAX];
@@ -133,7 +130,7 @@ static void ask_nodes(const struct rotation *rotation, struct laggards *laggards
 	pack_u64(&packer, rotation->after.id);
 	pack_raw(&packer, rotation->after.fingerprint, BACKUP_FINGERPRINT_SIZE);
 	for (uint32_t i = 0; i < map->node_count; i++) {
-		if (laggards->confirmed[i] || !must_confirm(map, &map->nodes[i]))
+		if (laggards->confirmed[i] || !backup_node_is_trusted(map, &map->nodes[i]))
 			continue;
 		calls[i] = client_admin(
 			session->client, map->nodes[i].id, BACKUP_VERB_SWITCHED, pack_result(&packer), ASK_TIMEOUT_MS);
@@ -171,6 +168,26 @@ static int await_nodes(const struct rotation *rotation)
 		laggards.count, laggards.first->place.text, laggards.obstacle);
 }
 
+/* K7 */
+static int await_unconfirmed(struct rotation *rotation)
+{
+	const struct distribution *keys = &rotation->keys;
+	const struct invocation *invocation = keys->session->invocation;
+	char who[OBSTACLE_MAX];
+
+	if (rotation->before.read_only || !fence_wait_is_needed(keys->session->map, keys->is_shared, who, sizeof(who)))
+		return EXIT_OK;
+	if (flag_given(invocation, "timeout") && invocation->timeout_ms < FENCE_WAIT_S * 1000)
+		return fail(invocation, "DOM-B016", keys->failure, "repeat the command without --timeout",
+			"target %s has the new key, but %s may write with the old one for %d s, which is longer than "
+			"--timeout",
+			rotation->after.name, who, FENCE_WAIT_S);
+	if (!invocation->quiet)
+		fprintf(stderr, "waiting %d s, until %s can no longer write with the old key\n", FENCE_WAIT_S, who);
+	fence_wait();
+	return write_to_target(rotation, BACKUP_TASK_FENCE);
+}
+
 /* The first fence stops the nodes that do not answer. The second follows the last write with an earlier key. */
 static int finish(struct rotation *rotation, uint64_t epoch)
 {
@@ -179,11 +196,14 @@ static int finish(struct rotation *rotation, uint64_t epoch)
 	if (code != EXIT_OK)
 		return code;
 	rotation->keys.failure = "the rotation is not finished";
-	distribution_begin(&rotation->keys);
-	code = write_to_target(rotation, BACKUP_TASK_FENCE);
+	code = distribution_begin(&rotation->keys);
+	if (code == EXIT_OK)
+		code = write_to_target(rotation, BACKUP_TASK_FENCE);
 	if (code == EXIT_OK)
 		code = await_nodes(rotation);
-	return code == EXIT_OK ? write_to_target(rotation, BACKUP_TASK_FENCE) : code;
+	if (code == EXIT_OK)
+		code = write_to_target(rotation, BACKUP_TASK_FENCE);
+	return code == EXIT_OK ? await_unconfirmed(rotation) : code;
 }
 
 /* Has only what meta reads, so that a repeated command makes the same proposal to a policy's owners. */
@@ -234,20 +254,23 @@ static int rotate(struct session *session)
 			"rotating a key requires feature level 3");
 	int code = backup_find_target(session, invocation->arguments[0], &rotation.before);
 
+	if (code == EXIT_OK)
+		code = trust_check(session, rotation.keys.failure);
 	if (code != EXIT_OK)
 		return code;
 	rotation.after = rotation.before;
 	rotation.keys.secrets.inherits = true;
 	rotation.keys.secrets.revision = rotation.before.revision;
-	distribution_begin(&rotation.keys);
-	code = derive_keys(&rotation);
+	code = distribution_begin(&rotation.keys);
+	if (code == EXIT_OK)
+		code = derive_keys(&rotation);
 	if (code == EXIT_OK)
 		code = switch_key(&rotation, &answer);
 	distribution_end(&rotation.keys);
 	if (code == EXIT_OK)
 		code = session_report_change(session, "backup rotate-key", &answer);
 	if (code == EXIT_OK && !invocation->dry_run && !invocation->quiet)
-		fprintf(stderr, "every node has switched; %s alone opens all backups in target %s\n",
+		fprintf(stderr, "the key is rotated; %s alone opens all backups in target %s\n",
 			flag_text(invocation, "key-file"), rotation.before.name);
 	return code;
 }

@@ -16,8 +16,8 @@ struct distribution {
 	struct backup_key master;
 	struct buffer *credentials_text, *ca_bundle; /* The secrets borrow from these. */
 	uint32_t order[MAP_NODES_MAX];		     /* Nodes, nearest first. */
-	uint32_t nearest_count;
-	uint32_t first_rank;   /* The first node in `order` that answers. */
+	uint32_t nearest_count;			     /* All of these are trusted. */
+	uint32_t first_rank;			     /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
 	bool is_temporary; /* The target is a directory in /tmp or /var/tmp. */
@@ -26,7 +26,7 @@ struct distribution {
 };
 
 /* Names the target in the secrets, and orders the nodes of the session's map. Repeat it after a refresh of the map. */
-void distribution_begin(struct distribution *distribution);
+int distribution_begin(struct distribution *distribution);
 void distribution_end(struct distribution *distribution);
 int distribution_read_key(const struct distribution *distribution, const char *path, struct buffer **key_file);
 /* Runs a task with the secrets on the first of the nearest nodes that can. The caller releases call->result. */

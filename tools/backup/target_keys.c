@@ -12,6 +12,7 @@
 #include "policy/backup_users.h"
 #include "tools/backup/credentials.h"
 #include "tools/backup/distribution.h"
+#include "tools/backup/trust_check.h"
 #include "tools/backup/versioning.h"
 #include "tools/cli/errors.h"
 #include "wire/pem.h"
@@ -177,11 +178,17 @@ static const struct map_node *node_at(const struct distribution *distribution, u
 	return &distribution->session->map->nodes[distribution->order[rank]];
 }
 
+static bool is_trusted(const struct distribution *distribution, uint32_t rank)
+{
+	return backup_node_is_trusted(distribution->session->map, node_at(distribution, rank));
+}
+
 static void start_task(
 	const struct distribution *distribution, uint32_t rank, struct backup_task *task, struct task_call *call)
 {
 	struct buffer *secrets = encode(&distribution->secrets);
 
+	assert(is_trusted(distribution, rank));
 	task->secrets = buffer_bytes(secrets);
 	memcpy(task->salt, distribution->salt, sizeof(task->salt));
 	task_call_start(call, distribution->session, node_at(distribution, rank), task);
@@ -380,7 +387,7 @@ static int probe_all(const struct distribution *distribution, const uint8_t iden
 	if (!calls)
 		abort();
 	for (uint32_t rank = 0; rank < count; rank++)
-		if (must_probe(distribution, rank))
+		if (is_trusted(distribution, rank) && must_probe(distribution, rank))
 			start_probe(distribution, rank, BACKUP_TASK_PROBE, &calls[rank]);
 	for (uint32_t rank = 0; rank < count; rank++) {
 		struct task_call *call = &calls[rank];
@@ -464,7 +471,7 @@ int distribution_install(const struct distribution *distribution)
 	dom_call *calls[MAP_NODES_MAX];
 
 	for (uint32_t rank = 0; rank < count; rank++)
-		calls[rank] = gets_keys(distribution, node_at(distribution, rank))
+		calls[rank] = is_trusted(distribution, rank) && gets_keys(distribution, node_at(distribution, rank))
 				      ? send_keys(distribution, node_at(distribution, rank))
 				      : NULL;
 	for (uint32_t rank = 0; rank < count; rank++) {
@@ -489,7 +496,7 @@ int distribution_install(const struct distribution *distribution)
 	return EXIT_OK;
 }
 
-void distribution_begin(struct distribution *distribution)
+int distribution_begin(struct distribution *distribution)
 {
 	const struct cluster_map *map = distribution->session->map;
 	const struct backup_target *target = distribution->target;
@@ -500,10 +507,14 @@ void distribution_begin(struct distribution *distribution)
 	secrets->epoch = map->epoch;
 	nodes_by_nearness(map, &target->place, distribution->order);
 	distribution->first_rank = distribution->nearest_count = 0;
-	while (distribution->nearest_count < map->node_count &&
+	while (distribution->nearest_count < map->node_count && is_trusted(distribution, distribution->nearest_count) &&
 		backup_nearness(&node_at(distribution, distribution->nearest_count)->place, &target->place) ==
 			backup_nearness(&node_at(distribution, 0)->place, &target->place))
 		distribution->nearest_count++;
+	if (distribution->nearest_count > 0)
+		return EXIT_OK;
+	return fail(distribution->session->invocation, "DOM-B010", distribution->failure,
+		"readmit a region, or add a node", "every node is fenced, lost or decommissioned");
 }
 
 void distribution_end(struct distribution *distribution)
@@ -523,10 +534,13 @@ static int distribute(struct distribution *distribution)
 	struct backup_secrets *secrets = &distribution->secrets;
 	uint8_t identity[BACKUP_IDENTITY_SIZE] = { 0 };
 
-	distribution_begin(distribution);
 	secrets->revision = old ? old->revision + 1 : 1;
-	int code = derive_keys(distribution, old);
+	int code = trust_check(distribution->session, distribution->failure);
 
+	if (code == EXIT_OK)
+		code = distribution_begin(distribution);
+	if (code == EXIT_OK)
+		code = derive_keys(distribution, old);
 	if (code == EXIT_OK && target->read_only)
 		code = distribution_check_identity(distribution);
 	if (code == EXIT_OK)

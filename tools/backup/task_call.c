@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "policy/backup_secrets.h"
+#include "policy/backup_users.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 
@@ -99,10 +100,11 @@ void nodes_by_nearness(const struct cluster_map *map, const struct place *place,
 
 	for (unsigned nearness = PLACE_DEPTH_MAX + 1; nearness-- > 0;)
 		for (uint32_t i = 0; i < map->node_count; i++)
-			if (!map->nodes[i].lost && backup_nearness(&map->nodes[i].place, place) == nearness)
+			if (backup_nearness(&map->nodes[i].place, place) == nearness &&
+				backup_node_is_trusted(map, &map->nodes[i]))
 				order[count++] = i;
 	for (uint32_t i = 0; i < map->node_count; i++)
-		if (map->nodes[i].lost) /* A recovery has fenced it for good, so it will never answer. */
+		if (!backup_node_is_trusted(map, &map->nodes[i]))
 			order[count++] = i;
 	assert(count == map->node_count);
 }

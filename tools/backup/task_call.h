@@ -24,7 +24,7 @@ void task_call_start(
 /* Waits while the node reports that it is working, but not beyond a --timeout that was given. */
 void task_call_finish(struct task_call *call);
 
-/* Positions in the map's nodes, those nearest to the place first and lost ones last. */
+/* Positions in the map's nodes, those nearest to the place first and those that are not trusted last. */
 void nodes_by_nearness(const struct cluster_map *map, const struct place *place, uint32_t order[MAP_NODES_MAX]);
 /* Runs the task on the nearest node that answers, may read the data and has the key. Returns an exit code, and has
  * printed the error under the heading `what` if that is not 0. */

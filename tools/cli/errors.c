@@ -339,6 +339,9 @@ const struct error_code error_codes[] = {
 	{ "DOM-B015", EXIT_PARTIAL, "a key rotation is not finished",
 		"The target has the new key, but a node has not confirmed that it stopped using the old one.\n"
 		"Start or remove that node, and repeat `domctl backup rotate-key`. Keep the new key file." },
+	{ "DOM-B016", EXIT_PARTIAL, "a key rotation needs more time than --timeout allows",
+		"The target has the new key, but a fenced node or another cluster may not have noticed yet.\n"
+		"Repeat `domctl backup rotate-key` without --timeout; it waits 2 minutes. Keep the new key file." },
 	{ "DOM-X001", EXIT_BUG, "internal error",
 		"This is a bug. Please report it with the command line and its output." },
 };

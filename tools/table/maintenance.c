@@ -105,7 +105,8 @@ static const struct command maintenance_commands[] = {
 		.summary = "change a backup target's master key",
 		.detail = "The new key file opens all backups, and the old one nothing that is written afterwards.\n"
 			  "Exits 0 once every node has switched, and 15 if one has not within --timeout. Repeat\n"
-			  "the command to finish a rotation, or to follow one that another cluster made.",
+			  "the command to finish a rotation, or to follow one that another cluster made.\n"
+			  "It waits 2 minutes more if a node is fenced or the target has another cluster's backups.",
 		.example = "domctl backup rotate-key eu --key-file eu-2.key --old-key-file eu.key",
 		.flags = FLAGS(&flag_rotate_key, &flag_rotate_old_key),
 		.kind = "ChangeResult",

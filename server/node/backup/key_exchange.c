@@ -130,7 +130,7 @@ void key_exchange_received(struct node *node, uint64_t from, struct bytes body)
 	const struct map_node *peer = map_node_find(map, from);
 	struct backup_secrets secrets;
 
-	if (peer && backup_secrets_decode(body, &secrets)) {
+	if (peer && backup_node_is_trusted(map, peer) && backup_secrets_decode(body, &secrets)) {
 		const struct backup_target *target = backup_target_by_name(&map->backup, secrets.target);
 		const struct keyring_entry *entry =
 			target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
@@ -171,7 +171,7 @@ void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body)
 	const struct backup_target *target = backup_target_find(&map->backup, unpack_u64(&unpacker));
 	const struct keyring_entry *entry = target ? keyring_find(&node->backup->targets->keyring, target) : NULL;
 
-	if (!peer || peer->state == NODE_GONE || !entry || !backup_target_used_by(map, target, peer) ||
+	if (!peer || !entry || !backup_target_used_by(map, target, peer) ||
 		!draft_begin(&draft, &entry->secrets, (size_t)map->policy_count * BACKUP_POLICY_KEY_SIZE_MAX))
 		return;
 	draft.secrets.has_master = entry->secrets.has_master && backup_may_hold_master(&peer->place, &target->place);
@@ -200,7 +200,7 @@ static void ask_peers(struct node *node, const struct backup_target *target)
 		const struct map_node *peer = &map->nodes[(start + i) % map->node_count];
 		uint32_t *count = &asked[backup_may_hold_master(&peer->place, &target->place)];
 
-		if (peer->id != node_id(node) && (*count)++ < PEERS_PER_ROUND)
+		if (peer->id != node_id(node) && backup_node_is_trusted(map, peer) && (*count)++ < PEERS_PER_ROUND)
 			backup_send(node, peer->id, BACKUP_VERB_KEYS_WANTED, pack_result(&packer));
 	}
 }

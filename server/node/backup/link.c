@@ -3,13 +3,13 @@
 
 #include <stdlib.h>
 
+#include "policy/backup_fence.h"
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
 
-/* A node that misses a rotation, because it is cut off from meta, stops writing after this time. */
-#define RECHECK_NS ((uint64_t)60 * 1000000000)
+#define RECHECK_NS ((uint64_t)BACKUP_RECHECK_S * 1000000000)
 
 enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
 

@@ -7,8 +7,12 @@
 
 #include <cmocka.h>
 
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -43,6 +47,18 @@ int usleep(useconds_t us) /* NOLINT(readability-inconsistent-declaration-paramet
 {
 	now_ms += us / 1000;
 	return 0;
+}
+
+static bool kill_is_denied;
+static pid_t survivor;
+
+int kill(pid_t pid, int sig) /* NOLINT(readability-inconsistent-declaration-parameter-name): as above. */
+{
+	if (!kill_is_denied)
+		return (int)syscall(SYS_kill, pid, sig);
+	survivor = -pid;
+	errno = EPERM;
+	return -1;
 }
 
 static bool stop_is_wanted(const void *arg)
@@ -151,6 +167,26 @@ static void test_a_stopped_process_is_not_a_failure_of_the_source(void **state)
 	assert_int_equal(now_ms, 0);
 }
 
+static void test_a_process_that_cannot_be_killed_does_not_block_renewals(void **state)
+{
+	(void)state;
+	kill_is_denied = true;
+	ms_per_reading = 5000;
+	const enum status status = get_at(0, "exec sleep 20");
+
+	kill_is_denied = false;
+	ms_per_reading = 0;
+	assert_fails(status, STATUS_CANNOT_CONNECT, "did not end within 30 s");
+	assert_true(survivor > 1);
+	assert_int_equal(kill(survivor, 0), 0);
+	assert_gets(get_at(1000, PRINTS(KEYS("a", ""))), "a");
+	assert_int_equal(kill(survivor, SIGKILL), 0);
+	/* A zombie still accepts signals. */
+	for (unsigned i = 0; i < 3000 && kill(survivor, 0) == 0; i++)
+		poll(NULL, 0, 10);
+	assert_int_equal(kill(survivor, 0), -1);
+}
+
 static void test_formats(void **state)
 {
 	static const char *const invalid[] = { "", "[]", "{\"Version\": 2}", KEYS("", ""), KEYS("a\\r\\nX: y", ""),
@@ -205,6 +241,7 @@ int main(void)
 		TEST(test_a_late_rejection_spares_newer_credentials),
 		TEST(test_failures_name_their_cause_and_no_secret),
 		TEST(test_a_stopped_process_is_not_a_failure_of_the_source),
+		TEST(test_a_process_that_cannot_be_killed_does_not_block_renewals),
 		cmocka_unit_test(test_formats),
 		cmocka_unit_test(test_the_configuration_wins_over_the_environment),
 	};
