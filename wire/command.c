@@ -17,6 +17,7 @@ enum { FLAG_ORDERED = 1 << 5 };
 enum { FLAG_GUARD = 1 << 6 };	      /* Level 2. The guard follows the map epoch. */
 enum { FLAG_STEP = FLAG_EXACT };      /* FEATURE_TRANSACTIONS, in a TXN. The step precedes the parts. */
 enum { FLAG_FRONT_END = FLAG_RANGE }; /* FEATURE_TRANSACTIONS, in a CAS or TXN. */
+enum { FLAG_BY_WRITER = FLAG_ORDERED, FLAG_OWN_RESERVATION = FLAG_SPLIT }; /* FEATURE_WATCH_TURNS, in a TXN. */
 enum { RECORD_SIZE = 3 * 8 + 2 * 4 };
 
 static bool command_has_value(uint8_t kind)
@@ -32,7 +33,8 @@ static size_t value_size_max(uint8_t kind)
 static uint8_t flags_of(uint8_t kind)
 {
 	if (command_has_value(kind))
-		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD | (kind == COMMAND_TXN ? FLAG_STEP : 0) |
+		return FLAG_RETRY | FLAG_LIFE | FLAG_EXPIRES | FLAG_GUARD |
+		       (kind == COMMAND_TXN ? FLAG_STEP | FLAG_BY_WRITER | FLAG_OWN_RESERVATION : 0) |
 		       (kind != COMMAND_PUT ? FLAG_FRONT_END : 0);
 	if (kind == COMMAND_DELETE)
 		return FLAG_RETRY | FLAG_GUARD;
@@ -218,7 +220,8 @@ static int flags_set(const struct command *command)
 	return (command->retry ? FLAG_RETRY : 0) | (step ? FLAG_STEP : 0) | (exact ? FLAG_EXACT : 0) |
 	       ((command_is_write(command->kind) ? command->front_end : command->range) ? FLAG_RANGE : 0) |
 	       (command->life_us != 0 ? FLAG_LIFE : 0) | (command->expires_us != 0 ? FLAG_EXPIRES : 0) |
-	       (command->split ? FLAG_SPLIT : 0) | (command->ordered ? FLAG_ORDERED : 0) |
+	       ((command->kind == COMMAND_TXN ? command->knows_own_reservation : command->split) ? FLAG_SPLIT : 0) |
+	       ((command->kind == COMMAND_TXN ? command->by_writer : command->ordered) ? FLAG_ORDERED : 0) |
 	       (command->guard.kind != GUARD_NONE ? FLAG_GUARD : 0);
 }
 
@@ -370,8 +373,10 @@ enum status command_decode(struct bytes body, struct command *command)
 	command->exact = kind == COMMAND_FENCE && flags & FLAG_EXACT;
 	command->range = !command_is_write(kind) && flags & FLAG_RANGE;
 	command->front_end = command_is_write(kind) && flags & FLAG_FRONT_END;
-	command->split = flags & FLAG_SPLIT;
-	command->ordered = flags & FLAG_ORDERED;
+	command->split = kind != COMMAND_TXN && flags & FLAG_SPLIT;
+	command->ordered = kind != COMMAND_TXN && flags & FLAG_ORDERED;
+	command->by_writer = kind == COMMAND_TXN && flags & FLAG_BY_WRITER;
+	command->knows_own_reservation = kind == COMMAND_TXN && flags & FLAG_OWN_RESERVATION;
 	command->map_epoch = unpack_u64(&unpacker);
 	if (command_is_write(kind))
 		write_decode(&unpacker, flags, command);

@@ -54,6 +54,9 @@ struct command {
 	bool split;	/* FENCE of a range: replicas checkpoint their state at this entry (docs/internals/split.md). */
 	bool ordered;	/* FENCE, UNFENCE (level 2): subject to the same map epoch check as ADOPT. */
 	bool front_end; /* CAS, TXN (level 2): from a node's Redis or HTTP port. It has no effect on apply. */
+	/* TXN (level 3): its caller may write every key that it expects. `front_end` implies the same. */
+	bool by_writer;
+	bool knows_own_reservation; /* PREPARE (level 3): a reservation with its `first_us` is its own. */
 	uint64_t client, sequence, low_water;
 	uint64_t map_epoch; /* of the map by which the proposer judged it */
 	uint64_t version;   /* CAS: expected, 0 = absent. ADOPT, CLOSE: no version there is above it */

@@ -53,6 +53,14 @@ bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, uint64
 	return false;
 }
 
+bool txn_is_reserved_by(const struct txn_admission *admission, uint64_t key, uint64_t first_us)
+{
+	for (uint32_t i = 0; i < admission->reservation_count; i++)
+		if (admission->reservations[i].key == key)
+			return first_us != 0 && admission->reservations[i].first_us == first_us;
+	return false;
+}
+
 bool txn_unreserve(struct txn_admission *admission, uint64_t key, uint64_t now_us)
 {
 	const uint32_t before = admission->reservation_count;

@@ -40,6 +40,8 @@ void txn_raise_floor(struct txn_admission *admission, uint64_t start_us);
 
 void txn_reserve(struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us);
 bool txn_is_reserved(const struct txn_admission *admission, uint64_t key, uint64_t first_us, uint64_t now_us);
+/* Whether the transaction that began at `first_us` made the key's reservation. */
+bool txn_is_reserved_by(const struct txn_admission *admission, uint64_t key, uint64_t first_us);
 /* Drops the key's reservation, and all that have expired. Returns whether there were any. */
 bool txn_unreserve(struct txn_admission *admission, uint64_t key, uint64_t now_us);
 

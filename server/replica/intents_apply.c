@@ -106,7 +106,10 @@ static void reserve(struct driver *driver, const struct txn_entry *at, struct by
 	intents_store_admission(driver, at->batch);
 }
 
-/* The command has had its turn. One that only shares a lock has not ended a writer's wait. */
+/* The command has had its turn. One that only shares a lock has not ended a writer's wait.
+ *
+ * A transaction may lock an absent key in one piece and write it in a later one. Its reservation lasts until the
+ * second, which has met no lock but that of the first. */
 static void unreserve(struct driver *driver, const struct txn_entry *at)
 {
 	struct txn_admission *admission = &driver->intents.table->admission;
@@ -115,7 +118,7 @@ static void unreserve(struct driver *driver, const struct txn_entry *at)
 	bool writes, changed = false;
 
 	while (admission->reservation_count > 0 && access_next(&accesses, &key, &writes))
-		if (txn_lock_first(driver, key) == NULL)
+		if (at->command->knows_own_reservation ? writes : txn_lock_first(driver, key) == NULL)
 			changed = txn_unreserve(admission, reservation_key(driver, key), now_us(at)) || changed;
 	if (changed)
 		intents_store_admission(driver, at->batch);
@@ -134,6 +137,8 @@ static bool meets_reservation(const struct driver *driver, const struct txn_entr
 	while (access_next(&accesses, &key, &writes)) {
 		const uint64_t hash = reservation_key(driver, key);
 
+		if (at->command->knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
+			continue;
 		/* Age counts only among writers, or a reader could claim to be the oldest. */
 		if (txn_is_reserved(admission, hash, UINT64_MAX, now_us(at)) &&
 			(txn_is_reserved(admission, hash, step->first_us, now_us(at)) ||

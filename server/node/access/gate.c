@@ -4,6 +4,7 @@
 #include "base/buffer.h"
 #include "server/node/access/request_rules.h"
 #include "server/node/node_internal.h"
+#include "wire/txn.h"
 
 #define PRINCIPAL_RESTORE "system:restore" /* Not a valid name, so it never has a record. */
 
@@ -131,6 +132,21 @@ bool node_access_refuses(
 		explain(principal, verdict, why, sizeof(why));
 		gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED, why);
 	}
+	return true;
+}
+
+bool node_access_may_write_parts(const struct node *node, struct bytes parts)
+{
+	const struct access_table *table = &node_map_in_force(node)->access;
+	struct unpacker unpacker;
+	struct txn_part part;
+
+	if (!table->settings.enabled)
+		return true;
+	const struct access_caller caller = access_caller_of(table, bytes_text(node->access.actor.principal));
+	for (unpack_init(&unpacker, parts); txn_part_next(&unpacker, &part);)
+		if ((access_rights(&caller, key_owner(part.key)) & ACCESS_WRITE) == 0)
+			return false;
 	return true;
 }
 

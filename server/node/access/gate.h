@@ -34,6 +34,8 @@ void node_access_identify(struct node *node, const struct peer_identity *who, co
 /* Sets node->access.actor and checks a REQUEST that has passed the residency checks. True: it has been answered. */
 bool node_access_refuses(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* Whether the caller that node_access_refuses() has just admitted may write every key of a transaction. */
+bool node_access_may_write_parts(const struct node *node, struct bytes parts);
 /* Checks a waiting read, scan or watch against the current table. If it fails, `why` is set. */
 bool node_access_still_allows(struct node *node, const struct pending *pending, char *why, size_t size);
 /* *readable is a new buffer for policy/access/key_filter.h, or NULL if the scan sees every row. False: out of memory.

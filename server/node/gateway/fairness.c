@@ -82,6 +82,13 @@ static bool takes_turns_on(const struct fairness *fairness, const struct command
 	return false;
 }
 
+/* A turn blocks writers, so a client gets one only on a key that it may write itself. */
+static bool may_have_turn(const struct command *command, struct bytes key)
+{
+	return command->kind == COMMAND_CAS || command->front_end || command->by_writer ||
+	       txn_writes(command->value, key);
+}
+
 /* A transaction across shards states since when it has been trying, so that all its shards put it in the same order.
  * UINT64_MAX for any other write. */
 static uint64_t stated_rank_us(const struct command *command)
@@ -182,6 +189,18 @@ static bool turn_ran_out(const struct losing_streak *streak, uint64_t now_ns)
 	return streak->state == STREAK_STARVED && streak->turn_began_ns != 0 && now_ns >= streak->blocks_until_ns;
 }
 
+/* The end of the pause that follows a turn that ran out. */
+static uint64_t rest_ends_ns(const struct losing_streak *streak)
+{
+	return streak->blocks_until_ns + REST_FACTOR * (streak->blocks_until_ns - streak->turn_began_ns);
+}
+
+static bool is_between_turns(const struct losing_streak *streak, uint64_t now_ns)
+{
+	return streak->yields > 0 ||
+	       now_ns < (turn_ran_out(streak, now_ns) ? rest_ends_ns(streak) : streak->eligible_ns);
+}
+
 static void remember(struct fairness *fairness, struct losing_streak *streak, uint64_t now_ns)
 {
 	streak->last_ns = now_ns;
@@ -205,21 +224,30 @@ static struct losing_streak *turn_of(struct fairness *fairness, const struct com
 	return NULL;
 }
 
-/* Returns the client's streak on that key, which now has the same turn; NULL without a free slot. */
+/* Returns the client's streak on that key, which now has the same turn. NULL without a free slot, or if the client may
+ * not have a turn there yet. A turn that it has there already does not get longer. */
 static struct losing_streak *extend_turn(
 	struct fairness *fairness, const struct losing_streak *turn, uint64_t key_hash, uint64_t now_ns)
 {
 	struct losing_streak *other = streak_of(fairness, key_hash, turn->client, now_ns);
 	const uint64_t newest = other ? other->newest : 0;
+	const uint64_t began_ns = other && !turn_ran_out(other, now_ns) ? other->turn_began_ns : 0;
 
 	if (other == turn)
 		return other;
+	if (other && is_between_turns(other, now_ns))
+		return NULL;
 	if (!other && !(other = free_slot(fairness, key_hash, true, now_ns)))
 		return NULL;
 	*other = *turn;
 	other->key_hash = key_hash;
 	other->newest = newest;
 	other->expected = 0;
+	other->has_prepared = false;
+	if (began_ns != 0 && began_ns < other->turn_began_ns) {
+		other->turn_began_ns = began_ns;
+		renew_turn(other, now_ns);
+	}
 	return other;
 }
 
@@ -237,7 +265,7 @@ static void lose_during_turn(struct fairness *fairness, const struct command *co
 		const uint64_t key_hash = hash64(expectation.key);
 		if ((key_hash == failed_hash || turn->exclusive_ns != 0 ||
 			    streak_of(fairness, key_hash, turn->client, now_ns)) &&
-			extend_turn(fairness, turn, key_hash, now_ns))
+			may_have_turn(command, expectation.key) && extend_turn(fairness, turn, key_hash, now_ns))
 			assign_turn(fairness, key_hash, now_ns);
 	}
 }
@@ -264,8 +292,7 @@ static void lose_again(struct losing_streak *streak, const struct command *comma
 	uint64_t now_ns)
 {
 	if (turn_ran_out(streak, now_ns)) {
-		const uint64_t length_ns = streak->blocks_until_ns - streak->turn_began_ns;
-		start_losing(streak, rank_us, streak->blocks_until_ns + REST_FACTOR * length_ns);
+		start_losing(streak, rank_us, rest_ends_ns(streak));
 	} else if (streak->state == STREAK_SERVED) {
 		start_losing(streak, rank_us, now_ns);
 		if (streak->distant && expected != 0) /* It has shown before that it needs a turn. */
@@ -312,13 +339,9 @@ static void note_conflict(struct fairness *fairness, const struct command *comma
 
 /* --- successes ----------------------------------------------------------------------------------------------- */
 
-static void note_success(struct fairness *fairness, uint64_t client, struct bytes key, uint64_t now_ns)
+static void end_streak(struct fairness *fairness, struct losing_streak *streak, uint64_t now_ns)
 {
-	const uint64_t key_hash = hash64(key);
-	struct losing_streak *streak = streak_of(fairness, key_hash, client, now_ns);
-
-	if (!streak)
-		return;
+	streak->has_prepared = false;
 	if (streak->state == STREAK_LOSING && streak->eligible_ns <= now_ns) {
 		streak->expires_ns = 0;
 	} else if (streak->state == STREAK_STARVED) {
@@ -328,18 +351,42 @@ static void note_success(struct fairness *fairness, uint64_t client, struct byte
 		remember(fairness, streak, now_ns);
 	}
 	streak->yields = YIELDS;
-	assign_turn(fairness, key_hash, now_ns);
+	assign_turn(fairness, streak->key_hash, now_ns);
+}
+
+static void note_success(struct fairness *fairness, uint64_t client, struct bytes key, uint64_t now_ns)
+{
+	struct losing_streak *streak = streak_of(fairness, hash64(key), client, now_ns);
+
+	if (streak)
+		end_streak(fairness, streak, now_ns);
+}
+
+/* The COMMIT of a piece without writes names no keys, and one that recovery has logged names no client. */
+static void note_committed(struct fairness *fairness, struct txn_id id, uint64_t now_ns)
+{
+	for (unsigned bucket = 0; bucket < FAIRNESS_BUCKETS; bucket++)
+		for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
+			struct losing_streak *streak = &fairness->streaks[bucket][i];
+			if (streak->has_prepared && now_ns < streak->expires_ns && txn_id_equal(streak->prepared, id))
+				end_streak(fairness, streak, now_ns);
+		}
 }
 
 /* The transaction may still lose in another shard, and then needs this shard's turn again. */
-static void note_prepared(struct fairness *fairness, const struct command *command, uint64_t now_ns)
+static void note_prepared(struct fairness *fairness, const struct command *command, struct txn_id id, uint64_t now_ns)
 {
 	struct txn_part expectation;
 
 	for (struct expectations all = expectations_of(command); next_expectation(&all, &expectation);) {
-		struct losing_streak *first = first_in_line(fairness, hash64(expectation.key), now_ns);
-		if (first && first->client == command->client)
-			renew_turn(first, now_ns);
+		const uint64_t key_hash = hash64(expectation.key);
+		struct losing_streak *streak = streak_of(fairness, key_hash, command->client, now_ns);
+		if (!streak)
+			continue;
+		streak->prepared = id;
+		streak->has_prepared = true;
+		if (streak == first_in_line(fairness, key_hash, now_ns))
+			renew_turn(streak, now_ns);
 	}
 }
 
@@ -367,9 +414,13 @@ static void note_applied(struct fairness *fairness, const struct command *comman
 {
 	struct unpacker parts;
 	struct txn_part part;
+	struct txn_step step;
+	const uint8_t kind = command->txn_step.size > 0 && txn_step_decode(command->txn_step, &step) ? step.kind : 0;
 
-	if (txn_step_kind(command->txn_step) == TXN_STEP_PREPARE)
-		note_prepared(fairness, command, now_ns);
+	if (kind == TXN_STEP_PREPARE)
+		note_prepared(fairness, command, step.id, now_ns);
+	if (kind == TXN_STEP_COMMIT && (command->value.size == 0 || command->client == 0))
+		note_committed(fairness, step.id, now_ns);
 	if (!command_changes_keys(command))
 		return;
 	if (command->kind == COMMAND_CAS)
@@ -394,7 +445,8 @@ void fairness_note(
 	if (result.status == STATUS_OK && now_ns < fairness->expires_ns)
 		note_applied(fairness, command, result.version, now_ns);
 	else if (result.status == STATUS_CONFLICT && is_conditional(command) &&
-		 (command->kind == COMMAND_CAS || txn_part_at(command->value, result.part, &failed)))
+		 (command->kind == COMMAND_CAS || txn_part_at(command->value, result.part, &failed)) &&
+		 may_have_turn(command, failed.key))
 		note_conflict(fairness, command, &failed, result.version, now_ns);
 }
 

@@ -32,10 +32,12 @@ struct losing_streak {
 	uint64_t blocks_until_ns; /* While it is starved, others wait for it until then. */
 	uint64_t exclusive_ns;	  /* When its turn became exclusive; 0 if it has not. */
 	uint64_t expires_ns;	  /* From then on the slot is free. */
-	uint8_t state;		  /* enum streak_state */
-	uint8_t yields;		  /* Commits that others may still make before its next turn. */
-	bool distant;		  /* It has lost by more than a round trip within a data centre. */
-	bool overtaken;		  /* A write that does not take turns has changed the key during the streak. */
+	struct txn_id prepared;	  /* If `has_prepared`: its last transaction across shards that expects the key. */
+	bool has_prepared;
+	uint8_t state;	/* enum streak_state */
+	uint8_t yields; /* Commits that others may still make before its next turn. */
+	bool distant;	/* It has lost by more than a round trip within a data centre. */
+	bool overtaken; /* A write that does not take turns has changed the key during the streak. */
 };
 
 struct fairness {

@@ -265,6 +265,22 @@ static void reply_wait_for_turn(
 	node->io.reply(node->io.arg, connection, &reply);
 }
 
+/* Tells the replicas what the entry may claim when it meets others. See docs/internals/turns.md. */
+static void set_contention_flags(
+	struct node *node, const struct policy *policy, const struct peer_identity *who, struct command *command)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const uint8_t step = txn_step_kind(command->txn_step);
+	const bool has_parts = command->kind == COMMAND_TXN && (step == 0 || step == TXN_STEP_PREPARE);
+	const bool may_write = !has_parts || (node_access_may_write_parts(node, command->value) &&
+						     residency_reader(node, policy, &who->place, who->role == PEER_NODE,
+							     true, NULL, 0));
+
+	command->front_end = may_write && who->role == PEER_NODE && map_feature(map, FEATURE_TRANSACTIONS);
+	command->by_writer = may_write && has_parts && map_feature(map, FEATURE_WATCH_TURNS);
+	command->knows_own_reservation = step == TXN_STEP_PREPARE && map_feature(map, FEATURE_WATCH_TURNS);
+}
+
 static void request_write(struct node *node, struct hosted *hosted, const struct policy *policy, uint64_t connection,
 	const struct peer_identity *who, const struct message *message, const struct subject_route *route)
 {
@@ -272,7 +288,6 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	struct command command = {
 		.kind = command_of(ask->operation),
 		.retry = ask->retry,
-		.front_end = who->role == PEER_NODE && map_feature(node_map_in_force(node), FEATURE_TRANSACTIONS),
 		.client = ask->client,
 		.sequence = ask->sequence,
 		.low_water = ask->low_water,
@@ -286,6 +301,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	struct pending *pending;
 	uint64_t token;
 
+	set_contention_flags(node, policy, who, &command);
 	bool holds = driver_leads(hosted->driver) || residency_hold(node, hosted->policy, false);
 	if (!holds)
 		node->residency.refused[RESIDENCY_STORAGE]++;

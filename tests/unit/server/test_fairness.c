@@ -154,7 +154,7 @@ static void a_transaction_counts_for_the_key_that_failed(void **state)
 {
 	uint8_t bytes[128];
 	struct packer parts;
-	struct command command = { .kind = COMMAND_TXN, .client = FAR };
+	struct command command = { .kind = COMMAND_TXN, .client = FAR, .by_writer = true };
 
 	(void)state;
 	for (uint64_t ms = 100; ms <= 200; ms += 100) {
@@ -288,6 +288,68 @@ static void a_prepare_is_refused_instead_of_held(void **state)
 	assert_false(fairness_refuses_prepare(&fairness, &prepare, UINT64_C(310) * MS));
 }
 
+/* FAR expects two keys without writing them, and fails on the first. */
+static struct command conditions(const char *first, const char *second, uint64_t at_ms)
+{
+	struct command command = TXN(expecting(first, version_at(at_ms - LAG_MS)), expecting(second, 1));
+
+	command.client = FAR;
+	command.by_writer = true;
+	return command;
+}
+
+static void a_reader_gets_no_turn(void **state)
+{
+	(void)state;
+	fairness.all_clients = true;
+	for (uint64_t ms = 100; ms <= 500; ms += 100) {
+		const struct command put = { .kind = COMMAND_PUT, .client = NEAR, .key = bytes_text("own") };
+		struct command command = TXN(expecting("own", version_at(ms - LAG_MS)),
+			expecting("hot", version_at(ms - LAG_MS)), putting("own", "v"));
+
+		command.client = FAR;
+		note(&put, STATUS_OK, 0, ms);
+		note(&command, STATUS_CONFLICT, 0, ms);
+		note(&command, STATUS_CONFLICT, 1, ms);
+		assert_false(waits(NEAR, "hot", ms) || put_is_held("hot", ms, ms));
+	}
+	assert_true(put_is_held("own", 510, 510));
+}
+
+static void a_turn_on_another_key_does_not_prolong_one(void **state)
+{
+	(void)state;
+	for (uint64_t ms = 100; ms < 9200; ms += 100) {
+		const char other[] = { (char)('a' + ms / 1000), '\0' }; /* Each has a new turn. */
+		const struct command command = conditions(other, "hot", ms);
+
+		if (ms <= 200)
+			applied(FAR, STATUS_CONFLICT, ms);
+		struct command alone = conditions(other, other, ms);
+		note(&alone, STATUS_CONFLICT, 0, ms);
+		if (ms > 200 && ms % 1000 != 0)
+			note(&command, STATUS_CONFLICT, 1, ms);
+		assert_int_equal(waits(NEAR, "hot", ms), ms >= 200 && ms < 3200);
+	}
+}
+
+static void a_commit_without_writes_ends_the_turn(void **state)
+{
+	struct command prepare = conditions("hot", "warm", 300), commit = { .kind = COMMAND_TXN, .client = FAR };
+
+	(void)state;
+	applied(FAR, STATUS_CONFLICT, 100);
+	applied(FAR, STATUS_CONFLICT, 200);
+	prepare.txn_step = prepare_step(0);
+	note(&prepare, STATUS_OK, 0, 300);
+	for (uint64_t id = 0; id <= 1; id++) {
+		assert_true(waits(NEAR, "hot", 310));
+		commit.txn_step = step_bytes((struct txn_step){ .kind = TXN_STEP_COMMIT, .id = { id, id } }, NULL, 0);
+		note(&commit, STATUS_OK, 0, 310);
+	}
+	assert_false(waits(NEAR, "hot", 310));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -304,6 +366,9 @@ int main(void)
 		cmocka_unit_test_setup(only_a_front_end_that_loses_to_plain_writes_holds_them, set_up),
 		cmocka_unit_test_setup(plain_writes_wait_for_a_bounded_time, set_up),
 		cmocka_unit_test_setup(a_prepare_is_refused_instead_of_held, set_up),
+		cmocka_unit_test_setup(a_reader_gets_no_turn, set_up),
+		cmocka_unit_test_setup(a_turn_on_another_key_does_not_prolong_one, set_up),
+		cmocka_unit_test_setup(a_commit_without_writes_ends_the_turn, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -235,6 +235,26 @@ static void test_a_reader_may_check_and_lock_but_not_write(void **state)
 	}
 }
 
+/* Fails a PREPARE that only expects the key. Returns whether that has begun a streak, which leads to a turn. */
+static bool loss_counts(const char *policy, const char *key)
+{
+	const uint64_t key_hash = hash64(bytes_text(key));
+
+	assert_int_equal(
+		reply_to(send_step(policy, attempt(TXN_STEP_PREPARE), TXN(expecting(key, 1)))).status, STATUS_CONFLICT);
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
+		if (server->node->fairness.streaks[key_hash % FAIRNESS_BUCKETS][i].key_hash == key_hash)
+			return true;
+	return false;
+}
+
+static void test_only_a_writer_gets_in_line(void **state)
+{
+	(void)state;
+	assert_true(loss_counts("rw", "hot"));
+	assert_false(loss_counts("ro", "ro/hot"));
+}
+
 /* Sends a PREPARE of one new key, and aborts it if it is admitted. Returns whether it was. */
 static bool is_admitted(size_t size, uint64_t first_us)
 {
@@ -350,6 +370,7 @@ int main(void)
 		cmocka_unit_test(test_an_overtaken_read_is_no_snapshot),
 		cmocka_unit_test(test_an_absent_row_shows_a_deletion),
 		cmocka_unit_test(test_a_reader_may_check_and_lock_but_not_write),
+		cmocka_unit_test(test_only_a_writer_gets_in_line),
 		cmocka_unit_test(test_pieces_are_refused_as_memory_fills),
 		cmocka_unit_test(test_a_member_without_room_keeps_pieces_out),
 		cmocka_unit_test(test_bad_steps_are_refused),

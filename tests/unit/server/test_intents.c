@@ -457,6 +457,42 @@ static void test_younger_intents_do_not_starve_an_older_one(void **state)
 	assert_int_equal(await(&cluster, token)->outcome.status, STATUS_OK);
 }
 
+/* One piece of a transaction that checks the absence of "a" under a lock, and then writes it. */
+static enum status absent_key_piece(struct txn_step step, uint16_t piece, bool level_3)
+{
+	step.piece = piece;
+	struct command command =
+		piece_of(step, 2, piece == 0 ? TXN(expecting("a", 0)) : TXN(expecting("a", 0), putting("a", "1")));
+
+	command.knows_own_reservation = level_3;
+	return status_of(command);
+}
+
+static void test_a_reservation_lets_its_own_transaction_pass(void **state)
+{
+	(void)state;
+	struct txn_step reader = attempt(1), first = attempt(2), second = attempt(3), stranger = attempt(4);
+	struct txn_step late_reader = attempt(5);
+
+	reader.kind = late_reader.kind = TXN_STEP_LOCK;
+	first.first_us = second.first_us = cluster.time.wall_us - TXN_STARVED_US;
+	stranger.first_us = first.first_us - 1;
+	(void)prepare(reader, TXN(expecting("a", 0)));
+	assert_int_equal(absent_key_piece(first, 0, true), STATUS_OK);
+	assert_int_equal(absent_key_piece(first, 1, true), STATUS_TXN_ABORTED);
+	resolve(first, 0);
+	resolve(reader, 0);
+
+	assert_int_equal(absent_key_piece(stranger, 0, true), STATUS_TXN_ABORTED);
+	assert_int_equal(absent_key_piece(second, 0, false), STATUS_TXN_ABORTED); /* As level 2 applies it. */
+	assert_int_equal(absent_key_piece(second, 0, true), STATUS_OK);
+	assert_int_equal(status_of(piece_of(late_reader, 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	assert_int_equal(absent_key_piece(second, 1, true), STATUS_OK);
+	for (second.piece = 0; second.piece < 2; second.piece++)
+		resolve(second, 0);
+	(void)prepare(attempt(6), TXN(putting("a", "2")));
+}
+
 static void test_locked_keys_expire_late_and_delay_no_others(void **state)
 {
 	(void)state;
@@ -807,6 +843,7 @@ int main(void)
 		TEST(test_recovery_aborts_only_after_a_prevent),
 		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
 		TEST(test_younger_intents_do_not_starve_an_older_one),
+		TEST(test_a_reservation_lets_its_own_transaction_pass),
 		TEST(test_a_false_commit_elsewhere_locks_nothing_for_ever),
 		TEST(test_another_shard_cannot_move_the_clock_far),
 		TEST(test_a_silent_shard_draws_no_more_locks),
