@@ -12,8 +12,8 @@ DOM_MUST dom_call *client_read_absences(
 	dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options);
 /* For keys[row], after DOM_OK. Valid until the call is freed. */
 const struct key_absence *client_call_absence(const dom_call *call, size_t row);
-/* The commit fails with DOM_CONFLICT unless the key has been absent ever since that read, which must not be `keyless`.
- * These precede all other parts, of which there must be one. They cost the commit a further write and a read. */
+/* The commit fails with DOM_CONFLICT unless the key has been absent ever since that read. These precede all other
+ * parts, of which there must be one. They cost the commit a further write and a read. */
 void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_absence *since);
 
 #endif

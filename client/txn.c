@@ -97,7 +97,7 @@ void dom_txn_expect(dom_txn *txn, dom_bytes key, uint64_t version)
 void client_txn_expect_absence(dom_txn *txn, struct bytes key, const struct key_absence *since)
 {
 	assert(txn->sum.expected + txn->sum.written == 0 && txn->absence_count < DOM_TXN_KEYS_MAX);
-	assert(absence_is_known(since) && !since->keyless);
+	assert(absence_is_known(since));
 	struct key_absence *grown = realloc(txn->absences, (txn->absence_count + 1) * sizeof(*grown));
 	if (!grown) {
 		refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");

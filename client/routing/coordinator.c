@@ -245,8 +245,7 @@ static void finish_step(
 	if (step == PIECE_LOCK && result->reply && result->status == STATUS_TXN_ABORTED)
 		coordinator_correct_clock(coordinator, result->reply, now_ns);
 	else if (step == PIECE_READ && !coordinator->failed)
-		(coordinator->phase == PHASE_READING_ABSENT ? absence_ended : snapshot_ended)(
-			coordinator, piece, result);
+		(coordinator->spec.absence_count > 0 ? absence_ended : snapshot_ended)(coordinator, piece, result);
 	else if (step == PIECE_WHOLE || step == PIECE_LOCATE || step == PIECE_PREPARE)
 		commit_ended(coordinator, piece, step, result, now_ns);
 	if (coordinator->failed && piece->held && piece->step == PIECE_IDLE)

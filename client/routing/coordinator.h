@@ -51,7 +51,8 @@ struct coordinator_spec {
 	void *arg;
 	/* One for each of the first `absence_count` parts, which expect version 0. Borrowed until the outcome.
 	 * GET_MANY: these are all the parts, and they are filled in instead of calling `keep`.
-	 * TXN: some part follows them, and it is a CONFLICT unless each absence continues until the commit. */
+	 * TXN: some part follows them, and it is a CONFLICT unless each absence continues until the commit. Keyless
+	 * ones may be replaced by newer evidence. */
 	struct key_absence *absences;
 	uint32_t absence_count;
 };

@@ -48,27 +48,84 @@ static void rows_read(struct coordinator *coordinator, struct piece *piece, cons
 		coordinator_queue(coordinator, piece, PIECE_READ);
 }
 
-static void entry_read(struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result)
+/* A home that has no marker yet has had no key of the subject, so its refusal is evidence like a read's. */
+static void found_keyless(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
 {
-	struct key_absence found = absence_of(result, &result->reply->rows[0]);
+	const struct subject_flow *flow = &result->operation->subject;
+	const bool unclaimed = flow->unmarked && flow->erasing_id == 0 && flow->place.home != 0 &&
+			       flow->place.home == flow->refused_home;
+
+	piece->erasing_id = flow->erasing_id;
+	piece->source = (struct read_source){ .shard = unclaimed ? flow->refused_shard : 0,
+		.subject_id = flow->place.id,
+		.generation = flow->place.generation };
+	piece->entry_index = flow->refused_index;
+	piece->at_entry = true;
+	coordinator_queue(coordinator, piece, PIECE_READ);
+}
+
+/* The same as absence_continues(), but the entry may have been created since. It must be the first, because the keys of
+ * a subject that was erased meanwhile have left no trace. */
+static bool is_same_subject(const struct key_absence *earlier, const struct key_absence *later, uint64_t deleted_index)
+{
+	struct key_absence without_entry = *later;
+
+	without_entry.entry_version = 0;
+	without_entry.deleted_index = deleted_index;
+	return absence_continues(earlier, earlier->entry_version == 0 ? &without_entry : later);
+}
+
+/* The subject has a home and has never had keys. From here on, that home's log shows whether they stay absent. */
+static void continue_at_home(
+	struct coordinator *coordinator, struct piece *piece, const struct key_absence *found, uint64_t deleted_index)
+{
+	const struct piece_member *members = &coordinator->members[piece->first];
+
+	for (uint32_t i = 0; i < piece->count && !coordinator->failed; i++)
+		if (!is_same_subject(&coordinator->spec.absences[members[i].position], found, deleted_index))
+			report_change(coordinator, &members[i], 0);
+	if (coordinator->failed)
+		return;
+	piece->source.map_epoch = found->source.map_epoch;
+	for (uint32_t i = 0; i < piece->count; i++)
+		coordinator->spec.absences[members[i].position] =
+			(struct key_absence){ .source = piece->source, .index = piece->entry_index };
+	piece->shard = piece->source.shard;
+	piece->at_entry = false;
+}
+
+static void entry_read(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
+{
+	const struct reply_row *row = &result->reply->rows[0];
+	struct key_absence found = absence_of(result, row);
 
 	found.keyless = true;
-	found.entry_version = result->reply->rows[0].version;
+	found.entry_version = row->version;
 	found.erasing_id = piece->erasing_id;
-	for (uint32_t i = 0; i < piece->count; i++)
-		coordinator->spec.absences[coordinator->members[piece->first + i].position] = found;
+	if (coordinator->phase == PHASE_READING_KEYLESS && piece->source.shard != 0) {
+		continue_at_home(coordinator, piece, &found, row->expires_us);
+		return;
+	}
+	for (uint32_t i = 0; i < piece->count && !coordinator->failed; i++) {
+		const struct piece_member *member = &coordinator->members[piece->first + i];
+		struct key_absence *callers = &coordinator->spec.absences[member->position];
+		if (coordinator_reads(coordinator))
+			*callers = found;
+		else if (!absence_continues(callers, &found))
+			report_change(coordinator, member, 0);
+	}
 }
 
 void absence_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result)
 {
+	const bool is_locked = !coordinator_reads(coordinator) && coordinator->phase == PHASE_READING_ABSENT;
+
 	if (result->status != STATUS_OK && result->status != STATUS_NOT_FOUND) {
 		coordinator_refused(coordinator, piece, result);
-	} else if (!coordinator_reads(coordinator) && (piece->at_entry || result->status == STATUS_NOT_FOUND)) {
+	} else if (result->status == STATUS_NOT_FOUND && is_locked) {
 		report_change(coordinator, &coordinator->members[piece->first], 0); /* Its subject has been erased. */
 	} else if (result->status == STATUS_NOT_FOUND) {
-		piece->erasing_id = result->operation->subject.erasing_id;
-		piece->at_entry = true;
-		coordinator_queue(coordinator, piece, PIECE_READ);
+		found_keyless(coordinator, piece, result);
 	} else if (check_row_count(coordinator, result, piece->at_entry ? 1 : piece->count - piece->rows_read)) {
 		if (piece->at_entry)
 			entry_read(coordinator, piece, result);

@@ -40,11 +40,56 @@ static void queue_some(struct coordinator *coordinator, enum coordinator_phase p
 			coordinator_queue(coordinator, &coordinator->pieces[i], step);
 }
 
+/* A subject without a home has no shard that could lock its keys. Its directory entry is locked instead. */
+static void locate_entry(struct coordinator *coordinator, struct piece *piece)
+{
+	const struct map_shard *shard = router_shard_at(router_map(coordinator->client->router), piece->directory,
+		coordinator->members[piece->first].subject.low);
+
+	piece->at_entry = true;
+	if (shard)
+		piece->shard = shard->id;
+	else
+		coordinator_fail_attempt(coordinator, "the subject's directory has no shards yet");
+}
+
+static bool has_keyless_absence(const struct coordinator *coordinator, const struct piece *piece)
+{
+	for (uint32_t i = piece->first; i < piece->first + piece->count; i++)
+		if (coordinator->members[i].of_absence &&
+			coordinator->spec.absences[coordinator->members[i].position].keyless)
+			return true;
+	return false;
+}
+
+/* This follows the locating of all pieces, which gives a home to each subject that the transaction writes. */
+static void read_keyless(struct coordinator *coordinator)
+{
+	coordinator->phase = PHASE_READING_KEYLESS;
+	for (uint32_t i = 0; i < coordinator->piece_count; i++) {
+		struct piece *piece = &coordinator->pieces[i];
+		if (!has_keyless_absence(coordinator, piece))
+			continue;
+		piece->at_entry = false;
+		coordinator_queue(coordinator, piece, PIECE_READ);
+	}
+}
+
+static bool locate_keyless(struct coordinator *coordinator)
+{
+	for (uint32_t i = 0; i < coordinator->piece_count && !coordinator->failed; i++)
+		if (has_keyless_absence(coordinator, &coordinator->pieces[i]))
+			locate_entry(coordinator, &coordinator->pieces[i]);
+	return !coordinator->failed;
+}
+
 void commit_advance(struct coordinator *coordinator)
 {
 	assert(!coordinator->failed);
 	if (coordinator->phase == PHASE_LOCATING) {
-		if (plan_participants(coordinator))
+		read_keyless(coordinator);
+	} else if (coordinator->phase == PHASE_READING_KEYLESS) {
+		if (locate_keyless(coordinator) && plan_participants(coordinator))
 			queue_some(coordinator, PHASE_LOCKING_ABSENT, PIECE_PREPARE);
 	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->in_doubt) {
 		/* The other pieces have not been sent, so it cannot commit. */
@@ -90,19 +135,6 @@ static void note_applied(struct coordinator *coordinator, const struct message_r
 	if (reply->copies < coordinator->outcome.copies)
 		coordinator->outcome.copies = reply->copies;
 	coordinator->outcome.degraded |= reply->degraded;
-}
-
-/* A subject without a home has no shard that could lock its keys. Its directory entry is locked instead. */
-static void locate_entry(struct coordinator *coordinator, struct piece *piece)
-{
-	const struct map_shard *shard = router_shard_at(router_map(coordinator->client->router), piece->directory,
-		coordinator->members[piece->first].subject.low);
-
-	piece->at_entry = true;
-	if (shard)
-		piece->shard = shard->id;
-	else
-		coordinator_fail_attempt(coordinator, "the subject's directory has no shards yet");
 }
 
 static void whole_ended(struct coordinator *coordinator, const struct piece_result *result)

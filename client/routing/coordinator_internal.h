@@ -54,7 +54,8 @@ struct piece {
 enum coordinator_phase {
 	PHASE_BACKING_OFF,
 	PHASE_LOCATING,
-	PHASE_LOCKING_ABSENT, /* Prepares only the pieces with absences. */
+	PHASE_READING_KEYLESS, /* Finds what to lock for absences of subjects that had no keys. */
+	PHASE_LOCKING_ABSENT,  /* Prepares only the pieces with absences. */
 	PHASE_READING_ABSENT,
 	PHASE_PREPARING,
 	PHASE_LOCKING,
@@ -141,7 +142,7 @@ struct read_source read_source_of(const struct piece_result *result);
 /* Fails the call unless the reply has between 1 and `asked` rows, and says whether more are left. */
 bool check_row_count(struct coordinator *coordinator, const struct piece_result *result, uint32_t asked) MUST;
 
-/* coordinator_absence.c: for a PIECE_READ in PHASE_READING_ABSENT. */
+/* coordinator_absence.c: for a PIECE_READ in PHASE_READING_KEYLESS or PHASE_READING_ABSENT. */
 void absence_ended(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);
 
 #endif

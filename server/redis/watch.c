@@ -25,11 +25,6 @@ static bool has_absence(const struct watched *watched)
 	return absence_is_known(&watched->absence);
 }
 
-static bool is_keyless(const struct watched *watched)
-{
-	return watched->absence.keyless;
-}
-
 static bool any_is(const struct watches *watches, bool (*wanted)(const struct watched *))
 {
 	for (uint32_t i = 0; i < watches->count; i++)
@@ -173,15 +168,10 @@ bool watches_have_absences(const struct watches *watches)
 	return any_is(watches, has_absence);
 }
 
-bool watches_need_read(const struct watches *watches, bool commits)
-{
-	return any_is(watches, commits ? is_keyless : has_absence);
-}
-
 void watches_expect_absences(const struct watches *watches, dom_txn *txn)
 {
 	for (uint32_t i = 0; i < watches->count; i++)
-		if (has_absence(&watches->at[i]) && !is_keyless(&watches->at[i]))
+		if (has_absence(&watches->at[i]))
 			client_txn_expect_absence(txn, watches->at[i].key, &watches->at[i].absence);
 }
 

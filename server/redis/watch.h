@@ -35,10 +35,8 @@ bool watches_hold(const struct watches *watches, const struct view *view);
 void watches_note_conflict(struct watches *watches, struct bytes key); /* Nothing unless the key is watched. */
 void watches_expect_versions(const struct watches *watches, dom_txn *txn);
 
-/* Absent keys are verified by a commit, with watches_expect_absences(), or else by a read. A commit cannot verify the
- * keys of a subject that had none, because it may give that subject its home. */
+/* Absent keys are verified by a commit, with watches_expect_absences(), or else by a read. */
 bool watches_have_absences(const struct watches *watches);
-bool watches_need_read(const struct watches *watches, bool commits);
 void watches_expect_absences(const struct watches *watches, dom_txn *txn);
 DOM_MUST dom_call *watches_read_absences(const struct watches *watches, const struct request *request);
 /* For that call, after DOM_OK. False: a key has changed, and watches_hold() now says so too. */

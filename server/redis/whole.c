@@ -54,7 +54,6 @@ struct whole {
 	bool exec;
 	bool aborted;	  /* In this run, a watched key of the holder has changed. */
 	bool loss_logged; /* A commit has ended in a conflict. */
-	bool commits;	  /* What follows the read of absent watched keys. */
 	bool any_ran;	  /* In this run, some request was not aborted. */
 	bool unqueued;	  /* It reads without waiting for its turn; see may_skip_queues(). */
 
@@ -427,8 +426,6 @@ static void on_absences_read(dom_call *call, void *arg)
 		finish(request, store_error(request, call, whole->error));
 	else if (!watches_verify_absences(&whole->watches, call))
 		run(request);
-	else if (whole->commits)
-		send_commit(request);
 	else
 		finish(request, NULL);
 	dom_call_free(call);
@@ -437,12 +434,11 @@ static void on_absences_read(dom_call *call, void *arg)
 /* Ends a run with a commit, or without one if its reads are a snapshot. */
 static void conclude(struct request *request, bool commits)
 {
-	struct whole *whole = request->whole;
-	whole->commits = commits;
-	if (!whole->aborted && watches_need_read(&whole->watches, commits))
-		await(request, watches_read_absences(&whole->watches, request), on_absences_read);
-	else if (commits)
+	const struct whole *whole = request->whole;
+	if (commits)
 		send_commit(request);
+	else if (!whole->aborted && watches_have_absences(&whole->watches))
+		await(request, watches_read_absences(&whole->watches, request), on_absences_read);
 	else
 		finish(request, NULL);
 }

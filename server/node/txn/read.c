@@ -132,6 +132,15 @@ struct many_rows {
 	bool more;
 };
 
+/* A directory entry has no expiry time. A read without values gets in its place when the entry was last deleted, which
+ * shows whether its subject has had a predecessor. */
+static bool is_entry(struct bytes key)
+{
+	struct hash128 hash;
+
+	return guard_parse_key(key, &hash) == SUBJECT_ROW_ENTRY;
+}
+
 /* BUSY: a row is not in memory, and `may_block` is false. */
 static enum status read_rows(
 	struct hosted *hosted, const struct pending *pending, bool may_block, struct many_rows *out)
@@ -147,7 +156,7 @@ static enum status read_rows(
 
 		if (status == STATUS_OK)
 			status = stored_value_decode(buffer_bytes(row), &stored);
-		else if (status == STATUS_NOT_FOUND)
+		if (status == STATUS_NOT_FOUND || (status == STATUS_OK && pending->limit == 1 && is_entry(key)))
 			stored.expires_us = driver_absent_since(hosted->driver, key);
 		if (pending->limit == 1)
 			stored.value = bytes_of(NULL, 0);

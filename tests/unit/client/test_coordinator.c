@@ -743,6 +743,79 @@ static void a_subject_that_came_and_went_has_changed(void **state)
 	assert_int_equal(rig.versions[0], 0);
 }
 
+/* CUST's subject had no entry at index 5 of the directory. */
+static void start_after_keyless_absence(void)
+{
+	const struct cluster_map *map = router_map(rig.client.router);
+	struct subject subject;
+
+	assert_int_equal(subject_of_key(map, bytes_text(CUST), &subject), SUBJECT_KEY_USER);
+	rig.absence = (struct key_absence){
+		.source = { .shard = router_shard_at(map, DIRECTORY, subject.hash.low)->id, .map_epoch = 7 },
+		.index = 5,
+		.keyless = true,
+	};
+	expect(CUST, 0);
+	put(EU, "2");
+	start_for(OPERATION_TXN, NULL);
+}
+
+static void an_absence_without_a_home_is_checked_under_a_lock(void **state)
+{
+	(void)state;
+	start_after_keyless_absence();
+	answer_no_home();
+	answer_no_home();
+	answer_row(DIRECTORY, 0, 6, 0);
+	answer(DIRECTORY, TXN_STEP_PREPARE, STATUS_OK, 90);
+	assert_int_equal(open_count(), 1);
+	answer_row(DIRECTORY, 0, 9, 7);
+	assert_outcome(STATUS_CONFLICT);
+	answer(DIRECTORY, TXN_STEP_ABORT, STATUS_OK, 0);
+	assert_true(rig.done);
+}
+
+/* The subject has got a home since, which has no marker at its index 20. */
+static void find_new_home(uint64_t entry_deleted)
+{
+	uint8_t out[SUBJECT_ENTRY_SIZE];
+	const struct subject_entry entry = { .id = ID, .generation = 1, .home = TIGHT };
+	const struct reply_row row = { .value = subject_entry_encode(&entry, out), .version = ID };
+
+	start_after_keyless_absence();
+	answer_with(at(DIRECTORY, NO_STEP), (struct message_reply){ .row_count = 1, .rows = &row });
+	answer_with(at(TIGHT, NO_STEP), (struct message_reply){ .status = STATUS_NOT_HOME, .index = 20 });
+	answer_with(at(DIRECTORY, NO_STEP), (struct message_reply){ .row_count = 1, .rows = &row });
+	answer_row(DIRECTORY, ID, 9, entry_deleted);
+}
+
+static void an_absence_continues_at_the_first_home(void **state)
+{
+	(void)state;
+	find_new_home(5);
+	answer(TIGHT, TXN_STEP_PREPARE, STATUS_OK, 90);
+	answer_row(TIGHT, 0, 30, 20);
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_OK, 70);
+	assert_outcome(STATUS_OK);
+}
+
+static void a_key_that_came_and_went_at_the_first_home_has_changed(void **state)
+{
+	(void)state;
+	find_new_home(5);
+	answer(TIGHT, TXN_STEP_PREPARE, STATUS_OK, 90);
+	answer_row(TIGHT, 0, 30, 21);
+	assert_outcome(STATUS_CONFLICT);
+}
+
+static void an_erasure_breaks_an_absence_without_a_home(void **state)
+{
+	(void)state;
+	find_new_home(6);
+	assert_outcome(STATUS_CONFLICT);
+	assert_true(rig.done);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -776,6 +849,10 @@ int main(void)
 		TEST(a_reply_in_two_parts_is_checked),
 		TEST(a_starved_read_locks_with_read_access),
 		TEST(a_subject_that_came_and_went_has_changed),
+		TEST(an_absence_without_a_home_is_checked_under_a_lock),
+		TEST(an_absence_continues_at_the_first_home),
+		TEST(a_key_that_came_and_went_at_the_first_home_has_changed),
+		TEST(an_erasure_breaks_an_absence_without_a_home),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

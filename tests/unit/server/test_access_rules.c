@@ -17,6 +17,7 @@
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"
 #include "wire/subject.h"
+#include "tests/unit/server/txn_parts.h"
 #include "wire/txn.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -310,6 +311,36 @@ static bool operation_exists(uint8_t operation)
 	return message_decode(pack_result(&packer), &scratch, &message) == STATUS_OK;
 }
 
+static bool has_lost_a_key(uint64_t client)
+{
+	const uint64_t key_hash = hash64(bytes_text("app/hot"));
+
+	for (unsigned i = 0; i < FAIRNESS_WAYS; i++)
+		if (server->node->fairness.streaks[key_hash % FAIRNESS_BUCKETS][i].client == client)
+			return true;
+	return false;
+}
+
+/* The last caller may write, so the others' transactions have been applied when its own has. */
+static void test_only_a_writer_gets_in_line_for_a_key(void **state)
+{
+	(void)state;
+	for (const char *letter = "rwg"; *letter != '\0'; letter++) {
+		const struct caller *caller = callers;
+		struct message message = request_of(&(struct operation_row){ OPERATION_TXN, EXPECTED, "app/hot", "" });
+
+		while (caller->letter != *letter)
+			caller++;
+		message.ask.value = TXN(expecting("app/hot", 1)).value;
+		message.ask.principal = bytes_text(caller->acts_for);
+		message.ask.client = (uint64_t)*letter;
+		send_as(caller, &message);
+	}
+	UNTIL(has_lost_a_key('g'));
+	assert_true(has_lost_a_key('w'));
+	assert_false(has_lost_a_key('r'));
+}
+
 static void test_every_operation_has_a_rule_and_a_row(void **state)
 {
 	(void)state;
@@ -490,6 +521,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_operations),
+		cmocka_unit_test(test_only_a_writer_gets_in_line_for_a_key),
 		cmocka_unit_test(test_every_operation_has_a_rule_and_a_row),
 		cmocka_unit_test(test_an_operation_without_a_rule_is_denied),
 		cmocka_unit_test(test_the_fast_read_path_needs_the_right),
