@@ -301,7 +301,6 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	struct pending *pending;
 	uint64_t token;
 
-	set_contention_flags(node, policy, who, &command);
 	bool holds = driver_leads(hosted->driver) || residency_hold(node, hosted->policy, false);
 	if (!holds)
 		node->residency.refused[RESIDENCY_STORAGE]++;
@@ -326,6 +325,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			"the disk cannot keep up with large values; retry shortly");
 		return;
 	}
+	set_contention_flags(node, policy, who, &command);
 	/* This saves the commit that would say the same. A retry goes on, since it may have a recorded answer. */
 	if (!ask->retry && ask->operation != OPERATION_TXN && route->kind == ROUTE_PLAIN &&
 		driver_fenced(hosted->driver, ask->key, NULL)) {
