@@ -85,7 +85,7 @@ below = $(wildcard $(1)/$(2)) $(foreach d,$(filter %/,$(wildcard $(1)/*/)),$(cal
 # Subfolders that are built separately from their parent.
 APART_client := $(DIR_view)/%
 APART_server := $(DIR_http)/% $(DIR_redis)/%
-APART_bench  := bench/wan/%
+APART_bench  := bench/wan/% bench/backup/%
 sources = $(sort $(filter-out $(APART_$(1)),$(call below,$(call path,$(1)),*.c)))
 objects = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 archives = $(foreach f,$(1),$(OUT)/lib/lib$(f).a)

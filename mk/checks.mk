@@ -44,6 +44,7 @@ help:
 	  'make bench-geo          cross-region latency and failover, compared with etcd; QUICK=1, MAPS=wan3; root' \
 	  'make bench-latency      latency under load and failover on wan3; PART=targets|sweep|loss; root' \
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
+	  'make bench-backup       backups, restores and requests on S3 with weeks of history; DAYS=30 RATE=40 SHARDS=64' \
 	  'make bench-deps         install the benchmark dependencies' \
 	  'make clean' \
 	  '' \

@@ -7,3 +7,15 @@ bench-scale: all
 	  $(call scale_flag,KEYS,keys) $(call scale_flag,RATE,rate) $(call scale_flag,JOIN_GB,join-gb) \
 	  $(call scale_flag,REPAIR_GB,repair-gb) $(call scale_flag,NODE_GB,node-gb) $(call scale_flag,BACKUP_GB,backup-gb) \
 	  $(call scale_flag,SUBJECTS,subjects) $(call scale_flag,MOVED_SUBJECTS,moved-subjects)
+
+# Backups, restores and requests on an S3 target with weeks of history. The program is not installed.
+cluster: $(OUT)/bin/age-target # The benchmark is too slow for the tests, but this must keep building.
+$(OUT)/bin/age-target: $(call objects,bench/backup/age.c) $(call archives,$(USES_storage))
+	$(link) $^ $(call libs,$(USES_storage))
+
+.PHONY: bench-backup
+bench-backup: $(addprefix $(OUT)/bin/,domiciled domctl dombench age-target) $(BUILD)/sick.so
+	$(Q)PATH="$(abspath $(OUT))/bin:$$PATH" PYTHONPATH=bench/scale:tests/lib bench/backup/run.py \
+	  --clock-shim $(BUILD)/sick.so $(call scale_flag,DAYS,days) $(call scale_flag,RATE,rate) \
+	  $(call scale_flag,SHARDS,shards) $(call scale_flag,KEYS,keys) \
+	  $(call scale_flag,BUSY_SECONDS,busy-seconds) $(call scale_flag,IDLE_SECONDS,idle-seconds)
