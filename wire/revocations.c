@@ -158,6 +158,14 @@ bool revocations_may_replace(X509_CRL *old, X509_CRL *fresh, const char **why)
 	return true;
 }
 
+bool revocations_keep(const struct revocations *fresh, X509_CRL *old, const char **why)
+{
+	for (unsigned i = 0; fresh && i < fresh->count; i++)
+		if (same_authority(old, fresh->lists[i]) && !revocations_may_replace(old, fresh->lists[i], why))
+			return false;
+	return true;
+}
+
 static enum status add(struct revocations *made, X509_CRL *list, const char **why)
 {
 	if (!revocations_usable(list, why))

@@ -28,6 +28,8 @@ struct X509_crl_st *revocations_at(const struct revocations *revocations, unsign
 bool revocations_usable(const struct X509_crl_st *list, const char **why) MUST;
 /* For two lists of one CA. False if `fresh` names another distribution point and omits an entry of `old`. */
 bool revocations_may_replace(struct X509_crl_st *old, struct X509_crl_st *fresh, const char **why) MUST;
+/* The same for the list of `fresh` that is of the CA of `old`. True if it has none. */
+bool revocations_keep(const struct revocations *fresh, struct X509_crl_st *old, const char **why) MUST;
 /* Whether this CA has signed the list, and has the cRLSign key usage. */
 bool revocations_signed_by(struct X509_crl_st *list, struct x509_st *authority);
 

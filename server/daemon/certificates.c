@@ -17,6 +17,7 @@
 #include "base/units.h"
 #include "server/daemon/block_pool.h"
 #include "server/daemon/crl_exchange.h"
+#include "server/daemon/crl_record.h"
 #include "server/daemon/ledger_sign.h"
 #include "server/daemon/listener.h"
 #include "server/daemon/own_client.h"
@@ -53,7 +54,8 @@ struct reload {
 	struct file_mark crl_mark;
 	struct revocations *crl; /* NULL if it was not read or is invalid. */
 	char crl_error[256];
-	struct loaded node; /* node.tls is NULL if the files are unreadable. */
+	enum status recorded; /* The result of crl_record_store(), if the CRL file was accepted. */
+	struct loaded node;   /* node.tls is NULL if the files are unreadable. */
 	struct server_failure failure;
 	struct port_certificate http, redis;
 };
@@ -198,9 +200,22 @@ static bool load_revocations(struct server *server, struct server_failure *failu
 	if (!path[0])
 		return true;
 	server->own.crl_mark = mark_of(path);
-	if (revocations_read(path, &server->own.file_revocations, &why) == STATUS_OK)
+	if (revocations_read(path, &server->own.file_revocations, &why) != STATUS_OK)
+		return server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", path, ": ", why);
+	if (crl_record_check(server->config.data, server->own.file_revocations, &why) == STATUS_OK)
 		return true;
-	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", path, ": ", why);
+	char text[400];
+	snprintf(text, sizeof(text), ": %s", why);
+	return server_fail(failure, EXIT_CERTIFICATE, "DOM-N011", path, text,
+		"; if the file is complete, delete " CRL_RECORD_NAME " in the data directory");
+}
+
+static void check_recorded(struct server *server, enum status status)
+{
+	if (status == STATUS_OK)
+		return;
+	log_error("cannot record the accepted CRLs in the data directory", LOG_S("status", status_name(status)));
+	server->own.crl_mark = (struct file_mark){ 0 }; /* The watch timer then reads and records the file again. */
 }
 
 static bool load_published(struct server *server, struct server_failure *failure)
@@ -268,7 +283,7 @@ static void read_revocations(struct reload *reload)
 		snprintf(reload->crl_error, sizeof(reload->crl_error), "%s", why);
 }
 
-static void apply_revocations(struct server *server, const struct reload *reload)
+static bool apply_revocations(struct server *server, const struct reload *reload)
 {
 	const char *path = server->config.crl, *why = reload->crl_error;
 	struct revocations *fresh = reload->crl;
@@ -282,7 +297,7 @@ static void apply_revocations(struct server *server, const struct reload *reload
 	if (status != STATUS_OK) {
 		log_error("cannot reload the CRL file; keeping the previous CRLs", LOG_S("code", "DOM-N011"),
 			LOG_S("file", path), LOG_S("why", why));
-		return;
+		return false;
 	}
 	revocations_unref(server->own.file_revocations);
 	server->own.file_revocations = revocations_ref(fresh);
@@ -291,6 +306,7 @@ static void apply_revocations(struct server *server, const struct reload *reload
 	tell_revocations(server);
 	tell_due(server);
 	certificates_close_revoked(server);
+	return true;
 }
 
 /* --- in use ---------------------------------------------------------------------------------------- */
@@ -401,6 +417,8 @@ bool certificates_begin(struct server *server)
 	struct timeval period = { WATCH_S, 0 };
 	log_info("certificate", LOG_I("days_left", days_left(server)));
 	tell_revocations(server);
+	if (server->own.file_revocations)
+		check_recorded(server, crl_record_store(server->config.data, server->own.file_revocations));
 	remind(server);
 	server->own.watch = event_new(server->base, -1, EV_PERSIST, on_watch, server);
 	return server->own.watch && event_add(server->own.watch, &period) == 0 && crl_exchange_begin(server->own.crls);
@@ -467,18 +485,17 @@ static void reload_read(void *arg)
 		certificates_for_door(server, "redis.tls", server->config.redis_tls, &redis->tls, &redis->failure);
 }
 
-static void reload_apply(void *arg)
+static void reload_record(void *arg)
+{
+	struct reload *reload = arg;
+	reload->recorded = crl_record_store(reload->server->config.data, reload->crl);
+}
+
+static void reload_end(void *arg)
 {
 	struct reload *reload = arg;
 	struct server *server = reload->server;
-	bool running = server->block_pool != NULL;
-	if (running && reload->crl_read)
-		apply_revocations(server, reload);
-	if (running && reload->full) {
-		apply_certificates(server, reload);
-		if (!server->own.full_reload_wanted)
-			server_notify_state(server);
-	}
+	check_recorded(server, reload->recorded);
 	revocations_unref(reload->crl);
 	tls_context_free(reload->node.tls);
 	tls_context_free(reload->http.tls);
@@ -487,6 +504,23 @@ static void reload_apply(void *arg)
 	server->own.reloading = false;
 	if (server->own.full_reload_wanted)
 		reload_start(server);
+}
+
+static void reload_apply(void *arg)
+{
+	struct reload *reload = arg;
+	struct server *server = reload->server;
+	const bool running = server->block_pool != NULL;
+	const bool accepted = running && reload->crl_read && apply_revocations(server, reload);
+	if (running && reload->full) {
+		apply_certificates(server, reload);
+		if (!server->own.full_reload_wanted)
+			server_notify_state(server);
+	}
+	if (accepted)
+		block_pool_run(server->block_pool, reload_record, reload_end, reload);
+	else
+		reload_end(reload);
 }
 
 static void reload_start(struct server *server)

@@ -25,7 +25,9 @@
 #define VERB_GIVE  "crl.give"  /* One CRL. */
 
 /* Pinned CAs and their successors always fit, so the CRL of a replaced CA can make room. */
-enum { CRLS_MAX = 2 * (MAP_REGIONS_MAX + 1) + 1, WAITERS_MAX = 64 };
+enum { CAS_MAX = 2 * (MAP_REGIONS_MAX + 1) + 1, WAITERS_MAX = 64 };
+/* A CA has one CRL, unless different partitions of it were published on different nodes. Then all are enforced. */
+enum { PARTITIONS_MAX = 64, CRLS_MAX = CAS_MAX + PARTITIONS_MAX };
 
 static const struct small_file crl_file = { "CRLS", "CRLS.new", "DOMICRL\n", 1 };
 
@@ -115,17 +117,46 @@ static void pack_file(const struct crl_exchange *exchange, struct packer *packer
 	}
 }
 
+/* Two CRLs with one number are the CA's mistake. A publisher is told so, and nodes agree on the higher digest. */
+static bool supersedes(const struct crl *fresh, const struct crl *held, bool from_peer)
+{
+	const int order = crl_compare(fresh, held);
+
+	return order > 0 ||
+	       (order == 0 && from_peer && memcmp(fresh->summary.digest, held->summary.digest, SHA256_SIZE) > 0);
+}
+
+static bool same_ca(const struct published_crl *a, const struct published_crl *b)
+{
+	return memcmp(a->ca, b->ca, SHA256_SIZE) == 0;
+}
+
+static bool is_newest(const struct crl_exchange *exchange, const struct published_crl *held)
+{
+	for (unsigned i = 0; i < exchange->count; i++)
+		if (same_ca(&exchange->crls[i], held) && &exchange->crls[i] != held &&
+			supersedes(&exchange->crls[i].crl, &held->crl, true))
+			return false;
+	return true;
+}
+
 /* Lets the node archive the CRLs in its backup targets. */
 static void pass_to_node(const struct crl_exchange *exchange)
 {
-	struct backup_crl crls[CRLS_MAX];
+	struct backup_crl crls[CAS_MAX];
+	uint32_t count = 0;
 
-	for (unsigned i = 0; i < exchange->count; i++) {
-		crls[i].der = exchange->crls[i].crl.der;
-		memcpy(crls[i].id.ca, exchange->crls[i].ca, SHA256_SIZE);
-		snprintf(crls[i].id.number, sizeof(crls[i].id.number), "%s", exchange->crls[i].crl.summary.number);
+	for (unsigned i = 0; i < exchange->count && count < CAS_MAX; i++) {
+		const struct published_crl *held = &exchange->crls[i];
+
+		if (!is_newest(exchange, held))
+			continue;
+		struct backup_crl *crl = &crls[count++];
+		crl->der = held->crl.der;
+		memcpy(crl->id.ca, held->ca, SHA256_SIZE);
+		snprintf(crl->id.number, sizeof(crl->id.number), "%s", held->crl.summary.number);
 	}
-	node_backup_set_crls(server_node(exchange->server), crls, exchange->count);
+	node_backup_set_crls(server_node(exchange->server), crls, count);
 }
 
 static void store_start(struct crl_exchange *exchange);
@@ -198,62 +229,106 @@ static void store_start(struct crl_exchange *exchange)
 	block_pool_run(exchange->server->block_pool, store_run, store_done, exchange);
 }
 
-static struct published_crl *slot_for(struct crl_exchange *exchange, const uint8_t ca[SHA256_SIZE])
+static const struct crl *find_digest(const struct crl_exchange *exchange, struct bytes digest)
 {
 	for (unsigned i = 0; i < exchange->count; i++)
-		if (memcmp(exchange->crls[i].ca, ca, SHA256_SIZE) == 0)
-			return &exchange->crls[i];
-	for (unsigned i = 0; i < exchange->count && exchange->count == CRLS_MAX; i++)
-		if (!is_pinned(map_of(exchange), exchange->crls[i].ca))
-			return &exchange->crls[i];
-	assert(exchange->count < CRLS_MAX);
-	return &exchange->crls[exchange->count];
+		if (bytes_equal(digest, bytes_of(exchange->crls[i].crl.summary.digest, SHA256_SIZE)))
+			return &exchange->crls[i].crl;
+	return NULL;
 }
 
-/* Two CRLs with one number are the CA's mistake. A publisher is told so, and nodes agree on the higher digest. */
-static bool supersedes(const struct crl *fresh, const struct crl *held, bool from_peer)
-{
-	const int order = crl_compare(fresh, held);
-
-	return order > 0 ||
-	       (order == 0 && from_peer && memcmp(fresh->summary.digest, held->summary.digest, SHA256_SIZE) > 0);
-}
-
-/* On success the CRL is in the set, and *fresh holds the one that it replaced, if any. */
-static enum status install(struct crl_exchange *exchange, struct published_crl *fresh, bool from_peer, const char **why)
+/* A publisher's CRL must replace every CRL of its CA. A peer's is refused only if one of those replaces it: the peer
+ * may have accepted it without knowing them, and nodes must end up with the same set. */
+static enum status check_order(
+	const struct crl_exchange *exchange, const struct published_crl *fresh, bool from_peer, const char **why)
 {
 	static char text[256];
-	struct published_crl *slot = slot_for(exchange, fresh->ca);
-	const struct published_crl held = *slot;
 
-	if (memcmp(held.crl.summary.digest, fresh->crl.summary.digest, SHA256_SIZE) == 0)
-		return STATUS_OK;
-	if (memcmp(held.ca, fresh->ca, SHA256_SIZE) == 0 && !supersedes(&fresh->crl, &held.crl, from_peer)) {
-		snprintf(text, sizeof(text), "CRL number %s is not above the published number %s; issue a newer CRL",
-			fresh->crl.summary.number, held.crl.summary.number);
-		*why = text;
-		return STATUS_CONFLICT;
+	for (unsigned i = 0; i < exchange->count; i++) {
+		const struct crl *held = &exchange->crls[i].crl;
+
+		if (!same_ca(&exchange->crls[i], fresh))
+			continue;
+		if (supersedes(&fresh->crl, held, from_peer)) {
+			if (!from_peer && !revocations_may_replace(held->list, fresh->crl.list, why))
+				return STATUS_CONFLICT;
+		} else if (!from_peer || revocations_may_replace(fresh->crl.list, held->list, why)) {
+			snprintf(text, sizeof(text),
+				"CRL number %s is not above the published number %s; issue a newer CRL",
+				fresh->crl.summary.number, held->summary.number);
+			*why = text;
+			return STATUS_CONFLICT;
+		}
 	}
-	/* Peers accept what another node has accepted, or they would never agree. */
-	if (!from_peer && memcmp(held.ca, fresh->ca, SHA256_SIZE) == 0 &&
-		!revocations_may_replace(held.crl.list, fresh->crl.list, why))
-		return STATUS_CONFLICT;
+	return STATUS_OK;
+}
+
+/* Marks the CRLs that leave the set when `fresh` enters it. False if there is no space for it. */
+static bool mark_leaving(const struct crl_exchange *exchange, const struct published_crl *fresh, bool leaves[CRLS_MAX])
+{
+	const struct published_crl *unpinned = NULL;
+	unsigned other_cas = 0, staying = 0;
+	const char *why;
+
+	for (unsigned i = 0; i < exchange->count; i++) {
+		const struct published_crl *held = &exchange->crls[i];
+
+		leaves[i] = same_ca(held, fresh) && supersedes(&fresh->crl, &held->crl, true) &&
+			    revocations_may_replace(held->crl.list, fresh->crl.list, &why);
+		staying += !leaves[i];
+		other_cas += !same_ca(held, fresh) && is_newest(exchange, held);
+		if (!is_pinned(map_of(exchange), held->ca))
+			unpinned = held;
+	}
+	for (unsigned i = 0; other_cas >= CAS_MAX && unpinned != NULL && i < exchange->count; i++)
+		leaves[i] |= same_ca(&exchange->crls[i], unpinned);
+	return staying - other_cas <= PARTITIONS_MAX;
+}
+
+/* Takes over fresh->crl if it enters the set. */
+static enum status install(struct crl_exchange *exchange, struct published_crl *fresh, bool from_peer, const char **why)
+{
+	struct published_crl before[CRLS_MAX];
+	bool leaves[CRLS_MAX] = { false };
+	const unsigned count_before = exchange->count;
+
+	if (find_digest(exchange, bytes_of(fresh->crl.summary.digest, SHA256_SIZE)) != NULL)
+		return STATUS_OK;
+	enum status status = check_order(exchange, fresh, from_peer, why);
+	if (status != STATUS_OK)
+		return status;
 	if (!from_peer && crl_needs_level3(&fresh->crl) && !map_feature(map_of(exchange), FEATURE_FULL_BACKUP)) {
 		*why = "a CRL with an issuing distribution point needs feature level 3; run `domctl cluster upgrade "
 		       "finalize`, or use the `crl` setting";
 		return STATUS_UNSUPPORTED;
 	}
-	const bool added = slot == &exchange->crls[exchange->count];
-	*slot = *fresh;
-	exchange->count += added;
-	const enum status status = certificates_enforce(exchange->server, exchange->server->own.file_revocations, why);
+	if (!mark_leaving(exchange, fresh, leaves)) {
+		*why = "too many CRL partitions are published; publish a full CRL without a distribution point";
+		return STATUS_TOO_LARGE;
+	}
+	memcpy(before, exchange->crls, sizeof(before));
+	exchange->count = 0;
+	for (unsigned i = 0; i < count_before; i++)
+		if (!leaves[i])
+			exchange->crls[exchange->count++] = before[i];
+	assert(exchange->count < CRLS_MAX);
+	exchange->crls[exchange->count++] = *fresh;
+	status = certificates_enforce(exchange->server, exchange->server->own.file_revocations, why);
 	if (status != STATUS_OK) {
-		*slot = held;
-		exchange->count -= added;
+		memcpy(exchange->crls, before, sizeof(before));
+		exchange->count = count_before;
 		return status;
 	}
-	log_info("CRL received", LOG_S("number", slot->crl.summary.number), LOG_U("count", slot->crl.summary.revoked));
-	*fresh = held;
+	log_info(
+		"CRL received", LOG_S("number", fresh->crl.summary.number), LOG_U("count", fresh->crl.summary.revoked));
+	for (unsigned i = 0; i < count_before; i++) {
+		if (leaves[i])
+			crl_free(&before[i].crl);
+		else if (same_ca(&before[i], fresh))
+			log_warn("enforcing several partitions of one CA's CRL; backups hold only the newest",
+				LOG_S("cure", "publish a full CRL without a distribution point"));
+	}
+	fresh->crl = (struct crl){ 0 };
 	exchange->version++;
 	pass_to_node(exchange);
 	store_start(exchange);
@@ -288,14 +363,6 @@ static enum status accept_crl(
 	}
 	crl_free(&fresh.crl);
 	return status;
-}
-
-static const struct crl *find_digest(const struct crl_exchange *exchange, struct bytes digest)
-{
-	for (unsigned i = 0; i < exchange->count; i++)
-		if (bytes_equal(digest, bytes_of(exchange->crls[i].crl.summary.digest, SHA256_SIZE)))
-			return &exchange->crls[i].crl;
-	return NULL;
 }
 
 static void take_offer(const struct crl_exchange *exchange, uint64_t peer, struct bytes digests)
@@ -358,6 +425,8 @@ static void list(const struct crl_exchange *exchange, const struct waiter *waite
 
 	pack_init(&packer, answer, sizeof(answer));
 	for (unsigned i = 0; i < exchange->count; i++) {
+		if (!is_newest(exchange, &exchange->crls[i]))
+			continue;
 		pack_raw(&packer, exchange->crls[i].ca, SHA256_SIZE);
 		crl_summary_encode(&exchange->crls[i].crl.summary, &packer);
 	}

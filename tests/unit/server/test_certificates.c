@@ -14,7 +14,9 @@
 
 #include "base/clock.h"
 #include "server/daemon/certificates.h"
+#include "server/daemon/crl_exchange.h"
 #include "tests/unit/server/shell.h"
+#include "wire/revocations.h"
 
 #define OWN "DNS:n1.a.eu-west-1.ie.eu.place.acme"
 
@@ -397,6 +399,45 @@ static void a_list_that_is_wrong_opens_nothing(void **state)
 	look();
 }
 
+static void write_partition(const char *point, const char *revoked)
+{
+	const long number = 10 + (long)lists_made++;
+	list_write(&cast.eu, "crl", "w",
+		&(struct list_form){ .number = number, .revoked = { revoked }, .extension = point });
+	list_write(&cast.us, "crl", "a", &(struct list_form){ .number = number });
+	list_write(&cast.admin, "crl", "a", &(struct list_form){ .number = number });
+}
+
+/* Loads the files as a starting node does. */
+static bool would_start(struct server_failure *failure)
+{
+	struct server *next = calloc(1, sizeof(*next));
+	next->config = server->config;
+	const bool loaded = certificates_load(next, failure);
+	tls_context_free(next->tls);
+	crl_exchange_free(next->own.crls);
+	revocations_unref(next->own.revocations);
+	revocations_unref(next->own.file_revocations);
+	free(next);
+	return loaded;
+}
+
+static void a_restart_refuses_another_partition(void **state)
+{
+	(void)state;
+	struct server_failure failure;
+	write_partition("critical,fullname:URI:https://ca.invalid/a", "app");
+	reload();
+	assert_true(would_start(&failure));
+	write_partition("critical,fullname:URI:https://ca.invalid/b", NULL);
+	check_list_kept("another distribution point");
+	assert_false(would_start(&failure));
+	assert_non_null(strstr(failure.text, "another distribution point"));
+	name_in_lists(NULL, NULL, NULL);
+	assert_true(would_start(&failure));
+	reload();
+}
+
 static void the_log_is_told_once_a_day_of_an_end(void **state)
 {
 	(void)state;
@@ -425,6 +466,7 @@ int main(void)
 		cmocka_unit_test(who_is_revoked_is_out_at_once_whatever_the_role),
 		cmocka_unit_test(a_hung_crl_read_does_not_block_clients),
 		cmocka_unit_test(a_list_that_is_wrong_opens_nothing),
+		cmocka_unit_test(a_restart_refuses_another_partition),
 		cmocka_unit_test(the_log_is_told_once_a_day_of_an_end),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);

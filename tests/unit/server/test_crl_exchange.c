@@ -13,6 +13,8 @@
 #include "wire/crl.h"
 #include "wire/revocations.h"
 
+#define POINT(name) "critical,fullname:URI:https://ca.invalid/" name
+
 enum { PEER = 99 };
 
 static dom_client *admin;
@@ -90,6 +92,27 @@ static void an_operator_is_confined_to_its_region(void **state)
 	assert_int_equal(deliver(&cast.eu, form, &who), before + 1);
 }
 
+/* Each partition was published on a node that did not have the other. */
+static void partitions_from_peers_are_all_enforced(void **state)
+{
+	(void)state;
+	for (long order = 0; order < 2; order++) {
+		const long number = 30 + 10 * order;
+		const unsigned before = deliver(&cast.eu, (struct list_form){ .number = number }, NULL);
+		const struct list_form parts[] = {
+			{ .number = number + 1, .revoked = { "us-n1" }, .extension = POINT("a") },
+			{ .number = number + 2, .revoked = { "ops" }, .extension = POINT("b") },
+		};
+		const struct list_form renewed = { .number = number + 3, .extension = POINT("b") };
+
+		assert_int_equal(deliver(&cast.eu, parts[order], NULL), before + 1);
+		assert_int_equal(deliver(&cast.eu, parts[1 - order], NULL), before + 2);
+		assert_int_equal(deliver(&cast.eu, renewed, NULL), before + 1);
+		assert_int_equal(deliver(&cast.eu, (struct list_form){ .number = number + 4 }, NULL), before);
+		assert_int_equal(deliver(&cast.eu, parts[0], NULL), before);
+	}
+}
+
 /* Starts a rotation of eu-west-1 to a CA with the name and key identifier of `model`, and perhaps its public key. */
 static enum dom_status rotate_to_twin(const struct authority *model, bool same_key, struct authority *twin)
 {
@@ -135,6 +158,7 @@ int main(void)
 		cmocka_unit_test(only_a_pinned_ca_counts),
 		cmocka_unit_test(an_older_crl_changes_nothing),
 		cmocka_unit_test(an_operator_is_confined_to_its_region),
+		cmocka_unit_test(partitions_from_peers_are_all_enforced),
 		cmocka_unit_test(a_ca_cannot_pose_as_another),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
