@@ -47,7 +47,7 @@ struct controller *controller_init(
 	void *memory, uint32_t shard_max, const struct controller_settings *settings, uint64_t now_us)
 {
 	struct controller *controller = memory;
-	memset(controller, 0, sizeof(*controller));
+	memset(controller, 0, offsetof(struct controller, scratch));
 	controller->settings = with_defaults(settings);
 	const uint64_t tenth_us = min_u64(controller->settings.dead_after_us, controller->settings.cooldown_us) / 10;
 	controller->poll_us = tenth_us < POLL_MIN_US ? POLL_MIN_US : min_u64(tenth_us, POLL_MAX_US);

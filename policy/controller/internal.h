@@ -16,6 +16,7 @@ struct node_record {
 	struct disk_report disk; /* Its latest report. */
 	uint64_t arriving_bytes; /* The full size of the copies on their way to it. */
 	uint64_t promised_bytes; /* The same, plus copies that have arrived since its latest report. */
+	uint64_t largest_bytes;	 /* The largest copy that it holds or is about to receive. */
 	uint64_t short_us;	 /* Since when arriving copies lack room and make no progress; 0: they do not. */
 	uint64_t least_free;	 /* The lowest free_bytes reported during that shortage. */
 	uint64_t abandoned_us;	 /* When a move to it was last abandoned; 0: never. */
@@ -70,6 +71,10 @@ struct controller {
 	struct node_totals totals[MAP_NODES_MAX];
 	uint32_t moves, repairs, resizes; /* Running, or decided in this tick. Repairs are moves too. */
 	struct replacer replacer;
+	union {
+		struct map_node nodes[MAP_NODES_MAX];
+		struct map_region regions[MAP_REGIONS_MAX];
+	} scratch; /* For abandon.c. Last, because controller_init() does not clear it. */
 };
 
 /* observe.c */

@@ -1,5 +1,7 @@
 /* The placement controller's account of disk space: what each node has reported, what is on its way there, and whether
  * that can still arrive. A node that reports no sizes, as below FEATURE_CAPACITY, has room unless its disk is full. */
+#include "policy/controller/room.h"
+
 #include "policy/controller/internal.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -39,7 +41,7 @@ struct weighed controller_weigh(const struct controller *controller, uint16_t fi
 		(uint64_t)((double)second_bytes * ((double)capacity_of(a) / mean)) };
 }
 
-/* What every move leaves free, for the journal and for compactions. */
+/* What every move leaves free, for the journal and for errors in the sizes. */
 static uint64_t reserve_of(const struct disk_report *disk)
 {
 	return 8 * MIB + share(capacity_of(disk), 20, 2048 * MIB);
@@ -51,6 +53,28 @@ static uint64_t headroom_of(const struct disk_report *disk)
 	return share(capacity_of(disk), 5, 16384 * MIB);
 }
 
+static uint64_t compaction_space(uint64_t largest_bytes)
+{
+	return largest_bytes < ROOM_COMPACTION_MAX ? largest_bytes : ROOM_COMPACTION_MAX;
+}
+
+static void count_copy(struct node_record *node, uint64_t bytes)
+{
+	if (node->largest_bytes < bytes)
+		node->largest_bytes = bytes;
+}
+
+static uint64_t compaction_growth(const struct node_record *node, uint64_t bytes)
+{
+	return less(compaction_space(bytes), compaction_space(node->largest_bytes));
+}
+
+uint64_t controller_compaction_growth(const struct controller *controller, uint64_t node, uint64_t bytes)
+{
+	const struct node_record *record = controller_node(controller, node);
+	return record ? compaction_growth(record, bytes) : 0;
+}
+
 /* `arriving_bytes` is the full size of the copies on their way. The report already accounts for the learners' part. */
 static uint64_t room_beside(const struct node_record *node, uint64_t arriving_bytes)
 {
@@ -60,7 +84,8 @@ static uint64_t room_beside(const struct node_record *node, uint64_t arriving_by
 	if (!disk->measured)
 		return UINT64_MAX;
 	const uint64_t promised = arriving_bytes > node->promised_bytes ? arriving_bytes : node->promised_bytes;
-	return less(disk->free_bytes, reserve_of(disk) + less(promised, disk->learner_bytes));
+	const uint64_t kept = reserve_of(disk) + compaction_space(node->largest_bytes);
+	return less(disk->free_bytes, kept + less(promised, disk->learner_bytes));
 }
 
 void controller_disk_reported(struct controller *controller, uint64_t node, const struct disk_report *disk)
@@ -92,13 +117,15 @@ bool controller_has_room(const struct controller *controller, uint16_t node, uin
 	const uint64_t backoff_us = controller->settings.cooldown_us * (optional ? BALANCE_BACKOFF_COOLDOWNS : 1);
 	if (record->abandoned_us != 0 && controller->now_us - record->abandoned_us < backoff_us)
 		return false;
-	return room_beside(record, 0) > bytes + (optional ? headroom_of(&record->disk) : 0);
+	const uint64_t needed = bytes + compaction_growth(record, bytes);
+	return room_beside(record, 0) > needed + (optional ? headroom_of(&record->disk) : 0);
 }
 
 void controller_promise(struct controller *controller, uint16_t node, uint64_t bytes)
 {
 	controller->nodes[node].arriving_bytes += bytes;
 	controller->nodes[node].promised_bytes += bytes;
+	count_copy(&controller->nodes[node], bytes);
 }
 
 static bool is_exhausted(const struct disk_report *disk)
@@ -125,14 +152,28 @@ static void watch_shortage(struct node_record *node, bool receives, uint64_t now
 	}
 }
 
+static void count_copies(
+	struct controller *controller, const struct map_replica *replicas, unsigned count, uint64_t bytes)
+{
+	for (unsigned i = 0; i < count; i++) {
+		struct node_record *node = controller_node(controller, replicas[i].node);
+		if (node && replicas[i].role != ROLE_WITNESS)
+			count_copy(node, bytes);
+	}
+}
+
 void controller_count_room(struct controller *controller)
 {
 	const struct cluster_map *map = controller->map;
 	bool receives[MAP_NODES_MAX] = { false };
 	for (uint16_t i = 0; i < controller->node_count; i++)
-		controller->nodes[i].arriving_bytes = 0;
+		controller->nodes[i].arriving_bytes = controller->nodes[i].largest_bytes = 0;
 	for (uint32_t i = 0; i < map->shard_count; i++) {
 		const struct map_shard *shard = &map->shards[i];
+		count_copies(controller, shard->wanted, shard->wanted_count, controller->shards[i].footprint);
+		if (shard->operation != 0)
+			count_copies(
+				controller, shard->replicas, shard->replica_count, controller->shards[i].footprint);
 		for (unsigned j = 0; shard->operation != 0 && j < shard->wanted_count; j++) {
 			if (!shard_copy_arrives(shard, &shard->wanted[j]))
 				continue;

@@ -13,50 +13,9 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/controller/revert.h"
 
 /* --- moves ------------------------------------------------------------------------------------------------ */
-
-/* Where the shard was before it was to move: its voters and its witness, as last reported. False: they may not all stay
- * there, by the policy as it is now, or since a node there takes no replicas any more. */
-static bool placement_before(const struct cluster_map *map, const struct map_shard *shard, struct placement *placement)
-{
-	const struct policy *policy = map_policy_find(map, shard->policy);
-	struct map_shard before = *shard;
-	struct flaw flaw;
-	before.replica_count = 0;
-	for (unsigned i = 0; i < shard->member_count; i++)
-		if (shard->replicas[i].role != ROLE_LEARNER)
-			before.replicas[before.replica_count++] = shard->replicas[i];
-	before.wanted_count = before.replica_count;
-	memcpy(before.wanted, before.replicas, sizeof(before.wanted));
-	assert(policy);
-	if (!placement_choose(map, policy, &before, placement, &flaw))
-		return false;
-	/* It moves nobody without need. */
-	struct map_replica chosen[REPLICAS_MAX];
-	const uint8_t count = placement_replicas(placement, chosen);
-	for (unsigned i = 0; i < count; i++)
-		if (!map_replica_on(before.replicas, before.replica_count, chosen[i].node))
-			return false;
-	return count == before.replica_count;
-}
-
-/* It can be there again, and what it was on the way to can be remembered. */
-static bool returns(const struct cluster_map *map, const struct map_shard *shard, struct placement *placement)
-{
-	return meta_shard_turns(shard) && placement_before(map, shard, placement);
-}
-
-/* The same, but a dead member may stay. The controller repairs it again once a node has room. */
-static bool returns_beside_dead(
-	const struct cluster_map *map, const struct map_shard *shard, struct placement *placement)
-{
-	if (map->controller.dead_count == 0)
-		return returns(map, shard, placement);
-	struct cluster_map all_alive = *map;
-	all_alive.controller.dead_count = 0;
-	return returns(&all_alive, shard, placement);
-}
 
 typedef bool return_rule(const struct cluster_map *map, const struct map_shard *shard, struct placement *placement);
 
@@ -97,7 +56,7 @@ static bool cancel_place(
 {
 	struct placement placement;
 	for (uint32_t i = 0; i < map->shard_count; i++)
-		if (map->shards[i].operation == operation->id && !returns(map, &map->shards[i], &placement))
+		if (map->shards[i].operation == operation->id && !shard_returns(map, &map->shards[i], &placement))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
 				TEXTS("shard ", meta_number(map->shards[i].id).text,
 					" cannot move back: its policy or a drained node rules out the previous "
@@ -105,7 +64,7 @@ static bool cancel_place(
 				TEXTS("let it finish: domctl operation wait ", meta_number(operation->id).text,
 					"; or drain the destination node"));
 	if (!dry_run)
-		go_back(map, operation, returns);
+		go_back(map, operation, shard_returns);
 	return true;
 }
 
@@ -144,7 +103,7 @@ static bool cancel_drain(
 	if (dry_run)
 		return true;
 	undrain(map, operation);
-	go_back(map, operation, returns);
+	go_back(map, operation, shard_returns);
 	return true;
 }
 
@@ -155,7 +114,8 @@ static bool may_abandon(struct cluster_map *map, const struct map_operation *ope
 	const uint8_t before = state ? *state : 0;
 	if (state)
 		*state = NODE_ACTIVE;
-	const bool may = operation->kind != OPERATION_POLICY && returns_beside_dead(map, shard, &placement);
+	const bool may =
+		operation_may_be_abandoned(map, operation) && shard_returns_beside_dead(map, shard, &placement);
 	if (state)
 		*state = before;
 	return may;
@@ -173,7 +133,7 @@ bool meta_abandon(struct cluster_map *map, const struct map_shard *shard, uint64
 	meta_join(operation->text + said, sizeof(operation->text) - said,
 		TEXTS("; ", map_node_find(map, full_node)->place.text, " ran out of disk space"));
 	undrain(map, operation);
-	go_back(map, operation, returns_beside_dead);
+	go_back(map, operation, shard_returns_beside_dead);
 	return true;
 }
 
@@ -242,7 +202,7 @@ bool meta_apply_cancel(struct cluster_map *map, const struct change *change, str
 		return cancel_place(map, operation, change->dry_run, result);
 	case OPERATION_REBALANCE: /* what may not go back goes on: nobody asked for a place */
 		if (!change->dry_run)
-			go_back(map, operation, returns);
+			go_back(map, operation, shard_returns);
 		return true;
 	case OPERATION_DRAIN:
 		return cancel_drain(map, operation, change->dry_run, result);

@@ -3,6 +3,7 @@
 
 #include "policy/controller/describe.h"
 #include "policy/controller/replace.h"
+#include "policy/controller/room.h"
 #include "replication/meta/meta_internal.h"
 
 enum { ROUNDS_MAX = 4 }; /* Placements tried for one change. Each copies the map. */
@@ -11,13 +12,15 @@ enum { ROUNDS_MAX = 4 }; /* Placements tried for one change. Each copies the map
 struct arrivals {
 	uint32_t copies[MAP_NODES_MAX];
 	uint64_t bytes[MAP_NODES_MAX];
+	uint64_t largest[MAP_NODES_MAX]; /* Bytes of the largest resulting copy. */
 };
 
 struct room_check {
 	const struct controller *controller;
 	const struct cluster_map *map;
 	uint64_t room[MAP_NODES_MAX]; /* Bytes that each node can take beside the running moves. */
-	struct arrivals added;	      /* By the change. */
+	struct arrivals running;
+	struct arrivals added; /* By the change. */
 };
 
 /* The copies that are on their way in `map` and were not in `before`, which may be NULL. */
@@ -34,19 +37,30 @@ static void count_arrivals(const struct controller *controller, const struct clu
 			if (!shard_copy_arrives(shard, &shard->wanted[j]) ||
 				(old && map_replica_on(old->wanted, old->wanted_count, node)))
 				continue;
-			arrivals->copies[node_position(map, node)]++;
-			arrivals->bytes[node_position(map, node)] += controller_footprint(controller, shard->id);
+			const uint16_t at = node_position(map, node);
+			const uint64_t bytes = controller_footprint(controller, shard->id);
+			arrivals->copies[at]++;
+			arrivals->bytes[at] += bytes;
+			arrivals->largest[at] = bytes > arrivals->largest[at] ? bytes : arrivals->largest[at];
 		}
 	}
 }
 
 static void begin(struct room_check *check, const struct controller *controller, const struct cluster_map *map)
 {
-	struct arrivals running;
 	*check = (struct room_check){ .controller = controller, .map = map };
-	count_arrivals(controller, map, NULL, &running);
+	count_arrivals(controller, map, NULL, &check->running);
 	for (uint16_t i = 0; i < map->node_count; i++)
-		check->room[i] = controller_room(controller, map->nodes[i].id, running.bytes[i]);
+		check->room[i] = controller_room(controller, map->nodes[i].id, check->running.bytes[i]);
+}
+
+/* The node's room for new copies, of which the largest has `largest` bytes. */
+static uint64_t room_for(const struct room_check *check, uint16_t node, uint64_t largest)
+{
+	const uint64_t running = check->running.largest[node];
+	const uint64_t growth = controller_compaction_growth(
+		check->controller, check->map->nodes[node].id, largest > running ? largest : running);
+	return check->room[node] > growth ? check->room[node] - growth : 0;
 }
 
 /* Meta chooses the destinations, and reads change->away from its log. */
@@ -71,7 +85,7 @@ bool meta_room_in_doubt(const struct controller *controller, const struct cluste
 	}
 	begin(&check, controller, map);
 	for (uint16_t i = 0; i < map->node_count; i++) {
-		if (check.room[i] <= bytes)
+		if (room_for(&check, i, ROOM_COMPACTION_MAX) <= bytes)
 			return true;
 	}
 	return false;
@@ -85,6 +99,8 @@ static void count_merge(struct room_check *check, const struct change *change)
 		const uint16_t node = node_position(check->map, kept->wanted[i].node);
 		check->added.copies[node] = kept->wanted[i].role != ROLE_WITNESS;
 		check->added.bytes[node] = controller_footprint(check->controller, change->merged);
+		check->added.largest[node] =
+			check->added.bytes[node] + controller_footprint(check->controller, kept->id);
 	}
 }
 
@@ -108,7 +124,8 @@ static bool try_change(struct room_check *check, struct cluster_map *draft, cons
 
 static bool is_short(const struct room_check *check, uint16_t node)
 {
-	return check->added.copies[node] > 0 && check->added.bytes[node] >= check->room[node];
+	return check->added.copies[node] > 0 &&
+	       check->added.bytes[node] >= room_for(check, node, check->added.largest[node]);
 }
 
 static uint16_t first_short(const struct room_check *check)
@@ -169,7 +186,7 @@ static bool refuse(const struct room_check *check, uint16_t node, struct meta_re
 	text_init(&text, needed, sizeof(needed));
 	describe_bytes(&text, check->added.bytes[node]);
 	text_init(&text, room, sizeof(room));
-	describe_bytes(&text, check->room[node]);
+	describe_bytes(&text, room_for(check, node, check->added.largest[node]));
 	return meta_refuse(result, STATUS_CONFLICT, 0,
 		TEXTS("not enough disk space on ", check->map->nodes[node].place.text, ": it would receive ", needed,
 			", and has room for ", room, " beside its reserve and the running moves"),

@@ -6,6 +6,8 @@
 #include <limits.h>
 #include <string.h>
 
+#include "policy/controller/revert.h"
+
 #include "base/text.h"
 
 /* --- operations ------------------------------------------------------------------------------------------- */
@@ -108,18 +110,9 @@ static bool replicas_equal(
 	return true;
 }
 
-/* Who is wanted and is no replica as far as is known. */
-static unsigned newcomers(const struct map_shard *shard)
-{
-	unsigned count = 0;
-	for (unsigned i = 0; i < shard->wanted_count; i++)
-		count += map_replica_on(shard->replicas, shard->replica_count, shard->wanted[i].node) == NULL;
-	return count;
-}
-
 bool meta_shard_turns(const struct map_shard *shard)
 {
-	return shard->replica_count + newcomers(shard) <= REPLICAS_MAX;
+	return shard_may_turn(shard);
 }
 
 /* It goes elsewhere before it has come to where it was wanted. Who was to come may be there, vote, and hold what was

@@ -28,6 +28,7 @@ struct model {
 	bool down[MODEL_NODES];	    /* By position in the map. */
 	bool full[MODEL_NODES];	    /* Disks, by position in the map. */
 	uint64_t disk[MODEL_NODES]; /* Bytes for replicas, by position. 0: unlimited, and no size is reported. */
+	bool compacts;		    /* A disk is full once it could not hold a second copy of its largest shard. */
 	bool ever_full;		    /* Some node has had more copies than its disk holds. */
 	bool frozen;		    /* No move ends. */
 	bool hides_arrivals;	    /* Reports leave out arriving copies, as they do during a snapshot. */
@@ -114,6 +115,18 @@ static inline uint64_t model_on_node(const struct model *model, bool rate, unsig
 	return total;
 }
 
+static inline uint64_t model_largest(const struct model *model, unsigned node)
+{
+	uint64_t largest = 0;
+	for (uint32_t i = 0; i < model->map->shard_count; i++) {
+		const struct map_shard *shard = &model->map->shards[i];
+		const uint64_t bytes = model_sum(model, false, shard);
+		if (bytes > largest && map_replica_on(shard->wanted, shard->wanted_count, model->map->nodes[node].id))
+			largest = bytes;
+	}
+	return largest;
+}
+
 /* Arriving copies take their space at once, as far as there is any. */
 static inline struct disk_report model_disk(const struct model *model, unsigned node, bool with_arrivals)
 {
@@ -128,7 +141,7 @@ static inline struct disk_report model_disk(const struct model *model, unsigned 
 		const struct map_replica *wanted = map_replica_on(shard->wanted, shard->wanted_count, id);
 		disk.data_bytes += wanted && shard_copy_arrives(shard, wanted) ? model_sum(model, false, shard) : 0;
 	}
-	disk.full |= disk.data_bytes > size;
+	disk.full |= disk.data_bytes + (model->compacts ? model_largest(model, node) : 0) > size;
 	disk.data_bytes = disk.data_bytes > size ? size : disk.data_bytes;
 	disk.learner_bytes = disk.data_bytes > held ? disk.data_bytes - held : 0;
 	disk.free_bytes = size - disk.data_bytes;

@@ -103,10 +103,10 @@ static void test_balancing_leaves_headroom(void **state)
 	(void)state;
 	struct model *model = three_nodes();
 	model->disk[0] = 3210 * MIB;
-	const unsigned small = add_disk(model, 0, 'b', 500 * MIB);
+	const unsigned small = add_disk(model, 0, 'b', 1000 * MIB);
 	model_run(model, 3 * HOUR);
 	assert_true(model_on_node(model, false, small) > 0);
-	assert_true(model_on_node(model, false, small) <= 375 * MIB);
+	assert_true(model_on_node(model, false, small) + model_largest(model, small) <= 742 * MIB);
 	assert_int_equal(model_run(model, HOUR), 0);
 	model_free(model);
 }
@@ -115,7 +115,7 @@ static void test_repair_takes_only_what_fits(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	const unsigned small = add_disk(model, 0, 'b', 1 * GIB);
+	const unsigned small = add_disk(model, 0, 'b', 1400 * MIB);
 	model->down[0] = true;
 	model_run(model, HOUR);
 	assert_int_equal(model_on_node(model, false, small), 800 * MIB);
@@ -126,12 +126,31 @@ static void test_repair_takes_only_what_fits(void **state)
 	model_free(model);
 }
 
+/* The copy fits, but the node could not compact it, and would report a full disk. */
+static void test_a_repair_leaves_space_for_compaction(void **state)
+{
+	(void)state;
+	static const struct {
+		uint64_t disk, repaired;
+	} cases[] = { { 700 * MIB, 0 }, { 1100 * MIB, 400 * MIB } };
+	for (unsigned i = 0; i < 2; i++) {
+		struct model *model = three_nodes();
+		const unsigned small = add_disk(model, 0, 'b', cases[i].disk);
+		model->compacts = model->down[0] = true;
+		model_run(model, 4 * COOLDOWN);
+		assert_int_equal(model->made[DECISION_ABANDON], 0);
+		assert_false(model->ever_full);
+		assert_int_equal(model_on_node(model, false, small), cases[i].repaired);
+		model_free(model);
+	}
+}
+
 /* The copy arrives between two reports, so the last one still shows its space as free. */
 static void test_space_is_not_promised_twice(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	const unsigned small = add_disk(model, 0, 'b', 700 * MIB);
+	const unsigned small = add_disk(model, 0, 'b', 1100 * MIB);
 	model_run(model, 60);
 	model->frozen = model->hides_arrivals = true;
 	assert_int_equal(submit(model, place_on(model, 0, 0, small)).status, STATUS_OK);
@@ -212,11 +231,12 @@ static void test_only_a_move_without_progress_is_abandoned(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	const unsigned node = add_disk(model, 0, 'b', 500 * MIB);
+	const unsigned node = add_disk(model, 0, 'b', 900 * MIB);
 	model_run(model, 60);
 	model->frozen = true;
 	assert_int_equal(submit(model, place_on(model, 0, 0, node)).status, STATUS_OK);
 	model->hides_arrivals = true;
+	model->disk[node] = 500 * MIB;
 	for (unsigned i = 0; i < 20; i++) {
 		model->disk[node] -= 20 * MIB;
 		model_run(model, 30);
@@ -288,6 +308,73 @@ static void test_a_stuck_drain_is_redirected_or_cancelled(void **state)
 	}
 }
 
+/* Two of five nodes are lost, so the autopilot holds until the operator drains one. */
+static void test_a_lost_node_stays_drained(void **state)
+{
+	(void)state;
+	for (unsigned dead = 0; dead < 2; dead++) {
+		struct model *model = three_nodes();
+		const unsigned node = add_disk(model, 0, 'b', 100 * GIB), other = add_disk(model, 1, 'b', 100 * GIB);
+		assert_int_equal(submit(model, place_on(model, 0, 1, other)).status, STATUS_OK);
+		settle(model->map);
+		model->down[0] = model->down[other] = true;
+		model_run(model, dead ? DEAD_AFTER + 60 : 60);
+		assert_int_equal(model->map->controller.holding, dead);
+		const uint64_t operation = submit(model, drain_of(model, 0)).id;
+		model->full[node] = true;
+		model_run(model, 120);
+		assert_int_equal(model->map->nodes[0].state, NODE_DRAINING);
+		model_run(model, DEAD_AFTER);
+		assert_false(model->map->controller.holding);
+		const struct change revert = { .kind = CHANGE_AUTOPILOT_DECISION,
+			.decision = { .kind = DECISION_ABANDON,
+				.epoch = model->map->epoch,
+				.shard = model->map->shards[1].id,
+				.from = id_of(model, node) } };
+		assert_refused(model_change(model, revert), STATUS_CONFLICT, "cannot go back");
+		model->full[node] = model->down[other] = false;
+		model_run(model, 180);
+		assert_int_equal(map_operation_find(model->map, operation)->state, OPERATION_DONE);
+		model_free(model);
+	}
+}
+
+/* The model fails on any decision that meta refuses. */
+static void test_a_move_that_cannot_go_back_waits(void **state)
+{
+	(void)state;
+	struct model *model = three_nodes();
+	const unsigned node = add_disk(model, 3, 'a', 100 * GIB);
+	model_policy(model, policy_of("eu", "*", 3, SPREAD_REGION));
+	model_run(model, 60);
+	struct change fence = { .kind = CHANGE_REGION_STATE, .state = REGION_FENCED, .name = "r2" };
+	assert_int_equal(submit(model, fence).status, STATUS_OK);
+	model->full[node] = true;
+	model_run(model, 180);
+	assert_int_equal(count_moving(model), 8);
+	assert_int_equal(model->made[DECISION_ABANDON], 0);
+	const unsigned spare = add_disk(model, 3, 'b', 100 * GIB);
+	model_run(model, 180);
+	assert_int_equal(model_on_node(model, false, spare), 3200 * MIB);
+	model_free(model);
+}
+
+static void test_a_stuck_region_drain_is_cancelled(void **state)
+{
+	(void)state;
+	struct model *model = three_nodes();
+	const unsigned node = add_disk(model, 3, 'a', 100 * GIB);
+	model_policy(model, policy_of("eu", "*", 3, SPREAD_REGION));
+	model_run(model, 60);
+	struct change drain = { .kind = CHANGE_REGION_STATE, .state = REGION_DRAINING, .name = "r2" };
+	assert_int_equal(submit(model, drain).status, STATUS_OK);
+	model->full[node] = true;
+	model_run(model, 180);
+	assert_int_equal(model->made[DECISION_ABANDON], 1);
+	assert_int_equal(model->map->regions[2].state, REGION_ACTIVE);
+	model_free(model);
+}
+
 static void test_meta_checks_an_abandonment(void **state)
 {
 	(void)state;
@@ -329,12 +416,12 @@ static void test_changes_that_do_not_fit_are_refused(void **state)
 {
 	(void)state;
 	struct model *model = three_nodes();
-	const unsigned small = add_disk(model, 0, 'b', 300 * MIB);
+	const unsigned small = add_disk(model, 0, 'b', 700 * MIB);
 	struct policy four = policy_of("eu", "eu", 4, SPREAD_ZONE);
 	model_run(model, 60);
 	const uint64_t epoch = model->map->epoch;
 	assert_refused(submit(model, place_on(model, 0, 0, small)), STATUS_CONFLICT,
-		"on eu/ie/r0/b/n3: it would receive 400 MiB, and has room for 277 MiB");
+		"on eu/ie/r0/b/n3: it would receive 400 MiB, and has room for 257 MiB");
 	assert_refused(submit(model, drain_of(model, 0)), STATUS_CONFLICT, "it would receive 3200 MiB");
 	assert_refused(submit(model, (struct change){ .kind = CHANGE_APPLY, .policies = &four, .policy_count = 1 }),
 		STATUS_CONFLICT, "not enough disk space");
@@ -410,6 +497,10 @@ int main(void)
 		cmocka_unit_test(test_a_stuck_move_does_not_block_a_repair),
 		cmocka_unit_test(test_a_repair_without_room_is_given_up),
 		cmocka_unit_test(test_a_stuck_drain_is_redirected_or_cancelled),
+		cmocka_unit_test(test_a_repair_leaves_space_for_compaction),
+		cmocka_unit_test(test_a_lost_node_stays_drained),
+		cmocka_unit_test(test_a_move_that_cannot_go_back_waits),
+		cmocka_unit_test(test_a_stuck_region_drain_is_cancelled),
 		cmocka_unit_test(test_meta_checks_an_abandonment),
 		cmocka_unit_test(test_a_level_2_map_has_no_abandonment),
 		cmocka_unit_test(test_changes_that_do_not_fit_are_refused),
