@@ -43,7 +43,7 @@ struct disk_budget disk_budget(const struct disk_usage *usage)
 	const uint64_t needed = margin + smaller(usage->largest_engine, DISK_COMPACTION_MAX);
 	const uint64_t owed = minus(margin, usage->reserve) + usage->memtables;
 	const uint64_t hysteresis = usage->was == DISK_HAS_SPACE ? 0 : margin / 4;
-	struct disk_budget budget = { .level = DISK_HAS_SPACE };
+	struct disk_budget budget = { .level = DISK_HAS_SPACE, .overhead = margin + owed };
 
 	if (usage->journal_full || usage->free < margin / 2)
 		budget.level = DISK_EXHAUSTED;

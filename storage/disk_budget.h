@@ -27,6 +27,7 @@ struct disk_usage {
 
 struct disk_budget {
 	enum disk_level level;
+	uint64_t overhead;		 /* What must stay free, besides the space to compact the largest engine. */
 	uint64_t journal_limit;		 /* Above it, replicas flush and drop the log that nobody waits for. */
 	uint64_t retention_limit;	 /* Above it, they drop that log too. At least journal_limit. */
 	uint64_t reserve, start_reserve; /* What the reserve files should hold. Either 0, or no less than now. */

@@ -200,3 +200,12 @@ enum disk_level disk_space_level(const struct node *node)
 {
 	return node->disk_space->level;
 }
+
+uint64_t disk_space_usable(const struct node *node, uint64_t free_bytes)
+{
+	struct disk_usage usage = measure_disk(node);
+
+	usage.memtables = engine_shared_memory(node->engines).memtables;
+	const uint64_t overhead = disk_budget(&usage).overhead;
+	return free_bytes > overhead ? free_bytes - overhead : 0;
+}

@@ -19,6 +19,8 @@ void disk_space_check(struct node *node);
 /* The same after a journal flush, unless the last check is recent and still holds. */
 void disk_space_flushed(struct node *node);
 enum disk_level disk_space_level(const struct node *node);
+/* The part of `free_bytes` that replicas and their compactions can use before the disk counts as full. */
+uint64_t disk_space_usable(const struct node *node, uint64_t free_bytes);
 /* What the peer last reported, at level 3. In probes.c. */
 bool probes_disk_full(const struct node *node, uint64_t peer);
 

@@ -8,8 +8,10 @@
 #include "policy/controller/controller.h"
 #include "policy/controller/describe.h"
 #include "policy/controller/replace.h"
+#include "policy/controller/room.h"
 #include "replication/meta/meta_room.h"
 #include "server/metrics/metrics.h"
+#include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 #include "server/replica/upload_tracker.h"
 #include "storage/disk.h"
@@ -47,6 +49,10 @@ static struct shard_load take_load(struct hosted *hosted, uint64_t interval_ms)
 	return load;
 }
 
+static_assert((int)ROOM_COMPACTION_MAX == (int)DISK_COMPACTION_MAX, "the controller predicts when a disk is full");
+
+/* The free bytes leave out the node's overhead. The controller subtracts the space for compactions, which moves change.
+ */
 static struct disk_report measure_disk(struct node *node)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -54,6 +60,7 @@ static struct disk_report measure_disk(struct node *node)
 
 	disk.measured = map_feature(map, FEATURE_CAPACITY) &&
 			disk_free_bytes(node->options.data, &disk.free_bytes) == STATUS_OK;
+	disk.free_bytes = disk_space_usable(node, disk.free_bytes);
 	for (size_t i = 0; disk.measured && i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];
 

@@ -40,7 +40,9 @@ static void test_a_full_disk_can_still_compact(void **state)
 	struct disk_usage usage = small_disk(240);
 	usage.largest_engine = 200 * MIB;
 	assert_int_equal(disk_budget(&usage).level, DISK_HAS_SPACE);
+	assert_int_equal(disk_budget(&usage).overhead, usage.free - usage.largest_engine);
 	usage.memtables = 1;
+	assert_int_equal(disk_budget(&usage).overhead, 40 * MIB + 1);
 	assert_int_equal(disk_budget(&usage).level, DISK_FULL);
 	usage.free = 245 * MIB;
 	usage.was = DISK_FULL;
