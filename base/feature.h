@@ -16,26 +16,25 @@
 #include <stdint.h>
 
 enum feature {
-	FEATURE_FIRST = 1,	     /* everything up to the first release */
-	FEATURE_RECOVERY = 2,	     /* nodes exchange disk-progress and clock evidence */
-	FEATURE_SPLIT_IN_PLACE = 2,  /* shards split at a log index, without copying */
-	FEATURE_ONLINE_MOVES = 2,    /* keys are copied while their source serves them */
-	FEATURE_EXTERNAL_PKI = 2,    /* ledger heads may carry RSA signatures */
-	FEATURE_REBUILD = 2,	     /* a group without a quorum is rebuilt from a survivor */
-	FEATURE_TRANSACTIONS = 2,    /* transactions across shards, and reads of several keys */
-	FEATURE_LINEAGE = 3,	     /* the map, backups and exclusions record which cluster descends from which */
-	FEATURE_RESTORE_PLAN = 3,    /* a restore is an operation in meta */
-	FEATURE_RESTORE_FENCE = 3,   /* a shard's leader refuses a restore's write of an erased name */
-	FEATURE_ERASE_EVIDENCE = 3,  /* a node looks for an erased name before it confirms */
-	FEATURE_TIME_MARKS = 3,	     /* archives record the wall-clock time of their versions */
-	FEATURE_RECONCILE = 3,	     /* a recovered shard is reconciled with the shards that depend on it */
-	FEATURE_FULL_BACKUP = 3,     /* targets also hold CRLs, ledgers and access logs */
-	FEATURE_BUNDLES = 3,	     /* a node's shards share the objects that archive their changes */
-	FEATURE_BUCKET_VERSIONS = 3, /* receipts count the old versions in a versioned bucket */
-	FEATURE_TARGET_SECRETS = 3,  /* targets have renewable credentials and rotated keys */
-	FEATURE_WATCH_TURNS = 3,     /* optimistic transactions guard absent keys, and take turns on hot keys */
-	FEATURE_CAPACITY = 3,	     /* placement considers the size and free space of disks */
-	FEATURE_LOCAL_HOMES = 3,     /* an owned home serves its subjects while other homes are down */
+	FEATURE_FIRST = 1,	    /* everything up to the first release */
+	FEATURE_RECOVERY = 2,	    /* nodes exchange disk-progress and clock evidence */
+	FEATURE_SPLIT_IN_PLACE = 2, /* shards split at a log index, without copying */
+	FEATURE_ONLINE_MOVES = 2,   /* keys are copied while their source serves them */
+	FEATURE_EXTERNAL_PKI = 2,   /* ledger heads may carry RSA signatures */
+	FEATURE_REBUILD = 2,	    /* a group without a quorum is rebuilt from a survivor */
+	FEATURE_TRANSACTIONS = 2,   /* transactions across shards, and reads of several keys */
+	FEATURE_LINEAGE = 3,	    /* the map, backups and exclusions record which cluster descends from which */
+	FEATURE_RESTORE_PLAN = 3,   /* a restore is an operation in meta */
+	FEATURE_RESTORE_FENCE = 3,  /* a shard's leader refuses a restore's write of an erased name */
+	FEATURE_ERASE_EVIDENCE = 3, /* a node looks for an erased name before it confirms */
+	FEATURE_TIME_MARKS = 3,	    /* archives record the wall-clock time of their versions */
+	FEATURE_RECONCILE = 3,	    /* a recovered shard is reconciled with the shards that depend on it */
+	FEATURE_FULL_BACKUP = 3,    /* targets also hold CRLs, ledgers and access logs */
+	FEATURE_BUNDLES = 3,	    /* a node's shards share the objects that archive their changes */
+	FEATURE_TARGET_SECRETS = 3, /* targets have renewable credentials and rotated keys */
+	FEATURE_WATCH_TURNS = 3,    /* optimistic transactions guard absent keys, and take turns on hot keys */
+	FEATURE_CAPACITY = 3,	    /* placement considers the size and free space of disks */
+	FEATURE_LOCAL_HOMES = 3,    /* an owned home serves its subjects while other homes are down */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_LINEAGE,

@@ -104,7 +104,8 @@ bool backup_secrets_decode(struct bytes bytes, struct backup_secrets *secrets)
 	unpack_init(&keys, secrets->policy_keys);
 	while (backup_policy_key_next(&keys, &key))
 		unpacker.bad |= key.key.other_count != secrets->catalog.other_count;
-	backup_wipe(&key, sizeof(key));
+	memset(&key, 0, sizeof(key));
+	__asm__ volatile("" : : "r"(&key) : "memory"); /* Keeps the wipe, which pure code cannot ask OpenSSL for. */
 	return unpack_end(&unpacker) && unpack_end(&keys) &&
 	       (credentials->region.size == 0 || backup_region_valid(credentials->region));
 }
