@@ -134,7 +134,7 @@ bool driver_lacks_space_for_append(const struct driver *driver, const struct mes
 {
 	struct command command;
 
-	if (driver_is_meta(driver) || level_of(driver, driver->options.node) != DISK_EXHAUSTED ||
+	if (driver_is_meta(driver) || level_of(driver, driver->options.node) == DISK_HAS_SPACE ||
 		!others_can_commit(driver))
 		return false;
 	for (uint64_t i = 0; append->first + i <= append->last; i++)
