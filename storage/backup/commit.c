@@ -46,7 +46,7 @@ static enum status inherit(struct commit *commit, struct backup_manifest_policy 
 	return backup_pieces_check(commit->store, policy, commit->error);
 }
 
-/* They are joined, so that a chain's manifests do not grow while its shards are idle. */
+/* They are joined, and dropped once segments cover them, so that a chain's manifests do not grow. */
 static bool keep_idle(struct backup_manifest_policy *policy, const struct backup_archive *archive, uint64_t cut)
 {
 	struct backup_rect *idle =
@@ -58,7 +58,12 @@ static bool keep_idle(struct backup_manifest_policy *policy, const struct backup
 	for (size_t i = 0; i < archive->idle_count; i++)
 		if (backup_segment_needed(&archive->idle[i], policy, cut))
 			idle[policy->idle_count++] = archive->idle[i];
-	policy->idle_count = (uint32_t)backup_rects_join(idle, policy->idle_count);
+	const size_t joined = backup_rects_join(idle, policy->idle_count);
+
+	policy->idle_count = 0;
+	for (size_t i = 0; i < joined; i++)
+		if (!backup_rects_contain(archive->covered, archive->covered_count, &idle[i]))
+			idle[policy->idle_count++] = idle[i];
 	return true;
 }
 

@@ -301,6 +301,33 @@ static void test_commit_while_an_idle_shard_wakes(void **state)
 	assert_int_equal(commit(10, 0, 10), STATUS_OK);
 }
 
+static uint32_t idle_count_of(uint64_t id)
+{
+	struct backup_manifest manifest;
+
+	assert_int_equal(backup_manifest_get(store, &catalog, stream.cluster, id, &manifest, &error), STATUS_OK);
+	const uint32_t count = manifest.policies[0].idle_count;
+
+	backup_manifest_clear(&manifest);
+	return count;
+}
+
+static void test_manifests_keep_idle_claims_until_segments_cover_them(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	watermark(ALL, 10, 20);
+	assert_int_equal(commit(20, 10, 20), STATUS_OK);
+	assert_int_equal(idle_count_of(20), 1);
+	segment(ALL, 10, 25);
+	watermark(ALL, 25, 30);
+	assert_int_equal(commit(30, 20, 30), STATUS_OK);
+	assert_int_equal(idle_count_of(30), 1);
+	segment(ALL, 25, 40);
+	assert_int_equal(commit(40, 30, 40), STATUS_OK);
+	assert_int_equal(idle_count_of(40), 0);
+}
+
 static void test_incremental_needs_its_base(void **state)
 {
 	(void)state;
@@ -978,6 +1005,7 @@ int main(void)
 		TEST(test_coverage_matches_a_model),
 		TEST(test_commit_needs_every_scan_and_change),
 		TEST(test_overlapping_pieces_count_once),
+		TEST(test_manifests_keep_idle_claims_until_segments_cover_them),
 		TEST(test_incremental_needs_its_base),
 		TEST(test_commit_notices_a_concurrent_prune),
 		TEST(test_windows_end_at_the_first_hole),
