@@ -31,6 +31,7 @@ UNIQUE_EVERY = 1000  # As in age.c.
 HISTORY_MARGIN_S = 180  # age.c extends the period by up to 128 s, and it must not end in the future.
 SETUP_MAX_S = 300  # From the start of the first cluster to the cut of its backup.
 ANNOUNCED_S = 30  # Nodes keep writing watermarks for this long after the last change.
+WARM_UP_S = 150  # The first merge after a restart also fetches what the previous process left unmerged.
 KINDS = {"PutObject": "PUT", "GetObject": "GET", "ListObjectsV2": "LIST", "DeleteObjects": "DELETE",
          "DeleteObject": "DELETE"}
 
@@ -204,7 +205,7 @@ class Benchmark:
     @contextmanager
     def writing(self) -> Iterator[None]:
         """The load runs at least as long as the block, and must keep its rate."""
-        seconds = self.options.busy_seconds + ANNOUNCED_S
+        seconds = WARM_UP_S + self.options.busy_seconds + 5
         with subprocess.Popen(["dombench", "throughput", "--quiet", "--rate", str(self.options.rate), "--warmup", "0",
                                "--seconds", str(seconds), "--connections", "8", "--depth", "8", "--value-size", "16",
                                "--keys", str(self.options.keys)], stdout=subprocess.PIPE, text=True) as load:
@@ -215,7 +216,7 @@ class Benchmark:
 
     def count_busy(self) -> Daily:
         with self.writing():
-            time.sleep(ANNOUNCED_S / 2)
+            time.sleep(WARM_UP_S)
             before = self.bucket.requests()
             with timed("counting requests under load") as window:
                 time.sleep(self.options.busy_seconds)
