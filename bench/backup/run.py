@@ -60,7 +60,10 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--keys", type=positive, default=100000, help="keys that are rewritten")
     parser.add_argument("--busy-seconds", type=positive, default=270, help="a node merges about every 135 s")
     parser.add_argument("--idle-seconds", type=positive, default=600, help="an idle node writes every 600 s")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.rate >= 1000:
+        parser.error("--rate must be below 1000, because the time of a restore is in milliseconds")
+    return options
 
 
 def expected_rows(keys: int, writes: int) -> dict[str, str]:
@@ -178,7 +181,7 @@ class Benchmark:
         self.report.require("backups listed", str(backups), str(expected), backups == expected)
 
     def measure_restore(self, name: str, url: str, history: History, elapsed_s: int) -> float:
-        point = time.strftime("%Y-%m-%dT%H:%M:%S.999999Z", time.gmtime(history.start_s + elapsed_s - 1))
+        point = time.strftime("%Y-%m-%dT%H:%M:%S.999Z", time.gmtime(history.start_s + elapsed_s - 1))
         with self.running(name):
             self.add_target(url, "--read-only")
             before = self.bucket.requests()
