@@ -35,7 +35,8 @@ CFLAGS_ALL := -std=gnu11 $(WARNINGS) $(HARDENING) $(CFLAGS_$(VARIANT)) -I. -DDOM
 LDFLAGS_ALL := $(filter -fsanitize%,$(CFLAGS_$(VARIANT))) -Wl,-z,relro,-z,now $(LDFLAGS)
 # Tests are some hundred programs, for which linking is most of the work: by mold where there is one.
 # mold 1.10 can start the RELRO segment in an unmapped page, which makes the program fail to load.
-FAST_LINK := $(if $(shell command -v mold 2>/dev/null),-fuse-ld=mold -Xlinker -znorelro)
+# With several threads it can also spin for ever in its allocator.
+FAST_LINK := $(if $(shell command -v mold 2>/dev/null),-fuse-ld=mold -Xlinker -znorelro -Xlinker --no-threads)
 
 PKG = $(shell pkg-config --libs $(1) 2>/dev/null)
 LIBS_base    := $(call PKG,libxxhash) $(call PKG,libcrypto)
