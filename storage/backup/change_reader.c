@@ -1,4 +1,5 @@
-/* See change_reader.h. Objects come in the order of their first segments. */
+/* See change_reader.h. The newest objects come first: they may soon be merged, and they make most older
+ * records obsolete, which then cost a restore little. */
 #include "storage/backup/change_reader.h"
 
 #include "storage/backup/array.h"
@@ -47,7 +48,7 @@ struct backup_change_reader *backup_change_reader_new(const struct backup_stream
 	bool *taken = calloc(archive->bundles.count + 1, sizeof(*taken));
 	bool failed = reader == NULL || taken == NULL;
 
-	for (size_t i = 0; i < archive->segment_count && !failed; i++) {
+	for (size_t i = archive->segment_count; !failed && i-- > 0;) {
 		const struct backup_segment *segment = &archive->segments[i];
 
 		if (taken[segment->bundle] || !is_needed(arg, &segment->rect))

@@ -17,17 +17,27 @@ enum {
 	BATCH_SIZE = 1 << 20,
 	FILTER_BITS = 1 << 24,
 	BATCH_SLOTS = 1 << 16,
+	RECENT_SETS = 1 << 17,
+	RECENT_WAYS = 4,
 	NONCE_SIZE = 8,
 	HEAD_SIZE = 2 + 4 * 8 + 4,
 };
 
+/* The store has the key with this hash at this stamp, or a higher one. */
+struct recent {
+	struct hash128 key;
+	uint64_t stamp;
+};
+
 struct backup_scratch {
 	char dir[DISK_PATH_MAX];
-	struct engine_shared *shared; /* NULL before the first put, like the next four. */
+	struct engine_shared *shared; /* NULL before the first put, like the next five. */
 	struct engine *engine;
 	struct engine_batch *batch;
 	uint8_t *filter;
 	uint64_t *batch_stamps; /* By a hash of the key: the highest stamp that the batch may have for it. */
+	struct recent *recent;	/* Saves looking up the records that are obsolete. */
+	uint8_t secret[HASH_SECRET_SIZE];
 	uint64_t commits;
 	backup_scratch_index_fn *index;
 	const void *index_arg;
@@ -104,6 +114,7 @@ void backup_scratch_free(struct backup_scratch *scratch)
 	}
 	free(scratch->filter);
 	free(scratch->batch_stamps);
+	free(scratch->recent);
 	free(scratch);
 }
 
@@ -124,9 +135,12 @@ static enum status create(struct backup_scratch *scratch)
 	scratch->batch = engine_batch_new();
 	scratch->filter = calloc(FILTER_BITS / 8, 1);
 	scratch->batch_stamps = calloc(BATCH_SLOTS, sizeof(*scratch->batch_stamps));
+	scratch->recent = calloc((size_t)RECENT_SETS * RECENT_WAYS, sizeof(*scratch->recent));
 	scratch->cipher = new_cipher();
-	if (scratch->batch == NULL || scratch->filter == NULL || scratch->batch_stamps == NULL ||
-		scratch->cipher == NULL)
+	if (random_bytes(scratch->secret, sizeof(scratch->secret)) != STATUS_OK)
+		return STATUS_IO;
+	if (scratch->batch == NULL || scratch->recent == NULL || scratch->filter == NULL ||
+		scratch->batch_stamps == NULL || scratch->cipher == NULL)
 		return STATUS_NO_MEMORY;
 	const enum status status = open_shared(scratch->dir, &scratch->shared);
 	return status == STATUS_OK ? engine_open(scratch->shared, ENGINE_ID, true, &scratch->engine) : status;
@@ -243,6 +257,21 @@ enum status backup_scratch_commit(struct backup_scratch *scratch)
 									   : status;
 }
 
+/* The key's entry, for which another key's may have to go. */
+static struct recent *recent_of(const struct backup_scratch *scratch, struct bytes key)
+{
+	const struct hash128 hash = hash_keyed(key, scratch->secret);
+	struct recent *set = &scratch->recent[hash.low % RECENT_SETS * RECENT_WAYS], *oldest = set;
+
+	for (struct recent *at = set; at < set + RECENT_WAYS; at++) {
+		if (hash128_equal(at->key, hash))
+			return at;
+		oldest = at->stamp < oldest->stamp ? at : oldest;
+	}
+	*oldest = (struct recent){ .key = hash };
+	return oldest;
+}
+
 enum status backup_scratch_put(struct backup_scratch *scratch, const struct backup_record *record)
 {
 	struct backup_record known;
@@ -251,12 +280,18 @@ enum status backup_scratch_put(struct backup_scratch *scratch, const struct back
 
 	if (status != STATUS_OK)
 		return status;
-	uint64_t *batch_stamp = &scratch->batch_stamps[hash64(record->key) % BATCH_SLOTS];
+	struct recent *recent = recent_of(scratch, record->key);
+	uint64_t *batch_stamp = &scratch->batch_stamps[recent->key.high % BATCH_SLOTS];
 
+	if (recent->stamp > record->stamp)
+		return STATUS_OK;
+	recent->stamp = record->stamp;
 	if (*batch_stamp > record->stamp && (status = backup_scratch_commit(scratch)) != STATUS_OK)
 		return status; /* A get does not see the batch. */
 	*batch_stamp = record->stamp;
 	status = backup_scratch_get(scratch, record->key, &known);
+	if (status == STATUS_OK && known.stamp > record->stamp)
+		recent->stamp = known.stamp;
 	if (status == STATUS_OK ? known.stamp > record->stamp : status != STATUS_NOT_FOUND)
 		return status;
 	const struct bytes row = seal(scratch, record);
