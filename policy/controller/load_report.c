@@ -9,7 +9,8 @@ enum { NODE_FLAG_DISK_FULL = 1 };
 
 size_t load_report_size(bool disk_measured, size_t heard_count, size_t shard_count)
 {
-	return HEADER_SIZE + (size_t)(disk_measured ? DISK_SIZE : 0) + heard_count * HEARD_SIZE + shard_count * SHARD_SIZE;
+	return HEADER_SIZE + (size_t)(disk_measured ? DISK_SIZE : 0) + heard_count * HEARD_SIZE +
+	       shard_count * SHARD_SIZE;
 }
 
 void load_report_begin(

@@ -247,8 +247,7 @@ const struct command commands[] = {
 		"Number of additional replicas that have this connection's writes.",
 		"never blocks: reports what `ack` guaranteed for the writes since the last WAIT"),
 	KEYS("watch", -2, COMMAND_EACH, F | A | N, -1, 1, run_watch, "transactions", "2.2.0", "key [key ...]",
-		"Makes EXEC abort if one of these keys changes.",
-		"a missing key that is created and deleted again counts as unchanged"),
+		"Makes EXEC abort if one of these keys changes.", NULL),
 };
 const uint32_t command_count = sizeof(commands) / sizeof(commands[0]);
 

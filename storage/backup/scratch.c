@@ -120,7 +120,7 @@ void backup_scratch_free(struct backup_scratch *scratch)
 
 static struct backup_cipher *new_cipher(void)
 {
-	struct backup_key key;
+	struct backup_key key = { 0 };
 	struct backup_cipher *cipher = random_bytes(key.bytes, sizeof(key.bytes)) == STATUS_OK
 					       ? backup_cipher_new(&key, &(struct backup_salt){ 0 })
 					       : NULL;

@@ -65,8 +65,8 @@ static int set_up(void **state)
 	memset(&f, 0, sizeof(f));
 	snprintf(f.data, sizeof(f.data), "/tmp/test-log-archive-XXXXXX");
 	assert_non_null(mkdtemp(f.data));
-	memset(&f.catalog, 1, sizeof(f.catalog));
-	memset(&f.key, 2, sizeof(f.key));
+	memset(f.catalog.bytes, 1, sizeof(f.catalog.bytes));
+	memset(f.key.bytes, 2, sizeof(f.key.bytes));
 	f.memory.fault = count_puts;
 	f.uploader.archive =
 		(struct log_archive){ backup_memory_open(&f.memory), &f.catalog, f.index.cluster, &f.error };
