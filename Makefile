@@ -33,10 +33,9 @@ endif
 # Assertions stay on in every variant: nothing here defines NDEBUG.
 CFLAGS_ALL := -std=gnu11 $(WARNINGS) $(HARDENING) $(CFLAGS_$(VARIANT)) -I. -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS)
 LDFLAGS_ALL := $(filter -fsanitize%,$(CFLAGS_$(VARIANT))) -Wl,-z,relro,-z,now $(LDFLAGS)
-# Tests are some hundred programs, for which linking is most of the work: by mold where there is one.
-# mold 1.10 can start the RELRO segment in an unmapped page, which makes the program fail to load.
-# With several threads it can also spin for ever in its allocator.
-FAST_LINK := $(if $(shell command -v mold 2>/dev/null),-fuse-ld=mold -Xlinker -znorelro -Xlinker --no-threads)
+# Tests are some hundred programs, for which linking is most of the work: by lld where there is one.
+# Not by mold: version 1.10 loops for ever on some layouts.
+FAST_LINK := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld)
 
 PKG = $(shell pkg-config --libs $(1) 2>/dev/null)
 LIBS_base    := $(call PKG,libxxhash) $(call PKG,libcrypto)

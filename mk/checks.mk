@@ -60,7 +60,7 @@ DEPS := gcc=cmd:gcc make=cmd:make pkg-config=cmd:pkg-config \
 	liblua5.1-0-dev=pc:lua5.1 lua-cjson-dev=pc:lua5.1-cjson lua-bitop-dev=pc:lua5.1-bitop libseccomp-dev=pc:libseccomp \
 	libhiredis-dev=pc:hiredis
 # What `make test` needs besides.
-QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove mold=cmd:mold \
+QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/python3 perl=cmd:prove lld=cmd:ld.lld \
 	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps g++=cmd:g++
 # What only the checks and tests need, also other people's programs that Domicile is held against.
 TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
