@@ -231,6 +231,7 @@ static struct losing_streak *extend_turn(
 {
 	struct losing_streak *other = streak_of(fairness, key_hash, turn->client, now_ns);
 	const uint64_t newest = other ? other->newest : 0;
+	const bool exists = other && other->exists;
 	const uint64_t began_ns = other && !turn_ran_out(other, now_ns) ? other->turn_began_ns : 0;
 
 	if (other == turn)
@@ -242,6 +243,7 @@ static struct losing_streak *extend_turn(
 	*other = *turn;
 	other->key_hash = key_hash;
 	other->newest = newest;
+	other->exists = exists;
 	other->expected = 0;
 	other->has_prepared = false;
 	if (began_ns != 0 && began_ns < other->turn_began_ns) {
@@ -332,6 +334,7 @@ static void note_conflict(struct fairness *fairness, const struct command *comma
 		streak->rank_us = stated_us;
 	if (current > streak->newest)
 		streak->newest = current;
+	streak->exists = current != 0;
 	streak->expected = failed->version;
 	remember(fairness, streak, now_ns);
 	assign_turn(fairness, key_hash, now_ns);
@@ -390,8 +393,8 @@ static void note_prepared(struct fairness *fairness, const struct command *comma
 	}
 }
 
-static void note_written(
-	struct fairness *fairness, const struct command *command, struct bytes key, uint64_t version, uint64_t now_ns)
+static void note_written(struct fairness *fairness, const struct command *command, struct bytes key, uint64_t version,
+	bool exists, uint64_t now_ns)
 {
 	const uint64_t key_hash = hash64(key);
 	struct losing_streak *bucket = fairness->streaks[key_hash % FAIRNESS_BUCKETS];
@@ -402,6 +405,7 @@ static void note_written(
 			continue;
 		const bool in_turn = takes_turns_on(fairness, command, key);
 		streak->newest = version;
+		streak->exists = exists;
 		streak->overtaken = streak->overtaken || !in_turn;
 		if (streak->yields > 0 && (streak->client != command->client || !in_turn))
 			streak->yields--;
@@ -426,14 +430,14 @@ static void note_applied(struct fairness *fairness, const struct command *comman
 	if (command->kind == COMMAND_CAS)
 		note_success(fairness, command->client, command->key, now_ns);
 	if (command->kind != COMMAND_TXN) {
-		note_written(fairness, command, command->key, version, now_ns);
+		note_written(fairness, command, command->key, version, command->kind != COMMAND_DELETE, now_ns);
 		return;
 	}
 	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);) {
 		if (part.kind == TXN_EXPECT)
 			note_success(fairness, command->client, part.key, now_ns);
 		else
-			note_written(fairness, command, part.key, version, now_ns);
+			note_written(fairness, command, part.key, version, part.kind != TXN_DELETE, now_ns);
 	}
 }
 
@@ -467,8 +471,8 @@ bool fairness_must_wait(
 		for (unsigned i = 0; i < FAIRNESS_WAYS; i++) {
 			const struct losing_streak *streak = &bucket[i];
 			/* Its conflict cannot disturb the turn, and is what puts its client in line. */
-			if (is_live(streak, key_hash, now_ns) && expectation.version != 0 &&
-				expectation.version < streak->newest)
+			if (is_live(streak, key_hash, now_ns) &&
+				(expectation.version != 0 ? expectation.version < streak->newest : streak->exists))
 				return false;
 			if (!is_in_line(streak, key_hash, now_ns))
 				continue;

@@ -24,6 +24,7 @@ struct losing_streak {
 	uint64_t key_hash, client;
 	uint64_t expected;	  /* The newest version that it has expected. */
 	uint64_t newest;	  /* The key has had this version, so no lower one can match again. */
+	bool exists;		  /* The key did when it was last seen. */
 	uint64_t rank_us;	  /* Unix time since which it has been losing. The lowest goes first. */
 	uint64_t eligible_ns;	  /* Its time as a loser counts from here. In the future after an unused turn. */
 	uint64_t last_ns;	  /* Its last conflict or success. */

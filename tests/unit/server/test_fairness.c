@@ -129,6 +129,11 @@ static void a_write_that_must_fail_or_hurry_does_not_wait(void **state)
 	assert_true(fairness_must_wait(&fairness, &current, 500, UINT64_C(210) * MS));
 	assert_false(fairness_must_wait(&fairness, &current, 499, UINT64_C(210) * MS));
 	assert_false(fairness_must_wait(&fairness, &stale, TIMEOUT_MS, UINT64_C(210) * MS));
+	const struct command create = cas(NEAR, "hot", 0);
+
+	assert_false(fairness_must_wait(&fairness, &create, TIMEOUT_MS, UINT64_C(210) * MS));
+	note(&(struct command){ .kind = COMMAND_DELETE, .key = bytes_text("hot") }, STATUS_OK, 0, 215);
+	assert_true(fairness_must_wait(&fairness, &create, TIMEOUT_MS, UINT64_C(220) * MS));
 }
 
 static void nearby_library_clients_starve_later_and_leave_room(void **state)
