@@ -116,10 +116,10 @@ static enum status memory_list(struct backup_store *store, const char *prefix, c
 	for (size_t at = lower_bound(memory, prefix); at < memory->count && status == STATUS_OK; at++) {
 		const struct backup_memory_object *object = &memory->objects[at];
 
-		if (!bytes_starts_with(bytes_text(object->name), bytes_text(prefix)))
-			break;
 		if (strcmp(object->name, after) <= 0)
 			continue;
+		if (!bytes_starts_with(bytes_text(object->name), bytes_text(prefix)))
+			break;
 		status = visit(
 			arg, &(struct backup_entry){ object->name, object->content->size, object->modified_us }, error);
 	}
