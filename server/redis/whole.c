@@ -102,6 +102,8 @@ void whole_free(struct whole *whole)
 	dom_call_free(whole->snapshot);
 	for (struct list *link; (link = list_first(&whole->queue));)
 		request_free(LIST_ENTRY(link, struct request, of_caller));
+	while (!list_empty(&whole->riders)) /* Only when the port closes. Their callers free them. */
+		list_remove(whole->riders.next);
 	watches_clear(&whole->watches);
 	free(whole);
 }

@@ -35,7 +35,7 @@ static void shell(const char *command)
 {
 	char line[400];
 	snprintf(line, sizeof(line), "cd %s && %s", authority_directory, command);
-	assert_int_equal(system(line), 0);
+	assert_int_equal(system(line), 0); /* NOLINT(cert-env33-c): the commands are this file's own. */
 }
 
 static void assert_normalized(struct bytes text, const char *expected)
