@@ -22,6 +22,7 @@ const struct access_verb_rule access_verb_rules[] = {
 	{ "accesslog.read", ADMIN | AUDITOR },
 	{ "accesslog.stored", CLUSTER },
 	{ "accesslog.tell", CLUSTER },
+	{ "backup.active", CLUSTER },
 	{ "backup.commit", CLUSTER },
 	{ "backup.committed", CLUSTER },
 	{ "backup.exclusions", ADMIN | GATEWAY },
