@@ -7,7 +7,7 @@
 #include "tests/sim/ranges.h"
 #include "tests/sim/story.h"
 
-enum { REGIONS = 4, PAUSE_MS_MAX = 2000, TURN_MS_MAX = 3000, MOVES = 12 };
+enum { REGIONS = 4, PAUSE_MS_MAX = 2000, MOVES = 12 };
 
 static void distant_regions(struct world_knobs *knobs)
 {
@@ -74,12 +74,9 @@ static void play(struct world *world, void (*start)(struct world *world, unsigne
 
 		if (!record->done || record->invoked_ns < begin_ns || record->operation == OPERATION_SCAN)
 			continue;
-		/* So few keys are hot, and a compare-and-set may wait for other clients' turns without any move. */
-		const uint64_t limit_ms = PAUSE_MS_MAX + (record->operation == OPERATION_CAS ? TURN_MS_MAX : 0);
-
 		longest_ns = took_ns > longest_ns ? took_ns : longest_ns;
 		if (record->status == STATUS_UNKNOWN_OUTCOME || record->status == STATUS_TIMED_OUT ||
-			record->status == STATUS_BUSY || took_ns > limit_ms * 1000000)
+			record->status == STATUS_BUSY || took_ns > (uint64_t)PAUSE_MS_MAX * 1000000)
 			world_fail(world, "operation %u of client %u, begun at %.3f s, ended with \"%s\" after %.3f s",
 				record->operation, record->client, (double)record->invoked_ns / 1e9,
 				status_name(record->status), (double)took_ns / 1e9);

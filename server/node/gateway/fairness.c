@@ -259,7 +259,8 @@ static void lose_during_turn(struct fairness *fairness, const struct command *co
 {
 	struct txn_part expectation;
 
-	if (turn->overtaken && turn->exclusive_ns == 0 && takes_turns(fairness, command))
+	if (turn->overtaken && turn->exclusive_ns == 0 && takes_turns(fairness, command) &&
+		(command->front_end || command->kind != COMMAND_CAS))
 		turn->exclusive_ns = now_ns;
 	renew_turn(turn, now_ns);
 	remember(fairness, turn, now_ns);

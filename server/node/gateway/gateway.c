@@ -333,7 +333,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
 		return;
 	}
-	const bool takes_turns = who->role == PEER_NODE || node->fairness.all_clients;
+	const bool takes_turns = who->role == PEER_NODE || (node->fairness.all_clients && command.kind != COMMAND_CAS);
 	if ((takes_turns && fairness_must_wait(&node->fairness, &command, ask->timeout_ms, node->time.now_ns)) ||
 		fairness_refuses_prepare(&node->fairness, &command, node->time.now_ns)) {
 		reply_wait_for_turn(node, connection, message->request, BUSY_CONTENTION,

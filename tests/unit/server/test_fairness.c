@@ -252,7 +252,7 @@ static void only_a_front_end_that_loses_to_plain_writes_holds_them(void **state)
 	assert_false(put_is_held("hot", 1410, 1410));
 }
 
-static void library_clients_hold_plain_writes_from_level_3(void **state)
+static void a_library_compare_and_set_holds_no_plain_writes(void **state)
 {
 	const struct command put = { .kind = COMMAND_PUT, .client = NEAR, .key = bytes_text("hot") };
 
@@ -262,7 +262,7 @@ static void library_clients_hold_plain_writes_from_level_3(void **state)
 		note(&put, STATUS_OK, 0, ms);
 		applied(FAR, STATUS_CONFLICT, ms);
 	}
-	assert_true(put_is_held("hot", 310, 310));
+	assert_false(put_is_held("hot", 310, 310));
 }
 
 static void plain_writes_wait_for_a_bounded_time(void **state)
@@ -365,7 +365,7 @@ int main(void)
 		cmocka_unit_test_setup(simultaneous_losses_do_not_end_a_turn, set_up),
 		cmocka_unit_test_setup(a_write_that_must_fail_or_hurry_does_not_wait, set_up),
 		cmocka_unit_test_setup(nearby_library_clients_starve_later_and_leave_room, set_up),
-		cmocka_unit_test_setup(library_clients_hold_plain_writes_from_level_3, set_up),
+		cmocka_unit_test_setup(a_library_compare_and_set_holds_no_plain_writes, set_up),
 		cmocka_unit_test_setup(a_transaction_counts_for_the_key_that_failed, set_up),
 		cmocka_unit_test_setup(plain_writes_wait_for_a_front_end_that_keeps_losing, set_up),
 		cmocka_unit_test_setup(only_a_front_end_that_loses_to_plain_writes_holds_them, set_up),
