@@ -3,7 +3,7 @@
  * administrator says so, once every node speaks the next (docs/upgrade.md). Until then any node may go back to the
  * version before. Here because messages (wire/), the map (policy/) and the client all speak of it.
  *
- * What is new in a format is a feature with a level of its own:
+ * Every feature is listed here and nowhere else. What is new in a format is a feature with a level of its own:
  *  - whoever would write or send it asks map_feature(map, FEATURE_X) first;
  *  - whoever reads knows all forms of the range, whatever the map says: others may have heard of the new level before;
  *  - when FEATURE_OLDEST passes it, the question goes, and the older form of messages; that of what lies on disk stays.
@@ -16,25 +16,42 @@
 #include <stdint.h>
 
 enum feature {
-	FEATURE_FIRST = 1,	    /* everything up to the first release */
-	FEATURE_RECOVERY = 2,	    /* nodes exchange disk-progress and clock evidence */
-	FEATURE_SPLIT_IN_PLACE = 2, /* shards split at a log index, without copying */
-	FEATURE_ONLINE_MOVES = 2,   /* keys are copied while their source serves them */
-	FEATURE_EXTERNAL_PKI = 2,   /* ledger heads may carry RSA signatures */
-	FEATURE_REBUILD = 2,	    /* a group without a quorum is rebuilt from a survivor */
-	FEATURE_TRANSACTIONS = 2,   /* transactions across shards, and reads of several keys */
-	FEATURE_LINEAGE = 3,	    /* the map, backups and exclusions record which cluster descends from which */
-	FEATURE_RESTORE_PLAN = 3,   /* a restore is an operation in meta */
-	FEATURE_RESTORE_FENCE = 3,  /* a shard's leader refuses a restore's write of an erased name */
-	FEATURE_ERASE_EVIDENCE = 3, /* a node looks for an erased name before it confirms */
-	FEATURE_TIME_MARKS = 3,	    /* archives record the wall-clock time of their versions */
-	FEATURE_RECONCILE = 3,	    /* a recovered shard is reconciled with the shards that depend on it */
-	FEATURE_FULL_BACKUP = 3,    /* targets also hold CRLs, ledgers and access logs */
-	FEATURE_BUNDLES = 3,	    /* a node's shards share the objects that archive their changes */
-	FEATURE_TARGET_SECRETS = 3, /* targets have renewable credentials and rotated keys */
-	FEATURE_WATCH_TURNS = 3,    /* optimistic transactions guard absent keys, and take turns on hot keys */
-	FEATURE_CAPACITY = 3,	    /* placement considers the size and free space of disks */
-	FEATURE_LOCAL_HOMES = 3,    /* an owned home serves its subjects while other homes are down */
+	FEATURE_FIRST = 1,		/* everything up to the first release */
+	FEATURE_RECOVERY = 2,		/* nodes exchange disk-progress and clock evidence */
+	FEATURE_SPLIT_IN_PLACE = 2,	/* shards split at a log index, without copying */
+	FEATURE_ONLINE_MOVES = 2,	/* keys are copied while their source serves them */
+	FEATURE_EXTERNAL_PKI = 2,	/* ledger heads may carry RSA signatures */
+	FEATURE_REBUILD = 2,		/* a group without a quorum is rebuilt from a survivor */
+	FEATURE_TRANSACTIONS = 2,	/* transactions across shards, and reads of several keys */
+	FEATURE_ACCESS = 2,		/* the map holds an access table */
+	FEATURE_ACCESS_LOG = 2,		/* policies set `access_log`, and the map holds the logs' heads */
+	FEATURE_AUTOPILOT = 2,		/* the map holds the placement controller's state */
+	FEATURE_BACKUP = 2,		/* the map holds backup targets, streams and runs */
+	FEATURE_BINDING_BATCHES = 2,	/* one operation moves the keys of many bindings */
+	FEATURE_CONSENT = 2,		/* regions have owners who approve changes */
+	FEATURE_ERASE_DEBT = 2,		/* ERASURES records that a replica owes nothing */
+	FEATURE_ERASE_ON_DEMAND = 2,	/* nodes purge erased data on request, and confirm it */
+	FEATURE_LARGE_VALUES = 2,	/* values are stored in chunks */
+	FEATURE_LOCAL_IN = 2,		/* policies set `reads: { local_in: [..] }`, and members `no_lease` */
+	FEATURE_POLICY_DELETE = 2,	/* an unused policy can be deleted */
+	FEATURE_PREFIX_FILTER = 2,	/* exact bindings carry a filter of their key's prefixes */
+	FEATURE_SCALE = 2,		/* the `shards` key, higher shard limits, the compact map and its deltas */
+	FEATURE_SIGNED_RULES = 2,	/* administrators sign the rules */
+	FEATURE_SUBJECTS = 2,		/* subject bindings and their directories */
+	FEATURE_ZONE_VOTERS = 2,	/* meta has three voters in one or two regions too */
+	FEATURE_LINEAGE = 3,		/* the map, backups and exclusions record which cluster descends from which */
+	FEATURE_RESTORE_PLAN = 3,	/* a restore is an operation in meta */
+	FEATURE_RESTORE_FENCE = 3,	/* a shard's leader refuses a restore's write of an erased name */
+	FEATURE_ERASE_EVIDENCE = 3,	/* a node looks for an erased name before it confirms */
+	FEATURE_TIME_MARKS = 3,		/* archives record the wall-clock time of their versions */
+	FEATURE_RECONCILE = 3,		/* a recovered shard is reconciled with the shards that depend on it */
+	FEATURE_FULL_BACKUP = 3,	/* targets also hold CRLs, ledgers and access logs */
+	FEATURE_BUNDLES = 3,		/* a node's shards share the objects that archive their changes */
+	FEATURE_TARGET_SECRETS = 3,	/* targets have renewable credentials and rotated keys */
+	FEATURE_WATCH_TURNS = 3,	/* optimistic transactions guard absent keys, and take turns on hot keys */
+	FEATURE_CAPACITY = 3,		/* placement considers the size and free space of disks */
+	FEATURE_LOCAL_HOMES = 3,	/* an owned home serves its subjects while other homes are down */
+	FEATURE_OPTIONAL_DIRECTORY = 3, /* a backup of a subject's home needs no target for the directory */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_LINEAGE,

@@ -8,8 +8,6 @@
 #include "base/pack.h"
 #include "policy/rules.h"
 
-#define FEATURE_BACKUP FEATURE_RECOVERY /* Level 2. */
-
 enum {
 	BACKUP_TARGETS_MAX = 16,
 	BACKUP_STREAMS_PER_POLICY = 4, /* Targets that one policy can have backups in. */

@@ -4,9 +4,6 @@
 
 #include "policy/map.h"
 
-/* From this level on, a backup of a subject's home does not depend on a target for the directory. */
-#define FEATURE_OPTIONAL_DIRECTORY FEATURE_TIME_MARKS
-
 enum backup_need {
 	BACKUP_NEED_NONE,      /* No binding uses it. */
 	BACKUP_NEED_DIRECTORY, /* It has only directory entries, which a restore rebuilds from the homes' markers. */

@@ -52,8 +52,7 @@ enum change_kind {
 	CHANGE_RESTORE_STEP = 38, /* the node `target_node`, or meta's leader if that is 0; with `away` */
 };
 enum { CHANGE_KIND_LAST = CHANGE_RESTORE_STEP };
-#define FEATURE_POLICY_DELETE FEATURE_RECOVERY /* Level 2. */
-enum { HEAD_OF_ACCESS_LOG = 1 };	       /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
+enum { HEAD_OF_ACCESS_LOG = 1 }; /* In `state` of a LEDGER_HEAD; needs FEATURE_ACCESS_LOG. */
 enum authority_step {
 	AUTHORITY_START = 1,  /* the successor is pinned beside the one in force */
 	AUTHORITY_FINISH = 2, /* the successor is in force, alone */

@@ -7,8 +7,7 @@
 #include "base/sha256.h"
 #include "policy/map.h"
 
-#define FEATURE_ERASE_ON_DEMAND FEATURE_RECOVERY
-#define ERASE_VERB		"erase.purge"
+#define ERASE_VERB "erase.purge"
 /* Has a node store its pending exclusions in a backup target. The body is the target's ID and a struct erase_start, at
  * first zero. The answer is the start to repeat, or empty when they are stored. */
 #define ERASE_VERB_FLUSH "backup.exclusions"

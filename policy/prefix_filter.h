@@ -12,7 +12,6 @@
 #include "base/hash.h"
 #include "base/pack.h"
 
-#define FEATURE_PREFIX_FILTER FEATURE_RECOVERY /* Level 2. */
 enum { PREFIX_FILTER_SEGMENTS = 4 };
 /* In the map and in changes, a binding's kind byte has this value if a hash and then a filter follow. */
 enum { BINDING_EXACT_FILTERED = 2 };

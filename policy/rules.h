@@ -23,12 +23,6 @@ enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 4096 }; /* Default of `sha
 
 enum { ACCESS_LOG_KEEP_S_MIN = 10, ACCESS_LOG_KEEP_S_DEFAULT = 90 * 86400, ACCESS_LOG_KEEP_S_MAX = 3660 * 86400 };
 enum { ACCESS_LOG_MIB_DEFAULT = 1024, ACCESS_LOG_MIB_MAX = 64 << 10 };
-#define FEATURE_ACCESS_LOG FEATURE_RECOVERY /* Level 2. */
-
-#define FEATURE_LOCAL_IN FEATURE_RECOVERY /* Level 2: `reads: { local_in: [..] }` and member.no_lease. */
-
-/* Level 2: the `shards` key, higher shard limits, the compact map encoding and map deltas. */
-#define FEATURE_SCALE FEATURE_RECOVERY
 
 struct selectors {
 	uint8_t count;

@@ -4,8 +4,7 @@
 
 #include "policy/change.h"
 
-#define FEATURE_SUBJECTS FEATURE_RECOVERY /* Level 2. */
-enum { BINDING_SUBJECT = 3 };		  /* The kind byte of an encoded subject binding. */
+enum { BINDING_SUBJECT = 3 }; /* The kind byte of an encoded subject binding. */
 
 /* "segment", "tag" or "key". */
 const char *subject_kind_name(enum subject_kind kind);

@@ -3,9 +3,8 @@
 #ifndef DOMICILE_WIRE_LARGE_H
 #define DOMICILE_WIRE_LARGE_H
 
+#include "base/feature.h"
 #include "wire/txn.h"
-
-#define FEATURE_LARGE_VALUES FEATURE_RECOVERY /* Level 2. */
 
 #define LARGE_SIZE_MAX	   ((uint64_t)5 << 30)		   /* Bytes of one value. */
 #define LARGE_LEASE_US_MAX ((uint64_t)24 * 3600 * 1000000) /* Longest TTL of a lease. */

@@ -14,8 +14,6 @@
 #include "base/status.h"
 #include "policy/access/principal.h"
 
-#define FEATURE_ACCESS FEATURE_RECOVERY /* Level 2. */
-
 enum {
 	ACCESS_TABLE_SIZE_MAX = 2 << 20, /* Bytes of all records. */
 	ACCESS_PREFIX_MAX = 256,	 /* Bytes. */

@@ -9,8 +9,6 @@
 #include "base/signature.h"
 #include "policy/place.h"
 
-#define FEATURE_CONSENT FEATURE_RECOVERY /* Level 2. */
-
 enum {
 	CONSENT_PROPOSALS_MAX = 4,
 	PROPOSAL_SIZE_MAX = 64 << 10, /* Bytes of its encoded change. */

@@ -6,8 +6,7 @@
 #include "base/feature.h"
 #include "base/pack.h"
 
-#define FEATURE_AUTOPILOT FEATURE_RECOVERY /* Level 2. */
-#define PIN_US		  (UINT64_C(3600) * 1000000)
+#define PIN_US (UINT64_C(3600) * 1000000)
 
 enum { DEAD_NODES_MAX = 256, PINS_MAX = 64, DECISIONS_MAX = 64 };
 

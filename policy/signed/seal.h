@@ -8,8 +8,6 @@
 #include "base/sha256.h"
 #include "base/signature.h"
 
-#define FEATURE_SIGNED_RULES FEATURE_RECOVERY /* Level 2. */
-
 enum {
 	RULES_HISTORY_MAX = 16,
 	RULES_HANDOVERS_MAX = 8,

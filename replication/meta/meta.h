@@ -116,6 +116,4 @@ void meta_membership_wanted(const struct cluster_map *map, unsigned learners_max
  * place. Returns false, with the refusal in `result`, if the change must not enter the log. */
 bool meta_prepare(const struct cluster_map *map, struct change *change, struct meta_result *result);
 
-#define FEATURE_ZONE_VOTERS FEATURE_RECOVERY /* Level 2: meta has three voters in one or two regions too. */
-
 #endif

@@ -9,7 +9,6 @@
 
 #include "policy/map.h"
 
-#define FEATURE_BINDING_BATCHES FEATURE_ONLINE_MOVES
 enum {
 	BATCH_THRESHOLD = 32,			    /* Up to this many moving bindings get one operation each. */
 	BATCH_DEPTH_EXACT = BINDING_PREFIX_MAX + 1, /* An exact key may lie inside any prefix. */

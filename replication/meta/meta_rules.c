@@ -197,19 +197,19 @@ bool meta_policy_placeable(const struct cluster_map *map, const struct policy *p
 
 bool meta_policies_supported(const struct cluster_map *map, const struct change *change, struct meta_result *result)
 {
-	for (uint32_t i = 0; !map_feature(map, FEATURE_SCALE) && i < change->policy_count; i++) {
+	for (uint32_t i = 0; i < change->policy_count; i++) {
 		const struct policy *policy = &change->policies[i];
 		if (policy->local_in.count > 0 && !map_feature(map, FEATURE_LOCAL_IN))
 			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
 				TEXTS("policy ", policy->name, " sets local_in, which needs feature level 2"),
 				TEXTS("write reads: local, or upgrade all nodes and run `domctl cluster upgrade "
 				      "finalize`"));
-		if (policy->access_log_keep_s > 0)
+		if (policy->access_log_keep_s > 0 && !map_feature(map, FEATURE_ACCESS_LOG))
 			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
 				TEXTS("policy ", policy->name, " sets access_log, which needs feature level 2"),
 				TEXTS("remove the key, or upgrade all nodes and run `domctl cluster upgrade "
 				      "finalize`"));
-		if (policy_shards(policy) != SHARDS_PER_POLICY)
+		if (policy_shards(policy) != SHARDS_PER_POLICY && !map_feature(map, FEATURE_SCALE))
 			return meta_refuse(result, STATUS_UNSUPPORTED, policy->line,
 				TEXTS("policy ", policy->name, " sets shards: ", meta_number(policy->shards).text,
 					", which needs feature level 2; the cluster is at level ",

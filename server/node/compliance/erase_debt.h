@@ -8,8 +8,6 @@
 
 #include "base/feature.h"
 
-#define FEATURE_ERASE_DEBT FEATURE_RECOVERY /* Level 2: ERASURES records that a replica owes nothing. */
-
 struct hosted;
 
 struct erase_debt {
