@@ -107,7 +107,7 @@ static void heal_and_check(struct world *world)
 }
 
 static uint64_t trace_group, failures_max = 10;
-static bool subjects, txns, backups;
+static bool subjects, txns, backups, print_digests;
 
 /* Adds the run to the totals and frees its world. Returns true if it passed. */
 static bool conclude(struct world *world, struct totals *totals, char *failure, size_t failure_size)
@@ -229,8 +229,14 @@ static void run_many(uint64_t first, uint64_t step, uint64_t count, const struct
 	for (uint64_t i = 0; i < count; i++) {
 		uint64_t seed = first + i * step;
 		struct totals again = { 0 };
+		const bool good = run(seed, scenario, verbose, totals, failure, sizeof(failure));
 
-		if (!run(seed, scenario, verbose, totals, failure, sizeof(failure))) {
+		if (print_digests) {
+			printf("digest %s %" PRIu64 " %016" PRIx64 "\n", scenario == NULL ? "seed" : scenario->name,
+				seed, totals->digest);
+			fflush(stdout);
+		}
+		if (!good) {
 			printf("FAILED seed %" PRIu64 ": %s\n    make sim %s%s%s%s%sSEED=%" PRIu64 "\n", seed, failure,
 				signing_everywhere ? "SIGNED=1 " : "", backups ? "BACKUPS=1 " : "",
 				txns		   ? "TXNS=1 "
@@ -276,6 +282,7 @@ int main(int argc, char **argv)
 		{ "verbose", 0, NULL, 'v' },
 		{ "trace", 1, NULL, 't' },
 		{ "fail-fast", 0, NULL, 'f' },
+		{ "digests", 0, NULL, 'd' },
 		{ "level1", 0, NULL, '1' },
 		{ "subjects", 0, NULL, 'u' },
 		{ "txns", 0, NULL, 'x' },
@@ -318,6 +325,9 @@ int main(int argc, char **argv)
 		case 'f':
 			failures_max = 1;
 			break;
+		case 'd':
+			print_digests = true;
+			break;
 		case '1':
 			feature_levels_limit_to_first();
 			break;
@@ -338,7 +348,8 @@ int main(int argc, char **argv)
 			break;
 		default:
 			fputs("usage: sim [--seed N] [--runs N] [--jobs N] [--fail-fast] [--scenario NAME|all] "
-			      "[--subjects] [--txns] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP]\n",
+			      "[--subjects] [--txns] [--backups] [--signed] [--level1] [--verbose] [--trace GROUP] "
+			      "[--digests]\n",
 				stderr);
 			return 2;
 		}

@@ -399,6 +399,7 @@ static struct buffer *encode(struct world *world, const struct message *message)
 	message_encode(message, &packer);
 	assert(!packer.overflow);
 	world->stats.messages++;
+	world->digest = hash64_seeded(buffer_bytes(bytes), world->digest);
 	if (world->tap != NULL)
 		world->tap(world->tap_arg, message, buffer_bytes(bytes));
 	return bytes;
