@@ -2,7 +2,8 @@
 $(eval $(call PACKAGES_RULE,lint,tests/lint))
 LINT_PACKAGES := $(foreach p,lint console,$(BUILD)/npm/$(p)/node_modules/.package-lock.json)
 
-.PHONY: lint check-lint
+.PHONY: lint check-lint lint-packages
+lint-packages: $(LINT_PACKAGES)
 lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine) \
 	$(CFLAGS_server_redis_script_worker)
 lint: $(LINT_PACKAGES)
