@@ -1,0 +1,192 @@
+/* The recorded bytes of messages, recovery records and subject rows; see tests/lib/golden.h. */
+#include "tests/lib/golden.h"
+
+#include "wire/check.h"
+#include "wire/codec.h"
+#include "wire/command_txn.h"
+#include "wire/rebuild.h"
+#include "wire/subject.h"
+
+const struct golden_recording golden_recordings[] = {
+#include "tests/unit/wire/formats.golden"
+	{ 0 }
+};
+
+#define MEMBERSHIP                                                                                                     \
+	{                                                                                                              \
+		.index = 21, .count = 2, .joint = true, .local_reads = true, .map_epoch = 22,                          \
+		.rule_old = { 3, 4, 5, 6, DEGRADE_MAY }, .rule_new = { 7, 8, 9, 10, DEGRADED },                        \
+		.at = { { 23, 24, ROLE_VOTER, ROLE_WITNESS, 25, 26, 27, false },                                       \
+			{ 28, 29, ROLE_WITNESS, ROLE_NONE, 30, 31, 32, true } }                                        \
+	}
+
+struct decoded {
+	struct message message;
+	struct codec_scratch scratch;
+};
+GOLDEN_FORMAT(decoded, decoded, message_encode(&value->message, out),
+	message_decode(bytes, &value->scratch, &value->message));
+
+/* The message's arrays are in `sample.scratch`. */
+#define MESSAGE(name, ...)                                                                                             \
+	do {                                                                                                           \
+		static struct decoded sample = { __VA_ARGS__ };                                                        \
+		golden_check(name, &decoded_format, &sample, true);                                                    \
+	} while (0)
+#define OF_GROUP(of_kind, ...)                                                                                         \
+	.message = { .kind = (of_kind), .group = 101, .from = 102, .to = 103, .term = 104, __VA_ARGS__ }
+#define OF_NODE(of_kind, ...) .message = { .kind = (of_kind), .request = 105, __VA_ARGS__ }
+
+static void test_group_messages(void **state)
+{
+	(void)state;
+	MESSAGE("append",
+		OF_GROUP(MESSAGE_APPEND, .stamp = { 106, 1 },
+			.append = { 1, 2, 3, 5, 5, sample.scratch.entries, sample.scratch.bodies, 6, 1 }),
+		.scratch = { .entries = { { 5, 7, 8, 9, 4, 10, ENTRY_MEMBERSHIP } }, .bodies = { SLICE("body") } });
+	MESSAGE("append-reply", OF_GROUP(MESSAGE_APPEND_REPLY, .append_reply = { 1, 2, 3, 4, 5, false, true }));
+	MESSAGE("vote", OF_GROUP(MESSAGE_VOTE, .vote = { 1, 2, true, false, SLICE("t") }));
+	MESSAGE("vote-level-1", OF_GROUP(MESSAGE_VOTE, .vote = { .last_index = 1, .last_term = 2, .transfer = true }));
+	MESSAGE("vote-reply", OF_GROUP(MESSAGE_VOTE_REPLY, .vote_reply = { false, true }));
+	MESSAGE("timeout-now", OF_GROUP(MESSAGE_TIMEOUT_NOW, .request = 0));
+	MESSAGE("read-index", OF_GROUP(MESSAGE_READ_INDEX, .read_index = { 1 }));
+	MESSAGE("read-index-reply", OF_GROUP(MESSAGE_READ_INDEX_REPLY, .read_index_reply = { 2, 3, true }));
+	MESSAGE("snapshot", OF_GROUP(MESSAGE_SNAPSHOT, .snapshot = { 1, 2, MEMBERSHIP }));
+	MESSAGE("first-chunk", OF_GROUP(MESSAGE_SNAPSHOT_CHUNK, .chunk = { 1, 2, 3, 0, 4, 5, false, MEMBERSHIP,
+									SLICE("terms"), SLICE("data") }));
+	MESSAGE("last-chunk", OF_GROUP(MESSAGE_SNAPSHOT_CHUNK,
+				      .chunk = { .transfer = 2, .sequence = 1, .last = true, .data = SLICE("data") }));
+	MESSAGE("snapshot-ack", OF_GROUP(MESSAGE_SNAPSHOT_ACK, .snapshot_ack = { 2, 3, STATUS_CORRUPT, true }));
+	MESSAGE("repair", OF_GROUP(MESSAGE_REPAIR, .repair = { 1, 2 }));
+	MESSAGE("repair-reply",
+		OF_GROUP(MESSAGE_REPAIR_REPLY, .repair_reply = { .prev_index = 1, .first = 3, .last = 2 }));
+	MESSAGE("grant", OF_GROUP(MESSAGE_GRANT, .grant = { 1, 3, 4, 5, 6, 2, { 7, 8 } }));
+	MESSAGE("grant-reply", OF_GROUP(MESSAGE_GRANT_REPLY, .grant_reply = { 2, 3, true }));
+	MESSAGE("note", OF_GROUP(MESSAGE_NOTE, .note = { 1 }));
+	MESSAGE("forward",
+		OF_GROUP(MESSAGE_FORWARD, .forward = { 2, 3, 1, sample.scratch.entries, sample.scratch.bodies }),
+		.scratch = { .entries = { { .key_hash = 5, .size = 4, .kind = ENTRY_COMMAND } },
+			.bodies = { SLICE("body") } });
+	MESSAGE("forward-reply",
+		OF_GROUP(MESSAGE_FORWARD_REPLY, .forward_reply = { 101, 102, STATUS_NOT_LEADER, 103 }));
+	MESSAGE("recover", OF_GROUP(MESSAGE_RECOVER, .recover = { 1 }));
+	MESSAGE("recover-reply", OF_GROUP(MESSAGE_RECOVER_REPLY,
+					 .recover_reply = { 1, { 2, 3 }, true, MEMBERSHIP, SLICE("terms"), false }));
+}
+
+static void test_node_messages(void **state)
+{
+	(void)state;
+	MESSAGE("hello", OF_NODE(MESSAGE_HELLO, .hello = { 3, { 1, 2 }, "0123456789abcdef", 4, 5, 6, SLICE("eu/de") }));
+	MESSAGE("ping", OF_NODE(MESSAGE_PING, .ping = { 1, 2, 3, 4, 5 }));
+	MESSAGE("pong", OF_NODE(MESSAGE_PONG, .pong = { 11, 12, 3, 4, 5, 6, 7, 8, 2, sample.scratch.relays }),
+		.scratch.relays = { { 13, 14, 15 }, { 16, 17, 18 } });
+	MESSAGE("map-request", OF_NODE(MESSAGE_MAP_REQUEST, .map_request = { 2, true }));
+	MESSAGE("map-request-level-1", OF_NODE(MESSAGE_MAP_REQUEST, .map_request = { 2, false }));
+	MESSAGE("map-reply", OF_NODE(MESSAGE_MAP_REPLY, .map_reply = { 1, 2, 3, 4, SLICE("map") }));
+	MESSAGE("join", OF_NODE(MESSAGE_JOIN, .join = { SLICE("eu/de"), 4, SLICE("addresses"), { 2, 3 } }));
+	MESSAGE("adopt", OF_NODE(MESSAGE_ADOPT, .stamp = { 106, 107 },
+				 .adopt = { 1, 2, 3, 4, 5, 6, false, true, true, SLICE("rows") }));
+	MESSAGE("adopt-level-1",
+		OF_NODE(MESSAGE_ADOPT, .adopt = { 1, 2, 3, 4, 5, 6, true, false, false, SLICE("rows") }));
+	MESSAGE("adopt-reply", OF_NODE(MESSAGE_ADOPT_REPLY, .adopt_reply = { 101, 102, 103, STATUS_NOT_LEADER }));
+	MESSAGE("health", OF_NODE(MESSAGE_HEALTH, .health = { 1, 2, { 3, 4, 5 } }));
+	MESSAGE("health-reply",
+		OF_NODE(MESSAGE_HEALTH_REPLY, .health_reply = { { 1, 2, { 3, 4, 5 } }, { 6, 7, { 8, 9, 10 } },
+						      { 11, 12, 13 }, 14, 15, 16, true, true, TXN_ROOM_NONE }));
+	MESSAGE("health-reply-level-2",
+		OF_NODE(MESSAGE_HEALTH_REPLY, .health_reply = { .impaired = true, .txn_room = TXN_ROOM_ALL }));
+	MESSAGE("subject-copy", OF_NODE(MESSAGE_SUBJECT_STEP, .stamp = { 106, 107 },
+					.subject_step = { SUBJECT_STEP_COPY, 1, 2, 3, 5, 6, 7, 8, 9, 10, SLICE("key"),
+						SLICE("data") }));
+	MESSAGE("subject-locate", OF_NODE(MESSAGE_SUBJECT_STEP, .subject_step = { .kind = SUBJECT_STEP_LOCATE }));
+	MESSAGE("subject-reply",
+		OF_NODE(MESSAGE_SUBJECT_REPLY, .subject_reply = { 101, 102, 103, 104, STATUS_NOT_LEADER }));
+	MESSAGE("txn-query", OF_NODE(MESSAGE_TXN_QUERY, .txn_query = { .kind = TXN_QUERY_RESOLVED,
+								.source = 11,
+								.shard = 12,
+								.leader_node = 13,
+								.items = SLICE("0123456789abcdef01234567\1") }));
+}
+
+static void test_client_messages(void **state)
+{
+	(void)state;
+	MESSAGE("request",
+		OF_NODE(MESSAGE_REQUEST,
+			.ask = { OPERATION_TXN, READ_NEAREST, true, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
+				24, SLICE("key"), SLICE("after"), SLICE("value"), { { 25, 26 }, 27 }, { 28, 29, 30 },
+				31, 32, SLICE("p"), SLICE("origin"), true, SLICE("s") }));
+	MESSAGE("request-level-1",
+		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_GET, .retry = true, .key = SLICE("key") }));
+	MESSAGE("request-traced",
+		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_PUT, .trace = { { 0, 1 }, 2 } }));
+	MESSAGE("request-of-subject",
+		OF_NODE(MESSAGE_REQUEST,
+			.ask = { .operation = OPERATION_GET_MANY, .subject = { 1, 2, 3 }, .restore_version = 4 }));
+	MESSAGE("reply",
+		OF_NODE(MESSAGE_REPLY, .reply = { STATUS_CONFLICT, 11, 12, 13, 14, { 15 }, true, false, true, 2,
+					       sample.scratch.rows, SLICE("detail") }),
+		.scratch.rows = { { SLICE("a"), SLICE("one"), 16, 17, true },
+			{ SLICE("b"), SLICE("two"), 18, ROW_GONE, false } });
+	MESSAGE("reply-without-rows", OF_NODE(MESSAGE_REPLY, .reply = { .more = true, .duplicate = true }));
+	MESSAGE("admin", OF_NODE(MESSAGE_ADMIN, .admin = { SLICE("verb"), SLICE("body"), 1 }));
+}
+
+GOLDEN_PAIR(check_request);
+GOLDEN_PAIR(check_answer);
+GOLDEN_FORMAT(check_row, check_row, check_row_encode(value, out), !check_row_next(in, value));
+GOLDEN_FORMAT(check_write, check_write, check_write_encode(value, out), !check_write_next(in, value));
+GOLDEN_PAIR(survey_node);
+GOLDEN_PAIR(survey_replica);
+GOLDEN_PAIR(rebuild_order);
+
+static void test_recovery_records(void **state)
+{
+	(void)state;
+	GOLDEN("check-request", check_request, CHECK_WRITE, 0x3f, 2, 3, 5, 1, SLICE("key"), SLICE("items"));
+	GOLDEN("check-answer", check_answer, CHECK_OTHER_RANGE, 11, 12, { 13, 14, 15 }, true,
+		{ 16, 17, 18, 19, 2, { 20, 21 } }, false, { 22, 23, 24, 25, 26, 27 }, { 28, 29, 30, 31, 32, 33 }, 34,
+		SLICE("items"));
+	GOLDEN("check-row", check_row, { 2, 3 }, 1, true, SLICE("value"));
+	GOLDEN("check-write", check_write, SLICE("key"), SLICE("value"), 2, 3, true);
+	GOLDEN("survey-node", survey_node, UINT64_C(1) << 60, 12, 13, { 2, { 1, 2 } }, { 1, { 3 } }, { 1, { 4 } });
+	GOLDEN("survey-replica", survey_replica, 11, 12, 13, { 14, 15 }, 16, REPLICA_HAS_DIVERGED, true, false,
+		MEMBERSHIP);
+	GOLDEN("rebuild-order", rebuild_order, 11, 12, { 13, 14 }, 15, 16, { 1, { 17 } }, true, 18);
+}
+
+static void pack_slice(struct packer *out, struct bytes bytes)
+{
+	pack_raw(out, bytes.data, bytes.size);
+}
+GOLDEN_FORMAT(subject_entry, subject_entry,
+	pack_slice(out, subject_entry_encode(value, (uint8_t[SUBJECT_ENTRY_SIZE]){ 0 })),
+	subject_entry_decode(bytes, 99, value));
+GOLDEN_FORMAT(subject_marker, subject_marker,
+	pack_slice(out, subject_marker_encode(value, (uint8_t[SUBJECT_MARKER_SIZE]){ 0 })),
+	subject_marker_decode(bytes, value));
+GOLDEN_FORMAT(subject_job, subject_job, pack_slice(out, subject_job_encode(value, (uint8_t[64]){ 0 })),
+	subject_job_decode(bytes, value));
+
+static void test_subject_rows(void **state)
+{
+	(void)state;
+	GOLDEN("subject-entry", subject_entry, 2, 3, 4, true);
+	GOLDEN("marker-incoming", subject_marker, SUBJECT_INCOMING, 11, 12, 13, 14, 15, false, 16);
+	GOLDEN("marker-left", subject_marker, SUBJECT_LEFT, 11, 12, 13, 14, 0, true, 0);
+	GOLDEN("marker-tombstone", subject_marker, SUBJECT_TOMBSTONE, 11, 12, 13, 14, 0, false, 0);
+	GOLDEN("subject-job", subject_job, SUBJECT_JOB_MOVE, 2, SLICE("n"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_group_messages),
+		cmocka_unit_test(test_node_messages),
+		cmocka_unit_test(test_client_messages),
+		cmocka_unit_test(test_recovery_records),
+		cmocka_unit_test(test_subject_rows),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL) != 0 || golden_unrecorded > 0;
+}
