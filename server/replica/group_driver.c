@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "policy/quorum.h"
+#include "server/replica/invariants.h"
 
 void driver_fail(struct driver *driver, enum status status, const char *what)
 {
@@ -755,6 +756,10 @@ void driver_check(const struct driver *driver)
 		assert(driver->missing[i].index < driver->missing[i + 1].index);
 	for (uint32_t i = 0; i + 1 < driver->fence_count; i++)
 		assert(driver->fences[i].operation < driver->fences[i + 1].operation);
+	if (driver_rows_whole(driver)) {
+		intents_check(driver);
+		archive_check(driver);
+	}
 }
 
 uint64_t driver_move_epoch(const struct driver *driver)

@@ -160,6 +160,7 @@ void txn_record_set_outcome(
 	struct packer packer;
 
 	assert(record->standing.outcome == 0);
+	assert(outcome == TXN_COMMITTED || outcome == TXN_ABORTED);
 	record->standing.outcome = outcome;
 	record->standing.version = version;
 	driver->intents.table->commits += outcome == TXN_COMMITTED;
@@ -180,7 +181,7 @@ void txn_record_remove(struct driver *driver, struct engine_batch *batch, struct
 	struct intent_table *table = driver->intents.table;
 	uint8_t key[PIECE_KEY_SIZE];
 
-	assert(record->standing.held == 0);
+	assert(record->standing.held == 0 && list_empty(&record->pieces));
 	if (batch != NULL && record->standing.outcome != 0) {
 		row_key(key, record->id, 0);
 		engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_of(key, RECORD_KEY_SIZE));
@@ -298,6 +299,7 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 	struct txn_record *record = piece->record;
 	uint8_t key[PIECE_KEY_SIZE];
 
+	assert(record->standing.held > 0 && table->bytes >= piece->body->size);
 	if (batch != NULL) {
 		row_key(key, piece->step.id, piece->step.piece);
 		engine_batch_delete(batch, ENGINE_SPACE_MARKS, bytes_of(key, sizeof(key)));

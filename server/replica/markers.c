@@ -6,6 +6,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/marker_slot.h"
 #include "wire/txn.h"
 
 enum {
@@ -14,15 +15,6 @@ enum {
 	LOAD_KEYS_MAX = 64,
 };
 
-/* A struct marker_row without padding, so that a lookup misses the processor's cache at most once here. It has no room
- * for a round or a recovery stamp, so the marker of a running move is not cached. */
-struct marker_slot {
-	struct hash_slot head;
-	uint64_t version, id, peer, keep_until_us;
-	uint32_t generation;
-	uint8_t state;
-	bool used;
-};
 _Static_assert(sizeof(struct marker_slot) == CACHE_LINE, "a slot fills one cache line");
 
 /* --- the cache ---------------------------------------------------------------------------------------------- */

@@ -9,7 +9,10 @@
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver.h"
+#include "server/node/backup/capture_check.h"
+#include "server/node/directory/job_check.h"
 #include "server/node/node_internal.h"
+#include "server/replica/invariants.h"
 #include "tests/sim/disk_model.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/ledgers.h"
@@ -248,6 +251,21 @@ static void look_at_group(struct world *world, struct world_node *node, const st
 	watch->degraded = rule_degraded(membership_in_force(group));
 }
 
+/* Markers are not read while an engine is damaged, because the read could find the damage and so change the run. */
+static void check_invariants(const struct node *node)
+{
+	node_check(node);
+	if (!node->running)
+		return;
+	subject_jobs_check(node);
+	capture_check(node);
+	if (engine_model_damaged())
+		return;
+	for (size_t i = 0; i < node->table_size; i++)
+		if (node->table[i] != NULL && driver_rows_whole(node->table[i]->driver))
+			markers_check(node->table[i]->driver);
+}
+
 void checkers_observe(struct world *world, struct world_node *node)
 {
 	for (size_t i = 0; i < node->node->table_size; i++) {
@@ -258,7 +276,7 @@ void checkers_observe(struct world *world, struct world_node *node)
 		world_fail(world, "node %u reports a loss of state that did not happen", node->slot);
 	ledgers_observe(world, world->checkers->ledgers, node);
 	if (world->checkers->observed++ % CHECK_EVERY == 0)
-		node_check(node->node);
+		check_invariants(node->node);
 	for (unsigned i = 0; i < RESIDENCY_LAYERS; i++) {
 		if (node_residency(node->node)->violation[i] != 0)
 			world_fail(world, "node %u counted a residency violation (%s)", node->slot,

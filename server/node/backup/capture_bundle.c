@@ -145,6 +145,7 @@ static void send_bundle(struct node *node, const struct backup_stream *stream, s
 
 	if (job == NULL)
 		return;
+	assert(!writer->sending && writer->queued > 0);
 	*job = (struct bundle_job){ node, writer, writer->queue, writer->queued, .status = STATUS_OK };
 	writer->queue = NULL;
 	writer->queued = writer->queued_bytes = 0;

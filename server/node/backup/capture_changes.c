@@ -56,6 +56,7 @@ static bool begin_segment(const struct capture_context *context)
 	struct capture_changes *changes = &context->stream->changes;
 	uint32_t *slots = &context->all->segments[capture_slot_of(context->all, context->wanted->target)];
 
+	assert(changes->upload == NULL);
 	if (changes->trying_ns == 0)
 		changes->trying_ns = context->node->time.now_ns;
 	if (*slots >= SEGMENTS_MAX)
@@ -207,6 +208,7 @@ static void finish_segment(const struct capture_context *context)
 	struct capture_changes *changes = &context->stream->changes;
 	struct capture_upload *upload = changes->upload;
 
+	assert(upload->done && !upload->running);
 	if (upload->status == STATUS_OK) {
 		changes->stored = changes->end;
 		changes->trying_ns = 0;

@@ -151,6 +151,7 @@ static void put_segment(void *arg)
 
 void capture_upload_finish(struct capture_upload *upload)
 {
+	assert(!upload->done);
 	upload->running = false;
 	upload->done = true;
 	if (upload->abandoned)
@@ -188,6 +189,7 @@ void capture_upload_free(struct capture_upload *upload)
 		upload->abandoned = true;
 		return;
 	}
+	assert(*upload->slots > 0);
 	--*upload->slots;
 	return_writer(upload->node->backup->capture, upload->writer);
 	free(upload->records);

@@ -32,6 +32,7 @@ struct job *job_add(struct subject_runner *runner, struct hash128 hash, struct b
 		free(job);
 		return NULL;
 	}
+	assert(job_find(runner, hash) == NULL);
 	job->runner = runner;
 	job->hash = hash;
 	job->key = buffer_ref(key);
@@ -57,6 +58,7 @@ void job_free(struct job *job)
 	struct subject_runner *runner = job->runner;
 	struct job **at = bucket_of(runner, job->hash);
 
+	assert(runner->job_count > 0);
 	stop_work(job);
 	while (*at != job)
 		at = &(*at)->next;
@@ -149,6 +151,8 @@ static void end_phase(struct job *job)
 {
 	const enum job_phase phase = job->progress.phase;
 
+	assert(job->call_count == 0 && job->values == NULL && !job->failed);
+	assert(job->key_count == 0 || phase != JOB_COPY_FROZEN); /* J1: the destination has every key. */
 	if (job->writes_marker)
 		job->marker_version = job->answer_version;
 	job_advance(&job->progress, job->writes_marker ? &job->written : NULL, job->answer_version);

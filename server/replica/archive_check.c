@@ -1,0 +1,52 @@
+/* The invariants of a shard's replicated state for backups; see invariants.h. The A rules are those of
+ * docs/internals/backup.md. */
+#include <assert.h>
+
+#include "server/replica/group_driver_internal.h"
+#include "server/replica/invariants.h"
+
+static void check_stream(const struct driver *driver, const struct archive_stream *stream)
+{
+	const struct archive_marks *marks = driver->archive.marks;
+
+	assert(archive_stream_find(marks, stream->id) == stream);
+	assert(stream->position.index <= driver->applied);
+	assert(stream->started <= stream->position.version && stream->position.version <= driver->version_max);
+	if (marks->open.index != 0) /* A4: no stream starts at or passes an undecided handoff. */
+		assert(stream->position.index <= marks->open.index && stream->position.version <= marks->open.version);
+}
+
+/* The resizes are in log order and lead to the shard's range, unless a later one was forgotten. */
+static void check_handoffs(const struct driver *driver, const struct archive_marks *marks)
+{
+	const struct archive_handoff *last = NULL;
+
+	for (uint32_t i = 0; i < marks->resize_count; i++) {
+		assert(last == NULL || last->index < marks->resizes[i].index);
+		last = &marks->resizes[i];
+	}
+	assert(marks->open.index <= driver->applied);
+	if (last == NULL)
+		return;
+	assert(last->index <= driver->applied);
+	assert(marks->open.index == 0 || last->index < marks->open.index);
+	assert(hash_range_equal(last->range, marks->range) || last->index < marks->forgotten);
+}
+
+void archive_check(const struct driver *driver)
+{
+	const struct archive *archive = &driver->archive;
+	const struct archive_marks *marks = archive->marks;
+
+	assert(!archive->holding || archive->cut != 0);
+	assert(!archive->effects.dirty); /* A1: the effects were stored with their batch. */
+	if (marks == NULL) {
+		assert(archive->effects.count == 0);
+		return;
+	}
+	assert(marks->group == driver->options.group && marks->stream_count > 0);
+	assert(driver_next_change(driver, driver->applied) == UINT64_MAX);
+	for (uint32_t i = 0; i < marks->stream_count; i++)
+		check_stream(driver, &marks->streams[i]);
+	check_handoffs(driver, marks);
+}

@@ -1,0 +1,17 @@
+/* One entry of a replica's marker cache (markers.h). */
+#ifndef DOMICILE_SERVER_REPLICA_MARKER_SLOT_H
+#define DOMICILE_SERVER_REPLICA_MARKER_SLOT_H
+
+#include "base/hash_slots.h"
+
+/* A struct marker_row without padding, so that a lookup misses the processor's cache at most once here. It has no room
+ * for a round or a recovery stamp, so the marker of a running move is not cached. */
+struct marker_slot {
+	struct hash_slot head;
+	uint64_t version, id, peer, keep_until_us;
+	uint32_t generation;
+	uint8_t state;
+	bool used;
+};
+
+#endif
