@@ -1,5 +1,5 @@
 /* The part of the cluster map that records running and recent restores, and the prunes that are deleting backups. Only
- * meta changes it (meta_restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. The rules R1 to R9 are in
+ * meta changes it (meta_restore.c), and it is not encoded below FEATURE_RESTORE_PLAN. The rules RP1 to RP9 are in
  * docs/internals/restore.md. Nothing here holds a user's key. Pure. */
 #ifndef DOMICILE_POLICY_RESTORE_TABLE_H
 #define DOMICILE_POLICY_RESTORE_TABLE_H
@@ -109,7 +109,7 @@ struct restore_text {
 };
 struct bytes restore_signed_text(const struct cluster_map *map, const struct restore_request *request,
 	const struct restore_task *tasks, uint32_t count, struct restore_text *text);
-/* R8: why a node must not start the record's parts on the word of this verified map; NULL if it may. */
+/* RP8: why a node must not start the record's parts on the word of this verified map; NULL if it may. */
 struct rules_verifier;
 const char *restore_record_refusal(const struct cluster_map *map, const struct restore_record *record,
 	const struct rules_verifier *verifier, uint64_t wall_us);

@@ -101,7 +101,7 @@ static struct subject_next ask_owned_homes(struct operation_machine *operation, 
 			return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
 		flow->owned_skipped = true;
 	}
-	if (!flow->owned_skipped) /* O6 */
+	if (!flow->owned_skipped) /* SO6 */
 		remember(operation, &flow->candidate);
 	return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
 }
@@ -114,7 +114,7 @@ static struct subject_next owned_home_is_silent(struct operation_machine *operat
 	return ask_owned_homes(operation, now_ns);
 }
 
-/* O3: a home is cached or sent a key only after the other owned homes have disclaimed the subject. */
+/* SO3: a home is cached or sent a key only after the other owned homes have disclaimed the subject. */
 static struct subject_next go_to(
 	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
 {

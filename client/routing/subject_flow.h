@@ -74,7 +74,7 @@ const char *subject_policy_name(const struct operation_machine *operation, uint6
 uint64_t subject_next_owned_home(struct operation_machine *operation, uint64_t candidate);
 /* Whether this client may read the marker in an owned home. Write access is enough. */
 enum status subject_may_ask(const struct operation_machine *operation, uint64_t home, char why[ROUTER_WHY_MAX]) MUST;
-/* These three concern the owned home in `visited`. O5: whether the request may go to `candidate` without its answer. */
+/* These three concern the owned home in `visited`. SO5: whether a request may go to `candidate` without its answer. */
 bool subject_may_skip_owned(const struct operation_machine *operation) MUST;
 /* Tells the client's other operations whether it has answered or stayed silent. */
 void subject_note_owned(struct operation_machine *operation, bool answered, uint64_t now_ns);

@@ -1,4 +1,4 @@
-/* Decides whether a client may use a subject's home although an owned home has not answered: rule O5 in
+/* Decides whether a client may use a subject's home although an owned home has not answered: rule SO5 in
  * docs/internals/subjects.md. It reads only signed parts of the map, and compares whole regions. Pure. */
 #ifndef DOMICILE_POLICY_CONSENT_OWN_HOME_H
 #define DOMICILE_POLICY_CONSENT_OWN_HOME_H

@@ -97,7 +97,7 @@ static void review_task(const struct cluster_map *map, struct restore_task *task
 		abandon(map, task, refusal, now_us);
 }
 
-/* R2: no part is written unless all were verified. Also drops what only running parts need. */
+/* RP2: no part is written unless all were verified. Also drops what only running parts need. */
 static void settle_record(struct restore_table *table, struct restore_record *record, uint64_t now_us)
 {
 	struct restore_task *tasks = restore_tasks_of(table, record);
@@ -209,7 +209,7 @@ static struct restore_record *extend(struct restore_table *table, const struct r
 
 /* --- an administrator's changes ----------------------------------------------------------------------------- */
 
-/* R6 */
+/* RP6 */
 static bool check_no_prune(const struct step *step, const struct backup_target *target)
 {
 	for (uint32_t i = 0; target != NULL && i < step->table->claim_count; i++)
@@ -333,7 +333,7 @@ static bool begin_writes(struct step *step)
 	return true;
 }
 
-/* R5: a part that may be writing ends only when its node says so. */
+/* RP5: a part that may be writing ends only when its node says so. */
 static void cancel_record(struct step *step, const struct restore_record *record, const char *cause)
 {
 	struct restore_task *tasks = restore_tasks_of(step->table, record);
@@ -400,7 +400,7 @@ static bool adopt(struct step *step)
 	return true;
 }
 
-/* R4: only the job that the map has assigned can speak for a part. Any other message is late or repeated. */
+/* RP4: only the job that the map has assigned can speak for a part. Any other message is late or repeated. */
 static struct restore_task *task_of_sender(const struct step *step)
 {
 	const struct restore_record *record = restore_record_find(step->table, step->body.id);

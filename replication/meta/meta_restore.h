@@ -1,5 +1,5 @@
 /* Meta's part of a restore: it records the plan, assigns the parts to nodes, takes their reports, and keeps restores
- * and prunes apart. The rules R1 to R9 are in docs/internals/restore.md. Pure. */
+ * and prunes apart. The rules RP1 to RP9 are in docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_REPLICATION_META_RESTORE_H
 #define DOMICILE_REPLICATION_META_RESTORE_H
 
@@ -12,10 +12,10 @@ bool meta_restore_supported(const struct cluster_map *map, struct meta_result *r
 /* CHANGE_RESTORE and CHANGE_RESTORE_STEP. */
 bool meta_apply_restore(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed);
-/* R3: moves or ends the parts whose nodes the change has made unfit. Call it after every change that is taken, before
+/* RP3: moves or ends the parts whose nodes the change has made unfit. Call it after every change that is taken, before
  * the epoch rises. */
 void meta_restore_observe(struct cluster_map *map, const struct change *change);
-/* R7: refuses if a running restore uses the target or the policy. One of the two names is NULL. */
+/* RP7: refuses if a running restore uses the target or the policy. One of the two names is NULL. */
 bool meta_restore_check_unused(
 	const struct cluster_map *map, const char *target, const char *policy, struct meta_result *result);
 void meta_restore_check(const struct cluster_map *map); /* Asserts the invariants. */

@@ -1,6 +1,6 @@
 /* Keeps this node's jobs in line with the restores in the map, from feature level 3 on. See restore_queue.h.
  *
- * A job runs from its own copy of the request, which either came from an administrator or passed R8 when the job was
+ * A job runs from its own copy of the request, which either came from an administrator or passed RP8 when the job was
  * created. Later maps can only stop it. */
 #include <stdio.h>
 

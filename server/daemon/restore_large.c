@@ -1,7 +1,7 @@
 /* The rows of large values in a restore. Chunks are written under a lease, and manifests only after all chunks, so that
  * a value becomes visible whole. A backup also has the chunks of unfinished uploads, which may still be running. So
- * only an upload whose manifest is restored is touched (L15). See docs/internals/large-values.md. Runs on the restore's
- * thread. */
+ * only an upload whose manifest is restored is touched (LV15). See docs/internals/large-values.md. Runs on the
+ * restore's thread. */
 #include "base/clock.h"
 #include "server/daemon/restore_writer_internal.h"
 #include "wire/large.h"
@@ -142,7 +142,7 @@ struct buffer *restore_large_parts(const struct restore_row *chunk)
 	return buffer;
 }
 
-/* L12: a collection begins with the first chunk. It can follow an erasure, or the end of the lease. */
+/* LV12: a collection begins with the first chunk. It can follow an erasure, or the end of the lease. */
 static bool was_collected(struct restore_writer *writer, const struct upload *upload)
 {
 	uint8_t key[LARGE_KEY_SIZE];

@@ -369,7 +369,7 @@ static bool may_write_key(const struct driver *driver, uint64_t key_hash, uint64
 	return false;
 }
 
-/* R2 in docs/internals/leases.md: a key that no entry up to the round's index writes already has its value. */
+/* RI2 in docs/internals/leases.md: a key that no entry up to the round's index writes already has its value. */
 static void round_serve_unwritten(struct driver *driver, struct read_round *round)
 {
 	struct tokens ready = { 0 };

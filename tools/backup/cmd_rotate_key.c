@@ -28,7 +28,7 @@ static bool opens(const struct backup_key *master, const struct backup_target *t
 	return found;
 }
 
-/* K1. Makes `old` and its generations the earlier ones of the new master key. */
+/* BK1. Makes `old` and its generations the earlier ones of the new master key. */
 static int join_keys(struct rotation *rotation, const struct backup_key *old)
 {
 	const struct invocation *invocation = rotation->keys.session->invocation;
@@ -150,7 +150,7 @@ static void ask_nodes(const struct rotation *rotation, struct laggards *laggards
 	}
 }
 
-/* K5 */
+/* BK5 */
 static int await_nodes(const struct rotation *rotation)
 {
 	const struct invocation *invocation = rotation->keys.session->invocation;
@@ -168,7 +168,7 @@ static int await_nodes(const struct rotation *rotation)
 		laggards.count, laggards.first->place.text, laggards.obstacle);
 }
 
-/* K7 */
+/* BK7 */
 static int await_unconfirmed(struct rotation *rotation)
 {
 	const struct distribution *keys = &rotation->keys;

@@ -42,7 +42,7 @@ static void take_answer(void *arg, uint64_t node, enum status status, struct byt
 	}
 }
 
-/* O2: only a node with a copy speaks for a shard. */
+/* SO2: only a node with a copy speaks for a shard. */
 static bool may_ask(const struct check *check, const struct map_shard *shard, uint64_t node)
 {
 	const struct map_replica *replica = map_replica_on(shard->replicas, shard->replica_count, node);

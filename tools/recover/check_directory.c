@@ -66,7 +66,7 @@ static void add_row(struct listed_rows *rows, const struct listed_row *row)
 
 /* --- fetching --- */
 
-/* O2: a shard speaks only for its own subjects. */
+/* SO2: a shard speaks only for its own subjects. */
 static bool take_row(struct source *source, const struct check_row *row)
 {
 	struct listed_row listed = { .hash = row->subject,

@@ -7,7 +7,7 @@
 
 #define LEDGER_POLL_NS ((uint64_t)100 * 1000000)
 
-/* K2 */
+/* BK2 */
 static bool keeps_generations(const struct backup_key *fresh, const struct backup_key *held)
 {
 	return memcmp(fresh->bytes, held->bytes, sizeof(held->bytes)) == 0 ? backup_key_equal(fresh, held)
@@ -45,7 +45,7 @@ enum status key_rotation_accept(
 	return secrets->inherits ? inherit(node, whole, secrets, error) : STATUS_OK;
 }
 
-/* K6. A key that was derived from the target's belongs to a rotation that never happened. */
+/* BK6. A key that was derived from the target's belongs to a rotation that never happened. */
 static void retire(struct node *node, struct keyring_entry *entry, const struct backup_target *target)
 {
 	if (target->revision == 1 || backup_key_find(&entry->secrets.catalog, target->fingerprint, NULL)) {
@@ -80,7 +80,7 @@ void key_rotation_run(struct node *node)
 	}
 }
 
-/* K5. Every access and every job holds a reference to the link of the key that it writes with. */
+/* BK5. Every access and every job holds a reference to the link of the key that it writes with. */
 const char *key_rotation_obstacle(struct node *node, struct bytes body)
 {
 	const struct cluster_map *map = node_map_in_force(node);

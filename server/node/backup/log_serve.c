@@ -92,7 +92,7 @@ static enum status read_catalog(struct archive_read *read)
 	return status;
 }
 
-/* L8 */
+/* LA8 */
 static enum status check_region(struct archive_read *read)
 {
 	if (read->region.text[0] == '\0')

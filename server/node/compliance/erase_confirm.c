@@ -74,7 +74,7 @@ static void narrow_for_gateway(const struct node *node, const struct peer_identi
 
 		if (!poll->writable[i])
 			continue;
-		const bool guarded = poll->request.kind == ERASE_SUBJECT && policy->owners.count > 0; /* O1 */
+		const bool guarded = poll->request.kind == ERASE_SUBJECT && policy->owners.count > 0; /* SO1 */
 
 		poll->writable[i] =
 			(poll->query.waived >> i & 1) == 0 &&

@@ -250,7 +250,7 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 	subject_jobs_wake(node, 0);
 }
 
-/* O2: call numbers can be guessed. A late reply may come from another node than the one asked last. */
+/* SO2: call numbers can be guessed. A late reply may come from another node than the one asked last. */
 static bool may_answer(const struct job *job, const struct job_call *call, uint64_t from)
 {
 	const struct node *node = job->runner->node;

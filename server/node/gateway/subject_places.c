@@ -17,7 +17,7 @@ bool subject_job_is_allowed(struct node *node, const struct policy *home, const 
 	/* A move could take the keys to a home that lets this client read them. */
 	if (moves && !residency_reader(node, home, &who->place, gateway, false, why, why_size))
 		return false;
-	/* O1. An erased subject can be created again in another home, so an owned home guards erasures too. */
+	/* SO1. An erased subject can be created again in another home, so an owned home guards erasures too. */
 	const bool leaves = moves ? ask->version != home->id : home->owners.count > 0;
 
 	if (!gateway || !leaves || may_store(node, home, &who->place))

@@ -1,5 +1,5 @@
-/* The residency checks that requests under a subject binding need besides read_from and write_from. See rules O1 and O3
- * in docs/internals/subjects.md. Runs on the event loop. */
+/* The residency checks that requests under a subject binding need besides read_from and write_from. See rules SO1 and
+ * SO3 in docs/internals/subjects.md. Runs on the event loop. */
 #ifndef DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
 #define DOMICILE_SERVER_NODE_GATEWAY_SUBJECT_PLACES_H
 

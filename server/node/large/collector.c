@@ -168,7 +168,7 @@ static void page_read(const struct collector_job *job)
 			now_ns + (uint64_t)LISTING_GAP_MS * MS_NS + LISTING_RESTS * (now_ns - collector->listing_ns);
 }
 
-/* L5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
+/* LV5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
 static bool propose(const struct collector_job *job)
 {
 	struct hosted *hosted = job->collector->hosted;
@@ -288,7 +288,7 @@ void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reaso
 
 /* --- scheduling --------------------------------------------------------------------------------------------- */
 
-/* L4: rows of a key that does not live here may be a partial copy. */
+/* LV4: rows of a key that does not live here may be a partial copy. */
 static void check_next_key(struct node *node, struct collector *collector)
 {
 	const struct cluster_map *map = node_map_in_force(node);

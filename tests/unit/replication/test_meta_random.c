@@ -355,7 +355,7 @@ static void random_restore(struct prng *prng, const struct cluster_map *map, str
 	*change = restore_change_of(&restore);
 }
 
-/* R1: a part that has not ended stays in the map, and one that has ended never changes. */
+/* RP1: a part that has not ended stays in the map, and one that has ended never changes. */
 static void check_restores(const struct restore_table *before, const struct restore_table *after)
 {
 	for (const struct restore_record *old = before->records; old < before->records + before->count; old++) {
