@@ -432,20 +432,12 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		outside_told(node, from, message);
 		break;
 	case MESSAGE_ADOPT:
-		rebind_adopt(node, from, message);
-		break;
 	case MESSAGE_ADOPT_REPLY:
-		rebind_adopted(node, from, message);
-		break;
 	case MESSAGE_SUBJECT_STEP:
-		subject_step_received(node, from, &message->subject_step);
-		break;
 	case MESSAGE_SUBJECT_REPLY:
-		subject_reply_received(node, from, &message->subject_reply);
-		break;
 	case MESSAGE_TXN_QUERY:
 	case MESSAGE_TXN_ANSWER:
-		txn_received(node, from, message);
+		shard_message_received(node, from, message);
 		break;
 	case MESSAGE_ADMIN:
 		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message) &&

@@ -37,6 +37,7 @@
 #include "server/node/placement/rtt.h"
 #include "server/node/placement/split.h"
 #include "server/node/recovery/fence.h"
+#include "server/node/shard_call.h"
 #include "server/node/telemetry/trace.h"
 #include "server/node/txn/txn.h"
 #include "storage/identity.h"
@@ -60,14 +61,13 @@ struct rebind {
 	uint64_t sent_ns;     /* what is out: a batch, or a proposal; 0: nothing */
 	uint64_t reported_ns;
 	/* COPY: the batch that is out */
-	uint64_t number;	/* 0: none */
-	struct buffer *next;	/* `after` and `ended` when it has arrived */
-	bool last, refused;	/* refused: it is never taken there */
-	bool records;		/* the batch is of session records, */
-	bool inherited;		/* all of which are there */
-	uint64_t shard, leader; /* to which it goes, and the node that leads that, if known */
-	uint64_t asked;		/* the node that has it */
-	uint32_t tries;
+	uint64_t number;     /* 0: none */
+	struct buffer *next; /* `after` and `ended` when it has arrived */
+	bool last, refused;  /* refused: it is never taken there */
+	bool records;	     /* the batch is of session records, */
+	bool inherited;	     /* all of which are there */
+	struct shard_call call;
+	struct leader_hint hint;
 };
 
 /* A replica that this node hosts. */

@@ -3,8 +3,10 @@
  * subjects. Only then does a leader delete them (E4). Any replica can make a pass, since the rows are committed. */
 #include <stdio.h>
 
+#include "base/time_units.h"
 #include "server/node/backup/exclusions.h"
-#include "server/node/directory/runner.h"
+#include "server/node/directory/subject_rows.h"
+#include "server/node/node_internal.h"
 #include "wire/txn.h"
 
 enum { ROW_TYPES = 2, PASS_GAP_MS = 20, RECHECK_MS = 500, RETRY_MS = 5000, IDLE_MS = 120000 };

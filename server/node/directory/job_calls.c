@@ -2,14 +2,11 @@
  * proposed until it enters the log. Either fails if the job makes no progress for too long. */
 #include "policy/consent/reach.h"
 #include "server/node/directory/runner.h"
-#include "server/node/placement/rebind.h"
 #include "wire/txn.h"
 
 enum {
 	TIMEOUT_MS = 1000,
-	TIMEOUT_DOUBLINGS_MAX = 3,
 	RETRY_MS = 5,
-	RETRY_DOUBLINGS_MAX = 6,
 	STALL_MS = 8000,
 	STALL_COPYING_MS = 30000, /* Once rows have arrived, starting again costs more than waiting. */
 	FROZEN_MS = 3000,	  /* In all, whatever the progress. */
@@ -17,10 +14,14 @@ enum {
 	HEAD_SIZE_MAX = SUBJECT_ROW_KEY_MAX + TXN_PART_HEAD_MAX,
 };
 
+static const struct shard_call_rules call_rules = {
+	.timeout_ms = TIMEOUT_MS, .pause_ms = RETRY_MS, .shares_hint = true
+};
+
 void job_calls_add(struct job *job, struct buffer *data)
 {
 	assert(job->call_count < JOB_CALLS_MAX);
-	job->calls[job->call_count++] = (struct job_call){ .data = data };
+	job->calls[job->call_count++] = (struct job_call){ .data = data, .attempts.rules = &call_rules };
 	job->runner->node->subject_jobs.batch_bytes += buffer_bytes(data).size;
 	job->progress_ns = job->runner->node->time.now_ns;
 }
@@ -77,10 +78,10 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 		&parts);
 	pack_raw(&parts, data.data, data.size);
 	call->number = new_number(job);
-	call->node = node->identity.node;
+	call->attempts.node = node->identity.node;
 	call->in_flight = true;
 	call->resend_ns = UINT64_MAX; /* The driver always reports an outcome. */
-	const struct step_origin origin = { call->node, job->runner->hosted->group, call->number, STATUS_OK };
+	const struct step_origin origin = { node->identity.node, job->runner->hosted->group, call->number, STATUS_OK };
 	const struct command command = { .kind = COMMAND_TXN,
 		.map_epoch = job->map_epoch,
 		.value = pack_result(&parts),
@@ -92,24 +93,9 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 	buffer_unref(body);
 }
 
-static uint64_t backoff_ns(uint64_t ms, uint8_t *count, uint8_t doublings_max)
+static struct leader_hint *hint_for(const struct job *job, uint64_t shard)
 {
-	const uint8_t doublings = *count < doublings_max ? *count : doublings_max;
-
-	if (*count < UINT8_MAX)
-		++*count;
-	return (ms << doublings) * MS_NS;
-}
-
-static uint64_t *hint_for(struct subject_runner *runner, uint64_t shard)
-{
-	uint64_t *hint = runner->hints[shard % RUNNER_HINTS];
-
-	if (hint[0] != shard) {
-		hint[0] = shard;
-		hint[1] = 0;
-	}
-	return &hint[1];
+	return leader_hint_of(job->runner->hints, RUNNER_HINTS, shard);
 }
 
 /* Completes the step and returns the shard that takes it, or NULL if the map has none. */
@@ -147,19 +133,19 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 	call->resend_ns = node->time.now_ns + TIMEOUT_MS * MS_NS;
 	if (shard == NULL)
 		return;
-	uint64_t *hint = hint_for(job->runner, shard->id);
-	if (call->in_flight && *hint == call->node) /* It timed out. */
-		*hint = 0;
+	struct leader_hint *hint = hint_for(job, shard->id);
+	if (call->in_flight)
+		shard_call_timed_out(&call->attempts, hint);
 	call->in_flight = false;
-	const uint64_t to = rebind_choose_node(node, shard, *hint, (uint32_t)call->failures + call->timeouts);
+	const uint64_t to = shard_call_route(node, &call->attempts, hint, shard);
 	if (to == 0)
 		return;
 	if (step->kind == SUBJECT_STEP_COPY)
 		step->data = buffer_bytes(call->data);
 	if (call != job->calls) /* J14: a later batch must not recreate a marker that was forgotten. */
 		step->until_us = 0;
-	if (step->data.size > 0 && !rebind_in_ledger(node, job->runner->hosted, 0, shard, to, true)) {
-		*hint = to; /* Another node would need another ledger record. */
+	if (step->data.size > 0 &&
+		!shard_call_record_rows(node, &call->attempts, hint, shard, to, job->runner->hosted, 0)) {
 		call->resend_ns = node->time.now_ns + RETRY_MS * MS_NS;
 		return;
 	}
@@ -167,14 +153,10 @@ static void send_step(struct job *job, struct job_call *call, const struct subje
 		call->number = new_number(job);
 	step->number = call->number;
 	call->shard = step->shard = shard->id;
-	call->node = to;
 	call->in_flight = true;
-	call->resend_ns = node->time.now_ns + backoff_ns(TIMEOUT_MS, &call->timeouts, TIMEOUT_DOUBLINGS_MAX);
+	call->resend_ns = node->time.now_ns + shard_call_timeout_ns(&call->attempts);
 	message.bulk = job->progress.phase == JOB_COPY && step->data.size >= BULK_BYTES_MIN;
-	if (to == node->identity.node)
-		subject_step_received(node, to, step);
-	else
-		map_gate_send(node, to, &message);
+	shard_call_send(node, &call->attempts, to, &message);
 }
 
 static uint64_t deadline_ns(const struct job *job)
@@ -232,19 +214,17 @@ static void answered(struct job *job, struct job_call *call, uint64_t from, cons
 		job->progress_ns = node->time.now_ns;
 		job->answer_version = reply->version;
 		if (!is_local(job))
-			*hint_for(job->runner, call->shard) = from;
+			shard_call_succeeded(&call->attempts, hint_for(job, call->shard), from);
 	} else if (is_local(job) && reply->status == STATUS_BUSY) { /* It never entered the log. */
-		call->resend_ns = node->time.now_ns + backoff_ns(RETRY_MS, &call->failures, RETRY_DOUBLINGS_MAX);
+		call->resend_ns = node->time.now_ns + shard_call_refused(&call->attempts, NULL, from, STATUS_BUSY, 0);
 	} else if (is_local(job)) {
 		job->failed = true;
-	} else if (call->in_flight && call->node == from) {
-		const bool leads = reply->status == STATUS_BUSY || reply->status == STATUS_CONFLICT ||
-				   reply->status == STATUS_NOT_HOME;
+	} else if (call->in_flight && call->attempts.node == from) {
+		struct leader_hint *hint = hint_for(job, call->shard);
 
-		*hint_for(job->runner, call->shard) = leads ? from : reply->leader_node;
 		call->in_flight = false;
-		call->timeouts--;
-		call->resend_ns = node->time.now_ns + backoff_ns(RETRY_MS, &call->failures, RETRY_DOUBLINGS_MAX);
+		call->resend_ns = node->time.now_ns +
+				  shard_call_refused(&call->attempts, hint, from, reply->status, reply->leader_node);
 	}
 	job->idle_until_ns = 0;
 	subject_jobs_wake(node, 0);
@@ -257,9 +237,9 @@ static bool may_answer(const struct job *job, const struct job_call *call, uint6
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct map_shard *shard = map_shard_find(map, call->shard);
 
-	if (from == call->node)
+	if (from == call->attempts.node)
 		return true;
-	return !is_local(job) && shard != NULL && subject_shard_has_copy(shard, from);
+	return !is_local(job) && shard != NULL && shard_has_copy_on(shard, from);
 }
 
 void subject_reply_received(struct node *node, uint64_t from, const struct message_subject_reply *reply)

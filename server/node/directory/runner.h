@@ -13,7 +13,7 @@
 
 #include "policy/subject.h"
 #include "replication/directory/progress.h"
-#include "server/node/directory/subject_read.h"
+#include "server/node/directory/subject_rows.h"
 #include "server/node/node_internal.h"
 
 #define MS_NS ((uint64_t)1000000)
@@ -28,17 +28,12 @@ enum {
 
 /* One command in the job's shard, or one step in another. */
 struct job_call {
-	struct buffer *data;  /* Parts of a transaction, or NULL. */
-	uint64_t number;      /* 0 until it is first sent. */
-	uint64_t shard, node; /* Asked last. */
+	struct buffer *data; /* Parts of a transaction, or NULL. */
+	uint64_t number;     /* 0 until it is first sent. */
+	uint64_t shard;	     /* Asked last. */
+	struct shard_call attempts;
 	uint64_t resend_ns;
-	uint8_t failures, timeouts;
 	bool in_flight, acknowledged;
-};
-
-struct key_scan {
-	struct subject_read *read;
-	struct buffer *after; /* NULL before the first slice. */
 };
 
 enum scan_state { SCAN_NONE, SCAN_WANTED, SCAN_OWN, SCAN_SHARED, SCAN_ENDED };
@@ -101,10 +96,10 @@ struct subject_runner {
 	struct job_sweep urgent; /* Takes only erasures, and jobs whose subjects may be blocked. */
 	struct list jobs;
 	uint32_t job_count;
-	struct job **buckets;		 /* RUNNER_BUCKETS of them; NULL while idle. */
-	uint64_t sweep_reads;		 /* Started by both sweeps. */
-	struct key_scan shared;		 /* For the subjects of one `tag` binding. */
-	uint64_t hints[RUNNER_HINTS][2]; /* A shard and the node that leads it. */
+	struct job **buckets;	/* RUNNER_BUCKETS of them; NULL while idle. */
+	uint64_t sweep_reads;	/* Started by both sweeps. */
+	struct key_scan shared; /* For the subjects of one `tag` binding. */
+	struct leader_hint hints[RUNNER_HINTS];
 };
 
 /* runner.c */
@@ -112,15 +107,6 @@ void subject_jobs_wake(struct node *node, uint64_t at_ns);
 void runner_sweep_again(struct subject_runner *runner, bool urgent);
 /* An erasure, or a move to the present home, which cancels another move. */
 bool job_may_supersede(const struct subject_runner *runner, const struct subject_job *job);
-/* The subject binding at a position of subject_jobs.bindings, or NULL past the end. */
-const struct map_binding *subject_jobs_binding(struct node *node, uint32_t position);
-/* The shard is led here and its rows can be read. */
-bool subject_shard_is_usable(const struct hosted *hosted);
-/* The node has, or is about to get, a replica with data. */
-bool subject_shard_has_copy(const struct map_shard *shard, uint64_t node);
-void key_scan_reset(struct key_scan *scan);
-/* Moves the cursor past the finished read and frees that. Returns true at the end of the scan. */
-bool key_scan_advance(struct key_scan *scan);
 
 /* job_sweep.c */
 void job_sweep_run(struct subject_runner *runner, struct job_sweep *sweep);
@@ -154,18 +140,6 @@ void job_calls_clear(struct job *job);
 bool job_calls_run(struct job *job, const struct subject *subject);
 
 /* step.c */
-struct step_origin {
-	uint64_t node, shard, number; /* Where the reply goes. */
-	enum status answer;	      /* If the command succeeds. */
-};
-/* Proposes a transaction; the outcome is sent as a MESSAGE_SUBJECT_REPLY. */
-void subject_propose(
-	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
-void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,
-	const struct subject_marker *marker, struct packer *parts);
-/* Adds an outbox row (server/node/backup/exclusions.h) if the cluster has a backup target. */
-void subject_outbox_pack(
-	const struct node *node, const struct subject *subject, enum subject_row row, struct packer *parts);
 void subject_steps_resume(struct node *node);
 void subject_steps_drop(struct node *node);
 

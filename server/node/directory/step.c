@@ -5,7 +5,6 @@
 
 #include "replication/group/hlc.h"
 #include "server/node/directory/runner.h"
-#include "server/node/placement/rebind.h"
 #include "server/replica/rebuild.h"
 #include "wire/txn.h"
 
@@ -23,11 +22,7 @@ struct waiting_step {
 
 static void send_reply(struct node *node, uint64_t to, const struct message_subject_reply *reply)
 {
-	if (to == node->identity.node)
-		subject_reply_received(node, to, reply);
-	else
-		node->io.send(
-			node->io.arg, to, &(struct message){ .kind = MESSAGE_SUBJECT_REPLY, .subject_reply = *reply });
+	shard_message_send(node, to, &(struct message){ .kind = MESSAGE_SUBJECT_REPLY, .subject_reply = *reply });
 }
 
 static void refuse(struct node *node, uint64_t to, const struct message_subject_step *step, enum status status)
@@ -124,15 +119,6 @@ static enum status check_data(
 	return step->data.size == 0 ? STATUS_OK : txn_check_copy(step->data);
 }
 
-bool subject_shard_has_copy(const struct map_shard *shard, uint64_t node)
-{
-	const struct map_replica *replica = map_replica_on(shard->replicas, shard->replica_count, node);
-
-	if (replica == NULL || replica->role == ROLE_WITNESS)
-		replica = map_replica_on(shard->wanted, shard->wanted_count, node);
-	return replica != NULL && replica->role != ROLE_WITNESS;
-}
-
 /* J10: by this node's map, the sender holds a home of the subject and this shard is where the row belongs. */
 static enum status check_route(
 	const struct node *node, uint64_t from, const struct message_subject_step *step, struct checked_step *checked)
@@ -141,7 +127,7 @@ static enum status check_route(
 	const struct map_shard *source = map_shard_find(map, step->source), *shard = map_shard_find(map, step->shard);
 	const bool for_directory = subject_step_is_for_directory(step->kind);
 
-	if (source == NULL || shard == NULL || !subject_shard_has_copy(source, from) ||
+	if (source == NULL || shard == NULL || !shard_has_copy_on(source, from) ||
 		subject_of_key(map, step->key, &checked->subject) != SUBJECT_KEY_RESERVED ||
 		!map_shard_has(shard, checked->subject.hash.low))
 		return STATUS_STALE_MAP;
@@ -177,7 +163,7 @@ static enum status check_step(
 	const struct map_shard *source = map_shard_find(node_map_in_force(node), step->source);
 	if (residency_evacuates(node, hosted))
 		return STATUS_BUSY;
-	checked->awaits_ledger = step->data.size > 0 && !rebind_in_ledger(node, hosted, 0, source, from, false);
+	checked->awaits_ledger = step->data.size > 0 && !shard_call_record_arrival(node, hosted, 0, source, from);
 	return checked->awaits_ledger ? STATUS_BUSY : STATUS_OK;
 }
 

@@ -3,7 +3,7 @@
  * its clients would wait for that backlog at the switch. Affects timing only. Runs on the event loop. */
 #include <stdlib.h>
 
-#include "server/node/placement/rebind.h"
+#include "server/node/node_internal.h"
 #include "wire/command_copy.h"
 
 enum {
@@ -54,7 +54,8 @@ static bool acks_run(struct node *node, struct move_task *task, const struct map
 			moves_wake(node, node->time.now_ns + (uint64_t)POLL_MS * 1000000);
 			return true;
 		}
-		rebind_send(node, ack->to, &(struct message){ .kind = MESSAGE_ADOPT_REPLY, .adopt_reply = ack->reply });
+		shard_message_send(
+			node, ack->to, &(struct message){ .kind = MESSAGE_ADOPT_REPLY, .adopt_reply = ack->reply });
 		list_remove(at);
 		free(ack);
 	}

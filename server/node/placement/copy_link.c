@@ -4,15 +4,12 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "server/node/placement/rebind.h"
+#include "server/node/node_internal.h"
 #include "server/replica/archive_marks.h"
 #include "wire/command_copy.h"
 
 enum {
-	TIMEOUT_MS = 1500,
-	TIMEOUT_DOUBLINGS_MAX = 3,
 	RETRY_MS = 4,
-	RETRY_DOUBLINGS_MAX = 6,
 	WINDOW_INITIAL = 64,
 	PACE_DIVISOR = 8, /* A node has many more links than snapshots, so each gets this part of such a window. */
 	PACE_RESTART_MS = 5000,
@@ -32,10 +29,9 @@ struct copy_batch {
 	bool closes;
 };
 
-static uint64_t doubled_ns(uint64_t ms, uint32_t doublings, uint32_t doublings_max)
-{
-	return (ms << (doublings < doublings_max ? doublings : doublings_max)) * 1000000;
-}
+static const struct shard_call_rules call_rules = {
+	.timeout_ms = 1500, .pause_ms = RETRY_MS, .pauses_after_timeout = true
+};
 
 static size_t batch_size(const struct copy_batch *batch)
 {
@@ -44,7 +40,9 @@ static size_t batch_size(const struct copy_batch *batch)
 
 void copy_link_init(struct copy_link *link, uint64_t shard)
 {
-	*link = (struct copy_link){ .shard = shard, .window = WINDOW_INITIAL };
+	*link = (struct copy_link){
+		.shard = shard, .call.rules = &call_rules, .hint.shard = shard, .window = WINDOW_INITIAL
+	};
 	list_init(&link->batches);
 	snapshot_window_init(&link->pace);
 }
@@ -147,20 +145,19 @@ static void measure_delay(struct copy_link *link, const struct copy_batch *batch
 	}
 }
 
-static void start_over(struct node *node, struct copy_link *link, uint64_t leader)
+static void start_over(struct node *node, struct copy_link *link, uint64_t pause_ns)
 {
 	LIST_EACH_SAFE(at, &link->batches)
 	LIST_ENTRY(at, struct copy_batch, link)->number = 0;
-	link->leader = leader;
 	link->reached = false;
 	link->deadline_ns = 0;
-	link->resume_ns = node->time.now_ns + doubled_ns(RETRY_MS, link->failures++, RETRY_DOUBLINGS_MAX);
+	link->resume_ns = node->time.now_ns + pause_ns;
 	moves_wake(node, link->resume_ns);
 }
 
 static void arm_timeout(struct node *node, struct copy_link *link)
 {
-	link->deadline_ns = node->time.now_ns + doubled_ns(TIMEOUT_MS, link->timeouts, TIMEOUT_DOUBLINGS_MAX);
+	link->deadline_ns = node->time.now_ns + shard_call_timeout_ns(&link->call);
 }
 
 /* The reply may be handled before this returns, if the destination is led here. */
@@ -199,15 +196,13 @@ static void send_batch(struct node *node, struct copy_link *link, struct copy_ba
 		.rows = pack_result(&packer) };
 	if (link->deadline_ns == 0)
 		arm_timeout(node, link);
-	rebind_send(node, to, &message);
+	shard_call_send(node, &link->call, to, &message);
 }
 
 void copy_link_send(struct node *node, struct copy_link *link, const struct copy_sender *sender)
 {
-	if (link->deadline_ns != 0 && link->deadline_ns <= node->time.now_ns) {
-		link->timeouts++;
-		start_over(node, link, 0);
-	}
+	if (link->deadline_ns != 0 && link->deadline_ns <= node->time.now_ns)
+		start_over(node, link, shard_call_timed_out(&link->call, &link->hint));
 	if (list_empty(&link->batches))
 		return;
 	if (link->resume_ns > node->time.now_ns) {
@@ -228,10 +223,11 @@ void copy_link_send(struct node *node, struct copy_link *link, const struct copy
 			continue;
 		if (!link->reached && at != link->batches.next)
 			return;
-		uint64_t to = rebind_choose_node(node, shard, link->leader, link->failures);
-		if (to == 0 || (batch->row_count > 0 && !rebind_in_ledger(node, sender->task->hosted,
-								sender->task->operation, shard, to, true))) {
-			link->leader = to; /* Another node would need another ledger record. */
+		const uint64_t to = shard_call_route(node, &link->call, &link->hint, shard);
+		const struct move_task *task = sender->task;
+
+		if (to == 0 || (batch->row_count > 0 && !shard_call_record_rows(node, &link->call, &link->hint, shard,
+								to, task->hosted, task->operation))) {
 			moves_wake(node, node->time.now_ns + (uint64_t)RETRY_MS * 1000000);
 			return;
 		}
@@ -243,10 +239,9 @@ void copy_link_send(struct node *node, struct copy_link *link, const struct copy
 
 static void acknowledged(struct node *node, struct copy_link *link, struct copy_batch *batch)
 {
-	link->leader = batch->node;
+	shard_call_succeeded(&link->call, &link->hint, batch->node);
 	link->reached = true;
 	link->closed = batch->closes;
-	link->failures = link->timeouts = 0;
 	if (batch->row_count > 0)
 		measure_delay(link, batch, node->time.now_ns);
 	if (&batch->link == link->batches.next) { /* Later batches must not keep a lost one from timing out. */
@@ -279,9 +274,8 @@ enum copy_answer copy_link_answered(struct node *node, struct copy_link *link, u
 		link->closed = true; /* By an earlier send, or an earlier leader. */
 		copy_link_clear(link, &node->moves);
 	} else {
-		bool leads = reply->status == STATUS_BUSY || reply->status == STATUS_CONFLICT;
-
-		start_over(node, link, leads ? from : reply->leader_node);
+		start_over(node, link,
+			shard_call_refused(&link->call, &link->hint, from, reply->status, reply->leader_node));
 	}
 	if (reply->status == STATUS_CONFLICT) {
 		link->window = 1; /* Batches of one round cannot conflict, so at least that round gets through. */

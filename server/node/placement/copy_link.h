@@ -4,20 +4,20 @@
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_LINK_H
 
 #include "server/node/placement/moves.h"
+#include "server/node/shard_call.h"
 #include "server/replica/snapshot_window.h"
 
 struct copy_link {
 	uint64_t shard;
-	struct list batches;  /* Oldest first. */
-	size_t queued_bytes;  /* Of their rows and records. */
-	uint64_t leader;      /* The node believed to lead the shard, or 0. */
+	struct list batches; /* Oldest first. */
+	size_t queued_bytes; /* Of their rows and records. */
+	struct shard_call call;
+	struct leader_hint hint;
 	uint64_t deadline_ns; /* For the next acknowledgement; 0 if nothing is in flight. */
 	uint64_t resume_ns;   /* Nothing is sent before this time. */
 	uint32_t window;      /* Rounds that may be in flight. One after a conflict, then growing as they arrive. */
 	struct snapshot_window pace; /* Limits the scan's bytes in flight by the measured delay. */
 	uint64_t pace_open_ns;	     /* When `pace` was last above its minimum, or restarted. */
-	uint32_t failures;	     /* Since the last acknowledgement. */
-	uint32_t timeouts;	     /* The failures that were silence. */
 	bool reached; /* The last answer was an acknowledgement. Until then one batch is sent at a time. */
 	bool closed;  /* The destination has everything, as of the current handover. */
 };

@@ -34,6 +34,9 @@ enum {
 };
 #define CLOCK_AHEAD_US ((uint64_t)366 * 86400 * 1000000) /* of who wrote a key that is taken over, at most */
 
+/* The mover's runs pace the attempts, so there is no back-off. */
+static const struct shard_call_rules call_rules = { .hint_from_refusals = true };
+
 static bool elapsed(const struct node *node, uint64_t since_ns, uint64_t ms)
 {
 	return since_ns == 0 || node->time.now_ns - since_ns >= ms * 1000000;
@@ -49,7 +52,7 @@ void rebind_forget(struct hosted *hosted)
 {
 	buffer_unref(hosted->rebind.after);
 	buffer_unref(hosted->rebind.next);
-	hosted->rebind = (struct rebind){ 0 };
+	hosted->rebind = (struct rebind){ .call.rules = &call_rules };
 }
 
 /* --- which rows ---------------------------------------------------------------------------------------- */
@@ -275,55 +278,6 @@ static void count(
 
 /* --- COPY: who hands over ------------------------------------------------------------------------------ */
 
-/* To a node, which may be this one. */
-void rebind_send(struct node *node, uint64_t to, const struct message *message)
-{
-	if (to != node->identity.node)
-		map_gate_send(node, to, message);
-	else if (message->kind == MESSAGE_ADOPT)
-		rebind_adopt(node, to, message);
-	else
-		rebind_adopted(node, to, message);
-}
-
-/* It may be where copies may, and is sent no key all the same. */
-static bool witnesses(const struct map_shard *shard, uint64_t node)
-{
-	const struct map_replica *at = map_replica_on(shard->replicas, shard->replica_count, node);
-
-	return at != NULL && at->role == ROLE_WITNESS;
-}
-
-/* The node to ask: the one that was named as the leader, or that answered last; else one after the other. 0: none that
- * may hold the keys. */
-uint64_t rebind_choose_node(struct node *node, const struct map_shard *shard, uint64_t hint, uint32_t tries)
-{
-	const struct hosted *here = node_hosted(node, shard->id);
-
-	if (hint != 0 && !witnesses(shard, hint) && residency_adopt_send(node, shard->policy, hint))
-		return hint;
-	if (here != NULL && !here->doomed && driver_leads(here->driver))
-		return node->identity.node;
-	for (unsigned i = 0; i < shard->replica_count; i++) {
-		const struct map_replica *at = &shard->replicas[(tries + i) % shard->replica_count];
-
-		if (at->role == ROLE_VOTER && residency_adopt_send(node, shard->policy, at->node))
-			return at->node;
-	}
-	return 0;
-}
-
-/* The ledger has it, durably, that keys go to `shard` by way of that node, or come from there. */
-bool rebind_in_ledger(struct node *node, struct hosted *hosted, uint64_t operation, const struct map_shard *shard,
-	uint64_t peer, bool sent)
-{
-	struct keys_moved moved = {
-		.operation = operation, .shard = shard->id, .policy = shard->policy, .peer = peer, .sent = sent
-	};
-
-	return node_ledger_keys(node, hosted, &moved) == STATUS_OK;
-}
-
 static void hand_over(
 	struct node *node, struct hosted *hosted, const struct map_operation *operation, struct gathered *gathered)
 {
@@ -331,13 +285,10 @@ static void hand_over(
 	const struct map_shard *shard = map_shard_find(map, gathered->shard);
 	struct rebind *rebind = &hosted->rebind;
 	struct message message = { .kind = MESSAGE_ADOPT };
-	uint64_t to;
+	struct leader_hint *hint = leader_hint_of(&rebind->hint, 1, shard->id);
+	const uint64_t to = shard_call_route(node, &rebind->call, hint, shard);
 
-	if (rebind->shard != gathered->shard)
-		rebind->leader = 0;
-	rebind->shard = gathered->shard;
-	to = rebind_choose_node(node, shard, rebind->leader, rebind->tries);
-	if (to == 0 || !rebind_in_ledger(node, hosted, operation->id, shard, to, true))
+	if (to == 0 || !shard_call_record_rows(node, &rebind->call, hint, shard, to, hosted, operation->id))
 		return;
 	message.adopt = (struct message_adopt){ .operation = operation->id,
 		.source = hosted->group,
@@ -348,7 +299,6 @@ static void hand_over(
 		.records = gathered->records,
 		.evicted = gathered->records && driver_evicted_ever(hosted->driver),
 		.rows = pack_result(&gathered->rows) };
-	rebind->asked = to;
 	rebind->number = message.adopt.number;
 	rebind->sent_ns = node->time.now_ns;
 	rebind->last = gathered->ended;
@@ -356,7 +306,7 @@ static void hand_over(
 	buffer_unref(rebind->next);
 	rebind->next = gathered->last;
 	gathered->last = NULL;
-	rebind_send(node, to, &message);
+	shard_call_send(node, &rebind->call, to, &message);
 }
 
 /* What is applied here has all that lay behind the fence when the phase began. That it has the fence is not enough:
@@ -391,8 +341,7 @@ static void copy(
 		if (!elapsed(node, rebind->sent_ns, ANSWER_MS))
 			return;
 		rebind->number = 0;
-		rebind->leader = 0;
-		rebind->tries++;
+		shard_call_timed_out(&rebind->call, &rebind->hint);
 	}
 	if (rebind->refused) {
 		report(node, hosted, operation, 1);
@@ -425,7 +374,7 @@ void rebind_adopted(struct node *node, uint64_t from, const struct message *mess
 
 	if (hosted != NULL)
 		copy_acknowledged(node, hosted, from, reply);
-	if (rebind == NULL || rebind->number == 0 || rebind->number != reply->number || rebind->asked != from)
+	if (rebind == NULL || rebind->number == 0 || rebind->number != reply->number || rebind->call.node != from)
 		return;
 	rebind->number = 0;
 	if (reply->status == STATUS_OK) {
@@ -438,16 +387,13 @@ void rebind_adopted(struct node *node, uint64_t from, const struct message *mess
 			buffer_unref(rebind->after);
 			rebind->after = NULL;
 		}
-		rebind->tries = 0;
+		shard_call_succeeded(&rebind->call, &rebind->hint, from);
 		node->mover_wanted = true;
 		return;
 	}
 	rebind->refused = reply->status == STATUS_INVALID;
-	rebind->leader = reply->status == STATUS_NOT_LEADER ? reply->leader_node
-			 : reply->status == STATUS_BUSY	    ? rebind->asked
-							    : 0;
-	rebind->tries++;
-	if (reply->status == STATUS_NOT_LEADER && rebind->tries < TRIES_AT_ONCE)
+	shard_call_refused(&rebind->call, &rebind->hint, from, reply->status, reply->leader_node);
+	if (reply->status == STATUS_NOT_LEADER && rebind->call.refusals + rebind->call.timeouts < TRIES_AT_ONCE)
 		node->mover_wanted = true;
 }
 
@@ -461,16 +407,7 @@ static void answer(
 	message.adopt_reply = (struct message_adopt_reply){
 		.source = source, .number = number, .leader_node = leader_node, .status = (uint32_t)status
 	};
-	rebind_send(node, to, &message);
-}
-
-/* A copy of the shard is, or is to be, there; a witness has none. */
-static bool holds(const struct map_shard *shard, uint64_t node)
-{
-	const struct map_replica *now = map_replica_on(shard->replicas, shard->replica_count, node);
-	const struct map_replica *then = map_replica_on(shard->wanted, shard->wanted_count, node);
-
-	return (now != NULL && now->role != ROLE_WITNESS) || (then != NULL && then->role != ROLE_WITNESS);
+	shard_message_send(node, to, &message);
 }
 
 static enum status check_records(const struct node *node, struct bytes packed)
@@ -515,7 +452,7 @@ static enum status judge(const struct node *node, uint64_t from, const struct me
 	if (operation == NULL || !operation_moves_keys(operation->kind) || operation->state != OPERATION_RUNNING ||
 		operation->phase != PHASE_COPY)
 		return map->epoch < adopt->map_epoch ? STATUS_BUSY : STATUS_STALE_MAP;
-	if (source == NULL || !holds(source, from))
+	if (source == NULL || !shard_has_copy_on(source, from))
 		return STATUS_RESIDENCY_REFUSED;
 	enum status status = check_expected(operation, source, shard, import);
 	if (status == STATUS_OK && import != NULL)
@@ -572,8 +509,8 @@ void rebind_adopt(struct node *node, uint64_t from, const struct message *messag
 	if (status == STATUS_OK && residency_evacuates(node, hosted))
 		status = STATUS_BUSY;
 	if (status == STATUS_OK && !empty &&
-		!rebind_in_ledger(node, hosted, adopt->operation,
-			map_shard_find(node_map_in_force(node), adopt->source), from, false))
+		!shard_call_record_arrival(
+			node, hosted, adopt->operation, map_shard_find(node_map_in_force(node), adopt->source), from))
 		status = STATUS_BUSY;
 	if (status == STATUS_OK)
 		pending = pending_take(node, PENDING_ADOPT, &token);

@@ -9,7 +9,9 @@
 #ifndef DOMICILE_SERVER_NODE_RECOVERY_CHECK_SESSION_H
 #define DOMICILE_SERVER_NODE_RECOVERY_CHECK_SESSION_H
 
-#include "server/node/directory/runner.h"
+#include "base/time_units.h"
+#include "server/node/directory/subject_rows.h"
+#include "server/node/node_internal.h"
 #include "wire/check.h"
 
 struct lost_erasures;

@@ -2,7 +2,7 @@
  * versions, so they may go to any place. */
 #include <stdlib.h>
 
-#include "server/node/directory/runner.h"
+#include "base/time_units.h"
 #include "server/node/node_internal.h"
 
 enum { FIRST_RUN_MS = 100, RUN_GAP_MS = 10 };
@@ -17,14 +17,6 @@ void txn_notice(struct node *node, const struct hosted *hosted)
 {
 	if (driver_has_txn_records(hosted->driver) && driver_leads(hosted->driver))
 		wake_by(node, node->time.now_ns + (uint64_t)FIRST_RUN_MS * MS_NS);
-}
-
-static void deliver(struct node *node, uint64_t to, const struct message *message)
-{
-	if (to == node->identity.node)
-		txn_received(node, to, message);
-	else if (to != 0)
-		node->io.send(node->io.arg, to, message);
 }
 
 /* --- asking ------------------------------------------------------------------------------------------------- */
@@ -70,21 +62,6 @@ static int compare_questions(const void *a, const void *b)
 }
 
 /* Any replica answers and names its leader, but only the leader can prevent. */
-static uint64_t whom_to_ask(struct node *node, const struct map_shard *shard)
-{
-	const struct hosted *hosted = node_hosted(node, shard->id);
-	const size_t slot = shard->id % TXN_LEADER_HINTS;
-	const uint64_t hint = node->txns.hints[slot].shard == shard->id ? node->txns.hints[slot].node : 0;
-
-	if (hosted != NULL && !hosted->doomed && node_leader_heard(node, hosted))
-		return driver_leader_node(hosted->driver);
-	if (hint != 0 && node->txns.hints[slot].uses++ < TXN_HINT_USES)
-		return hint;
-	const uint64_t turn = hash64(bytes_of(&node->txns.turn, sizeof(node->txns.turn)));
-	node->txns.turn++;
-	return shard->replica_count > 0 ? shard->replicas[turn % shard->replica_count].node : 0;
-}
-
 static void send_query(struct node *node, struct hosted *hosted, const struct question *questions, size_t count)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -101,7 +78,8 @@ static void send_query(struct node *node, struct hosted *hosted, const struct qu
 		txn_item_pack(&item, &packer);
 	}
 	if (shard != NULL)
-		deliver(node, whom_to_ask(node, shard),
+		shard_message_send(node,
+			shard_query_route(node, node->txns.hints, TXN_LEADER_HINTS, shard, &node->txns.turn),
 			&(struct message){ .kind = MESSAGE_TXN_QUERY,
 				.txn_query = { questions->kind, hosted->group, shard->id, 0, pack_result(&packer) } });
 	else if (questions->shard < map->id_next)
@@ -154,7 +132,7 @@ static void answer(struct node *node, uint64_t to, struct hosted *hosted, const 
 	node_touch(node, hosted);
 	reply.txn_query.leader_node = driver_leader_node(hosted->driver);
 	reply.txn_query.items = pack_result(&packer);
-	deliver(node, to, &reply);
+	shard_message_send(node, to, &reply);
 }
 
 /* Only a node with a copy of a shard may speak for it. */
@@ -167,13 +145,13 @@ void txn_received(struct node *node, uint64_t from, const struct message *messag
 	struct hosted *hosted = node_hosted(node, asks ? query->shard : query->source);
 
 	if (hosted == NULL || hosted == node->meta || sender == NULL || !map_feature(map, FEATURE_TRANSACTIONS) ||
-		(from != node->identity.node && !subject_shard_has_copy(sender, from))) {
+		(from != node->identity.node && !shard_has_copy_on(sender, from))) {
 		node->dropped++;
 	} else if (asks) {
 		answer(node, from, hosted, query);
 	} else {
-		node->txns.hints[query->shard % TXN_LEADER_HINTS] =
-			(struct txn_hint){ query->shard, query->leader_node, 0 };
+		*leader_hint_of(node->txns.hints, TXN_LEADER_HINTS, query->shard) =
+			(struct leader_hint){ .shard = query->shard, .node = query->leader_node };
 		if (driver_txn_answered(hosted->driver, query->shard, query->items))
 			wake_by(node, node->time.now_ns + (uint64_t)RUN_GAP_MS * MS_NS);
 	}

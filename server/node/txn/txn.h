@@ -3,6 +3,7 @@
 #ifndef DOMICILE_SERVER_NODE_TXN_TXN_H
 #define DOMICILE_SERVER_NODE_TXN_TXN_H
 
+#include "server/node/shard_call.h"
 #include "server/node/txn/memory.h"
 #include "server/replica/intents.h"
 
@@ -12,20 +13,14 @@ struct node;
 struct peer_identity;
 struct pending;
 
-enum { TXN_LEADER_HINTS = 256, TXN_HINT_USES = 4 };
-
-/* Who leads a shard that has no replica here. */
-struct txn_hint {
-	uint64_t shard, node;
-	uint32_t uses; /* Since the last answer. From TXN_HINT_USES on, the node is presumed to be down. */
-};
+enum { TXN_LEADER_HINTS = 256 };
 
 enum txn_result { TXN_RESULT_PREPARED, TXN_RESULT_CONFLICT, TXN_RESULT_ABORTED, TXN_RESULT_LOCKED, TXN_RESULTS };
 
 struct node_txns {
 	uint64_t wake_ns; /* When txn_run() is due. */
 	uint32_t turn;	  /* Picks a replica where no leader is known. */
-	struct txn_hint hints[TXN_LEADER_HINTS];
+	struct leader_hint hints[TXN_LEADER_HINTS];
 	struct txn_recovered recovered;
 	uint64_t results[TXN_RESULTS]; /* Of the PREPAREs and LOCKs that this node has answered. */
 	uint64_t wait_timeouts;
