@@ -6,79 +6,8 @@
 enum {
 	ADMIN = ACCESS_ROLE_ADMIN,
 	OPERATOR = ACCESS_ROLE_OPERATOR, /* Only for its own region. */
-	AUDITOR = ACCESS_ROLE_AUDITOR,
-	ANYBODY = ACCESS_BY_ANYBODY,
-	GATEWAY = ACCESS_BY_GATEWAY,
 	CLUSTER = ACCESS_BY_CLUSTER,
 };
-
-const struct access_verb_rule access_verb_rules[] = {
-	{ "access.read", ADMIN | AUDITOR },
-	{ "access.refusals", ADMIN | AUDITOR },
-	{ "accesslog.ask", CLUSTER },
-	{ "accesslog.forward", CLUSTER },
-	{ "accesslog.heads", ADMIN | AUDITOR },
-	{ "accesslog.list", ADMIN | AUDITOR },
-	{ "accesslog.read", ADMIN | AUDITOR },
-	{ "accesslog.stored", CLUSTER },
-	{ "accesslog.tell", CLUSTER },
-	{ "backup.active", CLUSTER },
-	{ "backup.commit", CLUSTER },
-	{ "backup.committed", CLUSTER },
-	{ "backup.exclusions", ADMIN | GATEWAY },
-	{ "backup.flush", ADMIN },
-	{ "backup.keys", ADMIN },
-	{ "backup.keys-wanted", CLUSTER },
-	{ "backup.logs.access", ADMIN | AUDITOR },
-	{ "backup.logs.catalog", ADMIN | AUDITOR | OPERATOR },
-	{ "backup.logs.ledger", ADMIN | AUDITOR | OPERATOR },
-	{ "backup.logs.report", CLUSTER },
-	{ "backup.progress", ADMIN | AUDITOR },
-	{ "backup.report", CLUSTER },
-	{ "backup.restore.alive", CLUSTER },
-	{ "backup.restore.clusters", ADMIN | AUDITOR },
-	{ "backup.restore.crl", ADMIN },
-	{ "backup.restore.points", ADMIN | AUDITOR },
-	{ "backup.restore.roster", ADMIN },
-	{ "backup.restore.rules", ADMIN }, /* The answer has the credentials of that time. */
-	{ "backup.restore.settings", ADMIN },
-	{ "backup.restore.ticket", ADMIN | GATEWAY },
-	{ "backup.retention", CLUSTER },
-	{ "backup.settings", ADMIN | AUDITOR | OPERATOR },
-	{ "backup.switched", ADMIN },
-	{ "backup.task", ADMIN },
-	{ "change", ADMIN | OPERATOR },
-	{ "check.read", ADMIN },
-	{ "check.repair", ADMIN },
-	{ "cluster.init", ADMIN },
-	{ "crl.give", CLUSTER },
-	{ "crl.list", ADMIN | AUDITOR | OPERATOR },
-	{ "crl.offer", CLUSTER },
-	{ "crl.publish", ADMIN | OPERATOR },
-	{ "crl.want", CLUSTER },
-	{ "erase.purge", ANYBODY | GATEWAY }, /* The handler checks the caller's rights on the keys. */
-	{ "fenced", CLUSTER },
-	{ "ledger.heads", ADMIN | AUDITOR | OPERATOR },
-	{ "ledger.read", ADMIN | AUDITOR | OPERATOR },
-	{ "load.poll", CLUSTER },
-	{ "load.report", CLUSTER },
-	{ "metrics.read", ADMIN | AUDITOR | OPERATOR },
-	{ "node.status", ANYBODY },
-	{ "node.told", CLUSTER },
-	{ "plan", ADMIN },
-	{ "recover.fence", ADMIN },
-	{ "recover.rebuild", ADMIN },
-	{ "recover.replay", ADMIN },
-	{ "recover.survey", ADMIN | AUDITOR },
-	{ "residency.search", ADMIN }, /* It reveals whether given bytes are stored. */
-	{ "restore.cancel", ADMIN },
-	{ "restore.start", ADMIN },
-	{ "restore.status", ADMIN | AUDITOR },
-	{ "rtt", CLUSTER },
-	{ "rules.status", ADMIN | AUDITOR | OPERATOR },
-	{ "slow.read", ADMIN | AUDITOR | OPERATOR },
-};
-const size_t access_verb_rule_count = sizeof(access_verb_rules) / sizeof(access_verb_rules[0]);
 
 static const uint8_t change_rules[UINT8_MAX + 1] = {
 	[CHANGE_ACCESS] = ADMIN,
@@ -120,15 +49,6 @@ static const uint8_t change_rules[UINT8_MAX + 1] = {
 	[CHANGE_SHARD_SPLIT] = ADMIN,
 	[CHANGE_SIGNING] = ADMIN,
 };
-
-uint8_t access_verb_callers(struct bytes verb)
-{
-	for (size_t i = 0; i < access_verb_rule_count; i++) {
-		if (bytes_equal(verb, bytes_text(access_verb_rules[i].verb)))
-			return access_verb_rules[i].callers;
-	}
-	return 0;
-}
 
 uint8_t access_change_callers(uint8_t kind)
 {

@@ -1,6 +1,6 @@
-/* Who may use each admin verb and submit each kind of map change. Whatever has no rule is denied. Pure.
+/* Who may submit each kind of map change. Whatever has no rule is denied. Pure.
  *
- * The rules for operations on keys are in server/node/access/request_rules.c, because they need the wire format. */
+ * The rules for admin verbs are in server/node/verbs.c. */
 #ifndef DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
 #define DOMICILE_POLICY_ACCESS_ADMIN_RULES_H
 
@@ -16,15 +16,7 @@ enum {
 	ACCESS_BY_CLUSTER = 32, /* Only between nodes, or made by meta's leader. No caller has this bit. */
 };
 
-struct access_verb_rule {
-	const char *verb;
-	uint8_t callers;
-};
-extern const struct access_verb_rule access_verb_rules[];
-extern const size_t access_verb_rule_count;
-
-/* Both return 0 if there is no rule. */
-uint8_t access_verb_callers(struct bytes verb);
+/* Returns 0 if there is no rule. */
 uint8_t access_change_callers(uint8_t kind);
 
 #endif

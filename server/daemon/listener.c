@@ -21,6 +21,7 @@
 #include "server/daemon/peers.h"
 #include "server/daemon/restore_jobs.h"
 #include "server/daemon/server_internal.h"
+#include "server/node/verbs.h"
 #include "wire/frame.h"
 #include "wire/listening.h"
 
@@ -483,8 +484,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	uint64_t size = request_size(message);
 	switch (message->kind) {
 	case MESSAGE_ADMIN:
-		if (incoming->who.role == PEER_NODE &&
-			(access_verb_callers(message->admin.verb) & ACCESS_BY_GATEWAY) == 0) {
+		if (incoming->who.role == PEER_NODE && (verb_callers(message->admin.verb) & ACCESS_BY_GATEWAY) == 0) {
 			send_status(incoming, message->request, STATUS_DENIED,
 				"a node certificate cannot run admin commands; use an administrator certificate");
 			return STATUS_OK;

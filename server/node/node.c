@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/node/health/disk_space.h"
+#include "server/node/verbs.h"
 
 /* --- maps -----------------------------------------------------------------------------------------------------------
  */
@@ -440,9 +441,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
 		shard_message_received(node, from, message);
 		break;
 	case MESSAGE_ADMIN:
-		if (!autopilot_from_peer(node, from, message) && !node_backup_from_peer(node, from, message) &&
-			!access_log_from_peer(node, from, message))
-			admin_from_peer(node, from, message);
+		verb_received(node, from, message->admin.verb, message->admin.body);
 		break;
 	default:
 		node->dropped++;
@@ -480,7 +479,7 @@ void node_requested(struct node *node, uint64_t connection, const struct peer_id
 		break;
 	}
 	case MESSAGE_ADMIN:
-		admin_request(node, connection, who, message);
+		verb_requested(node, connection, who, message);
 		break;
 	case MESSAGE_JOIN:
 		admin_join(node, connection, who, message);

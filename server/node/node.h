@@ -124,7 +124,7 @@ void node_received(struct node *node, uint64_t from, const struct peer_identity 
  * ask for is gathered until node_gathered, which is to follow when all that has arrived was handled. */
 void node_requested(struct node *node, uint64_t connection, const struct peer_identity *who,
 	const struct message *message, struct node_time time);
-/* False if node_requested() would refuse this admin verb for lack of a role. */
+/* False if the admin verb is unknown, or if node_requested() would refuse it for lack of a role. */
 bool node_allows_verb(const struct node *node, const struct peer_identity *who, struct bytes verb);
 bool node_has_gathered(const struct node *node);
 void node_gathered(struct node *node, struct node_time time);

@@ -367,8 +367,6 @@ void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enu
 uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica);
 
 /* admin.c */
-void admin_request(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void admin_join(struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void admin_init_continue(struct node *node);
 /* Answers NOT_LEADER, with who leads meta. */
@@ -380,19 +378,9 @@ void admin_name_away(const struct node *node, struct change *change);
 /* Answers as if the change had been applied. */
 void admin_answer_judged(struct node *node, uint64_t connection, uint64_t request, enum pending_kind kind,
 	const struct meta_result *result);
-void admin_from_peer(struct node *node, uint64_t from, const struct message *message);
 
 /* node_metrics.c */
 bool node_leader_heard(const struct node *node, const struct hosted *hosted); /* by now; it may be this one */
-
-/* node_status.c */
-/* slow: with what clients waited for of late. */
-void node_status_requested(struct node *node, uint64_t connection, uint64_t request, bool slow);
-bool node_status_from_peer(struct node *node, uint64_t from, const struct message *message); /* false: not of it */
-
-/* plan.c */
-void plan_request(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 /* outside.c */
 enum status outside_begin(
@@ -405,10 +393,6 @@ void outside_told(struct node *node, uint64_t from, const struct message *messag
 /* Meta's replica here takes itself for a voter, and was voted out while this node was away: no log will tell it. */
 bool outside_left_out(const struct node *node);
 uint64_t outside_meta_leader(const struct node *node); /* the node, as far as it is known here, in or outside; 0: not */
-
-/* search.c */
-void search_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 /* mover.c */
 void mover_soon(struct node *node); /* for what may befall all shards, one after the other: one run serves many */

@@ -52,16 +52,15 @@ void node_access_map_changed(struct node *node);
 /* roles.c */
 /* Whether the caller may see this node's ledger, metrics and slow log. */
 bool node_access_may_inspect(const struct node *node, const struct peer_identity *who);
-/* True: the ADMIN message has been answered. */
-bool node_access_refuses_verb(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
+/* `callers` is a verb's rule (policy/access/admin_rules.h), or 0 for an unknown verb. */
+bool node_access_admits(const struct node *node, const struct peer_identity *who, uint8_t callers);
+/* Counts a refusal, also while access control only observes. Returns true if it has answered the call. */
+struct verb_call;
+bool node_access_refuses_verb(struct node *node, const struct verb_call *call, uint8_t callers);
 bool node_access_may_change(const struct node *node, const struct peer_identity *who, const struct change *change);
 struct map_feed *node_access_feed(struct node *node, const struct peer_identity *who);
 
 /* report.c */
-/* False: the verb is not one of access.*. */
-bool node_access_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 void node_access_metrics(const struct node *node, struct metrics *metrics);
 /* Whether node_access_refuses() would let a client's own request through with nothing to charge. While access control
  * is off, the client may lack rights: the caller must then pass `*missing` to node_access_record(). */

@@ -4,6 +4,7 @@
 #include "server/metrics/metrics.h"
 #include "server/node/access/gate.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 static void encode_table(const struct node *node, struct packer *packer)
 {
@@ -38,19 +39,14 @@ static void answer(
 	buffer_unref(body);
 }
 
-bool node_access_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void access_table_requested(struct node *node, const struct verb_call *call)
 {
-	const bool reads_table = bytes_equal(message->admin.verb, bytes_text(ACCESS_VERB_READ));
+	answer(node, call->connection, call->request, encode_table);
+}
 
-	if (!reads_table && !bytes_equal(message->admin.verb, bytes_text(ACCESS_VERB_REFUSALS)))
-		return false;
-	if (who->role != PEER_ADMIN)
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator or auditor can read access rights; use an admin certificate");
-	else
-		answer(node, connection, message->request, reads_table ? encode_table : encode_refusals);
-	return true;
+void access_refusals_requested(struct node *node, const struct verb_call *call)
+{
+	answer(node, call->connection, call->request, encode_refusals);
 }
 
 void node_access_metrics(const struct node *node, struct metrics *metrics)

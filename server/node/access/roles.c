@@ -3,6 +3,7 @@
 #include "policy/consent/operator.h"
 #include "server/node/access/gate.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 /* The roles that the caller has once access control is enabled. */
 static uint8_t assigned_roles(const struct node *node, const struct peer_identity *who)
@@ -33,17 +34,15 @@ bool node_access_may_inspect(const struct node *node, const struct peer_identity
 	return roles == ACCESS_ROLE_OPERATOR ? place_within(&node->options.place, who->place.text) : roles != 0;
 }
 
-static bool rule_admits(const struct node *node, const struct peer_identity *who, struct bytes verb)
+static bool rule_admits(const struct node *node, const struct peer_identity *who, uint8_t callers)
 {
-	const uint8_t callers =
-		who->role == PEER_NODE ? ACCESS_BY_GATEWAY : ACCESS_BY_ANYBODY | assigned_roles(node, who);
-
-	return (access_verb_callers(verb) & callers) != 0;
+	return (callers & (who->role == PEER_NODE ? ACCESS_BY_GATEWAY
+						  : ACCESS_BY_ANYBODY | assigned_roles(node, who))) != 0;
 }
 
-bool node_allows_verb(const struct node *node, const struct peer_identity *who, struct bytes verb)
+bool node_access_admits(const struct node *node, const struct peer_identity *who, uint8_t callers)
 {
-	return !node_map_in_force(node)->access.settings.enabled || rule_admits(node, who, verb);
+	return !node_map_in_force(node)->access.settings.enabled || rule_admits(node, who, callers);
 }
 
 static void explain(const char *principal, uint8_t callers, char *why, size_t size)
@@ -57,27 +56,24 @@ static void explain(const char *principal, uint8_t callers, char *why, size_t si
 	text_add(&text, " for this command; an administrator assigns roles with `domctl access role`");
 }
 
-bool node_access_refuses_verb(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+bool node_access_refuses_verb(struct node *node, const struct verb_call *call, uint8_t callers)
 {
 	const struct access_table *table = &node_map_in_force(node)->access;
-	const uint8_t callers = access_verb_callers(message->admin.verb);
 	char principal[PRINCIPAL_TEXT_MAX], why[320];
 
-	if (table->changed_epoch == 0 || rule_admits(node, who, message->admin.verb))
+	if (table->changed_epoch == 0 || rule_admits(node, call->who, callers))
 		return false;
-	node_access_principal(node, who, principal);
-	if ((callers & ACCESS_ROLES_ALL) != 0 && (table->settings.enabled || who->role == PEER_ADMIN))
+	node_access_principal(node, call->who, principal);
+	if ((callers & ACCESS_ROLES_ALL) != 0 && (table->settings.enabled || call->who->role == PEER_ADMIN))
 		node_access_record(node, principal, ACCESS_NEEDS_ROLE);
 	if (!table->settings.enabled)
 		return false;
 	if ((callers & ~ACCESS_BY_CLUSTER) == 0) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
-			"unknown admin command; check whether domctl is newer than the node");
+		verb_reply_unknown(node, call);
 		return true;
 	}
 	explain(principal, callers, why, sizeof(why));
-	gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED, why);
+	verb_reply(node, call, STATUS_ACCESS_DENIED, why);
 	return true;
 }
 

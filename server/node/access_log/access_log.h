@@ -48,9 +48,4 @@ struct direct_read {
 /* If it returns false, the read must be repeated as a request. */
 bool access_log_direct(struct node *node, const struct direct_read *read) MUST;
 
-/* Both return false if the verb is not the access log's. */
-bool access_log_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
-bool access_log_from_peer(struct node *node, uint64_t from, const struct message *message);
-
 #endif

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "policy/access_log/verify.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/verbs.h"
 
 enum { CHECKPOINT_PERIOD_S = 5, CHECKPOINT_LOG_MIB = 4 };
 
@@ -28,12 +29,13 @@ static void take_head(struct node *node, const struct ledger_head *head)
 	}
 }
 
-void anchor_asked(struct node *node, uint64_t from)
+void anchor_asked(struct node *node, uint64_t from, struct bytes question)
 {
 	const struct map_node *asker = map_node_find(node->map, from);
 	uint8_t body[LEDGER_HEAD_TEXT_MAX + LEDGER_SIGNATURE_MAX];
 	struct packer packer;
 
+	(void)question;
 	if (asker == NULL || node->meta == NULL || !driver_leads(node->meta->driver))
 		return;
 	if (from == node->identity.node) {
@@ -42,7 +44,7 @@ void anchor_asked(struct node *node, uint64_t from)
 	}
 	pack_init(&packer, body, sizeof(body));
 	ledger_head_encode(&asker->access_log, &packer);
-	verbs_send(node, from, VERB_TELL_HEAD, pack_result(&packer));
+	verb_send(node, from, VERB_TELL_HEAD, pack_result(&packer));
 }
 
 void anchor_told(struct node *node, uint64_t from, struct bytes body)
@@ -87,9 +89,9 @@ void anchor_tick(struct node *node)
 		return;
 	anchoring->ask_ns = node->time.now_ns + SECOND_NS;
 	if (leader == node->identity.node)
-		anchor_asked(node, leader);
+		anchor_asked(node, leader, bytes_of(NULL, 0));
 	else
-		verbs_send(node, leader, VERB_ASK_HEAD, bytes_of(NULL, 0));
+		verb_send(node, leader, VERB_ASK_HEAD, bytes_of(NULL, 0));
 	if (!is_kept(anchoring))
 		send_head(node);
 }

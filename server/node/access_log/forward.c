@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/verbs.h"
 
 enum { RESEND_NS = 2 * SECOND_NS };
 
@@ -67,7 +68,7 @@ void forward_tick(struct node *node, struct policy_log *log)
 	pack_u64(&packer, log->policy);
 	pack_u64(&packer, forwarding->number);
 	pack_raw(&packer, chunk->data, chunk->encoder.body.size);
-	verbs_send(node, target, VERB_FORWARD, pack_result(&packer));
+	verb_send(node, target, VERB_FORWARD, pack_result(&packer));
 }
 
 /* Returns whether a refusal was dropped. The node's own log (`forwarder` 0) has passed the limits already. */
@@ -119,7 +120,7 @@ static void acknowledge(struct node *node, const struct policy_log *log, uint64_
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, log->policy);
 	pack_u64(&packer, number);
-	verbs_send(node, sender, VERB_ACKNOWLEDGE, pack_result(&packer));
+	verb_send(node, sender, VERB_ACKNOWLEDGE, pack_result(&packer));
 }
 
 void forward_received(struct node *node, uint64_t from, struct bytes body)
@@ -155,10 +156,11 @@ void forward_acknowledge(struct node *node, const struct policy_log *log, const 
 		acknowledge(node, log, chunk->sender, chunk->number);
 }
 
-void forward_acknowledged(struct node *node, struct bytes body)
+void forward_acknowledged(struct node *node, uint64_t from, struct bytes body)
 {
 	struct unpacker unpacker;
 
+	(void)from;
 	unpack_init(&unpacker, body);
 	struct policy_log *log = logs_find(node->access_logs, unpack_u64(&unpacker));
 	const uint64_t number = unpack_u64(&unpacker);

@@ -5,6 +5,7 @@
 
 #include "policy/access_log/record.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/log_store.h"
 
 enum {
@@ -146,22 +147,17 @@ void anchor_tick(struct node *node);
 bool anchor_plan(const struct node *node, struct anchor_work *work);
 void anchor_run(struct anchor_work *work, const struct log_store *const *stores, uint32_t count);
 void anchor_finish(struct node *node, const struct anchor_work *work);
-void anchor_asked(struct node *node, uint64_t from);
-void anchor_told(struct node *node, uint64_t from, struct bytes body);
 
 /* forward.c */
 void forward_tick(struct node *node, struct policy_log *log);
 void forward_copy(struct node *node, struct policy_log *log, const struct log_segment *segment);
-void forward_received(struct node *node, uint64_t from, struct bytes body);
 void forward_acknowledge(struct node *node, const struct policy_log *log, const struct log_chunk *chunk);
-void forward_acknowledged(struct node *node, struct bytes body);
 
 /* verbs.c */
 #define VERB_ASK_HEAD	 "accesslog.ask"
 #define VERB_TELL_HEAD	 "accesslog.tell"
 #define VERB_FORWARD	 "accesslog.forward"
 #define VERB_ACKNOWLEDGE "accesslog.stored"
-void verbs_send(struct node *node, uint64_t peer, const char *verb, struct bytes body);
 void verbs_answer_fetch(struct node *node, struct log_fetch *fetch); /* Frees it. */
 
 #endif

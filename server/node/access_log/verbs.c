@@ -1,4 +1,4 @@
-/* The access log's admin verbs, and the dispatch of its messages between nodes.
+/* The access log's admin verbs.
  *
  *	accesslog.heads  -> for each node and former node: u64 ID, and the head that meta keeps
  *	accesslog.list   -> for each log on this node: u64 policy, u8 whether records wait that a read would not return
@@ -6,32 +6,9 @@
 #include <stdlib.h>
 
 #include "server/node/access_log/internal.h"
+#include "server/node/verbs.h"
 
 enum { FETCHES_MAX = 8 };
-
-void verbs_send(struct node *node, uint64_t peer, const char *verb, struct bytes body)
-{
-	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
-
-	node->io.send(node->io.arg, peer, &message);
-}
-
-bool access_log_from_peer(struct node *node, uint64_t from, const struct message *message)
-{
-	const struct message_admin *admin = &message->admin;
-
-	if (bytes_equal(admin->verb, bytes_text(VERB_ASK_HEAD)))
-		anchor_asked(node, from);
-	else if (bytes_equal(admin->verb, bytes_text(VERB_TELL_HEAD)))
-		anchor_told(node, from, admin->body);
-	else if (bytes_equal(admin->verb, bytes_text(VERB_FORWARD)))
-		forward_received(node, from, admin->body);
-	else if (bytes_equal(admin->verb, bytes_text(VERB_ACKNOWLEDGE)))
-		forward_acknowledged(node, admin->body);
-	else
-		return false;
-	return true;
-}
 
 typedef void pack_answer_fn(const struct node *node, const void *arg, struct packer *packer);
 
@@ -106,30 +83,30 @@ void verbs_answer_fetch(struct node *node, struct log_fetch *fetch)
 	node->access_logs->fetch_count--;
 }
 
-static void queue_fetch(struct node *node, uint64_t connection, const struct message *message)
+static void queue_fetch(struct node *node, const struct verb_call *call)
 {
 	struct access_logs *logs = node->access_logs;
-	struct log_fetch wanted = { .connection = connection, .request = message->request };
+	struct log_fetch wanted = { .connection = call->connection, .request = call->request };
 	struct unpacker unpacker;
 
-	unpack_init(&unpacker, message->admin.body);
+	unpack_init(&unpacker, call->body);
 	const uint64_t policy = unpack_u64(&unpacker);
 	wanted.sequence = unpack_u64(&unpacker);
 	wanted.since_us = unpack_u64(&unpacker);
 	if (!unpack_end(&unpacker)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
+		verb_reply(node, call, STATUS_INVALID,
 			"cannot decode the request; check that domctl and the node have the same version");
 		return;
 	}
 	const struct policy_log *log = logs_find(logs, policy);
 	if (log == NULL && policy != CHECKPOINT_LOG) {
-		answer(node, connection, message->request, pack_segment, &wanted.segment);
+		answer(node, call->connection, call->request, pack_segment, &wanted.segment);
 		return;
 	}
 	wanted.store = log != NULL ? log->store : logs->anchoring.store;
 	struct log_fetch *fetch = logs->fetch_count < FETCHES_MAX ? malloc(sizeof(*fetch)) : NULL;
 	if (fetch == NULL) {
-		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+		gateway_busy(node, call->connection, call->request, BUSY_REQUESTS,
 			"too many reads of the access log are pending on this node; retry shortly");
 		return;
 	}
@@ -139,23 +116,27 @@ static void queue_fetch(struct node *node, uint64_t connection, const struct mes
 	logs_wake(node, node->time.now_ns);
 }
 
-bool access_log_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static bool is_open(struct node *node, const struct verb_call *call)
 {
-	const struct bytes verb = message->admin.verb;
-	const bool heads = bytes_equal(verb, bytes_text("accesslog.heads"));
-	const bool list = bytes_equal(verb, bytes_text("accesslog.list"));
+	if (node->access_logs == NULL)
+		verb_reply(node, call, STATUS_BUSY, "this node belongs to no cluster yet");
+	return node->access_logs != NULL;
+}
 
-	if (!heads && !list && !bytes_equal(verb, bytes_text("accesslog.read")))
-		return false;
-	if (who->role != PEER_ADMIN)
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator or auditor can read the access log; use an admin certificate");
-	else if (node->access_logs == NULL)
-		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node belongs to no cluster yet");
-	else if (heads || list)
-		answer(node, connection, message->request, heads ? pack_heads : pack_policies, NULL);
-	else
-		queue_fetch(node, connection, message);
-	return true;
+void access_log_heads_requested(struct node *node, const struct verb_call *call)
+{
+	if (is_open(node, call))
+		answer(node, call->connection, call->request, pack_heads, NULL);
+}
+
+void access_log_list_requested(struct node *node, const struct verb_call *call)
+{
+	if (is_open(node, call))
+		answer(node, call->connection, call->request, pack_policies, NULL);
+}
+
+void access_log_read_requested(struct node *node, const struct verb_call *call)
+{
+	if (is_open(node, call))
+		queue_fetch(node, call);
 }

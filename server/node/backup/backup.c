@@ -2,12 +2,7 @@
 #include "server/node/backup/backup.h"
 
 #include <stdlib.h>
-#include <string.h>
 
-#include "policy/access_log/archive.h"
-#include "policy/erase_request.h"
-#include "policy/settings_record.h"
-#include "server/node/backup/restore_fence.h"
 #include "server/node/node_internal.h"
 
 static const struct backup_hooks *const parts[BACKUP_PARTS] = {
@@ -97,59 +92,4 @@ void node_backup_metrics(const struct node *node, struct metrics *metrics)
 		if (parts[i]->metrics != NULL)
 			parts[i]->metrics(node, metrics);
 	}
-}
-
-void backup_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
-{
-	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
-
-	node->io.send(node->io.arg, to, &message);
-}
-
-static bool is_backup_verb(const struct node *node, struct bytes verb)
-{
-	static const char prefix[] = "backup.";
-
-	return node->backup != NULL && verb.size >= strlen(prefix) && memcmp(verb.data, prefix, strlen(prefix)) == 0;
-}
-
-bool node_backup_from_peer(struct node *node, uint64_t from, const struct message *message)
-{
-	if (!is_backup_verb(node, message->admin.verb))
-		return false;
-	for (unsigned i = 0; i < BACKUP_PARTS; i++) {
-		if (parts[i]->from_peer != NULL && parts[i]->from_peer(node, from, message))
-			return true;
-	}
-	return false;
-}
-
-bool node_backup_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	if (!is_backup_verb(node, message->admin.verb))
-		return false;
-	const bool restore_job =
-		who->role == PEER_NODE && (bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH)) ||
-						  bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_TICKET)));
-	const bool after_crl = /* A region's operator publishes CRLs too. */
-		bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)) && node_access_roles(node, who) != 0;
-	const bool reads_ledgers = node_access_may_inspect(node, who) &&
-				   (bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_CATALOG)) ||
-					   bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_LEDGER)));
-	if (who->role != PEER_ADMIN && !restore_job && !after_crl && !reads_ledgers) {
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator can work with backups; use an admin certificate");
-		return true;
-	}
-	if (!map_feature(node_map_in_force(node), FEATURE_BACKUP)) {
-		gateway_reply(node, connection, message->request, STATUS_UNSUPPORTED,
-			"backups need feature level 2; run `domctl cluster upgrade finalize`");
-		return true;
-	}
-	for (unsigned i = 0; i < BACKUP_PARTS; i++) {
-		if (parts[i]->requested != NULL && parts[i]->requested(node, connection, who, message))
-			return true;
-	}
-	return false;
 }

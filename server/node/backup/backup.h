@@ -29,11 +29,6 @@ struct backup_hooks {
 	void (*run)(struct node *node);
 	/* The map has a new epoch. This may be called in the middle of an event: wake the part to act on replicas. */
 	void (*map_changed)(struct node *node);
-	/* ADMIN messages whose verb starts with "backup.". Return false for a verb of another part. `requested` is
-	 * called only for administrators, at a node that is running and at FEATURE_BACKUP, and must reply. */
-	bool (*from_peer)(struct node *node, uint64_t from, const struct message *message);
-	bool (*requested)(
-		struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 	void (*metrics)(const struct node *node, struct metrics *metrics);
 };
 extern const struct backup_hooks backup_store_hooks, backup_capture_hooks, backup_restore_hooks, backup_control_hooks,
@@ -54,7 +49,6 @@ struct node_backup {
 
 /* For the parts. */
 void backup_wake(struct node *node, enum backup_part part, uint64_t at_ns); /* Keeps an earlier time. 0: now. */
-void backup_send(struct node *node, uint64_t to, const char *verb, struct bytes body); /* To another node. */
 /* Capture has progress or an error that the coordinator waits for. Reports are also sent periodically. */
 void backup_report_soon(struct node *node);
 /* Defined by capture: fills in a zeroed report for a shard that this node leads. False if it has nothing to say yet. */
@@ -68,9 +62,5 @@ void node_backup_run(struct node *node);
 uint64_t node_backup_deadline(const struct node *node);
 void node_backup_map_changed(struct node *node);
 void node_backup_metrics(const struct node *node, struct metrics *metrics);
-/* These two return false if the verb is not one of backup's. */
-bool node_backup_from_peer(struct node *node, uint64_t from, const struct message *message);
-bool node_backup_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 #endif

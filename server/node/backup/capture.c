@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "replication/group/hlc.h"
 #include "server/node/backup/capture_internal.h"
+#include "server/node/verbs.h"
 
 enum {
 	PERIOD_MS = 250,
@@ -411,13 +412,11 @@ static void close_capture(struct node *node)
 	node->backup->capture = NULL;
 }
 
-static bool from_peer(struct node *node, uint64_t from, const struct message *message)
+void capture_activity_heard(struct node *node, uint64_t from, struct bytes body)
 {
 	(void)from;
-	if (!bytes_equal(message->admin.verb, bytes_text(CAPTURE_VERB_ACTIVE)))
-		return false;
+	(void)body;
 	node->backup->capture->active_ns = node->time.now_ns;
-	return true;
 }
 
 static void map_changed(struct node *node)
@@ -453,25 +452,20 @@ static bool flush_is_pending(struct backup_capture *all, bool restart)
 
 /* Makes the present time restorable without waiting for the next segments and watermarks. A request with a body only
  * asks how far that is. The answer is "pending" or empty, which also holds for versions that are ahead of the clock. */
-static bool requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void capture_flush_requested(struct node *node, const struct verb_call *call)
 {
-	(void)who;
-	if (!bytes_equal(message->admin.verb, bytes_text("backup.flush")))
-		return false;
 	struct backup_capture *all = node->backup->capture;
-	const bool restart = message->admin.body.size == 0;
+	const bool restart = call->body.size == 0;
 
 	if (restart)
 		all->flush_version = node->time.wall_us << HLC_COUNTER_BITS;
 	capture_wake(node);
-	gateway_reply(node, connection, message->request, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
-	return true;
+	verb_reply(node, call, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 }
 
-const struct backup_hooks backup_capture_hooks = { .open = open_capture,
+const struct backup_hooks backup_capture_hooks = {
+	.open = open_capture,
 	.close = close_capture,
 	.run = run,
 	.map_changed = map_changed,
-	.from_peer = from_peer,
-	.requested = requested };
+};

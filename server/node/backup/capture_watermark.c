@@ -8,6 +8,7 @@
 #include "server/node/backup/capture_internal.h"
 #include "server/node/backup/rules_archive.h"
 #include "server/replica/intents.h"
+#include "server/node/verbs.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/array.h"
 
@@ -146,7 +147,7 @@ void capture_announce_activity(struct node *node)
 	all->announced_ns = now_ns;
 	for (uint32_t i = 0; i < map->node_count; i++)
 		if (map->nodes[i].id != node_id(node))
-			backup_send(node, map->nodes[i].id, CAPTURE_VERB_ACTIVE, bytes_of(NULL, 0));
+			verb_send(node, map->nodes[i].id, CAPTURE_VERB_ACTIVE, bytes_of(NULL, 0));
 }
 
 /* In an idle cluster all nodes claim at the same times, so that no policy seems to lag behind another. */

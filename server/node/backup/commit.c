@@ -8,6 +8,7 @@
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/rules.h"
 
 enum { KEY_RETRY_MS = 100 };

@@ -5,6 +5,7 @@
 
 #include "server/node/backup/log_archiver.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 enum { TICK_PERIOD_MS = 500 };
 
@@ -55,44 +56,12 @@ static void control_map_changed(struct node *node)
 		backup_wake(node, BACKUP_PART_CONTROL, 0);
 }
 
-static bool deliver(struct node *node, uint64_t from, struct bytes verb, struct bytes body)
-{
-	if (bytes_equal(verb, bytes_text("backup.report")))
-		backup_reports_received(node, from, body);
-	else if (bytes_equal(verb, bytes_text("backup.commit")))
-		backup_commit_received(node, from, body);
-	else if (bytes_equal(verb, bytes_text("backup.committed")))
-		backup_committed_received(node, from, body);
-	else if (bytes_equal(verb, bytes_text(LOG_ARCHIVE_VERB_REPORT)))
-		log_archiver_reported(node, from, body);
-	else
-		return false;
-	return true;
-}
-
 void backup_control_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
 {
 	if (to == node->identity.node)
-		deliver(node, to, bytes_text(verb), body);
+		verb_received(node, to, bytes_text(verb), body);
 	else if (to != 0)
-		backup_send(node, to, verb, body);
-}
-
-static bool control_from_peer(struct node *node, uint64_t from, const struct message *message)
-{
-	return deliver(node, from, message->admin.verb, message->admin.body);
-}
-
-static bool control_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	if (bytes_equal(message->admin.verb, bytes_text("backup.progress")))
-		backup_progress_requested(node, connection, message->request);
-	else if (bytes_equal(message->admin.verb, bytes_text(SETTINGS_VERB_STORED)))
-		backup_settings_requested(node, connection, message->request);
-	else
-		return log_archive_requested(node, connection, who, message);
-	return true;
+		verb_send(node, to, verb, body);
 }
 
 const struct backup_hooks backup_control_hooks = {
@@ -100,7 +69,5 @@ const struct backup_hooks backup_control_hooks = {
 	.close = control_close,
 	.run = control_run,
 	.map_changed = control_map_changed,
-	.from_peer = control_from_peer,
-	.requested = control_requested,
 	.metrics = backup_control_metrics,
 };

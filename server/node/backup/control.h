@@ -50,11 +50,7 @@ void backup_reporting_run(struct node *node);
 
 void backup_coordination_run(struct node *node);
 void backup_coordination_close(struct backup_coordination *coordination);
-void backup_reports_received(struct node *node, uint64_t from, struct bytes body);   /* "backup.report" */
-void backup_committed_received(struct node *node, uint64_t from, struct bytes body); /* "backup.committed" */
-void backup_progress_requested(struct node *node, uint64_t connection, uint64_t request);
 
-void backup_commit_received(struct node *node, uint64_t from, struct bytes body); /* "backup.commit" */
 void backup_commits_run(struct node *node);
 void backup_commits_close(struct backup_control *control);
 

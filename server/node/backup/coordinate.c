@@ -8,6 +8,7 @@
 #include "server/node/backup/log_archiver.h"
 #include "server/node/backup/retention.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 enum {
 	REPEAT_MS = 1000, /* Of a proposal that has not changed the map, and of a request for a manifest. */
@@ -214,13 +215,13 @@ static void pack_progress(const struct node *node, const struct backup_coordinat
 	}
 }
 
-void backup_progress_requested(struct node *node, uint64_t connection, uint64_t request)
+void backup_progress_requested(struct node *node, const struct verb_call *call)
 {
 	struct message reply;
 	struct packer packer;
 
 	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
-		admin_not_leader(node, connection, request);
+		admin_not_leader(node, call->connection, call->request);
 		return;
 	}
 	const struct backup_coordinator *coordinator = coordinator_of(node);
@@ -230,14 +231,14 @@ void backup_progress_requested(struct node *node, uint64_t connection, uint64_t 
 	struct buffer *answer = buffer_new(packer.size);
 
 	if (answer == NULL) {
-		gateway_reply(node, connection, request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
 	pack_init(&packer, answer->data, answer->size);
 	pack_progress(node, coordinator, &packer);
-	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(answer);
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 	buffer_unref(answer);
 }

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "server/node/backup/access.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/array.h"
 #include "storage/backup/exclusion_index.h"
 
@@ -333,18 +334,14 @@ static enum exclusion_outcome flush(struct node *node, struct exclusion_target *
 	return worst;
 }
 
-static bool requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void exclusions_flush_requested(struct node *node, const struct verb_call *call)
 {
 	struct unpacker unpacker;
 	struct message reply;
 	struct packer packer;
 	uint8_t answer[16];
 
-	(void)who;
-	if (!bytes_equal(message->admin.verb, bytes_text(ERASE_VERB_FLUSH)))
-		return false;
-	unpack_init(&unpacker, message->admin.body);
+	unpack_init(&unpacker, call->body);
 	const struct backup_target *listed =
 		backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&unpacker));
 	const uint64_t boot = unpack_u64(&unpacker), given_ns = unpack_u64(&unpacker);
@@ -352,27 +349,26 @@ static bool requested(
 		boot == node->boot && given_ns != 0 && given_ns <= node->time.now_ns ? given_ns : node->time.now_ns;
 
 	if (!unpack_end(&unpacker)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
+		verb_reply(node, call, STATUS_INVALID,
 			"the request is malformed; use the same version of domctl and domiciled");
-		return true;
+		return;
 	}
 	struct exclusion_target *target = listed != NULL ? exclusion_target_of(node, listed->id) : NULL;
 	const enum exclusion_outcome outcome = target != NULL ? flush(node, target, since_ns) : EXCLUSION_PENDING;
 
 	if (outcome == EXCLUSION_FAILED) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID, target->error.text);
-		return true;
+		verb_reply(node, call, STATUS_INVALID, target->error.text);
+		return;
 	}
 	pack_init(&packer, answer, sizeof(answer));
 	if (outcome == EXCLUSION_PENDING) {
 		pack_u64(&packer, node->boot);
 		pack_u64(&packer, since_ns);
 	}
-	gateway_reply_begin(node, &reply, message->request, STATUS_OK);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
-	return true;
+	node->io.reply(node->io.arg, call->connection, &reply);
 }
 
 static enum status open_part(struct node *node, const char **why)
@@ -406,5 +402,4 @@ const struct backup_hooks backup_exclusion_hooks = {
 	.close = close_part,
 	.run = run,
 	.map_changed = map_changed,
-	.requested = requested,
 };

@@ -6,6 +6,7 @@
 #include "policy/backup_users.h"
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #define ASK_PAUSE_MIN_NS ((uint64_t)200 * 1000000)
 #define ASK_PAUSE_MAX_NS ((uint64_t)60 * 1000000000)
@@ -154,7 +155,7 @@ static void send_secrets(struct node *node, uint64_t to, const struct backup_sec
 		return;
 	pack_init(&packer, body->data, body->size);
 	backup_secrets_encode(secrets, &packer);
-	backup_send(node, to, BACKUP_VERB_KEYS, buffer_bytes(body));
+	verb_send(node, to, BACKUP_VERB_KEYS, buffer_bytes(body));
 	backup_wipe(body->data, body->size);
 	buffer_unref(body);
 }
@@ -201,7 +202,7 @@ static void ask_peers(struct node *node, const struct backup_target *target)
 		uint32_t *count = &asked[backup_may_hold_master(&peer->place, &target->place)];
 
 		if (peer->id != node_id(node) && backup_node_is_trusted(map, peer) && (*count)++ < PEERS_PER_ROUND)
-			backup_send(node, peer->id, BACKUP_VERB_KEYS_WANTED, pack_result(&packer));
+			verb_send(node, peer->id, BACKUP_VERB_KEYS_WANTED, pack_result(&packer));
 	}
 }
 

@@ -9,6 +9,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 enum {
 	REPORT_PERIOD_MS = 400,

@@ -27,7 +27,6 @@ struct log_archiver {
 bool log_archiver_open(struct node *node) MUST; /* False: out of memory. */
 void log_archiver_close(struct log_archiver *archiver);
 void log_archiver_run(struct node *node);
-void log_archiver_reported(struct node *node, uint64_t from, struct bytes body);
 /* On meta's leader in COMMIT: whether no reachable node is still uploading its records up to the cut. */
 bool log_archiver_settled(const struct node *node);
 
@@ -38,9 +37,5 @@ uint64_t log_pass_target(const struct log_pass *pass);
 /* Starts or continues a pass if one is due. If `commit_epoch` is not 0, one is due for that stage of a backup, and the
  * result says whether it has ended. */
 bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uint64_t commit_epoch);
-
-/* log_serve.c. False if the verb is not the archive's. */
-bool log_archive_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 
 #endif

@@ -13,6 +13,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/log_objects.h"
 
 enum {
@@ -205,36 +206,46 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 	return STATUS_OK;
 }
 
-bool log_archive_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static void start_read(
+	struct node *node, const struct verb_call *call, enum status (*reader)(struct archive_read *read))
 {
-	const bool catalog = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_CATALOG));
-	const bool ledger = bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_LEDGER));
 	struct log_archiver *archiver = node->backup->control->logs;
 
-	if (!catalog && !ledger && !bytes_equal(message->admin.verb, bytes_text(LOG_ARCHIVE_VERB_ACCESS)))
-		return false;
 	struct archive_read *read = archiver->reads < READS_MAX ? calloc(1, sizeof(*read)) : NULL;
 	void *answer = read != NULL ? malloc(REPLY_MAX) : NULL;
 
 	if (answer == NULL) {
 		free(read);
-		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+		gateway_busy(node, call->connection, call->request, BUSY_REQUESTS,
 			"too many reads of archived logs are pending on this node; retry shortly");
-		return true;
+		return;
 	}
 	archiver->reads++;
 	read->node = node;
-	read->connection = connection;
-	read->request = message->request;
-	if (node_access_roles(node, who) == ACCESS_ROLE_OPERATOR)
-		read->region = who->place;
-	read->read = catalog ? read_catalog : ledger ? read_ledger : read_access;
+	read->connection = call->connection;
+	read->request = call->request;
+	if (node_access_roles(node, call->who) == ACCESS_ROLE_OPERATOR)
+		read->region = call->who->place;
+	read->read = reader;
 	pack_init(&read->answer, answer, REPLY_MAX);
-	read->status = open_archive(read, message->admin.body);
+	read->status = open_archive(read, call->body);
 	if (read->status == STATUS_OK)
 		backup_access_run(read->access, run_read, finish_read, read);
 	else
 		finish_read(read);
-	return true;
+}
+
+void log_archive_catalog_requested(struct node *node, const struct verb_call *call)
+{
+	start_read(node, call, read_catalog);
+}
+
+void log_archive_ledger_requested(struct node *node, const struct verb_call *call)
+{
+	start_read(node, call, read_ledger);
+}
+
+void log_archive_access_requested(struct node *node, const struct verb_call *call)
+{
+	start_read(node, call, read_access);
 }

@@ -23,6 +23,7 @@
 #include "server/node/backup/backup.h"
 #include "server/node/compliance/erase_search.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/array.h"
 #include "wire/txn.h"
 
@@ -379,24 +380,20 @@ bool restore_fence_is_pending(struct node *node, uint64_t noted_ns)
 
 /* --- hooks -------------------------------------------------------------------------------------------------- */
 
-static bool requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void restore_ticket_requested(struct node *node, const struct verb_call *call)
 {
 	uint8_t answer[sizeof(uint64_t)];
 	struct unpacker unpacker;
 	struct message reply;
 	struct packer packer;
 
-	(void)who;
-	if (!bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_TICKET)))
-		return false;
-	unpack_init(&unpacker, message->admin.body);
+	unpack_init(&unpacker, call->body);
 	const uint64_t id = unpack_u64(&unpacker), given = unpack_u64(&unpacker);
 	struct ticket *ticket = find_ticket(fence_of(node), id);
 
 	if (!unpack_end(&unpacker) || id == 0 || (given != 0 && (ticket == NULL || ticket->registration != given))) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "the ticket is not registered here");
-		return true;
+		verb_reply(node, call, STATUS_INVALID, "the ticket is not registered here");
+		return;
 	}
 	if (given != 0)
 		ticket->open = true;
@@ -404,11 +401,10 @@ static bool requested(
 
 	pack_init(&packer, answer, sizeof(answer));
 	pack_u64(&packer, registration);
-	gateway_reply_begin(node, &reply, message->request, registration != 0 ? STATUS_OK : STATUS_BUSY);
+	gateway_reply_begin(node, &reply, call->request, registration != 0 ? STATUS_OK : STATUS_BUSY);
 	reply.reply.detail = registration != 0 ? pack_result(&packer) : bytes_text("this node is out of memory");
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
-	return true;
+	node->io.reply(node->io.arg, call->connection, &reply);
 }
 
 static void run(struct node *node)
@@ -449,5 +445,4 @@ const struct backup_hooks backup_fence_hooks = {
 	.open = open_part,
 	.close = close_part,
 	.run = run,
-	.requested = requested,
 };

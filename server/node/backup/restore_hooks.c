@@ -7,14 +7,13 @@
 #include "server/node/backup/restore_rosters.h"
 #include "server/node/backup/restore_watch.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/clusters.h"
 #include "storage/backup/restore_point.h"
 #include "storage/backup/rules.h"
 #include "storage/backup/settings.h"
 
-enum question { ASK_POINTS, ASK_RULES, ASK_CLUSTERS, ASK_SETTINGS, ASK_CRL, QUESTIONS };
-static const char *const verbs[QUESTIONS] = { RESTORE_VERB_POINTS, RESTORE_VERB_RULES, HISTORY_VERB, SETTINGS_VERB_READ,
-	SETTINGS_VERB_CRL };
+enum question { ASK_POINTS, ASK_RULES, ASK_CLUSTERS, ASK_SETTINGS, ASK_CRL };
 
 #define MAP_PAUSE_NS UINT64_C(100000000) /* One run serves the maps that arrive within this time. */
 
@@ -101,24 +100,17 @@ static void inquiry_done(void *arg)
 	free(inquiry);
 }
 
-static bool requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+static void inquire(struct node *node, const struct verb_call *call, enum question question)
 {
-	enum question question = 0;
 	struct unpacker unpacker;
 
-	(void)who;
-	while (question < QUESTIONS && !bytes_equal(message->admin.verb, bytes_text(verbs[question])))
-		question++;
-	if (question == QUESTIONS)
-		return restore_rosters_requested(node, connection, message);
 	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
 	if (inquiry == NULL) {
-		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
-		return true;
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
+		return;
 	}
-	*inquiry = (struct inquiry){ .node = node, .connection = connection, .request = message->request };
-	unpack_init(&unpacker, message->admin.body);
+	*inquiry = (struct inquiry){ .node = node, .connection = call->connection, .request = call->request };
+	unpack_init(&unpacker, call->body);
 	restore_source_decode(&unpacker, &inquiry->source);
 	inquiry->question = question;
 	inquiry->detail = question == ASK_POINTS ? unpack_u8(&unpacker) : RESTORE_DETAIL_NONE;
@@ -134,7 +126,31 @@ static bool requested(
 		backup_access_run(inquiry->access, inquiry_run, inquiry_done, inquiry);
 	else
 		inquiry_done(inquiry);
-	return true;
+}
+
+void restore_points_requested(struct node *node, const struct verb_call *call)
+{
+	inquire(node, call, ASK_POINTS);
+}
+
+void restore_rules_requested(struct node *node, const struct verb_call *call)
+{
+	inquire(node, call, ASK_RULES);
+}
+
+void restore_clusters_requested(struct node *node, const struct verb_call *call)
+{
+	inquire(node, call, ASK_CLUSTERS);
+}
+
+void restore_settings_requested(struct node *node, const struct verb_call *call)
+{
+	inquire(node, call, ASK_SETTINGS);
+}
+
+void restore_crl_requested(struct node *node, const struct verb_call *call)
+{
+	inquire(node, call, ASK_CRL);
 }
 
 static enum status restore_open(struct node *node, const char **why)
@@ -167,12 +183,10 @@ static void restore_map_changed(struct node *node)
 		backup_wake(node, BACKUP_PART_RESTORE, node->time.now_ns + MAP_PAUSE_NS);
 }
 
-static bool from_peer(struct node *node, uint64_t from, const struct message *message)
+void restore_alive_heard(struct node *node, uint64_t from, struct bytes body)
 {
-	if (!bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_ALIVE)))
-		return false;
+	(void)body;
 	restore_watch_heard(node, &node->backup->restore->watch, from);
-	return true;
 }
 
 const struct backup_hooks backup_restore_hooks = {
@@ -180,8 +194,6 @@ const struct backup_hooks backup_restore_hooks = {
 	.close = restore_close,
 	.run = restore_run,
 	.map_changed = restore_map_changed,
-	.from_peer = from_peer,
-	.requested = requested,
 };
 
 struct restore_rosters *node_restore_rosters(const struct node *node)

@@ -3,6 +3,7 @@
 
 #include "server/node/backup/restore.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #define DRY_RUN_IDLE_NS (UINT64_C(3600) * 1000000000)
 
@@ -85,28 +86,25 @@ static void keep(struct node *node, struct restore_roster *roster)
 	*oldest = (struct dry_run){ roster, node->time.now_ns + DRY_RUN_IDLE_NS };
 }
 
-bool restore_rosters_requested(struct node *node, uint64_t connection, const struct message *message)
+void restore_roster_requested(struct node *node, const struct verb_call *call)
 {
 	struct unpacker unpacker;
 
-	if (!bytes_equal(message->admin.verb, bytes_text(RESTORE_VERB_ROSTER)))
-		return false;
 	struct restore_roster *roster = calloc(1, sizeof(*roster));
 
 	if (roster == NULL) {
-		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
-		return true;
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
+		return;
 	}
-	unpack_init(&unpacker, message->admin.body);
+	unpack_init(&unpacker, call->body);
 	restore_roster_decode(&unpacker, roster);
 	if (!unpack_end(&unpacker)) {
 		free(roster);
-		gateway_reply(node, connection, message->request, STATUS_INVALID, "the request is malformed");
-		return true;
+		verb_reply(node, call, STATUS_INVALID, "the request is malformed");
+		return;
 	}
 	keep(node, roster);
-	gateway_reply(node, connection, message->request, STATUS_OK, NULL);
-	return true;
+	verb_reply(node, call, STATUS_OK, NULL);
 }
 
 void restore_rosters_clear(struct restore_rosters *rosters)

@@ -20,8 +20,6 @@ struct restore_rosters *node_restore_rosters(const struct node *node); /* In res
 /* Whether the sender runs a part of a recorded restore that is writing, or, for a read, of a dry run. */
 bool restore_rosters_admit(const struct node *node, const struct map_node *sender, bool write);
 
-/* For restore_hooks.c. False if the verb is not RESTORE_VERB_ROSTER. */
-bool restore_rosters_requested(struct node *node, uint64_t connection, const struct message *message);
 void restore_rosters_clear(struct restore_rosters *rosters);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 enum { REPEAT_S = 5 }; /* Of a proposal about a silent node. */
@@ -128,7 +129,7 @@ void restore_watch_run(struct node *node, struct restore_watch *watch)
 		watch_domctl(node, watch);
 	} else if (leader != 0 && leader != node->identity.node &&
 		   restore_table_uses_node(table, node->identity.node)) {
-		backup_send(node, leader, RESTORE_VERB_ALIVE, bytes_of(NULL, 0));
+		verb_send(node, leader, RESTORE_VERB_ALIVE, bytes_of(NULL, 0));
 	}
 	release_claims(node);
 	backup_wake(node, BACKUP_PART_RESTORE, node->time.now_ns + SECOND_NS);

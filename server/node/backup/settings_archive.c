@@ -7,6 +7,7 @@
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/rules.h"
 
 enum { RETRY_MS = 1000, KEY_RETRY_MS = 100 };
@@ -183,7 +184,7 @@ void backup_settings_archive_run(struct node *node)
 	}
 }
 
-void backup_settings_requested(struct node *node, uint64_t connection, uint64_t request)
+void backup_settings_requested(struct node *node, const struct verb_call *call)
 {
 	const struct backup_settings_slot *slots = node->backup->control->settings.slots;
 	uint8_t bytes[(1 + BACKUP_TARGETS_MAX) * sizeof(uint64_t)];
@@ -196,8 +197,8 @@ void backup_settings_requested(struct node *node, uint64_t connection, uint64_t 
 		if (slots[i].stored_digest == current_digest(node))
 			pack_u64(&packer, slots[i].target);
 	}
-	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 }

@@ -32,6 +32,5 @@ struct backup_settings *backup_settings_capture(struct node *node);
 
 void backup_settings_archive_run(struct node *node);
 void backup_settings_archive_close(struct backup_settings_archive *archive);
-void backup_settings_requested(struct node *node, uint64_t connection, uint64_t request); /* SETTINGS_VERB_STORED */
 
 #endif

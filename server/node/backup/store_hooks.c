@@ -4,6 +4,7 @@
 #include "server/node/backup/targets.h"
 #include "server/node/backup/tasks.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 static enum status store_open(struct node *node, const char **why)
 {
@@ -51,59 +52,24 @@ static void store_map_changed(struct node *node)
 		backup_wake(node, BACKUP_PART_STORE, 0);
 }
 
-static bool is_verb(const struct message *message, const char *verb)
-{
-	return bytes_equal(message->admin.verb, bytes_text(verb));
-}
-
-static bool store_from_peer(struct node *node, uint64_t from, const struct message *message)
-{
-	if (is_verb(message, BACKUP_VERB_KEYS_WANTED))
-		key_exchange_wanted(node, from, message->admin.body);
-	else if (is_verb(message, BACKUP_VERB_KEYS))
-		key_exchange_received(node, from, message->admin.body);
-	else if (is_verb(message, BACKUP_VERB_RETENTION))
-		backup_retention_delegated(node, message->admin.body);
-	else
-		return false;
-	return true;
-}
-
-static void install_requested(struct node *node, uint64_t connection, const struct message *message)
+void backup_keys_requested(struct node *node, const struct verb_call *call)
 {
 	struct backup_secrets secrets;
 	struct backup_error error;
-	enum status status = key_rotation_accept(node, message->admin.body, true, &secrets, &error);
+	enum status status = key_rotation_accept(node, call->body, true, &secrets, &error);
 
 	secrets.inherits = false;
 	if (status == STATUS_OK)
 		status = backup_access_install(node, &secrets, &error);
 	backup_wipe(&secrets, sizeof(secrets));
-	gateway_reply(node, connection, message->request, status == STATUS_OK ? STATUS_OK : STATUS_INVALID,
-		status == STATUS_OK ? "" : error.text);
+	verb_reply(node, call, status == STATUS_OK ? STATUS_OK : STATUS_INVALID, status == STATUS_OK ? "" : error.text);
 }
 
-static void switch_requested(struct node *node, uint64_t connection, const struct message *message)
+void backup_switched_requested(struct node *node, const struct verb_call *call)
 {
-	const char *obstacle = key_rotation_obstacle(node, message->admin.body);
+	const char *obstacle = key_rotation_obstacle(node, call->body);
 
-	gateway_reply(
-		node, connection, message->request, obstacle ? STATUS_CONFLICT : STATUS_OK, obstacle ? obstacle : "");
-}
-
-static bool store_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	(void)who;
-	if (is_verb(message, BACKUP_VERB_KEYS))
-		install_requested(node, connection, message);
-	else if (is_verb(message, BACKUP_VERB_SWITCHED))
-		switch_requested(node, connection, message);
-	else if (is_verb(message, BACKUP_VERB_TASK))
-		backup_task_requested(node, connection, message);
-	else
-		return false;
-	return true;
+	verb_reply(node, call, obstacle ? STATUS_CONFLICT : STATUS_OK, obstacle ? obstacle : "");
 }
 
 const struct backup_hooks backup_store_hooks = {
@@ -111,6 +77,4 @@ const struct backup_hooks backup_store_hooks = {
 	.close = store_close,
 	.run = store_run,
 	.map_changed = store_map_changed,
-	.from_peer = store_from_peer,
-	.requested = store_requested,
 };

@@ -36,8 +36,6 @@ enum status backup_access_probe(struct node *node, const struct backup_secrets *
 void key_exchange_run(struct node *node);
 bool key_exchange_is_complete(const struct node *node, const struct backup_target *target); /* It has them all. */
 void key_exchange_ask_soon(struct node *node);
-void key_exchange_wanted(struct node *node, uint64_t from, struct bytes body);
-void key_exchange_received(struct node *node, uint64_t from, struct bytes body);
 
 /* key_rotation.c. A node's part in the rotation of a master key (docs/internals/backup-keys.md). */
 void key_rotation_run(struct node *node);

@@ -13,6 +13,7 @@
 #include "server/node/backup/targets.h"
 #include "server/node/backup/task_work.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #define HOLD_NS	     ((uint64_t)1000000000)
 #define FORGET_NS    (15 * HOLD_NS)
@@ -312,12 +313,12 @@ static struct task *find_task(const struct node *node, uint64_t id)
 	return NULL;
 }
 
-void backup_task_requested(struct node *node, uint64_t connection, const struct message *message)
+void backup_task_requested(struct node *node, const struct verb_call *call)
 {
 	struct backup_task request;
 
-	if (!backup_task_decode(message->admin.body, &request)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
+	if (!backup_task_decode(call->body, &request)) {
+		verb_reply(node, call, STATUS_INVALID,
 			"cannot decode the request; use the same version of domctl and domiciled");
 		return;
 	}
@@ -327,15 +328,15 @@ void backup_task_requested(struct node *node, uint64_t connection, const struct 
 	if (is_new)
 		task = task_new(node, &request);
 	if (!task) {
-		reply(node, connection, message->request, STATUS_TOO_LARGE,
+		reply(node, call->connection, call->request, STATUS_TOO_LARGE,
 			bytes_text("this node runs too many backup commands; try again later"));
 		return;
 	}
 	if (task->held)
 		answer(task);
 	task->held = true;
-	task->connection = connection;
-	task->request = message->request;
+	task->connection = call->connection;
+	task->request = call->request;
 	task->asked_ns = node->time.now_ns;
 	backup_wake(node, BACKUP_PART_STORE, task->asked_ns + HOLD_NS);
 	if (is_new)
@@ -367,10 +368,11 @@ void backup_retention_start(struct node *node, const struct backup_target *targe
 	start_retention(node, target, true);
 }
 
-void backup_retention_delegated(struct node *node, struct bytes body)
+void backup_retention_delegated(struct node *node, uint64_t from, struct bytes body)
 {
 	struct unpacker unpacker;
 
+	(void)from;
 	unpack_init(&unpacker, body);
 	const struct backup_target *target =
 		backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&unpacker));
@@ -402,7 +404,7 @@ static bool delegate_retention(struct node *node, uint64_t target_id)
 		return false;
 	pack_init(&packer, body, sizeof(body));
 	pack_u64(&packer, target_id);
-	backup_send(node, chosen, BACKUP_VERB_RETENTION, pack_result(&packer));
+	verb_send(node, chosen, BACKUP_VERB_RETENTION, pack_result(&packer));
 	return true;
 }
 

@@ -9,8 +9,6 @@
 bool backup_tasks_open(struct node *node) MUST; /* False: out of memory. */
 void backup_tasks_close(struct node *node);
 void backup_tasks_run(struct node *node);
-void backup_task_requested(struct node *node, uint64_t connection, const struct message *message);
-void backup_retention_delegated(struct node *node, struct bytes body);
 /* Whether a prune of this node waits for the claim with this token, or still deletes manifests under it. */
 bool backup_tasks_need_claim(const struct node *node, uint64_t token);
 

@@ -1,5 +1,5 @@
-#include "server/node/compliance/erase_confirm.h"
-
+/* Answers ERASE_VERB: has the replicas that a request covers erase their deleted data, and signs a confirmation once
+ * they lack the name and none of that data is left in this node's files. Clients poll. Runs on the event loop. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -10,6 +10,7 @@
 #include "server/node/backup/restore_fence.h"
 #include "server/node/compliance/erase_poll.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "wire/rebuild.h"
 
 void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after)
@@ -338,17 +339,16 @@ static bool names_requester(const struct erase_request *request, const struct pe
 				       : bytes_equal(request->requester_name, bytes_text(who->name)));
 }
 
-static void serve(struct node *node, uint64_t connection, const struct peer_identity *who,
-	const struct message *message, struct erase_poll *poll)
+static void serve(struct node *node, const struct verb_call *call, struct erase_poll *poll)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	struct erase_start start;
 	char why[256];
 
-	if (erase_poll_decode(message->admin.body, &poll->encoded, &start, &poll->query) != STATUS_OK ||
+	if (erase_poll_decode(call->body, &poll->encoded, &start, &poll->query) != STATUS_OK ||
 		erase_request_decode(poll->encoded, &poll->request) != STATUS_OK ||
-		!names_requester(&poll->request, who)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
+		!names_requester(&poll->request, call->who)) {
+		verb_reply(node, call, STATUS_INVALID,
 			"the erasure request is malformed; check whether the client is newer than the node");
 		return;
 	}
@@ -357,31 +357,29 @@ static void serve(struct node *node, uint64_t connection, const struct peer_iden
 	if (!node->running || map->epoch == 0 || map->epoch < poll->request.map_epoch) {
 		erase_poll_wait(poll, "it has not received the cluster map of epoch ", poll->request.map_epoch, "");
 	} else if (!map_feature(map, poll->query.evidence ? FEATURE_ERASE_EVIDENCE : FEATURE_ERASE_ON_DEMAND)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID, ERASE_NEEDS_LEVEL);
+		verb_reply(node, call, STATUS_INVALID, ERASE_NEEDS_LEVEL);
 		return;
-	} else if (!is_allowed(node, who, poll, why, sizeof(why))) {
-		gateway_reply(node, connection, message->request, STATUS_RESIDENCY_REFUSED, why);
+	} else if (!is_allowed(node, call->who, poll, why, sizeof(why))) {
+		verb_reply(node, call, STATUS_RESIDENCY_REFUSED, why);
 		return;
-	} else if (!has_rights(node, who, poll)) {
-		gateway_reply(node, connection, message->request, STATUS_ACCESS_DENIED,
-			"this certificate has no write right on the erased keys");
+	} else if (!has_rights(node, call->who, poll)) {
+		verb_reply(node, call, STATUS_ACCESS_DENIED, "this certificate has no write right on the erased keys");
 		return;
 	} else {
-		narrow_for_gateway(node, who, poll);
+		narrow_for_gateway(node, call->who, poll);
 		work(node, poll, start);
 	}
-	send_answer(node, connection, message->request, poll);
+	send_answer(node, call->connection, call->request, poll);
 }
 
-void erase_confirm_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void erase_confirm_requested(struct node *node, const struct verb_call *call)
 {
 	struct erase_poll *poll = calloc(1, sizeof(*poll));
 
 	if (poll == NULL) {
-		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
-	serve(node, connection, who, message, poll);
+	serve(node, call, poll);
 	free(poll);
 }

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "server/node/compliance/ledger_head.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
 #include "storage/ledger.h"
@@ -1028,7 +1029,7 @@ static void pack_heads(const struct node *node, struct bytes body, struct packer
 	}
 }
 
-void node_ledger_requested(struct node *node, uint64_t connection, const struct message *message)
+static void answer_reader(struct node *node, const struct verb_call *call, bool heads)
 {
 	size_t capacity = PART_SIZE + 64 > HEADS_SIZE ? PART_SIZE + 64 : HEADS_SIZE;
 	struct buffer *buffer = buffer_new(capacity);
@@ -1037,24 +1038,34 @@ void node_ledger_requested(struct node *node, uint64_t connection, const struct 
 	struct packer packer;
 
 	if (buffer == NULL || node->ledger == NULL) {
-		gateway_reply(node, connection, message->request, STATUS_BUSY,
+		verb_reply(node, call, STATUS_BUSY,
 			buffer == NULL ? "this node is out of memory" : "this node belongs to no cluster yet");
 		buffer_unref(buffer);
 		return;
 	}
 	pack_init(&packer, buffer->data, buffer->size);
-	if (bytes_equal(message->admin.verb, bytes_text("ledger.heads")))
-		pack_heads(node, message->admin.body, &packer);
+	if (heads)
+		pack_heads(node, call->body, &packer);
 	else
-		status = read_part(node, message->admin.body, &packer);
+		status = read_part(node, call->body, &packer);
 	assert(!packer.overflow);
 	if (status == STATUS_OK) {
-		gateway_reply_begin(node, &reply, message->request, STATUS_OK);
+		gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 		reply.reply.detail = pack_result(&packer);
-		node->io.reply(node->io.arg, connection, &reply);
+		node->io.reply(node->io.arg, call->connection, &reply);
 	} else {
-		gateway_reply(node, connection, message->request, status,
+		verb_reply(node, call, status,
 			status == STATUS_NOT_FOUND ? "the ledger has no such record" : "the ledger could not be read");
 	}
 	buffer_unref(buffer);
+}
+
+void ledger_heads_requested(struct node *node, const struct verb_call *call)
+{
+	answer_reader(node, call, true);
+}
+
+void ledger_read_requested(struct node *node, const struct verb_call *call)
+{
+	answer_reader(node, call, false);
 }

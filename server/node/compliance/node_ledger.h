@@ -92,7 +92,4 @@ void node_ledger_map(struct node *node); /* policies and regions that are new wi
 void node_ledger_certificate(struct node *node, struct bytes certificate);
 void node_ledger_tick(struct node *node);
 
-/* An administrator's: a part of a file of the ledger; the heads that meta keeps. */
-void node_ledger_requested(struct node *node, uint64_t connection, const struct message *message);
-
 #endif

@@ -6,6 +6,7 @@
  * answer says when the next one is welcome. Nothing is remembered from one slice to the next, so who goes away leaves
  * nothing behind. */
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #include <stdlib.h>
 
@@ -72,26 +73,20 @@ static void search_done(void *arg)
 	free(job);
 }
 
-void search_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void search_requested(struct node *node, const struct verb_call *call)
 {
 	struct search_job *job;
 	enum status status;
 
-	if (who->role != PEER_ADMIN) {
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator may search a node's disk; use an admin certificate");
-		return;
-	}
 	if (node->searching || node->time.now_ns < node->search_ns) {
-		gateway_reply(node, connection, message->request, STATUS_BUSY,
+		verb_reply(node, call, STATUS_BUSY,
 			"a disk search is running on this node or has just finished; retry shortly");
 		return;
 	}
 	job = calloc(1, sizeof(*job));
-	status = job == NULL ? STATUS_BUSY : search_request_decode(message->admin.body, &job->from, &job->needles);
+	status = job == NULL ? STATUS_BUSY : search_request_decode(call->body, &job->from, &job->needles);
 	if (status != STATUS_OK) {
-		gateway_reply(node, connection, message->request, status,
+		verb_reply(node, call, status,
 			status == STATUS_BUSY ? "this node is out of memory"
 					      : "cannot decode the search request; check that domctl and domiciled "
 						"have the same version");
@@ -99,12 +94,12 @@ void search_requested(
 		return;
 	}
 	job->node = node;
-	job->connection = connection;
-	job->request = message->request;
+	job->connection = call->connection;
+	job->request = call->request;
 	job->began_ns = node->time.now_ns;
 	node->searching = true;
 	if (job->from.stage == SEARCH_FILES && job->from.path[0] == '\0')
-		log_info("disk search started", LOG_S("for", who->name), LOG_U("needles", job->needles.count));
+		log_info("disk search started", LOG_S("for", call->who->name), LOG_U("needles", job->needles.count));
 	if (node->io.block != NULL) {
 		node->io.block(node->io.arg, search_run, search_done, job);
 	} else {

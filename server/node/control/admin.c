@@ -1,18 +1,5 @@
-/* server/admin.c: what administrators and other nodes ask of this node: changes of the map (for meta's leader), the
- * birth of a cluster, admission of a node, and this node's own view of itself.
- *
- * Verbs, over MESSAGE_ADMIN:
- *   change        body: a packed change of the rules or of placement, from an administrator; from a node, over the
- *                 peer protocol, what a shard that it holds did.
- *   rtt           from a node, over the peer protocol: its row of round trips (server/rtt.h).
- *   plan          body: likewise, from an administrator: what it would do (server/plan.c).
- *   cluster.init  body: a packed INIT change without id and secret; only at a node that belongs to no cluster.
- *   node.status   what this node says of itself (server/node_status.c); to another node as node.told.
- *   slow.read     from an administrator: the operations that took too long here (server/slow.h).
- *   metrics.read  likewise: the page of metrics.
- *   residency.search  from an administrator: are certain bytes on this disk? (server/search.c).
- *   ledger.read   from an administrator: a part of a file of this node's ledger (server/node_ledger.h).
- *   ledger.heads  from an administrator: the heads that meta keeps. */
+/* Brings changes of the cluster map to meta's leader: those of administrators, the reports of other nodes, the creation
+ * of a cluster and the admission of a node. Runs on the event loop. */
 #include "server/node/node_internal.h"
 
 #include <assert.h>
@@ -21,11 +8,8 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "policy/signed/report.h"
-#include "server/node/compliance/erase_confirm.h"
 #include "server/node/control/attest.h"
-#include "server/node/recovery/check_verbs.h"
-#include "server/node/recovery/rebuild_verbs.h"
+#include "server/node/verbs.h"
 
 enum { POLICY_BYTES_MIN = 32, BINDING_BYTES_MIN = 8 }; /* Lower bounds of their encoded sizes. */
 
@@ -171,8 +155,7 @@ void admin_answer_judged(struct node *node, uint64_t connection, uint64_t reques
 	gateway_proposed(node, node->meta, token, &outcome);
 }
 
-static void admin_change(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void admin_change_requested(struct node *node, const struct verb_call *call)
 {
 	struct change change;
 	struct meta_result result;
@@ -180,43 +163,37 @@ static void admin_change(
 	void *memory;
 	enum status status;
 
-	if (node_access_roles(node, who) ==
-		0) { /* before a byte of it is decoded; nodes report over their own protocol */
-		refuse(node, connection, message->request, STATUS_DENIED,
-			"this certificate may not make that change; use an admin certificate");
-		return;
-	}
 	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
-		admin_not_leader(node, connection, message->request);
+		admin_not_leader(node, call->connection, call->request);
 		return;
 	}
-	status = admin_change_decode(message->admin.body, &change, &memory);
+	status = admin_change_decode(call->body, &change, &memory);
 	if (status != STATUS_OK) {
-		refuse(node, connection, message->request, status,
+		verb_reply(node, call, status,
 			"cannot decode the change; check that domctl and the node have the same version");
 		return;
 	}
-	node_access_principal(node, who, change.access.changed_by);
+	node_access_principal(node, call->who, change.access.changed_by);
 	if (!change.dry_run)
 		admin_name_away(node, &change);
-	if (!node_access_may_change(node, who, &change)) {
-		refuse(node, connection, message->request, STATUS_DENIED,
+	if (!node_access_may_change(node, call->who, &change)) {
+		verb_reply(node, call, STATUS_DENIED,
 			"this certificate may not make that change; use an admin certificate");
 	} else if (change.kind == CHANGE_REGION_ADD &&
 		   (status = attest_among_pinned(node->map, bytes_of(change.region.ca_der, change.region.ca_size),
 			    change.region.site.place.text, change.region.spki_sha256, &why)) != STATUS_OK) {
-		refuse(node, connection, message->request, status, why);
+		verb_reply(node, call, status, why);
 	} else if (change.kind == CHANGE_AUTHORITY &&
-		   (status = attest_authority(node->map, who, &change, &why)) != STATUS_OK) {
-		refuse(node, connection, message->request, status, why);
+		   (status = attest_authority(node->map, call->who, &change, &why)) != STATUS_OK) {
+		verb_reply(node, call, status, why);
 	} else if (!meta_prepare(node->map, &change, &result) || !autopilot_check_room(node, &change, &result)) {
-		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
+		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
 	} else if (change.dry_run) {
 		/* Judged by the leader's own map; nothing enters the log. */
 		meta_apply(node->map, &change, &result);
-		admin_answer_judged(node, connection, message->request, PENDING_CHANGE, &result);
+		admin_answer_judged(node, call->connection, call->request, PENDING_CHANGE, &result);
 	} else {
-		propose(node, connection, message->request, PENDING_CHANGE, &change);
+		propose(node, call->connection, call->request, PENDING_CHANGE, &change);
 	}
 	free(memory);
 }
@@ -224,8 +201,7 @@ static void admin_change(
 /* --- birth of a cluster ---------------------------------------------------------------------------------------------
  */
 
-static void cluster_init(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void cluster_init_requested(struct node *node, const struct verb_call *call)
 {
 	struct change change;
 	struct membership birth;
@@ -233,33 +209,28 @@ static void cluster_init(
 	void *memory;
 	enum status status;
 
-	if (who->role != PEER_ADMIN) {
-		refuse(node, connection, message->request, STATUS_DENIED,
-			"only an admin certificate can initialise a cluster");
-		return;
-	}
 	if (!node->running && node->options.min_rules_sequence != 0) {
-		refuse(node, connection, message->request, STATUS_CONFLICT,
+		verb_reply(node, call, STATUS_CONFLICT,
 			"a new cluster has no signed rules yet; remove min_rules_sequence from this node's "
 			"configuration");
 		return;
 	}
 	if (node->running || node->options.join) {
-		refuse(node, connection, message->request, STATUS_CONFLICT,
+		verb_reply(node, call, STATUS_CONFLICT,
 			node->running ? "this node already belongs to a cluster"
 				      : "this node is configured to join a cluster; run `cluster init` on a node "
 					"without `join`");
 		return;
 	}
-	status = admin_change_decode(message->admin.body, &change, &memory);
+	status = admin_change_decode(call->body, &change, &memory);
 	if (status != STATUS_OK || change.kind != CHANGE_INIT) {
-		refuse(node, connection, message->request, STATUS_INVALID, "the cluster init request is malformed");
+		verb_reply(node, call, STATUS_INVALID, "the cluster init request is malformed");
 		free(status == STATUS_OK ? memory : NULL);
 		return;
 	}
 	free(memory);
 	if (strcmp(change.name, node->cluster_name) != 0) {
-		refuse(node, connection, message->request, STATUS_INVALID,
+		verb_reply(node, call, STATUS_INVALID,
 			"--name does not match the cluster name in this node's certificate");
 		return;
 	}
@@ -273,7 +244,7 @@ static void cluster_init(
 		why = "this node's certificate was not signed by the CA given for its region";
 	}
 	if (status != STATUS_OK) {
-		refuse(node, connection, message->request, status, why);
+		verb_reply(node, call, status, why);
 		return;
 	}
 	for (unsigned i = 0; i < 2; i++) {
@@ -282,7 +253,7 @@ static void cluster_init(
 		memcpy(change.cluster + 8 * i, &bits, 8);
 		memcpy(change.hash_secret + 8 * i, &secret, 8);
 	}
-	memcpy(change.admin_spki_sha256, who->issuer_spki_sha256, 32);
+	memcpy(change.admin_spki_sha256, call->who->issuer_spki_sha256, 32);
 	memset(&change.node, 0, sizeof(change.node));
 	change.node.place = node->options.place;
 	change.node.addresses = node->options.addresses;
@@ -303,7 +274,7 @@ static void cluster_init(
 		why = "cannot create the first meta replica; see the node's log";
 	}
 	if (status != STATUS_OK) {
-		refuse(node, connection, message->request, status, why);
+		verb_reply(node, call, status, why);
 		node->failed = true;
 		node->io.fatal(node->io.arg, status, why);
 		return;
@@ -312,8 +283,8 @@ static void cluster_init(
 	driver_expired(node->meta->driver, node->time);
 	node_touch(node, node->meta);
 	node->init_change = change;
-	node->init_connection = connection;
-	node->init_request = message->request;
+	node->init_connection = call->connection;
+	node->init_request = call->request;
 	node->init_pending = true;
 }
 
@@ -418,23 +389,16 @@ static bool may_report(const struct cluster_map *map, uint64_t from, const struc
 }
 
 /* A report of another node, over the peer connection. */
-void admin_from_peer(struct node *node, uint64_t from, const struct message *message)
+void admin_change_reported(struct node *node, uint64_t from, struct bytes body)
 {
 	struct change change;
 	uint64_t token;
 	struct pending *pending;
 	void *memory;
 
-	if (bytes_equal(message->admin.verb, bytes_text("rtt"))) {
-		rtt_received(node, from, message->admin.body);
+	if (node->meta == NULL || !driver_leads(node->meta->driver))
 		return;
-	}
-	if (node_status_from_peer(node, from, message))
-		return;
-	if (node->meta == NULL || !driver_leads(node->meta->driver) ||
-		!bytes_equal(message->admin.verb, bytes_text("change")))
-		return;
-	if (admin_change_decode(message->admin.body, &change, &memory) != STATUS_OK)
+	if (admin_change_decode(body, &change, &memory) != STATUS_OK)
 		return;
 	if (!may_report(node->map, from, &change)) {
 		node->dropped++;
@@ -450,75 +414,18 @@ void admin_from_peer(struct node *node, uint64_t from, const struct message *mes
 	free(memory);
 }
 
-static void metrics_requested(struct node *node, uint64_t connection, uint64_t request)
+void metrics_requested(struct node *node, const struct verb_call *call)
 {
 	struct buffer *page = node->io.metrics == NULL ? NULL : node->io.metrics(node->io.arg);
 	struct message reply;
 
 	if (page == NULL) {
-		refuse(node, connection, request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
-	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = buffer_bytes(page);
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 	buffer_unref(page);
-}
-
-void admin_request(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	struct bytes verb = message->admin.verb;
-	const bool inspects = node_access_may_inspect(node, who);
-
-	if (node_access_refuses_verb(node, connection, who, message) ||
-		node_access_requested(node, connection, who, message))
-		return;
-	if (bytes_equal(verb, bytes_text("node.status"))) {
-		if (who->role != PEER_ADMIN && who->role != PEER_CLIENT)
-			refuse(node, connection, message->request, STATUS_DENIED,
-				"a node certificate cannot be used for this request");
-		else
-			node_status_requested(node, connection, message->request, inspects);
-	} else if (bytes_equal(verb, bytes_text("change"))) {
-		admin_change(node, connection, who, message);
-	} else if (bytes_equal(verb, bytes_text(RULES_STATUS_VERB))) {
-		map_gate_status_requested(node, connection, who, message->request);
-	} else if (bytes_equal(verb, bytes_text("plan"))) {
-		plan_request(node, connection, who, message);
-	} else if (bytes_equal(verb, bytes_text("slow.read"))) {
-		if (!inspects)
-			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator can read the slow log; use an admin certificate");
-		else
-			slow_requested(node, connection, message->request);
-	} else if (bytes_equal(verb, bytes_text("metrics.read"))) {
-		if (!inspects)
-			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator can read metrics on this port; use an admin certificate, or "
-				"/metrics over HTTP");
-		else
-			metrics_requested(node, connection, message->request);
-	} else if (bytes_equal(verb, bytes_text("residency.search"))) {
-		search_requested(node, connection, who, message);
-	} else if (bytes_equal(verb, bytes_text(ERASE_VERB))) {
-		erase_confirm_requested(node, connection, who, message);
-	} else if (rebuild_verb_known(verb)) {
-		rebuild_verb_requested(node, connection, who, message);
-	} else if (check_verb_known(verb)) {
-		check_verb_requested(node, connection, who, message);
-	} else if (bytes_equal(verb, bytes_text("cluster.init"))) {
-		cluster_init(node, connection, who, message);
-	} else if (bytes_equal(verb, bytes_text("ledger.read")) || bytes_equal(verb, bytes_text("ledger.heads"))) {
-		if (!inspects)
-			refuse(node, connection, message->request, STATUS_DENIED,
-				"only an administrator can read the ledger; use an admin certificate");
-		else
-			node_ledger_requested(node, connection, message);
-	} else if (!node_backup_requested(node, connection, who, message) &&
-		   !access_log_requested(node, connection, who, message)) {
-		refuse(node, connection, message->request, STATUS_INVALID,
-			"unknown admin command; check whether domctl is newer than the node");
-	}
 }

@@ -10,6 +10,7 @@
 #include "policy/signed/report.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/small_file.h"
 
 /* A node that was down for longer may need a fresh signature. */
@@ -225,22 +226,15 @@ void map_gate_tick(struct node *node)
 
 /* --- reports ------------------------------------------------------------------------------------------------ */
 
-void map_gate_status_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, uint64_t request)
+void map_gate_status_requested(struct node *node, const struct verb_call *call)
 {
 	const struct cluster_map *map = node->gate.verified;
 	const struct signed_rules *rules = &map->signed_rules;
 	uint8_t states[MAP_BINDINGS_MAX], bytes[MAP_BINDINGS_MAX + sizeof(struct rules_report)];
 	struct message reply;
 	struct packer packer;
-	/* Operators may ask every node, since each one that holds their data must follow the rules. */
-	if (who->role != PEER_ADMIN && (node_access_roles(node, who) & ACCESS_ROLE_OPERATOR) == 0) {
-		gateway_reply(node, connection, request, STATUS_DENIED,
-			"use an admin or operator certificate to read the state of signed rules");
-		return;
-	}
 	struct rules_report report = { .sequence = rules->seal->statement.sequence,
-		.trusts_asker = trusts_ca(node, who->issuer_spki_sha256),
+		.trusts_asker = trusts_ca(node, call->who->issuer_spki_sha256),
 		.rejection = node->gate.rejection,
 		.moves = bytes_of(states, rules->move_count) };
 	rules_statement_digest(&rules->seal->statement, report.digest);
@@ -249,10 +243,10 @@ void map_gate_status_requested(
 	pack_init(&packer, bytes, sizeof(bytes));
 	rules_report_encode(&report, &packer);
 	assert(!packer.overflow);
-	gateway_reply_begin(node, &reply, request, STATUS_OK);
+	gateway_reply_begin(node, &reply, call->request, STATUS_OK);
 	reply.reply.detail = pack_result(&packer);
 	node->replies++;
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 }
 
 void map_gate_metrics(const struct node *node, struct metrics *metrics)

@@ -40,8 +40,6 @@ bool map_gate_accepts_stamp(const struct node *node, const struct message *messa
 /* V11. Whether the log of a shard that is leaving forbidden places may still go to this peer. */
 bool map_gate_may_evacuate(const struct node *node, const struct hosted *hosted, uint64_t peer) MUST;
 
-void map_gate_status_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, uint64_t request);
 void map_gate_metrics(const struct node *node, struct metrics *metrics);
 
 #endif

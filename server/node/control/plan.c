@@ -5,6 +5,7 @@
  *
  * The copy is as large as a map may be, rare, and freed at once; untouched pages of it cost nothing. */
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #include <stdlib.h>
 
@@ -62,30 +63,23 @@ static bool plan(struct node *node, uint64_t connection, uint64_t request, struc
 	return done;
 }
 
-void plan_request(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void plan_requested(struct node *node, const struct verb_call *call)
 {
 	struct change change;
 	void *memory = NULL;
 	enum status status;
 
-	if (who->role != PEER_ADMIN) {
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"this certificate may not plan changes; use an admin certificate");
-		return;
-	}
 	if (node->meta == NULL || !driver_leads(node->meta->driver)) {
-		admin_not_leader(node, connection, message->request);
+		admin_not_leader(node, call->connection, call->request);
 		return;
 	}
-	status = admin_change_decode(message->admin.body, &change, &memory);
+	status = admin_change_decode(call->body, &change, &memory);
 	if (status != STATUS_OK)
-		gateway_reply(node, connection, message->request, status,
+		verb_reply(node, call, status,
 			"cannot decode the change; check that domctl and the node have the same version");
 	else if (!plannable(change.kind))
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only policy and placement changes can be planned");
-	else if (!plan(node, connection, message->request, &change))
-		gateway_reply(node, connection, message->request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_DENIED, "only policy and placement changes can be planned");
+	else if (!plan(node, call->connection, call->request, &change))
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 	free(memory);
 }

@@ -14,17 +14,11 @@
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
 #include "server/replica/upload_tracker.h"
+#include "server/node/verbs.h"
 #include "storage/disk.h"
 
 /* Rates are never taken over a shorter time, which polls that were delayed and arrive together would give. */
 enum { RATE_INTERVAL_MIN_MS = 200 };
-
-static void send_verb(struct node *node, uint64_t to, const char *verb, struct bytes body)
-{
-	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
-
-	node->io.send(node->io.arg, to, &message);
-}
 
 /* --- reports --- */
 
@@ -111,7 +105,7 @@ static struct buffer *make_report(struct node *node)
 	return report;
 }
 
-static void take_report(struct node *node, uint64_t from, struct bytes body)
+void autopilot_load_reported(struct node *node, uint64_t from, struct bytes body)
 {
 	struct controller *controller = node->autopilot.controller;
 	struct load_report report;
@@ -130,28 +124,18 @@ static void take_report(struct node *node, uint64_t from, struct bytes body)
 		controller_measured(controller, node->map, from, &load);
 }
 
-static void answer_poll(struct node *node, uint64_t leader)
+void autopilot_load_polled(struct node *node, uint64_t leader, struct bytes body)
 {
 	struct buffer *report = make_report(node);
 
+	(void)body;
 	if (report == NULL)
 		return;
 	if (leader == node->identity.node)
-		take_report(node, leader, buffer_bytes(report));
+		autopilot_load_reported(node, leader, buffer_bytes(report));
 	else
-		send_verb(node, leader, "load.report", buffer_bytes(report));
+		verb_send(node, leader, "load.report", buffer_bytes(report));
 	buffer_unref(report);
-}
-
-bool autopilot_from_peer(struct node *node, uint64_t from, const struct message *message)
-{
-	if (bytes_equal(message->admin.verb, bytes_text("load.poll")))
-		answer_poll(node, from);
-	else if (bytes_equal(message->admin.verb, bytes_text("load.report")))
-		take_report(node, from, message->admin.body);
-	else
-		return false;
-	return true;
 }
 
 /* --- the controller --- */
@@ -160,9 +144,9 @@ static void poll_nodes(struct node *node)
 {
 	for (uint32_t i = 0; i < node->map->node_count; i++) {
 		if (node->map->nodes[i].id != node->identity.node)
-			send_verb(node, node->map->nodes[i].id, "load.poll", bytes_of(NULL, 0));
+			verb_send(node, node->map->nodes[i].id, "load.poll", bytes_of(NULL, 0));
 	}
-	answer_poll(node, node->identity.node);
+	autopilot_load_polled(node, node->identity.node, bytes_of(NULL, 0));
 }
 
 static void log_decision(const struct node *node, const struct decision *decision)

@@ -31,7 +31,6 @@ struct autopilot {
 
 void autopilot_expired(struct node *node); /* Also starts and stops the controller as leadership changes. */
 uint64_t autopilot_deadline(const struct node *node);
-bool autopilot_from_peer(struct node *node, uint64_t from, const struct message *message); /* False: another verb. */
 /* For an administrator's change on meta's leader, after admin_name_away(); see meta_check_room(). */
 bool autopilot_check_room(struct node *node, struct change *change, struct meta_result *result);
 void autopilot_metrics(const struct node *node, struct metrics *metrics);

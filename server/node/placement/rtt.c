@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 enum { RTT_VERSION = 2, RTT_CHANGE_US = 1000, RTT_BODY_MAX = 11 + 6 * MAP_REGIONS_MAX };
 

@@ -37,7 +37,6 @@ struct rtt_rows {
 void rtt_tick(struct node *node); /* tells our row if it is time */
 /* Ours, by region: the least to any node there that is heard; LATENCY_UNKNOWN: none. */
 void rtt_own_row(const struct node *node, uint32_t row_us[MAP_REGIONS_MAX]);
-void rtt_received(struct node *node, uint64_t from, struct bytes body);
 /* What is known now; at most RTT_MATRIX_MS old. Valid until the next call. */
 const struct rtt_matrix *rtt_matrix_now(struct node *node);
 

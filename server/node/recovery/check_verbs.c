@@ -3,6 +3,7 @@
 
 #include "server/node/recovery/check_session.h"
 #include "server/replica/rebuild.h"
+#include "server/node/verbs.h"
 
 enum { SESSIONS_MAX = 4 }; /* Of one replica. */
 
@@ -237,46 +238,42 @@ static void refuse_malformed(struct node *node, uint64_t connection, uint64_t re
 		"the check request is malformed; use a domctl of the same version as the node");
 }
 
-static void serve(struct node *node, uint64_t connection, const struct message *message)
+static void serve(struct node *node, const struct verb_call *call, bool may_change)
 {
-	const bool may_change = bytes_equal(message->admin.verb, bytes_text(CHECK_VERB_REPAIR));
 	struct check_request request;
 	struct check_answer answer;
 	struct unpacker body;
 
-	unpack_init(&body, message->admin.body);
+	if (!node->running || !map_feature(node_map_in_force(node), FEATURE_RECONCILE)) { /* Its map may be old. */
+		send_answer(node, call->connection, call->request, &(struct check_answer){ .state = CHECK_NOT_LEADER });
+		return;
+	}
+	unpack_init(&body, call->body);
 	check_request_decode(&body, &request);
 	if (!unpack_end(&body) || (!may_change && (request.step == CHECK_WRITE || request.deletes != 0))) {
-		refuse_malformed(node, connection, message->request);
+		refuse_malformed(node, call->connection, call->request);
 		return;
 	}
 	struct check_session *session = admit(node, &request, &answer);
 	if (session == NULL) {
-		send_answer(node, connection, message->request, &answer);
+		send_answer(node, call->connection, call->request, &answer);
 		return;
 	}
 	session->busy = true;
-	session->connection = connection;
-	session->request = message->request;
+	session->connection = call->connection;
+	session->request = call->request;
 	if (!take_step(session, &request)) {
 		session->busy = false;
-		refuse_malformed(node, connection, message->request);
+		refuse_malformed(node, call->connection, call->request);
 	}
 }
 
-bool check_verb_known(struct bytes verb)
+void check_read_requested(struct node *node, const struct verb_call *call)
 {
-	return bytes_equal(verb, bytes_text(CHECK_VERB_READ)) || bytes_equal(verb, bytes_text(CHECK_VERB_REPAIR));
+	serve(node, call, false);
 }
 
-void check_verb_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+void check_repair_requested(struct node *node, const struct verb_call *call)
 {
-	if (who->role != PEER_ADMIN) /* K4 */
-		gateway_reply(node, connection, message->request, STATUS_DENIED,
-			"only an administrator can check or repair shards; use an admin certificate");
-	else if (!node->running || !map_feature(node_map_in_force(node), FEATURE_RECONCILE)) /* Its map may be old. */
-		send_answer(node, connection, message->request, &(struct check_answer){ .state = CHECK_NOT_LEADER });
-	else
-		serve(node, connection, message);
+	serve(node, call, true);
 }

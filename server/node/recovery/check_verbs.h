@@ -8,9 +8,6 @@ struct hosted;
 struct pending;
 struct driver_outcome;
 
-bool check_verb_known(struct bytes verb);
-void check_verb_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message);
 /* The outcome of a PENDING_REPAIR. */
 void check_proposed(struct hosted *hosted, const struct pending *pending, const struct driver_outcome *outcome);
 void check_drop(struct hosted *hosted);

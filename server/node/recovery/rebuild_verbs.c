@@ -1,6 +1,5 @@
-/* See rebuild_verbs.h. domctl decides, but the node checks again whatever it can know by itself. */
-#include "server/node/recovery/rebuild_verbs.h"
-
+/* Serves the admin verbs of wire/rebuild.h. None of them needs meta. The node keeps no state between requests except
+ * its fence, so an interrupted recovery is simply run again. Runs on the event loop. */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -8,6 +7,7 @@
 #include "server/node/node_internal.h"
 #include "server/node/recovery/survey.h"
 #include "server/replica/rebuild.h"
+#include "server/node/verbs.h"
 
 struct outcome {
 	enum status status;
@@ -180,41 +180,57 @@ static void survey_requested(struct node *node, uint64_t connection, uint64_t re
 	buffer_unref(survey);
 }
 
-static bool is_verb(struct bytes verb, const char *name)
+/* Returns false if it has answered the call. */
+static bool can_recover(struct node *node, const struct verb_call *call)
 {
-	return bytes_equal(verb, bytes_text(name));
-}
-
-bool rebuild_verb_known(struct bytes verb)
-{
-	return is_verb(verb, REBUILD_VERB_SURVEY) || is_verb(verb, REBUILD_VERB_FENCE) ||
-	       is_verb(verb, REBUILD_VERB_REPLAY) || is_verb(verb, REBUILD_VERB_REBUILD);
-}
-
-void rebuild_verb_requested(
-	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
-{
-	const struct bytes verb = message->admin.verb;
-	struct unpacker body;
-	struct outcome outcome;
-	unpack_init(&body, message->admin.body);
-	if (who->role != PEER_ADMIN) {
-		outcome = refusal(STATUS_DENIED, "only an administrator can recover a group; use an admin certificate");
-	} else if (!node->running) {
-		outcome = refusal(STATUS_NOT_FOUND, "this node belongs to no cluster");
-	} else if (!disk_loss_enabled(node)) {
-		outcome = refusal(STATUS_UNSUPPORTED, "recovery from a lost quorum needs feature level 2");
-	} else if (is_verb(verb, REBUILD_VERB_SURVEY)) {
-		survey_requested(node, connection, message->request);
-		return;
-	} else if (is_verb(verb, REBUILD_VERB_FENCE)) {
-		outcome = fence(node, &body);
-	} else {
-		outcome = order_received(node, &body, is_verb(verb, REBUILD_VERB_REPLAY));
-	}
-	const uint8_t progress = outcome.done ? REBUILD_DONE : REBUILD_PENDING;
-	if (outcome.status == STATUS_OK)
-		reply_with(node, connection, message->request, bytes_of(&progress, 1));
+	if (!node->running)
+		verb_reply(node, call, STATUS_NOT_FOUND, "this node belongs to no cluster");
+	else if (!disk_loss_enabled(node))
+		verb_reply(node, call, STATUS_UNSUPPORTED, "recovery from a lost quorum needs feature level 2");
 	else
-		gateway_reply(node, connection, message->request, outcome.status, outcome.why);
+		return true;
+	return false;
+}
+
+static void reply_outcome(struct node *node, const struct verb_call *call, struct outcome outcome)
+{
+	const uint8_t progress = outcome.done ? REBUILD_DONE : REBUILD_PENDING;
+
+	if (outcome.status == STATUS_OK)
+		reply_with(node, call->connection, call->request, bytes_of(&progress, 1));
+	else
+		verb_reply(node, call, outcome.status, outcome.why);
+}
+
+void recover_survey_requested(struct node *node, const struct verb_call *call)
+{
+	if (can_recover(node, call))
+		survey_requested(node, call->connection, call->request);
+}
+
+void recover_fence_requested(struct node *node, const struct verb_call *call)
+{
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	if (can_recover(node, call))
+		reply_outcome(node, call, fence(node, &body));
+}
+
+void recover_replay_requested(struct node *node, const struct verb_call *call)
+{
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	if (can_recover(node, call))
+		reply_outcome(node, call, order_received(node, &body, true));
+}
+
+void recover_rebuild_requested(struct node *node, const struct verb_call *call)
+{
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	if (can_recover(node, call))
+		reply_outcome(node, call, order_received(node, &body, false));
 }

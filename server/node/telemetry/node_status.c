@@ -1,6 +1,7 @@
 /* server/node_status.c: what a node says of itself: its replicas, how far the others are, its residency counters. JSON,
  * for administrators and clients (domctl), and for other nodes, whose API shows the whole cluster. Never a key. */
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 #include <string.h>
 
@@ -285,49 +286,40 @@ struct buffer *node_status(struct node *node, struct node_time time)
 	return status_make(node, true);
 }
 
-void node_status_requested(struct node *node, uint64_t connection, uint64_t request, bool slow)
+void node_status_requested(struct node *node, const struct verb_call *call)
 {
-	struct buffer *status = status_make(node, slow);
-	struct message reply = { .kind = MESSAGE_REPLY, .request = request };
+	struct buffer *status = status_make(node, node_access_may_inspect(node, call->who));
+	struct message reply = { .kind = MESSAGE_REPLY, .request = call->request };
 
 	if (status == NULL) {
-		gateway_reply(node, connection, request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
 	reply.reply.map_epoch = node_map_in_force(node)->epoch;
 	reply.reply.detail = buffer_bytes(status);
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 	buffer_unref(status);
 }
 
 /* --- from node to node ------------------------------------------------------------------------------------ */
 
-static void send_verb(struct node *node, uint64_t to, const char *verb, struct bytes body)
-{
-	struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
-
-	node->io.send(node->io.arg, to, &message);
-}
-
 void node_ask_status(struct node *node, uint64_t peer)
 {
-	send_verb(node, peer, "node.status", bytes_of(NULL, 0));
+	verb_send(node, peer, "node.status", bytes_of(NULL, 0));
 }
 
-bool node_status_from_peer(struct node *node, uint64_t from, const struct message *message)
+void node_status_asked(struct node *node, uint64_t from, struct bytes body)
 {
-	struct buffer *status;
+	struct buffer *status = status_make(node, true);
 
-	if (bytes_equal(message->admin.verb, bytes_text("node.told"))) {
-		if (node->io.told != NULL)
-			node->io.told(node->io.arg, from, message->admin.body);
-		return true;
-	}
-	if (!bytes_equal(message->admin.verb, bytes_text("node.status")))
-		return false;
-	status = status_make(node, true);
+	(void)body;
 	if (status != NULL)
-		send_verb(node, from, "node.told", buffer_bytes(status));
+		verb_send(node, from, "node.told", buffer_bytes(status));
 	buffer_unref(status);
-	return true;
+}
+
+void node_status_told(struct node *node, uint64_t from, struct bytes body)
+{
+	if (node->io.told != NULL)
+		node->io.told(node->io.arg, from, body);
 }

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "server/replica/write_times.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 
 enum {
 	SAY_MS = 1000,	      /* between two lines of the log */
@@ -222,14 +223,14 @@ void slow_json(const struct node *node, uint32_t most, struct text *text)
 	text_add(text, "]");
 }
 
-void slow_requested(struct node *node, uint64_t connection, uint64_t request)
+void slow_requested(struct node *node, const struct verb_call *call)
 {
-	struct message reply = { .kind = MESSAGE_REPLY, .request = request };
+	struct message reply = { .kind = MESSAGE_REPLY, .request = call->request };
 	struct buffer *buffer = buffer_new(ANSWER_MAX);
 	struct text text;
 
 	if (buffer == NULL) {
-		gateway_reply(node, connection, request, STATUS_BUSY, "this node is out of memory");
+		verb_reply(node, call, STATUS_BUSY, "this node is out of memory");
 		return;
 	}
 	text_init(&text, (char *)buffer->data, buffer->size);
@@ -239,6 +240,6 @@ void slow_requested(struct node *node, uint64_t connection, uint64_t request)
 	buffer->size = text.size; /* it is nobody else's yet */
 	reply.reply.map_epoch = node_map_in_force(node)->epoch;
 	reply.reply.detail = buffer_bytes(buffer);
-	node->io.reply(node->io.arg, connection, &reply);
+	node->io.reply(node->io.arg, call->connection, &reply);
 	buffer_unref(buffer);
 }

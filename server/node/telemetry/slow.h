@@ -60,6 +60,5 @@ struct slow_log {
 void slow_judge(struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t took_us);
 /* "slow":[...], the newest first, at most `most` and what there is room for. */
 void slow_json(const struct node *node, uint32_t most, struct text *text);
-void slow_requested(struct node *node, uint64_t connection, uint64_t request); /* all that are kept */
 
 #endif

@@ -15,6 +15,7 @@
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/request_rules.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "tests/unit/server/birth.h"
 #include "wire/subject.h"
 #include "tests/unit/server/txn_parts.h"
@@ -404,13 +405,13 @@ static void test_only_a_writer_of_the_key_excludes_it_from_backups(void **state)
 
 /* --- admin verbs and changes --------------------------------------------------------------------------------- */
 
-static const char *allowed_for(const struct access_verb_rule *rule)
+static const char *allowed_for(const char *verb)
 {
 	for (size_t i = 0; i < COUNT(wider_verbs); i++) {
-		if (strcmp(wider_verbs[i].verb, rule->verb) == 0)
+		if (strcmp(wider_verbs[i].verb, verb) == 0)
 			return wider_verbs[i].allowed;
 	}
-	return rule->callers == ACCESS_BY_CLUSTER ? "" : "A";
+	return verb_callers(bytes_text(verb)) == ACCESS_BY_CLUSTER ? "" : "A";
 }
 
 /* The bodies are empty, so the handlers change nothing. The daemon asks node_allows_verb() for its own verbs. */
@@ -432,8 +433,8 @@ static void check_verb(const char *verb, const char *allowed)
 static void test_verbs(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < access_verb_rule_count; i++)
-		check_verb(access_verb_rules[i].verb, allowed_for(&access_verb_rules[i]));
+	for (size_t i = 0; verb_name_at(i) != NULL; i++)
+		check_verb(verb_name_at(i), allowed_for(verb_name_at(i)));
 	check_verb("no.such.verb", "");
 }
 

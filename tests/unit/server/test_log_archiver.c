@@ -13,6 +13,7 @@
 #include "server/node/backup/log_serve.c" // NOLINT(bugprone-suspicious-include)
 #include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "storage/backup/log_upload.h"
 #include "storage/backup/store_memory.h"
 

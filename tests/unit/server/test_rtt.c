@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/prng.h"
 #include "server/node/node_internal.h"
+#include "server/node/verbs.h"
 #include "wire/txn.h"
 
 enum { NODES = 4, REGIONS = 3, ROW_MAX = 512 };

@@ -1,0 +1,236 @@
+/* The table of admin verbs, and the checks that precede their handlers. See verbs.h. */
+#include "server/node/verbs.h"
+
+#include <assert.h>
+
+#include "policy/access/admin_rules.h"
+#include "server/node/access/gate.h"
+#include "server/node/node_internal.h"
+
+/* Which certificates may use a verb, also while access control is off. */
+enum certificates {
+	ADMINS,
+	ADMINS_AND_NODES,
+	ADMINS_AND_CLIENTS,
+	ADMINS_AND_OPERATORS,
+	ADMINS_AND_OWN_OPERATORS, /* The operators of this node's region. */
+};
+
+struct guard {
+	enum certificates admits;
+	const char *refusal;
+	bool needs_backups; /* The node must be running, at FEATURE_BACKUP. */
+};
+
+#define ONLY(who, may) "only " who " " may "; use an admin certificate"
+#define GUARD(...)     (&(const struct guard){ __VA_ARGS__ })
+#define BACKUPS(who)   GUARD(who, ONLY("an administrator", "can work with backups"), true)
+#define BACKUP_LEDGERS BACKUPS(ADMINS_AND_OWN_OPERATORS)
+#define RIGHTS	       GUARD(ADMINS, ONLY("an administrator or auditor", "can read access rights"), false)
+#define ACCESS_LOG     GUARD(ADMINS, ONLY("an administrator or auditor", "can read the access log"), false)
+#define CHECK	       GUARD(ADMINS, ONLY("an administrator", "can check or repair shards"), false) /* K4 */
+#define RECOVERY       GUARD(ADMINS, ONLY("an administrator", "can recover a group"), false)
+#define SEARCH	       GUARD(ADMINS, ONLY("an administrator", "may search a node's disk"), false)
+#define LEDGER	       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the ledger"), false)
+#define SLOW_LOG       GUARD(ADMINS_AND_OWN_OPERATORS, ONLY("an administrator", "can read the slow log"), false)
+#define METRICS                                                                                                        \
+	GUARD(ADMINS_AND_OWN_OPERATORS,                                                                                \
+		ONLY("an administrator", "can read metrics on this port") ", or /metrics over HTTP", false)
+#define INIT   GUARD(ADMINS, "only an admin certificate can initialise a cluster", false)
+#define PLAN   GUARD(ADMINS, "this certificate may not plan changes; use an admin certificate", false)
+#define STATUS GUARD(ADMINS_AND_CLIENTS, "a node certificate cannot be used for this request", false)
+/* Operators may ask every node, since each one that holds their data must follow the rules. */
+#define RULES                                                                                                          \
+	GUARD(ADMINS_AND_OPERATORS, "use an admin or operator certificate to read the state of signed rules", false)
+#define CHANGE GUARD(ADMINS_AND_OPERATORS, "this certificate may not make that change; use an admin certificate", false)
+
+enum {
+	ADMIN = ACCESS_ROLE_ADMIN,
+	OPERATOR = ACCESS_ROLE_OPERATOR,
+	READERS = ACCESS_ROLE_ADMIN | ACCESS_ROLE_AUDITOR,
+	GATEWAY = ACCESS_BY_GATEWAY,
+};
+
+struct verb {
+	const char *name;
+	uint8_t callers;	   /* Who may request it once access control is enabled. */
+	const struct guard *guard; /* NULL: the handler decides. */
+	verb_request_fn *requested;
+	verb_peer_fn *received;
+};
+
+/* clang-format off */
+#define REQUEST(name, callers, guard, handler) { name, callers, guard, handler, NULL }
+#define PEER(name, handler)                    { name, ACCESS_BY_CLUSTER, NULL, NULL, handler }
+#define DAEMON(name, callers)                  { name, callers, NULL, NULL, NULL } /* Served before it gets here. */
+
+static const struct verb verbs[] = {
+	REQUEST("access.read",             READERS,            RIGHTS,     access_table_requested),
+	REQUEST("access.refusals",         READERS,            RIGHTS,     access_refusals_requested),
+	REQUEST("accesslog.heads",         READERS,            ACCESS_LOG, access_log_heads_requested),
+	REQUEST("accesslog.list",          READERS,            ACCESS_LOG, access_log_list_requested),
+	REQUEST("accesslog.read",          READERS,            ACCESS_LOG, access_log_read_requested),
+	REQUEST("check.read",              ADMIN,              CHECK,      check_read_requested),
+	REQUEST("check.repair",            ADMIN,              CHECK,      check_repair_requested),
+	REQUEST("cluster.init",            ADMIN,              INIT,       cluster_init_requested),
+	REQUEST("ledger.heads",            READERS | OPERATOR, LEDGER,     ledger_heads_requested),
+	REQUEST("ledger.read",             READERS | OPERATOR, LEDGER,     ledger_read_requested),
+	REQUEST("metrics.read",            READERS | OPERATOR, METRICS,    metrics_requested),
+	REQUEST("plan",                    ADMIN,              PLAN,       plan_requested),
+	REQUEST("recover.fence",           ADMIN,              RECOVERY,   recover_fence_requested),
+	REQUEST("recover.rebuild",         ADMIN,              RECOVERY,   recover_rebuild_requested),
+	REQUEST("recover.replay",          ADMIN,              RECOVERY,   recover_replay_requested),
+	REQUEST("recover.survey",          READERS,            RECOVERY,   recover_survey_requested),
+	REQUEST("rules.status",            READERS | OPERATOR, RULES,      map_gate_status_requested),
+	REQUEST("slow.read",               READERS | OPERATOR, SLOW_LOG,   slow_requested),
+	/* Not for auditors: it reveals whether given bytes are stored. */
+	REQUEST("residency.search",        ADMIN,              SEARCH,     search_requested),
+	/* The handler checks the caller's rights on the keys. */
+	REQUEST("erase.purge", ACCESS_BY_ANYBODY | GATEWAY,    NULL,       erase_confirm_requested),
+
+	REQUEST("backup.exclusions",       ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), exclusions_flush_requested),
+	REQUEST("backup.flush",            ADMIN,              BACKUPS(ADMINS), capture_flush_requested),
+	REQUEST("backup.logs.access",      READERS,            BACKUPS(ADMINS), log_archive_access_requested),
+	REQUEST("backup.logs.catalog",     READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_catalog_requested),
+	REQUEST("backup.logs.ledger",      READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_ledger_requested),
+	REQUEST("backup.progress",         READERS,            BACKUPS(ADMINS), backup_progress_requested),
+	REQUEST("backup.restore.clusters", READERS,            BACKUPS(ADMINS), restore_clusters_requested),
+	REQUEST("backup.restore.crl",      ADMIN,              BACKUPS(ADMINS), restore_crl_requested),
+	REQUEST("backup.restore.points",   READERS,            BACKUPS(ADMINS), restore_points_requested),
+	REQUEST("backup.restore.roster",   ADMIN,              BACKUPS(ADMINS), restore_roster_requested),
+	REQUEST("backup.restore.settings", ADMIN,              BACKUPS(ADMINS), restore_settings_requested),
+	REQUEST("backup.restore.ticket",   ADMIN | GATEWAY,    BACKUPS(ADMINS_AND_NODES), restore_ticket_requested),
+	REQUEST("backup.switched",         ADMIN,              BACKUPS(ADMINS), backup_switched_requested),
+	REQUEST("backup.task",             ADMIN,              BACKUPS(ADMINS), backup_task_requested),
+	/* Not for auditors: the answer has the credentials of that time. */
+	REQUEST("backup.restore.rules",    ADMIN,              BACKUPS(ADMINS), restore_rules_requested),
+	/* An operator asks this after publishing a CRL. */
+	REQUEST("backup.settings",         READERS | OPERATOR, BACKUPS(ADMINS_AND_OPERATORS), backup_settings_requested),
+
+	{ "backup.keys", ADMIN,             BACKUPS(ADMINS), backup_keys_requested,  key_exchange_received },
+	{ "change",      ADMIN | OPERATOR,  CHANGE,          admin_change_requested, admin_change_reported },
+	{ "node.status", ACCESS_BY_ANYBODY, STATUS,          node_status_requested,  node_status_asked },
+
+	PEER("accesslog.ask",        anchor_asked),
+	PEER("accesslog.forward",    forward_received),
+	PEER("accesslog.stored",     forward_acknowledged),
+	PEER("accesslog.tell",       anchor_told),
+	PEER("backup.active",        capture_activity_heard),
+	PEER("backup.commit",        backup_commit_received),
+	PEER("backup.committed",     backup_committed_received),
+	PEER("backup.keys-wanted",   key_exchange_wanted),
+	PEER("backup.logs.report",   log_archiver_reported),
+	PEER("backup.report",        backup_reports_received),
+	PEER("backup.restore.alive", restore_alive_heard),
+	PEER("backup.retention",     backup_retention_delegated),
+	PEER("load.poll",            autopilot_load_polled),
+	PEER("load.report",          autopilot_load_reported),
+	PEER("node.told",            node_status_told),
+	PEER("rtt",                  rtt_received),
+
+	DAEMON("crl.give",       ACCESS_BY_CLUSTER),
+	DAEMON("crl.list",       READERS | OPERATOR),
+	DAEMON("crl.offer",      ACCESS_BY_CLUSTER),
+	DAEMON("crl.publish",    ADMIN | OPERATOR),
+	DAEMON("crl.want",       ACCESS_BY_CLUSTER),
+	DAEMON("fenced",         ACCESS_BY_CLUSTER),
+	DAEMON("restore.cancel", ADMIN),
+	DAEMON("restore.start",  ADMIN),
+	DAEMON("restore.status", READERS),
+};
+/* clang-format on */
+enum { VERB_COUNT = sizeof(verbs) / sizeof(verbs[0]) };
+
+/* An unknown verb gets a row without callers and handlers. */
+static const struct verb *find(struct bytes name)
+{
+	static const struct verb unknown;
+
+	for (size_t i = 0; i < VERB_COUNT; i++) {
+		if (bytes_equal(name, bytes_text(verbs[i].name)))
+			return &verbs[i];
+	}
+	return &unknown;
+}
+
+uint8_t verb_callers(struct bytes verb)
+{
+	return find(verb)->callers;
+}
+
+const char *verb_name_at(size_t row)
+{
+	return row < VERB_COUNT ? verbs[row].name : NULL;
+}
+
+bool node_allows_verb(const struct node *node, const struct peer_identity *who, struct bytes verb)
+{
+	const uint8_t callers = verb_callers(verb);
+
+	return callers != 0 && node_access_admits(node, who, callers);
+}
+
+void verb_reply(struct node *node, const struct verb_call *call, enum status status, const char *detail)
+{
+	gateway_reply(node, call->connection, call->request, status, detail);
+}
+
+void verb_reply_unknown(struct node *node, const struct verb_call *call)
+{
+	verb_reply(node, call, STATUS_INVALID, "unknown admin command; check whether domctl is newer than the node");
+}
+
+static bool guard_admits(const struct guard *guard, const struct node *node, const struct peer_identity *who)
+{
+	switch (guard->admits) {
+	case ADMINS:
+		return who->role == PEER_ADMIN;
+	case ADMINS_AND_NODES:
+		return who->role == PEER_ADMIN || who->role == PEER_NODE;
+	case ADMINS_AND_CLIENTS:
+		return who->role == PEER_ADMIN || who->role == PEER_CLIENT;
+	case ADMINS_AND_OPERATORS:
+		return node_access_roles(node, who) != 0;
+	case ADMINS_AND_OWN_OPERATORS:
+		return node_access_may_inspect(node, who);
+	}
+	return false;
+}
+
+void verb_requested(
+	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
+{
+	const struct verb_call call = { connection, message->request, who, message->admin.body };
+	const struct verb *verb = find(message->admin.verb);
+	const struct guard *guard = verb->guard;
+	const bool needs_backups = guard != NULL && guard->needs_backups;
+
+	if (node_access_refuses_verb(node, &call, verb->callers))
+		return;
+	if (verb->requested == NULL || (needs_backups && !node->running))
+		verb_reply_unknown(node, &call);
+	else if (guard != NULL && !guard_admits(guard, node, who))
+		verb_reply(node, &call, STATUS_DENIED, guard->refusal);
+	else if (needs_backups && !map_feature(node_map_in_force(node), FEATURE_BACKUP))
+		verb_reply(node, &call, STATUS_UNSUPPORTED,
+			"backups need feature level 2; run `domctl cluster upgrade finalize`");
+	else
+		verb->requested(node, &call);
+}
+
+void verb_received(struct node *node, uint64_t from, struct bytes verb, struct bytes body)
+{
+	verb_peer_fn *received = find(verb)->received;
+
+	assert(node->running);
+	if (received != NULL)
+		received(node, from, body);
+}
+
+void verb_send(struct node *node, uint64_t to, const char *verb, struct bytes body)
+{
+	const struct message message = { .kind = MESSAGE_ADMIN, .admin = { .verb = bytes_text(verb), .body = body } };
+
+	assert(find(message.admin.verb)->received != NULL);
+	node->io.send(node->io.arg, to, &message);
+}
