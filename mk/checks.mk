@@ -13,14 +13,14 @@ help:
 	  'make lint            clang-tidy, shellcheck, flake8, eslint, mypy, tsc; FILES="a.c b.py" picks files' \
 	  'make compat          data, nodes and clients of each release against this tree (needs git history)' \
 	  'make rocksdb-versions   storage tests against RocksDB 8, 9 and 10 from conda-forge (micromamba)' \
-	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts: hours' \
+	  'make nightly         10,000 seeds, every mutant, long fuzzing, cluster tests at their full counts; PART=name runs under an hour of it' \
 	  'make check           fast checks: format, layers, build, purity, asserts, unit' \
 	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
 	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name' \
 	  'make mutants         check that the tests detect reintroduced bugs; FILTER=name' \
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
-	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header' \
+	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header check-workflows' \
 	  'make check-kubernetes   deploy/kubernetes against its schemas (npm)' \
 	  'make format          format the sources with clang-format' \
 	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, man pages, systemd unit' \
@@ -119,6 +119,10 @@ check-man: all
 check-service:
 	$(Q)tests/checks/service deploy/domiciled.service
 
+.PHONY: check-workflows
+check-workflows:
+	$(Q)tests/checks/workflows $(BUILD)/tools
+
 DOCS := README.md $(sort $(foreach d,$(TREE) deploy,$(call below,$(d),*.md)))
 .PHONY: check-docs
 check-docs: all
@@ -206,23 +210,7 @@ rocksdb-versions:
 
 .PHONY: nightly
 nightly:
-	$(Q)+$(MAKE) --no-print-directory all CC=clang VARIANT=debug BUILD=$(BUILD)/clang WERROR=1
-	$(Q)+$(MAKE) --no-print-directory sim RUNS=10000 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory sim SCENARIO=all RUNS=20 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory sim SUBJECTS=1 RUNS=10000 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory sim TXNS=1 RUNS=10000 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory sim TXNS=1 RUNS=300 JOBS=2 VARIANT=asan
-	$(Q)+$(MAKE) --no-print-directory sim BACKUPS=1 RUNS=2000 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory sim VARIANT=asan RUNS=200 JOBS=2
-	$(Q)+$(MAKE) --no-print-directory mutants
-	$(Q)+ANALYZER_NODES=225000 $(MAKE) --no-print-directory lint
-	$(Q)+$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=900
-	$(Q)+CLUSTER_SECONDS=2400 ROUNDS=20 SECONDS_EACH=60 COMMANDS=1000000 REQUESTS=100000 POLICIES=120 $(MAKE) --no-print-directory cluster NIGHTLY=1
-	$(Q)+$(MAKE) --no-print-directory lifecycle RUNS=300 KEEP_GOING=1
-	$(Q)+SIGNED=1 $(MAKE) --no-print-directory cluster FILTER=lost_quorum
-	$(Q)+$(MAKE) --no-print-directory upgrade-from
-	$(Q)+$(MAKE) --no-print-directory check-kubernetes fresh
-	$(Q)+$(MAKE) --no-print-directory rocksdb-versions
+	$(Q)+BUILD='$(BUILD)' MAKE='$(MAKE)' PART='$(PART)' tests/run-all nightly
 
 # --- everything: the stages and their budgets are listed in tests/run-all ----------------------------
 .PHONY: test test-extended

@@ -93,8 +93,10 @@ $(FUZZ_OUT)/fuzz_$(1): $(patsubst %.c,$(FUZZ_OUT)/obj/%.o,$(FUZZ_SOURCES_$(1)))
 	$$(Q)clang $(FUZZ_FLAGS) -o $$@ $$^ $(FUZZ_LIBS_$(1)) -lpthread
 endef
 $(foreach f,$(FUZZERS),$(eval $(call FUZZ_RULE,$(f))))
+# SLICE=2/5 selects every fifth word of a list, starting with the second.
+slice = $(if $(SLICE),$(shell printf '%s\n' $(1) | sed -n '$(subst /,~,$(SLICE))p'),$(1))
 .PHONY: fuzz
-fuzz: $(foreach f,$(FUZZERS),$(FUZZ_OUT)/fuzz_$(f))
+fuzz: $(foreach f,$(call slice,$(FUZZERS)),$(FUZZ_OUT)/fuzz_$(f))
 	$(Q)tests/run-fuzz $(FUZZ_SECONDS) $(FUZZ_OUT) $^
 
 # --- the power-cut shim: LD_PRELOAD, no sanitizers ---------------------------------------------------
@@ -145,7 +147,7 @@ CLUSTER_TESTS := $(foreach t,$(CLUSTER_TESTS),$(if $(findstring $(FILTER),$(t)),
 endif
 # The part that `make test` runs: it needs no root, browser or network, and measures no latency.
 CLUSTER_QUICK := $(addprefix tests/cluster/test_,audit domctl example expire powercut residency scan watch)
-CLUSTER_TESTS := $(filter-out $(if $(SKIP_QUICK),$(CLUSTER_QUICK)),$(CLUSTER_TESTS))
+CLUSTER_TESTS := $(call slice,$(filter-out $(if $(SKIP_QUICK),$(CLUSTER_QUICK)),$(CLUSTER_TESTS)))
 .PHONY: cluster-quick
 cluster-quick: all $(BUILD)/powercut.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/nofsync/domiciled
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-cluster $(CLUSTER_QUICK)
