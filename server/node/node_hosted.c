@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/node_job.h"
 #include "server/replica/split_point.h"
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch);
@@ -273,54 +274,46 @@ static bool on_disk_checked(void *arg, uint64_t peer)
 	return probes_admit(arg, peer);
 }
 
-/* A driver's job on a thread that may block. */
+/* Wraps a driver's job in one of the node's, which pins the replica. */
 struct driver_job {
-	struct node *node;
-	uint64_t group;
-	void (*job)(void *), (*done)(void *);
+	struct pool_job pool;
+	void (*run)(void *), (*done)(void *);
 	void *arg;
 };
 
-static void driver_job_run(void *arg)
+static enum status driver_job_run(void *arg)
 {
-	struct driver_job *job = arg;
+	const struct driver_job *job = arg;
 
-	job->job(job->arg);
+	job->run(job->arg);
+	return STATUS_OK;
 }
 
 static void driver_job_done(void *arg)
 {
 	struct driver_job *job = arg;
-	struct node *node = job->node;
-	struct hosted *hosted = node_hosted(node, job->group);
 
-	assert(hosted != NULL); /* a replica with a job under way is not removed */
-	assert(hosted->reading > 0);
-	hosted->reading--;
 	job->done(job->arg);
+	if (driver_split_stage(job->pool.hosted->driver, 0) != SPLIT_NONE)
+		mover_soon(job->pool.node);
 	free(job);
-	if (driver_split_stage(hosted->driver, 0) != SPLIT_NONE)
-		mover_soon(node);
-	node_touch(node, hosted);
-	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
 }
+
+static const struct pool_job_type driver_job_type = { .run = driver_job_run, .done = driver_job_done };
 
 static void on_block(void *arg, struct driver *driver, void (*run)(void *), void (*done)(void *), void *job_arg)
 {
 	struct node *node = arg;
-	struct hosted *hosted = node_hosted(node, driver_group_id(driver));
-	struct driver_job *job = NULL;
+	struct hosted *hosted = hosted_of(node, driver); /* NULL while the replica is being created. */
+	struct driver_job *job = hosted != NULL ? malloc(sizeof(*job)) : NULL;
 
-	if (hosted != NULL && node->io.block != NULL)
-		job = calloc(1, sizeof(*job));
 	if (job == NULL) {
 		run(job_arg);
 		done(job_arg);
 		return;
 	}
-	*job = (struct driver_job){ node, hosted->group, run, done, job_arg };
-	hosted->reading++;
-	node->io.block(node->io.arg, driver_job_run, driver_job_done, job);
+	*job = (struct driver_job){ .run = run, .done = done, .arg = job_arg };
+	node_job_start(&job->pool, node, hosted, &driver_job_type, job);
 }
 
 static void host_members_watch(struct node *node, uint64_t peer, bool watch)
@@ -543,6 +536,7 @@ void node_unhost(struct node *node, struct hosted *hosted)
 	enum status status;
 
 	assert(hosted != node->meta);
+	assert(hosted->reading == 0);
 	if (heap_node_queued(&hosted->timer))
 		heap_remove(&node->timers, &hosted->timer);
 	if (hosted->queued)

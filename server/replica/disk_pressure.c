@@ -45,11 +45,11 @@ bool driver_shed_log(struct driver *driver, const struct disk_budget *budget, bo
 	driver_log_drop(driver, index, time);
 	if (driver->failed || flushed >= old || flushed == driver->applied)
 		return false;
-	if (may_flush && !driver->flush.running) {
+	if (may_flush && !pool_job_started(&driver->flush.job)) {
 		driver->flush_due = true;
 		driver_flush_when_due(driver, time);
 	}
-	return driver->flush.running;
+	return pool_job_started(&driver->flush.job);
 }
 
 /* --- refusing data ------------------------------------------------------------------------------------------ */

@@ -778,7 +778,7 @@ bool driver_applicable(const struct driver *driver)
 {
 	return driver->applied < driver->commit && !driver->prefetch.job && !driver->apply_stalled &&
 	       !driver->flush.restore_due && !driver->reseed.running && !driver->split.paused &&
-	       !driver->sweeps.reading;
+	       !sweeps_reading(&driver->sweeps);
 }
 
 enum status driver_apply_again(struct driver *driver, uint64_t upto)

@@ -12,18 +12,13 @@
 
 enum { ERASE_RETRY_MS = 250, COMPACTIONS_MAX = 2 };
 
-static void erase_job(void *arg)
+static enum status compact_run(void *arg)
 {
-	struct driver *driver = arg;
-	driver->erase.ran = engine_compact_run(driver->engine);
+	const struct driver *driver = arg;
+	return engine_compact_run(driver->engine);
 }
 
-static void erase_job_ended(void *arg)
-{
-	struct driver *driver = arg;
-	assert(driver->erase.running);
-	driver->erase.ended = true;
-}
+static const struct pool_job_type compact_type = { .run = compact_run };
 
 static void sweep_drop(struct erasing *erase)
 {
@@ -35,7 +30,7 @@ static void sweep_drop(struct erasing *erase)
 void driver_erase(struct driver *driver, uint64_t index)
 {
 	assert(index <= driver->applied);
-	assert(!driver->erase.running);
+	assert(!pool_job_started(&driver->erase.job));
 	sweep_drop(&driver->erase);
 	driver->erase = (struct erasing){ .index = index, .retry_ns = driver->now_ns };
 }
@@ -58,7 +53,7 @@ void driver_erase_urgently(struct driver *driver)
 bool driver_erase_deferred(const struct driver *driver)
 {
 	const struct erasing *erase = &driver->erase;
-	if (erase->index == 0 || erase->urgent || erase->running)
+	if (erase->index == 0 || erase->urgent || pool_job_started(&erase->job))
 		return false;
 	if (!erase->compacted)
 		return driver_snapshot_pins_engine(driver);
@@ -70,7 +65,7 @@ bool driver_erase_deferred(const struct driver *driver)
 bool driver_erase_excludes_snapshots(const struct driver *driver)
 {
 	const struct erasing *erase = &driver->erase;
-	return erase->urgent && !erase->compacted && erase->ran != STATUS_NO_SPACE && !driver->flush.no_space;
+	return erase->urgent && !erase->compacted && erase->job.status != STATUS_NO_SPACE && !driver->flush.no_space;
 }
 
 bool driver_installed(const struct driver *driver)
@@ -85,7 +80,6 @@ void driver_erase_cancel(struct driver *driver)
 
 static void job_begin(struct driver *driver)
 {
-	const struct driver_owner *owner = driver->owner;
 	if (driver_erase_excludes_snapshots(driver))
 		driver_snapshots_yield(driver, 0);
 	if (driver_snapshot_pins_engine(driver) || driver->options.snapshots.totals->compactions >= COMPACTIONS_MAX)
@@ -98,15 +92,7 @@ static void job_begin(struct driver *driver)
 		return;
 	}
 	driver->options.snapshots.totals->compactions++;
-	driver->erase.running = true;
-	driver->erase.ended = false;
-	driver->erase.ran = STATUS_CANCELLED;
-	if (owner->block) {
-		owner->block(owner->arg, driver, erase_job, erase_job_ended, driver);
-		return;
-	}
-	erase_job(driver);
-	erase_job_ended(driver);
+	driver_job_start(&driver->erase.job, driver, &compact_type, driver);
 }
 
 static void compaction_end(struct driver *driver)
@@ -118,18 +104,19 @@ static void compaction_end(struct driver *driver)
 static void job_settle(struct driver *driver)
 {
 	struct erasing *erase = &driver->erase;
-	if (!erase->running || !erase->ended)
+	if (!pool_job_ended(&erase->job))
 		return;
 	compaction_end(driver);
-	erase->running = erase->ended = false;
-	erase->compacted = erase->ran == STATUS_OK;
+	pool_job_reset(&erase->job);
+	const enum status status = erase->job.status;
+	erase->compacted = status == STATUS_OK;
 	if (erase->compacted)
 		erase->retry_ns = driver->now_ns; /* the log is left */
-	if (erase->ran == STATUS_NO_SPACE && engine_health(driver->engine) == STATUS_NO_SPACE)
+	if (status == STATUS_NO_SPACE && engine_health(driver->engine) == STATUS_NO_SPACE)
 		driver->flush.restore_due = true; /* it was not the look before: the engine takes no writes now */
-	else if (erase->ran != STATUS_OK && erase->ran != STATUS_BUSY && erase->ran != STATUS_NO_SPACE &&
-		 erase->ran != STATUS_NO_MEMORY)
-		driver_engine_failed(driver, erase->ran, "the engine could not be compacted");
+	else if (status != STATUS_OK && status != STATUS_BUSY && status != STATUS_NO_SPACE &&
+		 status != STATUS_NO_MEMORY)
+		driver_engine_failed(driver, status, "the engine could not be compacted");
 }
 
 static void cut(struct driver *driver, struct node_time time)
@@ -193,10 +180,10 @@ void driver_erase_settle(struct driver *driver, struct node_time time)
 		erase->flush_awaited = false;
 		erase->retry_ns = time.now_ns;
 	}
-	if (erase->index == 0 || erase->running || driver->failed || erase->retry_ns > time.now_ns)
+	if (erase->index == 0 || pool_job_started(&erase->job) || driver->failed || erase->retry_ns > time.now_ns)
 		return;
 	erase->retry_ns = time.now_ns + (uint64_t)ERASE_RETRY_MS * 1000000;
-	if (driver->reseed.running || driver->flush.running || driver->flush.restore_due)
+	if (driver->reseed.running || pool_job_started(&driver->flush.job) || driver->flush.restore_due)
 		return;
 	if (!sweep(driver, time))
 		return;
@@ -208,22 +195,22 @@ void driver_erase_settle(struct driver *driver, struct node_time time)
 	if (!erase->compacted)
 		job_begin(driver);
 	job_settle(driver); /* it may have run here */
-	if (erase->compacted && !erase->running && !driver->failed)
+	if (erase->compacted && !pool_job_started(&erase->job) && !driver->failed)
 		cut(driver, time);
 }
 
 uint64_t driver_erase_deadline(const struct driver *driver)
 {
 	const struct erasing *erase = &driver->erase;
-	if (erase->running)
-		return erase->ended ? driver->now_ns : UINT64_MAX;
+	if (pool_job_started(&erase->job))
+		return pool_job_ended(&erase->job) ? driver->now_ns : UINT64_MAX;
 	return erase->index != 0 ? erase->retry_ns : UINT64_MAX;
 }
 
 void driver_erase_drop(struct driver *driver)
 {
-	assert(!driver->erase.running || driver->erase.ended);
-	if (driver->erase.running)
+	assert(!pool_job_running(&driver->erase.job));
+	if (pool_job_started(&driver->erase.job))
 		compaction_end(driver);
 	sweep_drop(&driver->erase);
 	driver->erase = (struct erasing){ 0 };

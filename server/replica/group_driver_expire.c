@@ -223,11 +223,14 @@ static enum status row_look(
 static enum status rows_look(struct driver *driver, struct look *look, struct node_time time)
 {
 	const struct expiry_page *page = driver->expiring.page;
-	enum status status = page->status;
-	for (uint32_t i = 0; status == STATUS_OK && i < page->count; i++)
-		status = row_look(driver, look, page->rows[i].when_us, page->rows[i].key, time);
+	enum status status = page->reader.job.status;
+	for (uint32_t i = 0; status == STATUS_OK && i < page->reader.count; i++) {
+		const struct expiry_row row = expiry_page_row(page, i);
+		status = row_look(driver, look, row.when_us, row.key, time);
+	}
 	/* Pages begin at a time, so a whole page of locked rows with one time would be read for ever. */
-	const bool stuck = look->locked > 0 && look->locked == page->count && page->rows[0].when_us == page->next_us;
+	const bool stuck = look->locked > 0 && look->locked == page->reader.count &&
+			   expiry_page_row(page, 0).when_us == page->next_us;
 	stays(look, stuck ? page->next_us + 1 : page->next_us);
 	return status;
 }
@@ -290,7 +293,7 @@ void driver_expire_look(struct driver *driver, struct node_time time)
 	}
 	if (!expiring->page && !cleaned(driver, page_start(driver, time)))
 		return;
-	if (!expiring->page->ready)
+	if (!pool_job_ended(&expiring->page->reader.job))
 		return;
 	look.batch = engine_batch_new();
 	enum status status = look.batch ? rows_look(driver, &look, time) : STATUS_NO_MEMORY;
@@ -336,7 +339,7 @@ void driver_expire_arm(struct driver *driver, struct node_time time)
 uint64_t driver_expire_deadline(const struct driver *driver)
 {
 	if (driver->expiring.page)
-		return driver->expiring.page->ready ? driver->now_ns : UINT64_MAX;
+		return pool_job_ended(&driver->expiring.page->reader.job) ? driver->now_ns : UINT64_MAX;
 	return driver->expiring.look_ns;
 }
 
@@ -369,13 +372,13 @@ enum status expire_load(struct driver *driver)
 static enum status sweep_page(struct driver *driver, const struct expiry_page *page)
 {
 	struct engine_batch *batch = engine_batch_new();
-	enum status status = batch ? page->status : STATUS_NO_MEMORY;
-	for (uint32_t i = 0; status == STATUS_OK && i < page->count; i++) {
-		const struct expiry_row *row = &page->rows[i];
+	enum status status = batch ? page->reader.job.status : STATUS_NO_MEMORY;
+	for (uint32_t i = 0; status == STATUS_OK && i < page->reader.count; i++) {
+		const struct expiry_row row = expiry_page_row(page, i);
 		struct key_state state;
-		status = value_state(driver, row->key, &state);
-		if (status == STATUS_OK && !is_own(row->key, state, row->when_us))
-			ends_delete(batch, row->when_us, row->key);
+		status = value_state(driver, row.key, &state);
+		if (status == STATUS_OK && !is_own(row.key, state, row.when_us))
+			ends_delete(batch, row.when_us, row.key);
 	}
 	if (status == STATUS_OK)
 		status = clean(driver, batch);
@@ -392,13 +395,13 @@ enum status expire_sweep(struct driver *driver, struct buffer **after, bool *end
 	if (status != STATUS_OK)
 		return status;
 	const struct expiry_page *page = *at;
-	if (!page->ready)
+	if (!pool_job_ended(&page->reader.job))
 		return STATUS_BUSY;
 	status = sweep_page(driver, page);
 	*ended = status == STATUS_OK && page->next_us == UINT64_MAX;
-	if (status == STATUS_OK && page->count > 0) {
+	if (status == STATUS_OK && page->reader.count > 0) {
 		buffer_unref(*after);
-		*after = buffer_ref(page->rows[page->count - 1].row);
+		*after = buffer_ref(page->reader.rows[page->reader.count - 1].key);
 	}
 	expiry_page_release(at);
 	/* An older page may name erased keys, and cleaning its rows would write them to disk again as tombstones. */

@@ -15,32 +15,17 @@
 
 enum { FLUSH_RETRY_MS = 500 };
 
-static void flush_run(void *arg)
+static enum status flush_run(void *arg)
 {
 	struct driver *driver = arg;
-	driver->flush.ran = engine_flush_run(driver->engine);
-	if (driver->flush.ran == STATUS_OK && driver->flush.label)
+	const enum status status = engine_flush_run(driver->engine);
+	if (status == STATUS_OK && driver->flush.label)
 		driver->flush.label_ran = engine_label_write(
 			driver->options.engines, driver->options.replica, buffer_bytes(driver->flush.label));
+	return status;
 }
 
-static void flush_ended(void *arg)
-{
-	struct driver *driver = arg;
-	assert(driver->flush.running);
-	driver->flush.ended = true;
-}
-
-static bool flush_out(const struct driver *driver)
-{
-	return driver->flush.running && !driver->flush.ended;
-}
-
-bool driver_blocked(const struct driver *driver)
-{
-	return flush_out(driver) || (driver->erase.running && !driver->erase.ended) ||
-	       driver_snapshot_job_running(driver) || driver->reads_running > 0;
-}
+static const struct pool_job_type flush_type = { .run = flush_run };
 
 /* A label goes with the flush when a membership was applied since the last one; meta's, which holds the map, always. */
 static void label_take(struct driver *driver)
@@ -77,11 +62,11 @@ static void flushed_again(struct driver *driver)
 
 static void restore(struct driver *driver, struct node_time time)
 {
-	assert(!driver->flush.running);
+	assert(!pool_job_started(&driver->flush.job));
 	uint64_t applied = driver->applied, term;
 	driver_snapshots_drop(driver, true);
 	/* A sweep's read may have closed its iterator already, but the replay would still take its page. */
-	enum status status = driver->sweeps.reading ? STATUS_BUSY : engine_reopen(driver->engine);
+	enum status status = sweeps_reading(&driver->sweeps) ? STATUS_BUSY : engine_reopen(driver->engine);
 	if (status == STATUS_BUSY) {
 		no_space(driver, time);
 		return;
@@ -106,12 +91,12 @@ static void restore(struct driver *driver, struct node_time time)
 void driver_flush_settle(struct driver *driver, struct node_time time)
 {
 	struct flushing *flush = &driver->flush;
-	if (flush_out(driver) || driver->failed || driver_replacing_engine(driver))
+	if (pool_job_running(&flush->job) || driver->failed || driver_replacing_engine(driver))
 		return;
-	if (flush->running) {
+	if (pool_job_started(&flush->job)) {
 		uint64_t flushed;
-		enum status status = engine_flush_end(driver->engine, flush->ran, &flushed);
-		flush->running = flush->ended = false;
+		enum status status = engine_flush_end(driver->engine, flush->job.status, &flushed);
+		pool_job_reset(&flush->job);
 		label_settle(driver);
 		if (status == STATUS_OK) {
 			flushed_again(driver);
@@ -129,7 +114,7 @@ void driver_flush_settle(struct driver *driver, struct node_time time)
 
 void driver_engine_suspend(struct driver *driver, bool suspend)
 {
-	assert(!driver->flush.running);
+	assert(!pool_job_started(&driver->flush.job));
 	driver->flush.restore_due = suspend;
 	driver->flush.retry_ns = suspend ? UINT64_MAX : 0;
 }
@@ -159,7 +144,6 @@ bool driver_takes_chunks(const struct driver *driver)
 static void begin(struct driver *driver, struct node_time time)
 {
 	struct flushing *flush = &driver->flush;
-	const struct driver_owner *owner = driver->owner;
 	enum status status = STATUS_OK;
 	if (driver_is_meta(driver))
 		status = meta_checkpoint(driver);
@@ -176,21 +160,16 @@ static void begin(struct driver *driver, struct node_time time)
 		return;
 	}
 	driver->flush_due = false;
-	*flush = (struct flushing){ .running = true, .ran = STATUS_CANCELLED, .no_space = flush->no_space };
+	*flush = (struct flushing){ .no_space = flush->no_space };
 	label_take(driver);
-	if (owner->block) {
-		owner->block(owner->arg, driver, flush_run, flush_ended, driver);
-		return;
-	}
-	flush_run(driver);
-	flush_ended(driver);
+	driver_job_start(&flush->job, driver, &flush_type, driver);
 }
 
 void driver_flush_when_due(struct driver *driver, struct node_time time)
 {
 	struct flushing *flush = &driver->flush;
 	driver_flush_settle(driver, time);
-	if (driver->failed || flush->running || driver->reseed.running)
+	if (driver->failed || pool_job_started(&flush->job) || driver->reseed.running)
 		return;
 	if (!flush->restore_due && !due(driver)) {
 		flush->retry_ns = 0;
@@ -206,8 +185,8 @@ void driver_flush_when_due(struct driver *driver, struct node_time time)
 uint64_t driver_flush_deadline(const struct driver *driver)
 {
 	const struct flushing *flush = &driver->flush;
-	if (flush->running)
-		return flush->ended ? driver->now_ns : UINT64_MAX;
+	if (pool_job_started(&flush->job))
+		return pool_job_ended(&flush->job) ? driver->now_ns : UINT64_MAX;
 	return flush->retry_ns && !driver->reseed.running ? flush->retry_ns : UINT64_MAX;
 }
 
@@ -216,7 +195,7 @@ enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time 
 	if (driver->failed || !driver->started)
 		return STATUS_CLOSED;
 	driver_flush_settle(driver, time);
-	if (driver->flush.running || driver->reseed.running)
+	if (pool_job_started(&driver->flush.job) || driver->reseed.running)
 		return STATUS_BUSY;
 	enum status status = driver->flush.restore_due ? STATUS_NO_SPACE : STATUS_OK;
 	uint64_t flushed = 0;
@@ -227,10 +206,9 @@ enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time 
 	if (status == STATUS_NO_SPACE)
 		return status;
 	if (status == STATUS_OK) {
-		driver->flush.running = driver->flush.ended = true;
 		label_take(driver);
-		flush_run(driver);
-		status = driver->flush.ran;
+		status = flush_run(driver);
+		pool_job_end(&driver->flush.job, status);
 		driver_flush_settle(driver, time);
 	}
 	if (status == STATUS_OK)
@@ -246,11 +224,11 @@ enum status driver_flush(struct driver *driver, uint64_t keep, struct node_time 
 void driver_flush_drop(struct driver *driver)
 {
 	assert(!driver_blocked(driver));
-	if (!driver->flush.running)
+	if (!pool_job_started(&driver->flush.job))
 		return;
 	uint64_t flushed;
-	enum status status = engine_flush_end(driver->engine, driver->flush.ran, &flushed);
+	enum status status = engine_flush_end(driver->engine, driver->flush.job.status, &flushed);
 	(void)status; /* the journal has what is missing */
-	driver->flush.running = false;
+	pool_job_reset(&driver->flush.job);
 	label_settle(driver);
 }

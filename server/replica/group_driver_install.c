@@ -23,7 +23,7 @@ struct chunk_in {
 
 /* Belongs to the pool while `job` is running. */
 struct writer {
-	struct snapshot_job job;
+	struct pool_job job;
 	struct engine_install *install; /* NULL until the first job. */
 	uint64_t index, term;		/* Of the snapshot in `install`. */
 	struct buffer *chunks[SNAPSHOT_JOB_CHUNKS];
@@ -46,7 +46,7 @@ struct snapshot_in {
 	struct chunk_in chunks[SNAPSHOT_WINDOW_CHUNKS]; /* Ring, indexed by sequence number. */
 };
 
-static void writer_run(void *arg)
+static enum status writer_run(void *arg)
 {
 	struct writer *writer = arg;
 	enum status status = STATUS_OK;
@@ -57,15 +57,17 @@ static void writer_run(void *arg)
 			status = engine_install_chunk(writer->install, buffer_bytes(writer->chunks[i]));
 	if (status == STATUS_OK && writer->seal)
 		status = engine_install_seal(writer->install, writer->index, writer->term, writer->rows, writer->hash);
-	writer->job.status = status;
+	return status;
 }
+
+static const struct pool_job_type writer_type = { .run = writer_run };
 
 static void writer_clear(struct writer *writer)
 {
-	assert(!snapshot_job_busy(&writer->job));
+	pool_job_reset(&writer->job);
 	while (writer->count > 0)
 		buffer_unref(writer->chunks[--writer->count]);
-	writer->job.running = writer->seal = false;
+	writer->seal = false;
 }
 
 static void send_ack(
@@ -158,7 +160,7 @@ static void write_next(struct driver *driver, struct snapshot_in *in)
 	writer->seal = in->written + writer->count > in->last;
 	writer->rows = in->rows;
 	writer->hash = in->hash;
-	snapshot_job_start(driver, &writer->job, writer_run, writer);
+	driver_job_start(&writer->job, driver, &writer_type, writer);
 }
 
 static void take_written(struct driver *driver, struct snapshot_in *in)
@@ -196,7 +198,7 @@ static void advance(struct driver *driver, struct node_time time)
 		transfer_decided(driver, in, replace_continue(driver, time));
 	if (driver->failed || driver_install_job_running(driver))
 		return;
-	if (in->writer.job.running)
+	if (pool_job_ended(&in->writer.job))
 		take_written(driver, in);
 	if (sealed(in)) {
 		in->poll_ns = time.now_ns + (uint64_t)ENGINE_POLL_MS * 1000000;
@@ -210,7 +212,7 @@ static void advance(struct driver *driver, struct node_time time)
 	}
 	if (in->writer_stale) {
 		in->writer.discard = true;
-		snapshot_job_start(driver, &in->writer.job, writer_run, &in->writer);
+		driver_job_start(&in->writer.job, driver, &writer_type, &in->writer);
 	} else if (in->transfer == 0) {
 		driver_install_free(driver);
 	}
@@ -357,7 +359,7 @@ uint64_t driver_install_deadline(const struct driver *driver)
 	const struct snapshot_in *in = driver->snapshots.in;
 	if (!in || driver_install_job_running(driver))
 		return UINT64_MAX;
-	if (in->writer.job.running || in->transfer == 0 || driver_replacing_engine(driver))
+	if (pool_job_ended(&in->writer.job) || in->transfer == 0 || driver_replacing_engine(driver))
 		return driver->now_ns;
 	return sealed(in) ? in->poll_ns : abandoned_ns(driver, in);
 }
@@ -365,7 +367,7 @@ uint64_t driver_install_deadline(const struct driver *driver)
 bool driver_install_job_running(const struct driver *driver)
 {
 	const struct snapshot_in *in = driver->snapshots.in;
-	return in && (snapshot_job_busy(&in->writer.job) || replace_job_running(driver));
+	return in && (pool_job_running(&in->writer.job) || replace_job_running(driver));
 }
 
 bool driver_install_below(const struct driver *driver, uint64_t index)

@@ -41,6 +41,7 @@
 #include "server/replica/node_time.h"
 #include "server/replica/polling.h"
 #include "server/replica/obsolete.h"
+#include "server/replica/pool_job.h"
 #include "server/replica/prefetch.h"
 #include "server/replica/snapshot_internal.h"
 #include "server/replica/split_point.h"
@@ -111,8 +112,7 @@ struct missing {
 };
 
 struct flushing {
-	bool running, ended;  /* a flush is out; its job is done */
-	enum status ran;      /* the job's, until it ended; then what it said */
+	struct pool_job job;  /* Started from the beginning of a flush until its result is taken. */
 	bool no_space;	      /* said in the log */
 	struct buffer *label; /* to be written with it; NULL: none */
 	enum status label_ran;
@@ -129,8 +129,7 @@ struct erasing {
 	bool swept;	      /* the ENDS name nothing that is gone, */
 	struct buffer *after; /* or not up to this row; NULL: the first */
 	bool compacted;	      /* the engine has none of it any more */
-	bool running, ended;  /* a compaction is out; its job is done */
-	enum status ran;
+	struct pool_job job;  /* The compaction; started until its result is taken. */
 	uint64_t retry_ns;
 
 	struct expiry_page *page; /* The rows behind `after`; NULL unless they are being read or wait to be swept. */
@@ -221,7 +220,7 @@ struct driver {
 	struct expiring expiring;
 	struct prefetch prefetch;
 	struct sweeps sweeps;
-	uint32_t reads_running; /* Jobs of driver_read_job that have not ended. */
+	uint32_t jobs_running; /* Jobs of driver_job_start() that have not ended. */
 	struct effects effects;
 	struct reseeding reseed;
 	struct damaged_peer damaged_peers[REPLICAS_MAX];

@@ -472,8 +472,8 @@ bool driver_needs_turn(const struct driver *driver)
 		return true;
 	if (driver->started && !driver->reseed.running && engine_damaged(driver->engine))
 		return true;
-	if (driver->started && !driver->flush.running && !driver->reseed.running && driver->flush.retry_ns == 0 &&
-		(driver->flush.restore_due || engine_flush_wanted(driver->engine)))
+	if (driver->started && !pool_job_started(&driver->flush.job) && !driver->reseed.running &&
+		driver->flush.retry_ns == 0 && (driver->flush.restore_due || engine_flush_wanted(driver->engine)))
 		return true;
 	if (round_due_ns(driver) <= driver->now_ns)
 		return true;

@@ -27,7 +27,7 @@ struct chunk_out {
 
 /* Belongs to the pool while `job` is running. */
 struct reader {
-	struct snapshot_job job;
+	struct pool_job job;
 	struct engine_snapshot *stream; /* NULL once closed. */
 	uint32_t wanted, count;		/* Of chunks. Wanting none closes the stream. */
 	struct buffer *chunks[SNAPSHOT_JOB_CHUNKS];
@@ -50,37 +50,13 @@ struct snapshot_out {
 	struct chunk_out chunks[SNAPSHOT_WINDOW_CHUNKS]; /* Ring, indexed by sequence number. */
 };
 
-static void job_run(void *arg)
-{
-	struct snapshot_job *job = arg;
-	job->run(job->arg);
-}
-
-static void job_done(void *arg)
-{
-	struct snapshot_job *job = arg;
-	job->ended = true;
-}
-
-void snapshot_job_start(struct driver *driver, struct snapshot_job *job, void (*run)(void *), void *arg)
-{
-	assert(!job->running);
-	*job = (struct snapshot_job){ .running = true, .status = STATUS_CANCELLED, .run = run, .arg = arg };
-	if (driver->owner->block) {
-		driver->owner->block(driver->owner->arg, driver, job_run, job_done, job);
-		return;
-	}
-	job_run(job);
-	job_done(job);
-}
-
 uint64_t snapshot_timeout_ns(const struct driver *driver)
 {
 	return 4 * driver->options.retransmit_us * 1000;
 }
 
 /* Closing runs on the pool too, since it may unlink the files that only this stream kept alive. */
-static void reader_run(void *arg)
+static enum status reader_run(void *arg)
 {
 	struct reader *reader = arg;
 	enum status status = reader->wanted > 0 ? STATUS_OK : STATUS_CANCELLED;
@@ -95,22 +71,25 @@ static void reader_run(void *arg)
 		engine_snapshot_close(reader->stream);
 		reader->stream = NULL;
 	}
-	reader->job.status = status;
+	return status;
 }
+
+/* The driver takes the result in driver_snapshot_expired(). */
+static const struct pool_job_type reader_type = { .run = reader_run };
 
 static void reader_start(struct driver *driver, struct reader *reader, uint32_t wanted)
 {
 	assert(reader->count == 0);
+	assert(!pool_job_started(&reader->job));
 	reader->wanted = wanted;
-	snapshot_job_start(driver, &reader->job, reader_run, reader);
+	driver_job_start(&reader->job, driver, &reader_type, reader);
 }
 
 static void reader_clear(struct reader *reader)
 {
-	assert(!snapshot_job_busy(&reader->job));
+	pool_job_reset(&reader->job);
 	while (reader->count > 0)
 		buffer_unref(reader->chunks[--reader->count]);
-	reader->job.running = false;
 }
 
 static struct snapshot_out *out_find(const struct driver *driver, uint64_t to)
@@ -162,7 +141,7 @@ static void out_end(struct driver *driver, struct snapshot_out *out, bool ok)
 static void reap(struct driver *driver)
 {
 	for (struct snapshot_out **at = &driver->snapshots.out, *out; (out = *at);) {
-		if (out->to != 0 || snapshot_job_busy(&out->reader.job)) {
+		if (out->to != 0 || pool_job_running(&out->reader.job)) {
 			at = &out->next;
 			continue;
 		}
@@ -233,7 +212,7 @@ static void out_pump(struct driver *driver, struct snapshot_out *out)
 		restart_timer(driver, out);
 	while (out->sent < out->read && bytes_before(out, out->sent) < end && (out->acked > 0 || out->sent == 0))
 		send_next(driver, out);
-	if (out->whole || out->reader.job.running || out->read_bytes >= end ||
+	if (out->whole || pool_job_started(&out->reader.job) || out->read_bytes >= end ||
 		out->read - out->acked + SNAPSHOT_JOB_CHUNKS > SNAPSHOT_WINDOW_CHUNKS)
 		return;
 	uint64_t wanted = (end - out->read_bytes + SNAPSHOT_CHUNK_BYTES - 1) / SNAPSHOT_CHUNK_BYTES;
@@ -367,7 +346,7 @@ static void out_timed_out(struct driver *driver, struct snapshot_out *out)
 void driver_snapshot_expired(struct driver *driver, struct node_time time)
 {
 	for (struct snapshot_out *out = driver->snapshots.out; out && !driver->failed; out = out->next) {
-		if (out->to != 0 && out->reader.job.running && out->reader.job.ended)
+		if (out->to != 0 && pool_job_ended(&out->reader.job))
 			out_take_read(driver, out);
 		if (out->to != 0 && out->acked < out->sent && out->timeout_ns <= time.now_ns)
 			out_timed_out(driver, out);
@@ -383,7 +362,7 @@ uint64_t driver_snapshot_deadline(const struct driver *driver)
 	if (log_retention_deadline(driver) < deadline)
 		deadline = log_retention_deadline(driver);
 	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next) {
-		if (!snapshot_job_busy(&out->reader.job) && (out->reader.job.running || out->to == 0))
+		if (!pool_job_running(&out->reader.job) && (pool_job_started(&out->reader.job) || out->to == 0))
 			return driver->now_ns;
 		if (out->acked < out->sent && out->timeout_ns < deadline)
 			deadline = out->timeout_ns;
@@ -413,7 +392,7 @@ bool driver_snapshot_progress(const struct driver *driver, uint64_t to, struct s
 
 static bool out_pins_engine(const struct snapshot_out *out)
 {
-	return snapshot_job_busy(&out->reader.job) || out->reader.stream;
+	return pool_job_running(&out->reader.job) || out->reader.stream;
 }
 
 bool driver_snapshot_pins_engine(const struct driver *driver)
@@ -422,14 +401,6 @@ bool driver_snapshot_pins_engine(const struct driver *driver)
 		if (out_pins_engine(out))
 			return true;
 	return false;
-}
-
-bool driver_snapshot_job_running(const struct driver *driver)
-{
-	for (const struct snapshot_out *out = driver->snapshots.out; out; out = out->next)
-		if (snapshot_job_busy(&out->reader.job))
-			return true;
-	return driver_install_job_running(driver);
 }
 
 void driver_snapshots_drop(struct driver *driver, bool tell)

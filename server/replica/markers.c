@@ -212,31 +212,32 @@ bool markers_screen_waits(const struct driver *driver)
 }
 
 struct load_job {
-	struct driver *driver;
-	struct engine *engine;
+	struct pool_job pool;
 	struct buffer *keys[LOAD_KEYS_MAX];
 	uint32_t count;
 };
 
-static void load_run(void *arg)
+static enum status load_run(void *arg)
 {
 	const struct load_job *job = arg;
 
 	for (uint32_t i = 0; i < job->count; i++)
-		prefetch_row(job->engine, buffer_bytes(job->keys[i]));
+		prefetch_row(job->pool.engine, buffer_bytes(job->keys[i]));
+	return STATUS_OK;
 }
 
 static void load_done(void *arg)
 {
 	struct load_job *job = arg;
 
-	job->driver->markers.loading = false;
-	job->driver->markers.loaded = job->count;
-	job->driver->reads_running--;
+	job->pool.driver->markers.loading = false;
+	job->pool.driver->markers.loaded = job->count;
 	for (uint32_t i = 0; i < job->count; i++)
 		buffer_unref(job->keys[i]);
 	free(job);
 }
+
+static const struct pool_job_type load_type = { .run = load_run, .done = load_done };
 
 /* Loads the cold markers of the first `count` proposals. False: out of memory. */
 static bool load_start(struct driver *driver, uint32_t count)
@@ -254,10 +255,8 @@ static bool load_start(struct driver *driver, uint32_t count)
 		job->keys[job->count] = buffer_copy(guard.marker);
 		job->count += job->keys[job->count] != NULL;
 	}
-	job->driver = driver;
-	job->engine = driver->engine;
 	driver->markers.loading = true;
-	driver_read_job(driver, load_run, load_done, job);
+	driver_job_start(&job->pool, driver, &load_type, job);
 	return true;
 }
 

@@ -20,8 +20,7 @@ struct cold_key {
 };
 
 struct prefetch_job {
-	struct driver *driver;
-	struct engine *engine;
+	struct pool_job pool;
 	struct cold_key *keys;
 	uint32_t count;
 	bool has_puts; /* Some keys are loaded only to tell whether a put overwrites them (obsolete.h). */
@@ -166,18 +165,18 @@ static void prefetch_run(struct engine *engine, struct bytes packed)
 			prefetch_row(engine, part.key);
 }
 
-static void job_run(void *arg)
+static enum status job_run(void *arg)
 {
 	const struct prefetch_job *job = arg;
 	for (const struct cold_key *cold = job->keys; cold != NULL; cold = cold->next)
-		(cold->is_run ? prefetch_run : prefetch_row)(job->engine, bytes_of(cold->data, cold->size));
+		(cold->is_run ? prefetch_run : prefetch_row)(job->pool.engine, bytes_of(cold->data, cold->size));
+	return STATUS_OK;
 }
 
 static void job_done(void *arg)
 {
 	struct prefetch_job *job = arg;
-	job->driver->prefetch.job = NULL;
-	job->driver->reads_running--;
+	job->pool.driver->prefetch.job = NULL;
 	while (job->keys != NULL) {
 		struct cold_key *cold = job->keys;
 		job->keys = cold->next;
@@ -186,27 +185,15 @@ static void job_done(void *arg)
 	free(job);
 }
 
+static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
+
 bool prefetch_start(struct driver *driver, uint64_t index)
 {
 	struct prefetch_job *job = driver->prefetch.job;
 	if (job == NULL)
 		return false;
-	job->driver = driver;
-	job->engine = driver->engine;
 	driver->prefetch.index = index;
 	driver->obsolete.disk_reads += job->has_puts;
-	driver_read_job(driver, job_run, job_done, job);
+	driver_job_start(&job->pool, driver, &job_type, job);
 	return true;
-}
-
-void driver_read_job(struct driver *driver, void (*run)(void *), void (*done)(void *), void *arg)
-{
-	const struct driver_owner *owner = driver->owner;
-	driver->reads_running++;
-	if (owner->block != NULL) {
-		owner->block(owner->arg, driver, run, done, arg);
-	} else {
-		run(arg);
-		done(arg);
-	}
 }

@@ -23,7 +23,5 @@ bool prefetch_start(struct driver *driver, uint64_t index);
 
 /* Brings a user key's row into the cache. Blocks; any thread. */
 void prefetch_row(struct engine *engine, struct bytes key);
-/* Runs a job that reads the engine, in place if the owner has no pool. `done` must decrement `reads_running`. */
-void driver_read_job(struct driver *driver, void (*run)(void *), void (*done)(void *), void *arg);
 
 #endif

@@ -29,8 +29,8 @@ bool driver_replay_log(struct driver *driver, struct node_time time)
 
 bool driver_can_rebuild(const struct driver *driver)
 {
-	return !driver->failed && !driver->leads && !driver_blocked(driver) && !driver->flush.running &&
-	       !driver->erase.running && driver_rows_whole(driver) && !driver_replacing_engine(driver) &&
+	return !driver->failed && !driver->leads && !driver_blocked(driver) && !pool_job_started(&driver->flush.job) &&
+	       !pool_job_started(&driver->erase.job) && driver_rows_whole(driver) && !driver_replacing_engine(driver) &&
 	       driver_split_stage(driver, 0) == SPLIT_NONE;
 }
 

@@ -18,15 +18,6 @@ enum {
 	SNAPSHOT_RETRIES_MAX = 20,    /* Consecutive timeouts after which a sender gives up. */
 };
 
-/* Work on the block pool. Its completion only sets `ended`; the driver acts on that in driver_snapshot_expired. */
-struct snapshot_job {
-	bool running;	    /* From the start until the driver has taken the result. */
-	bool ended;	    /* The pool has finished with it. */
-	enum status status; /* CANCELLED if it never ran. */
-	void (*run)(void *arg);
-	void *arg;
-};
-
 /* The last incoming transfer that arrived in full, to repeat the answer if it is lost. */
 struct snapshot_result {
 	uint64_t transfer, last_sequence;
@@ -52,13 +43,7 @@ struct received_snapshot {
 	struct engine_install *install; /* NULL for a witness. */
 };
 
-static inline bool snapshot_job_busy(const struct snapshot_job *job)
-{
-	return job->running && !job->ended;
-}
-
 /* group_driver_snapshot.c */
-void snapshot_job_start(struct driver *driver, struct snapshot_job *job, void (*run)(void *), void *arg);
 uint64_t snapshot_timeout_ns(const struct driver *driver);
 void driver_snapshot_start(struct driver *driver, uint64_t to, struct node_time time);
 void driver_snapshot_acked(struct driver *driver, const struct message *message, struct node_time time);
@@ -70,7 +55,6 @@ void driver_snapshots_drop(struct driver *driver, bool tell);
 /* These five cover both directions and the log holds. */
 void driver_snapshot_expired(struct driver *driver, struct node_time time);
 uint64_t driver_snapshot_deadline(const struct driver *driver);
-bool driver_snapshot_job_running(const struct driver *driver);
 /* For erasure: ends transfers and holds below `index`, or with 0 the transfers that pin the engine. */
 void driver_snapshots_yield(struct driver *driver, uint64_t index);
 void driver_snapshots_free(struct driver *driver); /* No job may be running. */

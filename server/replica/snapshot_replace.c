@@ -15,7 +15,7 @@
 #include "storage/engine/engine_snapshot.h"
 
 struct replacement {
-	struct snapshot_job job;
+	struct pool_job job;
 	const struct received_snapshot *snapshot;
 	bool keeps_log; /* The log covers the snapshot, which replaces a corrupt engine or lost entry bodies. */
 	struct engine_shared *engines;
@@ -23,16 +23,19 @@ struct replacement {
 	struct buffer *label; /* Written after the swap. NULL leaves that to label_check. */
 };
 
-static void swap_run(void *arg)
+static enum status swap_run(void *arg)
 {
-	struct replacement *replacement = arg;
-	replacement->job.status = engine_install_swap(replacement->snapshot->install);
-	if (replacement->job.status != STATUS_OK || !replacement->label)
-		return;
+	const struct replacement *replacement = arg;
+	const enum status swapped = engine_install_swap(replacement->snapshot->install);
+	if (swapped != STATUS_OK || !replacement->label)
+		return swapped;
 	enum status status =
 		engine_label_write(replacement->engines, replacement->replica, buffer_bytes(replacement->label));
 	(void)status; /* label_check notices and tries again. */
+	return STATUS_OK;
 }
+
+static const struct pool_job_type swap_type = { .run = swap_run };
 
 /* False: nothing has changed. */
 static bool swap_start(struct driver *driver, const struct received_snapshot *snapshot, bool keeps_log)
@@ -51,7 +54,7 @@ static bool swap_start(struct driver *driver, const struct received_snapshot *sn
 		replacement->label = label_with_membership(driver, &snapshot->membership);
 	driver->snapshots.replacement = replacement;
 	driver_engine_suspend(driver, true);
-	snapshot_job_start(driver, &replacement->job, swap_run, replacement);
+	driver_job_start(&replacement->job, driver, &swap_type, replacement);
 	return true;
 }
 
@@ -150,7 +153,8 @@ bool replace_blocked_by_full_disk(const struct driver *driver)
 
 bool replace_possible(const struct driver *driver, const struct received_snapshot *snapshot)
 {
-	if (driver->flush.running || driver->erase.running || replace_blocked_by_full_disk(driver))
+	if (pool_job_started(&driver->flush.job) || pool_job_started(&driver->erase.job) ||
+		replace_blocked_by_full_disk(driver))
 		return false;
 	return !snapshot->install || engine_install_request(snapshot->install);
 }
@@ -212,7 +216,7 @@ enum replace_outcome replace_continue(struct driver *driver, struct node_time ti
 
 bool replace_job_running(const struct driver *driver)
 {
-	return driver->snapshots.replacement && snapshot_job_busy(&driver->snapshots.replacement->job);
+	return driver->snapshots.replacement && pool_job_running(&driver->snapshots.replacement->job);
 }
 
 /* The driver is closing without an engine, so it must not write to one. A restart recovers as after a crash. */

@@ -11,11 +11,6 @@ enum { BASE_TERM = 1 }; /* Term of the child's log base. No replica ever leads i
 static const uint64_t PAUSE_MAX_NS = 2000000000;
 static const uint64_t LIFETIME_NS = 10000000000; /* Of a checkpoint that no child claims. */
 
-static bool job_runs(const struct split_point *split)
-{
-	return split->stage == SPLIT_LINKING || split->stage == SPLIT_EDITING;
-}
-
 enum split_stage driver_split_stage(const struct driver *parent, uint64_t operation)
 {
 	return operation == 0 || parent->split.fence.operation == operation ? parent->split.stage : SPLIT_NONE;
@@ -31,7 +26,7 @@ static void remove_checkpoint(struct driver *parent)
 
 void driver_split_discard(struct driver *parent)
 {
-	if (parent->split.stage != SPLIT_NONE && !job_runs(&parent->split))
+	if (parent->split.stage != SPLIT_NONE && !pool_job_running(&parent->split.job))
 		remove_checkpoint(parent);
 }
 
@@ -41,18 +36,6 @@ static void abandon(struct driver *parent, enum status status)
 		LOG_H("group", parent->options.group), LOG_U("operation", parent->split.fence.operation),
 		LOG_S("status", status_name(status)));
 	remove_checkpoint(parent);
-}
-
-static void start_job(struct driver *parent, enum split_stage stage, void (*run)(void *), void (*done)(void *))
-{
-	parent->split.stage = stage;
-	parent->split.job_status = STATUS_CANCELLED;
-	if (parent->owner->block) {
-		parent->owner->block(parent->owner->arg, parent, run, done, parent);
-		return;
-	}
-	run(parent);
-	done(parent);
 }
 
 /* --- the parent's checkpoint ---------------------------------------------------------------------- */
@@ -78,7 +61,7 @@ void driver_split_expect(struct driver *parent)
 
 void split_point_reached(struct driver *driver, const struct command *fence)
 {
-	if (job_runs(&driver->split))
+	if (pool_job_running(&driver->split.job))
 		return; /* An earlier split's job owns the directory, so this child gets a snapshot. */
 	driver_split_discard(driver);
 	driver->split = (struct split_point){ .stage = SPLIT_FLUSHING,
@@ -89,10 +72,10 @@ void split_point_reached(struct driver *driver, const struct command *fence)
 	driver->flush_due = true;
 }
 
-static void link_run(void *arg)
+static enum status link_run(void *arg)
 {
-	struct driver *parent = arg;
-	parent->split.job_status = engine_checkpoint_run(parent->engine);
+	const struct driver *parent = arg;
+	return engine_checkpoint_run(parent->engine);
 }
 
 static void link_done(void *arg)
@@ -102,9 +85,11 @@ static void link_done(void *arg)
 	parent->split.stage = SPLIT_LINKED;
 	parent->split.paused = false;
 	parent->split.deadline_ns = parent->now_ns + LIFETIME_NS;
-	if (parent->split.job_status != STATUS_OK)
-		abandon(parent, parent->split.job_status);
+	if (parent->split.job.status != STATUS_OK)
+		abandon(parent, parent->split.job.status);
 }
+
+static const struct pool_job_type link_type = { .run = link_run, .done = link_done };
 
 static bool flushed(const struct driver *driver)
 {
@@ -118,10 +103,12 @@ void split_point_expired(struct driver *driver)
 		return;
 	if (flushed(driver)) {
 		enum status status = driver_rows_whole(driver) ? engine_checkpoint_begin(driver->engine) : STATUS_BUSY;
-		if (status == STATUS_OK)
-			start_job(driver, SPLIT_LINKING, link_run, link_done);
-		else
+		if (status != STATUS_OK) {
 			abandon(driver, status);
+			return;
+		}
+		split->stage = SPLIT_LINKING;
+		driver_job_start(&split->job, driver, &link_type, driver);
 	} else if (split->stage == SPLIT_LINKING) {
 		split->paused =
 			false; /* If the job now sees a later flush, engine_checkpoint_edit rejects its result. */
@@ -133,7 +120,7 @@ void split_point_expired(struct driver *driver)
 uint64_t split_point_deadline(const struct driver *driver)
 {
 	const struct split_point *split = &driver->split;
-	if (split->stage == SPLIT_NONE || (job_runs(split) && !split->paused))
+	if (split->stage == SPLIT_NONE || (pool_job_running(&split->job) && !split->paused))
 		return UINT64_MAX;
 	return flushed(driver) ? driver->now_ns : split->deadline_ns;
 }
@@ -146,10 +133,10 @@ bool driver_is_empty(const struct driver *driver)
 	       group_last_position(driver->group).index == 0 && !driver->snapshots.in;
 }
 
-static void edit_run(void *arg)
+static enum status edit_run(void *arg)
 {
-	struct driver *parent = arg;
-	parent->split.job_status = engine_checkpoint_edit(
+	const struct driver *parent = arg;
+	return engine_checkpoint_edit(
 		parent->options.engines, parent->options.replica, parent->split.edits, parent->split.index, BASE_TERM);
 }
 
@@ -159,9 +146,11 @@ static void edit_done(void *arg)
 	engine_batch_free(parent->split.edits);
 	parent->split.edits = NULL;
 	parent->split.stage = SPLIT_READY;
-	if (parent->split.job_status != STATUS_OK)
-		abandon(parent, parent->split.job_status);
+	if (parent->split.job.status != STATUS_OK)
+		abandon(parent, parent->split.job.status);
 }
+
+static const struct pool_job_type edit_type = { .run = edit_run, .done = edit_done };
 
 void driver_split_prepare(struct driver *parent, struct driver *child, const struct membership *members)
 {
@@ -183,7 +172,8 @@ void driver_split_prepare(struct driver *parent, struct driver *child, const str
 	state_put_birth(child, split->edits);
 	state_put_membership(split->edits, members);
 	divergence_delete_terms(split->edits);
-	start_job(parent, SPLIT_EDITING, edit_run, edit_done);
+	split->stage = SPLIT_EDITING;
+	driver_job_start(&split->job, parent, &edit_type, parent);
 }
 
 /* The parent's files were damaged. The child stays without a log, and is repaired by a snapshot. */

@@ -9,6 +9,7 @@
 #define DOMICILE_SERVER_REPLICA_SPLIT_POINT_H
 
 #include "server/replica/group_driver.h"
+#include "server/replica/pool_job.h"
 
 struct entry;
 
@@ -21,7 +22,7 @@ struct split_point {
 	uint64_t deadline_ns;	    /* End of the pause in applying, and after that of the checkpoint's lifetime. */
 	bool paused;		    /* The parent applies nothing. */
 	struct engine_batch *edits; /* The child's own rows, while EDITING. */
-	enum status job_status;	    /* Written by the pool thread. */
+	struct pool_job job;	    /* Runs while LINKING or EDITING. */
 };
 
 /* For the node, on the parent's driver. */

@@ -8,6 +8,7 @@
 
 #include "policy/subject.h"
 #include "server/replica/group_driver_internal.h"
+#include "server/replica/row_reader.h"
 #include "wire/row.h"
 #include "wire/command_sweep.h"
 
@@ -24,18 +25,14 @@ struct sweep {
 
 /* What one step deletes. */
 struct sweep_page {
-	struct driver *driver;
+	struct row_reader reader; /* Its `last` is the cursor after the step; NULL at the end. */
 	uint64_t index; /* Of the step's entry; 0 if the state has been reloaded since. Only the event loop uses it. */
-	struct engine *engine;
-	struct engine_iter *iter; /* Open until the rows have been read. */
-	struct buffer *body;	  /* What `step` borrows from; NULL if the page does not outlive the apply. */
+	struct buffer *body; /* What `step` borrows from; NULL if the page does not outlive the apply. */
 	struct sweep_step step;
 	uint8_t secret[16];
 	struct buffer *first; /* The cursor before the step. */
-	struct buffer *next;  /* The cursor after it; NULL at the end. */
 	size_t spent;	      /* Of the step's budget. */
-	enum status status;
-	struct packer rows; /* For each selected row: key, version, expiry time and stored size. */
+	struct packer rows;   /* For each selected row: key, version, expiry time and stored size. */
 	uint8_t storage[];
 };
 
@@ -176,19 +173,26 @@ enum status sweeps_load(struct sweeps *sweeps, struct engine *engine)
 
 /* --- reading a step's rows ---------------------------------------------------------------------------------- */
 
-static void drop_page(struct sweeps *sweeps)
+static void free_page(void *arg)
 {
-	struct sweep_page *page = sweeps->page;
+	struct sweep_page *page = arg;
 
-	assert(!sweeps->reading);
-	if (page == NULL)
-		return;
-	if (page->iter != NULL)
-		engine_iter_close(page->iter);
+	row_reader_clear(&page->reader);
 	buffer_unref(page->body);
 	buffer_unref(page->first);
-	buffer_unref(page->next);
 	free(page);
+}
+
+bool sweeps_reading(const struct sweeps *sweeps)
+{
+	return sweeps->page != NULL && pool_job_running(&sweeps->page->reader.job);
+}
+
+static void drop_page(struct sweeps *sweeps)
+{
+	assert(!sweeps_reading(sweeps));
+	if (sweeps->page != NULL)
+		pool_job_release(&sweeps->page->reader.job, free_page, sweeps->page);
 	sweeps->page = NULL;
 }
 
@@ -198,7 +202,7 @@ void sweeps_free(struct sweeps *sweeps)
 		buffer_unref(sweeps->at[--sweeps->count].cursor);
 	free(sweeps->at);
 	sweeps->at = NULL;
-	if (sweeps->reading)
+	if (sweeps_reading(sweeps))
 		sweeps->page->index = 0;
 	else
 		drop_page(sweeps);
@@ -213,16 +217,15 @@ static enum status open_page(struct driver *driver, uint64_t operation, const st
 	struct sweep_page *page = malloc(sizeof(*page) + capacity);
 	if (page == NULL)
 		return STATUS_NO_MEMORY;
-	*page = (struct sweep_page){ .driver = driver,
+	*page = (struct sweep_page){ .reader.job = { .engine = driver->engine, .status = STATUS_CANCELLED },
 		.index = driver->applied + 1,
-		.engine = driver->engine,
 		.step = *step,
-		.first = sweep != NULL && sweep->cursor != NULL ? buffer_ref(sweep->cursor) : NULL,
-		.status = STATUS_CANCELLED };
+		.first = sweep != NULL && sweep->cursor != NULL ? buffer_ref(sweep->cursor) : NULL };
 	memcpy(page->secret, driver->options.hash_secret, sizeof(page->secret));
 	pack_init(&page->rows, page->storage, capacity);
 	driver->sweeps.page = page;
-	return engine_iter_open(page->engine, ENGINE_SPACE_KEYS, step->prefix, buffer_bytes(page->first), &page->iter);
+	return engine_iter_open(
+		driver->engine, ENGINE_SPACE_KEYS, step->prefix, buffer_bytes(page->first), &page->reader.job.iter);
 }
 
 /* What map_key_hash gave in the proposer's map. */
@@ -245,10 +248,13 @@ bool sweep_selects(const struct sweep_step *step, struct bytes key, const uint8_
 	return step->kept_key_count == 0 || !sweep_step_keeps_key(step, hash_keyed(key, hash_secret));
 }
 
-static enum status visit_row(struct sweep_page *page, struct bytes key, struct bytes row)
+static enum status visit_row(void *arg, struct bytes key, struct bytes row)
 {
+	struct sweep_page *page = arg;
 	struct stored_value stored;
 
+	if (page->spent >= page->step.budget)
+		return STATUS_END; /* This row is the next step's first. */
 	if (key.size > ROW_KEY_MAX || stored_value_decode(row, &stored) != STATUS_OK)
 		return STATUS_CORRUPT;
 	page->spent += key.size + row.size + SWEEP_ROW_COST;
@@ -266,7 +272,7 @@ static enum status visit_row(struct sweep_page *page, struct bytes key, struct b
 static enum status visit_cursor(struct sweep_page *page)
 {
 	struct buffer *row = NULL;
-	enum status status = engine_get(page->engine, ENGINE_SPACE_KEYS, buffer_bytes(page->first), &row);
+	enum status status = engine_get(page->reader.job.engine, ENGINE_SPACE_KEYS, buffer_bytes(page->first), &row);
 
 	if (status == STATUS_OK)
 		status = visit_row(page, buffer_bytes(page->first), buffer_bytes(row));
@@ -274,39 +280,18 @@ static enum status visit_cursor(struct sweep_page *page)
 	return status == STATUS_NOT_FOUND ? STATUS_CORRUPT : status;
 }
 
-static void read_page(void *arg)
+/* Every replica must stop at the same row, so only the step's budget bounds the scan. */
+static enum status read_page(void *arg)
 {
+	const struct row_limits none = { .visited_rows = UINT32_MAX, .visited_bytes = SIZE_MAX };
 	struct sweep_page *page = arg;
-	enum status status = page->first != NULL ? visit_cursor(page) : STATUS_OK;
+	const enum status status = page->first != NULL ? visit_cursor(page) : STATUS_OK;
 
-	while (status == STATUS_OK && page->next == NULL) {
-		struct bytes key, row;
-
-		status = engine_iter_next(page->iter, &key, &row);
-		if (status != STATUS_OK)
-			break;
-		if (page->spent < page->step.budget) {
-			status = visit_row(page, key, row);
-		} else {
-			page->next = buffer_copy(key);
-			status = page->next != NULL ? STATUS_OK : STATUS_NO_MEMORY;
-		}
-	}
-	page->status = status == STATUS_END ? STATUS_OK : status;
-	engine_iter_close(page->iter);
-	page->iter = NULL;
+	return status != STATUS_OK ? status
+				   : row_reader_scan(&page->reader, page->reader.job.iter, none, visit_row, page);
 }
 
-static void page_done(void *arg)
-{
-	struct sweep_page *page = arg;
-
-	if (page->iter != NULL) /* The job did not run. */
-		engine_iter_close(page->iter);
-	page->iter = NULL;
-	page->driver->sweeps.reading = false;
-	page->driver->reads_running--;
-}
+static const struct pool_job_type page_type = { .run = read_page };
 
 static bool has_page(const struct driver *driver)
 {
@@ -331,9 +316,8 @@ bool sweep_read_ahead(struct driver *driver, struct buffer *body)
 		open_page(driver, command.operation, &step) != STATUS_OK)
 		return false;
 	driver->sweeps.page->body = buffer_ref(body);
-	driver->sweeps.reading = true;
-	driver_read_job(driver, read_page, page_done, driver->sweeps.page);
-	return driver->sweeps.reading;
+	driver_job_start(&driver->sweeps.page->reader.job, driver, &page_type, driver->sweeps.page);
+	return sweeps_reading(&driver->sweeps);
 }
 
 /* --- applying a step ---------------------------------------------------------------------------------------- */
@@ -365,12 +349,12 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	assert(valid); /* command_decode has checked it. */
 	if (driver_swept(driver, command->operation, step.phase_epoch))
 		return STATUS_OK; /* The keys may live here again by now. */
-	if (!has_page(driver) || sweeps->page->status != STATUS_OK) {
+	if (!has_page(driver) || sweeps->page->reader.job.status != STATUS_OK) {
 		enum status status = open_page(driver, command->operation, &step);
 
 		if (status == STATUS_OK) {
-			read_page(sweeps->page);
-			status = sweeps->page->status;
+			status = read_page(sweeps->page);
+			pool_job_end(&sweeps->page->reader.job, status);
 		}
 		if (status != STATUS_OK) {
 			drop_page(sweeps);
@@ -378,7 +362,7 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 		}
 	}
 	struct sweep_page *page = sweeps->page;
-	const struct sweep sweep = { command->operation, step.phase_epoch, page->next == NULL, page->next };
+	const struct sweep sweep = { command->operation, step.phase_epoch, page->reader.ended, page->reader.last };
 	drop_sweeps(sweeps, batch, command);
 	delete_rows(driver, batch, page);
 	sweeps->active_until_ns = sweep.done ? 0 : driver->now_ns + RECENT_NS;
@@ -386,7 +370,7 @@ enum status sweep_apply(struct driver *driver, struct engine_batch *batch, const
 	const bool added = add_sweep(sweeps, sweep);
 	if (added) {
 		put_mark(&sweep, batch);
-		page->next = NULL;
+		page->reader.last = NULL;
 	}
 	drop_page(sweeps);
 	return added ? STATUS_OK : STATUS_NO_MEMORY;

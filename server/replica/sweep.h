@@ -17,7 +17,6 @@ struct sweeps {
 	struct sweep *at; /* Replicated: one for each recent operation. */
 	uint32_t count;
 	struct sweep_page *page;  /* Read ahead for the next entry, or NULL. */
-	bool reading;		  /* A job owns the page; nothing is applied meanwhile. */
 	uint64_t active_until_ns; /* Another step is expected before this time; 0 after a last one. */
 };
 
@@ -27,6 +26,7 @@ bool driver_is_sweeping(const struct driver *driver, uint64_t now_ns);
 bool sweep_selects(const struct sweep_step *step, struct bytes key, const uint8_t hash_secret[16]);
 
 /* For the driver's own files. */
+bool sweeps_reading(const struct sweeps *sweeps); /* A job owns the page; nothing is applied meanwhile. */
 bool sweep_is_entry(const struct entry *entry, struct bytes body);
 /* `body` is the SWEEP that is applied next. Returns true if it has to wait for its rows. */
 bool sweep_read_ahead(struct driver *driver, struct buffer *body);

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "server/node/access_log/internal.h"
+#include "server/node/node_job.h"
 
 enum {
 	EMPTY_LOG_MAX = 2 * LOG_BLOCK_OVERHEAD, /* Bytes. A log of this size holds no records. */
@@ -21,7 +22,7 @@ struct log_work {
 };
 
 struct writer_job {
-	struct node *node;
+	struct pool_job pool;
 	struct anchor_work anchor;
 	struct list fetches;
 	const struct log_store **stores;
@@ -140,7 +141,7 @@ static void finish_log(struct node *node, struct log_work *work)
 		logs_wake(node, node->time.now_ns);
 }
 
-static void job_run(void *arg)
+static enum status job_run(void *arg)
 {
 	struct writer_job *job = arg;
 
@@ -153,12 +154,13 @@ static void job_run(void *arg)
 
 		fetch->status = log_store_load(fetch->store, fetch->sequence, fetch->since_us, &fetch->segment);
 	}
+	return STATUS_OK; /* Each part has its own status. */
 }
 
 static void job_done(void *arg)
 {
 	struct writer_job *job = arg;
-	struct node *node = job->node;
+	struct node *node = job->pool.node;
 
 	for (uint32_t i = 0; i < job->count; i++)
 		finish_log(node, &job->work[i]);
@@ -171,6 +173,8 @@ static void job_done(void *arg)
 	node->io.flush_wanted(node->io.arg);
 }
 
+static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
+
 void writer_start(struct node *node)
 {
 	struct access_logs *logs = node->access_logs;
@@ -179,7 +183,6 @@ void writer_start(struct node *node)
 	bool needed = job != NULL && stores != NULL;
 
 	if (needed) {
-		job->node = node;
 		job->stores = stores;
 		needed = anchor_plan(node, &job->anchor) || !list_empty(&logs->fetches);
 		for (; job->count < logs->count; job->count++) {
@@ -198,12 +201,7 @@ void writer_start(struct node *node)
 	while (!list_empty(&logs->fetches))
 		list_push_back(&job->fetches, list_pop_front(&logs->fetches));
 	logs->busy = true;
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, job_run, job_done, job);
-	} else {
-		job_run(job);
-		job_done(job);
-	}
+	node_job_start(&job->pool, node, NULL, &job_type, job);
 }
 
 /* Only the last block may say LOG_CLOSED, so it follows the records in a write of its own. */

@@ -1,10 +1,11 @@
 /* Scans a shard's rows into the chunks of a base. A chunk is read, compressed and encrypted in slices on a background
- * thread, each with an iterator of its own, so that a scan pins no files. While a slice runs it owns the job; the event
- * loop may only set `abandoned`. */
+ * thread, each with an iterator of its own, so that a scan pins no files. */
 #include <stdlib.h>
 
 #include "policy/subject.h"
 #include "server/node/backup/capture_internal.h"
+#include "server/node/node_job.h"
+#include "server/replica/row_reader.h"
 
 enum {
 	SCANS_MAX = 2, /* Per node and target, so that one can read while the other uploads. */
@@ -24,15 +25,12 @@ struct map_copy {
 struct chunk_job {
 	struct capture_upload *upload;
 	struct backup_chunk chunk;
-	struct hosted *hosted;
-	struct map_copy *copy;	  /* Of the latest slice. */
-	struct engine_iter *iter; /* NULL between slices. */
-	struct buffer *last;	  /* The last key that was visited; NULL: none. */
-	bool seeking;		  /* The key of `chunk.from` has not come yet. */
-	bool ended, running, abandoned;
-	size_t budget, visited; /* Bytes of the current slice. */
-	uint64_t bytes;		/* Of keys and values in the chunk. */
-	enum status status;
+	struct row_reader slice;       /* The latest one. It keeps no rows, and the next starts after its `last`. */
+	struct map_copy *copy;	       /* Of the latest slice. */
+	const struct map_shard *shard; /* In `copy`. */
+	size_t budget;		       /* Bytes that the slice may visit. */
+	bool seeking;		       /* The key of `chunk.from` has not come yet. */
+	uint64_t bytes;		       /* Of keys and values in the chunk. */
 };
 
 /* --- the map ------------------------------------------------------------------------------------------------ */
@@ -96,8 +94,9 @@ static uint64_t cursor_of(const struct cluster_map *map, struct bytes key)
 	return hash == BACKUP_CURSOR_START || hash == BACKUP_CURSOR_END ? 1 : hash;
 }
 
-static enum status add_row(struct chunk_job *job, const struct map_shard *shard, struct bytes key, struct bytes row)
+static enum status add_row(void *arg, struct bytes key, struct bytes row)
 {
+	struct chunk_job *job = arg;
 	const struct cluster_map *map = job->copy->map;
 	struct stored_value stored;
 
@@ -105,7 +104,7 @@ static enum status add_row(struct chunk_job *job, const struct map_shard *shard,
 		job->seeking = cursor_of(map, key) != job->chunk.from;
 		return STATUS_OK;
 	}
-	if (!belongs_in_base(map, shard, key))
+	if (!belongs_in_base(map, job->shard, key))
 		return STATUS_OK;
 	const enum status status = stored_value_decode(row, &stored);
 	if (status != STATUS_OK)
@@ -121,51 +120,34 @@ static enum status add_row(struct chunk_job *job, const struct map_shard *shard,
 	return STATUS_OK;
 }
 
-static void read_slice(void *arg)
+static enum status read_slice(void *arg)
 {
 	struct chunk_job *job = arg;
-	const struct map_shard *shard = map_shard_find(job->copy->map, job->hosted->group);
-	struct bytes key, row;
+	const struct row_limits limits = {
+		.visited_rows = UINT32_MAX, .visited_bytes = job->budget, .row_cost = ROW_COST
+	};
 
-	do {
-		job->status = engine_iter_next(job->iter, &key, &row);
-		if (job->status != STATUS_OK)
-			break;
-		job->status = add_row(job, shard, key, row);
-		job->visited += key.size + row.size + ROW_COST;
-	} while (job->status == STATUS_OK && job->visited < job->budget);
-	if (job->status == STATUS_OK) {
-		buffer_unref(job->last);
-		job->last = buffer_copy(key);
-		job->status = job->last == NULL ? STATUS_NO_MEMORY : STATUS_OK;
-	} else if (job->status == STATUS_END) {
-		job->ended = true;
-		job->status = STATUS_OK;
-	}
-	engine_iter_close(job->iter);
-	job->iter = NULL;
+	job->shard = map_shard_find(job->copy->map, job->slice.job.hosted->group);
+	return row_reader_scan(&job->slice, job->slice.job.iter, limits, add_row, job);
 }
 
 /* --- the event loop's side ---------------------------------------------------------------------------------- */
 
-static void chunk_free(struct chunk_job *job)
+static void chunk_free(void *arg)
 {
-	if (job == NULL)
-		return;
-	if (job->running) {
-		job->abandoned = true;
-		return;
-	}
+	struct chunk_job *job = arg;
+
 	if (job->copy != NULL)
 		release_map(job->upload->node->backup->capture, job->copy);
 	capture_upload_free(job->upload);
-	buffer_unref(job->last);
+	row_reader_clear(&job->slice);
 	free(job);
 }
 
 static void drop_chunk(struct capture_scan *scan)
 {
-	chunk_free(scan->chunk);
+	if (scan->chunk != NULL)
+		pool_job_release(&scan->chunk->slice.job, chunk_free, scan->chunk);
 	scan->chunk = NULL;
 }
 
@@ -180,21 +162,12 @@ void capture_scan_end(struct capture_scan *scan)
 
 static void slice_done(void *arg)
 {
-	struct chunk_job *job = arg;
-	struct node *node = job->upload->node;
+	const struct chunk_job *job = arg;
 
-	if (job->iter != NULL) { /* The process is stopping, and the slice never ran. */
-		engine_iter_close(job->iter);
-		job->status = STATUS_CANCELLED;
-	}
-	job->running = false;
-	job->hosted->reading--;
-	node_touch(node, job->hosted); /* The slice may have found the engine damaged. */
-	if (job->abandoned)
-		chunk_free(job);
-	capture_wake(node);
-	node->io.flush_wanted(node->io.arg); /* Makes the event loop look at the deadline again. */
+	capture_wake(job->slice.job.node);
 }
+
+static const struct pool_job_type slice_type = { .run = read_slice, .done = slice_done, .lane = POOL_BACKGROUND };
 
 static size_t chunk_goal(uint64_t rate)
 {
@@ -239,25 +212,18 @@ static void start_slice(const struct capture_context *context, struct chunk_job 
 	job->copy = share_map(context->all, context->map);
 	if (previous != NULL)
 		release_map(context->all, previous);
-	job->status = job->copy == NULL ? STATUS_NO_MEMORY
-					: engine_iter_open_bulk(
-						  driver_engine(context->driver), buffer_bytes(job->last), &job->iter);
-	if (job->status != STATUS_OK) {
+	const enum status status = job->copy == NULL ? STATUS_NO_MEMORY
+						     : engine_iter_open_bulk(driver_engine(context->driver),
+							       buffer_bytes(job->slice.last), &job->slice.job.iter);
+	if (status != STATUS_OK) {
+		pool_job_end(&job->slice.job, status);
 		capture_wake(node);
 		return;
 	}
 	job->chunk.rect.through = driver_version_max(context->driver);
-	job->running = true;
-	job->hosted->reading++;
 	list_remove(&context->capture->link);
 	list_push_back(&context->all->served, &context->capture->link);
-	if (node->io.block != NULL) {
-		(node->io.background != NULL ? node->io.background : node->io.block)(
-			node->io.arg, read_slice, slice_done, job);
-		return;
-	}
-	read_slice(job);
-	slice_done(job);
+	node_job_start(&job->slice.job, node, context->capture->hosted, &slice_type, job);
 }
 
 static void begin_chunk(const struct capture_context *context)
@@ -274,8 +240,7 @@ static void begin_chunk(const struct capture_context *context)
 		free(job);
 		return;
 	}
-	job->hosted = context->capture->hosted;
-	job->last = scan->after != NULL ? buffer_ref(scan->after) : NULL;
+	job->slice.last = scan->after != NULL ? buffer_ref(scan->after) : NULL;
 	job->seeking = scan->after == NULL && stored->cursor != BACKUP_CURSOR_START;
 	job->chunk = (struct backup_chunk){ .base = stored->base,
 		.attempt = context->applied->started,
@@ -294,7 +259,7 @@ static void finish_chunk(const struct capture_context *context, const struct chu
 		return;
 	}
 	buffer_unref(scan->after);
-	scan->after = job->ended ? NULL : buffer_ref(job->last);
+	scan->after = job->slice.ended ? NULL : buffer_ref(job->slice.last);
 	scan->stored.cursor = job->chunk.to;
 	scan->stored.bytes += job->bytes;
 	capture_succeed(context->node, &scan->fault);
@@ -313,19 +278,20 @@ static bool advance_chunk(const struct capture_context *context, struct chunk_jo
 {
 	struct capture_scan *scan = &context->stream->scan;
 
-	if (job->running || job->upload->running)
+	if (pool_job_running(&job->slice.job) || job->upload->running)
 		return true;
-	charge(context, job->visited);
-	job->visited = 0;
+	charge(context, job->slice.visited_bytes);
+	job->slice.visited_bytes = 0;
 	if (job->upload->done) {
 		finish_chunk(context, job);
-	} else if (job->status != STATUS_OK) {
-		fail_read(context, job->status);
-	} else if (job->ended && job->seeking) { /* The cursor's key has been deleted. */
+	} else if (job->slice.job.status != STATUS_OK) {
+		fail_read(context, job->slice.job.status);
+	} else if (job->slice.ended && job->seeking) { /* The cursor's key has been deleted. */
 		scan->stored.cursor = BACKUP_CURSOR_START;
 		scan->stored.bytes = 0;
-	} else if (job->ended || job->bytes >= chunk_goal(context->map->backup.run.rate)) {
-		job->chunk.to = job->ended ? BACKUP_CURSOR_END : cursor_of(context->map, buffer_bytes(job->last));
+	} else if (job->slice.ended || job->bytes >= chunk_goal(context->map->backup.run.rate)) {
+		job->chunk.to =
+			job->slice.ended ? BACKUP_CURSOR_END : cursor_of(context->map, buffer_bytes(job->slice.last));
 		job->upload->name = backup_name_chunk(&job->upload->stream, &job->chunk);
 		capture_upload_start(job->upload);
 		return true;

@@ -153,7 +153,7 @@ static bool read_row(
 static void queue_slice(struct node *node, struct outbox *outbox, const struct hosted *hosted)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	const struct subject_read *read = outbox->scan.read;
+	const struct row_reader *read = outbox->scan.read;
 	struct exclusion_target *target;
 	struct exclusion item;
 
@@ -203,7 +203,7 @@ static enum exclusion_outcome slice_outcome(struct node *node, struct outbox *ou
 static void delete_slice(struct node *node, const struct outbox *outbox, struct hosted *hosted)
 {
 	static uint8_t packed[2 * EXCLUSION_ROWS_MAX * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX)];
-	const struct subject_read *read = outbox->scan.read;
+	const struct row_reader *read = outbox->scan.read;
 	struct exclusion item;
 	struct packer parts;
 
@@ -303,11 +303,11 @@ static bool start_read(struct node *node, struct outbox *outbox, struct hosted *
 
 static void run_pass(struct node *node, struct outbox *outbox, struct hosted *hosted, const struct map_shard *shard)
 {
-	const struct subject_read *read = outbox->scan.read;
+	const struct row_reader *read = outbox->scan.read;
 
-	if (read != NULL && !read->done)
+	if (read != NULL && !pool_job_ended(&read->job))
 		return;
-	if ((read != NULL && read->status != STATUS_OK) || !driver_rows_whole(hosted->driver) ||
+	if ((read != NULL && read->job.status != STATUS_OK) || !driver_rows_whole(hosted->driver) ||
 		shard->range_epoch != outbox->range_epoch) {
 		abandon_pass(node, outbox, RECHECK_MS);
 		return;

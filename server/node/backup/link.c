@@ -6,6 +6,7 @@
 #include "policy/backup_fence.h"
 #include "server/node/backup/targets.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "storage/backup/cache.h"
 #include "storage/backup/identity.h"
 
@@ -16,12 +17,12 @@ enum { RUNNING_MAX = 8 }; /* Threads that one hanging target can occupy. */
 enum { CACHE_BYTES = 64 << 20 };
 
 struct link_job {
+	struct pool_job pool;
 	struct list link;
 	struct backup_link *owner;
 	void (*job)(void *);
 	void (*done)(void *);
 	void *arg;
-	bool ran;
 };
 
 struct backup_link *backup_link_open(
@@ -69,12 +70,12 @@ void backup_link_unref(struct backup_link *link)
 	free(link);
 }
 
-static void run_job(void *arg)
+static enum status run_job(void *arg)
 {
 	struct link_job *job = arg;
 
 	job->job(job->arg);
-	job->ran = true;
+	return STATUS_OK;
 }
 
 static void start_waiting(struct backup_link *link);
@@ -86,9 +87,9 @@ static void finish_job(void *arg)
 
 	/* The simulator skips the jobs of a node that crashes. This gives `done` a result without touching the target.
 	 */
-	if (!job->ran) {
+	if (job->pool.status == STATUS_CANCELLED) {
 		backup_store_cancel(link->store);
-		run_job(job);
+		job->job(job->arg);
 	}
 	link->running--;
 	job->done(job->arg);
@@ -97,11 +98,10 @@ static void finish_job(void *arg)
 	backup_link_unref(link);
 }
 
+static const struct pool_job_type job_type = { .run = run_job, .done = finish_job, .lane = POOL_TRANSFER };
+
 static void start_waiting(struct backup_link *link)
 {
-	const struct node_io *io = &link->node->io;
-	void (*hand_over)(void *, void (*)(void *), void (*)(void *), void *) = io->transfer ? io->transfer : io->block;
-
 	if (link->starting)
 		return;
 	link->starting = true;
@@ -110,12 +110,7 @@ static void start_waiting(struct backup_link *link)
 
 		assert(link->waiting.next != &job->link);
 		link->running++;
-		if (hand_over) {
-			hand_over(io->arg, run_job, finish_job, job);
-		} else {
-			run_job(job);
-			finish_job(job);
-		}
+		node_job_start(&job->pool, link->node, NULL, &job_type, job);
 	}
 	link->starting = false;
 }

@@ -11,8 +11,6 @@
 #include "server/replica/group_driver.h"
 #include "wire/subject.h"
 
-enum { SLICE_ROWS_MAX = 32768, SLICE_BYTES_MAX = 8 << 20 };
-
 static struct map_binding binding_of(const struct erase_lookup *lookup)
 {
 	struct map_binding binding = { .subject = lookup->subject_by, .prefix_size = lookup->binding_size };
@@ -219,22 +217,22 @@ static enum status match_row(struct erase_lookup **lookups, size_t count, struct
 	return status;
 }
 
-enum status erase_lookup_scan(
-	struct engine_iter *iter, struct erase_lookup **lookups, size_t count, uint64_t now_us, struct buffer **last)
+struct lookup_scan {
+	struct erase_lookup **lookups;
+	size_t count;
+	uint64_t now_us;
+};
+
+static enum status visit_row(void *arg, struct bytes key, struct bytes row)
 {
-	struct bytes key = { 0 }, row;
-	size_t size = 0;
+	const struct lookup_scan *scan = arg;
 
-	*last = NULL;
-	for (unsigned rows = 0; rows < SLICE_ROWS_MAX && size < SLICE_BYTES_MAX; rows++) {
-		enum status status = engine_iter_next(iter, &key, &row);
+	return is_live(row, scan->now_us) ? match_row(scan->lookups, scan->count, key) : STATUS_OK;
+}
 
-		if (status == STATUS_OK && is_live(row, now_us))
-			status = match_row(lookups, count, key);
-		if (status != STATUS_OK)
-			return status == STATUS_END ? STATUS_OK : status;
-		size += key.size + row.size;
-	}
-	*last = buffer_copy(key);
-	return *last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
+enum status erase_lookup_scan(struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us)
+{
+	struct lookup_scan scan = { lookups, count, now_us };
+
+	return row_reader_scan(reader, reader->job.iter, (struct row_limits){ 0 }, visit_row, &scan);
 }

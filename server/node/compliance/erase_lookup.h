@@ -6,6 +6,7 @@
 
 #include "policy/erase_request.h"
 #include "policy/subject.h"
+#include "server/replica/row_reader.h"
 #include "storage/engine/engine.h"
 
 struct erase_lookup {
@@ -35,8 +36,8 @@ enum status erase_lookup_read(struct engine *engine, struct erase_lookup *lookup
 
 /* One scan serves many lookups. This sorts them for it, and returns the prefix to scan, which borrows from one. */
 struct bytes erase_lookup_plan_scan(struct erase_lookup **lookups, size_t count);
-/* Reads a bounded number of rows. *last is the key to continue after, or NULL at the end; the caller frees it. */
-enum status erase_lookup_scan(struct engine_iter *iter, struct erase_lookup **lookups, size_t count, uint64_t now_us,
-	struct buffer **last) MUST;
+/* Scans one slice of the reader's iterator. */
+enum status erase_lookup_scan(
+	struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us) MUST;
 
 #endif

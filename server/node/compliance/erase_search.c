@@ -8,6 +8,7 @@
 #include "policy/erase_scope.h"
 #include "server/node/compliance/erase_lookup.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/intents.h"
 
 #define MS_NS UINT64_C(1000000)
@@ -39,14 +40,11 @@ struct search {
 struct round {
 	struct node *node;
 	struct hosted *hosted;
-	struct engine *engine;
-	struct engine_iter *iter; /* Open while a job is out, even without a scan: it keeps the engine in place. */
+	struct row_reader reader; /* Does the point reads, and then each slice. It keeps no rows. */
 	uint64_t began_ns, now_us;
-	enum status status;
 	bool scanning; /* The point reads are done. */
 	struct bytes scope;
-	struct buffer *after; /* NULL before the first slice, and after the last. */
-	size_t count;	      /* Once it is scanning, of the lookups that need the scan. */
+	size_t count; /* Once it is scanning, of the lookups that need the scan. */
 	struct erase_lookup *lookups[];
 };
 
@@ -93,7 +91,8 @@ static void end_search(const struct round *round, struct search *search)
 	search->reading = false;
 	search->repeat_ns =
 		node->time.now_ns + REPEAT_MS * MS_NS + REPEAT_PAUSES * (node->time.now_ns - round->began_ns);
-	finding->presence = round->status == STATUS_OK ? presence_of(node, round->hosted, search) : ERASE_UNREADABLE;
+	finding->presence =
+		round->reader.job.status == STATUS_OK ? presence_of(node, round->hosted, search) : ERASE_UNREADABLE;
 	finding->ended_ns = node->time.now_ns;
 	finding->subject_open = search->lookup.open;
 	finding->erased = search->lookup.erased;
@@ -114,7 +113,7 @@ static void end_round(struct erase_searches *searches)
 			end_search(round, LIST_ENTRY(at, struct search, link));
 	}
 	(void)erase_demand(round->node, round->hosted, round->node->time.now_ns);
-	buffer_unref(round->after);
+	row_reader_clear(&round->reader);
 	free(round);
 	searches->round = NULL;
 }
@@ -126,7 +125,8 @@ static enum status read_points(struct round *round)
 	size_t scans = 0;
 
 	for (size_t i = 0; i < round->count; i++) {
-		const enum status status = erase_lookup_read(round->engine, round->lookups[i], round->now_us);
+		const enum status status =
+			erase_lookup_read(round->reader.job.engine, round->lookups[i], round->now_us);
 
 		if (status != STATUS_OK)
 			return status;
@@ -140,55 +140,41 @@ static enum status read_points(struct round *round)
 	return STATUS_OK;
 }
 
-static void read_rows(void *arg)
+static enum status read_rows(void *arg)
 {
 	struct round *round = arg;
 
-	if (!round->scanning) {
-		round->status = read_points(round);
-		return;
-	}
-	struct buffer *last;
+	if (!round->scanning)
+		return read_points(round);
+	const enum status status = erase_lookup_scan(&round->reader, round->lookups, round->count, round->now_us);
 
-	round->status = erase_lookup_scan(round->iter, round->lookups, round->count, round->now_us, &last);
-	buffer_unref(round->after);
-	round->after = last;
-	if (round->after == NULL)
+	if (round->reader.last == NULL)
 		round->count = 0;
+	return status;
 }
 
 static void read_ended(void *arg)
 {
-	struct round *round = arg;
-	struct node *node = round->node;
+	const struct round *round = arg;
 
-	engine_iter_close(round->iter);
-	round->iter = NULL;
-	round->hosted->reading--;
-	node->erasure.next_ns = node->time.now_ns;
-	node_touch(node, round->hosted);     /* The engine may have turned out to be damaged. */
-	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
+	round->node->erasure.next_ns = round->node->time.now_ns;
 }
+
+static const struct pool_job_type read_type = { .run = read_rows, .done = read_ended };
 
 static void start_read(struct round *round)
 {
-	struct node *node = round->node;
-	const struct bytes after = buffer_bytes(round->after);
+	struct engine *engine = driver_engine(round->hosted->driver);
+	struct pool_job *job = &round->reader.job;
+	const struct bytes after = buffer_bytes(round->reader.last);
+	const enum status status =
+		round->scope.size == 0 ? engine_iter_open_bulk(engine, after, &job->iter)
+				       : engine_iter_open(engine, ENGINE_SPACE_KEYS, round->scope, after, &job->iter);
 
-	round->engine = driver_engine(round->hosted->driver);
-	round->status = round->scope.size == 0
-				? engine_iter_open_bulk(round->engine, after, &round->iter)
-				: engine_iter_open(round->engine, ENGINE_SPACE_KEYS, round->scope, after, &round->iter);
-	if (round->status != STATUS_OK)
-		return;
-	round->status = STATUS_CANCELLED; /* Unless the job runs. */
-	round->hosted->reading++;
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, read_rows, read_ended, round);
-	} else {
-		read_rows(round);
-		read_ended(round);
-	}
+	if (status == STATUS_OK)
+		node_job_start(job, round->node, round->hosted, &read_type, round);
+	else
+		pool_job_end(job, status);
 }
 
 /* Locks are checked before the rows are read, so a transaction that commits meanwhile is seen in one of them. */
@@ -227,11 +213,12 @@ static void run_rounds(struct node *node, struct hosted *hosted, struct erase_se
 		driver_rows_whole(hosted->driver) && !engine_install_pending(driver_engine(hosted->driver));
 	const struct round *round = searches->round;
 
-	if (round != NULL && round->iter == NULL && (round->status != STATUS_OK || round->count == 0))
+	if (round != NULL && pool_job_ended(&round->reader.job) &&
+		(round->reader.job.status != STATUS_OK || round->count == 0))
 		end_round(searches);
 	if (searches->round == NULL && wanted && readable)
 		begin_round(node, hosted, searches);
-	if (searches->round != NULL && searches->round->iter == NULL && readable)
+	if (searches->round != NULL && !pool_job_running(&searches->round->reader.job) && readable)
 		start_read(searches->round);
 }
 
@@ -392,9 +379,8 @@ void erase_search_drop(struct hosted *hosted)
 
 	if (searches == NULL)
 		return;
-	assert(searches->round == NULL || searches->round->iter == NULL);
 	if (searches->round != NULL)
-		buffer_unref(searches->round->after);
+		row_reader_clear(&searches->round->reader);
 	free(searches->round);
 	LIST_EACH_SAFE(at, &searches->all)
 	{

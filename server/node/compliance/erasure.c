@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/obsolete.h"
 #include "server/replica/split_point.h"
 #include "storage/disk.h"
@@ -142,24 +143,25 @@ static void purge_finished(struct node *node, const struct erasure *erasure)
 enum { SEARCH_MAX = 64 };
 
 struct purge_search { /* a look at the files, on a thread that may block */
-	struct node *node;
+	struct pool_job pool;
 	struct engine_shared *engines;
 	char journal[DISK_PATH_MAX];
 	uint64_t incarnation, replicas[SEARCH_MAX], files[SEARCH_MAX];
 	struct journal_trace traces[SEARCH_MAX]; /* by rising group */
 	uint32_t count, trace_count;
-	enum status status;
 };
 
-static void search_run(void *arg)
+static enum status search_run(void *arg)
 {
 	struct purge_search *search = arg;
 
-	for (uint32_t i = 0; i < search->count && search->status == STATUS_OK; i++)
-		search->status = engine_leftovers(search->engines, search->replicas[i], &search->files[i]);
-	if (search->status == STATUS_OK)
-		search->status =
-			journal_search(search->journal, search->incarnation, search->traces, search->trace_count);
+	for (uint32_t i = 0; i < search->count; i++) {
+		const enum status status = engine_leftovers(search->engines, search->replicas[i], &search->files[i]);
+
+		if (status != STATUS_OK)
+			return status;
+	}
+	return journal_search(search->journal, search->incarnation, search->traces, search->trace_count);
 }
 
 static uint64_t records_found(const struct purge_search *search, uint64_t group)
@@ -179,14 +181,14 @@ static void search_judge(struct node *node, const struct purge_search *search, u
 	if (erasure == NULL)
 		return;
 	records = records_found(search, erasure->group);
-	if (search->status == STATUS_OK && search->files[at] == 0 && records == 0) {
+	if (search->pool.status == STATUS_OK && search->files[at] == 0 && records == 0) {
 		purge_finished(node, erasure);
 		erasures_drop(&node->erasure.owed, search->replicas[at]);
 		return;
 	}
 	log_warn("data of a removed replica is still on disk", LOG_H("group", erasure->group),
 		LOG_U("replica", erasure->replica), LOG_U("files", search->files[at]), LOG_U("records", records),
-		LOG_S("status", status_name(search->status)));
+		LOG_S("status", status_name(search->pool.status)));
 	erasure->removed = false; /* once more */
 }
 
@@ -194,12 +196,14 @@ static void search_judge(struct node *node, const struct purge_search *search, u
 static void search_done(void *arg)
 {
 	struct purge_search *search = arg;
-	struct node *node = search->node;
+	struct node *node = search->pool.node;
 
 	node->erasure.ended = search;
 	node->erasure.next_ns = 0;
 	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
 }
+
+static const struct pool_job_type search_type = { .run = search_run, .done = search_done };
 
 static void search_end(struct node *node)
 {
@@ -242,7 +246,6 @@ static void search_begin(struct node *node)
 
 	if (search == NULL)
 		return;
-	search->node = node;
 	search->engines = node->engines;
 	search->incarnation = node->identity.incarnation;
 	text_init(&path, search->journal, sizeof(search->journal));
@@ -257,12 +260,7 @@ static void search_begin(struct node *node)
 		return;
 	}
 	node->erasure.checking = true;
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, search_run, search_done, search);
-	} else {
-		search_run(search);
-		search_done(search);
-	}
+	node_job_start(&search->pool, node, NULL, &search_type, search);
 }
 
 static bool still_hosted(const struct node *node, const struct erasure *erasure)
@@ -603,7 +601,7 @@ static void empty_journal(struct node *node, unsigned compacting)
 
 static void look_at_hosted(struct node *node)
 {
-	unsigned compacting = 0, reclaiming = node->erasure.reclaim.hosted != NULL;
+	unsigned compacting = 0, reclaiming = pool_job_running(&node->erasure.reclaim.job);
 
 	for (size_t i = 0; i < node->table_size; i++) {
 		struct hosted *hosted = node->table[i];

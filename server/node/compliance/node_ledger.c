@@ -18,6 +18,7 @@
 #include "server/node/verbs.h"
 #include "policy/access/ledger_access.h"
 #include "policy/signed/ledger_rejection.h"
+#include "server/node/node_job.h"
 #include "storage/ledger.h"
 
 enum {
@@ -259,26 +260,25 @@ static void append_fact(struct node *node, struct ledger_record *record)
 }
 
 struct ledger_job {
-	struct node *node;
+	struct pool_job pool;
 	struct ledger_flush *flush;
-	enum status ran;
 };
 
 static void head_tell(struct node *node);
 static void write_begin(struct node *node);
 
-static void job_run(void *arg)
+static enum status job_run(void *arg)
 {
 	struct ledger_job *job = arg;
 
-	job->ran = ledger_flush_run(job->flush);
+	return ledger_flush_run(job->flush);
 }
 
 static void job_done(void *arg)
 {
 	struct ledger_job *job = arg;
-	struct node *node = job->node;
-	enum status status = ledger_flush_end(node->ledger->ledger, job->flush, job->ran);
+	struct node *node = job->pool.node;
+	enum status status = ledger_flush_end(node->ledger->ledger, job->flush, job->pool.status);
 
 	free(job);
 	if (status == STATUS_CANCELLED || status == STATUS_NO_SPACE || node->failed)
@@ -295,6 +295,8 @@ static void job_done(void *arg)
 	node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
 }
 
+static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
+
 static void write_begin(struct node *node)
 {
 	struct ledger_job *job;
@@ -309,13 +311,8 @@ static void write_begin(struct node *node)
 		(void)status; /* nothing was written; the tick tries again */
 		return;
 	}
-	*job = (struct ledger_job){ node, flush, STATUS_CANCELLED };
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, job_run, job_done, job);
-		return;
-	}
-	job_run(job);
-	job_done(job);
+	job->flush = flush;
+	node_job_start(&job->pool, node, NULL, &job_type, job);
 }
 
 /* All that waits, now: when the node begins and when it ends. */

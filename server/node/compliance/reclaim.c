@@ -3,6 +3,7 @@
 
 #include "server/node/health/disk_space.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/sweep.h"
 #include "storage/engine/engine_deletions.h"
 
@@ -10,29 +11,28 @@ static const uint64_t DELAY_NS = 5000000000; /* Lets a burst of deletions share 
 static const uint64_t PAUSE_NS = 200000000;  /* Between jobs, at least. */
 enum { REST_FACTOR = 4 };		     /* Jobs run for at most a fifth of the time. */
 
-static void job_run(void *arg)
+/* The engine keeps a lasting failure, and its driver handles it. */
+static enum status job_run(void *arg)
 {
-	const struct node *node = arg;
-	enum status status = engine_compact_run(node->erasure.reclaim.engine);
+	const struct reclaim *reclaim = arg;
 
-	(void)status; /* The engine keeps a lasting failure, and its driver handles it. */
+	return engine_compact_run(reclaim->job.engine);
 }
 
 static void job_done(void *arg)
 {
-	struct node *node = arg;
-	struct reclaim *reclaim = &node->erasure.reclaim;
+	struct reclaim *reclaim = arg;
+	struct node *node = reclaim->job.node;
 	uint64_t now_ns = node->io.now(node->io.arg);
 
-	engine_compact_end(reclaim->engine);
-	reclaim->hosted->reading--;
-	node_touch(node, reclaim->hosted);
+	engine_compact_end(reclaim->job.engine);
 	*reclaim = (struct reclaim){ .rest_until_ns = now_ns + REST_FACTOR * (now_ns - reclaim->start_ns),
 		.start_ns = now_ns + PAUSE_NS,
 		.slot = reclaim->slot };
 	node->erasure.next_ns = 0;
-	node->io.flush_wanted(node->io.arg);
 }
+
+static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
 static bool start_next_job(struct node *node)
 {
@@ -49,11 +49,8 @@ static bool start_next_job(struct node *node)
 		struct engine *engine = driver_engine(hosted->driver);
 		if (engine_install_pending(engine) || engine_compact_begin(engine) != STATUS_OK)
 			continue;
-		reclaim->hosted = hosted;
-		reclaim->engine = engine;
 		reclaim->start_ns = node->time.now_ns;
-		hosted->reading++;
-		node->io.block(node->io.arg, job_run, job_done, node);
+		node_job_start(&reclaim->job, node, hosted, &job_type, reclaim);
 		return true;
 	}
 	return false;
@@ -73,7 +70,7 @@ uint64_t reclaim_run(struct node *node)
 		hosted->clean.reclaim_queued = full ? engine_has_deletions(engine) : engine_reclaim_due(engine);
 		queued = queued || hosted->clean.reclaim_queued;
 	}
-	if (reclaim->hosted != NULL || node->io.block == NULL)
+	if (pool_job_running(&reclaim->job))
 		return UINT64_MAX;
 	if (!queued) {
 		reclaim->start_ns = 0;
@@ -91,6 +88,6 @@ uint64_t reclaim_run(struct node *node)
 
 void reclaim_cancel(struct node *node)
 {
-	if (node->erasure.reclaim.engine != NULL)
-		engine_compact_cancel(node->erasure.reclaim.engine);
+	if (pool_job_running(&node->erasure.reclaim.job))
+		engine_compact_cancel(node->erasure.reclaim.job.engine);
 }

@@ -6,13 +6,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct engine;
-struct hosted;
-struct node;
+#include "server/replica/pool_job.h"
 
 struct reclaim {
-	struct hosted *hosted;	/* The replica being compacted, or NULL. */
-	struct engine *engine;	/* Its engine, for the pool thread. */
+	struct pool_job job;	/* The compaction of one replica. */
 	uint64_t start_ns;	/* When the running job started, or the next one may start; 0 if none is planned. */
 	uint64_t rest_until_ns; /* No job starts earlier. */
 	size_t slot;		/* Where in the node's table the last candidate was, so that replicas take turns. */

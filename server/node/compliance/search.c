@@ -12,6 +12,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/node/node_job.h"
 #include "storage/search.h"
 
 enum {
@@ -20,26 +21,25 @@ enum {
 };
 
 struct search_job {
-	struct node *node;
+	struct pool_job pool;
 	uint64_t connection, request, began_ns;
 	struct search_place from;
-	enum status status;
 	struct needles needles;
 	struct search_slice slice;
 };
 
-static void search_run(void *arg)
+static enum status search_run(void *arg)
 {
 	struct search_job *job = arg;
 
-	job->status = search_files(
-		job->node->data, job->node->options.log, &job->from, &job->needles, SLICE_SIZE, &job->slice);
+	return search_files(
+		job->pool.node->data, job->pool.node->options.log, &job->from, &job->needles, SLICE_SIZE, &job->slice);
 }
 
 /* No more bytes a second than that, and no more than half of a core. */
 static void pace(struct search_job *job)
 {
-	struct node *node = job->node;
+	struct node *node = job->pool.node;
 	uint64_t now_ns = node->io.now(node->io.arg);
 
 	node->search_ns = job->began_ns + job->slice.size * 1000 / (SEARCH_BYTES_A_SECOND / 1000000);
@@ -52,14 +52,14 @@ static void pace(struct search_job *job)
 static void search_done(void *arg)
 {
 	struct search_job *job = arg;
-	struct node *node = job->node;
+	struct node *node = job->pool.node;
 	struct buffer *buffer = buffer_new(SEARCH_REPLY_MAX);
 	struct message reply;
 	struct packer packer;
 
 	node->searching = false;
 	pace(job);
-	if (buffer == NULL || job->status != STATUS_OK) {
+	if (buffer == NULL || job->pool.status != STATUS_OK) {
 		gateway_reply(node, job->connection, job->request, STATUS_BUSY, "this node is out of memory");
 	} else {
 		pack_init(&packer, buffer->data, buffer->size);
@@ -72,6 +72,8 @@ static void search_done(void *arg)
 	buffer_unref(buffer);
 	free(job);
 }
+
+static const struct pool_job_type search_type = { .run = search_run, .done = search_done };
 
 void search_requested(struct node *node, const struct verb_call *call)
 {
@@ -93,17 +95,11 @@ void search_requested(struct node *node, const struct verb_call *call)
 		free(job);
 		return;
 	}
-	job->node = node;
 	job->connection = call->connection;
 	job->request = call->request;
 	job->began_ns = node->time.now_ns;
 	node->searching = true;
 	if (job->from.stage == SEARCH_FILES && job->from.path[0] == '\0')
 		log_info("disk search started", LOG_S("for", call->who->name), LOG_U("needles", job->needles.count));
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, search_run, search_done, job);
-	} else {
-		search_run(job);
-		search_done(job);
-	}
+	node_job_start(&job->pool, node, NULL, &search_type, job);
 }

@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "policy/map_delta.h"
 #include "replication/meta/meta.h"
+#include "server/node/node_job.h"
 #include "storage/last_map.h"
 
 enum {
@@ -194,33 +195,33 @@ static void take(struct node *node, const struct cluster_map *map)
 
 /* A map on its way to the disk, where a thread may wait for it. */
 struct keeping {
-	struct node *node;
+	struct pool_job pool;
 	struct cluster_map *map;
 	struct buffer *bytes;
-	enum status status;
 };
 
-static void keep_run(void *arg)
+static enum status keep_run(void *arg)
 {
 	struct keeping *keeping = arg;
 
-	keeping->status = last_map_store(keeping->node->data, buffer_bytes(keeping->bytes));
+	return last_map_store(keeping->pool.node->data, buffer_bytes(keeping->bytes));
 }
 
 static void keep_done(void *arg)
 {
 	struct keeping *keeping = arg;
-	struct node *node = keeping->node;
+	struct node *node = keeping->pool.node;
+	const enum status status = keeping->pool.status;
 
 	node->outside.keeping = false;
 	/* On a full disk it is in force all the same, as at a member of meta: it may say what makes room. */
-	if (keeping->status != STATUS_OK && keeping->status != STATUS_NO_SPACE) { /* it is asked for again */
-		log_warn("cannot save the new cluster map", LOG_S("status", status_text(keeping->status)));
+	if (status != STATUS_OK && status != STATUS_NO_SPACE) { /* it is asked for again */
+		log_warn("cannot save the new cluster map", LOG_S("status", status_text(status)));
 	} else if (is_news(node, keeping->map)) {
 		const uint64_t kept = node->outside.kept_epoch;
 
 		take(node, keeping->map);
-		if (keeping->status != STATUS_OK)
+		if (status != STATUS_OK)
 			node->outside.kept_epoch = kept;
 		node_map_noticed(node);
 		node->io.flush_wanted(node->io.arg); /* whoever owns the loop looks at the deadline anew */
@@ -229,6 +230,8 @@ static void keep_done(void *arg)
 	buffer_unref(keeping->bytes);
 	free(keeping);
 }
+
+static const struct pool_job_type keep_type = { .run = keep_run, .done = keep_done };
 
 static enum status keep(struct node *node, struct cluster_map *map, struct bytes bytes)
 {
@@ -241,14 +244,9 @@ static enum status keep(struct node *node, struct cluster_map *map, struct bytes
 		free(map);
 		return STATUS_NO_MEMORY;
 	}
-	*keeping = (struct keeping){ node, map, copy, STATUS_CANCELLED };
+	*keeping = (struct keeping){ .map = map, .bytes = copy };
 	node->outside.keeping = true;
-	if (node->io.block != NULL) {
-		node->io.block(node->io.arg, keep_run, keep_done, keeping);
-	} else {
-		keep_run(keeping);
-		keep_done(keeping);
-	}
+	node_job_start(&keeping->pool, node, NULL, &keep_type, keeping);
 	return STATUS_OK;
 }
 

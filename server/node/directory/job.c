@@ -250,7 +250,7 @@ static void start_reading_values(struct job *job)
 	job->values = subject_read_new(READ_VALUES);
 	job->failed = job->failed || job->values == NULL;
 	for (uint32_t i = 0; i < count && !job->failed; i++)
-		job->failed = !subject_read_name(job->values, buffer_bytes(job->keys[job->key_count - 1 - i]));
+		job->failed = !row_reader_add(job->values, buffer_bytes(job->keys[job->key_count - 1 - i]));
 	job->backlog.bytes = job->backlog.largest = 0;
 	job_keys_drop_last(job, count);
 	job->drained = job->scan_state == SCAN_ENDED && job->key_count == 0;
@@ -279,12 +279,12 @@ static bool part_of_row(const struct found_row *found, struct txn_part *part)
 
 static void begin_copy_round(struct job *job)
 {
-	struct subject_read *read = job->values;
+	struct row_reader *read = job->values;
 	struct batcher batcher;
 	struct txn_part part;
 	uint32_t taken = 0;
 
-	job->failed = job->failed || read->status != STATUS_OK;
+	job->failed = job->failed || read->job.status != STATUS_OK;
 	batcher_init(&batcher, job);
 	for (; taken < read->named && !job->failed; taken++) {
 		job->failed = !part_of_row(&read->rows[taken], &part);
@@ -338,7 +338,7 @@ static bool run_copy_frozen(struct job *job)
 static bool run_rounds(struct job *job)
 {
 	if (job->values != NULL) {
-		if (job->values->done)
+		if (pool_job_ended(&job->values->job))
 			begin_copy_round(job);
 		return false;
 	}

@@ -131,7 +131,7 @@ void job_keys_written(struct subject_runner *runner, struct bytes key, size_t va
 /* Hands the keys of a finished read to their jobs, and returns true if that was the scan's last read. */
 static bool distribute(struct subject_runner *runner, struct key_scan *scan, const struct job *only)
 {
-	const struct subject_read *read = scan->read;
+	const struct row_reader *read = scan->read;
 
 	for (uint32_t i = 0; i < read->count; i++) {
 		const struct bytes key = buffer_bytes(read->rows[i].key);
@@ -172,7 +172,7 @@ static void start_own_read(struct job *job, const struct map_binding *binding)
 
 	job->scan.read = subject_read_new(READ_KEYS);
 	if (job->scan.read == NULL ||
-		(job->scan.after == NULL && !subject_read_name(job->scan.read, buffer_bytes(job->name)))) {
+		(job->scan.after == NULL && !row_reader_add(job->scan.read, buffer_bytes(job->name)))) {
 		fail(job);
 		return;
 	}
@@ -191,8 +191,8 @@ void job_keys_scan(struct job *job, const struct subject *subject)
 		job->scan_state = SCAN_OWN;
 	if (job->scan_state != SCAN_OWN)
 		return;
-	if (job->scan.read != NULL && job->scan.read->done) {
-		if (job->scan.read->status != STATUS_OK) {
+	if (job->scan.read != NULL && pool_job_ended(&job->scan.read->job)) {
+		if (job->scan.read->job.status != STATUS_OK) {
 			fail(job);
 			return;
 		}
@@ -250,8 +250,8 @@ void job_keys_scan_shared(struct subject_runner *runner)
 	const struct map_binding *binding = NULL;
 	bool paused = false;
 
-	if (scan->read != NULL && scan->read->done) {
-		const bool ok = scan->read->status == STATUS_OK;
+	if (scan->read != NULL && pool_job_ended(&scan->read->job)) {
+		const bool ok = scan->read->job.status == STATUS_OK;
 
 		if (!ok || distribute(runner, scan, NULL))
 			end_shared_scan(runner, ok);

@@ -105,10 +105,10 @@ static bool take_row(struct subject_runner *runner, const struct job_sweep *swee
 
 static void finish_read(struct subject_runner *runner, struct job_sweep *sweep)
 {
-	struct subject_read *read = sweep->scan.read;
+	struct row_reader *read = sweep->scan.read;
 	uint32_t taken = 0;
 
-	if (read->status != STATUS_OK) {
+	if (read->job.status != STATUS_OK) {
 		key_scan_reset(&sweep->scan);
 		*sweep = (struct job_sweep){ .wanted = true,
 			.start_ns = runner->node->time.now_ns + FAILED_GAP_MS * MS_NS };
@@ -159,7 +159,7 @@ void job_sweep_run(struct subject_runner *runner, struct job_sweep *sweep)
 {
 	struct node *node = runner->node;
 
-	if (sweep->scan.read != NULL && sweep->scan.read->done)
+	if (sweep->scan.read != NULL && pool_job_ended(&sweep->scan.read->job))
 		finish_read(runner, sweep);
 	if (sweep->scan.read != NULL)
 		return;

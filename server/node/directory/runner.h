@@ -66,7 +66,7 @@ struct job {
 	uint32_t key_count, key_capacity;
 	enum scan_state scan_state;
 	struct key_scan scan;
-	struct subject_read *values;
+	struct row_reader *values;
 	bool following; /* Keys that clients write are added. */
 	uint32_t round; /* Of the copy. */
 	bool drained;	/* The last round took all keys, after the scan had ended. */

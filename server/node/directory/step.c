@@ -17,7 +17,7 @@ struct waiting_step {
 	uint64_t from, arrived_ns;
 	struct message_subject_step step; /* Borrows from `read` and `data`. */
 	struct buffer *data;
-	struct subject_read *read;
+	struct row_reader *read;
 };
 
 static void send_reply(struct node *node, uint64_t to, const struct message_subject_reply *reply)
@@ -294,7 +294,7 @@ static bool wait_for_row(
 		.read = subject_read_new(READ_ROW) };
 	list_push_back(&jobs->steps, &waiting->link);
 	jobs->step_bytes += step->data.size + WAITING_OVERHEAD;
-	if (waiting->data == NULL || waiting->read == NULL || !subject_read_name(waiting->read, step->key)) {
+	if (waiting->data == NULL || waiting->read == NULL || !row_reader_add(waiting->read, step->key)) {
 		free_waiting(node, waiting);
 		return false;
 	}
@@ -330,9 +330,9 @@ void subject_steps_resume(struct node *node)
 		struct waiting_step *waiting = LIST_ENTRY(at, struct waiting_step, link);
 		struct checked_step checked = { 0 };
 
-		if (!waiting->read->done)
+		if (!pool_job_ended(&waiting->read->job))
 			continue;
-		const enum status status = waiting->read->status == STATUS_OK
+		const enum status status = waiting->read->job.status == STATUS_OK
 						   ? check_step(node, waiting->from, &waiting->step, &checked)
 						   : STATUS_BUSY;
 		if (checked.awaits_ledger && node->time.now_ns < waiting->arrived_ns + LEDGER_WAIT_MS * MS_NS) {

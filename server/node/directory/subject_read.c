@@ -1,4 +1,4 @@
-/* See subject_read.h. While the read runs, the event loop touches only `orphaned`. */
+/* See subject_read.h. */
 #include "server/node/directory/subject_read.h"
 
 #include <string.h>
@@ -6,13 +6,12 @@
 #include "base/large_key.h"
 #include "server/node/backup/backup.h"
 #include "server/node/directory/runner.h"
+#include "server/node/node_job.h"
 
 enum {
 	KEY_BYTES_MAX = 256 << 10,
 	KEYS_MAX = 4096,
 	JOB_ROWS_MAX = 256,
-	STEPPED_BYTES_MAX = 8 << 20,
-	STEPPED_ROWS_MAX = 32768,
 	ROW_TYPE_OFFSET = 17, /* From the end of a reserved key. */
 };
 
@@ -24,22 +23,17 @@ struct subject_filter {
 };
 
 struct reader {
-	struct subject_read read; /* First, so that the pointers convert. */
+	struct row_reader read; /* First, so that the pointers convert. */
 	enum subject_read_kind kind;
-	uint32_t capacity;
 	struct subject_filter *filter;
-	struct node *node;
-	struct hosted *hosted;
-	struct engine *engine;
-	struct engine_iter *iter; /* Open even without a scan: it keeps the engine from being replaced. */
-	struct buffer *owner;	  /* See subject_read_internal_rows(); may be NULL. */
-	struct engine_iter *owner_iter;
+	struct buffer *owner;		/* See subject_read_internal_rows(); may be NULL. */
+	struct engine_iter *owner_iter; /* Over those rows; scanned before the job's own iterator. */
 	void (*notify)(void *);
 	void *notify_arg;
-	bool scans, running, orphaned;
+	bool scans;
 };
 
-struct subject_read *subject_read_new(enum subject_read_kind kind)
+struct row_reader *subject_read_new(enum subject_read_kind kind)
 {
 	struct reader *reader = calloc(1, sizeof(*reader));
 
@@ -49,54 +43,30 @@ struct subject_read *subject_read_new(enum subject_read_kind kind)
 	return &reader->read;
 }
 
-void subject_read_free(struct subject_read *read)
+static void destroy(void *arg)
 {
-	struct reader *reader = (struct reader *)read;
+	struct reader *reader = arg;
 
-	if (reader == NULL)
-		return;
-	reader->orphaned = true;
-	if (reader->running)
-		return;
-	for (uint32_t i = 0; i < read->count; i++) {
-		buffer_unref(read->rows[i].key);
-		buffer_unref(read->rows[i].row);
-		buffer_unref(read->rows[i].marker);
-	}
+	row_reader_clear(&reader->read);
 	if (reader->filter != NULL)
 		free(reader->filter->hashes);
 	free(reader->filter);
 	buffer_unref(reader->owner);
-	buffer_unref(read->last);
-	free(read->rows);
 	free(reader);
 }
 
-bool subject_read_name(struct subject_read *read, struct bytes key)
+void subject_read_free(struct row_reader *read)
 {
-	struct reader *reader = (struct reader *)read;
-
-	if (read->count == reader->capacity) {
-		struct found_row *rows = realloc(read->rows, (2 * (size_t)read->count + 4) * sizeof(*rows));
-
-		if (rows == NULL)
-			return false;
-		read->rows = rows;
-		reader->capacity = 2 * read->count + 4;
-	}
-	read->rows[read->count] = (struct found_row){ .key = buffer_copy(key) };
-	if (read->rows[read->count].key == NULL)
-		return false;
-	read->count++;
-	return true;
+	if (read != NULL)
+		pool_job_release(&read->job, destroy, read);
 }
 
-void subject_read_internal_rows(struct subject_read *read, struct buffer *owner)
+void subject_read_internal_rows(struct row_reader *read, struct buffer *owner)
 {
 	((struct reader *)read)->owner = buffer_ref(owner);
 }
 
-void subject_read_notify(struct subject_read *read, void (*done)(void *), void *arg)
+void subject_read_notify(struct row_reader *read, void (*done)(void *), void *arg)
 {
 	((struct reader *)read)->notify = done;
 	((struct reader *)read)->notify_arg = arg;
@@ -109,7 +79,7 @@ static int compare_hashes(const void *a, const void *b)
 	return (left > right) - (left < right);
 }
 
-void subject_read_filter(struct subject_read *read, const struct cluster_map *map, const struct map_binding *binding,
+void subject_read_filter(struct row_reader *read, const struct cluster_map *map, const struct map_binding *binding,
 	uint64_t *hashes, uint32_t count)
 {
 	struct subject_filter *filter = calloc(1, sizeof(*filter));
@@ -135,15 +105,8 @@ static bool passes(const struct subject_filter *filter, struct bytes key)
 		       bsearch(&subject.hash.low, filter->hashes, filter->count, sizeof(uint64_t), compare_hashes));
 }
 
-static enum status get_row(const struct reader *reader, struct bytes key, struct buffer **row)
-{
-	const enum status status = engine_get(reader->engine, ENGINE_SPACE_KEYS, key, row);
-
-	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
-}
-
 /* The job row is read after its marker, so a job that has just finished is seen as gone. */
-static enum status complete_job_row(const struct reader *reader, struct found_row *found)
+static enum status complete_job_row(const struct row_reader *read, struct found_row *found)
 {
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	const size_t size = found->key->size;
@@ -152,8 +115,8 @@ static enum status complete_job_row(const struct reader *reader, struct found_ro
 		return STATUS_OK;
 	memcpy(key, found->key->data, size);
 	key[size - ROW_TYPE_OFFSET] = SUBJECT_ROW_MARKER;
-	const enum status status = get_row(reader, bytes_of(key, size), &found->marker);
-	return status != STATUS_OK ? status : get_row(reader, buffer_bytes(found->key), &found->row);
+	const enum status status = row_reader_get(read, bytes_of(key, size), &found->marker);
+	return status != STATUS_OK ? status : row_reader_get(read, buffer_bytes(found->key), &found->row);
 }
 
 static enum status keep_head(struct found_row *found, struct bytes row)
@@ -162,93 +125,74 @@ static enum status keep_head(struct found_row *found, struct bytes row)
 	return found->row != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-static enum status scan(struct reader *reader, struct engine_iter *iter)
-{
-	struct subject_read *read = &reader->read;
-	const uint32_t count_max = reader->kind == READ_JOBS	     ? JOB_ROWS_MAX
-				   : reader->kind == READ_EXCLUSIONS ? EXCLUSION_ROWS_MAX
-				   : reader->kind == READ_HEADS	     ? HEAD_ROWS_MAX
-								     : KEYS_MAX;
-	size_t stepped_bytes = 0, key_bytes = 0;
-	struct bytes key = { 0 }, value;
-
-	for (uint32_t stepped = 0; stepped < STEPPED_ROWS_MAX && stepped_bytes < STEPPED_BYTES_MAX &&
-				   key_bytes < KEY_BYTES_MAX && read->count < count_max;
-		stepped++) {
-		enum status status = engine_iter_next(iter, &key, &value);
-
-		if (status != STATUS_OK)
-			return status == STATUS_END ? STATUS_OK : status;
-		stepped_bytes += key.size + value.size;
-		if (!passes(reader->filter, key))
-			continue;
-		if (!subject_read_name(read, key))
-			return STATUS_NO_MEMORY;
-		key_bytes += key.size;
-		if (reader->kind == READ_JOBS)
-			status = complete_job_row(reader, &read->rows[read->count - 1]);
-		if (reader->kind == READ_EXCLUSIONS)
-			status = get_row(reader, key, &read->rows[read->count - 1].row);
-		if (reader->kind == READ_HEADS)
-			status = keep_head(&read->rows[read->count - 1], value);
-		if (status != STATUS_OK)
-			return status;
-	}
-	read->last = buffer_copy(key);
-	return read->last != NULL ? STATUS_OK : STATUS_NO_MEMORY;
-}
-
-static void close_iterators(struct reader *reader)
-{
-	engine_iter_close(reader->owner_iter);
-	engine_iter_close(reader->iter);
-	reader->iter = reader->owner_iter = NULL;
-}
-
-static void read_rows(void *arg)
+static enum status visit_row(void *arg, struct bytes key, struct bytes value)
 {
 	struct reader *reader = arg;
-	struct subject_read *read = &reader->read;
-	size_t bytes = 0;
 
-	while (read->status == STATUS_OK && read->named < read->count && bytes < COPY_ROUND_BYTES) {
-		struct found_row *found = &read->rows[read->named++];
+	if (!passes(reader->filter, key))
+		return STATUS_OK;
+	struct found_row *found = row_reader_add(&reader->read, key);
+	if (found == NULL)
+		return STATUS_NO_MEMORY;
+	if (reader->kind == READ_JOBS)
+		return complete_job_row(&reader->read, found);
+	if (reader->kind == READ_EXCLUSIONS)
+		return row_reader_get(&reader->read, key, &found->row);
+	return reader->kind == READ_HEADS ? keep_head(found, value) : STATUS_OK;
+}
 
-		read->status = get_row(reader, buffer_bytes(found->key), &found->row);
-		bytes += found->key->size + buffer_bytes(found->row).size;
-	}
-	if (read->status == STATUS_OK && reader->owner_iter != NULL)
-		read->status = scan(reader, reader->owner_iter);
-	if (read->status == STATUS_OK && reader->scans && read->last == NULL)
-		read->status = scan(reader, reader->iter);
-	close_iterators(reader);
+static enum status scan(struct reader *reader, struct engine_iter *iter)
+{
+	static const uint32_t rows_max[] = {
+		[READ_KEYS] = KEYS_MAX,
+		[READ_JOBS] = JOB_ROWS_MAX,
+		[READ_EXCLUSIONS] = EXCLUSION_ROWS_MAX,
+		[READ_HEADS] = HEAD_ROWS_MAX,
+	};
+	const struct row_limits limits = { .kept_rows = rows_max[reader->kind], .kept_bytes = KEY_BYTES_MAX };
+
+	assert(limits.kept_rows > 0); /* The other kinds do not scan. */
+	return row_reader_scan(&reader->read, iter, limits, visit_row, reader);
+}
+
+static void close_owner_iter(struct reader *reader)
+{
+	engine_iter_close(reader->owner_iter);
+	reader->owner_iter = NULL;
+}
+
+static enum status read_rows(void *arg)
+{
+	struct reader *reader = arg;
+	enum status status = row_reader_get_named(&reader->read, COPY_ROUND_BYTES);
+
+	if (status == STATUS_OK && reader->owner_iter != NULL)
+		status = scan(reader, reader->owner_iter);
+	close_owner_iter(reader);
+	if (status == STATUS_OK && reader->scans && reader->read.last == NULL)
+		status = scan(reader, reader->read.job.iter);
+	return status;
 }
 
 static void read_ended(void *arg)
 {
 	struct reader *reader = arg;
-	struct node *node = reader->node;
+	struct node *node = reader->read.job.node;
 
-	if (reader->iter != NULL) { /* The process is stopping, and the read never ran. */
-		close_iterators(reader);
-		reader->read.status = STATUS_CANCELLED;
-	}
-	reader->running = false;
-	reader->read.done = true;
-	reader->hosted->reading--;
+	close_owner_iter(reader); /* Still open if the job never ran. */
 	node->subject_jobs.reads -= reader->kind != READ_ROW;
 	subject_jobs_wake(node, 0);
-	if (reader->kind == READ_EXCLUSIONS && !reader->orphaned)
+	if (pool_job_released(&reader->read.job))
+		return;
+	if (reader->kind == READ_EXCLUSIONS)
 		backup_wake(node, BACKUP_PART_EXCLUSIONS, 0);
-	node_touch(node, reader->hosted);    /* The engine may have turned out to be damaged. */
-	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
-	if (reader->orphaned)
-		subject_read_free(&reader->read);
-	else if (reader->notify != NULL)
+	if (reader->notify != NULL)
 		reader->notify(reader->notify_arg);
 }
 
-static enum status open_internal_rows(struct reader *reader, struct bytes after)
+static const struct pool_job_type read_type = { .run = read_rows, .done = read_ended };
+
+static enum status open_internal_rows(struct reader *reader, struct engine *engine, struct bytes after)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	struct bytes prefix = large_key_encode(&(struct large_key){ .owner = buffer_bytes(reader->owner) }, key);
@@ -256,30 +200,23 @@ static enum status open_internal_rows(struct reader *reader, struct bytes after)
 	prefix.size = LARGE_PREFIX_SIZE;
 	if (after.size > 0 && !bytes_starts_with(after, prefix))
 		return STATUS_OK;
-	return engine_iter_open(reader->engine, ENGINE_SPACE_KEYS, prefix, after, &reader->owner_iter);
+	return engine_iter_open(engine, ENGINE_SPACE_KEYS, prefix, after, &reader->owner_iter);
 }
 
-void subject_read_start(struct subject_read *read, struct node *node, struct hosted *hosted, const struct bytes *prefix,
+void subject_read_start(struct row_reader *read, struct node *node, struct hosted *hosted, const struct bytes *prefix,
 	struct bytes after)
 {
 	struct reader *reader = (struct reader *)read;
+	struct engine *engine = driver_engine(hosted->driver);
+	enum status status = engine_iter_open(
+		engine, ENGINE_SPACE_KEYS, prefix != NULL ? *prefix : bytes_of(NULL, 0), after, &read->job.iter);
 
-	reader->node = node;
-	reader->hosted = hosted;
-	reader->engine = driver_engine(hosted->driver);
+	if (status == STATUS_OK && reader->owner != NULL)
+		status = open_internal_rows(reader, engine, after);
 	reader->scans = prefix != NULL;
-	reader->running = true;
-	hosted->reading++;
 	node->subject_jobs.reads += reader->kind != READ_ROW;
-	read->status = engine_iter_open(
-		reader->engine, ENGINE_SPACE_KEYS, prefix != NULL ? *prefix : bytes_of(NULL, 0), after, &reader->iter);
-	if (read->status == STATUS_OK && reader->owner != NULL)
-		read->status = open_internal_rows(reader, after);
-	if (read->status == STATUS_OK && node->io.block != NULL) {
-		node->io.block(node->io.arg, read_rows, read_ended, reader);
-		return;
-	}
-	if (read->status == STATUS_OK)
-		read_rows(reader);
-	read_ended(reader);
+	if (status == STATUS_OK)
+		node_job_start(&read->job, node, hosted, &read_type, reader);
+	else
+		node_job_fail(&read->job, node, hosted, &read_type, reader, status);
 }

@@ -15,7 +15,7 @@ bool subject_shard_is_usable(const struct hosted *hosted);
 
 /* A scan that is read one slice at a time. */
 struct key_scan {
-	struct subject_read *read;
+	struct row_reader *read;
 	struct buffer *after; /* NULL before the first slice. */
 };
 void key_scan_reset(struct key_scan *scan);

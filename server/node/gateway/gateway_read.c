@@ -21,6 +21,7 @@
 #include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/read_at_once.h"
 #include "server/node/gateway/scan_page.h"
+#include "server/node/node_job.h"
 #include "wire/txn.h"
 
 enum {
@@ -306,59 +307,49 @@ bool gateway_refused(struct node *node, const struct hosted *hosted, struct pend
 
 /* A read that misses the block cache: on a thread that may block; the loop goes on. */
 struct read_job {
-	struct node *node;
-	struct engine *engine;
+	struct pool_job pool;
 	struct buffer *key, *row;
-	uint64_t token, group, index;
-	enum status status;
+	uint64_t token, index;
 };
 
-static void read_job_run(void *arg)
+static enum status read_job_run(void *arg)
 {
 	struct read_job *job = arg;
 
-	job->status = engine_lookup(job->engine, buffer_bytes(job->key), true, &job->row);
+	return engine_lookup(job->pool.engine, buffer_bytes(job->key), true, &job->row);
 }
 
 static void read_job_done(void *arg)
 {
 	struct read_job *job = arg;
-	struct hosted *hosted = node_hosted(job->node, job->group);
-	struct pending *pending = pending_find(job->node, job->token);
+	struct node *node = job->pool.node;
+	struct hosted *hosted = job->pool.hosted;
+	struct pending *pending = pending_find(node, job->token);
 
-	assert(hosted != NULL); /* a replica with a read under way is not removed */
-	hosted->reading--;
-	node_touch(job->node, hosted);		       /* the read may have found the engine damaged */
-	job->node->io.flush_wanted(job->node->io.arg); /* whoever owns the loop looks at the deadline anew */
-	if (pending != NULL && lease_stood(job->node, hosted, pending, job->token)) { /* else the client has gone */
+	if (pending != NULL && lease_stood(node, hosted, pending, job->token)) { /* else the client has gone */
 		/* While it waited for the disk, its key may have gone to another policy's shard, and its row with it.
 		 */
-		if (!refused(job->node, hosted, pending))
-			answer_get(job->node, hosted, pending, job->status, job->row, job->index);
-		pending_release(job->node, pending);
+		if (!refused(node, hosted, pending))
+			answer_get(node, hosted, pending, job->pool.status, job->row, job->index);
+		pending_release(node, pending);
 	}
-	if (job->row != NULL)
-		buffer_unref(job->row);
+	buffer_unref(job->row);
 	buffer_unref(job->key);
 	free(job);
 }
+
+static const struct pool_job_type read_job_type = { .run = read_job_run, .done = read_job_done, .lane = POOL_READ };
 
 /* False: no memory for the job. */
 static bool read_blocking(
 	struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t token, uint64_t index)
 {
-	struct read_job *job = calloc(1, sizeof(*job));
+	struct read_job *job = malloc(sizeof(*job));
 
 	if (job == NULL)
 		return false;
-	job->node = node;
-	job->engine = driver_engine(hosted->driver);
-	job->key = buffer_ref(pending->key);
-	job->token = token;
-	job->group = hosted->group;
-	job->index = index;
-	hosted->reading++;
-	(node->io.read != NULL ? node->io.read : node->io.block)(node->io.arg, read_job_run, read_job_done, job);
+	*job = (struct read_job){ .key = buffer_ref(pending->key), .token = token, .index = index };
+	node_job_start(&job->pool, node, hosted, &read_job_type, job);
 	return true;
 }
 
@@ -415,55 +406,52 @@ static enum status scan_open(const struct node *node, struct hosted *hosted, con
 /* A scan that needs the disk or steps over many entries. Its iterator and map are taken on the event loop, so the page
  * is the state at `index` however long the job waits. */
 struct scan_job {
-	struct node *node;
-	struct hosted *hosted;
+	struct pool_job pool;	 /* Owns query.iter. */
 	struct cluster_map *map; /* Owns query.map. */
 	struct scan_query query;
 	struct scan_page page;
 	uint64_t token, index;
 	uint64_t access_epoch; /* Of the access table by which the rows are filtered. */
-	enum status status;
 };
 
-static void scan_job_free(struct scan_job *job)
+static void scan_job_free(void *arg)
 {
-	if (job->query.iter != NULL)
-		engine_iter_close(job->query.iter);
+	struct scan_job *job = arg;
+
 	scan_page_clear(&job->page);
 	buffer_unref(job->query.readable);
 	free(job->map);
 	free(job);
 }
 
-static void scan_job_run(void *arg)
+static enum status scan_job_run(void *arg)
 {
 	struct scan_job *job = arg;
 
-	job->status = scan_page_fill(&job->page, &job->query);
-	engine_iter_close(job->query.iter); /* Here, because it may unlink files. */
-	job->query.iter = NULL;
+	return scan_page_fill(&job->page, &job->query);
 }
 
 static void scan_job_done(void *arg)
 {
 	struct scan_job *job = arg;
-	struct node *node = job->node;
+	struct node *node = job->pool.node;
+	struct hosted *hosted = job->pool.hosted;
 	struct pending *pending = pending_find(node, job->token);
+	enum status status = job->pool.status;
 
-	job->hosted->reading--;
-	node_touch(node, job->hosted);
-	node->io.flush_wanted(node->io.arg);
-	if (job->access_epoch != node_map_in_force(node)->access.changed_epoch) {
+	if (status == STATUS_CANCELLED || job->access_epoch != node_map_in_force(node)->access.changed_epoch) {
 		scan_page_clear(&job->page);
-		job->status = STATUS_BUSY;
+		status = STATUS_BUSY;
 	}
-	if (pending != NULL && lease_stood(node, job->hosted, pending, job->token)) {
-		if (!gateway_refused(node, job->hosted, pending))
-			reply_page(node, job->hosted, pending, job->status, &job->page, job->index);
+	if (pending != NULL && lease_stood(node, hosted, pending, job->token)) {
+		if (!gateway_refused(node, hosted, pending))
+			reply_page(node, hosted, pending, status, &job->page, job->index);
 		pending_release(node, pending);
 	}
 	scan_job_free(job);
 }
+
+static const struct pool_job_type scan_job_type = { .run = scan_job_run, .done = scan_job_done };
 
 static bool scan_job_start(
 	struct node *node, struct hosted *hosted, const struct pending *pending, uint64_t token, uint64_t index)
@@ -472,21 +460,19 @@ static bool scan_job_start(
 
 	if (job == NULL)
 		return false;
-	*job = (struct scan_job){
-		.node = node, .hosted = hosted, .token = token, .index = index, .status = STATUS_BUSY
-	};
+	*job = (struct scan_job){ .token = token, .index = index };
 	job->access_epoch = node_map_in_force(node)->access.changed_epoch;
 	bool ready = scan_open(node, hosted, pending, false, &job->query) == STATUS_OK;
+	job->pool.iter = job->query.iter;
 	if (ready && job->query.map != NULL) {
 		job->query.map = job->map = scan_map_copy(job->query.map);
 		ready = job->map != NULL;
 	}
 	if (!ready) {
-		scan_job_free(job);
+		pool_job_release(&job->pool, scan_job_free, job);
 		return false;
 	}
-	hosted->reading++;
-	node->io.block(node->io.arg, scan_job_run, scan_job_done, job);
+	node_job_start(&job->pool, node, hosted, &scan_job_type, job);
 	return true;
 }
 
@@ -496,7 +482,7 @@ static bool answer_scan(
 {
 	static struct scan_page page;
 	/* Jobs would keep an incoming snapshot from replacing the engine. */
-	bool may_defer = node->io.block != NULL && !engine_install_pending(driver_engine(hosted->driver));
+	bool may_defer = !engine_install_pending(driver_engine(hosted->driver));
 	struct scan_query query;
 
 	if (!still_allowed(node, pending))
@@ -528,7 +514,7 @@ static bool read_get(struct node *node, struct hosted *hosted, struct pending *p
 	enum status got = engine_lookup(driver_engine(hosted->driver), buffer_bytes(pending->key), false, &row);
 	bool stood;
 
-	if (got == STATUS_BUSY && node->io.block != NULL && read_blocking(node, hosted, pending, token, index))
+	if (got == STATUS_BUSY && read_blocking(node, hosted, pending, token, index))
 		return false;
 	if (got == STATUS_BUSY)
 		got = engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, buffer_bytes(pending->key), &row);

@@ -30,9 +30,6 @@ bool marker_is_past(const struct marker_row *row, const struct request_subject *
 /* Answers NOT_HOME. The caller releases the pending request. */
 void marker_refuse(struct node *node, const struct hosted *hosted, struct pending *pending,
 	const struct marker_row *row, uint64_t index);
-/* Like driver_marker(), but blocks if the node has no block pool. */
-enum status marker_get(
-	const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row) MUST;
 /* Like driver_marker(), but a subject that may have left before a recovery counts as frozen (J13). */
 enum status marker_in_effect(
 	const struct hosted *hosted, struct bytes key, bool may_block, struct marker_row *row) MUST;

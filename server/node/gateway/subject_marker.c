@@ -4,6 +4,7 @@
 
 #include "replication/directory/progress.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/rebuild.h"
 
 enum { LOADS_MAX = 1024 }; /* Pool jobs of one replica. */
@@ -60,28 +61,21 @@ enum status marker_in_effect(const struct hosted *hosted, struct bytes key, bool
 	return status;
 }
 
-enum status marker_get(const struct node *node, const struct hosted *hosted, struct bytes key, struct marker_row *row)
-{
-	return marker_in_effect(hosted, key, node->io.block == NULL, row);
-}
-
 struct marker_job {
-	struct node *node;
-	struct hosted *hosted; /* Not removed while `reading` counts this job. */
-	struct engine *engine;
+	struct pool_job pool;
 	marker_loaded_fn *loaded;
 	uint64_t token;
 	size_t key_size;
 	uint8_t key[];
 };
 
-static void job_run(void *arg)
+/* The engine remembers a failure, and reports it to the event loop's own read. */
+static enum status job_run(void *arg)
 {
 	const struct marker_job *job = arg;
 	struct marker_row row;
-	const enum status status = marker_read(job->engine, bytes_of(job->key, job->key_size), true, &row);
 
-	(void)status; /* The engine remembers a failure, and reports it to the event loop's own read. */
+	return marker_read(job->pool.engine, bytes_of(job->key, job->key_size), true, &row);
 }
 
 /* The row is read again because it may have changed meanwhile. It is in the engine's cache now. */
@@ -91,31 +85,27 @@ static void job_done(void *arg)
 	struct marker_row row;
 	const struct bytes key = bytes_of(job->key, job->key_size);
 	const enum status status =
-		guard_is_marker_key(key) ? driver_marker(job->hosted->driver, key, true, &row) : STATUS_OK;
+		guard_is_marker_key(key) ? driver_marker(job->pool.hosted->driver, key, true, &row) : STATUS_OK;
 
 	(void)status; /* `loaded` meets the same error. */
-	job->hosted->reading--;
-	job->loaded(job->node, job->hosted, job->token);
-	node_touch(job->node, job->hosted);
-	job->node->io.flush_wanted(job->node->io.arg);
+	job->loaded(job->pool.node, job->pool.hosted, job->token);
 	free(job);
 }
+
+static const struct pool_job_type job_type = { .run = job_run, .done = job_done };
 
 bool marker_load(struct node *node, struct hosted *hosted, struct bytes key, marker_loaded_fn *loaded, uint64_t token)
 {
 	struct engine *engine = driver_engine(hosted->driver);
 
-	if (node->io.block == NULL || hosted->doomed || hosted->reading >= LOADS_MAX ||
-		!driver_rows_whole(hosted->driver) || engine_damaged(engine) || engine_install_pending(engine))
+	if (hosted->doomed || hosted->reading >= LOADS_MAX || !driver_rows_whole(hosted->driver) ||
+		engine_damaged(engine) || engine_install_pending(engine))
 		return false;
 	struct marker_job *job = malloc(sizeof(*job) + key.size);
 	if (job == NULL)
 		return false;
-	*job = (struct marker_job){
-		.node = node, .hosted = hosted, .engine = engine, .loaded = loaded, .token = token, .key_size = key.size
-	};
+	*job = (struct marker_job){ .loaded = loaded, .token = token, .key_size = key.size };
 	memcpy(job->key, key.data, key.size);
-	hosted->reading++;
-	node->io.block(node->io.arg, job_run, job_done, job);
+	node_job_start(&job->pool, node, hosted, &job_type, job);
 	return true;
 }

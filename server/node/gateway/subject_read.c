@@ -89,7 +89,7 @@ bool subject_read_admit(struct node *node, struct hosted *hosted, struct pending
 	uint8_t bytes[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key = subject_read_marker_key(pending, bytes);
 	struct marker_row row;
-	const enum status status = marker_get(node, hosted, key, &row);
+	const enum status status = marker_in_effect(hosted, key, false, &row);
 
 	if (status == STATUS_BUSY && marker_load(node, hosted, key, resume, token))
 		return false;

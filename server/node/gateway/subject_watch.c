@@ -21,7 +21,7 @@ enum watch_verdict subject_watch_admit(struct node *node, struct hosted *hosted,
 	if (pending->subject.expected.id == 0)
 		return WATCH_REPORT;
 	const struct bytes key = subject_read_marker_key(pending, bytes);
-	const enum status status = marker_get(node, hosted, key, &row);
+	const enum status status = marker_in_effect(hosted, key, false, &row);
 	if (status == STATUS_BUSY && !due &&
 		(pending->subject.loading || marker_load(node, hosted, key, look_again, 0))) {
 		pending->subject.loading = true;
@@ -68,7 +68,7 @@ enum watch_verdict subject_watch_judge(
 		return WATCH_REPORT;
 	/* An expiry has no guard. It counts only if the row was valid here, and not a copy or a leftover. */
 	const struct bytes marker = subject_row_key(&subject, SUBJECT_ROW_MARKER, bytes);
-	const enum status status = marker_get(node, hosted, marker, &row);
+	const enum status status = marker_in_effect(hosted, marker, false, &row);
 	if (status != STATUS_OK)
 		return status == STATUS_BUSY && marker_load(node, hosted, marker, look_again, 0) ? WATCH_WAIT
 												 : WATCH_GAP;

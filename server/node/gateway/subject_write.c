@@ -117,7 +117,7 @@ static void decide(struct node *node, struct hosted *hosted, uint64_t token, str
 	struct pending *pending = pending_find(node, token);
 	const struct pending_subject *subject = &pending->subject;
 	struct marker_row row;
-	const enum status status = marker_get(node, hosted, command->guard.marker, &row);
+	const enum status status = marker_in_effect(hosted, command->guard.marker, false, &row);
 
 	if (status != STATUS_OK) {
 		if (status != STATUS_BUSY || !keep(pending, command) ||
@@ -285,8 +285,7 @@ static void resume_entries(struct node *node, struct hosted *hosted, uint64_t to
 static void write_entries(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
 	struct pending *pending = pending_find(node, token);
-	const bool may_block =
-		pending->key != NULL || node->io.block == NULL; /* A kept command's row has been loaded. */
+	const bool may_block = pending->key != NULL; /* A kept command's row has been loaded. */
 	const enum status status = command->kind == COMMAND_CAS && command->version != 0
 					   ? check_renewal(hosted, command, may_block)
 					   : STATUS_OK;

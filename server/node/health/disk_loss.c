@@ -7,6 +7,7 @@
 #include "base/io_error.h"
 #include "base/log.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "storage/progress.h"
 
 static const uint64_t STORE_PERIOD_NS = 1000000000;
@@ -26,7 +27,7 @@ struct disk_loss {
 	struct {
 		struct buffer *bytes; /* NULL unless a write is under way. */
 		uint64_t generation;
-		enum status status;
+		struct pool_job job;
 	} write;
 };
 
@@ -39,17 +40,16 @@ static bool write_begin(struct node *node)
 		return false;
 	loss->write.bytes = progress_encode(&loss->progress);
 	loss->write.generation = loss->progress.generation;
-	loss->write.status = STATUS_CANCELLED;
 	loss->dirty = loss->write.bytes == NULL;
 	loss->store_ns = node->time.now_ns + STORE_PERIOD_NS;
 	return loss->write.bytes != NULL;
 }
 
-static void write_run(void *arg)
+static enum status write_run(void *arg)
 {
 	const struct node *node = arg;
 	struct disk_loss *loss = node->disk_loss;
-	loss->write.status = small_file_store(&progress_file, node->data, buffer_bytes(loss->write.bytes));
+	return small_file_store(&progress_file, node->data, buffer_bytes(loss->write.bytes));
 }
 
 static void write_end(void *arg)
@@ -57,34 +57,34 @@ static void write_end(void *arg)
 	struct disk_loss *loss = ((struct node *)arg)->disk_loss;
 	buffer_unref(loss->write.bytes);
 	loss->write.bytes = NULL;
-	if (loss->write.status == STATUS_OK) {
+	if (loss->write.job.status == STATUS_OK) {
 		loss->on_disk = true;
 		loss->stored_generation = loss->write.generation;
 		return;
 	}
 	loss->dirty = true;
-	if (loss->write.status != STATUS_NO_SPACE && loss->write.status != STATUS_CANCELLED)
+	if (loss->write.job.status != STATUS_NO_SPACE && loss->write.job.status != STATUS_CANCELLED)
 		log_warn("cannot write PROGRESS in the data directory",
-			LOG_S("status", io_error_text(loss->write.status)));
+			LOG_S("status", io_error_text(loss->write.job.status)));
 }
+
+static const struct pool_job_type write_type = { .run = write_run, .done = write_end };
 
 static enum status store_now(struct node *node)
 {
 	if (!write_begin(node))
 		return STATUS_BUSY;
-	write_run(node);
+	pool_job_end(&node->disk_loss->write.job, write_run(node));
 	write_end(node);
-	return node->disk_loss->write.status;
+	return node->disk_loss->write.job.status;
 }
 
 static void store_when_due(struct node *node)
 {
 	if (!node->disk_loss->dirty || node->time.now_ns < node->disk_loss->store_ns)
 		return;
-	if (node->io.block == NULL)
-		(void)store_now(node);
-	else if (write_begin(node))
-		node->io.block(node->io.arg, write_run, write_end, node);
+	if (write_begin(node))
+		node_job_start(&node->disk_loss->write.job, node, NULL, &write_type, node);
 }
 
 static void store_soon(struct node *node)

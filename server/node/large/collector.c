@@ -4,7 +4,9 @@
 
 #include "policy/subject.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/markers.h"
+#include "server/replica/row_reader.h"
 #include "server/replica/upload_tracker.h"
 #include "wire/row.h"
 
@@ -31,11 +33,8 @@ struct collector {
 /* The inspection of `key`, or a page of the listing if that is NULL. */
 struct collector_job {
 	struct list link;
-	struct node *node;
+	struct row_reader reader; /* For a page, it keeps the index entries. */
 	struct collector *collector;
-	struct engine *engine;
-	struct engine_iter *iter;
-	enum status status;
 	struct buffer *key;
 	bool superseded; /* A later job has the same key. */
 	uint64_t map_epoch;
@@ -43,8 +42,6 @@ struct collector_job {
 	uint8_t marker_memory[SUBJECT_ROW_KEY_MAX];
 	struct marker_row marker;
 	struct inspection inspection;
-	struct buffer *entries[PAGE_KEYS];
-	uint32_t entry_count;
 };
 
 void collectors_init(struct collectors *collectors)
@@ -119,50 +116,42 @@ static bool can_work(const struct collector *collector)
 
 /* --- jobs --------------------------------------------------------------------------------------------------- */
 
-static enum status read_page(struct collector_job *job)
+static enum status keep_entry(void *reader, struct bytes entry, struct bytes value)
 {
-	struct bytes entry, value;
-
-	while (job->entry_count < PAGE_KEYS) {
-		const enum status status = engine_iter_next(job->iter, &entry, &value);
-
-		if (status != STATUS_OK)
-			return status;
-		job->entries[job->entry_count] = buffer_copy(entry);
-		if (job->entries[job->entry_count] == NULL)
-			return STATUS_NO_MEMORY;
-		job->entry_count++;
-	}
-	return STATUS_OK;
+	(void)value;
+	return row_reader_add(reader, entry) != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
-static void run_job(void *arg)
+static enum status run_job(void *arg)
 {
 	struct collector_job *job = arg;
+	const struct pool_job *pool = &job->reader.job;
 
 	if (job->key == NULL)
-		job->status = read_page(job);
-	else
-		job->status = inspect_uploads(job->engine, job->iter, buffer_bytes(job->key), &job->inspection);
-	if (job->status == STATUS_OK && job->inspection.parts != NULL && job->marker_key.size > 0)
-		job->status = marker_read(job->engine, job->marker_key, true, &job->marker);
-	engine_iter_close(job->iter);
-	job->iter = NULL;
+		return row_reader_scan(&job->reader, pool->iter, (struct row_limits){ .kept_rows = PAGE_KEYS },
+			keep_entry, &job->reader);
+	const enum status status = inspect_uploads(pool->engine, pool->iter, buffer_bytes(job->key), &job->inspection);
+
+	if (status != STATUS_OK || job->inspection.parts == NULL || job->marker_key.size == 0)
+		return status;
+	return marker_read(pool->engine, job->marker_key, true, &job->marker);
 }
 
 static void page_read(const struct collector_job *job)
 {
 	struct collector *collector = job->collector;
-	const uint64_t now_ns = job->node->time.now_ns;
+	const uint64_t now_ns = job->reader.job.node->time.now_ns;
 	const size_t skip = upload_index_prefix().size;
 
-	for (uint32_t i = 0; i < job->entry_count && can_work(collector); i++)
-		upload_tracker_add(tracker_of(collector),
-			key_owner(bytes_of(job->entries[i]->data + skip, job->entries[i]->size - skip)));
-	buffer_unref(collector->after);
-	collector->after = job->status == STATUS_OK ? buffer_ref(job->entries[PAGE_KEYS - 1]) : NULL;
+	for (uint32_t i = 0; i < job->reader.count && can_work(collector); i++) {
+		const struct buffer *entry = job->reader.rows[i].key;
+
+		upload_tracker_add(tracker_of(collector), key_owner(bytes_of(entry->data + skip, entry->size - skip)));
+	}
 	collector->reading_page = false;
-	collector->listing = job->status == STATUS_OK;
+	collector->listing = job->reader.last != NULL;
+	buffer_unref(collector->after);
+	collector->after = collector->listing ? buffer_ref(job->reader.last) : NULL;
 	if (!collector->listing)
 		collector->listing_ns =
 			now_ns + (uint64_t)LISTING_GAP_MS * MS_NS + LISTING_RESTS * (now_ns - collector->listing_ns);
@@ -171,6 +160,7 @@ static void page_read(const struct collector_job *job)
 /* LV5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
 static bool propose(const struct collector_job *job)
 {
+	struct node *node = job->reader.job.node;
 	struct hosted *hosted = job->collector->hosted;
 	struct command command = {
 		.kind = COMMAND_TXN, .map_epoch = job->map_epoch, .value = buffer_bytes(job->inspection.parts)
@@ -183,19 +173,19 @@ static bool propose(const struct collector_job *job)
 		command.guard = (struct command_guard){
 			.kind = GUARD_CLIENT, .marker = job->marker_key, .version = job->marker.version
 		};
-	struct pending *pending = pending_take(job->node, PENDING_COLLECTION, &token);
+	struct pending *pending = pending_take(node, PENDING_COLLECTION, &token);
 	if (pending == NULL)
 		return false;
 	pending->request = job->inspection.reason;
 	job->collector->steps++;
-	driver_propose(hosted->driver, &command, 0, token, job->node->time);
+	driver_propose(hosted->driver, &command, 0, token, node->time);
 	return true;
 }
 
 /* False: the key has to be checked again. */
 static bool inspected(const struct collector_job *job)
 {
-	if (job->status != STATUS_OK || !can_work(job->collector))
+	if (job->reader.job.status != STATUS_OK || !can_work(job->collector))
 		return false;
 	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
@@ -207,26 +197,23 @@ static void end_job(void *arg)
 {
 	struct collector_job *job = arg;
 	struct collector *collector = job->collector;
-	struct node *node = job->node;
+	struct node *node = job->reader.job.node;
 
-	engine_iter_close(job->iter); /* Still open if the process is stopping. */
 	list_remove(&job->link);
 	collector->steps--;
-	collector->hosted->reading--;
 	node->collectors.reads--;
 	if (job->key == NULL)
 		page_read(job);
-	if (job->key == NULL ? job->status != STATUS_OK && job->status != STATUS_END : !inspected(job))
+	if (job->key == NULL ? job->reader.job.status != STATUS_OK : !inspected(job))
 		tracker_of(collector)->missed = true;
 	wake(node, collector, node->time.now_ns);
-	node_touch(node, collector->hosted);
-	node->io.flush_wanted(node->io.arg); /* The deadline has changed. */
-	while (job->entry_count > 0)
-		buffer_unref(job->entries[--job->entry_count]);
+	row_reader_clear(&job->reader);
 	buffer_unref(job->inspection.parts);
 	buffer_unref(job->key);
 	free(job);
 }
+
+static const struct pool_job_type job_type = { .run = run_job, .done = end_job };
 
 /* Takes over `key`, which is NULL for a page of the listing. */
 static void start_job(struct node *node, struct collector *collector, struct buffer *key)
@@ -247,9 +234,7 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 
 		other->superseded |= bytes_equal(buffer_bytes(other->key), buffer_bytes(key));
 	}
-	job->node = node;
 	job->collector = collector;
-	job->engine = driver_engine(collector->hosted->driver);
 	job->key = key;
 	job->map_epoch = map->epoch;
 	if (key != NULL && subject_of_key(map, buffer_bytes(key), &subject) == SUBJECT_KEY_USER)
@@ -258,19 +243,16 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 	list_push_back(&collector->jobs, &job->link);
 	collector->steps++;
 	collector->reading_page |= key == NULL;
-	collector->hosted->reading++;
 	node->collectors.reads++;
-	const enum status status = key != NULL ? inspect_open(job->engine, buffer_bytes(key), &job->iter)
-					       : engine_iter_open(job->engine, ENGINE_SPACE_ENDS, upload_index_prefix(),
-							 buffer_bytes(collector->after), &job->iter);
-	job->status = STATUS_CANCELLED;
-	if (status == STATUS_OK && node->io.block != NULL) {
-		node->io.block(node->io.arg, run_job, end_job, job);
-		return;
-	}
+	struct engine *engine = driver_engine(collector->hosted->driver);
+	struct pool_job *pool = &job->reader.job;
+	const enum status status = key != NULL ? inspect_open(engine, buffer_bytes(key), &pool->iter)
+					       : engine_iter_open(engine, ENGINE_SPACE_ENDS, upload_index_prefix(),
+							 buffer_bytes(collector->after), &pool->iter);
 	if (status == STATUS_OK)
-		run_job(job);
-	end_job(job);
+		node_job_start(pool, node, collector->hosted, &job_type, job);
+	else
+		node_job_fail(pool, node, collector->hosted, &job_type, job, status);
 }
 
 void collector_proposed(struct node *node, struct hosted *hosted, uint64_t reason, enum status status)

@@ -228,12 +228,13 @@ static bool advance_stream(struct node *node, struct copy_source *source, const 
 	if (source->overtaken)
 		copy_stream_rewind(stream, source->moves);
 	source->overtaken = false;
-	if (stream->read != NULL && stream->read->done)
+	if (stream->read != NULL && pool_job_ended(&stream->read->reader.job))
 		result = copy_stream_queue(stream, node, source->task.hosted, operation);
 	if (result == COPY_FINE && stream->read == NULL)
 		result = start_round(node, source, operation);
 	if (result == COPY_FINE) {
-		if (stream->read != NULL && stream->read->done && stream->read->status == STATUS_OK)
+		if (stream->read != NULL && pool_job_ended(&stream->read->reader.job) &&
+			stream->read->reader.job.status == STATUS_OK)
 			moves_wake(node, 0);
 		copy_stream_settle(stream);
 		return true;

@@ -188,7 +188,7 @@ static enum copy_result read_log(struct copy_stream *stream, const struct cluste
 
 	stream->read_upto = stream->queued.at.position;
 	for (unsigned entries = 0; stream->read_upto < stream->read_position && entries < LOG_ENTRIES_MAX &&
-				   bytes < LOG_BYTES_MAX && stream->read->count < NAMED_KEYS_MAX;
+				   bytes < LOG_BYTES_MAX && stream->read->reader.count < NAMED_KEYS_MAX;
 		entries++) {
 		struct buffer *body;
 		struct command command;
@@ -219,8 +219,8 @@ enum copy_result copy_stream_read(struct copy_stream *stream, struct node *node,
 	if (result != COPY_FINE)
 		return result;
 	if (scan)
-		stream->read->scan = (struct row_scan){ .space = from->at.part == COPY_KEYS ? ENGINE_SPACE_KEYS
-											    : ENGINE_SPACE_SESSIONS,
+		stream->read->scan = (struct move_scan){ .space = from->at.part == COPY_KEYS ? ENGINE_SPACE_KEYS
+											     : ENGINE_SPACE_SESSIONS,
 			.after = from->after,
 			.seeking = from->seeking,
 			.cursor = from->at.cursor };
@@ -247,7 +247,7 @@ static bool add(const struct queueing *queueing, struct copy_link *link, const s
 	return copy_link_add(link, queueing->moves, stream->last_round, stream->read_position, row, record);
 }
 
-static enum copy_result queue_row(const struct queueing *queueing, const struct read_row *read)
+static enum copy_result queue_row(const struct queueing *queueing, const struct found_row *read)
 {
 	struct copy_stream *stream = queueing->stream;
 	struct command_record record = { .client = read->client, .sequence = read->sequence };
@@ -279,7 +279,7 @@ static enum copy_result queue_row(const struct queueing *queueing, const struct 
 }
 
 /* A record does not say which key it was for, so every destination gets it. */
-static enum copy_result queue_record(const struct queueing *queueing, const struct read_row *read)
+static enum copy_result queue_record(const struct queueing *queueing, const struct found_row *read)
 {
 	struct session_result result;
 
@@ -296,9 +296,9 @@ static enum copy_result queue_record(const struct queueing *queueing, const stru
 static void advance_scan(struct copy_stream *stream)
 {
 	struct copy_progress *progress = &stream->queued;
-	struct move_read *read = stream->read;
+	struct row_reader *read = &stream->read->reader;
 
-	progress->seeking = read->scan.seeking;
+	progress->seeking = stream->read->scan.seeking;
 	if (read->last == NULL && !read->ended)
 		return;
 	buffer_unref(progress->after);
@@ -322,13 +322,15 @@ enum copy_result copy_stream_queue(
 	const struct queueing queueing = { stream, &node->moves, map, operation, map_shard_find(map, hosted->group),
 		hosted->driver };
 	const size_t bytes_before = node->moves.queued_bytes;
-	struct move_read *read = stream->read;
-	enum copy_result result = read->status == STATUS_OK ? COPY_FINE : COPY_RETRY;
+	const struct row_reader *read = &stream->read->reader;
+	const enum engine_space space = stream->read->scan.space;
+	const uint32_t count = read->truncated ? read->named : read->count;
+	enum copy_result result = read->job.status == STATUS_OK ? COPY_FINE : COPY_RETRY;
 
-	assert(read->done);
+	assert(pool_job_ended(&read->job));
 	stream->last_round++;
-	for (uint32_t i = 0; i < read->count && result == COPY_FINE; i++) {
-		bool is_record = i >= read->named && read->scan.space == ENGINE_SPACE_SESSIONS;
+	for (uint32_t i = 0; i < count && result == COPY_FINE; i++) {
+		bool is_record = i >= read->named && space == ENGINE_SPACE_SESSIONS;
 
 		result = is_record ? queue_record(&queueing, &read->rows[i]) : queue_row(&queueing, &read->rows[i]);
 	}
@@ -337,7 +339,7 @@ enum copy_result copy_stream_queue(
 		return result == COPY_FINE ? COPY_RETRY : result;
 	stream->queued.at.position = read->truncated ? read->rows[read->named - 1].index : stream->read_upto;
 	stream->queued.caught_up = stream->queued.at.position >= stream->read_position;
-	if (read->scan.space != 0) {
+	if (space != 0) {
 		advance_scan(stream);
 		moves_charge(node, node->moves.queued_bytes - bytes_before);
 	}
@@ -345,7 +347,7 @@ enum copy_result copy_stream_queue(
 	progress_set(&round->end, &stream->queued);
 	list_init(&round->link);
 	list_push_back(&stream->rounds, &round->link);
-	move_read_free(read);
+	move_read_free(stream->read);
 	stream->read = NULL;
 	return COPY_FINE;
 }

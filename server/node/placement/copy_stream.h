@@ -7,7 +7,7 @@
 #define DOMICILE_SERVER_NODE_PLACEMENT_COPY_STREAM_H
 
 #include "server/node/placement/copy_link.h"
-#include "server/node/placement/row_reader.h"
+#include "server/node/placement/move_read.h"
 #include "wire/command_copy.h"
 
 struct copy_progress {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "server/node/node_internal.h"
-#include "server/node/placement/row_reader.h"
+#include "server/node/placement/move_read.h"
 #include "server/node/placement/sweep_plan.h"
 #include "server/replica/sweep.h"
 
@@ -74,13 +74,13 @@ static bool propose_removals(struct node *node, struct purge *purge)
 	unsigned count = 0;
 
 	pack_init(&rows, packed, sizeof(packed));
-	for (uint32_t i = 0; i < purge->read->count; i++) {
-		struct command_row row = { .key = buffer_bytes(purge->read->rows[i].key) };
+	for (uint32_t i = 0; i < purge->read->reader.count; i++) {
+		struct command_row row = { .key = buffer_bytes(purge->read->reader.rows[i].key) };
 		struct stored_value stored;
 
 		if (map_lives_in(map, shard, row.key))
 			continue;
-		if (stored_value_decode(buffer_bytes(purge->read->rows[i].row), &stored) != STATUS_OK)
+		if (stored_value_decode(buffer_bytes(purge->read->reader.rows[i].row), &stored) != STATUS_OK)
 			return false;
 		row.version = stored.version;
 		while (count == COMMAND_ROWS_MAX || !command_row_add(COMMAND_PURGE, &rows, &row))
@@ -95,12 +95,12 @@ static bool finish_read(struct node *node, struct purge *purge)
 {
 	struct move_read *read = purge->read;
 
-	if (read->status != STATUS_OK || !propose_removals(node, purge))
+	if (read->reader.job.status != STATUS_OK || !propose_removals(node, purge))
 		return false;
 	buffer_unref(purge->after);
-	purge->after = read->last;
-	read->last = NULL;
-	purge->ended = read->ended;
+	purge->after = read->reader.last;
+	read->reader.last = NULL;
+	purge->ended = read->reader.ended;
 	move_read_free(read);
 	purge->read = NULL;
 	return true;
@@ -111,7 +111,7 @@ static bool start_read(struct node *node, struct purge *purge, const struct map_
 	purge->read = move_read_new();
 	if (purge->read == NULL)
 		return false;
-	purge->read->scan = (struct row_scan){ .space = ENGINE_SPACE_KEYS, .after = purge->after, .keys_only = true };
+	purge->read->scan = (struct move_scan){ .space = ENGINE_SPACE_KEYS, .after = purge->after, .keys_only = true };
 	move_read_start(purge->read, node, purge->task.hosted, operation);
 	return true;
 }
@@ -171,7 +171,7 @@ static bool purge_run(struct node *node, struct move_task *task, const struct ma
 	/* An empty PURGE first: once it is applied, every row that came in time is here and no other can follow. */
 	if (driver_move_epoch(task->hosted->driver) < operation->phase_epoch)
 		return task->proposals > 0 || moves_propose(node, task, &(struct command){ .kind = COMMAND_PURGE });
-	if (purge->read != NULL && purge->read->done && !finish_read(node, purge))
+	if (purge->read != NULL && pool_job_ended(&purge->read->reader.job) && !finish_read(node, purge))
 		return false;
 	if (purge->ended) {
 		if (task->proposals == 0)

@@ -27,9 +27,10 @@ static void retry(struct check_session *session)
 }
 
 /* The shard, unless the read has failed or the map has changed since the slice began. */
-static const struct map_shard *slice_shard(const struct check_session *session, const struct subject_read *read)
+static const struct map_shard *slice_shard(const struct check_session *session, const struct row_reader *read)
 {
-	const bool valid = read->status == STATUS_OK && node_map_in_force(session->node)->epoch == session->map_epoch;
+	const bool valid =
+		read->job.status == STATUS_OK && node_map_in_force(session->node)->epoch == session->map_epoch;
 
 	return valid ? check_shard(session) : NULL;
 }
@@ -166,7 +167,7 @@ static void end_slice(struct check_session *session, bool proposed)
 static void judge_slice(void *arg)
 {
 	struct check_session *session = arg;
-	const struct subject_read *rows = session->rows, *markers = session->markers;
+	const struct row_reader *rows = session->rows, *markers = session->markers;
 	const struct map_shard *shard = slice_shard(session, markers);
 	struct scanned_row row = { 0 };
 	struct stored_value stored;
@@ -192,15 +193,15 @@ static void read_markers(void *arg)
 {
 	struct check_session *session = arg;
 	const struct map_shard *shard = slice_shard(session, session->rows);
-	struct subject_read *markers = session->markers = subject_read_new(READ_VALUES);
+	struct row_reader *markers = session->markers = subject_read_new(READ_VALUES);
 	bool valid = shard != NULL && markers != NULL;
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	struct scanned_row row = { 0 };
 
 	for (uint32_t i = 0; valid && i < session->rows->count; i++)
 		valid = !starts_run(node_map_in_force(session->node), shard, &session->rows->rows[i], &row) ||
-			(subject_read_name(markers, subject_row_key(&row.subject, SUBJECT_ROW_MARKER, key)) &&
-				subject_read_name(markers, subject_row_key(&row.subject, SUBJECT_ROW_JOB, key)));
+			(row_reader_add(markers, subject_row_key(&row.subject, SUBJECT_ROW_MARKER, key)) &&
+				row_reader_add(markers, subject_row_key(&row.subject, SUBJECT_ROW_JOB, key)));
 	if (!valid) {
 		retry(session);
 	} else if (markers->count == 0) {

@@ -35,12 +35,11 @@ struct check_session {
 	bool busy;
 	uint64_t connection, request;
 	uint8_t step, deletes;
-	uint32_t slices;		 /* Of the scan, for this request. */
-	uint64_t map_epoch, version_max; /* When `rows` began to be read. */
-	struct subject_read *rows,
-		*markers;     /* `markers` has a marker and a job row for each run of a subject's keys. */
-	uint32_t proposals;   /* Without an outcome yet, plus one while more may be made. */
-	uint32_t write_count; /* Of a CHECK_WRITE. */
+	uint32_t slices;		   /* Of the scan, for this request. */
+	uint64_t map_epoch, version_max;   /* When `rows` began to be read. */
+	struct row_reader *rows, *markers; /* `markers` has a marker and a job row for each run of a subject's keys. */
+	uint32_t proposals;		   /* Without an outcome yet, plus one while more may be made. */
+	uint32_t write_count;		   /* Of a CHECK_WRITE. */
 	uint64_t versions[CHECK_REPAIRS_MAX]; /* Of those writes; 0 unless applied. */
 };
 

@@ -39,9 +39,9 @@ static void list_rows(void *arg)
 {
 	static uint8_t packed[HEAD_ROWS_MAX * ITEM_SIZE_MAX];
 	struct check_session *session = arg;
-	const struct subject_read *read = session->rows;
+	const struct row_reader *read = session->rows;
 	const struct map_shard *shard = check_shard(session);
-	bool valid = read->status == STATUS_OK && shard != NULL && shard->range_epoch <= session->map_epoch;
+	bool valid = read->job.status == STATUS_OK && shard != NULL && shard->range_epoch <= session->map_epoch;
 	struct packer items;
 
 	pack_init(&items, packed, sizeof(packed));

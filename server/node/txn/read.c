@@ -6,6 +6,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/node/node_internal.h"
+#include "server/node/node_job.h"
 #include "server/replica/prefetch.h"
 #include "wire/txn.h"
 
@@ -81,14 +82,12 @@ bool txn_read_waits(struct node *node, struct hosted *hosted, struct pending *pe
 /* --- several keys ------------------------------------------------------------------------------------------- */
 
 struct load_job {
-	struct node *node;
-	struct hosted *hosted; /* Not removed while `reading` counts this job. */
-	struct engine *engine;
+	struct pool_job pool;
 	struct buffer *keys;
 	uint64_t token;
 };
 
-static void load_run(void *arg)
+static enum status load_run(void *arg)
 {
 	const struct load_job *job = arg;
 	struct unpacker parts;
@@ -96,20 +95,20 @@ static void load_run(void *arg)
 
 	unpack_init(&parts, buffer_bytes(job->keys));
 	while (txn_part_next(&parts, &part))
-		prefetch_row(job->engine, part.key);
+		prefetch_row(job->pool.engine, part.key);
+	return STATUS_OK;
 }
 
 static void load_done(void *arg)
 {
 	struct load_job *job = arg;
 
-	job->hosted->reading--;
-	gateway_readable(job->node, job->hosted, job->token, STATUS_OK, 0);
-	node_touch(job->node, job->hosted);
-	job->node->io.flush_wanted(job->node->io.arg);
+	gateway_readable(job->pool.node, job->pool.hosted, job->token, STATUS_OK, 0);
 	buffer_unref(job->keys);
 	free(job);
 }
+
+static const struct pool_job_type load_type = { .run = load_run, .done = load_done };
 
 /* The rows must all be of one log index, so the job only warms the cache. False: out of memory. */
 static bool load_start(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
@@ -118,10 +117,9 @@ static bool load_start(struct node *node, struct hosted *hosted, struct pending 
 
 	if (job == NULL)
 		return false;
-	*job = (struct load_job){ node, hosted, driver_engine(hosted->driver), buffer_ref(pending->txn.keys), token };
+	*job = (struct load_job){ .keys = buffer_ref(pending->txn.keys), .token = token };
 	pending->txn.loaded = true;
-	hosted->reading++;
-	node->io.block(node->io.arg, load_run, load_done, job);
+	node_job_start(&job->pool, node, hosted, &load_type, job);
 	return true;
 }
 
@@ -200,8 +198,7 @@ static void reply_rows(struct node *node, const struct hosted *hosted, struct pe
 
 bool txn_answer_get_many(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token)
 {
-	const bool may_block =
-		pending->txn.loaded || node->io.block == NULL || engine_install_pending(driver_engine(hosted->driver));
+	const bool may_block = pending->txn.loaded || engine_install_pending(driver_engine(hosted->driver));
 	struct many_rows rows;
 
 	rows.count = 0;

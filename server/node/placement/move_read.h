@@ -1,41 +1,25 @@
 /* Reads rows of a replica for a move, on the block pool: first a list of named keys, then a stretch of a scan. One read
  * is bounded in rows and bytes. Everything it returns is at least as new as the state applied when it started. */
-#ifndef DOMICILE_SERVER_NODE_PLACEMENT_ROW_READER_H
-#define DOMICILE_SERVER_NODE_PLACEMENT_ROW_READER_H
+#ifndef DOMICILE_SERVER_NODE_PLACEMENT_MOVE_READ_H
+#define DOMICILE_SERVER_NODE_PLACEMENT_MOVE_READ_H
 
 #include "policy/map.h"
+#include "server/replica/row_reader.h"
 #include "storage/engine/engine.h"
-
-struct node;
-struct hosted;
 
 enum { MOVE_READ_MAX = 4096 }; /* Named keys plus scanned rows. */
 
-struct read_row {
-	struct buffer *key;
-	struct buffer *row;	   /* As stored; NULL if a named key is absent, and with `keys_only`, just its head. */
-	uint64_t index;		   /* Named keys: the log entry that wrote the key. */
-	uint64_t client, sequence; /* Named keys: that entry's request, or 0. */
-};
-
-struct row_scan {
+struct move_scan {
 	enum engine_space space; /* 0: no scan. In ENGINE_SPACE_KEYS, only the operation's keys are returned. */
 	struct buffer *after;	 /* Borrowed until move_read_start returns. NULL: from the first row. */
-	bool keys_only;
-	bool seeking; /* Rows up to and including the one whose keyed hash is `cursor` are skipped. */
+	bool keys_only;		 /* Each row is cut to its version and expiry time. */
+	bool seeking;		 /* Rows up to and including the one whose keyed hash is `cursor` are skipped. */
 	struct hash128 cursor;
 };
 
 struct move_read {
-	struct read_row *rows; /* Named keys, then scanned rows. */
-	uint32_t count;
-	uint32_t named; /* Once done: how many were read. It is cut short only between two log entries. */
-	bool truncated; /* Some named keys were not read, and the scan did not run. */
-	struct row_scan scan;
-	struct buffer *last; /* The last key that the scan looked at, or NULL. */
-	bool ended;	     /* The scan reached the end. */
-	bool done;	     /* The results may be used. */
-	enum status status;
+	struct row_reader reader; /* If it is truncated, the scan did not run. */
+	struct move_scan scan;
 };
 
 struct move_read *move_read_new(void) MUST; /* NULL: no memory. */
