@@ -17,6 +17,7 @@
 #include "server/daemon/own_client.h"
 #include "server/daemon/redis_reactors.h"
 #include "server/redis/redis.h"
+#include "server/node/compliance/residency.h"
 #include "server/node/placement/rtt.h"
 #include "server/daemon/server.h"
 #include "server/daemon/server_internal.h"
@@ -70,8 +71,8 @@ static void place_of(void *arg, dom_bytes given, struct redis_placement *placeme
 	memcpy(placement->policy, policy->name, sizeof(policy->name));
 	text_init(&rules, placement->rules, sizeof(placement->rules));
 	policy_describe(policy, &rules);
-	placement->may_read = policy_may_relay(policy, &site) && policy_may_read(policy, &site);
-	placement->may_write = policy_may_relay(policy, &site) && policy_may_write(policy, &site);
+	placement->may_read = residency_allows_site(policy, &site, RESIDENCY_RELAY | RESIDENCY_READ);
+	placement->may_write = residency_allows_site(policy, &site, RESIDENCY_RELAY | RESIDENCY_WRITE);
 	path_of(map, rtt_matrix_now(server_node(server)), shard, (uint32_t)(region - map->regions), 0, &path);
 	placement->read_floor_us = floor_of(path.estimate.read_floor_us);
 	placement->write_floor_us = floor_of(path.estimate.write_floor_us);
@@ -95,7 +96,8 @@ static bool judge(void *arg, const char *text, dom_bytes given, bool write, char
 	const uint64_t *homes = binding_homes(binding, &count);
 	for (unsigned i = 0; i < count; i++) {
 		const struct policy *policy = map_policy_find(map, homes[i]);
-		if (!policy || (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site))))
+		if (!policy ||
+			(known && residency_allows_site(policy, &site, write ? RESIDENCY_WRITE : RESIDENCY_READ)))
 			continue;
 		snprintf(error, REDIS_ERROR_MAX,
 			"RESIDENCY policy %s does not allow keys to be %s from %s, this user's place", policy->name,

@@ -2,6 +2,7 @@
  * to be absent, or to have the version that was read. Runs on the restore's thread. */
 #include "base/clock.h"
 #include "server/daemon/restore_writer_internal.h"
+#include "server/node/compliance/residency.h"
 #include "storage/backup/array.h"
 #include "wire/large.h"
 
@@ -160,10 +161,10 @@ static bool may_read(const struct restore_writer *writer, uint64_t policy_id)
 {
 	const struct policy *policy = map_policy_find(writer->map, policy_id);
 	const struct map_node *node = map_node_find(writer->map, writer->gate->node);
-	struct site site;
 
-	return policy != NULL && node != NULL && map_site(writer->map, &node->place, &site) &&
-	       (policy_may_store(policy, &site) || (policy_may_read(policy, &site) && policy_may_relay(policy, &site)));
+	return node != NULL &&
+	       (residency_allows(writer->map, policy, &node->place, RESIDENCY_STORE) ||
+		       residency_allows(writer->map, policy, &node->place, RESIDENCY_RELAY | RESIDENCY_READ));
 }
 
 /* Without memory it starts no call, which fails the batch. */

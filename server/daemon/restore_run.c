@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "server/daemon/restore_outage.h"
 #include "server/node/backup/restore_formats.h"
+#include "server/node/compliance/residency.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_set.h"
 #include "storage/backup/restore_point.h"
@@ -71,7 +72,6 @@ static enum status prepare(struct run *run)
 {
 	struct restore_job *job = run->job;
 	const struct restore_source *source = &job->request.source;
-	struct site site;
 	enum status status = backup_load_source(run->store, &job->access->catalog, source, &run->manifest, &run->error);
 
 	if (status == STATUS_OK)
@@ -97,8 +97,9 @@ static enum status prepare(struct run *run)
 	const struct policy *now = map_policy_by_name(run->map, source->policy);
 	if (then == NULL || run->replay.policy == NULL)
 		return backup_fail(&run->error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
-	if (!map_site(run->map, &job->place, &site) || (now != NULL && !policy_may_store(now, &site)) ||
-		(!policy_may_store(then, &site) && (now == NULL || !job->request.relocate)))
+	if ((now != NULL && !residency_allows(run->map, now, &job->place, RESIDENCY_STORE)) ||
+		(!residency_allows(run->map, then, &job->place, RESIDENCY_STORE) &&
+			(now == NULL || !job->request.relocate)))
 		return backup_fail(&run->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data on %s",
 			source->policy, job->place.text);
 	return backup_allow_uneven_end(&run->replay, run->manifest.cut, &run->error);

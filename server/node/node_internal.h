@@ -20,6 +20,7 @@
 #include "server/node/health/probes.h"
 #include "server/node/compliance/erase_demand.h"
 #include "server/node/compliance/erasure.h"
+#include "server/node/compliance/residency.h"
 #include "server/replica/group_driver.h"
 #include "server/node/control/map_feed.h"
 #include "server/node/control/map_gate.h"
@@ -422,20 +423,5 @@ void leading_offer(struct node *node, struct hosted *hosted, const struct map_sh
 /* Another member of a shard that is led here could take over at once: it votes, answers, is sound, and has nearly all
  * of the log. */
 bool leading_able(const struct node *node, const struct hosted *hosted, const struct member *member);
-
-/* residency.c */
-/* May this message of group `hosted` go to / have come from the node `peer`? Counts what it refuses. */
-bool residency_send(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message);
-bool residency_receive(struct node *node, struct hosted *hosted, uint64_t peer, const struct message *message);
-/* Keys whose binding changes, to a node of their new policy; received: as rebind.c judged them. */
-bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer);
-bool residency_adopt_receive(struct node *node, uint64_t policy, enum status judged);
-bool residency_hold(struct node *node, uint64_t policy, bool witness); /* a copy, or a witness, may be here */
-/* Whether a node at this place may restore keys of the policy, whatever read_from and write_from say. */
-bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place);
-bool residency_evacuates(const struct node *node, struct hosted *hosted);
-/* The asker's place may read or write keys of this policy; as a gateway, relay them too. *why: for people. */
-bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,
-	bool write, char *why, size_t why_size);
 
 #endif

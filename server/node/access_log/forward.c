@@ -9,14 +9,6 @@
 
 enum { RESEND_NS = 2 * SECOND_NS };
 
-static bool may_take(const struct node *node, const struct policy *policy, const struct map_node *peer)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-	struct site site;
-
-	return !map_node_fenced(map, peer->id) && map_site(map, &peer->place, &site) && policy_may_store(policy, &site);
-}
-
 /* Returns 0 if no node may store the policy. */
 static uint64_t choose_target(const struct node *node, struct policy_log *log)
 {
@@ -26,7 +18,7 @@ static uint64_t choose_target(const struct node *node, struct policy_log *log)
 	for (uint32_t i = 0; i < map->node_count && policy != NULL; i++, log->forwarding.target++) {
 		const struct map_node *peer = &map->nodes[log->forwarding.target % map->node_count];
 
-		if (peer->id != node->identity.node && may_take(node, policy, peer))
+		if (peer->id != node->identity.node && residency_allows_peer(map, log->policy, peer->id))
 			return peer->id;
 	}
 	return 0;

@@ -85,7 +85,7 @@ static void follow_policy(
 		return;
 	}
 	log->state = log->enabled ? LOG_OPEN : LOG_OFF;
-	if (policy != NULL && !policy_may_store(policy, site))
+	if (policy != NULL && !residency_allows_site(policy, site, RESIDENCY_STORE))
 		log->state = LOG_AWAY;
 	if (log->state != before) {
 		log->forwarding = (struct log_forwarding){ .evict_at_us = UINT64_MAX };

@@ -88,7 +88,8 @@ bool backup_access_needed(const struct node *node, const struct backup_target *t
 	return own != NULL && backup_target_used_by(map, target, own);
 }
 
-enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
+/* `policy` is NULL for the catalog key alone. */
+static enum status open_target(struct node *node, const char *target, const char *policy, struct backup_access **access,
 	struct backup_error *error)
 {
 	const struct backup_target *listed = backup_target_by_name(&node_map_in_force(node)->backup, target);
@@ -117,6 +118,47 @@ enum status backup_access_open(struct node *node, const char *target, const char
 		add_successors(&node->backup->targets->keyring, listed, policy, *access);
 	backup_wipe(&key, sizeof(key));
 	return status;
+}
+
+enum status backup_access_open(
+	struct node *node, const char *target, struct backup_access **access, struct backup_error *error)
+{
+	return open_target(node, target, NULL, access, error);
+}
+
+enum status backup_access_check_upload(
+	const struct node *node, uint64_t policy, uint64_t target, struct backup_error *error)
+{
+	if (residency_allows_target(node_map_in_force(node), policy, target))
+		return STATUS_OK;
+	return backup_fail(error, STATUS_RESIDENCY_REFUSED, "the policy does not allow the target's place");
+}
+
+enum status backup_access_open_upload(struct node *node, const struct backup_stream *stream,
+	struct backup_access **access, struct backup_error *error)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const enum status status = backup_access_check_upload(node, stream->policy, stream->target, error);
+
+	*access = NULL;
+	if (status != STATUS_OK)
+		return status;
+	return open_target(node, backup_target_find(&map->backup, stream->target)->name,
+		map_policy_find(map, stream->policy)->name, access, error);
+}
+
+enum status backup_access_open_download(struct node *node, const char *target, const char *policy,
+	struct backup_access **access, struct backup_error *error)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct policy *rules = map_policy_by_name(map, policy);
+	const struct place *place = &node->options.place;
+
+	*access = NULL;
+	if (rules != NULL ? !residency_allows(map, rules, place, RESIDENCY_STORE) : map_region_of(map, place) == NULL)
+		return backup_fail(error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data in %s", policy,
+			place->text);
+	return open_target(node, target, policy, access, error);
 }
 
 enum status backup_access_probe(struct node *node, const struct backup_secrets *secrets, struct backup_access **access,

@@ -16,13 +16,23 @@ struct backup_access {
 	bool rotated;		  /* The target has had another key. */
 };
 
-/* Opens a target of the map, with the key of `policy` unless that is NULL. Does not block, and is cheap enough to call
- * per object. The caller checks that the policy's data may be on this node and in the target.
+/* Opens a target of the map with its catalog key alone, which opens no rows or access records. Does not block, and is
+ * cheap enough to call per object.
  *
  * NOT_FOUND: there is no such target. BUSY: this node lacks a key and is asking its peers; try again in 100 ms.
  * DENIED: no peer has supplied it for some seconds; a later call asks again. */
-enum status backup_access_open(struct node *node, const char *target, const char *policy, struct backup_access **access,
-	struct backup_error *error) MUST;
+enum status backup_access_open(
+	struct node *node, const char *target, struct backup_access **access, struct backup_error *error) MUST;
+/* Only these two also give a policy's key, and each makes the residency check first. They fail with RESIDENCY_REFUSED
+ * if the policy does not allow the target's place, or this node's, respectively. A policy that the map lacks can be
+ * downloaded; the caller then applies the rules that the backup has. */
+enum status backup_access_open_upload(struct node *node, const struct backup_stream *stream,
+	struct backup_access **access, struct backup_error *error) MUST;
+enum status backup_access_open_download(struct node *node, const char *target, const char *policy,
+	struct backup_access **access, struct backup_error *error) MUST;
+/* The check of an upload, for callers that record it in the ledger first, or start it some time after opening. */
+enum status backup_access_check_upload(
+	const struct node *node, uint64_t policy, uint64_t target, struct backup_error *error) MUST;
 /* Whether this node is meant to have the target's credentials (policy/backup_users.h). */
 bool backup_access_needed(const struct node *node, const struct backup_target *target);
 /* Accepts NULL. Not while a job uses it; that job's `done` may call it. A rotation of the key waits for this. */

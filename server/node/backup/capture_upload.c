@@ -7,20 +7,12 @@
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/rules_archive.h"
 
-static enum status check_place(
-	const struct cluster_map *map, uint64_t policy, uint64_t target, struct backup_error *error)
-{
-	if (backup_target_complies(map, policy, target))
-		return STATUS_OK;
-	return backup_fail(error, STATUS_RESIDENCY_REFUSED, "the policy does not allow the target's place");
-}
-
 enum status capture_target_open(struct node *node, const struct backup_stream *stream, struct backup_access **access,
 	struct backup_stream_id *id, struct backup_error *error)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_target *target = backup_target_find(&map->backup, stream->target);
-	enum status status = check_place(map, stream->policy, stream->target, error);
+	enum status status = backup_access_check_upload(node, stream->policy, stream->target, error);
 
 	if (status == STATUS_OK)
 		status = backup_rules_stored(node, target, error);
@@ -32,7 +24,7 @@ enum status capture_target_open(struct node *node, const struct backup_stream *s
 	*id = (struct backup_stream_id){ .number = stream->id };
 	memcpy(id->cluster, map->cluster, sizeof(id->cluster));
 	snprintf(id->policy, sizeof(id->policy), "%s", map_policy_find(map, stream->policy)->name);
-	return backup_access_open(node, target->name, id->policy, access, error);
+	return backup_access_open_upload(node, stream, access, error);
 }
 
 unsigned capture_slot_of(struct backup_capture *all, uint64_t target)
@@ -170,8 +162,8 @@ static void put_done(void *arg)
 void capture_upload_start(struct capture_upload *upload)
 {
 	upload->status = upload->records_lost ? backup_no_memory(&upload->error)
-					      : check_place(node_map_in_force(upload->node), upload->policy,
-							upload->target, &upload->error);
+					      : backup_access_check_upload(
+							upload->node, upload->policy, upload->target, &upload->error);
 	if (upload->status != STATUS_OK) {
 		put_done(upload);
 		return;

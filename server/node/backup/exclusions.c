@@ -281,7 +281,7 @@ static void run_target(struct node *node, const struct backup_target *listed)
 	}
 	struct exclusion_job *job = new_job(node, target);
 	const enum status status =
-		job != NULL ? backup_access_open(node, listed->name, NULL, &job->access, &job->error) : STATUS_BUSY;
+		job != NULL ? backup_access_open(node, listed->name, &job->access, &job->error) : STATUS_BUSY;
 
 	if (status == STATUS_OK) {
 		target->job = job;

@@ -231,7 +231,7 @@ static enum status plan_log(
 
 	if (status != STATUS_OK)
 		return backup_fail(&pass->error, status, "cannot record the upload in the ledger");
-	status = backup_access_open(node, target->name, log->policy, &access, &pass->error);
+	status = backup_access_open_upload(node, stream, &access, &pass->error);
 	if (status == STATUS_OK)
 		log->key = access->policy;
 	backup_access_close(access);
@@ -242,7 +242,7 @@ static enum status plan(struct log_pass *pass, const struct backup_target *targe
 {
 	struct node *node = pass->node;
 	const uint32_t count = access_log_count(node);
-	enum status status = backup_access_open(node, target->name, NULL, &pass->access, &pass->error);
+	enum status status = backup_access_open(node, target->name, &pass->access, &pass->error);
 
 	if (status != STATUS_OK)
 		return status;

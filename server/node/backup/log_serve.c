@@ -196,7 +196,9 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 	if (policy != NULL && !log_archive_may_read(map, &node->options.place, policy, target))
 		return backup_fail(&read->error, STATUS_RESIDENCY_REFUSED,
 			"no node that answers may hold the data of policy %s", policy);
-	const enum status status = backup_access_open(node, target->name, policy, &read->access, &read->error);
+	const enum status status =
+		policy != NULL ? backup_access_open_download(node, target->name, policy, &read->access, &read->error)
+			       : backup_access_open(node, target->name, &read->access, &read->error);
 
 	if (status != STATUS_OK)
 		return status;

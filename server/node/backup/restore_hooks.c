@@ -118,10 +118,9 @@ static void inquire(struct node *node, const struct verb_call *call, enum questi
 	if (question == ASK_CRL)
 		unpack_little(&unpacker, inquiry->ca, sizeof(inquiry->ca));
 	inquiry->level = question != ASK_RULES || unpack_end(&unpacker) ? FEATURE_BACKUP : unpack_u8(&unpacker);
-	inquiry->status =
-		unpack_end(&unpacker) && inquiry->level >= FEATURE_BACKUP
-			? backup_access_open(node, inquiry->source.target, NULL, &inquiry->access, &inquiry->error)
-			: backup_fail(&inquiry->error, STATUS_INVALID, "the request is malformed");
+	inquiry->status = unpack_end(&unpacker) && inquiry->level >= FEATURE_BACKUP
+				  ? backup_access_open(node, inquiry->source.target, &inquiry->access, &inquiry->error)
+				  : backup_fail(&inquiry->error, STATUS_INVALID, "the request is malformed");
 	if (inquiry->status == STATUS_OK)
 		backup_access_run(inquiry->access, inquiry_run, inquiry_done, inquiry);
 	else
@@ -240,7 +239,7 @@ static enum status begin(struct node *node, const struct restore_request *reques
 					   : STATUS_OK;
 	if (status != STATUS_OK)
 		return backup_fail(error, status, "cannot record the restore in the ledger: %s", status_text(status));
-	return backup_access_open(node, source->target, source->policy, access, error);
+	return backup_access_open_download(node, source->target, source->policy, access, error);
 }
 
 enum status node_restore_begin(struct node *node, const struct restore_request *request, struct node_time time,

@@ -136,7 +136,7 @@ static void start_first(struct node *node, struct backup_rules_queue *queue, con
 
 	if (job == NULL || job->access != NULL || queue->retry_ns > node->time.now_ns)
 		return;
-	job->status = backup_access_open(node, target->name, NULL, &job->access, &job->error);
+	job->status = backup_access_open(node, target->name, &job->access, &job->error);
 	if (job->status != STATUS_OK) {
 		job->access = NULL;
 		retry_later(job);

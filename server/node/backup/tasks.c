@@ -216,15 +216,12 @@ static enum status prepare_prune(struct task *task)
 
 static enum status prepare_verify(struct task *task)
 {
-	const struct cluster_map *map = node_map_in_force(task->node);
-	const struct place *place = &task->node->options.place;
+	struct node *node = task->node;
 	struct task_work *work = &task->work;
-	const struct policy *policy = map_policy_by_name(map, work->request.policy);
 
-	if (map_site(map, place, &work->site) && (!policy || policy_may_store(policy, &work->site)))
-		return STATUS_OK;
-	return backup_fail(&work->error, STATUS_RESIDENCY_REFUSED, "policy %s does not allow its data in %s",
-		work->request.policy, place->text);
+	(void)map_site(node_map_in_force(node), &node->options.place, &work->site); /* Without a site, this fails: */
+	return backup_access_open_download(
+		node, work->request.target, work->request.policy, &work->access, &work->error);
 }
 
 static enum status prepare_probe(struct task *task, struct bytes encoded_secrets)
@@ -252,14 +249,14 @@ static enum status prepare(struct task *task, struct bytes encoded_secrets)
 {
 	struct task_work *work = &task->work;
 	uint8_t kind = work->request.kind;
-	enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task) : STATUS_OK;
 
 	if (backup_task_has_secrets(kind))
 		return prepare_probe(task, encoded_secrets);
 	log_retention_init(&work->logs, node_map_in_force(task->node), task->node->time.wall_us);
-	if (status == STATUS_OK)
-		status = backup_access_open(task->node, work->request.target,
-			kind == BACKUP_TASK_VERIFY ? work->request.policy : NULL, &work->access, &work->error);
+	const enum status status = kind == BACKUP_TASK_VERIFY ? prepare_verify(task)
+							      : backup_access_open(task->node, work->request.target,
+									&work->access, &work->error);
+
 	if (status == STATUS_NOT_FOUND)
 		return backup_fail(
 			&work->error, STATUS_STALE_MAP, "its map does not have target %s", work->request.target);

@@ -68,7 +68,6 @@ static bool is_allowed(
 static void narrow_for_gateway(const struct node *node, const struct peer_identity *who, struct erase_poll *poll)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct site site;
 
 	for (uint32_t i = 0; who->role == PEER_NODE && i < poll->request.policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
@@ -77,9 +76,8 @@ static void narrow_for_gateway(const struct node *node, const struct peer_identi
 			continue;
 		const bool guarded = poll->request.kind == ERASE_SUBJECT && policy->owners.count > 0; /* SO1 */
 
-		poll->writable[i] =
-			(poll->query.waived >> i & 1) == 0 &&
-			(!guarded || (map_site(map, &who->place, &site) && policy_may_store(policy, &site)));
+		poll->writable[i] = (poll->query.waived >> i & 1) == 0 &&
+				    (!guarded || residency_allows(map, policy, &who->place, RESIDENCY_STORE));
 	}
 }
 

@@ -1,13 +1,12 @@
-/* server/residency.c: the doors. Every message that carries bytes of a key or value is judged here by the attested
- * place of the other side, on its way out and again on its way in; so is every reader and every replica to be held.
- * "Refused" counts a rule at work. "Violation" counts a message that should never have come about: placement put the
- * replica where its policy forbids, or a peer sent what it may not hold. It must stay 0. */
-#include "server/node/node_internal.h"
+/* See residency.h. A message with keys or values is checked on its way out and again on its way in. A "refusal" counts
+ * a rule at work. A "violation" counts a message that no correct node sends, and must stay 0. */
+#include "server/node/compliance/residency.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "base/text.h"
+#include "server/node/node_internal.h"
 
 const char *residency_layer_name(enum residency_layer layer)
 {
@@ -35,6 +34,61 @@ const struct residency_counters *node_residency(const struct node *node)
 {
 	return &node->residency;
 }
+
+/* --- the check ---------------------------------------------------------------------------------------------- */
+
+bool residency_allows_site(const struct policy *policy, const struct site *site, unsigned uses)
+{
+	assert(uses != 0);
+	return (!(uses & RESIDENCY_STORE) || policy_may_store(policy, site)) &&
+	       (!(uses & RESIDENCY_WITNESS) || policy_may_witness(policy, site)) &&
+	       (!(uses & RESIDENCY_READ) || policy_may_read(policy, site)) &&
+	       (!(uses & RESIDENCY_WRITE) || policy_may_write(policy, site)) &&
+	       (!(uses & RESIDENCY_RELAY) || policy_may_relay(policy, site));
+}
+
+bool residency_allows(
+	const struct cluster_map *map, const struct policy *policy, const struct place *place, unsigned uses)
+{
+	struct site site;
+
+	return policy != NULL && place->text[0] != '\0' && map_site(map, place, &site) &&
+	       residency_allows_site(policy, &site, uses);
+}
+
+bool residency_allows_gateway(
+	const struct cluster_map *map, const struct policy *policy, const struct place *place, unsigned uses)
+{
+	const struct map_node *gateway = map_node_by_place(map, place->text);
+
+	return gateway != NULL && !map_node_fenced(map, gateway->id) && residency_allows(map, policy, place, uses);
+}
+
+static unsigned replica_use(bool witness)
+{
+	return witness ? RESIDENCY_WITNESS : RESIDENCY_STORE;
+}
+
+/* Uses the place that meta attested at the node's admission. Each connection checks the certificate against it. */
+static bool may_hold(const struct cluster_map *map, uint64_t policy, uint64_t node, bool witness)
+{
+	const struct map_node *listed = map_node_find(map, node);
+
+	return listed != NULL &&
+	       residency_allows(map, map_policy_find(map, policy), &listed->place, replica_use(witness));
+}
+
+bool residency_allows_peer(const struct cluster_map *map, uint64_t policy, uint64_t node)
+{
+	return !map_node_fenced(map, node) && may_hold(map, policy, node, false);
+}
+
+bool residency_allows_target(const struct cluster_map *map, uint64_t policy, uint64_t target)
+{
+	return backup_target_complies(map, policy, target);
+}
+
+/* --- replication and moves ---------------------------------------------------------------------------------- */
 
 static bool carries_data(const struct message *message)
 {
@@ -85,22 +139,9 @@ static bool hollow(const struct message *message)
 	return false;
 }
 
-static bool may_hold(const struct policy *policy, const struct site *site, bool witness)
+static bool node_may_hold(const struct node *node, uint64_t policy, uint64_t peer, bool witness)
 {
-	return witness ? policy_may_witness(policy, site) : policy_may_store(policy, site);
-}
-
-/* A node's place as meta attested it at its admission (its certificate is checked against it on every connection). */
-static bool node_may_hold(const struct node *node, uint64_t policy_id, uint64_t peer, bool witness)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-	const struct policy *policy = map_policy_find(map, policy_id);
-	const struct map_node *place = map_node_find(map, peer);
-	struct site site;
-
-	if (policy == NULL || place == NULL || !map_site(map, &place->place, &site))
-		return false;
-	return may_hold(policy, &site, witness);
+	return may_hold(node_map_in_force(node), policy, peer, witness);
 }
 
 static bool is_witness(const struct membership *membership, uint64_t peer)
@@ -196,9 +237,9 @@ bool residency_adopt_send(struct node *node, uint64_t policy, uint64_t peer)
 	return false;
 }
 
-bool residency_adopt_receive(struct node *node, uint64_t policy, enum status judged)
+bool residency_adopt_receive(struct node *node, uint64_t policy, enum status checked)
 {
-	if (judged != STATUS_RESIDENCY_REFUSED && residency_hold(node, policy, false))
+	if (checked != STATUS_RESIDENCY_REFUSED && residency_hold(node, policy, false))
 		return true;
 	node->residency.refused[RESIDENCY_REPLICATION_RECEIVE]++;
 	return false;
@@ -208,17 +249,10 @@ bool residency_hold(struct node *node, uint64_t policy_id, bool witness)
 {
 	const struct policy *policy = map_policy_find(node_map_in_force(node), policy_id);
 
-	return policy != NULL && may_hold(policy, &node->site, witness);
+	return policy != NULL && residency_allows_site(policy, &node->site, replica_use(witness));
 }
 
-/* A gateway: a node that asks for clients of its own place. It is one of the map, and not declared lost. */
-static bool may_relay(const struct node *node, const struct policy *policy, const struct site *site)
-{
-	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_node *gateway = map_node_by_place(map, site->place.text);
-
-	return gateway != NULL && !map_node_fenced(map, gateway->id) && policy_may_relay(policy, site);
-}
+/* --- clients ------------------------------------------------------------------------------------------------ */
 
 static bool was_let_in(
 	const struct let_in *last, uint64_t map_epoch, uint64_t policy, const struct place *place, bool gateway)
@@ -229,24 +263,19 @@ static bool was_let_in(
 
 bool residency_restorer(const struct node *node, const struct policy *policy, const struct place *place)
 {
-	struct site site;
-
-	return map_site(node_map_in_force(node), place, &site) && policy_may_store(policy, &site);
+	return residency_allows(node_map_in_force(node), policy, place, RESIDENCY_STORE);
 }
 
 bool residency_reader(struct node *node, const struct policy *policy, const struct place *place, bool gateway,
 	bool write, char *why, size_t why_size)
 {
-	const uint64_t map_epoch = node_map_in_force(node)->epoch;
+	const struct cluster_map *map = node_map_in_force(node);
 	struct let_in *last = &node->let_in[write];
-	struct site site;
 	struct text text;
-	bool known;
 
-	if (was_let_in(last, map_epoch, policy->id, place, gateway))
+	if (was_let_in(last, map->epoch, policy->id, place, gateway))
 		return true;
-	known = place->text[0] != '\0' && map_site(node_map_in_force(node), place, &site);
-	if (gateway && !(known && may_relay(node, policy, &site))) {
+	if (gateway && !residency_allows_gateway(map, policy, place, RESIDENCY_RELAY)) {
 		if (why == NULL)
 			return false;
 		node->residency.refused[RESIDENCY_TRANSIT]++;
@@ -258,8 +287,8 @@ bool residency_reader(struct node *node, const struct policy *policy, const stru
 		text_add(&text, " to relay its keys (transit: stay); connect to a node in a place listed in store_in");
 		return false;
 	}
-	if (known && (write ? policy_may_write(policy, &site) : policy_may_read(policy, &site))) {
-		*last = (struct let_in){ map_epoch, policy->id, gateway, *place };
+	if (residency_allows(map, policy, place, write ? RESIDENCY_WRITE : RESIDENCY_READ)) {
+		*last = (struct let_in){ map->epoch, policy->id, gateway, *place };
 		return true;
 	}
 	if (why == NULL) /* The caller only probes; the request is refused, and counted, later. */

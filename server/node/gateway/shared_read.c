@@ -20,11 +20,10 @@ static bool may_read_policy(
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct policy *policy = map_policy_find(map, ask->policy);
-	struct site site;
 
 	return policy != NULL && (ask->policy_epoch == 0 || ask->policy_epoch == policy->epoch) &&
-	       who->place.text[0] != '\0' && map_site(map, &who->place, &site) && policy_may_read(policy, &site) &&
-	       access_log_is_off(node, policy->id) && node_access_passes(node, who, ask, missing);
+	       residency_allows(map, policy, &who->place, RESIDENCY_READ) && access_log_is_off(node, policy->id) &&
+	       node_access_passes(node, who, ask, missing);
 }
 
 /* Bypasses the replica's marker cache, which a lookup changes. */
@@ -128,15 +127,11 @@ static const struct hosted *replica_of_key(const struct node *node, struct bytes
 static bool front_may_read(const struct node *node, struct front_read_cache *cache, uint64_t policy_id)
 {
 	const struct cluster_map *map = node_map_in_force(node);
-	struct site site;
 
 	if (cache->map_epoch == map->epoch && cache->policy == policy_id)
 		return true;
-	const struct policy *policy = map_policy_find(map, policy_id);
-	const struct map_node *self = map_node_by_place(map, node->options.place.text);
-	if (policy == NULL || self == NULL || map_node_fenced(map, self->id) || !map_site(map, &self->place, &site))
-		return false;
-	if (!policy_may_relay(policy, &site) || !policy_may_read(policy, &site))
+	if (!residency_allows_gateway(
+		    map, map_policy_find(map, policy_id), &node->options.place, RESIDENCY_RELAY | RESIDENCY_READ))
 		return false;
 	*cache = (struct front_read_cache){ map->epoch, policy_id };
 	return true;

@@ -1,13 +1,6 @@
 /* See subject_places.h. */
 #include "server/node/gateway/subject_places.h"
 
-static bool may_store(const struct node *node, const struct policy *policy, const struct place *place)
-{
-	struct site site;
-
-	return map_site(node_map_in_force(node), place, &site) && policy_may_store(policy, &site);
-}
-
 bool subject_job_is_allowed(struct node *node, const struct policy *home, const struct peer_identity *who,
 	const struct message_request *ask, char *why, size_t why_size)
 {
@@ -20,7 +13,7 @@ bool subject_job_is_allowed(struct node *node, const struct policy *home, const 
 	/* SO1. An erased subject can be created again in another home, so an owned home guards erasures too. */
 	const bool leaves = moves ? ask->version != home->id : home->owners.count > 0;
 
-	if (!gateway || !leaves || may_store(node, home, &who->place))
+	if (!gateway || !leaves || residency_allows(node_map_in_force(node), home, &who->place, RESIDENCY_STORE))
 		return true;
 	node->residency.refused[RESIDENCY_TRANSIT]++;
 	text_init(&text, why, why_size);

@@ -198,7 +198,7 @@ static void start_read(struct lost_erasures *erasures, const struct backup_targe
 	if (read == NULL)
 		return;
 	*read = (struct target_read){ .owner = erasures, .filter = erasures->filter, .status = STATUS_CANCELLED };
-	const enum status status = backup_access_open(erasures->node, target->name, NULL, &read->access, &read->error);
+	const enum status status = backup_access_open(erasures->node, target->name, &read->access, &read->error);
 	if (status == STATUS_OK) {
 		erasures->read = read;
 		backup_access_run(read->access, read_target, read_ended, read);

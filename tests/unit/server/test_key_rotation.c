@@ -19,6 +19,7 @@ static struct node node;
 static struct node_backup backup;
 static struct backup_targets targets;
 static struct cluster_map map;
+static struct map_region region;
 static struct backup_target *const target = &map.backup.targets[0];
 static struct backup_memory memory;
 static struct backup_error error;
@@ -75,7 +76,11 @@ static int set_up(void **state)
 	(void)state;
 	new_master = (struct backup_key){ .bytes = { 2 } };
 	assert_true(backup_key_extend(&new_master, &old_master));
-	map = (struct cluster_map){ .feature_level = FEATURE_TARGET_SECRETS, .backup.target_count = 1 };
+	map = (struct cluster_map){
+		.feature_level = FEATURE_TARGET_SECRETS, .regions = &region, .region_count = 1, .backup.target_count = 1
+	};
+	assert_true(place_parse("eu/de", &region.site.place, NULL));
+	assert_true(place_parse("eu/de/a/n1", &node.options.place, NULL));
 	*target = (struct backup_target){ .id = 5, .name = "t", .url = "s3://bucket" };
 	put_in_map(&old_master);
 	strcpy(directory, "/tmp/keyring.XXXXXX");
@@ -135,7 +140,7 @@ static void test_a_successor_reads_but_does_not_write(void **state)
 	(void)state;
 	assert_int_equal(install(secrets_of(&new_master, 2)), STATUS_OK);
 	keyring_forget_removed(&targets.keyring, &map, HOUR_NS);
-	assert_int_equal(backup_access_open(&node, "t", "eu", &access, &error), STATUS_OK);
+	assert_int_equal(backup_access_open_download(&node, "t", "eu", &access, &error), STATUS_OK);
 	assert_memory_equal(access->policy.bytes, old_key.bytes, BACKUP_KEY_SIZE);
 	assert_true(backup_key_includes(&access->policy, &new_key));
 	assert_false(access->rotated);
@@ -158,7 +163,7 @@ static void test_it_confirms_after_the_last_use_of_the_old_key(void **state)
 	struct backup_access *old, *fresh;
 
 	(void)state;
-	assert_int_equal(backup_access_open(&node, "t", "eu", &old, &error), STATUS_OK);
+	assert_int_equal(backup_access_open_download(&node, "t", "eu", &old, &error), STATUS_OK);
 	assert_int_equal(install(secrets_of(&new_master, 2)), STATUS_OK);
 	assert_non_null(strstr(obstacle(), "map"));
 	put_in_map(&new_master);
@@ -166,7 +171,7 @@ static void test_it_confirms_after_the_last_use_of_the_old_key(void **state)
 	assert_non_null(strstr(obstacle(), "ledger"));
 	targets.keyring.entries[0].retired = true;
 	keyring_forget_removed(&targets.keyring, &map, 0);
-	assert_int_equal(backup_access_open(&node, "t", "eu", &fresh, &error), STATUS_OK);
+	assert_int_equal(backup_access_open_download(&node, "t", "eu", &fresh, &error), STATUS_OK);
 	assert_non_null(strstr(obstacle(), "transfer"));
 	backup_access_close(old);
 	assert_string_equal(obstacle(), "none");
