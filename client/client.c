@@ -565,7 +565,7 @@ static dom_call *begin(dom_client *client, enum operation operation, struct byte
 		refuse_size(call, "key", key.size > after.size ? key.size : after.size, "4 KiB");
 	else if (!value_fits)
 		refuse_size(call, "value", value.size, "1 MiB");
-	else if (key.size == 0 && operation != OPERATION_SCAN)
+	else if (key.size == 0 && !operation_has_prefix(operation))
 		call_refuse(call, DOM_INVALID, "the key is empty");
 	return call_submit(call);
 }

@@ -186,7 +186,7 @@ static void adopt_reply_decode(struct unpacker *unpacker, struct message_adopt_r
 
 static size_t value_size_max(const struct message_request *ask)
 {
-	return request_has_parts(ask) ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
+	return operation_has_parts(ask->operation) ? TXN_SIZE_MAX : VALUE_SIZE_MAX;
 }
 
 enum { REQUEST_RETRY = 1, REQUEST_RESTORE = 2, REQUEST_ACTOR = 4, REQUEST_ERASES = 8, REQUEST_TXN_STEP = 16 };
@@ -202,8 +202,7 @@ static struct bytes actor_text_decode(struct unpacker *unpacker, size_t capacity
 
 static void request_encode(const struct message_request *ask, struct packer *packer)
 {
-	assert(ask->operation >= OPERATION_GET);
-	assert(ask->operation <= OPERATION_LAST);
+	assert(operation_is_known(ask->operation));
 	assert(ask->level <= READ_NEAREST);
 	pack_u8(packer, ask->operation);
 	pack_u8(packer, ask->level);
@@ -302,7 +301,7 @@ static void request_decode(struct unpacker *unpacker, struct message_request *as
 		ask->subject.claim_until_us = unpack_u64(unpacker);
 		unpacker->bad = unpacker->bad || ask->subject.id == 0;
 	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_LAST || ask->level > READ_NEAREST)
+	if (!operation_is_known(ask->operation) || ask->level > READ_NEAREST)
 		unpacker->bad = true;
 }
 

@@ -7,30 +7,8 @@
 #include "base/status.h"
 #include "base/pack.h"
 #include "wire/command_guard.h"
+#include "wire/command_kind.h"
 #include "wire/command_txn.h"
-
-enum command_kind {
-	COMMAND_PUT = 1,
-	COMMAND_DELETE = 2,
-	COMMAND_CAS = 3,
-	COMMAND_TXN = 4,    /* several keys at once, or none of it: wire/txn.h */
-	COMMAND_EXPIRE = 5, /* `key` goes if its value has reached its end by this entry's version time */
-	/* Up to here an entry is about the keys that it names. */
-	COMMAND_FENCE = 6, /* from here on this shard refuses keys of `key` (a prefix), `exact` or `range` */
-	COMMAND_UNFENCE = 7,
-	/* Keys that go to another shard. What was judged by an older map than the newest such command before it does
-	 * nothing (STALE_MAP): it comes from a leader that has not heard how the operation went on. */
-	COMMAND_ADOPT = 8,    /* rows of another shard, whose keys may come to live here */
-	COMMAND_CLOSE = 9,    /* all are here; `retry`: one without a record may be of a write that was applied there */
-	COMMAND_PURGE = 10,   /* rows that do not live here, as long as they have the versions named */
-	COMMAND_INHERIT = 11, /* what was answered to clients by the shard that an ADOPT's rows are of */
-	/* Level 2, with a payload from wire/command_copy.h in `value`. */
-	COMMAND_IMPORT = 12,	 /* Rows from the source of an online move. `version` and `retry` as in ADOPT. */
-	COMMAND_CHECKPOINT = 13, /* The source's own progress. */
-	COMMAND_SWEEP = 14,	 /* Level 2. Deletes some rows that `value` selects (wire/command_sweep.h). */
-	COMMAND_ARCHIVE = 15,	 /* Level 2. Progress of a backup, in `value` (wire/command_archive.h). */
-	COMMAND_KIND_LAST = COMMAND_ARCHIVE,
-};
 
 /* What an ADOPT and a PURGE carry in `value`. */
 struct command_row {
@@ -72,24 +50,14 @@ struct command {
 	struct bytes txn_step;	    /* Level 2, TXN: an encoded struct txn_step, or empty. */
 };
 
-/* What clients ask for: it has a client and a sequence, and may come through an origin. */
-static inline bool command_is_write(uint8_t kind)
-{
-	return kind >= COMMAND_PUT && kind <= COMMAND_TXN;
-}
-
-/* What changes no key but those that it names. */
-static inline bool command_is_of_keys(uint8_t kind)
-{
-	return command_is_write(kind) || kind == COMMAND_EXPIRE;
-}
-
 /* Whether a write that succeeds changes its keys. Of the steps of a cross-shard transaction, only a COMMIT does. */
 static inline bool command_changes_keys(const struct command *command)
 {
 	return command_is_write(command->kind) && txn_step_writes(txn_step_kind(command->txn_step));
 }
 
+/* For struct entry: the hash of its only key, or 0. */
+uint64_t command_key_hash(const struct command *command);
 /* The version of the values that a decoded write stores, if its log entry has `entry_version`. */
 uint64_t command_row_version(const struct command *command, uint64_t entry_version);
 
@@ -105,19 +73,16 @@ struct command_record {
 /* As many as COMMAND_ROWS_BYTES hold. False: no room; no more, or malformed. */
 bool command_record_add(struct packer *packer, const struct command_record *record);
 bool command_record_next(struct unpacker *records, struct command_record *record);
-/* The packed rows of a decoded command that moves keys, and in *kind the kind to read them with. */
-struct bytes command_moved_rows(const struct command *command, uint8_t *kind);
 /* How many keys a body writes at most. */
 uint32_t command_rows(struct bytes body);
+/* The kind that a body claims to have, or 0; it is not validated. */
+uint8_t command_peek_kind(struct bytes body);
 /* Decodes only the guard. False: the body has none. */
 bool command_peek_guard(struct bytes body, struct command_guard *guard);
 /* The body claims to be a FENCE with `split`; it is not validated. */
 bool command_is_split(struct bytes body);
 
-/* A body carries the fields of its kind only: client, sequence, low_water and retry for writes, key for those of one,
- * value and life or end for PUT, CAS and TXN, version for CAS, key for EXPIRE, operation for FENCE and UNFENCE, exact
- * with exact_hash, range or key for FENCE; operation, rows and, in an ADOPT, version for what moves keys; map_epoch
- * always. */
+/* A body carries only the fields that its kind's row names (wire/command_kind.h). The others decode as zero. */
 void command_encode(const struct command *command, struct packer *packer);
 enum status command_decode(struct bytes body, struct command *command) MUST; /* CORRUPT, UNSUPPORTED */
 

@@ -20,6 +20,7 @@
 #include "base/feature.h"
 #include "base/membership.h"
 #include "base/status.h"
+#include "wire/request_kind.h"
 #include "wire/trace.h"
 
 enum {
@@ -342,29 +343,6 @@ struct message_txn_query {
 	struct bytes items;	/* Packed struct txn_item. */
 };
 
-enum operation {
-	OPERATION_GET = 1,
-	OPERATION_PUT = 2,
-	OPERATION_DELETE = 3,
-	OPERATION_CAS = 4,
-	OPERATION_TXN = 5, /* several keys of the shard at once: `value` is the parts (wire/txn.h), `key` empty */
-	OPERATION_SCAN = 6,
-	OPERATION_PING = 7, /* measures RTT, answered by any node at once */
-	/* What became of the shard's keys with the prefix `key` behind `session_index` of its log, when there is
-	 * something; 0: from now on, which is answered at once. Any replica. OK: rows, and in `index` behind what to
-	 * ask next. END: behind `index` likewise, but not all can be told of what was before. */
-	OPERATION_CHANGES = 8,
-	/* Level 2. Queues a job for the subject named by `key`: a move to the policy with ID `version`, or an erasure
-	 * if that is 0. It is a write without a session. CONFLICT: the subject has a different job. */
-	OPERATION_SUBJECT_JOB = 9,
-	/* Level 2. A strong read of up to 256 keys of one shard or subject, given as TXN_EXPECT parts in `value`. With
-	 * `limit` 1 the values are left out. The reply has one row per key, in order and without the key, all as of
-	 * `index`; with `more`, only the first keys fit. An absent key has version 0, and in `expires_us` a log index
-	 * after which it was not deleted. The reply's version is 1 if the rows are a consistent snapshot, and 0 if a
-	 * transaction overtook the read, so that each row is only as good as a GET. */
-	OPERATION_GET_MANY = 10,
-	OPERATION_LAST = OPERATION_GET_MANY,
-};
 enum read_level { READ_STRONG = 1, READ_SESSION = 2, READ_BOUNDED = 3, READ_NEAREST = 4 };
 /* Lives and ends of values. Versions have 52 bits of us, so a life after any of them does not overflow. */
 #define LIFE_US_MAX   ((uint64_t)1 << 62)

@@ -38,11 +38,6 @@ struct txn_sum {
 	size_t bytes;		    /* of keys and values */
 };
 
-static inline bool request_has_parts(const struct message_request *ask)
-{
-	return ask->operation == OPERATION_TXN || ask->operation == OPERATION_GET_MANY;
-}
-
 void txn_part_pack(const struct txn_part *part, struct packer *packer);
 /* False: no more, or malformed (the unpacker says which). */
 bool txn_part_next(struct unpacker *parts, struct txn_part *part);

@@ -13,14 +13,13 @@ static bool is_write(const struct operation_machine *operation)
 /* It is answered when there is something to tell. */
 static bool waits_there(const struct operation_machine *operation)
 {
-	return operation->spec.operation == OPERATION_CHANGES;
+	return operation_has_trait(operation->spec.operation, REQUEST_LONG_POLL);
 }
 
 /* A scan's pages differ too much to say anything of the node. */
 static bool teaches(const struct operation_machine *operation)
 {
-	return operation->spec.operation != OPERATION_SCAN && operation->spec.operation != OPERATION_GET_MANY &&
-	       !waits_there(operation);
+	return !operation_has_trait(operation->spec.operation, REQUEST_BULK | REQUEST_LONG_POLL);
 }
 
 /* What is still unanswered took at least so long: the slow ones would else never count. */
@@ -120,8 +119,7 @@ static uint64_t plan_second(
 		next = next != 0 ? next : attempt_leader(operation, now_ns);
 		return next == 0 ? 0
 				 : now_ns + patience_read_ns(operation->router, operation->target.shard, node, next,
-						    spec->operation == OPERATION_SCAN ||
-							    spec->operation == OPERATION_GET_MANY);
+						    operation_has_trait(spec->operation, REQUEST_BULK));
 	}
 	uint64_t leader = second ? 0 : attempt_leader(operation, now_ns);
 	return leader == 0 ? 0 : now_ns + patience_write_ns(operation->router, operation->target.shard, node, leader);

@@ -25,20 +25,9 @@ enum {
 	UNKNOWNS_MAX = 3,
 };
 
-bool operation_is_write(uint8_t operation)
-{
-	return (operation >= OPERATION_PUT && operation <= OPERATION_TXN) || operation == OPERATION_SUBJECT_JOB;
-}
-
 static bool is_write(const struct operation_machine *operation)
 {
 	return operation_is_write(operation->spec.operation);
-}
-
-/* Of one shard of a plan, not of one key. */
-static bool has_plan(uint8_t operation)
-{
-	return operation == OPERATION_SCAN || operation == OPERATION_CHANGES;
 }
 
 bool operation_may_have_been_proposed(const struct operation_machine *operation)
@@ -227,9 +216,9 @@ static enum status settle(struct operation_machine *operation)
 		return STATUS_OK;
 	if (operation->step != STEP_NONE)
 		return subject_resolve(operation, &operation->target);
-	if (spec->task != SUBJECT_TASK_NONE || (has_plan(spec->operation) && spec->policy == 0))
+	if (spec->task != SUBJECT_TASK_NONE || (operation_has_prefix(spec->operation) && spec->policy == 0))
 		return STATUS_NOT_HOME;
-	if (has_plan(spec->operation)) {
+	if (operation_has_prefix(spec->operation)) {
 		if (spec->map_epoch != router_epoch(operation->router))
 			return STATUS_STALE_MAP;
 		operation->target = (struct router_target){ spec->map_epoch, spec->policy, spec->shard };
@@ -389,9 +378,8 @@ static struct operation_action keep_on(const struct operation_machine *operation
 struct operation_action operation_start(struct operation_machine *operation, const struct operation_spec *spec,
 	struct router *router, uint64_t seed, uint64_t now_ns)
 {
-	assert(spec->operation >= OPERATION_GET);
-	assert(spec->operation <= OPERATION_LAST);
-	assert(spec->operation != OPERATION_PING);
+	assert(operation_is_known(spec->operation));
+	assert(operation_scope(spec->operation) != REQUEST_ON_NODE);
 	assert(operation_is_write(spec->operation) == (spec->lanes != NULL));
 	memset(operation, 0, offsetof(struct operation_machine, open));
 	operation->text[0] = '\0';
@@ -411,7 +399,7 @@ void operation_message(
 {
 	const struct operation_spec *spec = &operation->spec;
 	uint64_t left_ms = spec->deadline_ns > now_ns ? (spec->deadline_ns - now_ns) / 1000000 : 0;
-	bool planned = has_plan(spec->operation) && operation->step == STEP_NONE;
+	bool planned = operation_has_prefix(spec->operation) && operation->step == STEP_NONE;
 	assert(operation->state == STATE_SENT);
 	memset(message, 0, sizeof(*message));
 	message->kind = MESSAGE_REQUEST;
@@ -474,12 +462,10 @@ static bool certainly_nothing(uint32_t status)
 static bool is_answer(const struct operation_machine *operation, uint32_t status)
 {
 	uint8_t kind = operation->spec.operation;
-	return status == STATUS_OK ||
-	       (status == STATUS_NOT_FOUND && (kind == OPERATION_GET || kind == OPERATION_DELETE)) ||
-	       (status == STATUS_CONFLICT && (kind == OPERATION_CAS || kind == OPERATION_TXN)) ||
-	       (status == STATUS_CONFLICT && kind == OPERATION_SUBJECT_JOB) ||
+	return status == STATUS_OK || (status == STATUS_NOT_FOUND && operation_has_trait(kind, REQUEST_MAY_MISS)) ||
+	       (status == STATUS_CONFLICT && operation_has_trait(kind, REQUEST_MAY_CONFLICT)) ||
 	       (status == STATUS_TXN_ABORTED && operation->spec.txn_step.size > 0) ||
-	       (status == STATUS_END && kind == OPERATION_CHANGES);
+	       (status == STATUS_END && operation_has_trait(kind, REQUEST_MAY_END));
 }
 
 /* A replica's log does not reach back so far: another one's may. */
@@ -500,7 +486,7 @@ static void follow_hint(struct operation_machine *operation, uint64_t node, uint
 	router_learn_leader(operation->router, shard, leader);
 	if (!is_write(operation) || leader == node)
 		return;
-	if (operation->spec.operation != OPERATION_SUBJECT_JOB) /* Only leaders take those. */
+	if (!operation_has_trait(operation->spec.operation, REQUEST_LEADER_ONLY))
 		router_refused_origin(operation->router, shard, now_ns);
 	operation->hint = leader;
 }

@@ -208,12 +208,6 @@ struct operation_action operation_refused(struct operation_machine *operation, u
 struct operation_action operation_map_arrived(struct operation_machine *operation, uint64_t now_ns);
 struct operation_action operation_expired(struct operation_machine *operation, uint64_t now_ns);
 
-bool operation_is_write(uint8_t operation);
-/* Its keys are the parts in `value` (wire/txn.h). */
-static inline bool operation_has_parts(uint8_t operation)
-{
-	return operation == OPERATION_TXN || operation == OPERATION_GET_MANY;
-}
 /* Whether write_from applies to it, rather than read_from. */
 static inline bool operation_needs_write_access(const struct operation_spec *spec)
 {

@@ -482,11 +482,11 @@ unsigned router_candidates(const struct router *router, uint64_t shard_id, uint8
 	if (!shard)
 		return 0;
 	const struct route *route = route_beside(router, shard);
-	bool write = (operation >= OPERATION_PUT && operation <= OPERATION_TXN) || operation == OPERATION_SUBJECT_JOB;
+	bool write = operation_is_write(operation);
 	uint64_t leader = write ? leader_guess(router, shard) : 0;
 	struct candidate candidates[REPLICAS_MAX];
 	unsigned count = 0;
-	leader_first |= now_ns < route->direct_until_ns || operation == OPERATION_SUBJECT_JOB;
+	leader_first |= now_ns < route->direct_until_ns || operation_has_trait(operation, REQUEST_LEADER_ONLY);
 	leader_first |= router->restore_version != 0;
 	for (unsigned i = 0; i < shard->replica_count; i++) {
 		const struct map_replica *replica = &shard->replicas[i];

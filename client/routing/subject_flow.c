@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "wire/command_kind.h"
 #include "wire/large.h"
 
 enum {
@@ -188,11 +189,14 @@ static bool result_without_keys(struct subject_flow *flow, enum status *status)
 	struct txn_part part;
 	bool puts = false;
 
-	*status = asked->operation == OPERATION_CAS ? STATUS_CONFLICT : STATUS_NOT_FOUND;
-	if (asked->operation == OPERATION_PUT || (asked->operation == OPERATION_CAS && asked->version == 0))
-		return false;
-	if (asked->operation != OPERATION_TXN)
-		return true;
+	if (asked->operation != OPERATION_TXN) {
+		const uint8_t command = request_info(asked->operation)->command;
+		const bool differs = command_has_trait(command, COMMAND_COMPARES) && asked->version != 0;
+
+		*status = differs ? STATUS_CONFLICT : STATUS_NOT_FOUND;
+		return differs || operation_scope(asked->operation) != REQUEST_ON_KEY ||
+		       !command_has_trait(command, COMMAND_STORES);
+	}
 	*status = STATUS_CONFLICT;
 	for (unpack_init(&parts, asked->value); txn_part_next(&parts, &part);) {
 		puts |= part.kind == TXN_PUT && !large_is_erasure(part.key) &&

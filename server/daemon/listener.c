@@ -507,7 +507,7 @@ static enum status request(struct incoming *incoming, const struct message *mess
 	incoming->inflight_size += size;
 	listener->inflight++;
 	listener->inflight_size += size;
-	if (message->kind == MESSAGE_REQUEST && message->ask.operation == OPERATION_CHANGES)
+	if (message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
 		long_polls_add(&incoming->polls, message->request);
 	if (incoming->inflight >= INFLIGHT_MAX + incoming->polls.count && !incoming->paused && !incoming->remote) {
 		incoming->paused = true;

@@ -139,7 +139,7 @@ static enum status on_received(struct connection *connection, void *arg, const s
 		return STATUS_NO_MEMORY;
 	*letter = (struct letter){ .kind = LETTER_REQUEST, .remote = remote, .size = payload.size };
 	memcpy(letter + 1, payload.data, payload.size);
-	if (message->kind == MESSAGE_REQUEST && message->ask.operation == OPERATION_CHANGES)
+	if (message->kind == MESSAGE_REQUEST && operation_has_trait(message->ask.operation, REQUEST_LONG_POLL))
 		long_polls_add(&remote->polls, message->request);
 	if (++remote->inflight >= INFLIGHT_MAX + remote->polls.count)
 		connection_pause_reading(connection, true);

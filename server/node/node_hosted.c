@@ -213,9 +213,8 @@ static void on_fenced(void *arg, struct driver *driver, const struct command *fe
 
 	if (hosted != NULL && hosted->capture != NULL)
 		capture_wake(node);
-	/* These come at a high rate, and their proposer learns the outcome by its token. */
-	if (fence->kind == COMMAND_IMPORT || fence->kind == COMMAND_CHECKPOINT || fence->kind == COMMAND_PURGE ||
-		fence->kind == COMMAND_SWEEP || fence->kind == COMMAND_ARCHIVE)
+	/* The others come at a high rate, and their proposer learns the outcome by its token. */
+	if (!command_has_trait(fence->kind, COMMAND_WAKES_MOVER))
 		return;
 	node->mover_wanted = true;
 	if (hosted != NULL)

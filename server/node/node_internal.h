@@ -361,8 +361,6 @@ void gateway_changes_end(struct node *node, struct hosted *hosted); /* the repli
 bool gateway_refused(struct node *node, const struct hosted *hosted, struct pending *pending);
 /* After rows were read. False: the lease has lapsed, and the read comes back after a round of ReadIndex. */
 bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pending *pending, uint64_t token);
-void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection, const struct peer_identity *who,
-	const struct message *message, const struct subject_route *route);
 void gateway_readable(struct node *node, struct hosted *hosted, uint64_t token, enum status status, uint64_t leader);
 void gateway_reply(struct node *node, uint64_t connection, uint64_t request, enum status status, const char *detail);
 uint64_t gateway_leader_node(const struct node *node, const struct hosted *hosted, uint64_t leader_replica);

@@ -4,6 +4,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/intents.h"
+#include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum {
@@ -126,41 +127,21 @@ static void emit(const struct reading *reading, const struct command_row *row)
 	reading->visit(reading->arg, &record);
 }
 
-static void emit_write(const struct reading *reading)
+/* The range matters for a split or merge that began at level 1, whose commands do not say what they are for. */
+static void emit_parts(const struct reading *reading, struct hash_range range)
 {
 	const struct command *command = reading->command;
+	const bool moves = command_has_trait(command->kind, COMMAND_MOVES);
 	const uint64_t expires_us = driver_expires_us(command, reading->stamp);
-	struct unpacker parts;
 	struct txn_part part;
 
-	if (command->kind != COMMAND_TXN) {
-		emit(reading, &(struct command_row){ command->kind == COMMAND_DELETE ? 0 : reading->stamp, command->key,
-				      command->value, expires_us, false });
-		return;
-	}
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part)) {
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
 		const uint64_t version = part.version != 0 ? part.version : reading->stamp;
 
-		if (part.kind != TXN_EXPECT)
-			emit(reading, &(struct command_row){ part.kind == TXN_DELETE ? 0 : version, part.key,
-					      part.value, part.ends ? part.expires_us : expires_us, part.large });
-	}
-}
-
-/* The range matters for a split or merge that began at level 1, whose commands do not say what they are for. */
-static void emit_moved(const struct reading *reading, struct hash_range range)
-{
-	struct unpacker rows;
-	struct command_row row;
-	uint8_t kind;
-
-	unpack_init(&rows, command_moved_rows(reading->command, &kind));
-	while (command_row_next(kind, &rows, &row)) {
-		if (kind == COMMAND_PURGE)
-			row.version = 0;
-		if (hash_within(hash_key(row.key), range.first, range.last))
-			emit(reading, &row);
+		if (part.kind == TXN_EXPECT || (moves && !hash_within(hash_key(part.key), range.first, range.last)))
+			continue;
+		emit(reading, &(struct command_row){ part.kind == TXN_DELETE ? 0 : version, part.key, part.value,
+				      part.ends ? part.expires_us : expires_us, part.large });
 	}
 }
 
@@ -173,10 +154,8 @@ static void emit_command(const struct reading *reading, unsigned effect, struct 
 			&(struct command_row){ reading->stamp, command->guard.marker, command->guard.claim, 0, false });
 	if ((effect & ARCHIVE_ROWS) == 0)
 		return;
-	if (command_is_write(command->kind))
-		emit_write(reading);
-	else if (command->kind != COMMAND_SWEEP)
-		emit_moved(reading, range);
+	if (command_scope(command->kind) != COMMAND_ON_SELECTION)
+		emit_parts(reading, range);
 	else
 		reading->visit(reading->arg, &(struct backup_record){ .kind = BACKUP_RECORD_CLEAR,
 						     .hash = range.first,

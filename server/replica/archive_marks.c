@@ -318,9 +318,11 @@ static unsigned effect_of(const struct command *command, const struct driver_out
 	if (command_is_write(command->kind))
 		return (done && command_changes_keys(command) ? ARCHIVE_ROWS : 0U) |
 		       (outcome->claimed ? ARCHIVE_CLAIM : 0U);
-	if (command->kind == COMMAND_PURGE || command->kind == COMMAND_SWEEP)
-		return done && removed ? ARCHIVE_ROWS : 0;
-	return done && (command->kind == COMMAND_IMPORT || command->kind == COMMAND_ADOPT) ? ARCHIVE_ROWS : 0;
+	if (!done || command->kind == COMMAND_EXPIRE) /* The archived row has its expiry time. */
+		return 0;
+	if (command_has_trait(command->kind, COMMAND_REMOVES))
+		return removed ? ARCHIVE_ROWS : 0;
+	return command_has_trait(command->kind, COMMAND_STORES) ? ARCHIVE_ROWS : 0;
 }
 
 void archive_break(struct driver *driver, struct engine_batch *batch, uint64_t index)

@@ -62,9 +62,8 @@ static bool adds_data(const struct command *command)
 	struct unpacker parts;
 	struct txn_part part;
 
-	if (command->kind != COMMAND_TXN)
-		return command->kind == COMMAND_PUT || command->kind == COMMAND_CAS || command->kind == COMMAND_ADOPT ||
-		       command->kind == COMMAND_IMPORT;
+	if (command_scope(command->kind) != COMMAND_ON_PARTS)
+		return command_has_trait(command->kind, COMMAND_STORES);
 	if (step != 0 && step != TXN_STEP_PREPARE)
 		return false;
 	unpack_init(&parts, command->value);

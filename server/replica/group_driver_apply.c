@@ -15,6 +15,7 @@
 
 #include "replication/group/hlc.h"
 #include "server/replica/absent_run.h"
+#include "wire/command_keys.h"
 #include "wire/large.h"
 
 enum { STORED_HEAD = 8 + 8, BULK_BYTES = 8 << 10 };
@@ -259,36 +260,38 @@ static enum status guard_apply(struct driver *driver, struct apply *apply, struc
 	return STATUS_OK;
 }
 
-/* Puts, deletes, compares, or all of it at once; the outcome says which. An error is the engine's. */
-static enum status write_apply(struct driver *driver, struct apply *apply, struct applying *at)
+static enum status txn_write(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	apply->creates = absent_run_check(driver->engine, at->command.value, false) == STATUS_OK;
+	if (apply->creates && at->command.value.size >= BULK_BYTES)
+		engine_batch_bulk(apply->batch);
+	const enum status status = txn_apply(driver, apply, at);
+	apply->creates = false;
+	return status;
+}
+
+/* A write of one key. Its row says whether it reads the key, compares its version, and stores or deletes. */
+static enum status key_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	const struct command *command = &at->command;
 	struct key_state current = { 0 };
-	if (command->kind == COMMAND_TXN) {
-		apply->creates = absent_run_check(driver->engine, command->value, false) == STATUS_OK;
-		if (apply->creates && command->value.size >= BULK_BYTES)
-			engine_batch_bulk(apply->batch);
-		const enum status status = txn_apply(driver, apply, at);
-		apply->creates = false;
-		return status;
-	}
-	if (command->kind != COMMAND_PUT) {
+	if (!command_has_trait(command->kind, COMMAND_OVERWRITES)) {
 		enum status status = state_at(driver, apply, command->key, at->entry.version, &current);
 		if (status != STATUS_OK)
 			return status;
 	}
 	at->outcome.version = at->entry.version;
-	if (command->kind == COMMAND_CAS && current.version != command->version) {
+	if (command_has_trait(command->kind, COMMAND_COMPARES) && current.version != command->version) {
 		at->outcome.status = STATUS_CONFLICT;
 		at->outcome.version = current.version;
-	} else if (command->kind == COMMAND_DELETE && current.version == 0) {
-		at->outcome.status = STATUS_NOT_FOUND;
-	} else if (command->kind == COMMAND_DELETE) {
-		write_absence(apply, command->key, current);
-	} else {
+	} else if (command_has_trait(command->kind, COMMAND_STORES)) {
 		expire_forget(apply->batch, command->key, current);
 		write_value(driver, apply, command->key, command->value,
 			(struct key_state){ at->entry.version, driver_expires_us(command, at->entry.version) });
+	} else if (current.version != 0) {
+		write_absence(apply, command->key, current);
+	} else {
+		at->outcome.status = STATUS_NOT_FOUND;
 	}
 	return STATUS_OK;
 }
@@ -312,30 +315,20 @@ static enum status resolve_apply(struct driver *driver, struct apply *apply, str
 	if (status != STATUS_OK || at->outcome.status != STATUS_OK || at->outcome.duplicate ||
 		at->command.value.size == 0)
 		return status;
-	return write_apply(driver, apply, at);
-}
-
-static bool fence_waits(struct driver *driver, struct apply *apply, struct applying *at)
-{
-	const struct txn_entry entry = txn_entry_of(apply, at);
-	if (at->command.kind != COMMAND_FENCE || !intents_block_fence(driver, &entry))
-		return false;
-	at->outcome.status = STATUS_LOCKED;
-	return true;
+	return txn_write(driver, apply, at);
 }
 
 /* One fenced key keeps the whole transaction out. */
 static bool write_fenced(const struct driver *driver, const struct command *command)
 {
-	struct unpacker parts;
 	struct txn_part part;
 	bool fenced = false;
+	if (driver->fence_count == 0)
+		return false;
 	if (command->guard.kind != GUARD_NONE)
 		return driver_guard_fenced(driver, command);
-	if (command->kind != COMMAND_TXN)
-		return state_key_fenced(driver, command->key);
-	unpack_init(&parts, command->value);
-	while (!fenced && driver->fence_count > 0 && txn_part_next(&parts, &part))
+	struct command_parts parts = command_parts_of(command);
+	while (!fenced && command_parts_next(&parts, &part))
 		fenced = state_key_fenced(driver, part.key);
 	return fenced;
 }
@@ -387,55 +380,133 @@ static enum status import_apply(struct driver *driver, struct apply *apply, stru
 	return STATUS_OK;
 }
 
-/* A leader that has not heard how an operation went on may propose what was right once. Its map says so: whatever
- * moves keys here, or ends that, was judged by a map at least as new as all before it. */
+static enum status adopt_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	struct unpacker rows;
+	struct command_row row;
+	struct key_state current;
+	for (unpack_init(&rows, at->command.value); command_row_next(COMMAND_ADOPT, &rows, &row);) {
+		const enum status status = state_of(driver, apply, row.key, &current);
+		if (status != STATUS_OK)
+			return status;
+		if (current.version < row.version)
+			write_row(driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us },
+				row.large);
+	}
+	return STATUS_OK;
+}
+
+static enum status purge_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	struct unpacker rows;
+	struct command_row row;
+	struct key_state current;
+	for (unpack_init(&rows, at->command.value); command_row_next(COMMAND_PURGE, &rows, &row);) {
+		const enum status status = state_of(driver, apply, row.key, &current);
+		if (status != STATUS_OK)
+			return status;
+		if (current.version == row.version)
+			write_absence(apply, row.key, current);
+	}
+	return STATUS_OK;
+}
+
+static enum status sweep_step_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const enum status status = sweep_apply(driver, apply->batch, &at->command, &apply->ended);
+	apply->deletes = apply->ended; /* It is alone in its batch. */
+	deletion_stamps_clear(apply->deletions);
+	return status;
+}
+
+/* Precedes a fence and each step of a move. A leader that has missed an operation's progress may propose a step that
+ * is out of date. So each step's map must be at least as new as that of all earlier ones. False: it is not. */
 static bool admit_move(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	const struct command *command = &at->command;
+	markers_clear(apply->markers); /* Rows of other shards may also go without a log entry. */
+	if (!command->ordered && !command_has_trait(command->kind, COMMAND_MOVES)) /* A fence of level 1. */
+		return true;
 	if (command->map_epoch < driver->move_epoch) {
 		at->outcome.status = STATUS_STALE_MAP;
 		return false;
 	}
 	driver->move_epoch = command->map_epoch;
 	state_put_move(driver, apply->batch);
+	/* The source shard has applied writes of these keys whose session records are not here. */
+	if (command->retry)
+		session_set_evicted_ever(driver->sessions);
 	return true;
 }
 
-static enum status move_apply(struct driver *driver, struct apply *apply, struct applying *at)
+static enum status fence_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
 	const struct command *command = &at->command;
-	struct unpacker rows;
-	struct command_row row;
-	enum status status = STATUS_OK;
+	const struct txn_entry entry = txn_entry_of(apply, at);
+	if (intents_block_fence(driver, &entry)) {
+		at->outcome.status = STATUS_LOCKED;
+		return STATUS_OK;
+	}
 	if (!admit_move(driver, apply, at))
 		return STATUS_OK;
-	/* Writes of those keys were applied by a shard that has the records of them, or has forgotten them. */
-	if (command->retry)
-		session_set_evicted_ever(driver->sessions);
-	if (command->kind == COMMAND_IMPORT)
-		return import_apply(driver, apply, at);
-	if (command->kind == COMMAND_CHECKPOINT)
-		return move_marks_checkpoint(&driver->move_marks, apply->batch, command, driver->now_ns);
-	if (command->kind == COMMAND_SWEEP) {
-		status = sweep_apply(driver, apply->batch, command, &apply->ended);
-		apply->deletes = apply->ended; /* It is alone in its batch. */
-		deletion_stamps_clear(apply->deletions);
-		return status;
-	}
-	if (command->kind == COMMAND_INHERIT)
+	at->outcome.status = command->split ? split_point_admit(driver, command) : STATUS_OK;
+	if (at->outcome.status == STATUS_OK)
+		at->outcome.status = state_fence(driver, apply->batch, command, buffer_bytes(at->body));
+	return driver->failed ? at->outcome.status : STATUS_OK;
+}
+
+static enum status unfence_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	if (!admit_move(driver, apply, at))
+		return STATUS_OK;
+	/* A writer with an older map could believe that the keys which have left still live here. */
+	if (at->command.map_epoch > driver->write_epoch)
+		driver->write_epoch = at->command.map_epoch;
+	state_put_move(driver, apply->batch);
+	state_unfence(driver, apply->batch, at->command.operation);
+	return STATUS_OK;
+}
+
+/* --- dispatch ----------------------------------------------------------------------------------------------- */
+
+/* A handler puts the command's result into at->outcome. It returns an error only if this replica cannot go on.
+ * The switch has no default, so that a kind without a handler fails the build. */
+#pragma GCC diagnostic error "-Wswitch"
+static enum status run_handler(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const struct command *command = &at->command;
+	switch ((enum command_kind)command->kind) {
+	case COMMAND_PUT:
+	case COMMAND_DELETE:
+	case COMMAND_CAS:
+		return key_apply(driver, apply, at);
+	case COMMAND_TXN:
+		return command->txn_step.size == 0 ? txn_write(driver, apply, at) : prepare_apply(driver, apply, at);
+	case COMMAND_EXPIRE: /* Also behind a fence: nobody reads there, and a copy expires on its own. */
+		return expire_apply(driver, apply, at);
+	case COMMAND_FENCE:
+		return fence_apply(driver, apply, at);
+	case COMMAND_UNFENCE:
+		return unfence_apply(driver, apply, at);
+	case COMMAND_ADOPT:
+		return adopt_apply(driver, apply, at);
+	case COMMAND_CLOSE: /* admit_move() does all its work. */
+		return STATUS_OK;
+	case COMMAND_PURGE:
+		return purge_apply(driver, apply, at);
+	case COMMAND_INHERIT:
 		inherit(driver, apply, at, command->value);
-	unpack_init(&rows, command->value);
-	while (status == STATUS_OK && command->kind != COMMAND_INHERIT &&
-		command_row_next(command->kind, &rows, &row)) {
-		struct key_state current;
-		status = state_of(driver, apply, row.key, &current);
-		if (status == STATUS_OK && command->kind == COMMAND_ADOPT && current.version < row.version)
-			write_row(driver, apply, row.key, row.value, (struct key_state){ row.version, row.expires_us },
-				row.large);
-		else if (status == STATUS_OK && command->kind == COMMAND_PURGE && current.version == row.version)
-			write_absence(apply, row.key, current);
+		return STATUS_OK;
+	case COMMAND_IMPORT:
+		return import_apply(driver, apply, at);
+	case COMMAND_CHECKPOINT:
+		return move_marks_checkpoint(&driver->move_marks, apply->batch, command, driver->now_ns);
+	case COMMAND_SWEEP:
+		return sweep_step_apply(driver, apply, at);
+	case COMMAND_ARCHIVE:
+		return archive_apply(driver, apply->batch, &at->entry, command);
 	}
-	return status;
+	return STATUS_UNSUPPORTED;
 }
 
 /* Exactly once: true when the session decides the outcome and nothing is to be applied. */
@@ -463,43 +534,13 @@ static bool session_decides(struct driver *driver, struct applying *at)
 	return true;
 }
 
-static enum status command_apply(struct driver *driver, struct apply *apply, struct applying *at)
+/* Runs the handler of a client's write unless its session, a fence, a lock or its guard decides the outcome. */
+static enum status client_write_apply(struct driver *driver, struct apply *apply, struct applying *at)
 {
-	struct command *command = &at->command;
-	enum status status = command_decode(buffer_bytes(at->body), command);
-	if (status != STATUS_OK) {
-		command->kind = 0;
-		at->outcome.status = STATUS_INVALID; /* on every replica alike: the body is under a checksum */
-		return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
-	}
-	if (command->kind == COMMAND_ARCHIVE)
-		return archive_apply(driver, apply->batch, &at->entry, command);
-	if (command->kind == COMMAND_EXPIRE) /* behind a fence too: nobody reads there, and a copy ends elsewhere */
-		return expire_apply(driver, apply, at);
+	const struct command *command = &at->command;
+	enum status status = STATUS_OK;
 	if (txn_step_kind(command->txn_step) >= TXN_STEP_COMMIT)
 		return resolve_apply(driver, apply, at);
-	if (fence_waits(driver, apply, at))
-		return STATUS_OK;
-	if (!command_is_write(command->kind)) /* Rows of other shards may also go without a log entry. */
-		markers_clear(apply->markers);
-	if (command->ordered && !admit_move(driver, apply, at))
-		return STATUS_OK;
-	if (command->kind == COMMAND_FENCE) {
-		at->outcome.status = command->split ? split_point_admit(driver, command) : STATUS_OK;
-		if (at->outcome.status == STATUS_OK)
-			at->outcome.status = state_fence(driver, apply->batch, command, buffer_bytes(at->body));
-		return driver->failed ? at->outcome.status : STATUS_OK;
-	}
-	if (command->kind == COMMAND_UNFENCE) {
-		/* Whoever has not heard of what became of its keys could take them for keys that live here. */
-		if (command->map_epoch > driver->write_epoch)
-			driver->write_epoch = command->map_epoch;
-		state_put_move(driver, apply->batch);
-		state_unfence(driver, apply->batch, command->operation);
-		return STATUS_OK;
-	}
-	if (command->kind >= COMMAND_ADOPT)
-		return move_apply(driver, apply, at);
 	if (session_decides(driver, at))
 		return STATUS_OK;
 	if (command->map_epoch < driver->write_epoch || write_fenced(driver, command)) {
@@ -514,7 +555,7 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 		status = guard_apply(driver, apply, at);
 	if (status != STATUS_OK || at->outcome.status != STATUS_OK) /* Like a fence, a guard leaves no record. */
 		return status;
-	status = command->txn_step.size == 0 ? write_apply(driver, apply, at) : prepare_apply(driver, apply, at);
+	status = run_handler(driver, apply, at);
 	if (status == STATUS_OK && command->client != 0 && at->outcome.status != STATUS_LOCKED) {
 		struct session_result result = { .client = command->client,
 			.sequence = command->sequence,
@@ -527,20 +568,32 @@ static enum status command_apply(struct driver *driver, struct apply *apply, str
 	return status;
 }
 
+static enum status command_apply(struct driver *driver, struct apply *apply, struct applying *at)
+{
+	const enum status status = command_decode(buffer_bytes(at->body), &at->command);
+	if (status != STATUS_OK) {
+		at->outcome.status = STATUS_INVALID; /* on every replica alike: the body is under a checksum */
+		return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
+	}
+	if (command_is_write(at->command.kind))
+		return client_write_apply(driver, apply, at);
+	if (command_has_trait(at->command.kind, COMMAND_MOVES) && !admit_move(driver, apply, at))
+		return STATUS_OK;
+	return run_handler(driver, apply, at);
+}
+
 static enum effect effect_of(const struct applying *at, bool ended)
 {
-	const uint8_t kind = at->command.kind;
+	const enum command_scope scope = command_scope(at->command.kind);
 	bool did = at->outcome.status == STATUS_OK && !at->outcome.duplicate;
-	if (kind == COMMAND_EXPIRE)
+	if (at->command.kind == COMMAND_EXPIRE ||
+		scope == COMMAND_ON_SELECTION) /* They succeed without deleting, too. */
 		return ended ? EFFECT_WHOLE : EFFECT_NONE;
-	if (did && (command_changes_keys(&at->command) || kind == COMMAND_ADOPT || kind == COMMAND_PURGE ||
-			   kind == COMMAND_IMPORT))
+	if (did && scope != COMMAND_ON_NO_KEY && txn_step_writes(txn_step_kind(at->command.txn_step)))
 		return EFFECT_WHOLE;
 	if (!ended)
 		return EFFECT_NONE;
-	if (kind == COMMAND_SWEEP)
-		return EFFECT_WHOLE;
-	return kind == COMMAND_TXN ? EFFECT_UNTOLD : EFFECT_ENDED;
+	return scope == COMMAND_ON_KEY ? EFFECT_ENDED : EFFECT_UNTOLD;
 }
 
 enum status driver_apply_membership(struct driver *driver, const struct entry *entry, struct bytes body)
@@ -725,7 +778,7 @@ static void apply_report(struct driver *driver, struct apply *apply)
 		at->outcome.key = key_that_differs(at);
 		if (at->command.split && at->outcome.status == STATUS_OK)
 			split_point_reached(driver, &at->command);
-		bool fence = at->command.kind >= COMMAND_FENCE;
+		const bool fence = at->command.kind != 0 && !command_is_of_keys(at->command.kind);
 		if (fence && at->outcome.status == STATUS_OK)
 			driver->owner->fenced(driver->owner->arg, driver, &at->command);
 		if (driver->leads && driver->owner->applied && at->outcome.status != STATUS_NOT_HOME &&

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "wire/txn.h"
+#include "wire/command_keys.h"
 
 enum { EFFECTS_MAX = 16384, PER_BYTE = 4 };
 
@@ -52,57 +52,31 @@ static bool effect_of(const struct effects *effects, uint64_t index, enum effect
 
 /* --- the changes of one ------------------------------------------------------------------------------------- */
 
-static void add(struct driver_changes *changes, struct bytes key, struct bytes value, uint64_t expires_us, bool gone)
-{
-	if (key_is_internal(key))
-		return;
-	assert(changes->count < DRIVER_CHANGES_MAX);
-	changes->at[changes->count++] =
-		(struct driver_change){ .key = key, .value = value, .expires_us = expires_us, .gone = gone };
-}
-
-static void of_txn(struct driver_changes *changes, const struct command *command)
-{
-	const uint64_t expires_us = driver_expires_us(command, changes->version);
-	struct unpacker parts;
-	struct txn_part part;
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part))
-		if (part.kind != TXN_EXPECT && !key_is_internal(part.key)) {
-			add(changes, part.key, part.value, part.ends ? part.expires_us : expires_us,
-				part.kind == TXN_DELETE);
-			changes->at[changes->count - 1].large = part.large;
-		}
-}
-
-static void of_rows(struct driver_changes *changes, const struct command *command)
-{
-	static const struct bytes none;
-	struct unpacker rows;
-	struct command_row row;
-	uint8_t kind;
-	unpack_init(&rows, command_moved_rows(command, &kind));
-	while (command_row_next(kind, &rows, &row))
-		add(changes, row.key, none, 0, true);
-}
-
 static void of_command(struct driver_changes *changes, const struct command *command, enum effect effect)
 {
-	static const struct bytes none;
-	changes->moved = effect == EFFECT_UNTOLD || command->kind >= COMMAND_ADOPT;
+	const bool moves = command_has_trait(command->kind, COMMAND_MOVES);
+	const uint64_t expires_us = driver_expires_us(command, changes->version);
+	struct txn_part part;
+	changes->moved = effect == EFFECT_UNTOLD || moves;
 	changes->guard = command->guard;
 	if (guard_is_job_step(&command->guard))
 		return;
-	if (command->kind == COMMAND_TXN)
-		of_txn(changes, command);
-	else if (command->kind == COMMAND_SWEEP)
+	if (command_scope(command->kind) == COMMAND_ON_SELECTION)
 		changes->sweep = command->value;
-	else if (command->kind >= COMMAND_ADOPT)
-		of_rows(changes, command);
-	else if (effect == EFFECT_ENDED || command->kind == COMMAND_DELETE || command->kind == COMMAND_EXPIRE)
-		add(changes, command->key, none, 0, true);
-	else
-		add(changes, command->key, command->value, driver_expires_us(command, changes->version), false);
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
+		if (part.kind == TXN_EXPECT || key_is_internal(part.key))
+			continue;
+		assert(changes->count < DRIVER_CHANGES_MAX);
+		struct driver_change *change = &changes->at[changes->count++];
+		if (moves || effect == EFFECT_ENDED)
+			*change = (struct driver_change){ .key = part.key, .gone = true };
+		else
+			*change = (struct driver_change){ .key = part.key,
+				.value = part.value,
+				.expires_us = part.ends ? part.expires_us : expires_us,
+				.gone = part.kind == TXN_DELETE,
+				.large = part.large };
+	}
 }
 
 enum status driver_changes(struct driver *driver, uint64_t index, struct driver_changes *changes)

@@ -318,7 +318,7 @@ static enum status forward_take(struct driver *driver, uint64_t from, struct byt
 	enum status status = command_decode(bytes, &command);
 	if (status != STATUS_OK)
 		return STATUS_INVALID;
-	bool of_one = command.kind != COMMAND_TXN;
+	bool of_one = command_scope(command.kind) == COMMAND_ON_KEY;
 	if (!command_is_write(command.kind) || command.client == 0 || (of_one && command.key.size == 0))
 		return STATUS_INVALID;
 	status = driver_room_for_proposal(driver);

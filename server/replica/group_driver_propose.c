@@ -97,8 +97,7 @@ void driver_propose(
 	assert(!packer.overflow);
 	assert(packer.size == body->size);
 	/* The entry's own version is above those that its keys had, so in any log all later ones are. */
-	if ((command->kind == COMMAND_ADOPT || command->kind == COMMAND_CLOSE || command->kind == COMMAND_IMPORT) &&
-		command->version > driver->version_floor)
+	if (command_has_trait(command->kind, COMMAND_RAISES_VERSIONS) && command->version > driver->version_floor)
 		driver->version_floor = command->version;
 	if (command->guard.version_floor > driver->version_floor)
 		driver->version_floor = command->guard.version_floor;

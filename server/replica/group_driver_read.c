@@ -29,7 +29,7 @@ static bool note_txn(struct driver *driver, uint64_t index, struct bytes body)
 	struct command_keys keys;
 	struct bytes key;
 	if (command_decode(body, &command) != STATUS_OK ||
-		(command.kind != COMMAND_TXN && command.guard.claim.size == 0))
+		(command_scope(command.kind) != COMMAND_ON_PARTS && command.guard.claim.size == 0))
 		return false;
 	command_keys_begin(&keys, &command);
 	while (command_keys_next(&keys, &key))

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
+#include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum {
@@ -29,33 +30,6 @@ static struct txn_step step_of(const struct command *command)
 
 /* --- conflicts ---------------------------------------------------------------------------------------------- */
 
-/* Lists the keys of a write or EXPIRE. A single-key command counts as one part that writes. */
-struct accesses {
-	struct bytes key;
-	struct unpacker parts;
-};
-
-static struct accesses accesses_of(const struct command *command)
-{
-	struct accesses accesses = { .key = command->key };
-
-	if (command->kind == COMMAND_TXN)
-		unpack_init(&accesses.parts, command->value);
-	return accesses;
-}
-
-static bool access_next(struct accesses *accesses, struct bytes *key, bool *writes)
-{
-	struct txn_part part = { .kind = TXN_PUT, .key = accesses->key };
-
-	if (accesses->key.size == 0 && !txn_part_next(&accesses->parts, &part))
-		return false;
-	accesses->key.size = 0;
-	*key = part.key;
-	*writes = part.kind != TXN_EXPECT;
-	return true;
-}
-
 struct conflict {
 	struct bytes key; /* Of a lock that is in the way; empty if none is. */
 	bool shared;	  /* One of the locks on that key is shared. */
@@ -66,12 +40,12 @@ struct conflict {
 static struct conflict find_conflict(
 	const struct driver *driver, const struct command *command, const struct txn_step *step)
 {
-	struct accesses accesses = accesses_of(command);
 	struct conflict conflict = { 0 };
-	struct bytes key;
-	bool writes;
+	struct txn_part part;
 
-	while (access_next(&accesses, &key, &writes)) {
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
+		const struct bytes key = part.key;
+		const bool writes = part.kind != TXN_EXPECT;
 		struct conflict here = { 0 };
 
 		/* Every lock counts, because their order changes when a replica reloads them. */
@@ -113,38 +87,43 @@ static void reserve(struct driver *driver, const struct txn_entry *at, struct by
 static void unreserve(struct driver *driver, const struct txn_entry *at)
 {
 	struct txn_admission *admission = &driver->intents.table->admission;
-	struct accesses accesses = accesses_of(at->command);
-	struct bytes key;
-	bool writes, changed = false;
+	struct command_parts parts = command_parts_of(at->command);
+	struct txn_part part;
+	bool changed = false;
 
-	while (admission->reservation_count > 0 && access_next(&accesses, &key, &writes))
-		if (at->command->knows_own_reservation ? writes : txn_lock_first(driver, key) == NULL)
-			changed = txn_unreserve(admission, reservation_key(driver, key), now_us(at)) || changed;
+	while (admission->reservation_count > 0 && command_parts_next(&parts, &part))
+		if (at->command->knows_own_reservation ? part.kind != TXN_EXPECT
+						       : txn_lock_first(driver, part.key) == NULL)
+			changed = txn_unreserve(admission, reservation_key(driver, part.key), now_us(at)) || changed;
 	if (changed)
 		intents_store_admission(driver, at->batch);
 }
 
-static bool meets_reservation(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+static bool key_is_reserved(
+	const struct driver *driver, const struct txn_entry *at, const struct txn_step *step, struct bytes key)
 {
 	const struct txn_admission *admission = &driver->intents.table->admission;
-	struct accesses accesses = accesses_of(at->command);
-	struct bytes key;
-	bool writes;
+	const uint64_t hash = reservation_key(driver, key);
 
-	if (admission->reservation_count == 0)
+	if (at->command->knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
 		return false;
-	accesses.key = at->command->guard.marker;
-	while (access_next(&accesses, &key, &writes)) {
-		const uint64_t hash = reservation_key(driver, key);
+	/* Age counts only among writers, or a reader could claim to be the oldest. */
+	return txn_is_reserved(admission, hash, UINT64_MAX, now_us(at)) &&
+	       (txn_is_reserved(admission, hash, step->first_us, now_us(at)) || !txn_writes(at->command->value, key));
+}
 
-		if (at->command->knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
-			continue;
-		/* Age counts only among writers, or a reader could claim to be the oldest. */
-		if (txn_is_reserved(admission, hash, UINT64_MAX, now_us(at)) &&
-			(txn_is_reserved(admission, hash, step->first_us, now_us(at)) ||
-				!txn_writes(at->command->value, key)))
+static bool meets_reservation(const struct driver *driver, const struct txn_entry *at, const struct txn_step *step)
+{
+	const struct bytes marker = at->command->guard.marker;
+	struct txn_part part;
+
+	if (driver->intents.table->admission.reservation_count == 0)
+		return false;
+	if (marker.size > 0 && key_is_reserved(driver, at, step, marker))
+		return true;
+	for (struct command_parts parts = command_parts_of(at->command); command_parts_next(&parts, &part);)
+		if (key_is_reserved(driver, at, step, part.key))
 			return true;
-	}
 	return false;
 }
 

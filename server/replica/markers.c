@@ -7,6 +7,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/marker_slot.h"
+#include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum {
@@ -149,17 +150,13 @@ static bool reserved_key_fenced(const struct driver *driver, struct bytes key)
 
 bool driver_guard_fenced(const struct driver *driver, const struct command *command)
 {
-	struct unpacker parts;
 	struct txn_part part;
 
 	if (driver->fence_count == 0)
 		return false;
 	if (guard_has_marker(&command->guard))
 		return reserved_key_fenced(driver, command->guard.marker);
-	if (command->kind != COMMAND_TXN)
-		return reserved_key_fenced(driver, command->key);
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part))
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
 		if (reserved_key_fenced(driver, part.key))
 			return true;
 	return false;

@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "server/replica/group_driver_internal.h"
-#include "wire/txn.h"
+#include "wire/command_keys.h"
 
 struct written_keys {
 	uint64_t *hashes;
@@ -29,23 +29,12 @@ static bool add_key(struct driver *driver, struct written_keys *keys, struct byt
 
 static bool add_command(struct driver *driver, struct written_keys *keys, const struct command *command)
 {
-	struct unpacker items;
-	bool found = false;
+	struct txn_part part;
 
-	if (command->kind == COMMAND_TXN) {
-		unpack_init(&items, command->value);
-		for (struct txn_part part; !found && txn_part_next(&items, &part);)
-			found = part.kind != TXN_EXPECT && add_key(driver, keys, part.key);
-	} else if (command_is_of_keys(command->kind)) {
-		found = add_key(driver, keys, command->key);
-	} else if (command->kind >= COMMAND_ADOPT) {
-		uint8_t kind;
-
-		unpack_init(&items, command_moved_rows(command, &kind));
-		for (struct command_row row; !found && command_row_next(kind, &items, &row);)
-			found = add_key(driver, keys, row.key);
-	}
-	return found || command->kind == COMMAND_SWEEP || command->txn_step.size > 0;
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
+		if (part.kind != TXN_EXPECT && add_key(driver, keys, part.key))
+			return true;
+	return command_scope(command->kind) == COMMAND_ON_SELECTION || command->txn_step.size > 0;
 }
 
 static bool add_entry(struct driver *driver, struct written_keys *keys, uint64_t index)

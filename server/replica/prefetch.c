@@ -4,7 +4,7 @@
 
 #include "server/replica/absent_run.h"
 #include "server/replica/group_driver_internal.h"
-#include "wire/txn.h"
+#include "wire/command_keys.h"
 
 enum {
 	KEYS_MAX = 1024, /* Per job. This also bounds the rows that the following batch reads on the event loop. */
@@ -60,18 +60,6 @@ static void note_put(struct driver *driver, struct bytes key)
 		driver->prefetch.job->has_puts = true;
 }
 
-static void note_import(struct driver *driver, const struct command *command)
-{
-	struct unpacker rows;
-	struct command_row row;
-	uint8_t kind;
-	if (!obsolete_reads_disk(&driver->obsolete))
-		return;
-	unpack_init(&rows, command_moved_rows(command, &kind));
-	while (command_row_next(kind, &rows, &row))
-		note_put(driver, row.key);
-}
-
 /* True if the transaction's keys need no lookups on the event loop. */
 static bool note_run(struct driver *driver, struct bytes parts)
 {
@@ -94,53 +82,29 @@ bool prefetch_is_full(const struct prefetch *prefetch)
 
 void prefetch_note(struct driver *driver, struct bytes body)
 {
+	const uint8_t kind = command_peek_kind(body);
+	const bool overwrites = command_has_trait(kind, COMMAND_OVERWRITES);
+	const bool is_txn = command_scope(kind) == COMMAND_ON_PARTS;
 	struct command command;
-	struct unpacker items;
 	struct txn_part part;
-	struct command_row row;
 	struct marker_row marker;
 	if (command_peek_guard(body, &command.guard) && guard_has_marker(&command.guard) &&
 		driver_marker(driver, command.guard.marker, false, &marker) == STATUS_BUSY)
 		add_key(&driver->prefetch, command.guard.marker);
-	/* The second byte is the kind. Puts are the common case and rarely read, so most are not decoded. */
-	if (body.size < 2 ||
-		(((const uint8_t *)body.data)[1] == COMMAND_PUT && !obsolete_reads_disk(&driver->obsolete)) ||
-		command_decode(body, &command) != STATUS_OK)
+	/* Puts are the common case and rarely read, so most are not decoded. */
+	if ((overwrites && !obsolete_reads_disk(&driver->obsolete)) || command_decode(body, &command) != STATUS_OK ||
+		(is_txn && note_run(driver, command.value)))
 		return;
-	unpack_init(&items, command.value);
-	switch (command.kind) {
-	case COMMAND_PUT:
-		note_put(driver, command.key);
-		break;
-	case COMMAND_IMPORT:
-		note_import(driver, &command);
-		break;
-	case COMMAND_DELETE:
-	case COMMAND_CAS:
-	case COMMAND_EXPIRE:
-		note_key(driver, command.key);
-		break;
-	case COMMAND_TXN:
-		if (note_run(driver, command.value))
-			break;
-		while (txn_part_next(&items, &part)) {
-			if (part.kind == TXN_EXPECT)
-				note_key(driver, part.key);
-			else if (part.kind == TXN_PUT)
-				note_put(driver, part.key);
-		}
-		break;
-	case COMMAND_ADOPT:
-	case COMMAND_PURGE:
-		for (unsigned i = 0; command_row_next(command.kind, &items, &row); i++) {
-			if (i < BULK_PROBES)
-				note_key(driver, row.key);
-			else
-				add_key(&driver->prefetch, row.key);
-		}
-		break;
-	default:
-		break;
+	struct command_parts parts = command_parts_of(&command);
+	for (unsigned i = 0; command_parts_next(&parts, &part); i++) {
+		if (is_txn && part.kind == TXN_DELETE) /* A transaction reads only what it expects. */
+			continue;
+		if (overwrites || (is_txn && part.kind == TXN_PUT))
+			note_put(driver, part.key);
+		else if (is_txn || i < BULK_PROBES)
+			note_key(driver, part.key);
+		else
+			add_key(&driver->prefetch, part.key);
 	}
 }
 

@@ -300,7 +300,7 @@ static bool has_page(const struct driver *driver)
 
 bool sweep_is_entry(const struct entry *entry, struct bytes body)
 {
-	return entry->kind == ENTRY_COMMAND && body.size >= 2 && ((const uint8_t *)body.data)[1] == COMMAND_SWEEP;
+	return entry->kind == ENTRY_COMMAND && command_peek_kind(body) == COMMAND_SWEEP;
 }
 
 /* This affects timing only. After a failure, sweep_apply reads the rows itself and reports the error. */

@@ -82,7 +82,7 @@ static uint32_t cost_of(const struct message_request *ask)
 	uint32_t writes = 0;
 
 	unpack_init(&parts, ask->value);
-	while (request_has_parts(ask) && txn_part_next(&parts, &part))
+	while (operation_has_parts(ask->operation) && txn_part_next(&parts, &part))
 		writes += part.kind != TXN_EXPECT || (ask->operation == OPERATION_GET_MANY && ask->limit != 1);
 	return writes > 0 ? writes : 1;
 }

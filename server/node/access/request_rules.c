@@ -111,34 +111,27 @@ static struct request_verdict judge_subject_job(const struct judged_request *req
 	return needs(request, ACCESS_HOME, bytes_of(name, size), "this subject");
 }
 
-static struct request_verdict judge_ping(const struct judged_request *request)
-{
-	(void)request;
-	return verdict(true, 0, NULL);
-}
-
-static struct request_verdict (*const rules[UINT8_MAX + 1])(const struct judged_request *request) = {
-	[OPERATION_GET] = judge_get,
-	[OPERATION_PUT] = judge_write,
-	[OPERATION_DELETE] = judge_write,
-	[OPERATION_CAS] = judge_write,
-	[OPERATION_TXN] = judge_transaction,
-	[OPERATION_SCAN] = judge_range,
-	[OPERATION_PING] = judge_ping,
-	[OPERATION_CHANGES] = judge_range,
-	[OPERATION_SUBJECT_JOB] = judge_subject_job,
-	[OPERATION_GET_MANY] = judge_transaction,
-};
-
-bool request_has_rule(uint8_t operation)
-{
-	return rules[operation] != NULL;
-}
-
+#pragma GCC diagnostic error "-Wswitch"
 struct request_verdict request_judge(
 	const struct cluster_map *map, const struct access_caller *caller, const struct message_request *ask)
 {
-	if (!request_has_rule(ask->operation))
-		return verdict(false, ACCESS_RIGHTS_ALL, "an operation that has no rule");
-	return rules[ask->operation](&(struct judged_request){ .map = map, .caller = caller, .ask = ask });
+	const struct judged_request request = { .map = map, .caller = caller, .ask = ask };
+
+	switch ((enum request_rights)request_info(ask->operation)->rights) {
+	case RIGHTS_NONE:
+		return verdict(true, 0, NULL);
+	case RIGHTS_READ_KEY:
+		return judge_get(&request);
+	case RIGHTS_WRITE_KEY:
+		return judge_write(&request);
+	case RIGHTS_OF_EACH_PART:
+		return judge_transaction(&request);
+	case RIGHTS_READ_PREFIX:
+		return judge_range(&request);
+	case RIGHTS_HOME_OF_SUBJECT:
+		return judge_subject_job(&request);
+	case RIGHTS_UNSTATED:
+		break;
+	}
+	return verdict(false, ACCESS_RIGHTS_ALL, "an operation that has no rule");
 }

@@ -11,7 +11,6 @@ struct request_verdict {
 	const char *scope; /* What those rights are missing on, for a message: "this key". */
 };
 
-bool request_has_rule(uint8_t operation);
 /* Ignores whether access control is enabled. The request's sizes and its transaction must have been validated. */
 struct request_verdict request_judge(
 	const struct cluster_map *map, const struct access_caller *caller, const struct message_request *ask);

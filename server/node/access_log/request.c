@@ -78,21 +78,17 @@ static struct logged_key describe_prefix(const struct cluster_map *map, struct b
 
 static uint8_t action_of(const struct message_request *ask)
 {
-	switch (ask->operation) {
-	case OPERATION_GET:
-	case OPERATION_GET_MANY:
-		return ACTION_GET;
-	case OPERATION_SCAN:
-		return ACTION_SCAN;
-	case OPERATION_CHANGES:
-		return ACTION_WATCH;
-	case OPERATION_SUBJECT_JOB:
+	const struct request_info *info = request_info(ask->operation);
+
+	if (info->scope == REQUEST_ON_PREFIX)
+		return info->traits & REQUEST_LONG_POLL ? ACTION_WATCH : ACTION_SCAN;
+	if (info->scope == REQUEST_ON_SUBJECT)
 		return ask->version != 0 ? ACTION_MOVE : ACTION_ERASE;
-	default:
-		if (ask->restore_version != 0)
-			return ACTION_RESTORE;
-		return ask->operation == OPERATION_DELETE ? ACTION_DELETE : ACTION_PUT;
-	}
+	if (!operation_is_write(ask->operation))
+		return ACTION_GET;
+	if (ask->restore_version != 0)
+		return ACTION_RESTORE;
+	return command_has_trait(info->command, COMMAND_REMOVES) ? ACTION_DELETE : ACTION_PUT;
 }
 
 /* A step of an upload counts once, by its last part. The wait of an erasure for the key's uploads touches no data. */
@@ -110,7 +106,7 @@ static void describe_request(
 
 	request->lists = action == ACTION_SCAN || action == ACTION_WATCH;
 	request->writes = action > ACTION_CHECK;
-	if (!request_has_parts(ask)) {
+	if (!operation_has_parts(ask->operation)) {
 		request->keys[request->count++] = request->lists ? describe_prefix(map, ask->key, action)
 								 : describe_key(map, request->log, ask->key, action);
 		return;
@@ -188,7 +184,7 @@ bool access_log_begin(
 	struct policy_log *log;
 
 	/* A resolve reads and writes nothing that its PREPARE has not recorded. */
-	if (ask->operation == OPERATION_PING || txn_step_resolves(txn_step_kind(ask->txn_step)))
+	if (operation_scope(ask->operation) == REQUEST_ON_NODE || txn_step_resolves(txn_step_kind(ask->txn_step)))
 		return true;
 	if (!find_log(node, ask->policy, &log) ||
 		(log != NULL && !takes_records(log) && node_hosted(node, ask->shard) != NULL)) {

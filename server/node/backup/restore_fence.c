@@ -25,6 +25,7 @@
 #include "server/node/node_internal.h"
 #include "server/node/verbs.h"
 #include "storage/backup/array.h"
+#include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum { TICKETS_MAX = 1024, SHAPES_MAX = 256, SLOTS = 2 * RESTORE_FENCE_NAMES_MAX };
@@ -272,12 +273,9 @@ void restore_fence_applied(struct node *node, const struct command *command)
 /* Every part counts, since even a condition or a deletion puts its key into the log. */
 static bool has_noted_name(const struct node *node, const struct ticket *ticket, const struct command *command)
 {
-	struct unpacker parts;
 	struct txn_part part;
 
-	if (command->kind != COMMAND_TXN)
-		return was_noted_since(node, ticket, command->key);
-	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);)
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
 		if (was_noted_since(node, ticket, part.key))
 			return true;
 	return false;

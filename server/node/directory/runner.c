@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "server/metrics/metrics.h"
 #include "server/node/backup/exclusions.h"
+#include "wire/command_keys.h"
 #include "wire/txn.h"
 
 enum { UNREADY_POLL_MS = 20 };
@@ -210,17 +211,11 @@ static void note_write(
 /* Without a runner there is nothing to do: the one that subject_jobs_plan() creates starts with a sweep. */
 void subject_jobs_applied(struct hosted *hosted, const struct command *command)
 {
-	struct unpacker parts;
 	struct txn_part part;
 
 	if (hosted->subject_runner == NULL)
 		return;
-	if (command->kind != COMMAND_TXN) {
-		note_write(hosted->subject_runner, command, command->key, command->value);
-		return;
-	}
-	unpack_init(&parts, command->value);
-	while (txn_part_next(&parts, &part))
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
 		if (part.kind != TXN_EXPECT)
 			note_write(hosted->subject_runner, command, part.key, part.value);
 }

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "replication/group/hlc.h"
+#include "wire/command_keys.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
 
@@ -29,18 +30,22 @@ struct expectations {
 	struct unpacker parts;
 };
 
+static bool compares(const struct command *command)
+{
+	return command_has_trait(command->kind, COMMAND_COMPARES);
+}
+
 static bool is_conditional(const struct command *command)
 {
 	const uint8_t step = txn_step_kind(command->txn_step);
 
 	return command->client != 0 &&
-	       (command->kind == COMMAND_CAS ||
-		       (command->kind == COMMAND_TXN && (step == 0 || step == TXN_STEP_PREPARE)));
+	       (compares(command) || (command->kind == COMMAND_TXN && (step == 0 || step == TXN_STEP_PREPARE)));
 }
 
 static struct expectations expectations_of(const struct command *command)
 {
-	struct expectations all = { .cas = command->kind == COMMAND_CAS ? command : NULL };
+	struct expectations all = { .cas = compares(command) ? command : NULL };
 
 	unpack_init(&all.parts, all.cas ? bytes_of(NULL, 0) : command->value);
 	return all;
@@ -85,8 +90,7 @@ static bool takes_turns_on(const struct fairness *fairness, const struct command
 /* A turn blocks writers, so a client gets one only on a key that it may write itself. */
 static bool may_have_turn(const struct command *command, struct bytes key)
 {
-	return command->kind == COMMAND_CAS || command->front_end || command->by_writer ||
-	       txn_writes(command->value, key);
+	return compares(command) || command->front_end || command->by_writer || txn_writes(command->value, key);
 }
 
 /* A transaction across shards states since when it has been trying, so that all its shards put it in the same order.
@@ -260,7 +264,7 @@ static void lose_during_turn(struct fairness *fairness, const struct command *co
 	struct txn_part expectation;
 
 	if (turn->overtaken && turn->exclusive_ns == 0 && takes_turns(fairness, command) &&
-		(command->front_end || command->kind != COMMAND_CAS))
+		(command->front_end || !compares(command)))
 		turn->exclusive_ns = now_ns;
 	renew_turn(turn, now_ns);
 	remember(fairness, turn, now_ns);
@@ -417,7 +421,6 @@ static void note_written(struct fairness *fairness, const struct command *comman
 /* A PREPARE is no success yet. If it ended the streak, shards would disagree on whose turn it is. */
 static void note_applied(struct fairness *fairness, const struct command *command, uint64_t version, uint64_t now_ns)
 {
-	struct unpacker parts;
 	struct txn_part part;
 	struct txn_step step;
 	const uint8_t kind = command->txn_step.size > 0 && txn_step_decode(command->txn_step, &step) ? step.kind : 0;
@@ -428,13 +431,9 @@ static void note_applied(struct fairness *fairness, const struct command *comman
 		note_committed(fairness, step.id, now_ns);
 	if (!command_changes_keys(command))
 		return;
-	if (command->kind == COMMAND_CAS)
+	if (compares(command))
 		note_success(fairness, command->client, command->key, now_ns);
-	if (command->kind != COMMAND_TXN) {
-		note_written(fairness, command, command->key, version, command->kind != COMMAND_DELETE, now_ns);
-		return;
-	}
-	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);) {
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
 		if (part.kind == TXN_EXPECT)
 			note_success(fairness, command->client, part.key, now_ns);
 		else
@@ -450,7 +449,7 @@ void fairness_note(
 	if (result.status == STATUS_OK && now_ns < fairness->expires_ns)
 		note_applied(fairness, command, result.version, now_ns);
 	else if (result.status == STATUS_CONFLICT && is_conditional(command) &&
-		 (command->kind == COMMAND_CAS || txn_part_at(command->value, result.part, &failed)) &&
+		 (compares(command) || txn_part_at(command->value, result.part, &failed)) &&
 		 may_have_turn(command, failed.key))
 		note_conflict(fairness, command, &failed, result.version, now_ns);
 }
@@ -500,12 +499,9 @@ static bool key_is_taken(const struct fairness *fairness, const struct command *
 static bool writes_taken_key(
 	const struct fairness *fairness, const struct command *command, uint64_t since_ns, uint64_t now_ns)
 {
-	struct unpacker parts;
 	struct txn_part part;
 
-	if (command->kind != COMMAND_TXN)
-		return key_is_taken(fairness, command, command->key, since_ns, now_ns);
-	for (unpack_init(&parts, command->value); txn_part_next(&parts, &part);)
+	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);)
 		if (part.kind != TXN_EXPECT && key_is_taken(fairness, command, part.key, since_ns, now_ns))
 			return true;
 	return false;

@@ -1,6 +1,7 @@
-/* server/gateway.c: clients' operations at this node. A write is taken by any replica with data: the leader proposes
- * it, another forwards it and is its origin. Reads: server/gateway_read.c. The key is resolved again with this node's
- * own map: a client with an older map is told to refetch and nothing is stored under a rule it did not know. */
+/* Checks a client's request and hands it to its operation's handler. Every request on keys passes the same checks, in
+ * this order: its sizes, the feature level, the handler's own check, routing, residency and access control. Keys are
+ * resolved again with this node's map, so nothing is stored under a rule that the client did not know. Any replica with
+ * data takes a write: the leader proposes it, and another forwards it as its origin. Runs on the event loop. */
 #include "server/node/node_internal.h"
 #include "server/node/recovery/check_verbs.h"
 
@@ -11,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/text.h"
 #include "server/node/backup/restore_fence.h"
+#include "server/node/gateway/request.h"
 #include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/subject_places.h"
 #include "server/replica/disk_pressure.h"
@@ -73,27 +75,17 @@ static bool key_fits(const struct cluster_map *map, const struct map_shard *shar
 	       !map_key_would_be_stranded(map, key, policy);
 }
 
-static bool of_prefix(const struct message_request *ask)
-{
-	return ask->operation == OPERATION_SCAN || ask->operation == OPERATION_CHANGES;
-}
-
-static bool reads(const struct message_request *ask)
-{
-	return ask->operation == OPERATION_GET || ask->operation == OPERATION_GET_MANY || of_prefix(ask);
-}
-
 /* The key, or each of a transaction's, is bound to that policy and lies in that shard. */
 static bool keys_fit(const struct cluster_map *map, const struct map_shard *shard, const struct message_request *ask)
 {
 	struct unpacker parts;
 	struct txn_part part;
 
-	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
+	if (ask->subject.id != 0 || operation_scope(ask->operation) == REQUEST_ON_SUBJECT)
 		return false;
-	if (of_prefix(ask))
+	if (operation_has_prefix(ask->operation))
 		return true;
-	if (!request_has_parts(ask))
+	if (!operation_has_parts(ask->operation))
 		return key_fits(map, shard, ask->policy, ask->key);
 	unpack_init(&parts, ask->value);
 	while (txn_part_next(&parts, &part))
@@ -194,12 +186,9 @@ static enum status check_transaction(const struct node *node, const struct messa
 	if (check_expiry(ask, why) != STATUS_OK)
 		return STATUS_INVALID;
 	enum status status = ask->key.size > 0 ? STATUS_INVALID : txn_check(ask->value);
-	if (ask->txn_step.size > 0 || ask->operation == OPERATION_GET_MANY) {
-		if (status == STATUS_OK)
-			return txn_check_request(node, ask, why);
-	} else if (status == STATUS_INVALID && ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK) {
+	if (status == STATUS_INVALID && operation_is_write(ask->operation) && ask->txn_step.size == 0 &&
+		ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK)
 		return check_upload_step(node, ask, why);
-	}
 	*why = status == STATUS_TOO_LARGE
 		       ? "the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total"
 		       : "the transaction is malformed";
@@ -208,41 +197,51 @@ static enum status check_transaction(const struct node *node, const struct messa
 
 static enum status check_limits(const struct node *node, const struct message_request *ask, const char **why)
 {
-	if (request_has_parts(ask))
+	if (operation_has_parts(ask->operation))
 		return check_transaction(node, ask, why);
 	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
 	const bool reads_chunk = ask->operation == OPERATION_GET && large_row_of(ask->key) == LARGE_ROW_CHUNK;
 	if ((ask->key.size > KEY_SIZE_MAX && !reads_chunk) || ask->value.size > VALUE_SIZE_MAX ||
 		key_owner(ask->after).size > KEY_SIZE_MAX)
 		return STATUS_TOO_LARGE;
-	if (ask->operation == OPERATION_CHANGES)
+	if (operation_has_prefix(ask->operation))
 		return STATUS_OK;
-	*why = "the scan limit must be between 1 and 1000";
-	if (ask->operation == OPERATION_SCAN)
-		return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
 	*why = "the key is empty";
 	return ask->key.size > 0 ? check_expiry(ask, why) : STATUS_INVALID;
 }
 
-static uint8_t command_of(uint8_t operation)
+static enum status check_feature(const struct node *node, const struct message_request *ask, const char **why)
 {
-	switch (operation) {
-	case OPERATION_PUT:
-		return COMMAND_PUT;
-	case OPERATION_DELETE:
-		return COMMAND_DELETE;
-	case OPERATION_CAS:
-		return COMMAND_CAS;
-	default:
-		assert(operation == OPERATION_TXN || operation == OPERATION_SUBJECT_JOB);
-		return COMMAND_TXN;
-	}
+	const struct cluster_map *map = node_map_in_force(node);
+	const uint8_t feature = ask->txn_step.size > 0 ? FEATURE_TRANSACTIONS : request_info(ask->operation)->feature;
+
+	if (map_feature(map, (enum feature)feature))
+		return STATUS_OK;
+	*why = feature == FEATURE_TRANSACTIONS
+		       ? "transactions across shards need feature level 2; run `domctl cluster upgrade finalize`"
+		       : "the operation needs a higher feature level; run `domctl cluster upgrade finalize`";
+	return map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID;
+}
+
+static enum status check_scan(const struct node *node, const struct message_request *ask, const char **why)
+{
+	(void)node;
+	*why = "the scan limit must be between 1 and 1000";
+	return ask->limit >= 1 && ask->limit <= SCAN_ROWS_MAX ? STATUS_OK : STATUS_INVALID;
+}
+
+static enum status check_read_level(const struct message_request *ask, const char **why)
+{
+	if (operation_is_write(ask->operation) || operation_has_trait(ask->operation, REQUEST_LONG_POLL))
+		return STATUS_OK;
+	*why = "unknown read level; use strong, session, bounded or nearest";
+	return ask->level >= READ_STRONG && ask->level <= READ_NEAREST ? STATUS_OK : STATUS_INVALID;
 }
 
 /* What the entry says of it: the policy's word is asked for here, by the map that judged the key, and never again. */
 static void command_live(struct command *command, const struct message_request *ask, const struct policy *policy)
 {
-	if (command->kind == COMMAND_DELETE)
+	if (!command_has_trait(command->kind, COMMAND_STORES))
 		return;
 	command->expires_us = ask->expires_us;
 	if (ask->expires_us == 0 && ask->life_us == 0)
@@ -281,12 +280,17 @@ static void set_contention_flags(
 	command->knows_own_reservation = step == TXN_STEP_PREPARE && map_feature(map, FEATURE_WATCH_TURNS);
 }
 
-static void request_write(struct node *node, struct hosted *hosted, const struct policy *policy, uint64_t connection,
-	const struct peer_identity *who, const struct message *message, const struct subject_route *route)
+/* Proposes the command that the operation's row names. */
+static void serve_write(struct node *node, const struct client_request *request)
 {
+	const struct message *message = request->message;
 	const struct message_request *ask = &message->ask;
+	const struct peer_identity *who = request->who;
+	const struct subject_route *route = &request->route;
+	const uint64_t connection = request->connection;
+	struct hosted *hosted = request->hosted;
 	struct command command = {
-		.kind = command_of(ask->operation),
+		.kind = request_info(ask->operation)->command,
 		.retry = ask->retry,
 		.client = ask->client,
 		.sequence = ask->sequence,
@@ -301,6 +305,8 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	struct pending *pending;
 	uint64_t token;
 
+	if (ask->restore_version == 0) /* A restore must not draw leaders to its node. */
+		leading_wrote_at(node, hosted, &who->place, ask);
 	bool holds = driver_leads(hosted->driver) || residency_hold(node, hosted->policy, false);
 	if (!holds)
 		node->residency.refused[RESIDENCY_STORAGE]++;
@@ -325,15 +331,16 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 			"the disk cannot keep up with large values; retry shortly");
 		return;
 	}
-	set_contention_flags(node, policy, who, &command);
+	set_contention_flags(node, request->policy, who, &command);
 	/* This saves the commit that would say the same. A retry goes on, since it may have a recorded answer. */
-	if (!ask->retry && ask->operation != OPERATION_TXN && route->kind == ROUTE_PLAIN &&
+	if (!ask->retry && !operation_has_parts(ask->operation) && route->kind == ROUTE_PLAIN &&
 		driver_fenced(hosted->driver, ask->key, NULL)) {
 		gateway_reply(
 			node, connection, message->request, STATUS_STALE_MAP, "the key is moving to another shard");
 		return;
 	}
-	const bool takes_turns = who->role == PEER_NODE || (node->fairness.all_clients && command.kind != COMMAND_CAS);
+	const bool takes_turns = who->role == PEER_NODE ||
+				 (node->fairness.all_clients && !command_has_trait(command.kind, COMMAND_COMPARES));
 	if ((takes_turns && fairness_must_wait(&node->fairness, &command, ask->timeout_ms, node->time.now_ns)) ||
 		fairness_refuses_prepare(&node->fairness, &command, node->time.now_ns)) {
 		reply_wait_for_turn(node, connection, message->request, BUSY_CONTENTION,
@@ -356,7 +363,7 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
 	pending->arrived_ns = node->time.now_ns;
-	pending->operation = ask->operation == OPERATION_SUBJECT_JOB ? 0 : ask->operation; /* Jobs are not counted. */
+	pending->operation = request_counted_as(ask);
 	pending->trace = ask->trace;
 	pending->restore_version = ask->restore_version;
 	pending->restore_ticket = ask->restore_ticket;
@@ -364,9 +371,9 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 	pending->path = driver_leads(hosted->driver) ? PATH_LOCAL : PATH_ORIGIN;
 	place_copy(&pending->place, &who->place);
 	actor_copy(&pending->actor, &node->access.actor);
-	command_live(&command, ask, policy);
+	command_live(&command, ask, request->policy);
 	txn_track_write(node, pending, &command);
-	const uint64_t key_hash = ask->operation == OPERATION_TXN ? 0 : hash64(ask->key);
+	const uint64_t key_hash = command_key_hash(&command);
 	if (txn_step_resolves(pending->txn.step))
 		txn_propose_resolve(node, hosted, token, &command);
 	else if (route->kind != ROUTE_PLAIN)
@@ -379,54 +386,95 @@ static void request_write(struct node *node, struct hosted *hosted, const struct
 		node_touch(node, hosted);
 }
 
+static void serve_ping(struct node *node, const struct client_request *request)
+{
+	gateway_reply(node, request->connection, request->message->request, STATUS_OK, NULL);
+}
+
+struct handler {
+	void (*serve)(struct node *node, const struct client_request *request);
+	/* Checks what only this operation demands of a request. Sets *why unless the result is OK. May be NULL. */
+	enum status (*check)(const struct node *node, const struct message_request *ask, const char **why);
+};
+
+/* The switch has no default, so that an operation without a handler fails the build. */
+#pragma GCC diagnostic error "-Wswitch"
+static struct handler handler_of(enum operation operation)
+{
+	switch (operation) {
+	case OPERATION_GET:
+		return (struct handler){ .serve = gateway_serve_get };
+	case OPERATION_PUT:
+	case OPERATION_DELETE:
+	case OPERATION_CAS:
+	case OPERATION_SUBJECT_JOB:
+		return (struct handler){ .serve = serve_write };
+	case OPERATION_TXN:
+		return (struct handler){ .serve = serve_write, .check = txn_check_step };
+	case OPERATION_SCAN:
+		return (struct handler){ .serve = gateway_serve_scan, .check = check_scan };
+	case OPERATION_PING:
+		return (struct handler){ .serve = serve_ping };
+	case OPERATION_CHANGES:
+		return (struct handler){ .serve = gateway_serve_changes };
+	case OPERATION_GET_MANY:
+		return (struct handler){ .serve = gateway_serve_get_many, .check = txn_check_get_many };
+	}
+	return (struct handler){ 0 };
+}
+
+/* Everything that can be checked without resolving the keys. Sets *why unless the result is OK. */
+static enum status check_request(
+	const struct node *node, struct handler handler, const struct message_request *ask, const char **why)
+{
+	*why = "this node belongs to no cluster yet";
+	if (node_map_in_force(node)->epoch == 0)
+		return STATUS_QUORUM_UNAVAILABLE;
+	enum status status = check_limits(node, ask, why);
+	if (status == STATUS_OK)
+		status = check_feature(node, ask, why);
+	if (status == STATUS_OK && handler.check != NULL)
+		status = handler.check(node, ask, why);
+	return status == STATUS_OK ? check_read_level(ask, why) : status;
+}
+
 /* A new check that applies to a GET also belongs in shared_read.c. */
 void gateway_request(
 	struct node *node, uint64_t connection, const struct peer_identity *who, const struct message *message)
 {
 	const struct message_request *ask = &message->ask;
-	const struct policy *policy;
-	struct subject_route route = { 0 };
+	const struct handler handler = handler_of((enum operation)ask->operation);
+	struct client_request request = { .connection = connection, .who = who, .message = message };
 	struct message step;
 	struct hosted *hosted;
 	const char *why;
-	enum status status;
 
 	node->requests++;
-	if (ask->operation == OPERATION_PING) {
-		gateway_reply(node, connection, message->request, STATUS_OK, NULL);
-		return;
-	}
-	if (ask->operation < OPERATION_GET || ask->operation > OPERATION_LAST) {
+	if (handler.serve == NULL) {
 		gateway_reply(node, connection, message->request, STATUS_INVALID,
 			"unknown operation; check whether the client is newer than the node");
 		return;
 	}
-	if (node_map_in_force(node)->epoch == 0) {
-		gateway_reply(node, connection, message->request, STATUS_QUORUM_UNAVAILABLE,
-			"this node belongs to no cluster yet");
+	if (operation_scope(ask->operation) == REQUEST_ON_NODE) {
+		assert(request_info(ask->operation)->rights == RIGHTS_NONE);
+		handler.serve(node, &request);
 		return;
 	}
-	status = check_limits(node, ask, &why);
+	const enum status status = check_request(node, handler, ask, &why);
 	if (status != STATUS_OK) {
 		gateway_reply(node, connection, message->request, status, why);
 		return;
 	}
-	if (reads(ask) && ask->operation != OPERATION_CHANGES &&
-		(ask->level < READ_STRONG || ask->level > READ_NEAREST)) {
-		gateway_reply(node, connection, message->request, STATUS_INVALID,
-			"unknown read level; use strong, session, bounded or nearest");
-		return;
-	}
-	bool as_reader = reads(ask);
+	bool as_reader = !operation_is_write(ask->operation);
 	if (ask->txn_step.size > 0) {
 		step = *message;
 		as_reader = txn_admit_as_reader(node, who, &step.ask);
-		message = &step;
+		request.message = message = &step;
 	}
-	policy = judge_keys(node, connection, who, message, as_reader, &route);
-	if (policy == NULL || node_access_refuses(node, connection, who, message))
+	request.policy = judge_keys(node, connection, who, message, as_reader, &request.route);
+	if (request.policy == NULL || node_access_refuses(node, connection, who, message))
 		return;
-	hosted = node_hosted(node, ask->shard);
+	request.hosted = hosted = node_hosted(node, ask->shard);
 	if (hosted == NULL || hosted->doomed || driver_is_witness(hosted->driver)) {
 		/* Only a client with an old map comes here for a shard that moved; one with ours came before the
 		 * replica was born, or by a hint of a leader that has gone: it looks elsewhere and drops the hint. */
@@ -440,13 +488,8 @@ void gateway_request(
 			"this node's replica of the shard has diverged; run domctl doctor");
 		return;
 	}
-	if (reads(ask)) {
-		gateway_read(node, hosted, connection, who, message, &route);
-	} else {
-		if (ask->restore_version == 0) /* A restore must not draw leaders to its node. */
-			leading_wrote_at(node, hosted, &who->place, ask);
-		request_write(node, hosted, policy, connection, who, message, &route);
-	}
+	hosted->load.reads += !operation_is_write(ask->operation);
+	handler.serve(node, &request);
 }
 
 /* On how many copies a committed write is for certain. It was committed by the last membership before it, or by a joint

@@ -20,6 +20,7 @@
 #include "policy/access/key_filter.h"
 #include "server/node/gateway/restore_access.h"
 #include "server/node/gateway/read_at_once.h"
+#include "server/node/gateway/request.h"
 #include "server/node/gateway/scan_page.h"
 #include "server/node/node_job.h"
 #include "wire/txn.h"
@@ -733,34 +734,24 @@ bool node_read(struct node *node, const struct peer_identity *who, const struct 
 	return true;
 }
 
-void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection, const struct peer_identity *who,
-	const struct message *message, const struct subject_route *route)
+/* Copies a read into a struct pending. NULL: it has been refused. */
+static struct pending *read_take(
+	struct node *node, const struct client_request *request, enum pending_kind kind, uint64_t *token)
 {
-	const struct message_request *ask = &message->ask;
-	const bool changes = ask->operation == OPERATION_CHANGES, many = ask->operation == OPERATION_GET_MANY;
+	const struct message_request *ask = &request->message->ask;
+	const struct peer_identity *who = request->who;
+	const bool many = operation_has_parts(ask->operation);
+	struct hosted *hosted = request->hosted;
 	struct txn_part first = { .key = ask->key };
-	struct pending *pending;
-	uint64_t token;
+	struct pending *pending = pending_take(node, kind, token);
 
-	hosted->load.reads++;
-	/* A transfer's reads take the long path, where sharing_note() tells them whether to yield. */
-	if (ask->operation == OPERATION_GET && ask->level == READ_STRONG && !key_is_internal(ask->key) &&
-		!restore_hides_value(ask->operation, ask->restore_version, ask->limit) &&
-		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
-		answer_at_once(node, hosted, connection, who, message))
-		return;
-	pending = pending_take(node,
-		changes				   ? PENDING_CHANGES
-		: ask->operation != OPERATION_SCAN ? PENDING_READ
-						   : PENDING_SCAN,
-		&token);
 	if (pending == NULL) {
-		gateway_busy(node, connection, message->request, BUSY_REQUESTS,
+		gateway_busy(node, request->connection, request->message->request, BUSY_REQUESTS,
 			"too many requests are pending on this node; retry shortly");
-		return;
+		return NULL;
 	}
-	pending->connection = connection;
-	pending->request = message->request;
+	pending->connection = request->connection;
+	pending->request = request->message->request;
 	pending->group = hosted->group;
 	pending->policy = hosted->policy;
 	place_copy(&pending->place, &who->place);
@@ -770,7 +761,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	pending->limit = ask->limit;
 	pending->erases = ask->erases;
 	pending->yields = sharing_note(node, hosted, ask);
-	pending->operation = changes ? 0 : ask->operation; /* how long it waits says nothing of us */
+	pending->operation = request_counted_as(ask);
 	pending->level = ask->level;
 	pending->trace = ask->trace;
 	pending->map_epoch = ask->map_epoch;
@@ -778,7 +769,7 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	if (pending->judged_epoch < ask->map_epoch)
 		pending->judged_epoch = ask->map_epoch;
 	pending->arrived_ns = node->time.now_ns;
-	pending->session_index = ask->level == READ_SESSION || changes ? ask->session_index : 0;
+	pending->session_index = ask->level == READ_SESSION || kind == PENDING_CHANGES ? ask->session_index : 0;
 	pending->staleness_max_ms = ask->staleness_max_ms;
 	if (many) { /* It counts as one GET, and its first key names the subject. */
 		pending->operation = OPERATION_GET;
@@ -790,14 +781,22 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	if (pending->key == NULL || (ask->after.size > 0 && pending->after == NULL) ||
 		(many && pending->txn.keys == NULL)) {
 		pending_release(node, pending);
-		gateway_busy(node, connection, message->request, BUSY_MEMORY, "this node is out of memory");
-		return;
+		gateway_busy(node, request->connection, request->message->request, BUSY_MEMORY,
+			"this node is out of memory");
+		return NULL;
 	}
-	subject_read_begin(pending, ask, route);
-	if (changes) {
-		gateway_changes(node, hosted, pending);
+	subject_read_begin(pending, ask, &request->route);
+	return pending;
+}
+
+static void read_start(struct node *node, const struct client_request *request, enum pending_kind kind)
+{
+	struct hosted *hosted = request->hosted;
+	uint64_t token;
+	struct pending *pending = read_take(node, request, kind, &token);
+
+	if (pending == NULL)
 		return;
-	}
 	/* Without this the refusal would come after a round trip to the leader. */
 	if (pending->kind == PENDING_READ && judge_fences(node, hosted, pending) == STATUS_STALE_MAP) {
 		answer_refuse(node, pending, STATUS_STALE_MAP, "the key is moving to another shard");
@@ -806,4 +805,38 @@ void gateway_read(struct node *node, struct hosted *hosted, uint64_t connection,
 	}
 	read_begin(node, hosted, pending, token);
 	node_touch(node, hosted);
+}
+
+void gateway_serve_get(struct node *node, const struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	const struct subject_route *route = &request->route;
+	struct hosted *hosted = request->hosted;
+
+	/* A transfer's reads take the long path, where sharing_note() tells them whether to yield. */
+	if (ask->level == READ_STRONG && !key_is_internal(ask->key) &&
+		!restore_hides_value(ask->operation, ask->restore_version, ask->limit) &&
+		(route->kind != ROUTE_SUBJECT || subject_open_at_once(hosted, &route->subject, &ask->subject)) &&
+		answer_at_once(node, hosted, request->connection, request->who, request->message))
+		return;
+	read_start(node, request, PENDING_READ);
+}
+
+void gateway_serve_get_many(struct node *node, const struct client_request *request)
+{
+	read_start(node, request, PENDING_READ);
+}
+
+void gateway_serve_scan(struct node *node, const struct client_request *request)
+{
+	read_start(node, request, PENDING_SCAN);
+}
+
+void gateway_serve_changes(struct node *node, const struct client_request *request)
+{
+	uint64_t token;
+	struct pending *pending = read_take(node, request, PENDING_CHANGES, &token);
+
+	if (pending != NULL)
+		gateway_changes(node, request->hosted, pending);
 }

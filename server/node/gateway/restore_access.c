@@ -7,7 +7,8 @@
 static bool reveals_no_data(const struct message_request *ask, const struct subject_route *route)
 {
 	if (ask->operation != OPERATION_GET)
-		return ask->operation >= OPERATION_PUT && ask->operation <= OPERATION_TXN && ask->txn_step.size == 0;
+		return operation_is_write(ask->operation) && operation_scope(ask->operation) != REQUEST_ON_SUBJECT &&
+		       ask->txn_step.size == 0;
 	if (route->kind == ROUTE_PLAIN && route->subject.binding != NULL)
 		return subject_row_of(route->subject.binding, ask->key) == SUBJECT_ROW_MARKER;
 	return route->kind == ROUTE_ENTRIES || restore_hides_value(ask->operation, ask->restore_version, ask->limit);

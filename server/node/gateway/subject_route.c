@@ -21,7 +21,7 @@ static bool is_home_shard(const struct map_shard *shard, const struct subject *s
 /* The request as transaction parts: its own, or one part that stands for it. */
 static bool next_part(const struct message_request *ask, struct unpacker *parts, bool first, struct txn_part *part)
 {
-	if (request_has_parts(ask))
+	if (operation_has_parts(ask->operation))
 		return txn_part_next(parts, part);
 	*part = (struct txn_part){ .kind = TXN_DELETE, .key = ask->key, .value = ask->value };
 	if (ask->operation == OPERATION_GET || ask->operation == OPERATION_CAS)
@@ -82,7 +82,7 @@ static bool route_subject(const struct cluster_map *map, const struct map_shard 
 
 	if (ask->subject.id == 0 || ask->subject.generation == 0)
 		return refuse(route, "the key is under a subject binding; use a client that supports subjects");
-	while (request_has_parts(ask) && txn_part_next(parts, &part))
+	while (operation_has_parts(ask->operation) && txn_part_next(parts, &part))
 		if (!subject_has_key(map, &route->subject, part.key))
 			return refuse(route, "the keys of a transaction must belong to one subject");
 	if (ask->operation == OPERATION_SUBJECT_JOB && ask->version != 0 &&
@@ -100,7 +100,7 @@ bool subject_route_of(const struct cluster_map *map, const struct map_shard *sha
 
 	*route = (struct subject_route){ 0 };
 	unpack_init(&parts, ask->value);
-	if (ask->operation == OPERATION_SCAN || ask->operation == OPERATION_CHANGES)
+	if (operation_has_prefix(ask->operation))
 		return subject_of_prefix(map, ask->key, &route->subject)
 			       ? route_subject(map, shard, ask, &parts, route)
 			       : refuse(route, "the request names a subject, but its prefix does not lie within one");
@@ -116,7 +116,7 @@ bool subject_route_of(const struct cluster_map *map, const struct map_shard *sha
 	case SUBJECT_KEY_OUTSIDE:
 		break;
 	}
-	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
+	if (ask->subject.id != 0 || operation_scope(ask->operation) == REQUEST_ON_SUBJECT)
 		return refuse(route, "the request names a subject, but no subject binding covers the key");
 	return false;
 }

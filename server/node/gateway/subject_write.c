@@ -34,7 +34,7 @@ static bool may_claim(const struct node *node, const struct hosted *hosted, cons
 
 static void propose(struct node *node, struct hosted *hosted, uint64_t token, const struct command *command)
 {
-	const uint64_t key_hash = command->kind == COMMAND_TXN ? 0 : hash64(command->key);
+	const uint64_t key_hash = command_key_hash(command);
 	struct command floored = *command;
 
 	floored.guard.version_floor = pending_find(node, token)->restore_version;

@@ -13,15 +13,8 @@ static_assert(OPERATION_GET == 1, "operations are counted from there");
 
 const char *counts_op_name(unsigned op)
 {
-	static const char *const names[COUNTS_OPS] = {
-		[OPERATION_GET - 1] = "get",
-		[OPERATION_PUT - 1] = "put",
-		[OPERATION_DELETE - 1] = "delete",
-		[OPERATION_CAS - 1] = "cas",
-		[OPERATION_TXN - 1] = "txn",
-		[OPERATION_SCAN - 1] = "scan",
-	};
-	return names[op];
+	assert(op < COUNTS_OPS);
+	return request_info((uint8_t)(op + 1))->metric;
 }
 
 const char *counts_level_name(unsigned level)
@@ -107,7 +100,7 @@ void counts_answered(struct node *node, const struct pending *pending)
 	uint64_t now_ns = pending->read_ns != 0 ? pending->read_ns : node->io.now(node->io.arg);
 	uint64_t us = now_ns > pending->arrived_ns ? (now_ns - pending->arrived_ns) / 1000 : 0;
 
-	assert(op < COUNTS_OPS);
+	assert(counts_op_name(op) != NULL);
 	assert(pending->path < COUNTS_PATHS);
 	histogram_add(&counts->ops[op][write ? 0 : pending->level][pending->path][result], &histogram_times, us);
 	counts->busy[BUSY_GROUP] += write && pending->status == STATUS_BUSY;

@@ -13,7 +13,7 @@ struct hosted;
 struct latency_estimate;
 struct pending;
 
-enum { COUNTS_OPS = OPERATION_PING - 1, COUNTS_LEVELS = READ_NEAREST + 1, SAMPLES_MAX = 512 };
+enum { COUNTS_OPS = OPERATION_LAST, COUNTS_LEVELS = READ_NEAREST + 1, SAMPLES_MAX = 512 };
 
 enum count_path { PATH_LOCAL = 0, PATH_HELD, PATH_ORIGIN, PATH_READINDEX, COUNTS_PATHS };
 enum count_result {
@@ -50,7 +50,7 @@ struct node_counts {
 	uint64_t leader_changes, lease_expired;
 };
 
-const char *counts_op_name(unsigned op);       /* "get" */
+const char *counts_op_name(unsigned op);       /* "get"; NULL if it is not counted */
 const char *counts_level_name(unsigned level); /* "strong"; of a write "" */
 const char *counts_path_name(enum count_path path);
 const char *counts_busy_name(unsigned reason);

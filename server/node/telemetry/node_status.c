@@ -197,6 +197,8 @@ static void status_latency(const struct node *node, struct text *text)
 {
 	text_add(text, ",\"latency\":{");
 	for (unsigned op = 0; op < COUNTS_OPS; op++) {
+		if (counts_op_name(op) == NULL)
+			continue;
 		text_add(text, op == 0 ? "\"" : ",\"");
 		text_add(text, counts_op_name(op));
 		text_add(text, "\":");

@@ -42,19 +42,22 @@ static enum status check_prepare(
 	return STATUS_OK;
 }
 
-enum status txn_check_request(const struct node *node, const struct message_request *ask, const char **why)
+enum status txn_check_get_many(const struct node *node, const struct message_request *ask, const char **why)
 {
+	(void)node;
+	if (txn_write_count(ask->value) > 0 || ask->level != READ_STRONG || ask->restore_version != 0)
+		return refuse(why, STATUS_INVALID, "a read of several keys must be strong and name only keys");
+	return STATUS_OK;
+}
+
+enum status txn_check_step(const struct node *node, const struct message_request *ask, const char **why)
+{
+	if (ask->txn_step.size == 0)
+		return STATUS_OK;
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool writes = txn_write_count(ask->value) > 0;
 	struct txn_step step;
 
-	if (!map_feature(map, FEATURE_TRANSACTIONS))
-		return refuse(why, map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID,
-			"transactions across shards need feature level 2; run `domctl cluster upgrade finalize`");
-	if (ask->operation == OPERATION_GET_MANY)
-		return writes || ask->level != READ_STRONG || ask->restore_version != 0
-			       ? refuse(why, STATUS_INVALID, "a read of several keys must be strong and name only keys")
-			       : STATUS_OK;
 	if (!txn_step_decode(ask->txn_step, &step) || step.kind > TXN_STEP_ABORT || ask->client == 0 ||
 		ask->restore_version != 0 || (writes && step.kind != TXN_STEP_PREPARE))
 		return refuse(why, STATUS_INVALID, "the transaction step is malformed");

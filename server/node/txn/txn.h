@@ -39,8 +39,10 @@ struct pending_txn {
 
 /* request.c */
 extern const char txn_locked_text[];
-/* Validates a request with a step, or a GET_MANY, whose parts are well-formed. Sets *why unless the result is OK. */
-enum status txn_check_request(const struct node *node, const struct message_request *ask, const char **why);
+/* These validate a GET_MANY and the step of a TXN, if it has one. The parts are well-formed, and the cluster has
+ * FEATURE_TRANSACTIONS. They set *why unless the result is OK. */
+enum status txn_check_get_many(const struct node *node, const struct message_request *ask, const char **why);
+enum status txn_check_step(const struct node *node, const struct message_request *ask, const char **why);
 /* Whether the request needs only the permission of a reader's place. May clear the subject's claim in *ask. */
 bool txn_admit_as_reader(struct node *node, const struct peer_identity *who, struct message_request *ask);
 /* Whether it resolves a piece that is held here. Rate limits do not apply to that. */

@@ -253,7 +253,7 @@ static struct message request_of(const struct operation_row *row)
 	pack_init(&parts, value, sizeof(value));
 	if (row->target == SECOND_OF_TWO)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = bytes_text("app/1") }, &parts);
-	if (request_has_parts(ask)) {
+	if (operation_has_parts(ask->operation)) {
 		txn_part_pack(
 			&(struct txn_part){ .kind = row->target == EXPECTED ? TXN_EXPECT : TXN_PUT, .key = ask->key },
 			&parts);
@@ -350,8 +350,9 @@ static void test_every_operation_has_a_rule_and_a_row(void **state)
 
 		for (size_t i = 0; i < COUNT(operation_rows); i++)
 			has_row = has_row || operation_rows[i].operation == operation;
-		if (operation_exists((uint8_t)operation) != request_has_rule((uint8_t)operation))
-			fail_msg("operation %u needs a rule in server/node/access/request_rules.c", operation);
+		if (operation_exists((uint8_t)operation) !=
+			(request_info((uint8_t)operation)->rights != RIGHTS_UNSTATED))
+			fail_msg("operation %u needs rights in wire/request_kind.h", operation);
 		if (operation_exists((uint8_t)operation) != has_row)
 			fail_msg("operation %u needs a row in this test", operation);
 	}

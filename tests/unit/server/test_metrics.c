@@ -23,8 +23,10 @@ static void take(struct histogram *histogram)
 static void count_everything(struct node_counts *counts)
 {
 	for (unsigned op = 0; op < COUNTS_OPS; op++) {
-		const bool reads = op + 1 == OPERATION_GET || op + 1 == OPERATION_SCAN;
+		const bool reads = !operation_is_write((uint8_t)(op + 1));
 
+		if (counts_op_name(op) == NULL)
+			continue;
 		for (unsigned level = reads ? READ_STRONG : 0; level <= (reads ? READ_NEAREST : 0); level++) {
 			for (unsigned path = 0; path < COUNTS_PATHS; path++) {
 				for (unsigned result = 0; result < COUNTS_RESULTS; result++) {

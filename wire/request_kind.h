@@ -1,0 +1,138 @@
+/* The operations that a client's request can ask for, one row each. The list makes both the enum and the table, so no
+ * operation lacks a row. The client's routing and retries follow the row, and so do the node's size checks, access
+ * control, access log and metrics. Pure.
+ *
+ * To add an operation, append a row here and a case to handler_of() in server/node/gateway/gateway.c, which does not
+ * compile without it. A released number keeps its meaning. An older node cannot decode an operation that it does not
+ * know, so a new one names its feature level, and the code that sends it asks map_feature() first. */
+#ifndef DOMICILE_WIRE_REQUEST_KIND_H
+#define DOMICILE_WIRE_REQUEST_KIND_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* What a request is about, which decides how it is routed. */
+enum request_scope {
+	REQUEST_ON_NODE,    /* Any node answers it at once. */
+	REQUEST_ON_KEY,	    /* `key` */
+	REQUEST_ON_PARTS,   /* The keys of one shard, as the parts of a transaction in `value` (wire/txn.h). */
+	REQUEST_ON_PREFIX,  /* The keys of `shard` that start with `key`. */
+	REQUEST_ON_SUBJECT, /* The subject that `key` belongs to. */
+};
+
+/* What access control demands of the caller. server/node/access/request_rules.c has the exact rules. */
+enum request_rights {
+	RIGHTS_UNSTATED, /* The request is denied. */
+	RIGHTS_NONE,
+	RIGHTS_READ_KEY,
+	RIGHTS_WRITE_KEY,
+	RIGHTS_OF_EACH_PART,
+	RIGHTS_READ_PREFIX,
+	RIGHTS_HOME_OF_SUBJECT,
+};
+
+enum request_trait {
+	/* Statuses besides OK that are final answers. The client does not retry them. */
+	REQUEST_MAY_MISS = 1 << 0,     /* NOT_FOUND */
+	REQUEST_MAY_CONFLICT = 1 << 1, /* CONFLICT */
+	REQUEST_MAY_END = 1 << 2,      /* END */
+	/* The node answers when it has something to tell. It has no read level, and is not hedged or timed. */
+	REQUEST_LONG_POLL = 1 << 3,
+	REQUEST_BULK = 1 << 4,	      /* The size of its reply varies too much to predict its latency. */
+	REQUEST_LEADER_ONLY = 1 << 5, /* A write that other replicas do not forward. */
+};
+
+struct request_info {
+	uint8_t scope;	    /* enum request_scope */
+	uint8_t rights;	    /* enum request_rights */
+	uint8_t command;    /* The enum command_kind that a write proposes; 0 for a read. */
+	uint8_t feature;    /* The enum feature that the cluster must have reached, or 0. */
+	uint16_t traits;    /* enum request_trait */
+	const char *metric; /* Its `op` label in metrics, traces and the slow log; NULL if it has none. */
+};
+
+/* Name, number, and the fields of struct request_info. Only wire/request_kind.c evaluates the fields. */
+/* clang-format off */
+#define OPERATION_LIST(X) \
+	X(OPERATION_GET, 1, .scope = REQUEST_ON_KEY, .rights = RIGHTS_READ_KEY, .metric = "get", \
+		.traits = REQUEST_MAY_MISS) \
+	X(OPERATION_PUT, 2, .scope = REQUEST_ON_KEY, .rights = RIGHTS_WRITE_KEY, .metric = "put", \
+		.command = COMMAND_PUT) \
+	X(OPERATION_DELETE, 3, .scope = REQUEST_ON_KEY, .rights = RIGHTS_WRITE_KEY, .metric = "delete", \
+		.command = COMMAND_DELETE, .traits = REQUEST_MAY_MISS) \
+	X(OPERATION_CAS, 4, .scope = REQUEST_ON_KEY, .rights = RIGHTS_WRITE_KEY, .metric = "cas", \
+		.command = COMMAND_CAS, .traits = REQUEST_MAY_CONFLICT) \
+	X(OPERATION_TXN, 5, .scope = REQUEST_ON_PARTS, .rights = RIGHTS_OF_EACH_PART, .metric = "txn", \
+		.command = COMMAND_TXN, .traits = REQUEST_MAY_CONFLICT) \
+	X(OPERATION_SCAN, 6, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, .metric = "scan", \
+		.traits = REQUEST_BULK) \
+	/* Measures the round trip. */ \
+	X(OPERATION_PING, 7, .scope = REQUEST_ON_NODE, .rights = RIGHTS_NONE) \
+	/* Asks any replica for the changes after `session_index` in its log. With 0 it answers at once, with the \
+	 * present index. OK: rows, and in `index` where to continue. END: the same, but changes are missing. */ \
+	X(OPERATION_CHANGES, 8, .scope = REQUEST_ON_PREFIX, .rights = RIGHTS_READ_PREFIX, \
+		.traits = REQUEST_LONG_POLL | REQUEST_MAY_END) \
+	/* Queues a job for the subject: a move to the policy with ID `version`, or an erasure if that is 0. It is a \
+	 * write without a session. CONFLICT: the subject has a different job. A subject binding implies level 2. */ \
+	X(OPERATION_SUBJECT_JOB, 9, .scope = REQUEST_ON_SUBJECT, .rights = RIGHTS_HOME_OF_SUBJECT, \
+		.command = COMMAND_TXN, .traits = REQUEST_MAY_CONFLICT | REQUEST_LEADER_ONLY) \
+	/* A strong read of up to 256 keys of one shard or subject, given as TXN_EXPECT parts. With `limit` 1 the \
+	 * values are left out. The reply has one row per key, in order and without the key, all as of `index`; \
+	 * with `more`, only the first keys fit. An absent key has version 0, and in `expires_us` a log index after \
+	 * which it was not deleted. The reply's version is 1 if the rows are a consistent snapshot, and 0 if a \
+	 * transaction overtook the read, so that each row is only as good as a GET. It is counted as one GET. */ \
+	X(OPERATION_GET_MANY, 10, .scope = REQUEST_ON_PARTS, .rights = RIGHTS_OF_EACH_PART, \
+		.feature = FEATURE_TRANSACTIONS, .traits = REQUEST_BULK)
+/* clang-format on */
+
+enum operation {
+#define X(name, number, ...) name = (number),
+	OPERATION_LIST(X)
+#undef X
+};
+
+/* The number of rows. If the list skips a number, the table does not compile. */
+#define X(...) 0,
+enum { OPERATION_LAST = sizeof((char[]){ OPERATION_LIST(X) }) };
+#undef X
+
+extern const struct request_info request_kinds[OPERATION_LAST + 1];
+
+static inline bool operation_is_known(uint8_t operation)
+{
+	return operation >= 1 && operation <= OPERATION_LAST;
+}
+
+/* An unknown operation gets a row of zeros. */
+static inline const struct request_info *request_info(uint8_t operation)
+{
+	return &request_kinds[operation <= OPERATION_LAST ? operation : 0];
+}
+
+static inline enum request_scope operation_scope(uint8_t operation)
+{
+	return (enum request_scope)request_info(operation)->scope;
+}
+
+/* Whether it has any of these enum request_trait. */
+static inline bool operation_has_trait(uint8_t operation, unsigned traits)
+{
+	return (request_info(operation)->traits & traits) != 0;
+}
+
+static inline bool operation_is_write(uint8_t operation)
+{
+	return request_info(operation)->command != 0;
+}
+
+static inline bool operation_has_parts(uint8_t operation)
+{
+	return operation_scope(operation) == REQUEST_ON_PARTS;
+}
+
+static inline bool operation_has_prefix(uint8_t operation)
+{
+	return operation_scope(operation) == REQUEST_ON_PREFIX;
+}
+
+#endif
