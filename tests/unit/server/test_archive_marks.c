@@ -1,6 +1,7 @@
 /* A shard's replicated state for backups, and the changes that its log yields. */
 #include "server/replica/archive_log.h"
 #include "tests/unit/server/driver_cluster.h"
+#include "tests/unit/server/txn_parts.h"
 #include "wire/command_sweep.h"
 
 enum { STREAM = 21, OPERATION = 40, EPOCH = 7 };
@@ -120,6 +121,30 @@ static void test_a_claim_counts_although_its_write_fails(void **state)
 	assert_changes("s/\xffm0123456789abcdef=open ");
 }
 
+static void note_stamp(void *stamp, const struct backup_record *record)
+{
+	*(uint64_t *)stamp = record->stamp;
+}
+
+static void test_a_commit_is_stamped_with_its_commit_version(void **state)
+{
+	(void)state;
+	struct txn_step step = { .kind = TXN_STEP_PREPARE, .id = { 1, 1 }, .start_us = cluster.time.wall_us };
+	struct command piece = by(TXN(putting("a", "1")), 9, 1, false);
+	struct entry entry;
+	uint64_t stamp = 0;
+
+	start(EPOCH);
+	piece.txn_step = step_bytes(step, &(struct txn_participant){ SHARD_GROUP, 1 }, 1);
+	step.version = commit(&cluster, &piece).version;
+	step.kind = TXN_STEP_COMMIT;
+	piece.txn_step = step_bytes(step, NULL, 0);
+	const uint64_t index = run(by(piece, 9, 2, false));
+	assert_int_equal(driver_read_changes(replica(), index, whole, note_stamp, &stamp, &entry), STATUS_OK);
+	assert_true(entry.version > step.version);
+	assert_int_equal(stamp, step.version);
+}
+
 static uint64_t sweep_all(uint64_t operation, bool of_range)
 {
 	static uint8_t bytes[SWEEP_STEP_SIZE_MAX];
@@ -155,6 +180,17 @@ static void test_no_stream_starts_past_an_unknown_handoff(void **state)
 	fence_upper(OPERATION);
 	start(EPOCH - 1);
 	assert_null(stream());
+}
+
+static void test_no_stream_starts_again_at_an_open_handoff(void **state)
+{
+	(void)state;
+	start(EPOCH);
+	const uint64_t started = stream()->started;
+
+	fence_upper(OPERATION);
+	take_step((struct archive_step){ .kind = ARCHIVE_START, .started = started, .range = whole }, EPOCH);
+	assert_int_equal(stream()->started, started);
 }
 
 static void test_only_a_later_map_decides_a_handoff(void **state)
@@ -226,8 +262,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_only_changes_are_read_even_after_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_claim_counts_although_its_write_fails, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_commit_is_stamped_with_its_commit_version, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_only_the_sweep_of_a_binding_change_is_archived, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_stream_starts_past_an_unknown_handoff, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_no_stream_starts_again_at_an_open_handoff, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_only_a_later_map_decides_a_handoff, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_an_overtaken_handoff_is_a_gap, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_merge_keeps_the_version_of_its_first_fence, setup, teardown),

@@ -11,13 +11,12 @@
 #include "server/daemon/own_client.h"
 #include "server/node/node_internal.h"
 #include "server/replica/move_marks.h"
-#include "tests/unit/server/birth.h"
+#include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 
-enum { CONNECTION = 77, NO_ANSWER = -1 };
+enum { NO_ANSWER = -1 };
 
 static dom_client *admin;
-static int answered;
 
 static const struct cluster_map *map(void)
 {
@@ -60,6 +59,7 @@ static void start_cluster(void)
 	admin = administrator();
 	begin_cluster(admin);
 	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	direct_begin();
 	UNTIL(outcome(dom_put(client(), text("k"), text("v"), NULL)) == DOM_OK);
 }
 
@@ -73,6 +73,7 @@ static int set_up_cluster(void **state)
 
 static int tear_down_cluster(void **state)
 {
+	direct_end();
 	dom_close(admin);
 	return tear_down(state);
 }
@@ -107,30 +108,12 @@ static bool holds(const char *policy, const char *key)
 	return status == STATUS_OK;
 }
 
-static void note_reply(void *arg, uint64_t connection, const struct message *message)
-{
-	(void)arg;
-	assert_int_equal(connection, CONNECTION);
-	answered = (int)message->reply.status;
-}
-
 /* Returns the status of an immediate reply, or NO_ANSWER. */
 static int ask(const struct map_shard *shard, struct message_request request)
 {
-	struct node *node = server->node;
-	const struct node_io io = node->io;
-	struct peer_identity who = { .role = PEER_CLIENT, .place = node->options.place };
-	struct message message = { .kind = MESSAGE_REQUEST, .request = 1, .ask = request };
+	const struct direct_reply *reply = direct_send(shard, request);
 
-	memcpy(who.issuer_spki_sha256, map()->regions[0].spki_sha256, sizeof(who.issuer_spki_sha256));
-	message.ask.map_epoch = map()->epoch;
-	message.ask.policy = shard->policy;
-	message.ask.shard = shard->id;
-	answered = NO_ANSWER;
-	node->io.reply = note_reply;
-	gateway_request(node, CONNECTION, &who, &message);
-	node->io = io;
-	return answered;
+	return reply->arrived ? (int)reply->status : NO_ANSWER;
 }
 
 static int watch_from(const struct map_shard *shard, const char *prefix, uint64_t index)
@@ -230,20 +213,62 @@ static void test_a_write_that_its_move_would_miss_is_refused(void **state)
 	assert_int_equal(with_source, NO_ANSWER);
 }
 
-static void test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry(void **state)
+/* The fence comes from a later map than the node has, so it is not lifted. */
+static void fence_key(const char *key, uint64_t operation)
 {
-	(void)state;
 	const struct command fence = {
-		.kind = COMMAND_FENCE, .operation = UINT32_MAX, .map_epoch = map()->epoch, .key = bytes_text("fenced/")
+		.kind = COMMAND_FENCE, .operation = operation, .map_epoch = UINT32_MAX, .key = bytes_text(key)
 	};
-	struct message_request write = {
-		.operation = OPERATION_PUT, .client = 9, .sequence = 1, .key = bytes_text("fenced/k")
-	};
-	struct hosted *hosted = replica_of("a", "fenced/k");
+	struct hosted *hosted = replica_of("a", key);
 
 	driver_propose(hosted->driver, &fence, 0, 0, server->node->time);
 	node_touch(server->node, hosted);
-	UNTIL(driver_fence_of(hosted->driver, fence.operation));
+	UNTIL(driver_fence_of(hosted->driver, operation));
+}
+
+static enum status read_status(const struct map_shard *shard, uint8_t operation, const char *key)
+{
+	const struct message_request read = {
+		.operation = operation, .level = READ_STRONG, .key = bytes_text(key), .limit = 9
+	};
+
+	return direct_call(shard, read)->status;
+}
+
+/* The node's epoch of the last switch refuses such a scan too, but it is only derived from the operations in the map.
+ * The test therefore changes the range without a switch. */
+static void test_a_scan_must_know_the_range_of_its_shard(void **state)
+{
+	(void)state;
+	struct map_shard *shard = (struct map_shard *)shard_of("a", "scanned/k");
+	const uint64_t range_epoch = shard->range_epoch;
+
+	assert_int_equal(read_status(shard, OPERATION_SCAN, "scanned/"), STATUS_OK);
+	shard->range_epoch = map()->epoch + 1;
+	const enum status stale = read_status(shard, OPERATION_SCAN, "scanned/");
+	shard->range_epoch = range_epoch;
+	assert_int_equal(stale, STATUS_STALE_MAP);
+}
+
+static void test_a_fenced_key_is_not_read(void **state)
+{
+	(void)state;
+	put("unread/k", 0);
+	assert_int_equal(read_status(shard_of("a", "unread/k"), OPERATION_GET, "unread/k"), STATUS_OK);
+	fence_key("unread/k", UINT32_MAX - 1);
+	const struct map_shard *shard = shard_of("a", "unread/k");
+	assert_int_equal(read_status(shard, OPERATION_GET, "unread/k"), STATUS_BUSY);
+	assert_int_equal(read_status(shard, OPERATION_SCAN, "unread/"), STATUS_BUSY);
+}
+
+static void test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry(void **state)
+{
+	(void)state;
+	struct message_request write = {
+		.operation = OPERATION_PUT, .client = 9, .sequence = 1, .key = bytes_text("fenced/k")
+	};
+
+	fence_key("fenced/k", UINT32_MAX);
 	assert_int_equal(ask(shard_of("a", "fenced/k"), write), STATUS_STALE_MAP);
 	write.retry = true;
 	assert_int_equal(ask(shard_of("a", "fenced/k"), write), NO_ANSWER);
@@ -256,6 +281,8 @@ int main(void)
 		cmocka_unit_test(test_a_watch_ignores_the_expiry_of_an_imported_row),
 		cmocka_unit_test(test_the_answer_to_a_prepare_moves_with_its_keys),
 		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
+		cmocka_unit_test(test_a_scan_must_know_the_range_of_its_shard),
+		cmocka_unit_test(test_a_fenced_key_is_not_read),
 		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);

@@ -785,6 +785,21 @@ static void test_the_state_survives_a_restart(void **state)
 	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("a"), version));
 }
 
+static void test_a_reservation_survives_a_restart(void **state)
+{
+	(void)state;
+	const uint64_t node = leader(), restarted = follower();
+
+	(void)prepare(attempt(1), TXN(expecting("a", 0)));
+	(void)waiting(node, put("a", "1"));
+	assert_int_equal(driver_flush(driver_at(restarted), 0, cluster.time), STATUS_OK);
+	node_stop(&cluster.nodes[restarted], true);
+	node_start(&cluster.nodes[restarted]);
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_int_equal(driver_txn_counts(driver_at(restarted)).pieces, 1);
+}
+
 /* A restart loads the locks in the order of their IDs, so the two keys get theirs in opposite orders. */
 static void test_the_order_of_locks_does_not_matter(void **state)
 {
@@ -849,6 +864,7 @@ int main(void)
 		TEST(test_a_silent_shard_draws_no_more_locks),
 		TEST(test_absence_is_dated),
 		TEST(test_the_state_survives_a_restart),
+		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
